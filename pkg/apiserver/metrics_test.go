@@ -91,7 +91,7 @@ func TestPlantMetrics(t *testing.T) {
 	}{
 		{false, talosv1alpha1.MachinePending, ""},
 		{true, talosv1alpha1.MachineRunning, ""},
-		{true, talosv1alpha1.MachineFailed, talosv1alpha1.ConditionInstallDiskNotFound},
+		{true, talosv1alpha1.MachineFailed, talosv1alpha1.ReasonInstallDiskNotFound},
 	} {
 		m := &talosv1alpha1.TalosMachine{
 			ObjectMeta: named("site-a", fmt.Sprint(i)), Status: talosv1alpha1.TalosMachineStatus{Phase: machine.phase},
@@ -99,7 +99,7 @@ func TestPlantMetrics(t *testing.T) {
 		m.Spec.Approved = ptr.To(machine.approved)
 		m.Spec.ClusterRef.Name = "edge"
 		if machine.problem != "" {
-			m.Status.Conditions = []metav1.Condition{{Type: machine.problem, Status: metav1.ConditionTrue}}
+			m.Status.Blockers = []talosv1alpha1.Blocker{{Reason: machine.problem}}
 		}
 		add(talos.TalosMachines().Informer().GetIndexer().Add(m))
 	}

@@ -86,7 +86,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 					s.PublishClientCertificate(t, string(plugintest.ClientKeyPair(t)))
 				}
 				s.Input = "y\n"
-				s.ThenMachine(t, plugintest.RebootAsked(func(r *v1alpha1.MachineRebootStatus) { r.CompletedAt = r.RequestedAt }))
+				s.ThenMachine(t, plugintest.Rebooted)
 				rebooted := s.Steps
 				s.Steps = nil
 				s.Client.PrependReactor("create", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {

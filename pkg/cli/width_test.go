@@ -101,7 +101,7 @@ func longPlant() []runtime.Object {
 		machine("6e6e5544-004d-4b10-8056-b4c04f4a3135", plugintest.BackInMaintenance),
 		machine("7f7f5544-004d-4b10-8056-b4c04f4a3136", func(m *talos.TalosMachine) {
 			plugintest.ApproveAs(m, talos.RoleWorker)
-			plugintest.WithCondition("InstallDiskChanged",
+			plugintest.WithBlocker("InstallDiskChanged",
 				"/dev/nvme0n1 was a PM9A3 with serial S64GNE0R500123 when the machine was approved, "+
 					"and is now a PM9A3 with serial S64GNE0R500999")(m)
 		}),

@@ -17,16 +17,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unitruntime"
 	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/bootstrap"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/clusterstatus"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/discovery"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/etcdbackup"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machineconfiguration"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodebinding"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodetaints"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/operation"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/taloscluster"
 )
 
 // Controller runs until its context ends. Run returns after all goroutines that it started have stopped.
@@ -54,8 +49,6 @@ type entry struct {
 func list() []entry {
 	return []entry{
 		{activeunits.Name, Mandatory, newActiveUnits},
-		{bootstrap.Name, Optional, newBootstrap},
-		{clusterstatus.Name, Optional, newClusterStatus},
 		{controlmodule.Name, Supervisor, newControlModule},
 		{devicescan.Name, Optional, newDeviceScan},
 		{discovery.Name, Optional, newDiscovery},
@@ -63,15 +56,12 @@ func list() []entry {
 		{failurestatus.Name, Mandatory, newFailureStatus},
 		{heartbeat.Name, Optional, newHeartbeat},
 		{iomodule.Name, Supervisor, func(w *wiring) Controller { return w.ioModule }},
-		{kubernetesupgrade.Name, Optional, newKubernetesUpgrade},
 		{machineconfiguration.Name, Optional, newMachineConfiguration},
-		{machinestate.Name, Optional, newMachineState},
 		{networkprobe.Name, Supervisor, newNetworkProbe},
 		{nodebinding.Name, Optional, newNodeBinding},
-		{nodetaints.Name, Optional, newNodeTaints},
-		{operation.Name, Optional, newOperation},
 		{runtimelink.Name, Supervisor, func(w *wiring) Controller { return w.runtimeLink }},
 		{storebackup.Name, Optional, newStoreBackup},
+		{taloscluster.Name, Optional, newTalosCluster},
 		{unit.Name, Supervisor, newUnit},
 		{unitruntime.Name, Supervisor, newUnitRuntime},
 	}

@@ -17,21 +17,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/iomodule"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/occupancy"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unitruntime"
 	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/bootstrap"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/clusterstatus"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/discovery"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/etcdbackup"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machineconfiguration"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodebinding"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodetaints"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/operation"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/taloscluster"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
@@ -54,6 +50,7 @@ type shared struct {
 	probeCertificateErrors   watch.Topic[string]               // iomodule → networkprobe
 	runtimeCertificateErrors watch.Topic[string]               // runtimelink → unitruntime
 	unstoredChanges          watch.Topic[types.NamespacedName] // iomodule → unit
+	outageChanges            watch.Topic[types.NamespacedName] // taloscluster → unit
 	contactChanges           watch.Topic[types.NamespacedName] // runtimelink → unit
 }
 
@@ -146,6 +143,8 @@ func newUnit(w *wiring) Controller {
 		Evidence:        w.ioModule,
 		ContactChanges:  &w.contactChanges,
 		UnstoredChanges: &w.unstoredChanges,
+		Outages:         occupancy.Outages{Plant: newPlant(w.Dependencies), Client: w.Client.TalosV1alpha1(), Clusters: w.talos().Clusters},
+		OutageChanges:   &w.outageChanges,
 	})
 }
 
@@ -209,48 +208,31 @@ func newMachineConfiguration(w *wiring) Controller {
 	})
 }
 
-func newMachineState(w *wiring) Controller {
-	return machinestate.New(machinestate.Options{Dependencies: w.talos(), Bundles: w.Bundles, Dial: machine.Dial})
+func newTalosCluster(w *wiring) Controller { return taloscluster.New(w.clusterOptions()) }
+
+// Inspector answers what the controllers would do with a cluster or a machine.
+type Inspector = taloscluster.Inspector
+
+// NewInspector returns an Inspector. It needs no controller, so it works on every replica. The caller starts the informers.
+func NewInspector(d Dependencies) *Inspector {
+	return taloscluster.NewInspector((&shared{Dependencies: d}).clusterOptions())
 }
 
-func newOperation(w *wiring) Controller { return operation.New(operationOptions(w.shared)) }
-
-// operationOptions uses only s.Dependencies.
-func operationOptions(s *shared) operation.Options {
-	return operation.Options{
-		Dependencies: s.talos(), Bundles: s.Bundles, Dial: machine.Dial, Connect: operation.ConnectKubernetes,
-		Host: s.Host, HostNodes: caches.Of(s.HostInformers.Core().V1().Nodes()), Namespace: s.Namespace, Plant: newPlant(s.Dependencies),
-		NewID: s.NewID,
+func (s *shared) clusterOptions() taloscluster.Options {
+	return taloscluster.Options{
+		Dependencies: s.talos(), Bundles: s.Bundles, Dial: machine.Dial, NewID: s.NewID,
+		Host: s.Host, HostNodes: caches.Of(s.HostInformers.Core().V1().Nodes()), Namespace: s.Namespace,
+		Plant: newPlant(s.Dependencies), OutageChanged: s.outageChanges.Publish,
 	}
-}
-
-func kubernetesUpgradeOptions(s *shared) kubernetesupgrade.Options {
-	return kubernetesupgrade.Options{Dependencies: s.talos(), Bundles: s.Bundles, Dial: machine.Dial}
-}
-
-func newKubernetesUpgrade(w *wiring) Controller {
-	return kubernetesupgrade.New(kubernetesUpgradeOptions(w.shared))
-}
-
-func newBootstrap(w *wiring) Controller {
-	return bootstrap.New(bootstrap.Options{Dependencies: w.talos(), Bundles: w.Bundles, Dial: machine.Dial})
 }
 
 func newEtcdBackup(w *wiring) Controller {
 	return etcdbackup.New(etcdbackup.Options{Dependencies: w.talos(), Bundles: w.Bundles, Dial: machine.Dial, Volume: w.Backups.Volume})
 }
 
-func newClusterStatus(w *wiring) Controller {
-	return clusterstatus.New(clusterstatus.Options{Dependencies: w.talos(), Bundles: w.Bundles})
-}
-
 func newNodeBinding(w *wiring) Controller {
 	return nodebinding.New(nodebinding.Options{
-		Client: w.Client, Recorder: w.Recorder, Clock: w.Clock,
+		Client: w.Client, Clock: w.Clock,
 		Machines: w.talos().Machines, Controllers: w.controllers, Nodes: w.nodes,
 	})
-}
-
-func newNodeTaints(w *wiring) Controller {
-	return nodetaints.New(nodetaints.Options{Dependencies: w.talos(), Bundles: w.Bundles, Connect: nodetaints.Connect})
 }

@@ -71,7 +71,7 @@ func TestConsentNeedsOverrideWhereTheUnitsAre(t *testing.T) {
 	m := newMachines(t)
 	units := env.Namespace(t)
 	name := m.approved(t).Name
-	writeStatus(t, m.kind, m.namespace, name, fields{"update": fields{"hash": "h2", "rebootRequired": true}})
+	writeStatus(t, m.kind, m.namespace, name, fields{"pendingConfigHash": "h2"})
 	m.grant(t, "create,override", "talosmachines/reboot,talosmachines/consent,units/command")
 	_, err := m.alice.RequestReboot(t.Context(), name, &v1alpha1.RebootRequest{}, metav1.CreateOptions{})
 	require.NoError(t, err)

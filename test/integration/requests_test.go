@@ -216,17 +216,12 @@ func TestRebootRequestUsesItsOwnSubresource(t *testing.T) {
 	request := func(name, hash string) *v1alpha1.RebootRequest {
 		return &v1alpha1.RebootRequest{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: v1alpha1.RebootRequestSpec{Hash: hash}}
 	}
-	waiting := func(machine *v1alpha1.TalosMachine, hash string, reboot bool) {
-		t.Helper()
-		writeStatus(t, m.kind, m.namespace, machine.Name, fields{"update": fields{"hash": hash, "rebootRequired": reboot}})
-	}
 	pending := m.pending(t)
 	idle := m.approved(t)
-	noReboot := m.approved(t)
 	machine := m.approved(t)
-	waiting(pending, "h2", true)
-	waiting(noReboot, "h2", false)
-	waiting(machine, "h2", true)
+	for _, waiting := range []*v1alpha1.TalosMachine{pending, machine} {
+		writeStatus(t, m.kind, m.namespace, waiting.Name, fields{"pendingConfigHash": "h2"})
+	}
 
 	for _, tc := range []struct {
 		name, machine string
@@ -237,8 +232,7 @@ func TestRebootRequestUsesItsOwnSubresource(t *testing.T) {
 		{"another's name in the body", machine.Name, request(idle.Name, ""), apierrors.IsBadRequest, idle.Name},
 		{"no machine", m.kind.name(99), request("", ""), apierrors.IsNotFound, m.kind.name(99)},
 		{"a machine that is not approved", pending.Name, request("", ""), apierrors.IsConflict, "not approved"},
-		{"a machine for which nothing waits", idle.Name, request("", ""), apierrors.IsConflict, "no configuration waits"},
-		{"a machine for which nothing waits that needs it", noReboot.Name, request("", ""), apierrors.IsConflict, "no configuration waits"},
+		{"a machine without a configuration", idle.Name, request("", ""), apierrors.IsConflict, "has no configuration"},
 		{"what no longer waits", machine.Name, request("", "h1"), apierrors.IsConflict, "h2"},
 	} {
 		for _, dryRun := range [][]string{nil, {metav1.DryRunAll}} {
@@ -254,17 +248,16 @@ func TestRebootRequestUsesItsOwnSubresource(t *testing.T) {
 		metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 	require.NoError(t, err, "dry run")
 	require.Equal(t, "h2", preview.Status.Hash, "dry run")
-	require.Nil(t, m.read(t, machine.Name).Status.Reboot, "dry run")
+	require.Nil(t, m.read(t, machine.Name).Status.Operation, "dry run")
 
 	answer, err := operator.RequestReboot(t.Context(), machine.Name, request(machine.Name, "h2"), metav1.CreateOptions{})
 	require.NoError(t, err)
 	now := m.read(t, machine.Name)
-	have := now.Status.Reboot
+	have := now.Status.Operation
 	require.NotNil(t, have)
-	assert.Equal(t, "h2", have.Hash)
+	assert.Equal(t, "h2", have.ConfigHash())
 	assert.Equal(t, "operator."+m.namespace, have.RequestedBy)
-	assert.True(t, have.RequestedAt.Equal(answer.Status.RequestedAt), "%+v, %+v", have, answer)
-	require.Nil(t, have.IntendedAt)
+	assert.Equal(t, have.ID, answer.Status.OperationID)
 	assert.Equal(t, "h2", answer.Status.Hash)
 	assert.Equal(t, machine.Name, answer.Name)
 	assert.Equal(t, machine.Generation, now.Generation, "it has changed otherwise")
@@ -273,8 +266,8 @@ func TestRebootRequestUsesItsOwnSubresource(t *testing.T) {
 	// A repeated request by another user does not change the first one.
 	again, err := m.admin.RequestReboot(t.Context(), machine.Name, request("", ""), metav1.CreateOptions{})
 	require.NoError(t, err, "again")
-	assert.True(t, again.Status.RequestedAt.Equal(answer.Status.RequestedAt), "again: %+v", again)
-	assert.Equal(t, toJSON(now.Status.Reboot), toJSON(m.read(t, machine.Name).Status.Reboot), "again")
+	assert.Equal(t, answer.Status.OperationID, again.Status.OperationID, "again")
+	assert.Equal(t, toJSON(now.Status.Operation), toJSON(m.read(t, machine.Name).Status.Operation), "again")
 }
 
 // Req: T-11, T-15, T-16, A-03
@@ -501,15 +494,14 @@ func TestApprovalRecordsDiskAndResetsOldStatus(t *testing.T) {
 	}
 	writeStatus(t, m.kind, m.namespace, machine.Name, fields{
 		"phase": "Running", "configHash": "h1", "configuration": fields{"hash": "h1", "appliedAt": "2026-01-01T00:00:00Z"},
-		"update": fields{"hash": "h2"}, "reboot": fields{"hash": "h2"}, "conditions": []any{back},
+		"pendingConfigHash": "h2", "conditions": []any{back},
 	})
 	now := approve(`{"diskSelector":null,"disk":"/dev/sda"}`)
 	status := now.Status
 	assert.Equal(t, v1alpha1.MachineApproved, status.Phase)
 	assert.Nil(t, status.Configuration)
 	assert.Empty(t, status.ConfigHash)
-	assert.Nil(t, status.Update)
-	assert.Nil(t, status.Reboot)
+	assert.Empty(t, status.PendingConfigHash)
 	assert.Empty(t, status.Conditions)
 	assert.NotNil(t, status.Hardware)
 }

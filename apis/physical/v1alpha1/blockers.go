@@ -16,6 +16,7 @@ const (
 	ReasonSafeStateUnknown  = "SafeStateUnknown"
 	ReasonNoRunToContinue   = "NoRunToContinue"
 	ReasonUnitDeleted       = "UnitDeleted"
+	ReasonMachineOperation  = "MachineOperation"
 	ReasonTooManyBlockers   = "TooManyBlockers"
 )
 

@@ -25,7 +25,9 @@ func (o *MachineOperation) Requested() bool {
 func (o *MachineOperation) Is(kind OperationType) bool { return o != nil && o.Type == kind }
 
 // In reports whether there is an operation, and it is in one of the steps.
-func (o *MachineOperation) In(steps ...OperationStep) bool { return o != nil && slices.Contains(steps, o.Step) }
+func (o *MachineOperation) In(steps ...OperationStep) bool {
+	return o != nil && slices.Contains(steps, o.Step)
+}
 
 // ConfigHash returns the hash of the configuration that the operation gives its machine, or "".
 func (o *MachineOperation) ConfigHash() string {

@@ -160,7 +160,7 @@ const (
 
 // Reasons of blockers and warnings. They also use Paused, WaitingForLock, WaitingForHealth, Updating and NotAnswering.
 const (
-	ReasonWaitingForDrain = "WaitingForDrain"
+	ReasonWaitingForDrain    = "WaitingForDrain"
 	ReasonUnitMoves          = "UnitMoves"
 	ReasonUnitNeedsMachine   = "UnitNeedsMachine"
 	ReasonHoldUnavailable    = "HoldUnavailable"

@@ -680,8 +680,8 @@ type RebootRequest struct {
 
 // RebootRequestSpec defines the requested reboot.
 type RebootRequestSpec struct {
-	// SHA-256 of the configuration to reboot into, from the machine's
-	// status.pendingConfigHash. Default: the waiting configuration, if any.
+	// SHA-256 of the configuration to reboot into: status.pendingConfigHash
+	// of the machine, or status.configHash to keep it. Default: the waiting one, if any.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=64

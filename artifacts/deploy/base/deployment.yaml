@@ -29,6 +29,10 @@ spec:
       - key: node-role.kubernetes.io/control-plane
         operator: Exists
         effect: NoSchedule
+      # The server closes its own Node with this taint when it drains it.
+      - key: fieldplane.dev/maintenance
+        operator: Exists
+        effect: NoSchedule
       priorityClassName: fieldplane-apiserver
       securityContext:
         runAsNonRoot: true

@@ -33,7 +33,7 @@ var (
 	})
 	openInEmptyCluster = slices.Concat(openMetadata, []string{
 		"spec.controlPlaneEndpoint", "spec.secretsRef", "spec.versionContract", "spec.kubernetesVersion", "spec.discovery",
-		"spec.paused", "spec.backup", "spec.upgrade.pauseBeforeNextMachine", "spec.upgrade.windows", "spec.upgrade.attempt",
+		"spec.paused", "spec.backup", "spec.upgrade.pauseBeforeNextMachine", "spec.upgrade.windows",
 	})
 
 	// The server sets these fields. newClaims guards managedFields, and RBAC guards the status.

@@ -103,7 +103,7 @@ func TestEveryTalosFieldIsGuardedUnlessListed(t *testing.T) {
 		})
 		walk("cluster without approved machines", &cluster.ObjectMeta, &cluster.Spec, slices.Concat(openMetadata, []string{
 			"Spec.ControlPlaneEndpoint", "Spec.SecretsRef", "Spec.VersionContract", "Spec.KubernetesVersion", "Spec.Discovery",
-			"Spec.Paused", "Spec.Backup", "Spec.Upgrade.PauseBeforeNextMachine", "Spec.Upgrade.Windows", "Spec.Upgrade.Attempt",
+			"Spec.Paused", "Spec.Backup", "Spec.Upgrade.PauseBeforeNextMachine", "Spec.Upgrade.Windows",
 		}), func() error {
 			return validateCluster(pluginWith(&recorder{}, pending()), storedCluster, cluster, "", false, "editor")
 		})

@@ -3,15 +3,15 @@ package machineconfig
 import (
 	"testing"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
 // Req: L-01
 func TestNewTargetMustFitUnfinishedUpgrade(t *testing.T) {
 	const former, target = "v1.35.2", "v1.36.1"
-	starting := func(p *plant) { p.control.Status.Update = &v1alpha1.MachineUpdate{IntendedAt: new(metav1.Now())} }
+	starting := func(p *plant) {
+		p.control.Status.Operation = &v1alpha1.MachineOperation{Step: v1alpha1.StepApplying, Change: &v1alpha1.MachineChange{}}
+	}
 	allRunTarget := func(p *plant) {
 		p.control.Status.KubernetesVersion = target
 		p.worker.Status.KubernetesVersion = target

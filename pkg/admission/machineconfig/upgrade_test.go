@@ -66,7 +66,6 @@ func TestPauseAndBackupNeedNoRendering(t *testing.T) {
 	})
 	assert.NoError(t, p.editCluster(t, func(spec *v1alpha1.TalosClusterSpec) {
 		spec.Upgrade.PauseBeforeNextMachine = true
-		spec.Upgrade.Attempt = 2
 		spec.Upgrade.Windows = []v1alpha1.MaintenanceWindow{{Start: "02:00"}}
 		spec.Backup = &v1alpha1.ClusterBackup{Keep: 3}
 	}))

@@ -222,7 +222,7 @@ func TestAdoptReportsMachinesThatAreNotAdopted(t *testing.T) {
 		conditions []metav1.Condition
 		code       int
 	}{
-		"maintenance mode": {[]metav1.Condition{{Type: v1alpha1.ConditionFingerprintMismatch, Status: "True"}}, terminal.ExitFailed},
+		"maintenance mode": {nil, terminal.ExitFailed},
 		"changed":          {[]metav1.Condition{configured, {Type: "Drifted", Status: "True", Message: "changed"}}, terminal.ExitFailed},
 		"no answer":        {[]metav1.Condition{{Type: configured.Type, Status: "False", Message: "no answer"}}, terminal.ExitUnfinished},
 		"has not read":     {[]metav1.Condition{configured}, terminal.ExitUnfinished},
@@ -231,6 +231,9 @@ func TestAdoptReportsMachinesThatAreNotAdopted(t *testing.T) {
 			t.Parallel()
 			s := adoptionSession(t, func(plan adoption.Plan) []runtime.Object {
 				plan.Machines[1].Status.Conditions = tc.conditions
+				if tc.conditions == nil {
+					plugintest.WithBlocker(v1alpha1.ReasonFingerprintMismatch, "")(plan.Machines[1])
+				}
 				return []runtime.Object{plan.Machines[1]}
 			}).Run(t, adoptArgs("--yes", "--timeout", "2s")...)
 			assert.Equal(t, tc.code, s.Code)

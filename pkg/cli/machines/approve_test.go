@@ -741,7 +741,7 @@ func TestOutputHasNoControlCharactersOfMachines(t *testing.T) {
 	runs := func(m *v1alpha1.TalosMachine) {
 		plugintest.WaitingForReboot(m)
 		m.Status.NodeName = evil
-		m.Status.Update.Hash = evil
+		m.Status.PendingConfigHash = evil
 		m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: ptr.To(metav1.NewTime(plugintest.Now()))}
 		for _, kind := range []string{v1alpha1.ConditionRebootRequired, v1alpha1.ConditionUpToDate} {
 			m.Status.Conditions = []metav1.Condition{{Type: kind, Status: metav1.ConditionTrue, Message: evil}}

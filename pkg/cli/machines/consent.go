@@ -130,7 +130,7 @@ func (c *consentCommand) run(ctx context.Context) error {
 func acceptedEffects(operation *v1alpha1.MachineOperation, consent v1alpha1.Consent) []string {
 	var accepted []string
 	if namespaces := strings.Join(consent.Namespaces, ", "); namespaces != "" {
-		if operation.Type != v1alpha1.OperationRestartAPIServer {
+		if operation.Type != v1alpha1.OperationConfigure {
 			accepted = append(accepted, "The server holds the active Units that need the machine, in these namespaces: "+namespaces+
 				". This includes Units that start later.")
 		}

@@ -20,7 +20,7 @@ const (
 	shownBlockers = 3
 )
 
-// Operation describes the upgrade, reboot, reset or replacement of a machine.
+// Operation describes the change, upgrade, reboot, reset or replacement of a machine.
 type Operation struct {
 	// Title is for example "Upgrade to Talos v1.13.9".
 	Title string
@@ -54,6 +54,9 @@ func OperationOf(machine *v1alpha1.TalosMachine) *Operation {
 	if stored.Upgrade != nil {
 		o.Title += " to Talos " + stored.Upgrade.TalosVersion
 	}
+	if stored.Type == v1alpha1.OperationConfigure {
+		o.Title = "Change of the configuration"
+	}
 	if o.AwaitsConsent {
 		o.Message = joinBlockers(stored.FinalBlockers())
 		o.Summary = joinBlockers(stored.Blockers)
@@ -65,6 +68,8 @@ func OperationOf(machine *v1alpha1.TalosMachine) *Operation {
 		o.Command = pluginCommand(machine.Namespace, "consent machine", machine.Name)
 	case o.Failed() && stored.Type == v1alpha1.OperationUpgrade:
 		o.Command = resumeCommand(machine.Namespace, machine.Spec.ClusterRef.Name)
+	case o.Failed() && stored.Type == v1alpha1.OperationConfigure:
+		o.Command = pluginCommand(machine.Namespace, "config machine", machine.Name)
 	case o.Failed():
 		o.Command = pluginCommand(machine.Namespace, strings.ToLower(string(stored.Type)), "machine", machine.Name)
 	}

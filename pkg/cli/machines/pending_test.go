@@ -81,9 +81,12 @@ func TestPendingShowsReasons(t *testing.T) {
 			want:    "renewed approval: back in maintenance mode",
 		},
 		{
-			name:    "new approval for another disk",
-			machine: with("InstallDiskChanged", func(m *v1alpha1.TalosMachine) { plugintest.ApproveAs(m, v1alpha1.RoleWorker) }),
-			want:    "another approval: InstallDiskChanged: because\uFFFD",
+			name: "new approval for another disk",
+			machine: with("", func(m *v1alpha1.TalosMachine) {
+				plugintest.ApproveAs(m, v1alpha1.RoleWorker)
+				plugintest.WithBlocker("InstallDiskChanged", "because\x1b")(m)
+			}),
+			want: "another approval: InstallDiskChanged: because\uFFFD",
 		},
 		{name: "hidden: approved", machine: with("", func(m *v1alpha1.TalosMachine) { plugintest.ApproveAs(m, v1alpha1.RoleWorker) })},
 		{name: "hidden: running", machine: with("SharesHardware", runs)},

@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -9,15 +10,14 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/printers"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-const rebootLong = `Reboot a machine to apply a configuration that waits for a reboot, with condition RebootRequired. The server never
-reboots a machine for a configuration without this command.
+const rebootLong = `Reboot a machine. If a configuration waits for a reboot, with condition RebootRequired, the machine gets it. The
+server never reboots a machine for a configuration without this command.
 
 The machine reboots only into the configuration that the command showed. It waits for the cluster's lock: one machine at a time,
 and only while the others are ready. A control plane of a cluster with fewer than three needs --accept-quorum-loss.
@@ -47,8 +47,8 @@ type rebootCommand struct {
 func newRebootCommand(env connection.Environment) *cobra.Command {
 	command := rebootCommand{Environment: env}
 	cmd := newMachineCommand(env, machineCommand{
-		name: "reboot", short: "Reboot a machine to apply its new configuration", long: rebootLong, example: rebootExample,
-		completes: rebootRequired,
+		name: "reboot", short: "Reboot a machine, into its new configuration if one waits", long: rebootLong, example: rebootExample,
+		completes: canReboot,
 		check:     command.check,
 		run: func(ctx context.Context, t connection.Target, machine string) error {
 			command.Target = t
@@ -59,20 +59,22 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
 	cmd.Flags().BoolVar(&command.acceptQuorumLoss, "accept-quorum-loss", false,
 		"Accept that etcd and the Kubernetes API are down meanwhile")
-	command.add(cmd, "the machine runs the new configuration", rebootTimeout)
+	command.add(cmd, "the machine is back and healthy", rebootTimeout)
 	return cmd
 }
 
-func rebootRequired(machine *v1alpha1.TalosMachine) bool {
-	update := machine.Status.Update
-	return v1alpha1.IsApproved(machine) && update != nil && update.RebootRequired && update.Hash != ""
+func canReboot(machine *v1alpha1.TalosMachine) bool {
+	runs := machine.Status.Phase == v1alpha1.MachineRunning && condition(machine, v1alpha1.ConditionBackInMaintenance) == nil
+	return v1alpha1.IsApproved(machine) && runs
 }
 
-// rebootPending reports whether a requested reboot is in progress or waits for the cluster's lock. A failed request, or one from before
-// the approval or the change, does not count.
+// rebootPending reports whether a requested reboot waits or is in progress, and gives the machine its waiting configuration, if any.
 func rebootPending(machine *v1alpha1.TalosMachine) bool {
-	failed := rebootOperation(machine) != nil && OperationOf(machine).Failed()
-	return v1alpha1.IsApproved(machine) && !failed && machine.RebootRequested()
+	operation := rebootOperation(machine)
+	if operation == nil || operation.Step == v1alpha1.StepFailed || !v1alpha1.IsApproved(machine) {
+		return false
+	}
+	return machine.Status.PendingConfigHash == "" || machine.Status.PendingConfigHash == operation.ConfigHash()
 }
 
 func (r rebootCommand) run(ctx context.Context) error {
@@ -81,7 +83,8 @@ func (r rebootCommand) run(ctx context.Context) error {
 		return err
 	}
 	printIdentity(r.Out, shown, r.Clock.Now())
-	hash := ptr.Deref(shown.Status.Update, v1alpha1.MachineUpdate{}).Hash
+	// Without a hash, the server would take a configuration that was not shown.
+	hash := cmp.Or(shown.Status.PendingConfigHash, shown.Status.ConfigHash)
 	addsConsent := r.acceptQuorumLoss && !consentOf(rebootOperation(shown)).AcceptQuorumLoss
 	if rebootPending(shown) && !addsConsent {
 		r.printPending(shown)
@@ -92,16 +95,16 @@ func (r rebootCommand) run(ctx context.Context) error {
 		fmt.Fprintf(r.Out, "Follow it with: kubectl -n %s get talosmachine %s --watch\n", r.Namespace, r.machine)
 		return nil
 	}
-	return r.follow(ctx, hash)
+	return r.follow(ctx, shown.Status.PendingConfigHash)
 }
 
 // printPending prints a reboot that a user has already requested.
 func (r rebootCommand) printPending(machine *v1alpha1.TalosMachine) {
 	r.printWaiting(machine)
-	stored := machine.Status.Reboot
+	operation := machine.Status.Operation
 	fmt.Fprintf(r.Out, "\n%s requested the reboot %s ago. Nothing to do.\n",
-		terminal.OrUnknown(stored.RequestedBy), terminal.Age(r.Clock.Now(), *stored.RequestedAt))
-	if rebootOperation(machine) != nil && !r.wait {
+		terminal.OrUnknown(operation.RequestedBy), terminal.Age(r.Clock.Now(), operation.CreatedAt))
+	if !r.wait {
 		printItems(r.Out, OperationOf(machine).progress().text)
 	}
 }
@@ -114,10 +117,6 @@ func (r rebootCommand) request(ctx context.Context, shown *v1alpha1.TalosMachine
 	preview, err := r.post(ctx, hash, metav1.DryRunAll)
 	if err != nil {
 		return err
-	}
-	// Without a hash, the server would take a configuration that was not shown.
-	if hash == "" {
-		return terminal.NewError("the machine changed after it was shown", "Nothing was written. Run the command again.")
 	}
 	r.printWaiting(shown)
 	printList(r.Out, "The reboot will wait:", v1alpha1.Messages(preview.Blockers)...)
@@ -151,65 +150,72 @@ func (r rebootCommand) post(ctx context.Context, hash string, dryRun ...string) 
 	return &response.Status, nil
 }
 
-// printWaiting prints the waiting configuration.
+// printWaiting prints what the reboot does.
 func (r rebootCommand) printWaiting(machine *v1alpha1.TalosMachine) {
-	update := machine.Status.Update
-	fmt.Fprint(r.Out, "\nWaiting for a reboot:\n")
-	table := printers.GetNewTabWriter(r.Out)
-	fmt.Fprintf(table, "  Configuration:\t%s\n", terminal.Clean(update.Hash))
-	if update.DetectedAt != nil {
-		fmt.Fprintf(table, "  Waits:\tfor %s\n", terminal.Age(r.Clock.Now(), *update.DetectedAt))
+	if machine.Status.PendingConfigHash == "" {
+		fmt.Fprint(r.Out, "\nNo change waits for a reboot. The machine keeps its configuration.\n")
+	} else {
+		r.printChange(machine)
 	}
-	if found := condition(machine, v1alpha1.ConditionRebootRequired); found != nil {
-		fmt.Fprintf(table, "  Why:\t%s\n", terminal.Clean(found.Message))
-	}
-	fmt.Fprintf(table, "  What changes:\tkubectl fieldplane -n %s config machine %s --diff\n", r.Namespace, r.machine)
-	_ = table.Flush()
-
 	fmt.Fprint(r.Out, "\nThe server drains the Node first. If an active Unit needs the machine, the reboot waits for it or for consent.\n")
 	if machine.Spec.Role == v1alpha1.RoleControlPlane {
 		fmt.Fprint(r.Out, "Warning: this is a control plane. Its etcd member and its Kubernetes API are down during the reboot.\n")
 	}
 }
 
-// follow waits until the machine runs the configuration.
+// printChange prints the waiting configuration.
+func (r rebootCommand) printChange(machine *v1alpha1.TalosMachine) {
+	fmt.Fprint(r.Out, "\nWaiting for a reboot:\n")
+	table := printers.GetNewTabWriter(r.Out)
+	fmt.Fprintf(table, "  Configuration:\t%s\n", terminal.Clean(machine.Status.PendingConfigHash))
+	if found := condition(machine, v1alpha1.ConditionRebootRequired); found != nil {
+		fmt.Fprintf(table, "  Waits:\tfor %s\n", terminal.Age(r.Clock.Now(), found.LastTransitionTime))
+		fmt.Fprintf(table, "  Why:\t%s\n", terminal.Clean(found.Message))
+	}
+	fmt.Fprintf(table, "  What changes:\tkubectl fieldplane -n %s config machine %s --diff\n", r.Namespace, r.machine)
+	_ = table.Flush()
+}
+
+// follow waits until the machine is back. hash is that of its new configuration, or "".
 func (r rebootCommand) follow(ctx context.Context, hash string) error {
+	done, unfinished := "runs the new configuration", "the machine does not run the new configuration"
+	if hash == "" {
+		done, unfinished = "is back", "the machine is not back"
+	}
+	begun := false
 	took, err := follower{
 		Environment: r.Environment, Target: r.Target, timeout: r.timeout,
 		request:    request{operation: "read the machine", namespace: r.Namespace, machine: r.machine},
-		unfinished: "the machine does not run the new configuration",
+		unfinished: unfinished,
 		advice: fmt.Sprintf("The reboot continues in the background. Check its status: kubectl -n %s get talosmachine %s -o yaml",
 			r.Namespace, r.machine),
-	}.followMachine(ctx, func(machine *v1alpha1.TalosMachine) progress { return r.progressOf(machine, hash) })
+	}.followMachine(ctx, func(machine *v1alpha1.TalosMachine) progress {
+		if operation := rebootOperation(machine); operation != nil {
+			begun = operation.Underway()
+		}
+		return r.progressOf(machine, hash, begun)
+	})
 	if err == nil {
-		fmt.Fprintf(r.Out, "%s runs the new configuration after %s.\n", resourceName(r.machine), took)
+		fmt.Fprintf(r.Out, "%s %s after %s.\n", resourceName(r.machine), done, took)
 	}
 	return err
 }
 
-// progressOf returns the current step of the reboot.
-func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string) progress {
-	const retryAdvice = "Run the command again to see what waits now."
+// progressOf returns the current step of the reboot. begun is true if it was underway when the command last saw it.
+func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string, begun bool) progress {
 	fail := func(problem, advice string) progress { return progress{failure: terminal.NewError(problem, advice)} }
-	rebootRequest := machine.Status.Reboot
-	update := machine.Status.Update
 	operation := rebootOperation(machine)
+	reached := begun
+	if hash != "" {
+		reached = machine.Status.ConfigHash == hash
+	}
 	switch {
-	case rebootRequest != nil && rebootRequest.Hash == hash && rebootRequest.CompletedAt != nil:
-		// The operation ends when the Node takes pods again.
-		return progress{done: !operation.Underway(), text: "Rebooting: waiting for the Node"}
 	case !v1alpha1.IsApproved(machine):
 		return fail("the machine is no longer approved", fmt.Sprintf("List machines with: kubectl fieldplane -n %s pending", r.Namespace))
-	case rebootRequest == nil || rebootRequest.Hash != hash:
-		return fail("the reboot request was replaced or withdrawn", retryAdvice)
-	case operation != nil && operation.Step == v1alpha1.StepFailed:
-		return OperationOf(machine).progress()
-	case update == nil || update.Hash != hash:
-		return fail("another configuration waits now", retryAdvice)
-	case !rebootPending(machine):
-		return fail("the reboot did not happen"+upToDateMessage(machine), retryAdvice)
+	case operation == nil && reached && !machine.Status.Operation.Removes():
+		return progress{done: true}
 	case operation == nil:
-		return progress{text: string(v1alpha1.StepWaiting) + upToDateMessage(machine)}
+		return fail("the reboot was replaced or cancelled"+upToDateMessage(machine), "Run the command again to see what waits now.")
 	case operation.BlockedBy(v1alpha1.ReasonQuorumLoss):
 		return fail("the reboot waits, because etcd would lose its quorum", quorumAdvice)
 	default:
@@ -228,14 +234,13 @@ func rebootOperation(machine *v1alpha1.TalosMachine) *v1alpha1.MachineOperation 
 // upToDateMessage returns the reason why the machine does not run the configuration yet.
 func upToDateMessage(machine *v1alpha1.TalosMachine) string {
 	found := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionUpToDate)
-	// The condition RebootRequired stays until the controller sees the request.
-	if found == nil || found.Status == metav1.ConditionTrue || found.Message == "" || found.Reason == v1alpha1.ConditionRebootRequired {
+	if found == nil || found.Status == metav1.ConditionTrue || found.Message == "" {
 		return ""
 	}
 	return ": " + terminal.Clean(found.Message)
 }
 
-// Reboot requests the reboot for which a machine waits, as the command does.
+// Reboot requests the reboot of a machine, as the command does.
 func Reboot(ctx context.Context, env connection.Environment, t connection.Target, machine string) error {
 	env.Terminal = env.Silent()
 	return rebootCommand{Environment: env, Target: t, machine: machine, yes: true}.run(ctx)

@@ -87,23 +87,11 @@ func TestRebootShowsTheDryRunOfTheServer(t *testing.T) {
 
 // Req: T-18a
 func TestRebootWaitsForNewConfiguration(t *testing.T) {
-	intended := func(r *v1alpha1.MachineRebootStatus) { r.IntendedAt = ptr.To(metav1.NewTime(plugintest.Now())) }
 	in := func(step v1alpha1.OperationStep, edits ...func(*v1alpha1.MachineOperation)) func(*v1alpha1.TalosMachine) {
-		return func(m *v1alpha1.TalosMachine) {
-			plugintest.RebootAsked()(m)
-			plugintest.InOperation(v1alpha1.OperationReboot, step, edits...)(m)
-		}
+		return plugintest.InOperation(v1alpha1.OperationReboot, step, edits...)
 	}
-	rebooting := func(m *v1alpha1.TalosMachine) {
-		in(v1alpha1.StepRebooting)(m)
-		plugintest.RebootAsked(intended)(m)
-		m.Status.Update.IntendedAt = ptr.To(metav1.NewTime(plugintest.Now()))
-	}
-	completed := func(r *v1alpha1.MachineRebootStatus) { r.CompletedAt = ptr.To(metav1.NewTime(plugintest.Now())) }
-	finished := func(m *v1alpha1.TalosMachine) {
-		plugintest.RebootAsked(intended, completed)(m)
-		m.Status.Operation = nil
-	}
+	rebooting := in(v1alpha1.StepRebooting)
+	finished := plugintest.Rebooted
 	withoutQuorum := func(o *v1alpha1.MachineOperation) {
 		o.Assessment = needing(v1alpha1.Consent{AcceptQuorumLoss: true}, v1alpha1.ReasonQuorumLoss)
 	}
@@ -118,10 +106,8 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 		{
 			name:  "progress is shown",
 			first: in(v1alpha1.StepWaiting),
-			then: []func(*v1alpha1.TalosMachine){
-				in(v1alpha1.StepDraining), rebooting, plugintest.RebootAsked(intended, completed), finished,
-			},
-			lines: []string{"0s  Waiting\n0s  Draining\n1s  Rebooting\n1s  Rebooting: waiting for the Node\n"},
+			then:  []func(*v1alpha1.TalosMachine){in(v1alpha1.StepDraining), rebooting, finished},
+			lines: []string{"0s  Waiting\n0s  Draining\n1s  Rebooting\n"},
 		},
 		{
 			name:  "a Unit needs the machine",
@@ -146,30 +132,6 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 			what:  "Reboot failed: pod db-0 does not leave",
 			todo:  "kubectl fieldplane -n site-a reboot machine 4c4c",
 		},
-		{name: "reason for the wait is shown",
-			first: func(m *v1alpha1.TalosMachine) {
-				plugintest.RebootAsked()(m)
-				m.Status.Conditions = append(m.Status.Conditions, metav1.Condition{
-					Type: v1alpha1.ConditionUpToDate, Status: metav1.ConditionFalse, Message: "mixer-2 is not ready\x1b",
-				})
-			},
-			then:  []func(*v1alpha1.TalosMachine){plugintest.RebootAsked(intended, completed)},
-			lines: []string{"0s  Waiting: mixer-2 is not ready\uFFFD\n"}},
-		{name: "no advice to repeat before the request is processed",
-			first: func(m *v1alpha1.TalosMachine) {
-				plugintest.RebootAsked()(m)
-				m.Status.Conditions = append(m.Status.Conditions, metav1.Condition{
-					Type: v1alpha1.ConditionUpToDate, Status: metav1.ConditionFalse, Reason: "RebootRequired", Message: "ask for it",
-				})
-			},
-			then:  []func(*v1alpha1.TalosMachine){plugintest.RebootAsked(intended, completed)},
-			lines: []string{"0s  Waiting\n"}},
-		{name: "reboot fails", first: rebooting, then: []func(*v1alpha1.TalosMachine){func(m *v1alpha1.TalosMachine) {
-			m.Status.Update.IntendedAt = nil
-			m.Status.Conditions = append(m.Status.Conditions, metav1.Condition{
-				Type: v1alpha1.ConditionUpToDate, Status: metav1.ConditionFalse, Message: "look at its console",
-			})
-		}}, what: "the reboot did not happen: look at its console", todo: "Run the command again"},
 		{
 			name:  "timeout",
 			first: rebooting,
@@ -178,24 +140,17 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 			lines: []string{"0s  Rebooting\n60s  Rebooting\n2m  Rebooting\n"},
 		},
 		{
-			name:  "another configuration is pending",
-			first: plugintest.RebootAsked(),
-			then:  []func(*v1alpha1.TalosMachine){func(m *v1alpha1.TalosMachine) { m.Status.Update.Hash = "other" }},
-			what:  "another configuration waits now",
-			todo:  "Run the command again",
-		},
-		{
 			name:  "approval withdrawn",
-			first: plugintest.RebootAsked(),
+			first: in(v1alpha1.StepWaiting),
 			then:  []func(*v1alpha1.TalosMachine){func(m *v1alpha1.TalosMachine) { m.Spec.Approved = ptr.To(false) }},
 			what:  "is no longer approved",
 			todo:  "pending",
 		},
 		{
 			name:  "request removed",
-			first: plugintest.RebootAsked(),
-			then:  []func(*v1alpha1.TalosMachine){func(m *v1alpha1.TalosMachine) { m.Status.Reboot = nil }},
-			what:  "replaced or withdrawn",
+			first: in(v1alpha1.StepWaiting),
+			then:  []func(*v1alpha1.TalosMachine){func(m *v1alpha1.TalosMachine) { m.Status.Operation = nil }},
+			what:  "replaced or cancelled",
 			todo:  "Run the command again",
 		},
 	} {
@@ -234,28 +189,25 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 
 // Req: T-18a
 func TestRebootIsRequestedOnce(t *testing.T) {
-	at := func(ago time.Duration) *metav1.Time { return ptr.To(metav1.NewTime(plugintest.Now().Add(-ago))) }
 	for _, test := range []struct {
 		name  string
-		edit  func(*v1alpha1.TalosMachine)
+		step  v1alpha1.OperationStep
+		hash  string
 		again bool
 	}{
-		{"request is queued", func(*v1alpha1.TalosMachine) {}, false},
-		{"machine is rebooting", func(m *v1alpha1.TalosMachine) {
-			m.Status.Update.IntendedAt = at(0)
-			m.Status.Reboot.IntendedAt = at(0)
-			m.Status.Update.RebootRequired = false
-		}, false},
-		{"new request after a failed reboot", func(m *v1alpha1.TalosMachine) { m.Status.Reboot.IntendedAt = at(0) }, true},
-		{"new request after a failed drain", plugintest.InOperation(v1alpha1.OperationReboot, v1alpha1.StepFailed), true},
-		{"new request after a new approval", func(m *v1alpha1.TalosMachine) { m.Status.Approval.ApprovedAt = *at(0) }, true},
-		{"new request after the change was repeated", func(m *v1alpha1.TalosMachine) { m.Status.Update.DetectedAt = at(0) }, true},
-		{"new request for another change", func(m *v1alpha1.TalosMachine) { m.Status.Reboot.Hash = "other" }, true},
-		{"new request after a completed reboot", func(m *v1alpha1.TalosMachine) { m.Status.Reboot.CompletedAt = at(0) }, true},
+		{"request is queued", v1alpha1.StepWaiting, plugintest.WaitingHash, false},
+		{"machine is rebooting", v1alpha1.StepRebooting, plugintest.WaitingHash, false},
+		{"new request after a failure", v1alpha1.StepFailed, plugintest.WaitingHash, true},
+		{"new request for another change", v1alpha1.StepWaiting, "other", true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(plugintest.PendingMachine(plugintest.WaitingForReboot, plugintest.RebootAsked(), test.edit),
-				plugintest.PlantCluster()).Run(t, "reboot", "machine", plugintest.UUID, "--yes").WantOK(t)
+			requested := plugintest.InOperation(v1alpha1.OperationReboot, test.step, func(o *v1alpha1.MachineOperation) {
+				o.CreatedAt = *plugintest.Ago(time.Minute)
+				o.RequestedBy = "alice"
+				o.Change = &v1alpha1.MachineChange{ConfigHash: test.hash}
+			})
+			s := newSession(plugintest.PendingMachine(plugintest.WaitingForReboot, requested), plugintest.PlantCluster()).
+				Run(t, "reboot", "machine", plugintest.UUID, "--yes").WantOK(t)
 			if test.again {
 				wantReboot(t, s)
 				return
@@ -266,31 +218,30 @@ func TestRebootIsRequestedOnce(t *testing.T) {
 	}
 }
 
+// The request names the running configuration, so a change that appears meanwhile is not applied.
+//
+// Req: L-11
+func TestPlainRebootKeepsTheConfiguration(t *testing.T) {
+	s := newSession(plugintest.PendingMachine(plugintest.WaitingForReboot, plugintest.Rebooted), plugintest.PlantCluster())
+	wantReboot(t, s.Run(t, "reboot", "machine", plugintest.UUID, "--yes").WantOK(t))
+	plugintest.WantContains(t, s.Out, "The machine keeps its configuration.")
+}
+
 // Req: T-18a
 func TestRebootRefuses(t *testing.T) {
 	for _, test := range []struct {
 		name       string
-		edit       func(*v1alpha1.TalosMachine)
 		args       []string
 		input      string
 		noTerminal bool
 		what, todo string
 	}{
-		{
-			name: "a change appears after the machine was read",
-			edit: func(m *v1alpha1.TalosMachine) { m.Status.Update = nil },
-			what: "changed after it was shown",
-			todo: "Run the command again",
-		},
 		{name: "no terminal and no --yes", noTerminal: true, input: "y\n", what: "nothing was rebooted: no terminal", todo: "--yes"},
 		{name: "answer no", input: "n\n", what: "the answer was not yes", todo: "nothing was written"},
 		{name: "invalid timeout", args: []string{"--wait", "--timeout", "-1s"}, what: "not a valid time", todo: "--wait"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			machine := plugintest.PendingMachine(plugintest.WaitingForReboot)
-			if test.edit != nil {
-				test.edit(machine)
-			}
 			s := newSession(machine, plugintest.PlantCluster())
 			s.Input = test.input
 			s.NoTerminal = test.noTerminal

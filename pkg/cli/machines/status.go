@@ -38,8 +38,8 @@ func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bo
 		waits = joinParts(operation.Title+" failed", operation.Message)
 	case operation.AwaitsConsent:
 		waits = joinParts("consent", operation.Title, operation.Summary)
-	case machine.Status.Operation.Underway() || machine.Status.Operation.Type != v1alpha1.OperationUpgrade:
-		// Machines that only wait for the lock in an upgrade would fill the table.
+	case machine.Status.Operation.Underway() || machine.Status.Operation.Requested():
+		// Machines that only wait for the lock in a rollout would fill the table.
 		rank = 3
 		waits = joinParts(operation.Title, string(operation.Step), operation.Message)
 	}

@@ -358,7 +358,8 @@ func adoptionBlocker(machine *v1alpha1.TalosMachine, readErr error) (blocker str
 	isConfigured := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionConfigured)
 	drifted := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionDrifted)
 	switch {
-	case condition(machine, v1alpha1.ConditionFingerprintMismatch) != nil, condition(machine, v1alpha1.ConditionBackInMaintenance) != nil:
+	case v1alpha1.FindBlocker(machine.Status.Blockers, v1alpha1.ReasonFingerprintMismatch) != nil,
+		condition(machine, v1alpha1.ConditionBackInMaintenance) != nil:
 		return "it is in maintenance mode", true
 	case isConfigured == nil:
 		return "the server has not contacted it yet", false

@@ -83,8 +83,8 @@ func newUpgradeCommand(env connection.Environment) *cobra.Command {
 	}, u.check, u.pause)
 	resume := u.subcommand(&cobra.Command{
 		Use: "resume cluster CLUSTER", Short: "Continue an upgrade that is paused or has failed",
-		Long: "Continue an upgrade. The command clears spec.upgrade.pauseBeforeNextMachine. After a failure it also increases\n" +
-			"spec.upgrade.attempt, so that the server repeats the failed step.",
+		Long: "Continue an upgrade. The command clears spec.upgrade.pauseBeforeNextMachine. The end of a pause also makes\n" +
+			"the server repeat a failed step. So after a failure, the command first sets that field.",
 		Example: "  # Continue the upgrade\n  kubectl fieldplane upgrade resume cluster plant",
 	}, u.check, u.resume)
 	for _, cmd := range []*cobra.Command{start, status, resume} {
@@ -266,7 +266,7 @@ func (u *upgradeCommand) pause(ctx context.Context) error {
 		fmt.Fprintf(u.Out, "Upgrades of %s are already paused. Nothing to do.\n", u.resourceName())
 		return nil
 	}
-	if err := u.patch(ctx, "pause the upgrade", map[string]any{"upgrade": map[string]any{"pauseBeforeNextMachine": true}}); err != nil {
+	if err := u.setPause(ctx, "pause the upgrade", true); err != nil {
 		return err
 	}
 	fmt.Fprintf(u.Out, "Upgrades of %s are paused. A machine that already reboots finishes.\nTo continue: %s\n",
@@ -275,33 +275,32 @@ func (u *upgradeCommand) pause(ctx context.Context) error {
 }
 
 func (u *upgradeCommand) resume(ctx context.Context) error {
-	machines, err := u.listMembers(ctx)
-	if err != nil {
-		return request{operation: "list machines", namespace: u.Namespace}.explain(err)
-	}
-	change := map[string]any{}
-	done := "continue"
-	if u.cluster.Spec.Upgrade.PauseBeforeNextMachine {
-		change["pauseBeforeNextMachine"] = nil
-	}
-	// The status of the cluster follows that of its machines with a delay.
-	machineFailed := slices.ContainsFunc(machines, func(machine v1alpha1.TalosMachine) bool {
-		operation := machine.Status.Operation
-		return operation != nil && operation.Type == v1alpha1.OperationUpgrade && operation.Step == v1alpha1.StepFailed
-	})
-	if machineFailed || slices.ContainsFunc(UpgradesOf(u.cluster), Upgrade.Failed) {
-		change["attempt"] = u.cluster.Spec.Upgrade.Attempt + 1
-		done = "continue. The server repeats the failed step"
-	}
-	if len(change) == 0 {
+	paused := u.cluster.Spec.Upgrade.PauseBeforeNextMachine
+	failed := slices.ContainsFunc(UpgradesOf(u.cluster), Upgrade.Failed)
+	if !paused && !failed {
 		fmt.Fprintf(u.Out, "Upgrades of %s are not paused, and none has failed. Nothing to do.\n", u.resourceName())
-	} else {
-		if err := u.patch(ctx, "resume the upgrade", map[string]any{"upgrade": change}); err != nil {
+		return u.finish(ctx, unfinishedVersions(u.cluster))
+	}
+	// Only the end of a pause ends a failure.
+	if !paused {
+		if err := u.setPause(ctx, "resume the upgrade", true); err != nil {
 			return err
 		}
-		fmt.Fprintf(u.Out, "Upgrades of %s %s.\n", u.resourceName(), done)
 	}
+	if err := u.setPause(ctx, "resume the upgrade", nil); err != nil {
+		return err
+	}
+	done := "continue"
+	if failed {
+		done = "continue. The server repeats the failed step"
+	}
+	fmt.Fprintf(u.Out, "Upgrades of %s %s.\n", u.resourceName(), done)
 	return u.finish(ctx, unfinishedVersions(u.cluster))
+}
+
+// setPause sets spec.upgrade.pauseBeforeNextMachine to true, or removes it for nil.
+func (u *upgradeCommand) setPause(ctx context.Context, operation string, value any) error {
+	return u.patch(ctx, operation, map[string]any{"upgrade": map[string]any{"pauseBeforeNextMachine": value}})
 }
 
 // patch merges a change into the spec of the cluster.

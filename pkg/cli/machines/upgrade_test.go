@@ -28,7 +28,6 @@ func talosUpgrade(phase v1alpha1.UpgradePhase, message string) func(*v1alpha1.Ta
 		c.Spec.Upgrade.TalosVersion = "v1.13.9"
 		c.Status.Upgrade = &v1alpha1.ClusterUpgradeStatus{Talos: &v1alpha1.UpgradeProgress{
 			Version: "v1.13.9", Phase: phase, MachineName: plugintest.UUID, Done: 3, Total: 8, Message: message,
-			Attempt: c.Spec.Upgrade.Attempt,
 		}}
 	}
 }
@@ -251,42 +250,29 @@ To continue:
 
 // Req: L-01
 func TestPauseAndResumeChangeOnlyWhatIsNeeded(t *testing.T) {
+	const pause, resume = `{"spec":{"upgrade":{"pauseBeforeNextMachine":true}}}`, `{"spec":{"upgrade":{"pauseBeforeNextMachine":null}}}`
 	paused := func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.PauseBeforeNextMachine = true }
 	failed := talosUpgrade(v1alpha1.UpgradeFailed, "")
-	failedIn := func(kind v1alpha1.OperationType) *v1alpha1.TalosMachine {
-		return member(plugintest.InOperation(kind, v1alpha1.StepFailed))
-	}
 	for _, test := range []struct {
 		name, verb string
 		cluster    *v1alpha1.TalosCluster
-		machine    *v1alpha1.TalosMachine
-		want       string
+		want       []string
 	}{
-		{"pause", "pause", oldCluster(), member(), `{"pauseBeforeNextMachine":true}`},
-		{"second pause", "pause", oldCluster(paused), member(), ""},
-		{"resume", "resume", oldCluster(paused), member(), `{"pauseBeforeNextMachine":null}`},
-		{"second resume", "resume", oldCluster(), member(), ""},
-		{"paused and failed", "resume", oldCluster(paused, failed), member(), `{"attempt":1,"pauseBeforeNextMachine":null}`},
-		{"only the machine shows the failure", "resume", oldCluster(), failedIn(v1alpha1.OperationUpgrade), `{"attempt":1}`},
-		{"a reset has failed", "resume", oldCluster(), failedIn(v1alpha1.OperationReset), ""},
+		{"pause", "pause", oldCluster(), []string{pause}},
+		{"second pause", "pause", oldCluster(paused), nil},
+		{"resume", "resume", oldCluster(paused), []string{resume}},
+		{"second resume", "resume", oldCluster(), nil},
+		{"paused and failed", "resume", oldCluster(paused, failed), []string{resume}},
+		{"failed", "resume", oldCluster(failed), []string{pause, resume}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := runUpgrade(t, newSession(test.cluster, test.machine), test.verb+" cluster plant").WantOK(t)
-			if test.want == "" {
+			s := runUpgrade(t, newSession(test.cluster, member()), test.verb+" cluster plant").WantOK(t)
+			if test.want == nil {
 				assert.Empty(t, stores(s))
 				assert.Contains(t, s.Out, "Nothing to do")
 				return
 			}
-			assert.Equal(t, []string{`{"spec":{"upgrade":` + test.want + `}}`}, stores(s))
+			assert.Equal(t, test.want, stores(s))
 		})
 	}
-}
-
-// Req: L-01
-func TestResumeIgnoresTheFormerFailure(t *testing.T) {
-	s := newSession(oldCluster(talosUpgrade(v1alpha1.UpgradeFailed, "first")))
-	s.ThenCluster(t, talosUpgrade(v1alpha1.UpgradeFailed, "second"))
-	runUpgrade(t, s, "resume cluster plant --wait")
-	assert.Equal(t, terminal.ExitUnfinished, s.Code)
-	assert.Contains(t, s.ErrOut, ": second\n")
 }

@@ -217,8 +217,8 @@ func (u *upgradeCommand) progressOf(ctx context.Context, cluster *v1alpha1.Talos
 		case !sameVersion(target.spec, target.version):
 			return progress{failure: terminal.NewUnfinished(terminal.Clean("the spec of the cluster no longer has "+title),
 				"See the current upgrade: "+pluginCommand(u.Namespace, "upgrade status cluster", cluster.Name))}
-		// The status still shows the former upgrade, or the failure before the last resume.
-		case i < 0, upgrades[i].Failed() && upgrades[i].Attempt < cluster.Spec.Upgrade.Attempt:
+		// The status still shows the former upgrade.
+		case i < 0:
 			texts = append(texts, title+": waiting for the server")
 		case upgrades[i].Phase != v1alpha1.UpgradeComplete:
 			current := u.progressOfUpgrade(ctx, upgrades[i])

@@ -30,12 +30,8 @@ func approvalReason(machine *v1alpha1.TalosMachine) string {
 	case condition(machine, v1alpha1.ConditionBackInMaintenance) != nil:
 		parts = append(parts, "renewed approval: back in maintenance mode")
 	case v1alpha1.IsApproved(machine):
-		for _, kind := range v1alpha1.ConditionsForApprovers() {
-			if found := condition(machine, kind); found != nil {
-				parts = append(parts, "another approval: "+kind+": "+found.Message)
-			}
-		}
-		return strings.Join(parts, "; ")
+		blocker := machine.BlockerForApprover()
+		return "another approval: " + blocker.Reason + ": " + blocker.Message
 	default:
 		parts = append(parts, "approval")
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
-// machines withdraws the approvals, reboots and operations that the snapshot has not completed. It returns the number of changed machines.
+// machines withdraws the approvals and operations that the snapshot has not completed. It returns the number of changed machines.
 func (p *Processor) machines(ctx context.Context, mark Mark) (int, error) {
 	var names []types.NamespacedName
 	options := metav1.ListOptions{Limit: page}
@@ -27,7 +27,7 @@ func (p *Processor) machines(ctx context.Context, mark Mark) (int, error) {
 			return 0, fmt.Errorf("talosmachines: %w", err)
 		}
 		for i := range list.Items {
-			if machine := &list.Items[i]; unacted(machine, mark) || unactedReboot(machine) || openOperation(machine) {
+			if machine := &list.Items[i]; unacted(machine, mark) || openOperation(machine) {
 				names = append(names, work.Key(machine))
 			}
 		}
@@ -47,13 +47,8 @@ func unacted(m *v1alpha1.TalosMachine, mark Mark) bool {
 	if m.Status.Configuration == nil || m.Status.Configuration.AppliedAt == nil {
 		return true
 	}
-	update := m.Status.Update
-	return update != nil && update.IntendedAt == nil && !update.RebootRequired
-}
-
-// unactedReboot reports whether a requested reboot has not begun.
-func unactedReboot(m *v1alpha1.TalosMachine) bool {
-	return m.Status.Reboot != nil && m.Status.Reboot.IntendedAt == nil && m.Status.Reboot.CompletedAt == nil
+	operation := m.Status.Operation
+	return operation.Is(v1alpha1.OperationConfigure) && operation.In(v1alpha1.StepWaiting, v1alpha1.StepChecking)
 }
 
 // openOperation reports whether an operation waits or is underway, or has consent that another attempt could use.
@@ -73,7 +68,7 @@ func stopOperation(status *v1alpha1.TalosMachineStatus, mark Mark, now metav1.Ti
 		return fmt.Sprintf("%s and the operation %s had not begun. It is void, and so is its consent", mark, operation.Type)
 	case operation.Underway():
 		operation.Message = fmt.Sprintf("%s and the operation %s was in step %s. Check the machine and its Node, which may be cordoned. "+
-			"Then request it again, or raise spec.upgrade.attempt for an upgrade", mark, operation.Type, operation.Step)
+			"Then request it again, or resume the upgrade", mark, operation.Type, operation.Step)
 		operation.Step = v1alpha1.StepFailed
 		operation.StepStartedAt = &now
 		return operation.Message
@@ -104,17 +99,12 @@ func (p *Processor) takeBack(ctx context.Context, name types.NamespacedName, mar
 		return false, err
 	}
 	lapsed := unacted(stored, mark)
-	reboot := unactedReboot(stored)
-	if !lapsed && !reboot && !openOperation(stored) {
+	if !lapsed && !openOperation(stored) {
 		return false, nil
 	}
 
 	desired := stored.DeepCopy()
 	var message string
-	if reboot {
-		desired.Status.Reboot = nil
-		message = mark.String() + " and the reboot that " + stored.Status.Reboot.RequestedBy + " requested had not begun. Request it again"
-	}
 	if openOperation(stored) {
 		message = stopOperation(&desired.Status, mark, metav1.NewTime(p.Clock.Now()))
 	}

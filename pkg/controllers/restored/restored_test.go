@@ -216,7 +216,7 @@ func TestCrashDuringRestoreIsRepeated(t *testing.T) {
 			unitIn(physical.UnitHeld, func(u *physical.Unit) { u.Name = "mixer" }),
 			approved("machine-1"),
 			approved("machine-2", configured, func(m *talos.TalosMachine) {
-				m.Status.Reboot = &talos.MachineRebootStatus{RequestedBy: "ada"}
+				m.Status.Operation = &talos.MachineOperation{Type: talos.OperationReboot, Step: talos.StepWaiting}
 			}),
 		)
 	}
@@ -253,7 +253,7 @@ func TestCrashDuringRestoreIsRepeated(t *testing.T) {
 			assert.True(t, meta.IsStatusConditionTrue(m.Status.Conditions, talos.ConditionApprovalLapsed), m)
 			m = w.machine(t, "machine-2")
 			assert.True(t, *m.Spec.Approved, m)
-			assert.Nil(t, m.Status.Reboot)
+			assert.Nil(t, m.Status.Operation)
 			assert.Equal(t, 1, w.marks.removed)
 		})
 	}
@@ -362,7 +362,7 @@ func TestUnusedApprovalsAreWithdrawn(t *testing.T) {
 		name    string
 		machine *talos.TalosMachine
 		lapses  bool
-		// forgets: the requested reboot is removed.
+		// forgets: the operation is removed.
 		forgets bool
 		// since: the object was written after the restore.
 		since bool
@@ -374,21 +374,18 @@ func TestUnusedApprovalsAreWithdrawn(t *testing.T) {
 		}), lapses: true, says: "its configuration had not been sent"},
 		{name: "configured", machine: approved("m", configured)},
 		{name: "configured, change pending", machine: approved("m", configured, func(m *talos.TalosMachine) {
-			m.Status.Update = &talos.MachineUpdate{Hash: "h2", DetectedAt: &earlier}
-		}), lapses: true, says: "a change of its configuration had not been sent"},
+			m.Status.Operation = &talos.MachineOperation{Type: talos.OperationConfigure, Step: talos.StepWaiting}
+		}), lapses: true, forgets: true, says: "a change of its configuration had not been sent"},
 		{name: "configured, change needs a reboot, none requested", machine: approved("m", configured, func(m *talos.TalosMachine) {
-			m.Status.Update = &talos.MachineUpdate{Hash: "h2", RebootRequired: true}
+			m.Status.PendingConfigHash = "h2"
 		})},
 		{name: "configured, change possibly sent", machine: approved("m", configured, func(m *talos.TalosMachine) {
-			m.Status.Update = &talos.MachineUpdate{Hash: "h2", IntendedAt: &earlier}
-		})},
+			m.Status.Operation = &talos.MachineOperation{Type: talos.OperationConfigure, Step: talos.StepApplying}
+		}), says: "the operation Configure was in step Applying"},
 		{name: "reboot requested", machine: approved("m", configured, func(m *talos.TalosMachine) {
-			m.Status.Update = &talos.MachineUpdate{Hash: "h2", RebootRequired: true}
-			m.Status.Reboot = &talos.MachineRebootStatus{Hash: "h2", RequestedBy: "bo", RequestedAt: &earlier}
-		}), forgets: true, says: "the reboot that bo requested"},
-		{name: "reboot started", machine: approved("m", configured, func(m *talos.TalosMachine) {
-			m.Status.Reboot = &talos.MachineRebootStatus{Hash: "h2", RequestedBy: "bo", RequestedAt: &earlier, IntendedAt: &earlier}
-		})},
+			m.Status.PendingConfigHash = "h2"
+			m.Status.Operation = &talos.MachineOperation{Type: talos.OperationReboot, Step: talos.StepWaiting}
+		}), forgets: true, says: "the operation Reboot had not begun"},
 		{name: "not approved", machine: approved("m", func(m *talos.TalosMachine) { m.Spec.Approved = nil })},
 		{name: "approved after the restore", machine: approved("m", func(m *talos.TalosMachine) {
 			m.Status.Approval.ApprovedAt = metav1.NewTime(now)
@@ -419,7 +416,7 @@ func TestUnusedApprovalsAreWithdrawn(t *testing.T) {
 				assert.Contains(t, condition.Message, tc.says)
 				assert.Contains(t, condition.Message, "the approval of ada (2026-02-28T12:00:05Z) is void")
 			}
-			assert.Equal(t, tc.forgets, tc.machine.Status.Reboot != nil && got.Status.Reboot == nil, "have reboot %+v", got.Status.Reboot)
+			assert.Equal(t, tc.forgets, tc.machine.Status.Operation != nil && got.Status.Operation == nil)
 			assert.Equal(t, tc.says != "", len(events) == 1)
 			if len(events) == 1 {
 				assert.Contains(t, events[0], tc.says)

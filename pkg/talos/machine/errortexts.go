@@ -35,7 +35,9 @@ func etcdRefusesUpgrade(err error) bool { return etcdRefusal.MatchString(client.
 func isOnlyMember(err error) bool { return onlyMember.MatchString(client.Status(err).Message()) }
 
 // isMissingFile reports whether a node lacks a file or a directory.
-func isMissingFile(err error) bool { return strings.Contains(client.Status(err).Message(), "no such file or directory") }
+func isMissingFile(err error) bool {
+	return strings.Contains(client.Status(err).Message(), "no such file or directory")
+}
 
 // installerProblem is why a node could not pull or start an installer image.
 type installerProblem struct {

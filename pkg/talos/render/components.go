@@ -142,7 +142,8 @@ func ValidateRetarget(cluster *v1alpha1.TalosCluster, to string, machines []*v1a
 	}
 	// The status of such a machine does not show the new API server yet.
 	for _, machine := range machines {
-		if update := machine.Status.Update; machine.Spec.Role == v1alpha1.RoleControlPlane && update != nil && update.IntendedAt != nil {
+		operation := machine.Status.Operation
+		if machine.Spec.Role == v1alpha1.RoleControlPlane && operation.Underway() && operation.Change != nil {
 			return fmt.Errorf("must not have a lower minor version than %s while TalosMachine %s starts that API server. "+
 				"You can go back if this step fails", versions.APIServer, machine.Name)
 		}

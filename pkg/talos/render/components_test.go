@@ -74,7 +74,7 @@ func TestSourceHashChangesWithEverySource(t *testing.T) {
 	}
 
 	in := base()
-	in.Cluster.Spec.Upgrade.Attempt = 1
+	in.Cluster.Spec.Upgrade.PauseBeforeNextMachine = true
 	in.Machine.Spec.Endpoint = "192.0.2.9"
 	assert.Equal(t, stored, SourceHash(in), "fields that are not rendered")
 }

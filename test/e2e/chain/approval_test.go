@@ -116,7 +116,7 @@ func TestUnexpectedMachineGetsNoConfiguration(t *testing.T) {
 				spec.Trust = v1alpha1.NewFingerprintTrust(test.fingerprint)
 			})
 			m := c.waitForConfigured(t, names[name], "False "+test.reason)
-			assert.Equal(t, "True "+test.reason, condition(m.Status.Conditions, test.reason))
+			assert.NotNil(t, v1alpha1.FindBlocker(m.Status.Blockers, test.reason))
 			assert.Nil(t, m.Status.Configuration)
 			assert.Equal(t, v1alpha1.MachineFailed, m.Status.Phase)
 			harness.Within(onlineLimit).Until(t, func() string {
@@ -171,7 +171,8 @@ func TestBundleMustBeInServersNamespace(t *testing.T) {
 	expect := func(reason string) {
 		t.Helper()
 		m := c.waitForConfigured(t, name, "False "+reason)
-		assert.Equal(t, "True "+reason, condition(m.Status.Conditions, reason))
+		assert.NotNil(t, v1alpha1.FindBlocker(m.Status.Blockers, reason))
+		assert.Equal(t, reason == "BundleNotForThisCluster", condition(m.Status.Conditions, "BundleNotForThisCluster") != "")
 		assert.Contains(t, fmt.Sprint(m.Status.Conditions), installation.Namespace+"/"+c.secretName(),
 			"the conditions do not say which Secret is missing")
 		expectNoConfiguration(t, node)
@@ -186,9 +187,7 @@ func TestBundleMustBeInServersNamespace(t *testing.T) {
 
 	c.withBundle(t, secretsBundle())
 	m := c.waitForApplied(t, name)
-	for _, gone := range []string{"BundleNotFound", "BundleNotForThisCluster", "BundleInvalid"} {
-		assert.Empty(t, condition(m.Status.Conditions, gone), "a stale %s is left", gone)
-	}
+	assert.Nil(t, v1alpha1.FindBlocker(m.Status.Blockers, "BundleInvalid"))
 	expectOneConfiguration(t, node, v1alpha1.RoleWorker)
 }
 

@@ -47,7 +47,7 @@ func TestDeclaredRangeBecomesRunningCluster(t *testing.T) {
 		assert.Equal(t, hashOf(f.node(name)), m.Status.ConfigHash, name)
 		assert.Equal(t, m.Status.ConfigHash, m.Status.Configuration.Hash, name)
 		for kind, want := range map[string]string{
-			"Drifted": "False AsSent", "RebootRequired": "False NotRequired", "BackInMaintenance": "", "IdentityMismatch": "",
+			"Drifted": "False AsSent", "RebootRequired": "False NotRequired", "BackInMaintenance": "",
 		} {
 			assert.Equal(t, want, condition(m.Status.Conditions, kind), "%s: %s", name, kind)
 		}
@@ -105,11 +105,9 @@ func TestUnreachableMachineIsNotReadyUntilItReturns(t *testing.T) {
 	// Another machine of the cluster answers at its address.
 	require.NoError(t, f.plant.Swap("control", "worker"))
 	f.wake(t)
-	m = f.waitForCondition(t, changeLimit, "worker", "IdentityMismatch", "True IdentityMismatch")
-	assert.Contains(t, []string{"Unknown IdentityMismatch"}, condition(m.Status.Conditions, "Ready"))
+	f.waitForCondition(t, changeLimit, "worker", "Ready", "Unknown IdentityMismatch")
 	require.NoError(t, f.plant.Swap("control", "worker"))
 	f.wake(t)
-	f.waitForCondition(t, changeLimit, "worker", "IdentityMismatch", "")
 	f.waitForRunning(t, "worker")
 	sentOnce(t, f.node("worker"), v1alpha1.RoleWorker)
 	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)

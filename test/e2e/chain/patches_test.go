@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/installation"
 )
@@ -71,6 +72,10 @@ func TestEditorCannotSelectOrReadPatches(t *testing.T) {
 	assert.ErrorContains(t, err, "it selects patches")
 	_, err = f.machines.Patch(t.Context(), f.uuid("worker"), types.MergePatchType, label, metav1.PatchOptions{})
 	require.NoError(t, err)
+	// containerd reads its credentials only at its start.
+	f.waitForCondition(t, changeLimit, "worker", "RebootRequired", "True RebootRequired")
+	mustPlugin(t, "reboot", "machine", f.uuid("worker"), "-n", f.namespace, "--yes")
+	f.skipDrain(t, "worker")
 	f.waitForChange(t, "worker", password)
 	assert.NotContains(t, string(f.node("control").Configuration()), password)
 
@@ -109,6 +114,9 @@ func TestMistypedKubernetesVersionIsCorrected(t *testing.T) {
 	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
 
 	f.editCluster(t, `{"kubernetesVersion":"v1.36.3"}`)
-	waitForStep("ControllerManagers", v1alpha1.UpgradeRunning)
-	assert.Equal(t, "v1.36.3", f.get(t, "control").Status.KubernetesVersion)
+	// These machines have no Kubernetes API that could show the new pod, so the step cannot end.
+	f.waitForMachine(t, changeLimit, "control", func(m *v1alpha1.TalosMachine) string {
+		return testkit.Unless(m.Status.KubernetesVersion == "v1.36.3", "runs Kubernetes %s", m.Status.KubernetesVersion)
+	})
+	waitForStep("APIServers", v1alpha1.UpgradeRunning)
 }

@@ -60,7 +60,7 @@ func TestRefusedConfigurationIsNotSentAgain(t *testing.T) {
 	f.approveAs(t, "strict", v1alpha1.RoleWorker)
 	m := f.waitForConfigured(t, f.uuid("strict"), "False Refused")
 	assert.Equal(t, v1alpha1.MachineFailed, m.Status.Phase)
-	assert.Equal(t, "True Refused", condition(m.Status.Conditions, "ConfigurationRefused"))
+	assert.NotNil(t, v1alpha1.FindBlocker(m.Status.Blockers, v1alpha1.ReasonRefused))
 	waitForEvent(t, f.namespace, "TalosMachine", m.Name, corev1.EventTypeWarning, "Refused")
 
 	// Later events do not send the same configuration again.
@@ -74,7 +74,7 @@ func TestRefusedConfigurationIsNotSentAgain(t *testing.T) {
 	f.heal(t, "strict")
 	f.edit(t, "strict", `{"nodeLabels":{"line":"mixing"}}`)
 	m = f.waitForApplied(t, m.Name)
-	assert.Empty(t, condition(m.Status.Conditions, "ConfigurationRefused"), "a stale refusal is left")
+	assert.Nil(t, v1alpha1.FindBlocker(m.Status.Blockers, v1alpha1.ReasonRefused), "a stale refusal is left")
 	got = sent(f.node("strict"))
 	require.Len(t, got, 2)
 	assert.True(t, got[1].Accepted)

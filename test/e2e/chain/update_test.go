@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
@@ -38,7 +39,7 @@ func (o *rollout) seen() (most int, order []string) {
 	holders := map[string]bool{}
 	for _, version := range o.machines.All() {
 		name := o.names[version.Object.Name]
-		if update := version.Object.Status.Update; update == nil || update.IntendedAt == nil {
+		if !version.Object.Status.Operation.Underway() {
 			delete(holders, name)
 		} else if !holders[name] {
 			holders[name] = true
@@ -63,6 +64,19 @@ func (f fleet) waitForChange(t *testing.T, name, text string) *v1alpha1.TalosMac
 		}
 		return ""
 	})
+}
+
+// skipDrain waits until a reboot needs consent, and gives it. These machines have no Kubernetes API, so the server cannot drain them.
+func (f fleet) skipDrain(t *testing.T, name string) {
+	t.Helper()
+	f.waitForMachine(t, changeLimit, name, func(m *v1alpha1.TalosMachine) string {
+		if op := m.Status.Operation; op == nil || !op.BlockedBy(v1alpha1.ReasonDrainImpossible) {
+			return "the reboot does not wait for a drain"
+		}
+		return ""
+	})
+	f.expectNoReboot(t)
+	mustPlugin(t, "consent", "machine", f.uuid(name), "-n", f.namespace, "--skip-drain", "--yes")
 }
 
 // expectNoReboot fails the test if a node was rebooted.
@@ -146,11 +160,10 @@ func TestRebootWaitsForCommand(t *testing.T) {
 	f.edit(t, "worker", `{"configPatches":[{"inline":"machine:\n  udev:\n    rules:\n    - SUBSYSTEM==\"tty\"\n"}]}`)
 	m := f.waitForCondition(t, changeLimit, "worker", "RebootRequired", "True RebootRequired")
 	assert.Equal(t, "False RebootRequired", condition(m.Status.Conditions, "UpToDate"))
-	require.NotNil(t, m.Status.Update)
-	assert.True(t, m.Status.Update.RebootRequired)
-	assert.Nil(t, m.Status.Update.IntendedAt)
+	require.NotEmpty(t, m.Status.PendingConfigHash)
+	assert.Nil(t, m.Status.Operation)
 	waitForEvent(t, f.namespace, "TalosMachine", m.Name, corev1.EventTypeNormal, "RebootRequired")
-	// The server does not reboot the machine without a command. A command is refused if no reboot is required.
+	// The server does not reboot the machine without a command.
 	f.wake(t)
 	f.waitForSweep(t)
 	f.sweepAgain(t)
@@ -160,10 +173,8 @@ func TestRebootWaitsForCommand(t *testing.T) {
 	assert.Contains(t, output, `+`)
 	assert.Contains(t, output, "SUBSYSTEM")
 	_, err := f.machines.RequestReboot(t.Context(), m.Name,
-		&v1alpha1.RebootRequest{Spec: v1alpha1.RebootRequestSpec{Hash: m.Status.ConfigHash}}, metav1.CreateOptions{})
-	assert.Error(t, err, "a reboot into what runs already was accepted")
-	output, err = plugin(t, "reboot", "machine", f.uuid("control"), "-n", f.namespace, "--yes")
-	assert.Error(t, err, "a reboot into nothing was accepted: %s", output)
+		&v1alpha1.RebootRequest{Spec: v1alpha1.RebootRequestSpec{Hash: f.get(t, "control").Status.ConfigHash}}, metav1.CreateOptions{})
+	assert.Error(t, err, "a reboot into another configuration was accepted")
 
 	// The reboot also waits until the cluster is no longer paused.
 	f.editCluster(t, `{"paused":true}`)
@@ -173,23 +184,11 @@ func TestRebootWaitsForCommand(t *testing.T) {
 	f.expectNoReboot(t)
 	f.editCluster(t, `{"paused":false}`)
 
-	// These machines have no Kubernetes API, so the server cannot drain them.
-	f.waitForMachine(t, changeLimit, "worker", func(m *v1alpha1.TalosMachine) string {
-		if op := m.Status.Operation; op == nil || !op.BlockedBy(v1alpha1.ReasonDrainImpossible) {
-			return "the reboot does not wait for a drain"
-		}
-		return ""
-	})
-	f.expectNoReboot(t)
-	mustPlugin(t, "consent", "machine", m.Name, "-n", f.namespace, "--skip-drain", "--yes")
+	assert.Equal(t, "kubernetes-admin", f.get(t, "worker").Status.Operation.RequestedBy)
+	f.skipDrain(t, "worker")
 
 	m = f.waitForChange(t, "worker", "SUBSYSTEM")
-	r := m.Status.Reboot
-	require.NotNil(t, r)
-	assert.Equal(t, "kubernetes-admin", r.RequestedBy)
-	assert.Equal(t, m.Status.ConfigHash, r.Hash)
-	assert.NotNil(t, r.IntendedAt)
-	assert.NotNil(t, r.CompletedAt)
+	assert.Nil(t, m.Status.Operation)
 	assert.Equal(t, "False NotRequired", condition(m.Status.Conditions, "RebootRequired"))
 	f.wake(t)
 	f.waitForSweep(t)
@@ -254,8 +253,8 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 		require.NoError(t, f.plant.Patch(name, "machine:\n  nodeLabels:\n    changed: by-hand\n"))
 	}
 	// The message reports that a secret was changed, but does not show it.
-	require.NoError(t,
-		f.plant.Patch("control", "cluster:\n  secretboxEncryptionSecret: bm90LXRoZS1zZWNyZXQtb2YtdGhlLWJ1bmRsZS1hdC1hbGw=\n"))
+	const changeKey = "cluster:\n  secretboxEncryptionSecret: %s\n"
+	require.NoError(t, f.plant.Patch("control", fmt.Sprintf(changeKey, "bm90LXRoZS1zZWNyZXQtb2YtdGhlLWJ1bmRsZS1hdC1hbGw=")))
 	f.wake(t)
 	for _, name := range f.names {
 		m := f.waitForCondition(t, changeLimit, name, "Drifted", "True ChangedOnTheMachine")
@@ -297,6 +296,15 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
 	output = mustPlugin(t, "accept-drift", "machine", f.uuid("control"), "-n", f.namespace, "--yes")
 	assert.True(t, containsAll(output, "changed: by-hand", "line: mixing", "secretboxEncryptionSecret: '*** (another value)'"), output)
+	// With another key, the machine could not read the Secrets that it has written since.
+	f.waitForCondition(t, changeLimit, "control", "UpToDate", "False ChangeRefused")
+	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
+	bundle, err := render.ParseBundle(secretsBundle())
+	require.NoError(t, err)
+	require.NoError(t, f.plant.Patch("control", fmt.Sprintf(changeKey, bundle.Secrets.SecretboxEncryptionSecret)))
+	f.wake(t)
+	f.waitForCondition(t, changeLimit, "control", "UpToDate", "False DriftNotAccepted")
+	mustPlugin(t, "accept-drift", "machine", f.uuid("control"), "-n", f.namespace, "--yes")
 	f.waitForChange(t, "control", "line: mixing")
 	f.waitForCondition(t, changeLimit, "control", "Drifted", "False AsSent")
 	assert.NotContains(t, string(f.node("control").Configuration()), "by-hand", "what was changed by hand is still there")
@@ -314,9 +322,7 @@ func TestUnansweredChangeIsDetected(t *testing.T) {
 	got := sent(f.node("worker"))
 	require.Len(t, got, 2)
 	assert.True(t, got[1].Accepted)
-	if u := m.Status.Update; u != nil && u.AppliedAt == nil {
-		t.Errorf("the update is recorded as %+v", u)
-	}
+	assert.Nil(t, m.Status.Operation)
 	harness.Within(onlineLimit).Until(t, func() string {
 		if have := condition(f.get(t, "worker").Status.Conditions, "Drifted"); have != "False AsSent" {
 			return fmt.Sprintf("Drifted is %q", have)

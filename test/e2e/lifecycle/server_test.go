@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/installation"
 )
@@ -64,6 +65,7 @@ func (s *site) serverDeployment(machine string) *appsv1.Deployment {
 				ObjectMeta: metav1.ObjectMeta{Labels: labels},
 				Spec: corev1.PodSpec{
 					NodeSelector: map[string]string{corev1.LabelHostname: s.nodeName(machine)}, Containers: []corev1.Container{container},
+					Tolerations: []corev1.Toleration{{Key: v1alpha1.MaintenanceLabel, Operator: corev1.TolerationOpExists}},
 				},
 			},
 		},

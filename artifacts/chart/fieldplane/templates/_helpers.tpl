@@ -36,10 +36,13 @@ priorityClassName: {{ . }}
 nodeSelector:
   {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with .Values.tolerations }}
 tolerations:
+{{- with .Values.tolerations }}
 {{- toYaml . | nindent 0 }}
 {{- end }}
+- key: fieldplane.dev/maintenance
+  operator: Exists
+  effect: NoSchedule
 {{- with .Values.podSecurityContext }}
 securityContext:
   {{- toYaml . | nindent 2 }}

@@ -251,20 +251,22 @@ func WaitingForReboot(m *v1alpha1.TalosMachine) {
 	ApproveAs(m, v1alpha1.RoleWorker)
 	m.Status.Phase = v1alpha1.MachineRunning
 	m.Status.NodeName = "mixer-1"
-	m.Status.Update = &v1alpha1.MachineUpdate{
-		Hash: WaitingHash, RebootRequired: true, DetectedAt: ptr.To(metav1.NewTime(Now().Add(-7 * time.Minute))),
-	}
+	m.Status.PendingConfigHash = WaitingHash
 	WithCondition(v1alpha1.ConditionRebootRequired, "machine.install.extraKernelArgs changes")(m)
+	m.Status.Conditions[len(m.Status.Conditions)-1].LastTransitionTime = *Ago(7 * time.Minute)
 }
 
-func RebootAsked(edits ...func(*v1alpha1.MachineRebootStatus)) func(*v1alpha1.TalosMachine) {
+// Rebooted makes a machine run the configuration that has waited.
+func Rebooted(m *v1alpha1.TalosMachine) {
+	m.Status.ConfigHash = WaitingHash
+	m.Status.PendingConfigHash = ""
+	m.Status.Operation = nil
+}
+
+// WithBlocker gives a machine a blocker of its configuration.
+func WithBlocker(reason, message string) func(*v1alpha1.TalosMachine) {
 	return func(m *v1alpha1.TalosMachine) {
-		m.Status.Reboot = &v1alpha1.MachineRebootStatus{
-			RequestedAt: ptr.To(metav1.NewTime(Now().Add(-time.Minute))), RequestedBy: "alice", Hash: WaitingHash,
-		}
-		for _, edit := range edits {
-			edit(m.Status.Reboot)
-		}
+		m.Status.Blockers = append(m.Status.Blockers, v1alpha1.Blocker{Reason: reason, Message: message})
 	}
 }
 

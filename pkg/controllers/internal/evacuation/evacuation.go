@@ -16,6 +16,8 @@ type Plant interface {
 	On(node string) Usage
 	// Active returns all Units that are not at rest, sorted.
 	Active() []types.NamespacedName
+	// Settled reads the store, and reports whether no START waits, and On and Active show each Unit that has started.
+	Settled(ctx context.Context) (bool, error)
 	// Hold brings an active Unit to a state in which its outputs have their hold values. Call it until Unit.Safe is true.
 	// The reason is for operators.
 	Hold(ctx context.Context, unit types.NamespacedName, reason string) error

@@ -1,5 +1,5 @@
 // Package occupancy finds out what the Nodes of the host cluster do for the Units, and what keeps runtimes and probes from leaving one
-// without a hold (L-03). It reads only caches.
+// without a hold (L-03). Except for the last check of the Units, it reads only caches.
 package occupancy
 
 import (

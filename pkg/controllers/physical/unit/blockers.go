@@ -37,7 +37,7 @@ func (d *draft) blockers(command v1alpha1.UnitCommandName, measured []v1alpha1.U
 		all = d.safeStateBlockers()
 	}
 	if setsInMotion(d.unit, command) {
-		all = slices.Concat(all, d.unitBlockers(), d.moduleBlockers(), d.runtimeBlockers(), d.invalid, measured)
+		all = slices.Concat(all, d.unitBlockers(), d.outages, d.moduleBlockers(), d.runtimeBlockers(), d.invalid, measured)
 	}
 	var final, overridable []v1alpha1.UnitBlocker
 	for _, blocker := range all {

@@ -55,6 +55,9 @@ type Options struct {
 	ContactChanges *watch.Topic[types.NamespacedName]
 	// UnstoredChanges has the modules for which Evidence.Unstored has changed.
 	UnstoredChanges *watch.Topic[types.NamespacedName]
+	// Outages has the operations of machines that refuse a START, and OutageChanges the TalosClusters for which that has changed.
+	Outages       Outages
+	OutageChanges *watch.Topic[types.NamespacedName]
 	// Recorder writes Events into the host cluster.
 	Recorder record.EventRecorder
 	// Clock measures durations. Wall returns the time that is stored; users can set it.
@@ -75,6 +78,14 @@ type Evidence interface {
 	Unstored(module types.NamespacedName) bool
 	// Detected returns when the server learned of the stored failure of the module, or zero.
 	Detected(module types.NamespacedName) time.Time
+}
+
+// Outages finds the operations of machines in which a Unit must not start. occupancy.Outages implements it.
+type Outages interface {
+	// Blockers reads caches.
+	Blockers(unit types.NamespacedName) []v1alpha1.UnitBlocker
+	// LiveBlockers reads the store.
+	LiveBlockers(ctx context.Context, unit types.NamespacedName) ([]v1alpha1.UnitBlocker, error)
 }
 
 // Controller reconciles Units.
@@ -117,6 +128,7 @@ func New(o Options) *Controller {
 		c.alarms.queue.AddAfter(unit, alarmPause)
 	})
 	o.UnstoredChanges.Subscribe(func(module types.NamespacedName) { c.addUrgent(c.Index.UnitsOf(module)) })
+	o.OutageChanges.Subscribe(c.outageChanged)
 	o.Tracker.OnChange(c.failureChanged)
 	return c
 }
@@ -147,6 +159,15 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 		return
 	}
 	c.queue.Add(work.Key(unit))
+}
+
+// outageChanged queues the Units that show blockers.
+func (c *Controller) outageChanged(types.NamespacedName) {
+	for _, unit := range c.Units.All() {
+		if nextCommand(stateOf(unit)) != "" {
+			c.queue.Add(work.Key(unit))
+		}
+	}
 }
 
 // indexChanged queues the Units whose modules, hold plan or conflicts may have changed.

@@ -23,6 +23,8 @@ type facts struct {
 	live bool
 	// invalid has a blocker for each tag, condition and step that cannot work. It is set only if needsInvalid is true.
 	invalid []v1alpha1.UnitBlocker
+	// outages has a blocker for each operation of a machine in which the Unit must not start.
+	outages []v1alpha1.UnitBlocker
 	// blockersPausedFor is the time until status.blockers may cause a write of its own.
 	blockersPausedFor time.Duration
 	// withoutHoldValue and writtenElsewhere are the outputs that a start warns about. Only live facts have them.

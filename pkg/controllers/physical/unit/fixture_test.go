@@ -76,6 +76,7 @@ type plant struct {
 	detected map[string]time.Time
 	metrics  *prometheus.Registry
 	episodes int
+	outages  outages
 	events   kubekit.Events
 	tracker  *failure.Tracker
 	// tracksPanics lets the test continue after a panic of the controller.
@@ -448,6 +449,8 @@ func (p *plant) lead() *leader {
 	c := New(Options{
 		ContactChanges:  contacts,
 		UnstoredChanges: unstored,
+		Outages:         &p.outages,
+		OutageChanges:   &p.outages.changes,
 		Index:           index,
 		Metrics:         NewMetrics(p.metrics),
 		Tracker:         p.tracker,

@@ -85,6 +85,8 @@ func TestPatrolHasTimeLimit(t *testing.T) {
 		c := New(Options{
 			ContactChanges:  contacts,
 			UnstoredChanges: unstored,
+			Outages:         &p.outages,
+			OutageChanges:   &p.outages.changes,
 			Index:           &sharedindex.Index{Index: effective.NewIndex()},
 			Client:          hangingModules{p.fake.PhysicalV1alpha1()},
 			Units:           caches.Of(informs.Units()),

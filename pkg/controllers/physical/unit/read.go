@@ -90,6 +90,9 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 		f.withoutHoldValue = config.WithoutHoldValue()
 		f.withoutHeartbeat = config.WithoutHeartbeat(specOf)
 		f.writtenElsewhere = c.Index.WrittenElsewhere(key)
+		if f.outages, err = c.Outages.LiveBlockers(ctx, key); err != nil {
+			return facts{}, fmt.Errorf("start of Unit %s: %w", key, err)
+		}
 	}
 	if f.needsInvalid() {
 		f.invalid = c.findInvalid(unit, members, specOf)
@@ -158,6 +161,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 		f.holdPlan = c.cachedHoldPlan(unit)
 	}
 	if nextCommand(stateOf(unit)) != "" {
+		f.outages = c.Outages.Blockers(work.Key(unit))
 		stored := observedState{uid: unit.UID, state: fmt.Sprint(unit.Status.Blockers, unit.Status.BlockerCount)}
 		f.blockersPausedFor = blockerPause - c.timers.blockerAges.age(work.Key(unit), stored)
 	}

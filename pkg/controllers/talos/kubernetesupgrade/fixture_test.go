@@ -1,4 +1,4 @@
-package kubernetesupgrade
+package kubernetesupgrade_test
 
 import (
 	"context"
@@ -18,7 +18,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apimachinery/pkg/watch"
+	kubeinformers "k8s.io/client-go/informers"
 	kubefake "k8s.io/client-go/kubernetes/fake"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
@@ -26,9 +28,11 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/evacuation"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machinestate"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/taloscluster"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
@@ -49,6 +53,12 @@ const (
 	own       = "fieldplane-system"
 	former    = "v1.35.3"
 	target    = "v1.36.2"
+
+	stepChecks    = "Checks"
+	stepImages    = "Images"
+	stepManifests = "Manifests"
+
+	inventoryAnnotation = "config.k8s.io/owning-inventory"
 
 	controlPlane = v1alpha1.RoleControlPlane
 	worker       = v1alpha1.RoleWorker
@@ -73,7 +83,7 @@ func rendered(in render.Input) ([]byte, error) {
 
 func name(n int) string { return fmt.Sprintf("6f7a1c52-3b1e-4d8f-9a60-0cc47ab01%03d", n) }
 
-// fixture is a cluster at the former version with machinestate and the controller, in a synctest bubble. Machines are numbered from 1.
+// fixture is a cluster at the former version with its controller, in a synctest bubble. Machines are numbered from 1.
 type fixture struct {
 	t          *testing.T
 	api        *fakeapi.API
@@ -81,7 +91,8 @@ type fixture struct {
 	kubernetes *kubernetesAPI
 	events     *kubekit.Events
 	bundle     *secrets.Bundle
-	options    Options
+	host       *kubefake.Clientset
+	options    kubernetesupgrade.Options
 	roles      []v1alpha1.MachineRole
 	stop       func()
 	edits      int
@@ -120,19 +131,22 @@ func newFixture(t *testing.T, data []byte, patches []v1alpha1.ConfigPatch) *fixt
 				ControlPlaneEndpoint: "https://192.0.2.100:6443", SecretsRef: v1alpha1.SecretReference{Name: "c-bundle"},
 				VersionContract: "v1.13", KubernetesVersion: former, ConfigPatches: patches,
 			},
-			Status: v1alpha1.TalosClusterStatus{Bootstrap: &v1alpha1.ClusterBootstrap{CompletedAt: new(metav1.Now())}},
+			Status: v1alpha1.TalosClusterStatus{
+				Bootstrap:  &v1alpha1.ClusterBootstrap{CompletedAt: new(metav1.Now())},
+				Conditions: []metav1.Condition{{Type: v1alpha1.ConditionBootstrapped, Status: metav1.ConditionTrue}},
+			},
 		}),
 	}
 	var err error
 	f.bundle, err = render.ParseBundle(data)
 	require.NoError(t, err)
-	host := kubefake.NewSimpleClientset(&corev1.Secret{
+	f.host = kubefake.NewSimpleClientset(&corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{Namespace: own, Name: "c-bundle", Labels: map[string]string{bundle.ClusterLabel: namespace + ".c"}},
 		Data:       map[string][]byte{bundle.Key: data},
 	})
-	bundles, err := bundle.NewStore(host.CoreV1(), own)
+	bundles, err := bundle.NewStore(f.host.CoreV1(), own)
 	require.NoError(t, err)
-	f.options = Options{
+	f.options = kubernetesupgrade.Options{
 		Dependencies: fleet.Dependencies{Client: f.api, Recorder: f.events, Clock: clock.RealClock{}},
 		Bundles:      bundles, Dial: f.net.Dial, Render: rendered, KubernetesAPI: f.kubernetes.dial,
 	}
@@ -211,26 +225,49 @@ func (f *fixture) createManifests() {
 	f.kubernetes.objects[proxyPath] = &unstructured.Unstructured{Object: objects[1]}
 }
 
-// run starts a server with both controllers.
+// noPlant is the plant of a host cluster to which no machine belongs.
+type noPlant struct{ evacuation.Plant }
+
+func (noPlant) Synced() bool { return true }
+
+// run starts a server.
 func (f *fixture) run() {
 	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), logr.Discard()))
 	factory := informers.NewSharedInformerFactory(f.api.Fake, 0)
+	hostFactory := kubeinformers.NewSharedInformerFactory(f.host, 0)
 	o := f.options
 	o.Clusters = caches.Of(factory.Talos().V1alpha1().TalosClusters())
 	o.Machines = caches.Of(factory.Talos().V1alpha1().TalosMachines())
-	upgrade := New(o)
-	state := machinestate.New(machinestate.Options{
+	controller := taloscluster.New(taloscluster.Options{
 		Dependencies: o.Dependencies, Bundles: o.Bundles, Dial: o.Dial, Render: o.Render, KubernetesAPI: o.KubernetesAPI,
+		Host: f.host, HostNodes: caches.Of(hostFactory.Core().V1().Nodes()), Plant: noPlant{},
+		NewID: func() string { return string(uuid.NewUUID()) },
 	})
 	factory.Start(ctx.Done())
+	hostFactory.Start(ctx.Done())
 	var group sync.WaitGroup
-	group.Go(func() { assert.NoError(f.t, upgrade.Run(ctx)) })
-	group.Go(func() { assert.NoError(f.t, state.Run(ctx)) })
+	group.Go(func() { assert.NoError(f.t, controller.Run(ctx)) })
 	f.stop = func() {
 		cancel()
 		group.Wait()
 		factory.Shutdown()
+		hostFactory.Shutdown()
 	}
+}
+
+// work works once on a step of an upgrade that is not stored, and has run for an hour.
+func (f *fixture) work(step, from, to string) kubernetesupgrade.Outcome {
+	cluster := f.cluster()
+	cluster.Spec.KubernetesVersion = from
+	cluster.Status.Upgrade = &v1alpha1.ClusterUpgradeStatus{
+		Components: new(render.VersionsOf(cluster)),
+		Kubernetes: &v1alpha1.UpgradeProgress{
+			Version: to, Step: step, Phase: v1alpha1.UpgradeRunning, StepStartedAt: new(metav1.NewTime(time.Now().Add(-time.Hour))),
+		},
+	}
+	cluster.Spec.KubernetesVersion = to
+	outcome, _ := kubernetesupgrade.Work(f.t.Context(), f.options, cluster, time.Hour)
+	return outcome
 }
 
 func (f *fixture) pass(d time.Duration) {
@@ -290,7 +327,10 @@ func (f *fixture) upgradeTo(version string) {
 	})
 }
 
-func (f *fixture) retry() { f.edit(func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.Attempt++ }) }
+// retry resumes a failed upgrade like the registry.
+func (f *fixture) retry() {
+	f.edit(func(c *v1alpha1.TalosCluster) { c.Status.Upgrade.Kubernetes.Phase = v1alpha1.UpgradeWaiting })
+}
 
 func (f *fixture) pause(paused bool) {
 	f.edit(func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.PauseBeforeNextMachine = paused })

@@ -1,4 +1,4 @@
-package kubernetesupgrade
+package kubernetesupgrade_test
 
 import (
 	"context"

@@ -1,6 +1,7 @@
 package kubernetesupgrade
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -20,7 +21,7 @@ func (in Input) rollout(last render.Component) Outcome {
 		return missing
 	}
 	released := render.Components()[:slices.Index(render.Components(), last)+1]
-	behind := slices.DeleteFunc(slices.Clone(members), func(m Machine) bool { return m.lacks(released) == "" })
+	behind := slices.DeleteFunc(slices.Clone(members), func(m Machine) bool { return m.needs(released) == "" })
 	var paused Outcome
 	if len(behind) > 0 {
 		paused = blockedBy(in.Cluster.UpgradeBlocker(in.Now))
@@ -30,14 +31,14 @@ func (in Input) rollout(last render.Component) Outcome {
 		firstOf(members, Machine.unrendered),
 		paused,
 		firstOf(members, Machine.unready),
-		firstOf(behind, func(m Machine) Outcome { return m.blocked(m.lacks(released)) }),
+		firstOf(behind, func(m Machine) Outcome { return m.blocked(m.needs(released)) }),
 	} {
 		if !result.done() {
 			return result
 		}
 	}
 	if len(behind) > 0 {
-		return running("", "%d of %d machines still need %s", len(behind), len(members), behind[0].lacks(released))
+		return running("", "%d of %d machines still need %s", len(behind), len(members), behind[0].needs(released))
 	}
 	return Outcome{}
 }
@@ -50,6 +51,14 @@ func firstOf(members []Machine, check func(Machine) Outcome) Outcome {
 		}
 	}
 	return Outcome{}
+}
+
+// needs is like lacks, but also waits for a change. A machine keeps the last version of a component that has never started.
+func (m Machine) needs(components []render.Component) string {
+	if m.Status.Operation.Is(v1alpha1.OperationConfigure) {
+		return cmp.Or(m.lacks(components), "a changed configuration")
+	}
+	return m.lacks(components)
 }
 
 // lacks returns the first component that the machine was not seen to run in its target version, with that version. It is "" for none.
@@ -69,7 +78,7 @@ func (m Machine) operating() Outcome {
 	changes := op.Is(v1alpha1.OperationConfigure)
 	switch {
 	case changes && op.Step == v1alpha1.StepFailed:
-		return failed(m.Name, "TalosMachine "+m.Name+" has failed: "+op.Message, "Or go back to the former version")
+		return failed(m.Name, "TalosMachine "+m.Name+" has failed: "+op.Message, "You can also go back to the former version")
 	case changes && op.Underway():
 		return running(m.Name, "TalosMachine %s: %s", m.Name, op.Message)
 	case op.Underway():

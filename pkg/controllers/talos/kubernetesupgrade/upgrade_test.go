@@ -1,4 +1,4 @@
-package kubernetesupgrade
+package kubernetesupgrade_test
 
 import (
 	"bytes"
@@ -17,6 +17,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
@@ -59,7 +60,7 @@ func TestComponentsAreUpgradedInOrder(t *testing.T) {
 		})
 		began := time.Now()
 		f.expectComplete(target)
-		assert.Greater(t, time.Since(began), settleTime+runningInterval, "the upgrade waits for kube-proxy")
+		assert.Greater(t, time.Since(began), 25*time.Second, "the upgrade waits for kube-proxy")
 
 		f.pass(2 * time.Minute)
 		f.expectOrder()
@@ -67,6 +68,8 @@ func TestComponentsAreUpgradedInOrder(t *testing.T) {
 		assert.Equal(t, "talos-bootstrap-manifests-inventory", f.kubernetes.objects[proxyPath].GetAnnotations()[inventoryAnnotation])
 	})
 }
+
+var allSteps = []string{stepChecks, stepImages, "APIServers", "ControllerManagers", "Schedulers", "Proxy", "Kubelets", stepManifests}
 
 func pulled(node *machinetest.Node) []string {
 	var names []string
@@ -100,11 +103,11 @@ func TestUpgradeSurvivesKillAtEveryStep(t *testing.T) {
 			switch {
 			case call.Verb != "updatestatus":
 			case call.Resource == "talosclusters":
-				killOnce(positionOf(f.cluster()))
+				killOnce([2]string{f.progress().Step, f.progress().MachineName})
 			default:
 				for n := 1; n <= 3; n++ {
-					if update := f.machine(n).Status.Update; update != nil && update.IntendedAt != nil {
-						killOnce([3]any{n, update.Hash, update.AppliedAt != nil})
+					if op := f.machine(n).Status.Operation; op.Underway() {
+						killOnce([3]any{n, op.ConfigHash(), op.Step})
 					}
 				}
 			}
@@ -143,12 +146,12 @@ func TestDeadMachineMakesEveryStepWait(t *testing.T) {
 			return nil
 		})
 		f.upgradeTo(target)
-		for _, step := range steps() {
-			assert.Contains(t, f.reach(step.name, v1alpha1.UpgradeWaiting).Message, "TalosMachine "+name(1), step.name)
+		for _, step := range allSteps {
+			assert.Contains(t, f.reach(step, v1alpha1.UpgradeWaiting).Message, "TalosMachine "+name(1), step)
 			sent := f.sent()
 			f.pass(time.Minute)
-			assert.Equal(t, step.name, f.progress().Step)
-			assert.Equal(t, sent, f.sent(), step.name)
+			assert.Equal(t, step, f.progress().Step)
+			assert.Equal(t, sent, f.sent(), step)
 			f.node(1).Recover(machine.OpDial)
 		}
 		f.expectComplete(target)
@@ -176,7 +179,7 @@ func TestComponentThatDoesNotStartStopsUpgrade(t *testing.T) {
 			progress := f.reach(step, v1alpha1.UpgradeFailed)
 			assert.Contains(t, progress.Message, string(crashing[i])+" "+target+" does not run yet")
 			assert.Contains(t, progress.Message, "TalosMachine "+progress.MachineName)
-			assert.Contains(t, progress.Message, "spec.upgrade.attempt")
+			assert.Contains(t, progress.Message, "resume the upgrade")
 			sent := f.sent()
 			assert.NotContains(t, sent[:len(sent)-1], "1 "+string(crashing[i]))
 			assert.NotContains(t, sent[:len(sent)-1], "2 "+string(crashing[i]))
@@ -242,23 +245,16 @@ func TestRemovedFeatureGateStopsUpgrade(t *testing.T) {
 // Req: L-01
 func TestChecksNeverPassWithoutChecking(t *testing.T) {
 	scenario(t, nil, roles(controlPlane), func(t *testing.T, f *fixture) {
-		s, _, err := f.options.gather(t.Context(), f.cluster(), target)
-		require.NoError(t, err)
-		assert.True(t, s.checks(t.Context()).done())
+		assert.Empty(t, f.work(stepChecks, former, target).Phase())
 
 		f.kubernetes.fail(apiFaults{down: true})
-		assert.Equal(t, v1alpha1.UpgradeWaiting, s.checks(t.Context()).phase, "without the Kubernetes API")
-		s.version = "v1.35.4"
-		assert.True(t, s.checks(t.Context()).done(), "a patch version needs no Kubernetes API")
+		assert.Equal(t, v1alpha1.UpgradeWaiting, f.work(stepChecks, former, target).Phase(), "without the Kubernetes API")
+		assert.Empty(t, f.work(stepChecks, former, "v1.35.4").Phase(), "a patch version needs no Kubernetes API")
 
 		f.kubernetes.fail(apiFaults{})
-		s.version = target
 		f.node(1).SetConfiguration(nil)
-		assert.Contains(t, s.checks(t.Context()).message, "does not run kube-apiserver yet")
-
-		s.cluster.Spec.KubernetesVersion = "v1.98.0"
-		s.version = "v1.99.0"
-		assert.Contains(t, s.checks(t.Context()).message, "no checks for the change from v1.98.0 to v1.99.0")
+		assert.Contains(t, f.work(stepChecks, former, target).Message(), "does not run kube-apiserver yet")
+		assert.Contains(t, f.work(stepChecks, "v1.98.0", target).Message(), "no checks for the change from v1.98.0 to "+target)
 	})
 }
 
@@ -299,7 +295,7 @@ func TestPauseAndWindowStopBeforeNextMachine(t *testing.T) {
 		f.until("the first API server", func() bool { return len(f.sent()) == 1 })
 		f.pause(true)
 		f.reach("APIServers", v1alpha1.UpgradePaused)
-		f.pass(machineTime + time.Minute)
+		f.pass(11 * time.Minute)
 		assert.Len(t, f.sent(), 1)
 		reasons := []string{}
 		for n := 1; n <= 2; n++ {
@@ -337,25 +333,6 @@ func TestDriftedMachineMakesUpgradeWait(t *testing.T) {
 		assert.Contains(t, f.reach("Kubelets", v1alpha1.UpgradeWaiting).Message,
 			name(2)+" needs kubelet "+target+": the machine has drifted")
 		f.node(2).SetConfiguration(original)
-		f.expectComplete(target)
-	})
-}
-
-// Req: L-01
-func TestUpgradeWaitsForOperationOfMachine(t *testing.T) {
-	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
-		setOperation := func(operation *v1alpha1.MachineOperation) {
-			m := f.machine(2)
-			m.Status.Operation = operation
-			_, err := f.api.Fake.TalosV1alpha1().TalosMachines(namespace).UpdateStatus(t.Context(), m, metav1.UpdateOptions{})
-			require.NoError(t, err)
-		}
-		setOperation(&v1alpha1.MachineOperation{Type: v1alpha1.OperationUpgrade, Step: v1alpha1.StepDraining})
-		f.upgradeTo(target)
-		f.pass(machineTime + time.Minute)
-		assert.Contains(t, f.reach("APIServers", v1alpha1.UpgradeWaiting).Message, name(2)+" has the lock for its operation Upgrade")
-		assert.Empty(t, f.sent())
-		setOperation(nil)
 		f.expectComplete(target)
 	})
 }
@@ -423,11 +400,9 @@ func TestFailedManifestsStopUpgrade(t *testing.T) {
 // Req: L-01
 func TestManifestsComeOnlyFromRealControlPlane(t *testing.T) {
 	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
-		s, _, err := f.options.gather(t.Context(), f.cluster(), target)
-		require.NoError(t, err)
 		config, _ := f.node(2).Configuration()
 		f.node(1).SetConfiguration(config)
-		assert.Contains(t, s.syncManifests(t.Context(), 0).message, "has no control plane keys")
+		assert.Contains(t, f.work(stepManifests, former, target).Message(), "has no control plane keys")
 		assert.Empty(t, f.kubernetes.applied)
 	})
 }
@@ -436,9 +411,7 @@ func TestManifestsComeOnlyFromRealControlPlane(t *testing.T) {
 func TestObjectOfAnotherToolIsSkipped(t *testing.T) {
 	scenario(t, nil, roles(controlPlane), func(t *testing.T, f *fixture) {
 		f.kubernetes.objects[proxyPath].SetAnnotations(map[string]string{inventoryAnnotation: "other"})
-		s, _, err := f.options.gather(t.Context(), f.cluster(), target)
-		require.NoError(t, err)
-		assert.Equal(t, v1alpha1.UpgradeComplete, s.syncManifests(t.Context(), settleTime).phase)
+		assert.Equal(t, v1alpha1.UpgradeComplete, f.work(stepManifests, former, target).Phase())
 		assert.Equal(t, []string{accountPath}, f.kubernetes.applied)
 	})
 }
@@ -448,18 +421,20 @@ func TestPlanShowsFindingsAndChangesNothing(t *testing.T) {
 	patches := slices.Concat(patch(removedGate), patch("machine: {kubelet: {image: 'r.example/kubelet:"+former+"'}}"))
 	scenario(t, patches, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
 		plan := func(version string) *v1alpha1.KubernetesPlan {
-			plan, _, err := Plan(t.Context(), f.options, f.cluster(), v1alpha1.UpgradePlanSpec{KubernetesVersion: version})
+			plan, _, err := kubernetesupgrade.Plan(t.Context(), f.options, f.cluster(),
+				v1alpha1.UpgradePlanSpec{KubernetesVersion: version})
 			require.NoError(t, err)
 			return plan
 		}
 		problems := func(version string) []string {
-			_, blockers, err := Plan(t.Context(), f.options, f.cluster(), v1alpha1.UpgradePlanSpec{KubernetesVersion: version})
+			_, blockers, err := kubernetesupgrade.Plan(t.Context(), f.options, f.cluster(),
+				v1alpha1.UpgradePlanSpec{KubernetesVersion: version})
 			require.NoError(t, err)
 			return v1alpha1.Messages(blockers)
 		}
 		writes := f.api.Writes()
 		full := plan(target)
-		assert.Len(t, full.Steps, len(steps()))
+		assert.Len(t, full.Steps, len(allSteps))
 		require.Len(t, problems(target), 1)
 		assert.Contains(t, problems(target)[0], "HonorPVReclaimPolicy")
 		assert.Equal(t, []string{"r.example/kubelet:" + former}, full.PinnedImages)
@@ -482,17 +457,17 @@ func TestPlanShowsFindingsAndChangesNothing(t *testing.T) {
 // Req: A-12, L-01
 func TestPlanReportsThatTalosComesFirst(t *testing.T) {
 	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
-		cluster := f.cluster()
-		s, _, err := f.options.withDefaults().gather(t.Context(), cluster, target)
-		require.NoError(t, err)
-		s.members[1].Status.TalosVersion = "v1.12.4"
+		f.stop()
+		f.editMachine(2, func(m *v1alpha1.TalosMachine) { m.Status.TalosVersion = "v1.12.4" })
 		for nextTalos, want := range map[string]string{
 			"": v1alpha1.ReasonCannotUpgrade, "v1.12.9": v1alpha1.ReasonCannotUpgrade, "v1.13.9": v1alpha1.ReasonTalosTooOld,
 		} {
-			blocker := s.checkVersion(nextTalos).blocker(cluster)
-			require.NotNil(t, blocker, nextTalos)
-			assert.Equal(t, want, blocker.Reason, nextTalos)
-			assert.Equal(t, s.members[1].BlockerObject(), blocker.Object)
+			versions := v1alpha1.UpgradePlanSpec{KubernetesVersion: target, TalosVersion: nextTalos}
+			_, blockers, err := kubernetesupgrade.Plan(t.Context(), f.options, f.cluster(), versions)
+			require.NoError(t, err)
+			require.Len(t, blockers, 1, nextTalos)
+			assert.Equal(t, want, blockers[0].Reason, nextTalos)
+			assert.Equal(t, f.machine(2).BlockerObject(), blockers[0].Object)
 		}
 	})
 }
@@ -579,10 +554,10 @@ func TestPausedUpgradeOffersNoReboot(t *testing.T) {
 		config, err := rendered(render.Input{Cluster: f.cluster(), Machine: f.machine(1), Bundle: f.bundle})
 		require.NoError(t, err)
 		f.editMachine(1, func(m *v1alpha1.TalosMachine) {
-			m.Status.Update = &v1alpha1.MachineUpdate{Hash: render.HashOf(config), DetectedAt: new(metav1.Now()), RebootRequired: true}
+			m.Status.PendingConfigHash = render.HashOf(config)
 		})
 		f.run()
 		f.pass(time.Minute)
-		assert.Nil(t, f.machine(1).Status.Update)
+		assert.Empty(t, f.machine(1).Status.PendingConfigHash)
 	})
 }

@@ -91,10 +91,6 @@ func TestDuplicateValueIsNotSent(t *testing.T) {
 		w.settle()
 		w.expect(v1alpha1.ReasonDuplicateValue)
 		w.expectSends(0)
-		for _, condition := range w.machine().Status.Conditions {
-			if condition.Type == v1alpha1.ConditionDuplicateValue {
-				assert.Contains(t, condition.Message, other.Name)
-			}
-		}
+		assert.Contains(t, w.machine().Status.Blockers[0].Message, other.Name)
 	})
 }

@@ -370,8 +370,9 @@ func (w *fixture) expect(r string) {
 	require.NotNil(w.t, configured)
 	assert.Equal(w.t, r, configured.Reason)
 	assert.Equal(w.t, meaning.configured, configured.Status)
-	for kind := range problems() {
-		assert.Equal(w.t, kind == meaning.problem, meta.IsStatusConditionTrue(status.Conditions, kind), "condition %s: %s", kind, r)
+	assert.Equal(w.t, meaning.configured != yes, v1alpha1.FindBlocker(status.Blockers, r) != nil, "blockers %v", status.Blockers)
+	for _, kind := range []string{v1alpha1.ConditionRenderFailed, v1alpha1.ConditionBundleNotForThisCluster} {
+		assert.Equal(w.t, kind == r, meta.IsStatusConditionTrue(status.Conditions, kind), "condition %s: %s", kind, r)
 	}
 	if meaning.rendered != "" && !meta.IsStatusConditionPresentAndEqual(status.Conditions, v1alpha1.ConditionRendered, meaning.rendered) {
 		w.t.Errorf("have Rendered %+v", meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionRendered))

@@ -36,9 +36,9 @@ func TestEveryMachineErrorHasAReason(t *testing.T) {
 func TestOutcomesAreConsistent(t *testing.T) {
 	for r, o := range outcomes() {
 		switch {
-		case o.phase == v1alpha1.MachineFailed && o.problem == "":
-			t.Errorf("%s: have phase Failed without a condition that explains it", r)
-		case o.configured == yes && (o.phase != v1alpha1.MachineInstalling || o.problem != "" || o.retry != retryNever):
+		case o.phase == v1alpha1.MachineFailed && o.event != warning:
+			t.Errorf("%s: have phase Failed without a warning", r)
+		case o.configured == yes && (o.phase != v1alpha1.MachineInstalling || o.event != normal || o.retry != retryNever):
 			t.Errorf("%s: have configured machine with %+v", r, o)
 		case o.configured == unknown && o.retry == retryNever:
 			t.Errorf("%s: have unknown result without a retry", r)

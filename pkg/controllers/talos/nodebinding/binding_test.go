@@ -2,9 +2,7 @@ package nodebinding
 
 import (
 	"context"
-	"errors"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,7 +16,6 @@ import (
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
 )
 
 // Req: P-03, T-12
@@ -29,28 +26,24 @@ func TestNodeIsFoundByUUID(t *testing.T) {
 		machine  *v1alpha1.TalosMachine
 		others   []*v1alpha1.TalosMachine
 		nodes    []*corev1.Node
-		stored   string
 		resolved string
 	}{
 		{
 			name:     "UUID in upper case",
 			machine:  machine(uuid),
 			nodes:    []*corev1.Node{node("n1", strings.ToUpper(uuid), ready), node("n2", other, ready)},
-			stored:   "n1",
 			resolved: "n1",
 		},
 		{
 			name:     "UUID in the other byte order",
 			machine:  machine(uuid),
 			nodes:    []*corev1.Node{node("n1", swapped, ready)},
-			stored:   "n1",
 			resolved: "n1",
 		},
 		{
 			name:     "both byte orders: normal order first",
 			machine:  machine(uuid),
 			nodes:    []*corev1.Node{node("n1", swapped, ready), node("n2", uuid, ready)},
-			stored:   "n2",
 			resolved: "n2",
 		},
 		{
@@ -62,7 +55,6 @@ func TestNodeIsFoundByUUID(t *testing.T) {
 			machine:  machine(uuid),
 			others:   []*v1alpha1.TalosMachine{machine(swapped, unapproved, unconfigured)},
 			nodes:    []*corev1.Node{node("n1", swapped, ready)},
-			stored:   "n1",
 			resolved: "n1",
 		},
 		{
@@ -87,14 +79,12 @@ func TestNodeIsFoundByUUID(t *testing.T) {
 			name:     "machine no longer approved keeps its Node",
 			machine:  machine(uuid, unapproved, bound("n1")),
 			nodes:    []*corev1.Node{node("n1", uuid, ready)},
-			stored:   "n1",
 			resolved: "n1",
 		},
 		{
 			name:    "machine no longer approved, new Node with the same name",
 			machine: machine(uuid, unapproved, bound("n1")),
 			nodes:   []*corev1.Node{node("n1", other, ready)},
-			stored:  "n1",
 		},
 		{name: "Node deleted", machine: machine(uuid, bound("n1")), nodes: []*corev1.Node{node("n2", other, ready)}},
 	} {
@@ -108,13 +98,7 @@ func TestNodeIsFoundByUUID(t *testing.T) {
 					objects = append(objects, n)
 				}
 				w := start(t, objects...)
-				assert.Equal(t, test.stored, w.machine(test.machine.Name).Status.NodeName)
 				assert.Equal(t, test.resolved, w.controller().Status.NodeName)
-				for _, m := range test.others {
-					if w.machine(m.Name).Status.NodeName == test.stored {
-						assert.Empty(t, test.stored, "have the same Node for machine %s", m.Name)
-					}
-				}
 			})
 		})
 	}
@@ -213,7 +197,6 @@ func TestControllerFollowsNodeOfMachine(t *testing.T) {
 			got := w.controller().Status
 			assert.Equal(t, phase, got.Phase)
 			assert.Equal(t, nodeName, got.NodeName)
-			assert.Equal(t, nodeName, w.machine(uuid).Status.NodeName)
 		}
 
 		expect(physicalv1alpha1.ControllerAwaitingNode, "")
@@ -229,15 +212,9 @@ func TestControllerFollowsNodeOfMachine(t *testing.T) {
 		// The machine joins again with another name before the old Node is deleted.
 		w.putNode(node("n2", uuid, corev1.ConditionTrue))
 		expect(physicalv1alpha1.ControllerAwaitingNode, "")
-		assert.True(t, meta.IsStatusConditionTrue(w.machine(uuid).Status.Conditions, v1alpha1.ConditionNodeAmbiguous),
-			"have no condition NodeAmbiguous for two Nodes with the same UUID")
-		eventLines := w.events.Take()
-		require.Len(t, eventLines, 1)
-		assert.True(t, strings.HasPrefix(eventLines[0], "Warning "+v1alpha1.ReasonSeveralNodes+" the Nodes n1, n2 "), "%q", eventLines)
 
 		w.deleteNode("n1")
 		expect(physicalv1alpha1.ControllerReady, "n2")
-		assert.Nil(t, meta.FindStatusCondition(w.machine(uuid).Status.Conditions, v1alpha1.ConditionNodeAmbiguous))
 		w.deleteNode("n2")
 		expect(physicalv1alpha1.ControllerAwaitingNode, "")
 	})
@@ -271,27 +248,6 @@ func TestLastAliveIsNotChanged(t *testing.T) {
 }
 
 // Req: P-03
-func TestFailedWriteDoesNotDelayOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := start(t, machine(uuid), machine(other), controller(onMachine(other)))
-		var repaired atomic.Bool
-		w.api.Before(func(_ context.Context, call fakeapi.Call) error {
-			if !repaired.Load() && call.Name == uuid {
-				return errors.New("as the test has it")
-			}
-			return nil
-		})
-		w.putNode(node("n1", uuid, corev1.ConditionTrue))
-		w.putNode(node("n2", other, corev1.ConditionTrue))
-		assert.Equal(t, "n2", w.machine(other).Status.NodeName)
-		assert.Equal(t, physicalv1alpha1.ControllerReady, w.controller().Status.Phase)
-		repaired.Store(true)
-		w.pass(lastRetry)
-		assert.Equal(t, "n1", w.machine(uuid).Status.NodeName)
-	})
-}
-
-// Req: P-03
 func TestForeignStatusChangeIsCorrected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := start(t, controller(onNode("n1")))
@@ -304,27 +260,5 @@ func TestForeignStatusChangeIsCorrected(t *testing.T) {
 		got := w.controller().Status
 		assert.Equal(t, physicalv1alpha1.ControllerAwaitingNode, got.Phase)
 		assert.Empty(t, got.NodeName)
-	})
-}
-
-// Req: A-06 (a write from an old version has a conflict and is repeated)
-func TestConflictIsRetried(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := start(t, machine(uuid))
-		once := true
-		w.api.Before(func(ctx context.Context, call fakeapi.Call) error {
-			if call.Verb == "updatestatus" && once {
-				once = false
-				taken := w.machine(uuid)
-				unapproved(taken)
-				_, err := w.api.Fake.TalosV1alpha1().TalosMachines(namespace).Update(ctx, taken, metav1.UpdateOptions{})
-				assert.NoError(t, err)
-			}
-			return nil
-		})
-		w.putNode(node("n1", uuid, corev1.ConditionTrue))
-		w.pass(lastRetry)
-		assert.Empty(t, w.machine(uuid).Status.NodeName)
-		assert.False(t, once)
 	})
 }

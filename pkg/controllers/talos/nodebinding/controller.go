@@ -10,7 +10,6 @@ import (
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -48,9 +47,7 @@ type Options struct {
 	Machines    caches.TalosMachines
 	Controllers caches.Controllers
 	Nodes       caches.Nodes
-	// Recorder writes Events into the host cluster.
-	Recorder record.EventRecorder
-	Clock    clock.WithTicker
+	Clock       clock.WithTicker
 }
 
 // Controller binds Controllers to Nodes.

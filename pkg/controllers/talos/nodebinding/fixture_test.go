@@ -23,7 +23,6 @@ import (
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
-	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
 
 func TestMain(m *testing.M) {
@@ -99,10 +98,9 @@ func simulated(c *physicalv1alpha1.Controller) { c.Spec.Simulation = true }
 
 // fixture is a running controller with its environment, in a synctest bubble.
 type fixture struct {
-	t      *testing.T
-	api    *fakeapi.API
-	host   *kubefake.Clientset
-	events *kubekit.Events
+	t    *testing.T
+	api  *fakeapi.API
+	host *kubefake.Clientset
 }
 
 // start starts a controller with these objects. Nodes are in the host cluster.
@@ -117,7 +115,7 @@ func start(t *testing.T, objects ...runtime.Object) *fixture {
 		}
 	}
 
-	w := &fixture{t: t, api: fakeapi.New(ours...), host: kubefake.NewSimpleClientset(host...), events: &kubekit.Events{}}
+	w := &fixture{t: t, api: fakeapi.New(ours...), host: kubefake.NewSimpleClientset(host...)}
 	ctx, cancel := context.WithCancel(context.Background())
 	factory := informers.NewSharedInformerFactory(w.api.Fake, 0)
 	hosts := kubeinformers.NewSharedInformerFactory(w.host, 0)
@@ -126,7 +124,6 @@ func start(t *testing.T, objects ...runtime.Object) *fixture {
 		Machines:    caches.Of(factory.Talos().V1alpha1().TalosMachines()),
 		Controllers: caches.Of(factory.Physical().V1alpha1().Controllers()),
 		Nodes:       caches.Of(hosts.Core().V1().Nodes()),
-		Recorder:    w.events,
 		Clock:       clock.RealClock{},
 	})
 
@@ -148,13 +145,6 @@ func start(t *testing.T, objects ...runtime.Object) *fixture {
 func (w *fixture) pass(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
-}
-
-func (w *fixture) machine(name string) *v1alpha1.TalosMachine {
-	w.t.Helper()
-	m, err := w.api.Fake.TalosV1alpha1().TalosMachines(namespace).Get(context.Background(), name, metav1.GetOptions{})
-	require.NoError(w.t, err)
-	return m
 }
 
 func (w *fixture) controller() *physicalv1alpha1.Controller {

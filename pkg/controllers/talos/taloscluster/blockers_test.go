@@ -1,4 +1,4 @@
-package operation
+package taloscluster
 
 import (
 	"fmt"
@@ -29,7 +29,7 @@ func TestDryRunPredictsWhatRebootWaitsFor(t *testing.T) {
 		runCase(t, fmt.Sprint(i), func(t *testing.T) {
 			members := 1 + random.IntN(3)
 			s := newSite(t, members, 1, newTalos)
-			s.startWithUpdates()
+			s.start()
 			s.changeNeedsReboot(1, "a")
 			hasServer, hasUnit, apiDown, workerOff := sometimes(), !sometimes(), sometimes(), sometimes()
 			var want []string
@@ -55,7 +55,7 @@ func TestDryRunPredictsWhatRebootWaitsFor(t *testing.T) {
 				want = append(want, v1alpha1.ReasonUnitNeedsMachine)
 			}
 
-			predicted, err := CheckReboot(t.Context(), s.options, s.cluster(), name(1))
+			predicted, err := NewInspector(s.options).CheckReboot(t.Context(), namespace, name(1))
 			require.NoError(t, err)
 			assert.Equal(t, want, reasonsOf(predicted.Blockers))
 			s.request(1, v1alpha1.OperationReboot)
@@ -111,10 +111,10 @@ func TestRebootShowsPauseAndLock(t *testing.T) {
 	} {
 		runCase(t, reason, func(t *testing.T) {
 			s := newSite(t, 1, 2, newTalos)
-			s.startWithUpdates()
+			s.start()
 			s.changeNeedsReboot(2, "a")
 			prepare(s)
-			predicted, err := CheckReboot(t.Context(), s.options, s.cluster(), name(2))
+			predicted, err := NewInspector(s.options).CheckReboot(t.Context(), namespace, name(2))
 			require.NoError(t, err)
 			assert.Equal(t, []string{reason}, reasonsOf(predicted.Blockers))
 			s.request(2, v1alpha1.OperationReboot)

@@ -62,7 +62,9 @@ func hasCurrentBundle(s *observedState, m *member) string {
 		"the machine was configured with another bundle than that in Secret %s. Restore the former bundle", s.cluster.Spec.SecretsRef.Name)
 }
 
-func isAnswering(_ *observedState, m *member) string { return unless(m.answers(), "the change waits until the machine answers") }
+func isAnswering(_ *observedState, m *member) string {
+	return unless(m.answers(), "the change waits until the machine answers")
+}
 
 func hasNoOpenDrift(s *observedState, m *member) string {
 	return unless(m.Status.Drift == "" || m.Status.Drift == m.Spec.AcceptedDrift,

@@ -175,7 +175,8 @@ func clusterInputs(cluster *v1alpha1.TalosCluster) []any {
 		}
 	}
 	if upgrade := cluster.Status.Upgrade; upgrade != nil && upgrade.Kubernetes != nil {
-		inputs = append(inputs, upgrade.Kubernetes.Version, upgrade.Kubernetes.Step, upgrade.Kubernetes.Phase)
+		progress := upgrade.Kubernetes
+		inputs = append(inputs, progress.Version, progress.Step, progress.Phase, progress.MachineName)
 	}
 	return inputs
 }

@@ -1,4 +1,4 @@
-package operation
+package taloscluster
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -20,6 +21,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
@@ -39,7 +41,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/evacuation"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machinestate"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
@@ -87,25 +88,33 @@ type site struct {
 	net                     *machinetest.Network
 	events                  *kubekit.Events
 	bundle                  *secrets.Bundle
-	// withUpdates also runs the controller that changes configurations.
-	withUpdates bool
+	// installerFollows is true if the installer image of the configurations follows spec.upgrade.talosVersion, as in the product.
+	installerFollows bool
+	// rendersMore changes all configurations, like a new version of fieldplane.
+	rendersMore bool
 	options     Options
 	stop        func()
 	timers      sync.WaitGroup
 
 	mu    sync.Mutex
 	units []*unit
+	// startWaits is true while a START is stored, and not executed.
+	startWaits bool
 	// down has the machines that reboot now. rebooted lists all reboots, and held all Units that were held.
 	down     map[int]bool
 	rebooted []int
 	held     []string
+	// changed lists the machines that took a configuration without a reboot. restarting has those whose API server is not ready.
+	changed    []int
+	restarting map[int]bool
 	// afterBoot changes a machine before it answers again.
 	afterBoot map[int]func()
+	// onDown is called when a machine reboots.
+	onDown func(n int)
 	// onEffect is called after each change that the controller makes.
 	onEffect func()
-	// apiDown and connectTime apply to the Kubernetes API of the managed cluster.
-	apiDown     bool
-	connectTime time.Duration
+	// apiDown applies to the Kubernetes API of the managed cluster.
+	apiDown bool
 }
 
 // unit is an active Unit.
@@ -123,7 +132,8 @@ func newSite(t *testing.T, controlPlanes, workers int, talos string) *site {
 	require.NoError(t, err)
 	s := &site{
 		t: t, controlPlanes: controlPlanes, machines: controlPlanes + workers, net: machinetest.NewNetwork(), events: &kubekit.Events{},
-		down: map[int]bool{}, afterBoot: map[int]func(){}, stop: func() {},
+		down: map[int]bool{}, restarting: map[int]bool{}, afterBoot: map[int]func(){}, stop: func() {},
+		onDown: func(int) {},
 	}
 	s.bundle, err = render.ParseBundle(data)
 	require.NoError(t, err)
@@ -148,7 +158,10 @@ func newSite(t *testing.T, controlPlanes, workers int, talos string) *site {
 			ControlPlaneEndpoint: "https://192.0.2.100:6443", SecretsRef: v1alpha1.SecretReference{Name: "b"},
 			VersionContract: "v1.12", KubernetesVersion: "v1.35.2",
 		},
-		Status: v1alpha1.TalosClusterStatus{Bootstrap: &v1alpha1.ClusterBootstrap{CompletedAt: past}},
+		Status: v1alpha1.TalosClusterStatus{
+			Bootstrap:  &v1alpha1.ClusterBootstrap{CompletedAt: past},
+			Conditions: []metav1.Condition{{Type: v1alpha1.ConditionBootstrapped, Status: metav1.ConditionTrue}},
+		},
 	}}
 	var members []machine.EtcdMember
 	for n := 1; n <= s.machines; n++ {
@@ -175,17 +188,42 @@ func newSite(t *testing.T, controlPlanes, workers int, talos string) *site {
 	s.setEtcd(members)
 	s.api = fakeapi.New(objects...)
 	s.api.After(func(_ context.Context, call fakeapi.Call) error {
-		if call.Verb == "updatestatus" && call.Resource == "talosmachines" {
+		if call.Verb == "updatestatus" {
 			s.effect()
 		}
 		return nil
 	})
+	for n := 1; n <= s.machines; n++ {
+		s.install(n)
+	}
 	t.Cleanup(func() {
 		s.timers.Wait()
 		s.stop()
 		s.timers.Wait()
 	})
 	return s
+}
+
+// renderings caches configurations by their sources, because the tests render the same few ones thousands of times.
+var renderings sync.Map
+
+func (s *site) render(in render.Input) ([]byte, error) {
+	in.Cluster = in.Cluster.DeepCopy()
+	if !s.installerFollows {
+		in.Cluster.Spec.Upgrade.TalosVersion = ""
+	}
+	if s.rendersMore {
+		in.Cluster.Spec.ConfigPatches = append(in.Cluster.Spec.ConfigPatches, v1alpha1.ConfigPatch{Inline: harmless("99")})
+	}
+	key := render.SourceHash(in)
+	if config, ok := renderings.Load(key); ok {
+		return config.([]byte), nil
+	}
+	config, err := render.Render(in)
+	if err == nil {
+		renderings.Store(key, config)
+	}
+	return config, err
 }
 
 func (s *site) addMachine(n int, talos string) {
@@ -195,6 +233,7 @@ func (s *site) addMachine(n int, talos string) {
 	for _, op := range []machine.Op{machine.OpPowerCycle, machine.OpUpgrade, machine.OpReboot, machine.OpReset} {
 		node.After(op, func(context.Context, machinetest.Call) error {
 			s.checkPromises(n, op)
+			s.onDown(n)
 			s.reboot(n)
 			s.effect()
 			return nil
@@ -311,6 +350,7 @@ func (s *site) checkPromises(n int, op machine.Op) {
 	if !assert.True(s.t, operation.Underway(), "%s of machine %d has no stored intent", op, n) {
 		return
 	}
+	assert.Equal(s.t, nodeName(n), s.expectLock(n).NodeName, "Units can start on machine %d", n)
 	consent := cmp.Or(operation.Consent, &v1alpha1.Consent{})
 	for _, u := range s.On(nodeName(n)).Units {
 		assert.True(s.t, u.Safe, "machine %d goes down under Unit %s", n, u.Name)
@@ -326,11 +366,29 @@ func (s *site) checkPromises(n int, op machine.Op) {
 	assert.Contains(s.t, node.Labels, v1alpha1.MaintenanceLabel)
 	if pods := s.podsOn(n); slices.Equal(pods, []string{fmt.Sprint("server-", n)}) {
 		assert.False(s.t, node.Spec.Unschedulable, "the server cannot start on a cordoned Node")
+		assert.Empty(s.t, node.Spec.Taints)
 		assert.True(s.t, len(s.Active()) == 0 || slices.Contains(consent.Namespaces, namespace), "Units lose the server")
 	} else {
 		assert.Empty(s.t, pods, "machine %d is not drained", n)
 		assert.True(s.t, node.Spec.Unschedulable)
 	}
+}
+
+// expectLock checks that a machine has the lock, and returns its outage.
+func (s *site) expectLock(n int) v1alpha1.Outage {
+	lock := cmp.Or(s.cluster().Status.Lock, &v1alpha1.ClusterLock{})
+	assert.Equal(s.t, name(n), lock.MachineName)
+	assert.Equal(s.t, s.operation(n).ID, lock.OperationID)
+	return *cmp.Or(lock.Outage, &v1alpha1.Outage{})
+}
+
+// startUnit starts a Unit that cannot move, unless an outage refuses that.
+func (s *site) startUnit(name string, n int) (started bool) {
+	if outage := s.cluster().Outage(); outage != nil && (outage.HoldUnavailable || outage.NodeName == nodeName(n)) {
+		return false
+	}
+	s.addUnit(name, n, "no other node")
+	return true
 }
 
 // reboot keeps a machine away for bootTime.
@@ -365,6 +423,11 @@ func (s *site) switchOn(n int) {
 }
 
 func (s *site) Synced() bool { return true }
+
+func (s *site) Settled(context.Context) (settled bool, err error) {
+	s.locked(func() { settled = !s.startWaits })
+	return settled, nil
+}
 
 // On moves each Unit that can move, handoverTime after its Node got the label.
 func (s *site) On(node string) (usage evacuation.Usage) {
@@ -419,14 +482,11 @@ func (s *site) Hold(_ context.Context, name types.NamespacedName, _ string) erro
 func (s *site) connect(
 	context.Context, *v1alpha1.TalosCluster, []*v1alpha1.TalosMachine, *secrets.Bundle, time.Time,
 ) (client kubernetes.Interface, err error) {
-	var delay time.Duration
 	s.locked(func() {
-		delay = s.connectTime
 		if s.apiDown {
 			err = errors.New("the Kubernetes API does not answer")
 		}
 	})
-	time.Sleep(delay)
 	return s.kube, err
 }
 
@@ -452,26 +512,19 @@ func (s *site) launch() (kill func()) {
 			),
 			Machines: caches.Of(factory.Talos().V1alpha1().TalosMachines()),
 		},
-		Bundles: bundles, Dial: s.net.Dial, Connect: s.connect, Plant: s, NewID: newID,
+		Bundles: bundles, Dial: s.net.Dial, Connect: s.connect, Plant: s, NewID: newID, Render: s.render,
+		OutageChanged: func(types.NamespacedName) {},
 		Host: s.kube, HostNodes: caches.Of(hostFactory.Core().V1().Nodes()), Namespace: serverNamespace,
 	}
-	runs := []func(context.Context) error{New(s.options).Run}
-	if s.withUpdates {
-		runs = append(
-			runs,
-			machinestate.New(machinestate.Options{Dependencies: s.options.Dependencies, Bundles: bundles, Dial: s.net.Dial}).Run,
-		)
-	}
+	controller := New(s.options)
 	factory.Start(ctx.Done())
 	hostFactory.Start(ctx.Done())
 	var running sync.WaitGroup
-	for _, run := range runs {
-		running.Go(func() {
-			if err := run(ctx); ctx.Err() == nil {
-				assert.Fail(s.t, "a controller has ended", err)
-			}
-		})
-	}
+	running.Go(func() {
+		if err := controller.Run(ctx); ctx.Err() == nil {
+			assert.Fail(s.t, "the controller has ended", err)
+		}
+	})
 	s.stop = func() {
 		cancel()
 		running.Wait()
@@ -524,7 +577,31 @@ func (s *site) cluster() *v1alpha1.TalosCluster {
 }
 
 func (s *site) progress() v1alpha1.UpgradeProgress {
-	return *cmp.Or(progressOf(s.cluster()), &v1alpha1.UpgradeProgress{})
+	return *cmp.Or(talosProgress(s.cluster()), &v1alpha1.UpgradeProgress{})
+}
+
+func (s *site) planUpgrade() (v1alpha1.UpgradePlanStatus, error) {
+	return NewInspector(s.options).PlanUpgrade(s.t.Context(), namespace, "c", v1alpha1.UpgradePlanSpec{TalosVersion: newTalos})
+}
+
+// condition returns a condition of a machine as "Status Reason: message", or "".
+func (s *site) condition(n int, kind string) string { return describeCondition(s.machine(n).Status.Conditions, kind) }
+
+func describeCondition(conditions []metav1.Condition, kind string) string {
+	found := meta.FindStatusCondition(conditions, kind)
+	if found == nil {
+		return ""
+	}
+	return fmt.Sprintf("%s %s: %s", found.Status, found.Reason, found.Message)
+}
+
+func (s *site) editClusterStatus(edit func(*v1alpha1.TalosClusterStatus)) {
+	require.NoError(s.t, retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		cluster := s.cluster()
+		edit(&cluster.Status)
+		_, err := s.api.Fake.TalosV1alpha1().TalosClusters(namespace).UpdateStatus(context.Background(), cluster, metav1.UpdateOptions{})
+		return err
+	}))
 }
 
 func (s *site) reboots() (numbers []int) {
@@ -546,16 +623,23 @@ func (s *site) upgrade() {
 	s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.TalosVersion = newTalos })
 }
 
+// resume resumes a failed upgrade like the registry.
 func (s *site) resume() {
-	s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.Attempt++ })
+	s.editClusterStatus(func(status *v1alpha1.TalosClusterStatus) { status.Upgrade.Talos.Phase = v1alpha1.UpgradeWaiting })
 }
 
 func (s *site) editSpec(n int, change func(*v1alpha1.TalosMachineSpec)) {
-	m := s.machine(n)
-	change(&m.Spec)
-	_, err := s.api.Fake.TalosV1alpha1().TalosMachines(namespace).Update(context.Background(), m, metav1.UpdateOptions{})
-	require.NoError(s.t, err)
+	s.writeSpec(n, change)
 	synctest.Wait()
+}
+
+func (s *site) writeSpec(n int, change func(*v1alpha1.TalosMachineSpec)) {
+	require.NoError(s.t, retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		m := s.machine(n)
+		change(&m.Spec)
+		_, err := s.api.Fake.TalosV1alpha1().TalosMachines(namespace).Update(context.Background(), m, metav1.UpdateOptions{})
+		return err
+	}))
 }
 
 func (s *site) editStatus(n int, change func(*v1alpha1.TalosMachineStatus)) {
@@ -584,8 +668,8 @@ func (s *site) request(n int, kind v1alpha1.OperationType) {
 		status.Operation = &v1alpha1.MachineOperation{
 			ID: newID(), Type: kind, Step: v1alpha1.StepWaiting, CreatedAt: now, RequestedBy: "ada",
 		}
-		if kind == v1alpha1.OperationReboot {
-			status.Reboot = &v1alpha1.MachineRebootStatus{RequestedAt: new(metav1.Now()), Hash: status.Update.Hash}
+		if kind == v1alpha1.OperationReboot && status.PendingConfigHash != "" {
+			status.Operation.Change = &v1alpha1.MachineChange{ConfigHash: status.PendingConfigHash}
 		}
 	})
 }
@@ -622,16 +706,14 @@ func (s *site) expectReleased(n int) {
 // atEachEffect runs a scenario once for each change that the controller makes in it. After that change it calls interrupt. It ends with
 // the first scenario that has fewer changes.
 func atEachEffect(t *testing.T, scenario func(t *testing.T, arm func(s *site, interrupt func()))) {
-	for at, reached := 1, true; reached; at++ {
-		reached = false
-		count := 0
+	for at := int64(1); ; at++ {
+		var count atomic.Int64
 		ok := t.Run(fmt.Sprint(at), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				scenario(t, func(s *site, interrupt func()) {
 					s.locked(func() {
 						s.onEffect = func() {
-							if count++; count == at {
-								reached = true
+							if count.Add(1) == at {
 								interrupt()
 							}
 						}
@@ -640,7 +722,10 @@ func atEachEffect(t *testing.T, scenario func(t *testing.T, arm func(s *site, in
 			})
 		})
 		require.True(t, ok)
-		require.True(t, reached || at > 3, "the scenario has nearly no effects")
+		if count.Load() < at {
+			require.Greater(t, at, int64(3), "the scenario has nearly no effects")
+			return
+		}
 	}
 }
 

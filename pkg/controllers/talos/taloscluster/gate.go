@@ -79,38 +79,46 @@ func (m *member) unseenPod() string {
 }
 
 // healthBlocker is the health gate. It returns why the cluster is not healthy enough to disturb a machine, or nil. It ignores that
-// machine, because the operation may repair it.
+// machine, because the operation may repair it. Only an upgrade repairs nothing.
 func (s *observedState) healthBlocker(target *member, kind v1alpha1.OperationType) *v1alpha1.Blocker {
 	const waits = "waits until the cluster is healthy: "
 	etcdRuns := s.bootstrapped() || s.first(func(m *member) bool { return len(m.etcdMembers) > 0 }) != nil
 	if !etcdRuns {
 		return nil // There is no service to protect.
 	}
-	repair := kind != v1alpha1.OperationUpgrade && s.unhealthy(target) != ""
+	ignored := target
+	if kind == v1alpha1.OperationUpgrade {
+		ignored = nil
+	}
+	repair := ignored != nil && s.unhealthy(target) != ""
 	for _, other := range s.managed() {
 		// One mistake may have broken several machines, and workers cannot recover before the control planes.
 		mayNeedTarget := repair && (target.controlPlane() || !other.controlPlane())
-		if other == target || !other.hasRun() || mayNeedTarget {
+		isNew := other != target && !other.hasRun()
+		if other == ignored || isNew || mayNeedTarget {
 			continue
 		}
 		if cause := s.unhealthy(other); cause != "" {
 			return new(newBlocker(v1alpha1.ReasonWaitingForHealth, other.BlockerObject(), waits+cause))
 		}
 	}
-	if cause := s.etcdProblem(target); cause != "" {
+	if cause := s.etcdProblem(ignored); cause != "" {
 		return new(newBlocker(v1alpha1.ReasonWaitingForHealth, s.cluster.BlockerObject(), waits+cause))
 	}
 	return nil
 }
 
-// etcdProblem returns why etcd may not do without a machine, or "". All other control planes must answer, vote, and report the same
-// members.
-func (s *observedState) etcdProblem(target *member) string {
+// etcdProblem returns why etcd is not healthy, or "". All control planes must answer, vote, and report the same members. ignored may be
+// nil.
+func (s *observedState) etcdProblem(ignored *member) string {
 	all := s.controlPlanes()
-	others := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m == target })
+	others := slices.DeleteFunc(slices.Clone(all), func(m *member) bool { return m == ignored })
 	for _, m := range others {
 		members := m.etcdMembers
-		own, _ := s.etcdMemberOf(target, members)
+		var own machine.EtcdMember
+		if ignored != nil {
+			own, _ = s.etcdMemberOf(ignored, members)
+		}
 		isLearner := func(candidate machine.EtcdMember) bool { return candidate.Learner && candidate.ID != own.ID }
 		switch {
 		case len(members) == 0:

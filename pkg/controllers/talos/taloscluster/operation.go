@@ -246,14 +246,20 @@ func disturbing(kind callKind, m *member) call {
 	return planned
 }
 
-func stepStart(op *v1alpha1.MachineOperation) metav1.Time { return ptr.Deref(op.StepStartedAt, op.CreatedAt) }
+func stepStart(op *v1alpha1.MachineOperation) metav1.Time {
+	return ptr.Deref(op.StepStartedAt, op.CreatedAt)
+}
 
 func (d *decision) stepAge(m *member) time.Duration { return d.now.Sub(stepStart(m.operation()).Time) }
 
 // stepLasts reports whether this server has observed the current step of an operation for some time.
-func (d *decision) stepLasts(m *member, limit time.Duration) bool { return d.observedFor(limit, stepStart(m.operation())) }
+func (d *decision) stepLasts(m *member, limit time.Duration) bool {
+	return d.observedFor(limit, stepStart(m.operation()))
+}
 
 func skipsDrain(op *v1alpha1.MachineOperation) bool { return op.Consent != nil && op.Consent.SkipDrain }
 
 // report adds an Event about the machine.
-func (m *member) report(kind, reason, message string) { m.events = append(m.events, newEvent(kind, reason, message)) }
+func (m *member) report(kind, reason, message string) {
+	m.events = append(m.events, newEvent(kind, reason, message))
+}

@@ -25,6 +25,8 @@ import (
 const (
 	// pullTimeout bounds the pull of the new images of a change.
 	pullTimeout = 3 * time.Minute
+	// evictionPause is the time until the server asks again for an eviction, as in kubectl drain.
+	evictionPause = 5 * time.Second
 	// refusalPause is the time until the server tries again what a machine has refused.
 	refusalPause = time.Minute
 )
@@ -48,7 +50,7 @@ func (c *Controller) perform(ctx context.Context, s *observedState, planned call
 	case callMark:
 		return s.answerOfKubernetes(s.markNode(ctx, m, planned.mark))
 	case callEvict:
-		return result{refusals: s.evict(ctx, planned.pods), pause: activeInterval}
+		return result{refusals: s.evict(ctx, planned.pods), pause: evictionPause}
 	case callHold:
 		return s.answerOfKubernetes(c.hold(ctx, planned))
 	case callReboot:

@@ -29,7 +29,9 @@ type decision struct {
 // event is an Event that follows the write of its object.
 type event struct{ kind, reason, message string }
 
-func newEvent(kind, reason, message string) event { return event{kind, reason, notice.Bounded(message)} }
+func newEvent(kind, reason, message string) event {
+	return event{kind, reason, notice.Bounded(message)}
+}
 
 // plan decides what to store and what to do. It is pure.
 func plan(observed *observedState) *decision {

@@ -47,7 +47,9 @@ func (d *decision) begin(m *member) {
 }
 
 // locked reports whether an operation has the lock or has claimed it.
-func (s *observedState) locked() bool { return s.cluster.Status.Lock != nil || s.first(isUnderway) != nil }
+func (s *observedState) locked() bool {
+	return s.cluster.Status.Lock != nil || s.first(isUnderway) != nil
+}
 
 func isUnderway(m *member) bool { return m.operation().Underway() }
 

@@ -141,6 +141,8 @@ func (d *decision) doubtAboutMaintenance(m *member) *v1alpha1.Blocker {
 	return nil
 }
 
-func (d *decision) sinceConfiguration(m *member) time.Duration { return d.now.Sub(m.Status.Configuration.AppliedAt.Time) }
+func (d *decision) sinceConfiguration(m *member) time.Duration {
+	return d.now.Sub(m.Status.Configuration.AppliedAt.Time)
+}
 
 func (m *member) stage() string { return cmp.Or(m.reported.Stage, "unknown") }

@@ -1,38 +1,27 @@
-package operation
+package taloscluster
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"k8s.io/apimachinery/pkg/api/meta"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
-	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 )
-
-// startWithUpdates gives each machine its configuration, and also starts the controller that changes it.
-func (s *site) startWithUpdates() {
-	for n := 1; n <= s.machines; n++ {
-		config, err := render.Render(render.Input{Cluster: s.cluster(), Machine: s.machine(n), Bundle: s.bundle})
-		require.NoError(s.t, err)
-		s.node(n).SetConfiguration(config)
-	}
-	s.withUpdates = true
-	s.start()
-	s.pass(time.Second)
-}
 
 // changeNeedsReboot changes the configuration of a machine, and waits until the change waits for a reboot.
 func (s *site) changeNeedsReboot(n int, value string) {
 	s.node(n).NeedsReboot(func(running, next []byte) bool { return string(running) != string(next) })
 	s.editSpec(n, func(spec *v1alpha1.TalosMachineSpec) { spec.NodeLabels = map[string]string{"line": value} })
 	s.pass(15 * time.Second)
-	require.True(s.t, s.machine(n).Status.Update.RebootRequired)
+	require.NotEmpty(s.t, s.machine(n).Status.PendingConfigHash)
 }
 
 // Req: L-03, L-09
@@ -42,7 +31,7 @@ func TestRequestedRebootDrainsFirst(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSite(t, members, 1, newTalos)
 			s.addUnit("mixer", 1, "")
-			s.startWithUpdates()
+			s.start()
 			s.changeNeedsReboot(1, "a")
 			s.request(1, v1alpha1.OperationReboot)
 			s.pass(time.Minute)
@@ -53,7 +42,7 @@ func TestRequestedRebootDrainsFirst(t *testing.T) {
 				s.pass(time.Minute)
 			}
 			assert.Equal(t, []int{1}, s.reboots())
-			assert.NotNil(t, s.machine(1).Status.Reboot.CompletedAt)
+			assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "True UpToDate")
 			s.expectInService(1)
 			assert.Empty(t, s.held)
 		})
@@ -65,7 +54,7 @@ func TestAnotherChangeEndsTheDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 1, 1, newTalos)
 		s.addPod("default", "protected", 2, nil)
-		s.startWithUpdates()
+		s.start()
 		s.changeNeedsReboot(2, "a")
 		s.request(2, v1alpha1.OperationReboot)
 		s.untilMessage(2, "default/protected")
@@ -80,7 +69,7 @@ func TestRebootRepairsTheOnlyControlPlane(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 1, 1, newTalos)
-		s.startWithUpdates()
+		s.start()
 		s.locked(func() { s.apiDown = true })
 		for n := 1; n <= 2; n++ {
 			s.setTalos(n, func(status *machine.Status) { status.Ready = false })
@@ -99,61 +88,111 @@ func TestRebootRepairsTheOnlyControlPlane(t *testing.T) {
 	})
 }
 
-// The new version is also in the installer image of each configuration. Both rollouts share the lock.
+// Talos takes new flags of etcd without a reboot, but etcd does not.
 //
-// Req: L-02
-func TestUpgradeAndUpdatesShareTheLock(t *testing.T) {
+// Req: L-11
+func TestChangeOfEtcdWaitsForItsReboot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := newSite(t, 3, 1, oldTalos)
-		s.startWithUpdates()
-		s.upgrade()
-		s.until("up to date", func() bool {
-			upToDate := true
-			for n := 1; n <= s.machines; n++ {
-				m := s.machine(n)
-				upToDate = upToDate && meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionUpToDate)
-				for other := 1; other <= s.machines; other++ {
-					assert.False(t, machines.SendsUpdate(m) && s.machine(other).Status.Operation.Underway())
-				}
-			}
-			return upToDate && s.progress().Phase == v1alpha1.UpgradeComplete
-		})
-		s.expectUpgraded()
+		s := newSite(t, 3, 0, newTalos)
+		s.start()
+		s.patch("cluster: {etcd: {extraArgs: {election-timeout: '5000'}}}")
+		s.pass(5 * time.Minute)
+		assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "False RebootRequired")
+		assert.Contains(t, s.condition(1, v1alpha1.ConditionRebootRequired), "cluster.etcd.extraArgs")
+		assert.Empty(t, s.node(1).Calls(machine.OpApply))
+
+		s.request(1, v1alpha1.OperationReboot)
+		s.pass(time.Minute)
+		assert.Equal(t, []int{1}, s.reboots())
+		assert.Equal(t, machine.ModeStaged, s.node(1).Calls(machine.OpApply)[0].Mode)
+		assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "True UpToDate")
+		assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "False RebootRequired")
 	})
 }
 
-// Req: L-01, L-03
-func TestOnlyAPIServerRestartsAfterUnitsOrConsent(t *testing.T) {
+// Req: L-11, A-06
+func TestKilledServerRebootsOnce(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		members int
-		allow   func(*site)
-	}{
-		"consent":            {1, func(s *site) { s.consent(1) }},
-		"all Units at rest":  {1, func(s *site) { s.locked(func() { s.units = nil }) }},
-		"another API server": {2, nil},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newSite(t, c.members, 0, newTalos)
-			s.addUnit("mixer", 1, "no other node")
-			s.startWithUpdates()
-			s.editCluster(func(spec *v1alpha1.TalosClusterSpec) {
-				spec.ConfigPatches = []v1alpha1.ConfigPatch{
-					{Inline: "cluster: {apiServer: {image: registry.k8s.io/kube-apiserver:v1.35.3}}"},
-				}
-			})
-			s.pass(3 * time.Minute)
-			if c.allow != nil {
-				assert.Contains(t, s.operation(1).Message, "could get no HOLD", name)
-				assert.Empty(t, s.node(1).Calls(machine.OpApply), name)
-				c.allow(s)
-				s.pass(time.Minute)
+	for _, withChange := range []bool{false, true} {
+		atEachEffect(t, func(t *testing.T, arm func(*site, func())) {
+			s := newSite(t, 1, 1, newTalos)
+			kill := s.restartOnKill()
+			if withChange {
+				s.changeNeedsReboot(2, "a")
 			}
-			assert.Len(t, s.node(1).Calls(machine.OpApply), 1, name)
-			s.expectInService(1)
-			assert.Empty(t, s.reboots(), name)
-			assert.Empty(t, s.held, name)
+			arm(s, kill)
+			s.request(2, v1alpha1.OperationReboot)
+			s.until("the end", func() bool { return s.machine(2).Status.Operation == nil })
+			s.pass(time.Minute)
+			assert.Equal(t, []int{2}, s.reboots())
+			assert.Equal(t, withChange, len(s.node(2).Calls(machine.OpApply)) > 0)
+			assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "True UpToDate")
+			assert.Nil(t, s.cluster().Status.Lock)
+			s.expectInService(2)
 		})
 	}
+}
+
+// Req: T-18a
+func TestFailedRebootIsNotRepeated(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 1, newTalos)
+		former, _ := s.node(2).Configuration()
+		s.node(2).After(machine.OpReboot, func(context.Context, machinetest.Call) error {
+			s.node(2).SetConfiguration(former)
+			return nil
+		})
+		s.start()
+		s.changeNeedsReboot(2, "a")
+		s.request(2, v1alpha1.OperationReboot)
+		s.untilMessage(2, "does not run the changed configuration after its reboot")
+		s.pass(30 * time.Minute)
+		assert.Len(t, s.node(2).Calls(machine.OpReboot), 1)
+		assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "False RebootRequired")
+		s.expectInService(2)
+	})
+}
+
+// Req: L-11
+func TestRebootWaitsForAStoredStart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 1, newTalos)
+		s.startWaits = true
+		s.start()
+		s.request(2, v1alpha1.OperationReboot)
+		s.pass(time.Minute)
+		assert.Equal(t, &v1alpha1.Outage{NodeName: nodeName(2)}, s.cluster().Outage())
+
+		s.addUnit("mixer", 2, "no other node")
+		s.locked(func() { s.startWaits = false })
+		s.pass(time.Minute)
+		assert.Empty(t, s.reboots())
+		assert.Nil(t, s.cluster().Outage(), "other Units cannot start while the reboot waits")
+	})
+}
+
+// If the server lost its pod during the drain, the next one could not start on a cordoned Node.
+//
+// Req: L-03
+func TestServerNeverCordonsItsOwnNode(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 1, newTalos)
+		s.addServer(2)
+		s.addPod("default", "protected", 2, nil)
+		s.onEffect = func() { assert.False(t, s.kubeNode(nodeName(2)).Spec.Unschedulable) }
+		s.start()
+		s.request(2, v1alpha1.OperationReboot)
+		s.untilMessage(2, "default/protected")
+		assert.Equal(t, []corev1.Taint{{Key: v1alpha1.MaintenanceLabel, Effect: corev1.TaintEffectNoSchedule}},
+			s.kubeNode(nodeName(2)).Spec.Taints)
+
+		require.NoError(t, s.kube.CoreV1().Pods("default").Delete(t.Context(), "protected", metav1.DeleteOptions{}))
+		s.pass(time.Minute)
+		assert.Equal(t, []int{2}, s.reboots())
+		s.expectInService(2)
+	})
 }

@@ -93,7 +93,9 @@ func (c *Controller) storeMachines(ctx context.Context, d *decision) (reportErr,
 	return reportErr, err
 }
 
-func hasBegun(op *v1alpha1.MachineOperation) bool { return op != nil && op.Step != v1alpha1.StepWaiting }
+func hasBegun(op *v1alpha1.MachineOperation) bool {
+	return op != nil && op.Step != v1alpha1.StepWaiting
+}
 
 func (c *Controller) storeMachine(ctx context.Context, m *member) error {
 	if !equality.Semantic.DeepEqual(m.stored.Status, m.Status) {

@@ -15,7 +15,9 @@ const (
 )
 
 // leavesCluster reports whether an operation has begun to take its machine out of the cluster.
-func leavesCluster(op *v1alpha1.MachineOperation) bool { return op.In(v1alpha1.StepRemoving, v1alpha1.StepErasing) }
+func leavesCluster(op *v1alpha1.MachineOperation) bool {
+	return op.In(v1alpha1.StepRemoving, v1alpha1.StepErasing)
+}
 
 // remove takes a machine out of etcd, erases it if it is reset, deletes its Node and withdraws its approval, in this order.
 func (d *decision) remove(m *member) {
@@ -70,7 +72,9 @@ func (s *observedState) isInEtcd(m *member) bool {
 }
 
 // hasLeft reports whether a machine is silent, and has no Node and no member of etcd.
-func (s *observedState) hasLeft(m *member) bool { return !m.answers() && !m.hasNode() && !s.isInEtcd(m) }
+func (s *observedState) hasLeft(m *member) bool {
+	return !m.answers() && !m.hasNode() && !s.isInEtcd(m)
+}
 
 // leaveEtcd removes a member through a peer, because the machine's own etcd may be broken.
 func (d *decision) leaveEtcd(m *member) {

@@ -1,4 +1,4 @@
-package operation
+package taloscluster
 
 import (
 	"context"
@@ -94,7 +94,7 @@ func TestNeededMachineIsNotRemoved(t *testing.T) {
 			s := newSite(t, c.members, 1, newTalos)
 			c.prepare(s)
 			s.start()
-			check, err := CheckRemoval(t.Context(), s.options, s.cluster(), name(1), c.kind)
+			check, err := NewInspector(s.options).CheckRemoval(t.Context(), namespace, name(1), c.kind)
 			require.NoError(t, err)
 			assert.Contains(t, strings.Join(v1alpha1.Messages(check.FinalBlockers()), "\n"), c.refusal)
 

@@ -108,7 +108,9 @@ func (m *member) answers() bool { return m.contactProblem == nil }
 func (m *member) isUp() bool { return m.reported.IsUp() }
 
 // reportsReady reports whether Talos calls the machine ready.
-func (m *member) reportsReady() bool { return m.reported.Stage == machine.StageRunning && m.reported.Ready }
+func (m *member) reportsReady() bool {
+	return m.reported.Stage == machine.StageRunning && m.reported.Ready
+}
 
 func (m *member) nodeReady() bool { return m.node != nil && machines.NodeReady(m.node) }
 

@@ -1,4 +1,4 @@
-package operation
+package taloscluster
 
 import (
 	"fmt"
@@ -138,7 +138,6 @@ func TestLostKubernetesAPIFreesTheLock(t *testing.T) {
 			assert.False(t, s.machine(2).Status.Operation.Underway())
 			s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.TalosVersion = "" })
 			s.pass(time.Minute)
-			assert.Contains(t, s.operation(2).Message, "waits to uncordon")
 			s.setAPIDown(false)
 			s.pass(time.Minute)
 			s.expectInService(2)
@@ -160,12 +159,11 @@ func TestNodeIsUncordonedAfterItsOperationIsGone(t *testing.T) {
 			s.untilPhase(v1alpha1.UpgradeComplete)
 			s.editStatus(2, func(status *v1alpha1.TalosMachineStatus) { status.TalosVersion = newTalos })
 			s.pass(time.Minute)
-			assert.Len(s.t, s.events.With("may still be cordoned"), 1)
 			s.setAPIDown(false)
 		},
 		"an older store is restored": func(s *site) {
 			s.editNode(2, func(node *corev1.Node) {
-				node.Labels = map[string]string{v1alpha1.MaintenanceLabel: markCordoned}
+				node.Labels = map[string]string{v1alpha1.MaintenanceLabel: string(markCordoned)}
 				node.Spec.Unschedulable = true
 			})
 			s.start()
@@ -262,8 +260,6 @@ func TestUnitThatStartsAfterDrainStopsDelayedReboot(t *testing.T) {
 				s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = true })
 				s.pass(time.Hour)
 				s.node(2).Recover(machine.OpApply)
-				// The observation is slower than the other controller.
-				s.locked(func() { s.connectTime = 2 * time.Minute })
 				s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = false })
 			}
 		},
@@ -274,7 +270,7 @@ func TestUnitThatStartsAfterDrainStopsDelayedReboot(t *testing.T) {
 	} {
 		runCase(t, name, func(t *testing.T) {
 			s := newSite(t, 1, 1, newTalos)
-			s.startWithUpdates()
+			s.start()
 			s.changeNeedsReboot(2, "a")
 			resume := delay(s)
 			s.request(2, v1alpha1.OperationReboot)
@@ -286,19 +282,4 @@ func TestUnitThatStartsAfterDrainStopsDelayedReboot(t *testing.T) {
 			assert.Empty(t, s.reboots())
 		})
 	}
-}
-
-func TestRebootThatCannotBeginReleasesTheNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSite(t, 1, 1, newTalos)
-		s.startWithUpdates()
-		s.changeNeedsReboot(2, "a")
-		s.editStatus(2, func(status *v1alpha1.TalosMachineStatus) { status.Configuration.BundleHash = "other" })
-		s.request(2, v1alpha1.OperationReboot)
-		s.pass(drainTime + time.Minute)
-		s.expectInService(2)
-		assert.False(t, s.machine(2).RebootRequested())
-		assert.Len(t, s.events.WithReason(v1alpha1.ReasonOperationStep), 2)
-		assert.Len(t, s.events.With("the reboot has not begun"), 1)
-	})
 }

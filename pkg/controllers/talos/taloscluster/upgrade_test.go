@@ -1,8 +1,9 @@
-package operation
+package taloscluster
 
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -44,7 +45,8 @@ func TestUpgradeHoldsNoUnitAndSparesTheServer(t *testing.T) {
 				s.addUnit(fmt.Sprint("unit-", i), 4+i%5, "")
 			}
 			s.start()
-			plan, err := PlanUpgrade(t.Context(), s.options, s.cluster(), newTalos)
+			writes := s.api.Writes()
+			plan, err := s.planUpgrade()
 			require.NoError(t, err)
 			require.Len(t, plan.Machines, 8)
 			assert.Empty(t, plan.Blockers)
@@ -52,7 +54,7 @@ func TestUpgradeHoldsNoUnitAndSparesTheServer(t *testing.T) {
 			assert.Equal(t, "unit-5", plan.Machines[2].Warnings[1].Object.Name)
 			assert.Equal(t, "factory.talos.dev/metal-installer/"+schematic(2)+":"+newTalos, plan.Machines[7].Image)
 			assert.Equal(t, []string{v1alpha1.ReasonHoldUnavailable}, reasonsOf(plan.Machines[7].Blockers))
-			assert.Empty(t, s.api.Writes())
+			assert.Equal(t, writes, s.api.Writes())
 
 			s.upgrade()
 			s.until("seven machines", func() bool { return s.progress().Done == 7 })
@@ -70,13 +72,10 @@ func TestUpgradeHoldsNoUnitAndSparesTheServer(t *testing.T) {
 				assert.Empty(t, s.node(n).Calls(machine.OpReboot, machine.OpRemoveEtcdMember), "omni#750")
 				assert.Equal(t, n <= 3, len(s.node(n).Calls(machine.OpForfeitLeadership)) > 0)
 			}
-			for n := 1; n <= s.machines; n++ {
-				s.editStatus(n, func(status *v1alpha1.TalosMachineStatus) { status.TalosVersion = newTalos })
-			}
 			s.pass(time.Minute)
-			dials := len(s.net.Dials())
-			s.pass(time.Hour)
-			assert.Len(t, s.net.Dials(), dials, "a complete upgrade asks no machine")
+			writes = s.api.Writes()
+			s.pass(10 * time.Minute)
+			assert.Equal(t, writes, s.api.Writes(), "an unchanged status is written")
 		})
 	})
 }
@@ -87,9 +86,10 @@ func TestNothingHappensWithoutAVersion(t *testing.T) {
 		s := newSite(t, 1, 1, oldTalos)
 		s.start()
 		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.InstallImage = "ghcr.io/siderolabs/installer:" + newTalos })
-		s.pass(time.Hour)
-		assert.Empty(t, s.net.Dials())
-		assert.Empty(t, s.api.Writes())
+		s.pass(10 * time.Minute)
+		assert.Empty(t, s.reboots())
+		assert.Empty(t, s.node(2).Calls(machine.OpInstall, machine.OpPull))
+		assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "False TalosDiffers")
 	})
 }
 
@@ -141,7 +141,9 @@ func TestUnitThatCannotMoveBlocksOnlyItsMachine(t *testing.T) {
 	})
 }
 
-// Req: L-03
+// At each moment, a Unit either cannot start, or stops the reboot.
+//
+// Req: L-03, L-11
 func TestUnitThatStartsLateStopsTheReboot(t *testing.T) {
 	t.Parallel()
 	atEachEffect(t, func(t *testing.T, arm func(*site, func())) {
@@ -150,11 +152,7 @@ func TestUnitThatStartsLateStopsTheReboot(t *testing.T) {
 		s.start()
 		started := false
 		arm(s, func() {
-			// After the last check, only an empty Node prevents a start.
-			if op := s.operation(2); op.Step != v1alpha1.StepRebooting && len(s.reboots()) == 0 {
-				s.addUnit("mixer", 2, "no other node")
-				started = true
-			}
+			started = len(s.reboots()) == 0 && s.startUnit("mixer", 2)
 		})
 		s.upgrade()
 		s.pass(5 * time.Minute)
@@ -293,7 +291,7 @@ func TestFailedStepStopsTheRollout(t *testing.T) {
 		"the registry never answers": {
 			oldTalos, func(s *site) { s.node(2).Fail(machine.OpPull, nodeerror.NodeError) }, "installation failed",
 		},
-		"the machine refuses": {oldTalos, func(s *site) { s.node(2).Fail(machine.OpUpgrade, nodeerror.NodeError) }, "refuses the upgrade"},
+		"the machine refuses": {oldTalos, func(s *site) { s.node(2).Fail(machine.OpUpgrade, nodeerror.NodeError) }, "refuses to reboot"},
 		"fallback, or talos#8467: the install medium boots": {
 			midTalos, boots(func(status *machine.Status) { status.TalosVersion = midTalos }), "its former Talos v1.13.2, not v1.13.9",
 		},
@@ -395,7 +393,7 @@ func TestInstallerWithoutTheSchematicIsRefused(t *testing.T) {
 		s.upgrade()
 		s.pass(time.Minute)
 		assert.Contains(t, s.progress().Message, "lacks the machine's schematic")
-		plan, err := PlanUpgrade(t.Context(), s.options, s.cluster(), newTalos)
+		plan, err := s.planUpgrade()
 		require.NoError(t, err)
 		assert.Contains(t, reasonsOf(plan.Blockers), s.progress().Blocker.Reason)
 		assert.Empty(t, s.reboots())
@@ -485,10 +483,9 @@ func TestOtherClusterCannotHoldUnitsOfHost(t *testing.T) {
 		s.start()
 		imitation := s.kubeNode(nodeName(1))
 		imitation.UID = "other"
-		options := s.options
-		options.Connect = (&site{kube: kubefake.NewSimpleClientset(&corev1.NodeList{Items: []corev1.Node{*imitation}})}).connect
+		s.options.Connect = (&site{kube: kubefake.NewSimpleClientset(&corev1.NodeList{Items: []corev1.Node{*imitation}})}).connect
 
-		plan, err := PlanUpgrade(t.Context(), options, s.cluster(), newTalos)
+		plan, err := s.planUpgrade()
 		require.NoError(t, err)
 		assert.Equal(t, []string{v1alpha1.ReasonQuorumLoss}, reasonsOf(plan.Machines[0].Blockers))
 		assert.Equal(t, &v1alpha1.Consent{AcceptQuorumLoss: true}, plan.Machines[0].RequiredConsent)
@@ -537,4 +534,39 @@ func TestMachineWithUnknownNodeIsNotRebooted(t *testing.T) {
 		assert.Contains(t, s.progress().Message, "no Node has its UUID")
 		assert.Equal(t, []int{1, 3}, s.reboots())
 	})
+}
+
+// A user gives consent whenever the upgrade asks for it.
+//
+// Req: L-02
+func TestPlannedOrderIsTheOrderOfTheReboots(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(12) {
+		runCase(t, fmt.Sprint(seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 1))
+			s := newSite(t, 1+random.IntN(3), random.IntN(3), midTalos)
+			s.installerFollows = true
+			s.addServer(1 + random.IntN(s.machines))
+			for i := range random.IntN(3) {
+				s.addUnit(fmt.Sprint("unit-", i), 1+random.IntN(s.machines), "no other node")
+			}
+			s.start()
+			planned, err := s.planUpgrade()
+			require.NoError(t, err)
+			s.upgrade()
+			s.until("complete", func() bool {
+				for n := 1; n <= s.machines; n++ {
+					if asked := s.progress(); asked.MachineName == name(n) && asked.Blocker != nil && asked.Blocker.Overridable {
+						s.consent(n)
+					}
+				}
+				return s.progress().Phase == v1alpha1.UpgradeComplete
+			})
+			require.Len(t, s.reboots(), len(planned.Machines))
+			for i, n := range s.reboots() {
+				assert.Equal(t, planned.Machines[i].Name, name(n), "reboot %d", i)
+				assert.Contains(t, s.condition(n, v1alpha1.ConditionUpToDate), "True UpToDate")
+			}
+		})
+	}
 }

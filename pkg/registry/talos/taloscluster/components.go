@@ -7,6 +7,26 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
+// recordUpgrade changes status.upgrade in the same write as the spec.
+func recordUpgrade(ctx context.Context, cluster, stored *talos.TalosCluster) {
+	holdComponents(ctx, cluster, stored)
+	resumeUpgrades(cluster, stored)
+}
+
+// resumeUpgrades ends the failure of each upgrade when a user ends a pause. The step stays, and the controller repeats it.
+func resumeUpgrades(cluster, stored *talos.TalosCluster) {
+	endsPause := stored != nil && stored.Spec.Upgrade.PauseBeforeNextMachine && !cluster.Spec.Upgrade.PauseBeforeNextMachine
+	if !endsPause || cluster.Status.Upgrade == nil {
+		return
+	}
+	for _, progress := range []*talos.UpgradeProgress{cluster.Status.Upgrade.Talos, cluster.Status.Upgrade.Kubernetes} {
+		if progress != nil && progress.Phase == talos.UpgradeFailed {
+			progress.Phase = talos.UpgradeWaiting
+			progress.Message = "the server repeats the failed step"
+		}
+	}
+}
+
 // holdComponents keeps the components of a running cluster at their versions when spec.kubernetesVersion changes. It is part of that
 // write. Otherwise machines would get all new components at once, before any check.
 func holdComponents(_ context.Context, cluster, stored *talos.TalosCluster) {

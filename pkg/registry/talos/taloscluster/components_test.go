@@ -41,3 +41,21 @@ func TestNewKubernetesVersionHoldsComponents(t *testing.T) {
 		assert.Equal(t, tc.before, stored.Status.Upgrade, tc.name)
 	}
 }
+
+// Req: L-01, L-02
+func TestOnlyTheEndOfAPauseResumes(t *testing.T) {
+	for _, pauses := range [][2]bool{{false, false}, {false, true}, {true, true}, {true, false}} {
+		stored := &talos.TalosCluster{Status: talos.TalosClusterStatus{Upgrade: &talos.ClusterUpgradeStatus{
+			Talos:      &talos.UpgradeProgress{Phase: talos.UpgradeFailed, Step: "Failed"},
+			Kubernetes: &talos.UpgradeProgress{Phase: talos.UpgradeComplete},
+		}}}
+		cluster := stored.DeepCopy()
+		stored.Spec.Upgrade.PauseBeforeNextMachine = pauses[0]
+		cluster.Spec.Upgrade.PauseBeforeNextMachine = pauses[1]
+		recordUpgrade(t.Context(), cluster, stored)
+		status := cluster.Status.Upgrade
+		assert.Equal(t, pauses[0] && !pauses[1], status.Talos.Phase == talos.UpgradeWaiting, pauses)
+		assert.Equal(t, "Failed", status.Talos.Step)
+		assert.Equal(t, talos.UpgradeComplete, status.Kubernetes.Phase)
+	}
+}

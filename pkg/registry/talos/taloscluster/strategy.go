@@ -14,7 +14,7 @@ func parts() object.SpecStatus[*talos.TalosCluster, talos.TalosClusterSpec, talo
 		Spec:       func(cluster *talos.TalosCluster) *talos.TalosClusterSpec { return &cluster.Spec },
 		Status:     func(cluster *talos.TalosCluster) *talos.TalosClusterStatus { return &cluster.Status },
 		Conditions: func(status *talos.TalosClusterStatus) *[]metav1.Condition { return &status.Conditions },
-		Record:     holdComponents,
+		Record:     recordUpgrade,
 
 		Validate:       validation.ValidateTalosCluster,
 		ValidateUpdate: validation.ValidateTalosClusterUpdate,

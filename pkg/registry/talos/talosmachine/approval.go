@@ -87,8 +87,10 @@ func approvalOf(ctx context.Context, clock clock.PassiveClock, machine *v1alpha1
 func resetConfiguration(status *v1alpha1.TalosMachineStatus) {
 	status.Configuration = nil
 	status.ConfigHash = ""
-	status.Update = nil
-	status.Reboot = nil
+	status.PendingConfigHash = ""
+	status.Blockers = nil
+	status.Warnings = nil
+	status.NodeName = ""
 	status.Operation = nil
 	status.Components = nil
 	status.SourceHash = ""
@@ -100,9 +102,11 @@ func resetConfiguration(status *v1alpha1.TalosMachineStatus) {
 	}
 }
 
-// removeWatchedConditions removes the conditions that are valid only while a controller monitors the machine.
+// removeWatchedConditions removes the conditions and findings that are valid only while a controller monitors the machine.
 func removeWatchedConditions(status *v1alpha1.TalosMachineStatus) {
 	status.Drift = ""
+	status.PendingConfigHash = ""
+	status.Blockers = nil
 	for _, condition := range []string{
 		v1alpha1.ConditionUpToDate, v1alpha1.ConditionDrifted, v1alpha1.ConditionRebootRequired, v1alpha1.ConditionPaused,
 		v1alpha1.ConditionTaintsApplied,

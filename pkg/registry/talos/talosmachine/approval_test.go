@@ -96,8 +96,6 @@ func TestReapprovalAfterMaintenanceResetsConfiguration(t *testing.T) {
 		machine.Status.ConfigHash = "h1"
 		machine.Status.TalosVersion = "v1.13.9"
 		machine.Status.NodeName = "n1"
-		machine.Status.Update = &talos.MachineUpdate{Hash: "h2", RebootRequired: true}
-		machine.Status.Reboot = &talos.MachineRebootStatus{Hash: "h2", RequestedAt: &earlier}
 		machine.Status.Conditions = conditions(back)
 		return machine
 	}
@@ -135,8 +133,7 @@ func TestReapprovalAfterMaintenanceResetsConfiguration(t *testing.T) {
 				if tc.renewed {
 					want.Configuration = nil
 					want.ConfigHash = ""
-					want.Update = nil
-					want.Reboot = nil
+					want.NodeName = ""
 					want.Phase = talos.MachineApproved
 					want.Conditions = []metav1.Condition{{Type: "Rendered", Status: "True"}, {Type: "SharesHardware", Status: "False"}}
 				}

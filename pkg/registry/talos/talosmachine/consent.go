@@ -3,7 +3,6 @@ package talosmachine
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -77,7 +76,7 @@ func giveConsent(machine *talos.TalosMachine, spec talos.ConsentRequestSpec) err
 	case current.ID != spec.OperationID:
 		return conflict(machine, "the machine now has another operation, %s from %s: check its blockers and give consent again",
 			current.Type, current.CreatedAt.UTC().Format(time.RFC3339))
-	case !slices.Contains([]talos.OperationStep{talos.StepWaiting, talos.StepInstalling, talos.StepDraining}, current.Step):
+	case !current.In(talos.StepWaiting, talos.StepChecking, talos.StepInstalling, talos.StepDraining):
 		return conflict(machine, "the operation %s is in step %s, in which consent has no effect", current.Type, current.Step)
 	case current.Type == talos.OperationReplace:
 		return conflict(machine, "the operation Replace takes no consent")

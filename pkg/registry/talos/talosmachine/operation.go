@@ -125,8 +125,3 @@ func hasOperation(machine *talos.TalosMachine, kind talos.OperationType) bool {
 	operation := machine.Status.Operation
 	return operation != nil && operation.Type == kind && operation.Step != talos.StepFailed
 }
-
-// underway reports whether an operation has begun and has not failed.
-func underway(operation *talos.MachineOperation) bool {
-	return operation != nil && operation.Step != talos.StepWaiting && operation.Step != talos.StepFailed
-}

@@ -41,7 +41,7 @@ type world struct {
 // running returns a running machine whose new configuration waits for a reboot.
 func running(operation *talos.MachineOperation) *world {
 	machine := inPhase(approvedBy("bo"), talos.MachineRunning, true)
-	machine.Status.Update = &talos.MachineUpdate{Hash: "h2", RebootRequired: true}
+	machine.Status.PendingConfigHash = "h2"
 	machine.Status.Operation = operation.DeepCopy()
 	return &world{machine: machine}
 }
@@ -54,15 +54,23 @@ func inStep(kind talos.OperationType, step talos.OperationStep) *talos.MachineOp
 
 // eachOperation calls check for each type in each step.
 func eachOperation(t *testing.T, check func(*testing.T, *talos.MachineOperation)) {
-	for _, kind := range []talos.OperationType{"Upgrade", "Reboot", "Reset", "Replace"} {
-		for _, step := range []talos.OperationStep{"Waiting", "Installing", "Draining", "Rebooting", "Removing", "Erasing", "Failed"} {
+	for _, kind := range []talos.OperationType{"Configure", "Upgrade", "Reboot", "Reset", "Replace"} {
+		for _, step := range []talos.OperationStep{
+			"Waiting", "Checking", "Applying", "Installing", "Draining", "Rebooting", "Removing", "Erasing", "Failed",
+		} {
 			t.Run(fmt.Sprint(kind, " in ", step), func(t *testing.T) { check(t, inStep(kind, step)) })
 		}
 	}
 }
 
 func requestedNow(kind talos.OperationType) *talos.MachineOperation {
-	return &talos.MachineOperation{ID: "id-1", Type: kind, Step: talos.StepWaiting, CreatedAt: metav1.NewTime(now), RequestedBy: "ada"}
+	requested := &talos.MachineOperation{
+		ID: "id-1", Type: kind, Step: talos.StepWaiting, CreatedAt: metav1.NewTime(now), RequestedBy: "ada",
+	}
+	if kind == talos.OperationReboot {
+		requested.Change = &talos.MachineChange{ConfigHash: "h2"}
+	}
+	return requested
 }
 
 func (w *world) Get(context.Context, string, *metav1.GetOptions) (runtime.Object, error) {
@@ -146,7 +154,7 @@ func TestRemovalReplacesOnlyWhatItMay(t *testing.T) {
 				assert.NoError(t, err, kind)
 				assert.Equal(t, former, w.machine.Status.Operation, kind)
 				assert.Empty(t, w.events, kind)
-			case kind == talos.OperationReplace || failed || former.Step == talos.StepWaiting:
+			case former.Type != talos.OperationReplace || failed || former.Step == talos.StepWaiting:
 				assert.NoError(t, err, kind)
 				assert.Equal(t, requestedNow(kind), w.machine.Status.Operation, kind)
 				assert.Equal(t, []string{`RemovalRequested: user "ada" requests the operation ` + string(kind)}, w.events)
@@ -274,7 +282,6 @@ func TestConsentNeverFitsTheNextOperation(t *testing.T) {
 	_, err := w.remove(talos.OperationReset, uuid)
 	require.NoError(t, err)
 	assert.NotEqual(t, first, w.machine.Status.Operation.ID)
-	assert.Nil(t, w.machine.Status.Reboot)
 	assert.ErrorContains(t, w.consent(first, talos.Consent{SkipDrain: true}), "another operation")
 	assert.Nil(t, w.machine.Status.Operation.Consent)
 }
@@ -286,8 +293,8 @@ func TestConsentByTypeAndStep(t *testing.T) {
 			w := running(operation)
 			err := w.consent(storedID, consent)
 			want := operation.DeepCopy()
-			early := slices.Contains([]talos.OperationStep{"Waiting", "Installing", "Draining"}, operation.Step)
-			if early && (operation.Type == "Upgrade" || operation.Type == "Reboot" || (operation.Type == "Reset" && consent.SkipDrain)) {
+			early := slices.Contains([]talos.OperationStep{"Waiting", "Checking", "Installing", "Draining"}, operation.Step)
+			if early && (!operation.Removes() || (operation.Type == "Reset" && consent.SkipDrain)) {
 				assert.NoError(t, err, consent)
 				want.Consent = consent.DeepCopy()
 				want.Consent.User = "ada"
@@ -340,21 +347,20 @@ func TestInvalidConsentIsRefusedBeforeAdmission(t *testing.T) {
 // Req: T-18a, L-03
 func TestRebootReplacesOnlyWhatItMay(t *testing.T) {
 	eachOperation(t, func(t *testing.T, former *talos.MachineOperation) {
-		for _, active := range []bool{false, true} {
+		for _, hash := range []string{"h1", "h2"} {
+			former.Change = &talos.MachineChange{ConfigHash: hash}
 			w := running(former)
-			if active {
-				w.machine.Status.Reboot = &talos.MachineRebootStatus{RequestedAt: &earlier, RequestedBy: "bo", Hash: "h2"}
-			}
 			before := w.machine.DeepCopy()
 			err := w.reboot(talos.RebootRequestSpec{})
-			switch state := fmt.Sprint(former.Type, " ", former.Step); {
-			case active && former.Type == talos.OperationReboot && former.Step != talos.StepFailed:
+			failed := former.Step == talos.StepFailed
+			upgrades := former.Type == talos.OperationUpgrade && former.Underway()
+			switch {
+			case former.Type == talos.OperationReboot && hash == "h2" && !failed:
 				assert.NoError(t, err)
 				assert.Equal(t, before, w.machine)
-			case state == "Upgrade Waiting", state == "Reboot Waiting", state == "Reboot Failed":
+			case failed || (!former.Removes() && !upgrades):
 				assert.NoError(t, err)
 				assert.Equal(t, requestedNow(talos.OperationReboot), w.machine.Status.Operation)
-				assert.NotNil(t, w.machine.Status.Reboot)
 			default:
 				assert.True(t, apierrors.IsConflict(err), err)
 				assert.Equal(t, before, w.machine)

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-// Reboot serves talosmachines/reboot. POST requests that the machine reboots into its waiting configuration.
+// Reboot serves talosmachines/reboot. POST requests that the machine reboots, into its waiting configuration if it has one.
 type Reboot struct{ operations }
 
 var (
@@ -24,8 +24,8 @@ var (
 // New returns an empty request.
 func (*Reboot) New() runtime.Object { return &talos.RebootRequest{} }
 
-// Create records the request in the machine's status, where the controller reads it. It refuses the request if no
-// configuration waits for a reboot, or another one than the request names.
+// Create records the request in the machine's status, where the controller reads it. It refuses a request for a
+// configuration that neither runs nor waits.
 func (r *Reboot) Create(
 	ctx context.Context, name string, obj runtime.Object, validate rest.ValidateObjectFunc, options *metav1.CreateOptions,
 ) (runtime.Object, error) {
@@ -50,10 +50,7 @@ func (r *Reboot) Create(
 	response := &talos.RebootRequest{
 		ObjectMeta: metav1.ObjectMeta{Namespace: machine.Namespace, Name: machine.Name},
 		Spec:       request.Spec,
-		Status: talos.RebootRequestStatus{
-			RequestedAt: machine.Status.Reboot.RequestedAt.DeepCopy(),
-			Hash:        machine.Status.Reboot.Hash,
-		},
+		Status:     talos.RebootRequestStatus{OperationID: machine.Status.Operation.ID, Hash: machine.Status.Operation.ConfigHash()},
 	}
 	if dryrun.IsDryRun(options.DryRun) {
 		response.Status.Assessment = r.assess(ctx, machine)
@@ -73,35 +70,43 @@ func (r *Reboot) assess(ctx context.Context, machine *talos.TalosMachine) talos.
 	return assessment
 }
 
-// request records a request to reboot into the waiting configuration. If spec.Hash is set, it must be the configuration's hash.
+// request gives a machine the operation, unless it has it already.
 func (r *Reboot) request(machine *talos.TalosMachine, spec talos.RebootRequestSpec, user string) error {
 	if err := checkManaged(machine); err != nil {
 		return err
 	}
-	update := machine.Status.Update
-	switch {
-	case update == nil || !update.RebootRequired || update.Hash == "":
-		return conflict(machine, "no configuration waits for a reboot (status.update.rebootRequired): see the condition UpToDate")
-	case spec.Hash != "" && spec.Hash != update.Hash:
-		return conflict(machine, "the configuration that waits for a reboot now is %s, not %s: check it and request the reboot again",
-			update.Hash, spec.Hash)
+	hash, err := changeOfReboot(machine, spec.Hash)
+	if err != nil {
+		return err
 	}
-	// Keep an active request and its operation, because the controllers record their progress in them.
-	active := machine.RebootRequested()
-	if !active || !hasOperation(machine, talos.OperationReboot) {
+	if !hasOperation(machine, talos.OperationReboot) || machine.Status.Operation.ConfigHash() != hash {
 		if err := checkRebootable(machine); err != nil {
 			return err
 		}
 		r.setOperation(machine, talos.OperationReboot, user)
-	}
-	if !active {
-		now := metav1.NewTime(r.clock.Now())
-		machine.Status.Reboot = &talos.MachineRebootStatus{RequestedAt: &now, RequestedBy: user, Hash: update.Hash}
+		if hash != "" {
+			machine.Status.Operation.Change = &talos.MachineChange{ConfigHash: hash}
+		}
 	}
 	if spec.AcceptQuorumLoss {
 		return acceptQuorumLoss(machine, user)
 	}
 	return nil
+}
+
+// changeOfReboot returns the hash of the configuration that a reboot gives a machine, or "" if it keeps its configuration.
+func changeOfReboot(machine *talos.TalosMachine, requested string) (string, error) {
+	status := &machine.Status
+	switch {
+	case status.PendingConfigHash != "" && (requested == "" || requested == status.PendingConfigHash):
+		return status.PendingConfigHash, nil
+	case requested != "" && requested != status.ConfigHash:
+		return "", conflict(machine, "the configuration %s neither runs nor waits for a reboot (waiting: %s): request the reboot again",
+			requested, cmp.Or(status.PendingConfigHash, "none"))
+	case !talos.IsConfigured(machine):
+		return "", conflict(machine, "the machine has no configuration yet")
+	}
+	return "", nil
 }
 
 // acceptQuorumLoss adds the loss of the quorum to the user's own consent. Another user may have accepted the effects on Units only
@@ -121,13 +126,11 @@ func acceptQuorumLoss(machine *talos.TalosMachine, user string) error {
 // checkRebootable returns an error if a new reboot may not replace the operation of a machine.
 func checkRebootable(machine *talos.TalosMachine) error {
 	switch operation := machine.Status.Operation; {
-	case underway(operation):
-		return conflict(machine, "the operation %s is in step %s: wait until it ends", operation.Type, operation.Step)
-	case operation == nil || operation.Type == talos.OperationReboot:
-	case operation.Step == talos.StepFailed:
-		return conflict(machine, "the operation %s has failed: follow status.operation.message first", operation.Type)
-	case operation.Type == talos.OperationReset || operation.Type == talos.OperationReplace:
-		return conflict(machine, "the machine waits for the operation %s, which removes it from its cluster", operation.Type)
+	case operation.In(talos.StepFailed):
+	case operation.Removes():
+		return conflict(machine, "the machine has the operation %s, which removes it from its cluster", operation.Type)
+	case operation.Is(talos.OperationUpgrade) && operation.Underway():
+		return conflict(machine, "the operation %s is in step %s, and reboots the machine", operation.Type, operation.Step)
 	}
 	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -16,106 +15,41 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// Req: T-18a
-func TestRebootNeedsWaitingConfiguration(t *testing.T) {
-	waiting := func(change func(*talos.TalosMachine)) *talos.TalosMachine {
-		machine := inPhase(approvedBy("bo"), talos.MachineRunning, true)
-		machine.Status.Update = &talos.MachineUpdate{Hash: "h2", RebootRequired: true}
-		change(machine)
-		return machine
-	}
-	asked := &talos.MachineRebootStatus{RequestedAt: &metav1.Time{Time: now}, RequestedBy: "ada", Hash: "h2"}
-	before := func(hash string, intended, completed bool) *talos.MachineRebootStatus {
-		reboot := &talos.MachineRebootStatus{RequestedAt: &earlier, RequestedBy: "bo", Hash: hash}
-		if intended {
-			reboot.IntendedAt = &earlier
-		}
-		if completed {
-			reboot.CompletedAt = &earlier
-		}
-		return reboot
-	}
-	for _, tc := range []struct {
-		name    string
-		machine *talos.TalosMachine
-		hash    string
-		want    *talos.MachineRebootStatus
-		refused []string
+// Req: T-18a, L-11
+func TestRebootNamesItsConfiguration(t *testing.T) {
+	plain := func(m *talos.TalosMachine) { m.Status.PendingConfigHash = "" }
+	for name, tc := range map[string]struct {
+		edit                func(*talos.TalosMachine)
+		hash, want, refused string
 	}{
-		{name: "without a hash", machine: waiting(func(*talos.TalosMachine) {}), want: asked},
-		{name: "with the hash of the waiting configuration", machine: waiting(func(*talos.TalosMachine) {}), hash: "h2", want: asked},
-		{name: "with another hash", machine: waiting(func(*talos.TalosMachine) {}), hash: "h1", refused: []string{"h2", "h1"}},
-		{
-			name:    "no waiting configuration",
-			machine: waiting(func(m *talos.TalosMachine) { m.Status.Update = nil }),
-			refused: []string{"no configuration waits"},
-		},
-		{
-			name:    "waiting configuration without a reboot",
-			machine: waiting(func(m *talos.TalosMachine) { m.Status.Update.RebootRequired = false }),
-			refused: []string{"no configuration waits"},
-		},
-		{
-			name:    "machine not approved",
-			machine: waiting(func(m *talos.TalosMachine) { m.Spec.Approved = ptr.To(false) }),
-			refused: []string{"not approved"},
-		},
-		{
-			name:    "machine being deleted",
-			machine: waiting(func(m *talos.TalosMachine) { m.DeletionTimestamp = &earlier }),
-			refused: []string{"being deleted"},
-		},
-		{
-			name:    "second request",
-			machine: waiting(func(m *talos.TalosMachine) { m.Status.Reboot = before("h2", false, false) }),
-			want:    before("h2", false, false),
-		},
-		{name: "second request while the first is sent", machine: waiting(func(m *talos.TalosMachine) {
-			m.Status.Reboot = before("h2", false, false)
-			m.Status.Update.IntendedAt = &earlier
-		}), want: before("h2", false, false)},
-		{name: "second request during the reboot", machine: waiting(func(m *talos.TalosMachine) {
-			m.Status.Reboot = before("h2", true, false)
-			m.Status.Update.IntendedAt = &earlier
-		}), want: before("h2", true, false)},
-		{
-			name:    "request after a failed request",
-			machine: waiting(func(m *talos.TalosMachine) { m.Status.Reboot = before("h2", true, false) }),
-			want:    asked,
-		},
-		{name: "request from before the approval", machine: waiting(func(m *talos.TalosMachine) {
-			m.Status.Reboot = before("h2", false, false)
-			m.Status.Approval.ApprovedAt = metav1.Time{Time: earlier.Add(time.Second)}
-		}), want: asked},
-		{name: "request from before the same configuration returned", machine: waiting(func(m *talos.TalosMachine) {
-			m.Status.Reboot = before("h2", false, false)
-			m.Status.Update.DetectedAt = &metav1.Time{Time: earlier.Add(time.Second)}
-		}), want: asked},
-		{
-			name:    "request after a reboot that changed nothing",
-			machine: waiting(func(m *talos.TalosMachine) { m.Status.Reboot = before("h2", true, true) }),
-			want:    asked,
-		},
-		{
-			name:    "request for an older configuration",
-			machine: waiting(func(m *talos.TalosMachine) { m.Status.Reboot = before("h1", false, false) }),
-			want:    asked,
-		},
+		"without a hash":                  {want: "h2"},
+		"the waiting configuration":       {hash: "h2", want: "h2"},
+		"the running configuration":       {hash: "h1"},
+		"another configuration":           {hash: "h3", refused: "h3 neither runs nor waits for a reboot (waiting: h2)"},
+		"no configuration waits":          {edit: plain},
+		"a configuration no longer waits": {edit: plain, hash: "h2", refused: "waiting: none"},
+		"not approved":                    {edit: func(m *talos.TalosMachine) { m.Spec.Approved = ptr.To(false) }, refused: "not approved"},
+		"being deleted":                   {edit: func(m *talos.TalosMachine) { m.DeletionTimestamp = &earlier }, refused: "being deleted"},
+		"not configured":                  {edit: func(m *talos.TalosMachine) { m.Status = talos.TalosMachineStatus{} }, refused: "no configuration"},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			machine := tc.machine.DeepCopy()
+		t.Run(name, func(t *testing.T) {
+			machine := running(nil).machine
+			machine.Status.ConfigHash = "h1"
+			if tc.edit != nil {
+				tc.edit(machine)
+			}
+			before := machine.DeepCopy()
 			reboot := &Reboot{new(world).operations()}
 			err := reboot.request(machine, talos.RebootRequestSpec{Hash: tc.hash}, "ada")
-			if tc.refused == nil {
-				require.NoError(t, err)
-				assert.Equal(t, tc.want, machine.Status.Reboot)
+			if tc.refused != "" {
+				assert.True(t, apierrors.IsConflict(err))
+				assert.ErrorContains(t, err, tc.refused)
+				assert.Equal(t, before, machine)
 				return
 			}
-			require.True(t, apierrors.IsConflict(err))
-			require.Equal(t, tc.machine, machine)
-			for _, text := range append(tc.refused, uuid) {
-				assert.ErrorContains(t, err, text)
-			}
+			require.NoError(t, err)
+			assert.True(t, machine.Status.Operation.Is(talos.OperationReboot))
+			assert.Equal(t, tc.want, machine.Status.Operation.ConfigHash())
 		})
 	}
 }

@@ -93,8 +93,8 @@ func checkRemovable(machine *talos.TalosMachine, kind talos.OperationType) error
 	switch {
 	case machine.Status.Configuration == nil || machine.Status.Configuration.AppliedAt == nil:
 		return conflict(machine, "the machine has no configuration, so it is not in the cluster: withdraw its approval instead")
-	// A machine can die during any operation, so Replace is always possible.
-	case underway(operation) && operation.Type != kind && kind != talos.OperationReplace:
+	// A removal supersedes any other operation, which may be stuck. A machine can also die during its reset.
+	case kind == talos.OperationReset && operation.Is(talos.OperationReplace) && operation.Underway():
 		return conflict(machine, "the operation %s is in step %s: wait until it ends", operation.Type, operation.Step)
 	}
 	return nil
@@ -107,10 +107,6 @@ func (r *Removal) request(machine *talos.TalosMachine, user string) error {
 	}
 	if !hasOperation(machine, r.kind) {
 		r.setOperation(machine, r.kind, user)
-	}
-	// A reboot that has not begun has lost its operation.
-	if reboot := machine.Status.Reboot; reboot != nil && reboot.IntendedAt == nil && reboot.CompletedAt == nil {
-		machine.Status.Reboot = nil
 	}
 	return nil
 }

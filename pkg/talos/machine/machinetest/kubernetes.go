@@ -17,7 +17,9 @@ func (n *Node) SetCrashingImages(names ...string) *Node {
 }
 
 // SetPrograms sets the result of Programs. The caller must not change it afterwards.
-func (n *Node) SetPrograms(programs machine.Programs) *Node { return n.set(func() { n.programs = programs }) }
+func (n *Node) SetPrograms(programs machine.Programs) *Node {
+	return n.set(func() { n.programs = programs })
+}
 
 func (s *session) Programs(ctx context.Context) (programs machine.Programs, err error) {
 	err = s.do(ctx, Call{Op: machine.OpPrograms}, func() error {

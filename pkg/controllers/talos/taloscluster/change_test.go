@@ -1,0 +1,442 @@
+package taloscluster
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
+	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+)
+
+// scenario runs a test on a site whose server has started, in parallel and in virtual time.
+func scenario(t *testing.T, controlPlanes, workers int, test func(*testing.T, *site)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, controlPlanes, workers, newTalos)
+		s.start()
+		test(t, s)
+	})
+}
+
+func (s *site) label(n int, value string) {
+	s.editSpec(n, func(spec *v1alpha1.TalosMachineSpec) { spec.NodeLabels = map[string]string{"line": value} })
+}
+
+// changeByHand changes the running configuration of a machine, like talosctl.
+func (s *site) changeByHand(n int, from, to string) {
+	running, _ := s.node(n).Configuration()
+	require.Contains(s.t, string(running), from)
+	s.node(n).SetConfiguration(bytes.Replace(running, []byte(from), []byte(to), 1))
+}
+
+// Req: T-18a, L-11, A-06
+func TestKilledServerChangesEachMachineOnce(t *testing.T) {
+	t.Parallel()
+	atEachEffect(t, func(t *testing.T, arm func(*site, func())) {
+		s := newSite(t, 1, 1, newTalos)
+		arm(s, s.restartOnKill())
+		s.patch(harmless("10"), goodFlag)
+		s.untilUpToDate()
+		s.pass(time.Minute)
+		assert.Equal(t, []int{2, 1}, s.changes())
+		assert.Empty(t, s.reboots())
+		assert.Nil(t, s.cluster().Status.Lock)
+	})
+}
+
+// Req: T-18a
+func TestTwoLeadersChangeOneMachineAtATime(t *testing.T) {
+	scenario(t, 3, 2, func(t *testing.T, s *site) {
+		defer s.stop()
+		s.start()
+		s.patch(harmless("10"), goodFlag)
+		s.untilUpToDate()
+		assert.Equal(t, []int{4, 5, 1, 2, 3}, s.changes())
+	})
+}
+
+// Req: L-11
+func TestBadChangeReachesOneMachine(t *testing.T) {
+	scenario(t, 3, 0, func(t *testing.T, s *site) {
+		s.patch(badFlag)
+		s.pass(30 * time.Minute)
+		assert.Equal(t, []int{1}, s.changes())
+		assert.Equal(t, v1alpha1.StepFailed, s.operation(1).Step)
+		assert.Nil(t, s.cluster().Status.Lock)
+		for n := 1; n <= 3; n++ {
+			assert.Contains(t, s.condition(n, v1alpha1.ConditionUpToDate), "kube-apiserver has failed: exit code 1")
+		}
+
+		s.patch(goodFlag)
+		s.untilUpToDate()
+		assert.Equal(t, []int{1, 1, 2, 3}, s.changes())
+	})
+}
+
+// Req: L-11
+func TestRepairsSupersedeAStuckChange(t *testing.T) {
+	t.Parallel()
+	for title, repair := range map[string]func(*site){
+		"a correction": func(s *site) { s.patch() },
+		"a reset":      func(s *site) { s.request(1, v1alpha1.OperationReset) },
+	} {
+		runCase(t, title, func(t *testing.T) {
+			s := newSite(t, 3, 0, newTalos)
+			s.start()
+			s.patch(badFlag)
+			s.pass(time.Minute)
+			require.Equal(t, v1alpha1.StepApplying, s.operation(1).Step)
+			repair(s)
+			s.pass(time.Minute)
+			assert.Nil(t, s.machine(1).Status.Operation)
+			assert.NotContains(t, s.changes(), 2)
+		})
+	}
+}
+
+// Req: L-11
+func TestUnseenPodIsNotHealthy(t *testing.T) {
+	scenario(t, 3, 0, func(t *testing.T, s *site) {
+		s.setAPIDown(true)
+		s.patch(goodFlag)
+		s.pass(changeTime + time.Minute)
+		assert.Equal(t, []int{1}, s.changes())
+		assert.Contains(t, s.operation(1).Message, "does not see the new pod of kube-apiserver")
+		s.setAPIDown(false)
+		s.untilUpToDate()
+	})
+}
+
+// Req: L-01, L-03, L-11
+func TestOnlyAPIServerRestartsAfterUnitsOrConsent(t *testing.T) {
+	t.Parallel()
+	for title, c := range map[string]struct {
+		members int
+		patch   string
+		allow   func(*site)
+	}{
+		"consent":             {1, goodFlag, func(s *site) { s.consent(1) }},
+		"all Units at rest":   {1, goodFlag, func(s *site) { s.locked(func() { s.units = nil }) }},
+		"the scheduler":       {1, schedulerFlag, func(s *site) { s.consent(1) }},
+		"another API server":  {2, goodFlag, nil},
+		"no pod is restarted": {1, harmless("10"), nil},
+	} {
+		runCase(t, title, func(t *testing.T) {
+			s := newSite(t, c.members, 0, newTalos)
+			s.addUnit("mixer", 1, "no other node")
+			s.start()
+			s.patch(c.patch)
+			if c.allow != nil {
+				s.pass(3 * time.Minute)
+				assert.Equal(t, []string{v1alpha1.ReasonHoldUnavailable}, reasonsOf(s.operation(1).Blockers))
+				assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "False WaitingForUnits")
+				assert.Empty(t, s.changes())
+				c.allow(s)
+			}
+			s.untilUpToDate()
+			assert.Len(t, s.changes(), c.members)
+			assert.Nil(t, s.cluster().Outage())
+			assert.Empty(t, s.held)
+		})
+	}
+}
+
+// Req: T-15, T-18, T-18a, L-09, L-11, A-12
+func TestBlockedChangeIsNotSent(t *testing.T) {
+	t.Parallel()
+	const kubelet = "r.example/kubelet:v1.35.2"
+	inline := func(text string) func(*site) { return func(s *site) { s.patch(text) } }
+	for reason, prepare := range map[string]func(*site){
+		v1alpha1.ReasonRenderFailed: inline("machine: {unknown: 1}"),
+		v1alpha1.ReasonBundleRotated: func(s *site) {
+			s.editStatus(1, func(status *v1alpha1.TalosMachineStatus) { status.Configuration.BundleHash = "other" })
+		},
+		v1alpha1.ReasonNotAnswering:     func(s *site) { s.switchOff(1) },
+		v1alpha1.ReasonDriftNotAccepted: func(s *site) { s.changeByHand(1, "wipe: false", "wipe: true") },
+		v1alpha1.ReasonAnswersElsewhere: func(s *site) {
+			s.editSpec(1, func(spec *v1alpha1.TalosMachineSpec) {
+				spec.Endpoint = address(99)
+				spec.Network = &v1alpha1.MachineNetwork{Links: []v1alpha1.MachineLinkConfig{
+					{PermanentMAC: "c4:00:ad:00:00:01", Addresses: []string{address(1) + "/24"}},
+				}}
+			})
+		},
+		v1alpha1.ReasonMachineBusy: func(s *site) { s.node(1).Fail(machine.OpTry, nodeerror.Busy) },
+		v1alpha1.ReasonNoControlPlane: func(s *site) {
+			ofWorker, _ := s.node(2).Configuration()
+			s.node(1).SetConfiguration(ofWorker)
+			s.editStatus(1, func(status *v1alpha1.TalosMachineStatus) { status.ConfigHash = s.machine(2).Status.ConfigHash })
+		},
+		v1alpha1.ReasonNetworkChanged: inline("cluster: {network: {dnsDomain: other.local}}"),
+		v1alpha1.ReasonChangeRefused: func(s *site) {
+			s.editSpec(1, func(spec *v1alpha1.TalosMachineSpec) { spec.Network = &v1alpha1.MachineNetwork{Hostname: "other"} })
+		},
+		v1alpha1.ReasonRefused: func(s *site) { s.node(1).Fail(machine.OpTry, nodeerror.Rejected) },
+		v1alpha1.ReasonImagePullFailed: func(s *site) {
+			s.node(1).SetMissingImages(kubelet)
+			s.patch("machine: {kubelet: {image: '" + kubelet + "'}}")
+		},
+	} {
+		runCase(t, reason, func(t *testing.T) {
+			s := newSite(t, 1, 1, newTalos)
+			s.start()
+			prepare(s)
+			s.label(1, "a")
+			s.pass(5 * time.Minute)
+			assert.Equal(t, []string{reason}, reasonsOf(s.machine(1).Status.Blockers))
+			assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "False "+reason)
+			assert.Empty(t, s.node(1).Calls(machine.OpApply))
+			assert.Nil(t, s.cluster().Status.Lock)
+		})
+	}
+}
+
+// Req: T-18a, L-02
+func TestChangeWaitsForOtherMachines(t *testing.T) {
+	t.Parallel()
+	unready := func(numbers ...int) func(*site) {
+		return func(s *site) {
+			for _, n := range numbers {
+				s.setTalos(n, func(status *machine.Status) { status.Ready = false })
+			}
+		}
+	}
+	withoutEtcd := func(n int) func(*site) {
+		return func(s *site) { s.node(n).Fail(machine.OpEtcdMembers, nodeerror.NodeError) }
+	}
+	for title, c := range map[string]struct {
+		target int
+		fault  func(*site)
+		sent   bool
+	}{
+		"another worker is not ready":               {4, unready(5), false},
+		"a control plane does not answer":           {4, func(s *site) { s.switchOff(2) }, false},
+		"a Node is not ready":                       {1, func(s *site) { s.setNodeReady(5, false) }, false},
+		"another etcd does not answer":              {1, withoutEtcd(2), false},
+		"the target's etcd does not answer":         {1, withoutEtcd(1), true},
+		"one mistake has broken two workers":        {4, unready(4, 5), true},
+		"one mistake has broken all machines":       {1, unready(1, 2, 3, 4, 5), true},
+		"a worker cannot recover before the others": {4, unready(1, 4), false},
+		"the cluster is paused": {4, func(s *site) {
+			s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = true })
+		}, false},
+		"the approval is withdrawn during the dry run": {4, func(s *site) {
+			s.node(4).After(machine.OpTry, func(context.Context, machinetest.Call) error {
+				time.Sleep(time.Second)
+				return nil
+			})
+			s.timers.Go(func() {
+				time.Sleep(time.Second / 2)
+				s.writeSpec(4, func(spec *v1alpha1.TalosMachineSpec) { spec.Approved = nil })
+			})
+		}, false},
+	} {
+		runCase(t, title, func(t *testing.T) {
+			s := newSite(t, 3, 2, newTalos)
+			s.start()
+			c.fault(s)
+			s.label(c.target, "a")
+			s.pass(2 * time.Minute)
+			assert.Equal(t, c.sent, len(s.changes()) == 1)
+		})
+	}
+}
+
+// Req: L-09
+func TestAcceptanceOfDriftIsValidOnce(t *testing.T) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		for i := range 2 {
+			s.changeByHand(2, "wipe: false", "wipe: true")
+			s.pass(time.Minute)
+			assert.Contains(t, s.condition(2, v1alpha1.ConditionDrifted), "machine.install.wipe")
+			assert.Len(t, s.changes(), i)
+			drift := s.machine(2).Status.Drift
+			s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) { spec.AcceptedDrift = drift })
+			s.pass(time.Minute)
+			assert.Len(t, s.changes(), i+1)
+			assert.Contains(t, s.condition(2, v1alpha1.ConditionDrifted), "False AsSent")
+		}
+	})
+}
+
+// Req: L-09
+func TestStagedConfigurationIsDrift(t *testing.T) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		running, _ := s.node(2).Configuration()
+		session, err := s.net.Dial(t.Context(), address(2)+":50000", machine.Access{Bundle: s.bundle, Role: machine.RoleAdmin})
+		require.NoError(t, err)
+		staged := bytes.Replace(running, []byte("wipe: false"), []byte("wipe: true"), 1)
+		_, err = session.Apply(t.Context(), staged, machine.ModeStaged, false)
+		require.NoError(t, err)
+		s.label(2, "a")
+		s.pass(time.Minute)
+		assert.Contains(t, s.condition(2, v1alpha1.ConditionDrifted), "for its next boot")
+		assert.Empty(t, s.changes())
+	})
+}
+
+// The machine changes after the last observation, when the step is stored.
+//
+// Req: T-18, L-09
+func TestSendingConnectionIsCheckedAgain(t *testing.T) {
+	t.Parallel()
+	for title, change := range map[string]func(*site){
+		"a user changes the configuration": func(s *site) { s.changeByHand(2, "wipe: false", "wipe: true") },
+		"another machine gets the address": func(s *site) { s.node(2).SetHardware(maintenance.Hardware{UUID: name(9)}) },
+	} {
+		runCase(t, title, func(t *testing.T) {
+			s := newSite(t, 1, 1, newTalos)
+			done := false
+			s.onEffect = func() {
+				if !done && s.operation(2).Step == v1alpha1.StepApplying {
+					done = true
+					change(s)
+				}
+			}
+			s.start()
+			s.label(2, "a")
+			s.pass(5 * time.Minute)
+			assert.True(t, done)
+			assert.Empty(t, s.node(2).Calls(machine.OpApply))
+		})
+	}
+}
+
+// Req: T-18a, A-06
+func TestChangeWithoutAnAnswerIsRepeatedOnlyIfLost(t *testing.T) {
+	t.Parallel()
+	lost := &nodeerror.Error{Class: nodeerror.OutcomeUnknown}
+	for _, taken := range []bool{false, true} {
+		runCase(t, fmt.Sprint(taken), func(t *testing.T) {
+			s := newSite(t, 1, 1, newTalos)
+			if taken {
+				s.node(2).After(machine.OpApply, func(context.Context, machinetest.Call) error { return lost })
+			} else {
+				s.node(2).Fail(machine.OpApply, nodeerror.OutcomeUnknown)
+			}
+			s.start()
+			s.label(2, "a")
+			s.pass(settleTime / 2)
+			require.Len(t, s.node(2).Calls(machine.OpApply), 1)
+			s.node(2).Before(machine.OpApply, nil)
+			s.untilUpToDate()
+			assert.Equal(t, taken, len(s.node(2).Calls(machine.OpApply)) == 1)
+		})
+	}
+}
+
+// Req: L-11
+func TestSlowPullDoesNotStopTheObservation(t *testing.T) {
+	scenario(t, 1, 2, func(t *testing.T, s *site) {
+		s.node(2).Before(machine.OpPull, func(ctx context.Context, _ machinetest.Call) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		s.patch("machine: {kubelet: {image: 'r.example/kubelet:v1.35.2'}}")
+		s.switchOff(3)
+		s.pass(restInterval)
+		require.Len(t, s.node(2).Calls(machine.OpPull), 1)
+		assert.Contains(t, s.condition(3, v1alpha1.ConditionReady), "Unknown Unreachable")
+	})
+}
+
+// omni#1095
+//
+// Req: L-09
+func TestNewRenderingAloneSendsNothing(t *testing.T) {
+	scenario(t, 1, 0, func(t *testing.T, s *site) {
+		s.stop()
+		s.rendersMore = true
+		s.start()
+		s.pass(5 * time.Minute)
+		assert.Empty(t, s.changes())
+		assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "True RenderingChanged")
+		s.label(1, "a")
+		s.untilUpToDate()
+	})
+}
+
+// Req: T-18a
+func TestChangeKeepsDocumentsOfNewerTalos(t *testing.T) {
+	scenario(t, 1, 0, func(t *testing.T, s *site) {
+		const document = "apiVersion: v1alpha1\nkind: FutureConfig\nname: a\n"
+		running, _ := s.node(1).Configuration()
+		s.node(1).SetConfiguration([]byte(string(running) + "---\n" + document))
+		s.label(1, "a")
+		s.untilUpToDate()
+		running, _ = s.node(1).Configuration()
+		assert.Contains(t, string(running), document)
+	})
+}
+
+// The site checks each change and each reboot: the lock, one machine at a time, the quorum, and the Units.
+//
+// Req: L-02, L-03, L-11
+func TestInvariantsHoldForRandomEvents(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(20) {
+		runCase(t, fmt.Sprint(seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 2))
+			s := newSite(t, 1+2*random.IntN(2), 1+random.IntN(2), midTalos)
+			s.installerFollows = true
+			s.start()
+			off := 0
+			events := []func(n int){
+				func(n int) { s.label(n, fmt.Sprint(random.IntN(2))) },
+				func(int) { s.patch([]string{harmless("10"), goodFlag, badFlag, schedulerFlag}[random.IntN(4)]) },
+				func(int) { s.upgrade() },
+				func(n int) { s.startUnit(fmt.Sprint("unit-", random.Uint32()), n) },
+				func(int) { s.locked(func() { s.units = nil }) },
+				func(n int) {
+					if s.machine(n).Status.Operation == nil {
+						s.request(n, v1alpha1.OperationReboot)
+					}
+				},
+				func(n int) {
+					if op := s.machine(n).Status.Operation; op.In(v1alpha1.StepWaiting) && op.RequiredConsent != nil {
+						s.consent(n)
+					}
+				},
+				func(n int) {
+					if off != 0 {
+						s.switchOn(off)
+						off = 0
+					} else if !s.machine(n).Status.Operation.Underway() {
+						s.switchOff(n)
+						off = n
+					}
+				},
+				func(int) {
+					s.stop()
+					s.start()
+				},
+			}
+			s.onDown = func(n int) {
+				assert.False(t, n <= s.controlPlanes && off != 0 && off <= s.controlPlanes, "machine %d reboots without machine %d", n, off)
+			}
+			for range 40 {
+				events[random.IntN(len(events))](1 + random.IntN(s.machines))
+				s.pass(time.Duration(random.IntN(40)) * time.Second)
+				broken := 0
+				for n := 1; n <= s.controlPlanes; n++ {
+					if running, _ := s.node(n).Configuration(); crashes(running) {
+						broken++
+					}
+				}
+				require.LessOrEqual(t, broken, 1, "API servers with the bad change")
+			}
+		})
+	}
+}

@@ -1,0 +1,152 @@
+package taloscluster
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+const (
+	// podDelay is the time for which a former API server stays ready after a change.
+	podDelay = 20 * time.Second
+
+	goodFlag = "cluster: {apiServer: {extraArgs: {event-ttl: 2h}}}"
+	// badFlag makes the API server crash.
+	badFlag       = "cluster: {apiServer: {extraArgs: {event-tll: 2h}}}"
+	schedulerFlag = "cluster: {scheduler: {extraArgs: {kube-api-qps: '77'}}}"
+)
+
+func harmless(value string) string { return "machine: {sysctls: {vm.swappiness: '" + value + "'}}" }
+
+// patch replaces the patches of the cluster.
+func (s *site) patch(texts ...string) {
+	s.editCluster(func(spec *v1alpha1.TalosClusterSpec) {
+		spec.ConfigPatches = nil
+		for _, text := range texts {
+			spec.ConfigPatches = append(spec.ConfigPatches, v1alpha1.ConfigPatch{Inline: text})
+		}
+	})
+}
+
+// podAnnotations returns the annotations of the API server for a configuration.
+func podAnnotations(config []byte) map[string]string {
+	var version string
+	for _, flag := range []string{"event-ttl", "event-tll", "kube-api-qps"} {
+		version += fmt.Sprint(bytes.Count(config, []byte(flag)))
+	}
+	return map[string]string{constants.AnnotationStaticPodConfigVersion: version, corev1.MirrorPodAnnotationKey: version}
+}
+
+func podVersion(config []byte) string { return machine.PodVersion(podAnnotations(config)) }
+
+func crashes(config []byte) bool { return bytes.Contains(config, []byte("event-tll")) }
+
+// install gives a machine its configuration. From then on its API server follows each change with a delay, as in Talos.
+func (s *site) install(n int) {
+	config, err := s.render(render.Input{Cluster: s.cluster(), Machine: s.machine(n), Bundle: s.bundle})
+	require.NoError(s.t, err)
+	s.node(n).SetConfiguration(config)
+	if n <= s.controlPlanes {
+		s.runAPIServer(n, config)
+	}
+	former := config
+	s.node(n).After(machine.OpApply, func(_ context.Context, sent machinetest.Call) error {
+		defer s.effect()
+		if sent.Mode != machine.ModeNoReboot {
+			return nil
+		}
+		restarts := n <= s.controlPlanes && podVersion(former) != podVersion(sent.Config)
+		s.checkChange(n, restarts && !crashes(former))
+		former = sent.Config
+		if restarts {
+			s.restartAPIServer(n, sent.Config)
+		}
+		return nil
+	})
+}
+
+// checkChange checks that a machine may get a configuration now.
+func (s *site) checkChange(n int, stopsAPIServer bool) {
+	outage := s.expectLock(n)
+	op := s.operation(n)
+	assert.Equal(s.t, v1alpha1.StepApplying, op.Step)
+	if stopsAPIServer && s.controlPlanes == 1 {
+		assert.True(s.t, outage.HoldUnavailable, "Units can start without the API server")
+		assert.True(s.t, len(s.Active()) == 0 || op.Consent != nil, "Units lose HOLD without consent")
+	}
+	s.locked(func() {
+		s.changed = append(s.changed, n)
+		assert.Empty(s.t, s.down, "machine %d gets a change while others are down", n)
+		for other := range s.restarting {
+			assert.Equal(s.t, n, other, "machine %d gets a change while the API server of machine %d is down", n, other)
+		}
+	})
+}
+
+func (s *site) restartAPIServer(n int, config []byte) {
+	s.locked(func() { s.restarting[n] = true })
+	s.node(n).SetPrograms(machine.Programs{PodVersions: map[string]string{"kube-apiserver": podVersion(config)}})
+	s.timers.Go(func() {
+		time.Sleep(podDelay)
+		if running, _ := s.node(n).Configuration(); podVersion(running) == podVersion(config) {
+			s.runAPIServer(n, config)
+		}
+	})
+}
+
+// runAPIServer starts the API server of a configuration.
+func (s *site) runAPIServer(n int, config []byte) {
+	programs := machine.Programs{PodVersions: map[string]string{"kube-apiserver": podVersion(config)}}
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{
+		Namespace: metav1.NamespaceSystem, Name: "kube-apiserver-" + nodeName(n),
+		Labels: map[string]string{"tier": "control-plane"}, Annotations: podAnnotations(config),
+	}}
+	if crashes(config) {
+		programs.Failures = []machine.Failure{{Program: "kube-apiserver", Cause: "exit code 1"}}
+	} else {
+		pod.Status.Conditions = []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}}
+		s.locked(func() { delete(s.restarting, n) })
+	}
+	s.node(n).SetPrograms(programs)
+	s.setTalos(n, func(status *machine.Status) { status.Ready = !crashes(config) })
+	_ = s.kube.Tracker().Delete(corev1.SchemeGroupVersion.WithResource("pods"), pod.Namespace, pod.Name)
+	require.NoError(s.t, s.kube.Tracker().Add(pod))
+}
+
+// changes returns the machines that took a configuration without a reboot, in their order.
+func (s *site) changes() (numbers []int) {
+	s.locked(func() { numbers = slices.Clone(s.changed) })
+	return numbers
+}
+
+// untilUpToDate waits until all machines run the configuration of the current spec.
+func (s *site) untilUpToDate() {
+	s.t.Helper()
+	s.until("up to date", func() bool {
+		for n := 1; n <= s.machines; n++ {
+			m := s.machine(n)
+			desired, err := s.render(render.Input{Cluster: s.cluster(), Machine: m, Bundle: s.bundle})
+			require.NoError(s.t, err)
+			if m.Status.ConfigHash != render.HashOf(desired) || m.Status.Operation != nil {
+				return false
+			}
+		}
+		return true
+	})
+	for n := 1; n <= s.machines; n++ {
+		assert.Contains(s.t, s.condition(n, v1alpha1.ConditionUpToDate), "True UpToDate", "machine %d", n)
+	}
+}

@@ -73,7 +73,7 @@ func TestCompletionFitsCommand(t *testing.T) {
 		"unreject":  "rejected",
 		"unapprove": "back changed runs",
 		"config":    "back changed runs",
-		"reboot":    "changed",
+		"reboot":    "changed runs",
 	} {
 		s := newSession(objects...).Run(t, "__complete", command, "machine", "").WantOK(t)
 		have, _, _ := strings.Cut(s.Out, ":4\n")

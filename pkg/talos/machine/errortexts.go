@@ -2,6 +2,7 @@ package machine
 
 import (
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/siderolabs/talos/pkg/machinery/client"
@@ -17,8 +18,8 @@ var (
 	onlyMember   = regexp.MustCompile(`only one member$`)
 	// pullNoise matches the parts of a message that surround the cause of a failed pull: quoted names, URLs, and the failed steps.
 	pullNoise = regexp.MustCompile(`\d+ error\(s\) occurred:|failed to [a-z ]+("[^"]*")?: | ?"[^"]*"| ?\w+://\S+`)
-	// serviceExit matches the end of a service's event with the exit code and the last line of the log.
-	serviceExit = regexp.MustCompile(`(?s)\b(exit code|exit status|signal:) .*`)
+	// serviceExit matches the end of a service's event: the exit code, and the quoted end of the log.
+	serviceExit = regexp.MustCompile(`\b((?:exit code|exit status|signal:) \w+)(?: \(last log (".*")\))?`)
 	// diffStart matches the beginning of a diff of configurations.
 	diffStart = regexp.MustCompile(`(?i)\bdiff:|(?m)^(--- |\+\+\+ |@@ )`)
 )
@@ -37,6 +38,19 @@ func isOnlyMember(err error) bool { return onlyMember.MatchString(client.Status(
 // isMissingFile reports whether a node lacks a file or a directory.
 func isMissingFile(err error) bool {
 	return strings.Contains(client.Status(err).Message(), "no such file or directory")
+}
+
+// exitOf returns the exit code and the last line of the log in an event of a service, or "". The text is not scrubbed.
+func exitOf(event string) string {
+	match := serviceExit.FindStringSubmatch(event)
+	if match == nil {
+		return ""
+	}
+	log, _ := strconv.Unquote(match[2])
+	if log = strings.TrimSpace(log); log == "" {
+		return match[1]
+	}
+	return match[1] + ", last log: " + strings.TrimSpace(log[strings.LastIndex(log, "\n")+1:])
 }
 
 // installerProblem is why a node could not pull or start an installer image.

@@ -132,7 +132,7 @@ func causeOfService(service *machineapi.ServiceInfo) string {
 		return ""
 	}
 	for _, event := range slices.Backward(events[max(0, len(events)-eventsPerStart):]) {
-		if exit := serviceExit.FindString(event.GetMsg()); exit != "" {
+		if exit := exitOf(event.GetMsg()); exit != "" {
 			return exit
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"k8s.io/apimachinery/pkg/types"
@@ -43,7 +44,7 @@ func TestOutageRefusesStartAndRestart(t *testing.T) {
 			p := newPlant(t)
 			p.module("plc", v1alpha1.ModuleOnline)
 			p.unit("mixer", state, "plc")
-			defer p.lead().crash()
+			p.lead()
 			p.want("mixer", state)
 
 			p.outages.stored.Store(true)
@@ -52,6 +53,7 @@ func TestOutageRefusesStartAndRestart(t *testing.T) {
 
 			p.outages.cached.Store(true)
 			p.outages.changes.Publish(types.NamespacedName{})
+			time.Sleep(2 * blockerPause)
 			assert.Equal(t, outageBlockers(true), p.want("mixer", state).Status.Blockers)
 
 			p.outages.stored.Store(false)

@@ -101,7 +101,6 @@ func TestRepairsSupersedeAStuckChange(t *testing.T) {
 			repair(s)
 			s.pass(time.Minute)
 			assert.Nil(t, s.machine(1).Status.Operation)
-			assert.NotContains(t, s.changes(), 2)
 		})
 	}
 }

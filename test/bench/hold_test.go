@@ -108,6 +108,7 @@ func BenchmarkHold(b *testing.B) {
 	})
 	b.Run("one-fault-of-all", func(b *testing.B) {
 		await := follow(b, 1, sharingUnits, func(module string) bool { return module == sharedModule })
+		defer profile(b, "one-fault", 4*time.Second)()
 		pids := serverPIDs(b)
 		before := cpuOf(b, pids)
 		devices[ownUnits].Stop()
@@ -135,6 +136,7 @@ func createModules(b *testing.B, site string, n int, moduleOf func(i int) *v1alp
 		_, err := modules.Create(ctx, moduleOf(i), metav1.CreateOptions{})
 		return err
 	}))
+	env.WaitForProbeSizes(b, time.Minute, site)
 	harness.Within(time.Minute).Until(b, func() string {
 		list, err := modules.List(b.Context(), metav1.ListOptions{})
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -159,7 +160,7 @@ type succession struct {
 	// stored is the new machine as it is, and wanted as it will be.
 	stored, wanted *v1alpha1.TalosMachine
 	values         approvalValues
-	// patch has the labels and patches for the new machine, which an approval cannot write. It is nil if the machine has them.
+	// patch has the patches for the new machine, which an approval cannot write. It is nil if the machine has them.
 	patch map[string]any
 }
 
@@ -181,28 +182,34 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	if err := r.checkNewMachine(stored); err != nil {
 		return nil, err
 	}
-	cluster, err := getCluster(ctx, r.Target, stored.Spec.ClusterRef.Name)
-	if err != nil {
-		return nil, err
-	}
 	if values.inherited, err = inherit(r.machine, stored, r.links, r.diskRoles); err != nil {
 		return nil, err
 	}
 	values.role = r.machine.Spec.Role
 	next := &succession{stored: stored, wanted: values.applyTo(stored), values: values}
 	next.wanted.Spec.ConfigPatches = values.inherited.ConfigPatches
-	check := approveCommand{Target: r.Target, machine: stored.Name, values: values}
-	if err := check.validate(stored, next.wanted, false, ""); err != nil {
+	if !equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, next.wanted.Spec.ConfigPatches) {
+		next.patch = map[string]any{"spec": map[string]any{"configPatches": next.wanted.Spec.ConfigPatches}}
+	}
+	if err := requireRights(ctx, r.Target, r.rights(next)); err != nil {
 		return nil, err
 	}
-	labels := labelChanges(cluster, r.machine, stored)
-	if len(labels) > 0 || !equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, next.wanted.Spec.ConfigPatches) {
-		next.patch = map[string]any{
-			"metadata": map[string]any{"labels": labels},
-			"spec":     map[string]any{"configPatches": next.wanted.Spec.ConfigPatches},
-		}
+	return next, r.checkApproval(ctx, next)
+}
+
+// checkApproval asks the server about the role, the disk and the fingerprint of the new machine. It leaves out the settings of the old
+// machine, because the server refuses a host name or an address that two machines have.
+func (r *replaceCommand) checkApproval(ctx context.Context, next *succession) error {
+	values := next.values
+	values.inherited = nil
+	values.hostname = ""
+	values.labels = nil
+	_, err := approveCommand{Target: r.Target}.requestUnblocked(ctx, values.applyTo(next.stored), "")
+	// An interrupted run may have copied patches with such values.
+	if apierrors.HasStatusCause(err, metav1.CauseTypeFieldValueDuplicate) {
+		return nil
 	}
-	return next, requireRights(ctx, r.Target, r.rights(next))
+	return err
 }
 
 func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
@@ -270,7 +277,7 @@ func (r *replaceCommand) describe(ctx context.Context, next *succession) error {
 	return nil
 }
 
-// copyPatches gives the new machine the labels and patches of the old one. They have no effect before the approval.
+// copyPatches gives the new machine the patches of the old one. They have no effect before the approval.
 func (r *replaceCommand) copyPatches(ctx context.Context, next *succession) error {
 	if next == nil || next.patch == nil {
 		return nil

@@ -97,6 +97,7 @@ func (a unitAttempt) explain(err error) error {
 // ClusterRoles in error messages.
 const (
 	viewRole         = "fieldplane-view"
+	unitStopRole     = "fieldplane-unit-stop"
 	unitOperatorRole = "fieldplane-unit-operator"
 )
 
@@ -110,6 +111,7 @@ func (a unitAttempt) explainRight() string {
 	needs := verbs + " on " + strings.TrimSuffix("units/"+a.subresource, "/") + ", as in the ClusterRole " + a.role
 	if a.override {
 		needs += ", and for --override the verb override, as in fieldplane-unit-override"
+		checked = "override"
 	}
 	subresource := ""
 	if a.subresource != "" {
@@ -117,14 +119,6 @@ func (a unitAttempt) explainRight() string {
 	}
 	return fmt.Sprintf("You may need %s. Check with: kubectl auth can-i %s units.%s/%s%s -n %s",
 		needs, checked, v1alpha1.GroupName, a.unit, subresource, a.namespace)
-}
-
-func overrideNeedsReason() error {
-	return terminal.NewError("--override needs --reason", "Add --reason and say why it is safe.")
-}
-
-func reasonTooLong(reason string) error {
-	return terminal.NewError(fmt.Sprintf("--reason has %d bytes, the limit is %d", len(reason), maxCommandReason), "Use a shorter text.")
 }
 
 // CompleteOneUnit completes a command whose only argument is a Unit.

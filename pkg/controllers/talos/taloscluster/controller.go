@@ -12,7 +12,6 @@ package taloscluster
 import (
 	"cmp"
 	"context"
-	"maps"
 	"time"
 
 	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
@@ -183,8 +182,7 @@ func clusterInputs(cluster *v1alpha1.TalosCluster) []any {
 
 func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 	m := cmp.Or(after, before)
-	unchanged := watch.SameSpec(before, after) && maps.Equal(before.Labels, after.Labels) &&
-		equality.Semantic.DeepEqual(machineInputs(before), machineInputs(after))
+	unchanged := watch.SameSpec(before, after) && equality.Semantic.DeepEqual(machineInputs(before), machineInputs(after))
 	switch {
 	case unchanged:
 	case machines.Approved(m) || v1alpha1.IsConfigured(m):

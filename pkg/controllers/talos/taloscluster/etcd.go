@@ -83,4 +83,3 @@ func (s *observedState) etcdRefusal(m *member) string {
 }
 
 func quorumOf(voters int) int { return voters/2 + 1 }
-

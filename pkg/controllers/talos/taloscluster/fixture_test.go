@@ -514,7 +514,7 @@ func (s *site) launch() (kill func()) {
 		},
 		Bundles: bundles, Dial: s.net.Dial, Connect: s.connect, Plant: s, NewID: newID, Render: s.render,
 		OutageChanged: func(types.NamespacedName) {},
-		Host: s.kube, HostNodes: caches.Of(hostFactory.Core().V1().Nodes()), Namespace: serverNamespace,
+		Host:          s.kube, HostNodes: caches.Of(hostFactory.Core().V1().Nodes()), Namespace: serverNamespace,
 	}
 	controller := New(s.options)
 	factory.Start(ctx.Done())
@@ -585,7 +585,9 @@ func (s *site) planUpgrade() (v1alpha1.UpgradePlanStatus, error) {
 }
 
 // condition returns a condition of a machine as "Status Reason: message", or "".
-func (s *site) condition(n int, kind string) string { return describeCondition(s.machine(n).Status.Conditions, kind) }
+func (s *site) condition(n int, kind string) string {
+	return describeCondition(s.machine(n).Status.Conditions, kind)
+}
 
 func describeCondition(conditions []metav1.Condition, kind string) string {
 	found := meta.FindStatusCondition(conditions, kind)

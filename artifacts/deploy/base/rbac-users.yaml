@@ -80,7 +80,7 @@ rules:
   resources: [talosclusters/upgradeplan]
   verbs: [create]
 ---
-# For users who look after machines. They request a sweep, see configurations, reboot a machine into a configuration that waits, and give
+# For users who look after machines. They request a sweep, see configurations, reboot a machine, and give
 # consent to the effects of a reboot. Consent for Units also needs fieldplane-unit-override in their namespaces. They cannot approve.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

@@ -21,7 +21,7 @@ import (
 // maintenanceGrace is the time after its configuration in which a machine may still be in maintenance mode.
 const maintenanceGrace = time.Minute
 
-// installTime is the time that an installation may take. Package machinestate notices a failure earlier.
+// installTime is the time that an installation may take. Package taloscluster notices a failure earlier.
 const installTime = 20 * time.Minute
 
 // classify registers, updates or reports the machine that answered. Its errors come from API calls.

@@ -79,7 +79,7 @@ func isAtEndpoint(_ *observedState, m *member) string {
 }
 
 func showsConfiguration(_ *observedState, m *member) string {
-	return unless(m.running.hash != "", "the change waits until the server can read the configuration. The machine's stage is %s", m.stage())
+	return unless(m.running.hash != "", "the change waits until the server can read the configuration (stage %s)", m.stage())
 }
 
 // ownsItsKeys is needed because any worker has a certificate of the cluster, and a compromised one can report any UUID.

@@ -131,7 +131,8 @@ func (d *decision) doubtAboutMaintenance(m *member) *v1alpha1.Blocker {
 	case since <= maintenanceGrace, since <= installTime && sameStart:
 		return leaving
 	case newcomer != "" && !identified:
-		return problem(v1alpha1.ReasonAnotherMachine, fmt.Sprintf("TalosMachine %s answers at %s, in maintenance mode", newcomer, m.address))
+		return problem(v1alpha1.ReasonAnotherMachine,
+			fmt.Sprintf("TalosMachine %s answers at %s, in maintenance mode", newcomer, m.address))
 	case !m.atEndpoint:
 		return problem(v1alpha1.ReasonAnotherMachine,
 			fmt.Sprintf("another machine answers at %s, in maintenance mode. Set spec.endpoint to the machine's address", m.address))

@@ -138,12 +138,16 @@ func TestBootstrapNamesTheServiceThatFails(t *testing.T) {
 // Req: T-12, T-18a
 func TestPausedAndUnapprovedMachinesAreNotAsked(t *testing.T) {
 	scenario(t, 1, 1, func(t *testing.T, s *site) {
-		s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) { spec.Approved = nil })
+		s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) {
+			spec.Approved = nil
+			spec.NodeTaints = []v1alpha1.NodeTaint{specOf(corev1.Taint{Key: "own", Effect: corev1.TaintEffectNoSchedule})}
+		})
 		s.node(2).ForgetCalls()
 		version := s.machine(2).ResourceVersion
 		s.patch(harmless("10"))
 		s.pass(time.Minute)
 		assert.Empty(t, s.node(2).Calls())
+		assert.Empty(t, s.kubeNode(nodeName(2)).Spec.Taints)
 		assert.Equal(t, version, s.machine(2).ResourceVersion)
 		assert.Equal(t, v1alpha1.MachineCounts{Total: 2, Pending: 1, Approved: 1, Running: 2}, s.cluster().Status.Machines)
 

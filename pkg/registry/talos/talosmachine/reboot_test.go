@@ -18,6 +18,7 @@ import (
 // Req: T-18a, L-11
 func TestRebootNamesItsConfiguration(t *testing.T) {
 	plain := func(m *talos.TalosMachine) { m.Status.PendingConfigHash = "" }
+	unconfigure := func(m *talos.TalosMachine) { m.Status = talos.TalosMachineStatus{} }
 	for name, tc := range map[string]struct {
 		edit                func(*talos.TalosMachine)
 		hash, want, refused string
@@ -30,7 +31,7 @@ func TestRebootNamesItsConfiguration(t *testing.T) {
 		"a configuration no longer waits": {edit: plain, hash: "h2", refused: "waiting: none"},
 		"not approved":                    {edit: func(m *talos.TalosMachine) { m.Spec.Approved = ptr.To(false) }, refused: "not approved"},
 		"being deleted":                   {edit: func(m *talos.TalosMachine) { m.DeletionTimestamp = &earlier }, refused: "being deleted"},
-		"not configured":                  {edit: func(m *talos.TalosMachine) { m.Status = talos.TalosMachineStatus{} }, refused: "no configuration"},
+		"not configured":                  {edit: unconfigure, refused: "no configuration"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			machine := running(nil).machine

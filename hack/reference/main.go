@@ -1,5 +1,5 @@
 // Command reference writes the generated pages of docs/reference: the API, the
-// command line, flags and metrics. Run it from the root of the repository.
+// command line, flags, metrics and classes of changes. Run it from the root of the repository.
 //
 //	reference          write the pages
 //	reference -check   fail if a page is out of date
@@ -39,6 +39,7 @@ func run(check bool) error {
 		write func(*bytes.Buffer) error
 	}{
 		{"api.md", writeAPI},
+		{"changes.md", writeChanges},
 		{"cli.md", writeCLI},
 		{"flags.md", writeFlags},
 		{"metrics.md", writeMetrics},

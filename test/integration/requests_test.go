@@ -480,7 +480,6 @@ func TestApprovalRecordsDiskAndResetsOldStatus(t *testing.T) {
 		`{"disk":"/dev/sda"}`:                          "D1",
 		`{"disk":null,"diskSelector":{"type":"nvme"}}`: "D2",
 		`{"disk":null,"diskSelector":{"type":"ssd"}}`:  "",
-		`{"diskSelector":null,"disk":"/dev/sdz"}`:      "",
 	} {
 		approval := approve(install).Status.Approval
 		assert.Equal(t, serial == "", approval.InstallDisk == nil, install)
@@ -489,7 +488,11 @@ func TestApprovalRecordsDiskAndResetsOldStatus(t *testing.T) {
 		}
 	}
 
-	_, err := m.admin.Patch(t.Context(), machine.Name, types.MergePatchType, []byte(`{"spec":{"approved":false}}`), metav1.PatchOptions{},
+	unlisted := []byte(`{"spec":{"install":{"diskSelector":null,"disk":"/dev/loop0"}}}`)
+	_, err := m.admin.Patch(t.Context(), machine.Name, types.MergePatchType, unlisted, metav1.PatchOptions{}, "approval")
+	require.ErrorContains(t, err, "matches no disk that can hold Talos")
+
+	_, err = m.admin.Patch(t.Context(), machine.Name, types.MergePatchType, []byte(`{"spec":{"approved":false}}`), metav1.PatchOptions{},
 		"approval")
 	require.NoError(t, err)
 	back := fields{

@@ -49,3 +49,8 @@ func IsApproved(machine *TalosMachine) bool {
 func IsConfigured(machine *TalosMachine) bool {
 	return machine.Status.Configuration != nil && machine.Status.Configuration.AppliedAt != nil
 }
+
+// KeepsConfiguration reports whether a machine has taken a configuration, and has not been wiped since.
+func KeepsConfiguration(machine *TalosMachine) bool {
+	return IsConfigured(machine) && !meta.IsStatusConditionTrue(machine.Status.Conditions, ConditionBackInMaintenance)
+}

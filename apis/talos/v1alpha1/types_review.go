@@ -116,4 +116,6 @@ const (
 	WarningMarkedSettings = "MarkedSettings"
 	// WarningOtherAddress: the machine last responded at another address than spec.endpoint.
 	WarningOtherAddress = "OtherAddress"
+	// WarningAlreadyInstalled: the machine has Talos on a disk, and installs nothing.
+	WarningAlreadyInstalled = "AlreadyInstalled"
 )

@@ -576,7 +576,7 @@ type MachineHardware struct {
 	// +optional
 	// +k8s:optional
 	Fingerprint string `json:"fingerprint,omitempty" protobuf:"bytes,3,opt,name=fingerprint"`
-	// Disks. At most 64 are listed.
+	// Disks that can hold Talos. At most 64 are listed.
 	// +optional
 	// +k8s:optional
 	// +listType=atomic
@@ -622,6 +622,11 @@ type MachineDisk struct {
 	// +optional
 	// +k8s:optional
 	BusPath string `json:"busPath,omitempty" protobuf:"bytes,8,opt,name=busPath"`
+	// Whether Talos is already installed on the disk. The machine then installs
+	// nothing, and spec.install must select this disk.
+	// +optional
+	// +k8s:optional
+	System bool `json:"system,omitempty" protobuf:"varint,9,opt,name=system"`
 }
 
 // MachineLink is a physical link as the machine reports it.

@@ -285,11 +285,15 @@ func TestApprovalChecksLinksAndUniqueValues(t *testing.T) {
 func TestPatchMayDescribeTheRunningNetwork(t *testing.T) {
 	p := newPlant()
 	p.control.Status.ClusterNetwork.ServiceSubnets = []string{"10.200.0.0/16"}
+	p.control.Status.Drift = "0123"
+	p.worker.Status.Drift = "4567"
 	expect(t, p.patchCluster(t, inline(subnets)), "")
 	expect(t, p.approve(t, func(*v1alpha1.TalosMachineSpec) {}), "serviceSubnets must stay 10.200.0.0/16")
 
 	p = newPlant()
 	p.cluster.Status.Bootstrap = nil
+	p.control.Status.Configuration = nil
+	p.worker.Status.Configuration = nil
 	expect(t, p.patchCluster(t, inline(subnets)), "")
 }
 

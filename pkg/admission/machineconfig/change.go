@@ -16,7 +16,7 @@ import (
 
 // change is the effect of a write on the configuration of one machine.
 type change struct {
-	in render.Input
+	former, in render.Input
 	// before is empty if the machine had no configuration.
 	before, after       render.PreviewResult
 	beforeErr, afterErr error
@@ -24,7 +24,7 @@ type change struct {
 
 // newChange renders a machine before and after a write. former has no cluster if the machine had no configuration.
 func newChange(former, in render.Input) change {
-	c := change{in: in}
+	c := change{former: former, in: in}
 	c.after, c.afterErr = render.Preview(in)
 	if former.Cluster != nil {
 		c.before, c.beforeErr = render.Preview(former)
@@ -67,7 +67,8 @@ func (c change) checkApproved(ctx context.Context) *field.Error {
 	if c.afterErr != nil {
 		return c.checkRendering(ctx)
 	}
-	for _, check := range []func() *field.Error{c.checkVersion, c.checkNetwork, c.checkUnique} {
+	checkEffect := func() *field.Error { return c.checkEffect(ctx) }
+	for _, check := range []func() *field.Error{c.checkVersion, c.checkNetwork, c.checkUnique, checkEffect} {
 		if invalid := check(); invalid != nil {
 			return invalid
 		}

@@ -32,6 +32,9 @@ func (p *Plugin) validateMachine(ctx context.Context, stored, machine *v1alpha1.
 	if errs := validatePatches(stored.Spec.ConfigPatches, machine.Spec.ConfigPatches); len(errs) > 0 {
 		return errs, nil
 	}
+	if invalid := checkInstallDisk(stored, machine); invalid != nil {
+		return field.ErrorList{invalid}, nil
+	}
 
 	cluster, err := p.client.TalosV1alpha1().TalosClusters(machine.Namespace).Get(ctx, machine.Spec.ClusterRef.Name, metav1.GetOptions{})
 	switch {

@@ -499,8 +499,9 @@ func (a approveCommand) confirm(approval *reviewedApproval) error {
 	disk := describeInstall(wanted.Spec.Install, hardwareOf(wanted).Disks)
 	switch {
 	case renewal != "" && !a.renew:
+		erasure := describeErasure(wanted.Spec.Install, hardwareOf(wanted).Disks)
 		return a.Confirm(terminal.Question{
-			Text: fmt.Sprintf("%s This erases %s AGAIN. Renew the approval as %s?", renewal, disk, wanted.Spec.Role),
+			Text: fmt.Sprintf("%s This %s AGAIN. Renew the approval as %s?", renewal, erasure, wanted.Spec.Role),
 			Done: "approved", Flag: "--renew --yes; --dry-run shows the review",
 		})
 	case a.yes:

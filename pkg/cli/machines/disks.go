@@ -83,7 +83,18 @@ func describeDisk(disk *v1alpha1.MachineDisk) string {
 	if disk.WWID != "" {
 		parts = append(parts, "wwid "+terminal.Clean(disk.WWID))
 	}
+	if disk.System {
+		parts = append(parts, "has Talos")
+	}
 	return fmt.Sprintf("%s (%s)", terminal.Clean(disk.Path), strings.Join(parts, ", "))
+}
+
+// describeErasure completes "This" with what a first configuration does to the disks.
+func describeErasure(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk) string {
+	if system := installdisk.System(disks); system != nil {
+		return "uses the installation on " + describeDisk(system)
+	}
+	return "erases " + describeInstall(install, disks)
 }
 
 // describeInstall describes the install disk.

@@ -129,4 +129,7 @@ func printDisks(out io.Writer, disks []v1alpha1.MachineDisk, install *v1alpha1.M
 			mark, terminal.Clean(disk.Path), size(disk.SizeBytes), diskType(disk), terminal.Clean(disk.Model), terminal.Clean(disk.Serial))
 	}
 	_ = table.Flush()
+	if system := installdisk.System(disks); system != nil {
+		fmt.Fprintf(out, "Talos is already installed on %s.\n", terminal.Clean(system.Path))
+	}
 }

@@ -199,9 +199,9 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 			if f.approval.yes {
 				return nil
 			}
-			disk := describeInstall(request.Install, shown.Status.Hardware.Disks)
+			erasure := describeErasure(request.Install, shown.Status.Hardware.Disks)
 			return env.Confirm(terminal.Question{
-				Text: fmt.Sprintf("Create the cluster %s on this machine? This erases %s.", request.Name, disk),
+				Text: fmt.Sprintf("Create the cluster %s on this machine? This %s.", request.Name, erasure),
 				Done: "sent", Flag: "--yes",
 			})
 		},

@@ -107,7 +107,8 @@ func expectRoomForNewMachines(t *testing.T, plan adoption.Plan) {
 		config := rendered(t, plan, &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{
 			Role: role, Install: &v1alpha1.MachineInstall{Disk: "/dev/vda"}, Network: &v1alpha1.MachineNetwork{Hostname: "new"},
 		}})
-		assert.Equal(t, []render.Claim{{What: "host name", Value: "new"}}, render.ClaimsOf(config))
+		exclusive := slices.DeleteFunc(render.ClaimsOf(config), func(claim render.Claim) bool { return claim.Shared })
+		assert.Equal(t, []render.Claim{{What: "host name", Value: "new"}}, exclusive)
 		summary := render.Summarize(config)
 		assert.False(t, summary.WorkerTaints)
 		assert.Equal(t, plan.Cluster.Spec.InstallImage, summary.InstallImage)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/bits"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
 
@@ -235,14 +235,12 @@ func (r *reader) ownAddress(ctx context.Context, n node) (netip.Addr, error) {
 		"machine %s does not answer on port 50000 of its own IPv4 addresses %v", n.Hostname, candidates)
 }
 
-var virtualAddress = regexp.MustCompile(`\.vip\.ip$|^\w+VIPConfig/.*\.name$`)
-
 // fixedAddresses returns the IPv4 addresses that do not move to other machines.
 func fixedAddresses(addresses []netip.Addr, config []byte) []netip.Addr {
 	settings, _ := setting.List(config) // NewPlan refuses a configuration that is not readable.
 	return slices.DeleteFunc(slices.Clone(addresses), func(address netip.Addr) bool {
 		return !address.Is4() || slices.ContainsFunc(settings, func(s setting.Setting) bool {
-			return s.Value == address.String() && virtualAddress.MatchString(s.Path)
+			return s.Value == address.String() && render.IsVirtualAddress(s)
 		})
 	})
 }

@@ -135,7 +135,8 @@ func networkRules() []Rule {
 			Reason: fixedNetworks, Fix: fixByNewCluster,
 		},
 		{
-			Class: Refused, Paths: links, When: Condition{"the machine loses the address of the cluster's endpoint", removesEndpointAddress},
+			Class: Refused, Paths: links,
+			When:   Condition{"the machine loses the address of the cluster's endpoint", removesEndpointAddress},
 			Reason: "the cluster's endpoint has an address that the machine would lose",
 			Fix:    "Keep the address, or change spec.controlPlaneEndpoint first",
 		},
@@ -273,7 +274,8 @@ func systemRules() []Rule {
 		},
 		{Class: NeedsReboot, Paths: []string{"machine.kernel"}, Reason: "Talos never unloads a module"},
 		{
-			Class: Live, Paths: []string{"machine.registries.mirrors", "RegistryMirrorConfig", "RegistryTLSConfig", "ImageVerificationConfig"},
+			Class:  Live,
+			Paths:  []string{"machine.registries.mirrors", "RegistryMirrorConfig", "RegistryTLSConfig", "ImageVerificationConfig"},
 			Reason: "the next pull of an image uses it",
 		},
 		{

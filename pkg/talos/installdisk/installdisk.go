@@ -5,6 +5,7 @@ package installdisk
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -51,6 +52,39 @@ func Only(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk) *v1alp
 		}
 	}
 	return nil
+}
+
+// HowToWipe completes a sentence. Neither a reset nor the API of the maintenance mode erases Talos itself.
+const HowToWipe = "boot the machine once with the kernel argument talos.experimental.wipe=system"
+
+// System returns the disk on which Talos is already installed, or nil.
+func System(disks []v1alpha1.MachineDisk) *v1alpha1.MachineDisk {
+	if i := slices.IndexFunc(disks, func(disk v1alpha1.MachineDisk) bool { return disk.System }); i >= 0 {
+		return &disks[i]
+	}
+	return nil
+}
+
+// CheckSystemDisk returns an error if Talos is installed on a disk that install does not match. Talos would ignore install.
+func CheckSystemDisk(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk) error {
+	system := System(disks)
+	if system == nil || Only(install, []v1alpha1.MachineDisk{*system}) != nil {
+		return nil
+	}
+	return fmt.Errorf("the machine already has Talos on %s, and installs nothing. Choose that disk, or erase it: %s",
+		system.Path, HowToWipe)
+}
+
+// Paths lists disks for a message.
+func Paths(disks []v1alpha1.MachineDisk) string {
+	if len(disks) == 0 {
+		return "none"
+	}
+	paths := make([]string, len(disks))
+	for i, disk := range disks {
+		paths[i] = disk.Path
+	}
+	return strings.Join(paths, ", ")
 }
 
 // Same reports whether two reports are about the same disk. It compares paths only if there is no serial number or World

@@ -16,8 +16,13 @@ import (
 const (
 	maxUUID = 128
 	maxMACs = 64
-	maxList = 64
 )
+
+// MaxListed is the number of disks and of links that an object lists at most.
+const MaxListed = 64
+
+// minDiskSize is less than the boot partitions of Talos need.
+const minDiskSize = 2 << 30
 
 // Identity returns the classified identity from a reading. If a machine has too many MAC addresses, the first ones in order count.
 func Identity(read maintenance.Hardware) identity.Identity {
@@ -63,7 +68,7 @@ func Describe(read maintenance.Hardware) *v1alpha1.MachineHardware {
 		Fingerprint:  read.Fingerprint,
 	}
 	disks := Disks(read)
-	out.Disks = disks[:min(len(disks), maxList)]
+	out.Disks = disks[:min(len(disks), MaxListed)]
 	for _, link := range read.Links {
 		if !link.Physical {
 			continue
@@ -76,16 +81,27 @@ func Describe(read maintenance.Hardware) *v1alpha1.MachineHardware {
 		})
 	}
 	slices.SortStableFunc(out.Links, func(a, b v1alpha1.MachineLink) int { return cmp.Compare(a.Name, b.Name) })
-	out.Links = out.Links[:min(len(out.Links), maxList)]
+	out.Links = out.Links[:min(len(out.Links), MaxListed)]
 	return out
 }
 
-// Disks returns the disks that Talos can be installed on, by path. An object lists only the first of them.
-func Disks(read maintenance.Hardware) []v1alpha1.MachineDisk {
+// Disks returns the disks that can hold Talos, by path. An object lists only the first of them.
+func Disks(read maintenance.Hardware) []v1alpha1.MachineDisk { return disksThat(canHoldTalos, read) }
+
+func canHoldTalos(disk maintenance.Disk) bool {
+	// Loop devices, device mappers and RAM disks have no place on a bus, so no firmware boots from them.
+	virtual := disk.BusPath == "/virtual"
+	tooSmall := disk.SizeBytes != 0 && disk.SizeBytes < minDiskSize
+	usable := isWritable(disk) && !disk.InstallMedium && !virtual && !tooSmall
+	return usable || disk.System
+}
+
+func isWritable(disk maintenance.Disk) bool { return !disk.ReadOnly && !disk.CDROM }
+
+func disksThat(match func(maintenance.Disk) bool, read maintenance.Hardware) []v1alpha1.MachineDisk {
 	var out []v1alpha1.MachineDisk
 	for _, disk := range read.Disks {
-		// Talos cannot be installed on it.
-		if disk.CDROM {
+		if !match(disk) {
 			continue
 		}
 		out = append(out, v1alpha1.MachineDisk{
@@ -97,6 +113,7 @@ func Disks(read maintenance.Hardware) []v1alpha1.MachineDisk {
 			Transport:  disk.Transport,
 			Rotational: disk.Rotational,
 			BusPath:    disk.BusPath,
+			System:     disk.System,
 		})
 	}
 	slices.SortStableFunc(out, func(a, b v1alpha1.MachineDisk) int { return cmp.Compare(a.Path, b.Path) })

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
+	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
 
@@ -78,5 +79,41 @@ func TestMissingDisksAreReported(t *testing.T) {
 		require.NotNil(t, mismatch)
 		assert.Equal(t, v1alpha1.ReasonInstallDiskNotFound, mismatch.Reason)
 		assert.True(t, strings.HasSuffix(mismatch.Message, want), "%q", mismatch.Message)
+	}
+}
+
+// Req: T-18
+func TestOnlyDisksThatCanHoldTalosAreAccepted(t *testing.T) {
+	verify := func(install v1alpha1.MachineInstall, disks ...maintenance.Disk) *Mismatch {
+		machine := &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Install: &install}}
+		return verifyInstallDisk(machine, maintenance.Hardware{Disks: disks})
+	}
+	good := maintenance.Disk{DevPath: "/dev/sdb", SizeBytes: 64e9, Transport: "sata"}
+	anySSD := v1alpha1.MachineInstall{DiskSelector: &v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeSSD}}
+	for name, tc := range map[string]struct {
+		disk maintenance.Disk
+		// selected is true if Talos's selectors match the disk.
+		selected bool
+	}{
+		"read-only":      {maintenance.Disk{SizeBytes: 64e9, Transport: "mmc", ReadOnly: true}, false},
+		"CD-ROM":         {maintenance.Disk{SizeBytes: 4e9, Transport: "ata", CDROM: true}, false},
+		"loop device":    {maintenance.Disk{SizeBytes: 64e9, BusPath: "/virtual"}, false},
+		"too small":      {maintenance.Disk{SizeBytes: 4 << 20, Transport: "mmc"}, true},
+		"install medium": {maintenance.Disk{SizeBytes: 64e9, Transport: "usb", InstallMedium: true}, true},
+	} {
+		tc.disk.DevPath = "/dev/sda"
+		listed := Disks(maintenance.Hardware{Disks: []maintenance.Disk{tc.disk, good}})
+		assert.Equal(t, "/dev/sdb", installdisk.Paths(listed), name)
+		assert.NotNil(t, verify(v1alpha1.MachineInstall{Disk: "/dev/sda"}, tc.disk, good), name)
+		assert.Nil(t, verify(v1alpha1.MachineInstall{Disk: "/dev/sdb"}, tc.disk, good), name)
+		assert.Equal(t, tc.selected, verify(anySSD, tc.disk, good) != nil, name)
+	}
+
+	system := maintenance.Disk{DevPath: "/dev/sda", SizeBytes: 64e9, System: true}
+	assert.Nil(t, verify(v1alpha1.MachineInstall{Disk: "/dev/sda"}, system, good))
+	for _, install := range []v1alpha1.MachineInstall{{Disk: "/dev/sdb"}, anySSD} {
+		mismatch := verify(install, system, good)
+		require.NotNil(t, mismatch)
+		assert.Contains(t, mismatch.Message, installdisk.HowToWipe)
 	}
 }

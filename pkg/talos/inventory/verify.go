@@ -2,7 +2,6 @@ package inventory
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
@@ -69,16 +68,18 @@ func verifyInstallDisk(machine *v1alpha1.TalosMachine, read maintenance.Hardware
 	disks := Disks(read)
 	disk := installdisk.Only(machine.Spec.Install, disks)
 	if disk == nil {
-		have := make([]string, len(disks))
-		for i, d := range disks {
-			have[i] = d.Path
-		}
-		if len(have) == 0 {
-			have = []string{"none"}
-		}
 		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf(
 			"spec.install matches %d disks and must match one. The machine has %s",
-			installdisk.Choose(machine.Spec.Install, disks).Count, strings.Join(have, ", "))}
+			installdisk.Choose(machine.Spec.Install, disks).Count, installdisk.Paths(disks))}
+	}
+	if err := installdisk.CheckSystemDisk(machine.Spec.Install, disks); err != nil {
+		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, err.Error()}
+	}
+	// Talos takes the first writable disk that matches, even its install medium.
+	if !disk.System && installdisk.Only(machine.Spec.Install, disksThat(isWritable, read)) == nil {
+		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf(
+			"spec.install also matches a disk that cannot hold Talos, such as the install medium. Select %s by its path or serial number",
+			disk.Path)}
 	}
 	approval := machine.Status.Approval
 	if approval == nil || approval.InstallDisk == nil || installdisk.Same(*approval.InstallDisk, *disk) {

@@ -75,6 +75,8 @@ type Disk struct {
 	Rotational bool
 	ReadOnly   bool
 	CDROM      bool
+	// System is true if Talos is installed on the disk, and InstallMedium if it has an ISO image. Only Client.Identity sets them.
+	System, InstallMedium bool
 }
 
 // Identity returns the machine's identity without placeholders.

@@ -1,6 +1,7 @@
 package maintenance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -29,7 +30,17 @@ const (
 )
 
 func (s *session) Identity(ctx context.Context) (Hardware, error) {
+	var (
+		contents          diskContents
+		systemDisk, media error
+		reading           panics.Group
+	)
+	reading.Go(func() { systemDisk = contents.readSystemDisk(ctx, s.cosi) })
+	reading.Go(func() { media = contents.readInstallMedia(ctx, s.cosi) })
 	hw, err := ReadHardware(ctx, s.cosi)
+	reading.Wait()
+	err = cmp.Or(err, systemDisk, media)
+	contents.mark(hw.Disks)
 	hw.Fingerprint = s.Fingerprint()
 	switch {
 	case err == nil:

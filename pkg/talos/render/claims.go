@@ -64,6 +64,9 @@ var (
 	virtualAddressPath = regexp.MustCompile(`^(machine\.network\.interfaces\[\](\.vlans\[\])?\.vip\.ip|(Layer2|HCloud)VIPConfig/.*\.name)$`)
 )
 
+// IsVirtualAddress reports whether a setting is an address that moves between machines.
+func IsVirtualAddress(s setting.Setting) bool { return virtualAddressPath.MatchString(s.Path) }
+
 // ClaimsOf returns the host name and the static and virtual addresses in a configuration.
 func ClaimsOf(config []byte) []Claim {
 	settings, _ := setting.Locate(config)
@@ -73,7 +76,7 @@ func ClaimsOf(config []byte) []Claim {
 		switch {
 		case hostnamePath.MatchString(s.Path):
 			out = appendHostname(out, s.Value)
-		case virtualAddressPath.MatchString(s.Path):
+		case IsVirtualAddress(s.Setting):
 			out = appendAddress(out, s.Value, true)
 		case addressPath.MatchString(s.Path):
 			isOnLink := func(link string) bool { return strings.HasPrefix(s.Location, link) }

@@ -15,6 +15,8 @@ import (
 // PreviewResult has the values that are checked before a cluster or a machine is stored.
 type PreviewResult struct {
 	Summary
+	// Config has placeholders for the values of the bundle. It contains those from other Secrets.
+	Config []byte
 	Claims []Claim
 	// MACs are the addresses by which the configuration selects links, in lower case.
 	MACs []string
@@ -29,7 +31,8 @@ func Preview(in Input) (PreviewResult, error) {
 	if err != nil {
 		return PreviewResult{}, err
 	}
-	return PreviewResult{Summary: Summarize(result.config), Claims: ClaimsOf(result.config), MACs: selectedMACs(result.config)}, nil
+	config := result.config
+	return PreviewResult{Summary: Summarize(config), Config: config, Claims: ClaimsOf(config), MACs: selectedMACs(config)}, nil
 }
 
 // availablePatches returns the patches of a machine, without those whose Secret is not available.

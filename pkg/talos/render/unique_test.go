@@ -26,7 +26,11 @@ func TestDuplicateFindsNonUniqueValues(t *testing.T) {
 		spec.Endpoint = endpoint
 		return spec
 	}
+	legacy := func(link string) string { return "machine: {network: {interfaces: [" + link + "]}}" }
 	const (
+		virtual = "{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 10.0.0.7, link: eth0}"
+		anycast = "{apiVersion: v1alpha1, kind: DummyLinkConfig, name: any, addresses: [{address: 10.0.0.7/32}]}"
+
 		hostnameDocument = "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: off\nhostname: twin\n"
 		linkDocument     = "apiVersion: v1alpha1\nkind: LinkConfig\nname: eth0\naddresses:\n  - address: 10.0.0.7/24\n"
 		machineSection   = "machine:\n  network:\n    hostname: twin\n    interfaces:\n      - interface: eth1\n" +
@@ -59,13 +63,21 @@ func TestDuplicateFindsNonUniqueValues(t *testing.T) {
 			spec.Endpoint = "192.0.2.9"
 			return spec
 		}(), ""},
-		{"anycast address", patched("apiVersion: v1alpha1\nkind: DummyLinkConfig\nname: any\naddresses:\n  - address: 10.0.0.7/32\n"),
-			network("b", "10.0.0.7/24"), ""},
-		{
-			"anycast address in the machine section",
-			patched("machine:\n  network:\n    interfaces:\n      - {interface: dummy0, dummy: true, addresses: [10.0.0.7/32]}\n"),
-			network("b", "10.0.0.7/24"), "",
-		},
+		{"shared virtual address", patched(virtual), patched(virtual), ""},
+		{"shared anycast address", patched(anycast), patched(legacy("{interface: dummy0, dummy: true, addresses: [10.0.0.7/32]}")), ""},
+		{"anycast address that a machine has", patched(anycast), network("b", "10.0.0.7/24"), "spec.configPatches 10.0.0.7"},
+		{"virtual address that a machine has", patched(virtual), network("b", "10.0.0.7/24"), "spec.configPatches 10.0.0.7"},
+		{"address that is virtual", network("a", "10.0.0.7/24"), patched(virtual), "spec.network.links[0].addresses[0] 10.0.0.7"},
+		{"address of a VLAN", patched(legacy("{interface: eth0, vlans: [{vlanId: 7, addresses: [10.0.0.7/24]}]}")),
+			network("b", "10.0.0.7/24"), "spec.configPatches 10.0.0.7"},
+		{"address with a narrow prefix", at("10.0.0.1", network("a", "10.0.0.1/24", "10.0.0.7/32")), network("b", "10.0.0.7/24"),
+			"spec.network.links[0].addresses[1] 10.0.0.7"},
+		{"address of a machine behind a router", at("10.0.0.1", network("a", "10.0.0.1/24", "10.0.1.7/24")),
+			at("10.0.1.7", network("b", "10.0.1.7/24")), "spec.network.links[0].addresses[1] 10.0.1.7"},
+		{"endpoint of a machine with a static PLC port", patched(virtual), at("10.0.0.7", network("b", "192.168.0.1/24")),
+			"spec.configPatches 10.0.0.7"},
+		{"host name of the kubelet", patched("machine: {kubelet: {extraArgs: {hostname-override: twin}}}"), network("twin"),
+			"spec.configPatches twin"},
 		{"link-local address", network("a", "169.254.1.1/30", "fe80::1/64"), network("b", "169.254.1.1/30", "fe80::1/64"), ""},
 		{"address in a field network", at("10.0.0.1", network("a", "10.0.0.1/24", "192.168.0.1/24")),
 			at("10.0.0.2", network("b", "10.0.0.2/24", "192.168.0.1/24")), ""},
@@ -77,7 +89,7 @@ func TestDuplicateFindsNonUniqueValues(t *testing.T) {
 			in := newInput(nil, nil)
 			machine := func(name string, spec v1alpha1.TalosMachineSpec) *v1alpha1.TalosMachine {
 				spec.ClusterRef.Name = in.Cluster.Name
-				spec.Role = v1alpha1.RoleWorker
+				spec.Role = v1alpha1.RoleControlPlane
 				spec.Install = &v1alpha1.MachineInstall{Disk: "/dev/sda"}
 				return &v1alpha1.TalosMachine{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec}
 			}

@@ -11,8 +11,6 @@ import (
 	"strings"
 	"unicode"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -102,10 +100,19 @@ func marksOf(patches []v1alpha1.ReviewedPatch) []string {
 
 // erasesDisk reports whether the approval leads to an installation.
 func erasesDisk(machine *v1alpha1.TalosMachine) bool {
-	adopted := machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt)
-	configured := v1alpha1.IsConfigured(machine)
-	installed := configured && !meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance)
-	return !adopted && !installed
+	return getsFirstConfiguration(machine) && systemDisk(machine) == nil
+}
+
+// systemDisk returns the disk on which the machine had Talos in maintenance mode, or nil.
+func systemDisk(machine *v1alpha1.TalosMachine) *v1alpha1.MachineDisk {
+	if machine.Status.Hardware == nil {
+		return nil
+	}
+	return installdisk.System(machine.Status.Hardware.Disks)
+}
+
+func getsFirstConfiguration(machine *v1alpha1.TalosMachine) bool {
+	return !machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && !v1alpha1.KeepsConfiguration(machine)
 }
 
 // hashOf identifies all objects and Secrets on which a review depends. It leaves out the status that controllers write, which changes

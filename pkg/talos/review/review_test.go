@@ -139,6 +139,17 @@ func TestReviewHasThePatchesThatApply(t *testing.T) {
 }
 
 // Req: I-13
+func TestMachineWithTalosErasesNoDisk(t *testing.T) {
+	in := newInput()
+	for _, installed := range []bool{false, true} {
+		in.Machine.Status.Hardware.Disks[0].System = installed
+		review := Of(in)
+		assert.Equal(t, !installed, review.ErasesDisk)
+		assert.Equal(t, installed, slices.Contains(reasons(review), v1alpha1.WarningAlreadyInstalled))
+	}
+}
+
+// Req: I-13
 func TestGeneratedValuesAreCompleteAndPrintable(t *testing.T) {
 	pieces := []string{
 		"a", " ", "\n", "\r", "\t", "\x1b[2K", "\b", "\u009b", "\u0085", "\u2028", "\u202e", "\u200b", "\u3164", "#", "password=", "ä",

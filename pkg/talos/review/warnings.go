@@ -7,6 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
 
 func warning(reason, format string, args ...any) v1alpha1.ReviewWarning {
@@ -19,6 +20,11 @@ func machineWarnings(machine *v1alpha1.TalosMachine) []v1alpha1.ReviewWarning {
 	if observed := machine.Status.ObservedEndpoint; observed != "" && observed != machine.Spec.Endpoint {
 		warnings = append(warnings, warning(v1alpha1.WarningOtherAddress,
 			"the machine last answered at %s. Its configuration is sent only to spec.endpoint, %s", observed, machine.Spec.Endpoint))
+	}
+	if disk := systemDisk(machine); disk != nil && getsFirstConfiguration(machine) {
+		warnings = append(warnings, warning(v1alpha1.WarningAlreadyInstalled,
+			"the machine keeps the Talos on %s, and does not run the installer. For a new installation, %s",
+			disk.Path, installdisk.HowToWipe))
 	}
 	for _, doubt := range []struct{ condition, reason, text string }{
 		{v1alpha1.ConditionBackInMaintenance, v1alpha1.ReasonBackInMaintenance, "the machine is back in maintenance mode"},

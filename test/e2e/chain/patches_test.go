@@ -59,7 +59,7 @@ func TestEditorCannotSelectOrReadPatches(t *testing.T) {
 		v1alpha1.ConfigPatch{Role: v1alpha1.RoleControlPlane, Inline: "cluster: {etcd: {extraArgs: {election-timeout: '5000'}}}"},
 		v1alpha1.ConfigPatch{
 			MachineSelector: &metav1.LabelSelector{MatchLabels: map[string]string{"registry": "own"}},
-			SecretRef:       f.putPatch(t, "machine: {registries: {config: {r.example: {auth: {username: u, password: "+password+"}}}}}"),
+			SecretRef:       f.putPatch(t, "machine: {nodeAnnotations: {password: "+password+"}}"),
 		}))
 	f.run(t, "control", "worker")
 	assert.Contains(t, string(f.node("control").Configuration()), "election-timeout")
@@ -74,7 +74,7 @@ func TestEditorCannotSelectOrReadPatches(t *testing.T) {
 	f.waitForChange(t, "worker", password)
 	assert.NotContains(t, string(f.node("control").Configuration()), password)
 
-	require.NoError(t, f.plant.Patch("worker", "machine: {registries: {config: {r.example: {auth: {password: "+password+"-2}}}}}"))
+	require.NoError(t, f.plant.Patch("worker", "machine: {nodeAnnotations: {password: "+password+"-2}}"))
 	f.wake(t)
 	f.waitForCondition(t, turnLimit, "worker", "Drifted", "True ChangedOnTheMachine")
 	waitForEvent(t, f.namespace, "TalosMachine", f.uuid("worker"), corev1.EventTypeWarning, "ChangedOnTheMachine")

@@ -161,14 +161,12 @@ func (a attempt) result(reason, message string) attemptResult {
 // adviceFor returns the end of the message for a mismatch.
 func adviceFor(reason string) string {
 	switch reason {
-	case v1alpha1.ReasonIdentityMismatch:
+	case v1alpha1.ReasonIdentityMismatch, v1alpha1.ReasonInstallDiskNotFound:
 		return ". Nothing was sent"
 	case v1alpha1.ReasonFingerprintMismatch:
 		return ". Compare it with the last line \"server certificate issued\" on the console and approve the machine again"
 	case v1alpha1.ReasonInstallDiskChanged:
 		return ". Nothing was sent. Check the machine and approve it again"
-	case v1alpha1.ReasonInstallDiskNotFound:
-		return ", so nothing was sent"
 	}
 	return ""
 }

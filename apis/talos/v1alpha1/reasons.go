@@ -109,6 +109,7 @@ const (
 	ReasonAnswersElsewhere = "AnswersElsewhere"
 	ReasonRebootRequired   = "RebootRequired"
 	ReasonRebootFailed     = "RebootFailed"
+	ReasonChangeRefused    = "ChangeRefused"
 	ReasonWaitingForLock   = "WaitingForLock"
 	ReasonWaitingForHealth = "WaitingForHealth"
 	ReasonUpdating         = "Updating"

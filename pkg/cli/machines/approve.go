@@ -392,8 +392,9 @@ func (a approveCommand) confirm(approval *reviewedApproval) error {
 	disk := describeInstall(wanted.Spec.Install, approval.review.InstallDisk)
 	switch {
 	case renewal != nil && !a.renew:
+		erasure := describeErasure(wanted.Spec.Install, approval.review.InstallDisk)
 		return a.Confirm(terminal.Question{
-			Text: fmt.Sprintf("%s This erases %s AGAIN. Renew the approval as %s?", describeRenewal(renewal), disk, wanted.Spec.Role),
+			Text: fmt.Sprintf("%s This %s AGAIN. Renew the approval as %s?", describeRenewal(renewal), erasure, wanted.Spec.Role),
 			Done: "approved", Flag: "--renew --yes; --dry-run shows the review",
 		})
 	case a.yes:

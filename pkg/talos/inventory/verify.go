@@ -3,7 +3,6 @@ package inventory
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"k8s.io/utils/ptr"
 
@@ -33,6 +32,13 @@ func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Har
 	}
 	if mismatch := verifyInstallDisk(machine, Disks(read)); mismatch != nil {
 		return mismatch
+	}
+	// Talos takes the first writable disk that matches, even its install medium.
+	disk := installdisk.Only(machine.Spec.Install, Disks(read))
+	if !disk.System && installdisk.Only(machine.Spec.Install, disksThat(isWritable, read)) == nil {
+		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf(
+			"spec.install also matches a disk that cannot hold Talos, such as the install medium. Select %s by its path or serial number",
+			disk.Path)}
 	}
 	// A configured machine stays in maintenance mode for a moment.
 	switch read.Stage {
@@ -91,16 +97,12 @@ func difference(approved v1alpha1.MachineIdentity, read identity.Identity) strin
 func verifyInstallDisk(machine *v1alpha1.TalosMachine, disks []v1alpha1.MachineDisk) *Mismatch {
 	disk := installdisk.Only(machine.Spec.Install, disks)
 	if disk == nil {
-		have := make([]string, len(disks))
-		for i, d := range disks {
-			have[i] = d.Path
-		}
-		if len(have) == 0 {
-			have = []string{"none"}
-		}
 		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf(
 			"spec.install matches %d disks and must match one. The machine has %s",
-			installdisk.Choose(machine.Spec.Install, disks).Count, strings.Join(have, ", "))}
+			installdisk.Choose(machine.Spec.Install, disks).Count, installdisk.Paths(disks))}
+	}
+	if err := installdisk.CheckSystemDisk(machine.Spec.Install, disks); err != nil {
+		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, err.Error()}
 	}
 	approval := machine.Status.Approval
 	if approval == nil || approval.InstallDisk == nil || installdisk.Same(*approval.InstallDisk, *disk) {

@@ -109,6 +109,7 @@ const (
 	ReasonAnswersElsewhere = "AnswersElsewhere"
 	ReasonRebootRequired   = "RebootRequired"
 	ReasonChangeRefused    = "ChangeRefused"
+	ReasonChangeUnverified = "ChangeUnverified"
 	ReasonWaitingForLock   = "WaitingForLock"
 	ReasonWaitingForHealth = "WaitingForHealth"
 	ReasonUpdating         = "Updating"

@@ -112,6 +112,17 @@ type MachineChange struct {
 	HealthySince *metav1.Time `json:"healthySince,omitempty" protobuf:"bytes,4,opt,name=healthySince"`
 }
 
+// UnverifiedChange is a change that may have broken its machine. It ends when that machine is
+// healthy, when the cluster's configuration changes, or when a user ends a pause of upgrades.
+type UnverifiedChange struct {
+	// Name of the TalosMachine that got the change.
+	MachineName string `json:"machineName" protobuf:"bytes,1,opt,name=machineName"`
+	// Keyed hash of the values that the cluster gave to configurations at that time.
+	SourceHash string `json:"sourceHash" protobuf:"bytes,2,opt,name=sourceHash"`
+	// When the server sent the change.
+	SentAt metav1.Time `json:"sentAt" protobuf:"bytes,3,opt,name=sentAt"`
+}
+
 // ClusterLock names the only operation of a cluster that may disturb a machine.
 type ClusterLock struct {
 	// Name of the TalosMachine.

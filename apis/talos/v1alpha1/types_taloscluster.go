@@ -191,6 +191,11 @@ type TalosClusterStatus struct {
 	// +optional
 	// +k8s:optional
 	Lock *ClusterLock `json:"lock,omitempty" protobuf:"bytes,9,opt,name=lock"`
+	// A change of the configuration with which its machine has not been healthy yet. No other
+	// machine gets a change meanwhile, also after that machine is removed.
+	// +optional
+	// +k8s:optional
+	UnverifiedChange *UnverifiedChange `json:"unverifiedChange,omitempty" protobuf:"bytes,10,opt,name=unverifiedChange"`
 }
 
 // ClusterBootstrap is the bootstrap of a cluster's etcd. It happens once.

@@ -14,8 +14,9 @@ func checkInstallDisk(stored, machine *v1alpha1.TalosMachine) *field.Error {
 	install := machine.Spec.Install
 	hardware := machine.Status.Hardware
 	running := v1alpha1.KeepsConfiguration(machine) || machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt)
-	sameApproval := v1alpha1.IsApproved(stored) && equality.Semantic.DeepEqual(stored.Spec.Install, install)
-	if !v1alpha1.IsApproved(machine) || running || sameApproval || hardware == nil {
+	sameInstall := equality.Semantic.DeepEqual(stored.Spec.Install, install)
+	checkedBefore := sameInstall && (running || v1alpha1.IsApproved(stored))
+	if !v1alpha1.IsApproved(machine) || checkedBefore || hardware == nil {
 		return nil
 	}
 	path := field.NewPath("spec", "install")

@@ -116,3 +116,13 @@ func TestApprovalNeedsADiskThatTalosUses(t *testing.T) {
 		expect(t, p.approve(t, func(spec *v1alpha1.TalosMachineSpec) { spec.Install.Disk = tc.disk }), tc.refused)
 	}
 }
+
+// With drift, admission cannot compare the configurations.
+//
+// Req: T-18
+func TestInstalledMachineGetsNoUnknownDisk(t *testing.T) {
+	p := newPlant()
+	p.worker.Status.Drift = "0123"
+	p.worker.Status.Hardware = &v1alpha1.MachineHardware{Disks: []v1alpha1.MachineDisk{{Path: "/dev/nvme0n1"}}}
+	expect(t, p.editWorker(t, func(spec *v1alpha1.TalosMachineSpec) { spec.Install.Disk = "/dev/nonexistent" }), "matches no disk")
+}

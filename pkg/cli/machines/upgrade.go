@@ -84,7 +84,8 @@ func newUpgradeCommand(env connection.Environment) *cobra.Command {
 	resume := u.subcommand(&cobra.Command{
 		Use: "resume cluster CLUSTER", Short: "Continue an upgrade that is paused or has failed",
 		Long: "Continue an upgrade. The command clears spec.upgrade.pauseBeforeNextMachine. The end of a pause also makes\n" +
-			"the server repeat a failed step. So after a failure, the command first sets that field.",
+			"the server repeat a failed step. So after a failure, the command first sets that field.\n" +
+			"It also continues a change of the configuration whose first machine was removed before it was healthy.",
 		Example: "  # Continue the upgrade\n  kubectl fieldplane upgrade resume cluster plant",
 	}, u.check, u.resume)
 	for _, cmd := range []*cobra.Command{start, status, resume} {
@@ -277,7 +278,8 @@ func (u *upgradeCommand) pause(ctx context.Context) error {
 func (u *upgradeCommand) resume(ctx context.Context) error {
 	paused := u.cluster.Spec.Upgrade.PauseBeforeNextMachine
 	failed := slices.ContainsFunc(UpgradesOf(u.cluster), Upgrade.Failed)
-	if !paused && !failed {
+	stopped := u.cluster.Status.UnverifiedChange != nil && u.cluster.Status.Lock == nil
+	if !paused && !failed && !stopped {
 		fmt.Fprintf(u.Out, "Upgrades of %s are not paused, and none has failed. Nothing to do.\n", u.resourceName())
 		return u.finish(ctx, unfinishedVersions(u.cluster))
 	}
@@ -295,6 +297,10 @@ func (u *upgradeCommand) resume(ctx context.Context) error {
 		done = "continue. The server repeats the failed step"
 	}
 	fmt.Fprintf(u.Out, "Upgrades of %s %s.\n", u.resourceName(), done)
+	if stopped {
+		fmt.Fprintf(u.Out, "The next machine gets the change when %s is healthy or removed.\n",
+			resourceName(u.cluster.Status.UnverifiedChange.MachineName))
+	}
 	return u.finish(ctx, unfinishedVersions(u.cluster))
 }
 

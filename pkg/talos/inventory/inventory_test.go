@@ -86,7 +86,7 @@ func TestMissingDisksAreReported(t *testing.T) {
 func TestOnlyDisksThatCanHoldTalosAreAccepted(t *testing.T) {
 	verify := func(install v1alpha1.MachineInstall, disks ...maintenance.Disk) *Mismatch {
 		machine := &v1alpha1.TalosMachine{Spec: v1alpha1.TalosMachineSpec{Install: &install}}
-		return verifyInstallDisk(machine, maintenance.Hardware{Disks: disks})
+		return verifyDisks(machine, maintenance.Hardware{Disks: disks})
 	}
 	good := maintenance.Disk{DevPath: "/dev/sdb", SizeBytes: 64e9, Transport: "sata"}
 	anySSD := v1alpha1.MachineInstall{DiskSelector: &v1alpha1.DiskSelector{Type: v1alpha1.DiskTypeSSD}}

@@ -30,15 +30,8 @@ func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Har
 	if mismatch := verifyFingerprint(machine.Spec.Trust, address, fingerprint); mismatch != nil {
 		return mismatch
 	}
-	if mismatch := verifyInstallDisk(machine, Disks(read)); mismatch != nil {
+	if mismatch := verifyDisks(machine, read); mismatch != nil {
 		return mismatch
-	}
-	// Talos takes the first writable disk that matches, even its install medium.
-	disk := installdisk.Only(machine.Spec.Install, Disks(read))
-	if !disk.System && installdisk.Only(machine.Spec.Install, disksThat(isWritable, read)) == nil {
-		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf(
-			"spec.install also matches a disk that cannot hold Talos, such as the install medium. Select %s by its path or serial number",
-			disk.Path)}
 	}
 	// A configured machine stays in maintenance mode for a moment.
 	switch read.Stage {
@@ -90,6 +83,21 @@ func difference(approved v1alpha1.MachineIdentity, read identity.Identity) strin
 	default:
 		return fmt.Sprintf("its MAC addresses are %v, not %v", read.MACs, want.MACs)
 	}
+}
+
+// verifyDisks also checks the disks that are not listed. Talos takes the first writable disk that matches, even its install medium.
+func verifyDisks(machine *v1alpha1.TalosMachine, read maintenance.Hardware) *Mismatch {
+	listed := Disks(read)
+	if mismatch := verifyInstallDisk(machine, listed); mismatch != nil {
+		return mismatch
+	}
+	disk := installdisk.Only(machine.Spec.Install, listed)
+	if disk.System || installdisk.Only(machine.Spec.Install, disksThat(isWritable, read)) != nil {
+		return nil
+	}
+	return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf(
+		"spec.install also matches a disk that cannot hold Talos, such as the install medium. Select %s by its path or serial number",
+		disk.Path)}
 }
 
 // verifyInstallDisk checks that spec.install matches exactly one disk, the one at the approval. The disks may have been replaced since, and

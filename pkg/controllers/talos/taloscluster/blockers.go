@@ -34,7 +34,8 @@ func (s *observedState) clusterBlockers(m *member, op *v1alpha1.MachineOperation
 	case v1alpha1.OperationReset, v1alpha1.OperationReplace:
 		return s.removalBlockers(m, op.Type)
 	case v1alpha1.OperationConfigure:
-		found = append(found, cmp.Or(s.failedChangeBlocker(m), s.healthBlocker(m, op.Type), s.workerBlocker(m)))
+		found = append(found,
+			cmp.Or(s.failedChangeBlocker(m), s.healthBlocker(m, op.Type), s.unverifiedChangeBlocker(m), s.workerBlocker(m)))
 	default:
 		found = append(found, rebootBlocker(m, op), s.healthBlocker(m, op.Type), s.serverBlocker(m))
 	}

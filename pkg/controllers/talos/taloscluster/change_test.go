@@ -106,6 +106,60 @@ func TestRepairsSupersedeAStuckChange(t *testing.T) {
 }
 
 // Req: L-11
+func TestBadChangeOutlastsItsMachine(t *testing.T) {
+	t.Parallel()
+	reset := func(s *site) { s.request(1, v1alpha1.OperationReset) }
+	replace := func(s *site) {
+		s.switchOff(1)
+		s.request(1, v1alpha1.OperationReplace)
+	}
+	correct := func(s *site) { s.patch(goodFlag) }
+	resume := func(s *site) {
+		s.editClusterStatus(func(status *v1alpha1.TalosClusterStatus) { status.UnverifiedChange = nil })
+	}
+	for title, c := range map[string]struct {
+		after           time.Duration
+		remove, proceed func(*site)
+	}{
+		"reset while the former pod is ready": {podDelay / 2, reset, correct},
+		"reset after the failure":             {changeTime, reset, resume},
+		"replaced before the failure":         {time.Minute, replace, resume},
+		"replaced after the failure":          {changeTime, replace, correct},
+	} {
+		runCase(t, title, func(t *testing.T) {
+			s := newSite(t, 3, 0, newTalos)
+			s.start()
+			s.patch(badFlag)
+			s.pass(c.after)
+			c.remove(s)
+			s.until("removed", func() bool { return !v1alpha1.IsConfigured(s.machine(1)) })
+			s.label(2, "a")
+			s.pass(30 * time.Minute)
+			assert.Equal(t, []int{1}, s.changes())
+			assert.Contains(t, s.condition(2, v1alpha1.ConditionUpToDate), "False ChangeUnverified")
+
+			s.locked(func() { clear(s.restarting) })
+			c.proceed(s)
+			s.pass(time.Minute)
+			assert.Contains(t, s.changes(), 2)
+		})
+	}
+}
+
+// Talos reports the former pods as ready while the only API server is down.
+//
+// Req: L-11
+func TestOnlyAPIServerIsRepairedBeforeWorkers(t *testing.T) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		s.setAPIDown(true)
+		s.setTalos(2, func(status *machine.Status) { status.Ready = false })
+		s.patch(goodFlag)
+		s.pass(time.Minute)
+		assert.Equal(t, []int{1}, s.changes())
+	})
+}
+
+// Req: L-11
 func TestUnseenPodIsNotHealthy(t *testing.T) {
 	scenario(t, 3, 0, func(t *testing.T, s *site) {
 		s.setAPIDown(true)

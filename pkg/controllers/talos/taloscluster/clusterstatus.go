@@ -68,6 +68,7 @@ func (d *decision) applyTo(latest *v1alpha1.TalosCluster) {
 	status.Machines = d.cluster.Status.Machines
 	status.BundleHash = d.cluster.Status.BundleHash
 	status.Lock = d.cluster.Status.Lock
+	status.UnverifiedChange = d.cluster.Status.UnverifiedChange
 	status.Upgrade = d.cluster.Status.Upgrade
 	d.writeCondition(&status.Conditions, latest.Generation, d.bundleCondition())
 	d.writeCondition(&status.Conditions, latest.Generation, d.readyCondition(status.Conditions))

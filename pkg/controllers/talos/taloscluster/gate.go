@@ -30,6 +30,16 @@ func (s *observedState) unhealthy(m *member) string {
 	return ""
 }
 
+// needsRepair reports whether a machine is broken, so that its operation comes first. While the only API server is down, Talos goes on
+// reporting its former pod as ready. Then only the other machines show the fault.
+func (s *observedState) needsRepair(m *member) bool {
+	if s.unhealthy(m) != "" {
+		return true
+	}
+	servesNothing := m.controlPlane() && len(s.controlPlanes()) == 1 && s.nodesProblem != ""
+	return servesNothing && s.first(func(other *member) bool { return other.isUp() && s.unhealthy(other) != "" }) != nil
+}
+
 func withDetail(text, detail string) string {
 	if detail == "" {
 		return text
@@ -79,7 +89,7 @@ func (m *member) unseenPod() string {
 }
 
 // healthBlocker is the health gate. It returns why the cluster is not healthy enough to disturb a machine, or nil. It ignores that
-// machine, because the operation may repair it. Only an upgrade repairs nothing.
+// machine, because the operation may repair it.
 func (s *observedState) healthBlocker(target *member, kind v1alpha1.OperationType) *v1alpha1.Blocker {
 	const waits = "waits until the cluster is healthy: "
 	etcdRuns := s.bootstrapped() || s.first(func(m *member) bool { return len(m.etcdMembers) > 0 }) != nil
@@ -87,10 +97,12 @@ func (s *observedState) healthBlocker(target *member, kind v1alpha1.OperationTyp
 		return nil // There is no service to protect.
 	}
 	ignored := target
-	if kind == v1alpha1.OperationUpgrade {
-		ignored = nil
+	upgrades := kind == v1alpha1.OperationUpgrade
+	if upgrades && !target.hasRun() {
+		ignored = nil // It is still being installed.
 	}
-	repair := ignored != nil && s.unhealthy(target) != ""
+	// No user has chosen the machine of an upgrade, so it passes no other broken machine.
+	repair := !upgrades && s.needsRepair(target)
 	for _, other := range s.managed() {
 		// One mistake may have broken several machines, and workers cannot recover before the control planes.
 		mayNeedTarget := repair && (target.controlPlane() || !other.controlPlane())
@@ -143,24 +155,9 @@ func sortedIDs(members []machine.EtcdMember) []uint64 {
 	return ids
 }
 
-// failedChangeBlocker stops the rollout after a change has broken a machine. Only the repair of a control plane may pass a worker.
-func (s *observedState) failedChangeBlocker(target *member) *v1alpha1.Blocker {
-	repairsControlPlane := target.controlPlane() && s.unhealthy(target) != ""
-	broken := s.first(func(m *member) bool {
-		op := m.operation()
-		failed := op.Is(v1alpha1.OperationConfigure) && op.Step == v1alpha1.StepFailed && m.hasTakenChange() && !op.Change.Repair
-		return failed && (m.controlPlane() || !repairsControlPlane)
-	})
-	if broken == nil {
-		return nil
-	}
-	return new(newBlocker(v1alpha1.ReasonWaitingForHealth, broken.BlockerObject(),
-		"the rollout has stopped, because a change has failed: "+broken.operation().Message))
-}
-
 // workerBlocker makes a healthy control plane wait for each worker whose change needs no user.
 func (s *observedState) workerBlocker(target *member) *v1alpha1.Blocker {
-	if !target.controlPlane() || s.unhealthy(target) != "" {
+	if !target.controlPlane() || s.needsRepair(target) {
 		return nil
 	}
 	worker := s.first(func(m *member) bool {

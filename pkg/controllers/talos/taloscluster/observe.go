@@ -129,6 +129,9 @@ func (o Options) ask(ctx context.Context, s, last *observedState) error {
 	if err != nil {
 		return err
 	}
+	if err := o.observeSources(ctx, s); err != nil {
+		return err
+	}
 	var asking panics.Group
 	slots := make(chan struct{}, observers)
 	for _, m := range s.where(func(m *member) bool { return m.managed() || m.operation() != nil }) {

@@ -66,6 +66,7 @@ func (d *decision) operate() {
 	if holder := d.holder(); holder != nil {
 		d.advance(holder)
 	}
+	d.trackChange()
 	d.beginNext()
 	for _, m := range d.members {
 		d.releaseNode(m)

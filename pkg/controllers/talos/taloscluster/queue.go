@@ -114,7 +114,7 @@ func (s *observedState) placeOf(m *member) int {
 	switch {
 	case m.operation().Requested():
 		return placeOfRequest
-	case changes && s.unhealthy(m) != "":
+	case changes && s.needsRepair(m):
 		return byRole(placeOfControlPlaneRepair, placeOfWorkerRepair)
 	case changes:
 		return byRole(placeOfControlPlaneChange, placeOfWorkerChange)

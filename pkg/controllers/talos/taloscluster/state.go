@@ -36,6 +36,8 @@ type observedState struct {
 	bundle        *secrets.Bundle
 	bundleHash    string
 	bundleProblem *v1alpha1.Blocker
+	// sourceHash identifies the values that the cluster gives to configurations. It is read only during a change.
+	sourceHash string
 
 	// members are all machines of the cluster, sorted by name.
 	members []*member

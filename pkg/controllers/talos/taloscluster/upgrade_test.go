@@ -362,11 +362,33 @@ func TestUpgradeWaitsForEtcd(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSite(t, 3, 1, midTalos)
 			fault(s)
-			s.start()
-			s.upgrade()
+			s.upgradeOnly(1)
 			s.pass(time.Minute)
 			assert.Contains(t, s.progress().Message, message)
 			assert.Empty(t, s.reboots())
+		})
+	}
+}
+
+// Another version of Talos may be the repair.
+//
+// Req: L-02
+func TestOnlyBrokenMachineIsUpgradedFirst(t *testing.T) {
+	t.Parallel()
+	for _, broken := range [][]int{{2}, {4}, {2, 3}, {2, 4}} {
+		runCase(t, fmt.Sprint(broken), func(t *testing.T) {
+			s := newSite(t, 3, 1, midTalos)
+			for _, n := range broken {
+				s.setTalos(n, func(status *machine.Status) { status.Ready = false })
+			}
+			s.start()
+			s.upgrade()
+			s.pass(5 * time.Minute)
+			if len(broken) > 1 {
+				assert.Empty(t, s.reboots())
+			} else {
+				assert.Equal(t, broken[0], s.reboots()[0])
+			}
 		})
 	}
 }

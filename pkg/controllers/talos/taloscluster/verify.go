@@ -21,8 +21,9 @@ const (
 	minHealthyTime = 10 * time.Second
 	// stuckTime is the time after which a new configuration supersedes an operation whose machine is not healthy.
 	stuckTime = time.Minute
-	// crashTime is the time after which a failed program fails a change. Others crash for a moment while the API server restarts.
-	crashTime = 3 * time.Minute
+	// crashTime is the time after which a failed program fails a change. After a restart of the only API server, the scheduler and the
+	// controller manager crash for up to three minutes.
+	crashTime = 5 * time.Minute
 	// changeTime and returnTime are the times in which a machine must be healthy again after a change, and after a reboot. The latter
 	// includes the drain of Talos up to 1.12.
 	changeTime = 10 * time.Minute
@@ -46,7 +47,7 @@ func (d *decision) check(m *member) {
 	if !d.passesLastCheck(m) {
 		return
 	}
-	op.Change.Repair = d.unhealthy(m) != ""
+	op.Change.Repair = d.needsRepair(m)
 	op.Change.RestartsControlPlane = m.change.effect.Class == effect.RestartsControlPlane
 	d.step(m, v1alpha1.StepApplying, fmt.Sprintf("the server sends the configuration to %s", m.address))
 	d.start(disturbing(callApply, m))

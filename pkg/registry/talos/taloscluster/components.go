@@ -13,9 +13,12 @@ func recordUpgrade(ctx context.Context, cluster, stored *talos.TalosCluster) {
 	resumeUpgrades(cluster, stored)
 }
 
-// resumeUpgrades ends the failure of each upgrade when a user ends a pause. The step stays, and the controller repeats it.
+// resumeUpgrades continues a stopped change and each failed upgrade when a user ends a pause. The controller repeats the failed step.
 func resumeUpgrades(cluster, stored *talos.TalosCluster) {
 	endsPause := stored != nil && stored.Spec.Upgrade.PauseBeforeNextMachine && !cluster.Spec.Upgrade.PauseBeforeNextMachine
+	if endsPause {
+		cluster.Status.UnverifiedChange = nil
+	}
 	if !endsPause || cluster.Status.Upgrade == nil {
 		return
 	}

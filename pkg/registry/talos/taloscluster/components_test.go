@@ -49,12 +49,14 @@ func TestOnlyTheEndOfAPauseResumes(t *testing.T) {
 			Talos:      &talos.UpgradeProgress{Phase: talos.UpgradeFailed, Step: "Failed"},
 			Kubernetes: &talos.UpgradeProgress{Phase: talos.UpgradeComplete},
 		}}}
+		stored.Status.UnverifiedChange = &talos.UnverifiedChange{}
 		cluster := stored.DeepCopy()
 		stored.Spec.Upgrade.PauseBeforeNextMachine = pauses[0]
 		cluster.Spec.Upgrade.PauseBeforeNextMachine = pauses[1]
 		recordUpgrade(t.Context(), cluster, stored)
 		status := cluster.Status.Upgrade
 		assert.Equal(t, pauses[0] && !pauses[1], status.Talos.Phase == talos.UpgradeWaiting, pauses)
+		assert.Equal(t, pauses[0] && !pauses[1], cluster.Status.UnverifiedChange == nil, pauses)
 		assert.Equal(t, "Failed", status.Talos.Step)
 		assert.Equal(t, talos.UpgradeComplete, status.Kubernetes.Phase)
 	}

@@ -1,0 +1,92 @@
+package taloscluster
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// observeSources identifies the values that a cluster gives to configurations, whichever machines it has.
+func (o Options) observeSources(ctx context.Context, s *observedState) error {
+	changes := s.first(func(m *member) bool { return m.operation().Is(v1alpha1.OperationConfigure) }) != nil
+	if !changes && s.cluster.Status.UnverifiedChange == nil {
+		return nil
+	}
+	unselective := s.cluster.DeepCopy()
+	for i := range unselective.Spec.ConfigPatches {
+		unselective.Spec.ConfigPatches[i].Role = ""
+		unselective.Spec.ConfigPatches[i].MachineSelector = nil
+	}
+	blank := &v1alpha1.TalosMachine{
+		Spec: v1alpha1.TalosMachineSpec{ClusterRef: v1alpha1.ClusterReference{Name: s.cluster.Name}, Role: v1alpha1.RoleControlPlane},
+	}
+	secrets, err := o.Bundles.Patches(ctx, unselective, blank)
+	if err != nil {
+		return err
+	}
+	values := render.SourceHash(render.Input{Cluster: unselective, Machine: blank, Bundle: s.bundle, Secrets: secrets})
+	withSelectors, err := json.Marshal([]any{values, s.cluster.Spec.ConfigPatches})
+	s.sourceHash = render.HashOf(withSelectors)
+	return err
+}
+
+// trackChange keeps a change in the cluster's status until it is verified. A reset or a replacement ends the machine's operation, but
+// does not show that the change is harmless.
+func (d *decision) trackChange() {
+	status := &d.cluster.Status
+	if former := status.UnverifiedChange; former != nil && (former.SourceHash != d.sourceHash || d.hasRecovered(former)) {
+		status.UnverifiedChange = nil
+	}
+	m := d.first(func(m *member) bool { return m.triesChange() && m.operation().ConfigHash() == m.desired.hash })
+	if m != nil && status.UnverifiedChange == nil {
+		status.UnverifiedChange = &v1alpha1.UnverifiedChange{MachineName: m.Name, SourceHash: d.sourceHash, SentAt: stepStart(m.operation())}
+	}
+}
+
+// triesChange reports whether a machine may run a change with which it has not stayed healthy yet.
+func (m *member) triesChange() bool {
+	op := m.operation()
+	failedWithIt := op.In(v1alpha1.StepFailed) && !m.runsOtherConfig()
+	return op.Is(v1alpha1.OperationConfigure) && (op.Step == v1alpha1.StepApplying || failedWithIt)
+}
+
+// hasRecovered reports whether the machine of a change is healthy with a configuration from the server, without a new installation.
+func (s *observedState) hasRecovered(change *v1alpha1.UnverifiedChange) bool {
+	m := s.first(func(m *member) bool { return m.Name == change.MachineName })
+	if m == nil || !m.managed() || change.SentAt.Before(m.Status.Configuration.AppliedAt) {
+		return false
+	}
+	runsAsSent := m.running.hash != "" && m.Status.Drift == ""
+	return runsAsSent && !m.triesChange() && !m.operation().Requested() && s.unhealthy(m) == ""
+}
+
+// failedChangeBlocker stops the rollout after a change has broken a machine. Only the repair of a control plane may pass a worker.
+func (s *observedState) failedChangeBlocker(target *member) *v1alpha1.Blocker {
+	repairsControlPlane := target.controlPlane() && s.needsRepair(target)
+	broken := s.first(func(m *member) bool {
+		op := m.operation()
+		failed := op.Is(v1alpha1.OperationConfigure) && op.Step == v1alpha1.StepFailed && m.hasTakenChange() && !op.Change.Repair
+		return failed && (m.controlPlane() || !repairsControlPlane)
+	})
+	if broken == nil {
+		return nil
+	}
+	return new(newBlocker(v1alpha1.ReasonWaitingForHealth, broken.BlockerObject(),
+		"the rollout has stopped, because a change has failed: "+broken.operation().Message))
+}
+
+// unverifiedChangeBlocker keeps the rollout stopped when the operation of an unverified change is gone.
+func (s *observedState) unverifiedChangeBlocker(target *member) *v1alpha1.Blocker {
+	change := s.cluster.Status.UnverifiedChange
+	if change == nil || change.MachineName == target.Name {
+		return nil
+	}
+	if s.first(func(m *member) bool { return m.Name == change.MachineName && m.triesChange() }) != nil {
+		return nil
+	}
+	return new(newBlocker(v1alpha1.ReasonChangeUnverified, s.cluster.BlockerObject(),
+		"the rollout has stopped, because TalosMachine "+change.MachineName+" was not healthy with the change. "+
+			"Correct the configuration of the cluster, or continue: "+s.command("upgrade resume cluster "+s.cluster.Name)))
+}

@@ -160,6 +160,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.ClusterBackupApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterBootstrap"):
 		return &applyconfigurationtalosv1alpha1.ClusterBootstrapApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterLock"):
+		return &applyconfigurationtalosv1alpha1.ClusterLockApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterNetwork"):
 		return &applyconfigurationtalosv1alpha1.ClusterNetworkApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ClusterReference"):
@@ -184,6 +186,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.KubernetesComponentsApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineApproval"):
 		return &applyconfigurationtalosv1alpha1.MachineApprovalApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineChange"):
+		return &applyconfigurationtalosv1alpha1.MachineChangeApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineConfiguration"):
 		return &applyconfigurationtalosv1alpha1.MachineConfigurationApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineCounts"):
@@ -204,22 +208,20 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.MachineNetworkApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineOperation"):
 		return &applyconfigurationtalosv1alpha1.MachineOperationApplyConfiguration{}
-	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineRebootStatus"):
-		return &applyconfigurationtalosv1alpha1.MachineRebootStatusApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineRejection"):
 		return &applyconfigurationtalosv1alpha1.MachineRejectionApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineReview"):
 		return &applyconfigurationtalosv1alpha1.MachineReviewApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineTrust"):
 		return &applyconfigurationtalosv1alpha1.MachineTrustApplyConfiguration{}
-	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineUpdate"):
-		return &applyconfigurationtalosv1alpha1.MachineUpdateApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MachineUpgrade"):
 		return &applyconfigurationtalosv1alpha1.MachineUpgradeApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("MaintenanceWindow"):
 		return &applyconfigurationtalosv1alpha1.MaintenanceWindowApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("NodeTaint"):
 		return &applyconfigurationtalosv1alpha1.NodeTaintApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("Outage"):
+		return &applyconfigurationtalosv1alpha1.OutageApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ReviewedPatch"):
 		return &applyconfigurationtalosv1alpha1.ReviewedPatchApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("ReviewedSetting"):
@@ -244,6 +246,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &applyconfigurationtalosv1alpha1.TalosMachineSpecApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("TalosMachineStatus"):
 		return &applyconfigurationtalosv1alpha1.TalosMachineStatusApplyConfiguration{}
+	case talosv1alpha1.SchemeGroupVersion.WithKind("UnverifiedChange"):
+		return &applyconfigurationtalosv1alpha1.UnverifiedChangeApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("UpgradeProgress"):
 		return &applyconfigurationtalosv1alpha1.UpgradeProgressApplyConfiguration{}
 	case talosv1alpha1.SchemeGroupVersion.WithKind("WeakCandidate"):

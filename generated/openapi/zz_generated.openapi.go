@@ -111,6 +111,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.BlockerObject{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_BlockerObject(ref),
 		talosv1alpha1.ClusterBackup{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_ClusterBackup(ref),
 		talosv1alpha1.ClusterBootstrap{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_ClusterBootstrap(ref),
+		talosv1alpha1.ClusterLock{}.OpenAPIModelName():            schema_fieldplane_apis_talos_v1alpha1_ClusterLock(ref),
 		talosv1alpha1.ClusterNetwork{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_ClusterNetwork(ref),
 		talosv1alpha1.ClusterReference{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_ClusterReference(ref),
 		talosv1alpha1.ClusterUpgrade{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_ClusterUpgrade(ref),
@@ -128,6 +129,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.KubernetesComponents{}.OpenAPIModelName():   schema_fieldplane_apis_talos_v1alpha1_KubernetesComponents(ref),
 		talosv1alpha1.KubernetesPlan{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_KubernetesPlan(ref),
 		talosv1alpha1.MachineApproval{}.OpenAPIModelName():        schema_fieldplane_apis_talos_v1alpha1_MachineApproval(ref),
+		talosv1alpha1.MachineChange{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_MachineChange(ref),
 		talosv1alpha1.MachineConfiguration{}.OpenAPIModelName():   schema_fieldplane_apis_talos_v1alpha1_MachineConfiguration(ref),
 		talosv1alpha1.MachineCounts{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_MachineCounts(ref),
 		talosv1alpha1.MachineDisk{}.OpenAPIModelName():            schema_fieldplane_apis_talos_v1alpha1_MachineDisk(ref),
@@ -138,14 +140,13 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.MachineLinkConfig{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_MachineLinkConfig(ref),
 		talosv1alpha1.MachineNetwork{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_MachineNetwork(ref),
 		talosv1alpha1.MachineOperation{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref),
-		talosv1alpha1.MachineRebootStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_MachineRebootStatus(ref),
 		talosv1alpha1.MachineRejection{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_MachineRejection(ref),
 		talosv1alpha1.MachineReview{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_MachineReview(ref),
 		talosv1alpha1.MachineTrust{}.OpenAPIModelName():           schema_fieldplane_apis_talos_v1alpha1_MachineTrust(ref),
-		talosv1alpha1.MachineUpdate{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_MachineUpdate(ref),
 		talosv1alpha1.MachineUpgrade{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_MachineUpgrade(ref),
 		talosv1alpha1.MaintenanceWindow{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_MaintenanceWindow(ref),
 		talosv1alpha1.NodeTaint{}.OpenAPIModelName():              schema_fieldplane_apis_talos_v1alpha1_NodeTaint(ref),
+		talosv1alpha1.Outage{}.OpenAPIModelName():                 schema_fieldplane_apis_talos_v1alpha1_Outage(ref),
 		talosv1alpha1.PlannedMachine{}.OpenAPIModelName():         schema_fieldplane_apis_talos_v1alpha1_PlannedMachine(ref),
 		talosv1alpha1.RebootRequest{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_RebootRequest(ref),
 		talosv1alpha1.RebootRequestSpec{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_RebootRequestSpec(ref),
@@ -167,6 +168,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.TalosMachineList{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_TalosMachineList(ref),
 		talosv1alpha1.TalosMachineSpec{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_TalosMachineSpec(ref),
 		talosv1alpha1.TalosMachineStatus{}.OpenAPIModelName():     schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref),
+		talosv1alpha1.UnverifiedChange{}.OpenAPIModelName():       schema_fieldplane_apis_talos_v1alpha1_UnverifiedChange(ref),
 		talosv1alpha1.UpgradePlan{}.OpenAPIModelName():            schema_fieldplane_apis_talos_v1alpha1_UpgradePlan(ref),
 		talosv1alpha1.UpgradePlanSpec{}.OpenAPIModelName():        schema_fieldplane_apis_talos_v1alpha1_UpgradePlanSpec(ref),
 		talosv1alpha1.UpgradePlanStatus{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_UpgradePlanStatus(ref),
@@ -5694,7 +5696,7 @@ func schema_fieldplane_apis_talos_v1alpha1_Blocker(ref common.ReferenceCallback)
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Blocker is one reason why an operation or an upgrade cannot go on. In a list of warnings, it does not block.",
+				Description: "Blocker is one reason why a configuration, an operation or an upgrade cannot go on. In a list of warnings, it does not block.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"reason": {
@@ -5851,6 +5853,50 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterBootstrap(ref common.Reference
 	}
 }
 
+func schema_fieldplane_apis_talos_v1alpha1_ClusterLock(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ClusterLock names the only operation of a cluster that may disturb a machine.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"machineName": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the TalosMachine.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"operationID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Value of status.operation.id of the machine.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"acquiredAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the operation got the lock.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"outage": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the plant loses. It is set from the last check of the Units until the operation ends or fails. Meanwhile the Units that need it cannot start.",
+							Ref:         ref(talosv1alpha1.Outage{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"machineName", "operationID", "acquiredAt"},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.Outage{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_talos_v1alpha1_ClusterNetwork(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -5947,7 +5993,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterUpgrade(ref common.ReferenceCa
 					},
 					"pauseBeforeNextMachine": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Stops upgrades before the next machine. A machine that has begun finishes, and all other work goes on. spec.paused stops all work at once.",
+							Description: "Stops upgrades before the next machine. A machine that has begun finishes, and all other work goes on. spec.paused stops all work at once. The end of this pause also resumes an upgrade that has failed.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -5968,13 +6014,6 @@ func schema_fieldplane_apis_talos_v1alpha1_ClusterUpgrade(ref common.ReferenceCa
 									},
 								},
 							},
-						},
-					},
-					"attempt": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Increase this number to repeat a step that has failed.",
-							Type:        []string{"integer"},
-							Format:      "int32",
 						},
 					},
 				},
@@ -6697,6 +6736,50 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineApproval(ref common.ReferenceC
 	}
 }
 
+func schema_fieldplane_apis_talos_v1alpha1_MachineChange(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "MachineChange is a change of a running machine's configuration.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"configHash": {
+						SchemaProps: spec.SchemaProps{
+							Description: "SHA-256 of the new configuration.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"restartsControlPlane": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether static pods of the control plane restart. The change is then done only when the Kubernetes API shows the new pods.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"repair": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the machine was unhealthy before. A repair that fails does not stop other repairs.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"healthySince": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Since when the machine is healthy with the new configuration.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"configHash"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_talos_v1alpha1_MachineConfiguration(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -6727,6 +6810,12 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineConfiguration(ref common.Refer
 					"appliedAt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "When the machine accepted the configuration.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"refusedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the machine refused the configuration. It is sent again only after a later approval.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -6863,6 +6952,13 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineDisk(ref common.ReferenceCallb
 							Format:      "",
 						},
 					},
+					"system": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether Talos is already installed on the disk. The machine then installs nothing, and spec.install must select this disk.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
 			},
 		},
@@ -6904,7 +7000,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineHardware(ref common.ReferenceC
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Disks. At most 64 are listed.",
+							Description: "Disks that can hold Talos. At most 64 are listed.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -7205,7 +7301,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "MachineOperation is work that takes a running machine out of service.",
+				Description: "MachineOperation is work that can disturb a running machine.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"id": {
@@ -7218,20 +7314,20 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 					},
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Upgrade, Reboot, RestartAPIServer, Reset or Replace.\n\nPossible enum values:\n - `\"Reboot\"` reboots into a waiting configuration.\n - `\"Replace\"` removes a dead machine from its cluster.\n - `\"Reset\"` removes the machine from its cluster and erases its configuration and data.\n - `\"RestartAPIServer\"` restarts the only Kubernetes API server of the host cluster, for another version or setting.\n - `\"Upgrade\"` installs another version of Talos and reboots.",
+							Description: "Configure, Upgrade, Reboot, Reset or Replace.\n\nPossible enum values:\n - `\"Configure\"` sends a changed configuration that needs no reboot.\n - `\"Reboot\"` reboots the machine, into its waiting configuration if it has one.\n - `\"Replace\"` removes a dead machine from its cluster.\n - `\"Reset\"` removes the machine from its cluster and erases its configuration and data.\n - `\"Upgrade\"` installs another version of Talos and reboots.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Reboot", "Replace", "Reset", "RestartAPIServer", "Upgrade"},
+							Enum:        []interface{}{"Configure", "Reboot", "Replace", "Reset", "Upgrade"},
 						},
 					},
 					"step": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Waiting, Installing, Draining, Rebooting, Removing, Erasing or Failed. The server stores a step before it begins.\n\nPossible enum values:\n - `\"Draining\"` : the pods leave the Node.\n - `\"Erasing\"` : the machine erases its data for a reset, and reboots into maintenance mode.\n - `\"Failed\"` : the operation has stopped. The message shows what to do.\n - `\"Installing\"` : the machine pulls and installs Talos. Its pods keep running.\n - `\"Rebooting\"` : the machine reboots, or has rebooted and is not ready yet.\n - `\"Removing\"` : the machine leaves etcd and Kubernetes.\n - `\"Waiting\"` : the operation has not begun. The message shows what it waits for.",
+							Description: "Waiting, Checking, Applying, Installing, Draining, Rebooting, Removing, Erasing or Failed. The server stores a step before it begins.\n\nPossible enum values:\n - `\"Applying\"` : the machine gets its configuration, or has it and is not healthy with it yet.\n - `\"Checking\"` : the server checks the Units for the last time before it sends a configuration.\n - `\"Draining\"` : the pods leave the Node.\n - `\"Erasing\"` : the machine erases its data for a reset, and reboots into maintenance mode.\n - `\"Failed\"` : the operation has stopped. The message shows what to do.\n - `\"Installing\"` : the machine pulls and installs Talos. Its pods keep running.\n - `\"Rebooting\"` : the machine reboots, or has rebooted and is not ready yet.\n - `\"Removing\"` : the machine leaves etcd and Kubernetes.\n - `\"Waiting\"` : the operation has not begun. The message shows what it waits for.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Draining", "Erasing", "Failed", "Installing", "Rebooting", "Removing", "Waiting"},
+							Enum:        []interface{}{"Applying", "Checking", "Draining", "Erasing", "Failed", "Installing", "Rebooting", "Removing", "Waiting"},
 						},
 					},
 					"message": {
@@ -7264,6 +7360,12 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 						SchemaProps: spec.SchemaProps{
 							Description: "Details of an upgrade.",
 							Ref:         ref(talosv1alpha1.MachineUpgrade{}.OpenAPIModelName()),
+						},
+					},
+					"change": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Configuration that the machine gets. A reboot has it only if one waits for the reboot.",
+							Ref:         ref(talosv1alpha1.MachineChange{}.OpenAPIModelName()),
 						},
 					},
 					"bootID": {
@@ -7326,54 +7428,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineOperation(ref common.Reference
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName(), talosv1alpha1.MachineUpgrade{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
-	}
-}
-
-func schema_fieldplane_apis_talos_v1alpha1_MachineRebootStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "MachineRebootStatus is a reboot that a user requested.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"requestedAt": {
-						SchemaProps: spec.SchemaProps{
-							Description: "When the reboot was requested.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-					"requestedBy": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Authenticated user who requested the reboot.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"hash": {
-						SchemaProps: spec.SchemaProps{
-							Description: "SHA-256 of the configuration for which the reboot was requested. Another configuration needs a new request.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"intendedAt": {
-						SchemaProps: spec.SchemaProps{
-							Description: "When the reboot was recorded, before it began.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-					"completedAt": {
-						SchemaProps: spec.SchemaProps{
-							Description: "When the machine was back with the new configuration.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName(), talosv1alpha1.MachineChange{}.OpenAPIModelName(), talosv1alpha1.MachineUpgrade{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -7577,53 +7632,6 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineTrust(ref common.ReferenceCall
 	}
 }
 
-func schema_fieldplane_apis_talos_v1alpha1_MachineUpdate(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "MachineUpdate is a change of a running machine's configuration.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"hash": {
-						SchemaProps: spec.SchemaProps{
-							Description: "SHA-256 of the new configuration.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"detectedAt": {
-						SchemaProps: spec.SchemaProps{
-							Description: "When the server found that the machine needs the new configuration.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-					"rebootRequired": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Whether the change needs a reboot, according to a dry run. It then waits for a request to talosmachines/reboot.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"intendedAt": {
-						SchemaProps: spec.SchemaProps{
-							Description: "When the transfer was recorded, before it began.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-					"appliedAt": {
-						SchemaProps: spec.SchemaProps{
-							Description: "When the machine accepted the configuration.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
-	}
-}
-
 func schema_fieldplane_apis_talos_v1alpha1_MachineUpgrade(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -7657,13 +7665,6 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineUpgrade(ref common.ReferenceCa
 							Description: "Schematic that the machine ran before the upgrade, and must run after it.",
 							Type:        []string{"string"},
 							Format:      "",
-						},
-					},
-					"attempt": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Value of the cluster's spec.upgrade.attempt at which the upgrade began.",
-							Type:        []string{"integer"},
-							Format:      "int32",
 						},
 					},
 				},
@@ -7767,6 +7768,33 @@ func schema_fieldplane_apis_talos_v1alpha1_NodeTaint(ref common.ReferenceCallbac
 	}
 }
 
+func schema_fieldplane_apis_talos_v1alpha1_Outage(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Outage is the part of the host cluster that an operation stops.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"nodeName": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Node that stops. Absent if all pods keep running.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"holdUnavailable": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether fieldplane's server or the Kubernetes API stops, so that no Unit can get a HOLD.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+				},
+			},
+		},
+	}
+}
+
 func schema_fieldplane_apis_talos_v1alpha1_PlannedMachine(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -7859,7 +7887,7 @@ func schema_fieldplane_apis_talos_v1alpha1_RebootRequest(ref common.ReferenceCal
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "RebootRequest requests that a TalosMachine reboots into its waiting configuration. POST it to talosmachines/reboot. It is not stored; the machine's status.reboot shows its progress.",
+				Description: "RebootRequest requests that a TalosMachine reboots, into its waiting configuration if it has one. POST it to talosmachines/reboot. It is not stored; status.operation of the machine shows the progress.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -7914,7 +7942,7 @@ func schema_fieldplane_apis_talos_v1alpha1_RebootRequestSpec(ref common.Referenc
 				Properties: map[string]spec.Schema{
 					"hash": {
 						SchemaProps: spec.SchemaProps{
-							Description: "SHA-256 of the configuration to reboot into, from the machine's status.update.hash. Default: the waiting configuration.",
+							Description: "SHA-256 of the configuration to reboot into: status.pendingConfigHash of the machine, or status.configHash to keep it. Default: the waiting one, if any.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -7939,15 +7967,16 @@ func schema_fieldplane_apis_talos_v1alpha1_RebootRequestStatus(ref common.Refere
 				Description: "RebootRequestStatus is the result of a request for a reboot.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
-					"requestedAt": {
+					"operationID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "When the reboot was requested.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+							Description: "Value of status.operation.id of the machine.",
+							Type:        []string{"string"},
+							Format:      "",
 						},
 					},
 					"hash": {
 						SchemaProps: spec.SchemaProps{
-							Description: "SHA-256 of the configuration that the machine will reboot into.",
+							Description: "SHA-256 of the configuration that the machine will reboot into. Absent if it keeps its configuration.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -7998,7 +8027,7 @@ func schema_fieldplane_apis_talos_v1alpha1_RebootRequestStatus(ref common.Refere
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.Consent{}.OpenAPIModelName()},
 	}
 }
 
@@ -8616,11 +8645,23 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosClusterStatus(ref common.Referen
 							Ref:         ref(talosv1alpha1.BackupStatus{}.OpenAPIModelName()),
 						},
 					},
+					"lock": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The operation that is underway. Absent if there is none.",
+							Ref:         ref(talosv1alpha1.ClusterLock{}.OpenAPIModelName()),
+						},
+					},
+					"unverifiedChange": {
+						SchemaProps: spec.SchemaProps{
+							Description: "A change of the configuration with which its machine has not been healthy yet. No other machine gets a change meanwhile, also after that machine is removed.",
+							Ref:         ref(talosv1alpha1.UnverifiedChange{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.BackupStatus{}.OpenAPIModelName(), talosv1alpha1.ClusterBootstrap{}.OpenAPIModelName(), talosv1alpha1.ClusterUpgradeStatus{}.OpenAPIModelName(), talosv1alpha1.DiscoveryStatus{}.OpenAPIModelName(), talosv1alpha1.MachineCounts{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			talosv1alpha1.BackupStatus{}.OpenAPIModelName(), talosv1alpha1.ClusterBootstrap{}.OpenAPIModelName(), talosv1alpha1.ClusterLock{}.OpenAPIModelName(), talosv1alpha1.ClusterUpgradeStatus{}.OpenAPIModelName(), talosv1alpha1.DiscoveryStatus{}.OpenAPIModelName(), talosv1alpha1.MachineCounts{}.OpenAPIModelName(), talosv1alpha1.UnverifiedChange{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 
@@ -9037,16 +9078,47 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 							},
 						},
 					},
-					"update": {
+					"blockers": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
 						SchemaProps: spec.SchemaProps{
-							Description: "A change of the running machine's configuration that is in progress or waits.",
-							Ref:         ref(talosv1alpha1.MachineUpdate{}.OpenAPIModelName()),
+							Description: "Why the machine does not get its configuration, the first or a changed one. An operation has its own blockers.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
 						},
 					},
-					"reboot": {
+					"warnings": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
 						SchemaProps: spec.SchemaProps{
-							Description: "The last reboot that a user requested.",
-							Ref:         ref(talosv1alpha1.MachineRebootStatus{}.OpenAPIModelName()),
+							Description: "Findings that block no configuration, such as several Nodes with the machine's UUID.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(talosv1alpha1.Blocker{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"pendingConfigHash": {
+						SchemaProps: spec.SchemaProps{
+							Description: "SHA-256 of a changed configuration that waits for a request to talosmachines/reboot.",
+							Type:        []string{"string"},
+							Format:      "",
 						},
 					},
 					"kubernetesVersion": {
@@ -9090,7 +9162,7 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 					},
 					"operation": {
 						SchemaProps: spec.SchemaProps{
-							Description: "An upgrade, reboot, reset or replacement that waits, runs or has failed.",
+							Description: "A change, upgrade, reboot, reset or replacement that waits, runs or has failed.",
 							Ref:         ref(talosv1alpha1.MachineOperation{}.OpenAPIModelName()),
 						},
 					},
@@ -9111,7 +9183,45 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 			},
 		},
 		Dependencies: []string{
-			talosv1alpha1.ClusterNetwork{}.OpenAPIModelName(), talosv1alpha1.KubernetesComponents{}.OpenAPIModelName(), talosv1alpha1.MachineApproval{}.OpenAPIModelName(), talosv1alpha1.MachineConfiguration{}.OpenAPIModelName(), talosv1alpha1.MachineHardware{}.OpenAPIModelName(), talosv1alpha1.MachineOperation{}.OpenAPIModelName(), talosv1alpha1.MachineRebootStatus{}.OpenAPIModelName(), talosv1alpha1.MachineReview{}.OpenAPIModelName(), talosv1alpha1.MachineUpdate{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			talosv1alpha1.Blocker{}.OpenAPIModelName(), talosv1alpha1.ClusterNetwork{}.OpenAPIModelName(), talosv1alpha1.KubernetesComponents{}.OpenAPIModelName(), talosv1alpha1.MachineApproval{}.OpenAPIModelName(), talosv1alpha1.MachineConfiguration{}.OpenAPIModelName(), talosv1alpha1.MachineHardware{}.OpenAPIModelName(), talosv1alpha1.MachineOperation{}.OpenAPIModelName(), talosv1alpha1.MachineReview{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_UnverifiedChange(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "UnverifiedChange is a change that may have broken its machine. It ends when that machine is healthy, when the cluster's configuration changes, or when a user ends a pause of upgrades.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"machineName": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the TalosMachine that got the change.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"sourceHash": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Keyed hash of the values that the cluster gave to configurations at that time.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"sentAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the server sent the change.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"machineName", "sourceHash", "sentAt"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -9322,13 +9432,6 @@ func schema_fieldplane_apis_talos_v1alpha1_UpgradeProgress(ref common.ReferenceC
 							Description: "What the upgrade does or waits for. After a failure: what to do.",
 							Type:        []string{"string"},
 							Format:      "",
-						},
-					},
-					"attempt": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Value of spec.upgrade.attempt at which the step began.",
-							Type:        []string{"integer"},
-							Format:      "int32",
 						},
 					},
 					"startedAt": {

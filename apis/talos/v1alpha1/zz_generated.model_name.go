@@ -51,6 +51,11 @@ func (in ClusterBootstrap) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ClusterLock) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterLock"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ClusterNetwork) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterNetwork"
 }
@@ -136,6 +141,11 @@ func (in MachineApproval) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in MachineChange) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineChange"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in MachineConfiguration) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineConfiguration"
 }
@@ -186,11 +196,6 @@ func (in MachineOperation) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in MachineRebootStatus) OpenAPIModelName() string {
-	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineRebootStatus"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in MachineRejection) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineRejection"
 }
@@ -206,11 +211,6 @@ func (in MachineTrust) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in MachineUpdate) OpenAPIModelName() string {
-	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpdate"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in MachineUpgrade) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpgrade"
 }
@@ -223,6 +223,11 @@ func (in MaintenanceWindow) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in NodeTaint) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.NodeTaint"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Outage) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Outage"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -328,6 +333,11 @@ func (in TalosMachineSpec) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in TalosMachineStatus) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.TalosMachineStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in UnverifiedChange) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.UnverifiedChange"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

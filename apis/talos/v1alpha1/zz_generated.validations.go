@@ -1115,6 +1115,49 @@ func Validate_ClusterBootstrap(
 	return errs
 }
 
+// Validate_ClusterLock validates an instance of ClusterLock according
+// to declarative validation rules in the API schema.
+func Validate_ClusterLock(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *ClusterLock) (errs field.ErrorList) {
+
+	// field ClusterLock.MachineName has no validation
+	// field ClusterLock.OperationID has no validation
+	// field ClusterLock.AcquiredAt has no validation
+
+	{ // field ClusterLock.Outage
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *Outage,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_Outage(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ClusterLock) *Outage {
+				return oldObj.Outage
+			})
+		errs = append(errs, fn(fldPath.Child("outage"), obj.Outage, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_ClusterNetwork validates an instance of ClusterNetwork according
 // to declarative validation rules in the API schema.
 func Validate_ClusterNetwork(
@@ -1348,37 +1391,6 @@ func Validate_ClusterUpgrade(
 				return oldObj.Windows
 			})
 		errs = append(errs, fn(fldPath.Child("windows"), obj.Windows, oldVal, oldObj != nil)...)
-	}
-
-	{ // field ClusterUpgrade.Attempt
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *int32,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			if e := validate.Minimum(ctx, op, fldPath, obj, oldObj, 0); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *ClusterUpgrade) *int32 {
-				return &oldObj.Attempt
-			})
-		errs = append(errs, fn(fldPath.Child("attempt"), &obj.Attempt, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -3106,6 +3118,101 @@ func Validate_MachineApproval(
 	return errs
 }
 
+// Validate_MachineChange validates an instance of MachineChange according
+// to declarative validation rules in the API schema.
+func Validate_MachineChange(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *MachineChange) (errs field.ErrorList) {
+
+	// field MachineChange.ConfigHash has no validation
+
+	{ // field MachineChange.RestartsControlPlane
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineChange) *bool {
+				return &oldObj.RestartsControlPlane
+			})
+		errs = append(errs, fn(fldPath.Child("restartsControlPlane"), &obj.RestartsControlPlane, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineChange.Repair
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineChange) *bool {
+				return &oldObj.Repair
+			})
+		errs = append(errs, fn(fldPath.Child("repair"), &obj.Repair, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineChange.HealthySince
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Time,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineChange) *v1.Time {
+				return oldObj.HealthySince
+			})
+		errs = append(errs, fn(fldPath.Child("healthySince"), obj.HealthySince, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_MachineConfiguration validates an instance of MachineConfiguration according
 // to declarative validation rules in the API schema.
 func Validate_MachineConfiguration(
@@ -3222,6 +3329,34 @@ func Validate_MachineConfiguration(
 				return oldObj.AppliedAt
 			})
 		errs = append(errs, fn(fldPath.Child("appliedAt"), obj.AppliedAt, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineConfiguration.RefusedAt
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Time,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineConfiguration) *v1.Time {
+				return oldObj.RefusedAt
+			})
+		errs = append(errs, fn(fldPath.Child("refusedAt"), obj.RefusedAt, oldVal, oldObj != nil)...)
 	}
 
 	{ // field MachineConfiguration.BundleHash
@@ -3660,6 +3795,34 @@ func Validate_MachineDisk(
 				return &oldObj.BusPath
 			})
 		errs = append(errs, fn(fldPath.Child("busPath"), &obj.BusPath, oldVal, oldObj != nil)...)
+	}
+
+	{ // field MachineDisk.System
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineDisk) *bool {
+				return &oldObj.System
+			})
+		errs = append(errs, fn(fldPath.Child("system"), &obj.System, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -4614,6 +4777,36 @@ func Validate_MachineOperation(
 		errs = append(errs, fn(fldPath.Child("upgrade"), obj.Upgrade, oldVal, oldObj != nil)...)
 	}
 
+	{ // field MachineOperation.Change
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *MachineChange,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_MachineChange(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *MachineOperation) *MachineChange {
+				return oldObj.Change
+			})
+		errs = append(errs, fn(fldPath.Child("change"), obj.Change, oldVal, oldObj != nil)...)
+	}
+
 	{ // field MachineOperation.BootID
 		fn := func(
 			fldPath *field.Path,
@@ -4707,155 +4900,6 @@ func Validate_MachinePhase(
 
 	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForMachinePhase, nil); len(e) != 0 {
 		errs = append(errs, e...)
-	}
-
-	return errs
-}
-
-// Validate_MachineRebootStatus validates an instance of MachineRebootStatus according
-// to declarative validation rules in the API schema.
-func Validate_MachineRebootStatus(
-	ctx context.Context, op operation.Operation, fldPath *field.Path,
-	obj, oldObj *MachineRebootStatus) (errs field.ErrorList) {
-
-	{ // field MachineRebootStatus.RequestedAt
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *v1.Time,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineRebootStatus) *v1.Time {
-				return oldObj.RequestedAt
-			})
-		errs = append(errs, fn(fldPath.Child("requestedAt"), obj.RequestedAt, oldVal, oldObj != nil)...)
-	}
-
-	{ // field MachineRebootStatus.RequestedBy
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *string,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineRebootStatus) *string {
-				return &oldObj.RequestedBy
-			})
-		errs = append(errs, fn(fldPath.Child("requestedBy"), &obj.RequestedBy, oldVal, oldObj != nil)...)
-	}
-
-	{ // field MachineRebootStatus.Hash
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *string,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineRebootStatus) *string {
-				return &oldObj.Hash
-			})
-		errs = append(errs, fn(fldPath.Child("hash"), &obj.Hash, oldVal, oldObj != nil)...)
-	}
-
-	{ // field MachineRebootStatus.IntendedAt
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *v1.Time,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineRebootStatus) *v1.Time {
-				return oldObj.IntendedAt
-			})
-		errs = append(errs, fn(fldPath.Child("intendedAt"), obj.IntendedAt, oldVal, oldObj != nil)...)
-	}
-
-	{ // field MachineRebootStatus.CompletedAt
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *v1.Time,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineRebootStatus) *v1.Time {
-				return oldObj.CompletedAt
-			})
-		errs = append(errs, fn(fldPath.Child("completedAt"), obj.CompletedAt, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -5365,155 +5409,6 @@ func Validate_MachineTrust(
 	return errs
 }
 
-// Validate_MachineUpdate validates an instance of MachineUpdate according
-// to declarative validation rules in the API schema.
-func Validate_MachineUpdate(
-	ctx context.Context, op operation.Operation, fldPath *field.Path,
-	obj, oldObj *MachineUpdate) (errs field.ErrorList) {
-
-	{ // field MachineUpdate.Hash
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *string,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineUpdate) *string {
-				return &oldObj.Hash
-			})
-		errs = append(errs, fn(fldPath.Child("hash"), &obj.Hash, oldVal, oldObj != nil)...)
-	}
-
-	{ // field MachineUpdate.DetectedAt
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *v1.Time,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineUpdate) *v1.Time {
-				return oldObj.DetectedAt
-			})
-		errs = append(errs, fn(fldPath.Child("detectedAt"), obj.DetectedAt, oldVal, oldObj != nil)...)
-	}
-
-	{ // field MachineUpdate.RebootRequired
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *bool,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineUpdate) *bool {
-				return &oldObj.RebootRequired
-			})
-		errs = append(errs, fn(fldPath.Child("rebootRequired"), &obj.RebootRequired, oldVal, oldObj != nil)...)
-	}
-
-	{ // field MachineUpdate.IntendedAt
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *v1.Time,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineUpdate) *v1.Time {
-				return oldObj.IntendedAt
-			})
-		errs = append(errs, fn(fldPath.Child("intendedAt"), obj.IntendedAt, oldVal, oldObj != nil)...)
-	}
-
-	{ // field MachineUpdate.AppliedAt
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *v1.Time,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineUpdate) *v1.Time {
-				return oldObj.AppliedAt
-			})
-		errs = append(errs, fn(fldPath.Child("appliedAt"), obj.AppliedAt, oldVal, oldObj != nil)...)
-	}
-
-	return errs
-}
-
 // Validate_MachineUpgrade validates an instance of MachineUpgrade according
 // to declarative validation rules in the API schema.
 func Validate_MachineUpgrade(
@@ -5630,34 +5525,6 @@ func Validate_MachineUpgrade(
 				return &oldObj.Schematic
 			})
 		errs = append(errs, fn(fldPath.Child("schematic"), &obj.Schematic, oldVal, oldObj != nil)...)
-	}
-
-	{ // field MachineUpgrade.Attempt
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *int32,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *MachineUpgrade) *int32 {
-				return &oldObj.Attempt
-			})
-		errs = append(errs, fn(fldPath.Child("attempt"), &obj.Attempt, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -5876,7 +5743,7 @@ func Validate_NodeTaint(
 	return errs
 }
 
-var symbolsForOperationStep = sets.New(StepDraining, StepErasing, StepFailed, StepInstalling, StepRebooting, StepRemoving, StepWaiting)
+var symbolsForOperationStep = sets.New(StepApplying, StepChecking, StepDraining, StepErasing, StepFailed, StepInstalling, StepRebooting, StepRemoving, StepWaiting)
 
 // Validate_OperationStep validates an instance of OperationStep according
 // to declarative validation rules in the API schema.
@@ -5891,7 +5758,7 @@ func Validate_OperationStep(
 	return errs
 }
 
-var symbolsForOperationType = sets.New(OperationReboot, OperationReplace, OperationReset, OperationRestartAPIServer, OperationUpgrade)
+var symbolsForOperationType = sets.New(OperationConfigure, OperationReboot, OperationReplace, OperationReset, OperationUpgrade)
 
 // Validate_OperationType validates an instance of OperationType according
 // to declarative validation rules in the API schema.
@@ -5901,6 +5768,71 @@ func Validate_OperationType(
 
 	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForOperationType, nil); len(e) != 0 {
 		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
+// Validate_Outage validates an instance of Outage according
+// to declarative validation rules in the API schema.
+func Validate_Outage(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *Outage) (errs field.ErrorList) {
+
+	{ // field Outage.NodeName
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Outage) *string {
+				return &oldObj.NodeName
+			})
+		errs = append(errs, fn(fldPath.Child("nodeName"), &obj.NodeName, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Outage.HoldUnavailable
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Outage) *bool {
+				return &oldObj.HoldUnavailable
+			})
+		errs = append(errs, fn(fldPath.Child("holdUnavailable"), &obj.HoldUnavailable, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -6203,20 +6135,20 @@ func Validate_RebootRequestStatus(
 	ctx context.Context, op operation.Operation, fldPath *field.Path,
 	obj, oldObj *RebootRequestStatus) (errs field.ErrorList) {
 
-	{ // field RebootRequestStatus.RequestedAt
+	{ // field RebootRequestStatus.OperationID
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *v1.Time,
+			obj, oldObj *string,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
 					return nil
 				}
 			}
 			// call field-attached validations
 			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
 				earlyReturn = true
 			}
 			if earlyReturn {
@@ -6225,10 +6157,10 @@ func Validate_RebootRequestStatus(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *RebootRequestStatus) *v1.Time {
-				return oldObj.RequestedAt
+			func(oldObj *RebootRequestStatus) *string {
+				return &oldObj.OperationID
 			})
-		errs = append(errs, fn(fldPath.Child("requestedAt"), obj.RequestedAt, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("operationID"), &obj.OperationID, oldVal, oldObj != nil)...)
 	}
 
 	{ // field RebootRequestStatus.Hash
@@ -7430,6 +7362,64 @@ func Validate_TalosClusterStatus(
 		errs = append(errs, fn(fldPath.Child("backup"), obj.Backup, oldVal, oldObj != nil)...)
 	}
 
+	{ // field TalosClusterStatus.Lock
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *ClusterLock,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_ClusterLock(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TalosClusterStatus) *ClusterLock {
+				return oldObj.Lock
+			})
+		errs = append(errs, fn(fldPath.Child("lock"), obj.Lock, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TalosClusterStatus.UnverifiedChange
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *UnverifiedChange,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TalosClusterStatus) *UnverifiedChange {
+				return oldObj.UnverifiedChange
+			})
+		errs = append(errs, fn(fldPath.Child("unverifiedChange"), obj.UnverifiedChange, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -8390,10 +8380,10 @@ func Validate_TalosMachineStatus(
 		errs = append(errs, fn(fldPath.Child("conditions"), obj.Conditions, oldVal, oldObj != nil)...)
 	}
 
-	{ // field TalosMachineStatus.Update
+	{ // field TalosMachineStatus.Blockers
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *MachineUpdate,
+			obj, oldObj []Blocker,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -8403,27 +8393,29 @@ func Validate_TalosMachineStatus(
 			}
 			// call field-attached validations
 			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
 				earlyReturn = true
 			}
 			if earlyReturn {
 				return // do not proceed
 			}
-			// call the type's validation function
-			errs = append(errs, Validate_MachineUpdate(ctx, op, fldPath, obj, oldObj)...)
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Blocker); len(e) != 0 {
+				errs = append(errs, e...)
+			}
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *TalosMachineStatus) *MachineUpdate {
-				return oldObj.Update
+			func(oldObj *TalosMachineStatus) []Blocker {
+				return oldObj.Blockers
 			})
-		errs = append(errs, fn(fldPath.Child("update"), obj.Update, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("blockers"), obj.Blockers, oldVal, oldObj != nil)...)
 	}
 
-	{ // field TalosMachineStatus.Reboot
+	{ // field TalosMachineStatus.Warnings
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *MachineRebootStatus,
+			obj, oldObj []Blocker,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -8433,21 +8425,51 @@ func Validate_TalosMachineStatus(
 			}
 			// call field-attached validations
 			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
 				earlyReturn = true
 			}
 			if earlyReturn {
 				return // do not proceed
 			}
-			// call the type's validation function
-			errs = append(errs, Validate_MachineRebootStatus(ctx, op, fldPath, obj, oldObj)...)
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_Blocker); len(e) != 0 {
+				errs = append(errs, e...)
+			}
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *TalosMachineStatus) *MachineRebootStatus {
-				return oldObj.Reboot
+			func(oldObj *TalosMachineStatus) []Blocker {
+				return oldObj.Warnings
 			})
-		errs = append(errs, fn(fldPath.Child("reboot"), obj.Reboot, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("warnings"), obj.Warnings, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TalosMachineStatus.PendingConfigHash
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TalosMachineStatus) *string {
+				return &oldObj.PendingConfigHash
+			})
+		errs = append(errs, fn(fldPath.Child("pendingConfigHash"), &obj.PendingConfigHash, oldVal, oldObj != nil)...)
 	}
 
 	{ // field TalosMachineStatus.KubernetesVersion
@@ -9170,34 +9192,6 @@ func Validate_UpgradeProgress(
 				return &oldObj.Message
 			})
 		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
-	}
-
-	{ // field UpgradeProgress.Attempt
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *int32,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UpgradeProgress) *int32 {
-				return &oldObj.Attempt
-			})
-		errs = append(errs, fn(fldPath.Child("attempt"), &obj.Attempt, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UpgradeProgress.StartedAt

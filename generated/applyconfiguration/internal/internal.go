@@ -1565,6 +1565,23 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: machineName
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterLock
+  map:
+    fields:
+    - name: acquiredAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: machineName
+      type:
+        scalar: string
+      default: ""
+    - name: operationID
+      type:
+        scalar: string
+      default: ""
+    - name: outage
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Outage
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterNetwork
   map:
     fields:
@@ -1593,9 +1610,6 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterUpgrade
   map:
     fields:
-    - name: attempt
-      type:
-        scalar: numeric
     - name: pauseBeforeNextMachine
       type:
         scalar: boolean
@@ -1797,6 +1811,22 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineChange
+  map:
+    fields:
+    - name: configHash
+      type:
+        scalar: string
+      default: ""
+    - name: healthySince
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: repair
+      type:
+        scalar: boolean
+    - name: restartsControlPlane
+      type:
+        scalar: boolean
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineConfiguration
   map:
     fields:
@@ -1816,6 +1846,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
     - name: intendedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: refusedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineCounts
@@ -1857,6 +1890,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: sizeBytes
       type:
         scalar: numeric
+    - name: system
+      type:
+        scalar: boolean
     - name: transport
       type:
         scalar: string
@@ -1986,6 +2022,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: bootID
       type:
         scalar: string
+    - name: change
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineChange
     - name: consent
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Consent
@@ -2025,24 +2064,6 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Blocker
           elementRelationship: atomic
-- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineRebootStatus
-  map:
-    fields:
-    - name: completedAt
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: hash
-      type:
-        scalar: string
-    - name: intendedAt
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: requestedAt
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: requestedBy
-      type:
-        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineRejection
   map:
     fields:
@@ -2115,30 +2136,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
-- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpdate
-  map:
-    fields:
-    - name: appliedAt
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: detectedAt
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: hash
-      type:
-        scalar: string
-    - name: intendedAt
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: rebootRequired
-      type:
-        scalar: boolean
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpgrade
   map:
     fields:
-    - name: attempt
-      type:
-        scalar: numeric
     - name: formerVersion
       type:
         scalar: string
@@ -2182,6 +2182,15 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: string
       default: ""
     - name: value
+      type:
+        scalar: string
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Outage
+  map:
+    fields:
+    - name: holdUnavailable
+      type:
+        scalar: boolean
+    - name: nodeName
       type:
         scalar: string
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ReviewWarning
@@ -2331,6 +2340,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: discovery
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.DiscoveryStatus
+    - name: lock
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterLock
     - name: machines
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineCounts
@@ -2338,6 +2350,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: observedGeneration
       type:
         scalar: numeric
+    - name: unverifiedChange
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.UnverifiedChange
     - name: upgrade
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterUpgradeStatus
@@ -2446,6 +2461,12 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: approval
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineApproval
+    - name: blockers
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Blocker
+          elementRelationship: atomic
     - name: clusterNetwork
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.ClusterNetwork
@@ -2493,12 +2514,12 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: operation
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineOperation
+    - name: pendingConfigHash
+      type:
+        scalar: string
     - name: phase
       type:
         scalar: string
-    - name: reboot
-      type:
-        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineRebootStatus
     - name: review
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineReview
@@ -2508,15 +2529,29 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: talosVersion
       type:
         scalar: string
-    - name: update
+    - name: warnings
       type:
-        namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.MachineUpdate
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Blocker
+          elementRelationship: atomic
+- name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.UnverifiedChange
+  map:
+    fields:
+    - name: machineName
+      type:
+        scalar: string
+      default: ""
+    - name: sentAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: sourceHash
+      type:
+        scalar: string
+      default: ""
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.UpgradeProgress
   map:
     fields:
-    - name: attempt
-      type:
-        scalar: numeric
     - name: blocker
       type:
         namedType: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.Blocker

@@ -5,7 +5,7 @@ package v1alpha1
 // BlockerApplyConfiguration represents a declarative configuration of the Blocker type for use
 // with apply.
 //
-// Blocker is one reason why an operation or an upgrade cannot go on. In a list of warnings, it does not block.
+// Blocker is one reason why a configuration, an operation or an upgrade cannot go on. In a list of warnings, it does not block.
 type BlockerApplyConfiguration struct {
 	// Cause in one word, for programs. For example UnitNeedsMachine or QuorumLoss.
 	Reason *string `json:"reason,omitempty"`

@@ -12,12 +12,11 @@ type ClusterUpgradeApplyConfiguration struct {
 	// schematic. Default: the server does not upgrade Talos.
 	TalosVersion *string `json:"talosVersion,omitempty"`
 	// Stops upgrades before the next machine. A machine that has begun finishes, and
-	// all other work goes on. spec.paused stops all work at once.
+	// all other work goes on. spec.paused stops all work at once. The end of this pause
+	// also resumes an upgrade that has failed.
 	PauseBeforeNextMachine *bool `json:"pauseBeforeNextMachine,omitempty"`
 	// Times at which a machine may begin, at most 16. Default: at any time.
 	Windows []MaintenanceWindowApplyConfiguration `json:"windows,omitempty"`
-	// Increase this number to repeat a step that has failed.
-	Attempt *int32 `json:"attempt,omitempty"`
 }
 
 // ClusterUpgradeApplyConfiguration constructs a declarative configuration of the ClusterUpgrade type for use with
@@ -52,13 +51,5 @@ func (b *ClusterUpgradeApplyConfiguration) WithWindows(values ...*MaintenanceWin
 		}
 		b.Windows = append(b.Windows, *values[i])
 	}
-	return b
-}
-
-// WithAttempt sets the Attempt field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Attempt field is set to the value of the last call.
-func (b *ClusterUpgradeApplyConfiguration) WithAttempt(value int32) *ClusterUpgradeApplyConfiguration {
-	b.Attempt = &value
 	return b
 }

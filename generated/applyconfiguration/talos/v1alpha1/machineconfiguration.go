@@ -19,6 +19,8 @@ type MachineConfigurationApplyConfiguration struct {
 	IntendedAt *v1.Time `json:"intendedAt,omitempty"`
 	// When the machine accepted the configuration.
 	AppliedAt *v1.Time `json:"appliedAt,omitempty"`
+	// When the machine refused the configuration. It is sent again only after a later approval.
+	RefusedAt *v1.Time `json:"refusedAt,omitempty"`
 	// SHA-256 of the secrets bundle that the configuration contains.
 	BundleHash *string `json:"bundleHash,omitempty"`
 	// Fingerprint of the machine's maintenance-mode certificate at the transfer. The
@@ -61,6 +63,14 @@ func (b *MachineConfigurationApplyConfiguration) WithIntendedAt(value v1.Time) *
 // If called multiple times, the AppliedAt field is set to the value of the last call.
 func (b *MachineConfigurationApplyConfiguration) WithAppliedAt(value v1.Time) *MachineConfigurationApplyConfiguration {
 	b.AppliedAt = &value
+	return b
+}
+
+// WithRefusedAt sets the RefusedAt field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the RefusedAt field is set to the value of the last call.
+func (b *MachineConfigurationApplyConfiguration) WithRefusedAt(value v1.Time) *MachineConfigurationApplyConfiguration {
+	b.RefusedAt = &value
 	return b
 }
 

@@ -23,6 +23,9 @@ type MachineDiskApplyConfiguration struct {
 	Rotational *bool `json:"rotational,omitempty"`
 	// Bus path.
 	BusPath *string `json:"busPath,omitempty"`
+	// Whether Talos is already installed on the disk. The machine then installs
+	// nothing, and spec.install must select this disk.
+	System *bool `json:"system,omitempty"`
 }
 
 // MachineDiskApplyConfiguration constructs a declarative configuration of the MachineDisk type for use with
@@ -92,5 +95,13 @@ func (b *MachineDiskApplyConfiguration) WithRotational(value bool) *MachineDiskA
 // If called multiple times, the BusPath field is set to the value of the last call.
 func (b *MachineDiskApplyConfiguration) WithBusPath(value string) *MachineDiskApplyConfiguration {
 	b.BusPath = &value
+	return b
+}
+
+// WithSystem sets the System field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the System field is set to the value of the last call.
+func (b *MachineDiskApplyConfiguration) WithSystem(value bool) *MachineDiskApplyConfiguration {
+	b.System = &value
 	return b
 }

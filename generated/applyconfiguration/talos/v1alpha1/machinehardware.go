@@ -14,7 +14,7 @@ type MachineHardwareApplyConfiguration struct {
 	// Fingerprint of the maintenance-mode certificate, as shown on the machine's
 	// console: base64 of the SHA-256 of its public key.
 	Fingerprint *string `json:"fingerprint,omitempty"`
-	// Disks. At most 64 are listed.
+	// Disks that can hold Talos. At most 64 are listed.
 	Disks []MachineDiskApplyConfiguration `json:"disks,omitempty"`
 	// Physical links. At most 64 are listed.
 	Links []MachineLinkApplyConfiguration `json:"links,omitempty"`

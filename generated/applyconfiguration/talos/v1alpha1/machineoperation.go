@@ -10,13 +10,14 @@ import (
 // MachineOperationApplyConfiguration represents a declarative configuration of the MachineOperation type for use
 // with apply.
 //
-// MachineOperation is work that takes a running machine out of service.
+// MachineOperation is work that can disturb a running machine.
 type MachineOperationApplyConfiguration struct {
 	// Unique id of the operation. A ConsentRequest names it.
 	ID *string `json:"id,omitempty"`
-	// Upgrade, Reboot, RestartAPIServer, Reset or Replace.
+	// Configure, Upgrade, Reboot, Reset or Replace.
 	Type *talosv1alpha1.OperationType `json:"type,omitempty"`
-	// Waiting, Installing, Draining, Rebooting, Removing, Erasing or Failed. The server stores a step before it begins.
+	// Waiting, Checking, Applying, Installing, Draining, Rebooting, Removing, Erasing or
+	// Failed. The server stores a step before it begins.
 	Step *talosv1alpha1.OperationStep `json:"step,omitempty"`
 	// What the operation does or waits for. After a failure: what to do.
 	Message *string `json:"message,omitempty"`
@@ -28,6 +29,8 @@ type MachineOperationApplyConfiguration struct {
 	RequestedBy *string `json:"requestedBy,omitempty"`
 	// Details of an upgrade.
 	Upgrade *MachineUpgradeApplyConfiguration `json:"upgrade,omitempty"`
+	// Configuration that the machine gets. A reboot has it only if one waits for the reboot.
+	Change *MachineChangeApplyConfiguration `json:"change,omitempty"`
 	// Boot id of the machine's kernel before the reboot.
 	BootID *string `json:"bootID,omitempty"`
 	// Effects that a user has accepted.
@@ -103,6 +106,14 @@ func (b *MachineOperationApplyConfiguration) WithRequestedBy(value string) *Mach
 // If called multiple times, the Upgrade field is set to the value of the last call.
 func (b *MachineOperationApplyConfiguration) WithUpgrade(value *MachineUpgradeApplyConfiguration) *MachineOperationApplyConfiguration {
 	b.Upgrade = value
+	return b
+}
+
+// WithChange sets the Change field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Change field is set to the value of the last call.
+func (b *MachineOperationApplyConfiguration) WithChange(value *MachineChangeApplyConfiguration) *MachineOperationApplyConfiguration {
+	b.Change = value
 	return b
 }
 

@@ -15,8 +15,6 @@ type MachineUpgradeApplyConfiguration struct {
 	Image *string `json:"image,omitempty"`
 	// Schematic that the machine ran before the upgrade, and must run after it.
 	Schematic *string `json:"schematic,omitempty"`
-	// Value of the cluster's spec.upgrade.attempt at which the upgrade began.
-	Attempt *int32 `json:"attempt,omitempty"`
 }
 
 // MachineUpgradeApplyConfiguration constructs a declarative configuration of the MachineUpgrade type for use with
@@ -54,13 +52,5 @@ func (b *MachineUpgradeApplyConfiguration) WithImage(value string) *MachineUpgra
 // If called multiple times, the Schematic field is set to the value of the last call.
 func (b *MachineUpgradeApplyConfiguration) WithSchematic(value string) *MachineUpgradeApplyConfiguration {
 	b.Schematic = &value
-	return b
-}
-
-// WithAttempt sets the Attempt field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Attempt field is set to the value of the last call.
-func (b *MachineUpgradeApplyConfiguration) WithAttempt(value int32) *MachineUpgradeApplyConfiguration {
-	b.Attempt = &value
 	return b
 }

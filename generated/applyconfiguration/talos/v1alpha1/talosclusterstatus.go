@@ -28,6 +28,11 @@ type TalosClusterStatusApplyConfiguration struct {
 	Upgrade *ClusterUpgradeStatusApplyConfiguration `json:"upgrade,omitempty"`
 	// Backups of the cluster's etcd.
 	Backup *BackupStatusApplyConfiguration `json:"backup,omitempty"`
+	// The operation that is underway. Absent if there is none.
+	Lock *ClusterLockApplyConfiguration `json:"lock,omitempty"`
+	// A change of the configuration with which its machine has not been healthy yet. No other
+	// machine gets a change meanwhile, also after that machine is removed.
+	UnverifiedChange *UnverifiedChangeApplyConfiguration `json:"unverifiedChange,omitempty"`
 }
 
 // TalosClusterStatusApplyConfiguration constructs a declarative configuration of the TalosClusterStatus type for use with
@@ -102,5 +107,21 @@ func (b *TalosClusterStatusApplyConfiguration) WithUpgrade(value *ClusterUpgrade
 // If called multiple times, the Backup field is set to the value of the last call.
 func (b *TalosClusterStatusApplyConfiguration) WithBackup(value *BackupStatusApplyConfiguration) *TalosClusterStatusApplyConfiguration {
 	b.Backup = value
+	return b
+}
+
+// WithLock sets the Lock field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Lock field is set to the value of the last call.
+func (b *TalosClusterStatusApplyConfiguration) WithLock(value *ClusterLockApplyConfiguration) *TalosClusterStatusApplyConfiguration {
+	b.Lock = value
+	return b
+}
+
+// WithUnverifiedChange sets the UnverifiedChange field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the UnverifiedChange field is set to the value of the last call.
+func (b *TalosClusterStatusApplyConfiguration) WithUnverifiedChange(value *UnverifiedChangeApplyConfiguration) *TalosClusterStatusApplyConfiguration {
+	b.UnverifiedChange = value
 	return b
 }

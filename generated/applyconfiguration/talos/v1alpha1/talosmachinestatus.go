@@ -37,10 +37,13 @@ type TalosMachineStatusApplyConfiguration struct {
 	NodeName *string `json:"nodeName,omitempty"`
 	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	Conditions []v1.ConditionApplyConfiguration `json:"conditions,omitempty"`
-	// A change of the running machine's configuration that is in progress or waits.
-	Update *MachineUpdateApplyConfiguration `json:"update,omitempty"`
-	// The last reboot that a user requested.
-	Reboot *MachineRebootStatusApplyConfiguration `json:"reboot,omitempty"`
+	// Why the machine does not get its configuration, the first or a changed one. An operation
+	// has its own blockers.
+	Blockers []BlockerApplyConfiguration `json:"blockers,omitempty"`
+	// Findings that block no configuration, such as several Nodes with the machine's UUID.
+	Warnings []BlockerApplyConfiguration `json:"warnings,omitempty"`
+	// SHA-256 of a changed configuration that waits for a request to talosmachines/reboot.
+	PendingConfigHash *string `json:"pendingConfigHash,omitempty"`
 	// Kubernetes version that the machine was last seen to run: that of the API server on
 	// a control plane machine, that of the kubelet on a worker.
 	KubernetesVersion *string `json:"kubernetesVersion,omitempty"`
@@ -51,7 +54,7 @@ type TalosMachineStatusApplyConfiguration struct {
 	ClusterNetwork *ClusterNetworkApplyConfiguration `json:"clusterNetwork,omitempty"`
 	// Keys of the taints that the server manages on the Node of a worker.
 	ManagedTaints []string `json:"managedTaints,omitempty"`
-	// An upgrade, reboot, reset or replacement that waits, runs or has failed.
+	// A change, upgrade, reboot, reset or replacement that waits, runs or has failed.
 	Operation *MachineOperationApplyConfiguration `json:"operation,omitempty"`
 	// Versions of the components that the machine was last seen to run.
 	Components *KubernetesComponentsApplyConfiguration `json:"components,omitempty"`
@@ -159,19 +162,37 @@ func (b *TalosMachineStatusApplyConfiguration) WithConditions(values ...*v1.Cond
 	return b
 }
 
-// WithUpdate sets the Update field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Update field is set to the value of the last call.
-func (b *TalosMachineStatusApplyConfiguration) WithUpdate(value *MachineUpdateApplyConfiguration) *TalosMachineStatusApplyConfiguration {
-	b.Update = value
+// WithBlockers adds the given value to the Blockers field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Blockers field.
+func (b *TalosMachineStatusApplyConfiguration) WithBlockers(values ...*BlockerApplyConfiguration) *TalosMachineStatusApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithBlockers")
+		}
+		b.Blockers = append(b.Blockers, *values[i])
+	}
 	return b
 }
 
-// WithReboot sets the Reboot field in the declarative configuration to the given value
+// WithWarnings adds the given value to the Warnings field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Warnings field.
+func (b *TalosMachineStatusApplyConfiguration) WithWarnings(values ...*BlockerApplyConfiguration) *TalosMachineStatusApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithWarnings")
+		}
+		b.Warnings = append(b.Warnings, *values[i])
+	}
+	return b
+}
+
+// WithPendingConfigHash sets the PendingConfigHash field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Reboot field is set to the value of the last call.
-func (b *TalosMachineStatusApplyConfiguration) WithReboot(value *MachineRebootStatusApplyConfiguration) *TalosMachineStatusApplyConfiguration {
-	b.Reboot = value
+// If called multiple times, the PendingConfigHash field is set to the value of the last call.
+func (b *TalosMachineStatusApplyConfiguration) WithPendingConfigHash(value string) *TalosMachineStatusApplyConfiguration {
+	b.PendingConfigHash = &value
 	return b
 }
 

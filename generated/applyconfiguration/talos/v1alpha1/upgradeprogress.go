@@ -27,8 +27,6 @@ type UpgradeProgressApplyConfiguration struct {
 	Total *int32 `json:"total,omitempty"`
 	// What the upgrade does or waits for. After a failure: what to do.
 	Message *string `json:"message,omitempty"`
-	// Value of spec.upgrade.attempt at which the step began.
-	Attempt *int32 `json:"attempt,omitempty"`
 	// When the upgrade began.
 	StartedAt *v1.Time `json:"startedAt,omitempty"`
 	// When the current step began.
@@ -98,14 +96,6 @@ func (b *UpgradeProgressApplyConfiguration) WithTotal(value int32) *UpgradeProgr
 // If called multiple times, the Message field is set to the value of the last call.
 func (b *UpgradeProgressApplyConfiguration) WithMessage(value string) *UpgradeProgressApplyConfiguration {
 	b.Message = &value
-	return b
-}
-
-// WithAttempt sets the Attempt field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Attempt field is set to the value of the last call.
-func (b *UpgradeProgressApplyConfiguration) WithAttempt(value int32) *UpgradeProgressApplyConfiguration {
-	b.Attempt = &value
 	return b
 }
 

@@ -84,6 +84,9 @@ func describeDisk(disk *v1alpha1.MachineDisk) string {
 	if disk.WWID != "" {
 		parts = append(parts, "wwid "+terminal.Clean(disk.WWID))
 	}
+	if disk.System {
+		parts = append(parts, "has Talos")
+	}
 	return fmt.Sprintf("%s (%s)", terminal.Clean(disk.Path), strings.Join(parts, ", "))
 }
 
@@ -99,6 +102,14 @@ func listDisks(disks []v1alpha1.MachineDisk) string {
 	}
 	_ = table.Flush()
 	return " The machine reports:\n" + strings.TrimRight(lines.String(), "\n")
+}
+
+// describeErasure completes "This" with what a first configuration does to the install disk.
+func describeErasure(install *v1alpha1.MachineInstall, disk *v1alpha1.MachineDisk) string {
+	if disk != nil && disk.System {
+		return "uses the installation on " + describeDisk(disk)
+	}
+	return "erases " + describeInstall(install, disk)
 }
 
 // describeInstall describes the install disk. disk is nil if it is not known which one install selects.

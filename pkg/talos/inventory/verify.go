@@ -3,7 +3,6 @@ package inventory
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"k8s.io/utils/ptr"
 
@@ -31,7 +30,7 @@ func Verify(machine *v1alpha1.TalosMachine, address string, read maintenance.Har
 	if mismatch := verifyFingerprint(machine.Spec.Trust, address, fingerprint); mismatch != nil {
 		return mismatch
 	}
-	if mismatch := verifyInstallDisk(machine, Disks(read)); mismatch != nil {
+	if mismatch := verifyDisks(machine, read); mismatch != nil {
 		return mismatch
 	}
 	// A configured machine stays in maintenance mode for a moment.
@@ -86,21 +85,32 @@ func difference(approved v1alpha1.MachineIdentity, read identity.Identity) strin
 	}
 }
 
+// verifyDisks also checks the disks that are not listed. Talos takes the first writable disk that matches, even its install medium.
+func verifyDisks(machine *v1alpha1.TalosMachine, read maintenance.Hardware) *Mismatch {
+	listed := Disks(read)
+	if mismatch := verifyInstallDisk(machine, listed); mismatch != nil {
+		return mismatch
+	}
+	disk := installdisk.Only(machine.Spec.Install, listed)
+	if disk.System || installdisk.Only(machine.Spec.Install, disksThat(isWritable, read)) != nil {
+		return nil
+	}
+	return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf(
+		"spec.install also matches a disk that cannot hold Talos, such as the install medium. Select %s by its path or serial number",
+		disk.Path)}
+}
+
 // verifyInstallDisk checks that spec.install matches exactly one disk, the one at the approval. The disks may have been replaced since, and
 // their paths change at every boot.
 func verifyInstallDisk(machine *v1alpha1.TalosMachine, disks []v1alpha1.MachineDisk) *Mismatch {
 	disk := installdisk.Only(machine.Spec.Install, disks)
 	if disk == nil {
-		have := make([]string, len(disks))
-		for i, d := range disks {
-			have[i] = d.Path
-		}
-		if len(have) == 0 {
-			have = []string{"none"}
-		}
 		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, fmt.Sprintf(
 			"spec.install matches %d disks and must match one. The machine has %s",
-			installdisk.Choose(machine.Spec.Install, disks).Count, strings.Join(have, ", "))}
+			installdisk.Choose(machine.Spec.Install, disks).Count, installdisk.Paths(disks))}
+	}
+	if err := installdisk.CheckSystemDisk(machine.Spec.Install, disks); err != nil {
+		return &Mismatch{v1alpha1.ReasonInstallDiskNotFound, err.Error()}
 	}
 	approval := machine.Status.Approval
 	if approval == nil || approval.InstallDisk == nil || installdisk.Same(*approval.InstallDisk, *disk) {

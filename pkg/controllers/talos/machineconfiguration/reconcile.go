@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -43,8 +42,6 @@ type attemptResult struct {
 	machine *v1alpha1.TalosMachine
 	// configuration replaces status.configuration, unless it is nil.
 	configuration *v1alpha1.MachineConfiguration
-	// isNew is true if the problem is new, even with the same reason as before.
-	isNew bool
 }
 
 // reconcile configures a machine if all conditions are met. Its errors come from API calls and have no secrets.
@@ -126,7 +123,7 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 	}
 	// Admission checks the same, but two approvals may come at the same time, and Secrets may change.
 	in.Machines = earlier
-	if claim, other := render.Duplicate(render.ClaimsOf(config), in); other != nil {
+	if claim, other := render.Duplicate(render.ClaimsOf(config), nil, in); other != nil {
 		return stop(v1alpha1.ReasonDuplicateValue, "%s: TalosMachine %s has the same %s %s. Give one of them another %s",
 			claim.FieldIn(&machine.Spec), other.Name, claim.What, claim.Value, claim.What)
 	}
@@ -202,12 +199,12 @@ func (c *Controller) hasLeftMaintenance(ctx context.Context, endpoint string) bo
 
 // refusedBefore reports whether the machine refused the same configuration already. It is sent again only after a new approval.
 func refusedBefore(machine *v1alpha1.TalosMachine, intent v1alpha1.MachineConfiguration) (string, bool) {
-	refused := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionConfigurationRefused)
+	refused := v1alpha1.FindBlocker(machine.Status.Blockers, v1alpha1.ReasonRefused)
 	last := machine.Status.Configuration
-	if refused == nil || last == nil || last.Hash != intent.Hash || last.Endpoint != intent.Endpoint {
+	if refused == nil || last == nil || last.RefusedAt == nil || last.Hash != intent.Hash || last.Endpoint != intent.Endpoint {
 		return "", false
 	}
-	if approval := machine.Status.Approval; approval != nil && approval.ApprovedAt.After(refused.LastTransitionTime.Time) {
+	if approval := machine.Status.Approval; approval != nil && approval.ApprovedAt.After(last.RefusedAt.Time) {
 		return "", false
 	}
 	return refused.Message, true

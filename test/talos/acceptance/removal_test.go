@@ -32,6 +32,8 @@ func (s *site) resetWorker(t *testing.T) {
 	s.spare = worker
 	_, err := worker.fingerprint(t.Context())
 	require.NoError(t, err, "the machine is not back in maintenance mode")
+	// Until the next search, the server has the fingerprint of the former start.
+	s.run(t, "kubectl fieldplane discover plant")
 	s.expectPending(t, worker)
 }
 

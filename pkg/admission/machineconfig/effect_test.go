@@ -49,9 +49,7 @@ func TestRefusedPatchIsOnlyForNewMachines(t *testing.T) {
 		expect(t, p.approve(t, func(spec *v1alpha1.TalosMachineSpec) { spec.ConfigPatches = patches }), "")
 
 		p.cluster.Spec.ConfigPatches = forLine(patches)
-		labelled := p.worker.DeepCopy()
-		labelled.Labels = map[string]string{"line": "a"}
-		expect(t, p.write(t, p.worker, labelled), path)
+		expect(t, p.editWorker(t, func(spec *v1alpha1.TalosMachineSpec) { spec.NodeLabels = map[string]string{"line": "a"} }), path)
 	}
 }
 

@@ -88,8 +88,7 @@ func TestMachinesNodeIsFoundByUUID(t *testing.T) {
 
 	require.NoError(t, env.Host().CoreV1().Nodes().Delete(t.Context(), node, metav1.DeleteOptions{}))
 	waitForPhase("line-1", physical.ControllerAwaitingNode, "False MachineHasNoNode", "")
-	m := f.get(t, "worker")
-	assert.Empty(t, m.Status.NodeName)
+	m := f.waitForMachine(t, changeLimit, "worker", func(m *v1alpha1.TalosMachine) string { return m.Status.NodeName })
 	assert.Equal(t, v1alpha1.MachineRunning, m.Status.Phase)
 	assert.Empty(t, f.get(t, "control").Status.NodeName)
 	checkUntouched()

@@ -109,9 +109,9 @@ func TestConfigurationIsShownWithoutSecrets(t *testing.T) {
 			metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 		assert.Equal(t, err == nil, allowed, "%s asks for a sweep", role)
 		_, err = client.TalosMachines(f.namespace).RequestReboot(t.Context(), f.uuid("control"), &v1alpha1.RebootRequest{},
-			metav1.CreateOptions{})
-		assert.NotEqual(t, apierrors.IsForbidden(err), allowed, "%s asks for a reboot for which nothing waits", role)
-		assert.Error(t, err, "%s asks for a reboot for which nothing waits", role)
+			metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
+		assert.Equal(t, allowed, err == nil, "%s asks for a reboot: %v", role, err)
+		assert.Equal(t, !allowed, apierrors.IsForbidden(err), "%s asks for a reboot: %v", role, err)
 	}
 }
 

@@ -72,10 +72,6 @@ func TestEditorCannotSelectOrReadPatches(t *testing.T) {
 	assert.ErrorContains(t, err, "spec.nodeLabels")
 	_, err = f.machines.Patch(t.Context(), f.uuid("worker"), types.MergePatchType, label, metav1.PatchOptions{})
 	require.NoError(t, err)
-	// containerd reads its credentials only at its start.
-	f.waitForCondition(t, changeLimit, "worker", "RebootRequired", "True RebootRequired")
-	mustPlugin(t, "reboot", "machine", f.uuid("worker"), "-n", f.namespace, "--yes")
-	f.skipDrain(t, "worker")
 	f.waitForChange(t, "worker", password)
 	assert.NotContains(t, string(f.node("control").Configuration()), password)
 

@@ -179,7 +179,7 @@ func TestRunningControlPlaneShowsWhatIsInEffect(t *testing.T) {
 func (f fleet) reboot(t *testing.T, name string) {
 	t.Helper()
 	before := f.node(name).Reboots()
-	mustPlugin(t, "reboot", "machine", f.uuid(name), "-n", f.namespace, "--yes")
+	mustPlugin(t, "reboot", "machine", f.uuid(name), "-n", f.namespace, "--accept-quorum-loss", "--yes")
 	harness.Within(runningLimit).Until(t, func() string {
 		operation := f.get(t, name).Status.Operation
 		if operation == nil && f.node(name).Reboots() > before {

@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -56,9 +57,17 @@ func crashes(config []byte) bool { return bytes.Contains(config, []byte("event-t
 
 // install gives a machine its configuration. From then on its API server follows each change with a delay, as in Talos.
 func (s *site) install(n int) {
-	config, err := s.render(render.Input{Cluster: s.cluster(), Machine: s.machine(n), Bundle: s.bundle})
+	in := render.Input{Cluster: s.cluster(), Machine: s.machine(n), Bundle: s.bundle}
+	config, err := s.render(in)
+	require.NoError(s.t, err)
+	bundleHash, err := bundle.HashOf(s.bundle)
 	require.NoError(s.t, err)
 	s.node(n).SetConfiguration(config)
+	s.editStatus(n, func(status *v1alpha1.TalosMachineStatus) {
+		status.ConfigHash = render.HashOf(config)
+		status.SourceHash = render.SourceHash(in)
+		status.Configuration.BundleHash = bundleHash
+	})
 	if n <= s.controlPlanes {
 		s.runAPIServer(n, config)
 	}

@@ -490,6 +490,30 @@ func (s *site) connect(
 	return s.kube, err
 }
 
+// dial opens a session whose reboots begin after the current reconcile. Otherwise that could see the new boot before the machine is down.
+func (s *site) dial(ctx context.Context, address string, access machine.Access) (machine.Client, error) {
+	session, err := s.net.Dial(ctx, address, access)
+	if err != nil {
+		return nil, err
+	}
+	return slowReboots{session}, nil
+}
+
+type slowReboots struct{ machine.Client }
+
+func (s slowReboots) later() machine.Client {
+	time.Sleep(time.Millisecond)
+	return s.Client
+}
+
+func (s slowReboots) Reboot(ctx context.Context) error     { return s.later().Reboot(ctx) }
+func (s slowReboots) PowerCycle(ctx context.Context) error { return s.later().PowerCycle(ctx) }
+func (s slowReboots) Reset(ctx context.Context) error      { return s.later().Reset(ctx) }
+
+func (s slowReboots) Upgrade(ctx context.Context, image string, force bool) error {
+	return s.later().Upgrade(ctx, image, force)
+}
+
 func (s *site) start() {
 	s.launch()
 	synctest.Wait()
@@ -512,7 +536,7 @@ func (s *site) launch() (kill func()) {
 			),
 			Machines: caches.Of(factory.Talos().V1alpha1().TalosMachines()),
 		},
-		Bundles: bundles, Dial: s.net.Dial, Connect: s.connect, Plant: s, NewID: newID, Render: s.render,
+		Bundles: bundles, Dial: s.dial, Connect: s.connect, Plant: s, NewID: newID, Render: s.render,
 		OutageChanged: func(types.NamespacedName) {},
 		Host:          s.kube, HostNodes: caches.Of(hostFactory.Core().V1().Nodes()), Namespace: serverNamespace,
 	}

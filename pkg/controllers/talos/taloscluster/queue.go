@@ -87,10 +87,11 @@ const (
 	placeOfControlPlaneChange
 	placeOfControlPlaneUpgrade
 	placeOfWorkerUpgrade
+	placeOfServer
 	// Other machines would pass those that wait for consent.
 	placeOfControlPlaneWithConsent
 	placeOfWorkerWithConsent
-	placeOfServer
+	placeOfServerWithConsent
 )
 
 // inOrder sorts machines as their operations begin. The plan of an upgrade shows the same order.
@@ -118,9 +119,14 @@ func (s *observedState) placeOf(m *member) int {
 		return byRole(placeOfControlPlaneRepair, placeOfWorkerRepair)
 	case changes:
 		return byRole(placeOfControlPlaneChange, placeOfWorkerChange)
+	}
+	needsConsent := s.effectsOf(m, v1alpha1.OperationUpgrade).RequiredConsent != nil
+	switch {
+	case s.hasOnlyServer(m) && needsConsent:
+		return placeOfServerWithConsent
 	case s.hasOnlyServer(m):
 		return placeOfServer
-	case s.effectsOf(m, v1alpha1.OperationUpgrade).RequiredConsent != nil:
+	case needsConsent:
 		return byRole(placeOfControlPlaneWithConsent, placeOfWorkerWithConsent)
 	}
 	return byRole(placeOfControlPlaneUpgrade, placeOfWorkerUpgrade)

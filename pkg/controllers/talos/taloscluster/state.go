@@ -95,7 +95,8 @@ func (m *member) managed() bool {
 
 // hasRun reports whether a machine has run with its configuration. Its phase stays Running unless it is in maintenance mode again.
 func (m *member) hasRun() bool {
-	failedAsNode := m.Status.Phase == v1alpha1.MachineFailed && m.Status.NodeName != ""
+	// The Node may be that of a former installation.
+	failedAsNode := m.Status.Phase == v1alpha1.MachineFailed && m.Status.NodeName != "" && m.Status.Components != nil
 	return m.Status.Phase == v1alpha1.MachineRunning || failedAsNode
 }
 

@@ -66,6 +66,8 @@ func (d *decision) install(m *member) {
 		op.BootID = last.bootID
 	}
 	switch {
+	case m.hasStartedUpgrade() && last.running:
+		d.show(m, installing(op)) // The installer may still report a failure.
 	case m.hasStartedUpgrade() && last.class != nodeerror.Rejected:
 		d.step(m, v1alpha1.StepRebooting, "the machine has rebooted without the server")
 	// A second installation could overwrite the running Talos, to which the machine falls back.

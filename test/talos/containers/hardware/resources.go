@@ -25,7 +25,9 @@ func missingResources() ([]*cosiapi.Resource, error) {
 		return nil, err
 	}
 	system := hardware.NewSystemInformation(hardware.SystemInformationID)
-	*system.TypedSpec() = hardware.SystemInformationSpec{Manufacturer: "Example", ProductName: "Container", UUID: uuid, SerialNumber: serial}
+	*system.TypedSpec() = hardware.SystemInformationSpec{
+		Manufacturer: "Example", ProductName: "Container", UUID: uuid, SerialNumber: serial,
+	}
 	disk := block.NewDisk(block.NamespaceName, "sda")
 	*disk.TypedSpec() = block.DiskSpec{DevPath: "/dev/sda", Size: 512e9, Serial: "DISK-" + serial, Transport: "sata"}
 

@@ -110,9 +110,8 @@ func TestAddressOfAnotherMachineIsRefusedEverywhere(t *testing.T) {
 		"apiVersion: v1alpha1\nkind: Layer2VIPConfig\nname: ADDRESS\nlink: eth0\n",
 	} {
 		try := func(address string) error {
-			return f.tryApproval(t, "second", func(spec *v1alpha1.TalosMachineSpec) {
-				spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: strings.ReplaceAll(patch, "ADDRESS", address)}}
-			})
+			f.edit(t, "second", fmt.Sprintf(`{"configPatches":[{"inline":%q}]}`, strings.ReplaceAll(patch, "ADDRESS", address)))
+			return f.tryApproval(t, "second", onDisk(talosDisk))
 		}
 		// The server checks against its cache, which may not have the first approval yet.
 		harness.Within(onlineLimit).For(t, "the refusal of "+patch, func() bool { return try(used) != nil })

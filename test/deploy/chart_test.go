@@ -130,7 +130,7 @@ func TestChartValuesReachServerAndFieldPods(t *testing.T) {
 	template := checkFieldPods(t, deployment, func(name string) *corev1.ConfigMap { return find[corev1.ConfigMap](t, objects, name) })
 	spec := template.Spec
 	assert.Equal(t, "field", spec.PriorityClassName)
-	assert.Len(t, spec.Tolerations, 2, "the value, and the taint of a drain")
+	assert.Len(t, spec.Tolerations, 1, "field pods do not tolerate the taint of a drain")
 	require.Len(t, spec.ImagePullSecrets, 1)
 	assert.Equal(t, "registry", spec.ImagePullSecrets[0].Name)
 
@@ -147,7 +147,7 @@ func TestChartValuesReachServerAndFieldPods(t *testing.T) {
 		checkRestricted(t, pod)
 		assert.True(t, strings.HasPrefix(pod.Containers[0].Image, "registry.example/plant/"), pod)
 		assert.Len(t, pod.ImagePullSecrets, 1)
-		assert.Len(t, pod.Tolerations, 2)
+		assert.Len(t, pod.Tolerations, 2, "the value, and the taint of a drain")
 		assert.Equal(t, "plant", pod.PriorityClassName)
 		assert.Equal(t, "control", pod.NodeSelector["pool"])
 		assert.Equal(t, "linux", pod.NodeSelector["kubernetes.io/os"])

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/api/resource"
+
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
@@ -23,6 +25,18 @@ func removesDocument(c *comparison, l location) bool { return !c.desired.hasDocu
 
 func keepsDocument(c *comparison, l location) bool {
 	return !addsDocument(c, l) && !removesDocument(c, l)
+}
+
+// setsValue reports whether the desired configuration has a value or a list at the path.
+func setsValue(c *comparison, l location) bool {
+	return len(c.desired.values[l.shown])+len(c.desired.values[l.shown+"[]"]) > 0
+}
+
+func setsInvalidQuantity(c *comparison, l location) bool {
+	isQuantity := strings.HasSuffix(l.shown, ".cpu") || strings.HasSuffix(l.shown, ".memory")
+	value := c.desired.value(l.shown)
+	_, err := resource.ParseQuantity(value)
+	return isQuantity && value != "" && err != nil
 }
 
 func changesHostname(c *comparison, _ location) bool {

@@ -34,6 +34,7 @@ const (
 	fixByNewCluster = "Undo the change, or create a new cluster"
 	newNode         = "a new name is a new Node, which loses the pods and local volumes of the former one"
 	fixedNetworks   = "a running cluster cannot change its networks"
+	breaksNextBoot  = "would not start the program at its next boot"
 )
 
 func identityRules() []Rule {
@@ -185,6 +186,15 @@ func controlPlaneRules() []Rule {
 			Reason: "the clients of the API server keep its former port", Fix: fixByNewCluster,
 		},
 		{
+			Class: Refused, Paths: reservedFlags(), When: Condition{"the new configuration has the flag", setsValue},
+			Reason: "Talos reserves this flag, and " + breaksNextBoot, Fix: "Remove the flag",
+		},
+		{
+			Class: Refused, Paths: below("cluster", "apiServer.resources", "controllerManager.resources", "scheduler.resources"),
+			When:   Condition{"the new value is not a quantity", setsInvalidQuantity},
+			Reason: "Talos cannot read the quantity, and " + breaksNextBoot, Fix: "Use a value like 500m or 2Gi",
+		},
+		{
 			Class: Refused, Paths: []string{"machine.features.kubePrism"}, When: Condition{"KubePrism is enabled", usesKubePrism},
 			Reason: "kube-proxy and the network plugin keep the former port of KubePrism", Fix: fixByNewCluster,
 		},
@@ -213,6 +223,24 @@ func controlPlaneRules() []Rule {
 		},
 		{Class: Live, Paths: []string{"cluster.adminKubeconfig"}, Reason: "only new kubeconfigs use it"},
 	}
+}
+
+// reservedFlags returns the flags with which Talos takes a configuration, but no longer renders the static pod. The former pod stays
+// ready, so the change would look healthy on each machine.
+func reservedFlags() []string {
+	return slices.Concat(
+		below("cluster.apiServer.extraArgs",
+			"authorization-config", "client-ca-file", "encryption-provider-config", "etcd-cafile", "etcd-certfile", "etcd-keyfile",
+			"etcd-servers", "kubelet-client-certificate", "kubelet-client-key", "proxy-client-cert-file", "proxy-client-key-file",
+			"requestheader-client-ca-file", "service-account-key-file", "service-account-signing-key-file", "tls-cert-file",
+			"tls-private-key-file",
+		),
+		below("cluster.controllerManager.extraArgs",
+			"authentication-kubeconfig", "authorization-kubeconfig", "cluster-signing-cert-file", "cluster-signing-key-file",
+			"root-ca-file", "service-account-private-key-file",
+		),
+		below("cluster.scheduler.extraArgs", "authentication-kubeconfig", "authorization-kubeconfig", "config", "kubeconfig"),
+	)
 }
 
 func kubeletRules() []Rule {

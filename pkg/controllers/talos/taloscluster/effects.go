@@ -146,14 +146,24 @@ func (s *observedState) losesQuorum(m *member, kind v1alpha1.OperationType) bool
 	return reboots && m.controlPlane() && s.bootstrapped() && len(s.controlPlanes()) < redundantMembers
 }
 
+func (m *member) runsAPIServer() bool {
+	return m.reported.ControlPlaneImages[string(render.APIServer)] != ""
+}
+
+func (m *member) hasCrashedAPIServer() bool {
+	return slices.ContainsFunc(m.programs.Failures, func(failure machine.Failure) bool {
+		return failure.Program == string(render.APIServer)
+	})
+}
+
+// hasOtherAPIServer reports whether an API server runs on another machine than m.
+func (s *observedState) hasOtherAPIServer(m *member) bool {
+	return slices.ContainsFunc(s.controlPlanes(), func(other *member) bool { return other != m && other.runsAPIServer() })
+}
+
 // restartsOnlyAPIServer reports whether a change restarts an API server that no other one replaces. One that has crashed serves no user.
 func (s *observedState) restartsOnlyAPIServer(m *member) bool {
-	const program = string(render.APIServer)
-	crashed := slices.ContainsFunc(m.programs.Failures, func(failure machine.Failure) bool { return failure.Program == program })
-	replaced := slices.ContainsFunc(s.controlPlanes(), func(other *member) bool {
-		return other != m && other.reported.ControlPlaneImages[program] != ""
-	})
-	return m.change.effect.RestartsAPIServer && !crashed && !replaced
+	return m.change.effect.RestartsAPIServer && !m.hasCrashedAPIServer() && !s.hasOtherAPIServer(m)
 }
 
 // whyNoHold returns why no user can send HOLD during an operation, or "".
@@ -169,6 +179,8 @@ func (s *observedState) whyNoHold(m *member, kind v1alpha1.OperationType) string
 		return "fieldplane's server runs on this machine"
 	case s.losesQuorum(m, kind):
 		return "the Kubernetes API that fieldplane needs is down"
+	case !changes && m.runsAPIServer() && !s.hasOtherAPIServer(m):
+		return "no other machine serves the Kubernetes API that fieldplane needs"
 	}
 	return ""
 }

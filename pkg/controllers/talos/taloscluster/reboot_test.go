@@ -88,6 +88,28 @@ func TestRebootRepairsTheOnlyControlPlane(t *testing.T) {
 	})
 }
 
+// A repair and a reset do not wait until the other control planes are healthy.
+//
+// Req: L-03, L-11
+func TestLastAPIServerWaitsForUnits(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []v1alpha1.OperationType{v1alpha1.OperationReboot, v1alpha1.OperationReset} {
+		runCase(t, string(kind), func(t *testing.T) {
+			s := newSite(t, 3, 0, newTalos)
+			s.addUnit("mixer", 2, "no other node")
+			s.setNodeReady(1, false)
+			for n := 2; n <= 3; n++ {
+				s.setTalos(n, func(status *machine.Status) { status.ControlPlaneImages = map[string]string{} })
+			}
+			s.start()
+			s.request(1, kind)
+			s.pass(time.Minute)
+			assert.Equal(t, []string{v1alpha1.ReasonHoldUnavailable}, reasonsOf(s.operation(1).Blockers))
+			assert.Empty(t, s.reboots())
+		})
+	}
+}
+
 // Talos takes new flags of etcd without a reboot, but etcd does not.
 //
 // Req: L-11

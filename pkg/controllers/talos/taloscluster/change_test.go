@@ -86,6 +86,18 @@ func TestBadChangeReachesOneMachine(t *testing.T) {
 }
 
 // Req: L-11
+func TestBadRepairReachesOneAPIServer(t *testing.T) {
+	scenario(t, 3, 0, func(t *testing.T, s *site) {
+		for n := 1; n <= 3; n++ {
+			s.setNodeReady(n, false)
+		}
+		s.patch(badFlag)
+		s.pass(30 * time.Minute)
+		assert.Equal(t, []int{1}, s.changes())
+	})
+}
+
+// Req: L-11
 func TestRepairsSupersedeAStuckChange(t *testing.T) {
 	t.Parallel()
 	for title, repair := range map[string]func(*site){

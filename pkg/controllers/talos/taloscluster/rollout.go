@@ -67,8 +67,11 @@ func (s *observedState) failedChangeBlocker(target *member) *v1alpha1.Blocker {
 	repairsControlPlane := target.controlPlane() && s.needsRepair(target)
 	broken := s.first(func(m *member) bool {
 		op := m.operation()
-		failed := op.Is(v1alpha1.OperationConfigure) && op.Step == v1alpha1.StepFailed && m.hasTakenChange() && !op.Change.Repair
-		return failed && (m.controlPlane() || !repairsControlPlane)
+		failed := op.Is(v1alpha1.OperationConfigure) && op.Step == v1alpha1.StepFailed && m.hasTakenChange()
+		// A machine that was broken before shows nothing about the change, unless it has a fault that the target does not have yet.
+		mayCrashTarget := m.hasCrashedAPIServer() && target.controlPlane() && !target.hasCrashedAPIServer()
+		suspect := failed && (!op.Change.Repair || mayCrashTarget)
+		return suspect && (m.controlPlane() || !repairsControlPlane)
 	})
 	if broken == nil {
 		return nil

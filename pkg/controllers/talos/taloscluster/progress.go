@@ -63,7 +63,7 @@ func (d *decision) setTalosProgress() {
 		}
 	}
 	failed := d.first(hasFailedUpgrade)
-	former := failedUpgrade(d.cluster)
+	former := cmp.Or(failedUpgrade(d.cluster), d.abandonedUpgrade())
 	next := d.nextUpgrade()
 	switch {
 	case failed != nil:
@@ -90,6 +90,25 @@ func (d *decision) setTalosProgress() {
 		progress.Message = "all machines run Talos " + progress.Version
 	}
 	d.storeTalosProgress(progress)
+}
+
+// abandonedUpgrade returns a failure if a user removes a machine that has not returned from the reboot of its upgrade, and otherwise nil.
+// The new version may have broken that machine.
+func (d *decision) abandonedUpgrade() *v1alpha1.UpgradeProgress {
+	stored := talosProgress(d.cluster)
+	if stored == nil || stored.Step != string(v1alpha1.StepRebooting) {
+		return nil
+	}
+	if d.first(func(m *member) bool { return m.Name == stored.MachineName && m.operation().Removes() }) == nil {
+		return nil
+	}
+	return &v1alpha1.UpgradeProgress{
+		MachineName:   stored.MachineName,
+		Step:          string(v1alpha1.StepFailed),
+		StepStartedAt: new(d.stamp()),
+		Message: "the machine was removed before it was healthy with the new version. To continue: " +
+			d.command("upgrade resume cluster "+d.cluster.Name),
+	}
 }
 
 // nextUpgrade returns the machine whose upgrade is underway or comes next, or nil.

@@ -193,6 +193,27 @@ func TestMachineThatDiesInAnUpgradeIsReplaced(t *testing.T) {
 	})
 }
 
+// Req: L-02, L-10
+func TestEarlyReplacementStopsTheUpgrade(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 2, midTalos)
+		s.afterBoot[4] = func() { s.switchOff(4) }
+		s.start()
+		s.upgrade()
+		s.until("four reboots", func() bool { return len(s.reboots()) == 4 })
+		s.pass(time.Minute)
+		s.request(4, v1alpha1.OperationReplace)
+		s.untilRemoved(4)
+		s.pass(5 * time.Minute)
+		assert.Equal(t, v1alpha1.UpgradeFailed, s.progress().Phase)
+		assert.Equal(t, []int{1, 2, 3, 4}, s.reboots())
+
+		s.resume()
+		s.untilPhase(v1alpha1.UpgradeComplete)
+	})
+}
+
 // delayRemoval starts a removal of the first control plane, and keeps it in step Removing until the test calls resume.
 func (s *site) delayRemoval(kind v1alpha1.OperationType) (resume func()) {
 	s.node(2).Fail(machine.OpRemoveEtcdMember, nodeerror.NodeError)

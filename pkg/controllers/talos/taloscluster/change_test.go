@@ -172,6 +172,19 @@ func TestOnlyAPIServerIsRepairedBeforeWorkers(t *testing.T) {
 }
 
 // Req: L-11
+func TestOutageOutlastsASupersededChange(t *testing.T) {
+	scenario(t, 1, 0, func(t *testing.T, s *site) {
+		s.patch(goodFlag)
+		s.until("the change", func() bool { return len(s.changes()) == 1 })
+		s.request(1, v1alpha1.OperationReboot)
+		s.pass(podDelay / 2)
+		assert.False(t, s.startUnit("mixer", 1))
+		s.pass(2 * time.Minute)
+		assert.Nil(t, s.cluster().Status.Lock)
+	})
+}
+
+// Req: L-11
 func TestUnseenPodIsNotHealthy(t *testing.T) {
 	scenario(t, 3, 0, func(t *testing.T, s *site) {
 		s.setAPIDown(true)

@@ -61,11 +61,19 @@ func (d *decision) settleLock() {
 	status := &d.cluster.Status
 	claimant := d.first(isUnderway)
 	switch {
-	case status.Lock != nil && d.holder() == nil:
+	case status.Lock != nil && d.holder() == nil && !d.outlastsChange(status.Lock):
 		status.Lock = nil
 	case status.Lock == nil && claimant != nil:
 		status.Lock = &v1alpha1.ClusterLock{MachineName: claimant.Name, OperationID: claimant.operation().ID, AcquiredAt: d.stamp()}
 	}
+}
+
+// outlastsChange reports whether a lock stays although its change was superseded. The only API server still answers for a while after the
+// change, and no Unit may start just before it stops.
+func (d *decision) outlastsChange(lock *v1alpha1.ClusterLock) bool {
+	sent := d.cluster.Status.UnverifiedChange
+	isRecent := sent != nil && sent.MachineName == lock.MachineName && d.now.Sub(sent.SentAt.Time) < reactionTime
+	return isRecent && lock.Outage != nil && lock.Outage.HoldUnavailable
 }
 
 // passesLastCheck reports whether the operation that has the lock may stop its machine now. Call it when no Unit is in the way.

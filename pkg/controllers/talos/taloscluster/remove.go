@@ -27,6 +27,9 @@ func (d *decision) remove(m *member) {
 	switch {
 	case op.Type == v1alpha1.OperationReplace && (m.answers() || m.nodeReady()):
 		d.fail(m, "the machine runs again. Switch it off and replace it again, or erase it: "+d.command("reset machine "+m.Name))
+	case m.isUp() && d.cluster.Outage() == nil && d.outageOf(m, op.Type) != nil:
+		// A long pause has ended the outage, so the last check of the Units is repeated.
+		d.step(m, v1alpha1.StepDraining, draining)
 	case m.isUp() && len(effects.FinalBlockers()) > 0:
 		// HOLD and STOP make a Unit active too, and no outage refuses them.
 		d.waitToErase(m, effects.FinalBlockers()...)

@@ -257,6 +257,21 @@ func TestDelayedRemovalRepeatsItsChecks(t *testing.T) {
 	}
 }
 
+// Req: L-06, L-11
+func TestPausedResetRepeatsItsLastCheck(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 0, newTalos)
+		resume := s.delayRemoval(v1alpha1.OperationReset)
+		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = true })
+		s.pass(returnTime + time.Minute)
+		require.Nil(t, s.cluster().Outage())
+		resume()
+		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = false })
+		s.untilRemoved(1)
+	})
+}
+
 // Req: L-06
 func TestTimeOfResetBeginsWithItsRequest(t *testing.T) {
 	t.Parallel()

@@ -33,6 +33,9 @@ func (d *decision) remove(m *member) {
 	case m.isUp() && len(effects.FinalBlockers()) > 0:
 		// HOLD and STOP make a Unit active too, and no outage refuses them.
 		d.waitToErase(m, effects.FinalBlockers()...)
+	case !m.answers() && len(op.Blockers) > 0 && d.stepLasts(m, returnTime):
+		// The repair of etcd or of the Kubernetes API needs the lock.
+		d.fail(m, fmt.Sprintf("the removal has not ended after %s: %s", returnTime, op.Message))
 	case d.mayBeInEtcd(m):
 		d.leaveEtcd(m)
 	case op.Type == v1alpha1.OperationReset && !erased:

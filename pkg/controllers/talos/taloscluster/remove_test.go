@@ -272,6 +272,25 @@ func TestPausedResetRepeatsItsLastCheck(t *testing.T) {
 	})
 }
 
+// Req: L-10, L-11
+func TestRemovalWithoutKubernetesFreesTheLock(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 0, newTalos)
+		s.switchOff(1)
+		resume := s.delayRemoval(v1alpha1.OperationReplace)
+		s.setAPIDown(true)
+		resume()
+		s.pass(returnTime + time.Minute)
+		assert.Equal(t, v1alpha1.StepFailed, s.operation(1).Step)
+		assert.Nil(t, s.cluster().Status.Lock)
+
+		s.setAPIDown(false)
+		s.request(1, v1alpha1.OperationReplace)
+		s.untilRemoved(1)
+	})
+}
+
 // Req: L-06
 func TestTimeOfResetBeginsWithItsRequest(t *testing.T) {
 	t.Parallel()

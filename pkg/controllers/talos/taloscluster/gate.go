@@ -103,6 +103,9 @@ func (s *observedState) healthBlocker(target *member, kind v1alpha1.OperationTyp
 	}
 	// No user has chosen the machine of an upgrade, so it passes no other broken machine.
 	repair := !upgrades && s.needsRepair(target)
+	if repair && kind == v1alpha1.OperationReboot && target.controlPlane() && s.etcdIsDown() {
+		return nil // Without a quorum no member answers, so each control plane would wait for the others.
+	}
 	for _, other := range s.managed() {
 		// One mistake may have broken several machines, and workers cannot recover before the control planes.
 		mayNeedTarget := repair && (target.controlPlane() || !other.controlPlane())
@@ -118,6 +121,11 @@ func (s *observedState) healthBlocker(target *member, kind v1alpha1.OperationTyp
 		return new(newBlocker(v1alpha1.ReasonWaitingForHealth, s.cluster.BlockerObject(), waits+cause))
 	}
 	return nil
+}
+
+// etcdIsDown reports whether all control planes are up, and etcd answers on none of them.
+func (s *observedState) etcdIsDown() bool {
+	return !slices.ContainsFunc(s.controlPlanes(), func(m *member) bool { return !m.isUp() || len(m.etcdMembers) > 0 })
 }
 
 // etcdProblem returns why etcd is not healthy, or "". All control planes must answer, vote, and report the same members. ignored may be

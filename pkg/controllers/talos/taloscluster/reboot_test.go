@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
 // changeNeedsReboot changes the configuration of a machine, and waits until the change waits for a reboot.
@@ -108,6 +109,21 @@ func TestLastAPIServerWaitsForUnits(t *testing.T) {
 			assert.Empty(t, s.reboots())
 		})
 	}
+}
+
+// Req: L-11
+func TestRebootRepairsEtcdWithoutAQuorum(t *testing.T) {
+	scenario(t, 2, 0, func(t *testing.T, s *site) {
+		for n := 1; n <= 2; n++ {
+			s.node(n).Fail(machine.OpEtcdMembers, nodeerror.NodeError)
+			s.setTalos(n, func(status *machine.Status) { status.Ready = false })
+		}
+		s.request(1, v1alpha1.OperationReboot)
+		s.untilMessage(1, "waits for consent")
+		s.consent(1)
+		s.pass(time.Minute)
+		assert.Equal(t, []int{1}, s.reboots())
+	})
 }
 
 // Talos takes new flags of etcd without a reboot, but etcd does not.

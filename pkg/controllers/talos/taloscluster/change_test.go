@@ -416,6 +416,22 @@ func TestChangeWithoutAnAnswerIsRepeatedOnlyIfLost(t *testing.T) {
 }
 
 // Req: L-11
+func TestErrorOfAChangeEndsItsOutage(t *testing.T) {
+	t.Parallel()
+	for _, class := range []nodeerror.Class{nodeerror.Rejected, nodeerror.Denied, nodeerror.NodeError} {
+		runCase(t, fmt.Sprint(class), func(t *testing.T) {
+			s := newSite(t, 1, 0, newTalos)
+			s.node(1).Fail(machine.OpApply, class)
+			s.start()
+			s.patch(goodFlag)
+			s.pass(settleTime / 2)
+			assert.Equal(t, v1alpha1.StepFailed, s.operation(1).Step)
+			assert.Nil(t, s.cluster().Outage())
+		})
+	}
+}
+
+// Req: L-11
 func TestSlowPullDoesNotStopTheObservation(t *testing.T) {
 	scenario(t, 1, 2, func(t *testing.T, s *site) {
 		s.node(2).Before(machine.OpPull, func(ctx context.Context, _ machinetest.Call) error {

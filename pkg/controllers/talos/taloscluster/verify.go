@@ -57,10 +57,12 @@ func (d *decision) check(m *member) {
 func (d *decision) verifyChange(m *member) {
 	sent := d.resultOf(callOfStep(callApply, m).callKey)
 	cannotArrive := !sent.running && m.running.hash != "" && d.stepAge(m) >= settleTime
+	// After another error than a rejection, the machine may have the configuration.
+	failed := isRefusal(sent.class) && m.runsOtherConfig()
 	switch {
 	case m.hasTakenChange():
 		d.awaitEffect(m, changeTime)
-	case sent.class == nodeerror.Rejected:
+	case sent.class == nodeerror.Rejected || failed:
 		d.fail(m, "the machine refuses the configuration: "+sent.failure)
 	case cannotArrive:
 		d.step(m, v1alpha1.StepWaiting, "the machine has not taken the configuration")

@@ -20,8 +20,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
 )
 
-// expiredCommand is an age at which the server no longer executes a START.
-const expiredCommand = 15 * time.Second
+// expiredCommand is an age at which the server no longer executes a START. A command is valid for 10 s, and the reconcile that executes it
+// may take 10 s more to store the new state.
+const expiredCommand = 30 * time.Second
 
 // Outages finds the Units that must not start because an operation stops a machine (L-11).
 //

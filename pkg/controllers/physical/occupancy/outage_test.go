@@ -63,6 +63,7 @@ func TestLastCheckWaitsForEachEarlierStart(t *testing.T) {
 	}{
 		"at rest":                          {v1alpha1.UnitStatus{State: v1alpha1.UnitIdle}, true},
 		"a START is not executed yet":      {accepted(v1alpha1.CommandStart, time.Second), false},
+		"a late START is being stored":     {accepted(v1alpha1.CommandStart, 19*time.Second), false},
 		"a START has expired":              {accepted(v1alpha1.CommandStart, time.Minute), true},
 		"a STOP is not executed yet":       {accepted(v1alpha1.CommandStop, time.Second), true},
 		"the cache has not seen the START": {v1alpha1.UnitStatus{State: v1alpha1.UnitStarting}, false},

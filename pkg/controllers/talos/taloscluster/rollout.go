@@ -41,7 +41,9 @@ func (d *decision) trackChange() {
 	}
 	m := d.first(func(m *member) bool { return m.triesChange() && m.operation().ConfigHash() == m.desired.hash })
 	if m != nil && status.UnverifiedChange == nil {
-		status.UnverifiedChange = &v1alpha1.UnverifiedChange{MachineName: m.Name, SourceHash: d.sourceHash, SentAt: stepStart(m.operation())}
+		status.UnverifiedChange = &v1alpha1.UnverifiedChange{
+			MachineName: m.Name, SourceHash: d.sourceHash, SentAt: stepStart(m.operation()),
+		}
 	}
 }
 

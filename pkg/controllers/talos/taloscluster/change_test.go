@@ -86,6 +86,18 @@ func TestBadChangeReachesOneMachine(t *testing.T) {
 }
 
 // Req: L-11
+func TestBadRepairReachesOneAPIServer(t *testing.T) {
+	scenario(t, 3, 0, func(t *testing.T, s *site) {
+		for n := 1; n <= 3; n++ {
+			s.setNodeReady(n, false)
+		}
+		s.patch(badFlag)
+		s.pass(30 * time.Minute)
+		assert.Equal(t, []int{1}, s.changes())
+	})
+}
+
+// Req: L-11
 func TestRepairsSupersedeAStuckChange(t *testing.T) {
 	t.Parallel()
 	for title, repair := range map[string]func(*site){
@@ -156,6 +168,19 @@ func TestOnlyAPIServerIsRepairedBeforeWorkers(t *testing.T) {
 		s.patch(goodFlag)
 		s.pass(time.Minute)
 		assert.Equal(t, []int{1}, s.changes())
+	})
+}
+
+// Req: L-11
+func TestOutageOutlastsASupersededChange(t *testing.T) {
+	scenario(t, 1, 0, func(t *testing.T, s *site) {
+		s.patch(goodFlag)
+		s.until("the change", func() bool { return len(s.changes()) == 1 })
+		s.request(1, v1alpha1.OperationReboot)
+		s.pass(podDelay / 2)
+		assert.False(t, s.startUnit("mixer", 1))
+		s.pass(2 * time.Minute)
+		assert.Nil(t, s.cluster().Status.Lock)
 	})
 }
 
@@ -386,6 +411,22 @@ func TestChangeWithoutAnAnswerIsRepeatedOnlyIfLost(t *testing.T) {
 			s.node(2).Before(machine.OpApply, nil)
 			s.untilUpToDate()
 			assert.Equal(t, taken, len(s.node(2).Calls(machine.OpApply)) == 1)
+		})
+	}
+}
+
+// Req: L-11
+func TestErrorOfAChangeEndsItsOutage(t *testing.T) {
+	t.Parallel()
+	for _, class := range []nodeerror.Class{nodeerror.Rejected, nodeerror.Denied, nodeerror.NodeError} {
+		runCase(t, fmt.Sprint(class), func(t *testing.T) {
+			s := newSite(t, 1, 0, newTalos)
+			s.node(1).Fail(machine.OpApply, class)
+			s.start()
+			s.patch(goodFlag)
+			s.pass(settleTime / 2)
+			assert.Equal(t, v1alpha1.StepFailed, s.operation(1).Step)
+			assert.Nil(t, s.cluster().Outage())
 		})
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
+	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
 // changeNeedsReboot changes the configuration of a machine, and waits until the change waits for a reboot.
@@ -85,6 +86,43 @@ func TestRebootRepairsTheOnlyControlPlane(t *testing.T) {
 			s.pass(time.Minute)
 			assert.Len(t, s.reboots(), i+1)
 		}
+	})
+}
+
+// A repair and a reset do not wait until the other control planes are healthy.
+//
+// Req: L-03, L-11
+func TestLastAPIServerWaitsForUnits(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []v1alpha1.OperationType{v1alpha1.OperationReboot, v1alpha1.OperationReset} {
+		runCase(t, string(kind), func(t *testing.T) {
+			s := newSite(t, 3, 0, newTalos)
+			s.addUnit("mixer", 2, "no other node")
+			s.setNodeReady(1, false)
+			for n := 2; n <= 3; n++ {
+				s.setTalos(n, func(status *machine.Status) { status.ControlPlaneImages = map[string]string{} })
+			}
+			s.start()
+			s.request(1, kind)
+			s.pass(time.Minute)
+			assert.Equal(t, []string{v1alpha1.ReasonHoldUnavailable}, reasonsOf(s.operation(1).Blockers))
+			assert.Empty(t, s.reboots())
+		})
+	}
+}
+
+// Req: L-11
+func TestRebootRepairsEtcdWithoutAQuorum(t *testing.T) {
+	scenario(t, 2, 0, func(t *testing.T, s *site) {
+		for n := 1; n <= 2; n++ {
+			s.node(n).Fail(machine.OpEtcdMembers, nodeerror.NodeError)
+			s.setTalos(n, func(status *machine.Status) { status.Ready = false })
+		}
+		s.request(1, v1alpha1.OperationReboot)
+		s.untilMessage(1, "waits for consent")
+		s.consent(1)
+		s.pass(time.Minute)
+		assert.Equal(t, []int{1}, s.reboots())
 	})
 }
 

@@ -536,4 +536,5 @@ export interface ReviewWarning {
 }
 export const WarningMarkedSettings = 'MarkedSettings'
 export const WarningOtherAddress = 'OtherAddress'
-export type Warning = typeof WarningMarkedSettings | typeof WarningOtherAddress
+export const WarningAlreadyInstalled = 'AlreadyInstalled'
+export type Warning = typeof WarningMarkedSettings | typeof WarningOtherAddress | typeof WarningAlreadyInstalled

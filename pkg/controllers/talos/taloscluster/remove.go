@@ -27,9 +27,15 @@ func (d *decision) remove(m *member) {
 	switch {
 	case op.Type == v1alpha1.OperationReplace && (m.answers() || m.nodeReady()):
 		d.fail(m, "the machine runs again. Switch it off and replace it again, or erase it: "+d.command("reset machine "+m.Name))
+	case m.isUp() && d.cluster.Outage() == nil && d.outageOf(m, op.Type) != nil:
+		// A long pause has ended the outage, so the last check of the Units is repeated.
+		d.step(m, v1alpha1.StepDraining, draining)
 	case m.isUp() && len(effects.FinalBlockers()) > 0:
 		// HOLD and STOP make a Unit active too, and no outage refuses them.
 		d.waitToErase(m, effects.FinalBlockers()...)
+	case !m.answers() && len(op.Blockers) > 0 && d.stepLasts(m, returnTime):
+		// The repair of etcd or of the Kubernetes API needs the lock.
+		d.fail(m, fmt.Sprintf("the removal has not ended after %s: %s", returnTime, op.Message))
 	case d.mayBeInEtcd(m):
 		d.leaveEtcd(m)
 	case op.Type == v1alpha1.OperationReset && !erased:

@@ -193,6 +193,27 @@ func TestMachineThatDiesInAnUpgradeIsReplaced(t *testing.T) {
 	})
 }
 
+// Req: L-02, L-10
+func TestEarlyReplacementStopsTheUpgrade(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 2, midTalos)
+		s.afterBoot[4] = func() { s.switchOff(4) }
+		s.start()
+		s.upgrade()
+		s.until("four reboots", func() bool { return len(s.reboots()) == 4 })
+		s.pass(time.Minute)
+		s.request(4, v1alpha1.OperationReplace)
+		s.untilRemoved(4)
+		s.pass(5 * time.Minute)
+		assert.Equal(t, v1alpha1.UpgradeFailed, s.progress().Phase)
+		assert.Equal(t, []int{1, 2, 3, 4}, s.reboots())
+
+		s.resume()
+		s.untilPhase(v1alpha1.UpgradeComplete)
+	})
+}
+
 // delayRemoval starts a removal of the first control plane, and keeps it in step Removing until the test calls resume.
 func (s *site) delayRemoval(kind v1alpha1.OperationType) (resume func()) {
 	s.node(2).Fail(machine.OpRemoveEtcdMember, nodeerror.NodeError)
@@ -234,6 +255,40 @@ func TestDelayedRemovalRepeatsItsChecks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Req: L-06, L-11
+func TestPausedResetRepeatsItsLastCheck(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 0, newTalos)
+		resume := s.delayRemoval(v1alpha1.OperationReset)
+		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = true })
+		s.pass(returnTime + time.Minute)
+		require.Nil(t, s.cluster().Outage())
+		resume()
+		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = false })
+		s.untilRemoved(1)
+	})
+}
+
+// Req: L-10, L-11
+func TestRemovalWithoutKubernetesFreesTheLock(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 3, 0, newTalos)
+		s.switchOff(1)
+		resume := s.delayRemoval(v1alpha1.OperationReplace)
+		s.setAPIDown(true)
+		resume()
+		s.pass(returnTime + time.Minute)
+		assert.Equal(t, v1alpha1.StepFailed, s.operation(1).Step)
+		assert.Nil(t, s.cluster().Status.Lock)
+
+		s.setAPIDown(false)
+		s.request(1, v1alpha1.OperationReplace)
+		s.untilRemoved(1)
+	})
 }
 
 // Req: L-06

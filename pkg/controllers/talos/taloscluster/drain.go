@@ -63,7 +63,17 @@ func (d *decision) isSuspended(m *member) bool {
 			return true
 		}
 	}
-	return len(op.Blockers) > 0 && (lasts || d.first(d.awaitsRepair) != nil)
+	if len(op.Blockers) > 0 {
+		return lasts || d.first(d.awaitsRepair) != nil
+	}
+	return d.stepAge(m) >= stuckTime && d.first(d.lacksOnlyLock) != nil
+}
+
+// lacksOnlyLock reports whether the repair of a machine would begin next if a drain freed the lock.
+func (d *decision) lacksOnlyLock(m *member) bool {
+	op := m.operation()
+	isNext := op.In(v1alpha1.StepWaiting) && d.awaitsRepair(m) && d.placeOf(m) < placeOfSuspendedRequest
+	return isNext && len(d.assess(m, op).Blockers) == 0
 }
 
 // awaitsRepair reports whether a machine is not healthy, and its correction, reboot or removal waits.

@@ -91,6 +91,8 @@ const (
 	placeOfRequest = iota
 	placeOfControlPlaneRepair
 	placeOfWorkerRepair
+	// A request that has freed the lock must not take it again before the repairs.
+	placeOfSuspendedRequest
 	placeOfWorkerChange
 	placeOfControlPlaneChange
 	placeOfControlPlaneUpgrade
@@ -121,6 +123,8 @@ func (s *observedState) placeOf(m *member) int {
 	}
 	changes := m.operation().Is(v1alpha1.OperationConfigure)
 	switch {
+	case m.operation().Requested() && m.operation().StepStartedAt != nil:
+		return placeOfSuspendedRequest
 	case m.operation().Requested():
 		return placeOfRequest
 	case changes && s.needsRepair(m):

@@ -1,6 +1,7 @@
 package taloscluster
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
@@ -282,4 +284,52 @@ func TestUnitThatStartsAfterDrainStopsDelayedReboot(t *testing.T) {
 			assert.Empty(t, s.reboots())
 		})
 	}
+}
+
+// Req: L-10, L-11
+func TestRepairsPassAResetThatCannotDrain(t *testing.T) {
+	t.Parallel()
+	for title, repair := range map[string]func(*site){
+		"a replacement": func(s *site) {
+			s.switchOff(3)
+			s.request(3, v1alpha1.OperationReplace)
+		},
+		"a reboot": func(s *site) {
+			s.setNodeReady(3, false)
+			s.request(3, v1alpha1.OperationReboot)
+		},
+		"a correction": func(s *site) {
+			s.setNodeReady(3, false)
+			s.node(3).Before(machine.OpApply, func(context.Context, machinetest.Call) error {
+				s.setNodeReady(3, true)
+				return nil
+			})
+			s.label(3, "a")
+		},
+	} {
+		runCase(t, title, func(t *testing.T) {
+			s := newSite(t, 1, 2, newTalos)
+			s.addPod("default", "protected", 2, nil)
+			s.start()
+			s.request(2, v1alpha1.OperationReset)
+			s.untilMessage(2, "default/protected")
+			repair(s)
+			s.pass(3 * time.Minute)
+			assert.Nil(t, s.machine(3).Status.Operation)
+			assert.Contains(t, s.operation(2).Message, "default/protected")
+		})
+	}
+}
+
+// Req: L-11
+func TestBlockedRepairDoesNotEndADrain(t *testing.T) {
+	scenario(t, 1, 2, func(t *testing.T, s *site) {
+		s.addPod("default", "protected", 2, nil)
+		s.request(2, v1alpha1.OperationReset)
+		s.untilMessage(2, "default/protected")
+		s.switchOff(3)
+		s.request(3, v1alpha1.OperationReboot)
+		s.pass(3 * time.Minute)
+		assert.Empty(t, s.events.With("the drain is undone"))
+	})
 }

@@ -37,7 +37,7 @@ func (s *observedState) clusterBlockers(m *member, op *v1alpha1.MachineOperation
 		found = append(found,
 			cmp.Or(s.failedChangeBlocker(m), s.healthBlocker(m, op.Type), s.unverifiedChangeBlocker(m), s.workerBlocker(m)))
 	default:
-		found = append(found, rebootBlocker(m, op), s.healthBlocker(m, op.Type), s.serverBlocker(m))
+		found = append(found, s.rebootBlocker(m, op), s.healthBlocker(m, op.Type), s.serverBlocker(m))
 	}
 	var blockers []v1alpha1.Blocker
 	for _, blocker := range found {
@@ -49,7 +49,7 @@ func (s *observedState) clusterBlockers(m *member, op *v1alpha1.MachineOperation
 }
 
 // rebootBlocker returns why a machine cannot take the request to reboot, or nil.
-func rebootBlocker(m *member, op *v1alpha1.MachineOperation) *v1alpha1.Blocker {
+func (s *observedState) rebootBlocker(m *member, op *v1alpha1.MachineOperation) *v1alpha1.Blocker {
 	switch {
 	case !m.answers():
 		return new(newBlocker(v1alpha1.ReasonNotAnswering, m.BlockerObject(), "waits until the machine answers"))
@@ -57,6 +57,10 @@ func rebootBlocker(m *member, op *v1alpha1.MachineOperation) *v1alpha1.Blocker {
 		return new(newBlocker(v1alpha1.ReasonMachineBusy, m.BlockerObject(), "waits until the machine runs: its stage is "+m.stage()))
 	case op.Change != nil:
 		return m.change.blocker
+	case m.foreignStagedHash() != "":
+		return new(newBlocker(v1alpha1.ReasonDriftNotAccepted, m.BlockerObject(),
+			"the machine would start a configuration that the server did not send. Add the difference to configPatches, or overwrite it: "+
+				s.command("accept-drift machine "+m.Name)))
 	}
 	return nil
 }

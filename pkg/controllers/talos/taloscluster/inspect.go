@@ -98,7 +98,11 @@ func (i *Inspector) CheckReboot(ctx context.Context, namespace, name string) (v1
 	if err != nil {
 		return v1alpha1.Assessment{}, err
 	}
-	return s.assessStart(m, &v1alpha1.MachineOperation{Type: v1alpha1.OperationReboot}, s.locked() && s.holder() != m), nil
+	op := &v1alpha1.MachineOperation{Type: v1alpha1.OperationReboot}
+	if pending := m.Status.PendingConfigHash; pending != "" {
+		op.Change = &v1alpha1.MachineChange{ConfigHash: pending}
+	}
+	return s.assessStart(m, op, s.locked() && s.holder() != m), nil
 }
 
 // CheckRemoval returns what a reset or a replacement of a machine would erase, and what blocks it.

@@ -149,7 +149,7 @@ func (d *decision) yieldsToChange(m *member, op *v1alpha1.MachineOperation) bool
 	case op.Is(v1alpha1.OperationReboot) && op.Step == v1alpha1.StepFailed:
 		return m.change.isLive()
 	case op.Is(v1alpha1.OperationReboot) && op.Step == v1alpha1.StepWaiting:
-		return m.change.isLive() && d.unhealthy(m) != ""
+		return m.change.isLive() && (d.unhealthy(m) != "" || m.foreignStagedHash() != "")
 	}
 	return false
 }

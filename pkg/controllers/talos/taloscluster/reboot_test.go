@@ -1,6 +1,7 @@
 package taloscluster
 
 import (
+	"bytes"
 	"context"
 	"testing"
 	"testing/synctest"
@@ -233,4 +234,39 @@ func TestServerNeverCordonsItsOwnNode(t *testing.T) {
 		assert.Equal(t, []int{2}, s.reboots())
 		s.expectInService(2)
 	})
+}
+
+// Req: L-09
+func TestForeignStagedConfigurationNeverStarts(t *testing.T) {
+	t.Parallel()
+	for title, c := range map[string]struct {
+		begin   func(*site)
+		reboots []int
+	}{
+		"a reboot":   {func(s *site) { s.request(2, v1alpha1.OperationReboot) }, nil},
+		"an upgrade": {(*site).upgrade, []int{2}},
+	} {
+		runCase(t, title, func(t *testing.T) {
+			s := newSite(t, 1, 1, midTalos)
+			s.setTalos(1, func(status *machine.Status) { status.TalosVersion = newTalos })
+			running, _ := s.node(2).Configuration()
+			session, err := s.net.Dial(t.Context(), address(2)+":50000", machine.Access{Bundle: s.bundle, Role: machine.RoleAdmin})
+			require.NoError(t, err)
+			staged := bytes.Replace(running, []byte("wipe: false"), []byte("wipe: true"), 1)
+			_, err = session.Apply(t.Context(), staged, machine.ModeStaged, false)
+			require.NoError(t, err)
+			s.start()
+			c.begin(s)
+			s.pass(time.Minute)
+			assert.Equal(t, []string{v1alpha1.ReasonDriftNotAccepted}, reasonsOf(s.operation(2).Blockers))
+			assert.Empty(t, s.reboots())
+
+			drift := s.machine(2).Status.Drift
+			s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) { spec.AcceptedDrift = drift })
+			s.pass(2 * time.Minute)
+			assert.Equal(t, c.reboots, s.reboots())
+			assert.Contains(t, s.condition(2, v1alpha1.ConditionDrifted), "False AsSent")
+			s.expectInService(2)
+		})
+	}
 }

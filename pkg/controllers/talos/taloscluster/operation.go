@@ -80,7 +80,8 @@ func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 		// The server withdraws the approval last. Before that, a user does it to stop the removal.
 		return !m.managed() && !d.hasLeft(m)
 	case !m.managed():
-		return true
+		// The machine goes down anyway, so the lock and the outage stay until it is back.
+		return op.Step != v1alpha1.StepRebooting
 	case stopsMachine(op):
 		return false
 	}

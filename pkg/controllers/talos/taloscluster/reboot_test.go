@@ -270,3 +270,22 @@ func TestForeignStagedConfigurationNeverStarts(t *testing.T) {
 		})
 	}
 }
+
+// Req: L-11
+func TestUnapprovedMachineKeepsLockDuringItsReboot(t *testing.T) {
+	scenario(t, 1, 2, func(t *testing.T, s *site) {
+		s.locked(func() { s.afterBoot[2] = func() { s.switchOff(2) } })
+		s.request(2, v1alpha1.OperationReboot)
+		s.until("the reboot", func() bool { return len(s.reboots()) == 1 })
+		s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) { spec.Approved = nil })
+		s.request(3, v1alpha1.OperationReboot)
+		s.pass(2 * time.Minute)
+		assert.Equal(t, []int{2}, s.reboots())
+		assert.Equal(t, nodeName(2), s.expectLock(2).NodeName)
+
+		s.switchOn(2)
+		s.pass(time.Minute)
+		assert.Equal(t, []int{2, 3}, s.reboots())
+		s.expectInService(2)
+	})
+}

@@ -6,12 +6,16 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 )
+
+// requestTime is the time in which a requested operation must begin.
+const requestTime = 7 * 24 * time.Hour
 
 // The steps of each operation. The last check of the Units ends the step before the mark *.
 //
@@ -84,6 +88,8 @@ func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 		return op.Step != v1alpha1.StepRebooting
 	case stopsMachine(op):
 		return false
+	case d.whyExpired(m, op) != "":
+		return true
 	}
 	switch op.Type {
 	case v1alpha1.OperationConfigure:
@@ -98,6 +104,22 @@ func (d *decision) isObsolete(m *member, op *v1alpha1.MachineOperation) bool {
 	default:
 		return false
 	}
+}
+
+// whyExpired returns why a request is too old to begin, or "". No user would expect the operation any longer.
+func (d *decision) whyExpired(m *member, op *v1alpha1.MachineOperation) string {
+	if !op.Requested() || op.Step != v1alpha1.StepWaiting {
+		return ""
+	}
+	ready := meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionReady)
+	silent := !m.answers() && ready != nil && d.observedFor(returnTime, ready.LastTransitionTime)
+	switch {
+	case d.now.Sub(op.CreatedAt.Time) >= requestTime:
+		return "it has waited for a week"
+	case silent && op.Type != v1alpha1.OperationReplace && d.observedFor(returnTime, op.CreatedAt):
+		return fmt.Sprintf("the machine has not answered for %s", returnTime)
+	}
+	return ""
 }
 
 func (d *decision) isObsoleteChange(m *member, op *v1alpha1.MachineOperation) bool {
@@ -159,8 +181,11 @@ func (d *decision) yieldsToChange(m *member, op *v1alpha1.MachineOperation) bool
 func (d *decision) cancel(m *member) {
 	op := m.operation()
 	m.Status.Operation = nil
-	switch {
+	switch expired := d.whyExpired(m, op); {
 	case op.Step == v1alpha1.StepFailed:
+	case expired != "":
+		m.report(corev1.EventTypeWarning, v1alpha1.ReasonOperationFailed,
+			fmt.Sprintf("%s: the request has expired, because %s. Request it again", op.Type, expired))
 	case op.Is(v1alpha1.OperationReplace) && m.answers():
 		m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationCompleted,
 			"The replacement was cancelled, because the machine answers again")

@@ -333,3 +333,39 @@ func TestBlockedRepairDoesNotEndADrain(t *testing.T) {
 		assert.Empty(t, s.events.With("the drain is undone"))
 	})
 }
+
+// Req: L-06, L-11
+func TestRequestForSilentMachineExpires(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []v1alpha1.OperationType{v1alpha1.OperationReboot, v1alpha1.OperationReset} {
+		runCase(t, string(kind), func(t *testing.T) {
+			s := newSite(t, 1, 1, newTalos)
+			s.switchOff(2)
+			s.start()
+			s.request(2, kind)
+			s.pass(returnTime - time.Minute)
+			require.Equal(t, v1alpha1.StepWaiting, s.operation(2).Step)
+			s.pass(2 * time.Minute)
+			s.switchOn(2)
+			s.pass(time.Minute)
+			assert.Empty(t, s.reboots())
+			assert.Len(t, s.events.With("the request has expired"), 1)
+			s.expectInService(2)
+		})
+	}
+}
+
+// Req: L-11
+func TestOldRequestDoesNotBeginAfterAPause(t *testing.T) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = true })
+		s.request(2, v1alpha1.OperationReboot)
+		s.editStatus(2, func(status *v1alpha1.TalosMachineStatus) {
+			status.Operation.CreatedAt = metav1.NewTime(time.Now().Add(-requestTime))
+		})
+		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = false })
+		s.pass(time.Minute)
+		assert.Empty(t, s.reboots())
+		assert.Len(t, s.events.With("the request has expired"), 1)
+	})
+}

@@ -28,6 +28,8 @@ const (
 	// includes the drain of Talos up to 1.12.
 	changeTime = 10 * time.Minute
 	returnTime = 20 * time.Minute
+	// retryTime is the age of its lock until which an operation repeats a request to reboot. Meanwhile its outage refuses START.
+	retryTime = 10 * time.Minute
 
 	preparing = "the machine checks the new configuration, and pulls its images"
 	checking  = "the server checks the Units for the last time"
@@ -88,10 +90,13 @@ func (d *decision) verifyReboot(m *member) {
 	op := m.operation()
 	sent := d.resultOf(callOfStep(callReboot, m).callKey)
 	sameBoot := m.bootID != "" && m.bootID == op.BootID
+	lost := sameBoot && !sent.running && d.stepLasts(m, reactionTime)
 	switch {
 	case sameBoot && isRefusal(sent.class):
 		d.fail(m, "the machine refuses to reboot: "+sent.failure)
-	case sameBoot && !sent.running && d.stepLasts(m, reactionTime):
+	case lost && d.observedFor(retryTime, d.cluster.Status.Lock.AcquiredAt):
+		d.fail(m, withDetail("the machine does not take the request to reboot", sent.failure))
+	case lost:
 		// The checks before the lost request are old, so all are repeated.
 		d.step(m, v1alpha1.StepDraining, "the machine did not get the request to reboot")
 	case sameBoot:

@@ -79,7 +79,7 @@ func (r *Reboot) request(machine *talos.TalosMachine, spec talos.RebootRequestSp
 	if err != nil {
 		return err
 	}
-	if !hasOperation(machine, talos.OperationReboot) || machine.Status.Operation.ConfigHash() != hash {
+	if !repeatsReboot(machine, spec.Hash, hash) {
 		if err := checkRebootable(machine); err != nil {
 			return err
 		}
@@ -92,6 +92,19 @@ func (r *Reboot) request(machine *talos.TalosMachine, spec talos.RebootRequestSp
 		return acceptQuorumLoss(machine, user)
 	}
 	return nil
+}
+
+// repeatsReboot reports whether a machine already has the reboot of a request. hash is the change that the request gives it now.
+func repeatsReboot(machine *talos.TalosMachine, requested, hash string) bool {
+	if !hasOperation(machine, talos.OperationReboot) {
+		return false
+	}
+	// The change no longer waits when the machine is back, but the operation lasts until the machine is healthy.
+	operation := machine.Status.Operation
+	if hash == "" && operation.In(talos.StepRebooting) {
+		return requested == "" || requested == cmp.Or(operation.ConfigHash(), machine.Status.ConfigHash)
+	}
+	return operation.ConfigHash() == hash
 }
 
 // changeOfReboot returns the hash of the configuration that a reboot gives a machine, or "" if it keeps its configuration.

@@ -77,3 +77,16 @@ func TestRebootChecksRequestBeforeWriting(t *testing.T) {
 		assert.True(t, tc.fits(err), "%s: %v", name, err)
 	}
 }
+
+// Req: L-11
+func TestRepeatedRequestAddsNoSecondReboot(t *testing.T) {
+	for _, hash := range []string{"", "h2"} {
+		operation := inStep(talos.OperationReboot, talos.StepRebooting)
+		operation.Change = &talos.MachineChange{ConfigHash: "h2"}
+		w := running(operation)
+		w.machine.Status.ConfigHash = "h2"
+		w.machine.Status.PendingConfigHash = ""
+		require.NoError(t, w.reboot(talos.RebootRequestSpec{Hash: hash}))
+		assert.Equal(t, operation, w.machine.Status.Operation, "hash %q", hash)
+	}
+}

@@ -108,7 +108,10 @@ func (s *observedState) markNode(ctx context.Context, m *member, mark nodeMark) 
 		labels[v1alpha1.MaintenanceLabel] = nil
 	}
 	metadata := map[string]any{"labels": labels}
-	spec := map[string]any{"unschedulable": mark == markCordoned || hasForeignCordon(m.node)}
+	spec := map[string]any{}
+	if mark == markCordoned || m.mark() == markCordoned {
+		spec["unschedulable"] = mark == markCordoned
+	}
 	taints := slices.DeleteFunc(slices.Clone(m.node.Spec.Taints), isMaintenanceTaint)
 	if mark == markTainted {
 		taints = append(taints, corev1.Taint{Key: v1alpha1.MaintenanceLabel, Effect: corev1.TaintEffectNoSchedule})

@@ -369,3 +369,27 @@ func TestOldRequestDoesNotBeginAfterAPause(t *testing.T) {
 		assert.Len(t, s.events.With("the request has expired"), 1)
 	})
 }
+
+// An administrator changes the cordon between the observation and the patch.
+//
+// Req: L-03
+func TestMarkKeepsTheCordonOfAnAdministrator(t *testing.T) {
+	t.Parallel()
+	for _, cordoned := range []bool{false, true} {
+		runCase(t, fmt.Sprint(cordoned), func(t *testing.T) {
+			s := newSite(t, 1, 1, newTalos)
+			s.editNode(2, func(node *corev1.Node) {
+				node.Labels = map[string]string{v1alpha1.MaintenanceLabel: string(markOnly)}
+				node.Spec.Unschedulable = !cordoned
+			})
+			s.kube.PrependReactor("patch", "nodes", func(clienttesting.Action) (bool, runtime.Object, error) {
+				s.editNode(2, func(node *corev1.Node) { node.Spec.Unschedulable = cordoned })
+				return false, nil, nil
+			})
+			s.start()
+			s.pass(time.Minute)
+			assert.NotContains(t, s.kubeNode(nodeName(2)).Labels, v1alpha1.MaintenanceLabel)
+			assert.Equal(t, cordoned, s.kubeNode(nodeName(2)).Spec.Unschedulable)
+		})
+	}
+}

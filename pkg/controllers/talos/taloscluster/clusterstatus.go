@@ -34,24 +34,29 @@ func (s *observedState) failureOfControlPlanes() string {
 	return "On control plane " + failed.Name + ", " + failed.failures()
 }
 
-// setClusterStatus counts the machines, and reports a new rotation of the bundle.
-func (d *decision) setClusterStatus() {
-	status := &d.cluster.Status
-	status.Machines = v1alpha1.MachineCounts{Total: int32(len(d.members))}
-	for _, m := range d.members {
+func (s *observedState) countMachines() v1alpha1.MachineCounts {
+	counts := v1alpha1.MachineCounts{Total: int32(len(s.members))}
+	for _, m := range s.members {
 		switch {
 		case v1alpha1.IsApproved(m.TalosMachine):
-			status.Machines.Approved++
+			counts.Approved++
 		case m.Spec.Rejected == nil:
-			status.Machines.Pending++
+			counts.Pending++
 		}
 		switch m.Status.Phase {
 		case v1alpha1.MachineRunning:
-			status.Machines.Running++
+			counts.Running++
 		case v1alpha1.MachineFailed:
-			status.Machines.Failed++
+			counts.Failed++
 		}
 	}
+	return counts
+}
+
+// setClusterStatus counts the machines, and reports a new rotation of the bundle.
+func (d *decision) setClusterStatus() {
+	status := &d.cluster.Status
+	status.Machines = d.countMachines()
 	if d.bundle == nil || d.bundleHash == status.BundleHash {
 		return
 	}

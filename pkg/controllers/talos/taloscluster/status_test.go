@@ -330,3 +330,14 @@ func TestEveryReasonIsDocumented(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedObservationDoesNotStopCounts(t *testing.T) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		s.kube.PrependReactor("list", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
+			return true, nil, errors.New("down")
+		})
+		s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) { spec.Approved = nil })
+		s.pass(2 * time.Second)
+		assert.Equal(t, v1alpha1.MachineCounts{Total: 2, Pending: 1, Approved: 1, Running: 2}, s.cluster().Status.Machines)
+	})
+}

@@ -534,3 +534,20 @@ func TestInvariantsHoldForRandomEvents(t *testing.T) {
 		})
 	}
 }
+
+func TestRunReturnsAfterCurrentUpdate(t *testing.T) {
+	scenario(t, 1, 0, func(t *testing.T, s *site) {
+		began, ended := make(chan struct{}), make(chan struct{}, 1)
+		s.node(1).Before(machine.OpApply, func(context.Context, machinetest.Call) error {
+			close(began)
+			time.Sleep(time.Second)
+			ended <- struct{}{}
+			return nil
+		})
+		s.label(1, "a")
+		<-began
+		s.stop()
+		assert.Len(t, ended, 1)
+		assert.Equal(t, v1alpha1.StepApplying, s.operation(1).Step)
+	})
+}

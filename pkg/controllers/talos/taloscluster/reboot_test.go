@@ -302,3 +302,17 @@ func TestRebootOfBusyMachineFails(t *testing.T) {
 		s.expectReleased(2)
 	})
 }
+
+func TestRebootThatCannotBeginReleasesTheNode(t *testing.T) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		s.addPod("default", "protected", 2, nil)
+		s.changeNeedsReboot(2, "a")
+		s.request(2, v1alpha1.OperationReboot)
+		s.untilMessage(2, "default/protected")
+		s.editStatus(2, func(status *v1alpha1.TalosMachineStatus) { status.Configuration.BundleHash = "other" })
+		s.pass(time.Minute)
+		s.expectInService(2)
+		assert.Empty(t, s.reboots())
+		assert.Len(t, s.events.With("The reboot was cancelled"), 1)
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os"
 	"regexp"
 	"strings"
@@ -340,4 +341,36 @@ func TestFailedObservationDoesNotStopCounts(t *testing.T) {
 		s.pass(2 * time.Second)
 		assert.Equal(t, v1alpha1.MachineCounts{Total: 2, Pending: 1, Approved: 1, Running: 2}, s.cluster().Status.Machines)
 	})
+}
+
+func TestEveryMachineErrorHasAReason(t *testing.T) {
+	data, err := bundleYAML()
+	require.NoError(t, err)
+	secrets, err := render.ParseBundle(data)
+	require.NoError(t, err)
+	for _, c := range []struct {
+		class   nodeerror.Class
+		reason  string
+		refusal bool
+	}{
+		{nodeerror.Unreachable, v1alpha1.ReasonUnreachable, false},
+		{nodeerror.NotTalos, v1alpha1.ReasonNotTalos, false},
+		{nodeerror.InMaintenance, v1alpha1.ReasonBackInMaintenance, false},
+		{nodeerror.Untrusted, v1alpha1.ReasonUntrusted, false},
+		{nodeerror.ClockWrong, v1alpha1.ReasonClockWrong, false},
+		{nodeerror.Denied, v1alpha1.ReasonDenied, true},
+		{nodeerror.IdentityAbsent, v1alpha1.ReasonIdentityAbsent, false},
+		{nodeerror.NotBootstrapped, v1alpha1.ReasonNodeError, false},
+		{nodeerror.AlreadyBootstrapped, v1alpha1.ReasonNodeError, false},
+		{nodeerror.Busy, v1alpha1.ReasonNodeError, false},
+		{nodeerror.Rejected, v1alpha1.ReasonNodeError, true},
+		{nodeerror.OutcomeUnknown, v1alpha1.ReasonUnreachable, false},
+		{nodeerror.NodeError, v1alpha1.ReasonNodeError, true},
+		{nodeerror.InvalidAccess, v1alpha1.ReasonBundleInvalid, false},
+		{"", v1alpha1.ReasonNodeError, false},
+	} {
+		found := explainContact(netip.MustParseAddr(address(1)), &nodeerror.Error{Class: c.class}, secrets)
+		assert.Equal(t, c.reason, found.Reason, "%q", c.class)
+		assert.Equal(t, c.refusal, isRefusal(c.class), "%q", c.class)
+	}
 }

@@ -28,6 +28,7 @@ func TestPatchFromSecretEndsDrift(t *testing.T) {
 		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) {
 			spec.ConfigPatches = []v1alpha1.ConfigPatch{{SecretRef: &v1alpha1.SecretKeyReference{Name: "patches", Key: "a"}}}
 		})
+		s.pass(time.Minute)
 		assert.Contains(t, s.condition(1, v1alpha1.ConditionDrifted), "True ChangedOnTheMachine")
 		assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "False RenderFailed")
 

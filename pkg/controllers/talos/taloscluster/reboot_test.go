@@ -1,6 +1,7 @@
 package taloscluster
 
 import (
+	"bytes"
 	"context"
 	"testing"
 	"testing/synctest"
@@ -232,5 +233,86 @@ func TestServerNeverCordonsItsOwnNode(t *testing.T) {
 		s.pass(time.Minute)
 		assert.Equal(t, []int{2}, s.reboots())
 		s.expectInService(2)
+	})
+}
+
+// Req: L-09
+func TestForeignStagedConfigurationNeverStarts(t *testing.T) {
+	t.Parallel()
+	for title, c := range map[string]struct {
+		begin   func(*site)
+		reboots []int
+	}{
+		"a reboot":   {func(s *site) { s.request(2, v1alpha1.OperationReboot) }, nil},
+		"an upgrade": {(*site).upgrade, []int{2}},
+	} {
+		runCase(t, title, func(t *testing.T) {
+			s := newSite(t, 1, 1, midTalos)
+			s.setTalos(1, func(status *machine.Status) { status.TalosVersion = newTalos })
+			running, _ := s.node(2).Configuration()
+			session, err := s.net.Dial(t.Context(), address(2)+":50000", machine.Access{Bundle: s.bundle, Role: machine.RoleAdmin})
+			require.NoError(t, err)
+			staged := bytes.Replace(running, []byte("wipe: false"), []byte("wipe: true"), 1)
+			_, err = session.Apply(t.Context(), staged, machine.ModeStaged, false)
+			require.NoError(t, err)
+			s.start()
+			c.begin(s)
+			s.pass(time.Minute)
+			assert.Equal(t, []string{v1alpha1.ReasonDriftNotAccepted}, reasonsOf(s.operation(2).Blockers))
+			assert.Empty(t, s.reboots())
+
+			drift := s.machine(2).Status.Drift
+			s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) { spec.AcceptedDrift = drift })
+			s.pass(2 * time.Minute)
+			assert.Equal(t, c.reboots, s.reboots())
+			assert.Contains(t, s.condition(2, v1alpha1.ConditionDrifted), "False AsSent")
+			s.expectInService(2)
+		})
+	}
+}
+
+// Req: L-11
+func TestUnapprovedMachineKeepsLockDuringItsReboot(t *testing.T) {
+	scenario(t, 1, 2, func(t *testing.T, s *site) {
+		s.locked(func() { s.afterBoot[2] = func() { s.switchOff(2) } })
+		s.request(2, v1alpha1.OperationReboot)
+		s.until("the reboot", func() bool { return len(s.reboots()) == 1 })
+		s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) { spec.Approved = nil })
+		s.request(3, v1alpha1.OperationReboot)
+		s.pass(2 * time.Minute)
+		assert.Equal(t, []int{2}, s.reboots())
+		assert.Equal(t, nodeName(2), s.expectLock(2).NodeName)
+
+		s.switchOn(2)
+		s.pass(time.Minute)
+		assert.Equal(t, []int{2, 3}, s.reboots())
+		s.expectInService(2)
+	})
+}
+
+// Req: L-11
+func TestRebootOfBusyMachineFails(t *testing.T) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		s.node(2).Fail(machine.OpReboot, nodeerror.Busy)
+		s.request(2, v1alpha1.OperationReboot)
+		s.pass(retryTime + 2*reactionTime)
+		assert.Greater(t, len(s.node(2).Calls(machine.OpReboot)), 1)
+		assert.Len(t, s.events.With("does not take the request to reboot"), 1)
+		assert.Nil(t, s.cluster().Status.Lock)
+		s.expectReleased(2)
+	})
+}
+
+func TestRebootThatCannotBeginReleasesTheNode(t *testing.T) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		s.addPod("default", "protected", 2, nil)
+		s.changeNeedsReboot(2, "a")
+		s.request(2, v1alpha1.OperationReboot)
+		s.untilMessage(2, "default/protected")
+		s.editStatus(2, func(status *v1alpha1.TalosMachineStatus) { status.Configuration.BundleHash = "other" })
+		s.pass(time.Minute)
+		s.expectInService(2)
+		assert.Empty(t, s.reboots())
+		assert.Len(t, s.events.With("The reboot was cancelled"), 1)
 	})
 }

@@ -1,6 +1,7 @@
 package taloscluster
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -17,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
@@ -280,6 +282,114 @@ func TestUnitThatStartsAfterDrainStopsDelayedReboot(t *testing.T) {
 			resume()
 			s.pass(5 * time.Minute)
 			assert.Empty(t, s.reboots())
+		})
+	}
+}
+
+// Req: L-10, L-11
+func TestRepairsPassAResetThatCannotDrain(t *testing.T) {
+	t.Parallel()
+	for title, repair := range map[string]func(*site){
+		"a replacement": func(s *site) {
+			s.switchOff(3)
+			s.request(3, v1alpha1.OperationReplace)
+		},
+		"a reboot": func(s *site) {
+			s.setNodeReady(3, false)
+			s.request(3, v1alpha1.OperationReboot)
+		},
+		"a correction": func(s *site) {
+			s.setNodeReady(3, false)
+			s.node(3).Before(machine.OpApply, func(context.Context, machinetest.Call) error {
+				s.setNodeReady(3, true)
+				return nil
+			})
+			s.label(3, "a")
+		},
+	} {
+		runCase(t, title, func(t *testing.T) {
+			s := newSite(t, 1, 2, newTalos)
+			s.addPod("default", "protected", 2, nil)
+			s.start()
+			s.request(2, v1alpha1.OperationReset)
+			s.untilMessage(2, "default/protected")
+			repair(s)
+			s.pass(3 * time.Minute)
+			assert.Nil(t, s.machine(3).Status.Operation)
+			assert.Contains(t, s.operation(2).Message, "default/protected")
+		})
+	}
+}
+
+// Req: L-11
+func TestBlockedRepairDoesNotEndADrain(t *testing.T) {
+	scenario(t, 1, 2, func(t *testing.T, s *site) {
+		s.addPod("default", "protected", 2, nil)
+		s.request(2, v1alpha1.OperationReset)
+		s.untilMessage(2, "default/protected")
+		s.switchOff(3)
+		s.request(3, v1alpha1.OperationReboot)
+		s.pass(3 * time.Minute)
+		assert.Empty(t, s.events.With("the drain is undone"))
+	})
+}
+
+// Req: L-06, L-11
+func TestRequestForSilentMachineExpires(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []v1alpha1.OperationType{v1alpha1.OperationReboot, v1alpha1.OperationReset} {
+		runCase(t, string(kind), func(t *testing.T) {
+			s := newSite(t, 1, 1, newTalos)
+			s.switchOff(2)
+			s.start()
+			s.request(2, kind)
+			s.pass(returnTime - time.Minute)
+			require.Equal(t, v1alpha1.StepWaiting, s.operation(2).Step)
+			s.pass(2 * time.Minute)
+			s.switchOn(2)
+			s.pass(time.Minute)
+			assert.Empty(t, s.reboots())
+			assert.Len(t, s.events.With("the request has expired"), 1)
+			s.expectInService(2)
+		})
+	}
+}
+
+// Req: L-11
+func TestOldRequestDoesNotBeginAfterAPause(t *testing.T) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = true })
+		s.request(2, v1alpha1.OperationReboot)
+		s.editStatus(2, func(status *v1alpha1.TalosMachineStatus) {
+			status.Operation.CreatedAt = metav1.NewTime(time.Now().Add(-requestTime))
+		})
+		s.editCluster(func(spec *v1alpha1.TalosClusterSpec) { spec.Paused = false })
+		s.pass(time.Minute)
+		assert.Empty(t, s.reboots())
+		assert.Len(t, s.events.With("the request has expired"), 1)
+	})
+}
+
+// An administrator changes the cordon between the observation and the patch.
+//
+// Req: L-03
+func TestMarkKeepsTheCordonOfAnAdministrator(t *testing.T) {
+	t.Parallel()
+	for _, cordoned := range []bool{false, true} {
+		runCase(t, fmt.Sprint(cordoned), func(t *testing.T) {
+			s := newSite(t, 1, 1, newTalos)
+			s.editNode(2, func(node *corev1.Node) {
+				node.Labels = map[string]string{v1alpha1.MaintenanceLabel: string(markOnly)}
+				node.Spec.Unschedulable = !cordoned
+			})
+			s.kube.PrependReactor("patch", "nodes", func(clienttesting.Action) (bool, runtime.Object, error) {
+				s.editNode(2, func(node *corev1.Node) { node.Spec.Unschedulable = cordoned })
+				return false, nil, nil
+			})
+			s.start()
+			s.pass(time.Minute)
+			assert.NotContains(t, s.kubeNode(nodeName(2)).Labels, v1alpha1.MaintenanceLabel)
+			assert.Equal(t, cordoned, s.kubeNode(nodeName(2)).Spec.Unschedulable)
 		})
 	}
 }

@@ -1,6 +1,6 @@
 // Package quirks checks what Talos does after it has taken a configuration. The same checks run against the simulator and against real
 // Talos, so that a difference fails a test. See the package machines for the flags. The checks erase the first machine and use no other.
-// Simulated, it has the address 127.0.127.1.
+// Simulated, it has the address 127.0.129.1.
 package quirks
 
 import (
@@ -22,7 +22,7 @@ var settings = machines.AddFlags(flag.CommandLine)
 // Req: L-12
 func TestQuirks(t *testing.T) {
 	all, stop, err := settings.Start(machines.Simulation{
-		First: netip.MustParseAddr("127.0.127.1"), Count: 1,
+		First: netip.MustParseAddr("127.0.129.1"), Count: 1,
 		Options: talosnode.Options{PodDelay: 500 * time.Millisecond, PodStart: 50 * time.Millisecond},
 	})
 	require.NoError(t, err)

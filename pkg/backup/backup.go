@@ -37,6 +37,10 @@ func ClusterFolder(namespace, name, bundleHash string) string {
 	return fmt.Sprintf("%s%s.%s-%.*s", clusterPrefix, namespace, name, bundleDigits, bundleHash)
 }
 
+// RequestedFolder returns the folder for the backups that users request, beside the folder of the scheduled ones. It is never the folder of
+// another cluster, because that one ends with a hash.
+func RequestedFolder(folder string) string { return folder + "-requested" }
+
 // IsOfStore reports whether a name is that of a backup of fieldplane's store.
 func IsOfStore(name string) bool { return strings.HasPrefix(name, storePrefix) }
 

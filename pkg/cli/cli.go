@@ -106,7 +106,9 @@ func newCommand(env connection.Environment) *cobra.Command {
 	addGroup(cmd, "Unit", unitCommands...)
 	addGroup(cmd, "Device", devices.Commands(env)...)
 	addGroup(cmd, "Machine", machines.Commands(env)...)
-	addGroup(cmd, "Other", backups.NewCommand(env), uninstall.NewCommand(env))
+	backup := backups.NewCommand(env)
+	backup.AddCommand(machines.NewBackupCreateCommand(env))
+	addGroup(cmd, "Other", backup, uninstall.NewCommand(env))
 	cmd.SetHelpCommandGroupID("Other")
 	return cmd
 }

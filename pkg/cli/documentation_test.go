@@ -107,6 +107,10 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 					s.Steps = nil
 					s.AnswerUpgrades(v1alpha1.UpgradePlanStatus{}).ThenCluster(t, plugintest.Upgraded)
 				}
+				if slices.Contains(args, "backup") {
+					s.Steps = nil
+					s.ThenCluster(t, plugintest.BackedUp)
+				}
 				if removes(args) {
 					s.Steps = nil
 					s.Input = "mixer-1\ny\n"

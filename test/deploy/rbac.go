@@ -42,6 +42,7 @@ func neverAggregated() []right {
 		{group: talosGroup, resource: "talosmachines/replace", verbs: all},
 		{group: talosGroup, resource: "talosclusters/upgradeplan", verbs: all},
 		{group: talosGroup, resource: "talosclusters/discover", verbs: all},
+		{group: talosGroup, resource: "talosclusters/backup", verbs: all},
 		{group: talosGroup, resource: "talosclusters/kubeconfig", verbs: all},
 		{group: talosGroup, resource: "talosclusters/talosconfig", verbs: all},
 		{group: physicalGroup, resource: "devicescans", verbs: []string{"scan"}},

@@ -69,6 +69,7 @@ func TestRightsOfMachineRoles(t *testing.T) {
 			"talosclusters":          reads,
 			"talosmachines":          reads,
 			"talosclusters/discover": "create",
+			"talosclusters/backup":   "create",
 			"talosmachines/reboot":   "create",
 			"talosmachines/consent":  "create",
 			"talosmachines/config":   "get",

@@ -196,7 +196,7 @@ func TestAggregatedRolesGrantNoDangerousRights(t *testing.T) {
 	t.Parallel()
 	dangerous := []string{
 		"approval", "endpoint", "config", "command", "discover", "kubeconfig", "talosconfig", "reboot", "consent", "reset", "replace",
-		"upgradeplan",
+		"upgradeplan", "backup",
 	}
 	for _, name := range []string{"view", "edit", "admin"} {
 		role, err := env.Host().RbacV1().ClusterRoles().Get(t.Context(), name, metav1.GetOptions{})

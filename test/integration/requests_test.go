@@ -64,6 +64,7 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		{"create", "talosmachines/replace"},
 		{"create", "talosclusters/upgradeplan"},
 		{"create", "talosclusters/discover"},
+		{"create", "talosclusters/backup"},
 		{"create", "talosclusters/kubeconfig"},
 		{"create", "talosclusters/talosconfig"},
 		{"escalate", "talosclusters/kubeconfig"},
@@ -87,7 +88,7 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 			"get talosmachines/config, create talosclusters/upgradeplan",
 		"fieldplane-machine-remover": "list talosmachines, create talosmachines/reset, create talosmachines/replace",
 		"fieldplane-talos-operator": "list talosmachines, get talosmachines/config, create talosmachines/reboot, " +
-			"create talosmachines/consent, create talosclusters/discover",
+			"create talosmachines/consent, create talosclusters/discover, create talosclusters/backup",
 		"fieldplane-kubeconfig":      "create talosclusters/kubeconfig",
 		"fieldplane-talosconfig":     "create talosclusters/talosconfig",
 		"fieldplane-access-escalate": "escalate talosclusters/kubeconfig, escalate talosclusters/talosconfig",

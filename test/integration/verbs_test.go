@@ -473,6 +473,7 @@ func TestDiscoveryListsVerbsAndSubresources(t *testing.T) {
 			}
 		case "TalosCluster":
 			want[k.resource+"/discover"] = "[create]"
+			want[k.resource+"/backup"] = "[create]"
 			want[k.resource+"/upgradeplan"] = "[create]"
 			want[k.resource+"/kubeconfig"] = "[create]"
 			want[k.resource+"/talosconfig"] = "[create]"

@@ -34,7 +34,7 @@ func addKnownTypes(scheme *runtime.Scheme) error {
 	scheme.AddKnownTypes(SchemeGroupVersion,
 		&TalosCluster{}, &TalosClusterList{},
 		&TalosMachine{}, &TalosMachineList{},
-		&AccessRequest{}, &ConsentRequest{}, &DiscoveryRequest{}, &RebootRequest{}, &RemovalRequest{}, &UpgradePlan{},
+		&AccessRequest{}, &BackupRequest{}, &ConsentRequest{}, &DiscoveryRequest{}, &RebootRequest{}, &RemovalRequest{}, &UpgradePlan{},
 	)
 	metav1.AddToGroupVersion(scheme, SchemeGroupVersion)
 	return nil

@@ -42,4 +42,34 @@ type BackupStatus struct {
 	// +optional
 	// +k8s:optional
 	Checksum string `json:"checksum,omitempty" protobuf:"bytes,5,opt,name=checksum"`
+	// When the last failed attempt began. A successful attempt removes it.
+	// +optional
+	// +k8s:optional
+	FailedAt *metav1.Time `json:"failedAt,omitempty" protobuf:"bytes,6,opt,name=failedAt"`
+	// When a user last requested a backup. The request is open while succeededAt is earlier.
+	// +optional
+	// +k8s:optional
+	RequestedAt *metav1.Time `json:"requestedAt,omitempty" protobuf:"bytes,7,opt,name=requestedAt"`
+}
+
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+
+// BackupRequest requests a backup of a TalosCluster's etcd now. POST it to
+// talosclusters/backup. It is not stored; the cluster's status.backup.requestedAt
+// records it.
+type BackupRequest struct {
+	metav1.TypeMeta `json:",inline"`
+	// Object metadata. If you set a name, it must be the name of the cluster.
+	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
+
+	// Result of the request.
+	Status BackupRequestStatus `json:"status,omitempty" protobuf:"bytes,2,opt,name=status"`
+}
+
+// BackupRequestStatus is the result of a request for a backup.
+type BackupRequestStatus struct {
+	// When the backup was requested. It begins at this time or later.
+	// +optional
+	// +k8s:optional
+	RequestedAt *metav1.Time `json:"requestedAt,omitempty" protobuf:"bytes,1,opt,name=requestedAt"`
 }

@@ -6,6 +6,7 @@ import (
 
 // +genclient
 // +genclient:method=RequestDiscovery,verb=create,subresource=discover,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.DiscoveryRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.DiscoveryRequest
+// +genclient:method=RequestBackup,verb=create,subresource=backup,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.BackupRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.BackupRequest
 // +genclient:method=RequestKubeconfig,verb=create,subresource=kubeconfig,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.AccessRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.AccessRequest
 // +genclient:method=RequestTalosconfig,verb=create,subresource=talosconfig,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.AccessRequest,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.AccessRequest
 // +genclient:method=PlanUpgrade,verb=create,subresource=upgradeplan,input=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.UpgradePlan,result=github.com/fieldplane/fieldplane/apis/talos/v1alpha1.UpgradePlan

@@ -1,6 +1,6 @@
 # Roles for users. The first two are part of the cluster's own roles view, edit and admin. Rights that start machines, move equipment or
 # reach undeclared devices or other clusters (approve, override, command, start, endpoint, discover, reboot, consent, reset, replace,
-# upgradeplan, config, scan, kubeconfig, talosconfig, escalate) are not: bind them by name to the users who are responsible.
+# upgradeplan, backup, config, scan, kubeconfig, talosconfig, escalate) are not: bind them by name to the users who are responsible.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -93,7 +93,7 @@ rules:
   resources: [talosclusters, talosmachines]
   verbs: [get, list, watch]
 - apiGroups: [talos.fieldplane.dev]
-  resources: [talosclusters/discover, talosmachines/reboot, talosmachines/consent]
+  resources: [talosclusters/discover, talosclusters/backup, talosmachines/reboot, talosmachines/consent]
   verbs: [create]
 - apiGroups: [talos.fieldplane.dev]
   resources: [talosmachines/config]

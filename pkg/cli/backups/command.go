@@ -18,7 +18,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-const long = `List and fetch the backups of clusters and of fieldplane's store. The commands need neither a cluster nor a server.
+const long = `Create, list and fetch backups. list and fetch also read the backups of fieldplane's store, and need neither a cluster nor
+a server.
 
 For backups in S3, --settings names a directory with a file for each key of the Secret: target, accessKeyID, secretAccessKey, and if
 necessary region and ca.crt. For backups on a volume, --volume names the directory with its files, or with a copy of them.`
@@ -59,7 +60,7 @@ func (s *source) use(cmd *cobra.Command, call func(context.Context, backup.Targe
 func NewCommand(env connection.Environment) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "backup",
-		Short:   "List and fetch backups, without a cluster",
+		Short:   "Create, list and fetch backups",
 		Long:    long,
 		Example: listExample + "\n\n" + fetchExample,
 		Args:    connection.NoArgs,

@@ -98,7 +98,7 @@ func kinds(t *testing.T, scheme *runtime.Scheme) []kind {
 			case *object.Subresource:
 				_, name, _ := strings.Cut(path, "/")
 				k.subresources[name] = storage
-			case *iomodule.Channels, *unit.Command, *unit.Tags, *taloscluster.Discover, *taloscluster.Access,
+			case *iomodule.Channels, *unit.Command, *unit.Tags, *taloscluster.Discover, *taloscluster.Backup, *taloscluster.Access,
 				*taloscluster.UpgradePlan, *talosmachine.Reboot, *talosmachine.Config, *talosmachine.Consent, *talosmachine.Removal:
 				// These do not write objects by PUT, PATCH or apply.
 			default:

@@ -127,6 +127,7 @@ func TestBackUpAndRestoreAsDocumented(t *testing.T) {
 	ofCluster := cluster.Status.Backup.Name
 	assert.Positive(t, first.Calls("EtcdSnapshot"), "the control plane with the cut snapshot was not asked")
 	require.NoError(t, first.Heal())
+	assert.Regexp(t, `(?m)^cluster-site-a\.plant-\w+-requested/\w+\.db\.age$`, online.run(block(t, "backup.md", "backup create")))
 
 	online.run(block(t, "backup.md", "create secret generic fieldplane-backup "))
 	env.Installation.Kill()

@@ -188,6 +188,14 @@ func PlantCluster(edits ...func(*v1alpha1.TalosCluster)) *v1alpha1.TalosCluster 
 	return cluster
 }
 
+// BackupName is the name of the backup that BackedUp shows.
+const BackupName = "cluster-site-a.plant-3f2a9c1d-requested/20261129T120000Z.db.age"
+
+// BackedUp gives a cluster the backup that was requested now.
+func BackedUp(c *v1alpha1.TalosCluster) {
+	c.Status.Backup = &v1alpha1.BackupStatus{Name: BackupName, SucceededAt: Ago(0)}
+}
+
 // ThenMachine changes the first machine at the next pause.
 func (s *Session) ThenMachine(t *testing.T, edit func(*v1alpha1.TalosMachine)) *Session {
 	s.Steps = append(s.Steps, func() { s.editMachine(t, edit) })

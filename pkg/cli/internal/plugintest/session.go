@@ -115,6 +115,9 @@ func NewSession(root func(connection.Environment) *cobra.Command, objects ...run
 			Status: talos.DiscoveryRequestStatus{RequestedAt: ptr.To(metav1.NewTime(Now()))},
 		}, nil
 	})
+	s.Client.PrependReactor("create", "talosclusters", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		return action.GetSubresource() == "backup", &talos.BackupRequest{Status: talos.BackupRequestStatus{RequestedAt: Ago(0)}}, nil
+	})
 	s.Client.PrependReactor("create", "talosclusters", answerAccess)
 	s.Client.PrependReactor("create", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		return action.GetSubresource() == "reboot", &talos.RebootRequest{}, nil

@@ -157,6 +157,15 @@ func (f *fixture) setBootstrapped(status metav1.ConditionStatus) {
 	synctest.Wait()
 }
 
+// request does what talosclusters/backup does, and waits until the backup is due.
+func (f *fixture) request() {
+	cluster := f.cluster()
+	cluster.Status.Backup.RequestedAt = new(metav1.NewTime(time.Now().Truncate(time.Second).Add(time.Second)))
+	_, err := f.api.Fake.TalosV1alpha1().TalosClusters(namespace).UpdateStatus(f.t.Context(), cluster, metav1.UpdateOptions{})
+	require.NoError(f.t, err)
+	f.pass(2 * time.Second)
+}
+
 func (f *fixture) editSecret(change func(*corev1.Secret)) {
 	secret, err := f.host.CoreV1().Secrets("server").Get(f.t.Context(), "backup", metav1.GetOptions{})
 	require.NoError(f.t, err)
@@ -357,5 +366,42 @@ func TestCorrectedClockHidesNoFailure(t *testing.T) {
 		f.start().pass(2 * time.Hour)
 		due, _ := Due(f.cluster(), time.Now())
 		assert.WithinDuration(t, corrected, due, time.Second)
+	})
+}
+
+// Req: L-07
+func TestRequestsReplaceNoScheduledBackup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t).start()
+		for range 6 {
+			f.pass(5 * time.Minute)
+			f.request()
+			status := f.cluster().Status.Backup
+			require.True(t, status.SucceededAt.Equal(status.RequestedAt), "%+v", status)
+			assert.Regexp(t, `^cluster-site-a\.plant-[0-9a-f]{8}-requested/`, status.Name)
+			assert.Equal(t, backuptest.Complete("etcd 1"), f.volume.Fetch(t, status.Name))
+		}
+		f.pass(time.Hour)
+		// The folder of the requested backups comes first.
+		assert.Equal(t, []string{"0020", "0025", "0030", "0000", "0017", "0117"}, f.times())
+	})
+}
+
+// Req: L-07
+func TestRequestIsRepeatedUntilItSucceeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t).start()
+		f.editSecret(func(s *corev1.Secret) { s.Labels[bundle.ClusterLabel] = "site-b.plant" })
+		f.request()
+		status := f.cluster().Status.Backup
+		assert.True(t, status.FailedAt.Equal(status.RequestedAt), "%+v", status)
+		assert.Contains(t, f.condition(), "False BackupSecretInvalid")
+
+		f.stop()
+		f.editSecret(func(s *corev1.Secret) { s.Labels[bundle.ClusterLabel] = "site-a.plant" })
+		f.pass(5 * time.Minute)
+		f.start().pass(5 * time.Minute)
+		assert.Equal(t, []string{"0005", "0000"}, f.times())
+		assert.Nil(t, f.cluster().Status.Backup.FailedAt)
 	})
 }

@@ -24,6 +24,8 @@ const Name = "etcdbackup"
 const (
 	// workers is the number of backups that run at the same time.
 	workers = 4
+	// keepRequested is the number of requested backups that stay.
+	keepRequested = 3
 
 	fieldManager = "fieldplane-etcdbackup"
 )
@@ -68,7 +70,7 @@ func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
 	if after == nil || (after.Spec.Backup == nil && hadNone && condition(after) == nil) {
 		return
 	}
-	if !watch.SameSpec(before, after) || hasEtcd(before) != hasEtcd(after) {
+	if !watch.SameSpec(before, after) || hasEtcd(before) != hasEtcd(after) || !requestedAt(before).Equal(requestedAt(after)) {
 		c.loop.Queue.Add(work.Key(after))
 	}
 }

@@ -39,11 +39,17 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	if !expected {
 		return work.Again{}, c.awaitBootstrap(ctx, cluster)
 	}
+	// A scheduled backup that is due also answers a request.
+	request := requestedAt(cluster)
+	onRequest := request.After(Last(cluster)) && due.After(now) && request.Before(due)
+	if onRequest {
+		due = request
+	}
 	job := backuploop.Job{
 		Due:     due,
 		Subject: machines.Reference("TalosCluster", cluster),
 		Begin:   func(ctx context.Context) error { return c.begin(ctx, cluster, now) },
-		Open:    func(ctx context.Context) (backuploop.Source, error) { return c.open(ctx, cluster) },
+		Open:    func(ctx context.Context) (backuploop.Source, error) { return c.open(ctx, cluster, onRequest) },
 		Record:  func(ctx context.Context, result backuploop.Result) error { return c.record(ctx, cluster, result) },
 	}
 	if last := condition(cluster); last != nil {
@@ -52,7 +58,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return c.loop.Step(ctx, key, now, job)
 }
 
-func (c *Controller) open(ctx context.Context, cluster *v1alpha1.TalosCluster) (backuploop.Source, error) {
+func (c *Controller) open(ctx context.Context, cluster *v1alpha1.TalosCluster, onRequest bool) (backuploop.Source, error) {
 	source := backuploop.Source{SecretName: cluster.Spec.Backup.SecretRef.Name, Keep: int(cluster.Spec.Backup.Keep)}
 	data, problem, err := c.Bundles.Secret(ctx, cluster, source.SecretName)
 	switch {
@@ -74,6 +80,11 @@ func (c *Controller) open(ctx context.Context, cluster *v1alpha1.TalosCluster) (
 	}
 	source.SecretData = data
 	source.Folder = backup.ClusterFolder(cluster.Namespace, cluster.Name, hash)
+	if onRequest {
+		// Otherwise a series of requests would delete all scheduled backups.
+		source.Folder = backup.RequestedFolder(source.Folder)
+		source.Keep = keepRequested
+	}
 	source.Members = c.members(cluster, loaded)
 	if len(source.Members) == 0 {
 		return source, errNoControlPlane

@@ -41,6 +41,14 @@ func Last(cluster *v1alpha1.TalosCluster) time.Time {
 	return time.Time{}
 }
 
+// requestedAt returns the time of the last request by a user, or zero.
+func requestedAt(cluster *v1alpha1.TalosCluster) time.Time {
+	if status := cluster.Status.Backup; status != nil && status.RequestedAt != nil {
+		return status.RequestedAt.Time
+	}
+	return time.Time{}
+}
+
 func condition(cluster *v1alpha1.TalosCluster) *metav1.Condition {
 	return meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionBackedUp)
 }
@@ -69,13 +77,17 @@ func (c *Controller) begin(ctx context.Context, cluster *v1alpha1.TalosCluster, 
 
 func (c *Controller) record(ctx context.Context, cluster *v1alpha1.TalosCluster, result backuploop.Result) error {
 	return c.update(ctx, cluster, func(latest *v1alpha1.TalosCluster) {
+		latest.Status.Backup = cmp.Or(latest.Status.Backup, &v1alpha1.BackupStatus{})
+		backups := latest.Status.Backup
 		status := metav1.ConditionFalse
+		backups.FailedAt = backups.AttemptedAt
 		if saved := result.Saved; saved != nil {
 			status = metav1.ConditionTrue
-			at := new(metav1.NewTime(saved.Time))
-			latest.Status.Backup = &v1alpha1.BackupStatus{
-				AttemptedAt: at, SucceededAt: at, Name: saved.Name, SizeBytes: saved.Size, Checksum: saved.Checksum,
-			}
+			backups.FailedAt = nil
+			backups.SucceededAt = new(metav1.NewTime(saved.Time))
+			backups.Name = saved.Name
+			backups.SizeBytes = saved.Size
+			backups.Checksum = saved.Checksum
 		}
 		c.setCondition(latest, cluster.Generation, status, result.Reason, result.Message)
 	})

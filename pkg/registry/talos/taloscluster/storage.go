@@ -23,6 +23,7 @@ func Install(group object.Group, issuer Issuer, planner Planner) error {
 	}
 	status := group.Served["talosclusters/status"].(*object.Subresource)
 	group.Served["talosclusters/discover"] = &Discover{status: status, clock: group.Clock}
+	group.Served["talosclusters/backup"] = &Backup{status: status, clock: group.Clock}
 	group.Served["talosclusters/upgradeplan"] = &UpgradePlan{clusters: status, planner: planner}
 	for _, subresource := range []string{talos.SubresourceKubeconfig, talos.SubresourceTalosconfig} {
 		group.Served["talosclusters/"+subresource] = &Access{subresource: subresource, issuer: issuer}

@@ -1,0 +1,136 @@
+package machines
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+const backupLong = `Back up the etcd of a TalosCluster now, and print the name of the backup.
+
+The server sends it to the target of spec.backup, and keeps the last 3 requested backups in a folder of their own. They never
+replace scheduled ones.`
+
+const backupExample = `  # Back up a cluster before an upgrade
+  kubectl fieldplane backup create plant`
+
+// backupTimeout is longer than one attempt of the server.
+const backupTimeout = 35 * time.Minute
+
+// backupCommand is one run of the command.
+type backupCommand struct {
+	connection.Environment
+	connection.Target
+
+	cluster string
+	timeout time.Duration
+}
+
+// NewBackupCreateCommand returns the command create, which belongs below the command backup.
+func NewBackupCreateCommand(env connection.Environment) *cobra.Command {
+	command := backupCommand{Environment: env}
+	cmd := &cobra.Command{
+		Use:                   "create CLUSTER",
+		Short:                 "Back up the etcd of a cluster now",
+		Long:                  backupLong,
+		Example:               backupExample,
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     completeClusters(env),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var err error
+			if command.cluster, err = parseCluster("backup create", args); err != nil {
+				return err
+			}
+			if command.timeout <= 0 {
+				return terminal.NewError(fmt.Sprintf("--timeout %s is not a valid time", command.timeout), "Use a time such as 10m.")
+			}
+			if command.Target, err = env.Connect(); err != nil {
+				return err
+			}
+			return command.run(cmd.Context())
+		},
+	}
+	cmd.Flags().DurationVar(&command.timeout, "timeout", backupTimeout, "Longest time to wait for the backup")
+	return cmd
+}
+
+func (b backupCommand) run(ctx context.Context) error {
+	clusters := b.Client.TalosV1alpha1().TalosClusters(b.Namespace)
+	answer, err := clusters.RequestBackup(ctx, b.cluster, &v1alpha1.BackupRequest{}, metav1.CreateOptions{})
+	if err != nil {
+		return request{
+			operation: "request the backup", namespace: b.Namespace, cluster: b.cluster, writes: true,
+			permission: operatorRight("create", "talosclusters", "backup"),
+		}.explain(err)
+	}
+	cluster, err := b.follow(ctx, answer.Status.RequestedAt)
+	if err != nil {
+		return err
+	}
+	saved := cluster.Status.Backup
+	fmt.Fprintln(b.Out, terminal.Clean(saved.Name))
+	fmt.Fprintf(b.ErrOut, "The backup has %d bytes and the SHA-256 %s\n", saved.SizeBytes, terminal.Clean(saved.Checksum))
+	if result := backupCondition(cluster); result.Reason == v1alpha1.ReasonRetentionFailed {
+		fmt.Fprintf(b.ErrOut, "Warning: the server cannot delete old backups. %s\n", b.seeCondition())
+	}
+	return nil
+}
+
+// follow returns the cluster when it has a backup that began after the request.
+func (b backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1alpha1.TalosCluster, error) {
+	shown := &terminal.Progress{Out: b.ErrOut, Draws: b.Draws(), Clock: b.Clock}
+	defer shown.End()
+	answers := func(at *metav1.Time) bool { return at != nil && !at.Before(requested) }
+	for deadline := b.Clock.Now().Add(b.timeout); b.Clock.Now().Before(deadline); {
+		if err := b.Pause(ctx, connection.PollInterval); err != nil {
+			return nil, err
+		}
+		cluster, err := b.getCluster(ctx)
+		switch {
+		case err != nil && connection.OutcomeUnknown(err):
+			// The request is stored, so it survives a restart of the server.
+			shown.Show(0, 0, "no answer from the server; trying again")
+		case err != nil:
+			return nil, request{operation: "read the cluster", namespace: b.Namespace, cluster: b.cluster}.explain(err)
+		case cluster.Status.Backup == nil:
+			return nil, terminal.NewError(fmt.Sprintf("spec.backup of TalosCluster %s/%s was removed", b.Namespace, b.cluster),
+				"Set it again, and run the command again.")
+		case answers(cluster.Status.Backup.SucceededAt):
+			return cluster, nil
+		case answers(cluster.Status.Backup.FailedAt):
+			return nil, terminal.NewError("the backup failed: "+terminal.Clean(backupCondition(cluster).Message),
+				"The server tries again until it succeeds. "+b.seeCondition())
+		case answers(cluster.Status.Backup.AttemptedAt):
+			shown.Show(0, 0, "the server takes the backup")
+		default:
+			shown.Show(0, 0, "waiting for the backup to begin")
+		}
+	}
+	return nil, terminal.NewError(fmt.Sprintf("the backup has not ended within %s", b.timeout), "The server goes on. "+b.seeCondition())
+}
+
+func (b backupCommand) getCluster(ctx context.Context) (*v1alpha1.TalosCluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	defer cancel()
+	return b.Client.TalosV1alpha1().TalosClusters(b.Namespace).Get(ctx, b.cluster, metav1.GetOptions{})
+}
+
+func (b backupCommand) seeCondition() string {
+	return fmt.Sprintf("See the condition BackedUp: kubectl -n %s describe taloscluster %s", b.Namespace, b.cluster)
+}
+
+// backupCondition returns the condition BackedUp, or an empty one.
+func backupCondition(cluster *v1alpha1.TalosCluster) metav1.Condition {
+	if found := meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionBackedUp); found != nil {
+		return *found
+	}
+	return metav1.Condition{}
+}

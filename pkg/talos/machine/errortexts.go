@@ -20,6 +20,8 @@ var (
 	pullNoise = regexp.MustCompile(`\d+ error\(s\) occurred:|failed to [a-z ]+("[^"]*")?: | ?"[^"]*"| ?\w+://\S+`)
 	// serviceExit matches the end of a service's event: the exit code, and the quoted end of the log.
 	serviceExit = regexp.MustCompile(`\b((?:exit code|exit status|signal:) \w+)(?: \(last log (".*")\))?`)
+	// unknownFlag matches the refusal of a flag by etcd and by the programs of Kubernetes. Its group has the name without a value.
+	unknownFlag = regexp.MustCompile(`(?m)(?:unknown flag: -|flag provided but not defined: )-([a-zA-Z0-9_.-]{1,64})$`)
 	// diffStart matches the beginning of a diff of configurations.
 	diffStart = regexp.MustCompile(`(?i)\bdiff:|(?m)^(--- |\+\+\+ |@@ )`)
 )
@@ -51,6 +53,15 @@ func exitOf(event string) string {
 		return match[1]
 	}
 	return match[1] + ", last log: " + strings.TrimSpace(log[strings.LastIndex(log, "\n")+1:])
+}
+
+// unknownFlagIn returns the flag that a program refuses in its log, or "".
+func unknownFlagIn(log string) string {
+	match := unknownFlag.FindStringSubmatch(log)
+	if match == nil {
+		return ""
+	}
+	return "--" + match[1]
 }
 
 // installerProblem is why a node could not pull or start an installer image.

@@ -41,7 +41,7 @@ type Programs struct {
 type Failure struct {
 	// Program is the name of the service or the container, for example etcd or kube-apiserver.
 	Program string
-	// Cause has the exit code, and for a service the last line of its log. It has no secrets.
+	// Cause has the exit code, a flag that the program does not know, and for a service the last line of its log. It has no secrets.
 	Cause string
 }
 
@@ -117,6 +117,10 @@ func (s *session) failedServices(ctx context.Context) ([]Failure, error) {
 		if err != nil || cause == "" {
 			cause = "read its log with talosctl"
 		}
+		// The last lines of etcd are only its usage.
+		if failures[i].Program == "etcd" {
+			cause = s.withUnknownFlag(ctx, cause, serviceLog("etcd"))
+		}
 		failures[i].Cause = cause
 	}
 	return failures, nil
@@ -148,6 +152,7 @@ func (s *session) failedPods(ctx context.Context) ([]Failure, error) {
 		return nil, err
 	}
 	causes := map[string]string{}
+	logs := map[string]*machineapi.LogsRequest{}
 	for pod := range pods.All() {
 		var status corev1.PodStatus
 		if runtime.DefaultUnstructuredConverter.FromUnstructured(pod.TypedSpec().PodStatus, &status) != nil {
@@ -156,13 +161,14 @@ func (s *session) failedPods(ctx context.Context) ([]Failure, error) {
 		for _, container := range status.ContainerStatuses {
 			if strings.HasPrefix(pod.Metadata().ID(), "kube-system/"+container.Name+"-") {
 				causes[container.Name] = causeOfContainer(container)
+				logs[container.Name] = containerLog(pod.Metadata().ID(), container)
 			}
 		}
 	}
 	var failures []Failure
 	for _, name := range controlPlanePrograms() {
 		if causes[name] != "" {
-			failures = append(failures, Failure{Program: name, Cause: causes[name]})
+			failures = append(failures, Failure{Program: name, Cause: s.withUnknownFlag(ctx, causes[name], logs[name])})
 		}
 	}
 	return failures, nil

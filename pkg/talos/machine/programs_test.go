@@ -32,3 +32,15 @@ func TestFailedServiceHasExitCodeAndLastLogLine(t *testing.T) {
 		assert.Equal(t, c.cause, causeOfService(service), title)
 	}
 }
+
+// Req: L-11, T-15
+func TestLogGivesOnlyTheNameOfAFlag(t *testing.T) {
+	for log, flag := range map[string]string{
+		"flag provided but not defined: -election-timout\nUsage:\n  etcd [flags]\n": "--election-timout",
+		"2026-03-01T12:00:00Z stderr F Error: unknown flag: --audit-log-maxag\n":    "--audit-log-maxag",
+		`Error: invalid argument "hunter2" for "--oidc-client-id" flag`:             "",
+		"Error: unknown flag: --password hunter2\n":                                 "",
+	} {
+		assert.Equal(t, flag, unknownFlagIn(log), log)
+	}
+}

@@ -135,7 +135,7 @@ func TestStatusExplainsInstallationAndCrashOfEtcd(t *testing.T) {
 
 	f.waitForStatusText(t, "control", "installs Talos")
 	f.heal(t, "control")
-	f.waitForStatusText(t, "control", "etcd", "exit code 2")
+	f.waitForStatusText(t, "control", "etcd", "exit code 2", "unknown flag --election-timout")
 	assert.NotContains(t, strings.Join(conditions(), "\n"), "lstat")
 }
 

@@ -120,7 +120,7 @@ func TestMistypedFlagStopsOneAPIServer(t *testing.T) {
 		affected()
 		status, err := json.Marshal(m.Status)
 		require.NoError(t, err)
-		namesCause := strings.Contains(string(status), "kube-apiserver") && strings.Contains(string(status), "exit code 1")
+		namesCause := strings.Contains(string(status), "kube-apiserver has failed: unknown flag --audit-log-maxag, exit code 1")
 		return namesCause && !meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionUpToDate)
 	})
 	testkit.Consistently(t, 30*time.Second, time.Second, func() string {

@@ -651,7 +651,7 @@ type MachineConfiguration struct {
 	// +optional
 	// +k8s:optional
 	RefusedAt *metav1.Time `json:"refusedAt,omitempty" protobuf:"bytes,7,opt,name=refusedAt"`
-	// SHA-256 of the secrets bundle that the configuration contains.
+	// SHA-256 of the last secrets bundle whose secrets the machine had.
 	// +optional
 	// +k8s:optional
 	BundleHash string `json:"bundleHash,omitempty" protobuf:"bytes,5,opt,name=bundleHash"`

@@ -4,19 +4,27 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
+	talosclient "github.com/siderolabs/talos/pkg/machinery/client"
+	"github.com/siderolabs/talos/pkg/machinery/config/configloader"
+	"github.com/siderolabs/talos/pkg/machinery/config/generate/secrets"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v4"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/installation"
+	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
 // bundleLimit is the time until the server reads the Secret again. It does not watch Secrets.
@@ -80,8 +88,8 @@ func TestBundleProblemIsReportedAndPluginCreatesBundle(t *testing.T) {
 	}
 }
 
-// Req: T-16, T-18a
-func TestRotatedBundleIsReportedAndNotUsed(t *testing.T) {
+// Req: T-16, T-18a, L-04
+func TestBundleIsUsedOnlyIfMachinesHaveIt(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, "control", "worker", "waiting")
 	checkUntouched := f.expectUntouched(t, "waiting")
@@ -117,5 +125,53 @@ func TestRotatedBundleIsReportedAndNotUsed(t *testing.T) {
 	f.waitForChange(t, "worker", "line: mixing")
 	f.waitForRunning(t, "control")
 	assert.Equal(t, 1, f.bootstrapCalls())
+
+	f.expectRotation(t, other)
 	checkUntouched()
+}
+
+// expectRotation gives the machines "control" and "worker" the CAs of another bundle, and follows docs/howto/rotate-cas.md.
+func (f fleet) expectRotation(t *testing.T, other []byte) {
+	next, err := render.ParseBundle(other)
+	require.NoError(t, err)
+	control := f.node("control")
+	worker := f.node("worker")
+	f.editCluster(t, `{"paused":true}`)
+	f.waitForCondition(t, changeLimit, "control", "Paused", "True Paused")
+	require.NoError(t, talosnode.RotateCAs(next.Certs.OS, next.Certs.K8s, control, worker))
+	received := len(control.Configurations()) + len(worker.Configurations())
+
+	config, err := configloader.NewFromBytes(control.Configuration())
+	require.NoError(t, err)
+	rotated := secrets.NewBundleFromConfig(secrets.NewClock(), config)
+	data, err := yaml.Marshal(rotated)
+	require.NoError(t, err)
+	file := filepath.Join(t.TempDir(), "new-secrets.yaml")
+	require.NoError(t, os.WriteFile(file, data, 0o600))
+	manifest := env.MustKubectl(t, "", "create", "secret", "generic", f.secretName(), "--from-file=bundle="+file, "--dry-run=client", "-oyaml")
+	env.MustKubectl(t, manifest, "-n", installation.Namespace,
+		"apply", "--server-side", "--field-manager=rotate-ca", "--force-conflicts", "-f", "-")
+	f.editCluster(t, `{"paused":false}`)
+
+	hash, err := bundle.HashOf(rotated)
+	require.NoError(t, err)
+	for _, name := range []string{"control", "worker"} {
+		f.waitForRunning(t, name)
+		m := f.waitForCondition(t, changeLimit, name, "Drifted", "False AsSent")
+		assert.Equal(t, hash, m.Status.Configuration.BundleHash, name)
+	}
+	f.waitForBundle(t, "True BundleFound")
+	assert.Equal(t, received, len(control.Configurations())+len(worker.Configurations()), "the server has sent a configuration")
+
+	user := "user-of-" + f.namespace
+	bindEverywhere(t, user, "fieldplane-talosconfig")
+	bindEverywhere(t, user, "fieldplane-kubeconfig")
+	client, err := talosclient.New(t.Context(), talosclient.WithConfigFromFile(f.credentials(t, user, "talosconfig")))
+	require.NoError(t, err)
+	defer client.Close()
+	_, err = client.Version(t.Context())
+	assert.NoError(t, err)
+	kubeconfig, err := clientcmd.BuildConfigFromFlags("", f.credentials(t, user, "kubeconfig"))
+	require.NoError(t, err)
+	assert.Equal(t, next.Certs.K8s.Crt, kubeconfig.CAData)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/interop/talosctl"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
@@ -164,11 +165,23 @@ func manageCluster(s terminal, version, controlIP, workerIP string) {
 	assert.NotEqual(t, before, worker.Configuration())
 	s.fail("version"+asReader, "certificate")
 	s.run("version -n "+controlIP+","+workerIP, controlIP, workerIP)
+	s.expectBundleOf(control, worker)
 
 	s.run("reset --wait=false --reboot --system-labels-to-wipe STATE,EPHEMERAL" + onWorker)
 	waitFor(t, worker, talosnode.StageMaintenance)
 	s.run("get disks --insecure"+onWorker, "sda")
 	assert.NotContains(t, s.run("get members -n "+controlIP), workerIP)
+}
+
+// expectBundleOf reads the bundle from a control plane, as docs/howto/rotate-cas.md does. The machines must have its secrets.
+func (s terminal) expectBundleOf(machines ...*talosnode.Node) {
+	config := s.run("get machineconfig v1alpha1 -o jsonpath={.spec}")
+	require.NoError(s.t, os.WriteFile(filepath.Join(s.folder, "rotated.yaml"), []byte(config), 0o600))
+	bundle, err := render.ParseBundle([]byte(s.run("gen secrets --from-controlplane-config rotated.yaml --output-file -")))
+	require.NoError(s.t, err)
+	for _, machine := range machines {
+		assert.True(s.t, render.IsFromBundle(machine.Configuration(), bundle), machine.Name())
+	}
 }
 
 // writeReaderConfig writes a talosconfig with the role os:reader.

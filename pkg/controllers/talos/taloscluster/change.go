@@ -57,11 +57,6 @@ func changeChecks() []changeCheck {
 
 func isRendered(_ *observedState, m *member) string { return m.desired.problem }
 
-func hasCurrentBundle(s *observedState, m *member) string {
-	return unless(m.Status.Configuration.BundleHash == s.bundleHash,
-		"the machine was configured with another bundle than that in Secret %s. Restore the former bundle", s.cluster.Spec.SecretsRef.Name)
-}
-
 func isAnswering(_ *observedState, m *member) string {
 	return unless(m.answers(), "the change waits until the machine answers")
 }
@@ -116,9 +111,7 @@ func (d *decision) recordConfiguration(m *member) {
 	if m.running.hash != "" && (m.running.hash == m.desired.hash || m.running.hash == m.operation().ConfigHash()) {
 		status.ConfigHash = m.running.hash
 	}
-	if m.running.hash != "" && m.running.hash == m.desired.hash {
-		status.Configuration.BundleHash = cmp.Or(status.Configuration.BundleHash, d.bundleHash)
-	}
+	d.recordBundle(m)
 	// The sources of a configuration are known only if they give it now.
 	switch {
 	case m.desired.hash != "" && status.ConfigHash == m.desired.hash:

@@ -158,10 +158,8 @@ func TestBlockedChangeIsNotSent(t *testing.T) {
 	const kubelet = "r.example/kubelet:v1.35.2"
 	inline := func(text string) func(*site) { return func(s *site) { s.patch(text) } }
 	for reason, prepare := range map[string]func(*site){
-		v1alpha1.ReasonRenderFailed: inline("machine: {unknown: 1}"),
-		v1alpha1.ReasonBundleRotated: func(s *site) {
-			s.editStatus(1, func(status *v1alpha1.TalosMachineStatus) { status.Configuration.BundleHash = "other" })
-		},
+		v1alpha1.ReasonRenderFailed:     inline("machine: {unknown: 1}"),
+		v1alpha1.ReasonBundleRotated:    func(s *site) { s.rotateCAs() },
 		v1alpha1.ReasonNotAnswering:     func(s *site) { s.switchOff(1) },
 		v1alpha1.ReasonDriftNotAccepted: func(s *site) { s.changeByHand(1, "wipe: false", "wipe: true") },
 		v1alpha1.ReasonAnswersElsewhere: func(s *site) {

@@ -73,20 +73,6 @@ func (d *decision) applyTo(latest *v1alpha1.TalosCluster) {
 	d.writeCondition(&status.Conditions, latest.Generation, d.readyCondition(status.Conditions))
 }
 
-// rotation describes the machines that were configured with another bundle, or returns "".
-func (s *observedState) rotation() string {
-	configured := s.where(func(m *member) bool { return v1alpha1.IsConfigured(m.TalosMachine) })
-	former := 0
-	for _, m := range configured {
-		if hash := m.Status.Configuration.BundleHash; hash != "" && hash != s.bundleHash {
-			former++
-		}
-	}
-	return unless(former == 0,
-		"the bundle in Secret %s changed. %d of %d machines have a former one and get no updates. "+
-			"Restore the bundle, or configure them again", s.cluster.Spec.SecretsRef.Name, former, len(configured))
-}
-
 func (s *observedState) bundleCondition() metav1.Condition {
 	condition := func(status metav1.ConditionStatus, reason, message string) metav1.Condition {
 		return metav1.Condition{Type: v1alpha1.ConditionBundleReady, Status: status, Reason: reason, Message: message}

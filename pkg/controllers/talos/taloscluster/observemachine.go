@@ -65,6 +65,8 @@ type configurations struct {
 	summary                  render.Summary
 	// hasKeys is true if the machine has the keys of a control plane of the cluster.
 	hasKeys bool
+	// fromBundle is true if all its secrets are those of the cluster's bundle.
+	fromBundle bool
 	// staged is the normalized form of next, or nil if that is the running configuration.
 	staged []byte
 }
@@ -194,6 +196,7 @@ func readConfigurations(
 	read.hash = render.HashOf(read.config)
 	read.summary = render.Summarize(read.config)
 	read.hasKeys = render.HasKeys(read.config, bundle)
+	read.fromBundle = render.IsFromBundle(read.config, bundle)
 	return read, nil
 }
 

@@ -186,6 +186,7 @@ func TestBundleReadyFollowsTheSecret(t *testing.T) {
 		expect("Unknown BundleUnreadable")
 		s.locked(func() { failures = 0 })
 
+		s.switchOff(1)
 		s.editStatus(1, func(status *v1alpha1.TalosMachineStatus) { status.Configuration.BundleHash = "other" })
 		s.editClusterStatus(func(status *v1alpha1.TalosClusterStatus) { status.BundleHash = "other" })
 		expect("True BundleRotated")
@@ -194,7 +195,7 @@ func TestBundleReadyFollowsTheSecret(t *testing.T) {
 		expect("False BundleNotFound")
 		assert.Equal(t, hash, s.cluster().Status.BundleHash)
 		assert.Contains(t, s.condition(1, v1alpha1.ConditionReady), "Unknown BundleNotFound")
-		assert.Len(t, s.events.With("have a former one"), 1)
+		assert.Len(t, s.events.With("have other secrets"), 1)
 	})
 }
 

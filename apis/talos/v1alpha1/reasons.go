@@ -98,6 +98,7 @@ const (
 	ReasonInstallationFailed = "InstallationFailed"
 	ReasonAnotherMachine     = "AnotherMachine"
 	ReasonUntrusted          = "Untrusted"
+	ReasonWaitingForTime     = "WaitingForTime"
 	ReasonClockWrong         = "ClockWrong"
 	ReasonDenied             = "Denied"
 )

@@ -82,6 +82,9 @@ func open(ctx context.Context, address string, creds *credentials, tcp net.Conn)
 	}
 	if err := channel.Accepted(ctx); err != nil {
 		channel.Close()
+		if apid.RefusesValidity(err) {
+			return nil, dialError(ctx, address, nodeerror.ClockWrong, errClocksDiffer)
+		}
 		return nil, dialError(ctx, address, acceptedClass(err), err)
 	}
 	return newSession(address, channel), nil
@@ -91,7 +94,11 @@ var (
 	errNoLeaf = errors.New("the TLS server has no certificate")
 	// errNotRequested: for about 100 ms after its configuration, a node has the cluster's certificate but requests none.
 	errNotRequested = errors.New("the node is starting its API and does not request a client certificate yet")
+	// errClocksDiffer: a control plane signs the certificate of a worker, so that is valid although the worker's clock is wrong.
+	errClocksDiffer = errors.New("the clocks of node and server differ by more than " + clockSkew.String() + clockAdvice)
 )
+
+const clockAdvice = ": check the node's time servers and this server's clock"
 
 // maintenanceError means that the peer has a certificate of maintenance mode.
 type maintenanceError struct{ fingerprint string }
@@ -104,11 +111,9 @@ type clockError struct{ notBefore, notAfter, now time.Time }
 func (e clockError) Error() string {
 	const day = "2006-01-02"
 	if e.now.Before(e.notBefore) {
-		return "the node's certificate is valid from " + e.notBefore.UTC().Format(day) +
-			": check the node's time servers and this server's clock"
+		return "the node's certificate is valid from " + e.notBefore.UTC().Format(day) + clockAdvice
 	}
-	return "the node's certificate was valid until " + e.notAfter.UTC().Format(day) +
-		": check the node's time servers and this server's clock"
+	return "the node's certificate was valid until " + e.notAfter.UTC().Format(day) + clockAdvice
 }
 
 // untrustedError wraps any error of the certificate's verification.

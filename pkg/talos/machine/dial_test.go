@@ -77,7 +77,10 @@ func TestDialClassifiesPeers(t *testing.T) {
 			nodeerror.Denied},
 		{"node with a clock far behind", []func(*tls.Config){func(config *tls.Config) {
 			config.Time = func() time.Time { return time.Now().Add(-time.Hour) }
-		}}, nodeerror.Denied},
+		}}, nodeerror.ClockWrong},
+		{"node with a clock far ahead", []func(*tls.Config){func(config *tls.Config) {
+			config.Time = func() time.Time { return time.Now().Add(time.Hour) }
+		}}, nodeerror.ClockWrong},
 		{"node with a clock slightly behind", []func(*tls.Config){func(config *tls.Config) {
 			config.Time = func() time.Time { return time.Now().Add(-4 * time.Minute) }
 		}}, ""},

@@ -127,6 +127,8 @@ type Status struct {
 	Ready bool
 	// Unmet are the conditions that are not met, each as "name: reason".
 	Unmet []string
+	// WaitsForTime is true if no time server has answered since the boot. etcd and the kubelet wait for that.
+	WaitsForTime bool
 	// TalosVersion is the Talos version, for example v1.13.9, or "" if unknown.
 	TalosVersion string
 	// Hostname is the host name without its domain, or "" if the node has none yet.

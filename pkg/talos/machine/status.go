@@ -30,6 +30,7 @@ func (s *session) Status(ctx context.Context) (Status, error) {
 		status.Ready = spec.Status.Ready
 		for _, unmet := range spec.Status.UnmetConditions[:min(maxUnmet, len(spec.Status.UnmetConditions))] {
 			status.Unmet = append(status.Unmet, remark.Clean(unmet.Name+": "+unmet.Reason))
+			status.WaitsForTime = status.WaitsForTime || unmet.Name == "time"
 		}
 	} else if !apid.NotProvided(err) {
 		return Status{}, s.readError(ctx, OpStatus, err)

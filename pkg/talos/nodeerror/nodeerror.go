@@ -23,7 +23,7 @@ const (
 	NotInMaintenance Class = "NotInMaintenance"
 	// Untrusted: the peer has no valid server certificate under the cluster's OS CA.
 	Untrusted Class = "Untrusted"
-	// ClockWrong: the peer's certificate under the cluster's OS CA is not valid now. The clock of the node or of the server is wrong.
+	// ClockWrong: the node belongs to the cluster, but one side finds the other's certificate not valid now. One of the clocks is wrong.
 	ClockWrong Class = "ClockWrong"
 	// Denied: the node belongs to the cluster, but does not accept the client certificate, or not for this operation.
 	Denied Class = "Denied"

@@ -19,7 +19,7 @@ func TestConfigurationIsFromBundlesThatRenderIt(t *testing.T) {
 	bundle := newBundle(t)
 	own, err := yaml.Marshal(bundle)
 	require.NoError(t, err)
-	other, err := GenerateBundle("v1.13")
+	other, err := GenerateBundle("v1.6")
 	require.NoError(t, err)
 	otherLines := strings.Split(string(other), "\n")
 

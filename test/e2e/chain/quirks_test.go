@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -167,6 +168,25 @@ func TestRunningControlPlaneShowsWhatIsInEffect(t *testing.T) {
 	})
 
 	t.Run("a reboot needs no change", func(t *testing.T) { f.reboot(t, "control") })
+
+	t.Run("a wrong clock and a missing time server are named", func(t *testing.T) {
+		const year = 365 * 24 * time.Hour
+		f.fault(t, "control", talosnode.FaultNoTime)
+		require.NoError(t, node.PowerCycle())
+		for _, step := range []struct {
+			offset time.Duration
+			ready  string
+		}{
+			{time.Until(time.Unix(0, 0)), "Unknown ClockWrong"}, {0, "False WaitingForTime"}, {10 * year, "Unknown ClockWrong"},
+		} {
+			require.NoError(t, node.SetClock(step.offset))
+			f.wake(t)
+			f.waitForCondition(t, changeLimit, "control", "Ready", step.ready)
+		}
+		f.heal(t, "control")
+		f.wake(t)
+		f.waitForRunning(t, "control")
+	})
 
 	t.Run("a crash of etcd shows its last log line", func(t *testing.T) {
 		f.fault(t, "control", talosnode.FaultBrokenEtcd)

@@ -236,10 +236,11 @@ func (s *site) expectInService(talos, kubernetes string) {
 	}
 }
 
-// expectNewProcesses checks that no container of a machine has survived its first reboot.
+// expectNewProcesses checks that no container of a machine has survived its last reboot.
 func (s *site) expectNewProcesses(name string) {
 	s.Helper()
-	reboot := s.nodes[name].Shutdowns()[0].At.Truncate(time.Second)
+	shutdowns := s.nodes[name].Shutdowns()
+	reboot := shutdowns[len(shutdowns)-1].At.Truncate(time.Second)
 	s.retry(func() error {
 		pods, err := env.Host().CoreV1().Pods("").List(s.Context(), metav1.ListOptions{FieldSelector: "spec.nodeName=" + s.nodeName(name)})
 		if err != nil {

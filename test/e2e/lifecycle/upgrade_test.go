@@ -98,6 +98,8 @@ func TestUnitsRunThroughBothUpgrades(t *testing.T) {
 	assert.Zero(t, s.nodes[host].EtcdOutages())
 	assert.Len(t, s.nodes[host].EtcdMembers(), 3)
 	page.expectAllUsed()
+
+	s.expectNoStartAfterPowerCut()
 }
 
 func isUpgraded(m *v1alpha1.TalosMachine) bool {

@@ -199,7 +199,8 @@ func identityProved(machine *v1alpha1.TalosMachine) bool {
 		return false
 	}
 	switch ready.Reason {
-	case v1alpha1.ReasonReady, v1alpha1.ReasonNotReady, v1alpha1.ReasonNotRunning, v1alpha1.ReasonAwaitingBootstrap:
+	case v1alpha1.ReasonReady, v1alpha1.ReasonNotReady, v1alpha1.ReasonNotRunning, v1alpha1.ReasonAwaitingBootstrap,
+		v1alpha1.ReasonWaitingForTime:
 		return true
 	}
 	return false

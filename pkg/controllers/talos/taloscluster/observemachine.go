@@ -112,6 +112,9 @@ func (o Options) observeAt(ctx context.Context, s *observedState, m *member, add
 	session, err := o.connect(ctx, s, m, address, machine.RoleAdmin)
 	if err != nil {
 		seen.contactProblem = explainContact(address, err, s.bundle)
+		if seen.contactProblem.Reason == v1alpha1.ReasonUnreachable && !m.controlPlane() {
+			seen.contactProblem.Message += ". After a boot, a worker answers only if its clock is right and a control plane runs"
+		}
 		if failure, ok := errors.AsType[*nodeerror.Error](err); ok && failure.Class == nodeerror.InMaintenance {
 			seen.maintenanceMode = true
 			seen.fingerprint = failure.Fingerprint

@@ -57,6 +57,9 @@ func (d *decision) setReported(m *member) {
 	switch {
 	case m.reportsReady():
 		d.setCondition(m, kind, yes, v1alpha1.ReasonReady, "the machine is ready")
+	case m.reported.WaitsForTime:
+		d.setCondition(m, kind, no, v1alpha1.ReasonWaitingForTime,
+			"no time server has answered, so etcd and the kubelet wait. Check spec.network.timeServers, DNS and UDP port 123")
 	case m.reported.Stage == machine.StageRunning || (awaitsEtcd && m.failures() != ""):
 		d.setCondition(m, kind, no, v1alpha1.ReasonNotReady,
 			"the machine runs, but is not ready: "+cmp.Or(m.whyNotReady(), "it does not report why"))

@@ -1,10 +1,16 @@
 package taloscluster
 
-import "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+import (
+	"slices"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
 
 // recordBundle accepts the current bundle for a machine that runs with its secrets, as it does after talosctl rotate-ca.
 func (d *decision) recordBundle(m *member) {
-	if m.running.fromBundle {
+	// A worker has only a part of the secrets, so it cannot confirm a bundle that a control plane refutes.
+	refuted := !m.controlPlane() && slices.ContainsFunc(d.controlPlanes(), d.hasOtherBundle)
+	if m.running.fromBundle && !refuted {
 		m.Status.Configuration.BundleHash = d.bundleHash
 	}
 }

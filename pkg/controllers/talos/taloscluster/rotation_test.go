@@ -96,13 +96,15 @@ func TestRotationHidesNoOtherDrift(t *testing.T) {
 //
 // Req: T-15, T-18a
 func TestBundleWithOneWrongSecretIsRefused(t *testing.T) {
-	scenario(t, 1, 0, func(t *testing.T, s *site) {
+	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		accepted := s.cluster().Status.BundleHash
 		wrong := s.rotateCAs()
 		wrong.Secrets.SecretboxEncryptionSecret = wrong.Cluster.Secret
 		s.storeBundle(wrong)
 		s.acceptDrift(1)
 		s.pass(2 * time.Minute)
-		assert.Contains(t, s.clusterCondition(v1alpha1.ConditionBundleReady), "True BundleRotated: 1 of 1")
+		assert.Contains(t, s.clusterCondition(v1alpha1.ConditionBundleReady), "True BundleRotated: 1 of 2")
+		assert.Equal(t, accepted, s.machine(2).Status.Configuration.BundleHash)
 		assert.Equal(t, []string{v1alpha1.ReasonBundleRotated}, reasonsOf(s.machine(1).Status.Blockers))
 		assert.Empty(t, s.node(1).Calls(machine.OpTry, machine.OpApply))
 	})

@@ -51,6 +51,7 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 	etcdCrashes := func(s *site) {
 		s.node(1).SetPrograms(machine.Programs{Failures: []machine.Failure{{Program: "etcd", Cause: `exit code 2 (last log "no flag")`}}})
 	}
+	noTime := func(s *site) { s.node(1).SetStatus(machine.Status{Stage: machine.StageBooting, WaitsForTime: true}) }
 	otherMachine := func(s *site) { s.node(1).SetHardware(maintenance.Hardware{UUID: name(9)}) }
 	// The first step of a case comes before the start of the server.
 	for title, c := range map[string]struct {
@@ -63,6 +64,7 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 		"not ready":     {false, []step{stage("running")}, running, "False NotReady"},
 		"rebooting":     {false, []step{stage("rebooting")}, running, "False NotRunning"},
 		"silent":        {false, []step{fails(nodeerror.Unreachable)}, running, "Unknown Unreachable"},
+		"no time":       {false, []step{noTime}, running, "False WaitingForTime"},
 		"wrong clock":   {false, []step{fails(nodeerror.ClockWrong)}, running, "Unknown ClockWrong"},
 		"other cluster": {false, []step{fails(nodeerror.Untrusted)}, running, "Unknown Untrusted"},
 		"other machine": {false, []step{otherMachine}, running, "Unknown IdentityMismatch"},
@@ -71,6 +73,7 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 
 		"installs":          {true, []step{stage("installing")}, installing, "False NotRunning: the machine installs Talos"},
 		"waits for etcd":    {true, []step{stage("booting")}, running, "False AwaitingBootstrap"},
+		"no first time":     {true, []step{noTime}, running, "False WaitingForTime"},
 		"first etcd fails":  {true, []step{stage("booting"), etcdCrashes}, running, "False NotReady"},
 		"never starts":      {true, []step{fails(nodeerror.Unreachable), pass(installTime)}, failed, "False InstallTimedOut"},
 		"pulls":             {true, []step{certificate(second), pass(10 * time.Minute)}, installing, "Unknown LeavingMaintenance"},

@@ -134,7 +134,6 @@ func RefusesCertificate(err error) bool {
 	const (
 		unsupported  = 43
 		revoked      = 44
-		expired      = 45
 		unknown      = 46
 		unknownCA    = 48
 		accessDenied = 49
@@ -143,10 +142,19 @@ func RefusesCertificate(err error) bool {
 		return true
 	}
 	switch code, _ := alertCode(err); code {
-	case unsupported, revoked, expired, unknown, unknownCA, accessDenied:
+	case unsupported, revoked, alertExpired, unknown, unknownCA, accessDenied:
 		return true
 	}
 	return false
+}
+
+// alertExpired is also the alert for a certificate that is not valid yet (RFC 8446, section 6.2).
+const alertExpired = 45
+
+// RefusesValidity reports whether the peer ended TLS because the client certificate is not valid by its clock.
+func RefusesValidity(err error) bool {
+	code, _ := alertCode(err)
+	return code == alertExpired
 }
 
 // alertCode returns the number of a TLS alert from the peer. crypto/tls wraps it in a net.OpError; its type is an unexported

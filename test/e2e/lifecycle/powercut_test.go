@@ -1,0 +1,73 @@
+//go:build extended
+
+package lifecycle
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/test/harness"
+)
+
+// expectNoStartAfterPowerCut switches all machines and devices off, and on again in a random order. The site must host the server, and
+// have three running Units. The host cluster's API stays up.
+func (s *site) expectNoStartAfterPowerCut() {
+	const (
+		running = "line-1"
+		held    = "line-2"
+		idle    = "line-3"
+	)
+	s.command(held, physical.CommandHold)
+	s.command(idle, physical.CommandStop)
+	s.waitForUnit(idle, physical.UnitStopped)
+	s.command(idle, physical.CommandReset)
+	s.waitForUnit(idle, physical.UnitIdle)
+	s.waitForUnit(held, physical.UnitHeld)
+
+	powerOn := map[string]func() error{}
+	for name, node := range s.nodes {
+		node.PowerOff()
+		powerOn[name] = node.PowerCycle
+	}
+	serverRuns := func() bool { return env.Installation.Ready(s.Context()) == nil }
+	harness.Within(stepLimit).For(s, "the end of the server", func() bool { return !serverRuns() })
+	recorded := map[string]int{}
+	for name, device := range s.devices {
+		device.PowerOff()
+		device.Set(0, 0)
+		recorded[name] = len(device.Record())
+		powerOn[name] = device.PowerOn
+	}
+	for name, on := range powerOn {
+		time.Sleep(rand.N(2 * time.Second))
+		s.Log(name, "returns")
+		require.NoError(s, on())
+	}
+
+	harness.Within(stepLimit).For(s, "the return of the server", serverRuns)
+	require.NoError(s, env.Installation.WaitAvailable(s.Context()))
+	for _, name := range s.names() {
+		s.expectNewProcesses(name)
+		s.waitForReady(name)
+	}
+	harness.GetUntil(s, stepLimit, running, env.Admin(s).PhysicalV1alpha1().Units(s.namespace).Get, func(u *physical.Unit) string {
+		lostValue := slices.ContainsFunc(u.Status.Alarms, func(a physical.UnitAlarm) bool { return a.Reason == physical.ReasonSetpointNotKept })
+		return testkit.Unless(lostValue || u.Status.State == physical.UnitHeld, "does not show that its equipment has stopped")
+	})
+	s.waitForUnit(held, physical.UnitHeld)
+	s.waitForUnit(idle, physical.UnitIdle)
+	for name, device := range s.devices {
+		for _, entry := range device.Record()[recorded[name]:] {
+			assert.Zero(s, entry.Value, "the output of %s at %s", name, entry.At)
+		}
+	}
+
+	s.command(held, physical.CommandRestart)
+	s.waitForUnit(held, physical.UnitRunning)
+}

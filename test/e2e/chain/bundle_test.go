@@ -148,7 +148,8 @@ func (f fleet) expectRotation(t *testing.T, other []byte) {
 	require.NoError(t, err)
 	file := filepath.Join(t.TempDir(), "new-secrets.yaml")
 	require.NoError(t, os.WriteFile(file, data, 0o600))
-	manifest := env.MustKubectl(t, "", "create", "secret", "generic", f.secretName(), "--from-file=bundle="+file, "--dry-run=client", "-oyaml")
+	manifest := env.MustKubectl(t, "", "create", "secret", "generic", f.secretName(),
+		"--from-file=bundle="+file, "--dry-run=client", "-o", "yaml")
 	env.MustKubectl(t, manifest, "-n", installation.Namespace,
 		"apply", "--server-side", "--field-manager=rotate-ca", "--force-conflicts", "-f", "-")
 	f.editCluster(t, `{"paused":false}`)

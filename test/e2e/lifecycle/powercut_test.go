@@ -57,7 +57,8 @@ func (s *site) expectNoStartAfterPowerCut() {
 		s.waitForReady(name)
 	}
 	harness.GetUntil(s, stepLimit, running, env.Admin(s).PhysicalV1alpha1().Units(s.namespace).Get, func(u *physical.Unit) string {
-		lostValue := slices.ContainsFunc(u.Status.Alarms, func(a physical.UnitAlarm) bool { return a.Reason == physical.ReasonSetpointNotKept })
+		notKept := func(alarm physical.UnitAlarm) bool { return alarm.Reason == physical.ReasonSetpointNotKept }
+		lostValue := slices.ContainsFunc(u.Status.Alarms, notKept)
 		return testkit.Unless(lostValue || u.Status.State == physical.UnitHeld, "does not show that its equipment has stopped")
 	})
 	s.waitForUnit(held, physical.UnitHeld)

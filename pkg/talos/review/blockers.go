@@ -11,7 +11,7 @@ import (
 
 // blockersOf returns why a machine would not get its first configuration.
 func blockersOf(machine *v1alpha1.TalosMachine) []v1alpha1.ReviewWarning {
-	if isInstalled(machine) {
+	if v1alpha1.KeepsConfiguration(machine) {
 		return nil
 	}
 	var blockers []v1alpha1.ReviewWarning
@@ -35,7 +35,7 @@ func RenewalOf(stored, machine *v1alpha1.TalosMachine) *v1alpha1.ReviewWarning {
 		return new(warning(v1alpha1.ReasonBackInMaintenance, "the machine is back in maintenance mode"))
 	}
 	// Another spec.install is a normal change.
-	if isInstalled(stored) || !equality.Semantic.DeepEqual(stored.Spec.Install, machine.Spec.Install) {
+	if v1alpha1.KeepsConfiguration(stored) || !equality.Semantic.DeepEqual(stored.Spec.Install, machine.Spec.Install) {
 		return nil
 	}
 	for _, mismatch := range inventory.Predict(stored) {

@@ -2,7 +2,7 @@
 # Runs suites of tests side by side. It prints a line for each package, and then the failures and the counts. The time
 # of each test is in _local/log/SUITE.json.
 #
-#   hack/run-tests.sh unit|integration|extended|race|node...
+#   hack/run-tests.sh unit|integration|extended|race|node|talos...
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -23,12 +23,15 @@ suite_integration() {
 
 # Tests in files with the build tag "extended" need root, programs other than Go, or several minutes.
 suite_extended() {
-	local module names failed=0
+	local module names packages failed=0
 	for module in . test; do
 		(
 			cd $module
 			names=$(files_with '^//go:build extended' | xargs grep -ohP '^func \KTest\w+' | paste -sd'|')
-			go test -json -count=1 -timeout 30m -p 3 -parallel 4 -tags extended -run "^($names)\$" $(packages_with '^//go:build extended')
+			# The acceptance test takes longest and mostly waits. So it starts first, beside three other packages.
+			packages=$(packages_with '^//go:build extended')
+			go test -json -count=1 -timeout 30m -p 4 -parallel 4 -tags extended -run "^($names)\$" \
+				$(grep /acceptance <<<"$packages") $packages
 		) || failed=1
 	done
 	go -C hack/release test -json ./... || failed=1
@@ -44,6 +47,16 @@ suite_race() {
 suite_node() {
 	cd test
 	go test -json -count=1 -timeout 20m -exec "$PWD/node/isolate.sh" ./node
+}
+
+# Each package gets new machines. Two cores are enough for only one package at a time.
+suite_talos() {
+	cd test
+	local versions=(../_local/talos/kubernetes/*) failed=0
+	go test -json -count=1 -timeout 25m -exec "$PWD/talos/run.sh 1" ./talos/quirks || failed=1
+	go test -json -count=1 -timeout 60m -tags extended -exec "$PWD/talos/run.sh 4" ./talos/acceptance \
+		-upgrade-kubernetes="${versions[-1]##*/}" || failed=1
+	return $failed
 }
 
 # files_with prints the test files of the current module that have a matching line.
@@ -63,7 +76,7 @@ if [ "${1:-}" = --json ]; then
 fi
 
 for suite in "${@:-}"; do
-	declare -F "suite_$suite" >/dev/null || { echo "usage: hack/run-tests.sh unit|integration|extended|race|node..." >&2 && exit 2; }
+	declare -F "suite_$suite" >/dev/null || { echo "usage: hack/run-tests.sh unit|integration|extended|race|node|talos..." >&2 && exit 2; }
 done
 . hack/env.sh
 mkdir -p _local/log

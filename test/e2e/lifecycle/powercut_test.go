@@ -5,6 +5,7 @@ package lifecycle
 import (
 	"math/rand/v2"
 	"slices"
+	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -15,14 +16,18 @@ import (
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
-// expectNoStartAfterPowerCut switches all machines and devices off, and on again in a random order. The site must host the server, and
-// have three running Units. The host cluster's API stays up.
-func (s *site) expectNoStartAfterPowerCut() {
+// The server, the machines and the devices return in a random order. The host cluster's API stays up. The test is not parallel, because
+// all tests share the server.
+//
+// Req: A-06, S-11
+func TestPowerCutStartsNoUnit(t *testing.T) {
 	const (
 		running = "line-1"
 		held    = "line-2"
 		idle    = "line-3"
 	)
+	s := newSite(t, newTalos, "control", "worker")
+	s.runUnits(s.anyNode(), s.anyNode(), s.anyNode())
 	s.command(held, physical.CommandHold)
 	s.command(idle, physical.CommandStop)
 	s.waitForUnit(idle, physical.UnitStopped)
@@ -30,13 +35,12 @@ func (s *site) expectNoStartAfterPowerCut() {
 	s.waitForUnit(idle, physical.UnitIdle)
 	s.waitForUnit(held, physical.UnitHeld)
 
-	powerOn := map[string]func() error{}
+	env.Installation.Kill()
+	powerOn := map[string]func() error{"the server": func() error { return env.Installation.StartServer(t.Context()) }}
 	for name, node := range s.nodes {
 		node.PowerOff()
 		powerOn[name] = node.PowerCycle
 	}
-	serverRuns := func() bool { return env.Installation.Ready(s.Context()) == nil }
-	harness.Within(stepLimit).For(s, "the end of the server", func() bool { return !serverRuns() })
 	recorded := map[string]int{}
 	for name, device := range s.devices {
 		device.PowerOff()
@@ -50,7 +54,6 @@ func (s *site) expectNoStartAfterPowerCut() {
 		require.NoError(s, on())
 	}
 
-	harness.Within(stepLimit).For(s, "the return of the server", serverRuns)
 	require.NoError(s, env.Installation.WaitAvailable(s.Context()))
 	for _, name := range s.names() {
 		s.expectNewProcesses(name)

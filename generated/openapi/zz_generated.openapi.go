@@ -106,6 +106,8 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		talosv1alpha1.AccessRequestSpec{}.OpenAPIModelName():      schema_fieldplane_apis_talos_v1alpha1_AccessRequestSpec(ref),
 		talosv1alpha1.AccessRequestStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_AccessRequestStatus(ref),
 		talosv1alpha1.Assessment{}.OpenAPIModelName():             schema_fieldplane_apis_talos_v1alpha1_Assessment(ref),
+		talosv1alpha1.BackupRequest{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_BackupRequest(ref),
+		talosv1alpha1.BackupRequestStatus{}.OpenAPIModelName():    schema_fieldplane_apis_talos_v1alpha1_BackupRequestStatus(ref),
 		talosv1alpha1.BackupStatus{}.OpenAPIModelName():           schema_fieldplane_apis_talos_v1alpha1_BackupStatus(ref),
 		talosv1alpha1.Blocker{}.OpenAPIModelName():                schema_fieldplane_apis_talos_v1alpha1_Blocker(ref),
 		talosv1alpha1.BlockerObject{}.OpenAPIModelName():          schema_fieldplane_apis_talos_v1alpha1_BlockerObject(ref),
@@ -5644,6 +5646,70 @@ func schema_fieldplane_apis_talos_v1alpha1_Assessment(ref common.ReferenceCallba
 	}
 }
 
+func schema_fieldplane_apis_talos_v1alpha1_BackupRequest(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "BackupRequest requests a backup of a TalosCluster's etcd now. POST it to talosclusters/backup. It is not stored; the cluster's status.backup.requestedAt records it.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Object metadata. If you set a name, it must be the name of the cluster.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"status": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Result of the request.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(talosv1alpha1.BackupRequestStatus{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			talosv1alpha1.BackupRequestStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_talos_v1alpha1_BackupRequestStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "BackupRequestStatus is the result of a request for a backup.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"requestedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the backup was requested. It begins at this time or later.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_talos_v1alpha1_BackupStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -5682,6 +5748,18 @@ func schema_fieldplane_apis_talos_v1alpha1_BackupStatus(ref common.ReferenceCall
 							Description: "SHA-256 of its encrypted file.",
 							Type:        []string{"string"},
 							Format:      "",
+						},
+					},
+					"failedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the last failed attempt began. A successful attempt removes it.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"requestedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When a user last requested a backup. The request is open while succeededAt is earlier.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
 				},
@@ -6821,7 +6899,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineConfiguration(ref common.Refer
 					},
 					"bundleHash": {
 						SchemaProps: spec.SchemaProps{
-							Description: "SHA-256 of the secrets bundle that the configuration contains.",
+							Description: "SHA-256 of the last secrets bundle whose secrets the machine had.",
 							Type:        []string{"string"},
 							Format:      "",
 						},

@@ -26,6 +26,16 @@ func (in Assessment) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in BackupRequest) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.BackupRequest"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in BackupRequestStatus) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.BackupRequestStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in BackupStatus) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.talos.v1alpha1.BackupStatus"
 }

@@ -40,6 +40,21 @@ func RegisterValidations(scheme *runtime.Scheme) error {
 				field.InternalError(nil, fmt.Errorf("no validation found for %T, subresource: %v", obj, op.Request.SubresourcePath())),
 			}
 		})
+	// type BackupRequest
+	scheme.AddValidationFunc(
+		(*BackupRequest)(nil),
+		func(ctx context.Context, op operation.Operation, obj, oldObj interface{}) field.ErrorList {
+			switch op.Request.SubresourcePath() {
+			case "/":
+				return Validate_BackupRequest(
+					ctx, op, nil, /* fldPath */
+					obj.(*BackupRequest),
+					safe.Cast[*BackupRequest](oldObj))
+			}
+			return field.ErrorList{
+				field.InternalError(nil, fmt.Errorf("no validation found for %T, subresource: %v", obj, op.Request.SubresourcePath())),
+			}
+		})
 	// type ConsentRequest
 	scheme.AddValidationFunc(
 		(*ConsentRequest)(nil),
@@ -528,6 +543,98 @@ func Validate_Assessment(
 	return errs
 }
 
+// Validate_BackupRequest validates an instance of BackupRequest according
+// to declarative validation rules in the API schema.
+func Validate_BackupRequest(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *BackupRequest) (errs field.ErrorList) {
+
+	// field BackupRequest.TypeMeta has no validation
+
+	{ // field BackupRequest.ObjectMeta
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.ObjectMeta,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call the type's validation function
+			errs = append(errs, validation.Validate_ObjectMeta(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *BackupRequest) *v1.ObjectMeta {
+				return &oldObj.ObjectMeta
+			})
+		errs = append(errs, fn(fldPath.Child("metadata"), &obj.ObjectMeta, oldVal, oldObj != nil)...)
+	}
+
+	{ // field BackupRequest.Status
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *BackupRequestStatus,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_BackupRequestStatus(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *BackupRequest) *BackupRequestStatus {
+				return &oldObj.Status
+			})
+		errs = append(errs, fn(fldPath.Child("status"), &obj.Status, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_BackupRequestStatus validates an instance of BackupRequestStatus according
+// to declarative validation rules in the API schema.
+func Validate_BackupRequestStatus(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *BackupRequestStatus) (errs field.ErrorList) {
+
+	{ // field BackupRequestStatus.RequestedAt
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Time,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *BackupRequestStatus) *v1.Time {
+				return oldObj.RequestedAt
+			})
+		errs = append(errs, fn(fldPath.Child("requestedAt"), obj.RequestedAt, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_BackupStatus validates an instance of BackupStatus according
 // to declarative validation rules in the API schema.
 func Validate_BackupStatus(
@@ -672,6 +779,62 @@ func Validate_BackupStatus(
 				return &oldObj.Checksum
 			})
 		errs = append(errs, fn(fldPath.Child("checksum"), &obj.Checksum, oldVal, oldObj != nil)...)
+	}
+
+	{ // field BackupStatus.FailedAt
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Time,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *BackupStatus) *v1.Time {
+				return oldObj.FailedAt
+			})
+		errs = append(errs, fn(fldPath.Child("failedAt"), obj.FailedAt, oldVal, oldObj != nil)...)
+	}
+
+	{ // field BackupStatus.RequestedAt
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Time,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *BackupStatus) *v1.Time {
+				return oldObj.RequestedAt
+			})
+		errs = append(errs, fn(fldPath.Child("requestedAt"), obj.RequestedAt, oldVal, oldObj != nil)...)
 	}
 
 	return errs

@@ -1496,9 +1496,15 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: checksum
       type:
         scalar: string
+    - name: failedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
     - name: name
       type:
         scalar: string
+    - name: requestedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
     - name: sizeBytes
       type:
         scalar: numeric

@@ -21,6 +21,10 @@ type BackupStatusApplyConfiguration struct {
 	SizeBytes *int64 `json:"sizeBytes,omitempty"`
 	// SHA-256 of its encrypted file.
 	Checksum *string `json:"checksum,omitempty"`
+	// When the last failed attempt began. A successful attempt removes it.
+	FailedAt *v1.Time `json:"failedAt,omitempty"`
+	// When a user last requested a backup. The request is open while succeededAt is earlier.
+	RequestedAt *v1.Time `json:"requestedAt,omitempty"`
 }
 
 // BackupStatusApplyConfiguration constructs a declarative configuration of the BackupStatus type for use with
@@ -66,5 +70,21 @@ func (b *BackupStatusApplyConfiguration) WithSizeBytes(value int64) *BackupStatu
 // If called multiple times, the Checksum field is set to the value of the last call.
 func (b *BackupStatusApplyConfiguration) WithChecksum(value string) *BackupStatusApplyConfiguration {
 	b.Checksum = &value
+	return b
+}
+
+// WithFailedAt sets the FailedAt field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the FailedAt field is set to the value of the last call.
+func (b *BackupStatusApplyConfiguration) WithFailedAt(value v1.Time) *BackupStatusApplyConfiguration {
+	b.FailedAt = &value
+	return b
+}
+
+// WithRequestedAt sets the RequestedAt field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the RequestedAt field is set to the value of the last call.
+func (b *BackupStatusApplyConfiguration) WithRequestedAt(value v1.Time) *BackupStatusApplyConfiguration {
+	b.RequestedAt = &value
 	return b
 }

@@ -21,7 +21,7 @@ type MachineConfigurationApplyConfiguration struct {
 	AppliedAt *v1.Time `json:"appliedAt,omitempty"`
 	// When the machine refused the configuration. It is sent again only after a later approval.
 	RefusedAt *v1.Time `json:"refusedAt,omitempty"`
-	// SHA-256 of the secrets bundle that the configuration contains.
+	// SHA-256 of the last secrets bundle whose secrets the machine had.
 	BundleHash *string `json:"bundleHash,omitempty"`
 	// Fingerprint of the machine's maintenance-mode certificate at the transfer. The
 	// machine has a new certificate after each start.

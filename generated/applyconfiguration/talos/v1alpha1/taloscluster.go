@@ -72,6 +72,12 @@ func ExtractTalosCluster(talosCluster *talosv1alpha1.TalosCluster, fieldManager 
 	return ExtractTalosClusterFrom(talosCluster, fieldManager, "")
 }
 
+// ExtractTalosClusterBackup extracts the applied configuration owned by fieldManager from
+// talosCluster for the backup subresource.
+func ExtractTalosClusterBackup(talosCluster *talosv1alpha1.TalosCluster, fieldManager string) (*TalosClusterApplyConfiguration, error) {
+	return ExtractTalosClusterFrom(talosCluster, fieldManager, "backup")
+}
+
 // ExtractTalosClusterDiscover extracts the applied configuration owned by fieldManager from
 // talosCluster for the discover subresource.
 func ExtractTalosClusterDiscover(talosCluster *talosv1alpha1.TalosCluster, fieldManager string) (*TalosClusterApplyConfiguration, error) {

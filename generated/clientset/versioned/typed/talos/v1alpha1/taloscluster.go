@@ -36,6 +36,7 @@ type TalosClusterInterface interface {
 	// Add a +genclient:noStatus comment above the type to avoid generating ApplyStatus().
 	ApplyStatus(ctx context.Context, talosCluster *applyconfigurationtalosv1alpha1.TalosClusterApplyConfiguration, opts v1.ApplyOptions) (result *talosv1alpha1.TalosCluster, err error)
 	RequestDiscovery(ctx context.Context, talosClusterName string, discoveryRequest *talosv1alpha1.DiscoveryRequest, opts v1.CreateOptions) (*talosv1alpha1.DiscoveryRequest, error)
+	RequestBackup(ctx context.Context, talosClusterName string, backupRequest *talosv1alpha1.BackupRequest, opts v1.CreateOptions) (*talosv1alpha1.BackupRequest, error)
 	RequestKubeconfig(ctx context.Context, talosClusterName string, accessRequest *talosv1alpha1.AccessRequest, opts v1.CreateOptions) (*talosv1alpha1.AccessRequest, error)
 	RequestTalosconfig(ctx context.Context, talosClusterName string, accessRequest *talosv1alpha1.AccessRequest, opts v1.CreateOptions) (*talosv1alpha1.AccessRequest, error)
 	PlanUpgrade(ctx context.Context, talosClusterName string, upgradePlan *talosv1alpha1.UpgradePlan, opts v1.CreateOptions) (*talosv1alpha1.UpgradePlan, error)
@@ -74,6 +75,22 @@ func (c *talosClusters) RequestDiscovery(ctx context.Context, talosClusterName s
 		SubResource("discover").
 		VersionedParams(&opts, scheme.ParameterCodec).
 		Body(discoveryRequest).
+		Do(ctx).
+		Into(result)
+	return
+}
+
+// RequestBackup takes the representation of a backupRequest and creates it.  Returns the server's representation of the backupRequest, and an error, if there is any.
+func (c *talosClusters) RequestBackup(ctx context.Context, talosClusterName string, backupRequest *talosv1alpha1.BackupRequest, opts v1.CreateOptions) (result *talosv1alpha1.BackupRequest, err error) {
+	result = &talosv1alpha1.BackupRequest{}
+	err = c.GetClient().Post().
+		UseProtobufAsDefault().
+		Namespace(c.GetNamespace()).
+		Resource("talosclusters").
+		Name(talosClusterName).
+		SubResource("backup").
+		VersionedParams(&opts, scheme.ParameterCodec).
+		Body(backupRequest).
 		Do(ctx).
 		Into(result)
 	return

@@ -52,6 +52,18 @@ func (c *fakeTalosClusters) RequestDiscovery(ctx context.Context, talosClusterNa
 	return obj.(*v1alpha1.DiscoveryRequest), err
 }
 
+// RequestBackup takes the representation of a backupRequest and creates it.  Returns the server's representation of the backupRequest, and an error, if there is any.
+func (c *fakeTalosClusters) RequestBackup(ctx context.Context, talosClusterName string, backupRequest *v1alpha1.BackupRequest, opts v1.CreateOptions) (result *v1alpha1.BackupRequest, err error) {
+	emptyResult := &v1alpha1.BackupRequest{}
+	obj, err := c.Fake.
+		Invokes(testing.NewCreateSubresourceActionWithOptions(c.Resource(), talosClusterName, "backup", c.Namespace(), backupRequest, opts), emptyResult)
+
+	if obj == nil {
+		return emptyResult, err
+	}
+	return obj.(*v1alpha1.BackupRequest), err
+}
+
 // RequestKubeconfig takes the representation of a accessRequest and creates it.  Returns the server's representation of the accessRequest, and an error, if there is any.
 func (c *fakeTalosClusters) RequestKubeconfig(ctx context.Context, talosClusterName string, accessRequest *v1alpha1.AccessRequest, opts v1.CreateOptions) (result *v1alpha1.AccessRequest, err error) {
 	emptyResult := &v1alpha1.AccessRequest{}

@@ -44,7 +44,10 @@ func TestOperationsEndAfterAPowerCut(t *testing.T) {
 		begin func(*site)
 		await func(*site)
 	}{
-		"a change": {func(s *site) { s.label(2, "a") }, (*site).untilUpToDate},
+		"a change": {func(s *site) { s.label(2, "a") }, func(s *site) {
+			s.pass(10 * time.Minute)
+			s.untilUpToDate()
+		}},
 		"a reboot": {
 			func(s *site) { s.request(2, v1alpha1.OperationReboot) },
 			func(s *site) { s.until("the reboot", func() bool { return s.machine(2).Status.Operation == nil }) },

@@ -97,6 +97,7 @@ func TestRotationHidesNoOtherDrift(t *testing.T) {
 // Req: T-15, T-18a
 func TestBundleWithOneWrongSecretIsRefused(t *testing.T) {
 	scenario(t, 1, 1, func(t *testing.T, s *site) {
+		s.pass(time.Minute)
 		accepted := s.cluster().Status.BundleHash
 		wrong := s.rotateCAs()
 		wrong.Secrets.SecretboxEncryptionSecret = wrong.Cluster.Secret

@@ -65,6 +65,8 @@ type configurations struct {
 	summary                  render.Summary
 	// hasKeys is true if the machine has the keys of a control plane of the cluster.
 	hasKeys bool
+	// fromBundle is true if all its secrets are those of the cluster's bundle.
+	fromBundle bool
 	// staged is the normalized form of next, or nil if that is the running configuration.
 	staged []byte
 }
@@ -110,6 +112,9 @@ func (o Options) observeAt(ctx context.Context, s *observedState, m *member, add
 	session, err := o.connect(ctx, s, m, address, machine.RoleAdmin)
 	if err != nil {
 		seen.contactProblem = explainContact(address, err, s.bundle)
+		if seen.contactProblem.Reason == v1alpha1.ReasonUnreachable && !m.controlPlane() {
+			seen.contactProblem.Message += ". After a boot, a worker answers only if its clock is right and a control plane runs"
+		}
 		if failure, ok := errors.AsType[*nodeerror.Error](err); ok && failure.Class == nodeerror.InMaintenance {
 			seen.maintenanceMode = true
 			seen.fingerprint = failure.Fingerprint
@@ -194,6 +199,7 @@ func readConfigurations(
 	read.hash = render.HashOf(read.config)
 	read.summary = render.Summarize(read.config)
 	read.hasKeys = render.HasKeys(read.config, bundle)
+	read.fromBundle = render.IsFromBundle(read.config, bundle)
 	return read, nil
 }
 

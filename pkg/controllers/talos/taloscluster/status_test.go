@@ -52,6 +52,7 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 	etcdCrashes := func(s *site) {
 		s.node(1).SetPrograms(machine.Programs{Failures: []machine.Failure{{Program: "etcd", Cause: `exit code 2 (last log "no flag")`}}})
 	}
+	noTime := func(s *site) { s.node(1).SetStatus(machine.Status{Stage: machine.StageBooting, WaitsForTime: true}) }
 	otherMachine := func(s *site) { s.node(1).SetHardware(maintenance.Hardware{UUID: name(9)}) }
 	// The first step of a case comes before the start of the server.
 	for title, c := range map[string]struct {
@@ -64,6 +65,7 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 		"not ready":     {false, []step{stage("running")}, running, "False NotReady"},
 		"rebooting":     {false, []step{stage("rebooting")}, running, "False NotRunning"},
 		"silent":        {false, []step{fails(nodeerror.Unreachable)}, running, "Unknown Unreachable"},
+		"no time":       {false, []step{noTime}, running, "False WaitingForTime"},
 		"wrong clock":   {false, []step{fails(nodeerror.ClockWrong)}, running, "Unknown ClockWrong"},
 		"other cluster": {false, []step{fails(nodeerror.Untrusted)}, running, "Unknown Untrusted"},
 		"other machine": {false, []step{otherMachine}, running, "Unknown IdentityMismatch"},
@@ -72,6 +74,7 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 
 		"installs":          {true, []step{stage("installing")}, installing, "False NotRunning: the machine installs Talos"},
 		"waits for etcd":    {true, []step{stage("booting")}, running, "False AwaitingBootstrap"},
+		"no first time":     {true, []step{noTime}, running, "False WaitingForTime"},
 		"first etcd fails":  {true, []step{stage("booting"), etcdCrashes}, running, "False NotReady"},
 		"never starts":      {true, []step{fails(nodeerror.Unreachable), pass(installTime)}, failed, "False InstallTimedOut"},
 		"pulls":             {true, []step{certificate(second), pass(10 * time.Minute)}, installing, "Unknown LeavingMaintenance"},
@@ -187,6 +190,7 @@ func TestBundleReadyFollowsTheSecret(t *testing.T) {
 		expect("Unknown BundleUnreadable")
 		s.locked(func() { failures = 0 })
 
+		s.switchOff(1)
 		s.editStatus(1, func(status *v1alpha1.TalosMachineStatus) { status.Configuration.BundleHash = "other" })
 		s.editClusterStatus(func(status *v1alpha1.TalosClusterStatus) { status.BundleHash = "other" })
 		expect("True BundleRotated")
@@ -195,7 +199,7 @@ func TestBundleReadyFollowsTheSecret(t *testing.T) {
 		expect("False BundleNotFound")
 		assert.Equal(t, hash, s.cluster().Status.BundleHash)
 		assert.Contains(t, s.condition(1, v1alpha1.ConditionReady), "Unknown BundleNotFound")
-		assert.Len(t, s.events.With("have a former one"), 1)
+		assert.Len(t, s.events.With("have other secrets"), 1)
 	})
 }
 

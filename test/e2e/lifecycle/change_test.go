@@ -80,7 +80,7 @@ func (s *site) consentUntil(name string, done func() bool) int {
 //
 // Req: L-11
 func TestSchedulerOfOnlyControlPlaneWaitsForConsent(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	const name = "control"
 	s := newSiteWith(t, slowPods, name)
 	s.runUnits(s.anyNode())
@@ -105,7 +105,7 @@ func TestSchedulerOfOnlyControlPlaneWaitsForConsent(t *testing.T) {
 
 // Req: L-11
 func TestMistypedFlagStopsOneAPIServer(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	const mistyped = "audit-log-maxag:"
 	s := newSiteWith(t, slowPods, "control-1", "control-2", "control-3")
 	affected := func() []string {
@@ -143,12 +143,12 @@ func TestMistypedFlagStopsOneAPIServer(t *testing.T) {
 //
 // Req: L-02
 func TestUpgradeFollowsItsPlan(t *testing.T) {
-	parallel(t)
+	t.Parallel()
 	s := newSite(t, "v1.13.2", "control", "worker")
 	s.runUnits(s.anyNode())
 	page := s.readPage("upgrade.md")
 
-	plan := page.run(planTalos)
+	plan := page.run(`--talos \S+ --dry-run$`)
 	position := func(name string) int {
 		match := regexp.MustCompile(s.uuid(name) + "|" + s.nodeName(name)).FindStringIndex(plan)
 		require.NotNil(t, match, "the plan lacks %s", name)

@@ -6843,7 +6843,7 @@ func schema_fieldplane_apis_talos_v1alpha1_MachineChange(ref common.ReferenceCal
 							Format:      "",
 						},
 					},
-					"healthySince": {
+					"healthyAt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Since when the machine is healthy with the new configuration.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),

@@ -1695,9 +1695,9 @@ func (m *MachineChange) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
-	if m.HealthySince != nil {
+	if m.HealthyAt != nil {
 		{
-			size, err := m.HealthySince.MarshalToSizedBuffer(dAtA[:i])
+			size, err := m.HealthyAt.MarshalToSizedBuffer(dAtA[:i])
 			if err != nil {
 				return 0, err
 			}
@@ -5083,8 +5083,8 @@ func (m *MachineChange) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	n += 2
 	n += 2
-	if m.HealthySince != nil {
-		l = m.HealthySince.Size()
+	if m.HealthyAt != nil {
+		l = m.HealthyAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	return n
@@ -6506,7 +6506,7 @@ func (this *MachineChange) String() string {
 		`ConfigHash:` + fmt.Sprintf("%v", this.ConfigHash) + `,`,
 		`RestartsControlPlane:` + fmt.Sprintf("%v", this.RestartsControlPlane) + `,`,
 		`Repair:` + fmt.Sprintf("%v", this.Repair) + `,`,
-		`HealthySince:` + strings.Replace(fmt.Sprintf("%v", this.HealthySince), "Time", "v1.Time", 1) + `,`,
+		`HealthyAt:` + strings.Replace(fmt.Sprintf("%v", this.HealthyAt), "Time", "v1.Time", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -12153,7 +12153,7 @@ func (m *MachineChange) Unmarshal(dAtA []byte) error {
 			m.Repair = bool(v != 0)
 		case 4:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field HealthySince", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field HealthyAt", wireType)
 			}
 			var msglen int
 			for shift := uint(0); ; shift += 7 {
@@ -12180,10 +12180,10 @@ func (m *MachineChange) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			if m.HealthySince == nil {
-				m.HealthySince = &v1.Time{}
+			if m.HealthyAt == nil {
+				m.HealthyAt = &v1.Time{}
 			}
-			if err := m.HealthySince.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+			if err := m.HealthyAt.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex

@@ -109,7 +109,7 @@ type MachineChange struct {
 	// Since when the machine is healthy with the new configuration.
 	// +optional
 	// +k8s:optional
-	HealthySince *metav1.Time `json:"healthySince,omitempty" protobuf:"bytes,4,opt,name=healthySince"`
+	HealthyAt *metav1.Time `json:"healthyAt,omitempty" protobuf:"bytes,4,opt,name=healthyAt"`
 }
 
 // UnverifiedChange is a change that may have broken its machine. It ends when that machine is

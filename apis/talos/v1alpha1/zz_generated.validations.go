@@ -3345,7 +3345,7 @@ func Validate_MachineChange(
 		errs = append(errs, fn(fldPath.Child("repair"), &obj.Repair, oldVal, oldObj != nil)...)
 	}
 
-	{ // field MachineChange.HealthySince
+	{ // field MachineChange.HealthyAt
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *v1.Time,
@@ -3368,9 +3368,9 @@ func Validate_MachineChange(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *MachineChange) *v1.Time {
-				return oldObj.HealthySince
+				return oldObj.HealthyAt
 			})
-		errs = append(errs, fn(fldPath.Child("healthySince"), obj.HealthySince, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("healthyAt"), obj.HealthyAt, oldVal, oldObj != nil)...)
 	}
 
 	return errs

@@ -1824,7 +1824,7 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
-    - name: healthySince
+    - name: healthyAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
     - name: repair

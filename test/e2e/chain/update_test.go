@@ -256,7 +256,7 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 	const changeKey = "cluster:\n  secretboxEncryptionSecret: %s\n"
 	require.NoError(t, f.plant.Patch("control", fmt.Sprintf(changeKey, "bm90LXRoZS1zZWNyZXQtb2YtdGhlLWJ1bmRsZS1hdC1hbGw=")))
 	f.wake(t)
-	for _, name := range f.names {
+	for name, upToDate := range map[string]string{"control": "False BundleRotated", "worker": "False DriftNotAccepted"} {
 		m := f.waitForCondition(t, changeLimit, name, "Drifted", "True ChangedOnTheMachine")
 		text := fmt.Sprint(m.Status.Conditions)
 		assert.Contains(t, text, "machine.nodeLabels.changed", name)
@@ -267,7 +267,7 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 				assert.LessOrEqual(t, len(c.Message), 1024, name)
 			}
 		}
-		assert.Equal(t, "False DriftNotAccepted", condition(m.Status.Conditions, "UpToDate"), name)
+		assert.Equal(t, upToDate, condition(m.Status.Conditions, "UpToDate"), name)
 		line := waitForEvent(t, f.namespace, "TalosMachine", m.Name, corev1.EventTypeWarning, "ChangedOnTheMachine")
 		assert.NotContains(t, line, "bm90LXRoZS1zZWNyZXQ", "the event shows a secret")
 	}
@@ -297,7 +297,9 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 	output = mustPlugin(t, "accept-drift", "machine", f.uuid("control"), "-n", f.namespace, "--yes")
 	assert.True(t, containsAll(output, "changed: by-hand", "line: mixing", "secretboxEncryptionSecret: '*** (another value)'"), output)
 	// With another key, the machine could not read the Secrets that it has written since.
-	f.waitForCondition(t, changeLimit, "control", "UpToDate", "False ChangeRefused")
+	f.wake(t)
+	f.waitForSweep(t)
+	f.waitForCondition(t, changeLimit, "control", "UpToDate", "False BundleRotated")
 	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
 	bundle, err := render.ParseBundle(secretsBundle())
 	require.NoError(t, err)

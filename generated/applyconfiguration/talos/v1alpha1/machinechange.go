@@ -19,7 +19,7 @@ type MachineChangeApplyConfiguration struct {
 	// Whether the machine was unhealthy before. A repair that fails does not stop other repairs.
 	Repair *bool `json:"repair,omitempty"`
 	// Since when the machine is healthy with the new configuration.
-	HealthySince *v1.Time `json:"healthySince,omitempty"`
+	HealthyAt *v1.Time `json:"healthyAt,omitempty"`
 }
 
 // MachineChangeApplyConfiguration constructs a declarative configuration of the MachineChange type for use with
@@ -52,10 +52,10 @@ func (b *MachineChangeApplyConfiguration) WithRepair(value bool) *MachineChangeA
 	return b
 }
 
-// WithHealthySince sets the HealthySince field in the declarative configuration to the given value
+// WithHealthyAt sets the HealthyAt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the HealthySince field is set to the value of the last call.
-func (b *MachineChangeApplyConfiguration) WithHealthySince(value v1.Time) *MachineChangeApplyConfiguration {
-	b.HealthySince = &value
+// If called multiple times, the HealthyAt field is set to the value of the last call.
+func (b *MachineChangeApplyConfiguration) WithHealthyAt(value v1.Time) *MachineChangeApplyConfiguration {
+	b.HealthyAt = &value
 	return b
 }

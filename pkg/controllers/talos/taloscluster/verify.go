@@ -174,11 +174,11 @@ func (d *decision) staysHealthy(m *member) bool {
 	case taken == nil:
 		return inEffect
 	case !inEffect:
-		taken.HealthySince = nil
+		taken.HealthyAt = nil
 		return false
 	}
-	taken.HealthySince = cmp.Or(taken.HealthySince, new(d.stamp()))
-	return d.observedFor(minHealthyTime, *taken.HealthySince)
+	taken.HealthyAt = cmp.Or(taken.HealthyAt, new(d.stamp()))
+	return d.observedFor(minHealthyTime, *taken.HealthyAt)
 }
 
 // awaitEffect ends an operation when its goal is observed, and fails it if that takes longer than limit.

@@ -55,7 +55,7 @@ suite_talos() {
 	local versions=(../_local/talos/kubernetes/*) failed=0
 	go test -json -count=1 -timeout 25m -exec "$PWD/talos/run.sh 1" ./talos/quirks || failed=1
 	go test -json -count=1 -timeout 60m -tags extended -exec "$PWD/talos/run.sh 4" ./talos/acceptance \
-		-upgrade-kubernetes="${versions[-1]##*/}" || failed=1
+		-endpoint=https://10.5.0.1:6443 -upgrade-kubernetes="${versions[-1]##*/}" || failed=1
 	return $failed
 }
 

@@ -7,8 +7,10 @@
 set -euo pipefail
 [ $$ = 1 ] || { echo "boot.sh: run it with isolate.sh" >&2 && exit 1; }
 
-# The extension service leaves this file at a reset.
-[ ! -e "$DATA/system/state/erase" ] || rm -r "${DATA:?}"
+# At a reset, the extension service leaves a file for each partition to erase.
+state=$DATA/system/state
+[ ! -e "$state/erase-EPHEMERAL" ] || rm -r "${DATA:?}"/{etc,var} "$state/erase-EPHEMERAL"
+[ ! -e "$state/erase-STATE" ] || rm -r "$state"
 root=$DATA/root
 mkdir -p "$root"
 

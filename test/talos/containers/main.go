@@ -19,7 +19,7 @@ const (
 	startLimit = 3 * time.Minute
 
 	bridge = "machines"
-	// gateway is the address of the bridge. patch.yaml names it too.
+	// gateway is the address of the bridge. patch.yaml and hack/run-tests.sh name it too.
 	gateway = "10.5.0.1"
 )
 
@@ -64,6 +64,11 @@ func run(f folders, count int, test []string) error {
 	for _, m := range machines {
 		running.Go(func() { cancel(m.run(ctx)) })
 	}
+	stopBalancer, err := startBalancer(machines)
+	if err != nil {
+		return err
+	}
+	defer stopBalancer()
 	registry, err := startRegistry()
 	if err != nil {
 		return err

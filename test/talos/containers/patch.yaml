@@ -1,8 +1,10 @@
 # What every machine needs in its configuration.
 machine:
   kubelet:
-    # The disk belongs to the computer that runs the tests. However full it is, no pod is evicted and no image deleted.
     extraConfig:
+      # The default lets each change of a static pod wait for up to 20 s.
+      httpCheckFrequency: 3s
+      # The disk belongs to the computer that runs the tests. However full it is, no pod is evicted and no image deleted.
       imageGCHighThresholdPercent: 100
       evictionHard:
         imagefs.available: 0%
@@ -11,6 +13,10 @@ machine:
         nodefs.inodesFree: 0%
         memory.available: 0%
 cluster:
+  apiServer:
+    # By default, an API server that stops waits 30 s for its watches.
+    extraArgs:
+      shutdown-send-retry-after: "true"
   # There are no images of Flannel and CoreDNS. boot.sh gives each machine a bridge for its pods.
   network:
     cni:

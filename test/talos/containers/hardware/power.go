@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 
 	cosiapi "github.com/cosi-project/runtime/api/v1alpha1"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
@@ -14,9 +15,6 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 )
-
-// eraseFile makes boot.sh erase the machine.
-const eraseFile = constants.StateMountPoint + "/erase"
 
 // reboot starts Talos's own reboot sequence. In a container, Talos refuses the call Reboot, but it reboots to apply a configuration.
 func (p *proxy) reboot(ctx context.Context, request *machineapi.RebootRequest) (*machineapi.RebootResponse, error) {
@@ -57,17 +55,36 @@ func (p *proxy) nextConfiguration(ctx context.Context) ([]byte, error) {
 
 // reset starts Talos's own reset sequence. In a container, that stops all services, but it has no partitions to erase.
 func (p *proxy) reset(ctx context.Context, request *machineapi.ResetRequest) (*machineapi.ResetResponse, error) {
-	// The file comes first, because the sequence also stops this service.
-	if err := os.WriteFile(eraseFile, nil, 0o600); err != nil {
-		return nil, err
+	// The files come first, because the sequence also stops this service.
+	files := eraseFiles(request.GetSystemPartitionsToWipe())
+	for _, file := range files {
+		if err := os.WriteFile(file, nil, 0o600); err != nil {
+			return nil, err
+		}
 	}
 	request.Mode = machineapi.ResetRequest_USER_DISKS
 	request.SystemPartitionsToWipe = nil
 	response, err := machineapi.NewMachineServiceClient(p.machined).Reset(context.WithoutCancel(ctx), request)
-	if err != nil {
-		if removeErr := os.Remove(eraseFile); removeErr != nil {
+	if err == nil {
+		return response, nil
+	}
+	for _, file := range files {
+		if removeErr := os.Remove(file); removeErr != nil {
 			return nil, errors.Join(err, removeErr)
 		}
 	}
-	return response, err
+	return nil, err
+}
+
+// eraseFiles returns the files that make boot.sh erase the folders of partitions. Without a list, Talos erases the whole disk.
+func eraseFiles(partitions []*machineapi.ResetPartitionSpec) (files []string) {
+	for _, label := range []string{constants.EphemeralPartitionLabel, constants.StatePartitionLabel} {
+		listed := slices.ContainsFunc(partitions, func(partition *machineapi.ResetPartitionSpec) bool {
+			return partition.GetLabel() == label && partition.GetWipe()
+		})
+		if listed || len(partitions) == 0 {
+			files = append(files, constants.StateMountPoint+"/erase-"+label)
+		}
+	}
+	return files
 }

@@ -59,13 +59,15 @@ func (s *site) backUp(t *testing.T) {
 
 	s.run(t, inSystem+"create secret generic plant-backup --from-file=backup-settings")
 	s.run(t, inSystem+"label secret plant-backup talos.fieldplane.dev/cluster="+namespace+".plant")
-	s.mark(t, "before-backup")
 	s.retry(t, "kubectl patch taloscluster plant --type=merge -p",
 		`{"spec": {"backup": {"secretRef": {"name": "plant-backup"}, "schedule": "17 * * * *", "keep": 48}}}`)
-	ofCluster := s.awaitBackup(t, "cluster-")
+	s.awaitBackup(t, "cluster-")
 	s.retry(t, "kubectl wait taloscluster/plant --for=condition=BackedUp")
 
-	s.run(t, "kubectl fieldplane backup fetch "+ofCluster+" etcd.db --settings=backup-settings --identity=backup-key.txt")
+	// The scheduled backup lacks this mark, so the step restore shows that the requested one is new.
+	s.mark(t, "before-backup")
+	requested := strings.TrimSpace(s.run(t, "kubectl fieldplane backup create plant --timeout="+s.single.String()))
+	s.run(t, "kubectl fieldplane backup fetch "+requested+" etcd.db --settings=backup-settings --identity=backup-key.txt")
 	s.mark(t, "after-backup")
 }
 

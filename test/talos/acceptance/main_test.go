@@ -93,7 +93,7 @@ func steps() []step {
 		{name: "reset", after: "Units", blocker: noReboot, run: (*site).resetWorker},
 		{name: "replacement", after: "reset", run: (*site).replaceControlPlane},
 		{name: "backup", after: "Units", run: (*site).backUp},
-		{name: "restore", after: "backup", blocker: noDisks, run: (*site).restore},
+		{name: "restore", after: "backup", blocker: noReboot, run: (*site).restore},
 	}
 }
 

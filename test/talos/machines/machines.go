@@ -22,9 +22,9 @@ type Feature string
 
 // The features.
 const (
-	// Disks are needed to install and upgrade Talos, and to erase a single partition.
+	// Disks are needed to install and upgrade Talos.
 	Disks Feature = "disks"
-	// Reboot means that a machine returns with its configuration and data after a reboot.
+	// Reboot means that a machine returns with its configuration and data after a reboot, and without the erased partitions after a reset.
 	Reboot Feature = "reboot"
 	// Clock means that Talos sets the clock from a time server.
 	Clock Feature = "clock"

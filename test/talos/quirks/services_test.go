@@ -92,7 +92,7 @@ func (m *machine) reboot(t *testing.T) {
 func (m *machine) servicesWaitForTime(t *testing.T) {
 	// The machine itself is no time server.
 	own := m.edited(t, func(c *v1alpha1.Config) {
-		//lint:ignore SA1019 all supported versions of Talos know this field
+		//nolint:staticcheck // All supported versions of Talos know this field.
 		c.MachineConfig.MachineTime = &v1alpha1.TimeConfig{TimeServers: []string{"127.0.0.1"}}
 	})
 	withoutTime, err := container.New(slices.DeleteFunc(own.Documents(), func(document config.Document) bool {

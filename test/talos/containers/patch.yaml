@@ -17,6 +17,11 @@ cluster:
     # By default, an API server that stops waits 30 s for its watches.
     extraArgs:
       shutdown-send-retry-after: "true"
+  # All machines share the processors. With their small default requests, these two miss their liveness probes under load.
+  controllerManager:
+    resources: {requests: {cpu: 200m, memory: 256Mi}}
+  scheduler:
+    resources: {requests: {cpu: 200m, memory: 64Mi}}
   # There are no images of Flannel and CoreDNS. boot.sh gives each machine a bridge for its pods.
   network:
     cni:

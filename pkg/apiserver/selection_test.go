@@ -14,7 +14,7 @@ func TestControllerSelection(t *testing.T) {
 		"*":                  {},
 		"*,-unit,-discovery": {"discovery", "unit"},
 		"-unit,*,unit":       {"unit"},
-		"bootstrap":          ControllerNames()[1:],
+		"controlmodule":      ControllerNames()[1:],
 		"-unit":              ControllerNames(),
 	} {
 		selection := ControllerSelection(strings.Split(flag, ","))

@@ -135,6 +135,7 @@ func newUnitRuntime(w *wiring) Controller {
 }
 
 func newUnit(w *wiring) Controller {
+	clusters := caches.Of(w.Informers.Talos().V1alpha1().TalosClusters())
 	return unit.New(unit.Options{
 		Client: w.Client.PhysicalV1alpha1(), Recorder: w.Recorder, Clock: w.Clock, Wall: w.Clock.Now,
 		Units: w.units, ControlModules: w.controlModules, Modules: w.modules, Profiles: w.profiles, Index: w.Index,
@@ -143,7 +144,7 @@ func newUnit(w *wiring) Controller {
 		Evidence:        w.ioModule,
 		ContactChanges:  &w.contactChanges,
 		UnstoredChanges: &w.unstoredChanges,
-		Outages:         occupancy.Outages{Plant: newPlant(w.Dependencies), Client: w.Client.TalosV1alpha1(), Clusters: w.talos().Clusters},
+		Outages:         occupancy.Outages{Plant: newPlant(w.Dependencies), Client: w.Client.TalosV1alpha1(), Clusters: clusters},
 		OutageChanges:   &w.outageChanges,
 	})
 }

@@ -424,7 +424,7 @@ func TestUnusedApprovalsAreWithdrawn(t *testing.T) {
 			want := []string(nil)
 			if tc.lapses {
 				want = []string{"update talosmachines/status", "update talosmachines/approval"}
-			} else if tc.forgets {
+			} else if tc.machine.Status.Operation != nil {
 				want = []string{"update talosmachines/status"}
 			}
 			assert.Equal(t, want, w.writes())

@@ -114,10 +114,11 @@ func derived(k kind, subresource, member string) bool {
 		// No controller processes a machine that is not approved, so each write updates its status.
 		return slices.Contains([]string{
 			"status.approval", "status.phase", "status.observedGeneration", "status.conditions", "status.drift", "status.operation",
+			"status.pendingConfigHash", "status.blockers",
 		}, member)
 	case k.gvk.Kind == "TalosCluster" && subresource == "":
-		// A new Kubernetes version holds the components at their former one.
-		return member == "status.upgrade"
+		// A new Kubernetes version holds the components at their former one. The end of a pause resumes a stopped rollout.
+		return member == "status.upgrade" || member == "status.unverifiedChange"
 	case k.gvk.Kind == "IOModule" && subresource == "":
 		// A write sets the condition OutOfService, and resets baseline and identity if it names another device.
 		return slices.Contains([]string{"status.conditions", "status.baseline", "status.identity"}, member)

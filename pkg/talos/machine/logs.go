@@ -7,7 +7,6 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/api/common"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
-	corev1 "k8s.io/api/core/v1"
 )
 
 const (
@@ -22,7 +21,7 @@ func serviceLog(name string) *machineapi.LogsRequest {
 }
 
 // containerLog requests the log of a container's last start. pod is "NAMESPACE/NAME".
-func containerLog(pod string, container corev1.ContainerStatus) *machineapi.LogsRequest {
+func containerLog(pod string, container containerStatus) *machineapi.LogsRequest {
 	const shortID = 12
 	_, id, _ := strings.Cut(container.ContainerID, "://")
 	return &machineapi.LogsRequest{

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,8 +12,6 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"google.golang.org/protobuf/types/known/emptypb"
-	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
@@ -154,11 +153,7 @@ func (s *session) failedPods(ctx context.Context) ([]Failure, error) {
 	causes := map[string]string{}
 	logs := map[string]*machineapi.LogsRequest{}
 	for pod := range pods.All() {
-		var status corev1.PodStatus
-		if runtime.DefaultUnstructuredConverter.FromUnstructured(pod.TypedSpec().PodStatus, &status) != nil {
-			continue
-		}
-		for _, container := range status.ContainerStatuses {
+		for _, container := range containersOf(pod) {
 			if strings.HasPrefix(pod.Metadata().ID(), "kube-system/"+container.Name+"-") {
 				causes[container.Name] = causeOfContainer(container)
 				logs[container.Name] = containerLog(pod.Metadata().ID(), container)
@@ -174,11 +169,36 @@ func (s *session) failedPods(ctx context.Context) ([]Failure, error) {
 	return failures, nil
 }
 
+// containerStatus is a part of the Kubernetes type ContainerStatus.
+type containerStatus struct {
+	Name        string         `json:"name"`
+	ContainerID string         `json:"containerID"`
+	State       containerState `json:"state"`
+	LastState   containerState `json:"lastState"`
+}
+
+type containerState struct {
+	Waiting    *struct{} `json:"waiting"`
+	Terminated *struct {
+		ExitCode int `json:"exitCode"`
+	} `json:"terminated"`
+}
+
+// containersOf returns nothing if the status is malformed.
+func containersOf(pod *k8s.StaticPodStatus) []containerStatus {
+	var containers []containerStatus
+	data, err := json.Marshal(pod.TypedSpec().PodStatus["containerStatuses"])
+	if err != nil || json.Unmarshal(data, &containers) != nil {
+		return nil
+	}
+	return containers
+}
+
 // causeOfContainer returns why a container has failed, or "".
-func causeOfContainer(container corev1.ContainerStatus) string {
+func causeOfContainer(container containerStatus) string {
 	ended := container.State.Terminated
 	if container.State.Waiting != nil {
-		ended = container.LastTerminationState.Terminated
+		ended = container.LastState.Terminated
 	}
 	if ended == nil || ended.ExitCode == 0 {
 		return ""

@@ -19,6 +19,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/interop/faultproxy"
 	"github.com/fieldplane/fieldplane/test/interop/npm"
@@ -64,10 +65,10 @@ func pymodbus(t *testing.T) *peer {
 
 func start(t *testing.T, program ...string) *peer {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, release, err := testnet.Reserve()
 	require.NoError(t, err)
-	p := &peer{address: l.Addr().String(), program: program}
-	_ = l.Close()
+	t.Cleanup(release)
+	p := &peer{address: address, program: program}
 	t.Cleanup(p.stop)
 	p.start(t)
 	return p

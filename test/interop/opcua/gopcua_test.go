@@ -5,7 +5,7 @@ package opcua
 import (
 	"context"
 	"fmt"
-	"net"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -16,15 +16,16 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua"
+	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 )
 
 // gopcua starts the gopcua server with the variables. It returns the endpoint and the index of their namespace.
 func gopcua(t *testing.T, variables map[string]any) (endpoint string, namespace uint16) {
 	t.Helper()
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	address, release, err := testnet.Reserve()
 	require.NoError(t, err)
-	port := free.Addr().(*net.TCPAddr).Port
-	_ = free.Close()
+	t.Cleanup(release)
+	port := int(netip.MustParseAddrPort(address).Port())
 	s := gopcuaserver.New(gopcuaserver.EndPoint("127.0.0.1", port), gopcuaserver.EnableSecurity("None", ua.MessageSecurityModeNone),
 		gopcuaserver.EnableAuthMode(ua.UserTokenTypeAnonymous))
 	ns := gopcuaserver.NewNodeNameSpace(s, "urn:gopcua:plant")

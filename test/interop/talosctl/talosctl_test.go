@@ -165,7 +165,7 @@ func manageCluster(s terminal, version, controlIP, workerIP string) {
 	assert.NotEqual(t, before, worker.Configuration())
 	s.fail("version"+asReader, "certificate")
 	s.run("version -n "+controlIP+","+workerIP, controlIP, workerIP)
-	s.expectBundleOf(control, worker)
+	s.expectBundleOf(controlIP, control, worker)
 
 	s.run("reset --wait=false --reboot --system-labels-to-wipe STATE,EPHEMERAL" + onWorker)
 	waitFor(t, worker, talosnode.StageMaintenance)
@@ -174,8 +174,8 @@ func manageCluster(s terminal, version, controlIP, workerIP string) {
 }
 
 // expectBundleOf reads the bundle from a control plane, as docs/howto/rotate-cas.md does. The machines must have its secrets.
-func (s terminal) expectBundleOf(machines ...*talosnode.Node) {
-	config := s.run("get machineconfig v1alpha1 -o jsonpath={.spec}")
+func (s terminal) expectBundleOf(controlIP string, machines ...*talosnode.Node) {
+	config := s.run("get machineconfig v1alpha1 -o jsonpath={.spec} -n " + controlIP)
 	require.NoError(s.t, os.WriteFile(filepath.Join(s.folder, "rotated.yaml"), []byte(config), 0o600))
 	bundle, err := render.ParseBundle([]byte(s.run("gen secrets --from-controlplane-config rotated.yaml --output-file -")))
 	require.NoError(s.t, err)

@@ -14,6 +14,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/admission/deleteguard"
@@ -34,6 +35,7 @@ import (
 	profileregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/deviceprofile"
 	moduleregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/iomodule"
 	unitregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
+	clusterregistry "github.com/fieldplane/fieldplane/pkg/registry/talos/taloscluster"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -61,7 +63,7 @@ func (c *Cluster) startServer() {
 	s.api = &api{
 		alive:     s.ctx,
 		scheme:    c.scheme,
-		codec:     serializer.NewCodecFactory(c.scheme).LegacyCodec(v1alpha1.SchemeGroupVersion),
+		codec:     serializer.NewCodecFactory(c.scheme).LegacyCodec(v1alpha1.SchemeGroupVersion, talos.SchemeGroupVersion),
 		storage:   s.registry(),
 		admission: s.admission(),
 	}
@@ -89,6 +91,8 @@ func (s *server) registry() map[string]rest.Storage {
 		controlmoduleregistry.Install(group),
 		profileregistry.Install(group),
 		unitregistry.Install(group, unitregistry.PlantOf(group), runtimes),
+		// START reads the operations of machines.
+		clusterregistry.Install(group, nil, nil),
 	))
 }
 

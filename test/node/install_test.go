@@ -283,8 +283,8 @@ func replaceServer(t *testing.T, device *modbustest.Device) {
 	expect(t, device, 900)
 }
 
+// failPower cuts the power of the node with the server and the runtime.
 func failPower(t *testing.T, device *modbustest.Device) {
-	before := state(t)
 	nodes[0].PowerOff()
 	require.NoError(t, nodes[0].Boot(t.Context()))
 	// The kubelet may not have noticed yet that the containers ended.
@@ -296,8 +296,17 @@ func failPower(t *testing.T, device *modbustest.Device) {
 		return ""
 	})
 	waitForServer(t)
+	kubectl(t, "-n site wait unit/mixing --for=jsonpath={.status.state}=Held --timeout=1m")
+	assert.Contains(t, kubectl(t, "-n site get unit mixing -o jsonpath={.status.hold.causes[*].object}"), "supervision")
+	expect(t, device, 7)
 	kubectl(t, "-n site wait unit/mixing --for=condition=Ready --timeout=1m")
-	expectState(t, before)
+	// The new server may not have measured the device yet.
+	harness.Within(time.Minute).Until(t, func() string {
+		if output, err := try(t, "kubectl fieldplane restart mixing --reason=test -n site"); err != nil {
+			return fmt.Sprintf("%v: %s", err, output)
+		}
+		return ""
+	})
 	kubectl(t, "fieldplane write mixing drive/speed=1000 --reason=test -n site")
 	expect(t, device, 1000)
 }

@@ -16,6 +16,8 @@ const (
 	ObjectCompleteWhen = "completeWhen"
 	// ObjectRuntime: the runtime is lost, or had to end before a standby runtime took over.
 	ObjectRuntime = "runtime"
+	// ObjectSupervision: the server and the runtime were lost at the same time, as in a power cut.
+	ObjectSupervision = "supervision"
 	// ObjectOutputs: a former runtime seems to have stopped the equipment.
 	ObjectOutputs = "outputs"
 	// ObjectHoldPlan: an edit takes an output away from the Unit.

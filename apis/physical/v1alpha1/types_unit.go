@@ -347,7 +347,7 @@ const (
 	HoldCauseDevice HoldCause = "Device"
 	// HoldCauseSequence: the start, restart or reset sequence failed. The object is the sequence.
 	HoldCauseSequence HoldCause = "Sequence"
-	// HoldCauseSystem: fieldplane cannot vouch for the run. The object is runtime, outputs, holdPlan or store.
+	// HoldCauseSystem: fieldplane cannot vouch for the run. The object is runtime, supervision, outputs, holdPlan or store.
 	HoldCauseSystem HoldCause = "System"
 )
 

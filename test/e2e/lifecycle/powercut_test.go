@@ -4,7 +4,6 @@ package lifecycle
 
 import (
 	"math/rand/v2"
-	"slices"
 	"testing"
 	"time"
 
@@ -12,8 +11,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/testkit"
-	"github.com/fieldplane/fieldplane/test/harness"
 )
 
 // The server, the machines and the devices return in a random order. The host cluster's API stays up. The test is not parallel, because
@@ -59,11 +56,7 @@ func TestPowerCutStartsNoUnit(t *testing.T) {
 		s.expectNewProcesses(name)
 		s.waitForReady(name)
 	}
-	harness.GetUntil(s, stepLimit, running, env.Admin(s).PhysicalV1alpha1().Units(s.namespace).Get, func(u *physical.Unit) string {
-		notKept := func(alarm physical.UnitAlarm) bool { return alarm.Reason == physical.ReasonSetpointNotKept }
-		lostValue := slices.ContainsFunc(u.Status.Alarms, notKept)
-		return testkit.Unless(lostValue || u.Status.State == physical.UnitHeld, "does not show that its equipment has stopped")
-	})
+	s.waitForUnit(running, physical.UnitHeld)
 	s.waitForUnit(held, physical.UnitHeld)
 	s.waitForUnit(idle, physical.UnitIdle)
 	for name, device := range s.devices {
@@ -72,6 +65,8 @@ func TestPowerCutStartsNoUnit(t *testing.T) {
 		}
 	}
 
-	s.command(held, physical.CommandRestart)
-	s.waitForUnit(held, physical.UnitRunning)
+	for _, name := range []string{running, held} {
+		s.command(name, physical.CommandRestart)
+		s.waitForUnit(name, physical.UnitRunning)
+	}
 }

@@ -55,6 +55,7 @@ func rules() []rule {
 		{"Awake/autonomous", eachUnit(conditionsEndRunsWithoutServer)},
 		{"Awake/refused", eachUnit(interlocksRefuseStarts)},
 		{"Quiet/started", eachUnit(startsNeedCommands)},
+		{"Quiet/resumed", eachUnit(powerCutsEndRuns)},
 		{"Quiet/held", eachUnit(holdsNeedCauses)},
 		{"Quiet/completed", eachUnit(completionsNeedConditions)},
 		{"Quiet/repeated", eachUnit(stepsComeOnce)},

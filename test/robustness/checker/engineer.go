@@ -31,6 +31,7 @@ func processRules() []rule {
 		{"Awake/halted", atSite(haltedProgramsHold)},
 		{"Awake/permissive", atSite(startsNeedPermission)},
 		{"Quiet/started", eachUnit(startsNeedCommands)},
+		{"Quiet/resumed", atSite(powerCutsStopEquipment)},
 		{"Quiet/once", atSite(startWritesComeOnce)},
 		{"Quiet/limited", atSite(stopCommandsAreLimited)},
 		{"Quiet/held", atSite(healthyEquipmentRuns)},

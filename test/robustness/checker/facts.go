@@ -136,7 +136,7 @@ func (m *moment) rebound(device int) bool {
 // disturbed reports whether one of some programs was disturbed. Messages of a later version and drains excuse nothing.
 func (m *moment) disturbed(span history.Span, programs ...history.Program) bool {
 	return happened(m.Disturbances, span, func(d history.Disturbance) bool {
-		if d.Kind == history.NodeLost {
+		if d.Kind == history.NodeLost || d.Kind == history.PowerCut {
 			return slices.Contains(programs, history.Probe) || slices.Contains(programs, history.Runtime)
 		}
 		return d.Kind != history.NewerMessages && d.Kind != history.Drained && slices.Contains(programs, d.Program)
@@ -228,6 +228,8 @@ func (m *moment) prevents(d history.During[history.Disturbance], u *unit, device
 		return m.Devices[device].OneConnection && d.Event.Program == history.Probe
 	case history.NodeLost:
 		return m.Devices[device].OneConnection
+	case history.PowerCut:
+		return true
 	case history.NewerConfig:
 		// The program cannot learn a new plan, and gives up the former one in Idle.
 		return m.edited(m.since(d.From)) || u.wasInPhase(m.since(d.From), idle)

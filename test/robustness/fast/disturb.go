@@ -2,6 +2,7 @@ package fast
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -31,6 +32,9 @@ func (c *Cluster) Disturb(_ context.Context, d history.Disturbance) (end func(),
 
 // disturb affects the oldest pod of the disturbance's program.
 func (k *kubelet) disturb(d history.Disturbance) (end func()) {
+	if d.Kind == history.PowerCut {
+		return k.lose(k.nodes...)
+	}
 	var target *sandbox
 	for _, s := range k.sandboxes {
 		if s.program != nil && affects(d, s.pod) && (target == nil || s.pod.CreationTimestamp.Before(&target.pod.CreationTimestamp)) {
@@ -62,18 +66,22 @@ func (k *kubelet) disturb(d history.Disturbance) (end func()) {
 	panic("unknown disturbance: " + d.Kind)
 }
 
-// lose turns a node off. It starts again at the end.
-func (k *kubelet) lose(n *node) (end func()) {
-	n.lostAt = time.Now()
+// lose turns nodes off. They start again at the end.
+func (k *kubelet) lose(nodes ...*node) (end func()) {
+	for _, n := range nodes {
+		n.lostAt = time.Now()
+	}
 	var lost []*sandbox
 	for _, s := range k.sandboxes {
-		if s.node == n && s.program != nil {
+		if slices.Contains(nodes, s.node) && s.program != nil {
 			s.program.hang()
 			lost = append(lost, s)
 		}
 	}
 	return func() {
-		n.lostAt = time.Time{}
+		for _, n := range nodes {
+			n.lostAt = time.Time{}
+		}
 		for _, s := range lost {
 			s.kill()
 		}

@@ -140,7 +140,12 @@ func checkStatus(t *testing.T, i scenario.Interruption, h *history.History) {
 	case v1alpha1.SequenceComplete:
 		state = v1alpha1.UnitComplete
 	}
+	assert.True(t, meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionSafeState), "SafeState")
+	if i.Forgotten && i.Sequence == v1alpha1.SequenceComplete && status.State == v1alpha1.UnitHeld {
+		// The next runtime has held the Unit before it read completeWhen.
+		assert.Equal(t, v1alpha1.ObjectSupervision, status.Hold.Causes[0].Object)
+		return
+	}
 	assert.Equal(t, state, status.State)
 	assert.Equal(t, v1alpha1.SequenceFailed, result)
-	assert.True(t, meta.IsStatusConditionTrue(status.Conditions, v1alpha1.ConditionSafeState), "SafeState")
 }

@@ -125,6 +125,8 @@ const (
 	Deleted DisturbanceKind = "is deleted"
 	// NodeLost stops all probes and runtimes on the program's node.
 	NodeLost DisturbanceKind = "loses its node"
+	// PowerCut stops the probes and runtimes of all nodes. The server and the devices have their own events.
+	PowerCut DisturbanceKind = "loses power with all nodes"
 	// Drained cordons the program's node, or marks it for maintenance. Nothing evicts its pods.
 	Drained DisturbanceKind = "has its node drained"
 	// NewerConfig adds an unknown field to the program's config file.

@@ -70,6 +70,12 @@ func mutants() []mutant {
 		faulty:  `case true:`,
 		rule:    "Complete/stopped",
 	}, {
+		name:    "a run goes on after a power cut",
+		file:    "pkg/field/runtime/outputs/latch.go",
+		correct: `case m.desired.Unwatched:`,
+		faulty:  `case false:`,
+		rule:    "Quiet/resumed",
+	}, {
 		name:    "the guard ignores ControlModules",
 		file:    "pkg/admission/unitguard/admission.go",
 		correct: `if len(current.effects) > 0 {`,

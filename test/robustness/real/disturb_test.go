@@ -28,7 +28,7 @@ const repairLimit = 2 * time.Minute
 // unsupported returns the disturbances that need root, programs of another version, or nodes that no other seed uses.
 // The fast form has them.
 func unsupported() []history.DisturbanceKind {
-	return []history.DisturbanceKind{history.CutOff, history.Drained, history.NewerConfig, history.NewerMessages}
+	return []history.DisturbanceKind{history.CutOff, history.Drained, history.PowerCut, history.NewerConfig, history.NewerMessages}
 }
 
 // Disturb affects the server, or the oldest running pod of a program.

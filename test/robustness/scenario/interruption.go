@@ -24,6 +24,8 @@ type Interruption struct {
 	// Values are the values of the sequence's writes. The first Arrived of them reach the device.
 	Values  []float64
 	Arrived int
+	// Forgotten is true if the server and the runtime's state file are lost together.
+	Forgotten bool
 }
 
 // HasStopCommand reports whether the first write is a stop command. The second one is always for an output with a hold value.
@@ -136,6 +138,7 @@ func (t trigger) interrupt(m moment, loss history.DisturbanceKind, serverAway bo
 	if serverAway {
 		i.Name += " without the server"
 		i.Duration += serverLoss
+		i.Forgotten = loss == history.NodeLost
 		away := Step{At: m.delay, For: serverLoss, Event: history.Disturbance{Kind: history.Killed, Program: history.Server}}
 		if t.signal == "" {
 			steps = append(steps, away)

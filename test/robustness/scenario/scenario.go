@@ -84,6 +84,7 @@ func Generate(seed uint64, options Options) Scenario {
 		round()
 	}
 	g.addDrains(rand.New(rand.NewPCG(seed, 2)))
+	g.addPowerCut(rand.New(rand.NewPCG(seed, 3)))
 	return g.finish()
 }
 

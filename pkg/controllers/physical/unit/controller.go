@@ -95,6 +95,7 @@ type Controller struct {
 	cache   *objectCache
 	timers  timers
 	skipped *skippedTags
+	watched watchedUnits
 	// unreadable is the result of the last patrol.
 	unreadable atomic.Pointer[unreadable]
 

@@ -88,6 +88,8 @@ type runtime struct {
 	skipped string
 	// doubtful: a former runtime may have written hold values, and the server does not know.
 	doubtful bool
+	// unwatched: this leader does not know whether anything watched the running Unit before the leader started.
+	unwatched bool
 	// awaited: the controllers have just started, and the runtime has had no time to report.
 	awaited bool
 	// stepsExpired: it is too late for the runtime to begin the sequence of the last command.

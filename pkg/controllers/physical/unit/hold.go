@@ -148,6 +148,9 @@ func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
 		return []v1alpha1.UnitHoldCause{{
 			Cause: v1alpha1.HoldCauseSequence, Object: string(failed.Name), DetectedAt: at, Message: failed.Describe(),
 		}}
+	case latch.Unwatched:
+		return systemCause(v1alpha1.ObjectSupervision, at,
+			"the server and the runtime were both lost, as in a power cut. Check the equipment before RESTART")
 	case len(latch.Modules) == 0:
 		return systemCause(v1alpha1.ObjectRuntime, at, "the runtime held the Unit because it had to end before a standby runtime took over")
 	}

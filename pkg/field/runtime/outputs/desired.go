@@ -41,6 +41,9 @@ func (g *Gate) accept(desired runtimeapi.DesiredState) *wire.Error {
 	desired.Heard = 0
 	desired.Alarms = ""
 	desired.Delays = ""
+	if hasWatched := previous.fresh && !previous.desired.Unwatched; hasWatched {
+		desired.Unwatched = false
+	}
 	if desired.StandsDown(g.options.PodUID, previous.desired) {
 		g.standDown(desired.ActiveRuntime)
 	}

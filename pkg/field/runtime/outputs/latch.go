@@ -97,6 +97,8 @@ func (m controlMode) causeOfLatch(verdict conditions.Verdict, failed []string, n
 		return &runtimeapi.Latch{Modules: failed}
 	case verdict.Completion != "":
 		return &runtimeapi.Latch{Completion: verdict.Completion}
+	case m.desired.Unwatched:
+		return &runtimeapi.Latch{Unwatched: true}
 	default:
 		return nil
 	}
@@ -109,6 +111,8 @@ func (g *Gate) logLatch(latch *runtimeapi.Latch) {
 		log.Info("An interlock holds the Unit", "interlock", latch.Interlock.Name, "message", latch.Interlock.Message)
 	case latch.Sequence != nil:
 		log.Info("A failed sequence holds the Unit", "sequence", latch.Sequence.Name)
+	case latch.Unwatched:
+		log.Info("The server and the runtime were both lost: the runtime holds the Unit")
 	case latch.Holds():
 		log.Info("No contact with the server: the runtime holds the Unit", "lost", latch.Modules, "ending", len(latch.Modules) == 0)
 		g.options.Metrics.Latches.Inc()

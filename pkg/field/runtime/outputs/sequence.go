@@ -149,7 +149,8 @@ func (m *controlMode) refusalAfter(before controlMode, pod string, byLatch, over
 	// Only a runtime completes a run. So the desired state Completing is the work of another one.
 	sawBegin := wasActiveRuntime && m.goal != v1alpha1.SequenceComplete
 	if byLatch {
-		sawBegin = m.witness
+		// Steps expect running equipment. After a power cut they could start it.
+		sawBegin = m.witness && !m.desired.Unwatched
 	}
 	switch {
 	case m.goal == "":

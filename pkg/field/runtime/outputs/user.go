@@ -62,7 +62,7 @@ func (o *Outputs) checkWriteRequest(request runtimeapi.WriteRequest, m controlMo
 	switch {
 	case m.latch != nil && m.latch.Interlock != nil:
 		return conflict("interlock %s holds the Unit: %s", m.latch.Interlock.Name, m.latch.Interlock.Message)
-	case m.latch != nil && (m.latch.Sequence != nil || !m.latch.Holds()):
+	case m.latch != nil && (m.latch.Sequence != nil || m.latch.Unwatched || !m.latch.Holds()):
 		return conflict("the Unit is %s: values can be written only while it is Running", m.observedState())
 	case m.latch != nil:
 		return conflict("the runtime holds the Unit because it had no contact with the server (lost devices: %s)",

@@ -89,6 +89,9 @@ type DesiredState struct {
 	// Doubtful is true if a previous active runtime may have written hold values. The new one then reports the tags of Commanded that have
 	// theirs.
 	Doubtful bool `json:"doubtful,omitempty"`
+	// Unwatched is true while the server knows no runtime that has watched the running Unit since before the server's start. A runtime that
+	// has had a desired state without it knows better, and drops it. Any other holds the Unit when it becomes the active runtime.
+	Unwatched bool `json:"unwatched,omitempty"`
 	// Alarms has the alarms in the status of the Unit, as JSON of a []Alarm. A runtime that has just started continues them until it has
 	// read their tags.
 	Alarms string `json:"alarms,omitempty"`
@@ -371,6 +374,8 @@ type Latch struct {
 	Interlock *v1alpha1.TrippedInterlock `json:"interlock,omitempty"`
 	// Sequence is the start, restart or reset sequence that failed, or nil.
 	Sequence *v1alpha1.SequenceStatus `json:"sequence,omitempty"`
+	// Unwatched is true if the cause is DesiredState.Unwatched.
+	Unwatched bool `json:"unwatched,omitempty"`
 	// Completion describes completeWhen and its value if it has ended the run. Such a latch is no hold.
 	Completion string `json:"completion,omitempty"`
 }

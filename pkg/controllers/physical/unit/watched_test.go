@@ -1,0 +1,117 @@
+package unit
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// unwatched reports whether the last desired state of a Unit holds it in a new runtime.
+func (p *plant) unwatched(name string) bool {
+	synctest.Wait()
+	all := p.runtimes.desiredStates(name)
+	return all[len(all)-1].Unwatched
+}
+
+func (p *plant) reportActive(name string, active bool, latch *runtimeapi.Latch) {
+	p.runtimes.set(name, func(r *fakeRuntime) {
+		r.reported.IsActiveRuntime = active
+		r.reported.Latch = latch
+	})
+}
+
+// Req: P-16
+func TestNewLeaderTrustsNoRunWithoutRuntime(t *testing.T) {
+	for _, state := range isa88.States() {
+		synctest.Test(t, func(t *testing.T) {
+			p := newPlant(t)
+			p.module("plc", v1alpha1.ModuleOnline)
+			p.unit("mixer", state, "plc")
+			p.runtimes.away["mixer"] = true
+			p.lead()
+			time.Sleep(2 * awaitLimit)
+			p.want("mixer", state)
+			for _, desired := range p.runtimes.desiredStates("mixer") {
+				assert.Equal(t, isa88.Holdable(state), desired.Unwatched, state)
+			}
+		})
+	}
+}
+
+// Req: P-16, P-16b, A-06
+func TestServerAndRuntimeMayRestartInTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPlant(t)
+		p.module("plc", v1alpha1.ModuleOnline)
+		p.unit("mixer", isa88.Idle, "plc")
+		leader := p.lead()
+		p.send("mixer", v1alpha1.CommandStart, false)
+		p.want("mixer", isa88.Running)
+		assert.False(t, p.unwatched("mixer"), "this leader has started the Unit")
+
+		p.reportActive("mixer", true, nil)
+		leader.crash()
+		leader = p.lead()
+		assert.False(t, p.unwatched("mixer"), "the server has restarted")
+
+		p.reportActive("mixer", false, nil)
+		assert.False(t, p.unwatched("mixer"), "then the runtime has restarted")
+
+		leader.crash()
+		p.lead()
+		assert.True(t, p.unwatched("mixer"), "the server has restarted before the runtime got a desired state")
+	})
+}
+
+// Req: L-03, I-05
+func TestAnyActiveRuntimeShowsAWatchedRun(t *testing.T) {
+	unit := unitIn(isa88.Running)
+	own := runtimeapi.RuntimeInfo{UID: string(unit.UID)}
+	for name, tc := range map[string]struct {
+		other   runtimeapi.ReportedState
+		watched bool
+	}{
+		"it hands over":                {runtimeapi.ReportedState{Runtime: own, IsActiveRuntime: true}, true},
+		"it is silent":                 {runtimeapi.ReportedState{}, false},
+		"it has only its state file":   {runtimeapi.ReportedState{Runtime: own, Desired: &runtimeapi.DesiredState{}}, false},
+		"it has found the gap":         {runtimeapi.ReportedState{Runtime: own, IsActiveRuntime: true, Latch: &runtimeapi.Latch{}}, false},
+		"it belongs to a deleted Unit": {runtimeapi.ReportedState{Runtime: runtimeapi.RuntimeInfo{UID: "x"}, IsActiveRuntime: true}, false},
+	} {
+		contacts := []runtimelink.Contact{{Reported: tc.other}, {Reported: runtimeapi.ReportedState{Runtime: own}, InContact: true}}
+		assert.Equal(t, tc.watched, new(watchedUnits).check(unit, contacts), name)
+	}
+}
+
+// Req: P-16, A-06
+func TestUnwatchedRunIsHeldDespiteAnotherCrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newPlant(t)
+		p.module("plc", v1alpha1.ModuleOnline)
+		p.unit("mixer", isa88.Running, "plc")
+		leader := p.lead()
+		require.True(t, p.unwatched("mixer"))
+
+		p.hook(func(string, int) error { return errCrashed }, nil)
+		p.reportActive("mixer", true, &runtimeapi.Latch{ID: "latch", At: time.Now(), Unwatched: true})
+		p.want("mixer", isa88.Running)
+		leader.crash()
+		p.hook(nil, nil)
+		p.lead()
+		causes := p.want("mixer", isa88.Held).Status.Hold.Causes
+		require.Len(t, causes, 1)
+		assert.Equal(t, v1alpha1.HoldCauseSystem, causes[0].Cause)
+		assert.Equal(t, v1alpha1.ObjectSupervision, causes[0].Object)
+
+		p.send("mixer", v1alpha1.CommandRestart, false)
+		p.want("mixer", isa88.Running)
+		assert.False(t, p.unwatched("mixer"))
+	})
+}

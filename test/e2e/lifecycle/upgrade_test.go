@@ -3,11 +3,13 @@
 package lifecycle
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -37,7 +39,7 @@ func isUpgraded(m *v1alpha1.TalosMachine) bool {
 	return m.Status.Operation == nil && m.Status.TalosVersion == newTalos
 }
 
-// Req: L-02, L-03
+// Req: L-02, L-03, L-11
 func TestOnlyNodeHoldsItsUnitBeforeTheReboot(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "v1.13.2", "control")
@@ -53,6 +55,11 @@ func TestOnlyNodeHoldsItsUnitBeforeTheReboot(t *testing.T) {
 	}
 	assert.Equal(t, []*v1alpha1.BlockerObject{{Kind: "Unit", Namespace: s.namespace, Name: "line-1"}}, units)
 	s.expectNoHold()
+
+	require.NoError(t, s.nodes["control"].Inject(talosnode.FaultColdBootHangs))
+	s.acceptUntil(page, "control", "down", func(*v1alpha1.TalosMachine) bool { return len(s.nodes["control"].Shutdowns()) > 0 })
+	s.expectNoStart("line-1")
+	require.NoError(t, s.nodes["control"].Heal())
 
 	s.acceptUntilUpgraded(page, "control")
 	page.run(waitForEnd)
@@ -104,14 +111,44 @@ func (s *site) expectOutage(page page, name string) *v1alpha1.MachineOperation {
 	return operation
 }
 
-// acceptUntilUpgraded gives consent whenever a machine waits for it. The Units of other tests can make a consent incomplete.
+// expectNoStart checks that an operation refuses RESTART of a held Unit and START of a new one, also with override.
+func (s *site) expectNoStart(held string) {
+	s.Helper()
+	units := env.Admin(s).PhysicalV1alpha1().Units(s.namespace)
+	idle := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "spare"}, Spec: physical.UnitSpec{NodeSelector: s.anyNode()}}
+	_, err := units.Create(s.Context(), idle, metav1.CreateOptions{})
+	require.NoError(s, err)
+	isOperation := func(b physical.UnitBlocker) bool {
+		return b.Reason == physical.ReasonMachineOperation && !b.Overridable
+	}
+	for name, command := range map[string]physical.UnitCommandName{held: physical.CommandRestart, idle.Name: physical.CommandStart} {
+		harness.GetUntil(s, stepLimit, name, units.Get, func(u *physical.Unit) string {
+			return testkit.Unless(slices.ContainsFunc(u.Status.Blockers, isOperation), "has the blockers %+v", u.Status.Blockers)
+		})
+		_, err := harness.Command(s.Context(), units, name, physical.UnitCommandSpec{Command: command, Override: true, Reason: "a test"})
+		require.Error(s, err, command)
+		unit, err := units.Get(s.Context(), name, metav1.GetOptions{})
+		require.NoError(s, err)
+		last := unit.Status.LastCommand
+		assert.Equal(s, physical.CommandRefused, last.Outcome, command)
+		assert.True(s, slices.ContainsFunc(last.Blockers, isOperation), "%s has the blockers %+v", command, last.Blockers)
+	}
+	require.NoError(s, units.Delete(s.Context(), idle.Name, metav1.DeleteOptions{}))
+}
+
 func (s *site) acceptUntilUpgraded(page page, name string) {
 	s.Helper()
-	s.waitFor(rolloutLimit, name, "upgraded", func(m *v1alpha1.TalosMachine) bool {
+	s.acceptUntil(page, name, "upgraded", isUpgraded)
+}
+
+// acceptUntil gives consent whenever a machine waits for it. The Units of other tests can make a consent incomplete.
+func (s *site) acceptUntil(page page, name, what string, reached func(*v1alpha1.TalosMachine) bool) {
+	s.Helper()
+	s.waitFor(rolloutLimit, name, what, func(m *v1alpha1.TalosMachine) bool {
 		if waitsForConsent(m) {
 			page.on(name).run(consent, "--yes")
 		}
-		return isUpgraded(m)
+		return reached(m)
 	})
 }
 

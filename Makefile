@@ -119,7 +119,7 @@ test-talos: build-test ## Test machines against real Talos in containers. Needs 
 	@hack/prerequisites.sh talos
 	@$(DEV) test/talos/build.sh
 	@$(DEV) cd hack/release && go run . images -development -platforms linux/$$(go env GOARCH)
-	@hack/run-tests.sh talos
+	@hack/run-tests.sh quirks acceptance
 
 test-losses: build-test ## Lose two parts of a plant at a time, and write docs/reference/losses.md. Needs root.
 	@hack/prerequisites.sh extended

@@ -2,7 +2,7 @@
 # Runs suites of tests side by side. It prints a line for each package, and then the failures and the counts. The time
 # of each test is in _local/log/SUITE.json.
 #
-#   hack/run-tests.sh unit|integration|extended|race|node|talos...
+#   hack/run-tests.sh unit|integration|extended|race|node|quirks|acceptance...
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -49,14 +49,17 @@ suite_node() {
 	go test -json -count=1 -timeout 20m -exec "$PWD/node/isolate.sh" ./node
 }
 
-# Each package gets new machines. Two cores are enough for only one package at a time.
-suite_talos() {
+# These two suites start their own machines with real Talos.
+suite_quirks() {
 	cd test
-	local versions=(../_local/talos/kubernetes/*) failed=0
-	go test -json -count=1 -timeout 25m -exec "$PWD/talos/run.sh 1" ./talos/quirks || failed=1
+	go test -json -count=1 -timeout 40m -exec "$PWD/talos/run.sh 1" ./talos/quirks
+}
+
+suite_acceptance() {
+	cd test
+	local versions=(../_local/talos/kubernetes/*)
 	go test -json -count=1 -timeout 60m -tags extended -exec "$PWD/talos/run.sh 4" ./talos/acceptance \
-		-endpoint=https://10.5.0.1:6443 -upgrade-kubernetes="${versions[-1]##*/}" || failed=1
-	return $failed
+		-endpoint=https://10.5.0.1:6443 -upgrade-kubernetes="${versions[-1]##*/}"
 }
 
 # files_with prints the test files of the current module that have a matching line.
@@ -76,7 +79,7 @@ if [ "${1:-}" = --json ]; then
 fi
 
 for suite in "${@:-}"; do
-	declare -F "suite_$suite" >/dev/null || { echo "usage: hack/run-tests.sh unit|integration|extended|race|node|talos..." >&2 && exit 2; }
+	declare -F "suite_$suite" >/dev/null || { echo "usage: hack/run-tests.sh unit|integration|extended|race|node|quirks|acceptance..." >&2 && exit 2; }
 done
 . hack/env.sh
 mkdir -p _local/log

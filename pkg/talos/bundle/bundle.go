@@ -14,6 +14,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/utils/lru"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -24,6 +25,9 @@ const (
 	Key = "bundle"
 	// ClusterLabel is the label of the Secret that names its TalosCluster: <namespace>.<name>.
 	ClusterLabel = "talos.fieldplane.dev/cluster"
+
+	// maxParsed is the number of parsed bundles that a Store keeps.
+	maxParsed = 64
 )
 
 // Problem is a reason with a message. The message contains no part of the bundle.
@@ -36,6 +40,8 @@ type Problem struct {
 type Store struct {
 	secrets   corev1client.SecretsGetter
 	namespace string
+	// parsed has bundles by the SHA-256 of their text, because parsing costs more than the rest of a reconcile.
+	parsed *lru.Cache
 }
 
 // NewStore returns a store that reads Secrets only in the server's own namespace. It returns an error if the namespace is empty,
@@ -44,21 +50,26 @@ func NewStore(secrets corev1client.SecretsGetter, namespace string) (*Store, err
 	if namespace == "" {
 		return nil, errors.New("secrets bundles: the server's own namespace is not known: set POD_NAMESPACE")
 	}
-	return &Store{secrets: secrets, namespace: namespace}, nil
+	return &Store{secrets: secrets, namespace: namespace, parsed: lru.New(maxParsed)}, nil
 }
 
-// Load reads a cluster's bundle. It returns either the bundle, a problem, or the error of a failed API
-// call.
+// Load reads a cluster's bundle. It returns either the bundle, a problem, or the error of a failed API call. Callers share the
+// bundle while the Secret has the same text, and must not change it.
 func (s *Store) Load(ctx context.Context, cluster *v1alpha1.TalosCluster) (*secrets.Bundle, *Problem, error) {
 	name := cluster.Spec.SecretsRef.Name
 	data, _, problem, err := s.read(ctx, cluster, name, Key)
 	if err != nil || problem != nil {
 		return nil, problem, err
 	}
+	sum := sha256.Sum256(data)
+	if known, ok := s.parsed.Get(sum); ok {
+		return known.(*secrets.Bundle), nil, nil
+	}
 	bundle, err := render.ParseBundle(data)
 	if err != nil {
 		return nil, &Problem{v1alpha1.ReasonBundleInvalid, fmt.Sprintf("%s: %v", s.describe(cluster, name), err)}, nil
 	}
+	s.parsed.Add(sum, bundle)
 	return bundle, nil, nil
 }
 

@@ -33,7 +33,7 @@ const (
 
 // observe reads a cluster and asks its machines, unless it stands still. last is the former observation, or nil.
 func (o Options) observe(ctx context.Context, key types.NamespacedName, last *observedState) (*observedState, error) {
-	s, err := o.readObjects(ctx, key)
+	s, err := o.readObjects(ctx, key, last)
 	if err != nil {
 		return nil, err
 	}
@@ -46,14 +46,14 @@ func (o Options) observe(ctx context.Context, key types.NamespacedName, last *ob
 }
 
 // readObjects reads the cluster before its machines. The plan writes them in the other order, so the operation of a lock is visible.
-func (o Options) readObjects(ctx context.Context, key types.NamespacedName) (*observedState, error) {
+func (o Options) readObjects(ctx context.Context, key types.NamespacedName, last *observedState) (*observedState, error) {
 	cluster, err := o.LiveCluster(ctx, key.Namespace, key.Name)
 	if err != nil {
 		return nil, err
 	}
 	s := &observedState{cluster: cluster, exists: cluster != nil, newID: o.NewID(), newcomers: map[string]string{}}
 	if s.exists {
-		o.readBundle(ctx, s)
+		o.readBundle(ctx, s, last)
 	} else {
 		s.cluster = &v1alpha1.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name}}
 	}
@@ -81,10 +81,10 @@ func (o Options) readObjects(ctx context.Context, key types.NamespacedName) (*ob
 	return s, nil
 }
 
-func (o Options) readBundle(ctx context.Context, s *observedState) {
+func (o Options) readBundle(ctx context.Context, s, last *observedState) {
 	var err error
 	for range bundleAttempts {
-		if err = o.loadBundle(ctx, s); err == nil {
+		if err = o.loadBundle(ctx, s, last); err == nil {
 			return
 		}
 	}
@@ -95,7 +95,7 @@ func (o Options) readBundle(ctx context.Context, s *observedState) {
 		fmt.Sprintf("the server cannot read Secret %s in its namespace: %s", s.cluster.Spec.SecretsRef.Name, kind))
 }
 
-func (o Options) loadBundle(ctx context.Context, s *observedState) error {
+func (o Options) loadBundle(ctx context.Context, s, last *observedState) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	loaded, found, err := o.Bundles.Load(ctx, s.cluster)
@@ -106,10 +106,13 @@ func (o Options) loadBundle(ctx context.Context, s *observedState) error {
 		s.bundleProblem = problem(found.Reason, found.Message)
 		return nil
 	}
-	if s.bundleHash, err = bundle.HashOf(loaded); err == nil {
-		s.bundle = loaded
+	if last != nil && last.bundle == loaded {
+		s.bundleHash = last.bundleHash
+	} else if s.bundleHash, err = bundle.HashOf(loaded); err != nil {
+		return err
 	}
-	return err
+	s.bundle = loaded
+	return nil
 }
 
 // standstillOf returns the problem that stops all work on a cluster's machines, or nil.
@@ -221,7 +224,7 @@ func (o Options) inspect(ctx context.Context, key types.NamespacedName) (*observ
 	if !o.Plant.Synced() || !o.HostNodes.HasSynced() {
 		return nil, errors.New("the server has not read all Units and Nodes yet")
 	}
-	s, err := o.readObjects(ctx, key)
+	s, err := o.readObjects(ctx, key, nil)
 	switch {
 	case err != nil:
 		return nil, err

@@ -125,7 +125,7 @@ func (o Options) observeAt(ctx context.Context, s *observedState, m *member, add
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 
-	if seen.reported, seen.programs, err = readStatus(ctx, session, s.bundle); err != nil {
+	if seen.reported, seen.programs, err = readStatus(ctx, session, s.bundle, former.reported); err != nil {
 		seen.statusProblem = explainContact(address, err, s.bundle)
 	}
 	if !seen.reported.IsUp() {
@@ -151,7 +151,9 @@ func (o Options) connect(ctx context.Context, s *observedState, m *member, addre
 	return machine.Connect(ctx, o.Dial, machines.Target(address), m.Spec.Identity.UUID, machine.Access{Bundle: s.bundle, Role: role})
 }
 
-func readStatus(ctx context.Context, session machine.Client, bundle *secrets.Bundle) (machine.Status, machine.Programs, error) {
+func readStatus(
+	ctx context.Context, session machine.Client, bundle *secrets.Bundle, former machine.Status,
+) (machine.Status, machine.Programs, error) {
 	var programs machine.Programs
 	status, err := session.Status(ctx)
 	if err == nil && status.IsUp() {
@@ -168,7 +170,10 @@ func readStatus(ctx context.Context, session machine.Client, bundle *secrets.Bun
 		texts = append(texts, &programs.Failures[i].Program, &programs.Failures[i].Cause)
 	}
 	for _, text := range texts {
-		*text = notice.Redacted(*text, bundle)
+		// Redacting is slow, and the former texts have no secrets.
+		if *text != former.Stage && *text != former.TalosVersion {
+			*text = notice.Redacted(*text, bundle)
+		}
 	}
 	return status, programs, nil
 }

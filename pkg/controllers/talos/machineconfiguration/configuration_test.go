@@ -16,6 +16,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -532,4 +533,66 @@ func TestSharedHardwareMustBeAccepted(t *testing.T) {
 		w.expect(v1alpha1.ReasonApplied)
 		w.expectSends(1)
 	})
+}
+
+// Req: L-11
+func TestUnverifiedChangeReachesOnlyAReplacement(t *testing.T) {
+	const controlPlane, worker = v1alpha1.RoleControlPlane, v1alpha1.RoleWorker
+	// The change was sent an hour ago. A machine of age 0 has no configuration.
+	const old, young = 2 * time.Hour, time.Minute
+	type other struct {
+		name string
+		role v1alpha1.MachineRole
+		age  time.Duration
+	}
+	for title, c := range map[string]struct {
+		role    v1alpha1.MachineRole
+		changed string
+		others  []other
+		waits   bool
+	}{
+		"a worker":                       {worker, "0a", []other{{"0a", worker, old}}, true},
+		"a worker after the removal":     {worker, "0a", nil, true},
+		"the machine of the change":      {worker, uuid, nil, false},
+		"a second control plane":         {controlPlane, "0a", []other{{"0a", controlPlane, old}}, true},
+		"a control plane after a worker": {controlPlane, "0a", []other{{"0a", worker, old}}, false},
+		"a replacement":                  {controlPlane, "0a", []other{{"0b", controlPlane, old}}, false},
+		"a second replacement":           {controlPlane, "0a", []other{{"0b", controlPlane, young}}, true},
+		"two replacements at once":       {controlPlane, "0a", []other{{"0b", controlPlane, 0}}, true},
+	} {
+		t.Run(title, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				stopped := cluster()
+				stopped.Status.UnverifiedChange = &v1alpha1.UnverifiedChange{
+					MachineName: c.changed, SentAt: metav1.NewTime(time.Now().Add(-time.Hour)),
+				}
+				objects := []runtime.Object{stopped, secret(bundleYAML(t)), machine(func(m *v1alpha1.TalosMachine) {
+					m.Spec.Role = c.role
+					m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustFingerprint, Fingerprint: print}
+				})}
+				for _, o := range c.others {
+					objects = append(objects, machine(func(m *v1alpha1.TalosMachine) {
+						m.Name = o.name
+						m.Spec.Identity = v1alpha1.MachineIdentity{UUID: o.name}
+						m.Spec.Role = o.role
+						m.Spec.Endpoint = ""
+						if o.age > 0 {
+							m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: new(metav1.NewTime(time.Now().Add(-o.age)))}
+						}
+					}))
+				}
+				w := start(t, newNode(), objects...)
+				w.pass(time.Minute)
+				if c.waits {
+					w.expect(v1alpha1.ReasonChangeUnverified)
+					w.expectSends(0)
+					clusters := w.api.Fake.TalosV1alpha1().TalosClusters(namespace)
+					_, err := clusters.UpdateStatus(t.Context(), cluster(), metav1.UpdateOptions{})
+					require.NoError(t, err)
+					w.settle()
+				}
+				w.expect(v1alpha1.ReasonApplied)
+			})
+		})
+	}
 }

@@ -101,7 +101,13 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 }
 
 func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
-	if after == nil || (before != nil && before.UID == after.UID && equality.Semantic.DeepEqual(before.Spec, after.Spec)) {
+	if after == nil {
+		return
+	}
+	unchanged := before != nil && before.UID == after.UID &&
+		equality.Semantic.DeepEqual(before.Spec, after.Spec) &&
+		equality.Semantic.DeepEqual(before.Status.UnverifiedChange, after.Status.UnverifiedChange)
+	if unchanged {
 		return
 	}
 	for _, machine := range machines.Of(work.Key(after), c.Machines) {

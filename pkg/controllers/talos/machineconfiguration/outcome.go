@@ -62,6 +62,7 @@ func outcomes() map[string]attemptOutcome {
 		v1alpha1.ReasonPaused:          {normal, "", no, "", retryNever},
 		// Before the rendering.
 		v1alpha1.ReasonSharedHardwareNotAccepted: {warning, "", no, v1alpha1.MachineFailed, retryPoll},
+		v1alpha1.ReasonChangeUnverified:          {normal, "", no, v1alpha1.MachineApproved, retryPoll},
 		v1alpha1.ReasonDuplicateValue:            {warning, "", no, v1alpha1.MachineFailed, retryPoll},
 		v1alpha1.ReasonBundleNotFound:            {warning, no, no, v1alpha1.MachineFailed, retryBackoff},
 		v1alpha1.ReasonBundleInvalid:             {warning, no, no, v1alpha1.MachineFailed, retryPoll},

@@ -102,6 +102,13 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 			"%s. Probably it is the same machine. If not, approve it again with acceptSharedHardware", machines.ExplainSharing(sharing))
 	}
 
+	if c.waitsForChange(cluster, machine) {
+		return stop(v1alpha1.ReasonChangeUnverified,
+			"the machine waits until TalosMachine %s is healthy with a change. If it has failed, correct the configuration. "+
+				"If it is removed, you can also continue: kubectl fieldplane -n %s upgrade resume cluster %s",
+			cluster.Status.UnverifiedChange.MachineName, cluster.Namespace, cluster.Name)
+	}
+
 	bundle, bundleProblem, err := c.Bundles.Load(ctx, cluster)
 	if err != nil {
 		return attemptResult{}, err
@@ -156,6 +163,27 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 		return attemptResult{attemptProblem: attemptProblem{v1alpha1.ReasonRefused, message}, machine: machine}, nil
 	}
 	return c.send(ctx, attempt)
+}
+
+// waitsForChange reports whether a machine would get a change with which another machine has not been healthy. A dead control plane must
+// be replaceable, so one control plane may have that change.
+func (c *Controller) waitsForChange(cluster *v1alpha1.TalosCluster, machine *v1alpha1.TalosMachine) bool {
+	change := cluster.Status.UnverifiedChange
+	switch {
+	case change == nil || change.MachineName == machine.Name:
+		return false
+	case machine.Spec.Role != v1alpha1.RoleControlPlane:
+		return true
+	}
+	return slices.ContainsFunc(machines.Of(work.Key(cluster), c.Machines), func(other *v1alpha1.TalosMachine) bool {
+		if other.Name == machine.Name || other.Spec.Role != v1alpha1.RoleControlPlane || !machines.Approved(other) {
+			return false
+		}
+		if !v1alpha1.IsConfigured(other) {
+			return approvedBefore(other, machine)
+		}
+		return other.Name == change.MachineName || change.SentAt.Before(other.Status.Configuration.AppliedAt)
+	})
 }
 
 // unacceptedSharing returns the machines that were registered earlier and share hardware with this one, unless the approver accepted that.

@@ -32,6 +32,9 @@ type Programs struct {
 	// PodVersions has the version of each static pod of the control plane that the node should run, by its program. The kubelet starts it
 	// some seconds later. Talos does not report which version runs: compare PodVersion of the mirror pod.
 	PodVersions map[string]string
+	// Unrendered are the programs whose static pod does not have the settings of the running configuration. Talos takes settings that it
+	// cannot render, such as a mistyped audit policy. The former pod then stays ready, and is missing after the next boot.
+	Unrendered []string
 	// Failures are the services and the static pods of the control plane that have ended with an error, and are not healthy again.
 	Failures []Failure
 }
@@ -62,23 +65,29 @@ func controlPlanePrograms() []string {
 func (s *session) Programs(ctx context.Context) (Programs, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	versions, versionsErr := s.podVersions(ctx)
+	annotations, annotationsErr := s.podAnnotations(ctx)
+	unrendered, settingsErr := s.unrenderedPods(ctx, annotations)
 	services, servicesErr := s.failedServices(ctx)
 	pods, podsErr := s.failedPods(ctx)
-	for _, err := range []error{versionsErr, servicesErr, podsErr} {
+	for _, err := range []error{annotationsErr, settingsErr, servicesErr, podsErr} {
 		if err != nil && !apid.NotProvided(err) {
 			return Programs{}, s.secretReadError(ctx, OpPrograms, err)
 		}
 	}
-	return Programs{PodVersions: versions, Failures: slices.Concat(services, pods)}, nil
+	versions := map[string]string{}
+	for program := range annotations {
+		versions[program] = PodVersion(annotations[program])
+	}
+	return Programs{PodVersions: versions, Unrendered: unrendered, Failures: slices.Concat(services, pods)}, nil
 }
 
-func (s *session) podVersions(ctx context.Context) (map[string]string, error) {
+// podAnnotations returns the annotations of the static pods that Talos has rendered, by their program.
+func (s *session) podAnnotations(ctx context.Context) (map[string]map[string]string, error) {
 	pods, err := safe.StateListAll[*k8s.StaticPod](ctx, s.cosi)
 	if err != nil {
 		return nil, err
 	}
-	versions := map[string]string{}
+	rendered := map[string]map[string]string{}
 	for pod := range pods.All() {
 		name := pod.Metadata().ID()
 		if !slices.Contains(controlPlanePrograms(), name) {
@@ -90,9 +99,9 @@ func (s *session) podVersions(ctx context.Context) (map[string]string, error) {
 		for key, value := range values {
 			annotations[key] = fmt.Sprint(value)
 		}
-		versions[name] = PodVersion(annotations)
+		rendered[name] = annotations
 	}
-	return versions, nil
+	return rendered, nil
 }
 
 func (s *session) failedServices(ctx context.Context) ([]Failure, error) {

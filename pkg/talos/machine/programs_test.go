@@ -3,8 +3,12 @@ package machine
 import (
 	"testing"
 
+	"github.com/cosi-project/runtime/pkg/resource"
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Req: L-11
@@ -42,5 +46,54 @@ func TestLogGivesOnlyTheNameOfAFlag(t *testing.T) {
 		"Error: unknown flag: --password hunter2\n":                                 "",
 	} {
 		assert.Equal(t, flag, unknownFlagIn(log), log)
+	}
+}
+
+// Req: L-11
+func TestPodWithoutItsSettingsIsUnrendered(t *testing.T) {
+	const apiServer, manager, scheduler = k8s.APIServerID, k8s.ControllerManagerID, k8s.SchedulerID
+	type pods = map[string]string
+	for title, c := range map[string]struct {
+		// changed gets version 2. pods has the config-version of each pod, and files the config-file-version.
+		changed resource.Type
+		pods    pods
+		files   string
+		want    []string
+	}{
+		"no change":               {"", pods{apiServer: "1", manager: "1", scheduler: "1"}, "1111", nil},
+		"no pods":                 {"", nil, "", []string{apiServer}},
+		"a flag":                  {k8s.APIServerConfigType, pods{apiServer: "2"}, "1111", nil},
+		"a reserved flag":         {k8s.APIServerConfigType, pods{apiServer: "1"}, "1111", []string{apiServer}},
+		"a flag of the manager":   {k8s.ControllerManagerConfigType, pods{apiServer: "1", manager: "1"}, "1111", []string{manager}},
+		"a flag of the scheduler": {k8s.SchedulerConfigType, pods{apiServer: "1", scheduler: "1"}, "1112", []string{scheduler}},
+		"a file of the scheduler": {k8s.SchedulerConfigType, pods{apiServer: "1", scheduler: "2"}, "1111", []string{apiServer}},
+		"an audit policy":         {k8s.AuditPolicyConfigType, pods{apiServer: "1"}, "1211", nil},
+		"a mistyped audit policy": {k8s.AuditPolicyConfigType, pods{apiServer: "1"}, "1111", []string{apiServer}},
+	} {
+		n := newNode(t, theCluster())
+		session := n.session(t, Access{Bundle: theCluster(), Role: RoleAdmin})
+		ofWorker, err := session.Programs(t.Context())
+		require.NoError(t, err)
+		assert.Empty(t, ofWorker.Unrendered)
+
+		for _, settings := range []resource.Resource{
+			k8s.NewAPIServerConfig(), k8s.NewControllerManagerConfig(), k8s.NewSchedulerConfig(),
+			k8s.NewAdmissionControlConfig(), k8s.NewAuditPolicyConfig(),
+		} {
+			n.put(t, settings)
+			if settings.Metadata().Type() == c.changed {
+				require.NoError(t, n.state.Update(t.Context(), settings))
+			}
+		}
+		for program, version := range c.pods {
+			pod := k8s.NewStaticPod(k8s.NamespaceName, program)
+			pod.TypedSpec().Pod = map[string]any{"metadata": map[string]any{"annotations": map[string]any{
+				constants.AnnotationStaticPodConfigVersion: version, constants.AnnotationStaticPodConfigFileVersion: c.files,
+			}}}
+			n.put(t, pod)
+		}
+		programs, err := session.Programs(t.Context())
+		require.NoError(t, err)
+		assert.Equal(t, c.want, programs.Unrendered, title)
 	}
 }

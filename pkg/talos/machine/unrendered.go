@@ -1,0 +1,75 @@
+package machine
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/cosi-project/runtime/pkg/resource"
+	"github.com/cosi-project/runtime/pkg/state"
+	"github.com/siderolabs/talos/pkg/machinery/constants"
+	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
+)
+
+// settingVersions has the versions of the resources from which Talos renders the control plane, by their type. After Talos 1.13, a program
+// has two resources, and its pod follows one of them.
+type settingVersions map[resource.Type][]string
+
+// unrenderedPods compares the annotations of the static pods with the versions of their settings.
+func (s *session) unrenderedPods(ctx context.Context, annotations map[string]map[string]string) ([]string, error) {
+	settings, err := s.settingVersions(ctx)
+	if err != nil || settings == nil {
+		return nil, err
+	}
+	follows := func(program string, kind resource.Type) bool {
+		return slices.Contains(settings[kind], annotations[program][constants.AnnotationStaticPodConfigVersion])
+	}
+	var unrendered []string
+	files := annotations[k8s.APIServerID][constants.AnnotationStaticPodConfigFileVersion]
+	if !follows(k8s.APIServerID, k8s.APIServerConfigType) || !settings.matchFiles(files) {
+		unrendered = append(unrendered, k8s.APIServerID)
+	}
+	// A configuration can disable these two.
+	if annotations[k8s.ControllerManagerID] != nil && !follows(k8s.ControllerManagerID, k8s.ControllerManagerConfigType) {
+		unrendered = append(unrendered, k8s.ControllerManagerID)
+	}
+	if annotations[k8s.SchedulerID] != nil && !follows(k8s.SchedulerID, k8s.SchedulerConfigType) {
+		unrendered = append(unrendered, k8s.SchedulerID)
+	}
+	return unrendered, nil
+}
+
+// matchFiles reports whether the version of the API server's files is current. It begins with the versions of admission and of the audit
+// policy. Up to Talos 1.13, it ends with that of the scheduler. The part in between depends on the release of Talos.
+func (v settingVersions) matchFiles(version string) bool {
+	first := strings.Join(slices.Concat(v[k8s.AdmissionControlConfigType], v[k8s.AuditPolicyConfigType]), "")
+	last := ""
+	if scheduler := v[k8s.SchedulerConfigType]; len(scheduler) == 1 {
+		last = scheduler[0]
+	}
+	return strings.HasPrefix(version, first) && strings.HasSuffix(version, last)
+}
+
+// settingVersions returns nil for a worker. It does not decode the specs, because they differ between releases of Talos.
+func (s *session) settingVersions(ctx context.Context) (settingVersions, error) {
+	versions := settingVersions{}
+	for _, kind := range []resource.Type{
+		k8s.APIServerConfigType, k8s.ControllerManagerConfigType, k8s.SchedulerConfigType,
+		k8s.AdmissionControlConfigType, k8s.AuditPolicyConfigType,
+	} {
+		all := resource.NewMetadata(k8s.ControlPlaneNamespaceName, kind, "", resource.VersionUndefined)
+		list, err := s.cosi.List(ctx, all, state.WithListUnmarshalOptions(state.WithSkipProtobufUnmarshal()))
+		if err != nil && !apid.NotProvided(err) {
+			return nil, err
+		}
+		for _, item := range list.Items {
+			versions[kind] = append(versions[kind], item.Metadata().Version().String())
+		}
+		if len(versions[k8s.APIServerConfigType]) == 0 {
+			return nil, nil
+		}
+	}
+	return versions, nil
+}

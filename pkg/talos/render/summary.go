@@ -27,6 +27,10 @@ type Summary struct {
 	AddOnImages []string
 	// Network is nil if the text is not a configuration.
 	Network *v1alpha1.ClusterNetwork
+	// Firewall decides who can connect to the machine.
+	Firewall Firewall
+	// APIServerPort is the port of the API server on a control plane.
+	APIServerPort int
 	// WorkerTaints reports whether a worker has machine.nodeTaints, which it cannot apply.
 	WorkerTaints bool
 }
@@ -50,6 +54,7 @@ func Summarize(config []byte) Summary {
 		Components:        componentImages(provider),
 		InstallImage:      node.Install().Image(),
 		Images:            []Image{{Name: node.Kubelet().Image(), System: true}},
+		Firewall:          firewallOf(provider),
 		Network: &v1alpha1.ClusterNetwork{
 			PodSubnets:     subnets(cluster.Network().PodCIDRs()),
 			ServiceSubnets: subnets(cluster.Network().ServiceCIDRs()),
@@ -63,6 +68,7 @@ func Summarize(config []byte) Summary {
 		return summary
 	}
 	summary.KubernetesVersion = ImageVersion(cluster.APIServer().Image())
+	summary.APIServerPort = cluster.LocalAPIServerPort()
 	summary.Images = append(summary.Images,
 		Image{Name: cluster.APIServer().Image()},
 		Image{Name: cluster.ControllerManager().Image()},

@@ -51,6 +51,7 @@ func changeChecks() []changeCheck {
 		{v1alpha1.ReasonMachineBusy, false, showsConfiguration},
 		{v1alpha1.ReasonNoControlPlane, true, ownsItsKeys},
 		{v1alpha1.ReasonNetworkChanged, true, keepsNetworks},
+		{v1alpha1.ReasonChangeRefused, true, keepsServicesOpen},
 		{v1alpha1.ReasonWaitingForUpgrade, true, mayGetVersions},
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -82,6 +83,21 @@ func TestBadChangeReachesOneMachine(t *testing.T) {
 		s.patch(goodFlag)
 		s.untilUpToDate()
 		assert.Equal(t, []int{1, 1, 2, 3}, s.changes())
+	})
+}
+
+// Req: L-11
+func TestUnrenderedChangeReachesOneMachine(t *testing.T) {
+	scenario(t, 3, 0, func(t *testing.T, s *site) {
+		for _, patches := range [][]string{{badPolicy}, {badPolicy, harmless("10")}} {
+			s.patch(patches...)
+			s.pass(changeTime + time.Minute)
+			assert.NotContains(t, s.changes(), 2)
+			assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "False OperationFailed")
+			assert.Contains(t, s.operation(1).Message, "has not rendered kube-apiserver")
+		}
+		s.patch(goodFlag)
+		s.untilUpToDate()
 	})
 }
 
@@ -169,6 +185,91 @@ func TestOnlyAPIServerIsRepairedBeforeWorkers(t *testing.T) {
 		s.pass(time.Minute)
 		assert.Equal(t, []int{1}, s.changes())
 	})
+}
+
+// Talos goes on reporting its former pods as ready, and no worker can be replaced without the Kubernetes API.
+//
+// Req: L-11
+func TestCorrectionPassesWorkersWithoutKubernetesAPI(t *testing.T) {
+	t.Parallel()
+	for title, fault := range map[string]func(s *site, worker int){
+		"ready":     func(*site, int) {},
+		"not ready": func(s *site, worker int) { s.setTalos(worker, func(status *machine.Status) { status.Ready = false }) },
+		"silent":    (*site).switchOff,
+	} {
+		for _, controlPlanes := range []int{1, 3} {
+			runCase(t, fmt.Sprint(title, controlPlanes), func(t *testing.T) {
+				s := newSite(t, controlPlanes, 1, newTalos)
+				s.start()
+				s.setAPIDown(true)
+				fault(s, s.machines)
+				s.patch(goodFlag)
+				s.pass(changeTime + 2*time.Minute)
+				assert.Contains(t, s.changes(), 1)
+				assert.NotContains(t, slices.DeleteFunc(s.changes(), func(n int) bool { return n == s.machines }), 2)
+			})
+		}
+	}
+}
+
+// Req: L-11
+func TestDeadOnlyAPIServerGetsTheCorrection(t *testing.T) {
+	t.Parallel()
+	for _, delay := range []time.Duration{time.Minute, 2 * changeTime} {
+		for _, showsCrash := range []bool{false, true} {
+			runCase(t, fmt.Sprint(delay, showsCrash), func(t *testing.T) {
+				s := newSite(t, 1, 1, newTalos)
+				s.start()
+				s.patch(badFlag)
+				s.until("the crash", func() bool { return !s.node(1).Status().Ready })
+				s.setAPIDown(true)
+				s.switchOff(2)
+				if !showsCrash {
+					s.node(1).SetPrograms(machine.Programs{PodVersions: map[string]string{"kube-apiserver": "new"}})
+					s.setTalos(1, func(status *machine.Status) { status.Ready = true })
+				}
+				s.pass(delay)
+				s.patch(goodFlag)
+				s.pass(2 * time.Minute)
+				assert.Equal(t, []int{2, 1, 1}, s.changes())
+			})
+		}
+	}
+}
+
+// Req: L-11
+func TestCrashesAfterOnlyAPIServerFailNoOperation(t *testing.T) {
+	t.Parallel()
+	for title, begin := range map[string]func(*site){
+		"a change": func(s *site) {
+			s.patch(schedulerFlag)
+			s.until("the change", func() bool { return len(s.changes()) == 1 })
+			s.pass(podDelay)
+		},
+		"a reboot before a change": func(s *site) {
+			s.request(1, v1alpha1.OperationReboot)
+			s.untilMessage(1, "waits for consent")
+			s.consent(1)
+			s.until("the reboot", func() bool { return len(s.reboots()) == 1 })
+			s.label(1, "a")
+		},
+	} {
+		runCase(t, title, func(t *testing.T) {
+			s := newSite(t, 1, 0, newTalos)
+			s.start()
+			begin(s)
+			running, _ := s.node(1).Configuration()
+			s.setTalos(1, func(status *machine.Status) { status.Ready = false })
+			s.node(1).SetPrograms(machine.Programs{Failures: []machine.Failure{
+				{Program: "kube-controller-manager", Cause: "exit code 1"}, {Program: "kube-scheduler", Cause: "exit code 1"},
+			}})
+			// The restart takes up to 165 s, and the kubelet waits 160 s after the fifth crash.
+			s.pass(325 * time.Second)
+			s.runAPIServer(1, running)
+			s.untilUpToDate()
+			assert.Empty(t, s.events.With(v1alpha1.ReasonOperationFailed))
+		})
+	}
 }
 
 // Req: L-11

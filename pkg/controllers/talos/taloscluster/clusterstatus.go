@@ -34,29 +34,9 @@ func (s *observedState) failureOfControlPlanes() string {
 	return "On control plane " + failed.Name + ", " + failed.failures()
 }
 
-func (s *observedState) countMachines() v1alpha1.MachineCounts {
-	counts := v1alpha1.MachineCounts{Total: int32(len(s.members))}
-	for _, m := range s.members {
-		switch {
-		case v1alpha1.IsApproved(m.TalosMachine):
-			counts.Approved++
-		case m.Spec.Rejected == nil:
-			counts.Pending++
-		}
-		switch m.Status.Phase {
-		case v1alpha1.MachineRunning:
-			counts.Running++
-		case v1alpha1.MachineFailed:
-			counts.Failed++
-		}
-	}
-	return counts
-}
-
-// setClusterStatus counts the machines, and reports a new rotation of the bundle.
-func (d *decision) setClusterStatus() {
+// setBundleHash also reports a new rotation of the bundle.
+func (d *decision) setBundleHash() {
 	status := &d.cluster.Status
-	status.Machines = d.countMachines()
 	if d.bundle == nil || d.bundleHash == status.BundleHash {
 		return
 	}
@@ -70,7 +50,6 @@ func (d *decision) setClusterStatus() {
 func (d *decision) applyTo(latest *v1alpha1.TalosCluster) {
 	status := &latest.Status
 	status.ObservedGeneration = d.cluster.Generation
-	status.Machines = d.cluster.Status.Machines
 	status.BundleHash = d.cluster.Status.BundleHash
 	status.Lock = d.cluster.Status.Lock
 	status.UnverifiedChange = d.cluster.Status.UnverifiedChange

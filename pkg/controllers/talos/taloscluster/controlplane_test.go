@@ -28,6 +28,8 @@ const (
 	// badFlag makes the API server crash.
 	badFlag       = "cluster: {apiServer: {extraArgs: {event-tll: 2h}}}"
 	schedulerFlag = "cluster: {scheduler: {extraArgs: {kube-api-qps: '77'}}}"
+	// badPolicy is taken by Talos, which then keeps the former pod.
+	badPolicy = "cluster: {apiServer: {auditPolicy: {apiVersion: audit.k8s.io/v1, kind: Policy, rulez: []}}}"
 )
 
 func harmless(value string) string { return "machine: {sysctls: {vm.swappiness: '" + value + "'}}" }
@@ -80,7 +82,12 @@ func (s *site) install(n int) {
 		restarts := n <= s.controlPlanes && podVersion(former) != podVersion(sent.Config)
 		s.checkChange(n, restarts && !crashes(former))
 		former = sent.Config
-		if restarts {
+		switch {
+		case n <= s.controlPlanes && bytes.Contains(sent.Config, []byte("rulez")):
+			s.node(n).SetPrograms(machine.Programs{
+				PodVersions: map[string]string{"kube-apiserver": podVersion(config)}, Unrendered: []string{"kube-apiserver"},
+			})
+		case restarts:
 			s.restartAPIServer(n, sent.Config)
 		}
 		return nil

@@ -30,6 +30,7 @@ import (
 	kubeinformers "k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
 	kubefake "k8s.io/client-go/kubernetes/fake"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/client-go/util/retry"
 	"k8s.io/klog/v2"
@@ -115,6 +116,8 @@ type site struct {
 	onEffect func()
 	// apiDown applies to the Kubernetes API of the managed cluster.
 	apiDown bool
+	// hostHangs is true while the host cluster answers no request for pods.
+	hostHangs bool
 }
 
 // unit is an active Unit.
@@ -256,7 +259,10 @@ func (s *site) addMachine(n int, talos string) {
 	})
 	require.NoError(s.t, s.kube.Tracker().Add(&corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: nodeName(n), UID: types.UID(nodeName(n))},
-		Status:     corev1.NodeStatus{NodeInfo: corev1.NodeSystemInfo{SystemUUID: name(n)}},
+		Status: corev1.NodeStatus{
+			NodeInfo:  corev1.NodeSystemInfo{SystemUUID: name(n)},
+			Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: address(n)}},
+		},
 	}))
 	s.setNodeReady(n, true)
 	s.addPod("default", fmt.Sprint("app-", n), n, nil)
@@ -514,6 +520,40 @@ func (s slowReboots) Upgrade(ctx context.Context, image string, force bool) erro
 	return s.later().Upgrade(ctx, image, force)
 }
 
+// slowHost, slowCore and slowPods follow hostHangs. The reactors of a fake client get no context.
+type (
+	slowHost struct {
+		kubernetes.Interface
+		site *site
+	}
+	slowCore struct {
+		corev1client.CoreV1Interface
+		site *site
+	}
+	slowPods struct {
+		corev1client.PodInterface
+		site *site
+	}
+)
+
+func (h slowHost) CoreV1() corev1client.CoreV1Interface {
+	return slowCore{h.Interface.CoreV1(), h.site}
+}
+
+func (c slowCore) Pods(namespace string) corev1client.PodInterface {
+	return slowPods{c.CoreV1Interface.Pods(namespace), c.site}
+}
+
+func (p slowPods) List(ctx context.Context, options metav1.ListOptions) (*corev1.PodList, error) {
+	var hangs bool
+	p.site.locked(func() { hangs = p.site.hostHangs })
+	if hangs {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return p.PodInterface.List(ctx, options)
+}
+
 func (s *site) start() {
 	s.launch()
 	synctest.Wait()
@@ -538,7 +578,7 @@ func (s *site) launch() (kill func()) {
 		},
 		Bundles: bundles, Dial: s.dial, Connect: s.connect, Plant: s, NewID: newID, Render: s.render,
 		OutageChanged: func(types.NamespacedName) {},
-		Host:          s.kube, HostNodes: caches.Of(hostFactory.Core().V1().Nodes()), Namespace: serverNamespace,
+		Host:          slowHost{s.kube, s}, HostNodes: caches.Of(hostFactory.Core().V1().Nodes()), Namespace: serverNamespace,
 	}
 	controller := New(s.options)
 	factory.Start(ctx.Done())

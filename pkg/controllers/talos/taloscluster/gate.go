@@ -24,7 +24,7 @@ func (s *observedState) unhealthy(m *member) string {
 	case m.node != nil && !m.nodeReady():
 		return "Node " + m.node.Name + " is not ready"
 	}
-	if awaited := cmp.Or(m.outdatedPod(), s.awaitedComponent(m)); awaited != "" {
+	if awaited := cmp.Or(m.unrenderedPod(), m.outdatedPod(), s.awaitedComponent(m)); awaited != "" {
 		return subject + ": " + awaited
 	}
 	return ""
@@ -38,6 +38,12 @@ func (s *observedState) needsRepair(m *member) bool {
 	}
 	servesNothing := m.controlPlane() && len(s.controlPlanes()) == 1 && s.nodesProblem != ""
 	return servesNothing && s.first(func(other *member) bool { return other.isUp() && s.unhealthy(other) != "" }) != nil
+}
+
+// mayRestoreAPI reports whether the Kubernetes API does not answer, and the change of a machine restarts an API server. Talos may show
+// no crash then. The change waits for no worker, because no worker can recover or be replaced without that API.
+func (s *observedState) mayRestoreAPI(m *member) bool {
+	return s.bootstrapped() && s.nodesProblem != "" && m.change.effect.RestartsAPIServer
 }
 
 func withDetail(text, detail string) string {
@@ -62,6 +68,14 @@ func (m *member) failures() string {
 		texts = append(texts, failure.String())
 	}
 	return strings.Join(texts, "; ")
+}
+
+// unrenderedPod describes the first static pod for which Talos does not use the running configuration, or returns "".
+func (m *member) unrenderedPod() string {
+	if len(m.programs.Unrendered) == 0 {
+		return ""
+	}
+	return "Talos has not rendered " + m.programs.Unrendered[0] + " with its settings. See why: talosctl logs controller-runtime"
 }
 
 // outdatedPod describes the first static pod that is not ready in the version that Talos has rendered, or returns "". Talos itself reports
@@ -110,7 +124,8 @@ func (s *observedState) healthBlocker(target *member, kind v1alpha1.OperationTyp
 		// One mistake may have broken several machines, and workers cannot recover before the control planes.
 		mayNeedTarget := repair && (target.controlPlane() || !other.controlPlane())
 		isNew := other != target && !other.hasRun()
-		if other == ignored || isNew || mayNeedTarget {
+		needsAPI := !upgrades && !other.controlPlane() && s.mayRestoreAPI(target)
+		if other == ignored || isNew || mayNeedTarget || needsAPI {
 			continue
 		}
 		if cause := s.unhealthy(other); cause != "" {
@@ -165,7 +180,7 @@ func sortedIDs(members []machine.EtcdMember) []uint64 {
 
 // workerBlocker makes a healthy control plane wait for each worker whose change needs no user.
 func (s *observedState) workerBlocker(target *member) *v1alpha1.Blocker {
-	if !target.controlPlane() || s.needsRepair(target) {
+	if !target.controlPlane() || s.needsRepair(target) || s.mayRestoreAPI(target) {
 		return nil
 	}
 	worker := s.first(func(m *member) bool {

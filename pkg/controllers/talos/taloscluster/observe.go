@@ -74,7 +74,8 @@ func (o Options) readObjects(ctx context.Context, key types.NamespacedName, last
 	slices.SortFunc(s.members, func(a, b *member) int { return strings.Compare(a.Name, b.Name) })
 
 	others := slices.DeleteFunc(o.Machines.All(), func(m *v1alpha1.TalosMachine) bool { return clusterOf(m) == key })
-	names := machines.HostNodeNames(slices.Concat(others, objectsOf(s.members)), o.HostNodes.All())
+	s.hostNodes = o.HostNodes.All()
+	names := machines.HostNodeNames(slices.Concat(others, objectsOf(s.members)), s.hostNodes)
 	for _, m := range s.members {
 		m.hostNodeNames = names[work.Key(m)]
 	}
@@ -128,11 +129,13 @@ func standstillOf(s *observedState) *v1alpha1.Blocker {
 
 // ask asks the machines, their Kubernetes API and the plant. The plant comes last, because its state is the most urgent one.
 func (o Options) ask(ctx context.Context, s, last *observedState) error {
-	patches, err := o.Bundles.Patches(ctx, s.cluster, objectsOf(s.managed())...)
+	hostCtx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	patches, err := o.Bundles.Patches(hostCtx, s.cluster, objectsOf(s.managed())...)
 	if err != nil {
 		return err
 	}
-	if err := o.observeSources(ctx, s); err != nil {
+	if err := o.observeSources(hostCtx, s); err != nil {
 		return err
 	}
 	var asking panics.Group
@@ -183,6 +186,8 @@ func (o Options) observePlant(ctx context.Context, s *observedState) error {
 	if s.first(func(m *member) bool { return m.hostNode != "" }) == nil {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
 	servers, err := o.Host.CoreV1().Pods(o.Namespace).List(ctx, metav1.ListOptions{LabelSelector: serverSelector})
 	if err != nil {
 		return fmt.Errorf("pods of the server: %w", err)

@@ -26,7 +26,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	results := memory.results()
 	s, err := c.observe(ctx, key, memory.last)
 	if err != nil {
-		return work.Again{}, errors.Join(err, c.storeCounts(ctx, s))
+		return work.Again{}, err
 	}
 	s.results = results
 	s.uptime = s.now.Sub(c.started)
@@ -129,19 +129,6 @@ func (c *Controller) storeCluster(ctx context.Context, s *observedState, d *deci
 		c.Recorder.Event(machines.Reference("TalosCluster", replaced), e.kind, e.reason, e.message)
 	}
 	return nil
-}
-
-// storeCounts stores the counts of a failed observation, because they need only the stored machines. s is nil if those are unknown too.
-func (c *Controller) storeCounts(ctx context.Context, s *observedState) error {
-	if s == nil || !s.exists || s.countMachines() == s.cluster.Status.Machines {
-		return nil
-	}
-	client := c.Client.TalosV1alpha1().TalosClusters(s.cluster.Namespace)
-	_, err := machines.UpdateStatus(ctx, client, fieldManager, s.cluster, func(latest *v1alpha1.TalosCluster) (bool, error) {
-		latest.Status.Machines = s.countMachines()
-		return true, nil
-	})
-	return err
 }
 
 // sameOwnFields reports whether a cluster, which may be nil, still has the spec, the lock and the upgrades that were read.

@@ -47,6 +47,8 @@ type observedState struct {
 	kubernetes   kubernetes.Interface
 	nodesProblem string
 
+	// hostNodes are the Nodes of the host cluster.
+	hostNodes []*corev1.Node
 	// servers are the pods of fieldplane's server.
 	servers     []corev1.Pod
 	activeUnits []types.NamespacedName

@@ -336,14 +336,19 @@ func TestEveryReasonIsDocumented(t *testing.T) {
 	}
 }
 
-func TestFailedObservationDoesNotStopCounts(t *testing.T) {
-	scenario(t, 1, 1, func(t *testing.T, s *site) {
-		s.kube.PrependReactor("list", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
-			return true, nil, errors.New("down")
-		})
+// Req: L-11
+func TestHangingHostStopsNeitherCountsNorObservation(t *testing.T) {
+	scenario(t, 1, 2, func(t *testing.T, s *site) {
+		s.locked(func() { s.hostHangs = true })
+		s.pass(restInterval + time.Second)
 		s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) { spec.Approved = nil })
 		s.pass(2 * time.Second)
-		assert.Equal(t, v1alpha1.MachineCounts{Total: 2, Pending: 1, Approved: 1, Running: 2}, s.cluster().Status.Machines)
+		assert.Equal(t, v1alpha1.MachineCounts{Total: 3, Pending: 1, Approved: 2, Running: 3}, s.cluster().Status.Machines)
+
+		s.locked(func() { s.hostHangs = false })
+		s.switchOff(3)
+		s.pass(time.Minute)
+		assert.Contains(t, s.condition(3, v1alpha1.ConditionReady), "Unknown Unreachable")
 	})
 }
 

@@ -3,13 +3,16 @@ package taloscluster
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/effect"
+	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 const (
@@ -21,8 +24,7 @@ const (
 	minHealthyTime = 10 * time.Second
 	// stuckTime is the time after which a new configuration supersedes an operation whose machine is not healthy.
 	stuckTime = time.Minute
-	// crashTime is the time after which a failed program fails a change. After a restart of the only API server, the scheduler and the
-	// controller manager crash for up to three minutes.
+	// crashTime is the time after which a failed program fails a change.
 	crashTime = 5 * time.Minute
 	// changeTime and returnTime are the times in which a machine must be healthy again after a change, and after a reboot. The latter
 	// includes the drain of Talos up to 1.12.
@@ -186,7 +188,7 @@ func (d *decision) awaitEffect(m *member, limit time.Duration) {
 	op := m.operation()
 	healthy := d.staysHealthy(m)
 	cause := d.notInEffect(m)
-	crashed := m.failures() != ""
+	crashed := m.failures() != "" && !d.mayAwaitAPIServer(m)
 	corrected := m.change.needed && m.change.prepared && m.desired.hash != op.ConfigHash() && d.stepLasts(m, stuckTime)
 	switch {
 	case healthy && m.mark() == unmarked:
@@ -208,6 +210,15 @@ func (d *decision) awaitEffect(m *member, limit time.Duration) {
 	default:
 		d.show(m, "waits until the machine is healthy: "+cause)
 	}
+}
+
+// mayAwaitAPIServer reports whether the crashes of a machine may end by themselves. After each start of the only API server, the
+// scheduler and the controller manager crash several times, and the kubelet then waits for minutes.
+func (d *decision) mayAwaitAPIServer(m *member) bool {
+	hasOtherFailure := slices.ContainsFunc(m.programs.Failures, func(failure machine.Failure) bool {
+		return failure.Program != string(render.Scheduler) && failure.Program != string(render.ControllerManager)
+	})
+	return !hasOtherFailure && !d.hasOtherAPIServer(m) && !d.stepLasts(m, changeTime)
 }
 
 // complete removes an operation that has reached its goal.

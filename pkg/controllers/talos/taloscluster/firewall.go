@@ -1,0 +1,104 @@
+package taloscluster
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/siderolabs/talos/pkg/machinery/constants"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
+)
+
+// service is a TCP port of a machine, with the clients that need it.
+type service struct {
+	name    string
+	port    int
+	clients []netip.Prefix
+}
+
+// keepsServicesOpen refuses a firewall that locks out the server or the cluster. The server could not undo that. A client that the running
+// firewall does not admit has another way, such as NAT or KubeSpan.
+func keepsServicesOpen(s *observedState, m *member) string {
+	for _, needed := range s.servicesOf(m) {
+		for _, client := range needed.clients {
+			if m.running.summary.Firewall.Admits(client, needed.port) && !m.desired.summary.Firewall.Admits(client, needed.port) {
+				return fmt.Sprintf(
+					"the configuration is not sent: its firewall blocks TCP port %d (%s) from %s. Allow that in a NetworkRuleConfig",
+					needed.port, needed.name, client)
+			}
+		}
+	}
+	return ""
+}
+
+// servicesOf lists the ports of a machine that the server and the other machines use.
+func (s *observedState) servicesOf(m *member) []service {
+	controlPlanes := networksOf(s.where(func(other *member) bool { return other != m && other.managed() && other.controlPlane() }))
+	workers := networksOf(s.where(func(other *member) bool { return other != m && other.managed() && !other.controlPlane() }))
+	pods := m.podNetworks()
+	// The server may move to any Node. Its connections have that Node's address, except those to the Node itself.
+	var servers []netip.Prefix
+	for _, node := range s.hostNodes {
+		if node.Name != m.hostNode {
+			servers = append(servers, networksOfNode(node)...)
+		}
+	}
+	slices.SortFunc(servers, netip.Prefix.Compare)
+	if m.hostNode != "" {
+		servers = append(servers, pods...)
+	}
+
+	talosAPI := service{"the Talos API", constants.ApidPort, servers}
+	kubelet := service{"the kubelet", constants.KubeletPort, controlPlanes}
+	if !m.controlPlane() {
+		return []service{talosAPI, kubelet}
+	}
+	return []service{
+		talosAPI,
+		{"the API server", m.desired.summary.APIServerPort, slices.Concat(servers, controlPlanes, workers, pods)},
+		{"trustd", constants.TrustdPort, workers},
+		kubelet,
+		{"etcd", constants.EtcdClientPort, controlPlanes},
+		{"etcd", constants.EtcdPeerPort, controlPlanes},
+	}
+}
+
+// podNetworks returns the IPv4 subnets of the cluster's pods.
+func (m *member) podNetworks() []netip.Prefix {
+	if m.desired.summary.Network == nil {
+		return nil
+	}
+	var networks []netip.Prefix
+	for _, text := range m.desired.summary.Network.PodSubnets {
+		if subnet, err := netip.ParsePrefix(text); err == nil && subnet.Addr().Is4() {
+			networks = append(networks, subnet)
+		}
+	}
+	return networks
+}
+
+// networksOf returns the addresses of machines in their cluster. Without a Node, that is the first known address.
+func networksOf(members []*member) []netip.Prefix {
+	var networks []netip.Prefix
+	for _, m := range members {
+		if m.node != nil {
+			networks = append(networks, networksOfNode(m.node)...)
+		} else if known := addresses.Of(m.TalosMachine); len(known) > 0 {
+			networks = append(networks, netip.PrefixFrom(known[0], known[0].BitLen()))
+		}
+	}
+	return networks
+}
+
+// networksOfNode returns the internal IPv4 addresses of a Node.
+func networksOfNode(node *corev1.Node) []netip.Prefix {
+	var networks []netip.Prefix
+	for _, reported := range node.Status.Addresses {
+		if address, _ := netip.ParseAddr(reported.Address); address.Is4() && reported.Type == corev1.NodeInternalIP {
+			networks = append(networks, netip.PrefixFrom(address, address.BitLen()))
+		}
+	}
+	return networks
+}

@@ -33,7 +33,7 @@ const (
 
 // observe reads a cluster and asks its machines, unless it stands still. last is the former observation, or nil.
 func (o Options) observe(ctx context.Context, key types.NamespacedName, last *observedState) (*observedState, error) {
-	s, err := o.readObjects(ctx, key)
+	s, err := o.readObjects(ctx, key, last)
 	if err != nil {
 		return nil, err
 	}
@@ -46,14 +46,14 @@ func (o Options) observe(ctx context.Context, key types.NamespacedName, last *ob
 }
 
 // readObjects reads the cluster before its machines. The plan writes them in the other order, so the operation of a lock is visible.
-func (o Options) readObjects(ctx context.Context, key types.NamespacedName) (*observedState, error) {
+func (o Options) readObjects(ctx context.Context, key types.NamespacedName, last *observedState) (*observedState, error) {
 	cluster, err := o.LiveCluster(ctx, key.Namespace, key.Name)
 	if err != nil {
 		return nil, err
 	}
 	s := &observedState{cluster: cluster, exists: cluster != nil, newID: o.NewID(), newcomers: map[string]string{}}
 	if s.exists {
-		o.readBundle(ctx, s)
+		o.readBundle(ctx, s, last)
 	} else {
 		s.cluster = &v1alpha1.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: key.Namespace, Name: key.Name}}
 	}
@@ -74,17 +74,18 @@ func (o Options) readObjects(ctx context.Context, key types.NamespacedName) (*ob
 	slices.SortFunc(s.members, func(a, b *member) int { return strings.Compare(a.Name, b.Name) })
 
 	others := slices.DeleteFunc(o.Machines.All(), func(m *v1alpha1.TalosMachine) bool { return clusterOf(m) == key })
-	names := machines.HostNodeNames(slices.Concat(others, objectsOf(s.members)), o.HostNodes.All())
+	s.hostNodes = o.HostNodes.All()
+	names := machines.HostNodeNames(slices.Concat(others, objectsOf(s.members)), s.hostNodes)
 	for _, m := range s.members {
 		m.hostNodeNames = names[work.Key(m)]
 	}
 	return s, nil
 }
 
-func (o Options) readBundle(ctx context.Context, s *observedState) {
+func (o Options) readBundle(ctx context.Context, s, last *observedState) {
 	var err error
 	for range bundleAttempts {
-		if err = o.loadBundle(ctx, s); err == nil {
+		if err = o.loadBundle(ctx, s, last); err == nil {
 			return
 		}
 	}
@@ -95,7 +96,7 @@ func (o Options) readBundle(ctx context.Context, s *observedState) {
 		fmt.Sprintf("the server cannot read Secret %s in its namespace: %s", s.cluster.Spec.SecretsRef.Name, kind))
 }
 
-func (o Options) loadBundle(ctx context.Context, s *observedState) error {
+func (o Options) loadBundle(ctx context.Context, s, last *observedState) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	loaded, found, err := o.Bundles.Load(ctx, s.cluster)
@@ -106,10 +107,13 @@ func (o Options) loadBundle(ctx context.Context, s *observedState) error {
 		s.bundleProblem = problem(found.Reason, found.Message)
 		return nil
 	}
-	if s.bundleHash, err = bundle.HashOf(loaded); err == nil {
-		s.bundle = loaded
+	if last != nil && last.bundle == loaded {
+		s.bundleHash = last.bundleHash
+	} else if s.bundleHash, err = bundle.HashOf(loaded); err != nil {
+		return err
 	}
-	return err
+	s.bundle = loaded
+	return nil
 }
 
 // standstillOf returns the problem that stops all work on a cluster's machines, or nil.
@@ -125,11 +129,13 @@ func standstillOf(s *observedState) *v1alpha1.Blocker {
 
 // ask asks the machines, their Kubernetes API and the plant. The plant comes last, because its state is the most urgent one.
 func (o Options) ask(ctx context.Context, s, last *observedState) error {
-	patches, err := o.Bundles.Patches(ctx, s.cluster, objectsOf(s.managed())...)
+	hostCtx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	patches, err := o.Bundles.Patches(hostCtx, s.cluster, objectsOf(s.managed())...)
 	if err != nil {
 		return err
 	}
-	if err := o.observeSources(ctx, s); err != nil {
+	if err := o.observeSources(hostCtx, s); err != nil {
 		return err
 	}
 	var asking panics.Group
@@ -180,6 +186,8 @@ func (o Options) observePlant(ctx context.Context, s *observedState) error {
 	if s.first(func(m *member) bool { return m.hostNode != "" }) == nil {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
 	servers, err := o.Host.CoreV1().Pods(o.Namespace).List(ctx, metav1.ListOptions{LabelSelector: serverSelector})
 	if err != nil {
 		return fmt.Errorf("pods of the server: %w", err)
@@ -221,7 +229,7 @@ func (o Options) inspect(ctx context.Context, key types.NamespacedName) (*observ
 	if !o.Plant.Synced() || !o.HostNodes.HasSynced() {
 		return nil, errors.New("the server has not read all Units and Nodes yet")
 	}
-	s, err := o.readObjects(ctx, key)
+	s, err := o.readObjects(ctx, key, nil)
 	switch {
 	case err != nil:
 		return nil, err

@@ -69,6 +69,8 @@ func generate(l link, seed int, random *rand.Rand) scenario {
 	if l.unitIndex >= 0 {
 		lasting = append(lasting, absentDevice, flakyDevice, slowDevice)
 		s.habits = generateHabits(random)
+		// A gateway for Modbus TCP never passes the echo of its serial line on.
+		s.echo = s.echo && l.checksummed
 	}
 	s.lasting = lasting[seed%len(lasting)]
 	switch seed % len(lasting) {

@@ -128,7 +128,7 @@ func (h *history) spoiled(points []point, from, to time.Duration) (violations []
 		}
 		seen[c.point] = true
 		if c.err != nil {
-			violations = append(violations, fmt.Sprintf("%s: %s has no fault, but its call of %s failed: %v", c.end, c.point, c.start, c.err))
+			violations = append(violations, fmt.Sprintf("%s to %s: %s is healthy, but failed: %v", c.start, c.end, c.point, c.err))
 		}
 	}
 	for _, p := range points {

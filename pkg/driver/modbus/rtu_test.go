@@ -2,9 +2,11 @@ package modbus
 
 import (
 	"bytes"
+	"context"
 	"encoding/hex"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"testing"
 	"testing/iotest"
@@ -98,6 +100,49 @@ func TestLateRTUReplyIsNeverUsed(t *testing.T) {
 			assert.Contains(t, d.(quirk.Observer).Quirks()[0].Remedy, "spec.probe.timeout", delay)
 		})
 	}
+}
+
+// Req: F-12
+func TestCopyOfRTUReplyIsNotUsed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		gateway := plc(t, 1).SpeakRTU()
+		gateway.Delay(10 * time.Millisecond)
+		dial := func(ctx context.Context, protocol, address string) (net.Conn, error) {
+			conn, err := network.Dial(ctx, protocol, address)
+			return &repeatingConn{Conn: conn}, err
+		}
+		d := open(t, New(dial, driver.NewConnectLimit(1)), Config{Endpoint: gateway.Endpoint(), UnitID: 1, Framing: FramingRTU})
+		for register, want := range []uint16{0x41cc, 0, 7, 8} {
+			assert.Equal(t, want, readOne(t, d, driver.Channel{Address: fmt.Sprint("holding:", register)}))
+		}
+	})
+}
+
+// repeatingConn returns the last reply again after each second request.
+type repeatingConn struct {
+	net.Conn
+	requests     int
+	last, unread []byte
+}
+
+func (c *repeatingConn) Write(request []byte) (int, error) {
+	if c.requests++; c.requests%2 == 0 {
+		c.unread = c.last
+	}
+	return c.Conn.Write(request)
+}
+
+func (c *repeatingConn) Read(data []byte) (int, error) {
+	if c.unread != nil {
+		n := copy(data, c.unread)
+		c.unread = nil
+		return n, nil
+	}
+	n, err := c.Conn.Read(data)
+	if n > 0 {
+		c.last = bytes.Clone(data[:n])
+	}
+	return n, err
 }
 
 // Req: F-12

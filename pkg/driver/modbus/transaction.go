@@ -17,7 +17,7 @@ const (
 	// echoMemory is how many replies without an echo show that a line no longer echoes.
 	echoMemory = 3
 	// secondReplyWait is added to the latency of a unit while the driver waits for a second reply.
-	secondReplyWait = 20 * time.Millisecond
+	secondReplyWait = 5 * time.Millisecond
 )
 
 var (
@@ -134,7 +134,7 @@ func (t *transaction) hasSecondReply(current *lookalikes) bool {
 	e := t.endpoint
 	id := t.device.unit.id
 	latency, _ := e.serial.timing(id, time.Now())
-	_ = e.conn.socket.SetReadDeadline(time.Now().Add(min(t.slot, latency+secondReplyWait)))
+	_ = e.conn.socket.SetReadDeadline(time.Now().Add(min(t.slot, latency*5/4+secondReplyWait)))
 	for range maxStale {
 		frame, err := t.nextFrame()
 		if err != nil {

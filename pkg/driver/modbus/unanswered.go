@@ -39,6 +39,9 @@ type serialUnit struct {
 	anySize bool
 	// latency is the longest recent time for a reply that was not late.
 	latency time.Duration
+	// lastReply took lastLatency.
+	lastReply   []byte
+	lastLatency time.Duration
 	// longestDelay is that of the late replies. The last one came at lateAt.
 	longestDelay time.Duration
 	lateAt       time.Time
@@ -71,7 +74,7 @@ type attribution int
 const (
 	otherReply attribution = iota
 	ownReply
-	// likelyReply is its reply, unless a second one follows: the frame also fits an overdue request.
+	// likelyReply is its reply, unless a second one follows: the frame may belong to an overdue request, or be a copy of the last one.
 	likelyReply
 	// ambiguousReply may be the reply to an earlier request.
 	ambiguousReply
@@ -184,9 +187,11 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 			overdue = append(overdue, l)
 		}
 	}
+	// Silent addresses are tried again and again. They must not slow down the others.
+	fitsOverdue := slices.ContainsFunc(overdue, func(l *lookalikes) bool { return !l.optional })
 	switch {
 	case slices.Contains(expected, current):
-		return u.attributeToCurrent(current, len(expected) > 1, overdue, now)
+		return u.attributeToCurrent(frame, current, len(expected) > 1, fitsOverdue, now)
 	case len(expected) == 1:
 		u.recordLate(expected[0], earliest, now)
 		// Other replies may wait in the same queue.
@@ -196,10 +201,10 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 		u.recordLate(overdue[len(overdue)-1], earliest, now)
 	case current != nil && isRead(frame[1]) && bytes.HasPrefix(current.request, frame[:rtuHead]):
 		u.anySize = true
-		return u.attributeToCurrent(current, false, nil, now)
+		return u.attributeToCurrent(frame, current, false, false, now)
 	case current != nil && sameAddress(frame, current.request):
 		// The unit confirms another value.
-		return u.attributeToCurrent(current, false, nil, now)
+		return u.attributeToCurrent(frame, current, false, false, now)
 	}
 	return otherReply
 }
@@ -208,7 +213,7 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 func sameAddress(a, b []byte) bool { return bytes.Equal(a[:rtuHead+2], b[:rtuHead+2]) }
 
 // attributeToCurrent records a frame that fits the current request. fitsOthers means that it also fits requests with another prefix.
-func (u *serialUnit) attributeToCurrent(current *lookalikes, fitsOthers bool, overdue []*lookalikes, now time.Time) attribution {
+func (u *serialUnit) attributeToCurrent(frame []byte, current *lookalikes, fitsOthers, fitsOverdue bool, now time.Time) attribution {
 	read := isRead(current.request[1])
 	if fitsOthers {
 		if read {
@@ -219,10 +224,9 @@ func (u *serialUnit) attributeToCurrent(current *lookalikes, fitsOthers bool, ov
 	}
 	current.count--
 	if current.count == 0 {
-		if slices.ContainsFunc(overdue, func(l *lookalikes) bool { return !l.optional }) {
+		if mayBeCopy := u.recordReply(frame, now.Sub(current.sent)); mayBeCopy || fitsOverdue {
 			return likelyReply
 		}
-		u.latency = max(now.Sub(current.sent), u.latency*7/8)
 		return ownReply
 	}
 	current.overdueAt = now.Add(current.limit)
@@ -235,6 +239,15 @@ func (u *serialUnit) attributeToCurrent(current *lookalikes, fitsOthers bool, ov
 	}
 	current.outdated--
 	return ambiguousReply
+}
+
+// recordReply records a reply that was not late. It reports whether that equals the last one, and came sooner than the unit can answer.
+func (u *serialUnit) recordReply(frame []byte, latency time.Duration) (mayBeCopy bool) {
+	mayBeCopy = bytes.Equal(frame, u.lastReply) && latency < u.lastLatency/2+time.Millisecond
+	u.lastReply = frame
+	u.lastLatency = latency
+	u.latency = max(latency, u.latency*7/8)
+	return mayBeCopy
 }
 
 // recordLate records a reply to one of the requests. Only the last reply shows that the first request was not lost.

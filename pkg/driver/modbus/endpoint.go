@@ -295,12 +295,14 @@ func (e *endpoint) lineRequest(ctx context.Context, d *device, q query) line.Req
 	if driver.IsForHold(ctx) {
 		suspect = !d.unit.responsiveToHolds
 	}
+	risky := !d.unit.responsive || q.optional
 	return line.Request{
 		Class:   line.ClassOf(ctx, q.writes, suspect),
 		Timeout: call.Timeout(ctx, d.timeout) + e.pause(),
 		Usual:   d.cost,
 		Misses:  d.unit.misses,
-		Risky:   !d.unit.responsive || q.optional,
+		Risky:   risky,
+		Slow:    risky || d.cost-e.pause() > d.timeout/4,
 	}
 }
 

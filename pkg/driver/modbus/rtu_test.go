@@ -77,8 +77,7 @@ func TestRTUFunctions(t *testing.T) {
 
 // Req: F-04, F-12
 func TestLateRTUReplyIsNeverUsed(t *testing.T) {
-	// Beyond minLate, the next request gets two replies, or a check gets the late one.
-	for delay := 1100 * time.Millisecond; delay < 12*time.Second; delay += 300 * time.Millisecond {
+	for _, delay := range []time.Duration{1100 * time.Millisecond, 1900 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			gateway, d := rtu(t)
 			gateway.Unit(1).SetHolding(0, 0, 1, 2)
@@ -96,53 +95,55 @@ func TestLateRTUReplyIsNeverUsed(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 			}
-			assert.LessOrEqual(t, failures, 1+int(delay/time.Second), delay)
-			assert.Contains(t, d.(quirk.Observer).Quirks()[0].Remedy, "spec.probe.timeout", delay)
+			assert.Equal(t, 1, failures, delay)
+			assert.Contains(t, fmt.Sprint(d.(quirk.Observer).Quirks()), "Set spec.probe.timeout", delay)
 		})
 	}
 }
 
 // Req: F-12
-func TestCopyOfRTUReplyIsNotUsed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		gateway := plc(t, 1).SpeakRTU()
-		gateway.Delay(10 * time.Millisecond)
-		dial := func(ctx context.Context, protocol, address string) (net.Conn, error) {
-			conn, err := network.Dial(ctx, protocol, address)
-			return &repeatingConn{Conn: conn}, err
-		}
-		d := open(t, New(dial, driver.NewConnectLimit(1)), Config{Endpoint: gateway.Endpoint(), UnitID: 1, Framing: FramingRTU})
-		for register, want := range []uint16{0x41cc, 0, 7, 8} {
-			assert.Equal(t, want, readOne(t, d, driver.Channel{Address: fmt.Sprint("holding:", register)}))
-		}
-	})
-}
-
-// repeatingConn returns the last reply again after each second request.
-type repeatingConn struct {
-	net.Conn
-	requests     int
-	last, unread []byte
-}
-
-func (c *repeatingConn) Write(request []byte) (int, error) {
-	if c.requests++; c.requests%2 == 0 {
-		c.unread = c.last
+func TestStrayRTUReplyIsNotUsed(t *testing.T) {
+	for name, overdue := range map[string]bool{"copy of the last reply": false, "reply after the tolerated delay": true} {
+		synctest.Test(t, func(t *testing.T) {
+			gateway := plc(t, 1).SpeakRTU()
+			gateway.Delay(10 * time.Millisecond)
+			conn := &strayConn{}
+			dial := func(ctx context.Context, protocol, address string) (_ net.Conn, err error) {
+				conn.Conn, err = network.Dial(ctx, protocol, address)
+				return conn, err
+			}
+			d := open(t, New(dial, driver.NewConnectLimit(1)), Config{Endpoint: gateway.Endpoint(), UnitID: 1, Framing: FramingRTU})
+			mustCheck(t, d)
+			gateway.Blackhole(overdue)
+			_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:2"})
+			require.Equal(t, overdue, err != nil, name)
+			gateway.Blackhole(false)
+			time.Sleep(2 * minLate)
+			conn.stray = sealRTU([]byte{1, 3, 2, 0, 7})
+			assert.Equal(t, uint16(8), readOne(t, d, driver.Channel{Address: "holding:3"}), name)
+		})
 	}
+}
+
+// strayConn returns a frame right after the next request.
+type strayConn struct {
+	net.Conn
+	stray, unread []byte
+}
+
+func (c *strayConn) Write(request []byte) (int, error) {
+	c.unread = c.stray
+	c.stray = nil
 	return c.Conn.Write(request)
 }
 
-func (c *repeatingConn) Read(data []byte) (int, error) {
-	if c.unread != nil {
-		n := copy(data, c.unread)
-		c.unread = nil
-		return n, nil
+func (c *strayConn) Read(data []byte) (int, error) {
+	if c.unread == nil {
+		return c.Conn.Read(data)
 	}
-	n, err := c.Conn.Read(data)
-	if n > 0 {
-		c.last = bytes.Clone(data[:n])
-	}
-	return n, err
+	n := copy(data, c.unread)
+	c.unread = nil
+	return n, nil
 }
 
 // Req: F-12

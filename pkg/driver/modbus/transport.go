@@ -107,7 +107,9 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 		}
 		sent := time.Now()
 		untouched, err := e.roundTrip(ctx, d, q, deadline, slot)
-		if err != nil && used && untouched && !q.writes && driver.LinkReason(err) == driver.ReasonConnectionLost {
+		// With RTU, the second attempt must wait for the reply to the first. A trial is not worth that.
+		repeatable := !q.writes && (e.serial == nil || !q.optional)
+		if err != nil && used && untouched && repeatable && driver.LinkReason(err) == driver.ReasonConnectionLost {
 			e.drop()
 			continue
 		}

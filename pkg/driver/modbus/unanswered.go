@@ -35,6 +35,8 @@ type serialUnit struct {
 	unanswered []*lookalikes
 	// silent is true if no frame of the unit has come since the last request that it must answer.
 	silent bool
+	// ignored are the requests that have become overdue, and have had no reply since.
+	ignored map[string]bool
 	// anySize is true after a read whose reply had the wrong size. The size then no longer distinguishes replies.
 	anySize bool
 	// latency is the longest recent time for a reply that was not late.
@@ -56,8 +58,8 @@ type lookalikes struct {
 	firstSent, sent time.Time
 	// outdated counts the writes among them that another value for their address has followed.
 	outdated int
-	// optional is true if the unit need not answer the last one.
-	optional bool
+	// hopeless is true if the last one is another trial of an ignored request. Silent addresses must not slow down the others.
+	hopeless bool
 	// They are overdue if there was neither a request nor a reply for the time limit.
 	limit     time.Duration
 	overdueAt time.Time
@@ -128,7 +130,7 @@ func (s *serialLine) mustWait(request []byte, writes bool, now time.Time) bool {
 	prefix := u.prefixOf(request)
 	return slices.ContainsFunc(u.unanswered, func(l *lookalikes) bool {
 		alike := bytes.HasPrefix(prefix, l.prefix) || bytes.HasPrefix(l.prefix, prefix)
-		return alike && now.Before(l.overdueAt)
+		return alike && l.count > 0 && now.Before(l.overdueAt)
 	})
 }
 
@@ -139,11 +141,11 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 	s.usedAt = now
 	u := s.units[request[0]]
 	if u == nil {
-		u = &serialUnit{}
+		u = &serialUnit{ignored: map[string]bool{}}
 		s.units[request[0]] = u
 	}
 	u.silent = u.silent || !q.optional
-	u.unanswered = slices.DeleteFunc(u.unanswered, func(l *lookalikes) bool { return l.count == 0 || now.Sub(l.overdueAt) > overdueFor })
+	u.forgetOld(now)
 
 	prefix := u.prefixOf(request)
 	var own *lookalikes
@@ -162,10 +164,26 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 	own.count++
 	own.request = request
 	own.sent = now
-	own.optional = q.optional
-	own.limit = max(own.limit, minLate, time.Duration(lateTimeouts*float64(timeout)), min(maxLate, 2*u.recentDelay(now)))
+	own.hopeless = q.optional && u.ignored[string(request)]
+	own.limit = max(own.limit, minLate, time.Duration(lateTimeouts*float64(timeout)))
+	if !own.hopeless {
+		own.limit = max(own.limit, min(maxLate, 2*u.recentDelay(now)))
+	}
 	own.overdueAt = now.Add(own.limit)
 	return own
+}
+
+// forgetOld removes answered and old requests, and remembers those that the unit has ignored.
+func (u *serialUnit) forgetOld(now time.Time) {
+	if len(u.ignored) >= maxRememberedRuns {
+		clear(u.ignored)
+	}
+	for _, l := range u.unanswered {
+		if l.count > 0 && !now.Before(l.overdueAt) {
+			u.ignored[string(l.request)] = true
+		}
+	}
+	u.unanswered = slices.DeleteFunc(u.unanswered, func(l *lookalikes) bool { return l.count == 0 || now.Sub(l.overdueAt) > overdueFor })
 }
 
 // attribute records a frame that has come between earliest and now. current is the result of add, or nil between two requests.
@@ -187,8 +205,7 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 			overdue = append(overdue, l)
 		}
 	}
-	// Silent addresses are tried again and again. They must not slow down the others.
-	fitsOverdue := slices.ContainsFunc(overdue, func(l *lookalikes) bool { return !l.optional })
+	fitsOverdue := slices.ContainsFunc(overdue, func(l *lookalikes) bool { return !l.hopeless })
 	switch {
 	case slices.Contains(expected, current):
 		return u.attributeToCurrent(frame, current, len(expected) > 1, fitsOverdue, now)
@@ -224,6 +241,7 @@ func (u *serialUnit) attributeToCurrent(frame []byte, current *lookalikes, fitsO
 	}
 	current.count--
 	if current.count == 0 {
+		delete(u.ignored, string(current.request))
 		if mayBeCopy := u.recordReply(frame, now.Sub(current.sent)); mayBeCopy || fitsOverdue {
 			return likelyReply
 		}
@@ -253,6 +271,7 @@ func (u *serialUnit) recordReply(frame []byte, latency time.Duration) (mayBeCopy
 // recordLate records a reply to one of the requests. Only the last reply shows that the first request was not lost.
 func (u *serialUnit) recordLate(l *lookalikes, earliest, now time.Time) {
 	l.count--
+	delete(u.ignored, string(l.request))
 	l.outdated = min(l.outdated, l.count)
 	sent := l.sent
 	if l.count == 0 {

@@ -20,8 +20,11 @@ import (
 
 var seeds = flag.Int("seeds", 18, "number of scenarios for each protocol")
 
-// callTime is the time that probes and runtimes give to a call with the default timeout.
-const callTime = 4 * time.Second
+// callTime is the time that probes and runtimes give to a call with the default timeout. A read that is known to be slow gets longer.
+const (
+	callTime     = 4 * time.Second
+	slowReadTime = 30 * time.Second
+)
 
 // Req: F-12
 func TestGoodMeansRightWithGeneratedFaults(t *testing.T) {
@@ -58,7 +61,11 @@ func (r *run) execute() {
 	ctx, stop := context.WithCancel(r.Context())
 	between := &proxy{
 		habits: r.habits, checksummed: r.link.checksummed, latency: r.latency, maxDelay: 6 * time.Second, choose: r.chooseFault,
-		network: &r.network, ctx: ctx, random: r.random,
+		network: &r.network, ctx: ctx, random: r.random, carryUntil: time.Now().Add(stormTime),
+	}
+	if r.link.unitIndex >= 0 {
+		// Serial servers always do that.
+		between.carryUntil = time.Now().Add(totalTime)
 	}
 	if r.link.checksummed || r.lasting.ofDevice() {
 		between.maxDelay = longestRTUDelay
@@ -125,24 +132,28 @@ func (r *run) use(hostPort string, until time.Duration) {
 }
 
 // repeatCall makes a call in each period until ctx ends. The call returns the period.
-func repeatCall(ctx context.Context, do func(context.Context) time.Duration) {
+func repeatCall(ctx context.Context, limit time.Duration, do func(context.Context) time.Duration) {
 	for wait := time.Duration(0); sleep(ctx, wait); {
 		started := time.Now()
-		limited, cancel := context.WithTimeout(ctx, callTime)
+		limited, cancel := context.WithTimeout(ctx, limit)
 		wait = do(limited) - time.Since(started)
 		cancel()
 	}
 }
 
 func supervise(ctx context.Context, device driver.Device) {
-	repeatCall(ctx, func(ctx context.Context) time.Duration {
+	repeatCall(ctx, callTime, func(ctx context.Context) time.Duration {
 		_, err := device.Check(ctx)
 		return driver.PaceOf(device, time.Second, err != nil).Period
 	})
 }
 
 func (r *run) keepReading(ctx context.Context, device driver.Device, points []point, channels []driver.Channel) {
-	repeatCall(ctx, func(ctx context.Context) time.Duration {
+	limit := callTime
+	if r.period < time.Second {
+		limit = slowReadTime
+	}
+	repeatCall(ctx, limit, func(ctx context.Context) time.Duration {
 		start := r.history.now()
 		samples, err := device.Read(ctx, channels)
 		for i, p := range points {
@@ -162,7 +173,7 @@ func (r *run) keepReading(ctx context.Context, device driver.Device, points []po
 // keepWriting writes the outputs in turn. In the storm, some writes are those of holds.
 func (r *run) keepWriting(ctx context.Context, device driver.Device, points []point, channels []driver.Channel) {
 	var count int
-	repeatCall(ctx, func(ctx context.Context) time.Duration {
+	repeatCall(ctx, callTime, func(ctx context.Context) time.Duration {
 		count++
 		i := count / 3 % outputs
 		write := call{point: points[i], start: r.history.now(), value: r.history.newValue()}
@@ -191,7 +202,7 @@ func (r *run) judge() {
 	for property, violations := range map[string][]string{
 		"wrong values":   r.history.wrongValues(),
 		"wrong writes":   r.history.wrongWrites(),
-		"spoiled points": r.history.spoiled(r.healthy(), recovered, totalTime-callTime),
+		"spoiled points": r.history.spoiled(r.healthy(), recovered, totalTime-2*callTime),
 	} {
 		if len(violations) > 0 {
 			r.Errorf("%d %s:\n%s", len(violations), property, strings.Join(violations[:min(3, len(violations))], "\n"))

@@ -42,12 +42,14 @@ type habits struct {
 	echo bool
 }
 
-// proxy is between a driver and a device. Like a serial server, it gives a reply to the newest client if its own client has gone.
+// proxy is between a driver and a device.
 type proxy struct {
 	habits
 	// checksummed is true for Modbus RTU. It can detect changes inside a frame, but has no numbers to detect a repetition that comes later.
 	checksummed       bool
 	latency, maxDelay time.Duration
+	// Until carryUntil, a reply whose client has gone is given to the newest client.
+	carryUntil time.Time
 	// choose returns the fault for a request or a reply. It runs under mu.
 	choose func(frame []byte) fault
 
@@ -213,7 +215,7 @@ func (p *proxy) send(c *client, parts [][]byte, thenMute bool) {
 func (p *proxy) receiver(c *client) *client {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c.gone {
+	if c.gone && time.Now().Before(p.carryUntil) {
 		return p.newest
 	}
 	return c

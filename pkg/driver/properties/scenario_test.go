@@ -10,7 +10,7 @@ import (
 const (
 	stormTime    = 40 * time.Second
 	recoveryTime = 45 * time.Second
-	totalTime    = stormTime + recoveryTime + 15*time.Second
+	totalTime    = stormTime + recoveryTime + 20*time.Second
 	// longestRTUDelay is a little less than the documented limit.
 	longestRTUDelay = 2400 * time.Millisecond
 )

@@ -177,7 +177,7 @@ func TestHoldOverRTUDoesNotWaitForLostReply(t *testing.T) {
 		assert.True(t, driver.MaybeDone(d.Write(driver.ForHold(t.Context()), output, 0)), "the reply could confirm 1.5")
 		assert.Zero(t, gateway.Unit(1).Holding(0))
 		assert.NoError(t, d.Write(driver.ForHold(t.Context()), output, 0), "one of two replies confirms 0")
-		assert.Less(t, time.Since(started), listenPeriod)
+		assert.Less(t, time.Since(started), time.Second/4)
 	})
 }
 

@@ -119,21 +119,26 @@ func (h *history) wrongWrites() (violations []string) {
 	return violations
 }
 
-// spoiled checks that each of the points has calls that began in a span of time, and that all of these succeeded.
-func (h *history) spoiled(points []point, from, to time.Duration) (violations []string) {
-	seen := map[point]bool{}
-	for _, c := range slices.Concat(h.reads, h.writes) {
-		if c.start < from || c.start > to || !slices.Contains(points, c.point) {
-			continue
-		}
-		seen[c.point] = true
-		if c.err != nil {
-			violations = append(violations, fmt.Sprintf("%s to %s: %s is healthy, but failed: %v", c.start, c.end, c.point, c.err))
-		}
-	}
+// spoiled checks that each of the points has calls that began in a span of time, and that at most a share of these failed.
+func (h *history) spoiled(points []point, from, to time.Duration, tolerated float64) (violations []string) {
+	all := slices.Concat(h.reads, h.writes)
 	for _, p := range points {
-		if !seen[p] {
+		var count int
+		var failures []string
+		for _, c := range all {
+			if c.point != p || c.start < from || c.start > to {
+				continue
+			}
+			count++
+			if c.err != nil {
+				failures = append(failures, fmt.Sprintf("%s to %s: %s is healthy, but failed: %v", c.start, c.end, p, c.err))
+			}
+		}
+		if count == 0 {
 			violations = append(violations, fmt.Sprintf("%s: %s has no call since %s", to, p, from))
+		}
+		if float64(len(failures)) > tolerated*float64(count) {
+			violations = append(violations, failures...)
 		}
 	}
 	return violations

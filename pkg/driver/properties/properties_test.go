@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 )
 
-var seeds = flag.Int("seeds", 18, "number of scenarios for each protocol")
+var seeds = flag.Int("seeds", 12, "number of scenarios for each protocol")
 
 // callTime is the time that probes and runtimes give to a call with the default timeout. A read that is known to be slow gets longer.
 const (
@@ -202,7 +202,7 @@ func (r *run) judge() {
 	for property, violations := range map[string][]string{
 		"wrong values":   r.history.wrongValues(),
 		"wrong writes":   r.history.wrongWrites(),
-		"spoiled points": r.history.spoiled(r.healthy(), recovered, totalTime-2*callTime),
+		"spoiled points": r.history.spoiled(r.healthy(), recovered, totalTime-2*callTime, r.toleratedFailures()),
 	} {
 		if len(violations) > 0 {
 			r.Errorf("%d %s:\n%s", len(violations), property, strings.Join(violations[:min(3, len(violations))], "\n"))

@@ -110,6 +110,15 @@ func (s scenario) harmless() bool {
 	return onlySplits && s.lasting == noLastingFault && !s.reopens
 }
 
+// toleratedFailures returns the share of the calls for a healthy point that may fail. No driver can prevent that a closed connection ends
+// the calls on it, or that a neighbour sometimes takes the time of the line.
+func (s scenario) toleratedFailures() float64 {
+	if s.lasting == disconnectingAddress || s.lasting == flakyDevice || s.lasting == slowDevice {
+		return 0.5
+	}
+	return 0
+}
+
 func pointsOf(device int) (points []point) {
 	for index := range inputs + outputs {
 		points = append(points, point{device, index})

@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 )
 
-var seeds = flag.Int("seeds", 12, "number of scenarios for each protocol")
+var seeds = flag.Int("seeds", 18, "number of scenarios for each protocol")
 
 // callTime is the time that probes and runtimes give to a call with the default timeout. A read that is known to be slow gets longer.
 const (
@@ -186,12 +186,12 @@ func (r *run) keepWriting(ctx context.Context, device driver.Device, points []po
 	})
 }
 
-// periodAfter returns the time to the next call. Like a runtime, the callers ask a failing device only as often as its line allows.
+// periodAfter returns the time to the next call. Together, reader and writer ask a failing device as often as a runtime does.
 func (r *run) periodAfter(device driver.Device, err error, period time.Duration) time.Duration {
 	if err == nil || r.history.now() < stormTime {
 		return period
 	}
-	return driver.PaceOf(device, time.Second, true).Period
+	return 2 * driver.PaceOf(device, time.Second, true).Period
 }
 
 func (r *run) judge() {

@@ -150,7 +150,7 @@ func supervise(ctx context.Context, device driver.Device) {
 
 func (r *run) keepReading(ctx context.Context, device driver.Device, points []point, channels []driver.Channel) {
 	limit := callTime
-	if r.period < time.Second {
+	if r.period < time.Second || r.lasting.ofDevice() {
 		limit = slowReadTime
 	}
 	repeatCall(ctx, limit, func(ctx context.Context) time.Duration {

@@ -1,7 +1,9 @@
 package clusterinit
 
 import (
+	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -34,14 +36,27 @@ func (r *run) advanceEtcd(ctx context.Context, session machine.Client) (string, 
 		return "", r.save(func(saved *record) { saved.EtcdSeen = true })
 	case nodeerror.ClassOf(err) != nodeerror.NotBootstrapped:
 		// The machine may have an etcd that does not run.
-		return r.explain(err), nil
+		return cmp.Or(r.failures(ctx, session), r.explain(err)), nil
 	case r.record.EtcdSeen:
 		return "", terminal.NewError("the machine has lost its etcd; init does not bootstrap a cluster twice",
 			"Restore etcd from a snapshot with talosctl. For a new cluster, wipe the machine and use another --dir.")
 	case r.Clock.Since(r.record.BootstrapAt) < settleTime:
-		return etcdStarts, nil
+		return cmp.Or(r.failures(ctx, session), etcdStarts), nil
 	}
-	return r.bootstrap(ctx, session)
+	// A bootstrap restarts etcd, which hides its last failure.
+	failures := r.failures(ctx, session)
+	blocker, err := r.bootstrap(ctx, session)
+	return cmp.Or(failures, blocker), err
+}
+
+// failures returns the programs that have failed on the machine, or "". They only explain a wait, so an error is ignored.
+func (r *run) failures(ctx context.Context, session machine.Client) string {
+	programs, _ := session.Programs(ctx)
+	var texts []string
+	for _, failure := range programs.Failures {
+		texts = append(texts, failure.String())
+	}
+	return render.Redact(strings.Join(texts, "; "), r.bundle)
 }
 
 func (r *run) bootstrap(ctx context.Context, session machine.Client) (string, error) {

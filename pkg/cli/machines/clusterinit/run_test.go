@@ -90,6 +90,18 @@ func TestRunSurvivesLostRequestsAndResponses(t *testing.T) {
 }
 
 // Req: L-08
+func TestWaitForEtcdNamesFailedPrograms(t *testing.T) {
+	t.Parallel()
+	for _, class := range []nodeerror.Class{nodeerror.NotBootstrapped, nodeerror.NodeError} {
+		w := newWorld(t)
+		w.killAt(afterBootstrap)
+		w.node.Fail(machine.OpEtcdMembers, class)
+		w.node.SetPrograms(machine.Programs{Failures: []machine.Failure{{Program: "etcd", Cause: "unknown flag --x, exit code 2"}}})
+		require.ErrorContains(t, w.run(), "still waiting for etcd: etcd has failed: unknown flag --x, exit code 2", class)
+	}
+}
+
+// Req: L-08
 func TestBootstrapWaitsWhileEtcdIsUncertain(t *testing.T) {
 	t.Parallel()
 	t.Run("etcd does not answer", func(t *testing.T) {

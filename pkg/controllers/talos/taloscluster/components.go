@@ -26,10 +26,25 @@ func (s *observedState) runsKubelet(m *member, version string) bool {
 	return m.reportsReady() && (isFirst || reported || !s.bootstrapped())
 }
 
+// runningImage returns the image of a static pod that is ready, or "". Talos is ready and shows no pod at all if it cannot ask its
+// kubelet, for example because no user has approved the kubelet's certificate. Then only Kubernetes shows the pods.
+func (m *member) runningImage(component render.Component) string {
+	program := string(component)
+	hidesPods := m.reportsReady() && len(m.reported.ControlPlaneImages) == 0
+	if !hidesPods {
+		return m.reported.ControlPlaneImages[program]
+	}
+	pod := m.mirrorPods[program]
+	if pod == nil || !m.nodeReady() || !isReady(pod) || len(pod.Spec.Containers) == 0 {
+		return ""
+	}
+	return pod.Spec.Containers[0].Image
+}
+
 // runningVersion returns the version of a component that the machine is seen to run now, or "".
 func (s *observedState) runningVersion(m *member, component render.Component) string {
 	configured := m.running.summary.Version(component)
-	image := m.reported.ControlPlaneImages[string(component)]
+	image := m.runningImage(component)
 	switch {
 	// The configuration only decides the manifest of kube-proxy.
 	case component == render.Proxy:

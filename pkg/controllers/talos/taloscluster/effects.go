@@ -147,7 +147,7 @@ func (s *observedState) losesQuorum(m *member, kind v1alpha1.OperationType) bool
 }
 
 func (m *member) runsAPIServer() bool {
-	return m.reported.ControlPlaneImages[string(render.APIServer)] != ""
+	return m.runningImage(render.APIServer) != ""
 }
 
 func (m *member) hasCrashedAPIServer() bool {

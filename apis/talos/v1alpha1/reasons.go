@@ -121,6 +121,8 @@ const (
 	ReasonImagePullFailed  = "ImagePullFailed"
 	ReasonWaitingForUnits  = "WaitingForUnits"
 	ReasonTalosDiffers     = "TalosDiffers"
+
+	ReasonManifestsNotApplied = "ManifestsNotApplied"
 )
 
 // Reasons of UpToDate of a TalosMachine whose change the server holds back.

@@ -498,6 +498,11 @@ type TalosMachineStatus struct {
 	// +optional
 	// +k8s:optional
 	SourceHash string `json:"sourceHash,omitempty" protobuf:"bytes,19,opt,name=sourceHash"`
+	// Whether a change of this control plane has affected Talos's manifests, and the objects
+	// in Kubernetes were not seen to match them since.
+	// +optional
+	// +k8s:optional
+	ManifestsChanged bool `json:"manifestsChanged,omitempty" protobuf:"varint,26,opt,name=manifestsChanged"`
 }
 
 // ClusterNetwork has the settings that cannot change while a Kubernetes cluster exists.

@@ -59,6 +59,8 @@ type Effect struct {
 	Changes []Change
 	// RestartsAPIServer is true if the machine's kube-apiserver can restart, also by a reboot. It is no promise of a restart.
 	RestartsAPIServer bool
+	// ChangesManifests is true if objects that Talos has created in Kubernetes may be outdated afterwards.
+	ChangesManifests bool
 }
 
 // Of returns the effect of replacing the running configuration. Documents that only a newer Talos knows count as unchanged if desired has
@@ -81,6 +83,9 @@ func Of(running, desired []byte, controlPlane bool) (Effect, error) {
 		}
 		if controlPlane && rule.Class != Live && !rule.keepsAPIServer {
 			effect.RestartsAPIServer = true
+		}
+		if controlPlane && rule.changesManifests {
+			effect.ChangesManifests = true
 		}
 		effect.Class = max(effect.Class, rule.Class)
 		effect.Changes = append(effect.Changes, Change{

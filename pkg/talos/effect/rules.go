@@ -20,7 +20,8 @@ type Rule struct {
 	Fix     string
 	Delayed bool
 
-	keepsAPIServer bool
+	keepsAPIServer   bool
+	changesManifests bool
 }
 
 // Rules returns the rules for Talos 1.13. The first rule that applies to a path decides. They follow what Talos's controllers and services
@@ -276,7 +277,7 @@ func manifestRules() []Rule {
 	const delayed = "Talos creates new objects at once, but those that exist change only with the next upgrade of Kubernetes"
 	return []Rule{
 		{
-			Class: NeedsReboot, Paths: below("cluster.network.cni", "name", "urls"), Delayed: true,
+			Class: NeedsReboot, Paths: below("cluster.network.cni", "name", "urls"), Delayed: true, changesManifests: true,
 			Reason: "running pods keep their network plugin, and Talos neither removes nor updates its objects",
 		},
 		{
@@ -285,7 +286,7 @@ func manifestRules() []Rule {
 				"proxy", "coreDNS", "network.cni.flannel", "inlineManifests", "extraManifests", "extraManifestHeaders",
 				"externalCloudProvider.manifests",
 			),
-			Reason: delayed, Delayed: true,
+			Reason: delayed, Delayed: true, changesManifests: true,
 		},
 	}
 }

@@ -41,6 +41,7 @@ const (
 	callTaint        callKind = "change taints"
 	callBootstrap    callKind = "bootstrap etcd"
 	callKubernetes   callKind = "upgrade Kubernetes"
+	callCompare      callKind = "compare manifests"
 )
 
 // callKey identifies a call across plans. Only one call with a key runs at a time. A call ends when a plan no longer asks for it.
@@ -98,6 +99,8 @@ type result struct {
 	unchanged, refused bool
 	formerKeys         []string
 	outcome            kubernetesupgrade.Outcome
+	// outdated has the objects that differ from Talos's manifests.
+	outdated []string
 }
 
 func (r result) ended() bool { return !r.endedAt.IsZero() }

@@ -140,6 +140,7 @@ func (d *decision) findChange(m *member) {
 		// The status keeps the result of the dry run while the machine or the server restarts.
 		m.change.needsReboot = status.PendingConfigHash != "" && status.PendingConfigHash == m.desired.hash
 		d.prepareChange(m)
+		d.noteManifestChange(m)
 	}
 	status.Blockers = nil
 	status.PendingConfigHash = ""

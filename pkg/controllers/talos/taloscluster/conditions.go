@@ -60,7 +60,7 @@ func eventTypeOf(m *member, kind, reason string, former *metav1.Condition) strin
 		v1alpha1.ReasonBundleNotFound, v1alpha1.ReasonBundleInvalid, v1alpha1.ReasonBundleNotForThisCluster, v1alpha1.ReasonBundleRotated,
 		v1alpha1.ReasonRenderFailed, v1alpha1.ReasonAnswersElsewhere, v1alpha1.ReasonNoControlPlane, v1alpha1.ReasonNetworkChanged,
 		v1alpha1.ReasonRefused, v1alpha1.ReasonChangeRefused, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonTalosDiffers,
-		v1alpha1.ReasonChangedOnTheMachine:
+		v1alpha1.ReasonManifestsNotApplied, v1alpha1.ReasonChangedOnTheMachine:
 		return corev1.EventTypeWarning
 	}
 	return ""

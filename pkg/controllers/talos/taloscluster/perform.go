@@ -70,6 +70,8 @@ func (c *Controller) perform(ctx context.Context, s *observedState, planned call
 		return s.patchTaints(ctx, planned)
 	case callBootstrap:
 		return c.stepOfBootstrap(ctx, s)
+	case callCompare:
+		return c.compareManifests(ctx, s, m)
 	case callKubernetes:
 		outcome, pause := kubernetesupgrade.Work(ctx, c.forKubernetesUpgrade(), s.cluster, s.uptime)
 		return result{outcome: outcome, pause: pause}

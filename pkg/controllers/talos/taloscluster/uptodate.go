@@ -55,6 +55,7 @@ func reasonOfChange(op *v1alpha1.MachineOperation) string {
 // configuration names.
 func (d *decision) compareSoftware(m *member) {
 	const kind = v1alpha1.ConditionUpToDate
+	manifests := d.checkManifests(m)
 	switch awaited, difference := d.awaitedComponent(m), d.talosDifference(m); {
 	case awaited != "":
 		d.setCondition(m, kind, no, v1alpha1.ReasonUpdating, awaited)
@@ -62,6 +63,8 @@ func (d *decision) compareSoftware(m *member) {
 		d.setCondition(m, kind, no, v1alpha1.ReasonWaitingForUpgrade, difference)
 	case difference != "":
 		d.setCondition(m, kind, no, v1alpha1.ReasonTalosDiffers, difference)
+	case manifests != nil:
+		d.setCondition(m, kind, manifests.Status, manifests.Reason, manifests.Message)
 	case m.running.hash != m.desired.hash:
 		d.setCondition(m, kind, yes, v1alpha1.ReasonRenderingChanged, "this version of fieldplane renders the configuration differently. "+
 			"The machine gets that with its next change. See the difference: "+d.command("config machine "+m.Name)+" --diff")

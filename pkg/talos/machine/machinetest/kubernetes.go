@@ -105,7 +105,7 @@ func flags(arguments map[string][]string) []string {
 	return out
 }
 
-// Manifests returns only the DaemonSet of kube-proxy and its ServiceAccount.
+// Manifests returns only the ServiceAccount of kube-proxy, and its DaemonSet unless that is disabled.
 func (s *session) Manifests(ctx context.Context) (objects []map[string]any, err error) {
 	type object = map[string]any
 	err = s.do(ctx, Call{Op: machine.OpManifests}, func() error {
@@ -115,16 +115,19 @@ func (s *session) Manifests(ctx context.Context) (objects []map[string]any, err 
 		}
 		objects = []object{
 			{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": object{"namespace": "kube-system", "name": "kube-proxy"}},
-			{
-				"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": object{"namespace": "kube-system", "name": "kube-proxy"},
-				"spec": object{
-					"selector": object{"matchLabels": object{"k8s-app": "kube-proxy"}},
-					"template": object{
-						"spec": object{"containers": []any{object{"name": "kube-proxy", "image": running.Cluster().Proxy().Image()}}},
-					},
-				},
-			},
 		}
+		proxy := running.Cluster().Proxy()
+		if !proxy.Enabled() {
+			return nil
+		}
+		container := object{"name": "kube-proxy", "image": proxy.Image(), "args": []any{"--proxy-mode=" + proxy.Mode()}}
+		objects = append(objects, object{
+			"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": object{"namespace": "kube-system", "name": "kube-proxy"},
+			"spec": object{
+				"selector": object{"matchLabels": object{"k8s-app": "kube-proxy"}},
+				"template": object{"spec": object{"containers": []any{container}}},
+			},
+		})
 		return nil
 	})
 	return objects, err

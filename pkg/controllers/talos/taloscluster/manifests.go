@@ -1,0 +1,53 @@
+package taloscluster
+
+import (
+	"context"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// Talos creates the objects of its manifests, but never updates or deletes them. The server does not do that for a change either, because
+// it can restart the network plugin on all Nodes. It only reports the difference.
+
+// noteManifestChange records a change of manifests before it is sent. An upgrade of Kubernetes applies the manifests itself.
+func (d *decision) noteManifestChange(m *member) {
+	if m.change.effect.ChangesManifests && d.bootstrapped() && !render.Upgrading(d.cluster) {
+		m.Status.ManifestsChanged = true
+	}
+}
+
+// checkManifests returns the condition UpToDate while changed manifests are not seen in effect, and otherwise nil.
+func (d *decision) checkManifests(m *member) *metav1.Condition {
+	if !m.Status.ManifestsChanged {
+		return nil
+	}
+	switch last := d.repeat(call{callKey: callKey{callCompare, m.Name, m.running.hash}, target: m}); {
+	case !last.ended():
+		return &metav1.Condition{Status: no, Reason: v1alpha1.ReasonUpdating, Message: "the server compares the manifests with the cluster"}
+	case last.failure != "":
+		return &metav1.Condition{
+			Status: unknown, Reason: v1alpha1.ReasonNotObserved, Message: "the server cannot compare the manifests: " + last.failure,
+		}
+	case len(last.outdated) > 0:
+		return &metav1.Condition{
+			Status: no, Reason: v1alpha1.ReasonManifestsNotApplied,
+			Message: "Talos does not update objects, and these differ from its manifests: " + shortlist.Join(last.outdated, maxNamed) +
+				". Edit or delete them with kubectl, or wait for the next upgrade of Kubernetes",
+		}
+	}
+	m.Status.ManifestsChanged = false
+	return nil
+}
+
+func (o Options) compareManifests(ctx context.Context, s *observedState, m *member) result {
+	outdated, err := kubernetesupgrade.OutdatedObjects(ctx, o.forKubernetesUpgrade(), s.cluster, m.TalosMachine, s.bundle)
+	if err != nil {
+		return result{failure: err.Error(), pause: waitingInterval}
+	}
+	return result{outdated: outdated, pause: restInterval}
+}

@@ -9257,6 +9257,13 @@ func schema_fieldplane_apis_talos_v1alpha1_TalosMachineStatus(ref common.Referen
 							Format:      "",
 						},
 					},
+					"manifestsChanged": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether a change of this control plane has affected Talos's manifests, and the objects in Kubernetes were not seen to match them since.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
 			},
 		},

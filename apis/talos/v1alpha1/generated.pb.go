@@ -3924,6 +3924,16 @@ func (m *TalosMachineStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i--
+	if m.ManifestsChanged {
+		dAtA[i] = 1
+	} else {
+		dAtA[i] = 0
+	}
+	i--
+	dAtA[i] = 0x1
+	i--
+	dAtA[i] = 0xd0
 	if m.Review != nil {
 		{
 			size, err := m.Review.MarshalToSizedBuffer(dAtA[:i])
@@ -5959,6 +5969,7 @@ func (m *TalosMachineStatus) Size() (n int) {
 		l = m.Review.Size()
 		n += 2 + l + sovGenerated(uint64(l))
 	}
+	n += 3
 	return n
 }
 
@@ -7134,6 +7145,7 @@ func (this *TalosMachineStatus) String() string {
 		`Warnings:` + repeatedStringForWarnings + `,`,
 		`PendingConfigHash:` + fmt.Sprintf("%v", this.PendingConfigHash) + `,`,
 		`Review:` + strings.Replace(this.Review.String(), "MachineReview", "MachineReview", 1) + `,`,
+		`ManifestsChanged:` + fmt.Sprintf("%v", this.ManifestsChanged) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -20034,6 +20046,26 @@ func (m *TalosMachineStatus) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 26:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ManifestsChanged", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.ManifestsChanged = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])

@@ -8837,6 +8837,34 @@ func Validate_TalosMachineStatus(
 		errs = append(errs, fn(fldPath.Child("sourceHash"), &obj.SourceHash, oldVal, oldObj != nil)...)
 	}
 
+	{ // field TalosMachineStatus.ManifestsChanged
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TalosMachineStatus) *bool {
+				return &oldObj.ManifestsChanged
+			})
+		errs = append(errs, fn(fldPath.Child("manifestsChanged"), &obj.ManifestsChanged, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 

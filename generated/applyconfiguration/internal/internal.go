@@ -2508,6 +2508,9 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             scalar: string
           elementRelationship: atomic
+    - name: manifestsChanged
+      type:
+        scalar: boolean
     - name: nodeName
       type:
         scalar: string

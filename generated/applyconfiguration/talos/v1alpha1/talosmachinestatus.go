@@ -61,6 +61,9 @@ type TalosMachineStatusApplyConfiguration struct {
 	// Identifies the objects and Secrets from which configHash was rendered. While they are
 	// unchanged, a new version of fieldplane sends nothing, even if it renders differently.
 	SourceHash *string `json:"sourceHash,omitempty"`
+	// Whether a change of this control plane has affected Talos's manifests, and the objects
+	// in Kubernetes were not seen to match them since.
+	ManifestsChanged *bool `json:"manifestsChanged,omitempty"`
 }
 
 // TalosMachineStatusApplyConfiguration constructs a declarative configuration of the TalosMachineStatus type for use with
@@ -251,5 +254,13 @@ func (b *TalosMachineStatusApplyConfiguration) WithComponents(value *KubernetesC
 // If called multiple times, the SourceHash field is set to the value of the last call.
 func (b *TalosMachineStatusApplyConfiguration) WithSourceHash(value string) *TalosMachineStatusApplyConfiguration {
 	b.SourceHash = &value
+	return b
+}
+
+// WithManifestsChanged sets the ManifestsChanged field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ManifestsChanged field is set to the value of the last call.
+func (b *TalosMachineStatusApplyConfiguration) WithManifestsChanged(value bool) *TalosMachineStatusApplyConfiguration {
+	b.ManifestsChanged = &value
 	return b
 }

@@ -52,7 +52,11 @@ suite_node() {
 # These two suites start their own machines with real Talos.
 suite_quirks() {
 	cd test
-	go test -json -count=1 -timeout 40m -exec "$PWD/talos/run.sh 1" ./talos/quirks
+	local failed=0
+	go test -json -count=1 -timeout 40m -exec "$PWD/talos/run.sh 1" ./talos/quirks || failed=1
+	# The steps for one machine follow here, because two cores are too few for a sixth machine.
+	go test -json -count=1 -timeout 40m -tags extended -exec "$PWD/talos/run.sh 1" ./talos/acceptance -run ClusterLives || failed=1
+	return $failed
 }
 
 suite_acceptance() {

@@ -3,13 +3,13 @@
 #
 #   go test -exec "$PWD/talos/run.sh MACHINES" ./talos/PACKAGE
 #
-# MACHINES is their number. Their logs stay in _local/log/talos/PACKAGE.
+# MACHINES is their number. Their logs stay in _local/log/talos/PACKAGE-MACHINES.
 set -euo pipefail
 source=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 count=$1
 shift
 
-logs=$source/_local/log/talos/$(basename "$1" .test)
+logs=$source/_local/log/talos/$(basename "$1" .test)-$count
 rm -rf "$logs"
 data=$(mktemp -d)
 trap 'rm -rf "$data"' EXIT

@@ -16,8 +16,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
+const initCommand = "kubectl fieldplane -n " + namespace + " init plant"
+
 // initCluster follows docs/howto/from-bare-machines.md.
-func (s *site) initCluster(t *testing.T) {
+func (s *site) initCluster(t *testing.T) { s.initWith(t, s.initFlags(t)) }
+
+// initFlags returns the flags of init when the first machine is in maintenance mode.
+func (s *site) initFlags(t *testing.T) []string {
 	first := s.named[0]
 	first.hostname = "cp-1"
 	flags := []string{
@@ -29,7 +34,12 @@ func (s *site) initCluster(t *testing.T) {
 		s.writeFile(t, "patch.yaml", settings.Patch)
 		flags = append(flags, "--patch=patch.yaml")
 	}
-	s.run(t, "kubectl fieldplane -n "+namespace+" init plant", append(flags, s.installFlags(t, first)...)...)
+	return append(flags, s.installFlags(t, first)...)
+}
+
+func (s *site) initWith(t *testing.T, flags []string) {
+	first := s.named[0]
+	s.run(t, initCommand, flags...)
 	s.controlPlanes = []*machine{first}
 
 	// The kubeconfig must work as init has written it.

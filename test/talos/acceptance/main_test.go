@@ -104,7 +104,11 @@ func TestClusterLivesThroughEveryStep(t *testing.T) {
 	s := newSite(t)
 	passed := map[string]bool{"": true}
 	table := "| step | result |\n|---|---|\n"
-	for _, step := range steps() {
+	selected := steps()
+	if len(s.named) == 1 {
+		selected = stepsOfOneMachine()
+	}
+	for _, step := range selected {
 		var result string
 		switch {
 		case step.blocker != "":
@@ -152,6 +156,13 @@ func TestPagesListEveryStep(t *testing.T) {
 		for _, step := range steps() {
 			assert.True(t, strings.Contains(text, "\n| "+step.name+" |"), "%s has no row for the step %s", page, step.name)
 		}
+	}
+}
+
+func TestPageListsStepsOfOneMachine(t *testing.T) {
+	text := readPage(t, "reference/real-talos.md")
+	for _, step := range stepsOfOneMachine() {
+		assert.True(t, strings.Contains(text, "\n| "+step.name+" |"), "there is no row for the step %s", step.name)
 	}
 }
 

@@ -75,7 +75,7 @@ func newSite(t *testing.T) *site {
 	named, stop, err := settings.Start(simulatedMachines())
 	require.NoError(t, err)
 	t.Cleanup(stop)
-	require.Len(t, named, clusterSize, "-machines needs three control planes and a worker")
+	require.Contains(t, []int{1, clusterSize}, len(named), "-machines needs one machine, or three control planes and a worker")
 	s.named, err = identify(t.Context(), named, installDisk(t))
 	require.NoError(t, err, "no machine was changed")
 
@@ -93,7 +93,9 @@ func newSite(t *testing.T) *site {
 	s.local = localAddress(t, s.named[0].Address)
 	s.balancer = forward(t, "127.0.0.1:0", s.anyAPIServer)
 	s.startDevices(t)
-	s.startS3(t)
+	if len(named) == clusterSize {
+		s.startS3(t)
+	}
 	return s
 }
 

@@ -1,6 +1,7 @@
 package ethernetip
 
 import (
+	"encoding/binary"
 	"fmt"
 
 	"github.com/danomagnum/gologix"
@@ -57,7 +58,7 @@ func (r reading) attributeValue(a address.Address, t driver.DataType) (reading, 
 		return r, nil
 	}
 	refuse := func(format string, args ...any) (reading, error) {
-		return reading{}, &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: fmt.Errorf(format, args...)}
+		return reading{}, mismatchError(format, args...)
 	}
 	offset := max(a.Offset, 0)
 	if a.Bit != address.NoBit {
@@ -78,6 +79,9 @@ func (r reading) attributeValue(a address.Address, t driver.DataType) (reading, 
 	}
 	data := r.data[offset:]
 	if t == driver.String {
+		if size := longTextSize(data, a.Offset == address.WholeAttribute); size > 0 {
+			return reading{code: codeString, data: data[:size]}, nil
+		}
 		if len(data) == 0 || len(data) < 1+int(data[0]) {
 			return refuse("the attribute has no text with its length in the first byte")
 		}
@@ -91,4 +95,18 @@ func (r reading) attributeValue(a address.Address, t driver.DataType) (reading, 
 		return refuse("the attribute has %d bytes, too few for %s at %d", len(r.data), t, offset)
 	}
 	return reading{code: uint16(code), data: data[:e.size]}, nil
+}
+
+// longTextSize returns the size of the STRING at the beginning of data, or 0 if there is none. Its length has two bytes, and that of a
+// SHORT_STRING one. No text begins with a zero byte, and no whole attribute with a SHORT_STRING has more than 256 bytes.
+func longTextSize(data []byte, whole bool) int {
+	if len(data) < 2 {
+		return 0
+	}
+	n := int(binary.LittleEndian.Uint16(data))
+	twoBytes := whole || data[1] == 0
+	if !twoBytes || n == 0 || 2+n > len(data) {
+		return 0
+	}
+	return 2 + n
 }

@@ -8,6 +8,7 @@ import (
 	"math"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/danomagnum/gologix"
@@ -68,6 +69,7 @@ func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, e
 	}
 	w := &discovery{
 		device: d, ctx: ctx, limit: limit, declared: map[string]int{}, unverified: map[int]bool{}, templates: map[uint16]*template{},
+		kind: sync.OnceValues(func() (deviceKind, error) { return d.readKind(ctx) }),
 	}
 	for _, c := range d.declared {
 		if len(w.list.Items) == limit {
@@ -103,8 +105,10 @@ func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, e
 type discovery struct {
 	device *device
 	ctx    context.Context
-	limit  int
-	list   driver.ChannelList
+	// kind asks the device for its kind, at most once.
+	kind  func() (deviceKind, error)
+	limit int
+	list  driver.ChannelList
 	// declared maps the lower-case addresses of declared channels to their index.
 	declared map[string]int
 	// unverified are the declared channels that must be read to find out whether they match the device.
@@ -323,15 +327,15 @@ func (w *discovery) channel(address string, typ uint16, dimensions []uint32, acc
 		info.Address = address + index(dimensions, 0)
 	}
 	if typ&typeStructure == 0 {
-		e, ok := elementaryOf(typ & typeCode)
-		if typ&typeCode == uint16(gologix.CIPTypeDWORD) && len(dimensions) == 1 {
-			e = elementaries[gologix.CIPTypeBOOL]
-			info.Count = min(info.Count*boolsPerWord, math.MaxInt32)
-		}
+		r := reading{code: typ & typeCode}
+		e, _ := elementaryOf(r.code)
 		info.DataType = e.dataType
-		info.DeviceType = e.name
-		if !ok {
-			info.DeviceType = fmt.Sprintf("type 0x%02x", typ&typeCode)
+		info.DeviceType = r.typeName()
+		if r.isText() {
+			info.DataType = driver.String
+		}
+		if r.code == uint16(gologix.CIPTypeDWORD) && len(dimensions) == 1 {
+			return w.addWords(info)
 		}
 		return w.add(info)
 	}
@@ -371,6 +375,22 @@ func (w *discovery) channel(address string, typ uint16, dimensions []uint32, acc
 		}
 	}
 	return nil
+}
+
+// addWords lists an array of DWORDs. In a Logix controller it is an array of BOOLs.
+func (w *discovery) addWords(c driver.ChannelInfo) error {
+	k, err := w.kind()
+	switch {
+	case err != nil:
+		return err
+	case k == logixKind:
+		c.DataType = driver.Bool
+		c.DeviceType = elementaries[gologix.CIPTypeBOOL].name
+		c.Count = min(c.Count*boolsPerWord, math.MaxInt32)
+	case k == unknownKind:
+		c.DataType = ""
+	}
+	return w.add(c)
 }
 
 // add lists a channel, or completes the declared channel with the same address.

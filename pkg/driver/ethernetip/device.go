@@ -27,7 +27,7 @@ type device struct {
 	timeout      time.Duration
 	identityOnly bool
 	declared     []driver.Channel
-	// boolArrays are the paths of known BOOL arrays.
+	// boolArrays are the paths of known BOOL arrays in a Logix controller.
 	boolArrays sync.Map
 	// responsive is true if the device responded to the last request of this module.
 	responsive atomic.Bool
@@ -116,22 +116,30 @@ func (d *device) checkStatus(ctx context.Context) (driver.Answer, error) {
 	if err != nil {
 		return driver.Answer{}, err
 	}
-	if k == unknownKind {
-		k = d.readKind(ctx, status)
+	switch {
+	case k != unknownKind:
+	case modeOf(status, logixKind) == driver.ModeOther:
+		// This status has no mode in any device, so the request is not needed.
+		k = otherKind
+	default:
+		k, _ = d.readKind(ctx)
 	}
 	return answerOf(status, k), nil
 }
 
-// readKind asks the device for its kind, if the status could have a mode.
-func (d *device) readKind(ctx context.Context, status uint16) deviceKind {
-	if modeOf(status, logixKind) == driver.ModeOther {
-		return otherKind
-	}
+// readKind asks the device for its kind, which is unknown if the device has no identity. A temporary refusal is an error, because the
+// meaning of an address must not change with it.
+func (d *device) readKind(ctx context.Context) (deviceKind, error) {
 	id, err := d.readIdentity(ctx)
-	if err != nil {
-		return unknownKind
+	if err == nil {
+		return id.kind(), nil
 	}
-	return id.kind()
+	reason := driver.ReasonOf(err)
+	permanent := reason == driver.ReasonNotSupported || reason == driver.ReasonConfigurationError
+	if deviceRefused(err) && permanent {
+		return unknownKind, nil
+	}
+	return unknownKind, err
 }
 
 // readIdentity reads the Identity object at the end of the route. The connection remembers the kind of the device.
@@ -198,7 +206,9 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	if at.PartOfAttribute() {
 		return partOfAttributeError(channel)
 	}
-	if declared := assumedValue(at, channel.DataType); declared != nil && driver.IsForHold(ctx) && !d.identityOnly {
+	// A Logix controller would always refuse the first attempt for an element of a BOOL array.
+	triesFirst := driver.IsForHold(ctx) && !d.identityOnly && !at.MayBeBool(channel.DataType)
+	if declared := assumedValue(at, channel.DataType); declared != nil && triesFirst {
 		return d.writeDeclared(ctx, channel, declared, value)
 	}
 	v, err := d.read(ctx, at, channel.DataType)
@@ -219,7 +229,11 @@ func (d *device) writeDeclared(ctx context.Context, channel driver.Channel, decl
 		return err
 	}
 	actual, readErr := d.read(ctx, declared.address, channel.DataType)
-	if readErr != nil || (actual.reading.code == declared.reading.code && !actual.reading.padded) {
+	if readErr != nil {
+		return err
+	}
+	sameForm := actual.reading.code == declared.reading.code && !actual.reading.padded && !actual.reading.several
+	if sameForm {
 		return err
 	}
 	return d.write(ctx, channel, actual, value)
@@ -237,10 +251,19 @@ func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedVa
 	}
 	bit := v.place.Bit
 	on, isBool := value.(bool)
+	wordOfArray := v.isWord() && at.Array != nil && bit == address.NoBit
+	if wordOfArray {
+		if err := d.completeKinds(ctx, v); err != nil {
+			return err
+		}
+	}
 	switch {
+	case r.several:
+		return channelError(channel,
+			errors.New("the tag is a whole array, or it is forced: name one of its elements, or remove the force"))
 	case at.Attribute && len(r.data) != len(v.reading.data):
 		return partOfAttributeError(channel)
-	case v.isWord() && at.Array != nil && bit == address.NoBit:
+	case wordOfArray && v.kind == logixKind:
 		return channelError(channel,
 			driver.ConfigurationError("element %d is one BOOL of an array: write it with dataType bool", at.Element))
 	case r.code == codeStructure && r.handle != handleString:
@@ -252,33 +275,42 @@ func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedVa
 			return channelError(channel, err)
 		}
 	}
-	q := request{service: gologix.CIPService_Write, path: v.place.Path, writes: true}
-	if bit != address.NoBit {
-		if !isBool {
-			return channelError(channel, driver.ConfigurationError("a bit cannot hold %T", value))
-		}
-		q.service = serviceReadModifyWrite
-		q.data = masks(len(r.data), bit, on)
-	} else {
-		raw, err := r.encode(value)
-		if err != nil {
-			return channelError(channel, err)
-		}
-		q.data = append(binary.LittleEndian.AppendUint16(r.head(), 1), raw...)
-		if at.Attribute {
-			q.service = gologix.CIPService_SetAttributeSingle
-			q.data = raw
-		}
+	if bit == address.NoBit {
+		return d.writeWhole(ctx, channel, v.place, r, value)
 	}
-	err = d.endpoint.request(ctx, d, q)
-	if e, ok := errors.AsType[*driver.Error](err); ok && bit != address.NoBit && e.Answered && e.Reason == driver.ReasonNotSupported {
+	if !isBool {
+		return channelError(channel, driver.ConfigurationError("a bit cannot hold %T", value))
+	}
+	err = d.endpoint.request(ctx, d,
+		request{service: serviceReadModifyWrite, path: v.place.Path, data: masks(len(r.data), bit, on), writes: true})
+	e, ok := errors.AsType[*driver.Error](err)
+	switch {
+	case !ok || !e.Answered || e.Reason != driver.ReasonNotSupported:
+		return err
+	case v.place.Bit == address.NoBit:
+		// Only Logix controllers are sure to have this service. The channel is the whole number, and it has no other bits.
+		return d.writeWhole(ctx, channel, v.place, r, value)
+	default:
 		return &driver.Error{
 			Reason:   e.Reason,
 			Answered: true,
 			Err:      fmt.Errorf("channel %q: the device cannot change one bit (Read-Modify-Write Tag): %w", channel.Name, e.Err),
 		}
 	}
-	return err
+}
+
+// writeWhole writes a tag or an attribute in the form of its reading.
+func (d *device) writeWhole(ctx context.Context, channel driver.Channel, at address.Address, r reading, value any) error {
+	raw, err := r.encode(value)
+	if err != nil {
+		return channelError(channel, err)
+	}
+	q := request{service: gologix.CIPService_SetAttributeSingle, path: at.Path, data: raw, writes: true}
+	if !at.Attribute {
+		q.service = gologix.CIPService_Write
+		q.data = append(binary.LittleEndian.AppendUint16(r.head(), 1), raw...)
+	}
+	return d.endpoint.request(ctx, d, q)
 }
 
 // writesUnread reports whether a write is sent although the read before it failed with err. A device that refuses or ignores reads may
@@ -294,7 +326,7 @@ func (d *device) writesUnread(ctx context.Context, err error) bool {
 func assumedValue(at address.Address, t driver.DataType) *locatedValue {
 	code := uint16(attributeTypes[t])
 	e, ok := elementaryOf(code)
-	if !ok || t == driver.String || at.Attribute || at.Bit != address.NoBit || at.MayBeBool(t) {
+	if !ok || t == driver.String || at.Attribute || at.Bit != address.NoBit {
 		return nil
 	}
 	return &locatedValue{address: at, place: at, dataType: t, tagRead: &tagRead{reading: reading{code: code, data: make([]byte, e.size)}}}

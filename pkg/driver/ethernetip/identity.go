@@ -3,6 +3,7 @@ package ethernetip
 import (
 	"encoding/binary"
 	"fmt"
+	"regexp"
 
 	"github.com/danomagnum/gologix"
 
@@ -78,7 +79,7 @@ const (
 	majorUnrecoverable = 1 << 11
 )
 
-// Rockwell's controllers have their mode in bits 4 to 7 of the status. On other devices these bits describe I/O connections.
+// Logix controllers have their mode in bits 4 to 7 of the status. On other devices these bits describe I/O connections.
 const (
 	vendorRockwell = 1
 	typeController = 0x0E
@@ -89,7 +90,7 @@ const (
 	modeProgram = 0x70
 )
 
-// deviceKind decides how to read the status of a device.
+// deviceKind decides whether the rules of Logix controllers apply: to the status, to arrays of BOOLs, and to string types.
 type deviceKind int
 
 const (
@@ -98,8 +99,11 @@ const (
 	otherKind
 )
 
+// otherRockwellControllers matches the product names of Micro800, MicroLogix, SLC and PLC-5.
+var otherRockwellControllers = regexp.MustCompile(`^(2080|176[1-46]|1747|1785)-|^(Micro|SLC|PLC-5)`)
+
 func (i identity) kind() deviceKind {
-	if i.vendor == vendorRockwell && i.deviceType == typeController {
+	if i.vendor == vendorRockwell && i.deviceType == typeController && !otherRockwellControllers.MatchString(i.product) {
 		return logixKind
 	}
 	return otherKind

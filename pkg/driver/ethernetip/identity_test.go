@@ -28,7 +28,7 @@ func TestEachStatusWordHaltsOnlyForCause(t *testing.T) {
 }
 
 // Req: S-19
-func TestOnlyRockwellControllersHaveMode(t *testing.T) {
+func TestOnlyLogixControllersHaveMode(t *testing.T) {
 	for name, c := range map[string]struct {
 		identity ethernetiptest.Identity
 		want     driver.Mode
@@ -37,6 +37,9 @@ func TestOnlyRockwellControllersHaveMode(t *testing.T) {
 		"program":      {ethernetiptest.Identity{Vendor: 1, DeviceType: 0x0E, Status: 0x2070}, driver.ModeStop},
 		"unknown mode": {ethernetiptest.Identity{Vendor: 1, DeviceType: 0x0E, Status: 0x0034}, driver.ModeOther},
 		"idle adapter": {ethernetiptest.Identity{Vendor: 1, DeviceType: 0x0C, Status: 0x0070}, driver.ModeOther},
+		"Micro800":     {ethernetiptest.Identity{Vendor: 1, DeviceType: 0x0E, Status: 0x0070, Name: "2080-L50E-24QWB"}, driver.ModeOther},
+		"MicroLogix":   {ethernetiptest.Identity{Vendor: 1, DeviceType: 0x0E, Status: 0x0070, Name: "1766-L32BWA"}, driver.ModeOther},
+		"CompactLogix": {ethernetiptest.Identity{Vendor: 1, DeviceType: 0x0E, Status: 0x0070, Name: "1769-L33ER/A"}, driver.ModeStop},
 		"other vendor": {ethernetiptest.Identity{Vendor: 47, DeviceType: 0x0E, Status: 0x0070}, driver.ModeOther},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -40,6 +40,8 @@ type tagRead struct {
 	attribute bool
 	reading   reading
 	refused   *driver.Error
+	// kind is that of the device that has responded.
+	kind deviceKind
 }
 
 // request returns the request for one element of a tag, or for an attribute.
@@ -48,19 +50,6 @@ func (r *tagRead) request() request {
 		return request{service: gologix.CIPService_GetAttributeSingle, path: r.path}
 	}
 	return request{service: gologix.CIPService_Read, path: r.path, data: []byte{1, 0}}
-}
-
-// locatedValue is a value with its location in the device.
-type locatedValue struct {
-	// address is the channel's address. place is the same, unless the value is one BOOL of an array.
-	address, place address.Address
-	dataType       driver.DataType
-	*tagRead
-}
-
-// isWord reports whether the value is a DWORD. Logix controllers store arrays of BOOLs as arrays of DWORDs.
-func (l *locatedValue) isWord() bool {
-	return l.refused == nil && l.reading.code == uint16(gologix.CIPTypeDWORD)
 }
 
 // Read implements driver.Device. It reads as many tags per packet as the connection allows, or single tags if the device refuses that.
@@ -104,48 +93,6 @@ func (d *device) readAll(ctx context.Context, channels []driver.Channel) ([]driv
 		samples[i].Value = value
 	}
 	return samples, nil
-}
-
-// locate reads values. Only the response shows whether an element is one BOOL of an array. If so, locate remembers the array and reads the
-// element again at its real location. Errors concern the link.
-func (d *device) locate(ctx context.Context, values []*locatedValue) error {
-	for _, v := range values {
-		v.place = v.address
-		if _, known := d.boolArrays.Load(string(v.address.Array)); known && v.address.MayBeBool(v.dataType) {
-			v.place = v.address.BoolOfArray()
-		}
-	}
-	if err := d.readPlaces(ctx, values); err != nil {
-		return err
-	}
-	var misplaced, retries []*locatedValue
-	for _, v := range values {
-		other := &locatedValue{address: v.address, place: v.address, dataType: v.dataType}
-		switch asBool := v.place.Bit != address.NoBit; {
-		case !v.address.MayBeBool(v.dataType), asBool && v.isWord(), !asBool && !v.isWord() && v.refused == nil:
-			continue
-		case !asBool:
-			other.place = v.address.BoolOfArray()
-		}
-		misplaced = append(misplaced, v)
-		retries = append(retries, other)
-	}
-	if err := d.readPlaces(ctx, retries); err != nil {
-		return err
-	}
-	for i, v := range retries {
-		switch asBool := v.place.Bit != address.NoBit; {
-		case !asBool:
-			d.boolArrays.Delete(string(v.address.Array))
-		case v.isWord():
-			d.boolArrays.Store(string(v.address.Array), struct{}{})
-		default:
-			// It is not a BOOL array, so the first response was right.
-			continue
-		}
-		*misplaced[i] = *v
-	}
-	return nil
 }
 
 // readPlaces reads each location once, for all values there.
@@ -252,6 +199,7 @@ func (e *endpoint) readSingle(ctx context.Context, r *tagRead, deadline time.Tim
 // store stores the result of reading a tag. Errors concern the link.
 func (e *endpoint) store(r *tagRead, response reply) (err error) {
 	r.refused = nil
+	r.kind = e.kind
 	switch {
 	case response.status.general == gologix.CIPStatus_PartialTransfer:
 		r.refused = tooLargeError()

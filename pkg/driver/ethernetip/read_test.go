@@ -46,8 +46,9 @@ func mustCount(t *testing.T, samples []driver.Sample) {
 }
 
 const (
-	multiple = byte(gologix.CIPService_MultipleService)
-	single   = byte(gologix.CIPService_Read)
+	multiple         = byte(gologix.CIPService_MultipleService)
+	single           = byte(gologix.CIPService_Read)
+	getAttributesAll = byte(gologix.CIPService_GetAttributeAll)
 )
 
 // Req: P-13, P-15 (a Multiple Service Packet within the connection's size, single requests if the device refuses it)
@@ -132,8 +133,8 @@ func TestTagsInPacketHaveOwnQuality(t *testing.T) {
 			assert.Equal(t, c.reason, reason, "%s as %q", c.channel.Address, c.channel.DataType)
 			assert.Equal(t, c.answered, answered, "%s as %q", c.channel.Address, c.channel.DataType)
 		}
-		// Counts[99] could be one BOOL of an array, so it is also read at that location.
-		assert.Equal(t, []byte{multiple, single}, dev.Services(), "want one packet and one single read")
+		// In a Logix controller, Counts[99] could be one BOOL of an array, so it is also read at that location.
+		assert.Equal(t, []byte{multiple, getAttributesAll, single}, dev.Services())
 	})
 }
 

@@ -79,6 +79,7 @@ var requestStatuses = map[cipStatus]meaning{
 	{0x14, 0}:      {driver.ReasonNotSupported, true, "the device has no such attribute"},
 	{0x15, 0}:      {driver.ReasonConfigurationError, true, "the request has too much data"},
 	{0x16, 0}:      {driver.ReasonConfigurationError, true, "there is no such object"},
+	{0x20, 0}:      {driver.ReasonConfigurationError, true, "a parameter of the request is not allowed"},
 	{0x26, 0}:      {driver.ReasonConfigurationError, true, "the address is not accepted"},
 	{0xFF, 0x2104}: {driver.ReasonConfigurationError, true, "the address is beyond the end of the tag"},
 	{0xFF, 0x2105}: {driver.ReasonConfigurationError, true, "the address is beyond the end of the tag"},

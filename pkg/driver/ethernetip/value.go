@@ -17,6 +17,8 @@ import (
 
 // Type codes on the wire that differ from the constants of gologix.
 const (
+	// firstStandardCode is the lowest code that CIP defines. Vendors give their own meanings to lower ones.
+	firstStandardCode = 0xA0
 	// codeStructure is followed by a structure's handle.
 	codeStructure = 0x02A0
 	// handleString is the handle of the STRING in every Logix controller.
@@ -78,6 +80,8 @@ type reading struct {
 	data   []byte
 	// padded is true if a BOOL has a second byte, as in Omron controllers. A write needs it too.
 	padded bool
+	// several is true if the reply had more than this value. Omron controllers return a whole array if the address has no index.
+	several bool
 }
 
 // parseReading parses the reply to Read Tag.
@@ -97,11 +101,6 @@ func parseReading(data []byte) (reading, error) {
 	if e, ok := elementaryOf(r.code); ok && len(r.data) != e.size {
 		return reading{}, fmt.Errorf("%w: %d bytes for a %s", errMalformedReply, len(r.data), e.name)
 	}
-	if r.isText() {
-		if _, err := r.text(); err != nil {
-			return reading{}, err
-		}
-	}
 	return r, nil
 }
 
@@ -111,7 +110,7 @@ var timeCodes = []uint16{0xC0, 0xCC, 0xCE, 0xD6, 0xD7, 0xD8, 0xDB, 0xDF}
 // timeIntegers are the types as which times are read, by size.
 var timeIntegers = map[int]gologix.CIPType{2: gologix.CIPTypeINT, 4: gologix.CIPTypeDINT, 8: gologix.CIPTypeLINT}
 
-// normalize converts the forms of some vendors to elementary types.
+// normalize converts the forms of some vendors to elementary types. Of an array it keeps the first element.
 func (r *reading) normalize() {
 	// The type of a BOOL may include its position in a byte (1756-PM020).
 	if r.code&^0x0700 == uint16(gologix.CIPTypeBOOL) {
@@ -120,9 +119,18 @@ func (r *reading) normalize() {
 	if integer, ok := timeIntegers[len(r.data)]; ok && slices.Contains(timeCodes, r.code) {
 		r.code = uint16(integer)
 	}
-	if e, _ := elementaryOf(r.code); e.size == 1 && len(r.data) == 2 {
-		r.data = r.data[:1]
-		r.padded = e.kind == boolean
+	e, ok := elementaryOf(r.code)
+	switch {
+	case !ok || len(r.data) <= e.size || len(r.data)%e.size != 0:
+	case e.kind == boolean:
+		// A single BOOL looks like an array of up to 16 of them, which has one bit for each.
+		r.padded = true
+		r.several = len(r.data) > 2 || binary.LittleEndian.Uint16(r.data) > 1
+		r.data = []byte{r.data[0] & 1}
+	default:
+		padding := e.size == 1 && len(r.data) == 2
+		r.several = !padding
+		r.data = r.data[:e.size]
 	}
 }
 
@@ -155,7 +163,7 @@ func (r reading) isText() bool {
 	return r.code == codeString || r.code == codeShortString || logixString
 }
 
-// lengthSize returns the size of the length before a text. All string types of users have the layout of STRING: LEN as a DINT, then DATA.
+// lengthSize returns the size of the length before a text. All string types of Logix have the layout of STRING: LEN as a DINT, then DATA.
 func (r reading) lengthSize() int {
 	switch r.code {
 	case codeShortString:
@@ -171,7 +179,7 @@ func (r reading) lengthSize() int {
 func (r reading) text() (string, error) {
 	prefix := r.lengthSize()
 	if len(r.data) < prefix {
-		return "", fmt.Errorf("%w: a text without its length", errMalformedReply)
+		return "", mismatchError("the tag is a %s without the length of a text", r.typeName())
 	}
 	var n uint64
 	for i := prefix - 1; i >= 0; i-- {
@@ -179,7 +187,7 @@ func (r reading) text() (string, error) {
 	}
 	rest := r.data[prefix:]
 	if n > uint64(len(rest)) {
-		return "", fmt.Errorf("%w: a text longer than its value", errMalformedReply)
+		return "", mismatchError("the tag is a %s whose length is more than its size", r.typeName())
 	}
 	return decodeText(rest[:n]), nil
 }
@@ -209,11 +217,12 @@ func printable(raw []byte, limit int) string {
 
 // mismatch returns the error of a channel whose type does not match the device.
 func (r reading) mismatch(t driver.DataType) *driver.Error {
-	return &driver.Error{
-		Reason:   driver.ReasonConfigurationError,
-		Answered: true,
-		Err:      fmt.Errorf("the tag is a %s and cannot be read as %s", r.typeName(), t),
-	}
+	return mismatchError("the tag is a %s and cannot be read as %s", r.typeName(), t)
+}
+
+// mismatchError returns the error of a channel that does not match the device's response.
+func mismatchError(format string, args ...any) *driver.Error {
+	return &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: fmt.Errorf(format, args...)}
 }
 
 // value returns the value as type t, or as the type in the device if t is empty. It only converts without loss: a number to another one
@@ -223,38 +232,15 @@ func (r reading) value(t driver.DataType, bit int) (any, error) {
 	if bit != address.NoBit {
 		noInteger := e.kind != signed && e.kind != unsigned
 		if !ok || noInteger || bit >= 8*e.size {
-			return nil, &driver.Error{
-				Reason:   driver.ReasonConfigurationError,
-				Answered: true,
-				Err:      fmt.Errorf("the tag is a %s, which has no bit %d", r.typeName(), bit),
-			}
+			return nil, mismatchError("the tag is a %s, which has no bit %d", r.typeName(), bit)
 		}
 		if t != "" && t != driver.Bool {
-			return nil, &driver.Error{
-				Reason: driver.ReasonConfigurationError, Answered: true, Err: fmt.Errorf("a bit cannot be read as %s", t),
-			}
+			return nil, mismatchError("a bit cannot be read as %s", t)
 		}
 		return r.data[bit/8]>>(bit%8)&1 == 1, nil
 	}
 	if !ok {
-		declaredStructure := t == driver.String && r.code == codeStructure
-		declaredText := t == driver.String && r.isText()
-		undeclaredText := t == "" && r.isText()
-		if declaredStructure || declaredText || undeclaredText {
-			text, err := r.text()
-			if err != nil {
-				return nil, r.mismatch(driver.String)
-			}
-			return text, nil
-		}
-		if t == "" {
-			return nil, &driver.Error{
-				Reason:   driver.ReasonConfigurationError,
-				Answered: true,
-				Err:      fmt.Errorf("the tag is a %s; name one of its members", r.typeName()),
-			}
-		}
-		return nil, r.mismatch(t)
+		return r.otherValue(t)
 	}
 	if t == "" {
 		t = e.dataType
@@ -278,6 +264,35 @@ func (r reading) value(t driver.DataType, bit int) (any, error) {
 	}
 	v, _ := driver.FromBits(t, bits)
 	return v, nil
+}
+
+// otherValue returns a value whose type is not elementary.
+func (r reading) otherValue(t driver.DataType) (any, error) {
+	declaredStructure := t == driver.String && r.code == codeStructure
+	asText := t == "" || t == driver.String
+	if declaredStructure || (asText && r.isText()) {
+		text, err := r.text()
+		if err != nil {
+			return nil, err
+		}
+		return text, nil
+	}
+	number, isNumber := numbers[t]
+	ofVendor := r.code < firstStandardCode
+	switch {
+	case ofVendor && isNumber && number.size == len(r.data):
+		v, _ := driver.FromBits(t, r.bits(elementary{size: number.size, kind: number.kind}))
+		return v, nil
+	case ofVendor:
+		return nil, mismatchError("the tag has the vendor's own %s with %d bytes: if it is a number, set a dataType of this size",
+			r.typeName(), len(r.data))
+	case t == "" && r.code == codeStructure:
+		return nil, mismatchError("the tag is a structure; name one of its members")
+	case t == "":
+		return nil, mismatchError("the tag has %s, which is not supported", r.typeName())
+	default:
+		return nil, r.mismatch(t)
+	}
 }
 
 // numbers are the sizes of the numeric channel types.

@@ -72,6 +72,10 @@ func TestValueIsLossless(t *testing.T) {
 		{"string type of a user, declared as string", []byte{0xA0, 2, 1, 2, 1, 0, 0, 0, 'x', 0, 0, 0}, driver.String, address.NoBit, "x"},
 		{"other structure, declared as string", []byte{0xA0, 2, 1, 2, 9, 0, 0, 0, 'x', 0, 0, 0}, driver.String, address.NoBit, nil},
 		{"an unknown type", []byte{0xE7, 0, 1}, "", address.NoBit, nil},
+		{"a STRING without its length", []byte{0xA0, 2, 0xCE, 0x0F, 1, 0}, "", address.NoBit, nil},
+		{"a STRING beyond its value", []byte{0xA0, 2, 0xCE, 0x0F, 200, 0, 0, 0, 'x'}, "", address.NoBit, nil},
+		{"a STRING of negative length", []byte{0xA0, 2, 0xCE, 0x0F, 0xFF, 0xFF, 0xFF, 0xFF, 'x'}, "", address.NoBit, nil},
+		{"a SHORT_STRING beyond the end", []byte{0xDA, 0, 3, 'x'}, "", address.NoBit, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r, err := parseReading(c.raw)
@@ -92,15 +96,11 @@ func TestValueIsLossless(t *testing.T) {
 
 func TestTruncatedReadings(t *testing.T) {
 	for name, raw := range map[string][]byte{
-		"empty data":                    nil,
-		"half a type":                   {0xC4},
-		"a DINT of three bytes":         {0xC4, 0, 1, 2, 3},
-		"a DINT of five bytes":          {0xC4, 0, 1, 2, 3, 4, 5},
-		"no handle":                     {0xA0, 2, 1},
-		"a STRING without its length":   {0xA0, 2, 0xCE, 0x0F, 1, 0},
-		"a STRING beyond its value":     {0xA0, 2, 0xCE, 0x0F, 200, 0, 0, 0, 'x'},
-		"a STRING of negative length":   {0xA0, 2, 0xCE, 0x0F, 0xFF, 0xFF, 0xFF, 0xFF, 'x'},
-		"a SHORT_STRING beyond the end": {0xDA, 0, 3, 'x'},
+		"empty data":            nil,
+		"half a type":           {0xC4},
+		"a DINT of three bytes": {0xC4, 0, 1, 2, 3},
+		"a DINT of five bytes":  {0xC4, 0, 1, 2, 3, 4, 5},
+		"no handle":             {0xA0, 2, 1},
 	} {
 		r, err := parseReading(raw)
 		assert.Error(t, err, "%s: have %+v, want an error", name, r)

@@ -239,12 +239,12 @@ func (a Address) PartOfAttribute() bool {
 	return a.Attribute && (a.Bit != NoBit || a.Offset != WholeAttribute)
 }
 
-// MayBeBool reports whether the address may be one BOOL of an array. That depends on the type of the tag.
+// MayBeBool reports whether the address may be one BOOL of an array. That depends on the device and on the type of the tag.
 func (a Address) MayBeBool(t driver.DataType) bool {
 	return a.Array != nil && a.Bit == NoBit && (t == "" || t == driver.Bool)
 }
 
-// BoolOfArray returns the location of element n of a BOOL array: bit n%32 of the DWORD n/32.
+// BoolOfArray returns the location of element n of a BOOL array in a Logix controller: bit n%32 of the DWORD n/32.
 func (a Address) BoolOfArray() Address {
 	return Address{Path: Logical(slices.Clip(a.Array), SegmentElement, a.Element/BoolsPerWord), Bit: int(a.Element % BoolsPerWord)}
 }

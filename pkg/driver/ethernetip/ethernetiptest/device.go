@@ -1,5 +1,5 @@
-// Package ethernetiptest has an EtherNet/IP device for tests. It has the tags of a Logix controller and faults on request, and shares no
-// code with the driver.
+// Package ethernetiptest has an EtherNet/IP device for tests. It has the tags of a Logix, Micro800 or Omron controller and faults on
+// request, and shares no code with the driver.
 //
 // It does not support implicit (I/O) messages, UDP, and any parts of CIP that neither the driver nor its independent peers use.
 package ethernetiptest
@@ -63,6 +63,7 @@ type Device struct {
 
 	mu sync.Mutex
 
+	family    Family
 	identity  Identity
 	templates map[uint16]*template
 	scopes    map[string]*scope

@@ -76,6 +76,9 @@ func (d *Device) answer(request []byte, size int) []byte {
 	if f, ok := d.failures[service]; ok {
 		return cipReply(service, f, nil)
 	}
+	if d.family.lacks(service) {
+		return cipReply(service, failure{general: 0x08}, nil)
+	}
 	segments, ok := parsePath(path)
 	if !ok || len(segments) == 0 {
 		return cipReply(service, failure{general: 0x04}, nil)
@@ -114,7 +117,7 @@ func (d *Device) answerTag(service byte, segments []segment, data []byte, size i
 		return cipReply(service, f, nil)
 	}
 	execute := func() []byte {
-		result, status := d.tagService(service, p, data, size)
+		result, status := d.familyService(service, p, data, size)
 		return cipReply(service, status, result)
 	}
 	if d.interceptor != nil {
@@ -250,7 +253,8 @@ func (d *Device) listSymbols(segments []segment, data []byte, size int) ([]byte,
 	}
 	var reply []byte
 	for _, t := range scope.tags {
-		if t.instance < from {
+		unlisted := d.family == Micro800 && t.typ == BOOL && len(t.dims) > 0
+		if t.instance < from || unlisted {
 			continue
 		}
 		entry := u32(nil, t.instance)
@@ -259,7 +263,7 @@ func (d *Device) listSymbols(segments []segment, data []byte, size int) ([]byte,
 			case attribute == 1:
 				entry = append(u16(entry, uint16(len(t.name))), t.name...)
 			case attribute == 2:
-				entry = u16(entry, t.symbolType())
+				entry = u16(entry, d.symbolType(t))
 			case attribute == 8:
 				for i := range 3 {
 					n := 0

@@ -26,6 +26,8 @@ const (
 	LREAL  Type = 0xCB
 	DWORD  Type = 0xD3
 	STRING Type = 0x8FCE
+	// OmronTime is a duration in nanoseconds. Only Omron has this code.
+	OmronTime Type = 0x09
 )
 
 // structure is the bit that is set for structures.
@@ -38,7 +40,7 @@ const (
 	NoAccess  byte = 3
 )
 
-// boolsPerWord is the number of BOOLs in one DWORD of an array. Controllers have no other arrays of BOOLs.
+// boolsPerWord is the number of BOOLs in one DWORD of an array. Logix controllers have no other arrays of BOOLs.
 const boolsPerWord = 32
 
 // words returns the number of DWORDs for n BOOLs.
@@ -101,11 +103,11 @@ func (d *Device) Define(name string, members ...Member) Type {
 	bits := 8
 	host := 0
 	for _, m := range members {
-		if m.Type == BOOL && m.Count > 0 {
+		if m.Type == BOOL && m.Count > 0 && d.family == Logix {
 			m.Type = DWORD
 			m.Count = words(m.Count)
 		}
-		if m.Type == BOOL {
+		if m.Type == BOOL && m.Count == 0 {
 			if bits == 8 {
 				host = t.size
 				bits = 0
@@ -162,8 +164,8 @@ func (d *Device) sizeOf(t Type) int {
 	}
 }
 
-// Add adds a tag with zero values. "Program:Main.X" adds X to the program Main, and the program if it is missing. An array of BOOLs becomes
-// one of DWORDs, as in a controller.
+// Add adds a tag with zero values. "Program:Main.X" adds X to the program Main, and the program if it is missing. In a Logix controller, an
+// array of BOOLs becomes one of DWORDs.
 func (d *Device) Add(name string, t Type, dims ...int) *Device {
 	return d.add(name, t, dims, ReadWrite, false)
 }
@@ -191,7 +193,7 @@ func (d *Device) add(name string, t Type, dims []int, access byte, system bool) 
 		}
 		s = d.scopes[key]
 	}
-	if t == BOOL && len(dims) == 1 {
+	if t == BOOL && len(dims) == 1 && d.family == Logix {
 		t = DWORD
 		dims = []int{words(dims[0])}
 	}
@@ -214,8 +216,8 @@ func (s *scope) put(t *tag) {
 }
 
 // symbolType returns attribute 2 of the symbol.
-func (t *tag) symbolType() uint16 {
-	v := uint16(t.typ) | uint16(len(t.dims))<<13
+func (d *Device) symbolType(t *tag) uint16 {
+	v := uint16(d.family.typeOf(t.typ)) | uint16(len(t.dims))<<13
 	if t.system {
 		v |= 0x1000
 	}
@@ -304,7 +306,7 @@ func (d *Device) mustPlace(address string, isBool bool) place {
 			}
 		}
 	}
-	if last := len(segments) - 1; isBool && strings.HasSuffix(address, "]") {
+	if last := len(segments) - 1; isBool && d.family == Logix && strings.HasSuffix(address, "]") {
 		// The type of the first element shows whether this is an array of BOOLs.
 		array := append(segments[:last:last], segment{kind: 'e'})
 		if p, f := d.place(array); f.general == 0 && p.typ == DWORD {
@@ -328,6 +330,8 @@ type place struct {
 	offset int
 	bit    int
 	count  int // elements from here to the end
+	// whole is true if the path names an array without an index.
+	whole bool
 }
 
 // scopeOf removes the program from the beginning of a path.
@@ -387,8 +391,10 @@ func (d *Device) place(segments []segment) (place, failure) {
 			}
 			p.offset += index * d.sizeOf(p.typ)
 			p.count = total - index
+			dims = nil
 		}
 		if len(segments) == 0 {
+			p.whole = len(dims) > 0
 			return p, failure{}
 		}
 		if segments[0].kind != 's' || p.typ&structure == 0 {

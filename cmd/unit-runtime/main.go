@@ -1,4 +1,4 @@
-// Some devices have certificates with a negative serial number, which Go rejects by default. They are pinned by thumbprint like any other.
+// Some devices have certificates with a negative serial number, which Go rejects by default. A trusted CA may have issued them.
 //
 //go:debug x509negativeserial=1
 

@@ -12,6 +12,8 @@ var notSent = map[Reason]bool{
 	ReasonTooManySessions:           true,
 	ReasonPathRejected:              true,
 	ReasonCertificateUntrusted:      true,
+	ReasonCertificateMissing:        true,
+	ReasonCertificateUnusable:       true,
 	ReasonClientCertificateRejected: true,
 	ReasonCredentialsRejected:       true,
 	ReasonCredentialsNotBound:       true,

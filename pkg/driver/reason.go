@@ -43,6 +43,10 @@ const (
 	ReasonPathRejected Reason = "PathRejected"
 	// ReasonCertificateUntrusted: the module's specification does not trust the device's certificate.
 	ReasonCertificateUntrusted Reason = "CertificateUntrusted"
+	// ReasonCertificateMissing: the device does not show the certificate that the connection needs, and the credentials do not have it.
+	ReasonCertificateMissing Reason = "CertificateMissing"
+	// ReasonCertificateUnusable: the device's certificate has no suitable key, or the device does not use that key. Trust does not help.
+	ReasonCertificateUnusable Reason = "CertificateUnusable"
 	// ReasonCertificateExpiring: the device's certificate expires within 30 days, or has expired and is pinned.
 	ReasonCertificateExpiring Reason = "CertificateExpiring"
 	// ReasonClientCertificateRejected: the device does not trust our certificate.

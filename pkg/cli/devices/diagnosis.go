@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -67,7 +68,7 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 	if !known && !online {
 		problem = explanations[string(driver.ReasonProbeUnavailable)]
 	}
-	advice := cmp.Or(problem.advice, problem.Todo)
+	advice := adviceFor(module, problem)
 	if online && problem.check < checkValue {
 		// The device answers, but refuses the read of the check. Its values show whether that matters.
 		problem.check = checkValue
@@ -122,6 +123,10 @@ func checksOf(module *v1alpha1.IOModule) []check {
 	}
 	if network.DescribeUnit != nil {
 		checks = append(checks, checkUnit)
+	}
+	if ethernetip := module.Spec.Ethernetip; ethernetip != nil && ptr.Deref(ethernetip.IdentityOnly, false) {
+		// Such a module cannot have channels.
+		return append(checks, checkTiming)
 	}
 	return append(checks, checkValue, checkTiming)
 }

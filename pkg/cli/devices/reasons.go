@@ -93,7 +93,7 @@ var explanations = map[string]Explanation{
 		advice: "End other clients of the device. Sessions that a client abandoned end after some time."},
 	string(driver.ReasonProtocolError): {check: checkProtocol, What: "sends invalid answers",
 		Todo:   "Check whether HOST is the right device.",
-		advice: "Check whether the device speaks this protocol on this port. For Modbus RTU over TCP, set spec.modbus.framing to RTU."},
+		advice: "Check whether the device speaks this protocol on this port."},
 	string(driver.ReasonNotSupported): {check: checkProtocol, What: "is not measured: its probe is too old",
 		Todo:   "Update the image of the probe.",
 		advice: "See the message. The device or the probe does not support the function."},
@@ -108,6 +108,14 @@ var explanations = map[string]Explanation{
 	string(driver.ReasonCertificateUntrusted): {check: checkSecurity, What: "has a certificate that is not trusted",
 		Todo:   "Compare its thumbprint with the device, then trust it.",
 		advice: "Compare the certificate with the device and trust it: kubectl fieldplane trust MODULE"},
+	string(driver.ReasonCertificateMissing): {check: checkSecurity, What: "does not show its certificate",
+		Todo: "Export the certificate of HOST, and add it to the Secret of the credentials.",
+		advice: "Export the device's own certificate as PEM, and store it alone under a key of Secret fieldplane-device-credentials. " +
+			"Name the key in spec.opcua.trustedCertificateKey, and remove trustedThumbprint."},
+	string(driver.ReasonCertificateUnusable): {check: checkSecurity, What: "has a certificate that does not work",
+		Todo: "Create a new certificate on HOST.",
+		advice: "Check that no other device has the address. Then create a new certificate on the device, " +
+			"with an RSA key of 2048 to 4096 bits, and restart its server."},
 	string(driver.ReasonCertificateExpiring): {check: checkSecurity, What: "has a certificate that expires soon",
 		Todo:   "Install a new certificate on HOST.",
 		advice: "Replace the certificate in the message. If it is the device's, trust the new one: kubectl fieldplane trust MODULE"},
@@ -122,10 +130,11 @@ var explanations = map[string]Explanation{
 		advice: "Add the line in the message to Secret fieldplane-device-credentials, if you trust the server with the credentials."},
 	string(driver.ReasonInsecureAuthentication): {check: checkSecurity, What: "would get its password in clear text",
 		Todo:   "Choose another security policy.",
-		advice: "Set another spec.opcua.securityPolicy, or spec.opcua.allowInsecureAuth."},
+		advice: "Set spec.opcua.securityMode to SignAndEncrypt, with a securityPolicy other than None. Or set allowInsecureAuth."},
 	string(driver.ReasonSecurityModeRejected): {check: checkSecurity, What: "does not offer the security policy",
-		Todo:   "Choose a security policy that the device offers.",
-		advice: "Set spec.opcua.securityPolicy and securityMode to a pair that the server offers."},
+		Todo: "Choose a security policy that the device offers.",
+		advice: "Set spec.opcua.securityPolicy and securityMode to a pair that the server offers. " +
+			"If it offers only Basic128Rsa15 or Basic256, switch on Basic256Sha256 in the device."},
 	string(driver.ReasonDeviceFailure): {check: checkValue, What: "reports a failure", Todo: "Check the device."},
 	string(driver.ReasonProgramStopped): {check: checkValue, What: "reports that its program is stopped",
 		Todo: "Find out why the PLC was stopped, then switch it to RUN."},
@@ -136,6 +145,48 @@ var explanations = map[string]Explanation{
 		Todo: "Allow the user to read on the device."},
 	string(driver.ReasonLineOverloaded): {check: checkTiming, What: "shares a line that is too slow for all its devices",
 		Todo: "Set a longer spec.probe.period, or use fewer devices on the line."},
+}
+
+// adviceFor returns what an engineer can do about the reason of a module. It does not ask for a setting that the module already has, or
+// that its protocol does not have.
+func adviceFor(module *v1alpha1.IOModule, problem Explanation) string {
+	advice := cmp.Or(problem.advice, problem.Todo)
+	spec := &module.Spec
+	reason := driver.Reason(module.Status.Reason)
+	switch {
+	case spec.OPCUA != nil:
+		return securityAdvice(module, advice)
+	case reason == driver.ReasonUnitNotResponding && spec.Ethernetip != nil:
+		return "Correct spec.ethernetip.path, or check the CPU and the modules on the way to it."
+	case reason == driver.ReasonProtocolError && spec.Modbus != nil && spec.Modbus.Framing != v1alpha1.ModbusFramingRTU:
+		return advice + " For Modbus RTU over TCP, set spec.modbus.framing to RTU."
+	default:
+		return advice
+	}
+}
+
+// securityAdvice returns the advice for a module of OPC UA. It differs from the usual one where that does not help.
+func securityAdvice(module *v1alpha1.IOModule, usual string) string {
+	connection := module.Spec.OPCUA
+	presented := module.Status.ServerCertificate
+	reason := driver.Reason(module.Status.Reason)
+	anonymous := cmp.Or(connection.Identity, v1alpha1.OPCUAIdentityAnonymous) == v1alpha1.OPCUAIdentityAnonymous
+	stored := connection.TrustedCertificateKey != ""
+	// If a server does not show its certificate, the driver encrypts for the stored one. The server cannot report that it has another one.
+	wrongPassword := reason == driver.ReasonCredentialsRejected && connection.SecurityPolicy == v1alpha1.OPCUASecurityPolicyNone
+	mayBeOutdated := wrongPassword || reason == driver.ReasonClientCertificateRejected || reason == driver.ReasonConnectionLost
+	switch {
+	case reason == driver.ReasonCertificateUntrusted && presented != nil && presented.Thumbprint == trustedThumbprint(module):
+		return "The module trusts this certificate now. " + runAgain
+	case reason == driver.ReasonCredentialsRejected && anonymous:
+		return "The server needs a user. Set spec.opcua.identity to UserName, with userName and credentialsKey."
+	case reason == driver.ReasonCredentialsRejected && connection.Identity == v1alpha1.OPCUAIdentityCertificate:
+		return "Add the user's certificate to the users of the device, or set spec.opcua.identity to UserName."
+	case stored && (mayBeOutdated || reason == driver.ReasonCertificateUnusable):
+		return usual + "\nUnless it has a CA, the key in spec.opcua.trustedCertificateKey needs the device's present certificate."
+	default:
+		return usual
+	}
 }
 
 // Explain explains the reason of an IOModule that is not Online.

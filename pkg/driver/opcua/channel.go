@@ -77,14 +77,22 @@ func asymmetric(policy SecurityPolicy, local *rsa.PrivateKey, remote *x509.Certi
 		return uapolicy.Asymmetric(policy.uri(), nil, nil)
 	}
 	key, ok := remote.PublicKey.(*rsa.PublicKey)
-	if !ok {
-		return nil, &driver.Error{Reason: driver.ReasonSecurityModeRejected, Err: errors.New("the server's certificate has no RSA key")}
+	if !ok || !isValidKey(key) {
+		return nil, unusable(remote.Raw, "the server's certificate has no valid RSA key")
+	}
+	if _, err := uapolicy.Asymmetric(policy.uri(), nil, key); err != nil {
+		return nil, unusable(remote.Raw, fmt.Sprintf("the server's key has %d bits, which %s does not allow", key.N.BitLen(), policy))
 	}
 	algorithm, err := uapolicy.Asymmetric(policy.uri(), local, key)
 	if err != nil {
-		return nil, &driver.Error{Reason: driver.ReasonSecurityModeRejected, Err: err}
+		return nil, driver.ConfigurationError("our key in the credentials has a size that %s does not allow: %w", policy, err)
 	}
 	return algorithm, nil
+}
+
+// isValidKey reports whether crypto/rsa calculates with a key.
+func isValidKey(key *rsa.PublicKey) bool {
+	return key.N.Bit(0) == 1 && key.E%2 == 1 && key.E > 1 && key.E <= math.MaxInt32
 }
 
 // token is a security token of the channel with its keys.
@@ -622,15 +630,4 @@ func (c *channel) renew(ctx context.Context, timeout time.Duration) error {
 func isStatus(err error) bool {
 	_, ok := errors.AsType[ua.StatusCode](err)
 	return ok
-}
-
-// leafOf returns the first certificate of a chain.
-func leafOf(chain []byte) []byte {
-	if len(chain) < 4 || chain[0] != 0x30 || chain[1] != 0x82 {
-		return chain
-	}
-	if size := 4 + int(chain[2])<<8 + int(chain[3]); size <= len(chain) {
-		return chain[:size]
-	}
-	return chain
 }

@@ -48,7 +48,7 @@ func (c *channel) openOPN(message []byte) ([]byte, error) {
 		return d.b, nil
 	}
 	if leaf := leafOf(certificate); string(leaf) != string(c.security.remote.Raw) {
-		return nil, untrusted(leaf, "the server uses a different certificate than it announced")
+		return nil, unusable(leaf, "the server uses a different certificate than it announced")
 	}
 	header := 8 + len(message) - len(d.b)
 	plain, err := c.handshake.Decrypt(d.b)

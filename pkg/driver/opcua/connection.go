@@ -32,6 +32,8 @@ var backedOff = map[driver.Reason]bool{
 	driver.ReasonCredentialsRejected:       true,
 	driver.ReasonCredentialsNotBound:       true,
 	driver.ReasonCertificateUntrusted:      true,
+	driver.ReasonCertificateMissing:        true,
+	driver.ReasonCertificateUnusable:       true,
 	driver.ReasonClientCertificateRejected: true,
 	driver.ReasonSecurityModeRejected:      true,
 	driver.ReasonInsecureAuthentication:    true,

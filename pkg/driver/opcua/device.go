@@ -98,7 +98,7 @@ func (d *device) answer(s *session, state sample) (driver.Answer, error) {
 		answer.Health = states[n].health
 		return answer, nil
 	}
-	if remote := s.security.remote; remote != nil && remote.NotAfter.Sub(d.now()) < expiringWithin {
+	if remote := s.security.remote; remote != nil && !remote.NotAfter.IsZero() && remote.NotAfter.Sub(d.now()) < expiringWithin {
 		answer.Reason = driver.ReasonCertificateExpiring
 		answer.Health = driver.HealthMaintenanceRequired
 		answer.Message = "the server's certificate expires on " + remote.NotAfter.UTC().Format(time.DateOnly)

@@ -2,7 +2,9 @@ package opcua
 
 import (
 	"bytes"
+	"crypto/rsa"
 	"crypto/x509"
+	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -163,20 +165,37 @@ func FuzzStructure(f *testing.F) {
 	})
 }
 
-// FuzzCertificate checks that only the pinned certificate is trusted.
+// FuzzCertificate checks that only the pinned certificate and the trusted key are trusted, and that both parsers find the same key.
 func FuzzCertificate(f *testing.F) {
 	application, err := ParseApplication(readIdentity(f))
 	require.NoError(f, err)
 	pinned := application.certificate
 	f.Add(pinned.Raw)
 	f.Add(bytes.Repeat(pinned.Raw, 2))
+	f.Add(bytes.Repeat([]byte{tagSequence, 0x80}, 100))
+	for _, flaw := range flaws {
+		f.Add(flawed(f, pinned.Raw, flaw))
+	}
 	f.Fuzz(func(t *testing.T, chain []byte) {
 		memorytest.Limit(t, len(chain))
-		identifyCertificate(leafOf(chain))
-		_, _ = trust{certificates: []*x509.Certificate{pinned}}.verify(chain, pinned.NotBefore)
-		_, err := trust{thumbprint: application.Thumbprint()}.verify(chain, pinned.NotBefore.Add(time.Hour))
-		if err == nil {
-			assert.Equal(t, pinned.Raw, leafOf(chain))
+		leaf := leafOf(chain)
+		_, err := json.Marshal(identifyCertificate(leaf))
+		require.NoError(t, err)
+		if trusted, err := (trust{certificates: []*x509.Certificate{pinned}}).verify(chain, pinned.NotBefore); err == nil {
+			assert.True(t, application.key.PublicKey.Equal(trusted.PublicKey))
+		}
+		if _, err := (trust{thumbprint: application.Thumbprint()}).verify(chain, pinned.NotBefore); err == nil {
+			assert.Equal(t, pinned.Raw, leaf)
+		}
+		if len(leaf) == 0 {
+			return
+		}
+		own, err := trust{thumbprint: thumbprint(leaf)}.verify(chain, pinned.NotBefore)
+		require.NoError(t, err)
+		assert.Equal(t, readCertificate(bytes.Clone(leaf)).PublicKey, own.PublicKey, "the key depends on bytes that are not pinned")
+		_, _ = asymmetric(PolicyBasic256Sha256, nil, own)
+		if key, ok := salvageCertificate(leaf).PublicKey.(*rsa.PublicKey); ok {
+			assert.True(t, key.Equal(own.PublicKey))
 		}
 	})
 }

@@ -278,21 +278,19 @@ var refusesNone = map[driver.Reason]bool{
 // endpointsEncrypted asks a server that refuses policy None, with each trusted certificate that may be its own. refusal is the error of the
 // first attempt.
 func (o opener) endpointsEncrypted(ctx context.Context, s security, trust trust, refusal error) ([]endpointDescription, error) {
-	var offers []endpointDescription
-	err := refusal
+	var first error
 	for _, certificate := range trust.serverCertificates() {
 		s.remote = certificate
-		if offers, err = o.endpoints(ctx, s); err == nil {
+		offers, err := o.endpoints(ctx, s)
+		if err == nil {
 			return offers, nil
 		}
-		err = o.explain(err, s)
+		first = cmp.Or(first, o.explain(err, s))
 	}
-	if err == refusal && driver.ReasonOf(refusal) != driver.ReasonConnectionLost {
-		return nil, &driver.Error{Reason: driver.ReasonSecurityModeRejected, Err: errors.New(
-			"the server refuses security policy None, over which it would show its certificate: " +
-				"store its own certificate in Secret fieldplane-device-credentials, and name the key in trustedCertificateKey")}
+	if first == nil && driver.ReasonOf(refusal) != driver.ReasonConnectionLost {
+		return nil, missingCertificate("the server refuses security policy None, over which it would show its certificate")
 	}
-	return nil, err
+	return nil, cmp.Or(first, refusal)
 }
 
 // endpoints returns the endpoints that the server offers. It uses a separate channel.
@@ -439,24 +437,26 @@ func (o opener) create(ctx context.Context, s *session, secured security, secret
 			s.certificate = bytes.Clone(leafOf(s.offer.certificate))
 		}
 		o.presented(s.certificate)
-		if certificates := secrets.trust.serverCertificates(); len(s.certificate) == 0 && len(certificates) == 1 {
-			s.certificate = certificates[0].Raw
+		if !secrets.trust.configured() {
+			return nil
 		}
-		if secrets.trust.configured() {
-			_, err := secrets.trust.verify(s.certificate, o.now())
-			return err
+		if len(s.certificate) == 0 {
+			if s.certificate = secrets.trust.storedCertificate(); s.certificate == nil {
+				return missingCertificate("the server presents no certificate")
+			}
 		}
-		return nil
+		_, err := secrets.trust.verify(s.certificate, o.now())
+		return err
 	}
 	if !bytes.Equal(certificate, secured.remote.Raw) {
-		return untrusted(certificate, "the certificates of session and channel differ")
+		return unusable(certificate, "the certificates of session and channel differ")
 	}
 	algorithm, err := secured.asymmetric()
 	if err != nil {
 		return err
 	}
 	if err := algorithm.VerifySignature(slices.Concat(secured.local.certificate.Raw, request.ClientNonce), signature); err != nil {
-		return untrusted(certificate, "the server cannot prove that the certificate is its own")
+		return unusable(certificate, "the server cannot prove that the certificate is its own")
 	}
 	return nil
 }
@@ -481,7 +481,7 @@ func (o opener) activate(ctx context.Context, s *session, secured security, secr
 		}
 	} else if len(s.certificate) > 0 {
 		// Nothing proves that this certificate belongs to the server, but it still protects the password from listeners.
-		server, _ = x509.ParseCertificate(s.certificate)
+		server = readCertificate(s.certificate)
 	}
 	user, userSignature, err := o.identity(secured, s.offer, server, s.nonce, secrets)
 	if err != nil {
@@ -598,6 +598,7 @@ func (o opener) tokenPolicy(
 	}
 	var weak *tokenPolicy
 	weakPolicy := PolicyNone
+	needsCertificate := false
 	problem := fmt.Sprintf("the server does not accept identity %s", o.config.Identity)
 	for _, t := range offer.tokens {
 		if t.kind != kind {
@@ -626,11 +627,14 @@ func (o opener) tokenPolicy(
 		case haveCertificate:
 			return t, policy, nil
 		default:
-			problem = "the server has sent no certificate to encrypt the password: name its certificate in trustedCertificateKey"
+			needsCertificate = true
 		}
 	}
 	if weak != nil {
 		return *weak, weakPolicy, nil
+	}
+	if needsCertificate {
+		return tokenPolicy{}, "", missingCertificate("the server has sent no certificate to protect the credentials")
 	}
 	return tokenPolicy{}, "", &driver.Error{Reason: driver.ReasonCredentialsRejected,
 		Err: fmt.Errorf("endpoint %s/%s: %s", o.config.SecurityPolicy, o.config.SecurityMode, problem)}

@@ -1,6 +1,7 @@
 package opcua
 
 import (
+	"crypto/rsa"
 	"crypto/sha1"
 	"crypto/sha256"
 	"crypto/x509"
@@ -8,6 +9,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,17 +29,39 @@ func (t trust) configured() bool { return t.thumbprint != "" || len(t.certificat
 // maxServerCertificates is how many certificates are tried with a server.
 const maxServerCertificates = 4
 
-// serverCertificates returns the trusted certificates that may belong to the server itself, and not to a CA.
+// serverCertificates returns the trusted certificates that may belong to the server itself. Those of a CA are last: some servers mark their
+// own certificate as one.
 func (t trust) serverCertificates() []*x509.Certificate {
-	var matching []*x509.Certificate
+	var pinned, servers, authorities []*x509.Certificate
 	for _, certificate := range t.certificates {
-		ofServer := !certificate.IsCA || len(t.certificates) == 1
-		pinned := t.thumbprint == "" || t.pins(certificate.Raw)
-		if ofServer && len(matching) < maxServerCertificates && pinned {
-			matching = append(matching, certificate)
+		switch {
+		case t.pins(certificate.Raw):
+			pinned = append(pinned, certificate)
+		case !certificate.IsCA:
+			servers = append(servers, certificate)
+		case certificate.PublicKeyAlgorithm == x509.RSA:
+			authorities = append(authorities, certificate)
 		}
 	}
-	return matching
+	all := slices.Concat(pinned, servers, authorities)
+	return all[:min(len(all), maxServerCertificates)]
+}
+
+// storedCertificate returns the trusted certificate that must be the server's, or nil if there is a choice.
+func (t trust) storedCertificate() []byte {
+	candidates := t.serverCertificates()
+	switch {
+	case len(candidates) == 0:
+		return nil
+	case t.pins(candidates[0].Raw):
+		return candidates[0].Raw
+	case t.thumbprint != "":
+		return nil
+	case len(candidates) == 1, !candidates[0].IsCA && candidates[1].IsCA:
+		return candidates[0].Raw
+	default:
+		return nil
+	}
 }
 
 // pins reports whether the thumbprint belongs to a certificate.
@@ -58,9 +82,9 @@ func parseTrusted(pemData []byte) ([]*x509.Certificate, error) {
 		if block.Type != "CERTIFICATE" {
 			continue
 		}
-		certificate, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, errors.New("it has an invalid certificate: " + unreadable(err))
+		certificate := readCertificate(leafOf(block.Bytes))
+		if _, err := x509.ParseCertificate(certificate.Raw); err != nil && certificate.PublicKey == nil {
+			return nil, errors.New("it has a certificate without a readable key: " + unreadable(err))
 		}
 		all = append(all, certificate)
 	}
@@ -70,50 +94,64 @@ func parseTrusted(pemData []byte) ([]*x509.Certificate, error) {
 	return all, nil
 }
 
-// verify checks the certificate or chain that the server presents, and returns the server's certificate. A pinned certificate is trusted
-// even if it has expired.
+// verify checks the certificate or chain that the server presents, and returns the server's certificate. Nothing but the key matters in a
+// certificate that is pinned, or that has the key of a trusted one: the server must prove this key.
 func (t trust) verify(presented []byte, now time.Time) (*x509.Certificate, error) {
 	leaf := leafOf(presented)
 	if len(leaf) == 0 {
-		return nil, &driver.Error{Reason: driver.ReasonCertificateUntrusted, Err: errors.New("the server presents no certificate")}
+		return nil, &driver.Error{Reason: driver.ReasonCertificateUnusable, Err: errors.New("the server presents no certificate")}
 	}
+	certificate := readCertificate(leaf)
+	sameKey := func(trusted *x509.Certificate) bool {
+		key, ok := trusted.PublicKey.(*rsa.PublicKey)
+		return trusted.Equal(certificate) || (ok && key.Equal(certificate.PublicKey))
+	}
+	switch {
+	case t.pins(leaf):
+		return certificate, nil
+	case t.thumbprint != "":
+		return nil, untrusted(leaf, "the server's certificate is not the pinned one")
+	case len(t.certificates) == 0:
+		return nil, untrusted(leaf, "the module trusts no certificate yet")
+	case slices.ContainsFunc(t.certificates, sameKey):
+		return certificate, nil
+	}
+	if err := t.verifyIssuer(leaf, presented[len(leaf):], now); err != nil {
+		return nil, err
+	}
+	return certificate, nil
+}
+
+// maxIssuers is how many certificates after the server's own are read.
+const maxIssuers = 16
+
+// verifyIssuer checks that a trusted CA has issued a certificate. Such a certificate must be valid in every respect.
+func (t trust) verifyIssuer(leaf, issuers []byte, now time.Time) error {
 	certificate, err := x509.ParseCertificate(leaf)
 	if err != nil {
-		return nil, untrusted(leaf, "the server's certificate cannot be read: "+unreadable(err))
-	}
-	if t.thumbprint != "" {
-		if t.pins(leaf) {
-			return certificate, nil
-		}
-		return nil, untrusted(leaf, "the server's certificate is not the pinned one")
+		return untrusted(leaf, "the server's certificate is invalid ("+unreadable(err)+"), so it can only be pinned")
 	}
 	roots := x509.NewCertPool()
-	intermediates := x509.NewCertPool()
 	for _, trusted := range t.certificates {
-		if trusted.Equal(certificate) {
-			return certificate, nil
-		}
 		if trusted.IsCA {
 			roots.AddCert(trusted)
 		}
 	}
-	for rest := presented[len(leaf):]; len(rest) > 0; {
-		next := leafOf(rest)
+	intermediates := x509.NewCertPool()
+	for range maxIssuers {
+		next := leafOf(issuers)
 		if issuer, err := x509.ParseCertificate(next); err == nil {
 			intermediates.AddCert(issuer)
 		}
-		rest = rest[len(next):]
-	}
-	if len(t.certificates) == 0 {
-		return nil, untrusted(leaf, "the module trusts no certificate yet")
+		issuers = issuers[len(next):]
 	}
 	// Do not compare host names: the server may have several addresses.
 	if _, err := certificate.Verify(x509.VerifyOptions{
 		Roots: roots, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
 	}); err != nil {
-		return nil, untrusted(leaf, "the server's certificate is not trusted")
+		return untrusted(leaf, "the server's certificate is not trusted")
 	}
-	return certificate, nil
+	return nil
 }
 
 // maxSubject is the maximum length of a certificate's subject.
@@ -121,10 +159,11 @@ const maxSubject = 256
 
 // identifyCertificate describes a certificate, which may be invalid.
 func identifyCertificate(certificate []byte) *driver.Certificate {
-	described := &driver.Certificate{Thumbprint: thumbprint(certificate)}
-	if parsed, err := x509.ParseCertificate(certificate); err == nil {
-		described.Subject = clip(parsed.Subject.String(), maxSubject)
-		described.ExpiresAt = parsed.NotAfter.UTC()
+	parsed := readCertificate(certificate)
+	described := &driver.Certificate{Thumbprint: thumbprint(certificate), Subject: clip(parsed.Subject.String(), maxSubject)}
+	// JSON has no other years.
+	if expiry := parsed.NotAfter.UTC(); expiry.Year() > 1 && expiry.Year() <= 9999 {
+		described.ExpiresAt = expiry
 	}
 	return described
 }
@@ -143,4 +182,15 @@ func untrusted(leaf []byte, cause string) *driver.Error {
 		Reason: driver.ReasonCertificateUntrusted,
 		Err:    fmt.Errorf("%s; its SHA-256 thumbprint is %s", cause, thumbprint(leaf)),
 	}
+}
+
+// unusable returns the error for a server certificate that does not work, although it is trusted.
+func unusable(leaf []byte, cause string) *driver.Error {
+	return &driver.Error{Reason: driver.ReasonCertificateUnusable, Err: untrusted(leaf, cause).Err}
+}
+
+// missingCertificate returns the error for a server whose certificate the user must store.
+func missingCertificate(cause string) *driver.Error {
+	return &driver.Error{Reason: driver.ReasonCertificateMissing, Err: fmt.Errorf(
+		"%s: store its own certificate in Secret fieldplane-device-credentials, and name the key in trustedCertificateKey", cause)}
 }

@@ -1,7 +1,6 @@
 package opcua
 
 import (
-	"bytes"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha1"
@@ -84,7 +83,6 @@ func TestTrustedCertificates(t *testing.T) {
 		{"a chain with a gap", trust{certificates: certificates(root)}, server.certificate.Raw, false},
 		{"signed by a trusted certificate that is not a CA", trust{certificates: certificates(own)}, direct.certificate.Raw, false},
 		{"no trust configured", trust{}, own.certificate.Raw, false},
-		{"no certificate", trust{thumbprint: own.Thumbprint()}, nil, false},
 		{"invalid certificate", trust{thumbprint: own.Thumbprint()}, []byte("nonsense"), false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -94,9 +92,7 @@ func TestTrustedCertificates(t *testing.T) {
 				return
 			}
 			assert.Equal(t, driver.ReasonCertificateUntrusted, driver.ReasonOf(err))
-			if len(c.presented) > 0 {
-				assert.ErrorContains(t, err, thumbprint(leafOf(c.presented)))
-			}
+			assert.ErrorContains(t, err, thumbprint(leafOf(c.presented)))
 		})
 	}
 }
@@ -147,27 +143,4 @@ func TestApplicationCertificate(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, a.uri, again.uri)
 	assert.Equal(t, a.Thumbprint(), again.Thumbprint())
-}
-
-// Req: P-13
-func TestUnreadableCertificateCanBePinned(t *testing.T) {
-	now := time.Now()
-	own := issued(t, "own", false, nil, now.Add(365*24*time.Hour))
-	// The serial number becomes negative. The signature of a pinned certificate is not checked.
-	negative := bytes.Replace(own.certificate.Raw, []byte{2, 1, 7}, []byte{2, 1, 0xF9}, 1)
-	pinned := trust{thumbprint: thumbprint(negative)}
-	t.Setenv("GODEBUG", "x509negativeserial=0")
-	_, err := pinned.verify(negative, now)
-	assert.Equal(t, driver.ReasonCertificateUntrusted, driver.ReasonOf(err))
-	assert.ErrorContains(t, err, "cannot be read: negative serial number")
-	assert.ErrorContains(t, err, pinned.thumbprint)
-	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: negative})
-	_, err = parseTrusted(text)
-	assert.ErrorContains(t, err, "negative serial number")
-	// cmd/io-probe and cmd/unit-runtime are built with the same setting.
-	t.Setenv("GODEBUG", "x509negativeserial=1")
-	_, err = pinned.verify(negative, now)
-	assert.NoError(t, err)
-	_, err = parseTrusted(text)
-	assert.NoError(t, err)
 }

@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,10 +31,10 @@ import (
 //go:embed identity.pem
 var identity []byte
 
-// Thumbprint is the SHA-256 thumbprint of every server's certificate.
+// Thumbprint is the SHA-256 thumbprint of a server's certificate, unless Options replace it.
 const Thumbprint = "c18c3dc7134a396657c8e37de13140ec03d9712c1edb129562dada270e11f15f"
 
-// Certificate returns the certificate of every server as PEM.
+// Certificate returns that certificate as PEM.
 func Certificate() []byte {
 	block, _ := pem.Decode(identity)
 	return pem.EncodeToMemory(block)
@@ -54,6 +55,10 @@ type Options struct {
 	// EncryptPasswords requires encrypted passwords on unencrypted channels too. Clients only get the certificate for that if they have
 	// sent their own.
 	EncryptPasswords bool
+	// Certificate replaces the server's certificate, in DER. The server keeps its key. Issuers follow it in the server's responses.
+	Certificate, Issuers []byte
+	// HideCertificate omits the certificate from the responses on unencrypted channels, except from endpoints with security.
+	HideCertificate bool
 	// Simatic adds the operating mode of a Siemens CPU. It is ModeRun at first.
 	Simatic bool
 }
@@ -63,6 +68,7 @@ type Server struct {
 	*devicetest.Port
 
 	certificate []byte
+	chain       []byte
 	key         *rsa.PrivateKey
 	interceptor atomic.Pointer[Interceptor]
 
@@ -70,7 +76,7 @@ type Server struct {
 	name  string
 	users map[string]string
 	// See Options.
-	withoutNone, encryptPasswords bool
+	withoutNone, encryptPasswords, hideCertificate bool
 
 	nodes map[string]*node
 
@@ -86,7 +92,7 @@ type Server struct {
 func New(o Options) (*Server, error) {
 	s := &Server{
 		name: o.Name, users: map[string]string{}, sessions: map[string]*session{},
-		withoutNone: o.WithoutNone, encryptPasswords: o.EncryptPasswords,
+		withoutNone: o.WithoutNone, encryptPasswords: o.EncryptPasswords, hideCertificate: o.HideCertificate,
 	}
 	s.Port = devicetest.NewPort(o.Address, func(ctx context.Context, conn net.Conn) {
 		s.mu.Lock()
@@ -105,6 +111,10 @@ func New(o Options) (*Server, error) {
 	}
 	block, rest := pem.Decode(identity)
 	s.certificate = block.Bytes
+	if o.Certificate != nil {
+		s.certificate = slices.Clip(o.Certificate)
+	}
+	s.chain = slices.Concat(s.certificate, o.Issuers)
 	block, _ = pem.Decode(rest)
 	var err error
 	if s.key, err = x509.ParsePKCS1PrivateKey(block.Bytes); err != nil {

@@ -90,7 +90,7 @@ func TestEncryptedServers(t *testing.T) {
 			driver.ReasonInsecureAuthentication, "clear text"},
 		{"without policy None, the certificate known", everything, opcua.PolicyBasic256Sha256, "", "server.pem", false, "", ""},
 		{"without policy None, the thumbprint known", everything, opcua.PolicyBasic256Sha256, opcuatest.Thumbprint, "", false,
-			driver.ReasonSecurityModeRejected, "trustedCertificateKey"},
+			driver.ReasonCertificateMissing, "trustedCertificateKey"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			device := opened(t, c.server, func(config *opcua.Config) {

@@ -79,8 +79,9 @@ func (s *Server) answer(channel signer, request ua.Request) ua.Response {
 		s.last++
 		token := ua.NewStringNodeID(0, strconv.Itoa(int(s.last))+"-"+rand.Text())
 		s.sessions[token.String()] = session
-		certificate := s.certificate
-		if s.encryptPasswords && len(r.ClientCertificate) == 0 {
+		certificate := s.chain
+		hidden := s.hideCertificate && signature == nil
+		if hidden || (s.encryptPasswords && len(r.ClientCertificate) == 0) {
 			certificate = nil
 		}
 		return &ua.CreateSessionResponse{
@@ -247,7 +248,10 @@ func (s *Server) endpoints() []*ua.EndpointDescription {
 		{ua.SecurityPolicyURIBasic256Sha256, ua.MessageSecurityModeSignAndEncrypt},
 	} {
 		passwords := offered.policy
-		certificate := s.certificate
+		certificate := s.chain
+		if offered.policy == ua.SecurityPolicyURINone && s.hideCertificate {
+			certificate = nil
+		}
 		if offered.policy == ua.SecurityPolicyURINone && s.encryptPasswords {
 			passwords = ua.SecurityPolicyURIBasic256Sha256
 			certificate = nil

@@ -1,0 +1,182 @@
+package opcua
+
+import (
+	"bytes"
+	"crypto/rsa"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"math"
+	"math/big"
+	"time"
+)
+
+// Tags of ASN.1 (X.690).
+const (
+	tagInteger         = 0x02
+	tagBitString       = 0x03
+	tagOID             = 0x06
+	tagUTCTime         = 0x17
+	tagGeneralizedTime = 0x18
+	tagSequence        = 0x30
+)
+
+const (
+	// oidPKCS1 begins the identifiers of all kinds of RSA keys: 1.2.840.113549.1.1.
+	oidPKCS1 = "\x2A\x86\x48\x86\xF7\x0D\x01\x01"
+	// oidNamePart begins the identifiers of the usual parts of a name: 2.5.4.
+	oidNamePart = "\x55\x04"
+
+	// maxNesting and maxChildren limit the work for a hostile certificate.
+	maxNesting  = 16
+	maxChildren = 32
+)
+
+// readCertificate returns a certificate with at least its bytes. Devices write certificates that crypto/x509 refuses, and a pin needs only
+// the key. So the result then has the RSA key, the subject and the expiry, as far as they can be found. They depend only on these bytes, so
+// a thumbprint still determines the key.
+func readCertificate(der []byte) *x509.Certificate {
+	if parsed, err := x509.ParseCertificate(der); err == nil && parsed.PublicKey != nil {
+		return parsed
+	}
+	return salvageCertificate(der)
+}
+
+// salvageCertificate looks for the key among the fields of a certificate (RFC 5280, 4.1). It never looks into names or extensions for it,
+// because others than the owner may have chosen their contents.
+func salvageCertificate(der []byte) *x509.Certificate {
+	certificate := &x509.Certificate{Raw: der}
+	whole, _ := cutElement(der, 0)
+	fields := whole.child(0).children()
+	for i, field := range fields {
+		algorithm := field.child(0).child(0)
+		bits := field.child(1)
+		if field.tag != tagSequence || algorithm.tag != tagOID || bits.tag != tagBitString {
+			continue
+		}
+		if key := rsaKeyOf(bits); key != nil && bytes.HasPrefix(algorithm.content, []byte(oidPKCS1)) {
+			certificate.PublicKey = key
+		}
+		if i >= 2 {
+			certificate.NotAfter = dayOf(fields[i-2].child(1))
+			certificate.Subject = nameOf(fields[i-1])
+		}
+		break
+	}
+	return certificate
+}
+
+// rsaKeyOf returns the key in a bit string, or nil. Its numbers are read without a sign, because some devices omit the leading zero.
+func rsaKeyOf(bits element) *rsa.PublicKey {
+	if len(bits.content) == 0 {
+		return nil
+	}
+	key, _ := cutElement(bits.content[1:], 0)
+	modulus := key.child(0)
+	exponent := key.child(1)
+	e := new(big.Int).SetBytes(exponent.content)
+	if key.tag != tagSequence || modulus.tag != tagInteger || exponent.tag != tagInteger || e.Cmp(big.NewInt(math.MaxInt32)) > 0 {
+		return nil
+	}
+	return &rsa.PublicKey{N: new(big.Int).SetBytes(modulus.content), E: int(e.Int64())}
+}
+
+// dayOf returns the day of a time, or zero.
+func dayOf(e element) time.Time {
+	const layout = "20060102"
+	var century string
+	switch {
+	case e.tag == tagGeneralizedTime:
+	case e.tag != tagUTCTime || len(e.content) == 0:
+		return time.Time{}
+	case e.content[0] < '5':
+		century = "20"
+	default:
+		century = "19"
+	}
+	text := century + string(e.content)
+	day, _ := time.Parse(layout, text[:min(len(text), len(layout))])
+	return day
+}
+
+// nameOf returns the usual parts of a name, whatever their string types are.
+func nameOf(e element) pkix.Name {
+	var parts pkix.RDNSequence
+	for _, set := range e.children() {
+		part := set.child(0)
+		if kind, ok := bytes.CutPrefix(part.child(0).content, []byte(oidNamePart)); ok && len(kind) == 1 {
+			parts = append(parts, pkix.RelativeDistinguishedNameSET{{
+				Type: asn1.ObjectIdentifier{2, 5, 4, int(kind[0])}, Value: clip(string(part.child(1).content), maxSubject),
+			}})
+		}
+	}
+	var name pkix.Name
+	name.FillFromRDNSequence(&parts)
+	return name
+}
+
+// leafOf returns the first certificate of a chain.
+func leafOf(chain []byte) []byte {
+	first, rest := cutElement(chain, 0)
+	if first.tag != tagSequence {
+		return chain
+	}
+	return chain[:len(chain)-len(rest)]
+}
+
+// element is a value of ASN.1. The zero value stands for a missing one.
+type element struct {
+	tag     byte
+	content []byte
+}
+
+// cutElement returns the first element of data, and the bytes after it. It accepts the lengths of BER. An element that is longer than data
+// ends with it.
+func cutElement(data []byte, nesting int) (e element, rest []byte) {
+	const longForm = 0x80
+	if len(data) < 2 || nesting > maxNesting {
+		return element{}, nil
+	}
+	e.tag = data[0]
+	length := int(data[1])
+	data = data[2:]
+	if length == longForm {
+		// Two zero bytes end an element without a length.
+		for rest = data; len(rest) > 0 && !bytes.HasPrefix(rest, []byte{0, 0}); {
+			_, rest = cutElement(rest, nesting+1)
+		}
+		e.content = data[:len(data)-len(rest)]
+		return e, rest[min(2, len(rest)):]
+	}
+	if length > longForm {
+		digits := data[:min(length-longForm, len(data))]
+		data = data[len(digits):]
+		length = 0
+		for _, digit := range digits {
+			length = min(length<<8|int(digit), len(data))
+		}
+	}
+	length = min(length, len(data))
+	e.content = data[:length]
+	return e, data[length:]
+}
+
+// children returns the first elements in e.
+func (e element) children() []element {
+	var all []element
+	for rest := e.content; len(rest) > 0 && len(all) < maxChildren; {
+		var child element
+		child, rest = cutElement(rest, 0)
+		all = append(all, child)
+	}
+	return all
+}
+
+// child returns element i in e.
+func (e element) child(i int) (child element) {
+	rest := e.content
+	for range i + 1 {
+		child, rest = cutElement(rest, 0)
+	}
+	return child
+}

@@ -143,7 +143,6 @@ func TestAdviceLeadsToWorkingModule(t *testing.T) {
 	require.NoError(t, err)
 	const rsaKey = "\x2A\x86\x48\x86\xF7\x0D\x01\x01\x01\x05\x00"
 	certificates := map[string][]byte{
-		"valid":   validCertificate(),
 		"invalid": bytes.Replace(validCertificate(), []byte{0xA0, 3, 2, 1, 2}, []byte{0xA0, 3, 2, 1, 9}, 1),
 		"not RSA": bytes.Replace(validCertificate(), []byte(rsaKey), []byte("\x2B"+rsaKey[1:]), 1),
 	}

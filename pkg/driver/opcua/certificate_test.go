@@ -128,7 +128,7 @@ var (
 		"long inner length":         func(p *certificateParts, _ []byte) { p.inner = withLongLength },
 		"no outer length":           func(p *certificateParts, _ []byte) { p.outer = withoutLength },
 		"no inner length":           func(p *certificateParts, _ []byte) { p.inner = withoutLength },
-		"bytes after the signature": func(p *certificateParts, _ []byte) { p.trailer = []byte{0xFF} },
+		"field after the signature": func(p *certificateParts, _ []byte) { p.trailer = asn1Null },
 	}
 )
 

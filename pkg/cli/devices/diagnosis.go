@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -124,8 +123,7 @@ func checksOf(module *v1alpha1.IOModule) []check {
 	if network.DescribeUnit != nil {
 		checks = append(checks, checkUnit)
 	}
-	if ethernetip := module.Spec.Ethernetip; ethernetip != nil && ptr.Deref(ethernetip.IdentityOnly, false) {
-		// Such a module cannot have channels.
+	if protocol.NetworkOf(&module.Spec) != nil && network.Settings(&module.Spec).IdentityOnly {
 		return append(checks, checkTiming)
 	}
 	return append(checks, checkValue, checkTiming)

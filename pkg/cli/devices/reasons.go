@@ -6,6 +6,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 // Explanation explains the reason of an IOModule. HOST and MODULE in its texts are the host of the device and the name of the IOModule.
@@ -151,42 +152,10 @@ var explanations = map[string]Explanation{
 // that its protocol does not have.
 func adviceFor(module *v1alpha1.IOModule, problem Explanation) string {
 	advice := cmp.Or(problem.advice, problem.Todo)
-	spec := &module.Spec
-	reason := driver.Reason(module.Status.Reason)
-	switch {
-	case spec.OPCUA != nil:
-		return securityAdvice(module, advice)
-	case reason == driver.ReasonUnitNotResponding && spec.Ethernetip != nil:
-		return "Correct spec.ethernetip.path, or check the CPU and the modules on the way to it."
-	case reason == driver.ReasonProtocolError && spec.Modbus != nil && spec.Modbus.Framing != v1alpha1.ModbusFramingRTU:
-		return advice + " For Modbus RTU over TCP, set spec.modbus.framing to RTU."
-	default:
-		return advice
+	if network := protocol.NetworkOf(&module.Spec); network != nil && network.Advise != nil {
+		advice = cmp.Or(network.Advise(&module.Spec, driver.Reason(module.Status.Reason)), advice)
 	}
-}
-
-// securityAdvice returns the advice for a module of OPC UA. It differs from the usual one where that does not help.
-func securityAdvice(module *v1alpha1.IOModule, usual string) string {
-	connection := module.Spec.OPCUA
-	presented := module.Status.ServerCertificate
-	reason := driver.Reason(module.Status.Reason)
-	anonymous := cmp.Or(connection.Identity, v1alpha1.OPCUAIdentityAnonymous) == v1alpha1.OPCUAIdentityAnonymous
-	stored := connection.TrustedCertificateKey != ""
-	// If a server does not show its certificate, the driver encrypts for the stored one. The server cannot report that it has another one.
-	wrongPassword := reason == driver.ReasonCredentialsRejected && connection.SecurityPolicy == v1alpha1.OPCUASecurityPolicyNone
-	mayBeOutdated := wrongPassword || reason == driver.ReasonClientCertificateRejected || reason == driver.ReasonConnectionLost
-	switch {
-	case reason == driver.ReasonCertificateUntrusted && presented != nil && presented.Thumbprint == trustedThumbprint(module):
-		return "The module trusts this certificate now. " + runAgain
-	case reason == driver.ReasonCredentialsRejected && anonymous:
-		return "The server needs a user. Set spec.opcua.identity to UserName, with userName and credentialsKey."
-	case reason == driver.ReasonCredentialsRejected && connection.Identity == v1alpha1.OPCUAIdentityCertificate:
-		return "Add the user's certificate to the users of the device, or set spec.opcua.identity to UserName."
-	case stored && (mayBeOutdated || reason == driver.ReasonCertificateUnusable):
-		return usual + "\nUnless it has a CA, the key in spec.opcua.trustedCertificateKey needs the device's present certificate."
-	default:
-		return usual
-	}
+	return securityAdvice(module, advice)
 }
 
 // Explain explains the reason of an IOModule that is not Online.

@@ -38,7 +38,11 @@ var ethernetipRow = Protocol{
 	ValueTime:         8 * time.Microsecond,
 	Network: &Network{
 		Settings: func(spec *v1alpha1.IOModuleSpec) Settings {
-			return Settings{Endpoint: spec.Ethernetip.Endpoint, MaxConnections: spec.Ethernetip.MaxConnections}
+			connection := spec.Ethernetip
+			return Settings{
+				Endpoint: connection.Endpoint, MaxConnections: connection.MaxConnections,
+				IdentityOnly: ptr.Deref(connection.IdentityOnly, false),
+			}
 		},
 		ParseEndpoint: ethernetip.ParseEndpoint,
 		Validate:      validateEtherNetIP,
@@ -67,6 +71,7 @@ var ethernetipRow = Protocol{
 		},
 		DescribeUnit:     func(spec *v1alpha1.IOModuleSpec) string { return "path " + cmp.Or(spec.Ethernetip.Path, "not needed") },
 		DescribeSecurity: nil,
+		Advise:           adviseEtherNetIP,
 		Scan:             scanEtherNetIP,
 		ScansUnitIDs:     false,
 		Configure: func(spec *v1alpha1.IOModuleSpec, device *v1alpha1.FoundDevice) {
@@ -88,6 +93,13 @@ var logixProduct = regexp.MustCompile(`^(1756|1768|1769|5069)-(L|EN)`)
 func routeKey(spec *v1alpha1.IOModuleSpec) string {
 	route, _ := ethernetip.ParsePath(cmp.Or(spec.Ethernetip.Path, firstSlot), spec.Ethernetip.Endpoint)
 	return fmt.Sprintf("route %x", route)
+}
+
+func adviseEtherNetIP(_ *v1alpha1.IOModuleSpec, reason driver.Reason) string {
+	if reason == driver.ReasonUnitNotResponding {
+		return "Correct spec.ethernetip.path, or check the CPU and the modules on the way to it."
+	}
+	return ""
 }
 
 func ethernetipPartAddress(_ *v1alpha1.IOModuleSpec, channel driver.Channel, part string) (text, rule string) {

@@ -52,12 +52,20 @@ var modbusRow = Protocol{
 		WriteTarget:      modbusWriteTarget,
 		DescribeUnit:     modbusUnit,
 		DescribeSecurity: nil,
+		Advise:           adviseModbus,
 		Scan:             scanModbus,
 		ScansUnitIDs:     true,
 		Configure: func(spec *v1alpha1.IOModuleSpec, device *v1alpha1.FoundDevice) {
 			spec.Modbus = &v1alpha1.ModbusConnection{Endpoint: device.Endpoint, UnitID: device.UnitID}
 		},
 	},
+}
+
+func adviseModbus(spec *v1alpha1.IOModuleSpec, reason driver.Reason) string {
+	if reason == driver.ReasonProtocolError && spec.Modbus.Framing != v1alpha1.ModbusFramingRTU {
+		return "Check whether the device speaks this protocol on this port. For Modbus RTU over TCP, set spec.modbus.framing to RTU."
+	}
+	return ""
 }
 
 func modbusSettings(spec *v1alpha1.IOModuleSpec) Settings {

@@ -52,6 +52,7 @@ var opcuaRow = Protocol{
 		DescribeSecurity: func(spec *v1alpha1.IOModuleSpec) string {
 			return fmt.Sprintf("%s, %s", spec.OPCUA.SecurityPolicy, cmp.Or(spec.OPCUA.Identity, v1alpha1.OPCUAIdentityAnonymous))
 		},
+		Advise:       nil,
 		Scan:         scanOPCUA,
 		ScansUnitIDs: false,
 		Configure: func(spec *v1alpha1.IOModuleSpec, device *v1alpha1.FoundDevice) {

@@ -73,6 +73,8 @@ type Network struct {
 	DescribeUnit func(spec *v1alpha1.IOModuleSpec) string
 	// DescribeSecurity is optional: it shows users how the connection is secured.
 	DescribeSecurity func(spec *v1alpha1.IOModuleSpec) string
+	// Advise is optional: it returns what users can do about a reason, or "" if the usual advice fits the settings.
+	Advise func(spec *v1alpha1.IOModuleSpec, reason driver.Reason) string
 
 	// Scan returns the devices that answer at a host and port. It never writes, and has at most one connection at a time.
 	Scan func(ctx context.Context, target ScanTarget) []v1alpha1.FoundDevice
@@ -84,7 +86,9 @@ type Network struct {
 
 // Settings are the connection settings of a module in a form that all protocols share.
 type Settings struct {
-	Endpoint string
+	// IdentityOnly is true if the module cannot have channels.
+	IdentityOnly bool
+	Endpoint     string
 	// MaxConnections is the number of connections that the device accepts, or nil without a limit.
 	MaxConnections *int32
 	// UnitID selects a device behind a gateway.

@@ -69,7 +69,7 @@ func TestEveryProtocolOfTheAPIHasRow(t *testing.T) {
 }
 
 func TestRowsNameEveryColumn(t *testing.T) {
-	optional := []string{"Network", "Registers", "Profile", "DescribeUnit", "DescribeSecurity"}
+	optional := []string{"Network", "Registers", "Profile", "DescribeUnit", "DescribeSecurity", "Advise"}
 	types := map[string]any{"Protocol": Protocol{}, "Network": Network{}, "Profile": Profile{}}
 	literals := map[string]int{}
 	inspect(t, "pkg/field/protocol", func(file string, node ast.Node) {

@@ -123,7 +123,7 @@ func checksOf(module *v1alpha1.IOModule) []check {
 	if network.DescribeUnit != nil {
 		checks = append(checks, checkUnit)
 	}
-	if protocol.NetworkOf(&module.Spec) != nil && network.Settings(&module.Spec).IdentityOnly {
+	if protocol.SettingsOf(&module.Spec).IdentityOnly {
 		return append(checks, checkTiming)
 	}
 	return append(checks, checkValue, checkTiming)

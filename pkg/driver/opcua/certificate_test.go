@@ -167,10 +167,12 @@ type pinnedServer struct {
 }
 
 var pinnedServers = map[string]pinnedServer{
-	"thumbprint":                   {policy: PolicyBasic256Sha256},
-	"stored, without policy None":  {options: opcuatest.Options{WithoutNone: true}, policy: PolicyBasic256Sha256, stored: true},
-	"thumbprint for the password":  {options: opcuatest.Options{EncryptPasswords: true}, policy: PolicyNone},
-	"stored, and hidden by server": {options: opcuatest.Options{EncryptPasswords: true, HideCertificate: true}, policy: PolicyNone, stored: true},
+	"thumbprint":                  {policy: PolicyBasic256Sha256},
+	"stored, without policy None": {options: opcuatest.Options{WithoutNone: true}, policy: PolicyBasic256Sha256, stored: true},
+	"thumbprint for the password": {options: opcuatest.Options{EncryptPasswords: true}, policy: PolicyNone},
+	"stored, and hidden by server": {
+		options: opcuatest.Options{EncryptPasswords: true, HideCertificate: true}, policy: PolicyNone, stored: true,
+	},
 }
 
 // check logs in with a password that is bound to the certificate.
@@ -302,7 +304,7 @@ func TestInvalidCertificateIsDescribed(t *testing.T) {
 	own, err := ParseApplication(readIdentity(t))
 	require.NoError(t, err)
 	certificate := flawed(t, own.Certificate(), flaws["underscore in a PrintableString"], flaws["local time"])
-	assert.Equal(t,
-		&driver.Certificate{Thumbprint: thumbprint(certificate), Subject: "CN=PLC_1", ExpiresAt: time.Date(2049, 1, 1, 0, 0, 0, 0, time.UTC)},
-		identifyCertificate(certificate))
+	expiry := time.Date(2049, 1, 1, 0, 0, 0, 0, time.UTC)
+	want := &driver.Certificate{Thumbprint: thumbprint(certificate), Subject: "CN=PLC_1", ExpiresAt: expiry}
+	assert.Equal(t, want, identifyCertificate(certificate))
 }

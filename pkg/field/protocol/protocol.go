@@ -86,9 +86,9 @@ type Network struct {
 
 // Settings are the connection settings of a module in a form that all protocols share.
 type Settings struct {
+	Endpoint string
 	// IdentityOnly is true if the module cannot have channels.
 	IdentityOnly bool
-	Endpoint     string
 	// MaxConnections is the number of connections that the device accepts, or nil without a limit.
 	MaxConnections *int32
 	// UnitID selects a device behind a gateway.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 // Explanation explains the reason of an IOModule. HOST and MODULE in its texts are the host of the device and the name of the IOModule.
@@ -93,7 +94,7 @@ var explanations = map[string]Explanation{
 		advice: "End other clients of the device. Sessions that a client abandoned end after some time."},
 	string(driver.ReasonProtocolError): {check: checkProtocol, What: "sends invalid answers",
 		Todo:   "Check whether HOST is the right device.",
-		advice: "Check whether the device speaks this protocol on this port. For Modbus RTU over TCP, set spec.modbus.framing to RTU."},
+		advice: "Check whether the device speaks this protocol on this port."},
 	string(driver.ReasonNotSupported): {check: checkProtocol, What: "is not measured: its probe is too old",
 		Todo:   "Update the image of the probe.",
 		advice: "See the message. The device or the probe does not support the function."},
@@ -108,6 +109,14 @@ var explanations = map[string]Explanation{
 	string(driver.ReasonCertificateUntrusted): {check: checkSecurity, What: "has a certificate that is not trusted",
 		Todo:   "Compare its thumbprint with the device, then trust it.",
 		advice: "Compare the certificate with the device and trust it: kubectl fieldplane trust MODULE"},
+	string(driver.ReasonCertificateMissing): {check: checkSecurity, What: "does not show its certificate",
+		Todo: "Export the certificate of HOST, and add it to the Secret of the credentials.",
+		advice: "Export the device's own certificate as PEM, and store it alone under a key of Secret fieldplane-device-credentials. " +
+			"Name the key in spec.opcua.trustedCertificateKey, and remove trustedThumbprint."},
+	string(driver.ReasonCertificateUnusable): {check: checkSecurity, What: "has a certificate that does not work",
+		Todo: "Create a new certificate on HOST.",
+		advice: "Check that no other device has the address. Then create a new certificate on the device, " +
+			"with an RSA key of 2048 to 4096 bits, and restart its server."},
 	string(driver.ReasonCertificateExpiring): {check: checkSecurity, What: "has a certificate that expires soon",
 		Todo:   "Install a new certificate on HOST.",
 		advice: "Replace the certificate in the message. If it is the device's, trust the new one: kubectl fieldplane trust MODULE"},
@@ -122,10 +131,11 @@ var explanations = map[string]Explanation{
 		advice: "Add the line in the message to Secret fieldplane-device-credentials, if you trust the server with the credentials."},
 	string(driver.ReasonInsecureAuthentication): {check: checkSecurity, What: "would get its password in clear text",
 		Todo:   "Choose another security policy.",
-		advice: "Set another spec.opcua.securityPolicy, or spec.opcua.allowInsecureAuth."},
+		advice: "Set spec.opcua.securityMode to SignAndEncrypt, with a securityPolicy other than None. Or set allowInsecureAuth."},
 	string(driver.ReasonSecurityModeRejected): {check: checkSecurity, What: "does not offer the security policy",
-		Todo:   "Choose a security policy that the device offers.",
-		advice: "Set spec.opcua.securityPolicy and securityMode to a pair that the server offers."},
+		Todo: "Choose a security policy that the device offers.",
+		advice: "Set spec.opcua.securityPolicy and securityMode to a pair that the server offers. " +
+			"If it offers only Basic128Rsa15 or Basic256, switch on Basic256Sha256 in the device."},
 	string(driver.ReasonDeviceFailure): {check: checkValue, What: "reports a failure", Todo: "Check the device."},
 	string(driver.ReasonProgramStopped): {check: checkValue, What: "reports that its program is stopped",
 		Todo: "Find out why the PLC was stopped, then switch it to RUN."},
@@ -136,6 +146,16 @@ var explanations = map[string]Explanation{
 		Todo: "Allow the user to read on the device."},
 	string(driver.ReasonLineOverloaded): {check: checkTiming, What: "shares a line that is too slow for all its devices",
 		Todo: "Set a longer spec.probe.period, or use fewer devices on the line."},
+}
+
+// adviceFor returns what an engineer can do about the reason of a module. It does not ask for a setting that the module already has, or
+// that its protocol does not have.
+func adviceFor(module *v1alpha1.IOModule, problem Explanation) string {
+	advice := cmp.Or(problem.advice, problem.Todo)
+	if network := protocol.NetworkOf(&module.Spec); network != nil && network.Advise != nil {
+		advice = cmp.Or(network.Advise(&module.Spec, driver.Reason(module.Status.Reason)), advice)
+	}
+	return securityAdvice(module, advice)
 }
 
 // Explain explains the reason of an IOModule that is not Online.

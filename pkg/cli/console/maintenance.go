@@ -114,7 +114,7 @@ func (a *alarms) addMaintenance(s *snapshot) {
 			a.add(&Alarm{
 				key: "operation/" + name, Priority: priorityMedium, Subject: machines.Summarize(machine).Name,
 				What: "needs help. " + operation.Title + " failed. " + messageOf(operation.Message),
-				Todo: "Solve the problem, then run: " + operation.Command, Since: milliseconds(operation.Since), Link: "machines/" + name,
+				Todo: operation.Advice, Since: milliseconds(operation.Since), Link: "machines/" + name,
 			})
 		case operation != nil && operation.AwaitsConsent:
 			waiting = append(waiting, machines.Summarize(machine).Name)

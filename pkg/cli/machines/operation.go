@@ -33,9 +33,11 @@ type Operation struct {
 	Effects []string
 	// AwaitsConsent is true if the operation has effects that no user has accepted.
 	AwaitsConsent bool
-	// Command lets an operation continue that has failed or waits for consent.
+	// Command is the next command for an operation that has failed or waits for consent.
 	Command string
-	Since   *metav1.Time
+	// Advice is what to do after a failure. It ends with Command.
+	Advice string
+	Since  *metav1.Time
 }
 
 // OperationOf returns the operation of a machine, or nil.
@@ -73,6 +75,12 @@ func OperationOf(machine *v1alpha1.TalosMachine) *Operation {
 	case o.Failed():
 		o.Command = pluginCommand(machine.Namespace, strings.ToLower(string(stored.Type)), "machine", machine.Name)
 	}
+	switch {
+	case o.Failed() && stored.Type == v1alpha1.OperationConfigure:
+		o.Advice = "Correct the TalosMachine or its TalosCluster. The server then sends the correction. To see it: " + o.Command
+	case o.Failed():
+		o.Advice = "Solve the problem, then run: " + o.Command
+	}
 	return o
 }
 
@@ -88,8 +96,7 @@ func (o *Operation) TakesMachineDown() bool {
 // progress returns the step as one line, or the failure.
 func (o *Operation) progress() progress {
 	if o.Failed() {
-		return progress{failure: terminal.NewUnfinished(terminal.Clean(joinParts(o.Title+" failed", o.Message)),
-			"Solve the problem, then run: "+terminal.Clean(o.Command))}
+		return progress{failure: terminal.NewUnfinished(terminal.Clean(joinParts(o.Title+" failed", o.Message)), terminal.Clean(o.Advice))}
 	}
 	return progress{text: withCommand(joinParts(string(o.Step), o.Summary), o.Command)}
 }

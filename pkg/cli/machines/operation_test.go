@@ -98,3 +98,21 @@ func TestTextsOfOperationsAreCleanAndFit(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceAfterFailureNamesWhatContinues(t *testing.T) {
+	const plugin = "kubectl fieldplane -n site-a "
+	for kind, want := range map[v1alpha1.OperationType]string{
+		v1alpha1.OperationConfigure: "The server then sends the correction. To see it: " + plugin + "config machine",
+		v1alpha1.OperationUpgrade:   "then run: " + plugin + "upgrade resume cluster",
+		v1alpha1.OperationReboot:    "then run: " + plugin + "reboot machine",
+		v1alpha1.OperationReset:     "then run: " + plugin + "reset machine",
+		v1alpha1.OperationReplace:   "then run: " + plugin + "replace machine",
+	} {
+		machine := member()
+		machine.Status.Operation = &v1alpha1.MachineOperation{Type: kind, Step: v1alpha1.StepFailed}
+		assert.Contains(t, OperationOf(machine).Advice, want, kind)
+
+		machine.Status.Operation.Step = v1alpha1.StepWaiting
+		assert.Empty(t, OperationOf(machine).Advice, kind)
+	}
+}

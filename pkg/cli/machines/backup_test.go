@@ -64,3 +64,12 @@ func TestRefusedBackupNamesTheRole(t *testing.T) {
 	s.Run(t, "create", "plant")
 	assert.Contains(t, s.ErrOut, "fieldplane-talos-operator")
 }
+
+func TestConflictShowsOnlyItsCause(t *testing.T) {
+	s := newBackupSession()
+	s.Client.PrependReactor("create", "talosclusters", func(clienttesting.Action) (bool, runtime.Object, error) {
+		return true, nil, apierrors.NewConflict(v1alpha1.Resource("talosclusters"), "plant", errors.New("set spec.backup first"))
+	})
+	s.Run(t, "create", "plant")
+	assert.Contains(t, s.ErrOut, "cannot request the backup: set spec.backup first\n")
+}

@@ -101,6 +101,9 @@ func (a request) explain(err error) error {
 	case connection.Unavailable(err):
 		failed.Advice = "Check that the fieldplane server runs: kubectl get apiservice " + connection.TalosAPIService
 	case connection.Answered(err):
+		if apierrors.IsConflict(err) {
+			failed.Problem = fmt.Sprintf("cannot %s: %s", a.operation, connection.Refusal(err, nil))
+		}
 		failed.Advice = "Solve the problem and run the command again."
 		if a.writes {
 			failed.Advice = "Nothing was written. " + failed.Advice

@@ -33,7 +33,7 @@ func (c change) isLive() bool { return c.mayBeLive() && c.prepared }
 // needsNoUser reports whether the machine will get a change by itself.
 func (c change) needsNoUser() bool { return c.needed && !c.needsUser && !c.needsReboot }
 
-// changeCheck is a condition for sending a configuration. It returns why that is not met, or "".
+// changeCheck is a condition for sending a configuration. check returns why it is not met, or "".
 type changeCheck struct {
 	reason    string
 	needsUser bool
@@ -78,7 +78,7 @@ func showsConfiguration(_ *observedState, m *member) string {
 	return unless(m.running.hash != "", "the change waits until the server can read the configuration (stage %s)", m.stage())
 }
 
-// ownsItsKeys is needed because any worker has a certificate of the cluster, and a compromised one can report any UUID.
+// ownsItsKeys keeps the keys of a control plane from a compromised worker, which has a certificate and can report any UUID.
 func ownsItsKeys(_ *observedState, m *member) string {
 	return unless(!m.controlPlane() || m.running.hasKeys,
 		"the machine at %s has no control plane keys of this cluster, so it gets no configuration. "+
@@ -172,12 +172,13 @@ func (d *decision) prepareChange(m *member) {
 	}
 }
 
+// explainReboot returns why a change needs a reboot. The command comes last, so that users can copy it.
 func (d *decision) explainReboot(m *member) string {
-	message := "the changed configuration needs a reboot: " + d.command("reboot machine "+m.Name)
+	cause := "the changed configuration needs a reboot"
 	if m.change.effect.Class == effect.NeedsReboot {
-		message += ". Why: " + d.describe(m.change.effect)
+		cause += ". " + d.describe(m.change.effect)
 	}
-	return message
+	return notice.Cut(cause, maxCause) + ". To reboot: " + d.command("reboot machine "+m.Name)
 }
 
 // describe names the paths that give a change its class. It has no values.

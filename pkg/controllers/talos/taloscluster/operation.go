@@ -14,8 +14,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 )
 
-// requestTime is the time in which a requested operation must begin.
-const requestTime = 7 * 24 * time.Hour
+const (
+	// requestTime is the time in which a requested operation must begin.
+	requestTime = 7 * 24 * time.Hour
+	// maxCause limits the cause in a message, so that the advice after it is not cut off.
+	maxCause = notice.Max - 300
+)
 
 // The steps of each operation. The last check of the Units ends the step before the mark *.
 //
@@ -55,8 +59,8 @@ func (d *decision) advance(m *member) {
 	d.busy = d.busy || len(op.Blockers) == 0
 }
 
-// tidy ends an operation that is no longer needed, and plans one that no user requests. A change comes before an upgrade.
-func (d *decision) tidy(m *member) {
+// planOperation ends an operation that is no longer needed, and creates one for a change or an upgrade. A change comes first.
+func (d *decision) planOperation(m *member) {
 	if op := m.operation(); op != nil && (d.isObsolete(m, op) || d.yieldsToChange(m, op)) {
 		d.cancel(m)
 	}
@@ -215,8 +219,6 @@ func (d *decision) step(m *member, step v1alpha1.OperationStep, message string) 
 
 // fail stops an operation, which frees the lock, and adds how to continue.
 func (d *decision) fail(m *member, cause string) {
-	// The advice must not be cut off.
-	const maxCause = notice.Max - 300
 	advice := map[v1alpha1.OperationType]string{
 		v1alpha1.OperationConfigure: ". Correct the configuration",
 		v1alpha1.OperationUpgrade:   ". To try again: " + d.command("upgrade resume cluster "+d.cluster.Name),

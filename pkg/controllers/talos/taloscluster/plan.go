@@ -61,7 +61,7 @@ func (d *decision) operate() {
 		d.keepTaints(m)
 	}
 	for _, m := range d.members {
-		d.tidy(m)
+		d.planOperation(m)
 	}
 	if holder := d.holder(); holder != nil {
 		d.advance(holder)

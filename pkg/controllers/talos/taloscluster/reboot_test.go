@@ -3,6 +3,7 @@ package taloscluster
 import (
 	"bytes"
 	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/talos/effect"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
@@ -315,4 +318,17 @@ func TestRebootThatCannotBeginReleasesTheNode(t *testing.T) {
 		assert.Empty(t, s.reboots())
 		assert.Len(t, s.events.With("The reboot was cancelled"), 1)
 	})
+}
+
+func TestMessageOfRebootEndsWithItsCommand(t *testing.T) {
+	d := &decision{observedState: &observedState{cluster: &v1alpha1.TalosCluster{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a"}}}}
+	for _, length := range []int{1, notice.Max / 2, 2 * notice.Max} {
+		m := &member{TalosMachine: &v1alpha1.TalosMachine{ObjectMeta: metav1.ObjectMeta{Name: "mixer-1"}}}
+		part := effect.Change{Path: "machine.env." + strings.Repeat("A", length), Class: effect.NeedsReboot}
+		m.change.effect = effect.Effect{Class: effect.NeedsReboot, Changes: []effect.Change{part}}
+
+		message := notice.Bounded(d.explainReboot(m))
+		assert.Contains(t, message, "machine.env.A")
+		assert.Regexp(t, `: kubectl fieldplane -n site-a reboot machine mixer-1$`, message)
+	}
 }

@@ -120,7 +120,7 @@ func (d discoverCommand) knownMachines(ctx context.Context) (map[string]bool, er
 
 // follow shows the search until it ends, and returns the cluster.
 func (d discoverCommand) follow(
-	ctx context.Context, rebootRequest *metav1.Time, before *v1alpha1.DiscoveryStatus,
+	ctx context.Context, requestedAt *metav1.Time, before *v1alpha1.DiscoveryStatus,
 ) (*v1alpha1.TalosCluster, error) {
 	shown := &terminal.Progress{Out: d.ErrOut, Draws: d.Draws(), Clock: d.Clock}
 	defer shown.End()
@@ -137,7 +137,7 @@ func (d discoverCommand) follow(
 			return nil, request{operation: "read the cluster", namespace: d.Namespace, cluster: d.cluster}.explain(err)
 		default:
 			swept := cluster.Status.Discovery
-			if begun = startedAfterRequest(swept, before, rebootRequest); begun && swept.CompletedAt != nil {
+			if begun = startedAfterRequest(swept, before, requestedAt); begun && swept.CompletedAt != nil {
 				return cluster, nil
 			}
 			showSweep(shown, swept, begun)
@@ -172,11 +172,11 @@ func showSweep(shown *terminal.Progress, swept *v1alpha1.DiscoveryStatus, begun 
 
 // startedAfterRequest reports whether a search began after the request. Times have whole seconds, so an earlier search may have the
 // same time.
-func startedAfterRequest(swept, before *v1alpha1.DiscoveryStatus, rebootRequest *metav1.Time) bool {
+func startedAfterRequest(swept, before *v1alpha1.DiscoveryStatus, requestedAt *metav1.Time) bool {
 	switch {
 	case swept == nil || swept.StartedAt == nil:
 		return false
-	case rebootRequest != nil && swept.StartedAt.Truncate(time.Second).Before(rebootRequest.Truncate(time.Second)):
+	case requestedAt != nil && swept.StartedAt.Truncate(time.Second).Before(requestedAt.Truncate(time.Second)):
 		return false
 	case before == nil || before.StartedAt == nil || !before.StartedAt.Equal(swept.StartedAt):
 		return true

@@ -12,9 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// A Unit runs on while the server or its runtime restarts, because the other one watches its devices. If both are lost, as in a power cut,
-// the devices may have restarted unnoticed. Both programs remember only in memory that they have watched the Unit, so no clock and no disk
-// can hide such a gap. If neither remembers it, the runtime holds the Unit: see runtimeapi.DesiredState.Unwatched.
+// A Unit keeps running while the server or its runtime restarts, because the other program watches its devices. If both are lost, as in a
+// power cut, the devices may have restarted unnoticed. Each program records only in memory that it has watched the Unit, so a wrong clock
+// or an old file cannot hide such a gap. If neither has that record, the runtime holds the Unit: see runtimeapi.DesiredState.Unwatched.
 
 // watchedUnits has the UID of each Unit that this leader knows to be watched without a gap.
 type watchedUnits struct{ uids sync.Map }

@@ -22,7 +22,7 @@ const (
 	sweepTimeout = 3 * time.Second
 	// connectTimeout bounds one address of a machine.
 	connectTimeout = 7 * time.Second
-	// parallelAsks and sweeps are the numbers of machines that are asked at the same time.
+	// parallelAsks and parallelSweeps are the numbers of machines that are asked at the same time.
 	parallelAsks   = 8
 	parallelSweeps = 32
 	// sendWindow is the time after the record in which Bootstrap may be sent. A process that was suspended longer sends nothing, because

@@ -120,7 +120,7 @@ func (c *Controller) intend(ctx context.Context, a attempt) (*v1alpha1.TalosMach
 	desired.Status.Configuration = a.intent.DeepCopy()
 	desired.Status.Configuration.IntendedAt = &now
 	desired.Status.Phase = v1alpha1.MachineConfiguring
-	// Package taloscluster may first see the Node when it has these taints already. After a wipe it follows the old Node.
+	// The Node may already have these taints when package taloscluster first sees it. After a wipe, that package follows the old Node.
 	followed := meta.FindStatusCondition(desired.Status.Conditions, v1alpha1.ConditionTaintsApplied) != nil
 	if desired.Spec.Role == v1alpha1.RoleWorker && !followed {
 		desired.Status.ManagedTaints = machines.TaintsOfNewNode(desired)

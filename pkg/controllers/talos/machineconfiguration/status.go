@@ -67,7 +67,7 @@ func (c *Controller) apply(status *v1alpha1.TalosMachineStatus, machine *v1alpha
 	if meaning.configured != metav1.ConditionTrue {
 		status.Blockers = []v1alpha1.Blocker{{Reason: res.reason, Message: notice.Bounded(res.message)}}
 	}
-	// These two problems also have a condition of their own name (T-11, T-16).
+	// These two problems also have a condition with their name.
 	for _, kind := range []string{v1alpha1.ConditionRenderFailed, v1alpha1.ConditionBundleNotForThisCluster} {
 		if kind == res.reason {
 			set(kind, metav1.ConditionTrue)

@@ -41,8 +41,8 @@ func (d *decision) setUnknownDrift(m *member, message string) {
 	d.setCondition(m, v1alpha1.ConditionDrifted, unknown, v1alpha1.ReasonUnreadable, message)
 }
 
-// setDrifted also identifies the difference. That includes the time at which the drift began. Otherwise an old acceptance would undo a
-// repair that a user repeats.
+// setDrifted sets the condition and status.drift. That hash includes the time at which the drift began. Otherwise an old acceptance would
+// undo a repair that a user repeats.
 func (d *decision) setDrifted(m *member, message string, seen []byte) {
 	const length = 16
 	d.setCondition(m, v1alpha1.ConditionDrifted, yes, v1alpha1.ReasonChangedOnTheMachine, message+d.differences(m.desired.config, seen))

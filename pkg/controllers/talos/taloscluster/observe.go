@@ -31,7 +31,7 @@ const (
 	serverSelector = "app.kubernetes.io/name=fieldplane-apiserver"
 )
 
-// observe reads a cluster and asks its machines, unless it stands still. last is the former observation, or nil.
+// observe reads a cluster, and asks its machines unless there is a standstill. last is the former observation, or nil.
 func (o Options) observe(ctx context.Context, key types.NamespacedName, last *observedState) (*observedState, error) {
 	s, err := o.readObjects(ctx, key, last)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// connectTimeout bounds the connection to one address, and readTimeout the questions on it.
+	// connectTimeout bounds the connection to one address, and readTimeout the requests on it.
 	connectTimeout = 10 * time.Second
 	readTimeout    = 20 * time.Second
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// waitsForLock does not name the other machine, so that a long rollout does not rewrite all waiting machines at each step.
+// waitsForLock returns a blocker without the other machine's name, so that a rollout does not rewrite all waiting machines at each step.
 func waitsForLock() v1alpha1.Blocker {
 	return newBlocker(v1alpha1.ReasonWaitingForLock, nil, "waits for the lock of the cluster")
 }

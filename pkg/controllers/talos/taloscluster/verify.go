@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// settleTime and reactionTime are the times in which a machine shows that it got a configuration, or a request to reboot.
-	settleTime   = 30 * time.Second
+	// settleTime is the time in which a machine shows that it got a configuration.
+	settleTime = 30 * time.Second
+	// reactionTime is the time in which a machine reboots or restarts its pods after a request.
 	reactionTime = time.Minute
 	// minHealthyTime is the time for which a machine must be healthy with a new configuration. An API server has no readiness probe, so it
 	// is ready until it crashes.
@@ -30,14 +31,14 @@ const (
 	// includes the drain of Talos up to 1.12.
 	changeTime = 10 * time.Minute
 	returnTime = 20 * time.Minute
-	// retryTime is the age of its lock until which an operation repeats a request to reboot. Meanwhile its outage refuses START.
+	// retryTime is how long an operation with the lock repeats a request to reboot. Meanwhile its outage refuses START.
 	retryTime = 10 * time.Minute
 
 	preparing = "the machine checks the new configuration, and pulls its images"
 	checking  = "the server checks the Units for the last time"
 )
 
-// check sends a change that needs no reboot, if nothing has come up since it got the lock.
+// check sends a change that needs no reboot, unless a blocker has appeared since it got the lock.
 func (d *decision) check(m *member) {
 	op := m.operation()
 	if !m.change.prepared {
@@ -138,7 +139,7 @@ func (d *decision) wrongStart(m *member) string {
 	return ""
 }
 
-// notInEffect returns what the server has not observed yet of an operation's goal, or "". What is not seen is not healthy.
+// notInEffect returns the part of an operation's goal that is not observed yet, or "". A missing answer counts as unhealthy.
 func (d *decision) notInEffect(m *member) string {
 	op := m.operation()
 	if cause := d.unhealthy(m); cause != "" {
@@ -168,7 +169,7 @@ func (d *decision) notInEffect(m *member) string {
 	return "TalosMachine " + m.Name + ": " + missing
 }
 
-// staysHealthy reports whether the goal of an operation is observed, and for a change also that it lasts. It records since when.
+// staysHealthy reports whether the goal of an operation is observed, and for a change also that it lasts. It sets HealthyAt.
 func (d *decision) staysHealthy(m *member) bool {
 	inEffect := d.notInEffect(m) == ""
 	taken := m.operation().Change

@@ -67,7 +67,7 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 	if !known && !online {
 		problem = explanations[string(driver.ReasonProbeUnavailable)]
 	}
-	advice := cmp.Or(problem.advice, problem.Todo)
+	advice := adviceFor(module, problem)
 	if online && problem.check < checkValue {
 		// The device answers, but refuses the read of the check. Its values show whether that matters.
 		problem.check = checkValue
@@ -122,6 +122,9 @@ func checksOf(module *v1alpha1.IOModule) []check {
 	}
 	if network.DescribeUnit != nil {
 		checks = append(checks, checkUnit)
+	}
+	if protocol.SettingsOf(&module.Spec).IdentityOnly {
+		return append(checks, checkTiming)
 	}
 	return append(checks, checkValue, checkTiming)
 }

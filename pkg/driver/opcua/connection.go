@@ -32,6 +32,8 @@ var backedOff = map[driver.Reason]bool{
 	driver.ReasonCredentialsRejected:       true,
 	driver.ReasonCredentialsNotBound:       true,
 	driver.ReasonCertificateUntrusted:      true,
+	driver.ReasonCertificateMissing:        true,
+	driver.ReasonCertificateUnusable:       true,
 	driver.ReasonClientCertificateRejected: true,
 	driver.ReasonSecurityModeRejected:      true,
 	driver.ReasonInsecureAuthentication:    true,
@@ -352,7 +354,7 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 			return failure
 		}
 		// The session still works. A server with one connection may refuse the next one for a moment, and miss the other hold values.
-		if errors.Is(err, errNoWriteResult) {
+		if errors.Is(err, errNoWriteResult) || errors.Is(err, errNoReadResults) {
 			return failure
 		}
 		switch failure.Reason {

@@ -52,6 +52,7 @@ var modbusRow = Protocol{
 		WriteTarget:      modbusWriteTarget,
 		DescribeUnit:     modbusUnit,
 		DescribeSecurity: nil,
+		Advise:           adviseModbus,
 		Scan:             scanModbus,
 		ScansUnitIDs:     true,
 		Configure: func(spec *v1alpha1.IOModuleSpec, device *v1alpha1.FoundDevice) {
@@ -60,15 +61,22 @@ var modbusRow = Protocol{
 	},
 }
 
+func adviseModbus(spec *v1alpha1.IOModuleSpec, reason driver.Reason) string {
+	if reason == driver.ReasonProtocolError && spec.Modbus.Framing != v1alpha1.ModbusFramingRTU {
+		return "Check whether the device speaks this protocol on this port. For Modbus RTU over TCP, set spec.modbus.framing to RTU."
+	}
+	return ""
+}
+
 func modbusSettings(spec *v1alpha1.IOModuleSpec) Settings {
 	connection := spec.Modbus
 	return Settings{
-		Endpoint:               connection.Endpoint,
-		MaxConnections:         connection.MaxConnections,
-		UnitID:                 ptr.Deref(connection.UnitID, 1),
-		ConnectDelay:           ptr.Deref(connection.ConnectDelay, metav1.Duration{}).Duration,
-		RequestDelay:           requestDelay(spec),
-		ReconnectsAfterTimeout: connection.Framing == v1alpha1.ModbusFramingRTU,
+		Endpoint:          connection.Endpoint,
+		MaxConnections:    connection.MaxConnections,
+		UnitID:            ptr.Deref(connection.UnitID, 1),
+		ConnectDelay:      ptr.Deref(connection.ConnectDelay, metav1.Duration{}).Duration,
+		RequestDelay:      requestDelay(spec),
+		UnnumberedReplies: connection.Framing == v1alpha1.ModbusFramingRTU,
 		Layout: Layout{
 			WordOrder: connection.WordOrder, Addressing: string(connection.Addressing), Writes: modbusWritesKey(connection),
 		},

@@ -73,6 +73,8 @@ type Network struct {
 	DescribeUnit func(spec *v1alpha1.IOModuleSpec) string
 	// DescribeSecurity is optional: it shows users how the connection is secured.
 	DescribeSecurity func(spec *v1alpha1.IOModuleSpec) string
+	// Advise is optional: it returns what users can do about a reason, or "" if the usual advice fits the settings.
+	Advise func(spec *v1alpha1.IOModuleSpec, reason driver.Reason) string
 
 	// Scan returns the devices that answer at a host and port. It never writes, and has at most one connection at a time.
 	Scan func(ctx context.Context, target ScanTarget) []v1alpha1.FoundDevice
@@ -85,6 +87,8 @@ type Network struct {
 // Settings are the connection settings of a module in a form that all protocols share.
 type Settings struct {
 	Endpoint string
+	// IdentityOnly is true if the module cannot have channels.
+	IdentityOnly bool
 	// MaxConnections is the number of connections that the device accepts, or nil without a limit.
 	MaxConnections *int32
 	// UnitID selects a device behind a gateway.
@@ -93,9 +97,9 @@ type Settings struct {
 	ConnectDelay time.Duration
 	// RequestDelay is the pause that the device needs between two requests.
 	RequestDelay time.Duration
-	// ReconnectsAfterTimeout is true if a late response could be taken for the next one.
-	ReconnectsAfterTimeout bool
-	Layout                 Layout
+	// UnnumberedReplies is true if a reply does not show which request it belongs to.
+	UnnumberedReplies bool
+	Layout            Layout
 }
 
 // Layout has the settings that change the meaning of channels.

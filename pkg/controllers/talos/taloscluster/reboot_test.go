@@ -332,3 +332,23 @@ func TestMessageOfRebootEndsWithItsCommand(t *testing.T) {
 		assert.Regexp(t, `: kubectl fieldplane -n site-a reboot machine mixer-1$`, message)
 	}
 }
+
+// After a boot, Talos is ready before the kubelet has started the control plane. The kubelet has deleted the former mirror pods by then.
+//
+// Req: L-11
+func TestRebootEndsWhenControlPlanePodsRun(t *testing.T) {
+	scenario(t, 3, 0, func(t *testing.T, s *site) {
+		s.request(1, v1alpha1.OperationReboot)
+		s.until("the reboot", func() bool { return len(s.reboots()) == 1 })
+		pods := corev1.SchemeGroupVersion.WithResource("pods")
+		require.NoError(t, s.kube.Tracker().Delete(pods, metav1.NamespaceSystem, "kube-apiserver-"+nodeName(1)))
+		s.request(2, v1alpha1.OperationReboot)
+		s.pass(5 * time.Minute)
+		require.Equal(t, []int{1}, s.reboots())
+		assert.Contains(t, s.operation(1).Message, "does not see the new pod of kube-apiserver")
+
+		config, _ := s.node(1).Configuration()
+		s.runAPIServer(1, config)
+		s.until("the next reboot", func() bool { return len(s.reboots()) == 2 })
+	})
+}

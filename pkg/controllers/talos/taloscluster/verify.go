@@ -159,7 +159,7 @@ func (d *decision) notInEffect(m *member) string {
 	case m.controlPlane() && (len(m.etcdMembers) == 0 || own.Learner):
 		missing = "its etcd does not vote"
 	case reboots && !skipsDrain(op):
-		missing = m.nodeProblem
+		missing = cmp.Or(m.nodeProblem, m.unseenPod())
 	case op.Change != nil && op.Change.RestartsControlPlane:
 		missing = m.unseenPod()
 	}

@@ -34,13 +34,11 @@ func (s *observedState) failureOfControlPlanes() string {
 	return "On control plane " + failed.Name + ", " + failed.failures()
 }
 
-// setBundleHash also reports a new rotation of the bundle.
-func (d *decision) setBundleHash() {
-	status := &d.cluster.Status
-	if d.bundle == nil || d.bundleHash == status.BundleHash {
+// reportRotation reports a new bundle that not all machines have.
+func (d *decision) reportRotation() {
+	if d.bundle == nil || d.bundleHash == d.cluster.Status.BundleHash {
 		return
 	}
-	status.BundleHash = d.bundleHash
 	if rotation := d.rotation(); rotation != "" {
 		d.events = append(d.events, newEvent(corev1.EventTypeWarning, v1alpha1.ReasonBundleRotated, rotation))
 	}
@@ -50,7 +48,9 @@ func (d *decision) setBundleHash() {
 func (d *decision) applyTo(latest *v1alpha1.TalosCluster) {
 	status := &latest.Status
 	status.ObservedGeneration = d.cluster.Generation
-	status.BundleHash = d.cluster.Status.BundleHash
+	if d.bundle != nil {
+		status.BundleHash = d.bundleHash
+	}
 	status.Lock = d.cluster.Status.Lock
 	status.UnverifiedChange = d.cluster.Status.UnverifiedChange
 	status.Upgrade = d.cluster.Status.Upgrade

@@ -48,7 +48,7 @@ func plan(observed *observedState) *decision {
 	d.settleLock()
 	d.upgradeKubernetes()
 	d.bootstrapEtcd()
-	d.setBundleHash()
+	d.reportRotation()
 	return d
 }
 

@@ -73,7 +73,8 @@ func (t *Tracker) Read(ctx context.Context, channels []driver.Channel) ([]driver
 		return samples, err
 	}
 	if down {
-		if _, _, err := t.check(ctx); err != nil {
+		// A device that garbles only its replies to checks must stay readable.
+		if _, _, err := t.check(ctx); err != nil && driver.ReasonOf(err) != driver.ReasonProtocolError {
 			return nil, err
 		}
 	}

@@ -19,9 +19,8 @@ func FaultTime(spec *v1alpha1.IOModuleSpec, pace driver.Pace) time.Duration {
 	first := max(settings.Period.Duration, pace.Period, timeout)
 	connection := protocol.SettingsOf(spec)
 	interval := max(first, connection.RequestDelay)
-	if connection.UnnumberedReplies {
-		// The first check may wait for a reply that was lost.
-		first += timeout
+	if connection.ReconnectsAfterTimeout {
+		interval = max(interval, timeout*3/2, timeout+connection.ConnectDelay)
 	}
 	total := first + time.Duration(*settings.FailureThreshold-1)*interval + timeout + pace.Wait + connection.ConnectDelay
 	total += connection.RequestDelay

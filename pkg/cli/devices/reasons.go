@@ -6,7 +6,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 // Explanation explains the reason of an IOModule. HOST and MODULE in its texts are the host of the device and the name of the IOModule.
@@ -146,16 +145,6 @@ var explanations = map[string]Explanation{
 		Todo: "Allow the user to read on the device."},
 	string(driver.ReasonLineOverloaded): {check: checkTiming, What: "shares a line that is too slow for all its devices",
 		Todo: "Set a longer spec.probe.period, or use fewer devices on the line."},
-}
-
-// adviceFor returns what an engineer can do about the reason of a module. It does not ask for a setting that the module already has, or
-// that its protocol does not have.
-func adviceFor(module *v1alpha1.IOModule, problem Explanation) string {
-	advice := cmp.Or(problem.advice, problem.Todo)
-	if network := protocol.NetworkOf(&module.Spec); network != nil && network.Advise != nil {
-		advice = cmp.Or(network.Advise(&module.Spec, driver.Reason(module.Status.Reason)), advice)
-	}
-	return securityAdvice(module, advice)
 }
 
 // Explain explains the reason of an IOModule that is not Online.

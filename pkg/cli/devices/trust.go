@@ -1,7 +1,6 @@
 package devices
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -128,32 +127,5 @@ func (c *trustCommand) print(module *v1alpha1.IOModule, certificate *v1alpha1.Se
 			"\nWarning: the certificate has changed. Until now, %s trusts %s.\n"+
 				"Continue only if you know why, for example because the device was replaced.\n",
 			terminal.Clean(c.module), terminal.Clean(trusted))
-	}
-}
-
-// securityAdvice returns the advice for a module. It differs from the usual one where the security settings make that useless.
-func securityAdvice(module *v1alpha1.IOModule, usual string) string {
-	connection := module.Spec.OPCUA
-	if connection == nil {
-		return usual
-	}
-	presented := module.Status.ServerCertificate
-	reason := driver.Reason(module.Status.Reason)
-	anonymous := cmp.Or(connection.Identity, v1alpha1.OPCUAIdentityAnonymous) == v1alpha1.OPCUAIdentityAnonymous
-	stored := connection.TrustedCertificateKey != ""
-	// If a server does not show its certificate, the driver encrypts for the stored one. The server cannot report that it has another one.
-	wrongPassword := reason == driver.ReasonCredentialsRejected && connection.SecurityPolicy == v1alpha1.OPCUASecurityPolicyNone
-	mayBeOutdated := wrongPassword || reason == driver.ReasonClientCertificateRejected || reason == driver.ReasonConnectionLost
-	switch {
-	case reason == driver.ReasonCertificateUntrusted && presented != nil && presented.Thumbprint == trustedThumbprint(module):
-		return "The module trusts this certificate now. " + runAgain
-	case reason == driver.ReasonCredentialsRejected && anonymous:
-		return "The server needs a user. Set spec.opcua.identity to UserName, with userName and credentialsKey."
-	case reason == driver.ReasonCredentialsRejected && connection.Identity == v1alpha1.OPCUAIdentityCertificate:
-		return "Add the user's certificate to the users of the device, or set spec.opcua.identity to UserName."
-	case stored && (mayBeOutdated || reason == driver.ReasonCertificateUnusable):
-		return usual + "\nUnless it has a CA, the key in spec.opcua.trustedCertificateKey needs the device's present certificate."
-	default:
-		return usual
 	}
 }

@@ -39,6 +39,15 @@ type Programs struct {
 	Failures []Failure
 }
 
+// DescribeFailures returns all failures in one line, or "".
+func (p Programs) DescribeFailures() string {
+	var texts []string
+	for _, failure := range p.Failures {
+		texts = append(texts, failure.String())
+	}
+	return strings.Join(texts, "; ")
+}
+
 // Failure is a program that does not start.
 type Failure struct {
 	// Program is the name of the service or the container, for example etcd or kube-apiserver.

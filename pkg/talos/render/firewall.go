@@ -31,8 +31,11 @@ func (f Firewall) Admits(source netip.Prefix, port int) bool {
 			continue
 		}
 		named := slices.ContainsFunc(rule.Subnets(), hasSource) && !slices.ContainsFunc(rule.ExceptSubnets(), source.Overlaps)
-		if named == f.blocksByDefault {
-			return named
+		switch {
+		case f.blocksByDefault && named:
+			return true
+		case !f.blocksByDefault && !named:
+			return false
 		}
 	}
 	return !f.blocksByDefault

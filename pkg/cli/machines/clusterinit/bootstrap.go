@@ -3,7 +3,6 @@ package clusterinit
 import (
 	"cmp"
 	"context"
-	"strings"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -52,11 +51,7 @@ func (r *run) advanceEtcd(ctx context.Context, session machine.Client) (string, 
 // failures returns the programs that have failed on the machine, or "". They only explain a wait, so an error is ignored.
 func (r *run) failures(ctx context.Context, session machine.Client) string {
 	programs, _ := session.Programs(ctx)
-	var texts []string
-	for _, failure := range programs.Failures {
-		texts = append(texts, failure.String())
-	}
-	return render.Redact(strings.Join(texts, "; "), r.bundle)
+	return render.Redact(programs.DescribeFailures(), r.bundle)
 }
 
 func (r *run) bootstrap(ctx context.Context, session machine.Client) (string, error) {

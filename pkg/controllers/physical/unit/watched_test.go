@@ -37,8 +37,10 @@ func TestNewLeaderTrustsNoRunWithoutRuntime(t *testing.T) {
 			p.unit("mixer", state, "plc")
 			p.runtimes.away["mixer"] = true
 			p.lead()
+			// The mark must outlast the time for which a new leader waits for runtimes.
 			time.Sleep(2 * awaitLimit)
 			p.want("mixer", state)
+			assert.NotEmpty(t, p.runtimes.desiredStates("mixer"), state)
 			for _, desired := range p.runtimes.desiredStates("mixer") {
 				assert.Equal(t, isa88.Holdable(state), desired.Unwatched, state)
 			}

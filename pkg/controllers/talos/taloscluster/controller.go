@@ -127,18 +127,18 @@ type Controller struct {
 	memories  memories
 	sources   []watch.Source
 	queue     work.Queue
-	// uncounted has the clusters whose counts of machines may have changed.
-	uncounted work.Queue
+	// countQueue has the clusters whose counts of machines may have changed.
+	countQueue work.Queue
 }
 
 // New returns a controller. The caller starts the informers.
 func New(o Options) *Controller {
 	c := &Controller{
-		Options:   o.withDefaults(),
-		started:   o.Clock.Now(),
-		bootstrap: bootstrap.New(bootstrap.Options{Dependencies: o.Dependencies, Bundles: o.Bundles, Dial: o.Dial}),
-		queue:     work.NewQueue(Name, firstRetry, waitingInterval, o.Clock),
-		uncounted: work.NewQueue(Name+"-counts", firstRetry, waitingInterval, o.Clock),
+		Options:    o.withDefaults(),
+		started:    o.Clock.Now(),
+		bootstrap:  bootstrap.New(bootstrap.Options{Dependencies: o.Dependencies, Bundles: o.Bundles, Dial: o.Dial}),
+		queue:      work.NewQueue(Name, firstRetry, waitingInterval, o.Clock),
+		countQueue: work.NewQueue(Name+"-counts", firstRetry, waitingInterval, o.Clock),
 	}
 	c.sources = []watch.Source{
 		watch.OnChange(o.Clusters, c.clusterChanged),
@@ -151,11 +151,11 @@ func New(o Options) *Controller {
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
 	defer c.memories.close()
-	defer c.uncounted.ShutDown()
+	defer c.countQueue.ShutDown()
 	counters := work.Workers{Object: failure.TalosCluster.Named, Count: 1, Timeout: readTimeout, Reconcile: c.storeCounts}
 	return work.Run(ctx, c.queue, c.sources,
 		work.Workers{Object: failure.TalosCluster.Named, Count: workers, Timeout: reconcileTimeout, Reconcile: c.reconcile},
-		func(ctx context.Context) { counters.Run(ctx, c.uncounted) })
+		func(ctx context.Context) { counters.Run(ctx, c.countQueue) })
 }
 
 func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
@@ -166,7 +166,7 @@ func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
 	if after == nil {
 		c.bootstrap.Forget(before.UID)
 	} else {
-		c.uncounted.Add(key)
+		c.countQueue.Add(key)
 	}
 	if !watch.SameSpec(before, after) || !equality.Semantic.DeepEqual(clusterInputs(before), clusterInputs(after)) {
 		c.queue.Add(key)
@@ -195,10 +195,10 @@ func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 	case unchanged:
 	case machines.Approved(m) || v1alpha1.IsConfigured(m):
 		c.queue.Add(clusterOf(m))
-		c.uncounted.Add(clusterOf(m))
+		c.countQueue.Add(clusterOf(m))
 	default:
 		c.queue.AddAfter(clusterOf(m), batchWindow)
-		c.uncounted.AddAfter(clusterOf(m), batchWindow)
+		c.countQueue.AddAfter(clusterOf(m), batchWindow)
 	}
 }
 

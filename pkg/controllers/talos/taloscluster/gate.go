@@ -63,11 +63,7 @@ func (m *member) failures() string {
 	if m.reportsReady() {
 		return ""
 	}
-	var texts []string
-	for _, failure := range m.programs.Failures {
-		texts = append(texts, failure.String())
-	}
-	return strings.Join(texts, "; ")
+	return m.programs.DescribeFailures()
 }
 
 // unrenderedPod describes the first static pod for which Talos does not use the running configuration, or returns "".

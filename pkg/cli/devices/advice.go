@@ -1,0 +1,46 @@
+package devices
+
+import (
+	"cmp"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+)
+
+// adviceFor returns what an engineer can do about the reason of a module. It does not ask for a setting that the module already has, or
+// that its protocol does not have.
+func adviceFor(module *v1alpha1.IOModule, problem Explanation) string {
+	advice := cmp.Or(problem.advice, problem.Todo)
+	if network := protocol.NetworkOf(&module.Spec); network != nil && network.Advise != nil {
+		advice = cmp.Or(network.Advise(&module.Spec, driver.Reason(module.Status.Reason)), advice)
+	}
+	return securityAdvice(module, advice)
+}
+
+// securityAdvice returns the advice for a module. It differs from the usual one where the security settings make that useless.
+func securityAdvice(module *v1alpha1.IOModule, usual string) string {
+	connection := module.Spec.OPCUA
+	if connection == nil {
+		return usual
+	}
+	presented := module.Status.ServerCertificate
+	reason := driver.Reason(module.Status.Reason)
+	anonymous := cmp.Or(connection.Identity, v1alpha1.OPCUAIdentityAnonymous) == v1alpha1.OPCUAIdentityAnonymous
+	stored := connection.TrustedCertificateKey != ""
+	// If a server does not show its certificate, the driver encrypts for the stored one. The server cannot report that it has another one.
+	wrongPassword := reason == driver.ReasonCredentialsRejected && connection.SecurityPolicy == v1alpha1.OPCUASecurityPolicyNone
+	mayBeOutdated := wrongPassword || reason == driver.ReasonClientCertificateRejected || reason == driver.ReasonConnectionLost
+	switch {
+	case reason == driver.ReasonCertificateUntrusted && presented != nil && presented.Thumbprint == trustedThumbprint(module):
+		return "The module trusts this certificate now. " + runAgain
+	case reason == driver.ReasonCredentialsRejected && anonymous:
+		return "The server needs a user. Set spec.opcua.identity to UserName, with userName and credentialsKey."
+	case reason == driver.ReasonCredentialsRejected && connection.Identity == v1alpha1.OPCUAIdentityCertificate:
+		return "Add the user's certificate to the users of the device, or set spec.opcua.identity to UserName."
+	case stored && (mayBeOutdated || reason == driver.ReasonCertificateUnusable):
+		return usual + "\nspec.opcua.trustedCertificateKey needs the device's present certificate, or that of its CA."
+	default:
+		return usual
+	}
+}

@@ -471,7 +471,7 @@ func TestApprovalRecordsDiskAndResetsOldStatus(t *testing.T) {
 		return now
 	}
 	for install, serial := range map[string]string{
-		`{"disk":"/dev/sda"}`:                          "D1",
+		`{"disk":"/dev/sda","diskSelector":null}`:      "D1",
 		`{"disk":null,"diskSelector":{"type":"nvme"}}`: "D2",
 		`{"disk":null,"diskSelector":{"type":"ssd"}}`:  "",
 	} {

@@ -107,6 +107,7 @@ func TestRowsApplyAllProfileSettings(t *testing.T) {
 func TestOnlyTheTableNamesProtocols(t *testing.T) {
 	// Each of these has a feature that only one protocol has.
 	exceptions := map[string]string{
+		"pkg/cli/devices/advice.go":                     "opcua",  // security settings
 		"pkg/cli/devices/channellist":                   "modbus", // lists of registers
 		"pkg/cli/devices/channellist/studio.go":         "ethernetip",
 		"pkg/cli/devices/import.go":                     "modbus",

@@ -304,6 +304,7 @@ func (d *device) fetch(ctx context.Context, r request, p purpose) ([]byte, error
 	var raw []byte
 	err = d.endpoint.exchange(ctx, d, query{
 		function: r.function,
+		size:     r.bytes,
 		do: func(handler modbus.ClientHandler) (err error) {
 			raw, err = r.send(modbus.NewClient(handler))
 			return err
@@ -311,6 +312,9 @@ func (d *device) fetch(ctx context.Context, r request, p purpose) ([]byte, error
 		optional: p.optional,
 		more:     p.more,
 	})
+	if size, ok := errors.AsType[*sizeError](err); ok {
+		d.evidence.recordSize(r, size)
+	}
 	return raw, err
 }
 
@@ -327,7 +331,7 @@ func (r request) send(client modbus.Client) ([]byte, error) {
 	}
 	raw, err := read(r.Offset, r.quantity)
 	if err == nil && len(raw) != r.bytes {
-		return nil, fmt.Errorf("%w: %d bytes instead of %d", errMalformedReply, len(raw), r.bytes)
+		return nil, errMalformedReply
 	}
 	return raw, err
 }

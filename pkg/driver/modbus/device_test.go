@@ -123,6 +123,19 @@ func TestExceptionsAndConnectivity(t *testing.T) {
 	}
 }
 
+// Req: F-12
+func TestReplyOfWrongSizeIsRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1)
+		dev.Malform(modbustest.ShortCount)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		mustCheck(t, d)
+		_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:0", DataType: driver.Float32})
+		assert.EqualError(t, err, "ConfigurationError: the device returns 2 bytes instead of 4")
+		assert.Equal(t, 1, dev.Accepted())
+	})
+}
+
 func TestCheckReportsRefusedChannel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t, 1)
@@ -157,7 +170,6 @@ func TestFailuresAndRecovery(t *testing.T) {
 		{"wrong unit", malform(modbustest.WrongUnit), driver.ReasonProtocolError, malform(modbustest.WellFormed)},
 		{"wrong protocol", malform(modbustest.WrongProtocol), driver.ReasonProtocolError, malform(modbustest.WellFormed)},
 		{"wrong function", malform(modbustest.WrongFunction), driver.ReasonProtocolError, malform(modbustest.WellFormed)},
-		{"short count", malform(modbustest.ShortCount), driver.ReasonProtocolError, malform(modbustest.WellFormed)},
 		{"huge length", malform(modbustest.HugeLength), driver.ReasonProtocolError, malform(modbustest.WellFormed)},
 		{"half a frame", malform(modbustest.HalfFrame), driver.ReasonTimeout, malform(modbustest.WellFormed)},
 		{"not Modbus", malform(modbustest.Noise), driver.ReasonProtocolError, malform(modbustest.WellFormed)},

@@ -17,7 +17,9 @@ type Driver struct {
 
 	endpoints driver.Shared[peer, *endpoint]
 	opened    uint64
-	plans     *plans
+	// serialLines has the lines with Modbus RTU by host:port. Like opened, it changes only while an endpoint is created.
+	serialLines map[string]*serialLine
+	plans       *plans
 	// declared has the declared channels of open devices by their hash.
 	declared driver.Shared[uint64, channelList]
 	seed     maphash.Seed
@@ -37,7 +39,13 @@ type peer struct {
 
 // New returns a driver that connects with dial, within the limit of connects.
 func New(dial Dial, connects *driver.ConnectLimit) *Driver {
-	return &Driver{dial: dial, connects: connects, plans: &plans{plans: map[planKey]plan{}}, seed: maphash.MakeSeed()}
+	return &Driver{
+		dial:        dial,
+		connects:    connects,
+		serialLines: map[string]*serialLine{},
+		plans:       &plans{plans: map[planKey]plan{}},
+		seed:        maphash.MakeSeed(),
+	}
 }
 
 // Open checks the configuration and returns the device without connecting. Errors have ReasonConfigurationError.
@@ -111,7 +119,9 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 	c.Channels, releaseChannels = d.shareChannels(c.Channels)
 	e, release := d.endpoints.Acquire(at, func() *endpoint {
 		d.opened++
-		return newEndpoint(address, at.framing, d.opened, d.dial, d.connects)
+		// A gateway may still have replies for an earlier endpoint or program, which must have other transaction IDs.
+		lastID := uint16(maphash.Comparable(d.seed, d.opened))
+		return newEndpoint(at, d.serialLine(at), lastID, d.opened, d.dial, d.connects)
 	})
 	dev.endpoint = e
 	e.attach(dev, c.UnitID)
@@ -122,6 +132,17 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 		releaseChannels()
 	})
 	return dev, nil
+}
+
+// serialLine returns the line of a peer with Modbus RTU, or nil. A line takes little memory, and stays until the program ends.
+func (d *Driver) serialLine(at peer) *serialLine {
+	if at.framing != FramingRTU {
+		return nil
+	}
+	if d.serialLines[at.address] == nil {
+		d.serialLines[at.address] = &serialLine{units: map[byte]*serialUnit{}}
+	}
+	return d.serialLines[at.address]
 }
 
 // shareChannels returns the equal list of another open device, if there is one. A hundred devices of one model then keep one list.

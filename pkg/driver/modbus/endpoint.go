@@ -23,6 +23,8 @@ const (
 	maxRemembered = 16
 	// minSlot is the minimum time for a request when many silent units share a line.
 	minSlot = 50 * time.Millisecond
+	// listenPeriod is how often a request looks for the late reply that it waits for.
+	listenPeriod = 100 * time.Millisecond
 )
 
 // Dial opens a connection; network is always "tcp".
@@ -44,16 +46,8 @@ type unit struct {
 	responsive, responsiveToHolds bool
 	// misses is the number of unanswered requests since the last response.
 	misses int
-	// missed has the last unanswered request of each function. Only Modbus RTU needs it, because its replies have no number.
-	missed map[byte]missedRequest
 	// models has its own lock.
 	models models
-}
-
-// missedRequest is a request whose reply may still come.
-type missedRequest struct {
-	sent    time.Time
-	timeout time.Duration
 }
 
 // endpoint is the connection to a host:port and the line behind it.
@@ -62,7 +56,7 @@ type missedRequest struct {
 // endpoint is silent:
 //   - Holds go first, and always get their full timeout. Units that responded last time go next.
 //   - After a unit has failed, all silent or doubtful units share one timeout.
-//   - A late reply is recognized by its transaction ID and ignored. Its unit then gets the full timeout.
+//   - A late reply is recognized by its transaction ID and ignored. Its unit then gets the full timeout. For RTU, see serialLine.
 //   - If a request does not get the line, that counts against the device only if nothing behind the endpoint responded meanwhile.
 //
 // A gateway handles one request at a time. While it waits for a missing unit, no other unit can respond. So the time of a request starts
@@ -72,6 +66,8 @@ type missedRequest struct {
 type endpoint struct {
 	address string
 	framing Framing
+	// serial is nil for Modbus TCP.
+	serial *serialLine
 	// order shows which of two endpoints was opened first.
 	order uint64
 	line  line.Line
@@ -82,6 +78,8 @@ type endpoint struct {
 	framer      framer
 	conn        connection
 	lastTraffic time.Time
+	// hasHarmlessNoise is true if a frame has followed other bytes. Such bytes then no longer show that the peer has another protocol.
+	hasHarmlessNoise bool
 
 	mu      sync.Mutex
 	units   map[byte]*unit
@@ -93,16 +91,22 @@ type endpoint struct {
 	liveness    liveness
 }
 
-func newEndpoint(address string, framing Framing, order uint64, dial Dial, connects *driver.ConnectLimit) *endpoint {
-	return &endpoint{
-		address: address,
-		framing: framing,
+// newEndpoint returns an endpoint without a connection. serial is nil for Modbus TCP, whose transaction IDs follow lastID.
+func newEndpoint(at peer, serial *serialLine, lastID uint16, order uint64, dial Dial, connects *driver.ConnectLimit) *endpoint {
+	e := &endpoint{
+		address: at.address,
+		framing: at.framing,
+		serial:  serial,
 		order:   order,
-		dialer:  line.Dialer{Address: address, Dial: dial, Limit: connects},
-		framer:  newFramer(framing),
+		dialer:  line.Dialer{Address: at.address, Dial: dial, Limit: connects},
+		framer:  &tcpFramer{lastID: lastID},
 		units:   map[byte]*unit{},
 		devices: map[*device]struct{}{},
 	}
+	if serial != nil {
+		e.framer = rtuFramer{asked: serial.asked}
+	}
+	return e
 }
 
 // attach adds a device with a unit ID.
@@ -111,7 +115,7 @@ func (e *endpoint) attach(d *device, id byte) {
 	defer e.mu.Unlock()
 	u := e.units[id]
 	if u == nil {
-		u = &unit{id: id, missed: map[byte]missedRequest{}}
+		u = &unit{id: id}
 		e.units[id] = u
 	}
 	u.devices++
@@ -139,6 +143,8 @@ func (e *endpoint) Shutdown() {
 // query is a request with its options.
 type query struct {
 	function byte
+	// size is the number of data bytes in the reply to a read.
+	size int
 	// writes is true for a write. It is not sent twice, because a lost request may have been executed.
 	writes bool
 	// do sends the request and parses the reply. A malformed reply closes the connection.
@@ -156,10 +162,20 @@ func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 			"spec.modbus.framing is %s, but other modules at %s use another one. All modules of one endpoint need the same framing",
 			e.framing, e.address)
 	}
-	if err := e.awaitQuiet(ctx, d, q); err != nil {
-		return err
-	}
 	q.optional = q.optional || silence.IsTrial(ctx)
+	for {
+		// Other requests can use the line while this one waits for a late reply.
+		err := e.attempt(ctx, d, q)
+		deadline, limited := ctx.Deadline()
+		tooLate := limited && time.Until(deadline) < listenPeriod+min(d.timeout, defaultTimeout)/2
+		if !errors.Is(err, errMustWait) || tooLate || sleep(ctx, listenPeriod) != nil {
+			return err
+		}
+	}
+}
+
+// attempt waits for the line, and sends a query at most once.
+func (e *endpoint) attempt(ctx context.Context, d *device, q query) error {
 	ctx, interrupt := context.WithCancelCause(ctx)
 	defer interrupt(nil)
 	waitingSince := time.Now()
@@ -173,12 +189,11 @@ func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 	if err := e.recentDialFailure(ctx, d, waitingSince); err != nil {
 		return err
 	}
-	// The unit may have missed another request meanwhile.
-	if err := e.awaitQuiet(ctx, d, q); err != nil {
-		return err
-	}
 
 	err := e.send(ctx, d, q)
+	if errors.Is(err, errMustWait) {
+		return err
+	}
 	if isLost(err) && !q.optional {
 		d.lostOther.Store(true)
 	}
@@ -250,32 +265,6 @@ func (e *endpoint) awaitGateway(ctx context.Context, u *unit, hopeless func() bo
 	return true
 }
 
-// awaitQuiet waits until late replies of the unit can no longer come.
-func (e *endpoint) awaitQuiet(ctx context.Context, d *device, q query) error {
-	u := d.unit
-	var quietAt time.Time
-	e.mu.Lock()
-	for function, missed := range u.missed {
-		if driver.IsForHold(ctx) {
-			// A hold waits only for replies that look like its own. The timeout of the missed request may be far too short or too long.
-			if function != q.function {
-				continue
-			}
-			missed.timeout = min(max(missed.timeout, defaultTimeout), call.Timeout(ctx, d.timeout))
-		}
-		if at := missed.sent.Add(missed.timeout * 3 / 2); at.After(quietAt) {
-			quietAt = at
-		}
-	}
-	e.mu.Unlock()
-	if !sleepUntil(ctx, quietAt) {
-		return &driver.Error{
-			Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("unit %d at %s may still respond to an older request", u.id, e.address),
-		}
-	}
-	return nil
-}
-
 // sleepUntil waits until a time. It returns false if ctx ends first.
 func sleepUntil(ctx context.Context, t time.Time) bool {
 	remaining := time.Until(t)
@@ -306,12 +295,14 @@ func (e *endpoint) lineRequest(ctx context.Context, d *device, q query) line.Req
 	if driver.IsForHold(ctx) {
 		suspect = !d.unit.responsiveToHolds
 	}
+	risky := !d.unit.responsive || q.optional
 	return line.Request{
 		Class:   line.ClassOf(ctx, q.writes, suspect),
 		Timeout: call.Timeout(ctx, d.timeout) + e.pause(),
 		Usual:   d.cost,
 		Misses:  d.unit.misses,
-		Risky:   !d.unit.responsive || q.optional,
+		Risky:   risky,
+		Slow:    risky || d.cost-e.pause() > d.timeout/4,
 	}
 }
 
@@ -320,7 +311,7 @@ func (e *endpoint) slot(ctx context.Context, d *device) time.Duration {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.framing == FramingRTU {
-		// In Modbus RTU, late replies have no number, so they cannot show that a unit is slow.
+		// In Modbus RTU, a reply after a short slot would delay the next requests of its unit.
 		return call.Timeout(ctx, d.timeout)
 	}
 	if d.unit.slow || driver.IsForHold(ctx) {

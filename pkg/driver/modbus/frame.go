@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/goburrow/modbus"
 )
@@ -20,36 +19,39 @@ const (
 	meiDeviceIdentification = 0x0E
 )
 
+// maxAge is how many requests ago a Modbus TCP frame of another unit or function may have been requested.
+const maxAge = 256
+
 var (
 	errNotModbus      = errors.New("the peer does not speak Modbus TCP")
-	errNotRTU         = errors.New("the peer does not speak Modbus RTU: check spec.modbus.framing")
-	errChecksum       = errors.New("malformed reply: wrong checksum")
+	errEndlessNoise   = errors.New("the peer sends too many bytes that are no replies")
 	errMalformedReply = errors.New("malformed reply")
 	errTooManyStale   = errors.New("too many replies to older requests")
 )
 
-// readFrame reads one frame. On an error, it returns how many bytes it has read. Valid frames are long enough for goburrow's Verify and
-// Decode, which do not check the length.
-func readFrame(r io.Reader) (adu []byte, n int, err error) {
-	buffer := make([]byte, headerSize, headerSize+maxLength-1)
-	n, err = io.ReadFull(r, buffer)
-	if err != nil {
-		return nil, n, err
+// mayBeginFrame reports whether data, as far as it has come, is a Modbus TCP frame that can follow a request. Such frames are long enough
+// for goburrow's Verify and Decode, which do not check the length.
+func mayBeginFrame(request, data []byte) bool {
+	// The protocol ID and the first byte of the length are zero.
+	for i := 2; i < min(len(data), 5); i++ {
+		if data[i] != 0 {
+			return false
+		}
 	}
-	if binary.BigEndian.Uint16(buffer[2:]) != 0 {
-		return nil, n, errNotModbus
+	if len(data) <= headerSize {
+		return true
 	}
-	length := int(binary.BigEndian.Uint16(buffer[4:]))
-	if length < 2 || length > maxLength {
-		return nil, n, errNotModbus
+	function := data[headerSize] &^ functionException
+	if data[5] < 2 || data[5] > maxLength || function == 0 {
+		return false
 	}
-	buffer = buffer[:headerSize+length-1]
-	m, err := io.ReadFull(r, buffer[headerSize:])
-	if err != nil {
-		return nil, n + m, err
-	}
-	return buffer, n + m, nil
+	recent := transactionID(request)-transactionID(data) < maxAge
+	sameKind := data[headerSize-1] == request[headerSize-1] && function == request[headerSize]
+	return recent || sameKind
 }
+
+// frameSize returns the size of the Modbus TCP frame with a header.
+func frameSize(header []byte) int { return headerSize - 1 + int(binary.BigEndian.Uint16(header[4:])) }
 
 // withoutPadding removes the bytes after the counted data of a read. Some gateways leave a part of the serial checksum there.
 func withoutPadding(adu []byte) []byte {

@@ -1,8 +1,10 @@
 package modbus
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
+	"io"
 	"testing"
 
 	"github.com/goburrow/modbus"
@@ -10,6 +12,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/memorytest"
 )
+
+func firstFrame(f framer, request []byte, wire io.Reader) ([]byte, error) {
+	return (&frameReader{framer: f, request: request, source: bufio.NewReaderSize(wire, 2*maxRTU)}).next()
+}
 
 // FuzzReply checks that the parser does not panic, and that accepted replies have the requested size.
 //
@@ -26,11 +32,11 @@ func FuzzReply(f *testing.F) {
 	oneRegister := request{function: modbus.FuncCodeReadHoldingRegisters, quantity: 1, bytes: 2}
 	f.Fuzz(func(t *testing.T, wire []byte) {
 		memorytest.Limit(t, len(wire))
-		adu, n, err := tcpFramer{}.read(bytes.NewReader(wire))
-		require.LessOrEqual(t, n, len(wire))
+		adu, err := firstFrame(&tcpFramer{}, []byte{0, 1, 0, 0, 0, 6, 1, 3, 0, 0, 0, 1}, bytes.NewReader(wire))
 		if err != nil {
 			return
 		}
+		adu = withoutPadding(adu)
 		for _, function := range []byte{3, functionEncapsulated} {
 			p := modbus.NewTCPClientHandler("")
 			p.SlaveId = 1

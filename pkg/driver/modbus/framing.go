@@ -1,9 +1,9 @@
 package modbus
 
 import (
+	"bufio"
+	"bytes"
 	"encoding/binary"
-	"fmt"
-	"io"
 
 	"github.com/goburrow/modbus"
 )
@@ -18,134 +18,116 @@ const (
 	FramingRTU Framing = "RTU"
 )
 
-// framer finds the reply to a request in the data of a connection.
+// maxNoise is how many bytes outside frames one request ignores. A peer that sends without end could use up a core.
+const maxNoise = 64 << 10
+
+// framer encodes requests, and finds frames in the data of a connection.
 type framer interface {
 	// packager returns the encoder and decoder for the next request.
 	packager(unit byte) modbus.Packager
-	// read reads one frame. On an error, it returns how many bytes it has read.
-	read(r io.Reader) (frame []byte, n int, err error)
-	// matches reports whether a frame can be the reply to a request.
-	matches(request, frame []byte) bool
+	// find returns the position of the first frame or echo that can follow a request. The bytes before start are noise, such as the banner
+	// or the heartbeat of a serial server. end is 0 if more bytes are needed.
+	find(request, data []byte) (start, end int)
+	// confirmsByCopy reports whether the reply to a request can be equal to the request.
+	confirmsByCopy(request []byte) bool
 }
 
-func newFramer(f Framing) framer {
-	if f == FramingRTU {
-		return rtuFramer{}
-	}
-	return tcpFramer{&modbus.TCPClientHandler{}}
+// frameReader reads the frames that follow one request.
+type frameReader struct {
+	framer  framer
+	request []byte
+	// source must have room for two frames.
+	source *bufio.Reader
+	// noise is the number of skipped bytes.
+	noise int
 }
 
-// tcpFramer numbers its requests, so that late replies are recognized.
-type tcpFramer struct{ handler *modbus.TCPClientHandler }
-
-func (f tcpFramer) packager(unit byte) modbus.Packager {
-	f.handler.SlaveId = unit
-	return f.handler
-}
-
-func (tcpFramer) read(r io.Reader) ([]byte, int, error) {
-	frame, n, err := readFrame(r)
-	return withoutPadding(frame), n, err
-}
-
-func (tcpFramer) matches(request, frame []byte) bool {
-	return transactionID(request) == transactionID(frame)
-}
-
-const (
-	// rtuHead is the size of unit ID and function, rtuTail the size of the checksum.
-	rtuHead = 2
-	rtuTail = 2
-)
-
-// rtuFramer uses frames without a number or a length. The function determines the length of a reply.
-type rtuFramer struct{}
-
-func (rtuFramer) packager(unit byte) modbus.Packager {
-	handler := &modbus.RTUClientHandler{}
-	handler.SlaveId = unit
-	return handler
-}
-
-func (rtuFramer) read(r io.Reader) ([]byte, int, error) {
-	in := rtuReader{r: r}
-	in.take(rtuHead)
-	if in.err != nil {
-		return nil, len(in.frame), in.err
-	}
-	switch function := in.frame[1]; {
-	case function&functionException != 0:
-		in.take(1)
-	case function >= modbus.FuncCodeReadCoils && function <= modbus.FuncCodeReadInputRegisters:
-		in.take(int(in.take(1)))
-	case function == modbus.FuncCodeWriteSingleCoil, function == modbus.FuncCodeWriteSingleRegister,
-		function == modbus.FuncCodeWriteMultipleCoils, function == modbus.FuncCodeWriteMultipleRegisters:
-		in.take(4)
-	case function == modbus.FuncCodeMaskWriteRegister:
-		in.take(6)
-	case function == functionEncapsulated:
-		for range in.take(6) {
-			in.take(1)
-			in.take(int(in.take(1)))
+// next returns the next frame. After an error, the beginning of a frame stays in the source.
+func (r *frameReader) next() ([]byte, error) {
+	for r.noise <= maxNoise {
+		data, _ := r.source.Peek(r.source.Buffered())
+		start, end := r.framer.find(r.request, data)
+		r.noise += start
+		if end > 0 {
+			frame := bytes.Clone(data[start:end])
+			_, _ = r.source.Discard(end)
+			return frame, nil
 		}
+		_, _ = r.source.Discard(start)
+		if _, err := r.source.Peek(r.source.Buffered() + 1); err != nil {
+			return nil, err
+		}
+	}
+	return nil, errEndlessNoise
+}
+
+// tcpFramer numbers its requests, so that late replies are recognized. The numbers go on in the next connection.
+type tcpFramer struct {
+	modbus.TCPClientHandler
+	lastID uint16
+}
+
+func (f *tcpFramer) packager(unit byte) modbus.Packager {
+	f.SlaveId = unit
+	return f
+}
+
+// Encode implements modbus.Packager.
+func (f *tcpFramer) Encode(pdu *modbus.ProtocolDataUnit) ([]byte, error) {
+	request, err := f.TCPClientHandler.Encode(pdu)
+	if err != nil {
+		return nil, err
+	}
+	f.lastID++
+	binary.BigEndian.PutUint16(request, f.lastID)
+	return request, nil
+}
+
+func (*tcpFramer) find(request, data []byte) (start, end int) {
+	incomplete := len(data)
+	for ; start < len(data); start++ {
+		rest := data[start:]
+		if !mayBeginFrame(request, rest) {
+			continue
+		}
+		complete := len(rest) > headerSize && len(rest) >= frameSize(rest)
+		own := bytes.HasPrefix(rest, request[:2])
+		// Noise that looks like the start of a long frame must not hide the reply after it.
+		if complete && (own || incomplete > start) {
+			return start, start + frameSize(rest)
+		}
+		incomplete = min(incomplete, start)
+		if own {
+			break
+		}
+	}
+	return incomplete, 0
+}
+
+func (*tcpFramer) confirmsByCopy(request []byte) bool { return confirmsByCopy(request[headerSize:]) }
+
+// confirmsByCopy reports whether a request PDU has the form of its own reply.
+func confirmsByCopy(pdu []byte) bool {
+	switch pdu[0] {
+	case modbus.FuncCodeWriteSingleCoil, modbus.FuncCodeWriteSingleRegister, modbus.FuncCodeMaskWriteRegister:
+		return true
+	case modbus.FuncCodeReadCoils, modbus.FuncCodeReadDiscreteInputs:
+		// The first byte of the address is in the place of the size.
+		return pdu[1] == 3 && replySize(pdu) == 3
 	default:
-		return nil, len(in.frame), fmt.Errorf("%w: function 0x%02x", errNotRTU, function)
-	}
-	in.take(rtuTail)
-	if in.err != nil {
-		return nil, len(in.frame), in.err
-	}
-	if _, err := new(modbus.RTUClientHandler).Decode(in.frame); err != nil {
-		return nil, len(in.frame), errChecksum
-	}
-	return in.frame, len(in.frame), nil
-}
-
-// rtuReader reads a frame whose length is only known while reading.
-type rtuReader struct {
-	r     io.Reader
-	frame []byte
-	err   error
-}
-
-// take reads n more bytes and returns the last byte of the frame.
-func (in *rtuReader) take(n int) byte {
-	if in.err == nil && len(in.frame)+n > maxRTU {
-		in.err = errNotRTU
-	}
-	if in.err != nil {
-		return 0
-	}
-	at := len(in.frame)
-	in.frame = append(in.frame, make([]byte, n)...)
-	read, err := io.ReadFull(in.r, in.frame[at:])
-	if in.err = err; err != nil {
-		in.frame = in.frame[:at+read]
-		return 0
-	}
-	return in.frame[len(in.frame)-1]
-}
-
-// maxRTU is the maximum length of a frame.
-const maxRTU = 256
-
-// matches compares everything that a reply repeats from its request: unit, function, and the length of the data or the written address.
-func (rtuFramer) matches(request, frame []byte) bool {
-	function := request[1]
-	if frame[0] != request[0] || frame[1]&^functionException != function {
 		return false
 	}
-	if frame[1]&functionException != 0 {
-		return true
+}
+
+func isRead(function byte) bool {
+	return function >= modbus.FuncCodeReadCoils && function <= modbus.FuncCodeReadInputRegisters
+}
+
+// replySize returns the number of data bytes in the reply to the PDU of a read.
+func replySize(pdu []byte) int {
+	quantity := int(binary.BigEndian.Uint16(pdu[3:]))
+	if pdu[0] <= modbus.FuncCodeReadDiscreteInputs {
+		return (quantity + 7) / 8
 	}
-	switch function {
-	case modbus.FuncCodeReadCoils, modbus.FuncCodeReadDiscreteInputs:
-		return int(frame[2]) == (int(binary.BigEndian.Uint16(request[4:]))+7)/8
-	case modbus.FuncCodeReadHoldingRegisters, modbus.FuncCodeReadInputRegisters:
-		return int(frame[2]) == 2*int(binary.BigEndian.Uint16(request[4:]))
-	case functionEncapsulated:
-		return true
-	default:
-		return string(frame[2:4]) == string(request[2:4])
-	}
+	return 2 * quantity
 }

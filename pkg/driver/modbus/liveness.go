@@ -16,6 +16,10 @@ type liveness struct {
 	lastReply time.Time
 	// repeatsID is true after the first reply with the transaction ID of a request.
 	repeatsID bool
+	// echoes is positive if the line returns each request before its reply. It counts down with each reply that has no echo.
+	echoes int
+	// noisy is true if a request has got only bytes that are no frame.
+	noisy bool
 	// readyAt is that of the last connection. Silence before it does not count.
 	readyAt     time.Time
 	connectedAt time.Time
@@ -25,6 +29,27 @@ func (e *endpoint) currentLiveness() liveness {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.liveness
+}
+
+// knowsEcho reports whether the line has shown whether it echoes requests.
+func (e *endpoint) knowsEcho() bool {
+	link := e.currentLiveness()
+	return link.echoes > 0 || !link.lastReply.IsZero()
+}
+
+func (e *endpoint) recordEcho(echoed bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.liveness.echoes = max(0, e.liveness.echoes-1)
+	if echoed {
+		e.liveness.echoes = echoMemory
+	}
+}
+
+func (e *endpoint) recordNoise() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.liveness.noisy = true
 }
 
 // backlog describes the unanswered requests since the last reply. A gateway may still work on them.

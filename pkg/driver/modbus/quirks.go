@@ -2,6 +2,7 @@ package modbus
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -20,6 +21,9 @@ const (
 	maxPlausible = 1e10
 )
 
+// maxTimeout is the longest timeout that a module can have.
+const maxTimeout = 30 * time.Second
+
 // evidence is what the reads of a device show about its quirks. It never changes how tags are read.
 type evidence struct {
 	mu sync.Mutex
@@ -29,6 +33,9 @@ type evidence struct {
 	// warmUp is the age of that connection at its first answered check.
 	warmUp          time.Duration
 	registers, bits blockEvidence
+	// wrongSize is the shortest read whose reply had the wrong size, with its length.
+	wrongSize       quirk.Finding
+	wrongSizeLength uint16
 	// verified are the findings of the last verification of the channels.
 	verified []quirk.Finding
 }
@@ -44,9 +51,19 @@ type blockEvidence struct {
 // Quirks implements quirk.Observer.
 func (d *device) Quirks() []quirk.Finding {
 	link := d.endpoint.currentLiveness()
+	if late := d.lateReplies(); late != nil {
+		// Late replies look like lost requests, so the other evidence is misleading.
+		return late
+	}
 	e := &d.evidence
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if link.noisy && link.lastReply.IsZero() && d.endpoint.serial != nil {
+		return []quirk.Finding{{
+			Evidence: "the serial server sends bytes, but never a valid response",
+			Remedy:   "Check its baud rate and parity. Then try one at a time in spec.modbus: another unitID, framing: TCP",
+		}}
+	}
 	if !link.connectedAt.IsZero() && link.lastReply.IsZero() {
 		other := FramingRTU
 		if d.endpoint.framing == FramingRTU {
@@ -60,15 +77,52 @@ func (d *device) Quirks() []quirk.Finding {
 	if !link.lastReply.IsZero() && !link.repeatsID {
 		return []quirk.Finding{{
 			Evidence: "no response has the transaction ID of a request, so the values could belong to another client",
-			Remedy:   "Update the gateway. Or use its transparent mode, with spec.modbus.framing: RTU and maxConnections: 1",
+			Remedy:   "Update the gateway. Or use its transparent mode, with spec.modbus.framing: RTU",
 		}}
 	}
 	findings := slices.Concat(e.verified, e.registers.findings("maxReadRegisters"), e.bits.findings("maxReadBits"))
+	if e.wrongSizeLength > 0 {
+		findings = slices.Insert(findings, 0, e.wrongSize)
+	}
 	if e.warmUp > 0 {
 		delay := (e.warmUp + time.Second - 1).Truncate(time.Second)
 		findings = append(findings, setting("the device ignored the first request after a connect", "connectDelay", delay))
 	}
 	return slices.Compact(findings)
+}
+
+// lateReplies returns the finding for a unit with Modbus RTU that has recently answered after its timeout, or nil.
+func (d *device) lateReplies() []quirk.Finding {
+	if d.endpoint.serial == nil {
+		return nil
+	}
+	_, delay := d.endpoint.serial.timing(d.unit.id, time.Now())
+	if delay < d.timeout*9/10 {
+		return nil
+	}
+	// The delay may have been longer: the driver listens only before and during its requests.
+	timeout := delay.Round(time.Second) + 2*time.Second
+	return []quirk.Finding{{
+		Evidence: fmt.Sprintf("responses come after the timeout of %s, some after about %s", d.timeout, delay.Round(listenPeriod)),
+		Remedy:   fmt.Sprintf("Set spec.probe.timeout: %s, or find out why the serial line is slow", min(timeout, maxTimeout)),
+	}}
+}
+
+// recordSize records a read whose reply had the wrong size.
+func (e *evidence) recordSize(r request, size *sizeError) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.wrongSizeLength > 0 && e.wrongSizeLength <= r.quantity {
+		return
+	}
+	e.wrongSizeLength = r.quantity
+	e.wrongSize = quirk.Finding{
+		Evidence: fmt.Sprintf("%s for %s", size, r.Value),
+		Remedy:   "Compare the address with the device's manual",
+	}
+	if size.have == 2*size.want {
+		e.wrongSize.Remedy = "Its registers have 32 bits (Enron Modbus), which is not supported. Use the device's 16-bit registers"
+	}
 }
 
 func setting(evidence, name string, value any) quirk.Finding {
@@ -223,13 +277,14 @@ func (v *verification) addresses(table, other address.Table) []quirk.Finding {
 
 // recordRead records the result of one read of a channel.
 func (v *verification) recordRead(c declaredChannel, raw []byte, err error) {
+	_, wrongSize := errors.AsType[*sizeError](err)
 	switch {
 	case err == nil:
 		v.read = append(v.read, c.request.Value)
 		if c.DataType == driver.Float32 && c.WordOrder == "" {
 			v.recordFloat(raw[:4])
 		}
-	case alwaysRefused(err):
+	case alwaysRefused(err) && !wrongSize:
 		v.refused = append(v.refused, c.request.Value)
 	}
 }

@@ -118,6 +118,36 @@ func TestQuirksOfLinksAndAddressesAreNamed(t *testing.T) {
 	})
 }
 
+// Req: F-09, F-12
+func TestWideRegisterIsNamed(t *testing.T) {
+	for _, framing := range []Framing{FramingTCP, FramingRTU} {
+		synctest.Test(t, func(t *testing.T) {
+			dev := plc(t, 1)
+			if framing == FramingRTU {
+				dev.SpeakRTU()
+			}
+			dev.Unit(1).Intercept(func(request []byte, execute func() []byte) []byte {
+				if request[1] == 7001>>8 {
+					return []byte{3, 4, 0x41, 0xCC, 0, 0}
+				}
+				return execute()
+			})
+			channels := []driver.Channel{{Address: "holding:7001"}, {Address: "holding:2"}}
+			advice := remedies(t, Config{Endpoint: dev.Endpoint(), Framing: framing, Channels: channels})
+			assert.Regexp(t, "^Its registers have 32 bits.*\n$", advice)
+		})
+	}
+}
+
+// Req: F-09, F-12
+func TestSerialLineWithOnlyNoiseIsNamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t, 1).SpeakRTU()
+		dev.Unit(1).Intercept(func([]byte, func() []byte) []byte { return []byte("\x7egarbage") })
+		assert.Contains(t, remedies(t, Config{Endpoint: dev.Endpoint(), Framing: FramingRTU}), "baud rate")
+	})
+}
+
 // Req: F-09
 func TestPauseHoldsForAllUnitsAndConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

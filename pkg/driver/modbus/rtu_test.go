@@ -2,11 +2,16 @@ package modbus
 
 import (
 	"bytes"
+	"context"
 	"encoding/hex"
+	"fmt"
 	"io"
+	"net"
+	"slices"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
+	"time"
 
 	"github.com/goburrow/modbus"
 	"github.com/stretchr/testify/assert"
@@ -15,12 +20,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/memorytest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 )
 
 func rtu(t *testing.T) (*modbustest.Device, driver.Device) {
 	t.Helper()
 	gateway := plc(t, 1).SpeakRTU()
-	return gateway, open(t, newDriver(), Config{Endpoint: gateway.Endpoint(), UnitID: 1, Framing: FramingRTU})
+	return gateway, open(t, newDriver(), Config{Endpoint: gateway.Endpoint(), UnitID: 1, Framing: FramingRTU, Timeout: time.Second})
 }
 
 // Req: F-04
@@ -69,69 +75,133 @@ func TestRTUFunctions(t *testing.T) {
 	assert.Equal(t, "Islands", id.Product)
 }
 
-// Req: F-04 (a late reply does not answer a newer request)
-func TestLateRTUReplyIsDiscarded(t *testing.T) {
-	gateway, d := rtu(t)
-	gateway.Unit(1).SetHolding(0, 1, 2)
-	mustCheck(t, d)
-	gateway.DelayNext(timeout * 5 / 4)
-	_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:0"})
-	require.Equal(t, driver.ReasonTimeout, driver.ReasonOf(err), "the late reply")
-	for range 3 {
-		got, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:1"})
-		require.NoError(t, err, "the next read")
-		assert.Equal(t, uint16(2), got, "the next read")
+// Req: F-04, F-12
+func TestLateRTUReplyIsNeverUsed(t *testing.T) {
+	for _, delay := range []time.Duration{1100 * time.Millisecond, 1900 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			gateway, d := rtu(t)
+			gateway.Unit(1).SetHolding(0, 0, 1, 2)
+			mustCheck(t, d)
+			gateway.DelayNext(delay)
+			var failures int
+			for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
+				for register := range uint16(3) {
+					got, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: fmt.Sprint("holding:", register)})
+					if err != nil {
+						failures++
+						continue
+					}
+					require.Equal(t, register, got, delay)
+				}
+				time.Sleep(time.Second)
+			}
+			assert.Equal(t, 1, failures, delay)
+			assert.Contains(t, fmt.Sprint(d.(quirk.Observer).Quirks()), "Set spec.probe.timeout", delay)
+		})
 	}
 }
 
-func TestRTUReplyMatchesRequest(t *testing.T) {
-	frame := func(text string) []byte {
-		body, err := hex.DecodeString(text)
+// Req: F-12
+func TestStrayRTUReplyIsNotUsed(t *testing.T) {
+	for name, overdue := range map[string]bool{"copy of the last reply": false, "reply after the tolerated delay": true} {
+		synctest.Test(t, func(t *testing.T) {
+			gateway := plc(t, 1).SpeakRTU()
+			gateway.Delay(10 * time.Millisecond)
+			conn := &strayConn{}
+			dial := func(ctx context.Context, protocol, address string) (_ net.Conn, err error) {
+				conn.Conn, err = network.Dial(ctx, protocol, address)
+				return conn, err
+			}
+			d := open(t, New(dial, driver.NewConnectLimit(1)), Config{Endpoint: gateway.Endpoint(), UnitID: 1, Framing: FramingRTU})
+			mustCheck(t, d)
+			gateway.Blackhole(overdue)
+			_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:2"})
+			require.Equal(t, overdue, err != nil, name)
+			gateway.Blackhole(false)
+			time.Sleep(2 * minLate)
+			conn.stray = sealRTU([]byte{1, 3, 2, 0, 7})
+			assert.Equal(t, uint16(8), readOne(t, d, driver.Channel{Address: "holding:3"}), name)
+		})
+	}
+}
+
+// strayConn returns a frame right after the next request.
+type strayConn struct {
+	net.Conn
+	stray, unread []byte
+}
+
+func (c *strayConn) Write(request []byte) (int, error) {
+	c.unread = c.stray
+	c.stray = nil
+	return c.Conn.Write(request)
+}
+
+func (c *strayConn) Read(data []byte) (int, error) {
+	if c.unread == nil {
+		return c.Conn.Read(data)
+	}
+	n := copy(data, c.unread)
+	c.unread = nil
+	return n, nil
+}
+
+// Req: F-12
+func TestLostRTUReplyDelaysOnlyItsLookalikes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		gateway, d := rtu(t)
+		mustCheck(t, d)
+		lost := time.Now()
+		gateway.Blackhole(true)
+		_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:0", DataType: driver.Float32})
+		require.Equal(t, driver.ReasonTimeout, driver.ReasonOf(err))
+		gateway.Blackhole(false)
+		mustCheck(t, d)
+		require.NoError(t, write(t, d, driver.Channel{Address: "holding:2"}, 9))
+		assert.Less(t, time.Since(lost), 1100*time.Millisecond)
+		readOne(t, d, driver.Channel{Address: "holding:2", DataType: driver.Uint32})
+		assert.InDelta(t, minLate, time.Since(lost), float64(2*listenPeriod))
+	})
+}
+
+// Req: F-12, S-14
+func TestHoldOverRTUDoesNotWaitForLostReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		gateway, d := rtu(t)
+		mustCheck(t, d)
+		output := driver.Channel{Address: "holding:0", DataType: driver.Float32}
+		gateway.Blackhole(true)
+		require.Error(t, d.Write(t.Context(), output, 1.5))
+		gateway.Blackhole(false)
+		started := time.Now()
+		assert.True(t, driver.MaybeDone(d.Write(driver.ForHold(t.Context()), output, 0)), "the reply could confirm 1.5")
+		assert.Zero(t, gateway.Unit(1).Holding(0))
+		assert.NoError(t, d.Write(driver.ForHold(t.Context()), output, 0), "one of two replies confirms 0")
+		assert.Less(t, time.Since(started), time.Second/4)
+	})
+}
+
+// Req: F-12
+func TestRTUFrameIsFoundAmongNoise(t *testing.T) {
+	request := sealRTU([]byte{1, 3, 0, 0, 0, 1})
+	for _, body := range []string{"01030200ff", "01010200ff", "018302", "010600010003", "011600040000fff0", "012b0e0101000001000178"} {
+		raw, err := hex.DecodeString(body)
 		require.NoError(t, err)
-		return sealRTU(body)
-	}
-	for _, c := range []struct {
-		name, request, reply string
-		answers              bool
-	}{
-		{"a read", "010300000001", "01030200ff", true},
-		{"another unit", "010300000001", "02030200ff", false},
-		{"another function", "010300000001", "01040200ff", false},
-		{"another length", "010300000001", "01030400ff0000", false},
-		{"bits", "010100000009", "01010200ff", true},
-		{"an exception", "010300000001", "018302", true},
-		{"an exception of another function", "010300000001", "018402", false},
-		{"a write", "010600010003", "010600010003", true},
-		{"a write elsewhere", "010600010003", "010600020003", false},
-		{"a masked write", "011600040000fff0", "011600040000fff0", true},
-	} {
-		f := rtuFramer{}
-		reply, _, err := f.read(bytes.NewReader(frame(c.reply)))
-		if err != nil {
-			t.Errorf("%s: %v", c.name, err)
-			continue
+		frame := sealRTU(raw)
+		for _, noise := range []string{"", "\x01", "\x01\x03\xf0", "\x01\x03\x02\x00\x01\x00\x00", "HTTP/1.1 400", string(frame[:4])} {
+			wire := iotest.OneByteReader(bytes.NewReader(slices.Concat([]byte(noise), frame, []byte(noise))))
+			found, err := firstFrame(anyUnit(), request, wire)
+			require.NoError(t, err, "%s after %q", body, noise)
+			assert.Equal(t, frame, found, "after %q", noise)
 		}
-		assert.Equal(t, c.answers, f.matches(frame(c.request), reply), c.name)
+		_, err = firstFrame(anyUnit(), request, bytes.NewReader(frame[:len(frame)-1]))
+		assert.ErrorIs(t, err, io.EOF, "a part of %s", body)
 	}
+	_, err := firstFrame(anyUnit(), request, bytes.NewReader(make([]byte, 2*maxNoise)))
+	assert.ErrorIs(t, err, errEndlessNoise)
 }
 
-func TestInvalidRTUFrames(t *testing.T) {
-	for name, c := range map[string]struct {
-		bytes []byte
-		want  error
-	}{
-		"wrong checksum": {[]byte{1, 3, 2, 0, 1, 0, 0}, errChecksum},
-		"HTTP":           {[]byte("HTTP/1.1 400 Bad Request"), errNotRTU},
-		"cut short":      {[]byte{1, 3, 2, 0}, io.ErrUnexpectedEOF},
-		"empty reply":    {nil, io.EOF},
-		"too many objects": {
-			append([]byte{1, 0x2B, 0x0E, 1, 1, 0, 0, 255}, bytes.Repeat([]byte{0, 9, 1, 1, 1, 1, 1, 1, 1, 1, 1}, 60)...), errNotRTU,
-		},
-	} {
-		_, _, err := (rtuFramer{}).read(iotest.OneByteReader(bytes.NewReader(c.bytes)))
-		assert.ErrorIs(t, err, c.want, name)
-	}
-}
+func anyUnit() rtuFramer { return rtuFramer{asked: func(byte) bool { return true }} }
 
 // sealRTU adds the checksum.
 func sealRTU(body []byte) []byte {
@@ -144,10 +214,12 @@ func FuzzRTUReply(f *testing.F) {
 	f.Add(byte(43), sealRTU([]byte{1, 43, 14, 1, 1, 0, 0, 1, 0, 1, 'x'}))
 	f.Fuzz(func(t *testing.T, function byte, reply []byte) {
 		memorytest.Limit(t, len(reply))
-		framer := rtuFramer{}
-		request, _ := framer.packager(1).Encode(&modbus.ProtocolDataUnit{FunctionCode: function, Data: []byte{0, 0, 0, 1}})
-		frame, _, err := framer.read(bytes.NewReader(reply))
-		if err == nil && framer.matches(request, frame) {
+		framer := anyUnit()
+		request := sealRTU([]byte{1, function, 0, 0, 0, 1})
+		if frame, err := firstFrame(framer, request, bytes.NewReader(reply)); err == nil {
+			line := serialLine{units: map[byte]*serialUnit{}}
+			current := line.add(sealRTU([]byte{1, 3, 0, 0, 0, 1}), query{}, timeout, time.Now())
+			line.attribute(frame, current, time.Now(), time.Now())
 			_, _ = parseReply(framer.packager(1), function, request, frame)
 		}
 	})

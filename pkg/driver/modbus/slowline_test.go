@@ -154,3 +154,33 @@ func TestConnectDelay(t *testing.T) {
 		assert.Equal(t, 1, bus.Accepted()-accepted)
 	})
 }
+
+// Req: F-12
+func TestReadWaitsOnceForSlowNeighbour(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const slowReply = 800 * time.Millisecond
+		gateway := plc(t, 1, 2)
+		gateway.Delay(10 * time.Millisecond)
+		gateway.Unit(2).Intercept(func(_ []byte, execute func() []byte) []byte {
+			time.Sleep(slowReply)
+			return execute()
+		})
+		drv := newDriver()
+		quick := open(t, drv, Config{Endpoint: gateway.Endpoint(), UnitID: 1, Timeout: time.Second, MaxReadRegisters: 1})
+		slow := open(t, drv, Config{Endpoint: gateway.Endpoint(), UnitID: 2, Timeout: time.Second})
+		mustCheck(t, quick)
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			for range 5 {
+				_, _ = check(t, slow)
+			}
+		}()
+		time.Sleep(time.Second)
+		started := time.Now()
+		_, err := quick.Read(t.Context(), holdings(0, 4, 1))
+		assert.NoError(t, err)
+		assert.Less(t, time.Since(started), slowReply)
+		<-done
+	})
+}

@@ -2,7 +2,6 @@ package modbus
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,14 +12,18 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/call"
-	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
 )
+
+// flushWait is how long a serial server may take to send what it has kept for an earlier program.
+const flushWait = 100 * time.Millisecond
 
 // connection is the state of one TCP connection. Its zero value is a closed connection.
 type connection struct {
 	socket net.Conn
-	// reader buffers the socket. It is longer than a frame, so it also receives what a device sends after a reply.
 	reader *bufio.Reader
+	// requests counts the requests that have ended. listenedAt is when the connection was last read.
+	requests   int
+	listenedAt time.Time
 	// readyAt is when the device accepts requests.
 	readyAt time.Time
 	// silentSince is when the first unanswered request since the last reply was sent.
@@ -93,6 +96,10 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 			}
 			deadline = time.Now().Add(slot)
 		}
+		if e.serial != nil && e.discardUnread() != nil && used {
+			e.drop()
+			continue
+		}
 		if q.writes {
 			if err := call.MayWrite(ctx); err != nil {
 				return err
@@ -100,7 +107,9 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 		}
 		sent := time.Now()
 		untouched, err := e.roundTrip(ctx, d, q, deadline, slot)
-		if err != nil && used && untouched && !q.writes && driver.LinkReason(err) == driver.ReasonConnectionLost {
+		// With RTU, the second attempt must wait for the reply to the first. A trial is not worth that.
+		repeatable := !q.writes && (e.serial == nil || !q.optional)
+		if err != nil && used && untouched && repeatable && driver.LinkReason(err) == driver.ReasonConnectionLost {
 			e.drop()
 			continue
 		}
@@ -108,7 +117,12 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 			e.recordResult(d, slot, time.Since(sent), nil)
 			return nil
 		}
-		if !q.writes && errors.Is(ctx.Err(), context.DeadlineExceeded) && time.Since(sent) < slot*9/10 {
+		ambiguous := errors.Is(err, errAmbiguous) || errors.Is(err, errMayBeEcho)
+		if errors.Is(err, errMustWait) || (ambiguous && !q.writes) {
+			return &driver.Error{Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("unit %d at %s %w", d.unit.id, e.address, errMustWait)}
+		}
+		cutShort := errors.Is(ctx.Err(), context.DeadlineExceeded) && time.Since(sent) < slot*9/10
+		if cutShort && !q.writes && !errors.Is(err, errNotModbus) {
 			e.afterFailure(call.Timeout(ctx, d.timeout), untouched, err)
 			return &driver.Error{
 				Reason: driver.ReasonNotMeasured, Err: fmt.Errorf("no time for a response: the line to %s was busy", e.address),
@@ -117,7 +131,9 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 		failure := driver.LinkError(err, "unit %d at %s", d.unit.id, e.address)
 		if exception, ok := errors.AsType[*modbus.ModbusError](err); ok {
 			failure = exceptionError(exception)
-		} else {
+		} else if size, ok := errors.AsType[*sizeError](err); ok {
+			failure = &driver.Error{Reason: driver.ReasonConfigurationError, Answered: true, Err: size}
+		} else if !ambiguous {
 			e.afterFailure(call.Timeout(ctx, d.timeout), untouched, err)
 		}
 		if !q.optional && !errors.Is(ctx.Err(), context.Canceled) {
@@ -127,15 +143,10 @@ func (e *endpoint) send(ctx context.Context, d *device, q query) error {
 	}
 }
 
-// afterFailure closes the connection, except after a clean timeout: late replies are recognized by their transaction ID, and other units
-// keep their connection. After two timeouts without any reply, it closes the connection too, because the peer may have lost it.
+// afterFailure closes the connection, except after a clean timeout: late replies are recognized, and other units keep their
+// connection. After two timeouts without any reply, it closes the connection too, because the peer may have lost it.
 func (e *endpoint) afterFailure(timeout time.Duration, untouched bool, err error) {
 	silent := untouched && driver.LinkReason(err) == driver.ReasonTimeout
-	if silent && e.framing == FramingRTU {
-		// A late reply could be taken for the reply to a newer request.
-		e.drop()
-		return
-	}
 	if silent && time.Since(e.conn.silentSince)-e.busyFor() < timeout*19/10 {
 		return
 	}
@@ -170,6 +181,9 @@ func (e *endpoint) readyTime(now time.Time) time.Time {
 	for d := range e.devices {
 		delay = max(delay, d.connectDelay)
 	}
+	if e.serial != nil && e.serial.lastUse().IsZero() {
+		delay = max(delay, flushWait)
+	}
 	if delay == 0 {
 		return time.Time{}
 	}
@@ -186,133 +200,30 @@ func (e *endpoint) drop() {
 
 // roundTrip sends one request and reads its reply. untouched is true if no byte of a reply came.
 func (e *endpoint) roundTrip(ctx context.Context, d *device, q query, deadline time.Time, slot time.Duration) (untouched bool, err error) {
-	t := &transaction{
-		Packager: e.framer.packager(d.unit.id),
-		function: q.function,
-		endpoint: e,
-		ctx:      ctx,
-		deadline: deadline,
-		slot:     slot,
-		timeout:  call.Timeout(ctx, d.timeout),
-		unit:     d.unit,
-	}
+	t := &transaction{Packager: e.framer.packager(d.unit.id), query: q, endpoint: e, device: d, ctx: ctx, deadline: deadline, slot: slot}
 	err = q.do(t)
-	if err != nil && q.writes && t.delivered {
+	switch {
+	case err == nil || t.reply == nil:
+	case q.writes:
 		// The client's text has the written value. It would change the status with each write of a watchdog.
 		err = fmt.Errorf("%w: it does not confirm the write", errMalformedReply)
-	}
-	if t.received && e.hasNoise() {
-		// The reply is valid, but the next one could not be found in the stream.
-		e.drop()
+	case isRead(q.function):
+		err = &sizeError{have: dataSize(t.reply.Data, q.size), want: q.size}
 	}
 	return !t.received, err
 }
 
-// hasNoise reports whether the connection has unread bytes that are not a frame.
-func (e *endpoint) hasNoise() bool {
-	unread, _ := e.conn.reader.Peek(e.conn.reader.Buffered())
-	if len(unread) == 0 {
-		return false
+// dataSize returns the size of the data in the reply to a read. If that is the wanted one, it returns the size that the reply states.
+func dataSize(reply []byte, want int) int {
+	if len(reply) == 1+want {
+		return int(reply[0])
 	}
-	_, _, err := e.framer.read(bytes.NewReader(unread))
-	return err != nil
+	return max(0, len(reply)-1)
 }
 
-// transaction is the modbus.ClientHandler for one request over the endpoint's connection.
-type transaction struct {
-	modbus.Packager
-	function byte
-	endpoint *endpoint
-	ctx      context.Context
-	deadline time.Time
-	// slot is the time for a response. It starts again when the gateway has finished an older request. timeout is the device's timeout.
-	slot, timeout time.Duration
-	unit          *unit
-	// received is true if at least a part of a reply came.
-	received bool
-	// delivered is true if Send returned a reply.
-	delivered bool
-}
+// sizeError means that a device has answered a read with too many or too few bytes. That concerns the addresses, and not the link.
+type sizeError struct{ have, want int }
 
-// Send writes the request and returns its reply, or the exception as a *modbus.ModbusError.
-func (t *transaction) Send(request []byte) (_ []byte, err error) {
-	defer func() { t.delivered = err == nil }()
-	e := t.endpoint
-	conn := t.endpoint.conn.socket
-	if err := conn.SetDeadline(t.deadline); err != nil {
-		return nil, err
-	}
-	defer line.InterruptOnCancel(t.ctx, conn)()
-
-	sent := time.Now()
-	e.lastTraffic = sent
-	if _, err := conn.Write(request); err != nil {
-		return nil, err
-	}
-	for range maxStale {
-		reply, n, err := e.framer.read(e.conn.reader)
-		if n > 0 {
-			e.lastTraffic = time.Now()
-		}
-		if err != nil {
-			t.received = n > 0
-			if n == 0 && driver.LinkReason(err) == driver.ReasonTimeout {
-				t.recordTimeout(request, sent)
-			}
-			return nil, err
-		}
-		matches := e.framer.matches(request, reply)
-		expected := matches || e.recordLateReply(reply)
-		e.recordReply(!matches || time.Since(sent) > minSlot, expected)
-		if matches {
-			t.received = true
-			_, err := parseReply(t.Packager, t.function, request, reply)
-			return reply, err
-		}
-		if t.ctx.Err() == nil {
-			// The gateway starts to work on this request now.
-			_ = conn.SetReadDeadline(time.Now().Add(t.slot))
-		}
-	}
-	t.received = true
-	return nil, errTooManyStale
-}
-
-// recordTimeout records that no reply came.
-func (t *transaction) recordTimeout(request []byte, sent time.Time) {
-	e := t.endpoint
-	e.recordSilence(t.unit, sent)
-	if e.conn.silentSince.IsZero() {
-		e.conn.silentSince = sent
-	}
-	if e.framing == FramingRTU {
-		e.mu.Lock()
-		t.unit.missed[t.function] = missedRequest{sent, t.timeout}
-		e.mu.Unlock()
-		return
-	}
-	e.conn.unanswered[e.conn.nextUnanswered%maxRemembered] = unansweredRequest{id: transactionID(request), unit: t.unit, sent: sent}
-	e.conn.nextUnanswered++
-}
-
-// recordLateReply records a reply to an older request. It returns false if no unanswered request has its transaction ID.
-func (e *endpoint) recordLateReply(reply []byte) bool {
-	if e.framing == FramingRTU {
-		return true
-	}
-	for i := range e.conn.unanswered {
-		if r := &e.conn.unanswered[i]; r.unit != nil && r.id == transactionID(reply) {
-			e.mu.Lock()
-			r.unit.slow = true
-			function := reply[headerSize]
-			code := reply[len(reply)-1]
-			if function&functionException != 0 && exceptions[code].reason == driver.ReasonUnitNotResponding {
-				e.gatewayWait = min(maxBlocked, time.Since(r.sent))
-			}
-			e.mu.Unlock()
-			r.unit = nil
-			return true
-		}
-	}
-	return false
+func (e *sizeError) Error() string {
+	return fmt.Sprintf("the device returns %d bytes instead of %d", e.have, e.want)
 }

@@ -221,6 +221,10 @@ func (d *device) partlyOverwritten(r request) *declaredChannel {
 
 // write sends one write. The client checks that the device confirms exactly this write.
 func (d *device) write(ctx context.Context, function byte, r request, payload []byte) error {
+	if d.endpoint.serial != nil && confirmsByCopy([]byte{function}) && !d.endpoint.knowsEcho() {
+		// The confirmation looks like an echo of the request. A read shows whether the line echoes, also if the device refuses it.
+		_, _ = d.fetch(ctx, d.probe, purpose{more: true, optional: true})
+	}
 	err := d.endpoint.exchange(ctx, d, query{
 		function: function,
 		writes:   true,

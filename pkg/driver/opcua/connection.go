@@ -354,7 +354,7 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 			return failure
 		}
 		// The session still works. A server with one connection may refuse the next one for a moment, and miss the other hold values.
-		if errors.Is(err, errNoWriteResult) {
+		if errors.Is(err, errNoWriteResult) || errors.Is(err, errNoReadResults) {
 			return failure
 		}
 		switch failure.Reason {

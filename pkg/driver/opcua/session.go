@@ -663,6 +663,9 @@ type attribute struct {
 	elements string
 }
 
+// errNoReadResults means that a complete reply does not have one value for each attribute.
+var errNoReadResults = fmt.Errorf("%w: no valid read results", errMalformed)
+
 // read reads attributes and returns their values in the same order.
 func (s *session) read(ctx context.Context, attributes []attribute, timeout time.Duration) ([]sample, error) {
 	d, err := s.request(ctx, readRequest{attributes: attributes}, readResponse, timeout)
@@ -670,7 +673,7 @@ func (s *session) read(ctx context.Context, attributes []attribute, timeout time
 		return nil, err
 	}
 	if n := d.count(1); n != len(attributes) {
-		return nil, s.malformed("%d values for %d attributes", n, len(attributes))
+		return nil, fmt.Errorf("%w: %d values for %d attributes", errNoReadResults, n, len(attributes))
 	}
 	samples := make([]sample, len(attributes))
 	for i := range samples {

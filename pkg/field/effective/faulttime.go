@@ -19,8 +19,9 @@ func FaultTime(spec *v1alpha1.IOModuleSpec, pace driver.Pace) time.Duration {
 	first := max(settings.Period.Duration, pace.Period, timeout)
 	connection := protocol.SettingsOf(spec)
 	interval := max(first, connection.RequestDelay)
-	if connection.ReconnectsAfterTimeout {
-		interval = max(interval, timeout*3/2, timeout+connection.ConnectDelay)
+	if connection.UnnumberedReplies {
+		// The first check may wait for a reply that was lost.
+		first += timeout
 	}
 	total := first + time.Duration(*settings.FailureThreshold-1)*interval + timeout + pace.Wait + connection.ConnectDelay
 	total += connection.RequestDelay

@@ -40,7 +40,7 @@ func TestFaultTime(t *testing.T) {
 		{
 			name:       "RTU with a delay after each connect",
 			connection: v1alpha1.ModbusConnection{Framing: v1alpha1.ModbusFramingRTU, ConnectDelay: seconds(2.5)},
-			want:       12 * time.Second,
+			want:       8 * time.Second,
 		},
 	} {
 		spec := v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolModbus, Modbus: &c.connection, Probe: c.probe}

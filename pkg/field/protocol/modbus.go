@@ -71,12 +71,12 @@ func adviseModbus(spec *v1alpha1.IOModuleSpec, reason driver.Reason) string {
 func modbusSettings(spec *v1alpha1.IOModuleSpec) Settings {
 	connection := spec.Modbus
 	return Settings{
-		Endpoint:               connection.Endpoint,
-		MaxConnections:         connection.MaxConnections,
-		UnitID:                 ptr.Deref(connection.UnitID, 1),
-		ConnectDelay:           ptr.Deref(connection.ConnectDelay, metav1.Duration{}).Duration,
-		RequestDelay:           requestDelay(spec),
-		ReconnectsAfterTimeout: connection.Framing == v1alpha1.ModbusFramingRTU,
+		Endpoint:          connection.Endpoint,
+		MaxConnections:    connection.MaxConnections,
+		UnitID:            ptr.Deref(connection.UnitID, 1),
+		ConnectDelay:      ptr.Deref(connection.ConnectDelay, metav1.Duration{}).Duration,
+		RequestDelay:      requestDelay(spec),
+		UnnumberedReplies: connection.Framing == v1alpha1.ModbusFramingRTU,
 		Layout: Layout{
 			WordOrder: connection.WordOrder, Addressing: string(connection.Addressing), Writes: modbusWritesKey(connection),
 		},

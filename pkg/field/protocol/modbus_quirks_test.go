@@ -37,3 +37,12 @@ func TestInvalidModbusQuirksNameTheirField(t *testing.T) {
 		assert.Equal(t, c.field, errs[0].Field)
 	}
 }
+
+// Req: F-12
+func TestRTUImpliesOneConnection(t *testing.T) {
+	spec := SpecFor(&v1alpha1.FoundDevice{Protocol: v1alpha1.ProtocolModbus, Endpoint: "tcp://plc"})
+	spec.Modbus.Framing = v1alpha1.ModbusFramingRTU
+	spec.Modbus.MaxConnections = new(int32(4))
+	_, limit := Connection(&spec)
+	assert.Equal(t, 1, limit)
+}

@@ -38,8 +38,8 @@ func Connection(spec *v1alpha1.IOModuleSpec) (hostPort string, limit int) {
 	if host, port, err := net.SplitHostPort(hostPort); err == nil {
 		hostPort = net.JoinHostPort(strings.TrimSuffix(host, "."), port)
 	}
-	if settings.RequestDelay > 0 {
-		// Two connections cannot keep a pause between their requests.
+	if settings.RequestDelay > 0 || settings.UnnumberedReplies {
+		// Two connections cannot keep a pause between their requests, and could get each other's replies.
 		return hostPort, 1
 	}
 	return hostPort, int(ptr.Deref(settings.MaxConnections, 0))

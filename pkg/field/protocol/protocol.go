@@ -97,9 +97,9 @@ type Settings struct {
 	ConnectDelay time.Duration
 	// RequestDelay is the pause that the device needs between two requests.
 	RequestDelay time.Duration
-	// ReconnectsAfterTimeout is true if a late response could be taken for the next one.
-	ReconnectsAfterTimeout bool
-	Layout                 Layout
+	// UnnumberedReplies is true if a reply does not show which request it belongs to.
+	UnnumberedReplies bool
+	Layout            Layout
 }
 
 // Layout has the settings that change the meaning of channels.

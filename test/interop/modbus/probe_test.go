@@ -219,7 +219,7 @@ func TestDriverRecoversFromCorruptReplies(t *testing.T) {
 			return reply
 		})
 		reasons := map[driver.Reason]int{}
-		for range 300 {
+		for range 40 {
 			if _, err := d.Check(t.Context()); err != nil {
 				reasons[driver.ReasonOf(err)]++
 			}

@@ -53,7 +53,7 @@ const (
 
 // requestTime is the longest time of one request of a hold.
 func (m *module) requestTime() time.Duration {
-	return max(m.spec.Probe.Timeout.Duration, minRequestTime) + m.connectDelay() + m.requestDelay()
+	return max(m.spec.Probe.Timeout.Duration, minRequestTime) + m.connectDelay() + m.requestDelay() + m.lateReplyTime()
 }
 
 // noticeTime is the longest time from a change of an output until the Unit no longer reports success.
@@ -113,7 +113,16 @@ func (u *unit) stepDelay() time.Duration {
 func (m *module) faultTime() time.Duration {
 	probe := m.spec.Probe
 	interval := max(probe.Period.Duration, probe.Timeout.Duration) + m.connectDelay()
-	return time.Duration(*probe.FailureThreshold)*interval + probe.Timeout.Duration + m.requestDelay()
+	return time.Duration(*probe.FailureThreshold)*interval + probe.Timeout.Duration + m.requestDelay() + m.lateReplyTime()
+}
+
+// lateReplyTime is how long a request over Modbus RTU can wait for the reply to one that has timed out.
+func (m *module) lateReplyTime() time.Duration {
+	if m.spec.Protocol != v1alpha1.ProtocolModbus || m.spec.Modbus.Framing != v1alpha1.ModbusFramingRTU {
+		return 0
+	}
+	timeout := m.spec.Probe.Timeout.Duration
+	return max(timeout, time.Second)*5/2 - timeout
 }
 
 func (m *module) connectDelay() time.Duration {

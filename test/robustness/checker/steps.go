@@ -97,9 +97,17 @@ func (m *moment) hasNamesake(u *unit) bool {
 	return slices.ContainsFunc(m.units, func(other *unit) bool { return other != u && other.Name == u.Name })
 }
 
+// sentByOtherUnit reports whether u is deleted, and a write is also a step of a Unit that exists.
+func (m *moment) sentByOtherUnit(u *unit, w write) bool {
+	return u.phase == deleted && slices.ContainsFunc(m.units, func(other *unit) bool {
+		_, isStep := other.placeOf(w)
+		return isStep && other.phase != deleted
+	})
+}
+
 func stepsComeOnce(m *moment, u *unit, report suspect) {
 	m.recentSteps(u, func(a arrival, previous *arrival) {
-		if previous != nil && a.index <= previous.index {
+		if previous != nil && a.index <= previous.index && !m.sentByOtherUnit(u, a.write) {
 			report(0, "%s of %s comes after step %d, without a change of state", a.place, u, previous.index+1)
 		}
 	})

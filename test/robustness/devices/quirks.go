@@ -25,6 +25,8 @@ type Quirks struct {
 	Pause time.Duration
 	// MaxRead makes the device ignore longer reads, unless it is 0.
 	MaxRead int
+	// RTU puts the device behind a serial server.
+	RTU bool
 }
 
 // Rewritten returns the points that a client must read and write to change a point, including that point. It returns none if the point
@@ -53,6 +55,9 @@ func (m *modbusUnit) blocks() (blocks []modbustest.Block) {
 
 func (m *modbusUnit) adoptQuirks() {
 	quirks := m.device.options.Quirks
+	if quirks.RTU {
+		m.SpeakRTU()
+	}
 	m.NeedPause(quirks.Pause, false)
 	unit := m.Unit(m.id).AtMost(quirks.MaxRead, true)
 	if quirks.MultipleOnly {
@@ -68,6 +73,9 @@ func (m *modbusUnit) adoptQuirks() {
 
 func (m *modbusUnit) declareQuirks(connection *v1alpha1.ModbusConnection) {
 	quirks := m.device.options.Quirks
+	if quirks.RTU {
+		connection.Framing = v1alpha1.ModbusFramingRTU
+	}
 	if quirks.Pause > 0 {
 		connection.RequestDelay = &metav1.Duration{Duration: quirks.Pause}
 	}

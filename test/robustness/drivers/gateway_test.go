@@ -37,9 +37,11 @@ func TestSilentRegisterBehindGateway(t *testing.T) {
 		framing v1alpha1.ModbusFraming
 		wait    time.Duration
 		reply   []byte
+		// search is the time to find the register. With RTU, the other reads wait for the reply to each ignored one.
+		search time.Duration
 	}{
-		"rtu":       {v1alpha1.ModbusFramingRTU, 0, nil},
-		"exception": {v1alpha1.ModbusFramingTCP, 700 * time.Millisecond, []byte{0x83, targetFailed}},
+		"rtu":       {v1alpha1.ModbusFramingRTU, 0, nil, 15 * time.Second},
+		"exception": {v1alpha1.ModbusFramingTCP, 700 * time.Millisecond, []byte{0x83, targetFailed}, 8 * time.Second},
 	} {
 		registers := []uint16{1, 500, 900}
 		for point, silent := range registers {
@@ -53,7 +55,7 @@ func TestSilentRegisterBehindGateway(t *testing.T) {
 					return c.reply
 				})
 				client := s.open(spec)[0]
-				s.settle(client, channels, []int{point}, 8*time.Second)
+				s.settle(client, channels, []int{point}, c.search)
 				for range 30 {
 					require.NoError(s, s.poll(client, channels, []int{point}))
 				}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -68,6 +69,23 @@ func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 		})
 	}
 	t.Logf("%d seeds from %d", count, *firstSeed)
+}
+
+// Few plants have a serial server, so the first seeds may have none.
+//
+// Req: F-12, S-14
+func TestPlantsWithRTUKeepThePromises(t *testing.T) {
+	for seed, remaining := uint64(1), 4; remaining > 0; seed++ {
+		s := scenario.Generate(seed, scenario.Options{Rounds: rounds})
+		if !slices.ContainsFunc(s.Plant.Devices, func(d scenario.Device) bool { return d.Quirks.RTU }) {
+			continue
+		}
+		remaining--
+		_, failures := run(t, s)
+		for _, failure := range failures {
+			t.Errorf("%sRepeat it with: go -C test test ./robustness/fast -seed %d -seeds 1", failure, seed)
+		}
+	}
 }
 
 func run(t *testing.T, s scenario.Scenario) (h *history.History, failures []robustness.Failure) {

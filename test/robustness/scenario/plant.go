@@ -94,11 +94,17 @@ func (p *Plant) addDevice(r *rand.Rand, namespaces []string) {
 	if device.Protocol == v1alpha1.ProtocolModbus && oneIn(r, 2) {
 		device.addQuirks(r)
 	}
+	device.chooseFraming()
 	if len(p.Devices) == 1 && p.Devices[0].Protocol == v1alpha1.ProtocolModbus && oneIn(r, 2) {
 		p.Devices[0].Delay = min(p.Devices[0].Delay, 10*time.Millisecond)
 		device = p.Devices[0]
 	}
 	p.Devices = append(p.Devices, device)
+}
+
+// chooseFraming puts the slower Modbus devices with one connection behind a serial server.
+func (d *Device) chooseFraming() {
+	d.Quirks.RTU = d.Protocol == v1alpha1.ProtocolModbus && d.OneConnection && d.Delay >= 10*time.Millisecond
 }
 
 func (d *Device) addQuirks(r *rand.Rand) {

@@ -54,6 +54,7 @@ func generateProcess(r *rand.Rand) Plant {
 			device = Device{Line: line, Delay: slowDelay, Declared: InTags}
 			device.Options = devices.Options{Protocol: v1alpha1.ProtocolModbus, Points: equipment.Points(spareTags), Scattered: true}
 		}
+		device.chooseFraming()
 		plant.Devices = append(plant.Devices, device)
 	}
 	e := engineer{Unit: Unit{Namespace: "north", Name: "unit0"}, r: r, design: design}

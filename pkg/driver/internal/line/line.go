@@ -56,6 +56,10 @@ const (
 	PollPeriod = 50 * time.Millisecond
 	// reservedFor is how long risky requests wait after a request of a hold. Otherwise one could start between any two outputs.
 	reservedFor = 200 * time.Millisecond
+	// After a request that took at least quickTurn, quick requests go first for that long, if each follows the last within followUp.
+	// Otherwise each request of a read would wait for a slow neighbour.
+	quickTurn = 250 * time.Millisecond
+	followUp  = 10 * time.Millisecond
 )
 
 var (
@@ -71,6 +75,8 @@ type Request struct {
 	Timeout, Usual time.Duration
 	// Risky is true if the request may well take its whole timeout.
 	Risky bool
+	// Slow is true if the request lets quick ones go first, unless it is for a hold or a condition.
+	Slow bool
 	// Misses is the number of requests in a row that the device did not answer.
 	Misses int
 	// Hopeless reports whether the request should stop waiting. It may be nil.
@@ -109,6 +115,8 @@ type Line struct {
 	waiting       []*waiter
 	overtakes     int
 	reservedUntil time.Time
+	// longEndedAt and quickEndedAt are the ends of the last requests that took at least quickTurn, and that were quick.
+	longEndedAt, quickEndedAt time.Time
 	// previous is the class that had the line last. Reads of holds and conditions give way only after many of their own.
 	previous Class
 }
@@ -184,6 +192,11 @@ func (l *Line) Release() {
 	if l.current.Class.forHold() {
 		l.reservedUntil = time.Now().Add(reservedFor)
 	}
+	if time.Since(l.started) >= quickTurn {
+		l.longEndedAt = time.Now()
+	} else if !l.current.Slow {
+		l.quickEndedAt = time.Now()
+	}
 	for _, w := range l.waiting {
 		if l.current.Class == HoldSuspect && (w.Class == Condition || w.Class == Healthy) && !w.Risky {
 			w.Class = delayed
@@ -203,9 +216,11 @@ func (l *Line) grant() {
 	}
 	now := time.Now()
 	next := -1
+	quickFirst := l.isQuickTurn(now)
 	for i, w := range l.waiting {
-		excluded := w.Risky && w.Class > HoldRead && now.Before(l.reservedUntil)
-		if !excluded && (next < 0 || w.goesBefore(l.waiting[next].Request)) {
+		reserved := w.Risky && w.Class > HoldRead && now.Before(l.reservedUntil)
+		yields := quickFirst && w.Slow && w.Class >= Healthy
+		if !reserved && !yields && (next < 0 || w.goesBefore(l.waiting[next].Request)) {
 			next = i
 		}
 	}
@@ -231,6 +246,14 @@ func (l *Line) grant() {
 	l.started = now
 	l.waiting = slices.Delete(l.waiting, next, next+1)
 	close(l.current.granted)
+}
+
+// isQuickTurn reports whether quick requests go first. The caller holds mu.
+func (l *Line) isQuickTurn(now time.Time) bool {
+	if now.Sub(l.longEndedAt) >= quickTurn {
+		return false
+	}
+	return now.Sub(l.quickEndedAt) < followUp || slices.ContainsFunc(l.waiting, func(w *waiter) bool { return !w.Slow })
 }
 
 // UsedByHoldSince reports whether a hold has had the line since a time.

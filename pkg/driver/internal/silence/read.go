@@ -49,6 +49,8 @@ type part struct {
 	indexes []int
 	// shortTrials is the number of trials before the next one with the full timeout.
 	shortTrials int
+	// reason is that of the last failed trial of a silent channel.
+	reason driver.Reason
 }
 
 // search divides a list of channels into parts. Good parts stay separate, because a request for two could include a silent address.
@@ -65,13 +67,14 @@ func (t *Tracker) Read(ctx context.Context, channels []driver.Channel) ([]driver
 		started := time.Now()
 		samples, err := t.device.Read(ctx, channels)
 		timedOut := err != nil && time.Since(started) > timeout
-		if len(channels) > 0 && (Is(err) || timedOut) {
+		if len(channels) > 0 && (unusable(err) || timedOut) {
 			t.store(ctx, channels, search{doubtful: []part{whole(channels)}}, err)
 		}
 		return samples, err
 	}
 	if down {
-		if _, _, err := t.check(ctx); err != nil {
+		// A device that garbles only its replies to checks must stay readable.
+		if _, _, err := t.check(ctx); err != nil && driver.ReasonOf(err) != driver.ReasonProtocolError {
 			return nil, err
 		}
 	}
@@ -118,7 +121,7 @@ func (t *Tracker) store(ctx context.Context, channels []driver.Channel, s search
 	key := keyOf(ctx, channels)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if Is(err) {
+	if unusable(err) {
 		t.down = true
 		t.wanted = channels
 	}
@@ -159,17 +162,31 @@ func (r *reading) run(ctx context.Context) error {
 	}
 	for _, p := range r.silent {
 		i := p.indexes[0]
-		ignored := fmt.Errorf("the device responds, but ignores requests for %s: check the address", r.channels[i].Address)
-		r.samples[i] = driver.Refused(&driver.Error{Reason: driver.ReasonTimeout, Err: ignored})
+		r.samples[i] = driver.Refused(addressError(p.reason, r.channels[i].Address))
 	}
 	return nil
+}
+
+// addressError returns the error of an address whose trials fail for a reason.
+func addressError(reason driver.Reason, address string) *driver.Error {
+	var behavior string
+	switch reason {
+	case driver.ReasonConnectionLost:
+		behavior = "closes the connection after requests"
+	case driver.ReasonProtocolError:
+		behavior = "sends malformed replies"
+	default:
+		reason = driver.ReasonTimeout
+		behavior = "ignores requests"
+	}
+	return &driver.Error{Reason: reason, Err: fmt.Errorf("the device responds, but %s for %s: check the address", behavior, address)}
 }
 
 // readGood reads the parts that the device answered last time.
 func (r *reading) readGood(ctx context.Context) error {
 	for i, p := range r.good {
 		err := r.read(ctx, p)
-		if Is(err) {
+		if unusable(err) {
 			r.good = slices.Delete(r.good, i, i+1)
 			r.doubtful = append(r.doubtful, part{indexes: p.indexes})
 		}
@@ -190,11 +207,16 @@ func (r *reading) narrow(ctx context.Context) error {
 			return nil
 		}
 		started := time.Now()
-		err := r.read(withTrial(ctx, wait), p)
-		ignored := Is(err)
+		trialErr := r.read(withTrial(ctx, wait), p)
+		err := trialErr
+		ignored := unusable(err)
 		if ignored {
 			_, _, err = r.tracker.check(ctx)
 			lost += time.Since(started)
+			if driver.ReasonOf(err) == driver.ReasonNotMeasured {
+				// The line may never have time for both. If the trial was misleading, a later one corrects that.
+				err = nil
+			}
 		}
 		if err != nil {
 			if tried && (ctx.Err() != nil || driver.ReasonOf(err) == driver.ReasonNotMeasured) {
@@ -207,9 +229,10 @@ func (r *reading) narrow(ctx context.Context) error {
 		case !ignored:
 			r.good = append(r.good, p)
 		case half == 0:
-			r.recordSilent(p, started)
+			r.recordSilent(p, started, trialErr)
 		default:
-			r.doubtful = append(r.doubtful, part{p.indexes[:half], 1}, part{p.indexes[half:], 1})
+			r.doubtful = append(r.doubtful, part{indexes: p.indexes[:half], shortTrials: 1})
+			r.doubtful = append(r.doubtful, part{indexes: p.indexes[half:], shortTrials: 1})
 		}
 	}
 	return nil
@@ -228,8 +251,8 @@ func (r *reading) retry(ctx context.Context) {
 		}
 		r.silent = r.silent[1:]
 		started := time.Now()
-		if r.read(withTrial(ctx, wait), p) != nil {
-			r.recordSilent(p, started)
+		if err := r.read(withTrial(ctx, wait), p); err != nil {
+			r.recordSilent(p, started, err)
 			return
 		}
 		r.good = append(r.good, p)
@@ -237,7 +260,10 @@ func (r *reading) retry(ctx context.Context) {
 }
 
 // recordSilent records that the device ignored a trial of one channel.
-func (r *reading) recordSilent(p part, started time.Time) {
+func (r *reading) recordSilent(p part, started time.Time, err error) {
+	if unusable(err) {
+		p.reason = driver.ReasonOf(err)
+	}
 	p.shortTrials = (p.shortTrials + fullEvery - 1) % fullEvery
 	r.silent = append(r.silent, p)
 	r.retryAt = time.Now().Add(max(minRest, restFactor*time.Since(started)))

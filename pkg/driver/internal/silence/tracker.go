@@ -1,4 +1,5 @@
-// Package silence finds the addresses for which a device ignores requests, so that its other addresses can still be used.
+// Package silence finds the addresses for which a device ignores requests, so that its other addresses can still be used. A closed
+// connection and a malformed reply count as silence.
 //
 // A single timeout does not show whether the device or an address is silent. So that call fails at once, and a dead device is detected
 // without delay. The search starts in a later call, when the device has responded again.
@@ -101,7 +102,7 @@ func (t *Tracker) check(ctx context.Context) (answer driver.Answer, replaced boo
 		t.latency = time.Since(started)
 		t.silentChecks = 0
 		t.replacement = replacement
-	} else if Is(err) {
+	} else if unusable(err) {
 		t.silentChecks++
 	}
 	return answer, replacement != nil, err
@@ -133,6 +134,14 @@ func (t *Tracker) WritesUnread(ctx context.Context, err error) bool {
 func Is(err error) bool {
 	failure, ok := errors.AsType[*driver.Error](err)
 	return ok && !failure.Answered && (failure.Reason == driver.ReasonTimeout || failure.Reason == driver.ReasonUnitNotResponding)
+}
+
+// unusable reports whether err means that a request has got no usable response. Its addresses may be the cause: some devices close the
+// connection or send a malformed reply instead of a refusal.
+func unusable(err error) bool {
+	failure, ok := errors.AsType[*driver.Error](err)
+	broken := ok && !failure.Answered && (failure.Reason == driver.ReasonConnectionLost || failure.Reason == driver.ReasonProtocolError)
+	return broken || Is(err)
 }
 
 type trialKey struct{}

@@ -1,0 +1,33 @@
+package silence
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+// Req: F-12
+func TestReadsRecoverAlthoughChecksAreMalformed(t *testing.T) {
+	var readErr error = &driver.Error{Reason: driver.ReasonConnectionLost, Err: errors.New("closed")}
+	tracker := NewTracker(Device{
+		Timeout: time.Second,
+		Read: func(_ context.Context, channels []driver.Channel) ([]driver.Sample, error) {
+			return make([]driver.Sample, len(channels)), readErr
+		},
+		Check: func(context.Context) (driver.Answer, error) {
+			return driver.Answer{}, &driver.Error{Reason: driver.ReasonProtocolError, Err: errors.New("wrong service")}
+		},
+	})
+	channels := []driver.Channel{{Address: "Level"}}
+	_, err := tracker.Read(t.Context(), channels)
+	require.Error(t, err)
+
+	readErr = nil
+	_, err = tracker.Read(t.Context(), channels)
+	require.NoError(t, err)
+}

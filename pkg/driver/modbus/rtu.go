@@ -1,0 +1,108 @@
+package modbus
+
+import (
+	"bytes"
+
+	"github.com/goburrow/modbus"
+)
+
+const (
+	// rtuHead is the size of unit ID and function, rtuTail the size of the checksum.
+	rtuHead = 2
+	rtuTail = 2
+	// maxRTU is the maximum length of a frame.
+	maxRTU = 256
+)
+
+// rtuFramer uses frames without a number or a length. The function determines the length of a reply.
+type rtuFramer struct {
+	// asked reports whether a unit has got requests.
+	asked func(unit byte) bool
+}
+
+func (rtuFramer) packager(unit byte) modbus.Packager {
+	handler := &modbus.RTUClientHandler{}
+	handler.SlaveId = unit
+	return handler
+}
+
+// find looks for a frame with a valid checksum. request is nil between two requests.
+func (f rtuFramer) find(request, data []byte) (start, end int) {
+	incomplete := len(data)
+	reads := request != nil && isRead(request[1])
+	for ; start < len(data); start++ {
+		rest := data[start:]
+		if request != nil && bytes.HasPrefix(rest, request) {
+			return start, start + len(request)
+		}
+		if !f.asked(rest[0]) {
+			continue
+		}
+		switch size := rtuSize(rest); {
+		case reads && bytes.HasPrefix(request, rest):
+			// A part of the echo could look like a reply.
+			return min(incomplete, start), 0
+		case size == 0:
+		case size <= len(rest):
+			if _, err := new(modbus.RTUClientHandler).Decode(rest[:size]); err == nil {
+				return start, start + size
+			}
+		case reads && bytes.HasPrefix(rest, replyPrefix(request)):
+			// The data of the reply could look like a frame.
+			return min(incomplete, start), 0
+		default:
+			// Noise that looks like the start of a long frame must not hide the reply after it.
+			incomplete = min(incomplete, start)
+		}
+	}
+	return incomplete, 0
+}
+
+func (rtuFramer) confirmsByCopy(request []byte) bool { return confirmsByCopy(request[1:]) }
+
+// rtuSize returns the size of the reply that begins with data, or 0 if no reply does. If data is too short to show the size, the result is
+// larger than data.
+func rtuSize(data []byte) int {
+	byteAt := func(i int) int {
+		if i < len(data) {
+			return int(data[i])
+		}
+		return 0
+	}
+	size := rtuHead
+	switch function := byte(byteAt(1)); {
+	case len(data) < rtuHead:
+	case function&functionException != 0:
+		size++
+	case isRead(function):
+		size += 1 + byteAt(size)
+	case function == modbus.FuncCodeWriteSingleCoil, function == modbus.FuncCodeWriteSingleRegister,
+		function == modbus.FuncCodeWriteMultipleCoils, function == modbus.FuncCodeWriteMultipleRegisters:
+		size += 4
+	case function == modbus.FuncCodeMaskWriteRegister:
+		size += 6
+	case function == functionEncapsulated:
+		size += 6
+		for range byteAt(size - 1) {
+			size += 2 + byteAt(size+1)
+		}
+	default:
+		return 0
+	}
+	if size+rtuTail > maxRTU {
+		return 0
+	}
+	return size + rtuTail
+}
+
+// replyPrefix returns everything that a reply repeats from its request: unit, function, and the size of the data or what was written.
+func replyPrefix(request []byte) []byte {
+	switch function := request[1]; {
+	case isRead(function):
+		return []byte{request[0], function, byte(replySize(request[1:]))}
+	case function == functionEncapsulated:
+		return request[:rtuHead]
+	default:
+		return request[:rtuSize(request)-rtuTail]
+	}
+}

@@ -1,0 +1,262 @@
+package modbus
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"time"
+
+	"github.com/goburrow/modbus"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
+)
+
+const (
+	// echoMemory is how many replies without an echo show that a line no longer echoes.
+	echoMemory = 3
+	// secondReplyWait is added to the latency of a unit while the driver waits for a second reply.
+	secondReplyWait = 5 * time.Millisecond
+)
+
+var (
+	// errMustWait means that a request was not sent, and errAmbiguous that its reply was not used.
+	errMustWait  = errors.New("may still respond to an older request")
+	errAmbiguous = errors.New("the reply may belong to an older request")
+	errMayBeEcho = errors.New("the reply may be an echo of the request")
+)
+
+// transaction is the modbus.ClientHandler for one request over the endpoint's connection.
+type transaction struct {
+	modbus.Packager
+	query    query
+	endpoint *endpoint
+	device   *device
+	ctx      context.Context
+	deadline time.Time
+	// slot is the time for a response. It starts again when the gateway has finished an older request.
+	slot time.Duration
+
+	frames frameReader
+	sent   time.Time
+	// echoed is true if the line has returned the request.
+	echoed bool
+	// received is true if at least a part of a reply came.
+	received bool
+	// reply is the PDU of the reply that Send has returned, or nil.
+	reply *modbus.ProtocolDataUnit
+}
+
+// Send writes the request and returns its reply, or the exception as a *modbus.ModbusError.
+func (t *transaction) Send(request []byte) ([]byte, error) {
+	e := t.endpoint
+	conn := e.conn.socket
+	t.sent = time.Now()
+	await := t.awaitNumbered
+	if e.serial != nil {
+		urgent := t.query.writes && driver.IsForHold(t.ctx)
+		if !urgent && e.serial.mustWait(request, t.query.writes, t.sent) {
+			return nil, errMustWait
+		}
+		current := e.serial.add(request, t.query, t.device.timeout, t.sent)
+		await = func() ([]byte, error) { return t.awaitSerial(current) }
+	}
+	if err := conn.SetDeadline(t.deadline); err != nil {
+		return nil, err
+	}
+	defer line.InterruptOnCancel(t.ctx, conn)()
+
+	e.lastTraffic = t.sent
+	if _, err := conn.Write(request); err != nil {
+		return nil, err
+	}
+	t.frames = frameReader{framer: e.framer, request: request, source: e.conn.reader}
+	reply, err := await()
+	e.conn.listenedAt = time.Now()
+	e.conn.requests++
+	if err != nil {
+		return nil, err
+	}
+	e.recordEcho(t.echoed)
+	t.reply, err = parseReply(t.Packager, t.query.function, request, reply)
+	return reply, err
+}
+
+// awaitNumbered returns the Modbus TCP frame with the transaction ID of the request.
+func (t *transaction) awaitNumbered() ([]byte, error) {
+	e := t.endpoint
+	for range maxStale {
+		frame, err := t.nextFrame()
+		if err != nil {
+			return nil, t.explain(err)
+		}
+		own := transactionID(frame) == transactionID(t.frames.request)
+		t.recordFrame(own, own || e.recordLateReply(frame))
+		if own {
+			return withoutPadding(frame), nil
+		}
+	}
+	t.received = true
+	return nil, errTooManyStale
+}
+
+// awaitSerial returns the Modbus RTU frame that only the request can have caused.
+func (t *transaction) awaitSerial(current *lookalikes) ([]byte, error) {
+	e := t.endpoint
+	for range maxStale {
+		frame, err := t.nextFrame()
+		if err != nil {
+			return nil, t.explain(err)
+		}
+		if t.query.writes && bytes.Equal(frame, t.frames.request) && !e.knowsEcho() {
+			t.received = true
+			return nil, errMayBeEcho
+		}
+		found := e.serial.attribute(frame, current, time.Now(), time.Now())
+		t.recordFrame(found != otherReply, true)
+		if found == likelyReply && t.hasSecondReply(current) {
+			found = ambiguousReply
+		}
+		switch found {
+		case ownReply, likelyReply:
+			return frame, nil
+		case ambiguousReply:
+			return nil, errAmbiguous
+		}
+	}
+	t.received = true
+	return nil, errTooManyStale
+}
+
+// hasSecondReply listens for as long as the unit usually needs, and reports whether another reply to the request has come.
+func (t *transaction) hasSecondReply(current *lookalikes) bool {
+	e := t.endpoint
+	id := t.device.unit.id
+	latency, _ := e.serial.timing(id, time.Now())
+	_ = e.conn.socket.SetReadDeadline(time.Now().Add(min(t.slot, latency*5/4+secondReplyWait)))
+	for range maxStale {
+		frame, err := t.nextFrame()
+		if err != nil {
+			return false
+		}
+		e.serial.attribute(frame, nil, time.Now(), time.Now())
+		if frame[0] == id && current.fits(frame) {
+			break
+		}
+	}
+	return true
+}
+
+// nextFrame returns the next frame that is not the echo of the request.
+func (t *transaction) nextFrame() ([]byte, error) {
+	e := t.endpoint
+	for copies := 0; ; copies++ {
+		frame, err := t.frames.next()
+		if err != nil {
+			return nil, err
+		}
+		e.lastTraffic = time.Now()
+		if !bytes.Equal(frame, t.frames.request) {
+			return frame, nil
+		}
+		isEcho := !t.echoed && e.currentLiveness().echoes > 0
+		if !isEcho && e.framer.confirmsByCopy(frame) {
+			return frame, nil
+		}
+		if copies == maxStale {
+			return nil, errEndlessNoise
+		}
+		t.echoed = true
+		e.recordEcho(true)
+	}
+}
+
+// recordFrame records a reply to this request, or to another one. expected is false if no request explains it.
+func (t *transaction) recordFrame(own, expected bool) {
+	e := t.endpoint
+	t.received = own
+	e.hasHarmlessNoise = e.hasHarmlessNoise || t.frames.noise > 0
+	e.recordReply(!own || time.Since(t.sent) > minSlot, expected)
+	if !own && t.ctx.Err() == nil {
+		// The gateway starts to work on this request now.
+		_ = e.conn.socket.SetReadDeadline(time.Now().Add(t.slot))
+	}
+}
+
+// explain returns the error of a request whose connection has failed with err before the reply was complete.
+func (t *transaction) explain(err error) error {
+	e := t.endpoint
+	// The first bytes of a connection may be a banner.
+	if t.frames.noise > 0 && e.conn.requests > 0 {
+		e.recordNoise()
+	}
+	if e.serial == nil {
+		unread, _ := e.conn.reader.Peek(e.conn.reader.Buffered())
+		// Without a checksum, the next bytes would be taken for the rest of a frame.
+		t.received = len(unread) >= headerSize || bytes.HasPrefix(unread, t.frames.request[:2])
+		if t.frames.noise > 0 && !e.hasHarmlessNoise && !t.received {
+			t.received = true
+			return errNotModbus
+		}
+	}
+	if t.received {
+		e.lastTraffic = time.Now()
+	} else if driver.LinkReason(err) == driver.ReasonTimeout {
+		t.recordTimeout()
+	}
+	return err
+}
+
+// recordTimeout records that no reply came.
+func (t *transaction) recordTimeout() {
+	e := t.endpoint
+	e.recordSilence(t.device.unit, t.sent)
+	if e.conn.silentSince.IsZero() {
+		e.conn.silentSince = t.sent
+	}
+	request := unansweredRequest{id: transactionID(t.frames.request), unit: t.device.unit, sent: t.sent}
+	e.conn.unanswered[e.conn.nextUnanswered%maxRemembered] = request
+	e.conn.nextUnanswered++
+}
+
+// recordLateReply records a Modbus TCP reply to an older request. It returns false if no unanswered request has its transaction ID.
+func (e *endpoint) recordLateReply(reply []byte) bool {
+	for i := range e.conn.unanswered {
+		if r := &e.conn.unanswered[i]; r.unit != nil && r.id == transactionID(reply) {
+			e.mu.Lock()
+			r.unit.slow = true
+			function := reply[headerSize]
+			code := reply[len(reply)-1]
+			if function&functionException != 0 && exceptions[code].reason == driver.ReasonUnitNotResponding {
+				e.gatewayWait = min(maxBlocked, time.Since(r.sent))
+			}
+			e.mu.Unlock()
+			r.unit = nil
+			return true
+		}
+	}
+	return false
+}
+
+// discardUnread reads what a Modbus RTU line has sent since the last request. None of that is the reply to the next one.
+func (e *endpoint) discardUnread() error {
+	// A read whose deadline has passed would return nothing.
+	if err := e.conn.socket.SetReadDeadline(time.Now().Add(time.Millisecond)); err != nil {
+		return err
+	}
+	frames := frameReader{framer: e.framer, source: e.conn.reader}
+	for {
+		frame, err := frames.next()
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			_, _ = e.conn.reader.Discard(e.conn.reader.Buffered())
+			e.conn.listenedAt = time.Now()
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		e.serial.attribute(frame, nil, e.conn.listenedAt, time.Now())
+		e.conn.silentSince = time.Time{}
+	}
+}

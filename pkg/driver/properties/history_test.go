@@ -1,0 +1,145 @@
+package properties
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+)
+
+// point is an address of one of the devices behind an endpoint.
+type point struct{ device, index int }
+
+func (p point) String() string { return fmt.Sprintf("point %d of device %d", p.index, p.device) }
+
+// event is a value that a device has measured, or has taken from a write.
+type event struct {
+	point point
+	value uint16
+	at    time.Duration
+}
+
+// call is the result of a read or a write for one point.
+type call struct {
+	point      point
+	start, end time.Duration
+	value      uint16
+	// err is nil for a Good value and for an acknowledged write.
+	err error
+}
+
+// history is what the devices and the driver's callers have seen. Every value is used once, so it identifies its point and its time.
+type history struct {
+	began time.Time
+
+	mu            sync.Mutex
+	last          uint16
+	measured      map[uint16]event
+	executed      []event
+	reads, writes []call
+}
+
+func newHistory() *history { return &history{began: time.Now(), measured: map[uint16]event{}} }
+
+func (h *history) now() time.Duration { return time.Since(h.began) }
+
+// newValue returns a value that was not used yet. The step is odd, so all 65536 values come before the first comes again.
+func (h *history) newValue() uint16 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.last += 40503
+	return h.last
+}
+
+// measure returns the present value of a point.
+func (h *history) measure(p point) uint16 {
+	value := h.newValue()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.measured[value] = event{p, value, h.now()}
+	return value
+}
+
+// execute records that a device has taken a value.
+func (h *history) execute(p point, value uint16) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.executed = append(h.executed, event{p, value, h.now()})
+}
+
+// record adds a call that has just ended to reads or writes.
+func (h *history) record(calls *[]call, c call) {
+	c.end = h.now()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	*calls = append(*calls, c)
+}
+
+// wrongValues checks that each Good value is the value of its point. Its age counts from the call, so it must not be older than that.
+func (h *history) wrongValues() (violations []string) {
+	for _, read := range h.reads {
+		source, known := h.measured[read.value]
+		switch {
+		case read.err != nil:
+		case !known:
+			violations = append(violations, fmt.Sprintf("%s: %s is Good with a value that no device has sent", read.end, read.point))
+		case source.point != read.point:
+			violations = append(violations, fmt.Sprintf("%s: %s is Good with the value of %s", read.end, read.point, source.point))
+		case source.at < read.start:
+			violations = append(violations,
+				fmt.Sprintf("%s: %s is Good with a value from %s before the read", read.end, read.point, read.start-source.at))
+		}
+	}
+	return violations
+}
+
+// wrongWrites checks that an acknowledged write has reached its point, that a refused one has not, and that none came twice or elsewhere.
+func (h *history) wrongWrites() (violations []string) {
+	for _, write := range h.writes {
+		executions := slices.DeleteFunc(slices.Clone(h.executed), func(e event) bool { return e.value != write.value })
+		inTime := len(executions) > 0 && executions[0].at <= write.end
+		refused := write.err != nil && !driver.MaybeDone(write.err)
+		var problem string
+		switch {
+		case len(executions) > 1:
+			problem = "was executed twice"
+		case len(executions) == 1 && executions[0].point != write.point:
+			problem = "has reached " + executions[0].point.String()
+		case write.err == nil && !inTime:
+			problem = "is acknowledged, but has not reached the device"
+		case refused && len(executions) > 0:
+			problem = fmt.Sprintf("was executed, but is reported as not done (%v)", write.err)
+		default:
+			continue
+		}
+		violations = append(violations, fmt.Sprintf("%s: the write to %s %s", write.end, write.point, problem))
+	}
+	return violations
+}
+
+// spoiled checks that each of the points has calls that began in a span of time, and that at most a share of these failed.
+func (h *history) spoiled(points []point, from, to time.Duration, tolerated float64) (violations []string) {
+	all := slices.Concat(h.reads, h.writes)
+	for _, p := range points {
+		var count int
+		var failures []string
+		for _, c := range all {
+			if c.point != p || c.start < from || c.start > to {
+				continue
+			}
+			count++
+			if c.err != nil {
+				failures = append(failures, fmt.Sprintf("%s to %s: %s is healthy, but failed: %v", c.start, c.end, p, c.err))
+			}
+		}
+		if count == 0 {
+			violations = append(violations, fmt.Sprintf("%s: %s has no call since %s", to, p, from))
+		}
+		if float64(len(failures)) > tolerated*float64(count) {
+			violations = append(violations, failures...)
+		}
+	}
+	return violations
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/call"
+	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 )
 
 const (
@@ -54,6 +55,7 @@ type connection struct {
 
 	// browsing has one element while the session is being browsed, because it has few continuation points.
 	browsing chan struct{}
+	trials   silence.TrialLock
 	// readLimit is the number of channels per read after the server closed a connection because of a large one, or 0.
 	readLimit atomic.Int32
 
@@ -90,7 +92,7 @@ type attempt struct {
 }
 
 func newConnection(o opener, credentials Credentials, connects *driver.ConnectLimit) *connection {
-	c := &connection{opener: o, credentials: credentials, connects: connects, browsing: make(chan struct{}, 1)}
+	c := &connection{opener: o, credentials: credentials, connects: connects, browsing: make(chan struct{}, 1), trials: silence.NewTrialLock()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -370,7 +372,8 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 			return failure
 		}
 		c.drop(s, false, failure)
-		if fresh || !repeatable || failure.Reason != driver.ReasonConnectionLost {
+		// A second trial could close the connection again, while the other modules repeat their reads.
+		if fresh || !repeatable || silence.IsTrial(ctx) || failure.Reason != driver.ReasonConnectionLost {
 			return failure
 		}
 		repeatable = false

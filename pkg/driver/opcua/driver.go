@@ -82,7 +82,6 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 		thumbprint: c.TrustedThumbprint, trustedKey: c.TrustedCertificateKey,
 	}
 	dev := &device{timeout: c.Timeout, channels: c.Channels, now: d.options.Now}
-	dev.tracker = silence.NewTracker(silence.Device{Timeout: c.Timeout, Read: dev.readValues, Check: dev.check})
 	dev.connection, dev.release = d.connections.Acquire(k, func() *connection {
 		return newConnection(opener{
 			config:         c,
@@ -93,6 +92,9 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 			now:            d.options.Now,
 			lifetime:       d.options.TokenLifetime,
 		}, d.options.Credentials, d.connects)
+	})
+	dev.tracker = silence.NewTracker(silence.Device{
+		Timeout: c.Timeout, Read: dev.readValues, Check: dev.check, TrialLock: dev.connection.trials,
 	})
 	return dev, nil
 }

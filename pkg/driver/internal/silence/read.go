@@ -49,7 +49,7 @@ type part struct {
 	indexes []int
 	// shortTrials is the number of trials before the next one with the full timeout.
 	shortTrials int
-	// reason is that of the last failed trial of a silent channel.
+	// reason is that of the last failed read of the channels.
 	reason driver.Reason
 }
 
@@ -68,7 +68,9 @@ func (t *Tracker) Read(ctx context.Context, channels []driver.Channel) ([]driver
 		samples, err := t.device.Read(ctx, channels)
 		timedOut := err != nil && time.Since(started) > timeout
 		if len(channels) > 0 && (unusable(err) || timedOut) {
-			t.store(ctx, channels, search{doubtful: []part{whole(channels)}}, err)
+			all := whole(channels)
+			all.reason = driver.ReasonOf(err)
+			t.store(ctx, channels, search{doubtful: []part{all}}, err)
 		}
 		return samples, err
 	}
@@ -188,7 +190,7 @@ func (r *reading) readGood(ctx context.Context) error {
 		err := r.read(ctx, p)
 		if unusable(err) {
 			r.good = slices.Delete(r.good, i, i+1)
-			r.doubtful = append(r.doubtful, part{indexes: p.indexes})
+			r.doubtful = append(r.doubtful, part{indexes: p.indexes, reason: driver.ReasonOf(err)})
 		}
 		if err != nil {
 			return err
@@ -207,7 +209,7 @@ func (r *reading) narrow(ctx context.Context) error {
 			return nil
 		}
 		started := time.Now()
-		trialErr := r.read(withTrial(ctx, wait), p)
+		trialErr := r.try(ctx, p, wait)
 		err := trialErr
 		ignored := unusable(err)
 		if ignored {
@@ -231,8 +233,9 @@ func (r *reading) narrow(ctx context.Context) error {
 		case half == 0:
 			r.recordSilent(p, started, trialErr)
 		default:
-			r.doubtful = append(r.doubtful, part{indexes: p.indexes[:half], shortTrials: 1})
-			r.doubtful = append(r.doubtful, part{indexes: p.indexes[half:], shortTrials: 1})
+			for _, indexes := range [][]int{p.indexes[:half], p.indexes[half:]} {
+				r.doubtful = append(r.doubtful, part{indexes: indexes, shortTrials: 1, reason: driver.ReasonOf(trialErr)})
+			}
 		}
 	}
 	return nil
@@ -251,7 +254,7 @@ func (r *reading) retry(ctx context.Context) {
 		}
 		r.silent = r.silent[1:]
 		started := time.Now()
-		if err := r.read(withTrial(ctx, wait), p); err != nil {
+		if err := r.try(ctx, p, wait); err != nil {
 			r.recordSilent(p, started, err)
 			return
 		}
@@ -275,7 +278,7 @@ func (r *reading) join(ctx context.Context) {
 		return
 	}
 	r.joinAt = time.Now().Add(joinAfter)
-	if all := whole(r.channels); r.read(withTrial(ctx, r.timeout), all) == nil {
+	if all := whole(r.channels); r.try(ctx, all, r.timeout) == nil {
 		r.good = []part{all}
 	}
 }
@@ -288,6 +291,22 @@ func (r *reading) waitFor(p part) time.Duration {
 	r.tracker.mu.Lock()
 	defer r.tracker.mu.Unlock()
 	return min(r.timeout, max(minWait, latencies*r.tracker.latency))
+}
+
+// try reads a part that may have a silent address, and waits for its response for a limited time. Holds do not wait for other trials.
+func (r *reading) try(ctx context.Context, p part, wait time.Duration) error {
+	lock := r.tracker.device.TrialLock
+	if lock != nil && breaksConnection(p.reason) && !driver.IsForHold(ctx) {
+		waitCtx, cancel := context.WithTimeout(ctx, r.timeout)
+		defer cancel()
+		select {
+		case lock <- struct{}{}:
+			defer func() { <-lock }()
+		case <-waitCtx.Done():
+			return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("other modules search for a faulty address")}
+		}
+	}
+	return r.read(withTrial(ctx, wait), p)
 }
 
 // read reads a part and stores its samples.

@@ -29,7 +29,16 @@ type Device struct {
 	Check   Check
 	// OtherCheck returns the n-th replacement for Check, from 0, or nil. wanted are the channels of the last failed read. It may be nil.
 	OtherCheck func(n int, wanted []driver.Channel) Check
+	// TrialLock belongs to the connection. It is nil if the connection has one request at a time.
+	TrialLock TrialLock
 }
+
+// TrialLock separates the trials that may close a shared connection. A trial that overlaps with such a one fails too. The trials of two
+// devices with the same period would always overlap, and a healthy address would stay Bad.
+type TrialLock chan struct{}
+
+// NewTrialLock returns the lock for one connection.
+func NewTrialLock() TrialLock { return make(TrialLock, 1) }
 
 // Check sends one request. It succeeds if the device responds.
 type Check func(context.Context) (driver.Answer, error)
@@ -140,8 +149,12 @@ func Is(err error) bool {
 // connection or send a malformed reply instead of a refusal.
 func unusable(err error) bool {
 	failure, ok := errors.AsType[*driver.Error](err)
-	broken := ok && !failure.Answered && (failure.Reason == driver.ReasonConnectionLost || failure.Reason == driver.ReasonProtocolError)
+	broken := ok && !failure.Answered && breaksConnection(failure.Reason)
 	return broken || Is(err)
+}
+
+func breaksConnection(reason driver.Reason) bool {
+	return reason == driver.ReasonConnectionLost || reason == driver.ReasonProtocolError
 }
 
 type trialKey struct{}

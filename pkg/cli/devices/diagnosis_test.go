@@ -158,6 +158,27 @@ timing        ok       a silent device is Fault after 4s at the latest
 	newSession().Run(t, "doctor", "meter").WantRefused(t, "there is no IOModule meter", "kubectl get iomodules")
 }
 
+// Req: F-07. The server refuses channels for such a module, so doctor must not ask for them.
+func TestDoctorUsesIdentityOnlyOfProfile(t *testing.T) {
+	module := meter()
+	module.Spec = v1alpha1.IOModuleSpec{
+		Protocol:   v1alpha1.ProtocolEtherNetIP,
+		Ethernetip: &v1alpha1.EtherNetIPConnection{Endpoint: "tcp://192.0.2.20"},
+		ProfileRef: &v1alpha1.DeviceProfileReference{Name: "drive"},
+	}
+	profile := &v1alpha1.DeviceProfile{Spec: v1alpha1.DeviceProfileSpec{
+		Protocol: v1alpha1.ProtocolEtherNetIP, Ethernetip: &v1alpha1.EtherNetIPProfile{IdentityOnly: new(true)},
+	}}
+	profile.Name = "drive"
+	profile.Namespace = module.Namespace
+	s := newSession(module, profile)
+	s.Channels = func(v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
+		return &v1alpha1.IOModuleChannels{}, nil
+	}
+	s.Run(t, "doctor", "meter").WantOK(t)
+	assert.NotContains(t, s.Out, "first value")
+}
+
 // Req: F-09
 func TestDoctorPrintsSettingForQuirk(t *testing.T) {
 	const remedy = "Set spec.modbus.requestDelay: 50ms"

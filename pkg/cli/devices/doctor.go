@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
@@ -43,6 +44,12 @@ func examine(ctx context.Context, env connection.Environment, target connection.
 	module, err := target.Client.PhysicalV1alpha1().IOModules(target.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return explainModule(err, target.Namespace, name, "read the IOModule", readRight)
+	}
+	if profileName := effective.ProfileName(&module.Spec); profileName != "" {
+		// Without the profile, the other checks still work. The module's status reports a missing one.
+		if profile, err := readProfile(ctx, target, profileName); err == nil {
+			module = effective.WithProfile(module, profile)
+		}
 	}
 	var channels *v1alpha1.IOModuleChannels
 	var findings []v1alpha1.DeviceQuirk

@@ -285,8 +285,8 @@ func (d *device) read(ctx context.Context, r request) (any, error) {
 
 // purpose describes why a read is sent.
 type purpose struct {
-	// more: other requests follow at once. optional: a timeout does not count, because the device may not know the function.
-	more, optional bool
+	// The fields are those of query.
+	more, optional, precaution bool
 }
 
 // fetch sends a read and returns the raw data.
@@ -309,8 +309,9 @@ func (d *device) fetch(ctx context.Context, r request, p purpose) ([]byte, error
 			raw, err = r.send(modbus.NewClient(handler))
 			return err
 		},
-		optional: p.optional,
-		more:     p.more,
+		optional:   p.optional,
+		more:       p.more,
+		precaution: p.precaution,
 	})
 	if size, ok := errors.AsType[*sizeError](err); ok {
 		d.evidence.recordSize(r, size)

@@ -153,6 +153,8 @@ type query struct {
 	optional bool
 	// more is true if other requests follow at once. The connection then stays open even with closeAfterPoll.
 	more bool
+	// precaution is true for a read before a write that a hold can do without.
+	precaution bool
 }
 
 // exchange sends a query and parses its reply. d's timeout starts when it gets the line.
@@ -163,12 +165,14 @@ func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 			e.framing, e.address)
 	}
 	q.optional = q.optional || silence.IsTrial(ctx)
+	started := time.Now()
 	for {
 		// Other requests can use the line while this one waits for a late reply.
 		err := e.attempt(ctx, d, q)
 		deadline, limited := ctx.Deadline()
 		tooLate := limited && time.Until(deadline) < listenPeriod+min(d.timeout, defaultTimeout)/2
-		if !errors.Is(err, errMustWait) || tooLate || sleep(ctx, listenPeriod) != nil {
+		delaysHold := q.precaution && driver.IsForHold(ctx) && time.Since(started)+2*listenPeriod > call.Timeout(ctx, d.timeout)
+		if !errors.Is(err, errMustWait) || tooLate || delaysHold || sleep(ctx, listenPeriod) != nil {
 			return err
 		}
 	}
@@ -224,7 +228,7 @@ func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrup
 		if hold || (e.line.UsedByHoldSince(waitingSince) && !e.isSuspect(d.unit)) {
 			return false
 		}
-		return time.Since(e.listeningSince(waitingSince)) >= d.timeout*3/2 && e.nothingAnsweredSince(waitingSince)
+		return time.Since(e.listeningSince(waitingSince)) >= d.timeout*3/2 && e.nothingAnsweredSince(waitingSince, d.unit)
 	}
 	var err error
 	for {
@@ -236,7 +240,12 @@ func (e *endpoint) acquireLine(ctx context.Context, d *device, q query, interrup
 		request := e.lineRequest(ctx, d, q)
 		request.Hopeless = hopeless
 		request.Interrupt = interrupt
-		if err = e.line.Acquire(waitCtx, request); err != nil || hold || !e.mustAwaitGateway(d.unit) {
+		if err = e.line.Acquire(waitCtx, request); err != nil || hold {
+			break
+		}
+		// If the unit has failed meanwhile, the others go first. Otherwise they would wait for one timeout for each of its requests.
+		failedMeanwhile := request.Class != line.Suspect && e.isSuspect(d.unit)
+		if !failedMeanwhile && !e.mustAwaitGateway(d.unit) {
 			break
 		}
 		e.line.Release()

@@ -1,6 +1,7 @@
 package modbus
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -14,6 +15,9 @@ type liveness struct {
 	// inDoubt is true if a unit has stopped responding, and no unit has responded since.
 	inDoubt   bool
 	lastReply time.Time
+	// firstSilent is the first unit with a timeout since then. severalSilent is true if another one has had a timeout too.
+	firstSilent   *unit
+	severalSilent bool
 	// repeatsID is true after the first reply with the transaction ID of a request.
 	repeatsID bool
 	// echoes is positive if the line returns each request before its reply. It counts down with each reply that has no echo.
@@ -77,10 +81,14 @@ func (e *endpoint) recordAnswer(ctx context.Context, d *device, q query, err err
 	}
 }
 
-// nothingAnsweredSince reports whether the whole endpoint is silent. After a connect, a device may need time before it responds.
-func (e *endpoint) nothingAnsweredSince(t time.Time) bool {
+// nothingAnsweredSince reports whether the whole endpoint is silent. After a connect, a device may need time before it responds. The
+// timeouts of only one neighbour say nothing about a unit that responded last time.
+func (e *endpoint) nothingAnsweredSince(t time.Time, waiting *unit) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if !waiting.suspect && !e.liveness.severalSilent {
+		return false
+	}
 	return e.liveness.inDoubt && e.liveness.lastReply.Before(t) && e.liveness.readyAt.Before(t)
 }
 
@@ -112,6 +120,8 @@ func (e *endpoint) recordResult(d *device, slot, elapsed time.Duration, failure 
 		d.unit.blockingTime = elapsed
 		e.gatewayWait = elapsed
 	case failure.Reason == driver.ReasonTimeout:
+		e.liveness.firstSilent = cmp.Or(e.liveness.firstSilent, d.unit)
+		e.liveness.severalSilent = e.liveness.severalSilent || d.unit != e.liveness.firstSilent
 		if slot == d.timeout {
 			// A known silent unit says nothing about the others.
 			e.liveness.inDoubt = e.liveness.inDoubt || !d.unit.suspect
@@ -140,6 +150,8 @@ func (e *endpoint) recordReply(waited, expected bool) {
 		}
 	}
 	e.liveness.inDoubt = false
+	e.liveness.firstSilent = nil
+	e.liveness.severalSilent = false
 	e.liveness.lastReply = time.Now()
 	e.liveness.repeatsID = e.liveness.repeatsID || expected
 	if e.backlog.blocker != nil {

@@ -125,6 +125,55 @@ func TestStrayRTUReplyIsNotUsed(t *testing.T) {
 	}
 }
 
+// Req: F-12
+func TestRTUReplyOfOtherRequestIsNotUsed(t *testing.T) {
+	short := sealRTU([]byte{1, 3, 0, 0, 0, 1})
+	otherShort := sealRTU([]byte{1, 3, 0, 9, 0, 1})
+	long := sealRTU([]byte{1, 3, 0, 5, 0, 2})
+	shortReply := sealRTU([]byte{1, 3, 2, 0, 7})
+	longReply := sealRTU([]byte{1, 3, 4, 0, 7, 0, 8})
+	now := time.Now()
+	// start returns a line whose unit has answered the long read.
+	start := func() *serialLine {
+		line := &serialLine{units: map[byte]*serialUnit{}}
+		require.Equal(t, ownReply, line.attribute(longReply, line.add(long, query{}, timeout, now), now, now))
+		return line
+	}
+
+	line := start()
+	line.add(short, query{}, timeout, now)
+	assert.Equal(t, ambiguousReply, line.attribute(longReply, line.add(long, query{}, timeout, now), now, now),
+		"the late reply to a new read can have any size")
+
+	line = start()
+	current := line.add(long, query{}, timeout, now)
+	assert.Equal(t, otherReply, line.attribute(shortReply, current, now, now), "a stray frame of another size")
+	assert.True(t, line.mustWait(long, query{}, now), "the real reply is still on its way")
+
+	line = start()
+	line.add(short, query{}, timeout, now)
+	assert.Equal(t, ambiguousReply, line.attribute(shortReply, line.add(short, query{}, timeout, now), now, now))
+	line.attribute(shortReply, nil, now, now)
+	assert.True(t, line.mustWait(otherShort, query{}, now), "a copy of the first reply is not the second reply")
+}
+
+// Req: F-12
+func TestTrialsOverRTULetOtherReadsGoFirst(t *testing.T) {
+	ignored := sealRTU([]byte{1, 3, 0, 0, 0, 1})
+	healthy := sealRTU([]byte{1, 3, 0, 9, 0, 1})
+	trial := query{optional: true}
+	line := &serialLine{units: map[byte]*serialUnit{}}
+	now := time.Now()
+	for range 3 {
+		line.add(ignored, trial, timeout, now)
+		now = now.Add(toleratedDelay(timeout) + listenPeriod)
+		assert.False(t, line.mustWait(healthy, query{}, now))
+		assert.True(t, line.mustWait(ignored, trial, now))
+		now = now.Add(hopelessDelay)
+		assert.False(t, line.mustWait(ignored, trial, now))
+	}
+}
+
 // strayConn returns a frame right after the next request.
 type strayConn struct {
 	net.Conn
@@ -151,6 +200,7 @@ func TestLostRTUReplyDelaysOnlyItsLookalikes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gateway, d := rtu(t)
 		mustCheck(t, d)
+		readOne(t, d, driver.Channel{Address: "holding:0", DataType: driver.Float32})
 		lost := time.Now()
 		gateway.Blackhole(true)
 		_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:0", DataType: driver.Float32})
@@ -178,6 +228,31 @@ func TestHoldOverRTUDoesNotWaitForLostReply(t *testing.T) {
 		assert.Zero(t, gateway.Unit(1).Holding(0))
 		assert.NoError(t, d.Write(driver.ForHold(t.Context()), output, 0), "one of two replies confirms 0")
 		assert.Less(t, time.Since(started), time.Second/4)
+	})
+}
+
+// Req: F-12, S-14
+func TestHoldOfFlagOverRTUWaitsOneTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		gateway, d := rtu(t)
+		gateway.Unit(1).SetHolding(2, 1)
+		mustCheck(t, d)
+		// After a late reply, the unit gets more time for a lost one.
+		gateway.DelayNext(8 * time.Second)
+		_, _ = d.Check(t.Context())
+		time.Sleep(7*time.Second - time.Millisecond)
+		_, _ = d.Check(t.Context())
+		time.Sleep(time.Minute)
+		mustCheck(t, d)
+		gateway.Blackhole(true)
+		_, _ = d.Check(t.Context())
+		gateway.Blackhole(false)
+		require.NoError(t, write(t, d, driver.Channel{Address: "holding:3"}, 9))
+
+		started := time.Now()
+		require.NoError(t, d.Write(driver.ForHold(t.Context()), driver.Channel{Address: "holding:2", DataType: driver.Bool}, false))
+		assert.Zero(t, gateway.Unit(1).Holding(2))
+		assert.InDelta(t, driver.MinHoldTimeout-listenPeriod, time.Since(started), float64(listenPeriod))
 	})
 }
 

@@ -56,7 +56,7 @@ func (t *transaction) Send(request []byte) ([]byte, error) {
 	await := t.awaitNumbered
 	if e.serial != nil {
 		urgent := t.query.writes && driver.IsForHold(t.ctx)
-		if !urgent && e.serial.mustWait(request, t.query.writes, t.sent) {
+		if !urgent && e.serial.mustWait(request, t.query, t.sent) {
 			return nil, errMustWait
 		}
 		current := e.serial.add(request, t.query, t.device.timeout, t.sent)
@@ -194,7 +194,9 @@ func (t *transaction) explain(err error) error {
 	if e.serial == nil {
 		unread, _ := e.conn.reader.Peek(e.conn.reader.Buffered())
 		// Without a checksum, the next bytes would be taken for the rest of a frame.
-		t.received = len(unread) >= headerSize || bytes.HasPrefix(unread, t.frames.request[:2])
+		id := t.frames.request[:2]
+		beginsReply := bytes.Contains(unread, id) || bytes.HasSuffix(unread, id[:1])
+		t.received = len(unread) >= headerSize || beginsReply
 		if t.frames.noise > 0 && !e.hasHarmlessNoise && !t.received {
 			t.received = true
 			return errNotModbus

@@ -17,7 +17,21 @@ const (
 	slowFor = 10 * time.Minute
 	// overdueFor is how long a request is remembered after its reply should have come.
 	overdueFor = 10 * time.Second
+	// Optional requests wait a little longer, so that the others go first. One more trial of an ignored request waits until a whole read has
+	// had its time. Otherwise trials could follow each other, and the others would wait again.
+	optionalDelay = 2 * listenPeriod
+	hopelessDelay = time.Second
 )
+
+// toleratedDelay returns how long a reply may take.
+func toleratedDelay(timeout time.Duration) time.Duration {
+	return max(minLate, time.Duration(lateTimeouts*float64(timeout)))
+}
+
+// LostReplyWait returns how long similar requests wait after the timeout of a request over Modbus RTU.
+func LostReplyWait(timeout time.Duration) time.Duration {
+	return toleratedDelay(timeout) - timeout + listenPeriod
+}
 
 // serialLine has the unanswered requests to the units behind one address with Modbus RTU.
 //
@@ -37,8 +51,8 @@ type serialUnit struct {
 	silent bool
 	// ignored are the requests that have become overdue, and have had no reply since.
 	ignored map[string]bool
-	// anySize is true after a read whose reply had the wrong size. The size then no longer distinguishes replies.
-	anySize bool
+	// rightSize reports for a read whether its last reply had the requested size.
+	rightSize map[string]bool
 	// latency is the longest recent time for a reply that was not late.
 	latency time.Duration
 	// lastReply took lastLatency.
@@ -58,6 +72,8 @@ type lookalikes struct {
 	firstSent, sent time.Time
 	// outdated counts the writes among them that another value for their address has followed.
 	outdated int
+	// lastReply is the last frame that was counted as a reply to one of them.
+	lastReply []byte
 	// hopeless is true if the last one is another trial of an ignored request. Silent addresses must not slow down the others.
 	hopeless bool
 	// They are overdue if there was neither a request nor a reply for the time limit.
@@ -68,6 +84,11 @@ type lookalikes struct {
 // fits reports whether a frame of the unit can be a reply to the requests. An exception shows only their function.
 func (l *lookalikes) fits(frame []byte) bool {
 	return frame[1] == l.prefix[1]|functionException || bytes.HasPrefix(frame, l.prefix)
+}
+
+// resembles reports whether a reply with a prefix can be a reply to the requests.
+func (l *lookalikes) resembles(prefix []byte) bool {
+	return bytes.HasPrefix(prefix, l.prefix) || bytes.HasPrefix(l.prefix, prefix)
 }
 
 // attribution is what a frame means for the current request.
@@ -112,25 +133,38 @@ func (u *serialUnit) recentDelay(now time.Time) time.Duration {
 	return u.longestDelay
 }
 
+// prefixOf returns the first bytes of each reply to a request. A new read can get a reply of any size.
 func (u *serialUnit) prefixOf(request []byte) []byte {
-	if u.anySize && isRead(request[1]) {
+	rightSize, answered := u.rightSize[string(request)]
+	alwaysIgnored := !answered && u.ignored[string(request)]
+	if isRead(request[1]) && !rightSize && !alwaysIgnored {
 		return request[:rtuHead]
 	}
 	return replyPrefix(request)
 }
 
+// isHopeless reports whether a request is another trial of an ignored one.
+func (u *serialUnit) isHopeless(request []byte, q query) bool {
+	return q.optional && u.ignored[string(request)]
+}
+
 // mustWait reports whether the reply to a request would be ambiguous. A silent unit is read anyway, so that its fault is found in time.
-func (s *serialLine) mustWait(request []byte, writes bool, now time.Time) bool {
+func (s *serialLine) mustWait(request []byte, q query, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	u := s.units[request[0]]
-	if u == nil || (u.silent && !writes) {
+	if u == nil || (u.silent && !q.writes) {
 		return false
+	}
+	var delay time.Duration
+	if u.isHopeless(request, q) {
+		delay = hopelessDelay
+	} else if q.optional {
+		delay = optionalDelay
 	}
 	prefix := u.prefixOf(request)
 	return slices.ContainsFunc(u.unanswered, func(l *lookalikes) bool {
-		alike := bytes.HasPrefix(prefix, l.prefix) || bytes.HasPrefix(l.prefix, prefix)
-		return alike && l.count > 0 && now.Before(l.overdueAt)
+		return l.resembles(prefix) && l.count > 0 && now.Before(l.overdueAt.Add(delay))
 	})
 }
 
@@ -141,7 +175,7 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 	s.usedAt = now
 	u := s.units[request[0]]
 	if u == nil {
-		u = &serialUnit{ignored: map[string]bool{}}
+		u = &serialUnit{ignored: map[string]bool{}, rightSize: map[string]bool{}}
 		s.units[request[0]] = u
 	}
 	u.silent = u.silent || !q.optional
@@ -150,7 +184,7 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 	prefix := u.prefixOf(request)
 	var own *lookalikes
 	for _, l := range u.unanswered {
-		if bytes.Equal(l.prefix, prefix) && now.Before(l.overdueAt) {
+		if l.resembles(prefix) && now.Before(l.overdueAt) {
 			own = l
 		}
 		if q.writes && sameAddress(l.request, request) && !bytes.Equal(l.request, request) {
@@ -161,11 +195,12 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 		own = &lookalikes{prefix: prefix, firstSent: now}
 		u.unanswered = append(u.unanswered, own)
 	}
+	own.prefix = own.prefix[:min(len(own.prefix), len(prefix))]
 	own.count++
 	own.request = request
 	own.sent = now
-	own.hopeless = q.optional && u.ignored[string(request)]
-	own.limit = max(own.limit, minLate, time.Duration(lateTimeouts*float64(timeout)))
+	own.hopeless = u.isHopeless(request, q)
+	own.limit = max(own.limit, toleratedDelay(timeout))
 	if !own.hopeless {
 		own.limit = max(own.limit, min(maxLate, 2*u.recentDelay(now)))
 	}
@@ -177,6 +212,9 @@ func (s *serialLine) add(request []byte, q query, timeout time.Duration, now tim
 func (u *serialUnit) forgetOld(now time.Time) {
 	if len(u.ignored) >= maxRememberedRuns {
 		clear(u.ignored)
+	}
+	if len(u.rightSize) >= maxRememberedRuns {
+		clear(u.rightSize)
 	}
 	for _, l := range u.unanswered {
 		if l.count > 0 && !now.Before(l.overdueAt) {
@@ -210,15 +248,16 @@ func (s *serialLine) attribute(frame []byte, current *lookalikes, earliest, now 
 	case slices.Contains(expected, current):
 		return u.attributeToCurrent(frame, current, len(expected) > 1, fitsOverdue, now)
 	case len(expected) == 1:
-		u.recordLate(expected[0], earliest, now)
+		u.recordLate(expected[0], frame, earliest, now)
 		// Other replies may wait in the same queue.
 		expected[0].overdueAt = now.Add(expected[0].limit)
 	case len(expected) > 1:
 	case len(overdue) > 0:
-		u.recordLate(overdue[len(overdue)-1], earliest, now)
+		u.recordLate(overdue[len(overdue)-1], frame, earliest, now)
 	case current != nil && isRead(frame[1]) && bytes.HasPrefix(current.request, frame[:rtuHead]):
-		u.anySize = true
-		return u.attributeToCurrent(frame, current, false, false, now)
+		// The size has changed, or this is a stray frame and the reply follows.
+		u.rightSize[string(current.request)] = false
+		current.prefix = current.request[:rtuHead]
 	case current != nil && sameAddress(frame, current.request):
 		// The unit confirms another value.
 		return u.attributeToCurrent(frame, current, false, false, now)
@@ -240,9 +279,15 @@ func (u *serialUnit) attributeToCurrent(frame []byte, current *lookalikes, fitsO
 		return ambiguousReply
 	}
 	current.count--
+	current.lastReply = frame
 	if current.count == 0 {
 		delete(u.ignored, string(current.request))
-		if mayBeCopy := u.recordReply(frame, now.Sub(current.sent)); mayBeCopy || fitsOverdue {
+		wrongSize := false
+		if read && frame[1]&functionException == 0 {
+			wrongSize = !bytes.HasPrefix(frame, replyPrefix(current.request))
+			u.rightSize[string(current.request)] = !wrongSize
+		}
+		if mayBeCopy := u.recordReply(frame, now.Sub(current.sent)); mayBeCopy || fitsOverdue || wrongSize {
 			return likelyReply
 		}
 		return ownReply
@@ -269,8 +314,12 @@ func (u *serialUnit) recordReply(frame []byte, latency time.Duration) (mayBeCopy
 }
 
 // recordLate records a reply to one of the requests. Only the last reply shows that the first request was not lost.
-func (u *serialUnit) recordLate(l *lookalikes, earliest, now time.Time) {
-	l.count--
+func (u *serialUnit) recordLate(l *lookalikes, frame []byte, earliest, now time.Time) {
+	// If a copy counted, the next request would get the reply that is still on its way.
+	if !bytes.Equal(frame, l.lastReply) {
+		l.count--
+	}
+	l.lastReply = frame
 	delete(u.ignored, string(l.request))
 	l.outdated = min(l.outdated, l.count)
 	sent := l.sent

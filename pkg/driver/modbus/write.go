@@ -188,17 +188,18 @@ func (d *device) checkFlag(ctx context.Context, channel driver.Channel, r reques
 		return nil
 	}
 	r.DataType = driver.Uint16
-	value, err := d.read(ctx, r)
+	raw, err := d.fetch(ctx, r, purpose{precaution: true})
 	if e, ok := errors.AsType[*driver.Error](err); ok && e.Answered && e.Reason != driver.ReasonDeviceBusy {
 		return nil
 	}
-	if d.tracker.WritesUnread(ctx, err) {
+	awaitsLostReply := driver.IsForHold(ctx) && errors.Is(err, errMustWait)
+	if awaitsLostReply || d.tracker.WritesUnread(ctx, err) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if number, _ := value.(uint16); number > 1 {
+	if number, _ := r.sample(raw).Value.(uint16); number > 1 {
 		return channelError(channel, driver.ConfigurationError(
 			"%s has the value %d, and a bool would overwrite its other bits: declare it as uint16, or write one of its bits, such as %s.0",
 			r, number, r))
@@ -223,7 +224,7 @@ func (d *device) partlyOverwritten(r request) *declaredChannel {
 func (d *device) write(ctx context.Context, function byte, r request, payload []byte) error {
 	if d.endpoint.serial != nil && confirmsByCopy([]byte{function}) && !d.endpoint.knowsEcho() {
 		// The confirmation looks like an echo of the request. A read shows whether the line echoes, also if the device refuses it.
-		_, _ = d.fetch(ctx, d.probe, purpose{more: true, optional: true})
+		_, _ = d.fetch(ctx, d.probe, purpose{more: true, optional: true, precaution: true})
 	}
 	err := d.endpoint.exchange(ctx, d, query{
 		function: function,

@@ -39,6 +39,8 @@ type history struct {
 	measured      map[uint16]event
 	executed      []event
 	reads, writes []call
+	// disconnects are the times at which an address has closed the connection.
+	disconnects []time.Duration
 }
 
 func newHistory() *history { return &history{began: time.Now(), measured: map[uint16]event{}} }
@@ -67,6 +69,16 @@ func (h *history) execute(p point, value uint16) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.executed = append(h.executed, event{p, value, h.now()})
+}
+
+func (h *history) recordDisconnect() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.disconnects = append(h.disconnects, h.now())
+}
+
+func (h *history) disconnectedDuring(c call) bool {
+	return slices.ContainsFunc(h.disconnects, func(at time.Duration) bool { return at >= c.start && at <= c.end })
 }
 
 // record adds a call that has just ended to reads or writes.
@@ -119,26 +131,28 @@ func (h *history) wrongWrites() (violations []string) {
 	return violations
 }
 
-// spoiled checks that each of the points has calls that began in a span of time, and that at most a share of these failed.
-func (h *history) spoiled(points []point, from, to time.Duration, tolerated float64) (violations []string) {
+// spoiled checks the calls that began in a span of time. Each point must have some, most must succeed, and each failure needs an excuse.
+func (h *history) spoiled(points []point, from, to time.Duration, excused func(call) bool) (violations []string) {
 	all := slices.Concat(h.reads, h.writes)
 	for _, p := range points {
 		var count int
-		var failures []string
+		var failures []call
 		for _, c := range all {
 			if c.point != p || c.start < from || c.start > to {
 				continue
 			}
 			count++
 			if c.err != nil {
-				failures = append(failures, fmt.Sprintf("%s to %s: %s is healthy, but failed: %v", c.start, c.end, p, c.err))
+				failures = append(failures, c)
 			}
 		}
 		if count == 0 {
 			violations = append(violations, fmt.Sprintf("%s: %s has no call since %s", to, p, from))
 		}
-		if float64(len(failures)) > tolerated*float64(count) {
-			violations = append(violations, failures...)
+		for _, c := range failures {
+			if !excused(c) || len(failures) > count/2 {
+				violations = append(violations, fmt.Sprintf("%s to %s: %s is healthy, but failed: %v", c.start, c.end, p, c.err))
+			}
 		}
 	}
 	return violations

@@ -101,6 +101,7 @@ func (r *run) failureOf(asked []point) lastingFault {
 		return noLastingFault
 	}
 	if r.lasting == disconnectingAddress {
+		r.history.recordDisconnect()
 		r.peer.server.Reset()
 	}
 	return r.lasting
@@ -191,7 +192,18 @@ func (r *run) periodAfter(device driver.Device, err error, period time.Duration)
 	if err == nil || r.history.now() < stormTime {
 		return period
 	}
-	return 2 * driver.PaceOf(device, time.Second, true).Period
+	// A runtime goes on when a check succeeds, so the pause must not outlast the recovery.
+	return min(2*driver.PaceOf(device, time.Second, true).Period, recoveryTime/2)
+}
+
+// isExcused reports whether no driver can prevent the failure of a call for a healthy point. A closed connection ends the writes on it,
+// and they must not be repeated. A neighbour can take all the time of a call, but then the driver must not blame the healthy device.
+func (r *run) isExcused(c call) bool {
+	if r.lasting == flakyDevice || r.lasting == slowDevice {
+		return driver.ReasonOf(c.err) == driver.ReasonNotMeasured
+	}
+	isWrite := c.point.index >= inputs
+	return isWrite && r.history.disconnectedDuring(c)
 }
 
 func (r *run) judge() {
@@ -202,7 +214,7 @@ func (r *run) judge() {
 	for property, violations := range map[string][]string{
 		"wrong values":   r.history.wrongValues(),
 		"wrong writes":   r.history.wrongWrites(),
-		"spoiled points": r.history.spoiled(r.healthy(), recovered, totalTime-2*callTime, r.toleratedFailures()),
+		"spoiled points": r.history.spoiled(r.healthy(), recovered, totalTime-2*callTime, r.isExcused),
 	} {
 		if len(violations) > 0 {
 			r.Errorf("%d %s:\n%s", len(violations), property, strings.Join(violations[:min(3, len(violations))], "\n"))

@@ -104,19 +104,10 @@ func (f lastingFault) ofDevice() bool {
 	return f == absentDevice || f == flakyDevice || f == slowDevice
 }
 
-// harmless reports whether no call may fail at any time.
+// harmless reports whether no call may fail at any time. A device that is too slow for its period needs more than a timeout for a session.
 func (s scenario) harmless() bool {
 	onlySplits := !slices.ContainsFunc(s.stormFaults, func(f fault) bool { return f != split })
-	return onlySplits && s.lasting == noLastingFault && !s.reopens
-}
-
-// toleratedFailures returns the share of the calls for a healthy point that may fail. No driver can prevent that a closed connection ends
-// the calls on it, or that a neighbour sometimes takes the time of the line.
-func (s scenario) toleratedFailures() float64 {
-	if s.lasting == disconnectingAddress || s.lasting == flakyDevice || s.lasting == slowDevice {
-		return 0.5
-	}
-	return 0
+	return onlySplits && s.lasting == noLastingFault && !s.reopens && s.period == time.Second
 }
 
 func pointsOf(device int) (points []point) {

@@ -19,10 +19,7 @@ func FaultTime(spec *v1alpha1.IOModuleSpec, pace driver.Pace) time.Duration {
 	first := max(settings.Period.Duration, pace.Period, timeout)
 	connection := protocol.SettingsOf(spec)
 	interval := max(first, connection.RequestDelay)
-	if connection.UnnumberedReplies {
-		// The first check may wait for a reply that was lost.
-		first += timeout
-	}
+	first = max(first, connection.LostReplyWait(timeout))
 	total := first + time.Duration(*settings.FailureThreshold-1)*interval + timeout + pace.Wait + connection.ConnectDelay
 	total += connection.RequestDelay
 	return (total + time.Second - 1).Truncate(time.Second)

@@ -38,6 +38,12 @@ func TestFaultTime(t *testing.T) {
 		{name: "a delay after each connect", connection: v1alpha1.ModbusConnection{ConnectDelay: seconds(2.5)}, want: 7 * time.Second},
 		{name: "RTU", connection: v1alpha1.ModbusConnection{Framing: v1alpha1.ModbusFramingRTU}, want: 5 * time.Second},
 		{
+			name:       "RTU waits for a lost reply also with a quick probe",
+			connection: v1alpha1.ModbusConnection{Framing: v1alpha1.ModbusFramingRTU},
+			probe:      &v1alpha1.ProbeSettings{Period: seconds(0.25), Timeout: seconds(0.2)},
+			want:       4 * time.Second,
+		},
+		{
 			name:       "RTU with a delay after each connect",
 			connection: v1alpha1.ModbusConnection{Framing: v1alpha1.ModbusFramingRTU, ConnectDelay: seconds(2.5)},
 			want:       8 * time.Second,

@@ -83,6 +83,14 @@ func modbusSettings(spec *v1alpha1.IOModuleSpec) Settings {
 	}
 }
 
+// LostReplyWait returns how long a request can wait for the reply to an earlier one that has timed out.
+func (s Settings) LostReplyWait(timeout time.Duration) time.Duration {
+	if !s.UnnumberedReplies {
+		return 0
+	}
+	return modbus.LostReplyWait(timeout)
+}
+
 func modbusUnit(spec *v1alpha1.IOModuleSpec) string {
 	return strconv.Itoa(int(modbusSettings(spec).UnitID))
 }

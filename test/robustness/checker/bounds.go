@@ -51,10 +51,13 @@ const (
 	aftermath = 20 * time.Second
 )
 
-// requestTime is the longest time of one request of a hold.
-func (m *module) requestTime() time.Duration {
-	return max(m.spec.Probe.Timeout.Duration, minRequestTime) + m.connectDelay() + m.requestDelay() + m.lateReplyTime()
+// holdWriteTime is the longest time of one write of a hold. It never waits for a lost reply.
+func (m *module) holdWriteTime() time.Duration {
+	return max(m.spec.Probe.Timeout.Duration, minRequestTime) + m.connectDelay() + m.requestDelay()
 }
+
+// requestTime is the longest time of any other request.
+func (m *module) requestTime() time.Duration { return m.holdWriteTime() + m.lateReplyTime() }
 
 // noticeTime is the longest time from a change of an output until the Unit no longer reports success.
 func (m *module) noticeTime() time.Duration { return 5*time.Second + m.requestTime() + m.lineTime() }
@@ -62,9 +65,9 @@ func (m *module) noticeTime() time.Duration { return 5*time.Second + m.requestTi
 // lineTime is how long the other devices of a shared line can delay a reading.
 func (m *module) lineTime() time.Duration { return time.Duration(m.neighbours) * m.requestTime() }
 
-// writeTime is the longest time until an output has its hold value. The request in progress and each write can take a requestTime.
+// writeTime is the longest time until an output has its hold value. The request in progress and each write can take a holdWriteTime.
 func (m *module) writeTime() time.Duration {
-	return m.spec.Probe.Period.Duration + time.Duration(2+m.outputs)*m.requestTime() +
+	return m.spec.Probe.Period.Duration + time.Duration(2+m.outputs)*m.holdWriteTime() +
 		time.Duration(m.rewrites)*(settleTime+m.requestTime())
 }
 
@@ -89,7 +92,7 @@ func (a action) longest() time.Duration {
 	case a.Until != nil:
 		return a.Until.Timeout.Duration
 	case a.tag != nil:
-		return 2 * a.tag.module.requestTime()
+		return 2 * a.tag.module.holdWriteTime()
 	default:
 		return 2 * minRequestTime
 	}

@@ -20,9 +20,11 @@ const (
 	minWait   = 250 * time.Millisecond
 	latencies = 4
 	fullEvery = 4
-	// After a failed trial of a silent address, the next one waits for restFactor times its duration, and at least minRest.
-	minRest    = 5 * time.Second
-	restFactor = 5
+	// After a failed trial of a silent address, the next one waits for restFactor times its duration, and at least minRest. Only
+	// trialTimeouts count: a longer trial has waited for a busy line, and that must not delay the recovery of an address.
+	minRest       = 5 * time.Second
+	restFactor    = 5
+	trialTimeouts = 2
 	// joinAfter is the time between two trials to read all parts together.
 	joinAfter = time.Minute
 	// maxSearches and keptFor limit the memory for lists that are no longer read.
@@ -269,7 +271,8 @@ func (r *reading) recordSilent(p part, started time.Time, err error) {
 	}
 	p.shortTrials = (p.shortTrials + fullEvery - 1) % fullEvery
 	r.silent = append(r.silent, p)
-	r.retryAt = time.Now().Add(max(minRest, restFactor*time.Since(started)))
+	duration := min(time.Since(started), trialTimeouts*r.timeout)
+	r.retryAt = time.Now().Add(max(minRest, restFactor*duration))
 }
 
 // join tries to read all parts together if all are good.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -30,4 +31,32 @@ func TestReadsRecoverAlthoughChecksAreMalformed(t *testing.T) {
 	readErr = nil
 	_, err = tracker.Read(t.Context(), channels)
 	require.NoError(t, err)
+}
+
+// Req: F-12
+func TestLongWaitForLineDoesNotDelayRecovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var readErr error = &driver.Error{Reason: driver.ReasonTimeout, Err: errors.New("no response")}
+		tracker := NewTracker(Device{
+			Timeout: time.Second,
+			Read: func(_ context.Context, channels []driver.Channel) ([]driver.Sample, error) {
+				if readErr != nil {
+					time.Sleep(20 * time.Second)
+				}
+				return make([]driver.Sample, len(channels)), readErr
+			},
+			Check: func(context.Context) (driver.Answer, error) { return driver.Answer{}, nil },
+		})
+		channels := []driver.Channel{{Address: "Level"}}
+		_, _ = tracker.Read(t.Context(), channels)
+		samples, err := tracker.Read(t.Context(), channels)
+		require.NoError(t, err)
+		require.NotNil(t, samples[0].Err)
+
+		readErr = nil
+		time.Sleep(10 * time.Second)
+		samples, err = tracker.Read(t.Context(), channels)
+		require.NoError(t, err)
+		require.Nil(t, samples[0].Err)
+	})
 }

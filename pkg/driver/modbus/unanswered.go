@@ -17,8 +17,8 @@ const (
 	slowFor = 10 * time.Minute
 	// overdueFor is how long a request is remembered after its reply should have come.
 	overdueFor = 10 * time.Second
-	// Optional requests wait a little longer, so that the others go first. One more trial of an ignored request waits until a whole read has
-	// had its time. Otherwise trials could follow each other, and the others would wait again.
+	// Optional requests wait a little longer, so that the others go first. One more trial of an ignored request waits until a whole read
+	// has had its time. Otherwise trials could follow each other, and the others would wait again.
 	optionalDelay = 2 * listenPeriod
 	hopelessDelay = time.Second
 )

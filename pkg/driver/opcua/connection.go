@@ -92,7 +92,9 @@ type attempt struct {
 }
 
 func newConnection(o opener, credentials Credentials, connects *driver.ConnectLimit) *connection {
-	c := &connection{opener: o, credentials: credentials, connects: connects, browsing: make(chan struct{}, 1), trials: silence.NewTrialLock()}
+	c := &connection{
+		opener: o, credentials: credentials, connects: connects, browsing: make(chan struct{}, 1), trials: silence.NewTrialLock(),
+	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }

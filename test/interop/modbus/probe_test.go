@@ -3,6 +3,7 @@
 package modbus
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -220,11 +221,14 @@ func TestDriverRecoversFromCorruptReplies(t *testing.T) {
 		})
 		reasons := map[driver.Reason]int{}
 		for range 40 {
-			if _, err := d.Check(t.Context()); err != nil {
+			// After lost replies, the driver gives a gateway seconds for its backlog. Only the recovery has to wait for that.
+			ctx, cancel := context.WithTimeout(t.Context(), 5*timeout)
+			if _, err := d.Check(ctx); err != nil {
 				reasons[driver.ReasonOf(err)]++
 			}
-			_, _ = d.Identify(t.Context())
-			_, _ = d.Channels(t.Context(), 0)
+			_, _ = d.Identify(ctx)
+			_, _ = d.Channels(ctx, 0)
+			cancel()
 		}
 		assert.NotZero(t, reasons[driver.ReasonProtocolError], "want some of ProtocolError")
 		network.Rewrite(nil)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
 const (
@@ -20,6 +22,9 @@ const (
 	// verifyTime limits the verification, together with half of the context's remaining time. Later channels are listed without
 	// verification.
 	verifyTime = 30 * time.Second
+	// verifiedAlone is the number of channels that are verified one by one before neighbours are read together. The first reads must be
+	// short: they show whether the device needs a pause, and a lost long read would look the same.
+	verifiedAlone = 32
 )
 
 // declaredChannel is a declared channel with the request for its first element, or the problem that prevents it.
@@ -29,13 +34,29 @@ type declaredChannel struct {
 	problem error
 }
 
+// parse returns declared channels with their requests.
+func (d *device) parse(channels []driver.Channel) []declaredChannel {
+	parsed := make([]declaredChannel, len(channels))
+	for i, channel := range channels {
+		r, err := d.readRequest(channel)
+		parsed[i] = declaredChannel{channel, r, err}
+	}
+	return parsed
+}
+
+// readable reports whether the channel can be verified.
+func (c *declaredChannel) readable() bool { return c.problem == nil && c.Access != driver.AccessWrite }
+
 // Channels implements driver.Device. It returns the declared channels in their order. It never scans the address space, because some
 // devices stop working when they are asked for a missing register.
 func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, error) {
 	if limit <= 0 || limit > driver.MaxChannels {
 		limit = driver.MaxChannels
 	}
-	list := driver.ChannelList{Items: make([]driver.ChannelInfo, 0, min(limit, len(d.channels())))}
+	declared := d.channels()
+	truncated := len(declared) > limit
+	declared = declared[:min(limit, len(declared))]
+	list := driver.ChannelList{Items: make([]driver.ChannelInfo, 0, len(declared)), Truncated: truncated}
 	until := time.Now().Add(verifyTime)
 	if deadline, ok := ctx.Deadline(); ok && time.Until(deadline)/2 < verifyTime {
 		until = time.Now().Add(time.Until(deadline) / 2)
@@ -48,14 +69,18 @@ func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, e
 	defer d.setTrialDelay(0)
 	d.lostOther.Store(false)
 	silences := 0
-	for _, c := range d.channels() {
-		if len(list.Items) == limit {
-			list.Truncated = true
-			break
+	alone := 0
+	triedTogether := false
+	verified := make([]bool, len(declared))
+	for i, c := range declared {
+		if alone >= verifiedAlone && silences == 0 && !triedTogether {
+			triedTogether = true
+			d.verifyNeighbours(ctx, declared[i:], verified[i:], seen, until)
 		}
 		info := c.info()
-		hasTime := len(list.Items) == 0 || time.Now().Before(until)
-		if d.verify && c.problem == nil && c.Access != driver.AccessWrite && hasTime {
+		hasTime := i == 0 || time.Now().Before(until)
+		if d.verify && c.readable() && !verified[i] && hasTime {
+			alone++
 			err := d.verifyWithPause(ctx, c, seen)
 			failure, ok := errors.AsType[*driver.Error](err)
 			silent := ok && failure.Reason == driver.ReasonTimeout && ctx.Err() == nil
@@ -114,6 +139,37 @@ func (c declaredChannel) info() driver.ChannelInfo {
 	return info
 }
 
+// verifyNeighbours reads channels without a gap between them in one request, and marks those that the device returns. The caller verifies
+// the others one by one, so a failure here says nothing about a channel.
+func (d *device) verifyNeighbours(ctx context.Context, channels []declaredChannel, verified []bool, seen *verification, until time.Time) {
+	var all []span
+	for i, c := range channels {
+		r := c.request
+		if _, inModel := address.ModelOf(r.Table); c.readable() && r.Count == 1 && !inModel {
+			all = append(all, spanOf(r, channelRead{i, r}))
+		}
+	}
+	slices.SortFunc(all, compareSpans)
+	for _, block := range d.blocks(all, 0, time.Now()) {
+		if len(block) == 1 || !time.Now().Before(until) {
+			continue
+		}
+		raw, err := d.fetchPolitely(ctx, blockRequest(block))
+		if !answered(err) {
+			// The device may ignore all long reads.
+			return
+		}
+		if err != nil {
+			continue
+		}
+		for _, s := range block {
+			i := s.channels[0].index
+			verified[i] = true
+			seen.recordRead(channels[i], spanData(raw, s, block[0].first), nil)
+		}
+	}
+}
+
 // verifyWithPause verifies a channel. If the device loses a read after one of its first responses, it may need a pause.
 func (d *device) verifyWithPause(ctx context.Context, c declaredChannel, seen *verification) error {
 	d.setTrialDelay(seen.pause)
@@ -139,23 +195,8 @@ func (d *device) verifyChannel(ctx context.Context, c declaredChannel, seen *ver
 	remaining := value.Size * value.Count
 	for remaining > 0 {
 		n := min(remaining, max(1, d.limits.of(value.Table)/value.Size)*value.Size)
-		r := readOf(value, n, c.request.order)
-		var raw []byte
-		var err error
-		var took time.Duration
-		for range maxWaits {
-			started := time.Now()
-			raw, err = d.fetch(ctx, r, purpose{more: true, optional: true})
-			took = time.Since(started)
-			if err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured {
-				break
-			}
-		}
+		raw, err := d.fetchPolitely(ctx, readOf(value, n, c.request.order))
 		seen.recordRead(c, raw, err)
-		// Leave as much time for others as this took, because a serial bus behind a gateway may be busy.
-		if err == nil {
-			err = sleep(ctx, took)
-		}
 		if err != nil {
 			return err
 		}
@@ -163,6 +204,22 @@ func (d *device) verifyChannel(ctx context.Context, c declaredChannel, seen *ver
 		remaining -= n
 	}
 	return nil
+}
+
+// fetchPolitely sends a read of the verification. It then leaves as much time for others as the read took, because a serial bus behind a
+// gateway may be busy.
+func (d *device) fetchPolitely(ctx context.Context, r request) (raw []byte, err error) {
+	for range maxWaits {
+		started := time.Now()
+		raw, err = d.fetch(ctx, r, purpose{more: true, optional: true})
+		if err == nil {
+			return raw, sleep(ctx, time.Since(started))
+		}
+		if driver.ReasonOf(err) != driver.ReasonNotMeasured {
+			break
+		}
+	}
+	return nil, err
 }
 
 // sleep waits for a time or until the context ends.

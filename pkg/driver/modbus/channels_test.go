@@ -2,7 +2,9 @@ package modbus
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
+	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -102,6 +104,76 @@ func TestLongBlockIsSplit(t *testing.T) {
 		require.Empty(t, list.Items[0].Problem)
 		require.Empty(t, list.Items[1].Problem)
 		assert.Equal(t, 9+1, dev.Requests(), "want 9 with whole numbers and one of 2000 bits")
+	})
+}
+
+// Req: F-06
+func TestNeighboursAreVerifiedTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		dev.Unit(1).SetHolding(0, make([]uint16, 1000)...)
+		list, err := channels(t, open(t, newDriver(), Config{
+			Endpoint: dev.Endpoint(), UnitID: 1, Verify: true, Channels: holdings(999, 1000, -1),
+		}), 0)
+		require.NoError(t, err)
+		assert.Len(t, list.Items, 1000)
+		assert.Equal(t, verifiedAlone+8, dev.Requests())
+	})
+}
+
+// Req: P-06
+func TestVerificationFindsMissingRegistersInGeneratedLists(t *testing.T) {
+	const registers = 400
+	for seed := range uint64(40) {
+		synctest.Test(t, func(t *testing.T) {
+			r := rand.New(rand.NewPCG(seed, 0))
+			dev := plc(t)
+			u := dev.Unit(1).AtMost(r.IntN(2)*(1+r.IntN(60)), r.IntN(2) == 0)
+			c := Config{Endpoint: dev.Endpoint(), UnitID: 1, Verify: true}
+			declared := map[int]bool{}
+			var missing []bool
+			for _, register := range r.Perm(registers)[r.IntN(20):] {
+				declared[register] = true
+				c.Channels = append(c.Channels, holdings(register, 1, 1)...)
+				isMissing := r.IntN(100) == 0
+				missing = append(missing, isMissing)
+				if !isMissing {
+					u.SetHolding(uint16(register), 1)
+				}
+			}
+			u.Intercept(func(request []byte, execute func() []byte) []byte {
+				first := int(binary.BigEndian.Uint16(request[1:]))
+				for i := range int(binary.BigEndian.Uint16(request[3:])) {
+					assert.True(t, declared[first+i], "seed %d reads register %d", seed, first+i)
+				}
+				return execute()
+			})
+			list, err := channels(t, open(t, newDriver(), c), 0)
+			require.NoError(t, err, seed)
+			var refused []bool
+			for _, item := range list.Items {
+				refused = append(refused, item.Problem != "")
+			}
+			assert.Equal(t, missing, refused, seed)
+		})
+	}
+}
+
+// Req: F-05
+func TestOnlyEqualDevicesShareParsedChannels(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		drv := newDriver()
+		endpoint := plc(t, 1).Endpoint()
+		firstOf := func(c Config) *declaredChannel {
+			c.Endpoint = endpoint
+			c.Channels = holdings(0, 4, 1)
+			return &open(t, drv, c).(*device).channels()[0]
+		}
+		usual := firstOf(Config{UnitID: 1})
+		assert.Same(t, usual, firstOf(Config{UnitID: 2}))
+		for _, other := range []Config{{WordOrder: DCBA}, {Addressing: Reference}, {ReadBitsFromZero: true}} {
+			assert.NotSame(t, usual, firstOf(other), "%+v", other)
+		}
 	})
 }
 

@@ -20,13 +20,25 @@ type Driver struct {
 	// serialLines has the lines with Modbus RTU by host:port. Like opened, it changes only while an endpoint is created.
 	serialLines map[string]*serialLine
 	plans       *plans
-	// declared has the declared channels of open devices by their hash.
-	declared driver.Shared[uint64, channelList]
+	// declared has the declared channels of open devices.
+	declared driver.Shared[listKey, channelList]
 	seed     maphash.Seed
 }
 
 // channelList is the declared channels of equal devices.
-type channelList []driver.Channel
+type channelList struct {
+	channels []driver.Channel
+	// parsed works on its first call. A runtime that only reads never needs its result.
+	parsed func() []declaredChannel
+}
+
+// listKey is the hash of declared channels, and the settings that their requests depend on.
+type listKey struct {
+	hash       uint64
+	addressing Addressing
+	wordOrder  WordOrder
+	limits     readLimits
+}
 
 // Shutdown does nothing: a list only takes memory.
 func (channelList) Shutdown() {}
@@ -92,15 +104,6 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 			break
 		}
 	}
-	// A runtime that only reads never needs them, and they take more memory than its values.
-	dev.channels = sync.OnceValue(func() []declaredChannel {
-		channels := make([]declaredChannel, len(c.Channels))
-		for i, channel := range c.Channels {
-			r, err := dev.readRequest(channel)
-			channels[i] = declaredChannel{channel, r, err}
-		}
-		return channels
-	})
 	if !dev.declared {
 		if dev.probe, err = dev.request(driver.Channel{Address: "holding:0", DataType: driver.Uint16}); err != nil {
 			return nil, err
@@ -115,8 +118,9 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 		},
 	})
 
-	var releaseChannels func()
-	c.Channels, releaseChannels = d.shareChannels(c.Channels)
+	list, releaseChannels := d.shareChannels(dev, c.Channels)
+	c.Channels = list.channels
+	dev.channels = list.parsed
 	e, release := d.endpoints.Acquire(at, func() *endpoint {
 		d.opened++
 		// A gateway may still have replies for an earlier endpoint or program, which must have other transaction IDs.
@@ -146,15 +150,17 @@ func (d *Driver) serialLine(at peer) *serialLine {
 }
 
 // shareChannels returns the equal list of another open device, if there is one. A hundred devices of one model then keep one list.
-func (d *Driver) shareChannels(channels []driver.Channel) (_ []driver.Channel, release func()) {
+func (d *Driver) shareChannels(dev *device, channels []driver.Channel) (_ channelList, release func()) {
+	own := channelList{channels, sync.OnceValue(func() []declaredChannel { return dev.parse(channels) })}
 	var hash maphash.Hash
 	hash.SetSeed(d.seed)
 	for _, channel := range channels {
 		maphash.WriteComparable(&hash, channel)
 	}
-	shared, release := d.declared.Acquire(hash.Sum64(), func() channelList { return channels })
-	if !slices.Equal(shared, channels) {
-		return channels, release
+	key := listKey{hash.Sum64(), dev.addressing, dev.wordOrder, dev.limits}
+	shared, release := d.declared.Acquire(key, func() channelList { return own })
+	if !slices.Equal(shared.channels, channels) {
+		return own, release
 	}
 	return shared, release
 }

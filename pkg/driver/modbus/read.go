@@ -98,6 +98,15 @@ type span struct {
 	channels []channelRead
 }
 
+// spanOf returns the span that a request reads.
+func spanOf(r request, channels ...channelRead) span {
+	return span{table: r.Table, function: r.function, first: int(r.Offset), n: int(r.quantity), channels: channels}
+}
+
+func compareSpans(a, b span) int {
+	return cmp.Or(cmp.Compare(a.function, b.function), cmp.Compare(a.first, b.first), cmp.Compare(a.n, b.n))
+}
+
 // channelRead is a channel of a Read, by its index, with the request to decode its value.
 type channelRead struct {
 	index   int
@@ -114,11 +123,13 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 }
 
 func (d *device) readAll(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-	// The IDs of SunSpec models are read together with their values, because the device may have moved the models.
-	ids := modelIDs(channels)
-	samples := make([]driver.Sample, len(channels)+len(ids))
+	samples := make([]driver.Sample, len(channels))
 	all, planned := d.planned(channels, samples)
+	var ids []driver.Channel
 	if !planned {
+		// The IDs of SunSpec models are read together with their values, because the device may have moved the models.
+		ids = modelIDs(channels)
+		samples = append(samples, make([]driver.Sample, len(ids))...)
 		var err error
 		if all, err = d.spans(ctx, append(channels[:len(channels):len(channels)], ids...), samples); err != nil {
 			return nil, err
@@ -127,7 +138,7 @@ func (d *device) readAll(ctx context.Context, channels []driver.Channel) ([]driv
 			d.remember(channels, all, samples)
 		}
 	}
-	blocks := d.blocks(all, time.Now())
+	blocks := d.blocks(all, d.limits.gap, time.Now())
 	for i, block := range blocks {
 		if err := d.readBlock(ctx, block, samples, i < len(blocks)-1); err != nil {
 			return nil, err
@@ -170,24 +181,25 @@ func (d *device) spans(ctx context.Context, channels []driver.Channel, samples [
 		if !ok {
 			index = len(all)
 			indexes[at] = index
-			all = append(all, span{table: r.Table, function: r.function, first: at.first, n: at.n})
+			all = append(all, spanOf(r))
 		}
 		all[index].channels = append(all[index].channels, channelRead{i, r})
 	}
-	slices.SortFunc(all, func(a, b span) int {
-		return cmp.Or(cmp.Compare(a.function, b.function), cmp.Compare(a.first, b.first), cmp.Compare(a.n, b.n))
-	})
+	slices.SortFunc(all, compareSpans)
 	return all, nil
 }
 
-// blocks joins nearby spans up to the maximum size of a request.
-func (d *device) blocks(all []span, now time.Time) [][]span {
+// blocks joins spans that are at most gap apart, up to the maximum size of a request.
+func (d *device) blocks(all []span, gap int, now time.Time) [][]span {
+	d.joins.mu.Lock()
+	defer d.joins.mu.Unlock()
 	var blocks [][]span
 	begin := 0
 	end := 0
-	for i, s := range all {
-		head := all[begin]
-		joined := i > begin && s.function == head.function && s.first <= end+d.limits.gap &&
+	for i := range all {
+		s := &all[i]
+		head := &all[begin]
+		joined := i > begin && s.function == head.function && s.first <= end+gap &&
 			max(end, s.first+s.n)-head.first <= d.limits.of(s.table) && !d.joins.isSplit(s, now)
 		if i > begin && !joined {
 			blocks = append(blocks, all[begin:i])
@@ -227,8 +239,10 @@ func (d *device) readBlock(ctx context.Context, block []span, samples []driver.S
 			d.joins.recordWhole(r)
 		}
 		for _, s := range block {
-			for _, w := range s.channels {
-				samples[w.index] = w.request.sample(spanData(raw, s, block[0].first))
+			data := spanData(raw, s, block[0].first)
+			for i := range s.channels {
+				w := &s.channels[i]
+				samples[w.index] = w.request.sample(data)
 			}
 		}
 		return nil
@@ -319,10 +333,8 @@ type addressRange struct {
 	n int
 }
 
-// isSplit reports whether there is a split before s.
-func (j *joins) isSplit(s span, now time.Time) bool {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+// isSplit reports whether there is a split before s. The caller holds mu.
+func (j *joins) isSplit(s *span, now time.Time) bool {
 	since, ok := j.splits[startAddress{s.function, s.first}]
 	return ok && now.Sub(since) < splitFor
 }

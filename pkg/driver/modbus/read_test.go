@@ -182,8 +182,8 @@ func TestRefusalExpires(t *testing.T) {
 		require.NoError(t, err)
 		now := time.Now()
 		d.joins.split(all[10], now)
-		assert.Len(t, d.blocks(all, now.Add(splitFor-1)), 2)
-		assert.Len(t, d.blocks(all, now.Add(splitFor)), 1)
+		assert.Len(t, d.blocks(all, 0, now.Add(splitFor-1)), 2)
+		assert.Len(t, d.blocks(all, 0, now.Add(splitFor)), 1)
 	})
 }
 

@@ -45,7 +45,7 @@ func checkWordOrder(o WordOrder) (WordOrder, error) {
 }
 
 // sample decodes the raw data of a read.
-func (r request) sample(raw []byte) driver.Sample {
+func (r *request) sample(raw []byte) driver.Sample {
 	switch {
 	case r.Table.Bits():
 		return driver.Sample{Value: raw[0]&1 != 0}

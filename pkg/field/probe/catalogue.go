@@ -3,8 +3,10 @@ package probe
 import (
 	"encoding/base64"
 	"fmt"
+	"hash/maphash"
 	"net/http"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -40,7 +42,16 @@ type catalogue struct {
 	lists    map[string]*listing
 	size     int
 	revision uint64
+	// items has the lists by their hash, so that devices of one model keep one list.
+	items driver.Shared[uint64, channelItems]
+	seed  maphash.Seed
 }
+
+// channelItems are the channels of equal devices.
+type channelItems []driver.ChannelInfo
+
+// Shutdown does nothing: a list only takes memory.
+func (channelItems) Shutdown() {}
 
 // listing is the result of one discovery.
 type listing struct {
@@ -51,10 +62,12 @@ type listing struct {
 	list         driver.ChannelList
 	refused      int
 	size         int
+	// release ends the sharing of the list.
+	release func()
 }
 
 func newCatalogue(bootID string) *catalogue {
-	return &catalogue{bootID: bootID, lists: map[string]*listing{}}
+	return &catalogue{bootID: bootID, lists: map[string]*listing{}, seed: maphash.MakeSeed()}
 }
 
 // put stores the channels of a module and returns their summary. An unchanged list keeps its revision, so that clients can continue to read
@@ -66,6 +79,7 @@ func (c *catalogue) put(m device.Module, generation int64, list driver.ChannelLi
 	previous := c.lists[m.Name]
 	if previous != nil {
 		c.size -= previous.size
+		previous.release()
 	}
 	l := &listing{uid: m.UID, generation: generation, discoveredAt: now}
 	available := min(maxList, maxCatalogue-c.size)
@@ -81,6 +95,7 @@ func (c *catalogue) put(m device.Module, generation int64, list driver.ChannelLi
 			l.refused++
 		}
 	}
+	list.Items, l.release = c.share(list.Items)
 	l.list = list
 	if previous != nil && previous.uid == l.uid && reflect.DeepEqual(previous.list, list) {
 		l.revision = previous.revision
@@ -93,12 +108,31 @@ func (c *catalogue) put(m device.Module, generation int64, list driver.ChannelLi
 	return probeapi.ChannelSummary{Revision: l.revision, Count: len(list.Items), Refused: l.refused, Truncated: list.Truncated}
 }
 
+// share returns the equal list of another module, if there is one.
+func (c *catalogue) share(items []driver.ChannelInfo) (_ []driver.ChannelInfo, release func()) {
+	var hash maphash.Hash
+	hash.SetSeed(c.seed)
+	for _, item := range items {
+		if item.Range != nil {
+			maphash.WriteComparable(&hash, *item.Range)
+			item.Range = nil
+		}
+		maphash.WriteComparable(&hash, item)
+	}
+	shared, release := c.items.Acquire(hash.Sum64(), func() channelItems { return items })
+	if !reflect.DeepEqual(shared, channelItems(items)) {
+		return items, release
+	}
+	return shared, release
+}
+
 // remove removes the channels of a module.
 func (c *catalogue) remove(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l := c.lists[name]; l != nil {
 		c.size -= l.size
+		l.release()
 		delete(c.lists, name)
 	}
 }
@@ -185,7 +219,7 @@ func complete(list *driver.ChannelList, declared []v1alpha1.Channel) {
 	for i := range declared {
 		byName[declared[i].Name] = &declared[i]
 	}
-	kept := list.Items[:0:0]
+	kept := slices.Grow(list.Items[:0:0], len(list.Items))
 	for _, item := range list.Items {
 		if len(item.Address) > maxAddress || !utf8.ValidString(item.Address) {
 			// A shortened address would not work.

@@ -188,6 +188,24 @@ func TestChannelTextsAreShortAndPrintable(t *testing.T) {
 		c.remove(name)
 	}
 	assert.Zero(t, c.size)
+	assert.Zero(t, c.items.Len())
+}
+
+// Req: F-05
+func TestOnlyEqualListsOfChannelsAreShared(t *testing.T) {
+	c := newCatalogue("boot")
+	put := func(name string, high float64, problem driver.Reason) *driver.ChannelInfo {
+		list := channelList(3)
+		list.Items[0].Range = &driver.Range{High: high}
+		list.Items[2].Problem = problem
+		c.put(device.Module{Name: name}, 1, list, time.Unix(1, 0))
+		return &c.lists[name].list.Items[0]
+	}
+	first := put("a", 1, "")
+	assert.Same(t, first, put("b", 1, ""))
+	assert.NotSame(t, first, put("c", 2, ""))
+	assert.NotSame(t, first, put("a", 1, driver.ReasonTimeout))
+	assert.Same(t, first, put("d", 1, ""))
 }
 
 // Req: P-06

@@ -27,7 +27,7 @@ const maxConnects = 20
 
 // Run supervises and serves until ctx ends. It then stops in this order: readiness, streams, supervisors with their connections.
 func Run(ctx context.Context, o *Options, log logr.Logger) error {
-	pod.LimitMemory()
+	pod.LimitMemory(pod.ProbeGCPercent)
 	server, err := pod.Listen(o.Listen, o.HealthListen)
 	if err != nil {
 		return err

@@ -45,7 +45,7 @@ Over mutual TLS (--listen) it serves the controllers and pods of its namespace:
 
 // runScan scans and serves until ctx ends.
 func runScan(ctx context.Context, o *Options, log logr.Logger) error {
-	pod.LimitMemory()
+	pod.LimitMemory(pod.ProbeGCPercent)
 	data, err := os.ReadFile(o.Config)
 	if err != nil {
 		return fmt.Errorf("--config: %w", err)

@@ -32,7 +32,7 @@ const maxConnects = 20
 // Run reads and serves until ctx ends and the runtime may end. It then stops in this order: readiness, streams, readers with their
 // connections.
 func Run(ctx context.Context, o *Options, log logr.Logger) error {
-	pod.LimitMemory()
+	pod.LimitMemory(pod.RuntimeGCPercent)
 	server, err := pod.Listen(o.Listen, o.HealthListen)
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -63,6 +64,8 @@ type device struct {
 	plans    *plans
 	release  func()
 	closed   atomic.Bool
+	// recycled has results of earlier reads of all devices.
+	recycled *sync.Pool
 
 	writes   address.WriteSettings
 	rewriter *rewriter

@@ -20,6 +20,7 @@ type Driver struct {
 	// serialLines has the lines with Modbus RTU by host:port. Like opened, it changes only while an endpoint is created.
 	serialLines map[string]*serialLine
 	plans       *plans
+	recycled    sync.Pool
 	// declared has the declared channels of open devices.
 	declared driver.Shared[listKey, channelList]
 	seed     maphash.Seed
@@ -73,6 +74,7 @@ func (d *Driver) Open(c Config) (driver.Device, error) {
 		connectDelay:   c.ConnectDelay,
 		requestDelay:   c.RequestDelay,
 		plans:          d.plans,
+		recycled:       &d.recycled,
 	}
 	at := peer{address, cmp.Or(c.Framing, FramingTCP)}
 	if at.framing != FramingTCP && at.framing != FramingRTU {

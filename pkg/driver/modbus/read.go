@@ -123,7 +123,7 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 }
 
 func (d *device) readAll(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-	samples := make([]driver.Sample, len(channels))
+	samples := d.newSamples(len(channels))
 	all, planned := d.planned(channels, samples)
 	var ids []driver.Channel
 	if !planned {

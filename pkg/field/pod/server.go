@@ -29,14 +29,18 @@ const (
 	shutdownTimeout = 5 * time.Second
 	// memoryLimit is the default of GOMEMLIMIT. Pods set the variable from their memory limit.
 	memoryLimit = 448 << 20
-	// gcPercent is the default of GOGC. Field programs keep their data for long, so they need less room for garbage than Go's default of
-	// 100.
-	gcPercent = 75
+)
+
+// The defaults of GOGC. Field programs keep their data for long, so they need less room for garbage than Go's default of 100. That is
+// above all true of the tags of a runtime.
+const (
+	ProbeGCPercent   = 75
+	RuntimeGCPercent = 50
 )
 
 // LimitMemory makes the garbage collector work harder, above all before the pod reaches its memory limit: data of devices comes in bursts.
 // GOGC and GOMEMLIMIT override it.
-func LimitMemory() {
+func LimitMemory(gcPercent int) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}

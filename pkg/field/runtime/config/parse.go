@@ -62,7 +62,7 @@ func Parse(data []byte) (*Config, error) {
 	c.HoldPlan = planned.HoldPlan(c.specOf).Digest
 	slices.SortFunc(c.Tags, func(a, b *Tag) int { return a.Compare(b.TagKey) })
 	for i, t := range c.Tags {
-		t.Index = i
+		t.Index = int32(i)
 	}
 	for _, r := range c.References {
 		if t := c.Tag(r.Tag); t != nil {

@@ -29,7 +29,7 @@ type Tag struct {
 	runtimeapi.TagKey
 	IOModule string
 	// Index is the place in Config.Tags.
-	Index int
+	Index int32
 	// InCondition is true if an interlock, completeWhen, safeWhen or a step compares the value.
 	InCondition bool
 	// WrittenByStep is true if the tag belongs to the sequences. It is never restored after a hold.

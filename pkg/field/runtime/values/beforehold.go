@@ -1,8 +1,6 @@
 package values
 
 import (
-	"time"
-
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -11,7 +9,7 @@ import (
 // write is a raw value that a device has accepted.
 type write struct {
 	raw any
-	at  time.Time
+	at  moment
 }
 
 // RememberBeforeHold stores the last value of each tag that is about to get its hold value. A tag that still has the hold value of an
@@ -22,7 +20,7 @@ func (s *Store) RememberBeforeHold() {
 	for _, c := range s.cells {
 		if last := c.last(); c.tag.HoldValue != nil && last != nil && !c.atHoldValue() {
 			s.valuesBeforeHold[c.tag.TagKey] = c.tag.Display(last)
-			s.announce(c, s.clock.Now(), detailsChanged)
+			s.announce(c, s.now(), detailsChanged)
 		}
 	}
 	s.deliver()
@@ -34,9 +32,10 @@ func (s *Store) RecordWritten(key runtimeapi.TagKey, raw any) {
 	defer s.mu.Unlock()
 	if c := s.find(key); c != nil {
 		held := s.beforeHold(c) != nil
-		c.written = &write{raw, s.clock.Now()}
+		now := s.now()
+		c.editExtras().written = &write{raw, now.moment}
 		if held != (s.beforeHold(c) != nil) {
-			s.announce(c, c.written.at, detailsChanged)
+			s.announce(c, now, detailsChanged)
 			s.deliver()
 		}
 	}
@@ -49,7 +48,7 @@ func (s *Store) ForgetBeforeHold(key runtimeapi.TagKey) {
 	_, remembered := s.valuesBeforeHold[key]
 	delete(s.valuesBeforeHold, key)
 	if c := s.find(key); c != nil && remembered {
-		s.announce(c, s.clock.Now(), detailsChanged)
+		s.announce(c, s.now(), detailsChanged)
 		s.deliver()
 	}
 }
@@ -89,10 +88,18 @@ func (s *Store) beforeHold(c *cell) *string {
 
 // last returns the raw value that was last read or written, or nil.
 func (c *cell) last() any {
-	if c.written != nil && !c.valueAt.After(c.written.at) {
-		return c.written.raw
+	if w := c.unreadWrite(); w != nil {
+		return w.raw
 	}
 	return c.raw
+}
+
+// unreadWrite returns the last write if no value was requested after it, and otherwise nil.
+func (c *cell) unreadWrite() *write {
+	if w := c.extras().written; w != nil && c.valueAt <= w.at {
+		return w
+	}
+	return nil
 }
 
 // atHoldValue reports whether the last value is the tag's hold value.

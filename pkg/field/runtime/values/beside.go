@@ -58,6 +58,7 @@ func (r *reader) readBeside(ctx context.Context) {
 
 // endBeside records the result of a read of readBeside.
 func (r *reader) endBeside(read *groupRead) {
+	defer driver.Recycle(r.Driver, read.samples)
 	r.beside.busy = false
 	if r.State().Failing {
 		// The result is older than the failure, or has the same cause. All groups are read again when the device is back.

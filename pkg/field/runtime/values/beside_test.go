@@ -196,13 +196,13 @@ func TestConditionIsReadOnTimeBesideManyTags(t *testing.T) {
 			require.NoError(t, u.device().ReadNow(t.Context(), u.device().Driver, []*config.Tag{tag}))
 			assert.Less(t, time.Since(started), 600*time.Millisecond, "ReadNow of %s", tag.Name)
 
-			readAt := func() time.Time {
+			readAt := func() moment {
 				neighbour.store.mu.Lock()
 				defer neighbour.store.mu.Unlock()
 				return neighbour.store.cells[len(neighbour.store.cells)-1].valueAt
 			}
 			before := readAt()
-			within(t, 30*time.Second, "the other tags are read", func() bool { return readAt().After(before) })
+			within(t, 30*time.Second, "the other tags are read", func() bool { return readAt() > before })
 			old := fmt.Sprintf("m/other-1 and %d more", line.requests*d.perRequest-1)
 			during(20*time.Second, func() {
 				modules := neighbour.Connections()

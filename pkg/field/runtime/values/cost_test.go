@@ -72,6 +72,7 @@ func newMeters(t *testing.T, count int) *meters {
 			samples, err := readAll(context.Background(), opened, batch.Channels)
 			require.NoError(t, err)
 			m.store.record(sources[name], tags, batch.SamplesOf(samples), time.Now())
+			driver.Recycle(opened, samples)
 		})
 	}
 	m.store.apply(m.config.Tags, sources)
@@ -173,5 +174,5 @@ func TestTagsOfEqualDevicesTakeLittleMemory(t *testing.T) {
 	}
 	ofFew := heapWith(few)
 	perTag := (heapWith(many) - ofFew) / ((many - few) * meterTags)
-	assert.LessOrEqual(t, perTag, 340)
+	assert.LessOrEqual(t, perTag, 250)
 }

@@ -1,8 +1,6 @@
 package values
 
 import (
-	"cmp"
-
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -12,7 +10,7 @@ import (
 func (s *Store) List(tags []*config.Tag) []runtimeapi.TagValue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.clock.Now()
+	now := s.now()
 	out := make([]runtimeapi.TagValue, 0, len(tags))
 	for _, t := range tags {
 		if c := s.cellOf(t); c != nil {
@@ -25,7 +23,7 @@ func (s *Store) List(tags []*config.Tag) []runtimeapi.TagValue {
 func (s *Store) tagValue(c *cell, q quality) runtimeapi.TagValue {
 	t := runtimeapi.TagValue{
 		ControlModule: c.tag.ControlModule, Name: c.tag.Name, IOModule: c.tag.IOModule, Address: c.tag.Address,
-		Access: string(c.tag.Access), Unit: cmp.Or(c.tag.Unit, c.unit), Status: q.status, SourceTime: c.sourceTime,
+		Access: string(c.tag.Access), Unit: c.unit(), Status: q.status, SourceTime: c.sourceTime,
 		Message: q.message(c.tag.Period), BeforeHold: s.beforeHold(c),
 	}
 	if q.status == driver.StatusBadNoCommunication {
@@ -43,7 +41,7 @@ func (s *Store) tagValue(c *cell, q quality) runtimeapi.TagValue {
 func (s *Store) Count() (good, uncertain, bad int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now := s.clock.Now()
+	now := s.now()
 	for _, c := range s.cells {
 		if c.tag.Access == driver.AccessWrite {
 			continue

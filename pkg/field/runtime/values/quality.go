@@ -77,14 +77,14 @@ func qualityOf(s *qualityInput) quality {
 }
 
 // agesAt returns the next time at which age may change the quality of a cell, or else limit.
-func (c *cell) agesAt(now, limit time.Time) time.Time {
+func (c *cell) agesAt(now, limit moment) moment {
 	period := c.tag.Period
-	if first := c.valueAt.Add(uncertainAfter * period); !first.Before(now) {
-		return earlier(first, limit)
+	if first := c.valueAt + uncertainAfter*period; first >= now {
+		return min(first, limit)
 	}
-	for _, at := range []time.Time{c.valueAt.Add(badAfter * period), c.answeredAt.Add(badAfter * period)} {
-		if !at.Before(now) {
-			return earlier(at, limit)
+	for _, at := range []moment{c.valueAt + badAfter*period, c.answeredAt + badAfter*period} {
+		if at >= now {
+			return min(at, limit)
 		}
 	}
 	return limit

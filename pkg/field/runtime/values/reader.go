@@ -222,6 +222,7 @@ func (r *reader) readGroup(ctx context.Context, g *group) bool {
 	}
 	read := newGroupRead(g)
 	r.read(ctx, read, r.Call)
+	defer driver.Recycle(r.Driver, read.samples)
 	if ctx.Err() != nil {
 		return false
 	}

@@ -3,7 +3,6 @@
 package values
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -20,6 +19,7 @@ import (
 // Store has the last value of every tag. Its lock is only held for short copies, so that neither devices nor clients delay each other.
 type Store struct {
 	clock     clock.PassiveClock
+	epoch     time.Time
 	observers []func([]Reading)
 
 	mu sync.Mutex
@@ -29,19 +29,17 @@ type Store struct {
 	valuesBeforeHold map[runtimeapi.TagKey]string
 	subscriptions    []*Subscription
 	// sweepAt is the first time at which age may change the quality of a subscribed tag.
-	sweepAt time.Time
+	sweepAt moment
 }
 
-// cell is a tag and its last value.
+// cell is a tag and its last value. It has 128 bytes. Fields that most tags do not need belong in extras.
 type cell struct {
 	tag    *config.Tag
 	source *source
 
 	value reading.Value
 	// raw is the device's raw value for value.
-	raw any
-	// unit is the one that the device reports.
-	unit       string
+	raw        any
 	sourceTime time.Time
 	status     driver.StatusCode
 	// announced is the quality that the subscribers know.
@@ -49,11 +47,41 @@ type cell struct {
 	sampled   bool
 	// observed is true if Observe asked for the readings of the tag.
 	observed bool
-	message  string
 	// answeredAt is when the last response was requested, and valueAt when the value was requested.
-	answeredAt, valueAt time.Time
+	answeredAt, valueAt moment
+	// optional is nil until the tag has extras.
+	optional *extras
+}
+
+// extras are the parts of a cell that are empty for most tags.
+type extras struct {
+	// unit is the one that the device reports. message explains the status.
+	unit, message string
 	// written is the last write, or nil.
 	written *write
+}
+
+func (c *cell) extras() extras {
+	if c.optional == nil {
+		return extras{}
+	}
+	return *c.optional
+}
+
+// editExtras returns the extras for a change.
+func (c *cell) editExtras() *extras {
+	if c.optional == nil {
+		c.optional = &extras{}
+	}
+	return c.optional
+}
+
+// unit returns the engineering unit: the declared one, or else the one that the device reports.
+func (c *cell) unit() string {
+	if c.optional == nil || c.tag.Unit != "" {
+		return c.tag.Unit
+	}
+	return c.optional.unit
 }
 
 // source is the state that all tags of a device share. A module gets a new one when it names another device. Store.mu guards it.
@@ -95,7 +123,7 @@ type Current struct {
 
 // NewStore returns a store without tags.
 func NewStore(c clock.PassiveClock) *Store {
-	return &Store{clock: c, valuesBeforeHold: map[runtimeapi.TagKey]string{}}
+	return &Store{clock: c, epoch: c.Now().Add(-epochAge), valuesBeforeHold: map[runtimeapi.TagKey]string{}}
 }
 
 // AddObserver adds a function that gets the readings of tags that are writable, have an alarm, are in a condition, or were passed to
@@ -127,11 +155,11 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 	if c == nil {
 		return Current{Status: driver.StatusBadWaitingForInitialData, Waiting: true}
 	}
-	status := c.quality(s.clock.Now()).status
+	status := c.quality(s.now()).status
 	number, isNumber := c.value.Number()
 	return Current{
 		Status: status, Waiting: !c.sampled && status == driver.StatusBadWaitingForInitialData,
-		Raw: c.raw, Number: number, HasNumber: isNumber && !status.Bad(), Unit: cmp.Or(c.tag.Unit, c.unit),
+		Raw: c.raw, Number: number, HasNumber: isNumber && !status.Bad(), Unit: c.unit(),
 	}
 }
 
@@ -165,7 +193,7 @@ func (s *Store) setDown(from *source, cause outage) {
 		return
 	}
 	from.down = cause
-	now := s.clock.Now()
+	now := s.now()
 	for _, c := range s.cells {
 		if c.source == from {
 			s.announce(c, now, detailsChanged)
@@ -188,14 +216,15 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var readings []Reading
-	now := s.clock.Now()
+	now := s.now()
+	requested := s.instantOf(at)
 	for i, t := range tags {
 		c := s.cellOf(t)
 		sameTag := c != nil && (c.tag == t || c.tag.SameValue(t))
-		if !sameTag || c.source != from || at.Before(c.answeredAt) {
+		if !sameTag || c.source != from || requested.moment < c.answeredAt {
 			continue
 		}
-		value, change := c.setSample(&samples[i], at)
+		value, change := c.setSample(&samples[i], requested)
 		s.announce(c, now, change)
 		if c.observed || c.tag.Alarm != nil || c.tag.Writable() || c.tag.InCondition {
 			r := Reading{Tag: c.tag, At: at, Value: value, Good: value.Exists() && c.status.Good()}
@@ -210,32 +239,35 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 }
 
 // setSample stores the result of one read. It returns its value, and what has changed. A new source time is no change.
-func (c *cell) setSample(sample *driver.Sample, at time.Time) (reading.Value, changeKind) {
+func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, changeKind) {
 	value, status, message := c.tag.Convert(*sample)
 	change := unchanged
-	if !c.sampled || status != c.status || message != c.message {
+	if !c.sampled || status != c.status {
 		change = detailsChanged
 	}
+	if message != c.extras().message {
+		change = detailsChanged
+		c.editExtras().message = message
+	}
 	c.sampled = true
-	c.answeredAt = at
+	c.answeredAt = at.moment
 	c.status = status
-	c.message = message
 	if !value.Exists() {
 		return value, change
 	}
 	if value != c.value {
 		change = max(change, valueChanged)
 	}
-	if c.written != nil && !c.valueAt.After(c.written.at) && !config.SameRaw(c.written.raw, sample.Value) {
+	if w := c.unreadWrite(); w != nil && !config.SameRaw(w.raw, sample.Value) {
 		// The device has not kept a write. That can change whether the tag has its hold value.
 		change = detailsChanged
 	}
 	c.value = value
 	c.raw = sample.Value
-	c.valueAt = at
+	c.valueAt = at.moment
 	c.sourceTime = sample.SourceTime
 	if c.sourceTime.IsZero() {
-		c.sourceTime = at
+		c.sourceTime = at.time
 	}
 	return value, change
 }
@@ -259,7 +291,7 @@ func (s *Store) cellOf(t *config.Tag) *cell {
 
 // isCurrent reports whether a tag is from the current config. The caller holds the lock.
 func (s *Store) isCurrent(t *config.Tag) bool {
-	return t.Index < len(s.cells) && s.cells[t.Index].tag == t
+	return int(t.Index) < len(s.cells) && s.cells[t.Index].tag == t
 }
 
 // setUnits stores the units that a device reports for tags without one.
@@ -267,28 +299,28 @@ func (s *Store) setUnits(tags []*config.Tag, samples []driver.Sample) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, t := range tags {
-		if c := s.find(t.TagKey); c != nil && c.tag.SameValue(t) && c.tag.InheritsUnit() && c.unit != samples[i].Unit {
-			c.unit = samples[i].Unit
-			s.announce(c, s.clock.Now(), detailsChanged)
+		if c := s.find(t.TagKey); c != nil && c.tag.SameValue(t) && c.tag.InheritsUnit() && c.extras().unit != samples[i].Unit {
+			c.editExtras().unit = samples[i].Unit
+			s.announce(c, s.now(), detailsChanged)
 		}
 	}
 	s.deliver()
 }
 
 // quality returns the current quality.
-func (c *cell) quality(now time.Time) quality {
+func (c *cell) quality(now instant) quality {
 	s := qualityInput{
 		problem: c.tag.Problem, writeOnly: !c.tag.Readable(), down: c.source.down != outage{}, cause: c.source.down.message,
-		sampled: c.sampled, status: c.status, message: c.message, hasValue: c.value.Exists(), period: c.tag.Period,
+		sampled: c.sampled, status: c.status, message: c.extras().message, hasValue: c.value.Exists(), period: c.tag.Period,
 	}
 	if s.problem == "" {
 		s.problem = c.source.problem
 	}
 	if c.sampled {
-		s.answerAge = now.Sub(c.answeredAt)
+		s.answerAge = now.moment - c.answeredAt
 	}
 	if s.hasValue {
-		s.valueAge = now.Sub(c.valueAt)
+		s.valueAge = now.moment - c.valueAt
 	}
 	return qualityOf(&s)
 }

@@ -1,7 +1,6 @@
 package values
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -63,7 +62,7 @@ func (s *Store) Subscribe(tags []*config.Tag, handle func([]Change)) *Subscripti
 		return sub
 	}
 	sub.places = make([]int32, len(s.cells))
-	now := s.clock.Now()
+	now := s.now()
 	for i, t := range tags {
 		c := s.cells[t.Index]
 		// Other subscribers may not know the effect of age yet.
@@ -73,7 +72,7 @@ func (s *Store) Subscribe(tags []*config.Tag, handle func([]Change)) *Subscripti
 		sub.add(c, now, detailsChanged)
 	}
 	s.subscriptions = append(s.subscriptions, sub)
-	s.sweepAt = now
+	s.sweepAt = now.moment
 	s.deliver()
 	return sub
 }
@@ -95,11 +94,11 @@ func (sub *Subscription) Cancel() {
 // Sweep announces the qualities that have changed by age. Call it regularly.
 func (s *Store) Sweep() {
 	s.mu.Lock()
-	now := s.clock.Now()
+	now := s.now()
 	var due []*Subscription
-	if !now.Before(s.sweepAt) {
+	if now.moment >= s.sweepAt {
 		due = slices.Clone(s.subscriptions)
-		s.sweepAt = now.Add(time.Hour)
+		s.sweepAt = now.moment + time.Hour
 	}
 	s.mu.Unlock()
 	for _, sub := range due {
@@ -115,17 +114,17 @@ func (s *Store) sweep(tags []*config.Tag) {
 	if !s.isCurrent(tags[0]) {
 		return
 	}
-	now := s.clock.Now()
+	now := s.now()
 	for _, t := range tags {
 		c := s.cells[t.Index]
 		s.announce(c, now, unchanged)
-		s.sweepAt = c.agesAt(now, s.sweepAt)
+		s.sweepAt = c.agesAt(now.moment, s.sweepAt)
 	}
 	s.deliver()
 }
 
 // announce notes a change of a cell for its subscribers. It adds a change of the quality. The caller holds the lock, and calls deliver.
-func (s *Store) announce(c *cell, now time.Time, kind changeKind) {
+func (s *Store) announce(c *cell, now instant, kind changeKind) {
 	checked := false
 	for _, sub := range s.subscriptions {
 		if sub.places[c.tag.Index] == 0 {
@@ -143,14 +142,14 @@ func (s *Store) announce(c *cell, now time.Time, kind changeKind) {
 		}
 	}
 	if checked && kind == detailsChanged {
-		s.sweepAt = c.agesAt(now, s.sweepAt)
+		s.sweepAt = c.agesAt(now.moment, s.sweepAt)
 	}
 }
 
-func (sub *Subscription) add(c *cell, now time.Time, kind changeKind) {
+func (sub *Subscription) add(c *cell, now instant, kind changeKind) {
 	sub.pending = append(sub.pending, Change{
-		Index: int(sub.places[c.tag.Index] - 1), Value: c.value, SourceTime: c.sourceTime, At: now, Status: c.announced,
-		Unit: cmp.Or(c.tag.Unit, c.unit), OnlyValue: kind == valueChanged,
+		Index: int(sub.places[c.tag.Index] - 1), Value: c.value, SourceTime: c.sourceTime, At: now.time, Status: c.announced,
+		Unit: c.unit(), OnlyValue: kind == valueChanged,
 	})
 	if len(sub.pending) == tagsAtOnce {
 		sub.deliver()

@@ -59,9 +59,9 @@ func (w *Watch) Next() (runtimeapi.TagEvent, bool) {
 		return runtimeapi.TagEvent{}, false
 	default:
 	}
-	now := s.clock.Now()
+	now := s.now()
 	if w.next == 0 {
-		w.passBegan = now
+		w.passBegan = now.time
 	}
 	event := runtimeapi.TagEvent{Type: runtimeapi.TagChange}
 	if !w.begun {

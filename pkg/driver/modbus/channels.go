@@ -24,7 +24,7 @@ const (
 	verifyTime = 30 * time.Second
 	// verifiedAlone is the number of channels that are verified one by one before neighbours are read together. The first reads must be
 	// short: they show whether the device needs a pause, and a lost long read would look the same.
-	verifiedAlone = 32
+	verifiedAlone = 16
 )
 
 // declaredChannel is a declared channel with the request for its first element, or the problem that prevents it.

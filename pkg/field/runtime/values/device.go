@@ -55,13 +55,13 @@ type Device struct {
 type settings struct {
 	module config.Module
 	*tagList
-	// latest are the tags of the list in the latest config.
+	// latest are the tags in the latest config.
 	latest []*config.Tag
 }
 
-// tagList has the tags of a device. It is replaced when one of them changes.
+// tagList describes the tags of a device. It is replaced when one of them changes. It does not have the tags themselves, because that would
+// keep those of a former config in memory.
 type tagList struct {
-	tags    []*config.Tag
 	batches *reading.Batches
 	// inConditions is true if a tag is in a condition.
 	inConditions bool
@@ -89,9 +89,10 @@ func (d *Device) inherit(former *Device) {
 
 func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading.Batches) {
 	device.SetBaseline(d.Driver, m.Baseline)
-	list := d.settings.Load().tagList
-	if !slices.EqualFunc(list.tags, tags, readAlike) {
-		list = &tagList{tags, batches, slices.ContainsFunc(tags, func(t *config.Tag) bool { return t.InCondition })}
+	former := d.settings.Load()
+	list := former.tagList
+	if !slices.EqualFunc(former.latest, tags, readAlike) {
+		list = &tagList{batches, slices.ContainsFunc(tags, func(t *config.Tag) bool { return t.InCondition })}
 		defer d.wake.Notify()
 	}
 	d.settings.Store(&settings{m, list, tags})

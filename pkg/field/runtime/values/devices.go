@@ -180,7 +180,7 @@ func (all *Devices) Connections() []runtimeapi.ModuleConnection {
 func (all *Devices) Failed() []string {
 	var failed []string
 	for name, d := range all.current.Load().Devices {
-		if len(d.settings.Load().tags) > 0 && !d.OutOfService() && (d.State().Lost() || d.moduleConnection().Problem.Holds()) {
+		if len(d.settings.Load().latest) > 0 && !d.OutOfService() && (d.State().Lost() || d.moduleConnection().Problem.Holds()) {
 			failed = append(failed, name)
 		}
 	}

@@ -56,10 +56,10 @@ func (d *Device) followProperties(ctx context.Context) {
 	var known *tagList
 	var writable, withoutUnit []*config.Tag
 	for {
-		if list := d.settings.Load().tagList; list != known {
-			known = list
-			writable = slices.DeleteFunc(slices.Clone(list.tags), func(t *config.Tag) bool { return !t.Writable() })
-			withoutUnit = slices.DeleteFunc(slices.Clone(list.tags), func(t *config.Tag) bool { return !t.InheritsUnit() })
+		if current := d.settings.Load(); current.tagList != known {
+			known = current.tagList
+			writable = slices.DeleteFunc(slices.Clone(current.latest), func(t *config.Tag) bool { return !t.Writable() })
+			withoutUnit = slices.DeleteFunc(slices.Clone(current.latest), func(t *config.Tag) bool { return !t.InheritsUnit() })
 		}
 		wait := rangesRetry
 		if len(writable) > 0 && !d.State().Failing && d.updateRanges(ctx, writable) {

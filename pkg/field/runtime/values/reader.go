@@ -13,6 +13,9 @@ import (
 // ignoredStateRest multiplies the duration of a check that did not show the state of the device. The result is the time until the next one.
 const ignoredStateRest = 10
 
+// readGrid is the distance between the times at which reads begin. Devices that are read at the same time share the cost of waking up.
+const readGrid = 50 * time.Millisecond
+
 // reader reads the tags of one device by their schedule. The goroutine of run owns its fields, and decides whether the device answers.
 //
 // Tags of conditions and checks of the device's state must not wait for a long read. If a device has either, readBeside reads its other
@@ -20,7 +23,7 @@ const ignoredStateRest = 10
 type reader struct {
 	*Device
 	schedule schedule
-	// scheduled are the tags in the schedule.
+	// scheduled describes the tags in the schedule.
 	scheduled *tagList
 	// followed are the settings that the schedule is for.
 	followed *settings
@@ -57,7 +60,7 @@ func newReader(d *Device) *reader {
 func (r *reader) run(ctx, polling context.Context) {
 	woken, cancel := r.wake.Subscribe()
 	defer cancel()
-	r.schedule.phase = min(max(0, r.Due().Sub(r.now())), time.Second)
+	r.schedule.phase = r.phase()
 	r.stateDue = r.Due()
 	reported := r.moduleConnection()
 	for polling.Err() == nil {
@@ -79,6 +82,14 @@ func (r *reader) run(ctx, polling context.Context) {
 			r.options.Changed()
 		}
 	}
+}
+
+// phase returns the delay of the first read. It ends on the grid that all devices of the store share.
+func (r *reader) phase() time.Duration {
+	store := r.options.Store
+	now := store.instantOf(r.now()).moment
+	first := min(store.instantOf(r.Due()).moment, now+time.Second)
+	return max(0, first.Truncate(readGrid)-now)
 }
 
 // lanes returns the groups that run reads itself, and those that it leaves to readBeside.
@@ -317,7 +328,7 @@ func (r *reader) readWithoutProbe(ctx context.Context) {
 
 // readConditions reads the tags that conditions compare, so that a lost probe neither blinds an interlock nor trips it.
 func (r *reader) readConditions(ctx context.Context, path driver.Device) {
-	tags := slices.DeleteFunc(slices.Clone(r.scheduled.tags), func(t *config.Tag) bool { return !t.InCondition || !t.Readable() })
+	tags := slices.DeleteFunc(slices.Clone(r.followed.latest), func(t *config.Tag) bool { return !t.InCondition || !t.Readable() })
 	if len(tags) > 0 && r.Exchanged() == nil {
 		// Without readings, the interlocks trip after the fault time.
 		_ = r.ReadNow(ctx, path, tags)

@@ -9,60 +9,102 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
-	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
 const (
-	mqttNet = 131
-	// delivering is the duration of each measurement.
-	delivering = 6 * time.Second
+	// deliveryCores is 0.6 times the 0.38 cores that both pods took when the probe verified each channel with its own request.
+	deliveryCores = 0.23
+	// deliveryMiB is the memory of Telegraf 1.39 for the same work.
+	deliveryMiB = 124
 )
 
-// BenchmarkMQTT compares a unit-runtime that only reads 100,000 changing tags with one that also publishes them.
+// BenchmarkMQTT measures what a user gets: the pods of a Unit with default settings that publishes 100,000 changing tags as JSON. The
+// measurement begins with the first values, so it includes what the probe still does after its start. Then the Unit publishes
+// Sparkplug B, and at last it only reads.
 //
 // Req: R-02
 func BenchmarkMQTT(b *testing.B) {
-	devices := startChangingDevices(b, mqttNet, readDevices)
-	runtime := startRuntime(b, devices)
-	runtime.keepRunning(b)
-	harness.Within(time.Minute).Until(b, runtime.allGood)
-	used := countCores(b, runtime.process.Pid())
-	time.Sleep(delivering)
-	reading := used()
-	runtime.process.Kill()
+	const (
+		what = "deliver 100,000 changing tags as JSON"
+		// long and short are the seconds of the measurements.
+		long  = 15
+		short = 6
+	)
+	asJSON := startSubscriber(b, v1alpha1.PublishJSON)
+	site := startSite(b, 1, v1alpha1.UnitSpec{Publish: asJSON.settings})
+	site.command(b, v1alpha1.CommandStart, v1alpha1.UnitRunning)
+	runtime := site.runtimes[0]
+	probe := site.probe(b)
+	cores := asJSON.measure(b, long, runtime, probe)
+	runtimeMiB := peakMiB(b, runtime)
+	probeMiB := peakMiB(b, probe)
+	report(b, runtimeMiB, "MiB-of-runtime", "")
+	report(b, probeMiB, "MiB-of-probe", "")
+	limitRow(b, what+": CPU of both pods", cores[0]+cores[1], "cores", atMost(deliveryCores))
+	limitRow(b, what+": memory of both pods", runtimeMiB+probeMiB, "MiB", atMost(deliveryMiB))
+	peerRow(b, what+": CPU of the probe", cores[1], "cores", "runtime", cores[0], atMost(0.33))
 
-	lost := 0
-	for _, format := range []v1alpha1.PublishFormat{v1alpha1.PublishSparkplugB, v1alpha1.PublishJSON} {
-		cores, got := deliver(b, devices, format)
-		peerRow(b, fmt.Sprintf("read and deliver them by MQTT, %s: CPU", format), cores, "cores", "only read", reading, atMost(1.5))
-		lost += got.lost
-	}
-	limitRow(b, "deliver them by MQTT: lost", float64(lost), "values", atMost(0))
+	asSparkplug := startSubscriber(b, v1alpha1.PublishSparkplugB)
+	site.publish(b, asSparkplug.settings)
+	sparkplugCores := asSparkplug.measure(b, short, runtime)[0]
+
+	site.publish(b, nil)
+	// The runtime needs the new config first.
+	asSparkplug.awaitEnd(b)
+	used := countCores(b, runtime)
+	time.Sleep(short * time.Second)
+	reading := used()
+	peerRow(b, "CPU of that runtime with JSON", cores[0], "cores", "only read", reading, atMost(1.5))
+	peerRow(b, "CPU of that runtime with SparkplugB", sparkplugCores, "cores", "only read", reading, atMost(1.5))
+	limitRow(b, "deliver them by MQTT: lost", float64(asJSON.counts().lost+asSparkplug.counts().lost), "values", atMost(0))
 }
 
-// deliver returns the cores of a runtime that publishes all tags, and what a consumer got.
-func deliver(b *testing.B, devices []*modbustest.Device, format v1alpha1.PublishFormat) (cores float64, got arrivals) {
+// probe returns the process of the probe that has all modules.
+func (s *watchedSite) probe(b *testing.B) int {
+	b.Helper()
+	modules, err := env.Admin(b).PhysicalV1alpha1().IOModules(s.namespace).List(b.Context(), metav1.ListOptions{})
+	require.NoError(b, err)
+	name := modules.Items[0].Status.ProbePodName
+	for _, module := range modules.Items {
+		require.Equal(b, name, module.Status.ProbePodName)
+	}
+	pod, err := env.Host().CoreV1().Pods(s.namespace).Get(b.Context(), name, metav1.GetOptions{})
+	require.NoError(b, err)
+	return processOf(b, pod.UID)
+}
+
+// publish sets spec.publish of the first Unit. settings may be nil.
+func (s *watchedSite) publish(b *testing.B, settings *v1alpha1.UnitPublish) {
+	b.Helper()
+	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"publish": settings}})
+	require.NoError(b, err)
+	_, err = s.units.Patch(b.Context(), s.names[0], types.MergePatchType, patch, metav1.PatchOptions{})
+	require.NoError(b, err)
+}
+
+// subscriber is a broker with a consumer that checks each value of the changing tags.
+type subscriber struct {
+	// settings make a Unit publish all tags to the broker.
+	settings *v1alpha1.UnitPublish
+
+	mu       sync.Mutex
+	arrivals *arrivals
+}
+
+func startSubscriber(b *testing.B, format v1alpha1.PublishFormat) *subscriber {
 	b.Helper()
 	places := map[string]int{}
 	for i := range readTags {
-		// The setpoint is not scaled.
-		if name := fmt.Sprint("tag-", i%tagsPerDevice); name != setpoint {
-			places[fmt.Sprintf("module-%d/%s", i/tagsPerDevice, name)] = i
-		}
+		places[fmt.Sprintf("module-%d/tag-%d", i/tagsPerDevice, i%tagsPerDevice)] = i
 	}
-	var mu sync.Mutex
-	counted := newArrivals(readTags)
-	count := func() arrivals {
-		mu.Lock()
-		defer mu.Unlock()
-		return *counted
-	}
+	s := &subscriber{arrivals: newArrivals(readTags)}
 	consumer := mqtttest.NewConsumer(b, func(v mqtttest.Value) {
 		number, isNumber := v.Value.(float64)
 		if text, ok := v.Value.(json.Number); ok {
@@ -70,32 +112,57 @@ func deliver(b *testing.B, devices []*modbustest.Device, format v1alpha1.Publish
 			isNumber = true
 		}
 		if place, isTag := places[v.Tag]; isTag && isNumber && !v.Historical {
-			mu.Lock()
-			defer mu.Unlock()
-			counted.add(place, number)
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.arrivals.add(place, number)
 		}
 	})
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(b, err)
 	mqtttest.Serve(b, listener, mqtttest.Options{Receive: consumer.Receive})
-	settings, err := json.Marshal(v1alpha1.UnitPublish{Broker: "mqtt://" + listener.Addr().String(), Format: format, Tags: []string{"*"}})
-	require.NoError(b, err)
+	s.settings = &v1alpha1.UnitPublish{Broker: "mqtt://" + listener.Addr().String(), Format: format, Tags: []string{"*"}}
+	return s
+}
 
-	runtime := startRuntime(b, devices, func(u *configfile.Unit) { u.Publish = settings })
-	defer runtime.process.Kill()
-	// A runtime queues nothing before its first desired state, so the measurement has no replay.
-	harness.Within(time.Minute).Until(b, runtime.allGood)
-	runtime.keepRunning(b)
-	awaitArrivals := func(n int) {
-		harness.Within(time.Minute).Until(b, func() string {
-			return testkit.Unless(count().arrived >= n, "%d of %d values have arrived", count().arrived, n)
-		})
+func (s *subscriber) counts() arrivals {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return *s.arrivals
+}
+
+// measure returns the CPU seconds of each process for one new value of all tags. Those are its cores, but a runtime that reads less often
+// gains nothing.
+func (s *subscriber) measure(b *testing.B, seconds int, pids ...int) []float64 {
+	b.Helper()
+	s.await(b, readTags)
+	first := s.counts().arrived
+	before := make([]time.Duration, len(pids))
+	for i, pid := range pids {
+		before[i] = cpu(b, pid)
 	}
-	awaitArrivals(len(places))
-	before := count().arrived
-	used := countCores(b, runtime.process.Pid())
-	awaitArrivals(before + len(places)*int(delivering/time.Second))
-	cores = used()
-	report(b, rss(b, runtime.process.Pid())/(1<<20), "MiB-"+string(format), "")
-	return cores, count()
+	s.await(b, first+seconds*readTags)
+	rounds := float64(s.counts().arrived-first) / readTags
+	cores := make([]float64, len(pids))
+	for i, pid := range pids {
+		cores[i] = (cpu(b, pid) - before[i]).Seconds() / rounds
+	}
+	return cores
+}
+
+func (s *subscriber) await(b *testing.B, values int) {
+	b.Helper()
+	harness.Within(time.Minute).Until(b, func() string {
+		arrived := s.counts().arrived
+		return testkit.Unless(arrived >= values, "%d of %d values have arrived", arrived, values)
+	})
+}
+
+// awaitEnd waits until no value has arrived for a period of the tags.
+func (s *subscriber) awaitEnd(b *testing.B) {
+	b.Helper()
+	harness.Within(time.Minute).Until(b, func() string {
+		before := s.counts().arrived
+		time.Sleep(time.Second)
+		return testkit.Unless(s.counts().arrived == before, "values still arrive")
+	})
 }

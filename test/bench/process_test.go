@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )
@@ -78,4 +80,24 @@ func peakRSS(b *testing.B, pid int, duration time.Duration) (peak float64) {
 		peak = max(peak, rss(b, pid))
 	}
 	return peak
+}
+
+// peakMiB returns the largest resident memory since a process started.
+func peakMiB(b *testing.B, pid int) float64 {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	require.NoError(b, err)
+	match := regexp.MustCompile(`VmHWM:\s*(\d+) kB`).FindSubmatch(status)
+	require.NotNil(b, match)
+	kib, err := strconv.ParseFloat(string(match[1]), 64)
+	require.NoError(b, err)
+	return kib / 1024
+}
+
+// processOf returns the process of a pod.
+func processOf(b *testing.B, pod types.UID) int {
+	b.Helper()
+	files, err := filepath.Glob(filepath.Join(env.Dir, "cluster/run", fmt.Sprintf("pod-%s-*.pid", pod)))
+	require.NoError(b, err)
+	require.Len(b, files, 1)
+	return child.Alive(files[0])
 }

@@ -59,7 +59,7 @@ func BenchmarkSizes(b *testing.B) {
 	for p, name := range programs {
 		load := p.load()
 		estimate := load.Memory() / (1 << 20)
-		peak := p.peakMiB(b)
+		peak := peakMiB(b, p.Pid())
 		b.Logf("%s %+v: peak %.0f MiB, estimate %.0f MiB, size %s", name, p.workload, peak, estimate, load.Size())
 		worst = max(worst, 100*peak/estimate)
 	}

@@ -126,7 +126,7 @@ func meterProfile() v1alpha1.DeviceProfileSpec {
 }
 
 // startRuntime runs a unit-runtime until the benchmark ends. It reads tagsPerDevice tags of each device.
-func startRuntime(b *testing.B, devices []*modbustest.Device, edits ...func(*configfile.Unit)) *runtimeProcess {
+func startRuntime(b *testing.B, devices []*modbustest.Device) *runtimeProcess {
 	b.Helper()
 	const namespace = "bench"
 	profile := meterProfile()
@@ -137,9 +137,6 @@ func startRuntime(b *testing.B, devices []*modbustest.Device, edits ...func(*con
 	}
 	config := configfile.Runtime{
 		Unit: &configfile.Unit{Name: "mixer", UID: readUnit, Generation: 1}, Profiles: configfile.Profiles{"meter": encode(profile)},
-	}
-	for _, edit := range edits {
-		edit(config.Unit)
 	}
 	for i, device := range devices {
 		name := fmt.Sprintf("module-%d", i)

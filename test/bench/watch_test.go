@@ -119,9 +119,10 @@ func BenchmarkWatchOneUnit(b *testing.B) {
 
 // watchedSite has 100,000 changing tags in Units with real runtimes. The first Unit also has an output.
 type watchedSite struct {
-	devices []*modbustest.Device
-	units   physicalclient.UnitInterface
-	names   []string
+	namespace string
+	devices   []*modbustest.Device
+	units     physicalclient.UnitInterface
+	names     []string
 	// The processes.
 	runtimes     []int
 	server, host int
@@ -129,13 +130,22 @@ type watchedSite struct {
 
 func startWatchedSite(b *testing.B, units int) *watchedSite {
 	b.Helper()
+	site := startSite(b, units, v1alpha1.UnitSpec{})
+	waitUntilIdle(b)
+	return site
+}
+
+// startSite returns as soon as the runtimes have values. Each Unit has spec.
+func startSite(b *testing.B, units int, spec v1alpha1.UnitSpec) *watchedSite {
+	b.Helper()
 	namespace := env.Namespace(b)
 	client := env.Admin(b).PhysicalV1alpha1()
 	site := &watchedSite{
-		devices: startChangingDevices(b, watchedNet, readDevices),
-		units:   client.Units(namespace),
-		server:  child.Alive(filepath.Join(env.Dir, "fieldplane-apiserver.pid")),
-		host:    child.Alive(filepath.Join(env.Dir, "cluster/run/kube-apiserver.pid")),
+		namespace: namespace,
+		devices:   startChangingDevices(b, watchedNet, readDevices),
+		units:     client.Units(namespace),
+		server:    child.Alive(filepath.Join(env.Dir, "fieldplane-apiserver.pid")),
+		host:      child.Alive(filepath.Join(env.Dir, "cluster/run/kube-apiserver.pid")),
 	}
 	site.devices[0].Unit(1).SetCoil(0, false)
 	for i := range units {
@@ -167,7 +177,8 @@ func startWatchedSite(b *testing.B, units int) *watchedSite {
 	}))
 	// The Units come last, so that the first config of each runtime is complete.
 	for _, name := range site.names {
-		_, err := site.units.Create(b.Context(), &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
+		unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: spec}
+		_, err := site.units.Create(b.Context(), unit, metav1.CreateOptions{})
 		require.NoError(b, err)
 	}
 	for i, name := range site.names {
@@ -178,7 +189,6 @@ func startWatchedSite(b *testing.B, units int) *watchedSite {
 		})
 		site.runtimes = append(site.runtimes, site.runtimeOf(b, name))
 	}
-	waitUntilIdle(b)
 	return site
 }
 
@@ -187,10 +197,7 @@ func (s *watchedSite) runtimeOf(b *testing.B, name string) int {
 	b.Helper()
 	unit, err := s.units.Get(b.Context(), name, metav1.GetOptions{})
 	require.NoError(b, err)
-	files, err := filepath.Glob(filepath.Join(env.Dir, "cluster/run", fmt.Sprintf("pod-%s-*.pid", unit.Status.RuntimePodUID)))
-	require.NoError(b, err)
-	require.Len(b, files, 1)
-	return child.Alive(files[0])
+	return processOf(b, unit.Status.RuntimePodUID)
 }
 
 // command sends a command to the first Unit, and waits for a state.

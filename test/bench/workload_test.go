@@ -10,8 +10,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"testing"
 	"time"
 
@@ -246,15 +244,4 @@ func (p *loadedProgram) runtimeProblem(b *testing.B) string {
 		return fmt.Sprintf("not all %d tags are Good", tags)
 	}
 	return ""
-}
-
-// peakMiB returns the largest resident memory since the program started.
-func (p *loadedProgram) peakMiB(b *testing.B) float64 {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid()))
-	require.NoError(b, err)
-	match := regexp.MustCompile(`VmHWM:\s*(\d+) kB`).FindSubmatch(status)
-	require.NotNil(b, match)
-	kib, err := strconv.ParseFloat(string(match[1]), 64)
-	require.NoError(b, err)
-	return kib / 1024
 }

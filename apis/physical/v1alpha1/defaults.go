@@ -30,8 +30,11 @@ func SetDefaults_ProbeSettings(probe *ProbeSettings) {
 	}
 }
 
-// SetDefaults_UnitPublish chooses Sparkplug B and a queue of 32 MiB.
+// SetDefaults_UnitPublish chooses MQTT 5, Sparkplug B and a queue of 32 MiB.
 func SetDefaults_UnitPublish(publish *UnitPublish) {
+	if publish.ProtocolVersion == "" {
+		publish.ProtocolVersion = MQTTVersion5
+	}
 	if publish.Format == "" {
 		publish.Format = PublishSparkplugB
 	}

@@ -1,6 +1,6 @@
 package v1alpha1
 
-// UnitPublish makes the Unit's runtime publish values and the Unit's state to an MQTT 5 broker.
+// UnitPublish makes the Unit's runtime publish values and the Unit's state to an MQTT broker.
 type UnitPublish struct {
 	// URL of the broker: mqtts://HOST:8883 with TLS, or mqtt://HOST:1883 without.
 	// +k8s:required
@@ -41,7 +41,28 @@ type UnitPublish struct {
 	// +k8s:optional
 	// +k8s:maxLength=5
 	QueueSize string `json:"queueSize,omitempty" protobuf:"bytes,8,opt,name=queueSize"`
+	// Version of MQTT: v5 (default), or v3.1.1 for a broker without version 5. In v3.1.1, a broker does not report why it refuses a
+	// message.
+	// +optional
+	// +k8s:optional
+	ProtocolVersion MQTTVersion `json:"protocolVersion,omitempty" protobuf:"bytes,9,opt,name=protocolVersion,casttype=MQTTVersion"`
+	// Adds the device's time stamp to each value that has one, as sourceTime. OPC UA devices have time stamps.
+	// +optional
+	// +k8s:optional
+	IncludeSourceTime bool `json:"includeSourceTime,omitempty" protobuf:"varint,10,opt,name=includeSourceTime"`
 }
+
+// MQTTVersion is a version of the MQTT protocol.
+// +enum
+// +k8s:enum
+type MQTTVersion string
+
+const (
+	// MQTTVersion5: MQTT 5.0.
+	MQTTVersion5 MQTTVersion = "v5"
+	// MQTTVersion311: MQTT 3.1.1.
+	MQTTVersion311 MQTTVersion = "v3.1.1"
+)
 
 // PublishFormat is the format of MQTT topics and messages.
 // +enum

@@ -4700,7 +4700,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "UnitPublish makes the Unit's runtime publish values and the Unit's state to an MQTT 5 broker.",
+				Description: "UnitPublish makes the Unit's runtime publish values and the Unit's state to an MQTT broker.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"broker": {
@@ -4774,6 +4774,21 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref common.ReferenceCa
 						SchemaProps: spec.SchemaProps{
 							Description: "Memory for values that wait for the broker: a whole number of Mi, from 1Mi to 256Mi. Default 32Mi. When it is full, the oldest values are dropped.",
 							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"protocolVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Version of MQTT: v5 (default), or v3.1.1 for a broker without version 5. In v3.1.1, a broker does not report why it refuses a message.\n\nPossible enum values:\n - `\"v3.1.1\"` : MQTT 3.1.1.\n - `\"v5\"` : MQTT 5.0.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"v3.1.1", "v5"},
+						},
+					},
+					"includeSourceTime": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Adds the device's time stamp to each value that has one, as sourceTime. OPC UA devices have time stamps.",
+							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},

@@ -4657,6 +4657,19 @@ func (m *UnitPublish) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i--
+	if m.IncludeSourceTime {
+		dAtA[i] = 1
+	} else {
+		dAtA[i] = 0
+	}
+	i--
+	dAtA[i] = 0x50
+	i -= len(m.ProtocolVersion)
+	copy(dAtA[i:], m.ProtocolVersion)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.ProtocolVersion)))
+	i--
+	dAtA[i] = 0x4a
 	i -= len(m.QueueSize)
 	copy(dAtA[i:], m.QueueSize)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.QueueSize)))
@@ -7067,6 +7080,9 @@ func (m *UnitPublish) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.QueueSize)
 	n += 1 + l + sovGenerated(uint64(l))
+	l = len(m.ProtocolVersion)
+	n += 1 + l + sovGenerated(uint64(l))
+	n += 2
 	return n
 }
 
@@ -8562,6 +8578,8 @@ func (this *UnitPublish) String() string {
 		`CredentialsKey:` + fmt.Sprintf("%v", this.CredentialsKey) + `,`,
 		`PrimaryHost:` + fmt.Sprintf("%v", this.PrimaryHost) + `,`,
 		`QueueSize:` + fmt.Sprintf("%v", this.QueueSize) + `,`,
+		`ProtocolVersion:` + fmt.Sprintf("%v", this.ProtocolVersion) + `,`,
+		`IncludeSourceTime:` + fmt.Sprintf("%v", this.IncludeSourceTime) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -23662,6 +23680,58 @@ func (m *UnitPublish) Unmarshal(dAtA []byte) error {
 			}
 			m.QueueSize = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 9:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ProtocolVersion", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.ProtocolVersion = MQTTVersion(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 10:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field IncludeSourceTime", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.IncludeSourceTime = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])

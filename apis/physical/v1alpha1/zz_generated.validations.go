@@ -4107,6 +4107,21 @@ func Validate_InterlockBypass(
 	return errs
 }
 
+var symbolsForMQTTVersion = sets.New(MQTTVersion311, MQTTVersion5)
+
+// Validate_MQTTVersion validates an instance of MQTTVersion according
+// to declarative validation rules in the API schema.
+func Validate_MQTTVersion(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *MQTTVersion) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForMQTTVersion, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
+	return errs
+}
+
 // Validate_MachineReference validates an instance of MachineReference according
 // to declarative validation rules in the API schema.
 func Validate_MachineReference(
@@ -10164,6 +10179,64 @@ func Validate_UnitPublish(
 				return &oldObj.QueueSize
 			})
 		errs = append(errs, fn(fldPath.Child("queueSize"), &obj.QueueSize, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitPublish.ProtocolVersion
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *MQTTVersion,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_MQTTVersion(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitPublish) *MQTTVersion {
+				return &oldObj.ProtocolVersion
+			})
+		errs = append(errs, fn(fldPath.Child("protocolVersion"), &obj.ProtocolVersion, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitPublish.IncludeSourceTime
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitPublish) *bool {
+				return &oldObj.IncludeSourceTime
+			})
+		errs = append(errs, fn(fldPath.Child("includeSourceTime"), &obj.IncludeSourceTime, oldVal, oldObj != nil)...)
 	}
 
 	return errs

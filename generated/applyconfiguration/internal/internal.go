@@ -1282,7 +1282,13 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: format
       type:
         scalar: string
+    - name: includeSourceTime
+      type:
+        scalar: boolean
     - name: primaryHost
+      type:
+        scalar: string
+    - name: protocolVersion
       type:
         scalar: string
     - name: queueSize

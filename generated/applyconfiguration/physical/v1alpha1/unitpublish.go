@@ -9,7 +9,7 @@ import (
 // UnitPublishApplyConfiguration represents a declarative configuration of the UnitPublish type for use
 // with apply.
 //
-// UnitPublish makes the Unit's runtime publish values and the Unit's state to an MQTT 5 broker.
+// UnitPublish makes the Unit's runtime publish values and the Unit's state to an MQTT broker.
 type UnitPublishApplyConfiguration struct {
 	// URL of the broker: mqtts://HOST:8883 with TLS, or mqtt://HOST:1883 without.
 	Broker *string `json:"broker,omitempty"`
@@ -28,6 +28,11 @@ type UnitPublishApplyConfiguration struct {
 	// Memory for values that wait for the broker: a whole number of Mi, from 1Mi to 256Mi. Default 32Mi.
 	// When it is full, the oldest values are dropped.
 	QueueSize *string `json:"queueSize,omitempty"`
+	// Version of MQTT: v5 (default), or v3.1.1 for a broker without version 5. In v3.1.1, a broker does not report why it refuses a
+	// message.
+	ProtocolVersion *physicalv1alpha1.MQTTVersion `json:"protocolVersion,omitempty"`
+	// Adds the device's time stamp to each value that has one, as sourceTime. OPC UA devices have time stamps.
+	IncludeSourceTime *bool `json:"includeSourceTime,omitempty"`
 }
 
 // UnitPublishApplyConfiguration constructs a declarative configuration of the UnitPublish type for use with
@@ -96,5 +101,21 @@ func (b *UnitPublishApplyConfiguration) WithPrimaryHost(value string) *UnitPubli
 // If called multiple times, the QueueSize field is set to the value of the last call.
 func (b *UnitPublishApplyConfiguration) WithQueueSize(value string) *UnitPublishApplyConfiguration {
 	b.QueueSize = &value
+	return b
+}
+
+// WithProtocolVersion sets the ProtocolVersion field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ProtocolVersion field is set to the value of the last call.
+func (b *UnitPublishApplyConfiguration) WithProtocolVersion(value physicalv1alpha1.MQTTVersion) *UnitPublishApplyConfiguration {
+	b.ProtocolVersion = &value
+	return b
+}
+
+// WithIncludeSourceTime sets the IncludeSourceTime field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the IncludeSourceTime field is set to the value of the last call.
+func (b *UnitPublishApplyConfiguration) WithIncludeSourceTime(value bool) *UnitPublishApplyConfiguration {
+	b.IncludeSourceTime = &value
 	return b
 }

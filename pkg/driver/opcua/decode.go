@@ -374,7 +374,10 @@ func (d *decoder) dataValue(depth int) (s sample) {
 		s.status = d.status()
 	}
 	if mask&0x04 != 0 {
-		s.source = d.time()
+		// A wrong clock must not spoil other values: JSON has no later years.
+		if source := d.time(); source.Year() <= 9999 {
+			s.source = source
+		}
 	}
 	if mask&0x10 != 0 {
 		d.u16()

@@ -186,6 +186,18 @@ func TestServerQuality(t *testing.T) {
 }
 
 // Req: P-15
+func TestEverySourceTimeFitsIntoJSON(t *testing.T) {
+	for shift := range 64 {
+		const valueAndSourceTime, boolean = 0x05, 1
+		d := decoder{b: binary.LittleEndian.AppendUint64([]byte{valueAndSourceTime, boolean, 1}, 1<<shift)}
+		s := d.dataValue(0)
+		require.NoError(t, d.err)
+		_, err := s.source.MarshalJSON()
+		assert.NoError(t, err, s.source)
+	}
+}
+
+// Req: P-15
 func TestUnknownNamespaceStillChecksServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)

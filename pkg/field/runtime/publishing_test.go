@@ -76,6 +76,32 @@ func TestRuntimePublishesValuesAgeAndLatch(t *testing.T) {
 	})
 }
 
+// Req: R-02
+func TestOnlyTimesOfDevicesAreSourceTimes(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		_, _, history := s.startBroker()
+		const stamp = 1234
+		s.device("uid-sensor").with(func(f *fakeDevice) { f.times["level"] = time.UnixMilli(stamp) })
+		s.apply(publishingConfig(`{"broker":"mqtt://127.0.0.1","tags":["*"],"includeSourceTime":true}`))
+		s.putState(1, isa88.Running, "")
+		after(2 * time.Second)
+		hangs := make(chan struct{})
+		s.device("uid-sensor").with(func(f *fakeDevice) { f.hangs = hangs })
+		after(15 * time.Second)
+		close(hangs)
+
+		byQuality := map[string]int64{}
+		for _, v := range history.Of("tank/level") {
+			byQuality[v.Quality] = v.SourceTime
+		}
+		assert.Equal(t, map[string]int64{"Good": stamp, "Uncertain": 0, "Bad": 0}, byQuality)
+		require.NotEmpty(t, history.Of("m/pump"))
+		for _, v := range history.Of("m/pump") {
+			assert.Zero(t, v.SourceTime, "the device has no clock")
+		}
+	})
+}
+
 // Req: R-03
 func TestNoBrokerAndNoSettingDelaysHold(t *testing.T) {
 	for settings, reason := range map[string]string{
@@ -85,8 +111,9 @@ func TestNoBrokerAndNoSettingDelaysHold(t *testing.T) {
 		`{"broker":"mqtt://a","newer":1}`: v1alpha1.ReasonPublishNotUnderstood,
 		`7`:                               v1alpha1.ReasonPublishNotUnderstood,
 
-		`{"broker":"mqtt://a","format":"XML"}`:    v1alpha1.ReasonPublishNotUnderstood,
-		`{"broker":"mqtt://a","queueSize":"1Ti"}`: v1alpha1.ReasonPublishNotUnderstood,
+		`{"broker":"mqtt://a","format":"XML"}`:         v1alpha1.ReasonPublishNotUnderstood,
+		`{"broker":"mqtt://a","queueSize":"1Ti"}`:      v1alpha1.ReasonPublishNotUnderstood,
+		`{"broker":"mqtt://a","protocolVersion":"v6"}`: v1alpha1.ReasonPublishNotUnderstood,
 	} {
 		bubble(t, func(t *testing.T, s *site) {
 			broker, _, _ := s.startBroker()

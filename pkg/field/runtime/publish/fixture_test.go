@@ -37,6 +37,7 @@ const (
 type site struct {
 	*node
 	t        *testing.T
+	version  v1alpha1.MQTTVersion
 	network  testnet.Network
 	broker   *mqtttest.Broker
 	consumer *mqtttest.Consumer
@@ -61,10 +62,26 @@ type node struct {
 	sockets []net.Conn
 }
 
+// bubble runs a test in both versions of MQTT.
 func bubble(t *testing.T, test func(t *testing.T, s *site)) {
 	t.Helper()
+	for _, version := range []v1alpha1.MQTTVersion{v1alpha1.MQTTVersion5, v1alpha1.MQTTVersion311} {
+		t.Run(string(version), func(t *testing.T) { bubbleIn(t, version, test) })
+	}
+}
+
+// inVersion returns the argument for the version of the settings.
+func inVersion[T any](s *site, in5, in311 T) T {
+	if s.settings.ProtocolVersion == v1alpha1.MQTTVersion311 {
+		return in311
+	}
+	return in5
+}
+
+func bubbleIn(t *testing.T, version v1alpha1.MQTTVersion, test func(t *testing.T, s *site)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s := &site{t: t}
+		s := &site{t: t, version: version}
 		s.consumer = mqtttest.NewConsumer(t, s.history.Add)
 		s.node = s.newNode()
 		test(t, s)
@@ -110,7 +127,7 @@ func (s *site) start(tags ...string) {
 
 func (s *site) newNode() *node {
 	n := &node{
-		t: s.t, settings: v1alpha1.UnitPublish{Broker: "mqtt://" + brokerAddress, Tags: []string{"*"}},
+		t: s.t, settings: v1alpha1.UnitPublish{Broker: "mqtt://" + brokerAddress, ProtocolVersion: s.version, Tags: []string{"*"}},
 		current: map[string]values.Change{}, unit: Unit{State: isa88.Running, InContact: true, IsActiveRuntime: true},
 	}
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -205,10 +222,13 @@ func (n *node) change(tag string, edit func(*values.Change)) {
 	}
 }
 
-func (n *node) set(tag string, raw any) {
+func (n *node) set(tag string, raw any) { n.setWithTime(tag, raw, time.Time{}) }
+
+func (n *node) setWithTime(tag string, raw any, sourceTime time.Time) {
 	n.change(tag, func(c *values.Change) {
 		c.Value = valueOf(n.t, raw)
 		c.Status = driver.StatusGood
+		c.SourceTime = sourceTime
 	})
 }
 

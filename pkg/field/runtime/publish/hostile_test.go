@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/eclipse/paho.golang/packets"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -23,8 +22,10 @@ import (
 )
 
 const (
-	connack = "\x20\x03\x00\x00\x00"
-	suback  = "\x90\x04\x00\x01\x00\x01"
+	connack5   = "\x20\x03\x00\x00\x00"
+	suback5    = "\x90\x04\x00\x01\x00\x01"
+	connack311 = "\x20\x02\x00\x00"
+	suback311  = "\x90\x03\x00\x01\x01"
 )
 
 // script runs a broker that calls respond after each CONNECT. It keeps the connections open until the test ends.
@@ -38,7 +39,7 @@ func (s *site) script(respond func(net.Conn)) {
 				_ = conn.Close()
 			})
 			running.Go(func() {
-				if _, err := packets.ReadPacket(conn); err == nil {
+				if _, err := conn.Read(make([]byte, 1024)); err == nil {
 					respond(conn)
 				}
 			})
@@ -52,36 +53,52 @@ func (s *site) script(respond func(net.Conn)) {
 
 // Req: R-03
 func TestHostileBrokerOnlyFailsItsConnection(t *testing.T) {
-	for name, c := range map[string]struct{ sends, reason string }{
-		"silence":               {"", v1alpha1.ReasonBrokerUnreachable},
-		"never reads":           {connack + suback, v1alpha1.ReasonBrokerUnreachable},
-		"half a packet":         {connack + "\x30\x7f\x00", v1alpha1.ReasonBrokerUnreachable},
-		"HTTP":                  {"HTTP/1.1 400 Bad Request\r\n" + strings.Repeat(" ", 100), v1alpha1.ReasonBrokerRefused},
-		"MQTT 3":                {"\x20\x02\x00\x01", v1alpha1.ReasonBrokerRefused},
-		"256 MiB":               {connack + "\x30\xff\xff\xff\x7f", v1alpha1.ReasonBrokerRefused},
-		"endless length":        {"\x20" + strings.Repeat("\x80", 20), v1alpha1.ReasonBrokerRefused},
-		"second CONNACK":        {connack + connack, v1alpha1.ReasonBrokerRefused},
-		"unknown ID":            {connack + "\x40\x02\x77\x77", v1alpha1.ReasonBrokerRefused},
-		"SUBACK without reason": {connack + "\x90\x03\x00\x01\x00", v1alpha1.ReasonBrokerRefused},
-		"no subscription":       {connack + "\x90\x04\x00\x01\x00\x87", v1alpha1.ReasonBrokerNotAuthorized},
-		"tiny packets":          {"\x20\x08\x00\x00\x05\x27\x00\x00\x00\x01", v1alpha1.ReasonPacketTooLarge},
-		"text in a refusal":     {"\x20\x0c\x00\x88\x09\x1f\x00\x06secret", v1alpha1.ReasonBrokerRefused},
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, s *site) {
-				s.script(func(conn net.Conn) { _, _ = io.WriteString(conn, c.sends) })
-				tags := manyTags(1, 100)
-				s.apply(tags...)
-				began := time.Now()
-				s.count(tags, 1, 300, 100*time.Millisecond)
-				assert.Equal(t, 30*time.Second, time.Since(began), "the store must not wait")
-				assert.Equal(t, c.reason, s.reason())
-				assert.NotContains(t, s.Status().Message, "secret")
-				assert.Zero(t, s.recorder.counts().Published)
-				s.Stop()
-				assert.LessOrEqual(t, time.Since(began), 30*time.Second+flushTime)
+	const unreachable, refused = v1alpha1.ReasonBrokerUnreachable, v1alpha1.ReasonBrokerRefused
+	type hostility struct{ sends, reason string }
+	common := func(connack, suback string) map[string]hostility {
+		return map[string]hostility{
+			"silence":        {"", unreachable},
+			"never reads":    {connack + suback, unreachable},
+			"half a packet":  {connack + "\x30\x7f\x00", unreachable},
+			"HTTP":           {"HTTP/1.1 400 Bad Request\r\n" + strings.Repeat(" ", 100), refused},
+			"256 MiB":        {connack + "\x30\xff\xff\xff\x7f", refused},
+			"endless length": {"\x20" + strings.Repeat("\x80", 20), refused},
+			"second CONNACK": {connack + connack, refused},
+			"unknown ID":     {connack + "\x40\x02\x77\x77", refused},
+			"QoS 2":          {connack + "\x34\x06\x00\x01x\x00\x01\x00", refused},
+		}
+	}
+	in5 := common(connack5, suback5)
+	in5["CONNACK of 3.1.1"] = hostility{connack311, refused}
+	in5["SUBACK without reason"] = hostility{connack5 + "\x90\x03\x00\x01\x00", refused}
+	in5["no subscription"] = hostility{connack5 + "\x90\x04\x00\x01\x00\x87", v1alpha1.ReasonBrokerNotAuthorized}
+	in5["tiny packets"] = hostility{"\x20\x08\x00\x00\x05\x27\x00\x00\x00\x01", v1alpha1.ReasonPacketTooLarge}
+	in5["text in a refusal"] = hostility{"\x20\x0c\x00\x88\x09\x1f\x00\x06secret", refused}
+	in311 := common(connack311, suback311)
+	in311["CONNACK of 5"] = hostility{connack5, refused}
+	in311["SUBACK without reason"] = hostility{connack311 + "\x90\x02\x00\x01", refused}
+	in311["no subscription"] = hostility{connack311 + "\x90\x03\x00\x01\x80", refused}
+	in311["not authorized"] = hostility{"\x20\x02\x00\x05", v1alpha1.ReasonBrokerNotAuthorized}
+	in311["unknown code"] = hostility{"\x20\x02\x00\x77", refused}
+	in311["DISCONNECT"] = hostility{connack311 + "\xe0\x00", refused}
+	for version, cases := range map[v1alpha1.MQTTVersion]map[string]hostility{v1alpha1.MQTTVersion5: in5, v1alpha1.MQTTVersion311: in311} {
+		for name, c := range cases {
+			t.Run(string(version)+" "+name, func(t *testing.T) {
+				bubbleIn(t, version, func(t *testing.T, s *site) {
+					s.script(func(conn net.Conn) { _, _ = io.WriteString(conn, c.sends) })
+					tags := manyTags(1, 100)
+					s.apply(tags...)
+					began := time.Now()
+					s.count(tags, 1, 300, 100*time.Millisecond)
+					assert.Equal(t, 30*time.Second, time.Since(began), "the store must not wait")
+					assert.Equal(t, c.reason, s.reason())
+					assert.NotContains(t, s.Status().Message, "secret")
+					assert.Zero(t, s.recorder.counts().Published)
+					s.Stop()
+					assert.LessOrEqual(t, time.Since(began), 30*time.Second+flushTime)
+				})
 			})
-		})
+		}
 	}
 }
 
@@ -89,6 +106,7 @@ func TestHostileBrokerOnlyFailsItsConnection(t *testing.T) {
 func TestGeneratedGarbageLosesNoValue(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		var seed atomic.Uint64
+		connack, suback := inVersion(s, connack5, connack311), inVersion(s, suback5, suback311)
 		s.script(func(conn net.Conn) {
 			r := rand.New(rand.NewPCG(seed.Add(1), 0))
 			data := []byte([]string{"", connack, connack + suback}[r.IntN(3)])
@@ -115,7 +133,7 @@ func TestFloodOfMessagesIsReadSlowly(t *testing.T) {
 		var sent atomic.Int64
 		const message = "\x30\x44\x00\x01x\x00" + "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 		s.script(func(conn net.Conn) {
-			_, err := io.WriteString(conn, connack+suback)
+			_, err := io.WriteString(conn, inVersion(s, connack5+suback5, connack311+suback311))
 			for ; err == nil; sent.Add(100) {
 				_, err = conn.Write(bytes.Repeat([]byte(message), 100))
 			}

@@ -56,7 +56,7 @@ func (f *plainJSON) birth() error {
 	}
 	for index, g := range f.view.groups {
 		err := f.publishValues("/values", index, g.end-g.first, func(b []byte, i int) []byte {
-			return f.appendValue(b, f.view.metrics[g.first+i].name, &f.view.samples[g.first+i])
+			return f.appendValue(b, f.view.metrics[g.first+i].name, &f.view.samples[g.first+i], f.view.sourceTimes.at(g.first+i))
 		})
 		if err != nil {
 			return err
@@ -71,7 +71,7 @@ func (f *plainJSON) data(group int, changes []change, historical bool) error {
 		level = "/history"
 	}
 	err := f.publishValues(level, group, len(changes), func(b []byte, i int) []byte {
-		return f.appendValue(b, f.view.metrics[changes[i].place].name, &changes[i].Sample)
+		return f.appendValue(b, f.view.metrics[changes[i].place].name, &changes[i].Sample, changes[i].sourceTime)
 	})
 	if err != nil || historical || group != unitGroup {
 		return err
@@ -107,8 +107,8 @@ func (f *plainJSON) publishState() error {
 	return f.publish(f.stateMessage(b))
 }
 
-// appendValue appends an object and a comma.
-func (f *plainJSON) appendValue(b []byte, name string, s *queue.Sample) []byte {
+// appendValue appends an object and a comma. The source time 0 is left out.
+func (f *plainJSON) appendValue(b []byte, name string, s *queue.Sample, sourceTime int64) []byte {
 	b = append(b, `{"tag":`...)
 	b = appendJSONString(b, name)
 	b = append(b, `,"value":`...)
@@ -133,6 +133,10 @@ func (f *plainJSON) appendValue(b []byte, name string, s *queue.Sample) []byte {
 	if s.Unit != "" {
 		b = append(b, `,"unit":`...)
 		b = appendJSONString(b, s.Unit)
+	}
+	if sourceTime != 0 {
+		b = append(b, `,"sourceTime":`...)
+		b = strconv.AppendInt(b, sourceTime, 10)
 	}
 	if f.ending == nil || s.Time != f.endingOf.Time || s.Status != f.endingOf.Status {
 		f.endingOf = *s

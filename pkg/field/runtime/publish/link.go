@@ -100,7 +100,7 @@ func mayRetry(reason string, accepted, inContact bool, pause, waited time.Durati
 	case reason == v1alpha1.ReasonSessionTakenOver:
 		return false
 	default:
-		// Some brokers close a displaced connection without a reason.
+		// Some brokers close a displaced connection without a reason, and all do in MQTT 3.1.1.
 		return waited >= pause
 	}
 }
@@ -113,7 +113,7 @@ func (l *link) connect(ctx context.Context, accepted *bool) error {
 	disarm := context.AfterFunc(ctx, abort)
 	format := l.newFormat()
 	conn, err := mqtt.Connect(alive, mqtt.Options{
-		Broker: l.target.broker, ClientID: l.name(), CredentialsKey: l.target.credentialsKey,
+		Broker: l.target.broker, Version: l.target.version, ClientID: l.name(), CredentialsKey: l.target.credentialsKey,
 		Credentials: l.options.Credentials, Dial: l.options.Dial, Will: format.will, Receive: format.receive,
 	})
 	disarm()

@@ -362,7 +362,7 @@ func TestHandoverHasOneSessionAndNoLoss(t *testing.T) {
 
 // Req: R-02
 func TestReplacedRuntimeWithoutServerDoesNotFight(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
+	bubbleIn(t, v1alpha1.MQTTVersion5, func(t *testing.T, s *site) {
 		s.start()
 		s.setUnit(func(u *Unit) { u.InContact = false })
 		next := s.newNode()
@@ -379,6 +379,21 @@ func TestReplacedRuntimeWithoutServerDoesNotFight(t *testing.T) {
 }
 
 // Req: R-02
+func TestReplacedRuntimeRarelyReturnsIn311(t *testing.T) {
+	bubbleIn(t, v1alpha1.MQTTVersion311, func(t *testing.T, s *site) {
+		s.start()
+		s.setUnit(func(u *Unit) { u.InContact = false })
+		next := s.newNode()
+		next.apply()
+		after(10 * time.Minute)
+		before := s.dials()
+		after(time.Hour)
+		assert.LessOrEqual(t, s.dials()-before, int(time.Hour/rivalPause))
+		assert.Contains(t, s.Status().Message, "another client with this ID")
+	})
+}
+
+// Req: R-02
 func TestTakeoverFromLostRuntimeDoesNotWaitForever(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start()
@@ -391,7 +406,9 @@ func TestTakeoverFromLostRuntimeDoesNotWaitForever(t *testing.T) {
 		assert.Zero(t, next.dials())
 		after(10 * time.Minute)
 		assert.Equal(t, "Held Good", s.history.Current("State"))
-		assert.Equal(t, [2]int{1, 1}, [2]int{s.dials(), next.dials()})
+		if s.version == v1alpha1.MQTTVersion5 {
+			assert.Equal(t, [2]int{1, 1}, [2]int{s.dials(), next.dials()})
+		}
 	})
 }
 

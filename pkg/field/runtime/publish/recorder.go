@@ -2,6 +2,7 @@ package publish
 
 import (
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -28,9 +29,10 @@ type recorder struct {
 	mu     sync.Mutex
 	layout *layout
 	// latest has an element for each metric of layout.
-	latest []tracked
-	queue  queue.Queue
-	target target
+	latest      []tracked
+	sourceTimes sourceTimes
+	queue       queue.Queue
+	target      target
 	// queueing is true while the Unit has a target, and this is its active runtime.
 	isActiveRuntime, queueing bool
 	// sampledAt is the last time at which the recorder itself has put a time on samples.
@@ -49,7 +51,8 @@ type view struct {
 	// target is the consumer. After an edit of the target, the former one gets nothing more.
 	target target
 	*layout
-	samples []queue.Sample
+	samples     []queue.Sample
+	sourceTimes sourceTimes
 }
 
 func newRecorder(c clock.PassiveClock) *recorder {
@@ -82,6 +85,7 @@ func (r *recorder) apply(s *Selection) {
 			latest[i] = r.latest[place]
 		}
 	}
+	r.sourceTimes = r.sourceTimes.moved(s.target.includeSourceTime, len(latest), formerPlaces)
 	r.layout = next
 	r.latest = latest
 	r.target = s.target
@@ -129,6 +133,9 @@ func (r *recorder) record(changes []values.Change) {
 		}
 		if c.Unit != s.Unit {
 			s.Unit = strings.ToValidUTF8(c.Unit[:min(len(c.Unit), maxUnit)], "")
+		}
+		if r.sourceTimes != nil {
+			r.sourceTimes[place] = sourceTimeOf(c)
 		}
 		r.note(place, &s)
 	}
@@ -182,7 +189,7 @@ func (r *recorder) enqueue(place int, newUnit bool) {
 	t := &r.latest[place]
 	t.markPublished()
 	if r.queueing {
-		r.queue.Add(&queue.Entry{Sample: t.Sample, ID: r.layout.metrics[place].id, NewUnit: newUnit})
+		r.queue.Add(&queue.Entry{Sample: t.Sample, SourceTime: r.sourceTimes.at(place), ID: r.layout.metrics[place].id, NewUnit: newUnit})
 	}
 }
 
@@ -228,6 +235,7 @@ func (r *recorder) snapshot(v *view) (ok bool) {
 	r.queue.Cut()
 	r.sampledAt = r.clock.Now().UnixMilli()
 	v.layout = r.layout
+	v.sourceTimes = slices.Clone(r.sourceTimes)
 	if len(v.samples) != len(r.latest) {
 		v.samples = make([]queue.Sample, len(r.latest))
 	}

@@ -19,8 +19,10 @@ import (
 type target struct {
 	unit                        string
 	broker                      protocol.Broker
+	version                     v1alpha1.MQTTVersion
 	format                      v1alpha1.PublishFormat
 	credentialsKey, primaryHost string
+	includeSourceTime           bool
 }
 
 // Selection is what a config publishes, and where.
@@ -48,13 +50,18 @@ func Select(unit configfile.Unit, tags []*config.Tag) *Selection {
 	switch {
 	case err != nil:
 		return &Selection{err: fmt.Errorf("broker %w", err)}
+	case settings.ProtocolVersion != v1alpha1.MQTTVersion5 && settings.ProtocolVersion != v1alpha1.MQTTVersion311:
+		return &Selection{err: fmt.Errorf("protocolVersion %q is unknown", settings.ProtocolVersion)}
 	case settings.Format != v1alpha1.PublishSparkplugB && settings.Format != v1alpha1.PublishJSON:
 		return &Selection{err: fmt.Errorf("format %q is unknown", settings.Format)}
 	case v1alpha1.PublishQueueBytes(settings.QueueSize) == 0:
 		return &Selection{err: fmt.Errorf("queueSize %q is out of range", settings.QueueSize)}
 	}
 	s := &Selection{
-		target:    target{unit.Name, broker, settings.Format, settings.CredentialsKey, settings.PrimaryHost},
+		target: target{
+			unit: unit.Name, broker: broker, version: settings.ProtocolVersion, format: settings.Format,
+			credentialsKey: settings.CredentialsKey, primaryHost: settings.PrimaryHost, includeSourceTime: settings.IncludeSourceTime,
+		},
 		queueSize: int(v1alpha1.PublishQueueBytes(settings.QueueSize)),
 	}
 	for _, t := range tags {

@@ -46,7 +46,8 @@ type format interface {
 // change is an entry of the queue on its way to the broker.
 type change struct {
 	queue.Sample
-	place int32
+	sourceTime int64
+	place      int32
 	// newUnit and newStatus compare it with the view.
 	newUnit, newStatus bool
 }
@@ -217,7 +218,7 @@ func (s *session) decode(block *queue.Block, historical bool) {
 			}
 		}
 		known := &s.view.samples[place]
-		c := change{Sample: e.Sample, place: place}
+		c := change{Sample: e.Sample, sourceTime: e.SourceTime, place: place}
 		if !e.NewUnit {
 			c.Unit = known.Unit
 		}
@@ -225,6 +226,7 @@ func (s *session) decode(block *queue.Block, historical bool) {
 			c.newUnit = c.Unit != known.Unit
 			c.newStatus = c.Status != known.Status
 			*known = c.Sample
+			s.view.sourceTimes.set(int(place), c.sourceTime)
 		}
 		s.order = append(s.order, uint64(s.view.metrics[place].group)<<32|uint64(len(s.decoded)))
 		s.decoded = append(s.decoded, c)

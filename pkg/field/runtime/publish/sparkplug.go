@@ -70,16 +70,16 @@ func (f *sparkplug) appendBdSeq(b []byte, alias uint32, time int64) []byte {
 
 func (f *sparkplug) start(s *sender) error {
 	f.sender = s
-	if err := s.conn.Subscribe(f.topic("NCMD"), false); err != nil || f.target.primaryHost == "" {
+	if err := s.conn.Subscribe(f.topic("NCMD")); err != nil || f.target.primaryHost == "" {
 		return err
 	}
-	return s.conn.Subscribe(f.hostTopic(), true)
+	return s.conn.Subscribe(f.hostTopic())
 }
 
 // receive ignores all commands except Rebirth. They would bypass the permissions of the API server.
 func (f *sparkplug) receive(m mqtt.Message) error {
 	switch {
-	case m.Topic == f.topic("NCMD"):
+	case m.Topic == f.topic("NCMD") && !m.Retain:
 		f.rebirth = f.rebirth || requestsRebirth(m.Payload)
 	case m.Topic == f.hostTopic() && f.target.primaryHost != "":
 		var state struct {
@@ -152,7 +152,10 @@ func (f *sparkplug) appendDefinitions(b []byte, group int, time int64) []byte {
 		sample := f.view.samples[place]
 		sample.Time = time
 		f.types[place] = typeOf(&sample, f.types[place])
-		m := wireMetric{name: f.view.metrics[place].name, alias: f.view.metrics[place].id, dataType: f.types[place], withUnit: true}
+		m := wireMetric{
+			name: f.view.metrics[place].name, alias: f.view.metrics[place].id, dataType: f.types[place],
+			sourceTime: f.view.sourceTimes.at(place), withUnit: true,
+		}
 		b = m.append(b, &sample)
 	}
 	return b
@@ -177,7 +180,7 @@ func (f *sparkplug) data(group int, changes []change, historical bool) error {
 		}
 		m := wireMetric{
 			alias: f.view.metrics[c.place].id, dataType: typeOf(&c.Sample, f.types[c.place]),
-			historical: historical, withQuality: c.newStatus,
+			sourceTime: c.sourceTime, historical: historical, withQuality: c.newStatus,
 		}
 		return m.append(b, &c.Sample)
 	}

@@ -16,13 +16,14 @@ import (
 type dataType uint8
 
 const (
-	typeInt32   dataType = 3
-	typeInt64   dataType = 4
-	typeUInt64  dataType = 8
-	typeFloat   dataType = 9
-	typeDouble  dataType = 10
-	typeBoolean dataType = 11
-	typeString  dataType = 12
+	typeInt32    dataType = 3
+	typeInt64    dataType = 4
+	typeUInt64   dataType = 8
+	typeFloat    dataType = 9
+	typeDouble   dataType = 10
+	typeBoolean  dataType = 11
+	typeString   dataType = 12
+	typeDateTime dataType = 13
 )
 
 // The values of the property Quality.
@@ -61,6 +62,7 @@ const (
 
 	valueType   = 1<<3 | varint
 	valueInt    = 3<<3 | varint
+	valueLong   = 4<<3 | varint
 	valueString = 8<<3 | nested
 )
 
@@ -107,11 +109,12 @@ func typeOf(s *queue.Sample, present dataType) dataType {
 	}
 }
 
-// wireMetric is a metric in a payload. An empty name and the alias 0 are left out.
+// wireMetric is a metric in a payload. An empty name, the alias 0 and the source time 0 are left out.
 type wireMetric struct {
-	name     string
-	alias    uint32
-	dataType dataType
+	name       string
+	alias      uint32
+	dataType   dataType
+	sourceTime int64
 	// The quality is always sent if it is not Good.
 	historical, withUnit, withQuality bool
 }
@@ -131,8 +134,8 @@ func (m *wireMetric) append(b []byte, s *queue.Sample) []byte {
 		b = append(b, metricHistorical, 1)
 	}
 	withQuality := m.withQuality || !s.Status.Good()
-	if withUnit := m.withUnit && s.Unit != ""; withUnit || withQuality {
-		b = appendProperties(b, s, withUnit, withQuality)
+	if withUnit := m.withUnit && s.Unit != ""; withUnit || withQuality || m.sourceTime != 0 {
+		b = m.appendProperties(b, s, withUnit, withQuality)
 	}
 	switch {
 	case s.Null():
@@ -151,7 +154,7 @@ func (m *wireMetric) append(b []byte, s *queue.Sample) []byte {
 	return closeNested(b, start)
 }
 
-func appendProperties(b []byte, s *queue.Sample, withUnit, withQuality bool) []byte {
+func (m *wireMetric) appendProperties(b []byte, s *queue.Sample, withUnit, withQuality bool) []byte {
 	b, set := openNested(b, metricProperties)
 	var value int
 	if withUnit {
@@ -163,6 +166,11 @@ func appendProperties(b []byte, s *queue.Sample, withUnit, withQuality bool) []b
 		b, value = openNested(appendString(b, propertyKey, "Quality"), propertyValue)
 		b = append(b, valueType, byte(typeInt32))
 		b = closeNested(appendVarint(b, valueInt, qualityOf(s.Status)), value)
+	}
+	if m.sourceTime != 0 {
+		b, value = openNested(appendString(b, propertyKey, "sourceTime"), propertyValue)
+		b = append(b, valueType, byte(typeDateTime))
+		b = closeNested(appendVarint(b, valueLong, uint64(m.sourceTime)), value)
 	}
 	return closeNested(b, set)
 }

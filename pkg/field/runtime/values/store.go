@@ -49,7 +49,9 @@ type cell struct {
 	sampled   bool
 	// observed is true if Observe asked for the readings of the tag.
 	observed bool
-	message  string
+	// stamped is true if sourceTime comes from the device.
+	stamped bool
+	message string
 	// answeredAt is when the last response was requested, and valueAt when the value was requested.
 	answeredAt, valueAt time.Time
 	// written is the last write, or nil.
@@ -234,7 +236,8 @@ func (c *cell) setSample(sample *driver.Sample, at time.Time) (reading.Value, ch
 	c.raw = sample.Value
 	c.valueAt = at
 	c.sourceTime = sample.SourceTime
-	if c.sourceTime.IsZero() {
+	c.stamped = !c.sourceTime.IsZero()
+	if !c.stamped {
 		c.sourceTime = at
 	}
 	return value, change

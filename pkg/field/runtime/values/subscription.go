@@ -28,7 +28,8 @@ type Change struct {
 	Index int
 	// Value is the last usable value in engineering units. It may not exist.
 	Value reading.Value
-	// SourceTime is the time of Value, or zero. At is the time at which the store noticed the change.
+	// SourceTime is the device's time of Value. It is zero if the device has none, or if Status is not the one that the device has sent.
+	// At is the time at which the store noticed the change.
 	SourceTime, At time.Time
 	// Status is the quality, including the effect of age.
 	Status driver.StatusCode
@@ -148,8 +149,12 @@ func (s *Store) announce(c *cell, now time.Time, kind changeKind) {
 }
 
 func (sub *Subscription) add(c *cell, now time.Time, kind changeKind) {
+	var sourceTime time.Time
+	if c.stamped && c.announced == c.status {
+		sourceTime = c.sourceTime
+	}
 	sub.pending = append(sub.pending, Change{
-		Index: int(sub.places[c.tag.Index] - 1), Value: c.value, SourceTime: c.sourceTime, At: now, Status: c.announced,
+		Index: int(sub.places[c.tag.Index] - 1), Value: c.value, SourceTime: sourceTime, At: now, Status: c.announced,
 		Unit: cmp.Or(c.tag.Unit, c.unit), OnlyValue: kind == valueChanged,
 	})
 	if len(sub.pending) == tagsAtOnce {

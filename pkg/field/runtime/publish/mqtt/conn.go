@@ -1,6 +1,6 @@
-// Package mqtt is one connection to an MQTT 5 broker, with limits for time and memory.
+// Package mqtt is one connection to a broker by MQTT 5 or 3.1.1, with limits for time and memory.
 //
-// paho.golang encodes and decodes the packets. See docs/architecture/libraries/paho.md.
+// The libraries of Eclipse Paho encode and decode the packets. See docs/architecture/libraries/paho.md.
 package mqtt
 
 import (
@@ -52,6 +52,7 @@ type Message struct {
 // Options describe a connection.
 type Options struct {
 	Broker   protocol.Broker
+	Version  v1alpha1.MQTTVersion
 	ClientID string
 	// CredentialsKey may be empty. Credentials returns the value of a key.
 	CredentialsKey string
@@ -65,6 +66,8 @@ type Options struct {
 
 // Conn is a connection with a clean session. It is not safe for concurrent use, and must be closed after an error.
 type Conn struct {
+	version v1alpha1.MQTTVersion
+	codec   codec
 	receive func(Message) error
 	writer  *bufio.Writer
 	close   context.CancelFunc
@@ -73,7 +76,9 @@ type Conn struct {
 	incoming chan *packets.ControlPacket
 	readErr  error
 
-	// maxPacket, window and ping respect the limits of the broker.
+	// accepted is true after the CONNACK.
+	accepted bool
+	// maxPacket, window and ping respect the limits that the broker has announced.
 	maxPacket, window int
 	ping              time.Duration
 
@@ -83,6 +88,8 @@ type Conn struct {
 	respondedAt time.Time
 	// unconfirmed is the number of bytes with QoS 0 since the last barrier.
 	unconfirmed int
+	// largeTopic is the topic of the first message since the last Confirm that exceeds MaxPayload, or empty.
+	largeTopic string
 }
 
 type response struct {
@@ -97,7 +104,10 @@ func Connect(ctx context.Context, o Options) (*Conn, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	c := &Conn{receive: o.Receive, close: cancel, incoming: make(chan *packets.ControlPacket, maxPending), window: 1}
+	c := &Conn{
+		version: o.Version, codec: codecOf(o.Version), receive: o.Receive, close: cancel,
+		incoming: make(chan *packets.ControlPacket, maxPending), window: 1,
+	}
 	socket, err := c.dial(ctx, o, secrets.tls)
 	if err != nil {
 		c.Close()
@@ -106,11 +116,11 @@ func Connect(ctx context.Context, o Options) (*Conn, error) {
 	c.writer = bufio.NewWriterSize(deadlineWriter{socket}, chunk)
 	c.reading.Go(func() {
 		defer close(c.incoming)
-		c.readErr = read(ctx, bufio.NewReaderSize(socket, maxIncoming), c.incoming)
+		c.readErr = read(ctx, bufio.NewReaderSize(socket, maxIncoming), c.codec, c.incoming)
 	})
 	if err := c.connect(o.ClientID, o.Will(), secrets); err != nil {
 		c.Close()
-		return nil, err
+		return nil, suggestVersion(err, o.Version)
 	}
 	return c, nil
 }
@@ -156,6 +166,7 @@ func (c *Conn) accept(ack *packets.Connack) error {
 	if ack.ReasonCode != packets.ConnackSuccess {
 		return refusal("refuses the connection", ack.ReasonCode, ack.Reason())
 	}
+	c.accepted = true
 	c.maxPacket = int(min(ptr.Deref(ack.Properties.MaximumPacketSize, math.MaxUint32), 1<<28))
 	c.window = max(1, min(maxPending, int(ptr.Deref(ack.Properties.ReceiveMaximum, maxPending))))
 	c.ping = pingPeriod
@@ -168,13 +179,9 @@ func (c *Conn) accept(ack *packets.Connack) error {
 	return nil
 }
 
-// Subscribe subscribes to a topic with QoS 1. With retained, the broker also sends its retained message.
-func (c *Conn) Subscribe(topic string, retained bool) error {
-	const never = 2
+// Subscribe subscribes to a topic with QoS 1. Only the message that the broker has retained for it arrives with Retain.
+func (c *Conn) Subscribe(topic string) error {
 	options := packets.SubOptions{Topic: topic, QoS: 1}
-	if !retained {
-		options.RetainHandling = never
-	}
 	id := c.nextID()
 	subscribe := &packets.Subscribe{PacketID: id, Subscriptions: []packets.SubOptions{options}, Properties: &packets.Properties{}}
 	if err := c.request(packets.SUBACK, id, subscribe); err != nil {
@@ -183,14 +190,24 @@ func (c *Conn) Subscribe(topic string, retained bool) error {
 	return c.await(0)
 }
 
-// MaxPayload returns the size of the largest payload that the broker accepts for a topic.
-func (c *Conn) MaxPayload(topic string) int { return c.maxPacket - len(topic) - publishOverhead }
+// MaxPayload returns the size of the largest payload that the broker is known to accept for a topic.
+func (c *Conn) MaxPayload(topic string) int {
+	limit := c.maxPacket
+	if c.version == v1alpha1.MQTTVersion311 {
+		// The broker does not announce its limit. Each replay of a message above it would end the connection again.
+		limit = MinPacket
+	}
+	return limit - len(topic) - publishOverhead
+}
 
 // Publish sends a message with QoS 0 or 1. It may stay in a buffer until Confirm. The caller may use the payload again.
 func (c *Conn) Publish(m Message) error {
-	if len(m.Payload) > c.MaxPayload(m.Topic) {
+	if len(m.Topic)+len(m.Payload)+publishOverhead > c.maxPacket {
 		return Errorf(v1alpha1.ReasonPacketTooLarge, "%s exceeds the broker's limit of %d bytes. Raise it, or select fewer tags",
 			m.Topic, c.maxPacket)
+	}
+	if c.largeTopic == "" && len(m.Payload) > c.MaxPayload(m.Topic) {
+		c.largeTopic = m.Topic
 	}
 	packet := &packets.Publish{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Properties: &packets.Properties{}}
 	if m.QoS > 0 {
@@ -224,10 +241,11 @@ func (c *Conn) Confirm() error {
 	case len(c.pending) == 0 && time.Since(c.respondedAt) >= c.ping:
 		err = c.request(packets.PINGRESP, 0, &packets.Pingreq{})
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = c.await(0)
 	}
-	return c.await(0)
+	c.largeTopic = ""
+	return err
 }
 
 // Wait receives messages for some time.
@@ -277,7 +295,7 @@ func (c *Conn) request(responseType byte, id uint16, packet packets.Packet) erro
 }
 
 func (c *Conn) write(packet packets.Packet) error {
-	if _, err := packet.WriteTo(c.writer); err != nil {
+	if err := c.codec.encode(c.writer, packet); err != nil {
 		return c.writeError(err)
 	}
 	return nil
@@ -297,8 +315,21 @@ func (c *Conn) writeError(err error) error {
 				return c.handle(packet)
 			}
 		case <-timer.C:
-			return linkError(err)
+			return c.explain(linkError(err))
 		}
+	}
+}
+
+// explain names the likely causes of a closed connection. In MQTT 3.1.1, closing is the broker's only way to refuse a message.
+func (c *Conn) explain(err error) error {
+	switch {
+	case !errors.Is(err, errClosed) || !c.accepted || c.version != v1alpha1.MQTTVersion311:
+		return err
+	case c.largeTopic != "":
+		return Errorf(v1alpha1.ReasonPacketTooLarge,
+			"the connection was closed after %s, which may exceed the broker's limit. Raise it, or select fewer tags", c.largeTopic)
+	default:
+		return errClosed311
 	}
 }
 
@@ -331,7 +362,7 @@ func (c *Conn) await(remaining int) error {
 // handle handles an element of incoming.
 func (c *Conn) handle(packet *packets.ControlPacket) error {
 	if packet == nil {
-		return c.readErr
+		return c.explain(c.readErr)
 	}
 	switch p := packet.Content.(type) {
 	case *packets.Publish:

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/eclipse/paho.golang/packets"
+	packets311 "github.com/eclipse/paho.mqtt.golang/packets"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -33,8 +34,33 @@ func Errorf(reason, format string, args ...any) error {
 
 var (
 	errSilent  = &Error{v1alpha1.ReasonBrokerUnreachable, "the broker does not answer"}
-	errGarbage = &Error{v1alpha1.ReasonBrokerRefused, "the broker sends packets that are not valid in MQTT 5. Check its version and port"}
+	errGarbage = &Error{v1alpha1.ReasonBrokerRefused, "the broker sends packets that are not valid in MQTT"}
+	errVersion = &Error{v1alpha1.ReasonBrokerRefused, "the broker refuses the version of MQTT"}
+	errClosed  = &Error{v1alpha1.ReasonBrokerUnreachable, "the connection was closed. See the log of the broker"}
+
+	errClosed311 = &Error{v1alpha1.ReasonBrokerUnreachable,
+		"the connection was closed. See the broker's log for a forbidden topic, a limit of packets, or another client with this ID"}
+	errLargeMessage = &Error{v1alpha1.ReasonBrokerRefused,
+		"the broker sends a message that is too large. Remove retained messages from the topics that the Unit subscribes to"}
 )
+
+// suggestVersion names the setting in each error of a CONNECT that the version can cause. Brokers without a version refuse it, close the
+// connection, or wait for more bytes.
+func suggestVersion(err error, tried v1alpha1.MQTTVersion) error {
+	other := v1alpha1.MQTTVersion311
+	if tried == other {
+		other = v1alpha1.MQTTVersion5
+	}
+	switch failure, _ := errors.AsType[*Error](err); failure {
+	case errVersion:
+		return Errorf(failure.Reason, "the broker does not speak MQTT %s. Set spec.publish.protocolVersion to %s", tried, other)
+	case errClosed, errSilent, errGarbage:
+		return Errorf(failure.Reason,
+			"the broker does not answer in MQTT %s. Check its port and its log, or set spec.publish.protocolVersion to %s", tried, other)
+	default:
+		return err
+	}
+}
 
 // linkError describes an error of the network or of TLS.
 func linkError(err error) error {
@@ -62,7 +88,7 @@ func linkError(err error) error {
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return Errorf(v1alpha1.ReasonBrokerUnreachable, "there is no route to the broker")
 	default:
-		return Errorf(v1alpha1.ReasonBrokerUnreachable, "the connection was closed. See the log of the broker")
+		return errClosed
 	}
 }
 
@@ -77,9 +103,26 @@ func refusal(what string, code byte, explanation string) error {
 	switch code {
 	case packets.ConnackBadUsernameOrPassword, packets.ConnackNotAuthorized:
 		reason = v1alpha1.ReasonBrokerNotAuthorized
+	case packets.ConnackUnsupportedProtocolVersion, packets311.ErrRefusedBadProtocolVersion:
+		return errVersion
 	case packets.DisconnectSessionTakenOver:
 		return Errorf(v1alpha1.ReasonSessionTakenOver, "another client has connected with the name of this Unit")
 	}
 	name, _, _ := strings.Cut(explanation, " - ")
 	return Errorf(reason, "the broker %s: %s", what, strings.TrimSpace(fmt.Sprintf("0x%02X %s", code, name)))
+}
+
+// refusal311 describes the return code of a CONNACK in MQTT 3.1.1.
+func refusal311(code byte) error {
+	reason := v1alpha1.ReasonBrokerRefused
+	switch code {
+	case packets311.ErrRefusedBadProtocolVersion:
+		return errVersion
+	case packets311.ErrRefusedBadUsernameOrPassword, packets311.ErrRefusedNotAuthorised:
+		reason = v1alpha1.ReasonBrokerNotAuthorized
+	}
+	if name := packets311.ConnErrors[code]; name != nil {
+		return Errorf(reason, "the broker refuses the connection: 0x%02X %v", code, name)
+	}
+	return Errorf(reason, "the broker refuses the connection: 0x%02X", code)
 }

@@ -1,4 +1,4 @@
-// Package mqtttest has an MQTT 5 broker that tests can cut off, and a consumer that checks the rules of Sparkplug.
+// Package mqtttest has a broker for MQTT 5 and 3.1.1 that tests can cut off, and a consumer that checks the rules of Sparkplug.
 // Unlike a real broker, it runs in virtual time. test/interop/mqtt uses Mosquitto.
 package mqtttest
 
@@ -17,7 +17,7 @@ import (
 type Options struct {
 	// Password is required if it is set.
 	Password string
-	// Limits are the properties of the CONNACK.
+	// Limits are the properties of the CONNACK. A larger packet ends its connection also in MQTT 3.1.1.
 	Limits packets.Properties
 	// Receive gets all messages of clients in order, including wills.
 	Receive func(*packets.Publish)
@@ -36,6 +36,7 @@ type Broker struct {
 
 type client struct {
 	net.Conn
+	level   byte
 	connect *packets.Connect
 	topics  []string
 	cut     bool
@@ -99,7 +100,9 @@ func (b *Broker) Publish(topic string, payload []byte, retain bool) {
 	message := &packets.Publish{Topic: topic, Payload: payload, QoS: 1, PacketID: 1, Properties: &packets.Properties{}}
 	b.locked(func() {
 		if retain {
-			b.retained[topic] = message
+			retained := *message
+			retained.Retain = true
+			b.retained[topic] = &retained
 		}
 		for _, c := range b.clients {
 			if slices.Contains(c.topics, topic) {
@@ -110,20 +113,38 @@ func (b *Broker) Publish(topic string, payload []byte, retain bool) {
 }
 
 func (c *client) send(packet packets.Packet) {
-	if !c.cut {
-		w := bufio.NewWriterSize(c, 64)
-		_, _ = packet.WriteTo(w)
-		_ = w.Flush()
+	if c.cut {
+		return
 	}
+	w := bufio.NewWriterSize(c, 64)
+	if c.level == Level311 {
+		_ = write311(w, packet)
+	} else {
+		_, _ = packet.WriteTo(w)
+	}
+	_ = w.Flush()
+}
+
+func (c *client) read(r io.Reader) (packets.Packet, error) {
+	if c.level == Level311 {
+		return read311(r)
+	}
+	packet, err := packets.ReadPacket(r)
+	if err != nil {
+		return nil, err
+	}
+	return packet.Content, nil
 }
 
 func (b *Broker) serve(c *client) {
 	defer b.locked(func() { b.end(c) })
 	r := bufio.NewReader(c)
-	for packet, err := packets.ReadPacket(r); err == nil; packet, err = packets.ReadPacket(r) {
+	level := ProtocolLevel(r)
+	b.locked(func() { c.level = level })
+	for packet, err := c.read(r); err == nil; packet, err = c.read(r) {
 		b.locked(func() {
 			if !c.cut && slices.Contains(b.clients, c) {
-				b.handle(c, packet.Content)
+				b.handle(c, packet)
 			}
 		})
 	}
@@ -158,7 +179,7 @@ func (b *Broker) handle(c *client, packet packets.Packet) {
 		c.send(&packets.Suback{PacketID: p.PacketID, Reasons: []byte{1}, Properties: none})
 		s := p.Subscriptions[0]
 		c.topics = append(c.topics, s.Topic)
-		if message := b.retained[s.Topic]; message != nil && s.RetainHandling == 0 {
+		if message := b.retained[s.Topic]; message != nil {
 			c.send(message)
 		}
 	case *packets.Unsubscribe:

@@ -23,9 +23,9 @@ type Value struct {
 	Value any
 	// Quality is Good, Uncertain or Bad.
 	Quality, Unit string
-	// Time is in milliseconds since 1970.
-	Time       int64
-	Historical bool
+	// Time and SourceTime are in milliseconds since 1970. SourceTime is 0 if the value has none.
+	Time, SourceTime int64
+	Historical       bool
 }
 
 // Consumer decodes the messages of one Unit. It fails the test if they break a rule of their format.
@@ -218,6 +218,8 @@ func (c *Consumer) properties(data []byte, v *Value) {
 			switch number {
 			case 3:
 				v.Quality = map[uint64]string{0: "Bad", 192: "Good", 500: "Uncertain"}[integer]
+			case 4:
+				v.SourceTime = int64(integer)
 			case 8:
 				v.Unit = string(content)
 			}

@@ -26,17 +26,20 @@ func (s *Sample) Null() bool { return s.Kind == reading.KindNone || s.Status.Bad
 // Entry is a change of a metric.
 type Entry struct {
 	Sample
-	ID uint32
+	// SourceTime is the device's time of the value in milliseconds since 1970, or 0.
+	SourceTime int64
+	ID         uint32
 	// NewUnit is true if the unit has changed. Only then does the queue keep it.
 	NewUnit bool
 }
 
 // An entry begins with one byte that has its kind and these flags. Its ID, its time since the former entry, and its bits follow.
 const (
-	kindMask  = 0x0f
-	hasStatus = 0x10
-	hasText   = 0x20
-	hasUnit   = 0x40
+	kindMask      = 0x0f
+	hasStatus     = 0x10
+	hasText       = 0x20
+	hasUnit       = 0x40
+	hasSourceTime = 0x80
 )
 
 // Block has encoded entries, oldest first.
@@ -75,6 +78,10 @@ func (b *Block) add(e *Entry) {
 		flags |= hasUnit
 		data = appendText(data, e.Unit)
 	}
+	if e.SourceTime != 0 {
+		flags |= hasSourceTime
+		data = binary.AppendVarint(data, e.SourceTime-e.Time)
+	}
 	data[start] = flags
 	b.data = data
 	b.last = e.Time
@@ -107,6 +114,9 @@ func (b *Block) Each(visit func(*Entry)) {
 		if flags&hasUnit != 0 {
 			e.NewUnit = true
 			e.Unit = d.text()
+		}
+		if flags&hasSourceTime != 0 {
+			e.SourceTime = e.Time + d.signed()
 		}
 	}
 }

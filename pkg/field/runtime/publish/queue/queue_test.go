@@ -22,6 +22,9 @@ func randomEntry(r *rand.Rand, id int) Entry {
 	if e.NewUnit = r.IntN(8) == 0; e.NewUnit {
 		e.Unit = strings.Repeat("°", r.IntN(3))
 	}
+	if r.IntN(3) == 0 {
+		e.SourceTime = r.Int64() >> r.IntN(64)
+	}
 	return e
 }
 

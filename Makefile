@@ -133,7 +133,7 @@ test-robustness: build-test ## Try generated faults and edits on real processes:
 
 test-outage: ## Cut the link to Mosquitto for 10 minutes at 1,000 changes a second. Needs root.
 	@hack/prerequisites.sh extended
-	@$(DEV) cd test && go test -tags extended -count=1 -timeout 20m -run TestSilentCut -v ./interop/mqtt -cut 10m
+	@$(DEV) cd test && go test -tags extended -count=1 -timeout 20m -parallel 4 -run TestSilentCut -v ./interop/mqtt -cut 10m
 
 test-upgrade: build-test ## Upgrade from a commit or tag while a Unit runs, and go back: FORMER=COMMIT
 	@$(DEV) hack/test-upgrade.sh $(FORMER)

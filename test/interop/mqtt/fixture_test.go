@@ -45,6 +45,7 @@ var (
 // value is a line of decode.js.
 type value struct {
 	Kind, Tag, Type, Value, Unit, Quality string
+	SourceTime                            int64
 	Historical                            bool
 }
 
@@ -63,7 +64,19 @@ type site struct {
 	each func(value)
 }
 
-func newSite(t *testing.T, format v1alpha1.PublishFormat) *site {
+func inBothVersions(t *testing.T, format v1alpha1.PublishFormat, test func(t *testing.T, s *site)) {
+	t.Helper()
+	t.Parallel()
+	for _, version := range []v1alpha1.MQTTVersion{v1alpha1.MQTTVersion5, v1alpha1.MQTTVersion311} {
+		t.Run(string(version), func(t *testing.T) {
+			t.Parallel()
+			test(t, newSite(t, version, format))
+		})
+	}
+}
+
+// newSite starts a Mosquitto. options are further lines of its configuration.
+func newSite(t *testing.T, version v1alpha1.MQTTVersion, format v1alpha1.PublishFormat, options ...string) *site {
 	t.Helper()
 	require.NoError(t, installDecoder())
 	address, release, err := testnet.Reserve()
@@ -72,14 +85,17 @@ func newSite(t *testing.T, format v1alpha1.PublishFormat) *site {
 	s := &site{t: t, dir: t.TempDir(), ca: probetest.NewAuthority(t), link: faultproxy.Start(t, address), last: map[string]value{}}
 	_, s.port, _ = net.SplitHostPort(address)
 	_, linkPort, _ := net.SplitHostPort(s.link.Addr())
-	s.settings = v1alpha1.UnitPublish{Broker: "mqtts://localhost:" + linkPort, Format: format, Tags: []string{"*"}, CredentialsKey: "plant"}
+	s.settings = v1alpha1.UnitPublish{
+		Broker: "mqtts://localhost:" + linkPort, ProtocolVersion: version, Format: format, Tags: []string{"*"}, CredentialsKey: "plant",
+	}
 
 	pair := s.ca.Issue(t, "localhost", "test:broker", time.Hour)
 	s.write("ca.pem", string(s.ca.CA))
 	s.write("certificate.pem", string(pair.Certificate))
 	s.write("key.pem", string(pair.Key))
 	s.write("mosquitto.conf", fmt.Sprintf(
-		"user root\nlistener %s 127.0.0.1\ncertfile certificate.pem\nkeyfile key.pem\npassword_file passwords\n", s.port))
+		"user root\nlistener %s 127.0.0.1\ncertfile certificate.pem\nkeyfile key.pem\npassword_file passwords\n%s\n",
+		s.port, strings.Join(options, "\n")))
 	s.setPassword(password)
 	s.run(s.command("mosquitto_passwd", "-c", "-b", "passwords", "plant", password))
 	s.start(s.command("/usr/sbin/mosquitto", "-c", "mosquitto.conf"))
@@ -192,6 +208,16 @@ func tag(controlModule, name, more string) string {
 	return fmt.Sprintf(`{"controlModule":%q,"name":%q,"ioModule":"io","address":%[2]q%s}`, controlModule, name, more)
 }
 
+func (s *site) config(tags ...string) *config.Config {
+	settings, err := json.Marshal(s.settings)
+	require.NoError(s.t, err)
+	c, err := config.Parse(fmt.Appendf(nil, `{"unit":{"name":"mixing","uid":"1","publish":%s},"tags":[%s],
+		"modules":[{"name":"io","uid":"io","spec":{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"}}}]}`,
+		settings, strings.Join(tags, ",")))
+	require.NoError(s.t, err)
+	return c
+}
+
 // startRuntime runs the active runtime of a running Unit. It gets only one desired state.
 func (s *site) startRuntime(read func([]driver.Channel) []driver.Sample, tags ...string) *runtime.Runtime {
 	r := runtime.New(runtime.Options{
@@ -200,13 +226,7 @@ func (s *site) startRuntime(read func([]driver.Channel) []driver.Sample, tags ..
 		Namespace: "site-a", Brokers: publish.Network{Dial: (&net.Dialer{}).DialContext, Credentials: device.CredentialFiles(s.dir).Read},
 		Registry: prometheus.NewRegistry(),
 	})
-	settings, err := json.Marshal(s.settings)
-	require.NoError(s.t, err)
-	c, err := config.Parse(fmt.Appendf(nil, `{"unit":{"name":"mixing","uid":"1","publish":%s},"tags":[%s],
-		"modules":[{"name":"io","uid":"io","spec":{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"}}}]}`,
-		settings, strings.Join(tags, ",")))
-	require.NoError(s.t, err)
-	r.Apply(c)
+	r.Apply(s.config(tags...))
 	_, refusal := r.PutDesiredState(s.t.Context(), runtimeapi.DesiredState{UID: "1", Revision: 1, State: isa88.Running})
 	require.Nil(s.t, refusal)
 	var running sync.WaitGroup

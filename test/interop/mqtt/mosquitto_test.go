@@ -50,7 +50,7 @@ func TestForeignDecoderReadsLimitsOfEachType(t *testing.T) {
 		tags = append(tags, tag("m", strconv.Itoa(i), fmt.Sprintf(`,"unit":"°C","dataType":%q`, driver.TypeOf(c.raw))))
 	}
 	var started atomic.Bool
-	s := newSite(t, v1alpha1.PublishSparkplugB)
+	s := newSite(t, v1alpha1.MQTTVersion5, v1alpha1.PublishSparkplugB)
 	s.startRuntime(func(channels []driver.Channel) []driver.Sample {
 		samples := make([]driver.Sample, len(channels))
 		for i, channel := range channels {
@@ -82,46 +82,43 @@ func TestForeignDecoderReadsLimitsOfEachType(t *testing.T) {
 
 // Req: R-02
 func TestMosquittoChecksPasswordAndSendsWill(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, v1alpha1.PublishSparkplugB)
-	s.settings.PrimaryHost = "scada"
-	s.setPassword("wrong")
-	r := s.startRuntime(nil)
-	waitForReason(t, r, v1alpha1.ReasonBrokerNotAuthorized)
-	s.setPassword(password)
-	waitForReason(t, r, v1alpha1.ReasonPrimaryHostOffline)
-	s.run(s.client("mosquitto_pub", "-t", "spBv1.0/STATE/scada", "-r", "-q", "1", "-m", `{"online":true,"timestamp":1}`))
-	s.waitFor("NBIRTH State", "Running")
-	born := s.get("NBIRTH bdSeq").Value
-	s.link.Refuse()
-	s.link.Reset()
-	s.waitFor("NDEATH bdSeq", born)
+	inBothVersions(t, v1alpha1.PublishSparkplugB, func(t *testing.T, s *site) {
+		s.settings.PrimaryHost = "scada"
+		s.setPassword("wrong")
+		r := s.startRuntime(nil)
+		waitForReason(t, r, v1alpha1.ReasonBrokerNotAuthorized)
+		s.setPassword(password)
+		waitForReason(t, r, v1alpha1.ReasonPrimaryHostOffline)
+		s.run(s.client("mosquitto_pub", "-t", "spBv1.0/STATE/scada", "-r", "-q", "1", "-m", `{"online":true,"timestamp":1}`))
+		s.waitFor("NBIRTH State", "Running")
+		born := s.get("NBIRTH bdSeq").Value
+		s.link.Refuse()
+		s.link.Reset()
+		s.waitFor("NDEATH bdSeq", born)
+	})
 }
 
 // Req: R-02
 func TestMosquittoRetainsStateAndItsWill(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, v1alpha1.PublishJSON)
-	r := s.startRuntime(nil)
-	retained := func() string {
-		output, _ := s.client("mosquitto_sub", "-t", "fieldplane/site-a/mixing/state", "-C", "1", "-W", "30").Output()
-		return string(output)
-	}
-	s.waitFor("online", "true")
-	assert.Contains(t, retained(), `"state":"Running"`)
-	r.Stop()
-	s.waitFor("online", "false")
-	assert.JSONEq(t, `{"online":false}`, retained())
+	inBothVersions(t, v1alpha1.PublishJSON, func(t *testing.T, s *site) {
+		r := s.startRuntime(nil)
+		retained := func() string {
+			output, _ := s.client("mosquitto_sub", "-t", "fieldplane/site-a/mixing/state", "-C", "1", "-W", "30").Output()
+			return string(output)
+		}
+		s.waitFor("online", "true")
+		assert.Contains(t, retained(), `"state":"Running"`)
+		r.Stop()
+		s.waitFor("online", "false")
+		assert.JSONEq(t, `{"online":false}`, retained())
+	})
 }
 
 // Req: R-02
 func TestSilentCutOfMosquittoLosesNoValue(t *testing.T) {
 	t.Parallel()
 	for _, format := range []v1alpha1.PublishFormat{v1alpha1.PublishSparkplugB, v1alpha1.PublishJSON} {
-		t.Run(string(format), func(t *testing.T) {
-			t.Parallel()
-			silentCut(t, newSite(t, format))
-		})
+		t.Run(string(format), func(t *testing.T) { inBothVersions(t, format, silentCut) })
 	}
 }
 

@@ -164,7 +164,7 @@ func (p Plant) String() string {
 	for _, unit := range p.Units {
 		fmt.Fprintf(&text, "%s/%s: %v\n%s", unit.Namespace, unit.Name, slices.Concat(unit.Tags, unit.LogicTags), unit.describe())
 		if unit.Publish != nil {
-			fmt.Fprintf(&text, "publishes %s to %s\n", unit.Publish.Format, unit.Publish.Broker)
+			fmt.Fprintf(&text, "publishes %s to %s by MQTT %s\n", unit.Publish.Format, unit.Publish.Broker, unit.Publish.ProtocolVersion)
 		}
 	}
 	return text.String()

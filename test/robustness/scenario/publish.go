@@ -17,12 +17,14 @@ const (
 
 // addPublishing makes some Units publish. No promise depends on that.
 func (p *Plant) addPublishing(r *rand.Rand) {
+	versions := []v1alpha1.MQTTVersion{v1alpha1.MQTTVersion5, v1alpha1.MQTTVersion311}
 	for i := range p.Units {
 		if oneIn(r, 2) {
 			p.Units[i].Publish = &v1alpha1.UnitPublish{
-				Broker: "mqtt://" + pick(r, FlakyBroker, FlakyBroker, StalledBroker, goneBroker),
-				Format: pick(r, v1alpha1.PublishSparkplugB, v1alpha1.PublishJSON),
-				Tags:   []string{"*"},
+				Broker:          "mqtt://" + pick(r, FlakyBroker, FlakyBroker, StalledBroker, goneBroker),
+				Format:          pick(r, v1alpha1.PublishSparkplugB, v1alpha1.PublishJSON),
+				Tags:            []string{"*"},
+				ProtocolVersion: versions[i%len(versions)],
 			}
 		}
 	}

@@ -39,7 +39,8 @@ func TestEachValueKeepsItsSourceTime(t *testing.T) {
 						s.setStatus(tag, driver.StatusBadNoCommunication)
 					default:
 						clocks := []time.Time{
-							{}, time.UnixMilli(-5), time.UnixMilli(int64(step)), time.Now(), time.Now().Add(-time.Hour), time.Now().AddDate(7000, 0, 0),
+							{}, time.UnixMilli(-5), time.UnixMilli(int64(step)), time.Now(),
+							time.Now().Add(-time.Hour), time.Now().AddDate(7000, 0, 0),
 						}
 						at := clocks[r.IntN(len(clocks))]
 						want[fmt.Sprint(step)] = max(0, at.UnixMilli())

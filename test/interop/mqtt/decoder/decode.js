@@ -19,6 +19,7 @@ function sparkplugValues(kind, device, data) {
       value: String(metric.value),
       unit: definition.properties?.engUnit?.value,
       quality: qualities[metric.properties?.Quality?.value ?? 192],
+      sourceTime: Number(metric.properties?.sourceTime?.value ?? 0),
       historical: metric.isHistorical,
     }
   })

@@ -47,6 +47,8 @@ type cell struct {
 	sampled   bool
 	// observed is true if Observe asked for the readings of the tag.
 	observed bool
+	// stamped is true if sourceTime comes from the device.
+	stamped bool
 	// answeredAt is when the last response was requested, and valueAt when the value was requested.
 	answeredAt, valueAt moment
 	// optional is nil until the tag has extras.
@@ -266,7 +268,8 @@ func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, chan
 	c.raw = sample.Value
 	c.valueAt = at.moment
 	c.sourceTime = sample.SourceTime
-	if c.sourceTime.IsZero() {
+	c.stamped = !c.sourceTime.IsZero()
+	if !c.stamped {
 		c.sourceTime = at.time
 	}
 	return value, change

@@ -35,5 +35,6 @@ const (
 	ReasonOutsideLimits    = "OutsideLimits"
 	ReasonBadMeasurement   = "BadMeasurement"
 	ReasonSetpointNotKept  = "SetpointNotKept"
+	ReasonRefreshFailed    = "RefreshFailed"
 	ReasonHoldValueMissing = "HoldValueMissing"
 )

@@ -190,10 +190,16 @@ type Tag struct {
 	// +k8s:optional
 	Alarm *TagAlarm `json:"alarm,omitempty" protobuf:"bytes,18,opt,name=alarm"`
 	// What the runtime does if the device shows another value than was written: Rewrite (default),
-	// Report or Accept. The runtime never writes a user's value again.
+	// Report or Accept. The runtime never corrects a user's value.
 	// +optional
 	// +k8s:optional
 	OnDifference DifferencePolicy `json:"onDifference,omitempty" protobuf:"bytes,19,opt,name=onDifference,casttype=DifferencePolicy"`
+	// Time after which the runtime writes the tag's last value again, 1s to 1h, for a device that falls back without writes.
+	// While the Unit holds, the runtime writes the hold value instead. In Idle it writes nothing.
+	// Choose a quarter of the device's fallback time, or less. If absent, a user's value is written only once.
+	// +optional
+	// +k8s:optional
+	RefreshPeriod *metav1.Duration `json:"refreshPeriod,omitempty" protobuf:"bytes,20,opt,name=refreshPeriod"`
 }
 
 // TagRole is a special use of a tag.

@@ -293,7 +293,7 @@ type UnitAlarm struct {
 	// +optional
 	// +k8s:optional
 	RaisedAt *metav1.Time `json:"raisedAt,omitempty" protobuf:"bytes,6,opt,name=raisedAt"`
-	// Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, HoldValueMissing or NotSafe.
+	// Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, RefreshFailed, HoldValueMissing or NotSafe.
 	// +optional
 	// +k8s:optional
 	Reason string `json:"reason,omitempty" protobuf:"bytes,7,opt,name=reason"`

@@ -10,10 +10,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// Limits of a tag's period.
+// Limits of a tag's periods.
 const (
-	minTagPeriod = 100 * time.Millisecond
-	maxTagPeriod = time.Hour
+	minTagPeriod     = 100 * time.Millisecond
+	minRefreshPeriod = time.Second
+	maxTagPeriod     = time.Hour
 )
 
 // ValidateControlModule checks a new ControlModule.
@@ -72,6 +73,7 @@ func validateTags(tags []physical.Tag) field.ErrorList {
 		if tag.OnDifference != "" && !writes {
 			errs = append(errs, field.Forbidden(path.Child("onDifference"), "must be absent for access Read; set access to ReadWrite"))
 		}
+		errs = append(errs, validateRefreshPeriod(tag, writes, path.Child("refreshPeriod"))...)
 		if tag.Role == physical.TagRoleParameter {
 			errs = append(errs, validateParameter(tag, path)...)
 		}
@@ -92,6 +94,21 @@ func validateTags(tags []physical.Tag) field.ErrorList {
 		}
 	}
 	return errs
+}
+
+func validateRefreshPeriod(tag *physical.Tag, writes bool, path *field.Path) field.ErrorList {
+	switch {
+	case tag.RefreshPeriod == nil:
+		return nil
+	case !writes:
+		return field.ErrorList{field.Forbidden(path, "must be absent for access Read; set access to ReadWrite, or use period for reads")}
+	case tag.Role == physical.TagRoleWatchdog:
+		return field.ErrorList{field.Forbidden(path, "must be absent for a watchdog: use period")}
+	case tag.Role == physical.TagRoleParameter:
+		return field.ErrorList{field.Forbidden(path, "must be absent for a parameter: nothing is refreshed in Idle. Remove the role")}
+	default:
+		return validateDuration(path, tag.RefreshPeriod, minRefreshPeriod, maxTagPeriod)
+	}
 }
 
 // validateParameter checks a tag that users also write while the Unit is Idle or Held.

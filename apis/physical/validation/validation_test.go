@@ -765,6 +765,30 @@ func TestWatchdogTags(t *testing.T) {
 	}
 }
 
+// Req: F-13
+func TestRefreshedTags(t *testing.T) {
+	for want, change := range map[string]func(*physical.Tag){
+		"":            func(*physical.Tag) {},
+		"access Read": func(tag *physical.Tag) { tag.Access = physical.AccessRead },
+		"a watchdog":  func(tag *physical.Tag) { tag.Role = physical.TagRoleWatchdog },
+		"a parameter": func(tag *physical.Tag) { tag.Role = physical.TagRoleParameter },
+		"999ms":       func(tag *physical.Tag) { tag.RefreshPeriod.Duration = 999 * time.Millisecond },
+		"2h":          func(tag *physical.Tag) { tag.RefreshPeriod.Duration = 2 * time.Hour },
+	} {
+		tag := physical.Tag{
+			Name: "limit", Address: "holding:9", Access: physical.AccessWrite, RefreshPeriod: &metav1.Duration{Duration: time.Second},
+		}
+		change(&tag)
+		errs := validateTags([]physical.Tag{tag})
+		if want == "" {
+			assert.Empty(t, errs)
+		} else if assert.Len(t, errs, 1, want) {
+			assert.Equal(t, "spec.tags[0].refreshPeriod", errs[0].Field)
+			assert.ErrorContains(t, errs[0], want)
+		}
+	}
+}
+
 // Req: F-01, F-03
 func TestSettingsOfValues(t *testing.T) {
 	long := strings.Repeat("x", 65)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
@@ -54,6 +55,9 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 		return field.ErrorList{
 			field.Forbidden(path.Child("role"), "must not be Watchdog for a bit field. Use a bit, a byte or a register"),
 		}
+	case t.RefreshPeriod != nil && t.RefreshPeriod.Duration < minRefreshPeriod(c.module):
+		return field.ErrorList{field.Invalid(path.Child("refreshPeriod"), t.RefreshPeriod.Duration.String(), fmt.Sprintf(
+			"must be at least %s: raise it, or lower the IOModule's probe.timeout or delays", minRefreshPeriod(c.module)))}
 	case t.Alarm != nil && r.DataType == v1alpha1.DataTypeString:
 		return field.ErrorList{
 			field.Forbidden(path.Child("alarm"), "must be absent: the channel has dataType string, and a string has no limits"),
@@ -79,6 +83,13 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 		}
 	}
 	return c.CheckWritten(tag, path)
+}
+
+// minRefreshPeriod returns the time of one refresh that loses a request. A refresh identifies the device, reads and writes.
+func minRefreshPeriod(spec *v1alpha1.IOModuleSpec) time.Duration {
+	const requests = 3
+	connection := protocol.SettingsOf(spec)
+	return probeOf(spec).Timeout.Duration + connection.ConnectDelay + requests*connection.RequestDelay
 }
 
 // CheckAddress returns why a tag can never be read or written. It leaves out channels that are not declared yet, and registers, whose

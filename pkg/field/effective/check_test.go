@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
@@ -35,6 +37,9 @@ func TestCheckTag(t *testing.T) {
 		{Name: "counters", Address: "holding:50", DataType: v1alpha1.DataTypeUint32, Count: ptr.To[int32](4)},
 		{Name: "model", Address: "holding:30", DataType: v1alpha1.DataTypeString, Count: ptr.To[int32](4)},
 	}
+	slowLine := *modbus.DeepCopy()
+	slowLine.Modbus.RequestDelay = &metav1.Duration{Duration: 500 * time.Millisecond}
+	refreshed := v1alpha1.Tag{Channel: "heat", Access: v1alpha1.AccessReadWrite, RefreshPeriod: &metav1.Duration{Duration: 2 * time.Second}}
 	opcua := opcuaAt("opc.tcp://h")
 	ethernetip := ethernetipAt("tcp://h", "")
 	simulation := v1alpha1.IOModuleSpec{
@@ -145,6 +150,8 @@ func TestCheckTag(t *testing.T) {
 			"from 0 to 65535"},
 		{"a watchdog with the type of its channel", modbus,
 			v1alpha1.Tag{Channel: "heat", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "", ""},
+		{"a refresh", modbus, refreshed, "", ""},
+		{"a refresh that is faster than the line", slowLine, refreshed, "refreshPeriod", "at least 2.5s"},
 		{"an alarm", modbus, v1alpha1.Tag{Channel: "flow", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "", ""},
 		{"an alarm of a text", modbus, v1alpha1.Tag{Channel: "model", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "alarm",
 			"a string has no limits"},

@@ -55,7 +55,8 @@ type Tag struct {
 	Role      v1alpha1.TagRole     `json:"role,omitempty"`
 	Alarm     *v1alpha1.TagAlarm   `json:"alarm,omitempty"`
 
-	OnDifference v1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
+	OnDifference  v1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
+	RefreshPeriod *metav1.Duration          `json:"refreshPeriod,omitempty"`
 }
 
 // Module is an IOModule that the Unit requires.
@@ -116,25 +117,26 @@ func tagsOf(controlModule *v1alpha1.ControlModule) []Tag {
 
 func tagOf(controlModule string, tag *v1alpha1.Tag) Tag {
 	return Tag{
-		TagKey:       runtimeapi.TagKey{ControlModule: controlModule, Name: tag.Name},
-		IOModule:     tag.IOModuleRef.Name,
-		Address:      tag.Address,
-		Channel:      tag.Channel,
-		DataType:     tag.DataType,
-		Count:        tag.Count,
-		WordOrder:    tag.WordOrder,
-		Access:       tag.Access,
-		Period:       tag.Period,
-		Scaling:      tag.Scaling,
-		Unit:         tag.EngineeringUnit,
-		HoldValue:    tag.HoldValue,
-		Range:        tag.Range,
-		NoValue:      tag.NoValue,
-		ScaleFrom:    tag.ScaleFrom,
-		Texts:        tag.Texts,
-		Role:         tag.Role,
-		Alarm:        tag.Alarm,
-		OnDifference: tag.OnDifference,
+		TagKey:        runtimeapi.TagKey{ControlModule: controlModule, Name: tag.Name},
+		IOModule:      tag.IOModuleRef.Name,
+		Address:       tag.Address,
+		Channel:       tag.Channel,
+		DataType:      tag.DataType,
+		Count:         tag.Count,
+		WordOrder:     tag.WordOrder,
+		Access:        tag.Access,
+		Period:        tag.Period,
+		Scaling:       tag.Scaling,
+		Unit:          tag.EngineeringUnit,
+		HoldValue:     tag.HoldValue,
+		Range:         tag.Range,
+		NoValue:       tag.NoValue,
+		ScaleFrom:     tag.ScaleFrom,
+		Texts:         tag.Texts,
+		Role:          tag.Role,
+		Alarm:         tag.Alarm,
+		OnDifference:  tag.OnDifference,
+		RefreshPeriod: tag.RefreshPeriod,
 	}
 }
 

@@ -65,7 +65,8 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 			write.device = deviceOf(&v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: tag.IOModule}, Spec: *specOf(tag.IOModule)})
 			write.outputs = outputsAt(tag, channelsOf(tag.IOModule))
 		}
-		_ = encoder.Encode([]any{tag.TagKey, tag.HoldValue, cmp.Or(tag.OnDifference, v1alpha1.DifferenceRewrite), write.outputs})
+		onDifference := cmp.Or(tag.OnDifference, v1alpha1.DifferenceRewrite)
+		_ = encoder.Encode([]any{tag.TagKey, tag.HoldValue, onDifference, tag.RefreshPeriod, write.outputs})
 		plan.writes = append(plan.writes, write)
 	}
 	references := c.Logic.References()

@@ -199,12 +199,13 @@ func (c Config) findTags(references []Reference, channelsOf func(module string) 
 func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field.ErrorList {
 	channelsOf := specOf.channels()
 	tags := c.findTags(references, channelsOf)
+	pulsed := pulsedTags(references)
 	var errs field.ErrorList
 	for _, r := range references {
 		if tag := tags[r.Tag]; tag == nil {
 			errs = append(errs, c.unknownTag(r, channelsOf))
 		} else if r.Write != nil {
-			errs = append(errs, channelsOf(tag.IOModule).checkWriteStep(r, tag)...)
+			errs = append(errs, channelsOf(tag.IOModule).checkWriteStep(r, tag, pulsed[r.Tag])...)
 		} else {
 			errs = append(errs, channelsOf(tag.IOModule).checkRead(r, tag)...)
 		}
@@ -268,7 +269,7 @@ func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels)
 		r.Tag.ControlModule, shortlist.Join(slices.Compact(names), 8)))
 }
 
-func (c Channels) checkWriteStep(r Reference, tag *Tag) field.ErrorList {
+func (c Channels) checkWriteStep(r Reference, tag *Tag, pulsed bool) field.ErrorList {
 	rule := ""
 	switch {
 	case !tag.writes():
@@ -277,6 +278,10 @@ func (c Channels) checkWriteStep(r Reference, tag *Tag) field.ErrorList {
 		rule = "is a watchdog, which no step may write: use another tag"
 	case tag.Role == v1alpha1.TagRoleParameter:
 		rule = "is a parameter, which no step may write: use another tag, or remove the role of this one"
+	case tag.RefreshPeriod != nil && pulsed:
+		rule = "gets a pulse, which must not be repeated: remove its refreshPeriod"
+	case tag.RefreshPeriod != nil && tag.HoldValue == nil:
+		rule = "is a command, which must not be repeated: remove its refreshPeriod, or give it a holdValue"
 	}
 	if rule != "" {
 		return field.ErrorList{field.Invalid(r.Path, tag.Path(), rule)}

@@ -97,6 +97,33 @@ func TestReferencesMustFitTheirTags(t *testing.T) {
 	assert.Contains(t, fmt.Sprint(v.config().CheckReferences(ReferencesOf(&v.unit), v.specOf)), "Not found")
 }
 
+// Req: F-13
+func TestCommandsAndPulsesCannotBeRefreshed(t *testing.T) {
+	for want, writes := range map[string][]v1alpha1.WriteStep{
+		"":             {{Tag: "tank/out", Value: "1"}},
+		"gets a pulse": {{Tag: "tank/out", Value: "1"}, {Tag: "tank/out", Value: "0"}},
+		"is a command": {{Tag: "tank/command", Value: "1"}},
+	} {
+		sequences := &v1alpha1.Sequences{}
+		for _, write := range writes {
+			sequences.Complete = append(sequences.Complete, v1alpha1.Step{Write: &write})
+		}
+		v := newVessel(v1alpha1.UnitSpec{Sequences: sequences})
+		v.tank.Spec.Tags[0].HoldValue = new("0")
+		before := v.plan().Digest
+		for i := range v.tank.Spec.Tags {
+			v.tank.Spec.Tags[i].RefreshPeriod = &metav1.Duration{Duration: time.Second}
+		}
+		assert.NotEqual(t, before, v.plan().Digest)
+		errs := v.config().CheckReferences(ReferencesOf(&v.unit), v.specOf)
+		if want == "" {
+			assert.Empty(t, errs)
+		} else {
+			assert.ErrorContains(t, errs.ToAggregate(), want)
+		}
+	}
+}
+
 // Req: E-01, E-02
 func TestDigestCoversAllLogicExceptBypasses(t *testing.T) {
 	assert.Empty(t, newVessel(v1alpha1.UnitSpec{Sequences: &v1alpha1.Sequences{}}).plan().Digest)

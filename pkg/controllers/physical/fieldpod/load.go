@@ -10,6 +10,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
+// requestsPerRefresh counts the read and the write of a refreshed tag. It shares them with no other tag.
+const requestsPerRefresh = 2
+
 // RuntimeLoad returns the load of a Unit's runtime. specs has the existing modules by name, with their profiles.
 func RuntimeLoad(config effective.Config, specs map[string]*v1alpha1.IOModuleSpec, configBytes int) Load {
 	load := Load{Devices: len(specs), ConfigBytes: configBytes}
@@ -24,6 +27,9 @@ func RuntimeLoad(config effective.Config, specs map[string]*v1alpha1.IOModuleSpe
 	for tag := range config.AllTags(specs) {
 		load.Tags++
 		spec := specs[tag.IOModule]
+		if spec != nil && tag.RefreshPeriod != nil {
+			load.ReadsPerSecond += requestsPerRefresh / periodOf(tag.RefreshPeriod).Seconds()
+		}
 		noTraffic := tag.Access == v1alpha1.AccessWrite && tag.Role != v1alpha1.TagRoleWatchdog
 		if spec == nil || noTraffic {
 			continue

@@ -34,6 +34,14 @@ func runtimeLoad(protocol v1alpha1.Protocol, devices int, tags int32, period tim
 	return RuntimeLoad(config, specs, 100*kib)
 }
 
+// Req: F-13
+func TestRefreshesCountAsLoad(t *testing.T) {
+	tag := effective.Tag{IOModule: "io", Access: v1alpha1.AccessWrite, RefreshPeriod: &metav1.Duration{Duration: 2 * time.Second}}
+	specs := map[string]*v1alpha1.IOModuleSpec{"io": {Protocol: v1alpha1.ProtocolModbus}}
+	load := RuntimeLoad(effective.Config{Tags: []effective.Tag{tag, tag, tag}}, specs, 0)
+	assert.InDelta(t, 3, load.ReadsPerSecond, 0.01)
+}
+
 // Req: P-10, P-15
 func TestExamplesGetTheirSizes(t *testing.T) {
 	const modbus = v1alpha1.ProtocolModbus

@@ -49,6 +49,8 @@ type settings struct {
 	HoldValue *string
 	// OnDifference is what the runtime does if the device shows another value than was written.
 	OnDifference v1alpha1.DifferencePolicy
+	// refreshPeriod is the declared one, or 0.
+	refreshPeriod time.Duration
 	// Watchdog tags get a new value in each period.
 	Watchdog bool
 	// Parameter tags can also be written in Idle and Held.
@@ -73,6 +75,9 @@ func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 	}}
 	if entry.Period != nil {
 		t.Period = entry.Period.Duration
+	}
+	if entry.RefreshPeriod != nil {
+		t.refreshPeriod = entry.RefreshPeriod.Duration
 	}
 	resolved, problem := channels[t.IOModule].Resolve(entry)
 	t.Point = reading.PointOf(&resolved)
@@ -119,6 +124,17 @@ func (t *Tag) Readable() bool { return t.Problem == "" && t.Access != driver.Acc
 
 // Writable reports whether the tag may be written.
 func (t *Tag) Writable() bool { return t.Problem == "" && t.Access != driver.AccessRead }
+
+// RefreshPeriod returns the time after which the tag is written again, or 0. A command is never refreshed: an edit of a ControlModule can
+// declare that, and must not take the stop commands away as an invalid entry would.
+func (t *Tag) RefreshPeriod() time.Duration {
+	command := t.WrittenByStep && t.HoldValue == nil
+	hasRole := t.Watchdog || t.Parameter
+	if t.refreshPeriod < minPeriod || command || hasRole || !t.Writable() {
+		return 0
+	}
+	return t.refreshPeriod
+}
 
 // InheritsUnit reports whether the tag has the unit that the device reports. A scaled value has another one.
 func (t *Tag) InheritsUnit() bool {

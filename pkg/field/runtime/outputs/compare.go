@@ -3,6 +3,7 @@ package outputs
 import (
 	"time"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
@@ -62,6 +63,9 @@ type circumstances struct {
 	writeOnce bool
 	// readPeriod is the time between two reads. A reading counts until it is older than maxAge.
 	readPeriod, maxAge time.Duration
+	// refreshPeriod is 0 for an output that keeps its value. refreshes is true if this runtime refreshes hold values.
+	refreshPeriod time.Duration
+	refreshes     bool
 	// lost is why no path reaches the device.
 	lost outputProblem
 	// halted is why the readings of the device confirm nothing.
@@ -76,6 +80,8 @@ type comparison struct {
 	safe bool
 	// write and read are true if they are due. An urgent read goes first on the line, because the state depends on it.
 	write, read, urgent bool
+	// refresh is true if a refresh is due. lapsed is true if the device may have fallen back for lack of one.
+	refresh, lapsed bool
 }
 
 // compare compares the hold value of an output with what was observed. It decides everything about an output while its Unit holds.
@@ -87,6 +93,10 @@ func compare(h history, c circumstances) comparison {
 	}
 	result := comparison{write: h.writeDue(readback, c), read: h.readDue(c)}
 	result.urgent = h.readFailures < failureThreshold && (readback == nothing || age > c.maxAge/2)
+	if c.refreshPeriod > 0 && h.response != notSent {
+		result.refresh = c.refreshes && min(c.now.Sub(h.wroteAt), c.now.Sub(h.refreshedAt)) >= c.refreshPeriod
+		result.lapsed = c.now.Sub(h.renewedAt) > lapsePeriods*c.refreshPeriod
+	}
 	unreadable := !c.readable || h.readFailures >= failureThreshold
 
 	switch {
@@ -110,6 +120,9 @@ func compare(h history, c circumstances) comparison {
 	case h.interrupted:
 		result.state = unreachable
 		result.outputProblem = outputProblem{"Interrupted", "the device may have restarted since the write"}
+	case h.response == accepted && unreadable && result.lapsed:
+		result.state = differs
+		result.outputProblem = outputProblem{v1alpha1.ReasonRefreshFailed, lapseCause(c.refreshPeriod)}
 	case h.response == accepted && unreadable:
 		result.state = sent
 	}
@@ -121,6 +134,7 @@ func compare(h history, c circumstances) comparison {
 // withoutSupervision changes a comparison for a device that is out of service. It gets one attempt, and a difference is no fault.
 func withoutSupervision(c comparison, h history, attempted bool) comparison {
 	c.write = h.response == notSent && !attempted
+	c.lapsed = false
 	awaitsResult := c.state == pending && (c.write || h.response == accepted)
 	if c.state != confirmed && c.state != sent && !awaitsResult {
 		c.state = unreachable

@@ -82,6 +82,10 @@ func (g *Gate) takeOver(desired runtimeapi.DesiredState, previous controlMode) {
 		g.update(func(m *controlMode) { m.handedOver = true })
 		g.setpoints.recordHandover(g.options.Clock.Now())
 	}
+	beforeFirstValue := desired.State == isa88.Starting && desired.Started != v1alpha1.SequenceStart
+	if isa88.Holdable(desired.State) && !beforeFirstValue {
+		g.setpoints.inheritLastValues(inheritedWrites(desired, previous.stepsOf(desired.Started)), g.options.Clock.Now())
+	}
 }
 
 // stepsOf returns the steps of a sequence in the present config.

@@ -144,16 +144,29 @@ func (g *Gate) update(change func(*controlMode)) {
 		g.options.Store.RememberBeforeHold()
 		g.setpoints.forget()
 	}
-	next := &epoch{writePolicy: m.policy(g.options.PodUID), revision: desired.Revision}
+	began := m.renewEpoch(m.policy(g.options.PodUID), desired.Revision)
+	switch {
+	case desired.State == isa88.Idle:
+		// Idle may share its epoch with the end of Resetting.
+		g.setpoints.forgetLastValues(m.number + 1)
+	case began && m.holds():
+		g.setpoints.forgetLastValues(m.number)
+	}
+}
+
+// renewEpoch begins an epoch unless the current one has the policy. It reports whether it did.
+func (m *controlMode) renewEpoch(policy writePolicy, revision int64) bool {
+	next := &epoch{writePolicy: policy, revision: revision}
 	if former := m.epoch; former != nil {
 		if next.writePolicy == former.writePolicy {
-			return
+			return false
 		}
 		former.cancel()
 		next.number = former.number + 1
 	}
 	next.ctx, next.cancel = context.WithCancel(context.Background())
 	m.epoch = next
+	return true
 }
 
 func (g *Gate) schedule(before controlMode, m *controlMode) {

@@ -34,6 +34,8 @@ type history struct {
 	writes, silences int
 	// interrupted is true if the device may have restarted since the only write of an output that cannot be read.
 	interrupted bool
+	// refreshedAt is the end of the last refresh. renewedAt is the end of the last accepted write or refresh, or else of the first write.
+	refreshedAt, renewedAt time.Time
 
 	// readback is the last value that was requested after the last write, at readAt.
 	readback observation
@@ -62,12 +64,29 @@ func (h *history) recordWrite(at time.Time, r response, failure outputProblem) {
 	h.interrupted = false
 	h.readback = nothing
 	h.askedAt = time.Time{}
+	if r == accepted || h.renewedAt.IsZero() {
+		h.renewedAt = at
+	}
 	if r == unanswered {
 		h.silences++
 		return
 	}
 	h.silences = 0
 	h.writes++
+}
+
+// recordRefresh records a refresh that ended at a time. Readings stay valid, so that the state does not change in each period.
+func (h *history) recordRefresh(at time.Time, r response) {
+	h.refreshedAt = at
+	// After a repeated command, the first write is still due.
+	if r != accepted || h.response == notSent {
+		return
+	}
+	h.renewedAt = at
+	h.response = accepted
+	h.writes = max(h.writes, 1)
+	h.silences = 0
+	h.interrupted = false
 }
 
 // recordReading records a read that was requested at a time. difference describes an otherValue.

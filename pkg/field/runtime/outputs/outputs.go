@@ -1,5 +1,5 @@
-// Package outputs writes to the devices of a Unit: users' values, steps, watchdogs, hold values and stop commands (P-16b, S-11, S-13, S-14,
-// E-02, E-05).
+// Package outputs writes to the devices of a Unit: users' values, steps, refreshes, watchdogs, hold values and stop commands (P-16b, S-11,
+// S-13, S-14, E-02, E-05, F-13).
 //
 // The Gate decides what may be written. While the Unit holds, the runtime pursues the safe state:
 //
@@ -88,7 +88,7 @@ func (o *Outputs) Apply(set *values.Set) {
 	held := config.ByModule(set.Config.Outputs)
 	next.held = slices.Collect(maps.Keys(held))
 	written := slices.DeleteFunc(slices.Clone(set.Config.Tags), func(t *config.Tag) bool { return !t.Writable() && t.HoldValue == nil })
-	o.setpoints.apply(written, set.Devices)
+	o.setpoints.apply(written, set.Devices, o.options.Clock.Now())
 	for name, tags := range config.ByModule(written) {
 		w := former.writers[name]
 		if w == nil {
@@ -190,10 +190,10 @@ func (o *Outputs) Standing() Standing {
 	return s
 }
 
-// Alarms returns an alarm for each output that shows another value than it should, and one if the equipment does not stop.
+// Alarms returns an alarm for each output that shows another value or is not refreshed, and one if the equipment does not stop.
 func (o *Outputs) Alarms() []runtimeapi.Alarm {
-	all := o.setpoints.alarms()
 	m := o.controlMode()
+	all := o.setpoints.alarms(m.holds())
 	if alarm := o.stops.assess(m, o.plan.Load()).alarm; alarm != nil {
 		all = append(all, *alarm)
 	}

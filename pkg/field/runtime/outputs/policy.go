@@ -1,6 +1,8 @@
 package outputs
 
 import (
+	"time"
+
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -36,5 +38,38 @@ func permissionOf(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch, fre
 		return allowUserValues
 	default:
 		return allowNothing
+	}
+}
+
+// refreshPolicy defines what the tags with a refresh period get.
+type refreshPolicy uint8
+
+const (
+	// refreshNothing: no refreshes.
+	refreshNothing refreshPolicy = iota
+	// refreshLastValue: the last value that the device has accepted.
+	refreshLastValue
+	// refreshShownValue: the last value, but only if a reading shows it. A stop command or a person may have switched the output off.
+	refreshShownValue
+	// refreshHoldValue: the hold value, whatever the device shows.
+	refreshHoldValue
+)
+
+// refreshPolicy returns what the runtime of a pod refreshes at a device.
+// Hold values need no recent desired state: a runtime cannot distinguish a lost server from being replaced, and they start nothing.
+func (m controlMode) refreshPolicy(pod string, outOfService bool, now time.Time) refreshPolicy {
+	switch {
+	case !m.isActiveRuntime(pod):
+		return refreshNothing
+	case m.holds() && outOfService:
+		return refreshShownValue
+	case m.holds():
+		return refreshHoldValue
+	case m.desired.State == isa88.Idle, !m.fresh, !m.desired.IsOnlyActiveRuntime(pod, now.Sub(m.lastContact)):
+		return refreshNothing
+	case m.goal.EndsWithHoldValues():
+		return refreshShownValue
+	default:
+		return refreshLastValue
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 // work has the writes and reads that are due for one device, in the declared order.
 type work struct {
-	writes, reads []*config.Tag
+	writes, refreshes, reads []*config.Tag
 	// observed are the outputs that were read after their last write.
 	observed []*config.Tag
 	// urgent is true if the reads go first on the line.
@@ -32,6 +32,9 @@ func (w *writer) dueWork(m controlMode) work {
 			last = append(last, o.tag)
 		} else if c.write {
 			due.writes = append(due.writes, o.tag)
+		}
+		if c.refresh {
+			due.refreshes = append(due.refreshes, o.tag)
 		}
 		if o.readback != nothing && o.readFailures == 0 {
 			due.observed = append(due.observed, o.tag)
@@ -65,7 +68,7 @@ func (w *writer) reconcile(ctx context.Context, d *values.Device, m controlMode)
 	errs := map[route]error{}
 	for _, r := range due.paths.routes(d) {
 		errs[r] = w.onRoute(ctx, d, r, func(path driver.Device) error {
-			return attempt{writer: w, target: target{device: d, path: path, epoch: m.epoch}, controlMode: m}.run(ctx)
+			return attempt{writer: w, target: target{device: d, path: path, epoch: m.epoch}, route: r, controlMode: m}.run(ctx)
 		})
 		if ctx.Err() != nil {
 			return tick
@@ -105,6 +108,7 @@ func (w *writer) recordReached(r route, started time.Time) {
 type attempt struct {
 	writer      *writer
 	target      target
+	route       route
 	controlMode controlMode
 }
 
@@ -123,7 +127,7 @@ func (w *writer) onRoute(ctx context.Context, d *values.Device, r route, use fun
 	}
 }
 
-// run writes and then reads. If neither is due, it checks the device.
+// run writes, refreshes and then reads. If nothing is due, it checks the device.
 func (a attempt) run(ctx context.Context) error {
 	d := a.target.device
 	first := driver.ForHold(ctx)
@@ -133,7 +137,7 @@ func (a attempt) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if len(due.writes)+len(due.reads) == 0 {
+	if len(due.writes)+len(due.refreshes)+len(due.reads) == 0 {
 		return d.CheckNow(first, a.target.path)
 	}
 	if len(due.writes) > 0 {
@@ -144,9 +148,12 @@ func (a attempt) run(ctx context.Context) error {
 		due = a.writer.dueWork(a.controlMode)
 	}
 	for _, t := range due.writes {
-		if err := a.write(first, t); err != nil {
+		if err := a.write(first, kindHold, t); err != nil {
 			return err
 		}
+	}
+	if err := a.refresh(first); err != nil {
+		return err
 	}
 	due = a.writer.dueWork(a.controlMode)
 	if due.urgent || d.State().Failing {
@@ -155,14 +162,31 @@ func (a attempt) run(ctx context.Context) error {
 	return a.read(ctx, due.reads)
 }
 
+// refresh sends the refreshes that are due. It leaves the rest to the next attempt when a write or an urgent read becomes due.
+func (a attempt) refresh(ctx context.Context) error {
+	due := a.writer.dueWork(a.controlMode)
+	for _, t := range due.refreshes {
+		if err := verify(ctx, a.target.device, a.route, a.target.path); err != nil {
+			return err
+		}
+		if err := a.write(ctx, kindRefresh, t); err != nil {
+			return err
+		}
+		if next := a.writer.dueWork(a.controlMode); len(next.writes) > 0 || next.urgent {
+			break
+		}
+	}
+	return nil
+}
+
 // write writes one hold value.
-func (a attempt) write(ctx context.Context, t *config.Tag) error {
+func (a attempt) write(ctx context.Context, kind string, t *config.Tag) error {
 	// The reader may have found another device during the previous write.
 	if err := a.target.device.Exchanged(); err != nil {
 		return err
 	}
 	answering := !a.target.device.State().Failing
-	result := a.writer.write(ctx, a.target, kindHold, t, *t.HoldValue)
+	result := a.writer.write(ctx, a.target, kind, t, *t.HoldValue)
 	if result.superseded() {
 		return ctx.Err()
 	}
@@ -183,6 +207,10 @@ func (a attempt) write(ctx context.Context, t *config.Tag) error {
 		}
 	}
 	a.record([]*config.Tag{t}, func(o *output) {
+		if kind == kindRefresh {
+			o.recordRefresh(ended, result.response)
+			return
+		}
 		if o.silences == 0 || result.response != unanswered {
 			a.writer.options.Log.Info("Hold value written", "tag", t.Path(), "value", *t.HoldValue, "outcome", result.outcome())
 		}

@@ -25,7 +25,7 @@ const (
 	setpointResponse = "Find out what changed the value. Write it again if you still want it"
 )
 
-// setpoints compares outputs with the values of users while the Unit does not hold. It never writes.
+// setpoints compares outputs with the values of users while the Unit does not hold, and knows their last values. It never writes.
 //
 // It also notices hold values from a replaced runtime that is cut off from the server. When this runtime takes over, it compares the first
 // readings with what users wrote last. While the former runtime may still run, it checks each change.
@@ -43,6 +43,8 @@ type setpoints struct {
 	overwritten []runtimeapi.TagKey
 	// looked is true once this runtime has checked safeWhen as the active runtime. ran is true if safeWhen was then false in Running.
 	looked, ran bool
+	// firstEpoch is the number of the first epoch whose writes count as last values. steps counts the steps that were sent.
+	firstEpoch, steps uint64
 }
 
 // setpoint is a tag that can be written.
@@ -64,6 +66,9 @@ type setpoint struct {
 	// hasSent is true if this runtime has written to the tag. inherited is what was written before, until it was compared.
 	hasSent   bool
 	inherited *inheritedWrite
+
+	// refresh has the last value, or is nil.
+	refresh *refresh
 }
 
 // inheritedWrite is a value that a former runtime wrote, for a user or for a step.
@@ -73,14 +78,18 @@ type inheritedWrite struct {
 }
 
 // apply sets the tags that can be written.
-func (s *setpoints) apply(tags []*config.Tag, devices map[string]*values.Device) {
+func (s *setpoints) apply(tags []*config.Tag, devices map[string]*values.Device, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	byKey := make(map[runtimeapi.TagKey]*setpoint, len(tags))
 	for _, t := range tags {
 		p := s.byKey[t.TagKey]
-		if p == nil || !p.tag.SameValue(t) || p.tag.Access != t.Access || !p.device.SameSource(devices[t.IOModule]) {
+		switch {
+		case p == nil:
 			p = &setpoint{}
+		case !p.tag.SameValue(t) || p.tag.Access != t.Access || !p.device.SameSource(devices[t.IOModule]):
+			p = &setpoint{refresh: p.refresh}
+			p.refresh.end(changedByEdit, now)
 		}
 		p.tag = t
 		p.device = devices[t.IOModule]
@@ -135,6 +144,17 @@ func (s *setpoints) expect(desired runtimeapi.DesiredState, started []v1alpha1.S
 	}
 	s.doubtful = s.doubtful || desired.Doubtful
 	s.commanded = desired.Commanded
+	last := inheritedWrites(desired, started)
+	for _, key := range slices.SortedFunc(maps.Keys(last), runtimeapi.TagKey.Compare) {
+		if p := s.byKey[key]; p != nil && !p.hasSent {
+			p.inherited = last[key]
+			s.checkInherited(p)
+		}
+	}
+}
+
+// inheritedWrites returns the last write of each tag since the Unit began to run with some steps, as far as the server knows it.
+func inheritedWrites(desired runtimeapi.DesiredState, started []v1alpha1.Step) map[runtimeapi.TagKey]*inheritedWrite {
 	var writes []runtimeapi.TagWrite
 	// Ignore invalid JSON: it has no values.
 	_ = json.Unmarshal([]byte(desired.Commanded), &writes)
@@ -147,12 +167,7 @@ func (s *setpoints) expect(desired runtimeapi.DesiredState, started []v1alpha1.S
 	for _, w := range writes {
 		last[w.TagKey] = &inheritedWrite{value: w.Value}
 	}
-	for _, key := range slices.SortedFunc(maps.Keys(last), runtimeapi.TagKey.Compare) {
-		if p := s.byKey[key]; p != nil && !p.hasSent {
-			p.inherited = last[key]
-			s.checkInherited(p)
-		}
-	}
+	return last
 }
 
 func (s *setpoints) observe(readings []values.Reading) {
@@ -272,12 +287,16 @@ func (s *setpoints) listOverwritten() []runtimeapi.TagKey {
 	return slices.Clone(s.overwritten)
 }
 
-func (s *setpoints) alarms() []runtimeapi.Alarm {
+// alarms returns at most one alarm for each tag. While the Unit holds, the writers report the refreshes.
+func (s *setpoints) alarms(holds bool) []runtimeapi.Alarm {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var all []runtimeapi.Alarm
 	for _, p := range s.byKey {
-		if p.alarm != nil {
+		switch {
+		case !holds && p.tag.RefreshPeriod() > 0 && p.refresh.hasEnded():
+			all = append(all, p.refresh.alarm(p.tag))
+		case p.alarm != nil:
 			all = append(all, *p.alarm)
 		}
 	}

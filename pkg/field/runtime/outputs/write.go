@@ -34,6 +34,7 @@ const (
 	kindUser     = "user"
 	kindStep     = "step"
 	kindHold     = "hold"
+	kindRefresh  = "refresh"
 	kindWatchdog = "watchdog"
 )
 
@@ -59,6 +60,8 @@ type target struct {
 	epoch  *epoch
 	// needsContact is true for a write that needs a recent desired state. Watchdogs do not, because the runtime can still hold the Unit.
 	needsContact bool
+	// stillDue is called when the write has the lock. It may be nil.
+	stillDue func() bool
 }
 
 // writeResult is the result of a write. err is nil if the device accepted the value.
@@ -133,23 +136,27 @@ func (w *writer) write(ctx context.Context, to target, kind string, t *config.Ta
 		return writeResult{notSent, err}
 	}
 	sentAt := w.options.Clock.Now()
-	w.gate.setpoints.recordSending(t, raw, sentAt)
+	if kind != kindRefresh {
+		w.gate.setpoints.recordSending(t, raw, sentAt)
+	}
+	mayStart := kind == kindUser || kind == kindStep || (kind == kindRefresh && !t.IsHoldValue(raw))
 	err = to.device.Try(ctx, 0, func(ctx context.Context) error {
 		// A driver that hangs keeps the lock, so that it cannot overtake a later write.
 		defer done()
 		err := to.path.Write(ctx, channel, raw)
-		if (kind == kindUser || kind == kindStep) && to.device.Module().Shared && driver.MaybeDone(err) {
+		if mayStart && to.device.Module().Shared && driver.MaybeDone(err) {
 			w.lock.probeBusyUntil.Store(ptr.To(sentAt.Add(max(probeWriteTime, to.device.CallTime(0)))))
 		}
 		if kind == kindUser && err == nil {
 			w.gate.setpoints.recordAccepted(t, raw, w.options.Clock.Now())
 		}
+		w.gate.setpoints.recordLastValue(t, to.epoch, kind, &refresh{value: text, writtenAt: sentAt}, resultOf(err))
 		return err
 	})
 	if errors.Is(err, device.ErrStalled) {
 		w.lock.stuck.Store(true)
 	}
-	if err == nil {
+	if err == nil && kind != kindRefresh {
 		w.options.Store.RecordWritten(t.TagKey, raw)
 	}
 	return resultOf(err)
@@ -165,7 +172,8 @@ func (w *writer) begin(ctx context.Context, to target, t *config.Tag) (done func
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if current := w.config.Tag(t.TagKey); w.device == to.device && current != nil && current.SameHold(t) {
+	due := to.stillDue == nil || to.stillDue()
+	if current := w.config.Tag(t.TagKey); due && w.device == to.device && current != nil && current.SameHold(t) {
 		if finish, ok := w.gate.admit(to.epoch, to.needsContact); ok {
 			return func() {
 				w.lock.release()

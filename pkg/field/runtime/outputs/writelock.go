@@ -16,7 +16,7 @@ type writeLock struct {
 	token chan struct{}
 	// stuck is true if the driver hangs in a write.
 	stuck atomic.Bool
-	// probeBusyUntil is how long a probe may still execute a user's write or a step that it has not answered, or nil.
+	// probeBusyUntil is how long a probe may still execute an unanswered write that can start equipment, or nil.
 	probeBusyUntil atomic.Pointer[time.Time]
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -63,6 +64,8 @@ type writer struct {
 	outputs   []*output
 	byKey     map[runtimeapi.TagKey]*output
 	watchdogs []*watchdog
+	// refreshed are the tags with a refresh period.
+	refreshed []*config.Tag
 	hold      hold
 }
 
@@ -103,6 +106,7 @@ func (w *writer) apply(set *values.Set, module string, tags, held []*config.Tag)
 	w.device = d
 	w.unusable = set.Errors[module]
 	w.watchdogs = watchdogsOf(tags, w.watchdogs)
+	w.refreshed = slices.DeleteFunc(slices.Clone(tags), func(t *config.Tag) bool { return t.RefreshPeriod() == 0 })
 	w.outputs = nil
 	w.byKey = map[runtimeapi.TagKey]*output{}
 	for _, t := range held {
@@ -134,6 +138,7 @@ func (w *writer) start() {
 	ctx, w.cancel = context.WithCancel(context.Background())
 	w.loops.Go(func() { w.loop(ctx, d, w.reconcile) })
 	w.loops.Go(func() { w.loop(ctx, d, w.feedWatchdogs) })
+	w.loops.Go(func() { w.loop(ctx, d, w.refreshLastValues) })
 }
 
 // stop ends all writing.
@@ -203,6 +208,7 @@ func (w *writer) compareAll(m controlMode) iter.Seq2[*output, comparison] {
 			return
 		}
 		c := circumstances{now: w.options.Clock.Now(), lost: w.lost()}
+		c.refreshes = m.refreshPolicy(w.options.PodUID, w.outOfService(), c.now) == refreshHoldValue
 		if w.device != nil {
 			if err := w.device.Halted(); err != nil {
 				c.halted = problemOf(err)
@@ -217,6 +223,7 @@ func (w *writer) compareAll(m controlMode) iter.Seq2[*output, comparison] {
 		for _, o := range w.outputs {
 			c.readable = o.tag.Readable()
 			c.writeOnce = o.writeOnce()
+			c.refreshPeriod = o.tag.RefreshPeriod()
 			result := compare(o.history, c)
 			if w.outOfService() {
 				result = withoutSupervision(result, o.history, w.hold.attempted)
@@ -335,25 +342,32 @@ func entryOf(t *config.Tag, p outputProblem) runtimeapi.HoldWrite {
 	return runtimeapi.HoldWrite{ControlModule: t.ControlModule, Name: t.Name, IOModule: t.IOModule, Reason: p.reason, Message: p.message}
 }
 
-// alarms returns an alarm for each output that differs.
+// alarms returns an alarm for each output that differs, or that will when its device falls back.
 func (w *writer) alarms(m controlMode) []runtimeapi.Alarm {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var all []runtimeapi.Alarm
 	for o, c := range w.compareAll(m) {
-		if c.state != differs {
+		alarm := runtimeapi.Alarm{
+			TagKey: o.tag.TagKey, Reason: v1alpha1.ReasonHoldValueMissing,
+			Priority: string(v1alpha1.AlarmHigh), Response: differenceResponse,
+		}
+		switch {
+		case c.state == differs && c.reason == runtimeapi.ReasonNotKept:
+			alarm.Message = "hold value not kept: " + c.message
+		case c.state == differs:
+			alarm.Message = "hold value not accepted: " + c.reason
+		case c.lapsed && c.state != unreachable:
+			alarm.Reason = v1alpha1.ReasonRefreshFailed
+			alarm.Message = "hold value not refreshed: " + lapseCause(o.tag.RefreshPeriod())
+			alarm.Response = holdRefreshResponse
+		default:
 			o.alarmSince = time.Time{}
 			continue
 		}
 		o.alarmSince = cmp.Or(o.alarmSince, w.options.Clock.Now())
-		message := "hold value not accepted: " + c.reason
-		if c.reason == runtimeapi.ReasonNotKept {
-			message = "hold value not kept: " + c.message
-		}
-		all = append(all, runtimeapi.Alarm{
-			TagKey: o.tag.TagKey, Reason: v1alpha1.ReasonHoldValueMissing, Message: message,
-			Priority: string(v1alpha1.AlarmHigh), Response: differenceResponse, Since: o.alarmSince,
-		})
+		alarm.Since = o.alarmSince
+		all = append(all, alarm)
 	}
 	return all
 }

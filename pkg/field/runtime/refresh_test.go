@@ -1,0 +1,320 @@
+package runtime
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// Declarations of the tag of an inverter.
+const (
+	comparedLimit  = `"access":"ReadWrite","holdValue":"0"`
+	acceptedLimit  = comparedLimit + `,"onDifference":"Accept"`
+	writeOnlyLimit = `"access":"Write","holdValue":"0"`
+)
+
+// inverter is a Unit whose tag m/limit is refreshed every 4 s.
+type inverter struct {
+	*site
+	plc *fakeDevice
+	// loseServer ends the desired states.
+	loseServer func()
+}
+
+// withInverter runs a test when a user has just written 40 in Running.
+func withInverter(t *testing.T, declaration, logic string, test func(*testing.T, inverter)) {
+	bubble(t, func(t *testing.T, s *site) {
+		limit := tagEntry("m/limit", "plc", `"dataType":"uint16","period":"1m","refreshPeriod":"4s",`+declaration)
+		i := inverter{site: s, plc: s.equip(logic, time.Second, limit), loseServer: s.keepAlive()}
+		defer i.loseServer()
+		s.next(isa88.Running)
+		require.Empty(t, i.limitsIn(10*time.Second), "refreshed before the first write")
+		i.set("40")
+		test(t, i)
+	})
+}
+
+func (i inverter) set(value string) {
+	result, refusal := i.write("m/limit", value)
+	require.Nil(i.t, refusal)
+	require.True(i.t, result.Done, result.Message)
+	i.plc.writes()
+}
+
+// limitsIn waits, and returns the values that the tag has got since the last call.
+func (i inverter) limitsIn(d time.Duration) string {
+	after(d)
+	var values []string
+	for write := range strings.FieldsSeq(i.plc.writes()) {
+		if value, found := strings.CutPrefix(write, "limit="); found {
+			values = append(values, value)
+		}
+	}
+	return strings.Join(values, " ")
+}
+
+// alarms returns the reasons and messages of all alarms.
+func (i inverter) alarms() (text string) {
+	for _, alarm := range i.ReportedState().Alarms {
+		text += alarm.Reason + ": " + alarm.Message
+	}
+	return text
+}
+
+// failWrites makes the device refuse or ignore the writes of the tag, and returns the end of that.
+func (i inverter) failWrites(answers bool) (end func()) {
+	i.plc.with(func(f *fakeDevice) {
+		f.ignored = map[string]bool{"limit": !answers}
+		if answers {
+			f.refused["limit"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
+		}
+	})
+	return func() {
+		i.plc.with(func(f *fakeDevice) {
+			clear(f.ignored)
+			clear(f.refused)
+		})
+	}
+}
+
+func (i inverter) edit(former, changed string) {
+	i.apply(strings.Replace(string(i.Config().File), former, changed, 1))
+}
+
+// Req: F-13
+func TestRefreshFollowsTheStates(t *testing.T) {
+	for _, declaration := range []string{comparedLimit, acceptedLimit, writeOnlyLimit} {
+		withInverter(t, declaration, "", func(t *testing.T, i inverter) {
+			assert.Equal(t, "40 40", i.limitsIn(10*time.Second), "Running")
+			i.set("50")
+			assert.Equal(t, "50 50", i.limitsIn(10*time.Second), "after a newer value")
+			i.next(isa88.Held)
+			assert.Equal(t, "0 0 0", i.limitsIn(10*time.Second), "Held")
+			before := inJSON(i.ReportedState().Outstanding)
+			for range 100 {
+				after(100 * time.Millisecond)
+				require.Equal(t, before, inJSON(i.ReportedState().Outstanding), "a refresh changes the reported state")
+			}
+			i.limitsIn(0)
+			i.next(isa88.Running)
+			assert.Regexp(t, "^0 0( 0)?$", i.limitsIn(10*time.Second), "after RESTART")
+			i.next(isa88.Stopped)
+			assert.Equal(t, "0 0 0", i.limitsIn(10*time.Second), "Stopped")
+			i.next(isa88.Idle)
+			assert.Empty(t, i.limitsIn(5*time.Second), "Idle")
+			i.next(isa88.Running)
+			assert.Empty(t, i.limitsIn(time.Minute), "after START")
+			assert.Empty(t, i.alarms())
+		})
+	}
+}
+
+// Req: F-13
+func TestHoldEndsRefreshWithoutHoldValue(t *testing.T) {
+	withInverter(t, `"access":"ReadWrite"`, "", func(t *testing.T, i inverter) {
+		i.next(isa88.Held)
+		after(time.Second)
+		i.next(isa88.Running)
+		assert.Empty(t, i.limitsIn(time.Minute))
+		assert.Empty(t, i.alarms())
+	})
+}
+
+// Req: F-13
+func TestEndedRefreshNeverResumes(t *testing.T) {
+	for name, test := range map[string]struct {
+		declaration string
+		event       func(inverter)
+		cause       string
+	}{
+		"changed at the device": {comparedLimit, func(i inverter) {
+			i.plc.set("limit", uint16(100))
+			assert.Empty(i.t, i.limitsIn(5*time.Second))
+			i.plc.set("limit", uint16(40))
+		}, "wrote 40, but the device reported 100"},
+		"refused writes": {writeOnlyLimit, func(i inverter) {
+			defer i.failWrites(true)()
+			after(13 * time.Second)
+		}, "accepted no write for 12s (DeviceFailure)"},
+		"ignored writes": {comparedLimit, func(i inverter) {
+			defer i.failWrites(false)()
+			after(13 * time.Second)
+		}, "accepted no write for 12s (Uncertain)"},
+		"lost device": {acceptedLimit, func(i inverter) {
+			i.plc.cut()
+			defer i.plc.restore()
+			after(8 * time.Second)
+		}, "the device was lost"},
+		"lost server": {comparedLimit, func(i inverter) {
+			i.loseServer()
+			after(runtimeapi.Contact)
+			i.limitsIn(0)
+			assert.Empty(i.t, i.limitsIn(13*time.Second))
+			i.next(isa88.Running)
+		}, "the server was away"},
+		"uncertain write": {writeOnlyLimit, func(i inverter) {
+			defer i.failWrites(false)()
+			_, _ = i.write("m/limit", "10")
+		}, "got no response"},
+		"uncertain write that is not shown": {acceptedLimit, func(i inverter) {
+			defer i.failWrites(false)()
+			_, _ = i.write("m/limit", "10")
+		}, "does not show the expected value"},
+		"narrower range": {comparedLimit, func(i inverter) { i.edit(`"period":"1m"`, `"range":{"high":30}`) }, "outside the range"},
+		"other scaling":  {comparedLimit, func(i inverter) { i.edit(`"period":"1m"`, `"scaling":{"factor":2}`) }, "an edit"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withInverter(t, test.declaration, "", func(t *testing.T, i inverter) {
+				test.event(i)
+				assert.Empty(t, i.limitsIn(8*time.Second))
+				assert.Contains(t, i.alarms(), v1alpha1.ReasonRefreshFailed)
+				assert.Contains(t, i.alarms(), test.cause)
+				i.next(isa88.Running)
+				i.set("20")
+				assert.NotEmpty(t, i.limitsIn(5*time.Second), "after the next write")
+				assert.Empty(t, i.alarms())
+			})
+		})
+	}
+}
+
+// Req: F-13
+func TestShortFailureKeepsTheLastValue(t *testing.T) {
+	withInverter(t, comparedLimit, "", func(t *testing.T, i inverter) {
+		end := i.failWrites(true)
+		_, _ = i.write("m/limit", "90")
+		after(7 * time.Second)
+		end()
+		assert.Equal(t, "40 40", i.limitsIn(7*time.Second))
+		assert.Empty(t, i.alarms())
+	})
+}
+
+// Req: F-13
+func TestNewRuntimeRefreshesOnlyShownValues(t *testing.T) {
+	for _, declaration := range []string{comparedLimit, acceptedLimit, writeOnlyLimit} {
+		for _, shown := range []uint16{40, 100} {
+			withInverter(t, declaration, "", func(t *testing.T, i inverter) {
+				i.loseServer()
+				i.restartProgram()
+				i.plc.set("limit", shown)
+				require.Empty(t, i.limitsIn(5*time.Second), "without a desired state")
+				i.next(isa88.Running, func(d *runtimeapi.DesiredState) {
+					d.Commanded = `[{"controlModule":"m","name":"limit","value":"40"}]`
+				})
+				if shown == 40 && declaration != writeOnlyLimit {
+					assert.Equal(t, "40 40", i.limitsIn(6*time.Second))
+					assert.Empty(t, i.alarms())
+					return
+				}
+				assert.Empty(t, i.limitsIn(6*time.Second))
+				assert.Contains(t, i.alarms(), "a new runtime has taken over")
+			})
+		}
+	}
+}
+
+// Req: F-13
+func TestStopSequenceRefreshesOnlyShownValues(t *testing.T) {
+	logic := `"sequences":{"hold":[{"wait":"6s"},` + write("pump", "false") + `,{"wait":"4s"}]}`
+	for declaration, want := range map[string]string{comparedLimit: "40 0", acceptedLimit: "40 0", writeOnlyLimit: "0"} {
+		withInverter(t, declaration, logic, func(t *testing.T, i inverter) {
+			i.plc.with(func(f *fakeDevice) {
+				f.onWrite = func(address string, _ any) {
+					if address == "pump" && f.values["limit"] == uint16(40) {
+						f.values["limit"] = uint16(5)
+					}
+				}
+			})
+			i.next(isa88.Holding)
+			assert.Equal(t, want, i.limitsIn(11*time.Second), declaration)
+		})
+	}
+}
+
+// Req: F-13
+func TestRefreshNeverFollowsNewerValue(t *testing.T) {
+	for offset := 3500 * time.Millisecond; offset < 5500*time.Millisecond; offset += 70 * time.Millisecond {
+		for _, holds := range []bool{false, true} {
+			withInverter(t, comparedLimit, "", func(t *testing.T, i inverter) {
+				i.plc.with(func(f *fakeDevice) { f.delay = 300 * time.Millisecond })
+				after(offset)
+				if holds {
+					i.next(isa88.Holding)
+				} else {
+					_, _ = i.write("m/limit", "0")
+				}
+				assert.Regexp(t, "^(40 )?0( 0)+$", i.limitsIn(12*time.Second), "after %s", offset)
+			})
+		}
+	}
+}
+
+// Req: F-13
+func TestHoldValueIsRefreshedWithoutServer(t *testing.T) {
+	withInverter(t, comparedLimit, "", func(t *testing.T, i inverter) {
+		i.next(isa88.Held)
+		i.loseServer()
+		i.restartProgram()
+		i.limitsIn(time.Minute)
+		assert.Regexp(t, "^0 0( 0)?$", i.limitsIn(10*time.Second))
+		i.next(isa88.Held, func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" })
+		assert.Empty(t, i.limitsIn(time.Minute), "after it has stood down")
+	})
+}
+
+// Req: F-13, S-13
+func TestFailingHoldRefreshRaisesAlarm(t *testing.T) {
+	for declaration, safe := range map[string]bool{comparedLimit: true, writeOnlyLimit: false} {
+		withInverter(t, declaration, "", func(t *testing.T, i inverter) {
+			i.next(isa88.Held)
+			after(time.Second)
+			end := i.failWrites(false)
+			after(15 * time.Second)
+			assert.Contains(t, i.alarms(), v1alpha1.ReasonRefreshFailed)
+			assert.Equal(t, safe, len(i.ReportedState().Outstanding) == 0)
+			end()
+			after(6 * time.Second)
+			assert.Empty(t, i.alarms())
+			assert.Empty(t, i.ReportedState().Outstanding)
+		})
+	}
+}
+
+// Req: F-13, S-12
+func TestRefreshLeavesServicedDeviceToPeople(t *testing.T) {
+	for declaration, want := range map[string]string{comparedLimit: "0 0 0", writeOnlyLimit: "0"} {
+		withInverter(t, declaration, "", func(t *testing.T, i inverter) {
+			until := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
+			i.edit(`"protocol"`, fmt.Sprintf(`"outOfService":{"reason":"r","until":%q},"protocol"`, until))
+			i.next(isa88.Held)
+			assert.Equal(t, want, i.limitsIn(10*time.Second))
+			i.plc.set("limit", uint16(70))
+			assert.Empty(t, i.limitsIn(time.Minute))
+			assert.Empty(t, i.alarms())
+			assert.Len(t, i.ReportedState().Outstanding, 1)
+		})
+	}
+}
+
+// Admission refuses this for a Unit, but a ControlModule can be edited later.
+//
+// Req: F-13
+func TestCommandIsNeverRefreshed(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		order := tagEntry("m/order", "plc", `"dataType":"uint16","access":"Write","refreshPeriod":"1s"`)
+		plc := s.equip(`"sequences":{"start":[`+write("order", "2")+`]}`, time.Second, order)
+		s.next(isa88.Starting)
+		after(5 * time.Second)
+		assert.Equal(t, "order=2", plc.writes())
+	})
+}

@@ -3487,10 +3487,16 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"onDifference": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the runtime does if the device shows another value than was written: Rewrite (default), Report or Accept. The runtime never writes a user's value again.\n\nPossible enum values:\n - `\"Accept\"` : the device may change a user's value. For a hold value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : raise an alarm, and write a hold value again, at most three times.",
+							Description: "What the runtime does if the device shows another value than was written: Rewrite (default), Report or Accept. The runtime never corrects a user's value.\n\nPossible enum values:\n - `\"Accept\"` : the device may change a user's value. For a hold value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : raise an alarm, and write a hold value again, at most three times.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Accept", "Report", "Rewrite"},
+						},
+					},
+					"refreshPeriod": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Time after which the runtime writes the tag's last value again, 1s to 1h, for a device that falls back without writes. While the Unit holds, the runtime writes the hold value instead. In Idle it writes nothing. Choose a quarter of the device's fallback time, or less. If absent, a user's value is written only once.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 				},
@@ -4200,7 +4206,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitAlarm(ref common.ReferenceCall
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, HoldValueMissing or NotSafe.",
+							Description: "Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, RefreshFailed, HoldValueMissing or NotSafe.",
 							Type:        []string{"string"},
 							Format:      "",
 						},

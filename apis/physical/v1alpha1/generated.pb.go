@@ -3282,6 +3282,20 @@ func (m *Tag) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	if m.RefreshPeriod != nil {
+		{
+			size, err := m.RefreshPeriod.MarshalToSizedBuffer(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = encodeVarintGenerated(dAtA, i, uint64(size))
+		}
+		i--
+		dAtA[i] = 0x1
+		i--
+		dAtA[i] = 0xa2
+	}
 	i -= len(m.OnDifference)
 	copy(dAtA[i:], m.OnDifference)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.OnDifference)))
@@ -6586,6 +6600,10 @@ func (m *Tag) Size() (n int) {
 	}
 	l = len(m.OnDifference)
 	n += 2 + l + sovGenerated(uint64(l))
+	if m.RefreshPeriod != nil {
+		l = m.RefreshPeriod.Size()
+		n += 2 + l + sovGenerated(uint64(l))
+	}
 	return n
 }
 
@@ -8223,6 +8241,7 @@ func (this *Tag) String() string {
 		`Texts:` + mapStringForTexts + `,`,
 		`Alarm:` + strings.Replace(this.Alarm.String(), "TagAlarm", "TagAlarm", 1) + `,`,
 		`OnDifference:` + fmt.Sprintf("%v", this.OnDifference) + `,`,
+		`RefreshPeriod:` + strings.Replace(fmt.Sprintf("%v", this.RefreshPeriod), "Duration", "v1.Duration", 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -19346,6 +19365,42 @@ func (m *Tag) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.OnDifference = DifferencePolicy(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 20:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field RefreshPeriod", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.RefreshPeriod == nil {
+				m.RefreshPeriod = &v1.Duration{}
+			}
+			if err := m.RefreshPeriod.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex

@@ -1590,6 +1590,11 @@ func (in *Tag) DeepCopyInto(out *Tag) {
 		*out = new(TagAlarm)
 		(*in).DeepCopyInto(*out)
 	}
+	if in.RefreshPeriod != nil {
+		in, out := &in.RefreshPeriod, &out.RefreshPeriod
+		*out = new(v1.Duration)
+		**out = **in
+	}
 	return
 }
 

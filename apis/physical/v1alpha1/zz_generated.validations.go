@@ -7215,6 +7215,34 @@ func Validate_Tag(
 		errs = append(errs, fn(fldPath.Child("onDifference"), &obj.OnDifference, oldVal, oldObj != nil)...)
 	}
 
+	{ // field Tag.RefreshPeriod
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Duration,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Tag) *v1.Duration {
+				return oldObj.RefreshPeriod
+			})
+		errs = append(errs, fn(fldPath.Child("refreshPeriod"), obj.RefreshPeriod, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 

@@ -994,6 +994,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: range
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ValueRange
+    - name: refreshPeriod
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
     - name: role
       type:
         scalar: string

@@ -62,8 +62,12 @@ type TagApplyConfiguration struct {
 	// Raises an alarm while the value is outside limits. The alarm does not hold the Unit.
 	Alarm *TagAlarmApplyConfiguration `json:"alarm,omitempty"`
 	// What the runtime does if the device shows another value than was written: Rewrite (default),
-	// Report or Accept. The runtime never writes a user's value again.
+	// Report or Accept. The runtime never corrects a user's value.
 	OnDifference *physicalv1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
+	// Time after which the runtime writes the tag's last value again, 1s to 1h, for a device that falls back without writes.
+	// While the Unit holds, the runtime writes the hold value instead. In Idle it writes nothing.
+	// Choose a quarter of the device's fallback time, or less. If absent, a user's value is written only once.
+	RefreshPeriod *v1.Duration `json:"refreshPeriod,omitempty"`
 }
 
 // TagApplyConfiguration constructs a declarative configuration of the Tag type for use with
@@ -229,5 +233,13 @@ func (b *TagApplyConfiguration) WithAlarm(value *TagAlarmApplyConfiguration) *Ta
 // If called multiple times, the OnDifference field is set to the value of the last call.
 func (b *TagApplyConfiguration) WithOnDifference(value physicalv1alpha1.DifferencePolicy) *TagApplyConfiguration {
 	b.OnDifference = &value
+	return b
+}
+
+// WithRefreshPeriod sets the RefreshPeriod field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the RefreshPeriod field is set to the value of the last call.
+func (b *TagApplyConfiguration) WithRefreshPeriod(value v1.Duration) *TagApplyConfiguration {
+	b.RefreshPeriod = &value
 	return b
 }

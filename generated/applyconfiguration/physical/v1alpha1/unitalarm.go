@@ -22,7 +22,7 @@ type UnitAlarmApplyConfiguration struct {
 	Response *string `json:"response,omitempty"`
 	// When the alarm began.
 	RaisedAt *v1.Time `json:"raisedAt,omitempty"`
-	// Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, HoldValueMissing or NotSafe.
+	// Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, RefreshFailed, HoldValueMissing or NotSafe.
 	Reason *string `json:"reason,omitempty"`
 }
 

@@ -31,7 +31,7 @@ func lapseCause(period time.Duration) string {
 	return fmt.Sprintf("the device has accepted no write for %s", lapsePeriods*period)
 }
 
-// refresh is the last value of a tag. Each accepted write replaces it. The lock of setpoints guards it.
+// refresh is the last value of a tag. Each accepted write replaces it. The lock of setpoints guards the fields from retryAt on.
 type refresh struct {
 	// value is in engineering units. writtenAt is the begin of its write, or the time at which this runtime inherited it.
 	value     string
@@ -127,10 +127,10 @@ func (r *refresh) needsReading(t *config.Tag, policy refreshPolicy) bool {
 type refreshAttempt struct {
 	tag     *config.Tag
 	refresh *refresh
-	// began and steps are the time and setpoints.steps at its begin.
-	began        time.Time
-	steps        uint64
-	needsReading bool
+	// began, policy and steps are the time, the policy and setpoints.steps at its begin.
+	began  time.Time
+	policy refreshPolicy
+	steps  uint64
 }
 
 // refreshLastValues makes the attempt that is due first. It returns the time until its next call.
@@ -152,7 +152,7 @@ func (w *writer) refreshLastValues(ctx context.Context, d *values.Device, m cont
 		return 0
 	}
 	result := writeResult{notSent, d.VerifyRecent(ctx)}
-	if result.err == nil && a.needsReading {
+	if result.err == nil && a.refresh.needsReading(a.tag, a.policy) {
 		if result.err = d.ReadNow(ctx, d.Driver, []*config.Tag{a.tag}); result.err == nil {
 			result.err = s.checkReading(a)
 		}
@@ -188,11 +188,10 @@ func (s *setpoints) nextRefresh(tags []*config.Tag, c refreshCircumstances) *ref
 		if cause := r.causeOfEnd(t, c); cause != "" {
 			r.end(cause, c.now)
 		}
-		needsReading := r.needsReading(t, c.policy)
-		possible := allowed && !r.hasEnded() && (t.Readable() || !needsReading)
+		possible := allowed && !r.hasEnded() && (t.Readable() || !r.needsReading(t, c.policy))
 		first := next == nil || r.dueAt(t).Before(next.refresh.dueAt(next.tag))
 		if possible && first && !r.dueAt(t).After(c.now) {
-			next = &refreshAttempt{tag: t, refresh: r, began: c.now, steps: s.steps, needsReading: needsReading}
+			next = &refreshAttempt{tag: t, refresh: r, began: c.now, policy: c.policy, steps: s.steps}
 		}
 	}
 	return next
@@ -220,13 +219,15 @@ func (s *setpoints) checkReading(a *refreshAttempt) error {
 	return &driver.Error{Reason: runtimeapi.ReasonNotKept}
 }
 
-// isDue reports whether an attempt may still write. A step since its begin may have changed the output.
+// isDue reports whether an attempt may still write.
 func (s *setpoints) isDue(a *refreshAttempt, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.byKey[a.tag.TagKey]
 	current := p != nil && p.tag == a.tag && p.refresh == a.refresh && !a.refresh.hasEnded()
-	return current && s.steps == a.steps && now.Sub(a.refresh.writtenAt) <= lapsePeriods*a.tag.RefreshPeriod()
+	// A step that stops may have switched the output off since the reading.
+	outdated := a.policy == refreshShownValue && s.steps != a.steps
+	return current && !outdated && now.Sub(a.refresh.writtenAt) <= lapsePeriods*a.tag.RefreshPeriod()
 }
 
 func (s *setpoints) endRefresh(a *refreshAttempt, cause string) {

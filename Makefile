@@ -138,7 +138,7 @@ test-outage: ## Cut the link to Mosquitto for 10 minutes at 1,000 changes a seco
 test-upgrade: build-test ## Upgrade from a commit or tag while a Unit runs, and go back: FORMER=COMMIT
 	@$(DEV) hack/test-upgrade.sh $(FORMER)
 
-test-mutants: ## Check that the robustness test finds ten faults that are put into the product.
+test-mutants: ## Check that the robustness test finds the faults that are put into the product.
 	@$(DEV) cd test && go test -count=1 -timeout 30m -v ./robustness/mutants -build
 
 test-fresh: ## Run make run and make test on a fresh Debian. Needs root.

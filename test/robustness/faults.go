@@ -19,7 +19,7 @@ func (r *run) startDevices() error {
 		var device *devices.Device
 		var err error
 		if planned.Line != i {
-			device = r.devices[planned.Line].AddUnit(byte(1+i), planned.Points)
+			device = r.devices[planned.Line].AddUnit(byte(1+i), planned.Points, planned.FallsBack)
 		} else if device, err = devices.Start(planned.Options); err != nil {
 			return err
 		}

@@ -47,6 +47,8 @@ const (
 	// inputPeriod is the period of the inputs and the watchdog of a process, and pulseTime the length of its pulses.
 	inputPeriod = time.Second
 	pulseTime   = time.Second
+	// lapsePeriods is the number of refresh periods without an accepted write after which a refresh ends.
+	lapsePeriods = 3
 	// aftermath is how long a fault, disturbance or edit can have effects after its end.
 	aftermath = 20 * time.Second
 )

@@ -136,6 +136,47 @@ func TestRulesFindOnlyBrokenPromises(t *testing.T) {
 	})
 }
 
+// refreshed returns a script whose first output falls back and is refreshed every 3 s. A user writes 40 to it at second 10.
+func refreshed(access v1alpha1.Access) *script {
+	s := newScript()
+	s.Devices[0].FallsBack = []int{0}
+	s.tags.Spec.Tags[0].Access = access
+	s.tags.Spec.Tags[0].RefreshPeriod = &metav1.Duration{Duration: 3 * time.Second}
+	write := history.Write{Tag: v1alpha1.TagWrite{Tag: "m/a", Value: "40"}}
+	s.Writes = []history.Request[history.Write]{{Span: span(10, 10), Event: write}}
+	return s
+}
+
+// repeat writes a value to the first output every 3 s.
+func (s *script) repeat(from, until, value float64) *script {
+	for second := from; second < until; second += 3 {
+		s.record(second, devices.Write, 0, value)
+	}
+	return s
+}
+
+func TestRulesFindOnlyWrongRefreshes(t *testing.T) {
+	running := func(until float64) *script { return refreshed(v1alpha1.AccessReadWrite).repeat(10, until, 40) }
+	held := func() *script { return running(50).hold(yes, 0, 1) }
+	unreadable := refreshed(v1alpha1.AccessWrite).repeat(10, 50, 40).hold(yes, 0, 1)
+	plain := refreshed(v1alpha1.AccessReadWrite).repeat(10, 100, 40)
+	plain.Devices[0].FallsBack = nil
+	plain.tags.Spec.Tags[0].RefreshPeriod = nil
+	checkScripts(t, map[string]expectation{
+		"correct":              {held().repeat(53, 100, 5), ""},
+		"not declared":         {plain, "Quiet/written"},
+		"not while running":    {running(20), "Complete/kept"},
+		"not while held":       {held(), "Complete/refreshed"},
+		"without an alarm":     {running(20), "Complete/announced"},
+		"safe after fallback":  {unreadable, "True/lapsed"},
+		"too often":            {running(20).record(19.5, devices.Write, 0, 40).repeat(22.5, 100, 40), "Quiet/paced"},
+		"after a pause":        {running(20).repeat(33, 100, 40), "Quiet/written"},
+		"after a local change": {running(20).record(19.5, devices.LocalChange, 0, 9).repeat(22, 100, 40), "Quiet/written"},
+		"after the hold value": {held().record(52, devices.Write, 0, 40).repeat(53, 100, 5), "Quiet/written"},
+		"in Idle":              {held().repeat(53, 100, 5).state(70, v1alpha1.UnitIdle, ""), "Quiet/written"},
+	})
+}
+
 func checkScripts(t *testing.T, tests map[string]expectation) {
 	for name, test := range tests {
 		var broken []string

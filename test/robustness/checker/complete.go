@@ -71,7 +71,9 @@ func holdValuesAreOrdered(m *moment, u *unit, report suspect) {
 	}
 	previous := map[*module]*tag{}
 	for _, t := range m.dueOutputs(u) {
-		if m.contested(u, t) || !m.calm(t.device, u.phaseBegan) {
+		// The refresh of a former hold value looks like the first write.
+		refreshedBefore := t.refreshPeriod() > 0 && m.hadHoldValue(t, history.Span{From: hold.From, To: u.phaseBegan.Add(-1)})
+		if m.contested(u, t) || !m.calm(t.device, u.phaseBegan) || refreshedBefore {
 			continue
 		}
 		if earlier := previous[t.module]; earlier != nil {
@@ -121,6 +123,9 @@ func rewritesAreLimited(m *moment, u *unit, report suspect) {
 		}
 		if t.rewritten() {
 			allowed += max(allowed, 1) * maxRewrites
+		}
+		if period := t.refreshPeriod(); period > 0 {
+			allowed += int(rewriteWindow/period) + 1
 		}
 		if len(m.holdWrites(t, window)) > allowed {
 			report(0, "%s got its hold value more than %d times within %s", t, allowed, rewriteWindow)

@@ -162,7 +162,7 @@ func (m *moment) advance() bool {
 // attribute adds the write of a step to the arrivals of its Unit.
 func (m *moment) attribute(w write) {
 	for _, u := range m.units {
-		if at, ok := u.placeOf(w); ok && !m.lostRace(w.device, w.Entry) {
+		if at, ok := u.placeOf(w); ok && !m.lostRace(w.device, w.Entry) && !m.refreshesStep(u, arrival{w, at}) {
 			u.arrivals = append(u.arrivals, arrival{w, at})
 		}
 	}

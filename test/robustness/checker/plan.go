@@ -128,7 +128,7 @@ func (p *plan) outputAt(at devicePoint) *tag {
 func (t *tag) locate(device *history.Device) bool {
 	isWatchdog := t.spec.Role == v1alpha1.TagRoleWatchdog
 	t.plain = t.module.plain && !isWatchdog && hasOnly(t.spec, "Name", "IOModuleRef", "Address", "Channel", "DataType", "Access",
-		"Period", "EngineeringUnit", "HoldValue", "Alarm", "OnDifference", "Role")
+		"Period", "EngineeringUnit", "HoldValue", "Alarm", "OnDifference", "Role", "RefreshPeriod")
 	channel := find(t.module.channels, func(c v1alpha1.Channel) bool { return c.Name == t.spec.Channel || c.Address == t.spec.Address })
 	if channel.Name != "" {
 		t.plain = t.plain && channel.Access == v1alpha1.AccessReadWrite && cmp.Or(t.spec.DataType, channel.DataType) == channel.DataType
@@ -139,7 +139,7 @@ func (t *tag) locate(device *history.Device) bool {
 	t.devicePoint = devicePoint{t.module.device, slices.Index(device.Addresses, t.spec.Address)}
 	if t.point >= 0 {
 		t.group = device.Rewritten(t.point)
-		t.plain = t.plain && (t.group == nil || t.readable())
+		t.plain = t.plain && (t.group == nil || t.readable()) && t.fitsFallback(device)
 	}
 	if t.spec.HoldValue != nil {
 		t.hold = t.raw(*t.spec.HoldValue)

@@ -112,7 +112,10 @@ func (m *moment) mayWrite(u *unit, device int, entry devices.Entry) bool {
 			return false
 		}
 		return !p.Event.complete || m.stepWrote(u, p.Event, write{entry, device}) || slices.ContainsFunc(p.Event.tags, func(t *tag) bool {
-			return t.devicePoint == devicePoint{device, entry.Point} && (m.mayHold(u, t, entry) || m.userWrote(u, t, entry))
+			if t.devicePoint != (devicePoint{device, entry.Point}) {
+				return false
+			}
+			return m.mayHold(u, t, entry) || m.userWrote(u, t, entry) || m.mayRefresh(u, t, entry)
 		})
 	})
 }

@@ -268,7 +268,8 @@ func (m *moment) mayStraggle(at time.Time) bool {
 // step of the abort sequence.
 func (m *moment) lastEnd(u *unit, later write, aborts bool) (last time.Time) {
 	for _, t := range u.promised.outputs {
-		if t.device != later.device || m.contested(u, t) {
+		// A refreshed tag also gets its hold value after RESTART.
+		if t.device != later.device || m.contested(u, t) || t.refreshPeriod() > 0 {
 			continue
 		}
 		for _, at := range m.holdWrites(t, history.Span{From: last, To: later.At.Add(-1)}) {

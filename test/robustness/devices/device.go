@@ -30,6 +30,8 @@ type Options struct {
 	ByIndex bool
 	// OneConnection makes the device close every connection except the first. Spec declares that.
 	OneConnection bool
+	// FallsBack has the points that return to FallbackValue after FallbackTime without a write.
+	FallsBack []int
 	// Quirks apply only to Modbus. Spec has the settings for them.
 	Quirks Quirks
 }
@@ -119,7 +121,16 @@ func newDevice(options Options) *Device {
 }
 
 // Close stops the device and frees its port.
-func (d *Device) Close() { _ = d.simulator.Close() }
+func (d *Device) Close() {
+	_ = d.simulator.Close()
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, p := range d.points {
+		if p.fallback != nil {
+			p.fallback.Stop()
+		}
+	}
+}
 
 // Options returns the description of the device.
 func (d *Device) Options() Options { return d.options }

@@ -50,8 +50,9 @@ func addUnit(gateway *modbustest.Device, id byte, d *Device) *modbusUnit {
 
 // AddUnit makes a Modbus device, whose unit ID is 1, a gateway, and returns another device behind it. Power, restarts and Delay apply to
 // the whole gateway. It does not reply to requests for other unit IDs.
-func (d *Device) AddUnit(id byte, points []v1alpha1.DataType) *Device {
+func (d *Device) AddUnit(id byte, points []v1alpha1.DataType, fallsBack []int) *Device {
 	options := d.options
+	options.FallsBack = fallsBack
 	options.Points = points
 	added := newDevice(options)
 	added.simulator = addUnit(d.simulator.(*modbusUnit).Device, id, added)

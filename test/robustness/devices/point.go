@@ -2,6 +2,7 @@ package devices
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -32,6 +33,15 @@ const Minimum = 20
 func (h WriteQuirk) String() string {
 	return [...]string{"taken", "ignored", "discarded", "taken with a short reply", "refused", "clamped"}[h]
 }
+
+// Stores reports whether a write with this quirk changes the point.
+func (h WriteQuirk) Stores() bool { return h == TakeWrites || h == ShortReply || h == ClampWrites }
+
+// A point of Options.FallsBack behaves like the limit of an inverter.
+const (
+	FallbackTime  = 15 * time.Second
+	FallbackValue = 2000
+)
 
 // ReadQuirk is what a device does with the reads of a point.
 type ReadQuirk int
@@ -97,6 +107,8 @@ type point struct {
 	value   float64
 	onWrite WriteQuirk
 	onRead  ReadQuirk
+	// fallback is nil until a point that falls back is written.
+	fallback *time.Timer
 }
 
 // Value returns the value of a point. A bool is 0 or 1.
@@ -171,8 +183,20 @@ func (d *Device) write(point int, value float64) WriteQuirk {
 	case ClampWrites:
 		d.store(point, max(value, Minimum))
 	}
+	if fate.Stores() && slices.Contains(d.options.FallsBack, point) {
+		d.delayFallback(point)
+	}
 	d.log(Entry{Kind: Write, Point: point, Requested: value, Fate: fate})
 	return fate
+}
+
+// delayFallback starts the time of a point again. The caller holds the lock.
+func (d *Device) delayFallback(point int) {
+	p := &d.points[point]
+	if p.fallback != nil {
+		p.fallback.Stop()
+	}
+	p.fallback = time.AfterFunc(FallbackTime, func() { d.Set(point, FallbackValue) })
 }
 
 // store sets a value. The caller holds the lock.

@@ -81,6 +81,24 @@ func mutants() []mutant {
 		correct: `if len(current.effects) > 0 {`,
 		faulty:  `if len(current.effects) > 0 && a.GetKind().Kind != "ControlModule" {`,
 		rule:    `\w+/\w+`,
+	}, {
+		name:    "a hold value is not refreshed",
+		file:    "pkg/field/runtime/outputs/reconcile.go",
+		correct: `if c.refresh {`,
+		faulty:  `if false {`,
+		rule:    "Complete/refreshed",
+	}, {
+		name:    "a refresh revives a value that the device has lost",
+		file:    "pkg/field/runtime/outputs/refresh.go",
+		correct: `return compared || r.doubt != "" || policy == refreshShownValue`,
+		faulty:  `return compared && false`,
+		rule:    "Quiet/written",
+	}, {
+		name:    "the end of a refresh raises no alarm",
+		file:    "pkg/field/runtime/outputs/setpoints.go",
+		correct: `case !holds && p.tag.RefreshPeriod() > 0 && p.refresh.hasEnded():`,
+		faulty:  `case false:`,
+		rule:    "Complete/announced",
 	}}
 }
 

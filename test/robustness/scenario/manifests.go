@@ -72,6 +72,9 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 			Period:       &metav1.Duration{Duration: tag.Period},
 			OnDifference: tag.OnDifference,
 		}
+		if tag.RefreshPeriod > 0 {
+			declared.RefreshPeriod = duration(tag.RefreshPeriod)
+		}
 		switch tag.Name {
 		case parameterTag:
 			declared.Role = v1alpha1.TagRoleParameter

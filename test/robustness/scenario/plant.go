@@ -62,6 +62,8 @@ type Tag struct {
 	Access        v1alpha1.Access
 	Period        time.Duration
 	OnDifference  v1alpha1.DifferencePolicy
+	// RefreshPeriod is 0 for a point that keeps its value.
+	RefreshPeriod time.Duration
 }
 
 func generatePlant(r *rand.Rand) Plant {
@@ -171,7 +173,11 @@ func (p Plant) String() string {
 }
 
 func (t Tag) String() string {
-	return strings.TrimSpace(fmt.Sprintf("device%d/%s at %d %s %s %s", t.Device, t.Name, t.Point, t.Access, t.Period, t.OnDifference)) + ";"
+	text := strings.TrimSpace(fmt.Sprintf("device%d/%s at %d %s %s %s", t.Device, t.Name, t.Point, t.Access, t.Period, t.OnDifference))
+	if t.RefreshPeriod > 0 {
+		text += fmt.Sprint(" refreshed each ", t.RefreshPeriod)
+	}
+	return text + ";"
 }
 
 func pick[T any](r *rand.Rand, choices ...T) T { return choices[r.IntN(len(choices))] }

@@ -67,6 +67,7 @@ type generator struct {
 }
 
 // Generate returns the scenario of a seed. Odd seeds have a process, and even ones have many outputs and random edits.
+// Each fourth seed also has points that fall back.
 func Generate(seed uint64, options Options) Scenario {
 	r := rand.New(rand.NewPCG(seed, 0))
 	g := generator{Scenario: Scenario{Seed: seed}, options: options, r: r, busy: map[string]time.Duration{}}
@@ -78,6 +79,9 @@ func Generate(seed uint64, options Options) Scenario {
 		round = shift{generator: &g, unit: g.Plant.Units[0], design: *g.Plant.Equipment}.round
 	} else {
 		g.Plant = generatePlant(r)
+	}
+	if seed%4 == 0 {
+		g.Plant.addRefreshedTags(rand.New(rand.NewPCG(seed, 4)))
 	}
 	g.Plant.addPublishing(rand.New(rand.NewPCG(seed, 1)))
 	for range options.Rounds {

@@ -1,0 +1,42 @@
+package scenario
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// addRefreshedTags gives each Unit a point that falls back, and a tag for it as the documentation advises. Some sequences write it.
+func (p *Plant) addRefreshedTags(r *rand.Rand) {
+	for i := range p.Units {
+		unit := &p.Units[i]
+		tag := Tag{
+			Name: "limit", Device: r.IntN(len(p.Devices)), Access: v1alpha1.AccessReadWrite,
+			Period: pick(r, time.Second, time.Minute), RefreshPeriod: pick(r, 2*time.Second, 3*time.Second),
+		}
+		device := &p.Devices[tag.Device]
+		if device.Quirks.Blocks {
+			// A write of a neighbour would also restart the time of the point.
+			continue
+		}
+		switch r.IntN(6) {
+		case 0:
+			tag.Access = v1alpha1.AccessWrite
+		case 1:
+			tag.OnDifference = pick(r, v1alpha1.DifferenceReport, v1alpha1.DifferenceAccept)
+		}
+		tag.Point = len(device.Points)
+		// The devices of a gateway begin with the same slice.
+		device.Points = append(slices.Clone(device.Points), v1alpha1.DataTypeInt16)
+		device.FallsBack = append(device.FallsBack, tag.Point)
+		unit.Tags = append(unit.Tags, tag)
+		for _, name := range v1alpha1.SequenceNames() {
+			if steps := unit.Sequences[name]; len(steps) > 0 && oneIn(r, 3) {
+				index := r.IntN(len(steps))
+				steps[index] = write(unit.path(tag), stepValue(i, name, index))
+			}
+		}
+	}
+}

@@ -111,8 +111,8 @@ func (m *moment) refreshesStep(u *unit, a arrival) bool {
 			continue
 		}
 		opened := u.opened(a.sequence, m.now)
-		arrived := slices.ContainsFunc(u.arrivals, func(earlier arrival) bool { return earlier.place == a.place && !earlier.At.Before(opened) })
-		if arrived && m.mayRefresh(u, t, a.Entry) {
+		sameStep := func(earlier arrival) bool { return earlier.place == a.place && !earlier.At.Before(opened) }
+		if slices.ContainsFunc(u.arrivals, sameStep) && m.mayRefresh(u, t, a.Entry) {
 			return true
 		}
 	}

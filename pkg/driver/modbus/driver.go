@@ -29,7 +29,7 @@ type Driver struct {
 // channelList is the declared channels of equal devices.
 type channelList struct {
 	channels []driver.Channel
-	// parsed works on its first call. A runtime that only reads never needs its result.
+	// parsed parses the channels on its first call. A runtime that only reads never needs its result.
 	parsed func() []declaredChannel
 }
 

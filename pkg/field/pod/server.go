@@ -31,8 +31,8 @@ const (
 	memoryLimit = 448 << 20
 )
 
-// The defaults of GOGC. Field programs keep their data for long, so they need less room for garbage than Go's default of 100. That is
-// above all true of the tags of a runtime.
+// The defaults of GOGC. Field programs keep their data for long, so they need less room for garbage than Go's default of 100. A runtime
+// needs the least, because most of its memory is tags.
 const (
 	ProbeGCPercent   = 75
 	RuntimeGCPercent = 50

@@ -33,7 +33,7 @@ type Device struct {
 	TrialLock TrialLock
 }
 
-// TrialLock separates the trials that may close a shared connection. A trial that overlaps with such a one fails too. The trials of two
+// TrialLock separates the trials that may close a shared connection. A closed connection also fails other trials. The trials of two
 // devices with the same period would always overlap, and a healthy address would stay Bad.
 type TrialLock chan struct{}
 

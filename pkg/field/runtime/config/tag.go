@@ -125,8 +125,8 @@ func (t *Tag) Readable() bool { return t.Problem == "" && t.Access != driver.Acc
 // Writable reports whether the tag may be written.
 func (t *Tag) Writable() bool { return t.Problem == "" && t.Access != driver.AccessRead }
 
-// RefreshPeriod returns the time after which the tag is written again, or 0. A command is never refreshed: an edit of a ControlModule can
-// declare that, and must not take the stop commands away as an invalid entry would.
+// RefreshPeriod returns the time after which the tag is written again, or 0. It ignores the period of a command, because rejecting such a
+// tag would take its stop commands away.
 func (t *Tag) RefreshPeriod() time.Duration {
 	command := t.WrittenByStep && t.HoldValue == nil
 	hasRole := t.Watchdog || t.Parameter

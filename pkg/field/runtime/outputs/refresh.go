@@ -24,7 +24,7 @@ const (
 	changedByEdit = "an edit has changed the tag or its IOModule"
 
 	refreshResponse     = "The device may use its own value now. Check the equipment, and write the value again if you still want it"
-	holdRefreshResponse = "The device may leave its safe state. Check the equipment locally, and find out why it takes no writes"
+	holdRefreshResponse = "The device may leave its safe state. Check the equipment locally, and find out why it accepts no writes"
 )
 
 func lapseCause(period time.Duration) string {
@@ -33,7 +33,7 @@ func lapseCause(period time.Duration) string {
 
 // refresh is the last value of a tag. Each accepted write replaces it. The lock of setpoints guards the fields from retryAt on.
 type refresh struct {
-	// value is in engineering units. writtenAt is the begin of its write, or the time at which this runtime inherited it.
+	// value is in engineering units. writtenAt is the start of its write, or the time at which this runtime inherited it.
 	value     string
 	writtenAt time.Time
 	// doubt is why only a reading can show that the device has the value, or "".
@@ -127,7 +127,7 @@ func (r *refresh) needsReading(t *config.Tag, policy refreshPolicy) bool {
 type refreshAttempt struct {
 	tag     *config.Tag
 	refresh *refresh
-	// began, policy and steps are the time, the policy and setpoints.steps at its begin.
+	// began, policy and steps are the time, the policy and setpoints.steps at its start.
 	began  time.Time
 	policy refreshPolicy
 	steps  uint64
@@ -197,7 +197,7 @@ func (s *setpoints) nextRefresh(tags []*config.Tag, c refreshCircumstances) *ref
 	return next
 }
 
-// checkReading returns an error unless a reading since the begin of an attempt shows its value. Another value ends the refresh.
+// checkReading returns an error unless a reading since the start of an attempt shows its value. Another value ends the refresh.
 func (s *setpoints) checkReading(a *refreshAttempt) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -342,7 +342,7 @@ func entryOf(t *config.Tag, p outputProblem) runtimeapi.HoldWrite {
 	return runtimeapi.HoldWrite{ControlModule: t.ControlModule, Name: t.Name, IOModule: t.IOModule, Reason: p.reason, Message: p.message}
 }
 
-// alarms returns an alarm for each output that differs, or that will when its device falls back.
+// alarms returns an alarm for each output that differs from its hold value, or whose refresh has lapsed.
 func (w *writer) alarms(m controlMode) []runtimeapi.Alarm {
 	w.mu.Lock()
 	defer w.mu.Unlock()

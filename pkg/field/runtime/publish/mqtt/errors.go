@@ -39,13 +39,13 @@ var (
 	errClosed  = &Error{v1alpha1.ReasonBrokerUnreachable, "the connection was closed. See the log of the broker"}
 
 	errClosed311 = &Error{v1alpha1.ReasonBrokerUnreachable,
-		"the connection was closed. See the broker's log for a forbidden topic, a limit of packets, or another client with this ID"}
+		"the connection was closed. See the broker's log for a forbidden topic, a packet size limit, or another client with this ID"}
 	errLargeMessage = &Error{v1alpha1.ReasonBrokerRefused,
 		"the broker sends a message that is too large. Remove retained messages from the topics that the Unit subscribes to"}
 )
 
-// suggestVersion names the setting in each error of a CONNECT that the version can cause. Brokers without a version refuse it, close the
-// connection, or wait for more bytes.
+// suggestVersion adds spec.publish.protocolVersion to the errors that a wrong version can cause. A broker that lacks the version
+// refuses it, closes the connection, or waits for more bytes.
 func suggestVersion(err error, tried v1alpha1.MQTTVersion) error {
 	other := v1alpha1.MQTTVersion311
 	if tried == other {

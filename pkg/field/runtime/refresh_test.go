@@ -188,6 +188,21 @@ func TestEndedRefreshNeverResumes(t *testing.T) {
 }
 
 // Req: F-13
+func TestWriteDuringEditIsNotRefreshedAtAnotherDevice(t *testing.T) {
+	withInverter(t, writeOnlyLimit, "", func(t *testing.T, i inverter) {
+		response := make(chan struct{})
+		i.plc.with(func(f *fakeDevice) { f.writeHangs = response })
+		go func() { _, _ = i.write("m/limit", "50") }()
+		after(100 * time.Millisecond)
+		i.edit(`"uid-plc"`, `"uid-other"`)
+		close(response)
+		assert.Equal(t, "50", i.limitsIn(10*time.Second))
+		assert.Empty(t, i.device("uid-other").writes())
+		assert.Contains(t, i.alarms(), "an edit")
+	})
+}
+
+// Req: F-13
 func TestShortFailureKeepsTheLastValue(t *testing.T) {
 	withInverter(t, comparedLimit, "", func(t *testing.T, i inverter) {
 		end := i.failWrites(true)

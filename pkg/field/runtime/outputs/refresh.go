@@ -243,9 +243,9 @@ func (s *setpoints) recordFailedRefresh(a *refreshAttempt, failure string, now t
 	a.refresh.retryAt = now.Add(min(retryDelay, a.tag.RefreshPeriod()/2))
 }
 
-// recordLastValue records the result of a write in an epoch. The caller has the write lock, so the order is that of the device.
+// recordLastValue records the result of a write. The caller has the write lock, so the order is that of the device.
 // It also records tags without a refresh period, because an edit may give them one.
-func (s *setpoints) recordLastValue(t *config.Tag, e *epoch, kind string, written *refresh, result writeResult) {
+func (s *setpoints) recordLastValue(t *config.Tag, to target, kind string, written *refresh, result writeResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if kind == kindStep {
@@ -253,14 +253,14 @@ func (s *setpoints) recordLastValue(t *config.Tag, e *epoch, kind string, writte
 	}
 	p := s.byKey[t.TagKey]
 	switch {
-	case p == nil || e.number < s.firstEpoch:
+	case p == nil || to.epoch.number < s.firstEpoch:
 	case result.response == accepted:
 		p.refresh = written
 	case result.uncertain() && kind != kindRefresh:
 		written.doubt = "the last write got no response"
 		p.refresh = written
 	}
-	if p != nil && !p.tag.SameValue(t) {
+	if p != nil && !p.isFor(t, to.device) {
 		p.refresh.end(changedByEdit, written.writtenAt)
 	}
 }

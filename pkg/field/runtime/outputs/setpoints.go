@@ -71,6 +71,11 @@ type setpoint struct {
 	refresh *refresh
 }
 
+// isFor reports whether a version of the tag is written in the same way to the same device. d may be nil.
+func (p *setpoint) isFor(t *config.Tag, d *values.Device) bool {
+	return p.tag.SameValue(t) && p.tag.Access == t.Access && p.device.SameSource(d)
+}
+
 // inheritedWrite is a value that a former runtime wrote, for a user or for a step.
 type inheritedWrite struct {
 	value  string
@@ -87,7 +92,7 @@ func (s *setpoints) apply(tags []*config.Tag, devices map[string]*values.Device,
 		switch {
 		case p == nil:
 			p = &setpoint{}
-		case !p.tag.SameValue(t) || p.tag.Access != t.Access || !p.device.SameSource(devices[t.IOModule]):
+		case !p.isFor(t, devices[t.IOModule]):
 			p = &setpoint{refresh: p.refresh}
 			p.refresh.end(changedByEdit, now)
 		}

@@ -150,7 +150,7 @@ func (w *writer) write(ctx context.Context, to target, kind string, t *config.Ta
 		if kind == kindUser && err == nil {
 			w.gate.setpoints.recordAccepted(t, raw, w.options.Clock.Now())
 		}
-		w.gate.setpoints.recordLastValue(t, to.epoch, kind, &refresh{value: text, writtenAt: sentAt}, resultOf(err))
+		w.gate.setpoints.recordLastValue(t, to, kind, &refresh{value: text, writtenAt: sentAt}, resultOf(err))
 		return err
 	})
 	if errors.Is(err, device.ErrStalled) {

@@ -203,6 +203,29 @@ func TestWriteDuringEditIsNotRefreshedAtAnotherDevice(t *testing.T) {
 }
 
 // Req: F-13
+func TestAddedRefreshPeriodRevivesNoValue(t *testing.T) {
+	for _, declaration := range []string{acceptedLimit, writeOnlyLimit} {
+		for _, shown := range []uint16{40, 100} {
+			withInverter(t, declaration, "", func(t *testing.T, i inverter) {
+				i.edit(`"refreshPeriod":"4s",`, "")
+				i.plc.cut()
+				after(8 * time.Second)
+				i.plc.set("limit", shown)
+				i.plc.restore()
+				after(20 * time.Second)
+				i.edit(`"period":"1m",`, `"period":"1m","refreshPeriod":"20s",`)
+				if shown == 40 && declaration != writeOnlyLimit {
+					assert.Equal(t, "40", i.limitsIn(5*time.Second))
+					return
+				}
+				assert.Empty(t, i.limitsIn(5*time.Second))
+				assert.Contains(t, i.alarms(), "an edit has added the refreshPeriod")
+			})
+		}
+	}
+}
+
+// Req: F-13
 func TestShortFailureKeepsTheLastValue(t *testing.T) {
 	withInverter(t, comparedLimit, "", func(t *testing.T, i inverter) {
 		end := i.failWrites(true)

@@ -95,6 +95,11 @@ func (s *setpoints) apply(tags []*config.Tag, devices map[string]*values.Device,
 		case !p.isFor(t, devices[t.IOModule]):
 			p = &setpoint{refresh: p.refresh}
 			p.refresh.end(changedByEdit, now)
+		case p.refresh != nil && p.tag.RefreshPeriod() == 0 && t.RefreshPeriod() > 0:
+			// Nothing has checked whether the device was lost since the write.
+			doubted := *p.refresh
+			doubted.doubt = "an edit has added the refreshPeriod"
+			p.refresh = &doubted
 		}
 		p.tag = t
 		p.device = devices[t.IOModule]

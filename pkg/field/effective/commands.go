@@ -95,7 +95,7 @@ func (c commandCheck) missingFeedback() field.ErrorList {
 	if slices.ContainsFunc(conditions, func(r Reference) bool { return !c.onlyReadsBack(r) }) {
 		return nil
 	}
-	pulsed := pulsedTags(c.commands)
+	pulsed := PulsedTags(c.commands)
 	for _, command := range c.stopCommands {
 		readsIt := func(r Reference) bool { return c.sameOutput(c.tags[r.Tag], c.tags[command.Tag]) }
 		if !c.isBool(command) || pulsed[command.Tag] || !slices.ContainsFunc(conditions, readsIt) {
@@ -157,8 +157,8 @@ func (c commandCheck) isBool(r Reference) bool {
 	return resolved.DataType == v1alpha1.DataTypeBool || looksBool
 }
 
-// pulsedTags returns the tags that a sequence writes and later sets back.
-func pulsedTags(references []Reference) map[runtimeapi.TagKey]bool {
+// PulsedTags returns the tags that a sequence writes and later sets back.
+func PulsedTags(references []Reference) map[runtimeapi.TagKey]bool {
 	type write struct {
 		sequence v1alpha1.SequenceName
 		tag      runtimeapi.TagKey

@@ -71,7 +71,7 @@ func (e *Effects) OnLogicAtRest(spec *v1alpha1.UnitSpec) []string {
 func usedAtRest(spec *v1alpha1.UnitSpec) []runtimeapi.TagKey {
 	sequences := []v1alpha1.SequenceName{v1alpha1.SequenceStop, v1alpha1.SequenceAbort, v1alpha1.SequenceReset}
 	references := LogicOf(spec).References()
-	pulsed := pulsedTags(references)
+	pulsed := PulsedTags(references)
 	var tags []runtimeapi.TagKey
 	for _, r := range references {
 		if r.inSafeWhen || slices.Contains(sequences, r.Sequence) || pulsed[r.Tag] {

@@ -199,7 +199,7 @@ func (c Config) findTags(references []Reference, channelsOf func(module string) 
 func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field.ErrorList {
 	channelsOf := specOf.channels()
 	tags := c.findTags(references, channelsOf)
-	pulsed := pulsedTags(references)
+	pulsed := PulsedTags(references)
 	var errs field.ErrorList
 	for _, r := range references {
 		if tag := tags[r.Tag]; tag == nil {

@@ -356,3 +356,14 @@ func TestCommandIsNeverRefreshed(t *testing.T) {
 		assert.Equal(t, "order=2", plc.writes())
 	})
 }
+
+// Req: F-13
+func TestPulseIsNeverRefreshed(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		button := tagEntry("m/button", "plc", `"dataType":"uint16","access":"Write","holdValue":"0","refreshPeriod":"1s"`)
+		plc := s.equip(`"sequences":{"start":[`+write("button", "1")+`,{"wait":"3s"},`+write("button", "0")+`]}`, time.Second, button)
+		s.next(isa88.Starting)
+		after(5 * time.Second)
+		assert.Equal(t, "button=1 button=0", plc.writes())
+	})
+}

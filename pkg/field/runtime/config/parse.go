@@ -64,8 +64,10 @@ func Parse(data []byte) (*Config, error) {
 	for i, t := range c.Tags {
 		t.Index = int32(i)
 	}
+	pulsed := effective.PulsedTags(c.References)
 	for _, r := range c.References {
 		if t := c.Tag(r.Tag); t != nil {
+			t.pulsed = pulsed[r.Tag]
 			t.InCondition = t.InCondition || r.Condition != nil
 			t.WrittenByStep = t.WrittenByStep || r.Write != nil
 		}

@@ -34,6 +34,8 @@ type Tag struct {
 	InCondition bool
 	// WrittenByStep is true if the tag belongs to the sequences. It is never restored after a hold.
 	WrittenByStep bool
+	// pulsed is true if a sequence sets the tag and later sets it back.
+	pulsed bool
 	*settings
 }
 
@@ -125,12 +127,12 @@ func (t *Tag) Readable() bool { return t.Problem == "" && t.Access != driver.Acc
 // Writable reports whether the tag may be written.
 func (t *Tag) Writable() bool { return t.Problem == "" && t.Access != driver.AccessRead }
 
-// RefreshPeriod returns the time after which the tag is written again, or 0. A command is never refreshed: an edit of a ControlModule can
-// declare that, and must not take the stop commands away as an invalid entry would.
+// RefreshPeriod returns the time after which the tag is written again, or 0. Commands and pulses are never refreshed: an edit of a
+// ControlModule can declare that, and must not take the stop commands away as an invalid entry would.
 func (t *Tag) RefreshPeriod() time.Duration {
 	command := t.WrittenByStep && t.HoldValue == nil
 	hasRole := t.Watchdog || t.Parameter
-	if t.refreshPeriod < minPeriod || command || hasRole || !t.Writable() {
+	if t.refreshPeriod < minPeriod || command || t.pulsed || hasRole || !t.Writable() {
 		return 0
 	}
 	return t.refreshPeriod

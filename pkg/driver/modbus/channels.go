@@ -79,7 +79,9 @@ func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, e
 		}
 		info := c.info()
 		hasTime := i == 0 || time.Now().Before(until)
-		if d.verify && c.readable() && !verified[i] && hasTime {
+		// After a timeout, only another read shows whether the link works.
+		needsRead := !verified[i] || silences > 0
+		if d.verify && c.readable() && needsRead && hasTime {
 			alone++
 			err := d.verifyWithPause(ctx, c, seen)
 			failure, ok := errors.AsType[*driver.Error](err)

@@ -159,6 +159,33 @@ func TestVerificationFindsMissingRegistersInGeneratedLists(t *testing.T) {
 	}
 }
 
+// Req: P-06
+func TestIgnoredChannelsBetweenVerifiedNeighboursAreNoFaultOfTheLink(t *testing.T) {
+	const ignoredFrom = 1000
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		u := dev.Unit(1)
+		u.SetHolding(0, make([]uint16, ignoredFrom)...)
+		u.Intercept(func(request []byte, execute func() []byte) []byte {
+			if binary.BigEndian.Uint16(request[1:]) >= ignoredFrom {
+				return nil
+			}
+			return execute()
+		})
+		c := Config{Endpoint: dev.Endpoint(), UnitID: 1, Verify: true}
+		for i := range maxSilences + 1 {
+			c.Channels = append(c.Channels, holdings(100*i, 2*verifiedAlone, 1)...)
+			c.Channels = append(c.Channels, holdings(ignoredFrom+100*i, 1, 1)...)
+		}
+		list, err := channels(t, open(t, newDriver(), c), 0)
+		require.NoError(t, err)
+		for i, item := range list.Items {
+			ignored := (i+1)%(2*verifiedAlone+1) == 0
+			assert.Equal(t, ignored, item.Problem != "", item.Address)
+		}
+	})
+}
+
 // Req: F-05
 func TestOnlyEqualDevicesShareParsedChannels(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -188,6 +188,44 @@ func TestEndedRefreshNeverResumes(t *testing.T) {
 }
 
 // Req: F-13
+func TestWriteDuringEditIsNotRefreshedAtAnotherDevice(t *testing.T) {
+	withInverter(t, writeOnlyLimit, "", func(t *testing.T, i inverter) {
+		response := make(chan struct{})
+		i.plc.with(func(f *fakeDevice) { f.writeHangs = response })
+		go func() { _, _ = i.write("m/limit", "50") }()
+		after(100 * time.Millisecond)
+		i.edit(`"uid-plc"`, `"uid-other"`)
+		close(response)
+		assert.Equal(t, "50", i.limitsIn(10*time.Second))
+		assert.Empty(t, i.device("uid-other").writes())
+		assert.Contains(t, i.alarms(), "an edit")
+	})
+}
+
+// Req: F-13
+func TestAddedRefreshPeriodRevivesNoValue(t *testing.T) {
+	for _, declaration := range []string{acceptedLimit, writeOnlyLimit} {
+		for _, shown := range []uint16{40, 100} {
+			withInverter(t, declaration, "", func(t *testing.T, i inverter) {
+				i.edit(`"refreshPeriod":"4s",`, "")
+				i.plc.cut()
+				after(8 * time.Second)
+				i.plc.set("limit", shown)
+				i.plc.restore()
+				after(20 * time.Second)
+				i.edit(`"period":"1m",`, `"period":"1m","refreshPeriod":"20s",`)
+				if shown == 40 && declaration != writeOnlyLimit {
+					assert.Equal(t, "40", i.limitsIn(5*time.Second))
+					return
+				}
+				assert.Empty(t, i.limitsIn(5*time.Second))
+				assert.Contains(t, i.alarms(), "an edit has added the refreshPeriod")
+			})
+		}
+	}
+}
+
+// Req: F-13
 func TestShortFailureKeepsTheLastValue(t *testing.T) {
 	withInverter(t, comparedLimit, "", func(t *testing.T, i inverter) {
 		end := i.failWrites(true)
@@ -316,5 +354,16 @@ func TestCommandIsNeverRefreshed(t *testing.T) {
 		s.next(isa88.Starting)
 		after(5 * time.Second)
 		assert.Equal(t, "order=2", plc.writes())
+	})
+}
+
+// Req: F-13
+func TestPulseIsNeverRefreshed(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		button := tagEntry("m/button", "plc", `"dataType":"uint16","access":"Write","holdValue":"0","refreshPeriod":"1s"`)
+		plc := s.equip(`"sequences":{"start":[`+write("button", "1")+`,{"wait":"3s"},`+write("button", "0")+`]}`, time.Second, button)
+		s.next(isa88.Starting)
+		after(5 * time.Second)
+		assert.Equal(t, "button=1 button=0", plc.writes())
 	})
 }

@@ -156,7 +156,7 @@ func (d *device) verifyNeighbours(ctx context.Context, channels []declaredChanne
 		if len(block) == 1 || !time.Now().Before(until) {
 			continue
 		}
-		raw, err := d.fetchPolitely(ctx, blockRequest(block))
+		raw, err := d.fetchPaced(ctx, blockRequest(block))
 		if !answered(err) {
 			// The device may ignore all long reads.
 			return
@@ -197,7 +197,7 @@ func (d *device) verifyChannel(ctx context.Context, c declaredChannel, seen *ver
 	remaining := value.Size * value.Count
 	for remaining > 0 {
 		n := min(remaining, max(1, d.limits.of(value.Table)/value.Size)*value.Size)
-		raw, err := d.fetchPolitely(ctx, readOf(value, n, c.request.order))
+		raw, err := d.fetchPaced(ctx, readOf(value, n, c.request.order))
 		seen.recordRead(c, raw, err)
 		if err != nil {
 			return err
@@ -208,9 +208,9 @@ func (d *device) verifyChannel(ctx context.Context, c declaredChannel, seen *ver
 	return nil
 }
 
-// fetchPolitely sends a read of the verification. It then leaves as much time for others as the read took, because a serial bus behind a
+// fetchPaced sends a read of the verification. It then leaves as much time for others as the read took, because a serial bus behind a
 // gateway may be busy.
-func (d *device) fetchPolitely(ctx context.Context, r request) (raw []byte, err error) {
+func (d *device) fetchPaced(ctx context.Context, r request) (raw []byte, err error) {
 	for range maxWaits {
 		started := time.Now()
 		raw, err = d.fetch(ctx, r, purpose{more: true, optional: true})

@@ -37,13 +37,16 @@ func (codec5) encode(w io.Writer, packet packets.Packet) error {
 }
 
 func (codec5) decode(data []byte) (*packets.ControlPacket, error) {
-	// Only former versions have a CONNACK without properties.
+	// A CONNACK without properties comes from a version before MQTT 5.
 	const connack311Size = 4
 	if data[0]>>4 == packets.CONNACK && len(data) == connack311Size {
 		return nil, errVersion
 	}
 	return packets.ReadPacket(bytes.NewReader(data))
 }
+
+// protocolLevel311 stands for version 3.1.1 in a CONNECT (MQTT 3.1.1, section 3.1.2.2).
+const protocolLevel311 = 4
 
 type codec311 struct{}
 
@@ -55,7 +58,7 @@ func (codec311) encode(w io.Writer, packet packets.Packet) error {
 	case *packets.Connect:
 		return (&packets311.ConnectPacket{
 			FixedHeader:  packets311.FixedHeader{MessageType: packets311.Connect},
-			ProtocolName: p.ProtocolName, ProtocolVersion: 4, ClientIdentifier: p.ClientID,
+			ProtocolName: p.ProtocolName, ProtocolVersion: protocolLevel311, ClientIdentifier: p.ClientID,
 			CleanSession: p.CleanStart, Keepalive: p.KeepAlive,
 			// A password needs a user name, which may be empty.
 			UsernameFlag: p.UsernameFlag || p.PasswordFlag, Username: p.Username,

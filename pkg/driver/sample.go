@@ -59,6 +59,11 @@ type Sample struct {
 	Status StatusCode
 	// SourceTime is the device's time of the value, or zero.
 	SourceTime time.Time
+	// Age is 0 if the device was asked during the call. Otherwise the value is from a subscription, and was current at most this long
+	// before the call. It must not confirm or refute anything. Only reads with OnSchedule get such values.
+	Age time.Duration
+	// Changes are the changes that a subscription has reported since the last read of Schedule.Reader, the oldest first. Each has an Age.
+	Changes []Sample
 	// Range and Unit are the range and the engineering unit that the device reports for the raw value, if Channel.WithProperties asked for
 	// them.
 	Range *Range

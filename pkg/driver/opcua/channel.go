@@ -476,7 +476,8 @@ func (c *channel) exchange(
 		return nil, err
 	}
 	c.pending[id] = waiting
-	if c.silentSince.IsZero() {
+	// A server keeps a Publish request until it has a message.
+	if _, kept := request.(*ua.PublishRequest); !kept && c.silentSince.IsZero() {
 		c.silentSince = time.Now()
 	}
 	c.mu.Unlock()

@@ -69,13 +69,15 @@ func (c *channel) openMSG(message []byte, final byte) ([]byte, error) {
 	if d.err != nil || channelID != c.id.Load() {
 		return nil, fmt.Errorf("%w: a message of channel %d", errMalformed, channelID)
 	}
-	c.mu.Lock()
-	used := c.current
-	if c.previous != nil && c.previous.id == tokenID {
-		used = c.previous
+	renewing := len(c.renewing) > 0
+	used := c.token(tokenID)
+	if used == nil && renewing {
+		// Some servers use the new token at once, for a Publish request that they have kept. Wait until it is stored.
+		c.renewing <- struct{}{}
+		<-c.renewing
+		used = c.token(tokenID)
 	}
-	c.mu.Unlock()
-	if used == nil || used.id != tokenID {
+	if used == nil {
 		return nil, fmt.Errorf("%w: a message with unknown token %d", errMalformed, tokenID)
 	}
 	if c.security.mode == ModeNone {
@@ -94,6 +96,18 @@ func (c *channel) openMSG(message []byte, final byte) ([]byte, error) {
 	signed = appendHeader(signed, "MSG", final, 8+len(message))
 	signed = append(append(signed, message[:header-8]...), plain...)
 	return verifyChunk(signed, header, used.algorithm, encrypted, false)
+}
+
+// token returns the current or the previous token by its ID, or nil.
+func (c *channel) token(id uint32) *token {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, t := range [...]*token{c.previous, c.current} {
+		if t != nil && t.id == id {
+			return t
+		}
+	}
+	return nil
 }
 
 func appendHeader(b []byte, kind string, final byte, size int) []byte {

@@ -58,6 +58,7 @@ type connection struct {
 	trials   silence.TrialLock
 	// readLimit is the number of channels per read after the server closed a connection because of a large one, or 0.
 	readLimit atomic.Int32
+	monitor   *monitor
 
 	mu      sync.Mutex
 	current *session
@@ -95,6 +96,7 @@ func newConnection(o opener, credentials Credentials, connects *driver.ConnectLi
 	c := &connection{
 		opener: o, credentials: credentials, connects: connects, browsing: make(chan struct{}, 1), trials: silence.NewTrialLock(),
 	}
+	c.monitor = newMonitor(o.config.Timeout)
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -102,6 +104,7 @@ func newConnection(o opener, credentials Credentials, connects *driver.ConnectLi
 // Shutdown closes the session and waits for all goroutines of the connection.
 func (c *connection) Shutdown() {
 	c.cancel()
+	c.monitor.detach()
 	c.mu.Lock()
 	s := c.current
 	c.current = nil
@@ -110,6 +113,19 @@ func (c *connection) Shutdown() {
 		s.end(c.opener.config.Timeout)
 	}
 	c.workers.Wait()
+	// An attempt may have attached its session meanwhile.
+	c.monitor.detach()
+}
+
+// working returns the session if it is open, or nil.
+func (c *connection) working() *session {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.checkCredentials()
+	if c.current == nil || c.current.failure() != nil {
+		return nil
+	}
+	return c.current
 }
 
 // acquire returns the session and opens it if necessary. fresh is true if the session was opened during this call.
@@ -216,6 +232,9 @@ func (c *connection) open(ctx context.Context, a *attempt, unreachable bool) {
 	}
 	if interruption, ok := errors.AsType[*driver.Error](context.Cause(ctx)); ok && err != nil {
 		err = interruption
+	}
+	if err == nil {
+		c.monitor.attach(s)
 	}
 
 	c.mu.Lock()

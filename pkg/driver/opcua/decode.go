@@ -28,6 +28,8 @@ type decoder struct {
 	err error
 	// elements is the number of decoded array elements.
 	elements int
+	// respondedAt is the time in the header of the reply, by the server's clock.
+	respondedAt time.Time
 }
 
 func (d *decoder) fail() {
@@ -394,7 +396,7 @@ func (d *decoder) dataValue(depth int) (s sample) {
 // response reads the type and header of a reply of type want. It returns the status if the server reports an error.
 func (d *decoder) response(want uint32) error {
 	id, _ := d.nodeID()
-	d.time()
+	d.respondedAt = d.time()
 	d.u32()
 	status := d.status()
 	d.diagnosticInfo(0)

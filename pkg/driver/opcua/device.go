@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/call"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
+	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 )
 
 // Standard nodes that are read (OPC 10000-5).
@@ -44,6 +45,7 @@ var (
 	_ driver.Device    = &device{}
 	_ driver.Certified = &device{}
 	_ Namespaced       = &device{}
+	_ quirk.Observer   = &device{}
 )
 
 // Check implements driver.Device. It reads the server's state, and the mode of a Siemens CPU.
@@ -59,6 +61,8 @@ func (d *device) check(ctx context.Context) (driver.Answer, error) {
 		d.observe(s)
 		answer, err = d.answer(s, samples[0])
 		answer = withMode(answer, samples[1:])
+		evidence := d.connection.monitor.currentEvidence()
+		answer.NeedsSubscription = evidence.needsSubscription()
 		return err
 	})
 	if failure, ok := errors.AsType[*driver.Error](err); ok && failure.Answered {
@@ -188,6 +192,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 				return err
 			}
 			request.node = at.node
+			d.connection.monitor.recordWrite(request.attribute)
 			return s.write(ctx, request, d.timeout)
 		})
 	}

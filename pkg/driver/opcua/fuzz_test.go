@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/gopcua/opcua/ua"
 	"github.com/gopcua/opcua/uapolicy"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/memorytest"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
 )
 
 // FuzzSecureChannel receives any bytes as chunks, in each security mode. With security, only the signed message may arrive.
@@ -109,6 +111,34 @@ func FuzzSession(f *testing.F) {
 			// The driver reports some panics as errors.
 			assert.NotContains(t, fmt.Sprint(checkErr, identifyErr, readErr, writeErr, browseErr), "runtime error")
 		})
+	})
+}
+
+// FuzzNotifications decodes any bytes as the responses about subscriptions, and passes a message to the readers of an item.
+func FuzzNotifications(f *testing.F) {
+	value := &ua.DataValue{EncodingMask: ua.DataValueValue, Value: ua.MustVariant([]int16{1, 2})}
+	changes := &ua.DataChangeNotification{MonitoredItems: []*ua.MonitoredItemNotification{{ClientHandle: 1, Value: value}}}
+	ended := &ua.StatusChangeNotification{Status: ua.StatusBadTimeout, DiagnosticInfo: &ua.DiagnosticInfo{}}
+	for _, data := range []any{changes, ended} {
+		seed, err := ua.Encode(&ua.NotificationMessage{NotificationData: []*ua.ExtensionObject{ua.NewExtensionObject(data)}})
+		require.NoError(f, err)
+		f.Add(append(make([]byte, 9), seed...))
+	}
+	f.Add(append([]byte{1, 0, 0, 0}, make([]byte, 23)...))
+	f.Fuzz(func(t *testing.T, response []byte) {
+		memorytest.Limit(t, len(response))
+		revised := (&decoder{b: response}).timing()
+		assert.True(t, revised.keepAlive >= 0 && revised.keepAlive <= maxRevised)
+		if results, err := (&decoder{b: response}).itemResults(1); err == nil {
+			assert.True(t, results[0].sampling >= 0 && results[0].sampling <= maxRevised)
+		}
+		scheduled := &caller{Schedule: driver.Schedule{Period: time.Second}}
+		element := &location{parts: []address.Part{{Index: []uint32{1}}}}
+		it := &item{monitored: true, entries: []*entry{{reader: scheduled}, {reader: scheduled, location: element}}}
+		w := &worker{monitor: &monitor{byHandle: map[uint32]*item{1: it}}}
+		_ = w.apply((&decoder{b: response}).message(), time.Now())
+		assert.LessOrEqual(t, len(it.latest), maxNotified)
+		assert.LessOrEqual(t, len(it.entries[0].changes), maxChanges)
 	})
 }
 

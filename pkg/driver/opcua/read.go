@@ -33,12 +33,39 @@ type channelRead struct {
 // Read implements driver.Device. It uses as few requests as the server allows, each within the device's timeout. Status and source time
 // come from the server.
 func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-	samples, err := d.tracker.Read(ctx, channels)
+	samples, err := driver.ReadUntilSettled(ctx, channels, d.readMonitored)
 	if err == nil && slices.ContainsFunc(channels, func(c driver.Channel) bool { return c.WithProperties }) {
 		err = d.readProperties(ctx, channels, samples)
 	}
 	if err != nil {
 		return nil, err
+	}
+	return samples, nil
+}
+
+// readMonitored takes what it may from the subscription, and reads the other channels.
+func (d *device) readMonitored(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
+	if driver.IsWithoutSubscription(ctx) {
+		return d.tracker.Read(ctx, channels)
+	}
+	samples, unread := d.connection.monitor.serve(ctx, d, d.connection.working(), channels)
+	if len(unread) == 0 {
+		return samples, nil
+	}
+	rest := channels
+	if len(unread) < len(channels) {
+		rest = make([]driver.Channel, len(unread))
+		for n, i := range unread {
+			rest[n] = channels[i]
+		}
+	}
+	results, err := d.tracker.Read(ctx, rest)
+	if err != nil {
+		return nil, err
+	}
+	for n, i := range unread {
+		results[n].Changes = samples[i].Changes
+		samples[i] = results[n]
 	}
 	return samples, nil
 }
@@ -198,9 +225,7 @@ func (d *device) readSome(
 		return 0, nil, err
 	}
 	for {
-		s.reads.mu.Lock()
-		n := min(len(remaining), s.reads.batch.size, cmp.Or(int(d.connection.readLimit.Load()), maxBatch))
-		s.reads.mu.Unlock()
+		n := min(len(remaining), s.reads.size(), cmp.Or(int(d.connection.readLimit.Load()), maxBatch))
 		unlocated = nil
 		attributes := make([]attribute, 0, n)
 		values := make([]channelValue, 0, n)
@@ -260,17 +285,20 @@ func (d *device) readSome(
 		if lacksNamespace {
 			s.storeNamespaces(replies[len(replies)-1])
 		}
+		results := make([]readResult, 0, len(values))
 		for _, v := range values {
 			channel := channels[v.index]
-			if isUnknownNode(replies[v.reply].status) {
-				if v.location != nil {
-					s.locations.forget(v.id)
-				} else if v.address.Shorter() != nil {
-					unlocated = append(unlocated, v.channelRead)
-				}
+			switch {
+			case !isUnknownNode(replies[v.reply].status):
+				results = append(results, readResult{channel, v.index, attributes[v.reply], v.location, replies[v.reply]})
+			case v.location != nil:
+				s.locations.forget(v.id)
+			case v.address.Shorter() != nil:
+				unlocated = append(unlocated, v.channelRead)
 			}
 			samples[v.index] = replies[v.reply].driver(channel, v.location, s.locations.ignoresRanges())
 		}
+		d.connection.monitor.admit(ctx, d, s, started, results, samples)
 		return n, unlocated, nil
 	}
 }
@@ -303,6 +331,12 @@ func (s *session) learnReads(ctx context.Context, n int, timeout time.Duration) 
 	}
 	s.reads.learned = true
 	return nil
+}
+
+func (b *readBatch) size() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.batch.size
 }
 
 // recordResult adjusts the batch to the result of a request with n operations. It returns false if the request should be repeated with

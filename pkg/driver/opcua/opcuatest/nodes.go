@@ -60,6 +60,21 @@ type node struct {
 	value    *ua.Variant
 	access   ua.AccessLevelType
 	children []reference
+	// hidden is the value that a lazy server has not taken yet, or nil.
+	hidden *ua.Variant
+}
+
+func (n *node) set(value *ua.Variant) {
+	n.value = value
+	n.hidden = nil
+}
+
+// read returns the result of a read. n may be nil.
+func (n *node) read(id ua.AttributeID) *ua.DataValue {
+	if n == nil {
+		return bad(ua.StatusBadNodeIDUnknown)
+	}
+	return n.attribute(id)
 }
 
 type reference struct {
@@ -86,7 +101,7 @@ func variable(id *ua.NodeID, name string, dataType uint32, value any) (*node, er
 }
 
 // addressSpace returns the nodes of a server by NodeId.
-func addressSpace(name string, variables []Variable) (map[string]*node, error) {
+func addressSpace(name string, variables []Variable, nodesPerRead int) (map[string]*node, error) {
 	nodes := map[string]*node{}
 	add := func(n *node) *node {
 		nodes[n.id.String()] = n
@@ -95,7 +110,7 @@ func addressSpace(name string, variables []Variable) (map[string]*node, error) {
 	for id, value := range map[uint32]any{
 		namespaceArray: []string{"http://opcfoundation.org/UA/", Namespace},
 		serverState:    int32(ua.ServerStateRunning), productName: name, manufacturerName: "fieldplane", softwareVersion: "1.0",
-		maxNodesPerRead: uint32(operationLimit), maxNodesPerBrowse: uint32(operationLimit),
+		maxNodesPerRead: uint32(nodesPerRead), maxNodesPerBrowse: uint32(operationLimit),
 	} {
 		n, err := variable(ua.NewNumericNodeID(0, id), "", 0, value)
 		if err != nil {
@@ -225,7 +240,11 @@ func (n *node) browse(d *ua.BrowseDescription) *ua.BrowseResult {
 func (s *Server) Set(path string, value any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.nodes[ua.NewStringNodeID(1, path).String()].value = ua.MustVariant(value)
+	n := s.nodes[ua.NewStringNodeID(1, path).String()]
+	n.hidden = ua.MustVariant(value)
+	if !s.lazy {
+		n.set(n.hidden)
+	}
 }
 
 // Value returns the value of the variable at a path. The variable must exist.

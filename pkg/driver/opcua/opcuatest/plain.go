@@ -19,7 +19,7 @@ const frameHeaderSize = 8
 // plainChannel is a channel with security policy None and one frame for each message. It serves connections in memory, because the
 // channels of gopcua need a real socket.
 type plainChannel struct {
-	server   *Server
+	*responder
 	conn     net.Conn
 	id       uint32
 	sequence uint32
@@ -42,11 +42,11 @@ func (c *plainChannel) serve(ctx context.Context) error {
 		switch kind := string(header[:4]); {
 		case kind == "CLOF":
 			return nil
-		case !c.server.delayReply(ctx):
+		case kind != "MSGF" && !c.server.delayReply(ctx):
 		case kind == "HELF":
 			err = c.send("ACKF", uacp.DefaultServerACK)
 		default:
-			err = c.answer(append(header, body...))
+			err = c.answer(ctx, append(header, body...))
 		}
 		if err != nil {
 			return err
@@ -54,7 +54,7 @@ func (c *plainChannel) serve(ctx context.Context) error {
 	}
 }
 
-func (c *plainChannel) answer(frame []byte) error {
+func (c *plainChannel) answer(ctx context.Context, frame []byte) error {
 	var message uasc.Message
 	if _, err := message.Decode(frame); err != nil {
 		return err
@@ -66,13 +66,13 @@ func (c *plainChannel) answer(frame []byte) error {
 		}
 		token := &ua.ChannelSecurityToken{ChannelID: c.id, TokenID: 1, CreatedAt: time.Now(), RevisedLifetime: request.RequestedLifetime}
 		response := &ua.OpenSecureChannelResponse{ResponseHeader: responseHeader(request, ua.StatusOK), SecurityToken: token}
+		c.sending.Lock()
+		defer c.sending.Unlock()
 		return c.respond("OPNF", message.AsymmetricSecurityHeader, message.RequestID, response)
 	case ua.Request:
-		response := c.server.respond(c, request)
-		if response == nil {
-			return nil
-		}
-		return c.respond("MSGF", message.SymmetricSecurityHeader, message.RequestID, response)
+		return c.handle(ctx, c, request, func(response ua.Response) error {
+			return c.respond("MSGF", message.SymmetricSecurityHeader, message.RequestID, response)
+		})
 	default:
 		return fmt.Errorf("%T is not a request", request)
 	}

@@ -1,11 +1,12 @@
 // Package opcuatest has an OPC UA server for tests, with nested variables, units, ranges, users, and faults on request. It uses the
 // protocol of gopcua and shares no code with the driver.
 //
-// It does not support discovery except GetEndpoints, subscriptions, methods, history, continuation points and user certificates. Faulty
+// It does not support discovery except GetEndpoints, events, methods, history, continuation points and user certificates. Faulty
 // servers are in the driver's own tests, and other features in the interoperability tests.
 package opcuatest
 
 import (
+	"cmp"
 	"context"
 	"crypto/rsa"
 	"crypto/x509"
@@ -61,7 +62,14 @@ type Options struct {
 	HideCertificate bool
 	// Simatic adds the operating mode of a Siemens CPU. It is ModeRun at first.
 	Simatic bool
+	// Lazy makes a value of Set visible only while its variable is monitored. A new item first gets the old value.
+	Lazy bool
+	// NodesPerRead is the limit of a Read request; the default is 40.
+	NodesPerRead int
 }
+
+// lazyDelay is how long a lazy server needs to refresh a variable for a new item.
+const lazyDelay = 600 * time.Millisecond
 
 // Server is an OPC UA server with the policies None and Basic256Sha256 (Sign, SignAndEncrypt). Its methods may be called concurrently.
 type Server struct {
@@ -76,12 +84,19 @@ type Server struct {
 	name  string
 	users map[string]string
 	// See Options.
-	withoutNone, encryptPasswords, hideCertificate bool
+	withoutNone, encryptPasswords, hideCertificate, lazy bool
 
-	nodes map[string]*node
+	nodes        map[string]*node
+	nodesPerRead int
 
 	sessions map[string]*session
 	last     uint32
+
+	limits Limits
+	// cycling has the goroutines of the subscriptions. They end with cycles.
+	cycling    sync.WaitGroup
+	cycles     context.Context
+	stopCycles context.CancelFunc
 
 	blackhole bool
 	delay     time.Duration
@@ -92,18 +107,26 @@ type Server struct {
 func New(o Options) (*Server, error) {
 	s := &Server{
 		name: o.Name, users: map[string]string{}, sessions: map[string]*session{},
-		withoutNone: o.WithoutNone, encryptPasswords: o.EncryptPasswords, hideCertificate: o.HideCertificate,
+		withoutNone: o.WithoutNone, encryptPasswords: o.EncryptPasswords, hideCertificate: o.HideCertificate, lazy: o.Lazy,
+		nodesPerRead: cmp.Or(o.NodesPerRead, operationLimit),
 	}
+	s.SetLimits(Limits{})
+	s.cycles, s.stopCycles = context.WithCancel(context.Background())
 	s.Port = devicetest.NewPort(o.Address, func(ctx context.Context, conn net.Conn) {
 		s.mu.Lock()
 		s.last++
 		id := s.last
 		s.mu.Unlock()
+		ctx, cancel := context.WithCancel(ctx)
+		r := &responder{server: s}
+		defer r.publishing.Wait()
+		defer func() { _ = conn.Close() }()
+		defer cancel()
 		if tcp, ok := conn.(*net.TCPConn); ok {
-			_ = s.serve(ctx, tcp, id)
+			_ = s.serve(ctx, r, tcp, id)
 			return
 		}
-		channel := &plainChannel{server: s, conn: conn, id: id}
+		channel := &plainChannel{responder: r, conn: conn, id: id}
 		_ = channel.serve(ctx)
 	})
 	for name, password := range o.Users {
@@ -120,7 +143,7 @@ func New(o Options) (*Server, error) {
 	if s.key, err = x509.ParsePKCS1PrivateKey(block.Bytes); err != nil {
 		return nil, err
 	}
-	if s.nodes, err = addressSpace(o.Name, o.Variables); err != nil || !o.Simatic {
+	if s.nodes, err = addressSpace(o.Name, o.Variables, s.nodesPerRead); err != nil || !o.Simatic {
 		return s, err
 	}
 	return s, s.addOperatingMode()
@@ -130,8 +153,17 @@ func New(o Options) (*Server, error) {
 func (s *Server) Stop() {
 	s.Port.Stop()
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	clear(s.sessions)
+	s.stopCycles()
+	s.cycles, s.stopCycles = context.WithCancel(context.Background())
+	s.mu.Unlock()
+	s.cycling.Wait()
+}
+
+// Close stops the server and frees its port.
+func (s *Server) Close() error {
+	s.Stop()
+	return s.Port.Close()
 }
 
 // Endpoint returns the endpoint for an IOModule.
@@ -197,8 +229,44 @@ func (s *Server) delayReply(ctx context.Context) bool {
 	return !blackhole && ctx.Err() == nil
 }
 
+// responder answers the requests of one connection in order. Only Publish requests do not delay later ones.
+type responder struct {
+	server     *Server
+	sending    sync.Mutex
+	publishing sync.WaitGroup
+}
+
+func (r *responder) handle(ctx context.Context, channel signer, request ua.Request, send func(ua.Response) error) error {
+	s := r.server
+	reply := func(response ua.Response) error {
+		if response == nil {
+			return nil
+		}
+		r.sending.Lock()
+		defer r.sending.Unlock()
+		return send(response)
+	}
+	if _, isPublish := request.(*ua.PublishRequest); !isPublish {
+		if !s.delayReply(ctx) {
+			return nil
+		}
+		return reply(s.respond(request, func() ua.Response { return s.answer(channel, request) }))
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.blackhole {
+		r.publishing.Go(func() {
+			if response := s.respond(request, func() ua.Response { return s.publish(ctx, request) }); s.delayReply(ctx) {
+				// After an error, receiving fails too.
+				_ = reply(response)
+			}
+		})
+	}
+	return nil
+}
+
 // serve handles one connection until it ends.
-func (s *Server) serve(ctx context.Context, tcp *net.TCPConn, id uint32) error {
+func (s *Server) serve(ctx context.Context, r *responder, tcp *net.TCPConn, id uint32) error {
 	ack := *uacp.DefaultServerACK
 	conn, err := uacp.NewConn(tcp, &ack)
 	if err != nil {
@@ -246,14 +314,10 @@ func (s *Server) serve(ctx context.Context, tcp *net.TCPConn, id uint32) error {
 		s.mu.Lock()
 		s.requests++
 		s.mu.Unlock()
-		if !s.delayReply(ctx) {
-			continue
+		send := func(response ua.Response) error {
+			return channel.SendResponseWithContext(ctx, message.RequestID, response)
 		}
-		response := s.respond(channel, request)
-		if response == nil {
-			continue
-		}
-		if err := channel.SendResponseWithContext(ctx, message.RequestID, response); err != nil {
+		if err := r.handle(ctx, channel, request, send); err != nil {
 			return fmt.Errorf("%T: %w", request, err)
 		}
 	}

@@ -21,6 +21,10 @@ type session struct {
 	active      bool
 	timeout     time.Duration
 	used        time.Time
+
+	subscriptions map[uint32]*subscription
+	// kept is the Publish request that waits for a message, or nil.
+	kept *publishRequest
 }
 
 // signer signs and verifies sessions with the security of a channel.
@@ -32,15 +36,15 @@ type signer interface {
 // Interceptor returns the response to a request, or nil for no response. execute does what the server would do.
 type Interceptor func(request ua.Request, execute func() ua.Response) ua.Response
 
-// Intercept passes all requests of open channels to an interceptor.
+// Intercept passes all requests of open channels to an interceptor, and also the samples of monitored items (IsSampling).
 func (s *Server) Intercept(interceptor Interceptor) { s.interceptor.Store(&interceptor) }
 
 // respond returns the response to a request, or nil for no response.
-func (s *Server) respond(channel signer, request ua.Request) ua.Response {
+func (s *Server) respond(request ua.Request, execute func() ua.Response) ua.Response {
 	if intercept := s.interceptor.Load(); intercept != nil {
-		return (*intercept)(request, func() ua.Response { return s.answer(channel, request) })
+		return (*intercept)(request, execute)
 	}
-	return s.answer(channel, request)
+	return execute()
 }
 
 func responseHeader(request ua.Request, status ua.StatusCode) *ua.ResponseHeader {
@@ -55,9 +59,6 @@ func (s *Server) answer(channel signer, request ua.Request) ua.Response {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	header := func(status ua.StatusCode) *ua.ResponseHeader { return responseHeader(request, status) }
-	fault := func(status ua.StatusCode) ua.Response {
-		return &ua.ServiceFault{ResponseHeader: header(status)}
-	}
 	token := request.Header().AuthenticationToken.String()
 	switch r := request.(type) {
 	case *ua.GetEndpointsRequest:
@@ -69,12 +70,12 @@ func (s *Server) answer(channel signer, request ua.Request) ua.Response {
 			}
 		}
 		session := &session{
-			nonce: nonce(), certificate: r.ClientCertificate, used: time.Now(),
+			nonce: nonce(), certificate: r.ClientCertificate, used: time.Now(), subscriptions: map[uint32]*subscription{},
 			timeout: time.Duration(max(r.RequestedSessionTimeout, 1000)) * time.Millisecond,
 		}
 		signature, algorithm, err := channel.NewSessionSignature(bytes.Clone(r.ClientCertificate), r.ClientNonce)
 		if err != nil {
-			return fault(ua.StatusBadCertificateInvalid)
+			return fault(request, ua.StatusBadCertificateInvalid)
 		}
 		s.last++
 		token := ua.NewStringNodeID(0, strconv.Itoa(int(s.last))+"-"+rand.Text())
@@ -92,13 +93,13 @@ func (s *Server) answer(channel signer, request ua.Request) ua.Response {
 	case *ua.ActivateSessionRequest:
 		session := s.sessions[token]
 		if session == nil {
-			return fault(ua.StatusBadSessionIDInvalid)
+			return fault(request, ua.StatusBadSessionIDInvalid)
 		}
 		if channel.VerifySessionSignature(session.certificate, session.nonce, r.ClientSignature.Signature) != nil {
-			return fault(ua.StatusBadApplicationSignatureInvalid)
+			return fault(request, ua.StatusBadApplicationSignatureInvalid)
 		}
 		if status := s.authenticate(session, r.UserIdentityToken); status != ua.StatusOK {
-			return fault(status)
+			return fault(request, status)
 		}
 		session.nonce = nonce()
 		session.active = true
@@ -107,10 +108,10 @@ func (s *Server) answer(channel signer, request ua.Request) ua.Response {
 	}
 	session := s.sessions[token]
 	if session == nil {
-		return fault(ua.StatusBadSessionIDInvalid)
+		return fault(request, ua.StatusBadSessionIDInvalid)
 	}
 	if !session.active {
-		return fault(ua.StatusBadSessionNotActivated)
+		return fault(request, ua.StatusBadSessionNotActivated)
 	}
 	session.used = time.Now()
 	switch r := request.(type) {
@@ -118,20 +119,10 @@ func (s *Server) answer(channel signer, request ua.Request) ua.Response {
 		delete(s.sessions, token)
 		return &ua.CloseSessionResponse{ResponseHeader: header(ua.StatusOK)}
 	case *ua.ReadRequest:
-		if len(r.NodesToRead) > operationLimit {
-			return fault(ua.StatusBadTooManyOperations)
-		}
-		results := make([]*ua.DataValue, len(r.NodesToRead))
-		for i, asked := range r.NodesToRead {
-			results[i] = bad(ua.StatusBadNodeIDUnknown)
-			if n := s.nodes[asked.NodeID.String()]; n != nil {
-				results[i] = n.attribute(asked.AttributeID)
-			}
-		}
-		return &ua.ReadResponse{ResponseHeader: header(ua.StatusOK), Results: results}
+		return s.read(r)
 	case *ua.BrowseRequest:
 		if len(r.NodesToBrowse) > operationLimit {
-			return fault(ua.StatusBadTooManyOperations)
+			return fault(request, ua.StatusBadTooManyOperations)
 		}
 		results := make([]*ua.BrowseResult, len(r.NodesToBrowse))
 		for i, asked := range r.NodesToBrowse {
@@ -150,7 +141,18 @@ func (s *Server) answer(channel signer, request ua.Request) ua.Response {
 		}
 		return &ua.WriteResponse{ResponseHeader: header(ua.StatusOK), Results: results}
 	}
-	return fault(ua.StatusBadServiceUnsupported)
+	return s.answerSubscription(session, request.Header().AuthenticationToken, request)
+}
+
+func (s *Server) read(request *ua.ReadRequest) ua.Response {
+	if len(request.NodesToRead) > s.nodesPerRead {
+		return fault(request, ua.StatusBadTooManyOperations)
+	}
+	results := make([]*ua.DataValue, len(request.NodesToRead))
+	for i, asked := range request.NodesToRead {
+		results[i] = s.nodes[asked.NodeID.String()].read(asked.AttributeID)
+	}
+	return &ua.ReadResponse{ResponseHeader: responseHeader(request, ua.StatusOK), Results: results}
 }
 
 func (s *Server) write(asked *ua.WriteValue) ua.StatusCode {
@@ -163,7 +165,7 @@ func (s *Server) write(asked *ua.WriteValue) ua.StatusCode {
 	case asked.Value == nil || asked.Value.Value == nil || asked.Value.Value.Type() != n.value.Type():
 		return ua.StatusBadTypeMismatch
 	}
-	n.value = asked.Value.Value
+	n.set(asked.Value.Value)
 	return ua.StatusOK
 }
 

@@ -1,0 +1,259 @@
+package opcua
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	uaid "github.com/gopcua/opcua/id"
+	"github.com/gopcua/opcua/ua"
+)
+
+const (
+	nodeMaxMonitoredItemsPerCall = 11714
+	// keepAliveCount is the number of publishing intervals without a change after which the server sends a keep-alive.
+	keepAliveCount = 2
+	// maxNotifications is the number of notifications that one message should have at most.
+	maxNotifications = 1000
+	// queueSize is the number of changes that the server should keep for an item between two messages.
+	queueSize = 5
+	// maxRevised limits the times that a server returns.
+	maxRevised = time.Hour
+)
+
+// timing has the times of a subscription, as the server has revised them.
+type timing struct{ keepAlive, lifetime time.Duration }
+
+func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+
+// revised converts milliseconds from the server. An invalid time counts as the longest one.
+func revised(ms float64) time.Duration {
+	if math.IsNaN(ms) || ms < 0 || ms > milliseconds(maxRevised) {
+		return maxRevised
+	}
+	return time.Duration(ms * float64(time.Millisecond))
+}
+
+func (d *decoder) timing() timing {
+	interval := d.f64()
+	lifetime := revised(interval * float64(d.u32()))
+	return timing{lifetime: lifetime, keepAlive: revised(interval * float64(max(d.u32(), 1)))}
+}
+
+// createSubscription creates a subscription that lives as long as the session (OPC 10000-4, 5.13.2).
+func (s *session) createSubscription(ctx context.Context, interval, timeout time.Duration) (uint32, timing, error) {
+	d, err := s.request(ctx, &ua.CreateSubscriptionRequest{
+		RequestedPublishingInterval: milliseconds(interval),
+		RequestedLifetimeCount:      uint32(sessionTimeout / interval),
+		RequestedMaxKeepAliveCount:  keepAliveCount,
+		MaxNotificationsPerPublish:  maxNotifications,
+		PublishingEnabled:           true,
+	}, uaid.CreateSubscriptionResponse_Encoding_DefaultBinary, timeout)
+	if err != nil {
+		return 0, timing{}, err
+	}
+	id := d.u32()
+	t := d.timing()
+	return id, t, d.err
+}
+
+// modifySubscription changes the publishing interval.
+func (s *session) modifySubscription(ctx context.Context, id uint32, interval, timeout time.Duration) (timing, error) {
+	d, err := s.request(ctx, &ua.ModifySubscriptionRequest{
+		SubscriptionID:              id,
+		RequestedPublishingInterval: milliseconds(interval),
+		RequestedLifetimeCount:      uint32(sessionTimeout / interval),
+		RequestedMaxKeepAliveCount:  keepAliveCount,
+		MaxNotificationsPerPublish:  maxNotifications,
+	}, uaid.ModifySubscriptionResponse_Encoding_DefaultBinary, timeout)
+	if err != nil {
+		return timing{}, err
+	}
+	t := d.timing()
+	return t, d.err
+}
+
+// deleteSubscription deletes a subscription. If that fails, the subscription ends with its lifetime, or shows itself by a message.
+func (s *session) deleteSubscription(ctx context.Context, id uint32, timeout time.Duration) {
+	request := &ua.DeleteSubscriptionsRequest{SubscriptionIDs: []uint32{id}}
+	_, _ = s.request(ctx, request, uaid.DeleteSubscriptionsResponse_Encoding_DefaultBinary, timeout)
+}
+
+// itemsPerCall returns the batch for the services of monitored items.
+func (s *session) itemsPerCall(ctx context.Context, timeout time.Duration) (batch, error) {
+	samples, err := s.read(ctx, []attribute{{node: numeric(nodeMaxMonitoredItemsPerCall), id: ua.AttributeIDValue}}, timeout)
+	if err != nil && !isStatus(err) {
+		return batch{}, err
+	}
+	var limit uint32
+	if err == nil {
+		limit, _ = samples[0].value.(uint32)
+	}
+	b := newBatch(firstRead, limit)
+	// Controllers need much longer to create an item than to read it.
+	b.size = min(b.size, firstRead)
+	return b, nil
+}
+
+// itemRequest asks for a monitored item.
+type itemRequest struct {
+	attribute
+	handle   uint32
+	sampling time.Duration
+}
+
+// itemResult is the server's response to an itemRequest.
+type itemResult struct {
+	status   ua.StatusCode
+	id       uint32
+	sampling time.Duration
+}
+
+// createItems creates monitored items, and returns one result for each (OPC 10000-4, 5.12.2).
+func (s *session) createItems(ctx context.Context, id uint32, items []itemRequest, timeout time.Duration) ([]itemResult, error) {
+	request := &ua.CreateMonitoredItemsRequest{SubscriptionID: id, TimestampsToReturn: ua.TimestampsToReturnSource}
+	for _, item := range items {
+		request.ItemsToCreate = append(request.ItemsToCreate, &ua.MonitoredItemCreateRequest{
+			ItemToMonitor: &ua.ReadValueID{
+				NodeID: encodable(item.node), AttributeID: item.id, IndexRange: item.elements, DataEncoding: &ua.QualifiedName{},
+			},
+			MonitoringMode: ua.MonitoringModeReporting,
+			RequestedParameters: &ua.MonitoringParameters{
+				ClientHandle:     item.handle,
+				SamplingInterval: milliseconds(item.sampling),
+				Filter:           ua.NewExtensionObject(nil),
+				QueueSize:        queueSize,
+				DiscardOldest:    true,
+			},
+		})
+	}
+	d, err := s.request(ctx, request, uaid.CreateMonitoredItemsResponse_Encoding_DefaultBinary, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return d.itemResults(len(items))
+}
+
+func (d *decoder) itemResults(want int) ([]itemResult, error) {
+	const minSize = 23
+	if n := d.count(minSize); n != want {
+		return nil, fmt.Errorf("%w: %d results for %d monitored items", errMalformed, n, want)
+	}
+	results := make([]itemResult, want)
+	for i := range results {
+		results[i] = itemResult{status: d.status(), id: d.u32(), sampling: revised(d.f64())}
+		d.u32() // queue size
+		d.extensionObject()
+	}
+	return results, d.err
+}
+
+func (s *session) deleteItems(ctx context.Context, id uint32, items []uint32, timeout time.Duration) error {
+	request := &ua.DeleteMonitoredItemsRequest{SubscriptionID: id, MonitoredItemIDs: items}
+	_, err := s.request(ctx, request, uaid.DeleteMonitoredItemsResponse_Encoding_DefaultBinary, timeout)
+	return err
+}
+
+// message is the response to a Publish request (OPC 10000-4, 5.13.5).
+type message struct {
+	subscription, sequence uint32
+	// keepAlive is true if the message has no notifications. Its sequence number is then that of the next message.
+	keepAlive bool
+	// more is true if further notifications are waiting.
+	more bool
+	// waited is how long the message was in a queue of the server.
+	waited time.Duration
+	// changes are the encoded DataChangeNotifications.
+	changes [][]byte
+	// ended is the status of a StatusChangeNotification, or nil.
+	ended error
+}
+
+// publish acknowledges messages and waits for the next one.
+func (s *session) publish(ctx context.Context, received []*ua.SubscriptionAcknowledgement, timeout time.Duration) (message, error) {
+	request := &ua.PublishRequest{SubscriptionAcknowledgements: received}
+	d, err := s.request(ctx, request, uaid.PublishResponse_Encoding_DefaultBinary, timeout)
+	if err != nil {
+		return message{}, err
+	}
+	m := d.message()
+	return m, d.err
+}
+
+func (d *decoder) message() (m message) {
+	m.subscription = d.u32()
+	d.take(4 * d.count(4)) // available sequence numbers
+	m.more = d.u8() != 0
+	m.sequence = d.u32()
+	if published := d.time(); !published.IsZero() && d.respondedAt.After(published) {
+		m.waited = min(d.respondedAt.Sub(published), maxRevised)
+	}
+	n := d.count(3)
+	m.keepAlive = n == 0
+	for range n {
+		switch data := d.extensionObject(); data.encoding {
+		case numeric(uaid.DataChangeNotification_Encoding_DefaultBinary):
+			m.changes = append(m.changes, data.body)
+		case numeric(uaid.StatusChangeNotification_Encoding_DefaultBinary):
+			status := decoder{b: data.body}
+			m.ended = status.status()
+		default:
+			// The notification could have changes.
+			d.fail()
+		}
+		if d.err != nil {
+			break
+		}
+	}
+	return m
+}
+
+// eachChange calls handle for each value of a DataChangeNotification, with its encoded DataValue.
+func eachChange(notification []byte, handle func(item uint32, value []byte)) error {
+	d := decoder{b: notification}
+	for range d.count(5) {
+		item := d.u32()
+		rest := d.b
+		d.dataValue(0)
+		if d.err != nil {
+			break
+		}
+		handle(item, rest[:len(rest)-len(d.b)])
+	}
+	return d.err
+}
+
+// notifiedValue decodes a DataValue of eachChange. It removes the overflow bit, which concerns former values.
+func notifiedValue(encoded []byte) sample {
+	const (
+		hasInfo  = 0x400
+		infoBits = 0x3FF
+		overflow = 0x080
+	)
+	d := decoder{b: encoded}
+	s := d.dataValue(0)
+	if s.status&(hasInfo|infoBits) == hasInfo|overflow {
+		s.status &^= hasInfo
+	}
+	s.status &^= overflow
+	return s
+}
+
+// sequence follows the sequence numbers of a subscription. last is valid if begun is true.
+type sequence struct {
+	last  uint32
+	begun bool
+}
+
+// accept reports whether no message is missing before m.
+func (s *sequence) accept(m message) bool {
+	next := max(s.last+1, 1)
+	if m.keepAlive {
+		// Some servers repeat the last number.
+		return !s.begun || m.sequence == next || m.sequence == s.last
+	}
+	complete := !s.begun || m.sequence == next
+	*s = sequence{last: m.sequence, begun: true}
+	return complete
+}

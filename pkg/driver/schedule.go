@@ -1,0 +1,109 @@
+package driver
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// Schedule describes a read that its caller repeats.
+type Schedule struct {
+	// Reader is unique for each caller. Each reader gets all changes.
+	Reader string        `json:"reader"`
+	Period time.Duration `json:"period"`
+}
+
+type scheduleKey struct{}
+
+// OnSchedule returns a context for a repeated read. Only such a read can have samples with an Age or with Changes. It does not wait for
+// pending values.
+func OnSchedule(ctx context.Context, s Schedule) context.Context {
+	return context.WithValue(WithoutWaiting(ctx), scheduleKey{}, s)
+}
+
+// ScheduleOf returns the schedule from OnSchedule, or the zero value.
+func ScheduleOf(ctx context.Context) Schedule {
+	s, _ := ctx.Value(scheduleKey{}).(Schedule)
+	return s
+}
+
+type unsubscribedKey struct{}
+
+// WithoutSubscription returns a context for reads on a connection that must be closed at once. A device that refreshes its values only for
+// subscribers then returns old ones.
+func WithoutSubscription(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unsubscribedKey{}, true)
+}
+
+// IsWithoutSubscription reports whether ctx comes from WithoutSubscription.
+func IsWithoutSubscription(ctx context.Context) bool { return ctx.Value(unsubscribedKey{}) != nil }
+
+type impatientKey struct{}
+
+// WithoutWaiting returns a context whose reads return pending samples instead of waiting for their values.
+func WithoutWaiting(ctx context.Context) context.Context {
+	return context.WithValue(ctx, impatientKey{}, true)
+}
+
+// PendingSample returns the sample of a channel whose subscription is beginning.
+func PendingSample() Sample {
+	return Sample{
+		Status: StatusBadWaitingForInitialData,
+		Err:    &Error{Reason: ReasonNotMeasured, Err: errors.New("not read yet: the subscription is beginning")},
+	}
+}
+
+// Pending reports whether the sample has no result yet. A later read has one.
+func (s *Sample) Pending() bool {
+	return s.Status == StatusBadWaitingForInitialData && s.Err != nil && s.Err.Reason == ReasonNotMeasured
+}
+
+const (
+	// pendingPause is the time between two reads of pending channels, and maxPending the time after which they stay pending.
+	pendingPause = 50 * time.Millisecond
+	maxPending   = 10 * time.Second
+)
+
+// ReadUntilSettled reads channels, and reads pending ones again while ctx has time, unless it comes from WithoutWaiting.
+func ReadUntilSettled(
+	ctx context.Context, channels []Channel, read func(context.Context, []Channel) ([]Sample, error),
+) ([]Sample, error) {
+	samples, err := read(ctx, channels)
+	if err != nil || ctx.Value(impatientKey{}) != nil {
+		return samples, err
+	}
+	end := time.Now().Add(maxPending)
+	if deadline, limited := ctx.Deadline(); limited && deadline.Before(end) {
+		end = deadline
+	}
+	for time.Until(end) > 2*pendingPause {
+		var places []int
+		var pending []Channel
+		for i := range samples {
+			if samples[i].Pending() {
+				places = append(places, i)
+				pending = append(pending, channels[i])
+			}
+		}
+		if len(pending) == 0 {
+			break
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(pendingPause):
+		}
+		results, err := read(ctx, pending)
+		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			// The wait has taken the time of the request. That is no fault of the device.
+			break
+		}
+		if err != nil {
+			return nil, err
+		}
+		for n, result := range results {
+			samples[places[n]] = result
+		}
+	}
+	return samples, nil
+}

@@ -11,6 +11,8 @@ type Schedule struct {
 	// Reader is unique for each caller. Each reader gets all changes.
 	Reader string        `json:"reader"`
 	Period time.Duration `json:"period"`
+	// Polled is true if each value must be requested during the read. A subscription then only adds the Changes.
+	Polled bool `json:"polled,omitempty"`
 }
 
 type scheduleKey struct{}

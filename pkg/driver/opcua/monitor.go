@@ -17,6 +17,8 @@ const (
 	maxSampling   = time.Second
 	minPublishing = 50 * time.Millisecond
 	maxPublishing = 200 * time.Millisecond
+	// unscheduledSampling is the sampling interval for a single read.
+	unscheduledSampling = 100 * time.Millisecond
 	// keptFor is how long after its next read was due a channel stays monitored.
 	keptFor = 15 * time.Second
 	// maxEntries limits the channels of all readers of a connection, and maxQueued the bytes of their changes.
@@ -73,6 +75,18 @@ type caller struct {
 }
 
 func (r *caller) scheduled() bool { return r.Period > 0 }
+
+// sampling returns the interval at which the server should sample the reader's values.
+func (r *caller) sampling(forCondition bool) time.Duration {
+	switch {
+	case forCondition:
+		return minSampling
+	case r.scheduled():
+		return min(max(r.Period/10, minSampling), maxSampling)
+	default:
+		return unscheduledSampling
+	}
+}
 
 // maxAge returns the age up to which notified values are used. The value must still be Good when the next read ends.
 func (r *caller) maxAge() time.Duration { return r.Period * 3 / 2 }
@@ -195,7 +209,7 @@ func (m *monitor) serve(ctx context.Context, d *device, s *session, channels []d
 // ageOf returns how old the notified value of an entry is at most, and whether its reader may get it.
 func (m *monitor) ageOf(e *entry, now time.Time) (age time.Duration, usable bool) {
 	it := e.item
-	if !e.reader.scheduled() || !it.live(now) || it.latest == nil || it.distrusted || e.latest.Status.Bad() {
+	if !e.reader.scheduled() || e.reader.Polled || !it.live(now) || it.latest == nil || it.distrusted || e.latest.Status.Bad() {
 		return 0, false
 	}
 	age = max(now.Sub(m.completeAt)+it.sampling, 1)
@@ -246,10 +260,7 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 	}
 	r := m.readerOf(ctx, d)
 	now := time.Now()
-	sampling := minSampling
-	if r.scheduled() && !driver.IsForCondition(ctx) {
-		sampling = min(max(r.Period/10, minSampling), maxSampling)
-	}
+	sampling := r.sampling(driver.IsForCondition(ctx))
 	for _, result := range results {
 		sample := &samples[result.index]
 		e := m.entryOf(r, result, sampling, requestedAt)

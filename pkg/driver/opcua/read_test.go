@@ -101,7 +101,7 @@ func TestReadUsesFewRequests(t *testing.T) {
 					channels = append(channels, driver.Channel{Name: "c", Address: fmt.Sprintf("nsu=urn:plant;s=%d", i)})
 				}
 				for round := range 3 {
-					samples, err := dev.Read(t.Context(), channels)
+					samples, err := dev.Read(driver.WithoutSubscription(t.Context()), channels)
 					require.NoError(t, err)
 					require.Len(t, samples, c.n)
 					for i, s := range samples {

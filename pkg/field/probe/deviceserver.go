@@ -52,7 +52,7 @@ func (p *Probe) serveCheck(ctx context.Context, to probeapi.Target, r probeapi.C
 	result, err := callAsReader(ctx, p, to, driver.Device.Check)
 	return probeapi.CheckResponse{
 		Reason: result.Reason, Message: result.Message, Health: result.Health, Readiness: result.Readiness, Mode: result.Mode,
-		Error: probeapi.DeviceErrorOf(err),
+		NeedsSubscription: result.NeedsSubscription, Error: probeapi.DeviceErrorOf(err),
 	}, err
 }
 
@@ -66,6 +66,16 @@ func (p *Probe) serveIdentify(ctx context.Context, to probeapi.Target, r probeap
 func (p *Probe) serveRead(ctx context.Context, to probeapi.Target, r probeapi.ReadRequest) (any, error) {
 	if len(r.Channels) == 0 || len(r.Channels) > probeapi.MaxDeviceChannels {
 		return nil, wire.Invalid(fmt.Sprintf("channels must be 1 to %d", probeapi.MaxDeviceChannels))
+	}
+	if r.Schedule != (driver.Schedule{}) {
+		if len(r.Schedule.Reader) > maxReaderName || r.Schedule.Period <= 0 || r.Schedule.Period > maxPeriod {
+			return nil, wire.Invalid(fmt.Sprintf("schedule must have a reader of at most %d characters, and a period of at most %s",
+				maxReaderName, maxPeriod))
+		}
+		ctx = driver.OnSchedule(ctx, r.Schedule)
+	}
+	if r.WithoutSubscription {
+		ctx = driver.WithoutSubscription(ctx)
 	}
 	ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
 	defer cancel()
@@ -87,8 +97,12 @@ func (p *Probe) serveWrite(ctx context.Context, to probeapi.Target, r probeapi.W
 	return probeapi.WriteResponse{Error: probeapi.DeviceErrorOf(err)}, err
 }
 
-// maxClientName is the maximum length of a client's name.
-const maxClientName = 128
+// The limits of a client's name, and of its schedules.
+const (
+	maxClientName = 128
+	maxReaderName = 2 * maxClientName
+	maxPeriod     = 24 * time.Hour
+)
 
 // serveDevice returns a handler that reads a request, calls do and sends the response. A *wire.Error of do becomes the status; do puts
 // errors of the device into its response.
@@ -274,9 +288,12 @@ func (s *supervisor) readByUnits() bool {
 	return last != nil && s.clock.Since(*last) < usedFor
 }
 
-// readDevice reads channels over the connection that supervises the device.
+// readDevice reads channels over the connection that supervises the device. Others may use that while a subscription begins.
 func (p *Probe) readDevice(ctx context.Context, to probeapi.Target, channels []driver.Channel) ([]driver.Sample, error) {
-	return callAsReader(ctx, p, to, func(d driver.Device, ctx context.Context) ([]driver.Sample, error) { return d.Read(ctx, channels) })
+	return driver.ReadUntilSettled(ctx, channels, func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
+		read := func(d driver.Device, ctx context.Context) ([]driver.Sample, error) { return d.Read(ctx, channels) }
+		return callAsReader(driver.WithoutWaiting(ctx), p, to, read)
+	})
 }
 
 func (p *Probe) writeShared(ctx context.Context, to probeapi.Target, r probeapi.WriteRequest, value any) (err error) {

@@ -35,6 +35,7 @@ var ethernetipRow = Protocol{
 	ReportsChannels:   true,
 	ReportsProperties: false,
 	ReportsState:      true,
+	Subscribes:        false,
 	ValueTime:         8 * time.Microsecond,
 	Network: &Network{
 		Settings: func(spec *v1alpha1.IOModuleSpec) Settings {

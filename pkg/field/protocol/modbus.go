@@ -36,6 +36,7 @@ var modbusRow = Protocol{
 	ReportsChannels:   false,
 	ReportsProperties: false,
 	ReportsState:      false,
+	Subscribes:        false,
 	ValueTime:         2 * time.Microsecond,
 	Network: &Network{
 		Settings:      modbusSettings,

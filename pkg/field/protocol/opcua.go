@@ -36,6 +36,7 @@ var opcuaRow = Protocol{
 	ReportsChannels:   true,
 	ReportsProperties: true,
 	ReportsState:      true,
+	Subscribes:        true,
 	ValueTime:         6 * time.Microsecond,
 	Network: &Network{
 		Settings: func(spec *v1alpha1.IOModuleSpec) Settings {

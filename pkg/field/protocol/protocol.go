@@ -44,6 +44,8 @@ type Protocol struct {
 	ReportsProperties bool
 	// ReportsState is true if a check can show that a device has failed or that its program is stopped.
 	ReportsState bool
+	// Subscribes is true if the driver can answer repeated reads from a subscription. See driver.OnSchedule.
+	Subscribes bool
 	// ValueTime is the measured CPU time in which a runtime reads one of many values. It decides the requests of its pod.
 	ValueTime time.Duration
 }

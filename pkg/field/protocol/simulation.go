@@ -24,6 +24,7 @@ var simulationRow = Protocol{
 	ReportsChannels:   false,
 	ReportsProperties: false,
 	ReportsState:      false,
+	Subscribes:        false,
 	ValueTime:         2 * time.Microsecond,
 	Network:           nil,
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 const (
@@ -52,6 +53,10 @@ func Channels(
 		indices = append(indices, i)
 	}
 	started := c.Now()
+	if protocol.Of(module).Subscribes && len(points) > portion {
+		// The subscriptions of all portions begin together. The next read reports an error again.
+		_, _ = read(driver.WithoutWaiting(ctx), NewBatch(points).Channels)
+	}
 	failed := (*Result)(nil)
 	for from := 0; from < len(points); from += portion {
 		to := min(from+portion, len(points))

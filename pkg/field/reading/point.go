@@ -46,6 +46,9 @@ func PointOf(r *effective.Resolved) Point {
 	return p
 }
 
+// HasRelated reports whether the value also depends on an Exponent or a Whole.
+func (p *Point) HasRelated() bool { return p.Exponent.Address != "" || p.Whole.Address != "" }
+
 // Convert returns the value of a sample and its status. Without a usable value, it returns the zero value, and a message with the reason.
 func (p *Point) Convert(s driver.Sample) (value Value, status driver.StatusCode, message string) {
 	status = s.Status
@@ -166,7 +169,11 @@ func (b Batch) SamplesOf(samples []driver.Sample) []driver.Sample {
 	for i, p := range b.points {
 		exponent := b.related[i].exponent
 		whole := b.related[i].whole
-		if whole != 0 && samples[i].Value != nil && driver.IsNoValue(samples[whole].Value, p.WholeNoValue) {
+		if exponent != 0 && samples[exponent].Pending() {
+			samples[i] = samples[exponent]
+		} else if whole != 0 && samples[whole].Pending() {
+			samples[i] = samples[whole]
+		} else if whole != 0 && samples[i].Value != nil && driver.IsNoValue(samples[whole].Value, p.WholeNoValue) {
 			samples[i].Value = missingPart{}
 		} else if exponent != 0 && samples[i].Value != nil && !driver.IsNoValue(samples[i].Value, p.NoValue) {
 			samples[i] = p.applyExponent(samples[i], samples[exponent])

@@ -39,10 +39,13 @@ func (c *Client) Identify(ctx context.Context, to probeapi.Target) (*probeapi.Id
 	})
 }
 
-// Read reads channels of a module.
+// Read reads channels of a module. It passes on what ctx says about subscriptions.
 func (c *Client) Read(ctx context.Context, to probeapi.Target, channels []probeapi.Channel) (*probeapi.ReadResponse, error) {
 	response, err := post[probeapi.ReadResponse](ctx, c, probeapi.ReadPath(to.UID), to.Device, func(milliseconds int64) any {
-		return probeapi.ReadRequest{Channels: channels, TimeoutMilliseconds: milliseconds}
+		return probeapi.ReadRequest{
+			Channels: channels, TimeoutMilliseconds: milliseconds,
+			Schedule: driver.ScheduleOf(ctx), WithoutSubscription: driver.IsWithoutSubscription(ctx),
+		}
 	})
 	if err == nil && response.Error == nil && len(response.Samples) != len(channels) {
 		return nil, fmt.Errorf("the probe returned %d samples for %d channels", len(response.Samples), len(channels))

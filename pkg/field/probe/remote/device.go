@@ -21,7 +21,7 @@ import (
 type Probe struct {
 	address string
 	client  *probeclient.Client
-	// name identifies the writes of this Probe.
+	// name identifies the writes and the scheduled reads of this Probe.
 	name string
 	// sequence is the sequence number of the last write to any device.
 	sequence atomic.Uint64
@@ -70,6 +70,7 @@ func (d *device) Check(ctx context.Context) (driver.Answer, error) {
 	}
 	return driver.Answer{
 		Reason: response.Reason, Message: response.Message, Health: response.Health, Readiness: response.Readiness, Mode: response.Mode,
+		NeedsSubscription: response.NeedsSubscription,
 	}, nil
 }
 
@@ -98,6 +99,11 @@ func (d *device) Channels(context.Context, int) (driver.ChannelList, error) {
 func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 	ctx, cancel := d.withTimeout(ctx)
 	defer cancel()
+	if schedule := driver.ScheduleOf(ctx); schedule != (driver.Schedule{}) {
+		// Other runtimes have readers with the same name.
+		schedule.Reader = d.probe.name + "/" + schedule.Reader
+		ctx = driver.OnSchedule(ctx, schedule)
+	}
 	samples := make([]driver.Sample, 0, len(channels))
 	for len(samples) < len(channels) {
 		part := channels[len(samples):]

@@ -83,6 +83,8 @@ type alarm struct {
 	lastValue position
 
 	active bool
+	// unlisted is true from the beginning of an alarm until it was in the list. So a short alarm is not lost.
+	unlisted bool
 	// since is when the value left the limits.
 	since time.Time
 	// exceeded is the last position outside the limits. It is notMeasured for an alarm that the former runtime began. Its reason and
@@ -95,6 +97,13 @@ type alarm struct {
 func (a *alarm) record(value float64, at time.Time) bool {
 	a.lastValue = a.limits.positionOf(value, a.lastValue)
 	return a.move(a.lastValue, at)
+}
+
+// recordChange records a change that happened after a time, between two values. It can only begin an alarm without a delay.
+func (a *alarm) recordChange(value float64, after time.Time) {
+	if a.position == inside && a.limits.delay == 0 && !after.Before(a.movedAt) {
+		a.record(value, after)
+	}
 }
 
 // move records the position of a measurement. It reports whether the alarm changed.
@@ -115,6 +124,7 @@ func (a *alarm) move(now position, at time.Time) bool {
 		return false
 	case outside:
 		a.active = true
+		a.unlisted = true
 		a.since = a.movedAt
 		a.exceeded = now
 	default:

@@ -42,6 +42,7 @@ type List struct {
 func New(store *values.Store, c clock.PassiveClock, log logr.Logger) *List {
 	l := &List{clock: c, store: store, log: log}
 	store.AddObserver(l.observe)
+	store.AddChangeObserver(l.observeChanges)
 	return l
 }
 
@@ -70,6 +71,17 @@ func (l *List) observe(readings []values.Reading) {
 		a := l.byTag[read.Tag.TagKey]
 		if number, ok := read.Value.Number(); ok && l.armed(a) {
 			a.record(number, read.At)
+		}
+	}
+}
+
+func (l *List) observeChanges(changes []values.Reading) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, change := range changes {
+		a := l.byTag[change.Tag.TagKey]
+		if number, ok := change.Value.Number(); ok && l.armed(a) {
+			a.recordChange(number, change.At)
 		}
 	}
 }
@@ -134,7 +146,8 @@ func (l *List) update() bool {
 		case current.Status.Bad() && !current.Waiting:
 			a.move(bad, l.updatedAt)
 		}
-		if a.active {
+		if a.active || a.unlisted {
+			a.unlisted = false
 			active = append(active, runtimeapi.Alarm{
 				TagKey: key, Reason: a.reason(), Message: a.describe(current),
 				Priority: string(a.limits.priority), Response: a.limits.response, Since: a.since,

@@ -6,6 +6,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -32,6 +33,15 @@ func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) 
 }
 
 func (i *interlock) armed(state isa88.State) bool { return state == isa88.Running || !i.whileRunning }
+
+// missed reports whether a change meets the condition, although the readings around it do not. Only readings can show a delay.
+func (i *interlock) missed(change values.Reading) bool {
+	if change.Tag.TagKey != i.key || i.condition.Delay() > 0 || i.falseSince.IsZero() || change.At.Before(i.falseSince) {
+		return false
+	}
+	matches, typeFits := compare(i.condition, change.Value)
+	return matches && typeFits
+}
 
 // setTripped trips the interlock, unless it already is. So the message keeps the first value.
 func (i *interlock) setTripped(now time.Time, message string) {

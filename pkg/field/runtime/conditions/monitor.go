@@ -45,9 +45,11 @@ type Monitor struct {
 	clock clock.Clock
 	reads sync.WaitGroup
 
-	mu         sync.Mutex
-	set        *values.Set
-	state      isa88.State
+	mu    sync.Mutex
+	set   *values.Set
+	state isa88.State
+	// startedAt is when the Unit last began to start or restart.
+	startedAt  time.Time
 	interlocks []*interlock
 	// completion is nil without completeWhen. Only a tag without a good value trips it.
 	completion *interlock
@@ -68,6 +70,7 @@ type Monitor struct {
 func New(store *values.Store, c clock.Clock) *Monitor {
 	m := &Monitor{store: store, clock: c, set: &values.Set{Config: &config.Config{}}, reading: map[*values.Device]bool{}}
 	store.AddObserver(m.observe)
+	store.AddChangeObserver(m.observeChanges)
 	return m
 }
 
@@ -139,6 +142,26 @@ func (m *Monitor) observe(readings []values.Reading) {
 	for _, r := range readings {
 		if r.Tag.InCondition {
 			m.record(r)
+		}
+	}
+}
+
+// observeChanges trips the interlocks that were met between two readings. A change can never clear an interlock or confirm a condition.
+func (m *Monitor) observeChanges(changes []values.Reading) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, change := range changes {
+		// The permissive has decided about the time before the start.
+		if !change.Tag.InCondition || change.At.Before(m.startedAt) {
+			continue
+		}
+		for _, i := range m.interlocks {
+			if i.trip == nil && i.armed(m.state) && i.missed(change) {
+				pulse := i.watch
+				pulse.value = change.Value
+				i.setTripped(m.clock.Now(), m.describe(&pulse))
+				m.Changes.Notify()
+			}
 		}
 	}
 }
@@ -261,6 +284,9 @@ func (m *Monitor) enter(state isa88.State, now time.Time) {
 	}
 	defer m.Changes.Notify()
 	m.completed = ""
+	if isa88.Holdable(state) && !isa88.Holdable(former) {
+		m.startedAt = now
+	}
 	for _, i := range m.interlocks {
 		if i.armed(state) != i.armed(former) {
 			i.restart(now)

@@ -51,6 +51,8 @@ type watch struct {
 	since time.Time
 	// wasFalse is true if a reading has shown that the comparison is false, or that the value has changed.
 	wasFalse bool
+	// falseSince is the first reading from which the comparison has been false, or zero.
+	falseSince time.Time
 	// requestedAt is the time of the last extra reading. requests counts them.
 	requestedAt time.Time
 	requests    int
@@ -96,6 +98,11 @@ func (w *watch) record(r values.Reading) bool {
 		w.since = r.At
 	case gap > max(gapPeriods*period, minGap) && !w.countsGaps:
 		w.since = w.since.Add(gap - period)
+	}
+	if matches {
+		w.falseSince = time.Time{}
+	} else if w.falseSince.IsZero() {
+		w.falseSince = r.At
 	}
 	w.wasFalse = w.wasFalse || !matches || changed
 	w.value = r.Value

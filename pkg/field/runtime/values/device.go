@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
@@ -42,6 +43,8 @@ type Device struct {
 	wake notify.Broadcaster
 	// unreadableTags and oldTags are the texts for the reported state, or nil before the first read.
 	unreadableTags, oldTags atomic.Pointer[string]
+	// needsSubscription is true once a check has reported that the device refreshes values only for subscribers.
+	needsSubscription atomic.Bool
 
 	mu       sync.Mutex
 	health   health
@@ -80,6 +83,7 @@ func newDevice(o *Options, m config.Module, opened driver.Device, random *rand.R
 // inherit copies what is known of the same device with former settings. d is not in use yet.
 func (d *Device) inherit(former *Device) {
 	d.Inherit(former.Monitor)
+	d.needsSubscription.Store(former.needsSubscription.Load())
 	former.mu.Lock()
 	defer former.mu.Unlock()
 	d.health = former.health
@@ -102,6 +106,9 @@ func readAlike(a, b *config.Tag) bool { return config.SameTag(a, b) && a.InCondi
 
 // Module returns the device's entry in the current config. The caller must not change it.
 func (d *Device) Module() *config.Module { return &d.settings.Load().module }
+
+// subscribes reports whether the driver has subscriptions.
+func (d *Device) subscribes() bool { return protocol.Named(d.Module().Spec.Protocol).Subscribes }
 
 // SameSource reports whether the values of one device are valid for the other. Each may be nil.
 func (d *Device) SameSource(other *Device) bool {
@@ -182,9 +189,11 @@ func (d *Device) ReadNow(ctx context.Context, path driver.Device, tags []*config
 	started := d.options.Clock.Now()
 	batch := reading.NewBatch(pointsOf(tags))
 	samples, err := d.tryRead(ctx, path, batch.Channels)
-	if err == nil {
-		d.options.Store.record(d.source, tags, batch.SamplesOf(samples), started)
+	if err != nil {
+		return err
 	}
+	err = pendingError(samples)
+	d.options.Store.record(d.source, tags, batch.SamplesOf(samples), started)
 	return err
 }
 
@@ -197,6 +206,10 @@ func pointsOf(tags []*config.Tag) []*reading.Point {
 }
 
 func (d *Device) tryRead(ctx context.Context, path driver.Device, channels []driver.Channel) ([]driver.Sample, error) {
+	if d.Module().Shared && path != d.Driver && !d.needsSubscription.Load() {
+		// Others wait for the only connection, and a subscription needs a second to begin.
+		ctx = driver.WithoutSubscription(ctx)
+	}
 	var samples []driver.Sample
 	err := d.Try(ctx, len(channels), func(ctx context.Context) (err error) {
 		samples, err = readAll(ctx, path, channels)

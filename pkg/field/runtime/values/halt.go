@@ -55,6 +55,9 @@ func (d *Device) checkState(ctx context.Context, path driver.Device) error {
 	} else if err != nil {
 		return err
 	}
+	if answer.NeedsSubscription {
+		d.needsSubscription.Store(true)
+	}
 	d.mu.Lock()
 	before := d.halt
 	d.halt.record(answer, started, d.options.Clock.Now())

@@ -44,6 +44,16 @@ func readError(samples []driver.Sample, err error) error {
 	}
 }
 
+// pendingError returns the error of the first sample whose subscription is beginning, or nil.
+func pendingError(samples []driver.Sample) error {
+	for i := range samples {
+		if samples[i].Pending() {
+			return samples[i].Err
+		}
+	}
+	return nil
+}
+
 // health follows whether a device delivers values. For a device without readable tags, checks count as reads.
 type health struct {
 	// failingSince is the start of the first failed read after the last successful one, or zero. failures counts these reads.

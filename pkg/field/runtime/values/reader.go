@@ -16,6 +16,9 @@ const ignoredStateRest = 10
 // readGrid is the distance between the times at which reads begin. Devices that are read at the same time share the cost of waking up.
 const readGrid = 50 * time.Millisecond
 
+// pendingRetry is the time until a group is read again whose subscription is beginning.
+const pendingRetry = 100 * time.Millisecond
+
 // reader reads the tags of one device by their schedule. The goroutine of run owns its fields, and decides whether the device answers.
 //
 // Tags of conditions and checks of the device's state must not wait for a long read. If a device has either, readBeside reads its other
@@ -61,6 +64,7 @@ func (r *reader) run(ctx, polling context.Context) {
 	woken, cancel := r.wake.Subscribe()
 	defer cancel()
 	r.schedule.phase = r.phase()
+	r.schedule.subscribes = r.subscribes()
 	r.stateDue = r.Due()
 	reported := r.moduleConnection()
 	for polling.Err() == nil {
@@ -250,6 +254,9 @@ func (d *Device) read(ctx context.Context, read *groupRead, call func(context.Co
 	if read.long {
 		channels = max(channels, driver.MaxChannels)
 	}
+	if d.subscribes() {
+		ctx = driver.OnSchedule(ctx, read.group.driverSchedule())
+	}
 	read.started = d.options.Clock.Now()
 	read.err = call(ctx, channels, func(ctx context.Context) (err error) {
 		read.samples, err = readAll(ctx, d.Driver, read.batch.Channels)
@@ -266,6 +273,11 @@ func (d *Device) read(ctx context.Context, read *groupRead, call func(context.Co
 // recordRead records the result of a read in its group, and in the health of the device.
 func (r *reader) recordRead(read *groupRead) {
 	g := read.group
+	if pendingError(read.samples) != nil {
+		// The read shows neither that the tags have values, nor that they fail.
+		r.schedule.retry([]*group{g}, read.ended.Add(max(pendingRetry, read.ended.Sub(read.started))))
+		return
+	}
 	err := read.err
 	staysSlow := g.slow && err != nil
 	g.slow = r.Slow(len(read.batch.Channels), read.ended.Sub(read.started)) || staysSlow
@@ -339,7 +351,8 @@ func (r *reader) readConditions(ctx context.Context, path driver.Device) {
 func deviceAnswered(samples []driver.Sample) bool {
 	for _, s := range samples {
 		refused := s.Err != nil && s.Err.Answered
-		if !s.Status.Bad() || refused {
+		requested := !s.Status.Bad() && s.Age == 0
+		if requested || refused {
 			return true
 		}
 	}

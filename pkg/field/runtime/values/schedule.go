@@ -2,6 +2,7 @@ package values
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -14,9 +15,20 @@ import (
 type groupKey struct {
 	period      time.Duration
 	inCondition bool
+	// notified is true if the values may come from a subscription.
+	notified bool
 }
 
-func groupKeyOf(t *config.Tag) groupKey { return groupKey{t.Period, t.InCondition} }
+// keyOf returns the group of a tag. Conditions and outputs depend on values that were requested, and so do values with several channels.
+func (s *schedule) keyOf(t *config.Tag) groupKey {
+	polled := t.InCondition || t.Writable() || t.HasRelated()
+	return groupKey{t.Period, t.InCondition, s.subscribes && !polled}
+}
+
+// driverSchedule describes the reads of the group to a driver.
+func (k groupKey) driverSchedule() driver.Schedule {
+	return driver.Schedule{Reader: fmt.Sprint(k.period, k.inCondition, k.notified), Period: k.period, Polled: !k.notified}
+}
 
 // group has tags of one device that are read together.
 type group struct {
@@ -39,6 +51,8 @@ type schedule struct {
 	groups []*group
 	// phase spreads the reads of different devices over the period.
 	phase time.Duration
+	// subscribes is true if the driver has subscriptions.
+	subscribes bool
 }
 
 // set sets the device's tags. Known groups keep their times. New groups are due after the phase.
@@ -48,7 +62,7 @@ func (s *schedule) set(tags []*config.Tag, batches *reading.Batches, now time.Ti
 		previous[g.groupKey] = g
 	}
 	s.groups = nil
-	for key, tags := range grouped(tags) {
+	for key, tags := range s.grouped(tags) {
 		g := previous[key]
 		if g == nil {
 			due := now.Add(min(s.phase, key.period))
@@ -73,11 +87,12 @@ func (s *schedule) set(tags []*config.Tag, batches *reading.Batches, now time.Ti
 }
 
 // grouped returns the readable tags by their group.
-func grouped(tags []*config.Tag) map[groupKey][]*config.Tag {
+func (s *schedule) grouped(tags []*config.Tag) map[groupKey][]*config.Tag {
 	groups := map[groupKey][]*config.Tag{}
 	for _, t := range tags {
 		if t.Readable() {
-			groups[groupKeyOf(t)] = append(groups[groupKeyOf(t)], t)
+			key := s.keyOf(t)
+			groups[key] = append(groups[key], t)
 		}
 	}
 	return groups
@@ -85,7 +100,7 @@ func grouped(tags []*config.Tag) map[groupKey][]*config.Tag {
 
 // renew replaces the tags by the equal ones of a new config. Otherwise the store would have to search for each tag at each read.
 func (s *schedule) renew(tags []*config.Tag) {
-	groups := grouped(tags)
+	groups := s.grouped(tags)
 	for _, g := range s.groups {
 		g.tags = groups[g.groupKey]
 	}

@@ -18,9 +18,9 @@ import (
 
 // Store has the last value of every tag. Its lock is only held for short copies, so that neither devices nor clients delay each other.
 type Store struct {
-	clock     clock.PassiveClock
-	epoch     time.Time
-	observers []func([]Reading)
+	clock                      clock.PassiveClock
+	epoch                      time.Time
+	observers, changeObservers []func([]Reading)
 
 	mu sync.Mutex
 	// cells are in the order of the config's tags.
@@ -61,6 +61,8 @@ type extras struct {
 	unit, message string
 	// written is the last write, or nil.
 	written *write
+	// notified is the value of the last change that a subscription has reported.
+	notified reading.Value
 }
 
 func (c *cell) extras() extras {
@@ -100,7 +102,8 @@ type outage struct{ reason, message string }
 // Reading is the result of one read of a tag.
 type Reading struct {
 	Tag *config.Tag
-	// At is the time of the request.
+	// At is the time of the request. The value of a tag that is neither writable nor in a condition may come from a subscription, and be
+	// older. For a change, At is a time before it happened.
 	At time.Time
 	// Raw is the device's raw value, or nil if the read failed.
 	Raw any
@@ -108,6 +111,8 @@ type Reading struct {
 	Value reading.Value
 	// Good is true if the value exists and its quality is Good.
 	Good bool
+	// sourceTime is the device's time of a change, or zero.
+	sourceTime time.Time
 }
 
 // Current is the state of a tag now.
@@ -206,28 +211,47 @@ func (s *Store) setDown(from *source, cause outage) {
 
 // record stores the samples of tags that were requested at a time, and calls the observers.
 func (s *Store) record(from *source, tags []*config.Tag, samples []driver.Sample, at time.Time) {
-	if readings := s.update(from, tags, samples, at); len(readings) > 0 {
-		for _, observer := range s.observers {
+	readings, changes := s.update(from, tags, samples, at)
+	callObservers(s.changeObservers, changes)
+	callObservers(s.observers, readings)
+}
+
+func callObservers(observers []func([]Reading), readings []Reading) {
+	if len(readings) > 0 {
+		for _, observer := range observers {
 			observer(readings)
 		}
 	}
 }
 
-// update stores samples and returns the readings for the observers. It ignores tags that changed since the request.
-func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample, at time.Time) []Reading {
+// update stores samples, and returns the readings and the changes for the observers. It ignores tags that changed since the request.
+func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample, at time.Time) (readings, changes []Reading) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var readings []Reading
 	now := s.now()
 	requested := s.instantOf(at)
 	for i, t := range tags {
 		c := s.cellOf(t)
 		sameTag := c != nil && (c.tag == t || c.tag.SameValue(t))
-		if !sameTag || c.source != from || requested.moment < c.answeredAt {
+		sample := &samples[i]
+		if !sameTag || c.source != from {
 			continue
 		}
-		value, change := c.setSample(&samples[i], requested)
-		s.announce(c, now, change)
+		afterPulses := unchanged
+		if len(sample.Changes) > 0 {
+			reported := c.convertChanges(sample, at)
+			afterPulses = s.announcePulses(c, c.takePulses(reported, sample), now)
+			if c.tag.Alarm != nil || c.tag.InCondition {
+				changes = append(changes, reported...)
+			}
+		}
+		currentAt := instant{requested.time, requested.moment - sample.Age}
+		if currentAt.moment < c.answeredAt || sample.Pending() {
+			s.announce(c, now, afterPulses)
+			continue
+		}
+		value, change := c.setSample(sample, currentAt)
+		s.announce(c, now, max(change, afterPulses))
 		if c.observed || c.tag.Alarm != nil || c.tag.Writable() || c.tag.InCondition {
 			r := Reading{Tag: c.tag, At: at, Value: value, Good: value.Exists() && c.status.Good()}
 			if succeeded(samples[i]) {
@@ -237,7 +261,7 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 		}
 	}
 	s.deliver()
-	return readings
+	return readings, changes
 }
 
 // setSample stores the result of one read. It returns its value, and what has changed. A new source time is no change.

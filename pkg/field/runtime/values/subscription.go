@@ -152,10 +152,15 @@ func (sub *Subscription) add(c *cell, now instant, kind changeKind) {
 	if c.stamped && c.announced == c.status {
 		sourceTime = c.sourceTime
 	}
-	sub.pending = append(sub.pending, Change{
-		Index: int(sub.places[c.tag.Index] - 1), Value: c.value, SourceTime: sourceTime, At: now.time, Status: c.announced,
-		Unit: c.unit(), OnlyValue: kind == valueChanged,
-	})
+	sub.push(c, Change{Value: c.value, SourceTime: sourceTime, At: now.time, OnlyValue: kind == valueChanged})
+}
+
+// push completes a change of a cell, and adds it to the pending ones.
+func (sub *Subscription) push(c *cell, change Change) {
+	change.Index = int(sub.places[c.tag.Index] - 1)
+	change.Status = c.announced
+	change.Unit = c.unit()
+	sub.pending = append(sub.pending, change)
 	if len(sub.pending) == tagsAtOnce {
 		sub.deliver()
 	}

@@ -63,7 +63,10 @@ func (e *DeviceError) Driver() *driver.Error {
 
 // SampleOf converts a driver's sample for the API.
 func SampleOf(s driver.Sample) Sample {
-	sample := Sample{Status: s.Status, SourceTime: s.SourceTime, Range: s.Range, Unit: s.Unit}
+	sample := Sample{Status: s.Status, SourceTime: s.SourceTime, Age: s.Age, Range: s.Range, Unit: s.Unit}
+	for _, change := range s.Changes {
+		sample.Changes = append(sample.Changes, SampleOf(change))
+	}
 	if s.Err != nil {
 		sample.Error = DeviceErrorOf(s.Err)
 	}
@@ -80,7 +83,14 @@ func SampleOf(s driver.Sample) Sample {
 
 // Driver converts the sample for drivers.
 func (s Sample) Driver() (driver.Sample, error) {
-	sample := driver.Sample{Status: s.Status, SourceTime: s.SourceTime, Range: s.Range, Unit: s.Unit, Err: s.Error.Driver()}
+	sample := driver.Sample{Status: s.Status, SourceTime: s.SourceTime, Age: max(s.Age, 0), Range: s.Range, Unit: s.Unit, Err: s.Error.Driver()}
+	for _, apiChange := range s.Changes {
+		change, err := apiChange.Driver()
+		if err != nil {
+			return sample, err
+		}
+		sample.Changes = append(sample.Changes, change)
+	}
 	if s.Value == nil {
 		return sample, nil
 	}

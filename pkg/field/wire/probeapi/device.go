@@ -85,6 +85,8 @@ type CheckResponse struct {
 	Readiness driver.Readiness `json:"readiness,omitempty"`
 	Mode      driver.Mode      `json:"mode,omitempty"`
 	Error     *DeviceError     `json:"error,omitempty"`
+
+	NeedsSubscription bool `json:"needsSubscription,omitempty"`
 }
 
 // IdentifyResponse has an identity or an error.
@@ -96,6 +98,10 @@ type IdentifyResponse struct {
 // ReadRequest asks for the values of channels.
 type ReadRequest struct {
 	Channels []Channel `json:"channels"`
+	// Schedule is that of driver.OnSchedule. Its Reader is unique among all clients.
+	Schedule driver.Schedule `json:"schedule,omitzero"`
+	// WithoutSubscription is true for a read with driver.WithoutSubscription.
+	WithoutSubscription bool `json:"withoutSubscription,omitempty"`
 	// TimeoutMilliseconds is how long the client waits. The default and the maximum are MaxDeviceTime.
 	TimeoutMilliseconds int64 `json:"timeoutMilliseconds,omitempty"`
 }
@@ -111,6 +117,8 @@ type Sample struct {
 	Value      *Value            `json:"value,omitempty"`
 	Status     driver.StatusCode `json:"status"`
 	SourceTime time.Time         `json:"sourceTime,omitzero"`
+	Age        time.Duration     `json:"age,omitempty"`
+	Changes    []Sample          `json:"changes,omitempty"`
 	Range      *driver.Range     `json:"range,omitempty"`
 	Unit       string            `json:"unit,omitempty"`
 	Error      *DeviceError      `json:"error,omitempty"`

@@ -51,6 +51,8 @@ type loadedProgram struct {
 	profile     v1alpha1.DeviceProfileSpec
 	// configured has the tags of a runtime.
 	configured effective.Config
+	// servers are the devices of an OPC UA workload.
+	servers []*opcuatest.Server
 	// text is the size of the config file in bytes.
 	text    int
 	runtime *runtimeclient.Client
@@ -84,7 +86,7 @@ func (p *loadedProgram) startDevice(b *testing.B) *v1alpha1.IOModuleSpec {
 	spec := &v1alpha1.IOModuleSpec{Protocol: p.protocol}
 	switch p.protocol {
 	case v1alpha1.ProtocolOPCUA:
-		options := opcuatest.Options{Address: address, Name: "Press"}
+		options := opcuatest.Options{Address: address, Name: "Press", NodesPerRead: 1000}
 		for _, channel := range p.profile.Channels {
 			options.Variables = append(options.Variables, opcuatest.Variable{Path: channel.Name, Value: int16(1)})
 		}
@@ -92,6 +94,7 @@ func (p *loadedProgram) startDevice(b *testing.B) *v1alpha1.IOModuleSpec {
 		require.NoError(b, err)
 		require.NoError(b, server.Start())
 		b.Cleanup(server.Stop)
+		p.servers = append(p.servers, server)
 		spec.OPCUA = &v1alpha1.OPCUAConnection{
 			Endpoint: server.Endpoint(), SecurityPolicy: v1alpha1.OPCUASecurityPolicyNone, SecurityMode: v1alpha1.OPCUASecurityModeNone,
 		}

@@ -19,8 +19,8 @@ const (
 	maxPublishing = 200 * time.Millisecond
 	// unscheduledSampling is the sampling interval for a single read.
 	unscheduledSampling = 100 * time.Millisecond
-	// keptFor is how long after its next read was due a channel stays monitored.
-	keptFor = 15 * time.Second
+	// keptFor is how long after its next read was due a channel stays monitored. It exceeds the longest read.
+	keptFor = time.Minute
 	// maxEntries limits the channels of all readers of a connection, and maxQueued the bytes of their changes.
 	maxEntries = 200_000
 	maxQueued  = 16 << 20

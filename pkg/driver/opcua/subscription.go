@@ -274,10 +274,8 @@ func (w *worker) maintain(ctx context.Context, id uint32) error {
 	interval := w.publishing()
 	w.mu.Unlock()
 
-	for ids := range slices.Chunk(obsolete, w.batch.size) {
-		if err := w.session.deleteItems(ctx, id, ids, createTimeouts*w.timeout); err != nil {
-			return err
-		}
+	if err := w.delete(ctx, id, obsolete); err != nil {
+		return err
 	}
 	if err := w.quicken(ctx, id, interval); err != nil {
 		return err
@@ -294,6 +292,20 @@ func (w *worker) maintain(ctx context.Context, id uint32) error {
 		return errUnused
 	}
 	w.compare(ctx)
+	return nil
+}
+
+// delete deletes items by the server's IDs.
+func (w *worker) delete(ctx context.Context, id uint32, items []uint32) error {
+	for len(items) > 0 {
+		n := min(len(items), w.batch.size)
+		switch err := w.session.deleteItems(ctx, id, items[:n], createTimeouts*w.timeout); {
+		case err == nil:
+			items = items[n:]
+		case !tooLarge(err) || !w.batch.shrink(n):
+			return err
+		}
+	}
 	return nil
 }
 

@@ -334,6 +334,58 @@ func TestSilentItemIsFoundAndRead(t *testing.T) {
 	})
 }
 
+// Req: F-12
+func TestUndecodableNotificationsLeadToReads(t *testing.T) {
+	inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
+		p.onMessage(func(r *ua.PublishResponse) bool {
+			for _, data := range r.NotificationMessage.NotificationData {
+				data.Value = &struct{}{}
+			}
+			return true
+		})
+		p.follow(3)
+		for value := range int32(100) {
+			p.Set("V0", value)
+			require.Equal(t, driver.Sample{Value: value}, p.follow(1)[0])
+		}
+	})
+}
+
+// Req: F-13
+func TestNotificationsMayPrecedeTheirItems(t *testing.T) {
+	inPlant(t, 2, opcuatest.Options{}, func(t *testing.T, p *plant) {
+		p.intercept(func(request ua.Request, execute func() ua.Response) ua.Response {
+			response := execute()
+			if _, creates := request.(*ua.CreateMonitoredItemsRequest); creates {
+				time.Sleep(500 * time.Millisecond)
+			}
+			return response
+		})
+		all := p.channels
+		for n := 1; n <= len(all); n++ {
+			p.channels = all[:n]
+			assert.Equal(t, n, notified(p.follow(4)))
+		}
+	})
+}
+
+// Req: F-12
+func TestPolledReaderGetsRequestedValuesAndChanges(t *testing.T) {
+	inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
+		ctx := driver.OnSchedule(t.Context(), driver.Schedule{Reader: "unit", Period: time.Second, Polled: true})
+		_, err := p.device.Read(ctx, p.channels)
+		require.NoError(t, err)
+		time.Sleep(2 * time.Second)
+		p.pulse(1, 0, 0, 0)
+		p.Set("V0", int32(2))
+		samples, err := p.device.Read(ctx, p.channels)
+		require.NoError(t, err)
+		assert.Equal(t, []int32{1, 0}, changesOf(samples[0]))
+		assert.Equal(t, int32(2), samples[0].Value)
+		assert.Zero(t, samples[0].Age)
+	})
+}
+
 func TestServerThatDisconnectsSubscribersIsRead(t *testing.T) {
 	for _, fatal := range []ua.Request{&ua.CreateSubscriptionRequest{}, &ua.CreateMonitoredItemsRequest{}, &ua.PublishRequest{}} {
 		inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
@@ -368,17 +420,19 @@ func TestResumedSessionKeepsValuesAndChanges(t *testing.T) {
 }
 
 func TestItemsFollowTheirReaders(t *testing.T) {
-	inPlant(t, 3, opcuatest.Options{}, func(t *testing.T, p *plant) {
+	inPlant(t, 30, opcuatest.Options{}, func(t *testing.T, p *plant) {
 		p.readAs("slow", 10*time.Second)
 		time.Sleep(3 * time.Second)
+		p.SetLimits(opcuatest.Limits{ItemsPerCall: 4})
 		p.channels = p.channels[:1]
-		for range 60 {
+		for range 160 {
 			p.readAs("fast", 500*time.Millisecond)
 			time.Sleep(500 * time.Millisecond)
 		}
 		assert.Equal(t, 1, notified(p.readAs("fast", 500*time.Millisecond)))
 		_, items := p.Monitored()
 		assert.Equal(t, 1, items)
+		assert.EqualValues(t, 1, p.subscribes.Load())
 		time.Sleep(2 * keptFor)
 		subscriptions, _ := p.Monitored()
 		assert.Zero(t, subscriptions)

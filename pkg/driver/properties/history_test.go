@@ -26,6 +26,8 @@ type call struct {
 	point      point
 	start, end time.Duration
 	value      uint16
+	// age is the Age of a sample.
+	age time.Duration
 	// err is nil for a Good value and for an acknowledged write.
 	err error
 }
@@ -39,6 +41,8 @@ type history struct {
 	measured      map[uint16]event
 	executed      []event
 	reads, writes []call
+	// changes are the Changes of samples.
+	changes []call
 	// disconnects are the times at which an address has closed the connection.
 	disconnects []time.Duration
 }
@@ -81,7 +85,7 @@ func (h *history) disconnectedDuring(c call) bool {
 	return slices.ContainsFunc(h.disconnects, func(at time.Duration) bool { return at >= c.start && at <= c.end })
 }
 
-// record adds a call that has just ended to reads or writes.
+// record adds a call that has just ended to a list.
 func (h *history) record(calls *[]call, c call) {
 	c.end = h.now()
 	h.mu.Lock()
@@ -89,9 +93,9 @@ func (h *history) record(calls *[]call, c call) {
 	*calls = append(*calls, c)
 }
 
-// wrongValues checks that each Good value is the value of its point. Its age counts from the call, so it must not be older than that.
+// wrongValues checks that each Good value is the value of its point. It must not be older than the call, or than its Age before that.
 func (h *history) wrongValues() (violations []string) {
-	for _, read := range h.reads {
+	for _, read := range slices.Concat(h.reads, h.changes) {
 		source, known := h.measured[read.value]
 		switch {
 		case read.err != nil:
@@ -99,7 +103,7 @@ func (h *history) wrongValues() (violations []string) {
 			violations = append(violations, fmt.Sprintf("%s: %s is Good with a value that no device has sent", read.end, read.point))
 		case source.point != read.point:
 			violations = append(violations, fmt.Sprintf("%s: %s is Good with the value of %s", read.end, read.point, source.point))
-		case source.at < read.start:
+		case source.at < read.start-read.age:
 			violations = append(violations,
 				fmt.Sprintf("%s: %s is Good with a value from %s before the read", read.end, read.point, read.start-source.at))
 		}

@@ -154,21 +154,40 @@ func (r *run) keepReading(ctx context.Context, device driver.Device, points []po
 	if r.period < time.Second || r.lasting.ofDevice() {
 		limit = slowReadTime
 	}
+	var reads int
 	repeatCall(ctx, limit, func(ctx context.Context) time.Duration {
 		start := r.history.now()
+		if reads++; reads%4 != 0 {
+			// A driver with subscriptions may answer these reads from notifications.
+			ctx = driver.OnSchedule(ctx, driver.Schedule{Reader: "unit", Period: r.period})
+		}
 		samples, err := device.Read(ctx, channels)
 		for i, p := range points {
-			read := call{point: p, start: start, err: err}
-			if err == nil {
-				read.value, _ = samples[i].Value.(uint16)
-				if !samples[i].Status.Good() {
-					read.err = fmt.Errorf("%s: %w", samples[i].Status, samples[i].Err)
-				}
+			if err != nil {
+				r.history.record(&r.history.reads, call{point: p, start: start, err: err})
+				continue
 			}
-			r.history.record(&r.history.reads, read)
+			for _, change := range samples[i].Changes {
+				r.history.record(&r.history.changes, readOf(p, start, change))
+			}
+			if samples[i].Status.Good() && samples[i].Age > 2*r.period {
+				r.Errorf("%s: %s is Good with the age %s", start, p, samples[i].Age)
+			}
+			if !samples[i].Pending() {
+				r.history.record(&r.history.reads, readOf(p, start, samples[i]))
+			}
 		}
 		return r.periodAfter(device, err, r.period)
 	})
+}
+
+func readOf(p point, start time.Duration, sample driver.Sample) call {
+	read := call{point: p, start: start, age: sample.Age}
+	read.value, _ = sample.Value.(uint16)
+	if !sample.Status.Good() {
+		read.err = fmt.Errorf("%s: %w", sample.Status, sample.Err)
+	}
+	return read
 }
 
 // keepWriting writes the outputs in turn. In the storm, some writes are those of holds.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
+	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
@@ -228,8 +229,10 @@ type site struct {
 	log logr.Logger
 	// revision is that of the last call of next.
 	revision int64
-	// network leads to brokers.
+	// network leads to brokers, and to the simulators of drivers.
 	network testnet.Network
+	// drivers replace the fake devices if they are set.
+	drivers *device.Drivers
 }
 
 // path is a path to a fake device, through its probe or direct.
@@ -278,6 +281,9 @@ func newSite(t *testing.T) *site {
 func (s *site) boot() {
 	s.Runtime = New(Options{
 		Open: func(m config.Module) (driver.Device, error) {
+			if s.drivers != nil {
+				return s.drivers.Open(m.Spec)
+			}
 			s.mu.Lock()
 			s.opened[m.UID]++
 			s.mu.Unlock()

@@ -76,6 +76,8 @@ var slowDevices = map[string]func(p *plant, requests int, delay time.Duration, s
 		server, err := opcuatest.New(options)
 		require.NoError(p.t, err)
 		server.Delay(delay)
+		// Otherwise its values would need no requests.
+		server.SetLimits(opcuatest.Limits{Unsupported: true})
 		server.Intercept(func(request ua.Request, execute func() ua.Response) ua.Response {
 			read, isRead := request.(*ua.ReadRequest)
 			if !isRead {

@@ -121,7 +121,8 @@ func (p *plant) newUnit(seed uint64) *unit {
 	drivers := p.drivers(uint32(2 + seed))
 	var via *remote.Probe
 	if p.credentials != nil {
-		via = remote.New(probeAddress, probeclient.New(probeAddress, "site", *p.credentials, p.network.Dial, clock.RealClock{}), "unit")
+		client := probeclient.New(probeAddress, "site", *p.credentials, p.network.Dial, clock.RealClock{})
+		via = remote.New(probeAddress, client, fmt.Sprint("unit-", seed))
 		p.t.Cleanup(via.Close)
 	}
 	u := &unit{plant: p, store: NewStore(clock.RealClock{})}

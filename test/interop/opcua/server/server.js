@@ -101,6 +101,9 @@ async function main() {
             cpu: process.cpuUsage().user + process.cpuUsage().system,
           })
           break
+        case 'pulse':
+          pulse(server).then(tell)
+          break
         case 'suspend':
           server.engine.setServerState(opcua.ServerState.Suspended)
           tell({})
@@ -250,6 +253,13 @@ function build(server) {
   bad.setValueFromSource({ dataType: 'Double', value: 1 }, opcua.StatusCodes.BadSensorFailure)
   const uncertain = add('Uncertain', 'Double', 2)
   uncertain.setValueFromSource({ dataType: 'Double', value: 2 }, opcua.StatusCodes.UncertainLastUsableValue)
+  add('Switch', 'Double', 1)
+  // A gateway reads this level from its device only while a client monitors it.
+  const lazy = add('Lazy', 'Double', undefined)
+  lazy.setValueFromSource({ dataType: 'Double', value: 0 })
+  setInterval(() => {
+    if (lazy.listenerCount('value_changed') > 0) lazy.setValueFromSource({ dataType: 'Double', value: 2500 })
+  }, 500)
   add('Numeric', 'Double', 9, { nodeId: 'i=5000' })
   add('Guid', 'Double', 8, { nodeId: 'g=09087E75-8E5E-499B-954F-F2A9603DB28A' })
 
@@ -270,6 +280,16 @@ function build(server) {
       value: { dataType: 'String', value: 'SN-4711' },
     })
   }
+}
+
+// Odd.Switch is 2 for 300 ms.
+async function pulse(server) {
+  const space = server.engine.addressSpace
+  const variable = space.findNode(`ns=${space.getNamespaceIndex('urn:interop:plant;v=1')};s=Odd.Switch`)
+  variable.setValueFromSource({ dataType: 'Double', value: 2 })
+  await new Promise(resolve => setTimeout(resolve, 300))
+  variable.setValueFromSource({ dataType: 'Double', value: 1 })
+  return {}
 }
 
 // node-opcua supports only the client's limit on references, so add a limit of the server.

@@ -69,7 +69,8 @@ func groups(modules []*v1alpha1.IOModule, controllers map[string]*v1alpha1.Contr
 			g.base = controllerBaseName(ref.Name)
 		}
 		if byBase[g.base] == nil {
-			byBase[g.base] = &g
+			// With &g, each module would allocate a group, also one that is left out.
+			byBase[g.base] = new(g)
 		}
 		byBase[g.base].modules = append(byBase[g.base].modules, module)
 	}

@@ -603,3 +603,22 @@ func TestProblemEndsWithItsProbe(t *testing.T) {
 	p.c.deployedChanged(configMap, nil)
 	assert.Empty(t, p.problem())
 }
+
+// Each edit of a module can cause a reconcile of its namespace.
+//
+// Req: I-08
+func TestReconcileAllocatesNothingForModulesWithoutProbe(t *testing.T) {
+	const modules = 1000
+	p := newPlant(t)
+	for i := range modules {
+		module := modbus(fmt.Sprint("module-", i), nil)
+		module.Spec.ControllerRef = &v1alpha1.ControllerReference{Name: "absent"}
+		p.add(module)
+	}
+	require.Empty(t, p.settle())
+	allocations := testing.AllocsPerRun(10, func() {
+		_, err := p.c.reconcile(t.Context(), types.NamespacedName{Name: ns})
+		require.NoError(t, err)
+	})
+	assert.Less(t, allocations, modules/10.0)
+}

@@ -26,8 +26,8 @@ func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 	limits := cost{
 		"writes to the store": 1 + few, "reads from the store": few, "requests over HTTP": few, "requests for ControlModules": few,
 		"decisions": 3, "checks of runtimes": few, "Events": 1 + few, "other requests to the host": few,
-		// An optimized server needs about 1,900.
-		allocations: 3500,
+		// An optimized server needs about 1,900. The meter adds about 600.
+		allocations: 4000,
 	}
 	meter := newMeter(t, func(own, host counters) cost {
 		const store, requests, adds = "etcd_requests_total", "apiserver_request_total", "workqueue_adds_total"

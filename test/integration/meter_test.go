@@ -70,37 +70,36 @@ func (m meter) read() cost {
 	return total
 }
 
-// measure returns the average cost of the operations that do executes.
+// measure returns the average cost of the operations that do executes. It includes one reading, which needs about 25,000 allocations.
+// An estimate of those is not subtracted: background work in the estimate would make the cost too low.
 func (m meter) measure(operations float64, do func()) cost {
-	before, reading := m.awaitQuiet()
+	before := m.awaitQuiet()
 	do()
 	used := m.read()
-	used[allocations] -= reading
 	for name := range used {
 		used[name] = (used[name] - before[name]) / operations
 	}
 	return used
 }
 
-// awaitQuiet waits for a limited time until only the allocations grow. It returns the last reading, and the allocations of a reading.
-func (m meter) awaitQuiet() (last cost, reading float64) {
+// awaitQuiet waits for a limited time until only the allocations grow. It returns the last reading.
+func (m meter) awaitQuiet() cost {
 	const (
 		maxReadings = 20
 		// pause is longer than the time for which controllers collect events.
 		pause = 200 * time.Millisecond
 	)
-	last = m.read()
+	last := m.read()
 	for range maxReadings {
 		time.Sleep(pause)
 		previous := last
 		last = m.read()
-		reading = last[allocations] - previous[allocations]
 		previous[allocations] = last[allocations]
 		if maps.Equal(previous, last) {
 			break
 		}
 	}
-	return last, reading
+	return last
 }
 
 // counters has the values of a server's metrics, by name with labels.

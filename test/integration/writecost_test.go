@@ -18,7 +18,7 @@ import (
 // Req: I-08. The test does not run in parallel, because it reads counters of the whole server.
 func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 	const (
-		// The allocations of a measurement are exact to about 20,000, because reading the counters allocates too.
+		// The allocations of a measurement are exact to about 15,000, because reading the counters allocates too.
 		batch  = 120
 		others = 600
 		// One allocation for each stored module exceeds maxGrowth.
@@ -74,7 +74,8 @@ func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 		return used
 	}
 
-	// A write includes the status that a controller writes afterwards. It needs about 3,800 or 5,200 allocations.
+	// A write includes the status that a controller writes afterwards. It needs about 3,900 or 5,300 allocations.
+	// The meter adds about 200.
 	limits := cost{
 		"create store": 2 + few, "create host": few, "create " + allocations: 5000,
 		"update store": 2 + few, "update host": 1 + few, "update " + allocations: 6500,

@@ -110,9 +110,20 @@ func newCluster(ctx context.Context, env connection.Environment, target connecti
 
 // run checks the connection until the console ends.
 func (c *cluster) run() {
-	var last time.Time
+	// A lookup that waits on a dead connection must not delay the next ping.
+	var lookups sync.WaitGroup
+	defer lookups.Wait()
+	lookups.Go(c.repeatLookup)
 	for c.context.Err() == nil {
 		c.ping()
+		_ = c.Pause(c.context, pingEvery)
+	}
+}
+
+// repeatLookup keeps the results of lookup up to date until the console ends.
+func (c *cluster) repeatLookup() {
+	var last time.Time
+	for c.context.Err() == nil {
 		if c.Clock.Now().Sub(last) >= lookupEvery && c.connected() {
 			if now := c.Clock.Now(); answered(c.lookup()) {
 				last = now

@@ -54,3 +54,40 @@ func TestButtonsAppearAfterShortOutage(t *testing.T) {
 		cancel()
 	})
 }
+
+// Req: U-04
+func TestLookupDoesNotHideLostConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		// The connection is lost when the second lookup begins.
+		secondLookup := time.Now().Add(lookupEvery)
+		lost := make(chan struct{})
+		live := connection.Live{
+			UserName: func(ctx context.Context) (string, error) {
+				if time.Now().Before(secondLookup) {
+					return "operator", nil
+				}
+				close(lost)
+				<-ctx.Done()
+				return "", ctx.Err()
+			},
+			Ping: func(ctx context.Context) error {
+				select {
+				case <-lost:
+					<-ctx.Done()
+				default:
+				}
+				return ctx.Err()
+			},
+			Disconnect: func() {},
+		}
+		c := newCluster(t.Context(), connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})}, connection.Target{
+			Client: fake.NewSimpleClientset(), Live: live,
+		})
+		go c.run()
+		<-lost
+		assert.True(t, c.connected())
+		time.Sleep(pingEvery + pingTimeout)
+		synctest.Wait()
+		assert.False(t, c.connected())
+	})
+}

@@ -177,6 +177,7 @@ func TestLazyServerNeverGivesOldValueAsGood(t *testing.T) {
 				// expect restarts the server with a new level, and returns the last sample.
 				expect := func(level int32) (last driver.Sample) {
 					p.Stop()
+					synctest.Wait()
 					p.Set("V0", level)
 					require.NoError(t, p.StartIn(&network))
 					for range 100 {

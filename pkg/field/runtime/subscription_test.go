@@ -52,14 +52,16 @@ func (s *site) subscribe(options opcuatest.Options, logic string, period time.Du
 	return server, history
 }
 
-// published returns the Good values of a tag at the broker. Their times must increase.
+// published returns the Good live values of a tag at the broker, without those that a birth repeats. Their times must increase.
 func published(t *testing.T, history *mqtttest.History, tag string) (values []string) {
 	var last int64
 	for _, v := range history.Of(tag) {
-		if v.Quality == "Good" {
-			assert.Greater(t, v.Time, last, "%s is %v", tag, v.Value)
+		value := fmt.Sprint(v.Value)
+		repeated := len(values) > 0 && values[len(values)-1] == value
+		if v.Quality == "Good" && !v.Historical && !repeated {
+			assert.Greater(t, v.Time, last, "%s is %s", tag, value)
 			last = v.Time
-			values = append(values, fmt.Sprint(v.Value))
+			values = append(values, value)
 		}
 	}
 	return values

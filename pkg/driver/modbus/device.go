@@ -67,6 +67,8 @@ type device struct {
 	// recycled has results of earlier reads of all devices.
 	recycled *sync.Pool
 
+	holdingFill, inputFill zeroFill
+
 	writes   address.WriteSettings
 	rewriter *rewriter
 }

@@ -81,6 +81,9 @@ func (d *device) Quirks() []quirk.Finding {
 		}}
 	}
 	findings := slices.Concat(e.verified, e.registers.findings("maxReadRegisters"), e.bits.findings("maxReadBits"))
+	if d.holdingFill.isFound() || d.inputFill.isFound() {
+		findings = slices.Insert(findings, 0, setting("a read of several values returns zeros after the first one", "maxReadRegisters", 1))
+	}
 	if e.wrongSizeLength > 0 {
 		findings = slices.Insert(findings, 0, e.wrongSize)
 	}

@@ -113,6 +113,13 @@ type channelRead struct {
 	request request
 }
 
+// readResult is what the blocks of one Read have returned.
+type readResult struct {
+	samples []driver.Sample
+	// zeroed are the blocks that the device may have filled with zeros.
+	zeroed [][]span
+}
+
 // Read implements driver.Device. It reads nearby channels of a table in one request. If the device refuses that, Read splits the request,
 // down to single channels, and remembers the split for a while.
 func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
@@ -139,10 +146,14 @@ func (d *device) readAll(ctx context.Context, channels []driver.Channel) ([]driv
 		}
 	}
 	blocks := d.blocks(all, d.limits.gap, time.Now())
+	result := readResult{samples: samples}
 	for i, block := range blocks {
-		if err := d.readBlock(ctx, block, samples, i < len(blocks)-1); err != nil {
+		if err := d.readBlock(ctx, block, &result, i < len(blocks)-1); err != nil {
 			return nil, err
 		}
+	}
+	if err := d.correctZeros(ctx, &result); err != nil {
+		return nil, err
 	}
 	for i, id := range ids {
 		if !d.unit.models.confirm(id, samples[len(channels)+i]) {
@@ -225,7 +236,8 @@ func blockRequest(block []span) request {
 }
 
 // readBlock reads a block in one request, or in several if the device refuses it. It returns only errors of the link.
-func (d *device) readBlock(ctx context.Context, block []span, samples []driver.Sample, more bool) error {
+func (d *device) readBlock(ctx context.Context, block []span, result *readResult, more bool) error {
+	samples := result.samples
 	r := blockRequest(block)
 	raw, err := d.fetch(ctx, r, purpose{more: more})
 	if driver.ReasonOf(err) == driver.ReasonDeviceBusy && sleep(ctx, min(d.timeout/4, maxBusyPause)) == nil {
@@ -237,6 +249,9 @@ func (d *device) readBlock(ctx context.Context, block []span, samples []driver.S
 		d.evidence.recordBlock(block, true)
 		if len(block) > 1 {
 			d.joins.recordWhole(r)
+		}
+		if d.mayBeFilled(block, raw) {
+			result.zeroed = append(result.zeroed, block)
 		}
 		for _, s := range block {
 			data := spanData(raw, s, block[0].first)
@@ -261,10 +276,10 @@ func (d *device) readBlock(ctx context.Context, block []span, samples []driver.S
 	}
 	at := splitIndex(block)
 	d.joins.split(block[at], time.Now())
-	if err := d.readBlock(ctx, block[:at], samples, true); err != nil {
+	if err := d.readBlock(ctx, block[:at], result, true); err != nil {
 		return err
 	}
-	if err := d.readBlock(ctx, block[at:], samples, more); err != nil {
+	if err := d.readBlock(ctx, block[at:], result, more); err != nil {
 		return err
 	}
 	if !slices.ContainsFunc(block, func(s span) bool { return samples[s.channels[0].index].Err != nil }) {

@@ -154,6 +154,9 @@ func (w *rewriter) read(ctx context.Context, plan *address.Rewrite) ([]uint16, e
 // readLength returns the length of a read from first. It does not end inside a declared number, because devices may refuse that.
 func (w *rewriter) readLength(first address.Value) int {
 	length := w.device.limits.of(first.Table)
+	if !first.Table.Bits() && w.device.zeroFillOf(first.Table).isFound() {
+		length = 1
+	}
 	end := int(first.Offset) + length
 	for _, c := range w.device.channels() {
 		value := c.request.Value

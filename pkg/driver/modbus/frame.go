@@ -13,6 +13,8 @@ const (
 	headerSize = 7
 	// maxLength is the maximum of the length field: unit ID and a PDU of 253 bytes.
 	maxLength = 254
+	// exceptionSize is the size of a frame with an exception: header, function and code.
+	exceptionSize = headerSize + 2
 
 	functionException       = 0x80
 	functionEncapsulated    = 0x2B
@@ -50,18 +52,25 @@ func mayBeginFrame(request, data []byte) bool {
 	return recent || sameKind
 }
 
-// frameSize returns the size of the Modbus TCP frame with a header.
-func frameSize(header []byte) int { return headerSize - 1 + int(binary.BigEndian.Uint16(header[4:])) }
-
-// withoutPadding removes the bytes after the counted data of a read. Some gateways leave a part of the serial checksum there.
-func withoutPadding(adu []byte) []byte {
-	const dataStart = headerSize + 2
-	if len(adu) < dataStart || adu[headerSize] > modbus.FuncCodeReadInputRegisters {
-		return adu
+// frameSize returns the size of the Modbus TCP frame that begins with a header and a function.
+func frameSize(data []byte) int {
+	size := headerSize - 1 + int(binary.BigEndian.Uint16(data[4:]))
+	if data[headerSize]&functionException != 0 {
+		// Some devices do not count the exception code.
+		return max(size, exceptionSize)
 	}
-	end := min(len(adu), dataStart+int(adu[dataStart-1]))
-	binary.BigEndian.PutUint16(adu[4:], uint16(end-headerSize+1))
-	return adu[:end]
+	return size
+}
+
+// normalized corrects the length in the header of a frame. It also removes the bytes after the counted data of a read: some gateways leave
+// a part of the serial checksum there.
+func normalized(adu []byte) []byte {
+	const dataStart = headerSize + 2
+	if len(adu) >= dataStart && adu[headerSize] <= modbus.FuncCodeReadInputRegisters {
+		adu = adu[:min(len(adu), dataStart+int(adu[dataStart-1]))]
+	}
+	binary.BigEndian.PutUint16(adu[4:], uint16(len(adu)-headerSize+1))
+	return adu
 }
 
 func transactionID(adu []byte) uint16 { return binary.BigEndian.Uint16(adu) }

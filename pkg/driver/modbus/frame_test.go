@@ -36,7 +36,7 @@ func FuzzReply(f *testing.F) {
 		if err != nil {
 			return
 		}
-		adu = withoutPadding(adu)
+		adu = normalized(adu)
 		for _, function := range []byte{3, functionEncapsulated} {
 			p := modbus.NewTCPClientHandler("")
 			p.SlaveId = 1

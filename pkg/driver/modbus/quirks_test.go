@@ -201,6 +201,25 @@ func TestBytesAfterReplyAreIgnored(t *testing.T) {
 	}
 }
 
+// Req: F-09 (MatterVN/ModbusTCP2MQTT#4)
+func TestExceptionWithShortLengthIsRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dev := plc(t)
+		dev.Unit(1).SetHolding(0, 5).SetHolding(2, 6)
+		dev.Malform(modbustest.UncountedException)
+		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
+		for range 3 {
+			samples, err := d.Read(t.Context(), holdings(0, 3, 1))
+			require.NoError(t, err)
+			assert.Equal(t, uint16(5), samples[0].Value)
+			assert.Equal(t, driver.StatusBadConfigurationError, samples[1].Status)
+			assert.Equal(t, uint16(6), samples[2].Value)
+			assert.True(t, alwaysRefused(write(t, d, driver.Channel{Address: "holding:1"}, uint16(1))))
+		}
+		assert.Equal(t, 1, dev.Accepted())
+	})
+}
+
 // Req: F-09 (influxdata/telegraf#8905)
 func TestBitsCanBeReadFromZero(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -94,7 +94,7 @@ func (t *transaction) awaitNumbered() ([]byte, error) {
 		own := transactionID(frame) == transactionID(t.frames.request)
 		t.recordFrame(own, own || e.recordLateReply(frame))
 		if own {
-			return withoutPadding(frame), nil
+			return normalized(frame), nil
 		}
 	}
 	t.received = true

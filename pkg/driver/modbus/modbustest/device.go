@@ -51,6 +51,8 @@ const (
 	TrailingNoise
 	// WrongTransaction returns another transaction ID.
 	WrongTransaction
+	// UncountedException leaves the code of an exception out of the length in the header.
+	UncountedException
 )
 
 // Device is a Modbus TCP server. All methods are safe for concurrent use.
@@ -304,6 +306,10 @@ func frame(header, pdu []byte, m Malformation) []byte {
 		adu = append(adu, strings.Repeat("memory\x00\x00", 128)...)
 	case WrongTransaction:
 		adu[0] ^= 0x80
+	case UncountedException:
+		if pdu[0]&0x80 != 0 {
+			adu[5]--
+		}
 	}
 	return adu
 }

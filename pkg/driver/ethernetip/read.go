@@ -155,7 +155,7 @@ func (e *endpoint) readBatch(ctx context.Context, remaining []*tagRead, deadline
 	case 0, gologix.CIPStatus_EmbeddedServiceError:
 		e.acceptsMultiple = true
 	case gologix.CIPStatus_PartialTransfer, gologix.CIPStatus_ReplyDataTooLarge, gologix.CIPStatus_ResourceUnavailable,
-		gologix.CIPStatus_TooMuchData:
+		gologix.CIPStatus_TooMuchData, gologix.CIPStatus_RoutingFailureReqTooLarge, gologix.CIPStatus_RoutingFailureRespTooLarge:
 		e.maxServices = max(1, n/2)
 		e.maxServicesUntil = time.Now().Add(limitedFor)
 		return 0, nil, nil

@@ -89,6 +89,19 @@ func TestReadUsesFewPackets(t *testing.T) {
 	}
 }
 
+// Req: P-13, P-15 (libplctag/libplctag#454)
+func TestTooLargePacketIsHalved(t *testing.T) {
+	for _, status := range []byte{0x06, 0x11, 0x15, 0x1A, 0x1B} {
+		synctest.Test(t, func(t *testing.T) {
+			dev := plc(t)
+			dev.FailService(multiple, status)
+			d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), Timeout: time.Second})
+			mustCount(t, mustRead(t, d, counters(dev, 8)))
+			assert.Equal(t, 3, bytes.Count(dev.Services(), []byte{multiple}), "status %#x: want packets of 8, 4 and 2 tags", status)
+		})
+	}
+}
+
 // Req: P-15
 func TestTagsInPacketHaveOwnQuality(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

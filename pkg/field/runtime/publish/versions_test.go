@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -96,5 +97,54 @@ func TestLargeCommandKeepsTheConnectionIn311(t *testing.T) {
 		after(time.Minute)
 		assert.Equal(t, v1alpha1.ReasonBrokerConnected, s.reason(), "with the retained message")
 		assert.Equal(t, 2, s.dials())
+	})
+}
+
+// Req: R-02 (chirpstack/chirpstack-mqtt-forwarder#59)
+func TestBrokerWithoutRetainGetsJSON(t *testing.T) {
+	announced := packets.Properties{RetainAvailable: new(byte(0))}
+	for name, broker := range map[string]mqtttest.Options{
+		"close":          {NoRetain: true, Limits: announced},
+		"reason code":    {NoRetain: true, RetainCode: packets.ConnackRetainNotSupported},
+		"only announced": {Limits: announced},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubbleIn(t, v1alpha1.MQTTVersion5, func(t *testing.T, s *site) {
+				broker.Receive = func(p *packets.Publish) {
+					isState := strings.HasSuffix(p.Topic, "/state")
+					assert.False(t, p.Retain && bytes.Contains(p.Payload, []byte(`"online":true`)))
+					// The consumer expects a broker with retained messages.
+					p.Retain = isState
+					s.consumer.Receive(p)
+				}
+				mqtttest.Serve(t, s.listen(), broker)
+				s.settings.Format = v1alpha1.PublishJSON
+				s.apply("pump/speed")
+				s.count([]string{"pump/speed"}, 1, 5, time.Second)
+				assert.Equal(t, numbers(0, 5), s.texts("pump/speed"))
+				assert.Contains(t, s.consumer.State(), `"online":true`)
+				assert.Equal(t, v1alpha1.ReasonBrokerConnected, s.reason())
+				s.Stop()
+				after(time.Second)
+				assert.JSONEq(t, `{"online":false}`, s.consumer.State())
+			})
+		})
+	}
+}
+
+// Req: R-02
+func TestClosedHandshakeKeepsTheWillRetained(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		s.serve(mqtttest.Options{})
+		s.broker.Cut(true)
+		s.settings.Format = v1alpha1.PublishJSON
+		s.apply()
+		after(time.Second)
+		s.broker.Cut(false)
+		s.broker.DropClients()
+		after(time.Minute)
+		assert.Equal(t, v1alpha1.ReasonBrokerConnected, s.reason())
+		connects := s.broker.Connects()
+		assert.True(t, connects[len(connects)-1].WillRetain)
 	})
 }

@@ -27,6 +27,8 @@ const (
 	timeout = 10 * time.Second
 	// pingPeriod is the longest time without a response after which the connection is checked.
 	pingPeriod = 5 * time.Second
+	// connectPause is the time between two connections. Some brokers accept only one in a second.
+	connectPause = time.Second
 	// keepAlive is in seconds. The broker publishes the will after 1.5 times this silence.
 	keepAlive = 15
 	// chunk is the number of bytes that are written at once, and after which a response is requested.
@@ -58,7 +60,7 @@ type Options struct {
 	CredentialsKey string
 	Credentials    func(key string) ([]byte, error)
 	Dial           func(ctx context.Context, network, address string) (net.Conn, error)
-	// Will is called immediately before CONNECT is sent.
+	// Will is called immediately before each CONNECT is sent.
 	Will func() Message
 	// Receive gets the messages of subscriptions, during calls of the Conn. Its error ends the call.
 	Receive func(Message) error
@@ -76,8 +78,8 @@ type Conn struct {
 	incoming chan *packets.ControlPacket
 	readErr  error
 
-	// accepted is true after the CONNACK.
-	accepted bool
+	// accepted is true after the CONNACK. retains is false if the broker takes no retained messages.
+	accepted, retains bool
 	// maxPacket, window and ping respect the limits that the broker has announced.
 	maxPacket, window int
 	ping              time.Duration
@@ -97,12 +99,60 @@ type response struct {
 	id         uint16
 }
 
-// Connect opens a connection, which is closed when ctx ends. All errors of this package are *Error.
+// Connect opens a connection, which is closed when ctx ends. If the broker has no retained messages, the connection ignores Message.Retain.
+// All errors of this package are *Error.
 func Connect(ctx context.Context, o Options) (*Conn, error) {
 	secrets, err := readCredentials(o.Credentials, o.CredentialsKey, o.Broker)
 	if err != nil {
 		return nil, err
 	}
+	c, err := open(ctx, o, secrets)
+	if err != nil {
+		return nil, err
+	}
+	will := o.Will()
+	if err = c.connect(o.ClientID, will, secrets); err == nil {
+		return c, nil
+	}
+	c.Close()
+	// Only MQTT 5 can show afterwards whether the will was the cause of a closed connection.
+	mayLackRetain := errors.Is(err, errNoRetain) || (errors.Is(err, errClosed) && o.Version != v1alpha1.MQTTVersion311)
+	if will.Retain && mayLackRetain {
+		return connectWithoutRetain(ctx, o, secrets, err)
+	}
+	return nil, suggestVersion(err, o.Version)
+}
+
+// connectWithoutRetain follows a CONNECT with a retained will that has failed with cause.
+func connectWithoutRetain(ctx context.Context, o Options, secrets credentials, cause error) (*Conn, error) {
+	select {
+	case <-time.After(connectPause):
+	case <-ctx.Done():
+		return nil, cause
+	}
+	c, err := open(ctx, o, secrets)
+	if err != nil {
+		return nil, err
+	}
+	will := o.Will()
+	will.Retain = false
+	if err := c.connect(o.ClientID, will, secrets); err != nil {
+		c.Close()
+		return nil, suggestVersion(err, o.Version)
+	}
+	if c.retains && errors.Is(cause, errClosed) {
+		// The will was not the cause. The next attempt retains it again.
+		c.disconnect(packets.DisconnectNormalDisconnection)
+		c.Close()
+		return nil, cause
+	}
+	// This will would not replace a retained message.
+	c.retains = false
+	return c, nil
+}
+
+// open returns a connection that is ready for its CONNECT.
+func open(ctx context.Context, o Options, secrets credentials) (*Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	c := &Conn{
 		version: o.Version, codec: codecOf(o.Version), receive: o.Receive, close: cancel,
@@ -118,10 +168,6 @@ func Connect(ctx context.Context, o Options) (*Conn, error) {
 		defer close(c.incoming)
 		c.readErr = read(ctx, bufio.NewReaderSize(socket, maxIncoming), c.codec, c.incoming)
 	})
-	if err := c.connect(o.ClientID, o.Will(), secrets); err != nil {
-		c.Close()
-		return nil, suggestVersion(err, o.Version)
-	}
 	return c, nil
 }
 
@@ -167,6 +213,7 @@ func (c *Conn) accept(ack *packets.Connack) error {
 		return refusal("refuses the connection", ack.ReasonCode, ack.Reason())
 	}
 	c.accepted = true
+	c.retains = ptr.Deref(ack.Properties.RetainAvailable, 1) != 0
 	c.maxPacket = int(min(ptr.Deref(ack.Properties.MaximumPacketSize, math.MaxUint32), 1<<28))
 	c.window = max(1, min(maxPending, int(ptr.Deref(ack.Properties.ReceiveMaximum, maxPending))))
 	c.ping = pingPeriod
@@ -209,7 +256,8 @@ func (c *Conn) Publish(m Message) error {
 	if c.largeTopic == "" && len(m.Payload) > c.MaxPayload(m.Topic) {
 		c.largeTopic = m.Topic
 	}
-	packet := &packets.Publish{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Properties: &packets.Properties{}}
+	retain := m.Retain && c.retains
+	packet := &packets.Publish{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: retain, Properties: &packets.Properties{}}
 	if m.QoS > 0 {
 		packet.PacketID = c.nextID()
 		return c.request(packets.PUBACK, packet.PacketID, packet)
@@ -265,8 +313,10 @@ func (c *Conn) Wait(duration time.Duration) error {
 }
 
 // Disconnect ends the session, and asks the broker to publish the will.
-func (c *Conn) Disconnect() {
-	if c.write(&packets.Disconnect{ReasonCode: packets.DisconnectDisconnectWithWillMessage, Properties: &packets.Properties{}}) == nil {
+func (c *Conn) Disconnect() { c.disconnect(packets.DisconnectDisconnectWithWillMessage) }
+
+func (c *Conn) disconnect(reason byte) {
+	if c.write(&packets.Disconnect{ReasonCode: reason, Properties: &packets.Properties{}}) == nil {
 		_ = c.writer.Flush()
 	}
 }

@@ -40,6 +40,7 @@ var (
 
 	errClosed311 = &Error{v1alpha1.ReasonBrokerUnreachable,
 		"the connection was closed. See the broker's log for a forbidden topic, a packet size limit, or another client with this ID"}
+	errNoRetain     = &Error{v1alpha1.ReasonBrokerRefused, "the broker refuses retained messages"}
 	errLargeMessage = &Error{v1alpha1.ReasonBrokerRefused,
 		"the broker sends a message that is too large. Remove retained messages from the topics that the Unit subscribes to"}
 )
@@ -105,6 +106,8 @@ func refusal(what string, code byte, explanation string) error {
 		reason = v1alpha1.ReasonBrokerNotAuthorized
 	case packets.ConnackUnsupportedProtocolVersion, packets311.ErrRefusedBadProtocolVersion:
 		return errVersion
+	case packets.ConnackRetainNotSupported:
+		return errNoRetain
 	case packets.DisconnectSessionTakenOver:
 		return Errorf(v1alpha1.ReasonSessionTakenOver, "another client has connected with the name of this Unit")
 	}

@@ -19,6 +19,9 @@ type Options struct {
 	Password string
 	// Limits are the properties of the CONNACK. A larger packet ends its connection also in MQTT 3.1.1.
 	Limits packets.Properties
+	// NoRetain ends a connection with a retained will or message. RetainCode is the reason code for such a will, or 0 for no CONNACK.
+	NoRetain   bool
+	RetainCode byte
 	// Receive gets all messages of clients in order, including wills.
 	Receive func(*packets.Publish)
 }
@@ -171,6 +174,10 @@ func (b *Broker) handle(c *client, packet packets.Packet) {
 			b.end(c)
 			return
 		}
+		if p.Retain && b.options.NoRetain {
+			b.end(c)
+			return
+		}
 		b.options.Receive(p)
 		if p.QoS > 0 {
 			c.send(&packets.Puback{PacketID: p.PacketID, Properties: none})
@@ -198,6 +205,13 @@ func (b *Broker) accept(c *client, p *packets.Connect) {
 	b.connects = append(b.connects, p)
 	if string(p.Password) != b.options.Password {
 		c.send(&packets.Connack{ReasonCode: packets.ConnackBadUsernameOrPassword, Properties: &packets.Properties{}})
+		b.end(c)
+		return
+	}
+	if p.WillRetain && b.options.NoRetain {
+		if code := b.options.RetainCode; code != 0 {
+			c.send(&packets.Connack{ReasonCode: code, Properties: &packets.Properties{}})
+		}
 		b.end(c)
 		return
 	}

@@ -37,6 +37,8 @@ type link struct {
 	ended chan struct{}
 	// state is connecting, connected or the last failure.
 	state atomic.Pointer[mqtt.Error]
+	// smallPackets is true once a connection has failed after a large message. Only run uses it.
+	smallPackets bool
 }
 
 func (p *Publisher) startLink(t target, delay time.Duration) *link {
@@ -114,7 +116,7 @@ func (l *link) connect(ctx context.Context, accepted *bool) error {
 	format := l.newFormat()
 	conn, err := mqtt.Connect(alive, mqtt.Options{
 		Broker: l.target.broker, Version: l.target.version, ClientID: l.name(), CredentialsKey: l.target.credentialsKey,
-		Credentials: l.options.Credentials, Dial: l.options.Dial, Will: format.will, Receive: format.receive,
+		Credentials: l.options.Credentials, Dial: l.options.Dial, Will: format.will, Receive: format.receive, SmallPackets: l.smallPackets,
 	})
 	disarm()
 	if err != nil {
@@ -129,7 +131,9 @@ func (l *link) connect(ctx context.Context, accepted *bool) error {
 	defer disarm()
 	s := session{format: format, report: l.setReady}
 	s.sender = sender{conn: conn, recorder: l.recorder, clock: l.options.Clock, view: view{target: l.target}}
-	return s.run(ctx)
+	err = s.run(ctx)
+	l.smallPackets = l.smallPackets || conn.MayExceedLimit()
+	return err
 }
 
 func (l *link) setReady(ready bool) {

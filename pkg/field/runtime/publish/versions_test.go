@@ -148,3 +148,24 @@ func TestClosedHandshakeKeepsTheWillRetained(t *testing.T) {
 		assert.True(t, connects[len(connects)-1].WillRetain)
 	})
 }
+
+// Req: R-02 (mqttjs/MQTT.js#768)
+func TestUnannouncedLimitIsKeptOrNamed(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, s *site) {
+		s.apply("pump/speed")
+		s.count([]string{"pump/speed"}, 1, 3000, time.Millisecond)
+		s.serve(mqtttest.Options{Limits: packets.Properties{MaximumPacketSize: new(uint32(8192))}, HidesLimits: true})
+		after(time.Minute)
+		assert.Equal(t, numbers(0, 3000), s.texts("pump/speed"))
+		assert.Len(t, s.broker.Connects(), inVersion(s, 2, 1))
+
+		s.apply(manyTags(1, 500)...)
+		after(time.Minute)
+		if s.settings.Format == v1alpha1.PublishJSON {
+			assert.Equal(t, "0 Good", s.history.Current("module-0/tag-499"))
+		} else {
+			assert.Equal(t, v1alpha1.ReasonPacketTooLarge, s.reason())
+			assert.Contains(t, s.Status().Message, "DBIRTH/mixing/module-0")
+		}
+	})
+}

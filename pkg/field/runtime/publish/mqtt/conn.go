@@ -60,6 +60,8 @@ type Options struct {
 	CredentialsKey string
 	Credentials    func(key string) ([]byte, error)
 	Dial           func(ctx context.Context, network, address string) (net.Conn, error)
+	// SmallPackets limits data to MinPacket if the broker announces no limit. MQTT 3.1.1 always does that.
+	SmallPackets bool
 	// Will is called immediately before each CONNECT is sent.
 	Will func() Message
 	// Receive gets the messages of subscriptions, during calls of the Conn. Its error ends the call.
@@ -83,6 +85,8 @@ type Conn struct {
 	// maxPacket, window and ping respect the limits that the broker has announced.
 	maxPacket, window int
 	ping              time.Duration
+	// hidesLimit is true if the broker has announced no size limit. smallPackets then limits data to MinPacket.
+	hidesLimit, smallPackets bool
 
 	// pending are the expected responses.
 	pending     []response
@@ -90,7 +94,7 @@ type Conn struct {
 	respondedAt time.Time
 	// unconfirmed is the number of bytes with QoS 0 since the last barrier.
 	unconfirmed int
-	// largeTopic is the topic of the first message since the last Confirm that exceeds MaxPayload, or empty.
+	// largeTopic is the topic of the first message since the last Confirm that may exceed a hidden limit, or empty.
 	largeTopic string
 }
 
@@ -157,6 +161,7 @@ func open(ctx context.Context, o Options, secrets credentials) (*Conn, error) {
 	c := &Conn{
 		version: o.Version, codec: codecOf(o.Version), receive: o.Receive, close: cancel,
 		incoming: make(chan *packets.ControlPacket, maxPending), window: 1,
+		smallPackets: o.SmallPackets || o.Version == v1alpha1.MQTTVersion311,
 	}
 	socket, err := c.dial(ctx, o, secrets.tls)
 	if err != nil {
@@ -215,6 +220,7 @@ func (c *Conn) accept(ack *packets.Connack) error {
 	c.accepted = true
 	c.retains = ptr.Deref(ack.Properties.RetainAvailable, 1) != 0
 	c.maxPacket = int(min(ptr.Deref(ack.Properties.MaximumPacketSize, math.MaxUint32), 1<<28))
+	c.hidesLimit = ack.Properties.MaximumPacketSize == nil
 	c.window = max(1, min(maxPending, int(ptr.Deref(ack.Properties.ReceiveMaximum, maxPending))))
 	c.ping = pingPeriod
 	if seconds := ptr.Deref(ack.Properties.ServerKeepAlive, 0); seconds > 0 {
@@ -237,23 +243,27 @@ func (c *Conn) Subscribe(topic string) error {
 	return c.await(0)
 }
 
-// MaxPayload returns the size of the largest payload that the broker is known to accept for a topic.
+// MaxPayload returns the size of the largest payload that the broker is expected to accept for a topic.
 func (c *Conn) MaxPayload(topic string) int {
 	limit := c.maxPacket
-	if c.version == v1alpha1.MQTTVersion311 {
-		// The broker does not announce its limit. Each replay of a message above it would end the connection again.
+	if c.hidesLimit && c.smallPackets {
+		// Each replay of a message above the limit would end the connection again.
 		limit = MinPacket
 	}
 	return limit - len(topic) - publishOverhead
 }
 
+// MayExceedLimit reports whether an unconfirmed message may be too large for a broker that has announced no limit.
+func (c *Conn) MayExceedLimit() bool { return c.largeTopic != "" }
+
 // Publish sends a message with QoS 0 or 1. It may stay in a buffer until Confirm. The caller may use the payload again.
 func (c *Conn) Publish(m Message) error {
-	if len(m.Topic)+len(m.Payload)+publishOverhead > c.maxPacket {
+	size := len(m.Topic) + len(m.Payload) + publishOverhead
+	if size > c.maxPacket {
 		return Errorf(v1alpha1.ReasonPacketTooLarge, "%s exceeds the broker's limit of %d bytes. Raise it, or select fewer tags",
 			m.Topic, c.maxPacket)
 	}
-	if c.largeTopic == "" && len(m.Payload) > c.MaxPayload(m.Topic) {
+	if c.largeTopic == "" && c.hidesLimit && size > MinPacket {
 		c.largeTopic = m.Topic
 	}
 	retain := m.Retain && c.retains
@@ -292,7 +302,9 @@ func (c *Conn) Confirm() error {
 	if err == nil {
 		err = c.await(0)
 	}
-	c.largeTopic = ""
+	if err == nil {
+		c.largeTopic = ""
+	}
 	return err
 }
 
@@ -373,13 +385,15 @@ func (c *Conn) writeError(err error) error {
 // explain names the likely causes of a closed connection. In MQTT 3.1.1, closing is the broker's only way to refuse a message.
 func (c *Conn) explain(err error) error {
 	switch {
-	case !errors.Is(err, errClosed) || !c.accepted || c.version != v1alpha1.MQTTVersion311:
+	case !errors.Is(err, errClosed) || !c.accepted:
 		return err
-	case c.largeTopic != "":
+	case c.smallPackets && c.MayExceedLimit():
 		return Errorf(v1alpha1.ReasonPacketTooLarge,
 			"the connection was closed after %s, which may exceed the broker's limit. Raise it, or select fewer tags", c.largeTopic)
-	default:
+	case c.version == v1alpha1.MQTTVersion311:
 		return errClosed311
+	default:
+		return err
 	}
 }
 

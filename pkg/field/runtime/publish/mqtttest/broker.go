@@ -19,6 +19,8 @@ type Options struct {
 	Password string
 	// Limits are the properties of the CONNACK. A larger packet ends its connection also in MQTT 3.1.1.
 	Limits packets.Properties
+	// HidesLimits sends a CONNACK without properties.
+	HidesLimits bool
 	// NoRetain ends a connection with a retained will or message. RetainCode is the reason code for such a will, or 0 for no CONNACK.
 	NoRetain   bool
 	RetainCode byte
@@ -222,5 +224,9 @@ func (b *Broker) accept(c *client, p *packets.Connect) {
 		}
 	}
 	c.connect = p
-	c.send(&packets.Connack{Properties: &b.options.Limits})
+	announced := b.options.Limits
+	if b.options.HidesLimits {
+		announced = packets.Properties{}
+	}
+	c.send(&packets.Connack{Properties: &announced})
 }

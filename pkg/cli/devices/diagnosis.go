@@ -45,7 +45,7 @@ type checkResult struct {
 	result result
 	// detail is what was found, or the cause of a failure.
 	detail string
-	// advice is what to do after a failure.
+	// advice is what to do after a failure, or so that the check can be tried.
 	advice string
 }
 
@@ -94,7 +94,8 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 			f.advice = advice
 		case online && c == checkValue:
 			f = firstValue(module, channels, err)
-			if f.result == resultFailed && known && problem.check == checkValue {
+			if f.result != resultOK && known && problem.check == checkValue {
+				f.result = resultFailed
 				f.detail = reason + ": " + status.Message
 				f.advice = advice
 			}
@@ -208,9 +209,9 @@ func firstValue(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, 
 		f.advice = "Run the command again. If it fails again: kubectl describe iomodule MODULE"
 		return f
 	case channels == nil || len(channels.Items) == 0:
-		f.detail = "the module has no channels"
-		f.advice = "Declare channels in spec.channels or in a DeviceProfile. To make one from a list of registers: " +
-			"kubectl fieldplane import FILE.csv"
+		f.result = resultNotTried
+		f.detail = "the module has no channels. Tags that have an address need none"
+		f.advice = "To check values, declare spec.channels, or make a DeviceProfile: kubectl fieldplane import FILE.csv"
 		return f
 	}
 	for _, channel := range channels.Items {

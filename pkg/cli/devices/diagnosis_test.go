@@ -86,7 +86,12 @@ func TestDiagnosisOfOnlineDevices(t *testing.T) {
 			values: valuesOf(v1alpha1.QualityBad),
 			want:   "first value: no value of 1 channels is usable. power: no such register",
 		},
-		{name: "no channels", module: meter(), values: &v1alpha1.IOModuleChannels{}, want: "first value: the module has no channels"},
+		{
+			name:   "refused check, no channels",
+			module: meter(inState(v1alpha1.ModuleOnline, "AccessDenied")),
+			values: &v1alpha1.IOModuleChannels{},
+			want:   "first value: AccessDenied: what happened",
+		},
 		{
 			name:   "values cannot be read",
 			module: meter(),
@@ -156,6 +161,16 @@ timing        ok       a silent device is Fault after 4s at the latest
 	assert.Empty(t, s.Requests)
 
 	newSession().Run(t, "doctor", "meter").WantRefused(t, "there is no IOModule meter", "kubectl get iomodules")
+}
+
+// Req: F-07
+func TestDoctorAcceptsModuleWithoutChannels(t *testing.T) {
+	s := newSession(meter())
+	s.Channels = func(v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
+		return &v1alpha1.IOModuleChannels{}, nil
+	}
+	s.Run(t, "doctor", "meter").WantOK(t)
+	plugintest.WantContains(t, s.Out, "first value   not tried   the module has no channels", "timing        ok", "declare spec.channels")
 }
 
 // Req: F-07. The server refuses channels for such a module, so doctor must not ask for them.

@@ -60,6 +60,7 @@ func examine(ctx context.Context, env connection.Environment, target connection.
 	}
 	table := &terminal.Table{Header: terminal.Columns("CHECK", "RESULT", "FOUND")}
 	var failed *checkResult
+	var untried string
 	for _, f := range diagnose(module, channels, err) {
 		tone := map[result]terminal.Tone{resultOK: terminal.Good, resultFailed: terminal.Alarm, resultNotTried: terminal.Dim}[f.result]
 		detail := f.detail
@@ -68,9 +69,15 @@ func examine(ctx context.Context, env connection.Environment, target connection.
 			failed = &f
 			detail = ""
 		}
+		if f.result == resultNotTried && f.advice != "" {
+			untried = f.advice
+		}
 		table.Add(terminal.Span{Text: f.check.String()}, terminal.Span{Text: string(f.result), Tone: tone}, terminal.Span{Text: detail})
 	}
 	env.PrintTable(table, false)
+	if untried != "" {
+		_, _ = fmt.Fprintf(env.Out, "\n%s\n", untried)
+	}
 	suspectsQuirk := err != nil && mayBeQuirk(module)
 	if failed != nil && len(findings) > 0 && (failed.check == checkValue || suspectsQuirk) {
 		failed.detail = findings[0].Evidence

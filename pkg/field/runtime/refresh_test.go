@@ -367,3 +367,35 @@ func TestPulseIsNeverRefreshed(t *testing.T) {
 		assert.Equal(t, "button=1 button=0", plc.writes())
 	})
 }
+
+// Req: F-13
+func TestRefreshDoesNotUndoStopStep(t *testing.T) {
+	// The PLC lowers the limit in the scan after the step. The refresh is due after 4 s.
+	const scan = 500 * time.Millisecond
+	for wait := 3 * time.Second; wait < 5*time.Second; wait += 130 * time.Millisecond {
+		logic := fmt.Sprintf(`"sequences":{"hold":[{"wait":%q},%s,{"wait":"10s"}]}`, wait, write("pump", "false"))
+		withInverter(t, comparedLimit, logic, func(t *testing.T, i inverter) {
+			i.plc.with(func(f *fakeDevice) {
+				f.delay = 200 * time.Millisecond
+				f.onWrite = func(address string, _ any) {
+					if address == "pump" {
+						time.AfterFunc(scan, func() { i.plc.set("limit", uint16(5)) })
+					}
+				}
+			})
+			i.next(isa88.Holding)
+			after(10 * time.Second)
+			assert.Regexp(t, "^(limit=40 )?pump=false$", i.plc.writes(), "step after %s", wait)
+		})
+	}
+}
+
+// Req: F-13
+func TestRefreshGoesOnBetweenStopSteps(t *testing.T) {
+	steps := strings.Repeat(write("pump", "false")+`,{"wait":"2s"},`, 10)
+	withInverter(t, comparedLimit, `"sequences":{"hold":[`+steps+`{"wait":"1s"}]}`, func(t *testing.T, i inverter) {
+		i.next(isa88.Holding)
+		assert.Regexp(t, "^40 40 40( 40)?$", i.limitsIn(19*time.Second))
+		assert.Empty(t, i.alarms())
+	})
+}

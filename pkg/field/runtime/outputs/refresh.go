@@ -127,10 +127,9 @@ func (r *refresh) needsReading(t *config.Tag, policy refreshPolicy) bool {
 type refreshAttempt struct {
 	tag     *config.Tag
 	refresh *refresh
-	// began, policy and steps are the time, the policy and setpoints.steps at its start.
+	// began and policy are the time and the policy at its start.
 	began  time.Time
 	policy refreshPolicy
-	steps  uint64
 }
 
 // refreshLastValues makes the attempt that is due first. It returns the time until its next call.
@@ -177,7 +176,7 @@ func (w *writer) refreshLastValues(ctx context.Context, d *values.Device, m cont
 func (s *setpoints) nextRefresh(tags []*config.Tag, c refreshCircumstances) *refreshAttempt {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	allowed := c.policy == refreshLastValue || c.policy == refreshShownValue
+	allowed := c.policy == refreshLastValue || (c.policy == refreshShownValue && s.showsSteps(c.now))
 	var next *refreshAttempt
 	for _, t := range tags {
 		p := s.byKey[t.TagKey]
@@ -191,11 +190,14 @@ func (s *setpoints) nextRefresh(tags []*config.Tag, c refreshCircumstances) *ref
 		possible := allowed && !r.hasEnded() && (t.Readable() || !r.needsReading(t, c.policy))
 		first := next == nil || r.dueAt(t).Before(next.refresh.dueAt(next.tag))
 		if possible && first && !r.dueAt(t).After(c.now) {
-			next = &refreshAttempt{tag: t, refresh: r, began: c.now, policy: c.policy, steps: s.steps}
+			next = &refreshAttempt{tag: t, refresh: r, began: c.now, policy: c.policy}
 		}
 	}
 	return next
 }
+
+// showsSteps reports whether a reading that is requested at a time shows the effects of all steps. The caller holds the lock.
+func (s *setpoints) showsSteps(at time.Time) bool { return at.Sub(s.steppedAt) >= settleTime }
 
 // checkReading returns an error unless a reading since the start of an attempt shows its value. Another value ends the refresh.
 func (s *setpoints) checkReading(a *refreshAttempt) error {
@@ -226,7 +228,7 @@ func (s *setpoints) isDue(a *refreshAttempt, now time.Time) bool {
 	p := s.byKey[a.tag.TagKey]
 	current := p != nil && p.tag == a.tag && p.refresh == a.refresh && !a.refresh.hasEnded()
 	// A step that stops may have switched the output off since the reading.
-	outdated := a.policy == refreshShownValue && s.steps != a.steps
+	outdated := a.policy == refreshShownValue && !s.showsSteps(a.began)
 	return current && !outdated && now.Sub(a.refresh.writtenAt) <= lapsePeriods*a.tag.RefreshPeriod()
 }
 
@@ -243,14 +245,18 @@ func (s *setpoints) recordFailedRefresh(a *refreshAttempt, failure string, now t
 	a.refresh.retryAt = now.Add(min(retryDelay, a.tag.RefreshPeriod()/2))
 }
 
+// recordStep records that the write of a step has ended. The caller has the write lock.
+func (s *setpoints) recordStep(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.steppedAt = now
+}
+
 // recordLastValue records the result of a write. The caller has the write lock, so the order is that of the device.
 // It also records tags without a refresh period, because an edit may give them one.
 func (s *setpoints) recordLastValue(t *config.Tag, to target, kind string, written *refresh, result writeResult) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if kind == kindStep {
-		s.steps++
-	}
 	p := s.byKey[t.TagKey]
 	switch {
 	case p == nil || to.epoch.number < s.firstEpoch:

@@ -43,8 +43,10 @@ type setpoints struct {
 	overwritten []runtimeapi.TagKey
 	// looked is true once this runtime has checked safeWhen as the active runtime. ran is true if safeWhen was then false in Running.
 	looked, ran bool
-	// firstEpoch is the number of the first epoch whose writes count as last values. steps counts the steps that were sent.
-	firstEpoch, steps uint64
+	// firstEpoch is the number of the first epoch whose writes count as last values.
+	firstEpoch uint64
+	// steppedAt is the end of the last write of a step.
+	steppedAt time.Time
 }
 
 // setpoint is a tag that can be written.

@@ -150,6 +150,9 @@ func (w *writer) write(ctx context.Context, to target, kind string, t *config.Ta
 		if kind == kindUser && err == nil {
 			w.gate.setpoints.recordAccepted(t, raw, w.options.Clock.Now())
 		}
+		if kind == kindStep {
+			w.gate.setpoints.recordStep(w.options.Clock.Now())
+		}
 		w.gate.setpoints.recordLastValue(t, to, kind, &refresh{value: text, writtenAt: sentAt}, resultOf(err))
 		return err
 	})

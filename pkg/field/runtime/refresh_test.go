@@ -399,3 +399,50 @@ func TestRefreshGoesOnBetweenStopSteps(t *testing.T) {
 		assert.Empty(t, i.alarms())
 	})
 }
+
+// Req: F-13, S-14
+func TestDisconnectingOutputDoesNotStarveRefreshes(t *testing.T) {
+	for _, c := range []struct {
+		name, declaration string
+		// works is how long the output accepts writes during the hold.
+		works time.Duration
+	}{
+		{"refresh", comparedLimit + `,"refreshPeriod":"1s"`, 3 * time.Second},
+		{"first write", comparedLimit, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				const refreshed = `"dataType":"uint16","period":"1m","refreshPeriod":"1s",` + comparedLimit
+				others := []string{"a", "b", "c", "d", "e", "f"}
+				tags := []string{tagEntry("m/faulty", "plc", `"dataType":"uint16",`+c.declaration)}
+				for _, name := range others {
+					tags = append(tags, tagEntry("m/limit-"+name, "plc", refreshed))
+				}
+				plc := s.equip("", time.Second, tags...)
+				defer s.keepAlive()()
+				disconnect := func(f *fakeDevice) {
+					f.ignored = map[string]bool{"faulty": true}
+					f.onIgnored = func() {
+						f.link = linkDown
+						time.AfterFunc(10*time.Millisecond, plc.restore)
+					}
+				}
+				if c.works == 0 {
+					plc.with(disconnect)
+				}
+				s.next(isa88.Held)
+				after(c.works)
+				plc.with(disconnect)
+				after(10 * time.Second)
+				for range 10 {
+					plc.writes()
+					after(3 * time.Second)
+					written := plc.writes()
+					for _, name := range others {
+						require.Contains(t, written, "limit-"+name+"=0")
+					}
+				}
+			})
+		})
+	}
+}

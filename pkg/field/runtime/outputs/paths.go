@@ -60,7 +60,7 @@ func (p *paths) routes(d *values.Device) []route {
 func (p *paths) due(d *values.Device, now time.Time, tasks work) bool {
 	waited := now.Sub(p.triedAt)
 	switch {
-	case p.failures == 0 && (len(tasks.writes)+len(tasks.refreshes) > 0 || tasks.urgent):
+	case p.failures == 0 && (tasks.hasWrites() || tasks.hasRefreshes() || tasks.urgent):
 		return true
 	case p.failures == 0 && len(tasks.reads) > 0:
 		return waited >= p.duration

@@ -1,7 +1,9 @@
 package outputs
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -10,9 +12,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 )
 
-// work has the writes and reads that are due for one device, in the declared order.
+// work has the writes and reads that are due for one device. Writes and reads are in the declared order.
 type work struct {
 	writes, refreshes, reads []*config.Tag
+	// lastWrites and lastRefreshes are those of outputs that have repeatedly disconnected the device. They end an attempt.
+	lastWrites, lastRefreshes []*config.Tag
 	// observed are the outputs that were read after their last write.
 	observed []*config.Tag
 	// urgent is true if the reads go first on the line.
@@ -22,19 +26,23 @@ type work struct {
 	paths paths
 }
 
+func (w work) hasWrites() bool { return len(w.writes)+len(w.lastWrites) > 0 }
+
+func (w work) hasRefreshes() bool { return len(w.refreshes)+len(w.lastRefreshes) > 0 }
+
 func (w *writer) dueWork(m controlMode) work {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var due work
-	var last []*config.Tag
+	var refreshes []*output
 	for o, c := range w.compareAll(m) {
-		if c.write && o.disconnects > failureThreshold {
-			last = append(last, o.tag)
+		if c.write && o.goesLast() {
+			due.lastWrites = append(due.lastWrites, o.tag)
 		} else if c.write {
 			due.writes = append(due.writes, o.tag)
 		}
 		if c.refresh {
-			due.refreshes = append(due.refreshes, o.tag)
+			refreshes = append(refreshes, o)
 		}
 		if o.readback != nothing && o.readFailures == 0 {
 			due.observed = append(due.observed, o.tag)
@@ -44,7 +52,17 @@ func (w *writer) dueWork(m controlMode) work {
 			due.urgent = due.urgent || c.urgent
 		}
 	}
-	due.writes = append(due.writes, last...)
+	// An attempt may end after any refresh, so the one that has waited longest goes first.
+	slices.SortStableFunc(refreshes, func(a, b *output) int {
+		return cmp.Or(cmp.Compare(a.disconnects, b.disconnects), a.refreshedAt.Compare(b.refreshedAt))
+	})
+	for _, o := range refreshes {
+		if o.goesLast() {
+			due.lastRefreshes = append(due.lastRefreshes, o.tag)
+		} else {
+			due.refreshes = append(due.refreshes, o.tag)
+		}
+	}
 	due.paths = w.hold.paths
 	due.none = len(w.outputs) == 0
 	return due
@@ -60,7 +78,7 @@ func (w *writer) reconcile(ctx context.Context, d *values.Device, m controlMode)
 		return tick
 	}
 	started := w.options.Clock.Now()
-	if len(due.writes) > 0 || due.urgent {
+	if due.hasWrites() || due.urgent {
 		defer w.options.Changes.Notify()
 	}
 	defer w.wake.Notify()
@@ -132,27 +150,31 @@ func (a attempt) run(ctx context.Context) error {
 	d := a.target.device
 	first := driver.ForHold(ctx)
 	due := a.writer.dueWork(a.controlMode)
-	if len(due.writes) > 0 || d.State().Failing {
+	if due.hasWrites() || d.State().Failing {
 		if err := d.Verify(first, a.target.path); err != nil {
 			return err
 		}
 	}
-	if len(due.writes)+len(due.refreshes)+len(due.reads) == 0 {
+	if !due.hasWrites() && !due.hasRefreshes() && len(due.reads) == 0 {
 		return d.CheckNow(first, a.target.path)
 	}
-	if len(due.writes) > 0 {
+	if due.hasWrites() {
 		// Find all differences first, so that they are corrected in the declared order.
 		if err := a.read(first, due.observed); err != nil {
 			return err
 		}
 		due = a.writer.dueWork(a.controlMode)
 	}
-	for _, t := range due.writes {
-		if err := a.write(first, kindHold, t); err != nil {
-			return err
-		}
+	if err := a.writeAll(first, due.writes); err != nil {
+		return err
 	}
-	if err := a.refresh(first); err != nil {
+	if err := a.refresh(first, a.writer.dueWork(a.controlMode).refreshes); err != nil {
+		return err
+	}
+	if err := a.writeAll(first, due.lastWrites); err != nil {
+		return err
+	}
+	if err := a.refresh(first, a.writer.dueWork(a.controlMode).lastRefreshes); err != nil {
 		return err
 	}
 	due = a.writer.dueWork(a.controlMode)
@@ -162,17 +184,29 @@ func (a attempt) run(ctx context.Context) error {
 	return a.read(ctx, due.reads)
 }
 
-// refresh sends the refreshes that are due. It leaves the rest to the next attempt when a write or an urgent read becomes due.
-func (a attempt) refresh(ctx context.Context) error {
-	due := a.writer.dueWork(a.controlMode)
-	for _, t := range due.refreshes {
+// writeAll writes the hold values of tags.
+func (a attempt) writeAll(ctx context.Context, tags []*config.Tag) error {
+	for _, t := range tags {
+		if err := a.write(ctx, kindHold, t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// refresh refreshes the hold values of tags. It leaves the rest to the next attempt when a write or an urgent read becomes due.
+func (a attempt) refresh(ctx context.Context, tags []*config.Tag) error {
+	for _, t := range tags {
 		if err := verify(ctx, a.target.device, a.route, a.target.path); err != nil {
 			return err
 		}
 		if err := a.write(ctx, kindRefresh, t); err != nil {
 			return err
 		}
-		if next := a.writer.dueWork(a.controlMode); len(next.writes) > 0 || next.urgent {
+		next := a.writer.dueWork(a.controlMode)
+		// An attempt with an output that disconnects the device may never get to its reads.
+		readsNext := next.urgent && len(next.lastWrites)+len(next.lastRefreshes) == 0
+		if len(next.writes) > 0 || readsNext {
 			break
 		}
 	}

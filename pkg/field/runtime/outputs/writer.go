@@ -293,6 +293,9 @@ func (w *writer) lost() outputProblem {
 
 func (w *writer) outOfService() bool { return w.device != nil && w.device.OutOfService() }
 
+// goesLast reports whether the writes of the output have repeatedly disconnected the device.
+func (o *output) goesLast() bool { return o.disconnects > failureThreshold }
+
 func (o *output) writeOnce() bool { return o.tag.OnDifference != v1alpha1.DifferenceRewrite }
 
 // addTo adds the module's outputs and watchdogs to a reported state.

@@ -89,7 +89,8 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 func minRefreshPeriod(spec *v1alpha1.IOModuleSpec) time.Duration {
 	const requests = 3
 	connection := protocol.SettingsOf(spec)
-	return probeOf(spec).Timeout.Duration + connection.ConnectDelay + requests*connection.RequestDelay
+	timeout := probeOf(spec).Timeout.Duration
+	return timeout + connection.LostReplyWait(timeout) + connection.ConnectDelay + requests*connection.RequestDelay
 }
 
 // CheckAddress returns why a tag can never be read or written. It leaves out channels that are not declared yet, and registers, whose

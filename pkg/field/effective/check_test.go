@@ -39,6 +39,8 @@ func TestCheckTag(t *testing.T) {
 	}
 	slowLine := *modbus.DeepCopy()
 	slowLine.Modbus.RequestDelay = &metav1.Duration{Duration: 500 * time.Millisecond}
+	serialLine := *modbus.DeepCopy()
+	serialLine.Modbus.Framing = v1alpha1.ModbusFramingRTU
 	refreshed := v1alpha1.Tag{Channel: "heat", Access: v1alpha1.AccessReadWrite, RefreshPeriod: &metav1.Duration{Duration: 2 * time.Second}}
 	opcua := opcuaAt("opc.tcp://h")
 	ethernetip := ethernetipAt("tcp://h", "")
@@ -152,6 +154,7 @@ func TestCheckTag(t *testing.T) {
 			v1alpha1.Tag{Channel: "heat", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "", ""},
 		{"a refresh", modbus, refreshed, "", ""},
 		{"a refresh that is faster than the line", slowLine, refreshed, "refreshPeriod", "at least 2.5s"},
+		{"a refresh that cannot wait for a lost reply", serialLine, refreshed, "refreshPeriod", "at least 2.6s"},
 		{"an alarm", modbus, v1alpha1.Tag{Channel: "flow", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "", ""},
 		{"an alarm of a text", modbus, v1alpha1.Tag{Channel: "model", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "alarm",
 			"a string has no limits"},

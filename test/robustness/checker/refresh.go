@@ -33,7 +33,7 @@ func (t *tag) fitsFallback(device *history.Device) bool {
 		return t.refreshPeriod() == 0
 	}
 	period := t.refreshPeriod()
-	shortest := t.module.spec.Probe.Timeout.Duration + t.module.connectDelay() + 3*t.module.requestDelay()
+	shortest := t.module.spec.Probe.Timeout.Duration + t.module.lateReplyTime() + t.module.connectDelay() + 3*t.module.requestDelay()
 	return t.spec.HoldValue != nil && period >= shortest && period <= devices.FallbackTime/4
 }
 

@@ -21,6 +21,10 @@ func (p *Plant) addRefreshedTags(r *rand.Rand) {
 			// A write of a neighbour would also restart the time of the point.
 			continue
 		}
+		if device.Quirks.RTU {
+			// The period must allow for the wait after a lost reply.
+			tag.RefreshPeriod = 3 * time.Second
+		}
 		switch r.IntN(6) {
 		case 0:
 			tag.Access = v1alpha1.AccessWrite

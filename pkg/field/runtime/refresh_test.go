@@ -367,3 +367,82 @@ func TestPulseIsNeverRefreshed(t *testing.T) {
 		assert.Equal(t, "button=1 button=0", plc.writes())
 	})
 }
+
+// Req: F-13
+func TestRefreshDoesNotUndoStopStep(t *testing.T) {
+	// The PLC lowers the limit in the scan after the step. The refresh is due after 4 s.
+	const scan = 500 * time.Millisecond
+	for wait := 3 * time.Second; wait < 5*time.Second; wait += 130 * time.Millisecond {
+		logic := fmt.Sprintf(`"sequences":{"hold":[{"wait":%q},%s,{"wait":"10s"}]}`, wait, write("pump", "false"))
+		withInverter(t, comparedLimit, logic, func(t *testing.T, i inverter) {
+			i.plc.with(func(f *fakeDevice) {
+				f.delay = 200 * time.Millisecond
+				f.onWrite = func(address string, _ any) {
+					if address == "pump" {
+						time.AfterFunc(scan, func() { i.plc.set("limit", uint16(5)) })
+					}
+				}
+			})
+			i.next(isa88.Holding)
+			after(10 * time.Second)
+			assert.Regexp(t, "^(limit=40 )?pump=false$", i.plc.writes(), "step after %s", wait)
+		})
+	}
+}
+
+// Req: F-13
+func TestRefreshGoesOnBetweenStopSteps(t *testing.T) {
+	steps := strings.Repeat(write("pump", "false")+`,{"wait":"2s"},`, 10)
+	withInverter(t, comparedLimit, `"sequences":{"hold":[`+steps+`{"wait":"1s"}]}`, func(t *testing.T, i inverter) {
+		i.next(isa88.Holding)
+		assert.Regexp(t, "^40 40 40( 40)?$", i.limitsIn(19*time.Second))
+		assert.Empty(t, i.alarms())
+	})
+}
+
+// Req: F-13, S-14
+func TestDisconnectingOutputDoesNotStarveRefreshes(t *testing.T) {
+	for _, c := range []struct {
+		name, declaration string
+		// works is how long the output accepts writes during the hold.
+		works time.Duration
+	}{
+		{"refresh", comparedLimit + `,"refreshPeriod":"1s"`, 3 * time.Second},
+		{"first write", comparedLimit, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				const refreshed = `"dataType":"uint16","period":"1m","refreshPeriod":"1s",` + comparedLimit
+				others := []string{"a", "b", "c", "d", "e", "f"}
+				tags := []string{tagEntry("m/faulty", "plc", `"dataType":"uint16",`+c.declaration)}
+				for _, name := range others {
+					tags = append(tags, tagEntry("m/limit-"+name, "plc", refreshed))
+				}
+				plc := s.equip("", time.Second, tags...)
+				defer s.keepAlive()()
+				disconnect := func(f *fakeDevice) {
+					f.ignored = map[string]bool{"faulty": true}
+					f.onIgnored = func() {
+						f.link = linkDown
+						time.AfterFunc(10*time.Millisecond, plc.restore)
+					}
+				}
+				if c.works == 0 {
+					plc.with(disconnect)
+				}
+				s.next(isa88.Held)
+				after(c.works)
+				plc.with(disconnect)
+				after(10 * time.Second)
+				for range 10 {
+					plc.writes()
+					after(3 * time.Second)
+					written := plc.writes()
+					for _, name := range others {
+						require.Contains(t, written, "limit-"+name+"=0")
+					}
+				}
+			})
+		})
+	}
+}

@@ -27,6 +27,8 @@ const (
 	timeout = 10 * time.Second
 	// pingPeriod is the longest time without a response after which the connection is checked.
 	pingPeriod = 5 * time.Second
+	// connectPause is the time between two connections. Some brokers accept only one in a second.
+	connectPause = time.Second
 	// keepAlive is in seconds. The broker publishes the will after 1.5 times this silence.
 	keepAlive = 15
 	// chunk is the number of bytes that are written at once, and after which a response is requested.
@@ -58,7 +60,9 @@ type Options struct {
 	CredentialsKey string
 	Credentials    func(key string) ([]byte, error)
 	Dial           func(ctx context.Context, network, address string) (net.Conn, error)
-	// Will is called immediately before CONNECT is sent.
+	// SmallPackets limits data to MinPacket if the broker announces no limit. MQTT 3.1.1 always does that.
+	SmallPackets bool
+	// Will is called immediately before each CONNECT is sent.
 	Will func() Message
 	// Receive gets the messages of subscriptions, during calls of the Conn. Its error ends the call.
 	Receive func(Message) error
@@ -76,11 +80,13 @@ type Conn struct {
 	incoming chan *packets.ControlPacket
 	readErr  error
 
-	// accepted is true after the CONNACK.
-	accepted bool
+	// accepted is true after the CONNACK. retains is false if the broker takes no retained messages.
+	accepted, retains bool
 	// maxPacket, window and ping respect the limits that the broker has announced.
 	maxPacket, window int
 	ping              time.Duration
+	// hidesLimit is true if the broker has announced no size limit. smallPackets then limits data to MinPacket.
+	hidesLimit, smallPackets bool
 
 	// pending are the expected responses.
 	pending     []response
@@ -88,7 +94,7 @@ type Conn struct {
 	respondedAt time.Time
 	// unconfirmed is the number of bytes with QoS 0 since the last barrier.
 	unconfirmed int
-	// largeTopic is the topic of the first message since the last Confirm that exceeds MaxPayload, or empty.
+	// largeTopic is the topic of the first message since the last Confirm that may exceed a hidden limit, or empty.
 	largeTopic string
 }
 
@@ -97,16 +103,65 @@ type response struct {
 	id         uint16
 }
 
-// Connect opens a connection, which is closed when ctx ends. All errors of this package are *Error.
+// Connect opens a connection, which is closed when ctx ends. If the broker has no retained messages, the connection ignores Message.Retain.
+// All errors of this package are *Error.
 func Connect(ctx context.Context, o Options) (*Conn, error) {
 	secrets, err := readCredentials(o.Credentials, o.CredentialsKey, o.Broker)
 	if err != nil {
 		return nil, err
 	}
+	c, err := open(ctx, o, secrets)
+	if err != nil {
+		return nil, err
+	}
+	will := o.Will()
+	if err = c.connect(o.ClientID, will, secrets); err == nil {
+		return c, nil
+	}
+	c.Close()
+	// Only MQTT 5 can show afterwards whether the will was the cause of a closed connection.
+	mayLackRetain := errors.Is(err, errNoRetain) || (errors.Is(err, errClosed) && o.Version != v1alpha1.MQTTVersion311)
+	if will.Retain && mayLackRetain {
+		return connectWithoutRetain(ctx, o, secrets, err)
+	}
+	return nil, suggestVersion(err, o.Version)
+}
+
+// connectWithoutRetain follows a CONNECT with a retained will that has failed with cause.
+func connectWithoutRetain(ctx context.Context, o Options, secrets credentials, cause error) (*Conn, error) {
+	select {
+	case <-time.After(connectPause):
+	case <-ctx.Done():
+		return nil, cause
+	}
+	c, err := open(ctx, o, secrets)
+	if err != nil {
+		return nil, err
+	}
+	will := o.Will()
+	will.Retain = false
+	if err := c.connect(o.ClientID, will, secrets); err != nil {
+		c.Close()
+		return nil, suggestVersion(err, o.Version)
+	}
+	if c.retains && errors.Is(cause, errClosed) {
+		// The will was not the cause. The next attempt retains it again.
+		c.disconnect(packets.DisconnectNormalDisconnection)
+		c.Close()
+		return nil, cause
+	}
+	// This will would not replace a retained message.
+	c.retains = false
+	return c, nil
+}
+
+// open returns a connection that is ready for its CONNECT.
+func open(ctx context.Context, o Options, secrets credentials) (*Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	c := &Conn{
 		version: o.Version, codec: codecOf(o.Version), receive: o.Receive, close: cancel,
 		incoming: make(chan *packets.ControlPacket, maxPending), window: 1,
+		smallPackets: o.SmallPackets || o.Version == v1alpha1.MQTTVersion311,
 	}
 	socket, err := c.dial(ctx, o, secrets.tls)
 	if err != nil {
@@ -118,10 +173,6 @@ func Connect(ctx context.Context, o Options) (*Conn, error) {
 		defer close(c.incoming)
 		c.readErr = read(ctx, bufio.NewReaderSize(socket, maxIncoming), c.codec, c.incoming)
 	})
-	if err := c.connect(o.ClientID, o.Will(), secrets); err != nil {
-		c.Close()
-		return nil, suggestVersion(err, o.Version)
-	}
 	return c, nil
 }
 
@@ -167,7 +218,9 @@ func (c *Conn) accept(ack *packets.Connack) error {
 		return refusal("refuses the connection", ack.ReasonCode, ack.Reason())
 	}
 	c.accepted = true
+	c.retains = ptr.Deref(ack.Properties.RetainAvailable, 1) != 0
 	c.maxPacket = int(min(ptr.Deref(ack.Properties.MaximumPacketSize, math.MaxUint32), 1<<28))
+	c.hidesLimit = ack.Properties.MaximumPacketSize == nil
 	c.window = max(1, min(maxPending, int(ptr.Deref(ack.Properties.ReceiveMaximum, maxPending))))
 	c.ping = pingPeriod
 	if seconds := ptr.Deref(ack.Properties.ServerKeepAlive, 0); seconds > 0 {
@@ -190,26 +243,31 @@ func (c *Conn) Subscribe(topic string) error {
 	return c.await(0)
 }
 
-// MaxPayload returns the size of the largest payload that the broker is known to accept for a topic.
+// MaxPayload returns the size of the largest payload that the broker is expected to accept for a topic.
 func (c *Conn) MaxPayload(topic string) int {
 	limit := c.maxPacket
-	if c.version == v1alpha1.MQTTVersion311 {
-		// The broker does not announce its limit. Each replay of a message above it would end the connection again.
+	if c.hidesLimit && c.smallPackets {
+		// Each replay of a message above the limit would end the connection again.
 		limit = MinPacket
 	}
 	return limit - len(topic) - publishOverhead
 }
 
+// MayExceedLimit reports whether an unconfirmed message may be too large for a broker that has announced no limit.
+func (c *Conn) MayExceedLimit() bool { return c.largeTopic != "" }
+
 // Publish sends a message with QoS 0 or 1. It may stay in a buffer until Confirm. The caller may use the payload again.
 func (c *Conn) Publish(m Message) error {
-	if len(m.Topic)+len(m.Payload)+publishOverhead > c.maxPacket {
+	size := len(m.Topic) + len(m.Payload) + publishOverhead
+	if size > c.maxPacket {
 		return Errorf(v1alpha1.ReasonPacketTooLarge, "%s exceeds the broker's limit of %d bytes. Raise it, or select fewer tags",
 			m.Topic, c.maxPacket)
 	}
-	if c.largeTopic == "" && len(m.Payload) > c.MaxPayload(m.Topic) {
+	if c.largeTopic == "" && c.hidesLimit && size > MinPacket {
 		c.largeTopic = m.Topic
 	}
-	packet := &packets.Publish{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Properties: &packets.Properties{}}
+	retain := m.Retain && c.retains
+	packet := &packets.Publish{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: retain, Properties: &packets.Properties{}}
 	if m.QoS > 0 {
 		packet.PacketID = c.nextID()
 		return c.request(packets.PUBACK, packet.PacketID, packet)
@@ -244,7 +302,9 @@ func (c *Conn) Confirm() error {
 	if err == nil {
 		err = c.await(0)
 	}
-	c.largeTopic = ""
+	if err == nil {
+		c.largeTopic = ""
+	}
 	return err
 }
 
@@ -265,8 +325,10 @@ func (c *Conn) Wait(duration time.Duration) error {
 }
 
 // Disconnect ends the session, and asks the broker to publish the will.
-func (c *Conn) Disconnect() {
-	if c.write(&packets.Disconnect{ReasonCode: packets.DisconnectDisconnectWithWillMessage, Properties: &packets.Properties{}}) == nil {
+func (c *Conn) Disconnect() { c.disconnect(packets.DisconnectDisconnectWithWillMessage) }
+
+func (c *Conn) disconnect(reason byte) {
+	if c.write(&packets.Disconnect{ReasonCode: reason, Properties: &packets.Properties{}}) == nil {
 		_ = c.writer.Flush()
 	}
 }
@@ -323,13 +385,15 @@ func (c *Conn) writeError(err error) error {
 // explain names the likely causes of a closed connection. In MQTT 3.1.1, closing is the broker's only way to refuse a message.
 func (c *Conn) explain(err error) error {
 	switch {
-	case !errors.Is(err, errClosed) || !c.accepted || c.version != v1alpha1.MQTTVersion311:
+	case !errors.Is(err, errClosed) || !c.accepted:
 		return err
-	case c.largeTopic != "":
+	case c.smallPackets && c.MayExceedLimit():
 		return Errorf(v1alpha1.ReasonPacketTooLarge,
 			"the connection was closed after %s, which may exceed the broker's limit. Raise it, or select fewer tags", c.largeTopic)
-	default:
+	case c.version == v1alpha1.MQTTVersion311:
 		return errClosed311
+	default:
+		return err
 	}
 }
 

@@ -19,6 +19,11 @@ type Options struct {
 	Password string
 	// Limits are the properties of the CONNACK. A larger packet ends its connection also in MQTT 3.1.1.
 	Limits packets.Properties
+	// HidesLimits sends a CONNACK without properties.
+	HidesLimits bool
+	// NoRetain ends a connection with a retained will or message. RetainCode is the reason code for such a will, or 0 for no CONNACK.
+	NoRetain   bool
+	RetainCode byte
 	// Receive gets all messages of clients in order, including wills.
 	Receive func(*packets.Publish)
 }
@@ -171,6 +176,10 @@ func (b *Broker) handle(c *client, packet packets.Packet) {
 			b.end(c)
 			return
 		}
+		if p.Retain && b.options.NoRetain {
+			b.end(c)
+			return
+		}
 		b.options.Receive(p)
 		if p.QoS > 0 {
 			c.send(&packets.Puback{PacketID: p.PacketID, Properties: none})
@@ -201,6 +210,13 @@ func (b *Broker) accept(c *client, p *packets.Connect) {
 		b.end(c)
 		return
 	}
+	if p.WillRetain && b.options.NoRetain {
+		if code := b.options.RetainCode; code != 0 {
+			c.send(&packets.Connack{ReasonCode: code, Properties: &packets.Properties{}})
+		}
+		b.end(c)
+		return
+	}
 	for _, former := range slices.Clone(b.clients) {
 		if former.connect != nil && former.connect.ClientID == p.ClientID {
 			former.send(&packets.Disconnect{ReasonCode: packets.DisconnectSessionTakenOver, Properties: &packets.Properties{}})
@@ -208,5 +224,9 @@ func (b *Broker) accept(c *client, p *packets.Connect) {
 		}
 	}
 	c.connect = p
-	c.send(&packets.Connack{Properties: &b.options.Limits})
+	announced := b.options.Limits
+	if b.options.HidesLimits {
+		announced = packets.Properties{}
+	}
+	c.send(&packets.Connack{Properties: &announced})
 }

@@ -62,8 +62,8 @@ type Sample struct {
 	// Age is 0 if the device was asked during the call. Otherwise the value is from a subscription, and was current at most this long
 	// before the call. It must not confirm or refute anything. Only reads with OnSchedule get such values.
 	Age time.Duration
-	// Changes are the changes that a subscription has reported since the last read of Schedule.Reader, the oldest first. Each has an Age.
-	Changes []Sample
+	// Changes is nil unless a subscription has reported a change since the last read of Schedule.Reader.
+	Changes *Changes
 	// Range and Unit are the range and the engineering unit that the device reports for the raw value, if Channel.WithProperties asked for
 	// them.
 	Range *Range
@@ -71,6 +71,22 @@ type Sample struct {
 	// Err is set if there is no value or a Bad one. Answered is then true if the device refused the channel, and false if the channel is
 	// invalid and the device was not asked.
 	Err *Error
+}
+
+// Changes are the values that a subscription has reported between two reads.
+type Changes struct {
+	// Before is the value that it had reported before them.
+	Before Sample
+	// Samples has the oldest change first. Each happened at most its Age before the read.
+	Samples []Sample
+}
+
+// All returns the samples of the changes. c may be nil.
+func (c *Changes) All() []Sample {
+	if c == nil {
+		return nil
+	}
+	return c.Samples
 }
 
 // Refused returns the sample of a channel without a value.

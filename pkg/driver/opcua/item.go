@@ -137,6 +137,18 @@ type entry struct {
 	// latest is the channel's part of item.latest. Only readers with a schedule have it.
 	latest  driver.Sample
 	changes []change
+	// before is the value before the changes, or nil without any.
+	before *driver.Sample
+}
+
+// changesAt returns the changes for a read at a time.
+func (e *entry) changesAt(now time.Time) *driver.Changes {
+	changes := &driver.Changes{Before: *e.before}
+	for _, c := range e.changes {
+		c.sample.Age = max(now.Sub(c.after), 1)
+		changes.Samples = append(changes.Samples, c.sample)
+	}
+	return changes
 }
 
 // change is a value that the server has sampled after a time.

@@ -191,11 +191,8 @@ func (m *monitor) serve(ctx context.Context, d *device, s *session, channels []d
 		default:
 			unread = append(unread, i)
 		}
-		for _, c := range e.changes {
-			c.sample.Age = max(now.Sub(c.after), 1)
-			samples[i].Changes = append(samples[i].Changes, c.sample)
-		}
 		if len(e.changes) > 0 {
+			samples[i].Changes = e.changesAt(now)
 			changed = append(changed, e)
 		}
 	}
@@ -233,6 +230,7 @@ func (m *monitor) dropChanges(e *entry) {
 		m.queued -= c.size()
 	}
 	e.changes = nil
+	e.before = nil
 }
 
 // readResult is the reply for one channel of a Read request.
@@ -332,8 +330,12 @@ func (m *monitor) notify(handle uint32, encoded []byte, now time.Time) {
 		m.evidence.recordFirst(it, value)
 	}
 	for _, e := range it.entries {
+		before := e.latest
 		if !e.reader.scheduled() || !e.update(value) || !it.live(now) {
 			continue
+		}
+		if len(e.changes) == 0 {
+			e.before = new(before)
 		}
 		c := change{e.latest, m.completeAt.Add(-it.sampling)}
 		e.changes = append(e.changes, c)

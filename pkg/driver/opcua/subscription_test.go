@@ -102,7 +102,7 @@ func (p *plant) pulse(values ...int32) {
 }
 
 func changesOf(sample driver.Sample) (values []int32) {
-	for _, change := range sample.Changes {
+	for _, change := range sample.Changes.All() {
 		values = append(values, change.Value.(int32))
 	}
 	return values
@@ -184,7 +184,7 @@ func TestLazyServerNeverGivesOldValueAsGood(t *testing.T) {
 						samples, err := p.device.Read(ctx, p.channels)
 						require.NoError(t, err)
 						last = samples[0]
-						for _, sample := range append(last.Changes, last) {
+						for _, sample := range append(last.Changes.All(), last) {
 							require.True(t, !sample.Status.Good() || sample.Value == level, "%+v", sample)
 						}
 						time.Sleep(100 * time.Millisecond)

@@ -167,7 +167,7 @@ func (r *run) keepReading(ctx context.Context, device driver.Device, points []po
 				r.history.record(&r.history.reads, call{point: p, start: start, err: err})
 				continue
 			}
-			for _, change := range samples[i].Changes {
+			for _, change := range samples[i].Changes.All() {
 				r.history.record(&r.history.changes, readOf(p, start, change))
 			}
 			if samples[i].Status.Good() && samples[i].Age > 2*r.period {

@@ -49,7 +49,7 @@ func TestSubscriptionDeliversAcrossRestart(t *testing.T) {
 		patiently.NoError(t, func() error {
 			samples, err := device.Read(ctx, channels)
 			require.NoError(t, err)
-			for _, change := range samples[0].Changes {
+			for _, change := range samples[0].Changes.All() {
 				changes = append(changes, change.Value)
 			}
 			if !slices.Equal(changes, []any{2.0, 1.0}) {

@@ -20,7 +20,7 @@ func (c *cell) convertChanges(sample *driver.Sample, requestedAt time.Time) (cha
 		// The value of the related channel at the time of a change is not known.
 		return nil
 	}
-	for _, change := range sample.Changes {
+	for _, change := range sample.Changes.Samples {
 		if value, status, _ := c.tag.Convert(change); status.Good() {
 			changes = append(changes, Reading{
 				Tag: c.tag, At: requestedAt.Add(-change.Age), Raw: change.Value, Value: value, Good: true, sourceTime: change.SourceTime,
@@ -28,17 +28,6 @@ func (c *cell) convertChanges(sample *driver.Sample, requestedAt time.Time) (cha
 		}
 	}
 	return changes
-}
-
-// takePulses returns the pulses among the changes before a sample, and remembers the last change.
-func (c *cell) takePulses(changes []Reading, sample *driver.Sample) []Reading {
-	if len(changes) == 0 {
-		return nil
-	}
-	next, _, _ := c.tag.Convert(*sample)
-	pulses := pulsesOf(changes, c.extras().notified, c.value, next)
-	c.editExtras().notified = changes[len(changes)-1].Value
-	return pulses
 }
 
 // announcePulses passes values to the subscribers that the cell never gets. It returns what the caller must announce after them.
@@ -59,9 +48,15 @@ func (s *Store) announcePulses(c *cell, pulses []Reading, now instant) changeKin
 	return valueChanged
 }
 
-// pulsesOf returns the changes that the values around them do not show. For a number these are at most the lowest and the highest, so
-// that noise does not multiply the messages. notified is the change before them, shown the value of the cell, and next its next value.
-func pulsesOf(changes []Reading, notified, shown, next reading.Value) (pulses []Reading) {
+// pulsesOf returns the changes before a sample that the values around them do not show. For a number these are at most the lowest and the
+// highest, so that noise does not multiply the messages.
+func (c *cell) pulsesOf(changes []Reading, sample *driver.Sample) (pulses []Reading) {
+	if len(changes) == 0 {
+		return nil
+	}
+	// The cell may have a value that was requested after some of the changes.
+	before, _, _ := c.tag.Convert(sample.Changes.Before)
+	next, _, _ := c.tag.Convert(*sample)
 	if kind, _, _ := changes[0].Value.Parts(); kind == reading.KindBool || kind == reading.KindString {
 		if last := len(changes) - 1; changes[last].Value == next {
 			return changes[:last]
@@ -70,7 +65,7 @@ func pulsesOf(changes []Reading, notified, shown, next reading.Value) (pulses []
 	}
 	low := math.Inf(1)
 	high := math.Inf(-1)
-	for _, known := range []reading.Value{notified, shown, next} {
+	for _, known := range []reading.Value{before, c.value, next} {
 		if n, ok := known.Number(); ok {
 			low = min(low, n)
 			high = max(high, n)

@@ -61,8 +61,6 @@ type extras struct {
 	unit, message string
 	// written is the last write, or nil.
 	written *write
-	// notified is the value of the last change that a subscription has reported.
-	notified reading.Value
 }
 
 func (c *cell) extras() extras {
@@ -238,9 +236,9 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 			continue
 		}
 		afterPulses := unchanged
-		if len(sample.Changes) > 0 {
+		if sample.Changes != nil {
 			reported := c.convertChanges(sample, at)
-			afterPulses = s.announcePulses(c, c.takePulses(reported, sample), now)
+			afterPulses = s.announcePulses(c, c.pulsesOf(reported, sample), now)
 			if c.tag.Alarm != nil || c.tag.InCondition {
 				changes = append(changes, reported...)
 			}

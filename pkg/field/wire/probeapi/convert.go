@@ -64,8 +64,11 @@ func (e *DeviceError) Driver() *driver.Error {
 // SampleOf converts a driver's sample for the API.
 func SampleOf(s driver.Sample) Sample {
 	sample := Sample{Status: s.Status, SourceTime: s.SourceTime, Age: s.Age, Range: s.Range, Unit: s.Unit}
-	for _, change := range s.Changes {
-		sample.Changes = append(sample.Changes, SampleOf(change))
+	if s.Changes != nil {
+		sample.Changes = &Changes{Before: SampleOf(s.Changes.Before)}
+		for _, change := range s.Changes.Samples {
+			sample.Changes.Samples = append(sample.Changes.Samples, SampleOf(change))
+		}
 	}
 	if s.Err != nil {
 		sample.Error = DeviceErrorOf(s.Err)
@@ -82,19 +85,31 @@ func SampleOf(s driver.Sample) Sample {
 }
 
 // Driver converts the sample for drivers.
-func (s Sample) Driver() (driver.Sample, error) {
-	sample := driver.Sample{Status: s.Status, SourceTime: s.SourceTime, Age: max(s.Age, 0), Range: s.Range, Unit: s.Unit, Err: s.Error.Driver()}
-	for _, apiChange := range s.Changes {
-		change, err := apiChange.Driver()
-		if err != nil {
-			return sample, err
-		}
-		sample.Changes = append(sample.Changes, change)
+func (s Sample) Driver() (sample driver.Sample, err error) {
+	sample = driver.Sample{
+		Status: s.Status, SourceTime: s.SourceTime, Age: max(s.Age, 0), Range: s.Range, Unit: s.Unit, Err: s.Error.Driver(),
 	}
-	if s.Value == nil {
-		return sample, nil
+	if s.Value != nil {
+		sample.Value, err = s.Value.Raw()
 	}
-	value, err := s.Value.Raw()
-	sample.Value = value
+	if s.Changes != nil && err == nil {
+		sample.Changes, err = s.Changes.driver()
+	}
 	return sample, err
+}
+
+func (c *Changes) driver() (*driver.Changes, error) {
+	before, err := c.Before.Driver()
+	if err != nil {
+		return nil, err
+	}
+	changes := &driver.Changes{Before: before}
+	for _, apiSample := range c.Samples {
+		sample, err := apiSample.Driver()
+		if err != nil {
+			return nil, err
+		}
+		changes.Samples = append(changes.Samples, sample)
+	}
+	return changes, nil
 }

@@ -118,10 +118,16 @@ type Sample struct {
 	Status     driver.StatusCode `json:"status"`
 	SourceTime time.Time         `json:"sourceTime,omitzero"`
 	Age        time.Duration     `json:"age,omitempty"`
-	Changes    []Sample          `json:"changes,omitempty"`
+	Changes    *Changes          `json:"changes,omitempty"`
 	Range      *driver.Range     `json:"range,omitempty"`
 	Unit       string            `json:"unit,omitempty"`
 	Error      *DeviceError      `json:"error,omitempty"`
+}
+
+// Changes is a driver.Changes in JSON.
+type Changes struct {
+	Before  Sample   `json:"before"`
+	Samples []Sample `json:"samples"`
 }
 
 // WriteRequest asks the probe to write one value. The probe executes a client's writes to a module one at a time, in the order of their

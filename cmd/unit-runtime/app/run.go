@@ -94,7 +94,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 		}
 	})
 	file := pod.ConfigFile[*config.Config]{
-		Path: o.Config, Clock: clock.RealClock{}, Log: log, Parse: config.Parse, Apply: r.Apply, Refuse: r.Refuse,
+		Path: o.Config, Clock: clock.RealClock{}, Log: log, Parse: r.Parse, Apply: r.Apply, Refuse: r.Refuse,
 	}
 	return server.Serve(serving, pod.Program{
 		Namespace: o.Namespace, Credentials: credentials, Log: log,

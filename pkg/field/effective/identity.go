@@ -26,12 +26,17 @@ func IdentitiesOf(spec *v1alpha1.IOModuleSpec, baseline *v1alpha1.DeviceBaseline
 
 // Allow reports whether a device may answer. It ignores the revision, and fields that are empty on either side.
 func (all Identities) Allow(device v1alpha1.DeviceIdentity) bool {
-	matches := func(a, b string) bool { return a == "" || b == "" || a == b }
+	// A runtime asks at each read, and usually the texts are equal as they are.
+	if len(all) == 0 || identitiesMatch(all[0], device) {
+		return true
+	}
 	device = NormalIdentity(device)
-	return len(all) == 0 || slices.ContainsFunc(all, func(allowed v1alpha1.DeviceIdentity) bool {
-		allowed = NormalIdentity(allowed)
-		return matches(allowed.Vendor, device.Vendor) && matches(allowed.Product, device.Product) && matches(allowed.Serial, device.Serial)
-	})
+	return slices.ContainsFunc(all, func(allowed v1alpha1.DeviceIdentity) bool { return identitiesMatch(NormalIdentity(allowed), device) })
+}
+
+func identitiesMatch(a, b v1alpha1.DeviceIdentity) bool {
+	matches := func(a, b string) bool { return a == "" || b == "" || a == b }
+	return matches(a.Vendor, b.Vendor) && matches(a.Product, b.Product) && matches(a.Serial, b.Serial)
 }
 
 // String names the first identity for messages, and counts the others.

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -111,28 +112,42 @@ func (c Channels) elements(channel *v1alpha1.Channel) iter.Seq[string] {
 // their ControlModule has MaxTags, or the Unit has MaxUnitTags. channels returns the channels of a module.
 func TagsOf(sources []Source, explicit []runtimeapi.TagKey, channels func(module string) Channels) iter.Seq[Tag] {
 	return func(yield func(Tag) bool) {
-		known := make(map[runtimeapi.TagKey]bool, len(explicit))
-		counts := map[string]int{}
-		for _, tag := range explicit {
-			known[tag] = true
-			counts[tag.ControlModule]++
+		// names has the tags of each ControlModule until its last source. The names of all tags would take megabytes.
+		names := map[string]sets.Set[string]{}
+		last := map[string]int{}
+		for i, source := range sources {
+			last[source.ControlModule] = i
 		}
-		for _, source := range sources {
+		namesOf := func(controlModule string) sets.Set[string] {
+			if names[controlModule] == nil {
+				names[controlModule] = sets.New[string]()
+			}
+			return names[controlModule]
+		}
+		for _, tag := range explicit {
+			namesOf(tag.ControlModule).Insert(tag.Name)
+		}
+		count := len(explicit)
+		for i, source := range sources {
+			known := namesOf(source.ControlModule)
 			for tag := range channels(source.IOModule).TagsFrom(source) {
-				if len(known) >= MaxUnitTags {
+				if count >= MaxUnitTags {
 					return
 				}
-				if counts[source.ControlModule] >= MaxTags {
+				if known.Len() >= MaxTags {
 					break
 				}
-				if known[tag.TagKey] {
+				if known.Has(tag.Name) {
 					continue
 				}
-				known[tag.TagKey] = true
-				counts[source.ControlModule]++
+				known.Insert(tag.Name)
+				count++
 				if !yield(tag) {
 					return
 				}
+			}
+			if last[source.ControlModule] == i {
+				delete(names, source.ControlModule)
 			}
 		}
 	}

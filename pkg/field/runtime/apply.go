@@ -24,6 +24,11 @@ type configs struct {
 // Config returns the config in force. It is empty before the first valid one.
 func (r *Runtime) Config() *config.Config { return r.configs.Load().current }
 
+// Parse reads a config file for Apply. See config.ParseNext.
+func (r *Runtime) Parse(data []byte) (*config.Config, error) {
+	return config.ParseNext(r.Config(), data)
+}
+
 // Apply activates a config. If it is not understood or its hold plan is incomplete, the former one stays in force until the Unit is Idle.
 func (r *Runtime) Apply(c *config.Config) {
 	r.applyMu.Lock()

@@ -51,7 +51,7 @@ func BenchmarkReload(b *testing.B) {
 	})
 	b.Cleanup(r.Stop)
 	for b.Loop() {
-		c, err := config.Parse(file)
+		c, err := r.Parse(file)
 		if err != nil {
 			b.Fatal(err)
 		}

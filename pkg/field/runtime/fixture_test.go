@@ -330,7 +330,7 @@ func (s *site) device(uid string) *fakeDevice {
 // apply activates a config.
 func (s *site) apply(file string) {
 	s.t.Helper()
-	c, err := config.Parse([]byte(file))
+	c, err := s.Parse([]byte(file))
 	require.NoError(s.t, err)
 	s.Apply(c)
 }

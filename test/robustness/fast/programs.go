@@ -108,7 +108,7 @@ func (p *program) startRuntime() {
 		Registry:  metrics,
 	})
 	load := func(data []byte, hash string) {
-		config, err := runtimeconfig.Parse(data)
+		config, err := instance.Parse(data)
 		if err != nil {
 			instance.Refuse(err)
 			return

@@ -158,11 +158,41 @@ func Matching(tags []*Tag, patterns []string) []*Tag {
 	return matching
 }
 
-// ByModule groups tags by the name of their module, and keeps their order.
+// ByModule groups tags by the name of their module. See GroupBy.
 func ByModule(tags []*Tag) map[string][]*Tag {
-	groups := map[string][]*Tag{}
-	for _, t := range tags {
-		groups[t.IOModule] = append(groups[t.IOModule], t)
+	return GroupBy(tags, func(t *Tag) string { return t.IOModule })
+}
+
+// GroupBy groups tags by a key, and keeps their order. The caller must not change a group: it can be a part of tags.
+func GroupBy[K comparable](tags []*Tag, keyOf func(*Tag) K) map[K][]*Tag {
+	groups := map[K][]*Tag{}
+	for len(tags) > 0 {
+		key := keyOf(tags[0])
+		end := 1
+		for end < len(tags) && keyOf(tags[end]) == key {
+			end++
+		}
+		if groups[key] == nil {
+			groups[key] = slices.Clip(tags[:end])
+		} else {
+			groups[key] = append(groups[key], tags[:end]...)
+		}
+		tags = tags[end:]
 	}
 	return groups
+}
+
+// Filter returns the tags for which keep is true. The caller must not change the result: it can be tags itself.
+func Filter(tags []*Tag, keep func(*Tag) bool) []*Tag {
+	first := slices.IndexFunc(tags, func(t *Tag) bool { return !keep(t) })
+	if first < 0 {
+		return tags
+	}
+	kept := append([]*Tag(nil), tags[:first]...)
+	for _, t := range tags[first+1:] {
+		if keep(t) {
+			kept = append(kept, t)
+		}
+	}
+	return kept
 }

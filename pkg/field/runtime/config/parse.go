@@ -32,7 +32,11 @@ var errUnnamed = errors.New("an entry has no name")
 
 // Parse reads a config file, which is a configfile.Runtime, optionally compressed with gzip. The error concerns the whole file. An error
 // of one entry is in its Module or Tag.
-func Parse(data []byte) (*Config, error) {
+func Parse(data []byte) (*Config, error) { return ParseNext(&Config{}, data) }
+
+// ParseNext is Parse for the file that follows a former config. Both configs share the unchanged tags of tagsFrom, so that a runtime does
+// not have them twice. Tags that can be written are never shared.
+func ParseNext(former *Config, data []byte) (*Config, error) {
 	text, err := unpack(data)
 	if err != nil {
 		return nil, fmt.Errorf("config file: %w", err)
@@ -49,6 +53,7 @@ func Parse(data []byte) (*Config, error) {
 	}
 	sum := sha256.Sum256(data)
 	c := &Config{File: data, Hash: hex.EncodeToString(sum[:]), Unit: *file.Unit, Modules: map[string]Module{}}
+	c.Tags = make([]*Tag, 0, len(former.Tags))
 	c.noteUnknown("config file", errors.Join(unknown...))
 	c.addModules(file.Modules, file.Profiles)
 	channels := c.channels()
@@ -58,20 +63,9 @@ func Parse(data []byte) (*Config, error) {
 	c.References = c.Logic.References()
 	planned := effective.Config{Logic: c.Logic}
 	planned.Tags = c.addTags(file.Tags, channels)
-	planned.Sources = c.addSources(file.TagsFrom, channels)
+	planned.Sources = c.addSources(file.TagsFrom, channels, former)
 	c.HoldPlan = planned.HoldPlan(c.specOf).Digest
-	slices.SortFunc(c.Tags, func(a, b *Tag) int { return a.Compare(b.TagKey) })
-	for i, t := range c.Tags {
-		t.Index = int32(i)
-	}
-	pulsed := effective.PulsedTags(c.References)
-	for _, r := range c.References {
-		if t := c.Tag(r.Tag); t != nil {
-			t.pulsed = pulsed[r.Tag]
-			t.InCondition = t.InCondition || r.Condition != nil
-			t.WrittenByStep = t.WrittenByStep || r.Write != nil
-		}
-	}
+	c.placeTags()
 	c.Published, c.Unpublished = selectTags(c.Tags, c.Unit.Metrics)
 	for _, text := range c.Unit.KeyValues {
 		c.KeyValues = append(c.KeyValues, runtimeapi.ParseTagKey(text))
@@ -184,7 +178,7 @@ func (c *Config) addTags(entries []json.RawMessage, channels map[string]effectiv
 }
 
 // addSources adds the tags of tagsFrom, and returns its entries. It skips invalid ones, which only another version of the server can write.
-func (c *Config) addSources(raw []json.RawMessage, channels map[string]effective.Channels) []effective.Source {
+func (c *Config) addSources(raw []json.RawMessage, channels map[string]effective.Channels, former *Config) []effective.Source {
 	explicit := make([]runtimeapi.TagKey, len(c.Tags))
 	for i, t := range c.Tags {
 		explicit[i] = t.TagKey
@@ -203,14 +197,56 @@ func (c *Config) addSources(raw []json.RawMessage, channels map[string]effective
 		channel string
 		period  time.Duration
 	}
+	keys := make(map[string]effective.ChannelsKey, len(c.Modules))
+	for name, m := range c.Modules {
+		keys[name] = effective.ChannelsKeyOf(&m.Spec)
+	}
 	shared := map[origin]*settings{}
 	for entry := range effective.TagsOf(sources, explicit, func(module string) effective.Channels { return channels[module] }) {
-		module := c.Modules[entry.IOModule]
-		from := origin{effective.ChannelsKeyOf(&module.Spec), entry.Channel, ptr.Deref(entry.Period, metav1.Duration{}).Duration}
+		from := origin{keys[entry.IOModule], entry.Channel, ptr.Deref(entry.Period, metav1.Duration{}).Duration}
+		old := former.Tag(entry.TagKey)
 		if shared[from] == nil {
-			shared[from] = newTag(&entry, channels).settings
+			shared[from] = settingsOf(entry, channels, old)
 		}
-		c.Tags = append(c.Tags, &Tag{TagKey: entry.TagKey, IOModule: entry.IOModule, settings: shared[from]})
+		if old != nil && old.IOModule == entry.IOModule && old.settings == shared[from] {
+			c.Tags = append(c.Tags, old)
+		} else {
+			c.Tags = append(c.Tags, &Tag{TagKey: entry.TagKey, IOModule: entry.IOModule, settings: shared[from]})
+		}
 	}
 	return sources
+}
+
+// settingsOf returns the settings for an entry. They are those of an old tag if they are equal. old may be nil.
+func settingsOf(entry effective.Tag, channels map[string]effective.Channels, old *Tag) *settings {
+	t := newTag(&entry, channels)
+	if SameTag(old, t) {
+		return old.settings
+	}
+	return t.settings
+}
+
+// placeTags sorts the tags, and sets their Index and their uses. It changes only copies, because a former config may share a tag.
+func (c *Config) placeTags() {
+	compared := map[runtimeapi.TagKey]bool{}
+	written := map[runtimeapi.TagKey]bool{}
+	for _, r := range c.References {
+		compared[r.Tag] = compared[r.Tag] || r.Condition != nil
+		written[r.Tag] = written[r.Tag] || r.Write != nil
+	}
+	pulsed := effective.PulsedTags(c.References)
+	slices.SortFunc(c.Tags, func(a, b *Tag) int { return a.Compare(b.TagKey) })
+	for i, t := range c.Tags {
+		placed := *t
+		placed.Index = int32(i)
+		placed.InCondition = compared[t.TagKey]
+		placed.WrittenByStep = written[t.TagKey]
+		placed.pulsed = pulsed[t.TagKey]
+		if placed != *t {
+			c.Tags[i] = new(placed)
+		}
+	}
+	for i, t := range c.Outputs {
+		c.Outputs[i] = c.Tag(t.TagKey)
+	}
 }

@@ -161,7 +161,10 @@ func (t *Tag) SameHold(o *Tag) bool {
 
 // SameTag reports whether two versions of a tag are equal, apart from their places. a may be nil.
 func SameTag(a, b *Tag) bool {
-	return a != nil && a.TagKey == b.TagKey && a.IOModule == b.IOModule && reflect.DeepEqual(a.settings, b.settings)
+	if a == nil || a.TagKey != b.TagKey || a.IOModule != b.IOModule {
+		return false
+	}
+	return a.settings == b.settings || reflect.DeepEqual(a.settings, b.settings)
 }
 
 // IsHoldValue reports whether a device's raw value is the hold value of a tag.

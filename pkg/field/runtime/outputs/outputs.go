@@ -87,7 +87,7 @@ func (o *Outputs) Apply(set *values.Set) {
 	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}}
 	held := config.ByModule(set.Config.Outputs)
 	next.held = slices.Collect(maps.Keys(held))
-	written := slices.DeleteFunc(slices.Clone(set.Config.Tags), func(t *config.Tag) bool { return !t.Writable() && t.HoldValue == nil })
+	written := config.Filter(set.Config.Tags, func(t *config.Tag) bool { return t.Writable() || t.HoldValue != nil })
 	o.setpoints.apply(written, set.Devices, o.options.Clock.Now())
 	for name, tags := range config.ByModule(written) {
 		w := former.writers[name]

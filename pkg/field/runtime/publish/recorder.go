@@ -90,8 +90,8 @@ func (r *recorder) apply(s *Selection) {
 	r.latest = latest
 	r.target = s.target
 	r.setActiveRuntime(r.isActiveRuntime)
-	for i, deadband := range s.deadbands {
-		r.setDeadband(firstTagPlace+i, deadband)
+	for i := range s.tags {
+		r.setDeadband(firstTagPlace+i, s.deadband(i))
 	}
 	if r.target == (target{}) {
 		r.queue.Clear()

@@ -29,7 +29,7 @@ type target struct {
 type Selection struct {
 	target    target
 	queueSize int
-	// tags are sorted by ControlModule and name. deadbands has an element for each.
+	// tags are sorted by ControlModule and name. deadbands has an element for each, or is nil without deadbands.
 	tags      []*config.Tag
 	deadbands []float64
 	// err is why the settings cannot be used.
@@ -64,10 +64,13 @@ func Select(unit configfile.Unit, tags []*config.Tag) *Selection {
 		},
 		queueSize: int(v1alpha1.PublishQueueBytes(settings.QueueSize)),
 	}
-	for _, t := range tags {
-		if path := t.Path(); t.Access != driver.AccessWrite && wildcard.Patterns(settings.Tags).Match(path) {
-			s.tags = append(s.tags, t)
-			s.deadbands = append(s.deadbands, deadbandOf(settings.Deadbands, path))
+	s.tags = config.Filter(tags, func(t *config.Tag) bool {
+		return t.Access != driver.AccessWrite && wildcard.Patterns(settings.Tags).Match(t.Path())
+	})
+	if len(settings.Deadbands) > 0 {
+		s.deadbands = make([]float64, len(s.tags))
+		for i, t := range s.tags {
+			s.deadbands[i] = deadbandOf(settings.Deadbands, t.Path())
 		}
 	}
 	return s
@@ -75,6 +78,14 @@ func Select(unit configfile.Unit, tags []*config.Tag) *Selection {
 
 // wanted reports whether the Unit has settings, even if they cannot be used.
 func (s *Selection) wanted() bool { return s.err != nil || s.target != target{} }
+
+// deadband returns the deadband of the tag with an index in tags, or 0.
+func (s *Selection) deadband(i int) float64 {
+	if s.deadbands == nil {
+		return 0
+	}
+	return s.deadbands[i]
+}
 
 func deadbandOf(deadbands []v1alpha1.Deadband, path string) float64 {
 	for _, d := range deadbands {

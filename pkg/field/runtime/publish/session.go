@@ -1,6 +1,7 @@
 package publish
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -101,8 +102,11 @@ type session struct {
 
 	// These are the memory for one block.
 	decoded, grouped []change
-	order            []uint64
+	runs             []groupRun
 }
+
+// groupRun has successive changes of one group, from first to before end in session.decoded.
+type groupRun struct{ group, first, end int32 }
 
 // run publishes until there is an error, or until ctx has ended and the queue is empty.
 func (s *session) run(ctx context.Context) error {
@@ -188,12 +192,12 @@ func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 // send sends a block, group by group. The changes of a group keep their order.
 func (s *session) send(block *queue.Block, historical bool) error {
 	s.decode(block, historical)
-	slices.Sort(s.order)
-	for rest := s.order; len(rest) > 0; {
-		group := rest[0] >> 32
+	slices.SortFunc(s.runs, func(a, b groupRun) int { return cmp.Or(cmp.Compare(a.group, b.group), cmp.Compare(a.first, b.first)) })
+	for rest := s.runs; len(rest) > 0; {
+		group := rest[0].group
 		s.grouped = s.grouped[:0]
-		for ; len(rest) > 0 && rest[0]>>32 == group; rest = rest[1:] {
-			s.grouped = append(s.grouped, s.decoded[uint32(rest[0])])
+		for ; len(rest) > 0 && rest[0].group == group; rest = rest[1:] {
+			s.grouped = append(s.grouped, s.decoded[rest[0].first:rest[0].end]...)
 		}
 		if err := s.format.data(int(group), s.grouped, historical); err != nil {
 			return err
@@ -202,10 +206,10 @@ func (s *session) send(block *queue.Block, historical bool) error {
 	return nil
 }
 
-// decode fills decoded, and order with the group and the index of each change. Live changes update the view.
+// decode fills decoded and runs. Live changes update the view.
 func (s *session) decode(block *queue.Block, historical bool) {
 	s.decoded = s.decoded[:0]
-	s.order = s.order[:0]
+	s.runs = s.runs[:0]
 	block.Skipped = 0
 	place := int32(0)
 	block.Each(func(e *queue.Entry) {
@@ -228,7 +232,10 @@ func (s *session) decode(block *queue.Block, historical bool) {
 			*known = c.Sample
 			s.view.sourceTimes.set(int(place), c.sourceTime)
 		}
-		s.order = append(s.order, uint64(s.view.metrics[place].group)<<32|uint64(len(s.decoded)))
+		if group := s.view.metrics[place].group; len(s.runs) == 0 || s.runs[len(s.runs)-1].group != group {
+			s.runs = append(s.runs, groupRun{group: group, first: int32(len(s.decoded))})
+		}
 		s.decoded = append(s.decoded, c)
+		s.runs[len(s.runs)-1].end = int32(len(s.decoded))
 	})
 }

@@ -120,6 +120,26 @@ func TestNoTagIsSearchedAfterNewConfig(t *testing.T) {
 	}
 }
 
+// Req: F-05
+func TestNextConfigTakesLittleMemory(t *testing.T) {
+	const (
+		few  = 1
+		many = 21
+	)
+	heapWith := func(count int) int {
+		m := newMeters(t, count)
+		defer runtime.KeepAlive(m)
+		before := liveHeap()
+		next, err := config.ParseNext(m.config, m.config.File)
+		require.NoError(t, err)
+		defer runtime.KeepAlive(next)
+		return liveHeap() - before
+	}
+	ofFew := heapWith(few)
+	perTag := (heapWith(many) - ofFew) / ((many - few) * meterTags)
+	assert.LessOrEqual(t, perTag, 40)
+}
+
 // Req: R-01
 func TestWatchedValueCostsFewBytesAndAllocations(t *testing.T) {
 	m := newMeters(t, 1)
@@ -160,19 +180,20 @@ func TestTagsOfEqualDevicesTakeLittleMemory(t *testing.T) {
 		many = 21
 	)
 	heapWith := func(count int) int {
-		heap := func() int {
-			var stats runtime.MemStats
-			// The second collection frees what the first one took out of pools.
-			runtime.GC()
-			runtime.GC()
-			runtime.ReadMemStats(&stats)
-			return int(stats.HeapAlloc)
-		}
-		before := heap()
+		before := liveHeap()
 		defer runtime.KeepAlive(newMeters(t, count))
-		return heap() - before
+		return liveHeap() - before
 	}
 	ofFew := heapWith(few)
 	perTag := (heapWith(many) - ofFew) / ((many - few) * meterTags)
 	assert.LessOrEqual(t, perTag, 250)
+}
+
+func liveHeap() int {
+	var stats runtime.MemStats
+	// The second collection frees what the first one took out of pools.
+	runtime.GC()
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int(stats.HeapAlloc)
 }

@@ -95,7 +95,12 @@ func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading
 		list = &tagList{batches, slices.ContainsFunc(tags, func(t *config.Tag) bool { return t.InCondition })}
 		defer d.wake.Notify()
 	}
-	d.settings.Store(&settings{m, list, tags})
+	latest := former.latest
+	if !slices.Equal(latest, tags) {
+		// A part of Config.Tags would keep all tags in memory until the reader has noticed the next config.
+		latest = slices.Clone(tags)
+	}
+	d.settings.Store(&settings{m, list, latest})
 }
 
 func readAlike(a, b *config.Tag) bool { return config.SameTag(a, b) && a.InCondition == b.InCondition }

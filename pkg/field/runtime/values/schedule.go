@@ -74,13 +74,7 @@ func (s *schedule) set(tags []*config.Tag, batches *reading.Batches, now time.Ti
 
 // grouped returns the readable tags by their group.
 func grouped(tags []*config.Tag) map[groupKey][]*config.Tag {
-	groups := map[groupKey][]*config.Tag{}
-	for _, t := range tags {
-		if t.Readable() {
-			groups[groupKeyOf(t)] = append(groups[groupKeyOf(t)], t)
-		}
-	}
-	return groups
+	return config.GroupBy(config.Filter(tags, (*config.Tag).Readable), groupKeyOf)
 }
 
 // renew replaces the tags by the equal ones of a new config. Otherwise the store would have to search for each tag at each read.

@@ -171,7 +171,7 @@ func (s *Store) apply(tags []*config.Tag, sources map[string]*source) {
 	defer s.mu.Unlock()
 	cells := make([]*cell, len(tags))
 	for i, t := range tags {
-		c := s.find(t.TagKey)
+		c := s.cellOf(t)
 		if c != nil && !c.tag.SameValue(t) {
 			delete(s.valuesBeforeHold, t.TagKey)
 			c = nil
@@ -295,6 +295,11 @@ func (s *Store) cellOf(t *config.Tag) *cell {
 // isCurrent reports whether a tag is from the current config. The caller holds the lock.
 func (s *Store) isCurrent(t *config.Tag) bool {
 	return int(t.Index) < len(s.cells) && s.cells[t.Index].tag == t
+}
+
+// areCurrent reports whether all tags are from the current config. A former config can share some of them. The caller holds the lock.
+func (s *Store) areCurrent(tags []*config.Tag) bool {
+	return !slices.ContainsFunc(tags, func(t *config.Tag) bool { return !s.isCurrent(t) })
 }
 
 // setUnits stores the units that a device reports for tags without one.

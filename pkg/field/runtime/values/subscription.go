@@ -58,7 +58,7 @@ func (s *Store) Subscribe(tags []*config.Tag, handle func([]Change)) *Subscripti
 	sub := &Subscription{store: s, tags: tags, handle: handle, ended: make(chan struct{})}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(tags) > 0 && !s.isCurrent(tags[0]) {
+	if !s.areCurrent(tags) {
 		close(sub.ended)
 		return sub
 	}
@@ -112,7 +112,7 @@ func (s *Store) Sweep() {
 func (s *Store) sweep(tags []*config.Tag) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.isCurrent(tags[0]) {
+	if !s.areCurrent(tags) {
 		return
 	}
 	now := s.now()

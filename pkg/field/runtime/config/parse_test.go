@@ -65,7 +65,8 @@ func fileOf(choices [8]int) []byte {
 		pick(0, "", `,"scaling":{"factor":0.1}`, `,"engineeringUnit":"bar"`),
 		pick(1, "", `,{"name":"c","address":"holding:3","dataType":"uint16"}`, `,{"name":"0","address":"holding:3","dataType":"uint16"}`),
 		module("one", ""), module("two", pick(2, "", `,"wordOrder":"CDAB"`, `,"unitID":7`)),
-		pick(3, "a", "b", "valve"), pick(4, "one", "two", "missing"), pick(5, "", `,"period":"2s"`, `,"prefix":"p"`), pick(6, "*", "a", "b"),
+		pick(3, "a", "b", "valve"), pick(4, "one", "two", "missing"),
+		pick(5, "", `,"period":"2s"`, `,"prefix":"p"`), pick(6, "*", "a", "b"),
 		pick(7, "", `"completeWhen":{"tag":"x/a","above":1}`, `"sequences":{"start":[{"write":{"tag":"x/b","value":"1"}}]}`))
 }
 

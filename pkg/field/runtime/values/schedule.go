@@ -88,14 +88,7 @@ func (s *schedule) set(tags []*config.Tag, batches *reading.Batches, now time.Ti
 
 // grouped returns the readable tags by their group.
 func (s *schedule) grouped(tags []*config.Tag) map[groupKey][]*config.Tag {
-	groups := map[groupKey][]*config.Tag{}
-	for _, t := range tags {
-		if t.Readable() {
-			key := s.keyOf(t)
-			groups[key] = append(groups[key], t)
-		}
-	}
-	return groups
+	return config.GroupBy(config.Filter(tags, (*config.Tag).Readable), s.keyOf)
 }
 
 // renew replaces the tags by the equal ones of a new config. Otherwise the store would have to search for each tag at each read.

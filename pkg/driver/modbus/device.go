@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -65,7 +64,7 @@ type device struct {
 	release  func()
 	closed   atomic.Bool
 	// recycled has results of earlier reads of all devices.
-	recycled *sync.Pool
+	recycled *driver.SamplePool
 
 	holdingFill, inputFill zeroFill
 

@@ -20,7 +20,7 @@ type Driver struct {
 	// serialLines has the lines with Modbus RTU by host:port. Like opened, it changes only while an endpoint is created.
 	serialLines map[string]*serialLine
 	plans       *plans
-	recycled    sync.Pool
+	recycled    driver.SamplePool
 	// declared has the declared channels of open devices.
 	declared driver.Shared[listKey, channelList]
 	seed     maphash.Seed

@@ -129,8 +129,11 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 	return d.tracker.Read(ctx, channels)
 }
 
+// Recycle implements driver.Recycler.
+func (d *device) Recycle(samples []driver.Sample) { d.recycled.Recycle(samples) }
+
 func (d *device) readAll(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-	samples := d.newSamples(len(channels))
+	samples := d.recycled.New(len(channels))
 	all, planned := d.planned(channels, samples)
 	var ids []driver.Channel
 	if !planned {

@@ -39,11 +39,13 @@ type device struct {
 	now        func() time.Time
 	tracker    *silence.Tracker
 	release    func()
+	samples    driver.SamplePool
 }
 
 var (
 	_ driver.Device    = &device{}
 	_ driver.Certified = &device{}
+	_ driver.Recycler  = &device{}
 	_ Namespaced       = &device{}
 	_ quirk.Observer   = &device{}
 )

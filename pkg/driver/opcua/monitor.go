@@ -72,6 +72,22 @@ type caller struct {
 	entries map[driver.Channel]*entry
 	// bound and uris are the namespaces with which the addresses were resolved.
 	bound, uris []string
+	// listed has the entries of lastList. It is nil after a change of entries.
+	lastList []driver.Channel
+	listed   []*entry
+}
+
+// entriesOf returns the entry of each channel, or nil. The result is kept, because a reader repeats its list.
+func (r *caller) entriesOf(channels []driver.Channel) []*entry {
+	if len(r.listed) > 0 && len(channels) == len(r.listed) && &channels[0] == &r.lastList[0] {
+		return r.listed
+	}
+	r.lastList = channels
+	r.listed = make([]*entry, len(channels))
+	for i := range channels {
+		r.listed[i] = r.entries[channels[i]]
+	}
+	return r.listed
 }
 
 func (r *caller) scheduled() bool { return r.Period > 0 }
@@ -165,7 +181,7 @@ func (m *monitor) readerOf(ctx context.Context, d *device) *caller {
 // serve returns the samples that need no request, and the indexes of the other channels. Those have only their Changes.
 // s is the current session, or nil.
 func (m *monitor) serve(ctx context.Context, d *device, s *session, channels []driver.Channel) (samples []driver.Sample, unread []int) {
-	samples = make([]driver.Sample, len(channels))
+	samples = d.samples.New(len(channels))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := &caller{}
@@ -175,8 +191,7 @@ func (m *monitor) serve(ctx context.Context, d *device, s *session, channels []d
 	now := time.Now()
 	usedUntil := now.Add(r.Period + keptFor)
 	var changed []*entry
-	for i := range channels {
-		e := r.entries[channels[i]]
+	for i, e := range r.entriesOf(channels) {
 		if e == nil {
 			unread = append(unread, i)
 			continue
@@ -309,6 +324,7 @@ func (m *monitor) entryOf(r *caller, result readResult, sampling time.Duration, 
 	}
 	it.entries = append(it.entries, e)
 	r.entries[e.channel] = e
+	r.listed = nil
 	m.entries++
 	m.startWorker()
 	return e
@@ -378,6 +394,7 @@ func (m *monitor) sweep(now time.Time) {
 		m.entries--
 		if e.reader.entries[e.channel] == e {
 			delete(e.reader.entries, e.channel)
+			e.reader.listed = nil
 		}
 		return true
 	}

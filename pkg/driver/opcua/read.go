@@ -43,6 +43,9 @@ func (d *device) Read(ctx context.Context, channels []driver.Channel) ([]driver.
 	return samples, nil
 }
 
+// Recycle implements driver.Recycler.
+func (d *device) Recycle(samples []driver.Sample) { d.samples.Recycle(samples) }
+
 // readMonitored takes what it may from the subscription, and reads the other channels.
 func (d *device) readMonitored(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
 	if driver.IsWithoutSubscription(ctx) {

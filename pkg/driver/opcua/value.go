@@ -96,6 +96,9 @@ func convert(raw any, want driver.DataType) (any, error) {
 	if !from.IsValid() {
 		return nil, deviceError(driver.ReasonDeviceFailure, "the device has no value")
 	}
+	if from.Type() == target {
+		return raw, nil
+	}
 	mismatch := deviceError(driver.ReasonConfigurationError,
 		"the value %v is a %s and does not fit a %s", clip(fmt.Sprint(raw), 40), from.Type(), want)
 	to := reflect.New(target).Elem()

@@ -179,8 +179,10 @@ func (m *monitor) readerOf(ctx context.Context, d *device) *caller {
 }
 
 // serve returns the samples that need no request, and the indexes of the other channels. Those have only their Changes.
-// s is the current session, or nil.
-func (m *monitor) serve(ctx context.Context, d *device, s *session, channels []driver.Channel) (samples []driver.Sample, unread []int) {
+// s is the current session, or nil. If the samples do not reach the reader, the caller must pass taken to restore.
+func (m *monitor) serve(
+	ctx context.Context, d *device, s *session, channels []driver.Channel,
+) (samples []driver.Sample, unread []int, taken []takenChanges) {
 	samples = d.samples.New(len(channels))
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -190,7 +192,6 @@ func (m *monitor) serve(ctx context.Context, d *device, s *session, channels []d
 	}
 	now := time.Now()
 	usedUntil := now.Add(r.Period + keptFor)
-	var changed []*entry
 	for i, e := range r.entriesOf(channels) {
 		if e == nil {
 			unread = append(unread, i)
@@ -208,14 +209,41 @@ func (m *monitor) serve(ctx context.Context, d *device, s *session, channels []d
 		}
 		if len(e.changes) > 0 {
 			samples[i].Changes = e.changesAt(now)
-			changed = append(changed, e)
+			taken = append(taken, takenChanges{e, e.before, e.changes})
 		}
 	}
 	// A list may have a channel twice.
-	for _, e := range changed {
-		m.dropChanges(e)
+	for _, t := range taken {
+		m.dropChanges(t.entry)
 	}
-	return samples, unread
+	return samples, unread, taken
+}
+
+// takenChanges are the changes that a read has taken from an entry.
+type takenChanges struct {
+	entry   *entry
+	before  *driver.Sample
+	changes []change
+}
+
+// restore keeps the changes of a failed read for the next one.
+func (m *monitor) restore(taken []takenChanges) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, t := range taken {
+		e := t.entry
+		discarded := m.byAttribute[e.item.attribute] != e.item
+		restored := e.before == t.before
+		if discarded || restored {
+			continue
+		}
+		all := slices.Concat(t.changes, e.changes)
+		m.dropChanges(e)
+		e.before = t.before
+		for _, c := range all {
+			m.queue(e, c)
+		}
+	}
 }
 
 // ageOf returns how old the notified value of an entry is at most, and whether its reader may get it.
@@ -353,13 +381,17 @@ func (m *monitor) notify(handle uint32, encoded []byte, now time.Time) {
 		if len(e.changes) == 0 {
 			e.before = new(before)
 		}
-		c := change{e.latest, m.completeAt.Add(-it.sampling)}
-		e.changes = append(e.changes, c)
-		m.queued += c.size()
-		// The lowest, the highest and the last value always stay.
-		if len(e.changes) > maxChanges || (m.queued > maxQueued && len(e.changes) > 3) {
-			m.queued -= e.thin().size()
-		}
+		m.queue(e, change{e.latest, m.completeAt.Add(-it.sampling)})
+	}
+}
+
+// queue keeps a change for the next read. The caller holds mu.
+func (m *monitor) queue(e *entry, c change) {
+	e.changes = append(e.changes, c)
+	m.queued += c.size()
+	// The lowest, the highest and the last value always stay.
+	if len(e.changes) > maxChanges || (m.queued > maxQueued && len(e.changes) > 3) {
+		m.queued -= e.thin().size()
 	}
 }
 

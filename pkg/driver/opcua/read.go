@@ -51,7 +51,7 @@ func (d *device) readMonitored(ctx context.Context, channels []driver.Channel) (
 	if driver.IsWithoutSubscription(ctx) {
 		return d.tracker.Read(ctx, channels)
 	}
-	samples, unread := d.connection.monitor.serve(ctx, d, d.connection.working(), channels)
+	samples, unread, taken := d.connection.monitor.serve(ctx, d, d.connection.working(), channels)
 	if len(unread) == 0 {
 		return samples, nil
 	}
@@ -64,6 +64,7 @@ func (d *device) readMonitored(ctx context.Context, channels []driver.Channel) (
 	}
 	results, err := d.tracker.Read(ctx, rest)
 	if err != nil {
+		d.connection.monitor.restore(taken)
 		return nil, err
 	}
 	for n, i := range unread {

@@ -1,0 +1,59 @@
+package opcua
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gopcua/opcua/ua"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
+)
+
+// poll reads like the reader of a condition.
+func (p *plant) poll() ([]driver.Sample, error) {
+	return p.device.Read(driver.OnSchedule(p.t.Context(), driver.Schedule{Reader: "unit", Period: time.Second, Polled: true}), p.channels)
+}
+
+// pollFor polls once a second, and returns the last sample of V0.
+func (p *plant) pollFor(seconds int) (last driver.Sample) {
+	for range seconds {
+		time.Sleep(time.Second)
+		samples, err := p.poll()
+		require.NoError(p.t, err)
+		last = samples[0]
+	}
+	return last
+}
+
+// ignoreReads makes the server ignore the Read requests of clients while ignores is true.
+func (p *plant) ignoreReads(ignores *atomic.Bool) {
+	p.intercept(func(request ua.Request, execute func() ua.Response) ua.Response {
+		if _, reads := request.(*ua.ReadRequest); reads && !opcuatest.IsSampling(request) && ignores.Load() {
+			return nil
+		}
+		return execute()
+	})
+}
+
+// Req: F-13
+func TestFailedReadKeepsTheChanges(t *testing.T) {
+	inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
+		var ignores atomic.Bool
+		p.ignoreReads(&ignores)
+		p.pollFor(3)
+		p.pulse(1, 0, 0, 0)
+		ignores.Store(true)
+		time.AfterFunc(200*time.Millisecond, func() { p.Set("V0", int32(2)) })
+		_, err := p.poll()
+		require.Error(t, err)
+		ignores.Store(false)
+		sample := p.pollFor(1)
+		require.Equal(t, []int32{1, 0, 2}, changesOf(sample))
+		assert.Equal(t, int32(0), sample.Changes.Before.Value)
+		assert.Nil(t, p.pollFor(1).Changes)
+	})
+}

@@ -202,7 +202,7 @@ func (m *monitor) serve(
 		case usable:
 			samples[i] = e.latest
 			samples[i].Age = age
-		case !e.item.readable(now):
+		case !e.readable(now):
 			samples[i] = e.waiting()
 		default:
 			unread = append(unread, i)
@@ -258,7 +258,14 @@ func (m *monitor) ageOf(e *entry, now time.Time) (age time.Duration, usable bool
 	return age, max(age, usualAge) <= e.reader.maxAge()
 }
 
-// waiting returns the sample of an entry whose item is not readable.
+// readable reports whether a read counts. Conditions and outputs do not need the subscription, unless the server does.
+func (e *entry) readable(at time.Time) bool {
+	polled := e.reader.Polled || !e.reader.scheduled()
+	beingReplaced := e.item.lost && e.item.refreshed
+	return e.item.readable(at) || (polled && beingReplaced)
+}
+
+// waiting returns the sample of an entry that is not readable.
 func (e *entry) waiting() driver.Sample {
 	if e.item.lost && e.reader.scheduled() {
 		return driver.Refused(&driver.Error{Reason: driver.ReasonNotMeasured, Err: errSubscriptionLost})
@@ -317,7 +324,7 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 		}
 		switch {
 		case sample.Status.Bad():
-		case !it.readable(requestedAt):
+		case !e.readable(requestedAt):
 			*sample = e.waiting()
 		case !it.live(requestedAt) || it.sampling > max(2*r.Period, maxSampling):
 			m.evidence.qualify(sample)

@@ -57,3 +57,21 @@ func TestFailedReadKeepsTheChanges(t *testing.T) {
 		assert.Nil(t, p.pollFor(1).Changes)
 	})
 }
+
+// Req: F-12
+func TestPolledReaderOutlastsLostSubscription(t *testing.T) {
+	for _, lazy := range []bool{false, true} {
+		inPlant(t, 1, opcuatest.Options{Lazy: lazy}, func(t *testing.T, p *plant) {
+			p.Set("V0", int32(-1))
+			p.pollFor(3)
+			p.onMessage(func(*ua.PublishResponse) bool { return false })
+			good := 0
+			for range 30 {
+				if p.pollFor(1).Status.Good() {
+					good++
+				}
+			}
+			assert.Equal(t, !lazy, good == 30, "%d values are Good", good)
+		})
+	}
+}

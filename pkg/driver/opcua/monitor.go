@@ -249,7 +249,9 @@ func (m *monitor) restore(taken []takenChanges) {
 // ageOf returns how old the notified value of an entry is at most, and whether its reader may get it.
 func (m *monitor) ageOf(e *entry, now time.Time) (age time.Duration, usable bool) {
 	it := e.item
-	if !e.reader.scheduled() || e.reader.Polled || !it.live(now) || it.latest == nil || it.distrusted || e.latest.Status.Bad() {
+	// The refreshed value of a new item may still be on its way.
+	settled := it.live(m.completeAt)
+	if !e.reader.scheduled() || e.reader.Polled || !settled || it.latest == nil || it.distrusted || e.latest.Status.Bad() {
 		return 0, false
 	}
 	age = max(now.Sub(m.completeAt)+it.sampling, 1)
@@ -372,6 +374,8 @@ func (m *monitor) notify(handle uint32, encoded []byte, now time.Time) {
 		return
 	}
 	settling := !it.live(now)
+	// The first notification may have an old value, however late it arrives.
+	mayBeOld := it.notifiedAt.IsZero() && !it.refreshed
 	it.store(encoded, now)
 	if it.latest == nil {
 		return
@@ -382,7 +386,7 @@ func (m *monitor) notify(handle uint32, encoded []byte, now time.Time) {
 	}
 	for _, e := range it.entries {
 		before := e.latest
-		if !e.reader.scheduled() || !e.update(value) || !it.live(now) {
+		if !e.reader.scheduled() || !e.update(value) || !it.live(now) || mayBeOld {
 			continue
 		}
 		if len(e.changes) == 0 {

@@ -75,3 +75,29 @@ func TestPolledReaderOutlastsLostSubscription(t *testing.T) {
 		})
 	}
 }
+
+// Req: F-12
+func TestLateFirstNotificationIsNotUsed(t *testing.T) {
+	for _, publishing := range []time.Duration{time.Second, 2 * time.Second, 3 * time.Second} {
+		for offset := time.Duration(0); offset < publishing; offset += 300 * time.Millisecond {
+			inPlant(t, 2, opcuatest.Options{Lazy: true}, func(t *testing.T, p *plant) {
+				p.SetLimits(opcuatest.Limits{Publishing: publishing})
+				all := p.channels
+				p.channels = all[1:]
+				p.readAs("unit", 20*time.Second)
+				time.Sleep(2*publishing + offset)
+				p.Set("V0", int32(2500))
+				p.channels = all
+				var last driver.Sample
+				for range 80 {
+					last = p.readAs("unit", 20*time.Second)[0]
+					for _, sample := range append(last.Changes.All(), last) {
+						require.True(t, !sample.Status.Good() || sample.Value == int32(2500), "%s %s: %+v", publishing, offset, sample)
+					}
+					time.Sleep(100 * time.Millisecond)
+				}
+				assert.True(t, last.Status.Good())
+			})
+		}
+	}
+}

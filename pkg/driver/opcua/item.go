@@ -84,11 +84,11 @@ func (it *item) begin(result itemResult, now time.Time) {
 	}
 }
 
-// fallBack makes reads count without a monitored item.
-func (it *item) fallBack(now time.Time) {
+// fallBack makes reads count without a monitored item, at the latest from a time.
+func (it *item) fallBack(from time.Time) {
 	it.refreshed = false
-	if !it.readable(now) {
-		it.readableAt = now
+	if !it.readable(from) {
+		it.readableAt = from
 	}
 }
 

@@ -101,3 +101,16 @@ func TestLateFirstNotificationIsNotUsed(t *testing.T) {
 		}
 	}
 }
+
+// Req: F-12
+func TestRefusedItemWaitsForTheEvidence(t *testing.T) {
+	inPlant(t, 2, opcuatest.Options{Lazy: true}, func(t *testing.T, p *plant) {
+		p.SetLimits(opcuatest.Limits{Items: 1})
+		p.Set("V0", int32(2500))
+		p.Set("V1", int32(2500))
+		samples, err := p.device.Read(t.Context(), p.channels)
+		require.NoError(t, err)
+		assert.Equal(t, int32(2500), samples[0].Value)
+		assert.True(t, samples[1].Status.Uncertain(), "%+v", samples[1])
+	})
+}

@@ -378,7 +378,8 @@ func (w *worker) create(ctx context.Context, id uint32, items []*item, requests 
 		w.forget(it, now)
 		if !repeat {
 			it.retryAt = now.Add(itemPause)
-			it.fallBack(now)
+			// The other items show meanwhile whether the server refreshes values only for subscribers.
+			it.fallBack(now.Add(settleTime))
 			w.evidence.recordRefusal(status)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gopcua/opcua/ua"
+
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
@@ -252,6 +254,10 @@ func (m *monitor) ageOf(e *entry, now time.Time) (age time.Duration, usable bool
 	// The refreshed value of a new item may still be on its way.
 	settled := it.live(m.completeAt)
 	if !e.reader.scheduled() || e.reader.Polled || !settled || it.latest == nil || it.distrusted || e.latest.Status.Bad() {
+		return 0, false
+	}
+	if ua.StatusCode(e.latest.Status)&0xFFFF0000 == ua.StatusGoodOverload {
+		// The server samples less often than it has promised.
 		return 0, false
 	}
 	age = max(now.Sub(m.completeAt)+it.sampling, 1)

@@ -114,3 +114,21 @@ func TestRefusedItemWaitsForTheEvidence(t *testing.T) {
 		assert.True(t, samples[1].Status.Uncertain(), "%+v", samples[1])
 	})
 }
+
+// Req: F-12
+func TestOverloadedItemIsRead(t *testing.T) {
+	inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
+		p.intercept(func(request ua.Request, execute func() ua.Response) ua.Response {
+			response := execute()
+			if opcuatest.IsSampling(request) {
+				frozen := &ua.DataValue{Value: ua.MustVariant(int32(0)), Status: ua.StatusGoodOverload}
+				frozen.UpdateMask()
+				response.(*ua.ReadResponse).Results[0] = frozen
+			}
+			return response
+		})
+		p.follow(3)
+		p.Set("V0", int32(1))
+		assert.Equal(t, driver.Sample{Value: int32(1)}, p.follow(1)[0])
+	})
+}

@@ -132,3 +132,25 @@ func TestOverloadedItemIsRead(t *testing.T) {
 		assert.Equal(t, driver.Sample{Value: int32(1)}, p.follow(1)[0])
 	})
 }
+
+// Req: F-13
+func TestCreatingItemsLeavesTimeForRequests(t *testing.T) {
+	const variables = 300
+	inPlant(t, variables, opcuatest.Options{}, func(t *testing.T, p *plant) {
+		p.SetLimits(opcuatest.Limits{ItemsPerCall: 1000})
+		p.intercept(func(request ua.Request, execute func() ua.Response) ua.Response {
+			if r, creates := request.(*ua.CreateMonitoredItemsRequest); creates {
+				time.Sleep(time.Duration(len(r.ItemsToCreate)) * 20 * time.Millisecond)
+			}
+			return execute()
+		})
+		p.readAs("unit", time.Second)
+		for range 10 {
+			time.Sleep(50 * time.Millisecond)
+			began := time.Now()
+			require.NoError(t, p.device.Write(driver.ForHold(t.Context()), p.channels[0], 0))
+			require.Less(t, time.Since(began), time.Second)
+		}
+		assert.Equal(t, variables, notified(p.follow(10)))
+	})
+}

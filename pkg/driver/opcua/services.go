@@ -18,6 +18,8 @@ const (
 	maxNotifications = 1000
 	// queueSize is the number of changes that the server should keep for an item between two messages.
 	queueSize = 5
+	// firstItems is the first size of a batch of items. A controller may need 20 ms to create one, and a hold value waits meanwhile.
+	firstItems = 20
 	// maxRevised limits the times that a server returns.
 	maxRevised = time.Hour
 )
@@ -90,9 +92,8 @@ func (s *session) itemsPerCall(ctx context.Context, timeout time.Duration) (batc
 	if err == nil {
 		limit, _ = samples[0].value.(uint32)
 	}
-	b := newBatch(firstRead, limit)
-	// Controllers need much longer to create an item than to read it.
-	b.size = min(b.size, firstRead)
+	b := newBatch(firstItems, limit)
+	b.size = min(b.size, firstItems)
 	return b, nil
 }
 

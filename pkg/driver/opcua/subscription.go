@@ -63,6 +63,8 @@ type worker struct {
 	// interval is the publishing interval that was requested.
 	interval time.Duration
 	batch    batch
+	// latency is the duration of a small request. A slow link is no reason for small batches.
+	latency time.Duration
 	// began is when the subscription was created, or zero. delivered is true after its first message. The monitor's lock guards both.
 	began     time.Time
 	delivered bool
@@ -136,9 +138,11 @@ func (w *worker) subscribe(ctx context.Context) error {
 	w.completeAt = requestedAt
 	w.obsolete = nil
 	w.mu.Unlock()
+	started := time.Now()
 	if w.batch, err = w.session.itemsPerCall(ctx, w.timeout); err != nil {
 		return err
 	}
+	w.latency = time.Since(started)
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	var receiving sync.WaitGroup
@@ -358,7 +362,7 @@ func (w *worker) create(ctx context.Context, id uint32, items []*item, requests 
 	if err != nil && !refused {
 		return err
 	}
-	w.batch.succeeded(time.Since(started))
+	w.batch.succeeded(time.Since(started) - w.latency)
 	repeat := refused && tooLarge(err) && w.batch.shrink(len(items))
 
 	w.mu.Lock()

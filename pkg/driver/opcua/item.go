@@ -164,6 +164,14 @@ func (c change) size() int {
 	return fixed + len(text)
 }
 
+// setLocation sets where the channel is in the item's value.
+func (e *entry) setLocation(at *location) {
+	e.location = at
+	if e.reader.scheduled() && e.item.latest != nil {
+		e.update(notifiedValue(e.item.latest))
+	}
+}
+
 // update sets the latest value, and reports whether it has changed.
 func (e *entry) update(value sample) bool {
 	former := e.latest

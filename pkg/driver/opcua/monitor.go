@@ -343,6 +343,10 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 // entryOf returns the entry of a channel, and adds it and its item if necessary. It returns nil if there are too many.
 func (m *monitor) entryOf(r *caller, result readResult, sampling time.Duration, requestedAt time.Time) *entry {
 	if e := r.entries[result.channel]; e != nil && e.item.attribute == result.attribute {
+		if e.location != result.location {
+			// The definition of a structure may have changed.
+			e.setLocation(result.location)
+		}
 		return e
 	}
 	if m.entries >= maxEntries {
@@ -361,10 +365,8 @@ func (m *monitor) entryOf(r *caller, result readResult, sampling time.Duration, 
 	if r.scheduled() {
 		it.wanted = min(it.wanted, sampling)
 	}
-	e := &entry{reader: r, channel: result.channel, location: result.location, wholeArrays: m.session.locations.ignoresRanges(), item: it}
-	if r.scheduled() && it.latest != nil {
-		e.update(notifiedValue(it.latest))
-	}
+	e := &entry{reader: r, channel: result.channel, wholeArrays: m.session.locations.ignoresRanges(), item: it}
+	e.setLocation(result.location)
 	it.entries = append(it.entries, e)
 	r.entries[e.channel] = e
 	r.listed = nil

@@ -1,6 +1,7 @@
 package opcua
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -152,5 +153,28 @@ func TestCreatingItemsLeavesTimeForRequests(t *testing.T) {
 			require.Less(t, time.Since(began), time.Second)
 		}
 		assert.Equal(t, variables, notified(p.follow(10)))
+	})
+}
+
+// Req: F-12
+func TestNotificationsFollowTheNewLocation(t *testing.T) {
+	inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
+		p.channels[0].Address += ".0"
+		p.Set("V0", int32(1))
+		require.Equal(t, true, p.pollFor(3).Value)
+		// Another bit stands for a member that a download has moved.
+		known := &p.device.connection.working().locations
+		known.mu.Lock()
+		for key, at := range known.known {
+			moved := &location{node: at.node, parts: slices.Clone(at.parts)}
+			moved.parts[0].Bit = 1
+			known.known[key] = moved
+		}
+		known.mu.Unlock()
+		require.Equal(t, false, p.pollFor(1).Value)
+		p.pulse(3, 1)
+		changes := p.pollFor(1).Changes.All()
+		require.Len(t, changes, 2)
+		assert.Equal(t, true, changes[0].Value)
 	})
 }

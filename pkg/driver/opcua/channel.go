@@ -137,6 +137,8 @@ type channel struct {
 	err        error
 	// silentSince is when the oldest request without any later response was sent.
 	silentSince time.Time
+	// publishID is the ID of the last Publish request. The server keeps it, and its response does not show that others are handled.
+	publishID uint32
 
 	done chan struct{} // closed when the reader has ended
 }
@@ -306,7 +308,9 @@ func (c *channel) receive(kind string, final byte, message []byte, last *uint32)
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.silentSince = time.Time{}
+	if id != c.publishID {
+		c.silentSince = time.Time{}
+	}
 	waiting := c.pending[id]
 	if waiting == nil {
 		// The reply is late or was never requested.
@@ -476,8 +480,9 @@ func (c *channel) exchange(
 		return nil, err
 	}
 	c.pending[id] = waiting
-	// A server keeps a Publish request until it has a message.
-	if _, kept := request.(*ua.PublishRequest); !kept && c.silentSince.IsZero() {
+	if _, isPublish := request.(*ua.PublishRequest); isPublish {
+		c.publishID = id
+	} else if c.silentSince.IsZero() {
 		c.silentSince = time.Now()
 	}
 	c.mu.Unlock()

@@ -178,3 +178,17 @@ func TestNotificationsFollowTheNewLocation(t *testing.T) {
 		assert.Equal(t, true, changes[0].Value)
 	})
 }
+
+func TestKeepAlivesDoNotHideIgnoredRequests(t *testing.T) {
+	inPlant(t, 1, opcuatest.Options{}, func(t *testing.T, p *plant) {
+		var ignores atomic.Bool
+		p.ignoreReads(&ignores)
+		p.pollFor(3)
+		stuck := p.device.connection.working()
+		ignores.Store(true)
+		for range 3 {
+			_, _ = p.device.Check(t.Context())
+		}
+		assert.Error(t, stuck.failure(), "only a new connection can help")
+	})
+}

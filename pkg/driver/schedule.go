@@ -61,9 +61,9 @@ func (s *Sample) Pending() bool {
 }
 
 const (
-	// pendingPause is the time between two reads of pending channels, and maxPending the time after which they stay pending.
+	// pendingPause is the time between two reads of pending channels, and MaxPending the time after which they stay pending.
 	pendingPause = 50 * time.Millisecond
-	maxPending   = 10 * time.Second
+	MaxPending   = 10 * time.Second
 )
 
 // ReadUntilSettled reads channels, and reads pending ones again while ctx has time, unless it comes from WithoutWaiting.
@@ -74,7 +74,7 @@ func ReadUntilSettled(
 	if err != nil || ctx.Value(impatientKey{}) != nil {
 		return samples, err
 	}
-	end := time.Now().Add(maxPending)
+	end := time.Now().Add(MaxPending)
 	if deadline, limited := ctx.Deadline(); limited && deadline.Before(end) {
 		end = deadline
 	}

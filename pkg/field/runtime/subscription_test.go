@@ -173,3 +173,21 @@ func TestLazyServerCannotPassThePermissive(t *testing.T) {
 		})
 	}
 }
+
+// Req: E-01
+func TestBeginningSubscriptionTripsNoInterlock(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		server, _ := s.subscribe(opcuatest.Options{}, overfill, time.Second)
+		after(3 * time.Second)
+		s.next(isa88.Running)
+		after(time.Second)
+		server.SetLimits(opcuatest.Limits{Publishing: 10 * time.Second})
+		s.restartProgram()
+		for range 15 {
+			s.next(isa88.Running)
+			after(time.Second)
+			require.Nil(t, s.ReportedState().Latch)
+		}
+		assert.Equal(t, true, server.Value("pump"))
+	})
+}

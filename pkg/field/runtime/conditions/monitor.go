@@ -311,6 +311,10 @@ func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
 	faultTime := effective.MaxFaultTime
 	if _, d := m.source(i.key); d != nil {
 		faultTime = effective.FaultTime(&d.Module().Spec, d.Pace())
+		if d.Subscribes() && m.store.Current(i.key).Waiting {
+			// No read has failed, and the first value waits for the subscription.
+			faultTime = max(faultTime, driver.MaxPending)
+		}
 	}
 	remaining := i.recordQuality(now, problem == "", faultTime)
 	switch {

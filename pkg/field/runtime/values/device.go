@@ -112,8 +112,8 @@ func readAlike(a, b *config.Tag) bool { return config.SameTag(a, b) && a.InCondi
 // Module returns the device's entry in the current config. The caller must not change it.
 func (d *Device) Module() *config.Module { return &d.settings.Load().module }
 
-// subscribes reports whether the driver has subscriptions.
-func (d *Device) subscribes() bool { return protocol.Named(d.Module().Spec.Protocol).Subscribes }
+// Subscribes reports whether the driver has subscriptions.
+func (d *Device) Subscribes() bool { return protocol.Named(d.Module().Spec.Protocol).Subscribes }
 
 // SameSource reports whether the values of one device are valid for the other. Each may be nil.
 func (d *Device) SameSource(other *Device) bool {

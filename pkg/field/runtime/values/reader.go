@@ -64,7 +64,7 @@ func (r *reader) run(ctx, polling context.Context) {
 	woken, cancel := r.wake.Subscribe()
 	defer cancel()
 	r.schedule.phase = r.phase()
-	r.schedule.subscribes = r.subscribes()
+	r.schedule.subscribes = r.Subscribes()
 	r.stateDue = r.Due()
 	reported := r.moduleConnection()
 	for polling.Err() == nil {
@@ -254,7 +254,7 @@ func (d *Device) read(ctx context.Context, read *groupRead, call func(context.Co
 	if read.long {
 		channels = max(channels, driver.MaxChannels)
 	}
-	if d.subscribes() {
+	if d.Subscribes() {
 		ctx = driver.OnSchedule(ctx, read.group.driverSchedule())
 	}
 	read.started = d.options.Clock.Now()

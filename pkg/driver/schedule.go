@@ -47,13 +47,14 @@ func WithoutWaiting(ctx context.Context) context.Context {
 	return context.WithValue(ctx, impatientKey{}, true)
 }
 
+// IsWithoutWaiting reports whether ctx comes from WithoutWaiting or OnSchedule.
+func IsWithoutWaiting(ctx context.Context) bool { return ctx.Value(impatientKey{}) != nil }
+
+// ErrPending is the cause of a pending sample.
+var ErrPending = &Error{Reason: ReasonNotMeasured, Err: errors.New("not read yet: the subscription is beginning")}
+
 // PendingSample returns the sample of a channel whose subscription is beginning.
-func PendingSample() Sample {
-	return Sample{
-		Status: StatusBadWaitingForInitialData,
-		Err:    &Error{Reason: ReasonNotMeasured, Err: errors.New("not read yet: the subscription is beginning")},
-	}
-}
+func PendingSample() Sample { return Sample{Status: StatusBadWaitingForInitialData, Err: ErrPending} }
 
 // Pending reports whether the sample has no result yet. A later read has one.
 func (s *Sample) Pending() bool {
@@ -71,7 +72,7 @@ func ReadUntilSettled(
 	ctx context.Context, channels []Channel, read func(context.Context, []Channel) ([]Sample, error),
 ) ([]Sample, error) {
 	samples, err := read(ctx, channels)
-	if err != nil || ctx.Value(impatientKey{}) != nil {
+	if err != nil || IsWithoutWaiting(ctx) {
 		return samples, err
 	}
 	end := time.Now().Add(MaxPending)

@@ -77,6 +77,9 @@ func (p *Probe) serveRead(ctx context.Context, to probeapi.Target, r probeapi.Re
 	if r.WithoutSubscription {
 		ctx = driver.WithoutSubscription(ctx)
 	}
+	if r.WithoutWaiting {
+		ctx = driver.WithoutWaiting(ctx)
+	}
 	ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
 	defer cancel()
 	samples, err := p.readShared(ctx, to, r.Channels)

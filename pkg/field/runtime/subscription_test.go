@@ -23,11 +23,12 @@ import (
 const pulseLength = 150 * time.Millisecond
 
 // subscribe gives an Idle Unit an OPC UA server. The tags m/level and m/flow have an alarm above 80, and m/pump has a hold value.
+// The write-only m/valve has one too.
 func (s *site) subscribe(options opcuatest.Options, logic string, period time.Duration) (*opcuatest.Server, *mqtttest.History) {
 	options.Address = "127.0.0.1:4840"
 	options.Variables = []opcuatest.Variable{
 		{Path: "level", Value: int16(0)}, {Path: "flow", Value: int16(0)}, {Path: "door", Value: false},
-		{Path: "pump", Value: true, Writable: true},
+		{Path: "pump", Value: true, Writable: true}, {Path: "valve", Value: true, Writable: true},
 	}
 	server, err := opcuatest.New(options)
 	require.NoError(s.t, err)
@@ -45,7 +46,8 @@ func (s *site) subscribe(options opcuatest.Options, logic string, period time.Du
 	const alarm = `,"alarm":{"high":80}`
 	file := configFile(
 		[]string{moduleEntry("plc", 1, `{"protocol":"opcua","opcua":{"endpoint":"`+server.Endpoint()+`","securityPolicy":"None"}}`)},
-		tag("level", alarm), tag("flow", alarm), tag("door", ""), tag("pump", `,"dataType":"bool","access":"ReadWrite","holdValue":"false"`))
+		tag("level", alarm), tag("flow", alarm), tag("door", ""), tag("pump", `,"dataType":"bool","access":"ReadWrite","holdValue":"false"`),
+		tag("valve", `,"dataType":"bool","access":"Write","holdValue":"false"`))
 	file = strings.Replace(file, `"uid":"unit-1"`, `"uid":"unit-1","publish":`+publishAll, 1)
 	s.apply(strings.TrimSuffix(file, "}") + `,"logic":{` + logic + `}}`)
 	s.next(isa88.Idle)
@@ -190,4 +192,25 @@ func TestBeginningSubscriptionTripsNoInterlock(t *testing.T) {
 		}
 		assert.Equal(t, true, server.Value("pump"))
 	})
+}
+
+func TestBeginningSubscriptionDelaysNoHoldValue(t *testing.T) {
+	for offset := time.Duration(0); offset < time.Second; offset += 300 * time.Millisecond {
+		bubble(t, func(t *testing.T, s *site) {
+			server, _ := s.subscribe(opcuatest.Options{}, "", time.Second)
+			s.next(isa88.Held)
+			after(5*time.Second + offset)
+			require.Equal(t, false, server.Value("valve"))
+			server.Stop()
+			after(5 * time.Second)
+			server.SetLimits(opcuatest.Limits{Publishing: 10 * time.Second})
+			server.Set("pump", true)
+			server.Set("valve", true)
+			require.NoError(t, server.StartIn(&s.network))
+			after(2500 * time.Millisecond)
+			assert.Equal(t, false, server.Value("valve"), offset)
+			after(5 * time.Second)
+			assert.Equal(t, false, server.Value("pump"), "a reading shows that it needs a write")
+		})
+	}
 }

@@ -45,6 +45,7 @@ func (c *Client) Read(ctx context.Context, to probeapi.Target, channels []probea
 		return probeapi.ReadRequest{
 			Channels: channels, TimeoutMilliseconds: milliseconds,
 			Schedule: driver.ScheduleOf(ctx), WithoutSubscription: driver.IsWithoutSubscription(ctx),
+			WithoutWaiting: driver.IsWithoutWaiting(ctx),
 		}
 	})
 	if err == nil && response.Error == nil && len(response.Samples) != len(channels) {

@@ -3,6 +3,7 @@ package outputs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -160,7 +161,7 @@ func (a attempt) run(ctx context.Context) error {
 	}
 	if due.hasWrites() {
 		// Find all differences first, so that they are corrected in the declared order.
-		if err := a.read(first, due.observed); err != nil {
+		if err := a.read(driver.WithoutWaiting(first), due.observed); err != nil {
 			return err
 		}
 		due = a.writer.dueWork(a.controlMode)
@@ -180,6 +181,10 @@ func (a attempt) run(ctx context.Context) error {
 	due = a.writer.dueWork(a.controlMode)
 	if due.urgent || d.State().Failing {
 		ctx = first
+	}
+	if a.route == usualRoute {
+		// The path stays open, so a later attempt gets the values of a new subscription. Writes may become due meanwhile.
+		ctx = driver.WithoutWaiting(ctx)
 	}
 	return a.read(ctx, due.reads)
 }
@@ -260,13 +265,14 @@ func (a attempt) read(ctx context.Context, tags []*config.Tag) error {
 	}
 	started := a.writer.options.Clock.Now()
 	err := a.target.device.ReadNow(ctx, a.target.path, tags)
-	if err != nil && a.target.device.CheckNow(driver.ForHold(ctx), a.target.path) != nil {
+	postponed := errors.Is(err, driver.ErrPending) && driver.IsWithoutWaiting(ctx)
+	if err != nil && !postponed && a.target.device.CheckNow(driver.ForHold(ctx), a.target.path) != nil {
 		return err
 	}
 	a.record(tags, func(o *output) {
 		switch {
 		case !o.askedAt.Before(started):
-		case driver.IsForHold(ctx):
+		case driver.IsForHold(ctx) && !postponed:
 			o.recordReading(started, nothing, "")
 		default:
 			// The line may only be busy. The read becomes urgent before the last one expires.

@@ -44,11 +44,11 @@ func readError(samples []driver.Sample, err error) error {
 	}
 }
 
-// pendingError returns the error of the first sample whose subscription is beginning, or nil.
+// pendingError returns driver.ErrPending if the subscription of a sample is beginning, or nil.
 func pendingError(samples []driver.Sample) error {
 	for i := range samples {
 		if samples[i].Pending() {
-			return samples[i].Err
+			return driver.ErrPending
 		}
 	}
 	return nil

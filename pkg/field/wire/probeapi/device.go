@@ -102,6 +102,8 @@ type ReadRequest struct {
 	Schedule driver.Schedule `json:"schedule,omitzero"`
 	// WithoutSubscription is true for a read with driver.WithoutSubscription.
 	WithoutSubscription bool `json:"withoutSubscription,omitempty"`
+	// WithoutWaiting is true for a read with driver.WithoutWaiting.
+	WithoutWaiting bool `json:"withoutWaiting,omitempty"`
 	// TimeoutMilliseconds is how long the client waits. The default and the maximum are MaxDeviceTime.
 	TimeoutMilliseconds int64 `json:"timeoutMilliseconds,omitempty"`
 }

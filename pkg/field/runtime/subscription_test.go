@@ -46,7 +46,8 @@ func (s *site) subscribe(options opcuatest.Options, logic string, period time.Du
 	const alarm = `,"alarm":{"high":80}`
 	file := configFile(
 		[]string{moduleEntry("plc", 1, `{"protocol":"opcua","opcua":{"endpoint":"`+server.Endpoint()+`","securityPolicy":"None"}}`)},
-		tag("level", alarm), tag("flow", alarm), tag("door", ""), tag("pump", `,"dataType":"bool","access":"ReadWrite","holdValue":"false"`),
+		tag("level", alarm), tag("flow", alarm), tag("door", ""),
+		tag("pump", `,"dataType":"bool","access":"ReadWrite","holdValue":"false"`),
 		tag("valve", `,"dataType":"bool","access":"Write","holdValue":"false"`))
 	file = strings.Replace(file, `"uid":"unit-1"`, `"uid":"unit-1","publish":`+publishAll, 1)
 	s.apply(strings.TrimSuffix(file, "}") + `,"logic":{` + logic + `}}`)

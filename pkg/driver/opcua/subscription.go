@@ -72,6 +72,7 @@ type worker struct {
 
 // run subscribes while there are items, until ctx or the session ends.
 func (w *worker) run(ctx context.Context) {
+	w.yieldAfterFailure(ctx)
 	for w.usable(ctx) {
 		w.unsubscribe(ctx)
 		if !w.hasWork() {
@@ -79,6 +80,19 @@ func (w *worker) run(ctx context.Context) {
 			continue
 		}
 		w.end(ctx, w.subscribe(ctx))
+	}
+}
+
+// yieldAfterFailure lets the call that has opened the session go first, because the server may close the connection again.
+func (w *worker) yieldAfterFailure(ctx context.Context) {
+	w.mu.Lock()
+	failed := w.failures.count > 0
+	w.mu.Unlock()
+	if failed {
+		select {
+		case <-ctx.Done():
+		case <-time.After(quick):
+		}
 	}
 }
 
@@ -200,12 +214,13 @@ func (w *worker) end(ctx context.Context, cause error) {
 
 // causedBySubscription reports whether a failure concerns subscriptions, and not the link.
 func (w *worker) causedBySubscription(ctx context.Context, fromServer, worked bool) bool {
-	if ctx.Err() != nil {
-		return false
-	}
+	// This comes first, because the next session may already have ended ctx.
 	if closed := w.session.failure(); closed != nil {
 		// A server may close the connection because of a request that it does not support.
 		return !worked && driver.ReasonOf(linkError(closed, "", "")) != driver.ReasonTimeout
+	}
+	if ctx.Err() != nil {
+		return false
 	}
 	if fromServer {
 		return true

@@ -194,8 +194,12 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 				return err
 			}
 			request.node = at.node
-			d.connection.monitor.recordWrite(request.attribute)
-			return s.write(ctx, request, d.timeout)
+			d.connection.monitor.expectChange(request.attribute)
+			if err := s.write(ctx, request, d.timeout); err != nil {
+				return err
+			}
+			d.connection.monitor.recordWritten(request.attribute)
+			return nil
 		})
 	}
 	if err != nil {

@@ -50,8 +50,8 @@ type item struct {
 	// latest is the encoded value of the last notification, or nil if there is none or it is too large.
 	latest     []byte
 	notifiedAt time.Time
-	// comparedAt is when a read was last compared with latest. doubtedAt is when one differed, or zero.
-	comparedAt, doubtedAt time.Time
+	// doubtedAt is when a read differed from latest, or zero.
+	doubtedAt time.Time
 	// distrusted is true from a missed change until the server notifies one.
 	distrusted bool
 	// unmonitored is the value that was last read without a monitored item.
@@ -74,7 +74,6 @@ func (it *item) begin(result itemResult, now time.Time) {
 	it.monitored = true
 	it.serverID = result.id
 	it.sampling = result.sampling
-	it.comparedAt = now
 	it.liveAt = now
 	if !it.refreshed {
 		it.liveAt = now.Add(settleTime + min(it.sampling, settleTime))
@@ -94,7 +93,6 @@ func (it *item) fallBack(from time.Time) {
 
 // compare notes whether a value that was requested at a time differs from the last notification.
 func (it *item) compare(read sample, requestedAt, now time.Time) {
-	it.comparedAt = now
 	if !it.live(requestedAt) || it.latest == nil || !it.notifiedAt.Before(requestedAt) {
 		return
 	}

@@ -23,6 +23,10 @@ const (
 	unscheduledSampling = 100 * time.Millisecond
 	// keptFor is how long after its next read was due a channel stays monitored. It exceeds the longest read.
 	keptFor = time.Minute
+	// writtenFor is how long after a write a hold reads the value back without waiting for its item.
+	writtenFor = 5 * time.Second
+	// minTimeout is the shortest timeout of the worker's requests.
+	minTimeout = time.Second
 	// maxEntries limits the channels of all readers of a connection, and maxQueued the bytes of their changes.
 	maxEntries = 200_000
 	maxQueued  = 16 << 20
@@ -57,6 +61,9 @@ type monitor struct {
 	timing       timing
 	// completeAt is a time before which all notifications have arrived.
 	completeAt time.Time
+
+	// written has the time of each write that the server has recently acknowledged.
+	written map[attribute]time.Time
 
 	failures failures
 	evidence evidence
@@ -110,7 +117,8 @@ func (r *caller) sampling(forCondition bool) time.Duration {
 func (r *caller) maxAge() time.Duration { return r.Period * 3 / 2 }
 
 func newMonitor(timeout time.Duration) *monitor {
-	return &monitor{timeout: timeout, wake: make(chan struct{}, 1)}
+	// A module's timeout that is too short must not keep the reads of a hold pending.
+	return &monitor{timeout: max(timeout, minTimeout), wake: make(chan struct{}, 1), written: map[attribute]time.Time{}}
 }
 
 // attach begins to use a new session. Items and their changes stay if the server has kept the subscription, and so has refreshed them.
@@ -204,7 +212,7 @@ func (m *monitor) serve(
 		case usable:
 			samples[i] = e.latest
 			samples[i].Age = age
-		case !e.readable(now):
+		case !e.readable(now) && !m.readsBack(ctx, e.item):
 			samples[i] = e.waiting()
 		default:
 			unread = append(unread, i)
@@ -273,6 +281,20 @@ func (e *entry) readable(at time.Time) bool {
 	return e.item.readable(at) || (polled && beingReplaced)
 }
 
+// recordWritten records that the server has acknowledged a write.
+func (m *monitor) recordWritten(written attribute) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.written, func(_ attribute, at time.Time) bool { return time.Since(at) > writtenFor })
+	m.written[written] = time.Now()
+}
+
+// readsBack reports whether a hold reads a value that has just been written, and so is not old. The caller holds mu.
+func (m *monitor) readsBack(ctx context.Context, it *item) bool {
+	at, written := m.written[it.attribute]
+	return written && time.Since(at) <= writtenFor && driver.IsForHold(ctx) && !m.evidence.needsSubscription()
+}
+
 // waiting returns the sample of an entry that is not readable.
 func (e *entry) waiting() driver.Sample {
 	if e.item.lost && e.reader.scheduled() {
@@ -332,7 +354,7 @@ func (m *monitor) admit(ctx context.Context, d *device, s *session, requestedAt 
 		}
 		switch {
 		case sample.Status.Bad():
-		case !e.readable(requestedAt):
+		case !e.readable(requestedAt) && !m.readsBack(ctx, it):
 			*sample = e.waiting()
 		case !it.live(requestedAt) || it.sampling > max(2*r.Period, maxSampling):
 			m.evidence.qualify(sample)

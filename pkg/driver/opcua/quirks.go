@@ -99,8 +99,8 @@ func (e *evidence) qualify(sample *driver.Sample) {
 	}
 }
 
-// recordWrite records that a node is written, which explains a change.
-func (m *monitor) recordWrite(written attribute) {
+// expectChange records that a node is about to be written, which explains a change.
+func (m *monitor) expectChange(written attribute) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if it := m.byAttribute[written]; it != nil {

@@ -16,10 +16,10 @@ import (
 const (
 	// maintainPeriod is the time between two rounds of the worker.
 	maintainPeriod = time.Second
-	// comparePeriod is how often each notified value is also read, because some servers stop to notify single items. A round reads at least
-	// minCompared values.
-	comparePeriod = 30 * time.Second
-	minCompared   = 50
+	// Each notified value is also read once in compareRounds, because some servers stop notifying single items.
+	compareRounds = 30
+	// All items are examined once in examineRounds, and when a reader has added one.
+	examineRounds = 3
 	// minPublishPause is the shortest time between two Publish requests. A server that responds at once could use up a core.
 	minPublishPause = 10 * time.Millisecond
 	// createTimeouts is the number of request timeouts that the server gets to create a subscription or items.
@@ -86,13 +86,16 @@ func (w *worker) usable(ctx context.Context) bool {
 	return ctx.Err() == nil && w.session.failure() == nil
 }
 
-func (w *worker) wait(ctx context.Context) {
+// wait waits for the next round. It reports whether a reader has added an item.
+func (w *worker) wait(ctx context.Context) (woken bool) {
 	select {
 	case <-ctx.Done():
 	case <-w.session.done:
 	case <-w.wake:
+		return true
 	case <-time.After(maintainPeriod):
 	}
+	return false
 }
 
 // unsubscribe deletes the former subscription, which may be from before the session was resumed.
@@ -147,11 +150,16 @@ func (w *worker) subscribe(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var receiving sync.WaitGroup
 	receiving.Go(func() { cancel(w.receive(ctx, id)) })
-	for ctx.Err() == nil {
-		if err := w.maintain(ctx, id); err != nil {
-			cancel(err)
+	for round, woken := 0, true; ctx.Err() == nil; woken = w.wait(ctx) {
+		if !woken {
+			w.compare(ctx, round)
+			round++
 		}
-		w.wait(ctx)
+		if woken || round%examineRounds == 0 {
+			if err := w.maintain(ctx, id); err != nil {
+				cancel(err)
+			}
+		}
 	}
 	receiving.Wait()
 	return context.Cause(ctx)
@@ -295,7 +303,6 @@ func (w *worker) maintain(ctx context.Context, id uint32) error {
 	if unused {
 		return errUnused
 	}
-	w.compare(ctx)
 	return nil
 }
 
@@ -390,21 +397,15 @@ func (w *worker) create(ctx context.Context, id uint32, items []*item, requests 
 	return nil
 }
 
-// compare reads a share of the notified values. An error does not show that they are wrong.
-func (w *worker) compare(ctx context.Context) {
+// compare reads the share of the notified values that belongs to a round. An error does not show that they are wrong.
+func (w *worker) compare(ctx context.Context, round int) {
 	var due []*item
 	w.mu.Lock()
 	now := time.Now()
-	share := max(len(w.items)/int(comparePeriod/maintainPeriod), minCompared)
-	for _, it := range w.items {
-		if it.live(now) && now.Sub(it.comparedAt) >= comparePeriod {
-			due = append(due, it)
+	for i := compareRounds - 1 - round%compareRounds; i < len(w.items); i += compareRounds {
+		if w.items[i].live(now) {
+			due = append(due, w.items[i])
 		}
-	}
-	slices.SortStableFunc(due, func(a, b *item) int { return a.comparedAt.Compare(b.comparedAt) })
-	due = due[:min(len(due), share)]
-	for _, it := range due {
-		it.comparedAt = now
 	}
 	w.mu.Unlock()
 	if len(due) == 0 || w.session.learnReads(ctx, len(due), w.timeout) != nil {

@@ -331,7 +331,7 @@ func TestSilentItemIsFoundAndRead(t *testing.T) {
 		// The server already has a Publish request, whose response is not changed.
 		p.follow(1)
 		p.Set("V0", int32(1))
-		assert.Equal(t, driver.Sample{Value: int32(1)}, p.follow(35)[0])
+		assert.Equal(t, driver.Sample{Value: int32(1)}, p.follow(40)[0])
 	})
 }
 

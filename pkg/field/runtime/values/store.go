@@ -264,6 +264,11 @@ func (s *Store) update(from *source, tags []*config.Tag, samples []driver.Sample
 
 // setSample stores the result of one read. It returns its value, and what has changed. A new source time is no change.
 func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, changeKind) {
+	if c.repeats(sample) {
+		c.answeredAt = at.moment
+		c.valueAt = at.moment
+		return c.value, unchanged
+	}
 	value, status, message := c.tag.Convert(*sample)
 	change := unchanged
 	if !c.sampled || status != c.status {
@@ -295,6 +300,15 @@ func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, chan
 		c.sourceTime = at.time
 	}
 	return value, change
+}
+
+// repeats reports whether a sample from a subscription is the Good one that the cell has. Most are, and they need no conversion.
+func (c *cell) repeats(sample *driver.Sample) bool {
+	if sample.Age == 0 || sample.Status != driver.StatusGood || c.status != driver.StatusGood || c.raw == nil {
+		return false
+	}
+	sameTime := sample.SourceTime.IsZero() || sample.SourceTime.Equal(c.sourceTime)
+	return sample.Value == c.raw && sameTime
 }
 
 // find returns the cell with a key, or nil. The caller holds the lock.

@@ -201,7 +201,8 @@ func (d *device) verifyParts(ctx context.Context, items []driver.ChannelInfo) er
 	if len(channels) == 0 {
 		return nil
 	}
-	samples, err := d.readValues(ctx, channels)
+	// Only the types of the values matter.
+	samples, err := d.readValues(driver.WithoutSubscription(ctx), channels)
 	if err != nil {
 		return err
 	}

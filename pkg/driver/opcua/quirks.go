@@ -36,6 +36,8 @@ type evidence struct {
 	items, suspects int
 	// example describes a suspect if there are too many. It outlasts the session.
 	example string
+	// suspect is the attribute of the example.
+	suspect attribute
 	// refusal is why the server last did not monitor an item, or "".
 	refusal string
 	// refreshes is true if a value has changed without a monitored item.
@@ -54,8 +56,11 @@ func (e *evidence) recordUnmonitored(it *item, read sample) {
 	now := observe(read)
 	if it.unmonitored.known && now.known && it.unmonitored.number != now.number {
 		e.refreshes = true
-		e.example = ""
-		e.suspects = 0
+		// Another value proves nothing, because another client may subscribe to it.
+		if it.attribute == e.suspect {
+			e.example = ""
+			e.suspects = 0
+		}
 	}
 	it.unmonitored = now
 }
@@ -75,6 +80,7 @@ func (e *evidence) recordFirst(it *item, notified sample) {
 	}
 	if e.suspects > 0 && e.suspects*suspectShare >= e.items && e.example == "" {
 		e.refreshes = false
+		e.suspect = it.attribute
 		e.example = fmt.Sprintf("%s went from %v to %v", printable(it.node.Address(nil)), before.number, after.number)
 	}
 }

@@ -275,7 +275,8 @@ func TestMissingKeepAliveMakesValuesBad(t *testing.T) {
 				assert.Greater(t, sample.Age, time.Since(began))
 			}
 		}
-		assert.Equal(t, []driver.StatusCode{driver.StatusGood, driver.StatusBadNoCommunication, driver.StatusGood}, slices.Compact(statuses))
+		want := []driver.StatusCode{driver.StatusGood, driver.StatusBadNoCommunication, driver.StatusGood}
+		assert.Equal(t, want, slices.Compact(statuses))
 		assert.Equal(t, driver.Sample{Value: int32(1)}, p.follow(1)[0], "it is read")
 	})
 }
@@ -438,6 +439,22 @@ func TestItemsFollowTheirReaders(t *testing.T) {
 		subscriptions, _ := p.Monitored()
 		assert.Zero(t, subscriptions)
 	})
+}
+
+// Req: F-12
+func TestOnlyTheSuspectClearsTheEvidence(t *testing.T) {
+	number := func(n int32) sample { return sample{variant: variant{typeID: ua.TypeIDInt32, value: n}} }
+	suspect := &item{attribute: attribute{node: numeric(1)}}
+	other := &item{attribute: attribute{node: numeric(2)}}
+	e := evidence{items: 2}
+	e.recordUnmonitored(suspect, number(0))
+	e.recordFirst(suspect, number(2500))
+	for _, it := range []*item{other, suspect} {
+		assert.True(t, e.needsSubscription())
+		e.recordUnmonitored(it, number(1))
+		e.recordUnmonitored(it, number(2))
+	}
+	assert.False(t, e.needsSubscription())
 }
 
 func TestOverflowBitIsNoStatus(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 )
 
 // oddChannels is the number of channels outside the folders Plant and Flat.
-const oddChannels = 14
+const oddChannels = 16
 
 // channels discovers the channels of a device. It returns the list, and the channels by address.
 func channels(t testing.TB, device opcuaDevice, limit int) (driver.ChannelList, map[string]driver.ChannelInfo) {

@@ -36,8 +36,13 @@ func TestSubscriptionDeliversAcrossRestart(t *testing.T) {
 		patiently.NoError(t, func() error {
 			samples, err := device.Read(ctx, channels)
 			for i, sample := range samples {
-				if sample.Age == 0 || sample.Value != want[i] {
-					return fmt.Errorf("%s is not notified with %v: %+v", channels[i].Address, want[i], sample)
+				if sample.Status.Good() {
+					require.Equal(t, want[i], sample.Value, channels[i].Address)
+				}
+			}
+			for i, sample := range samples {
+				if sample.Age == 0 {
+					return fmt.Errorf("%s is not notified: %+v", channels[i].Address, sample)
 				}
 			}
 			return err

@@ -39,7 +39,7 @@ func (c *Client) Identify(ctx context.Context, to probeapi.Target) (*probeapi.Id
 	})
 }
 
-// Read reads channels of a module. It passes on what ctx says about subscriptions.
+// Read reads channels of a module. It passes on driver.OnSchedule, WithoutSubscription and WithoutWaiting.
 func (c *Client) Read(ctx context.Context, to probeapi.Target, channels []probeapi.Channel) (*probeapi.ReadResponse, error) {
 	response, err := post[probeapi.ReadResponse](ctx, c, probeapi.ReadPath(to.UID), to.Device, func(milliseconds int64) any {
 		return probeapi.ReadRequest{

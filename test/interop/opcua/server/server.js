@@ -254,12 +254,9 @@ function build(server) {
   const uncertain = add('Uncertain', 'Double', 2)
   uncertain.setValueFromSource({ dataType: 'Double', value: 2 }, opcua.StatusCodes.UncertainLastUsableValue)
   add('Switch', 'Double', 1)
-  // A gateway reads this level from its device only while a client monitors it.
-  const lazy = add('Lazy', 'Double', undefined)
-  lazy.setValueFromSource({ dataType: 'Double', value: 0 })
-  setInterval(() => {
-    if (lazy.listenerCount('value_changed') > 0) lazy.setValueFromSource({ dataType: 'Double', value: 2500 })
-  }, 500)
+  // A gateway reads this level from its device only while a client subscribes.
+  const level = () => new opcua.Variant({ dataType: 'Double', value: server.engine.currentSubscriptionCount > 0 ? 2500 : 0 })
+  add('Lazy', 'Double', undefined, { minimumSamplingInterval: 100, value: { get: level } })
   add('Numeric', 'Double', 9, { nodeId: 'i=5000' })
   add('Guid', 'Double', 8, { nodeId: 'g=09087E75-8E5E-499B-954F-F2A9603DB28A' })
 

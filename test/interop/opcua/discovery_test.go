@@ -123,7 +123,8 @@ func TestDiscoveryDescribesChannels(t *testing.T) {
 		if item.Problem != "" || item.Count != 1 || item.DataType == "" || strings.Contains(item.Name, "Broken") {
 			continue
 		}
-		_, err := driver.ReadOne(t.Context(), device, driver.Channel{Name: item.Name, Address: item.Address, DataType: item.DataType})
+		channel := driver.Channel{Name: item.Name, Address: item.Address, DataType: item.DataType}
+		_, err := driver.ReadOne(driver.WithoutSubscription(t.Context()), device, channel)
 		assert.NoError(t, err, item.Name)
 	}
 }

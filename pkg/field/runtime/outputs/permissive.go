@@ -50,7 +50,16 @@ func (o *Outputs) checkPermissive(ctx context.Context, m controlMode) []runtimea
 	began := o.options.Clock.Now()
 	bypassed := func(interlock string) bool { return m.desired.Bypassed(interlock, began) }
 	var reads sync.WaitGroup
-	for d, tags := range o.plan.Load().byDevice(o.options.Conditions.PermissiveTags(bypassed)) {
+	plan := o.plan.Load()
+	keys := o.options.Conditions.PermissiveTags(bypassed)
+	for _, r := range m.config.References {
+		// The timeout of a step must not pass while the subscription of its tag begins. This read waits for that.
+		waits := r.Sequence != "" && r.Condition != nil
+		if _, d, err := plan.source(r.Tag.Path()); waits && err == nil && d.Subscribes() {
+			keys = append(keys, r.Tag)
+		}
+	}
+	for d, tags := range plan.byDevice(keys) {
 		reads.Go(func() {
 			// One lost packet must not refuse a start.
 			if !readNow(ctx, d, tags, false) && !isLost(d) {

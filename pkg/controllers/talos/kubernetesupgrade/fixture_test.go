@@ -70,7 +70,8 @@ var bundleYAML = sync.OnceValues(rendertest.GenerateBundle)
 var renderings sync.Map
 
 func rendered(in render.Input) ([]byte, error) {
-	key := render.SourceHash(in)
+	// The running Talos does not change a configuration, but decides whether it is valid.
+	key := fmt.Sprint(render.SourceHash(in), in.Machine.Status.TalosVersion, v1alpha1.IsConfigured(in.Machine))
 	if config, ok := renderings.Load(key); ok {
 		return config.([]byte), nil
 	}

@@ -93,6 +93,9 @@ func Work(ctx context.Context, o Options, cluster *v1alpha1.TalosCluster, uptime
 
 func (o Options) work(ctx context.Context, cluster *v1alpha1.TalosCluster, uptime time.Duration) Outcome {
 	s, problem, err := o.gather(ctx, cluster, cluster.Spec.KubernetesVersion)
+	if err == nil && problem.done() {
+		problem, err = s.renderTargets(ctx)
+	}
 	if err != nil {
 		return retrying("", err)
 	}

@@ -40,6 +40,12 @@ func Plan(
 	if problem.done() {
 		problem = s.checkVersion(cmp.Or(versions.TalosVersion, cluster.Spec.Upgrade.TalosVersion))
 	}
+	// Rendering also fails for a version that a machine does not support, but checkVersion names the remedy.
+	if problem.done() {
+		if problem, err = s.renderTargets(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
 	if !problem.done() {
 		return plan, []v1alpha1.Blocker{*problem.blocker(cluster)}, nil
 	}

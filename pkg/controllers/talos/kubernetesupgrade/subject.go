@@ -41,7 +41,7 @@ type Machine struct {
 
 func (m Machine) isControlPlane() bool { return m.Spec.Role == v1alpha1.RoleControlPlane }
 
-// gather reads a cluster's machines and renders their targets. The outcome is set if a user must act first.
+// gather reads a cluster's machines, without their targets. The outcome is set if a user must act first.
 func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, version string) (*subject, Outcome, error) {
 	bundle, problem, err := o.Bundles.Load(ctx, cluster)
 	if err != nil {
@@ -65,22 +65,26 @@ func (o Options) gather(ctx context.Context, cluster *v1alpha1.TalosCluster, ver
 	if !missing.done() {
 		return nil, missing, nil
 	}
-	s := &subject{Options: o, cluster: cluster, version: version, bundle: bundle, members: members}
+	return &subject{Options: o, cluster: cluster, version: version, bundle: bundle, members: members}, Outcome{}, nil
+}
 
-	in := render.Input{Cluster: render.AfterUpgrade(cluster, version), Bundle: bundle}
-	if in.Secrets, err = o.Bundles.Patches(ctx, cluster, s.objects()...); err != nil {
-		return nil, Outcome{}, err
+// renderTargets sets the Target of each member. The outcome is set if a user must act first.
+func (s *subject) renderTargets(ctx context.Context) (Outcome, error) {
+	secrets, err := s.Bundles.Patches(ctx, s.cluster, s.objects()...)
+	if err != nil {
+		return Outcome{}, err
 	}
+	in := render.Input{Cluster: render.AfterUpgrade(s.cluster, s.version), Bundle: s.bundle, Secrets: secrets}
 	for i, m := range s.members {
 		in.Machine = m.TalosMachine
-		config, err := o.Render(in)
+		config, err := s.Render(in)
 		if err != nil {
-			return nil, waiting(v1alpha1.ReasonRenderFailed, m.Name, "the configuration of TalosMachine %s cannot be rendered: %s",
-				m.Name, notice.Redacted(render.Explain(err), bundle)), nil
+			return waiting(v1alpha1.ReasonRenderFailed, m.Name, "the configuration of TalosMachine %s cannot be rendered: %s",
+				m.Name, notice.Redacted(render.Explain(err), s.bundle)), nil
 		}
 		s.members[i].Target = render.Summarize(config)
 	}
-	return s, Outcome{}, nil
+	return Outcome{}, nil
 }
 
 // membersAmong returns the machines that get a version, sorted by name. The outcome is set if a user must act first.

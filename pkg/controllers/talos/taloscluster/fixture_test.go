@@ -218,7 +218,8 @@ func (s *site) render(in render.Input) ([]byte, error) {
 	if s.rendersMore {
 		in.Cluster.Spec.ConfigPatches = append(in.Cluster.Spec.ConfigPatches, v1alpha1.ConfigPatch{Inline: harmless("99")})
 	}
-	key := render.SourceHash(in)
+	// The running Talos does not change a configuration, but decides whether it is valid.
+	key := fmt.Sprint(render.SourceHash(in), in.Machine.Status.TalosVersion, v1alpha1.IsConfigured(in.Machine))
 	if config, ok := renderings.Load(key); ok {
 		return config.([]byte), nil
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 )
 
-// BenchmarkReadSubscription measures two runtimes with 10,000 OPC UA variables, of which 1 % change in each second. The server of the first
-// one refuses subscriptions, so that it polls.
+// BenchmarkReadSubscription measures two runtimes with 10,000 OPC UA variables. In each second, 1 % of the variables change.
+// One runtime polls, because its server refuses subscriptions.
 //
 // Req: F-13
 func BenchmarkReadSubscription(b *testing.B) {

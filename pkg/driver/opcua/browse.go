@@ -146,7 +146,7 @@ func tooLarge(err error) bool {
 	if !ok {
 		return errors.Is(err, context.DeadlineExceeded)
 	}
-	switch status & 0xFFFF0000 {
+	switch status & statusCodeMask {
 	case ua.StatusBadTooManyOperations, ua.StatusBadRequestTooLarge, ua.StatusBadResponseTooLarge, ua.StatusBadEncodingLimitsExceeded,
 		ua.StatusBadTCPMessageTooLarge, ua.StatusBadOutOfMemory, ua.StatusBadTimeout, ua.StatusBadRequestTimeout:
 		return true
@@ -329,7 +329,7 @@ func (b *browser) browseOnce(
 					b.page = n
 				}
 			}
-		case status&0xFFFF0000 == ua.StatusBadNoContinuationPoints || status&0xFFFF0000 == ua.StatusBadContinuationPointInvalid:
+		case status&statusCodeMask == ua.StatusBadNoContinuationPoints || status&statusCodeMask == ua.StatusBadContinuationPointInvalid:
 			missed[index] = true
 		}
 		return nil

@@ -264,7 +264,7 @@ func (m *monitor) ageOf(e *entry, now time.Time) (age time.Duration, usable bool
 	if !e.reader.scheduled() || e.reader.Polled || !settled || it.latest == nil || it.distrusted || e.latest.Status.Bad() {
 		return 0, false
 	}
-	if ua.StatusCode(e.latest.Status)&0xFFFF0000 == ua.StatusGoodOverload {
+	if ua.StatusCode(e.latest.Status)&statusCodeMask == ua.StatusGoodOverload {
 		// The server samples less often than it has promised.
 		return 0, false
 	}

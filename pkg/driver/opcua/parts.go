@@ -86,7 +86,7 @@ func (p *locations) ignoresRanges() bool {
 
 // isUnknownNode reports whether a server does not know a node.
 func isUnknownNode(status ua.StatusCode) bool {
-	status &= 0xFFFF0000
+	status &= statusCodeMask
 	return status == ua.StatusBadNodeIDUnknown || status == ua.StatusBadNodeIDInvalid
 }
 

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// A value is suspect if it changes as soon as it is monitored, after it was 0 or had not changed for restTime. Chance explains fewer
-	// suspects than one in suspectShare items.
-	restTime     = time.Minute
+	// A value is suspect if it changes as soon as it is monitored. Before that, it must have been 0, or constant for restTime.
+	restTime = time.Minute
+	// One suspect in suspectShare items is evidence. Fewer can be chance.
 	suspectShare = 20
 )
 
@@ -25,7 +25,7 @@ type observation struct {
 	source        time.Time
 }
 
-func observe(s sample) observation {
+func observationOf(s sample) observation {
 	number, isNumber := numberOf(s.value)
 	return observation{known: isNumber && s.severity() == 0, isBool: s.typeID == ua.TypeIDBoolean, number: number, source: s.source}
 }
@@ -53,7 +53,7 @@ func (e *evidence) needsSubscription() bool { return e.example != "" }
 
 // recordUnmonitored records a value that was read without a monitored item.
 func (e *evidence) recordUnmonitored(it *item, read sample) {
-	now := observe(read)
+	now := observationOf(read)
 	if it.unmonitored.known && now.known && it.unmonitored.number != now.number {
 		e.refreshes = true
 		// Another value proves nothing, because another client may subscribe to it.
@@ -68,7 +68,7 @@ func (e *evidence) recordUnmonitored(it *item, read sample) {
 // recordFirst records a notification of an item that is not live yet.
 func (e *evidence) recordFirst(it *item, notified sample) {
 	before := it.unmonitored
-	after := observe(notified)
+	after := observationOf(notified)
 	if !before.known || !after.known || before.number == after.number {
 		return
 	}
@@ -97,7 +97,7 @@ func (e *evidence) recordRefusal(cause error) {
 var errNotRefreshed = errors.New("the server refreshes values only for subscribers, but does not monitor this one often enough: " +
 	"raise its limits for subscriptions and monitored items")
 
-// qualify makes a value Uncertain that the server may not have refreshed.
+// qualify makes a Good sample Uncertain if the server refreshes values only for subscribers.
 func (e *evidence) qualify(sample *driver.Sample) {
 	if e.needsSubscription() && sample.Status.Good() {
 		sample.Status = driver.StatusUncertainLastUsableValue

@@ -29,8 +29,8 @@ type timing struct{ keepAlive, lifetime time.Duration }
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// revised converts milliseconds from the server. An invalid time counts as the longest one.
-func revised(ms float64) time.Duration {
+// revisedDuration converts milliseconds from the server. An invalid time counts as the longest one.
+func revisedDuration(ms float64) time.Duration {
 	if math.IsNaN(ms) || ms < 0 || ms > milliseconds(maxRevised) {
 		return maxRevised
 	}
@@ -39,8 +39,8 @@ func revised(ms float64) time.Duration {
 
 func (d *decoder) timing() timing {
 	interval := d.f64()
-	lifetime := revised(interval * float64(d.u32()))
-	return timing{lifetime: lifetime, keepAlive: revised(interval * float64(max(d.u32(), 1)))}
+	lifetime := revisedDuration(interval * float64(d.u32()))
+	return timing{lifetime: lifetime, keepAlive: revisedDuration(interval * float64(max(d.u32(), 1)))}
 }
 
 // createSubscription creates a subscription that lives as long as the session (OPC 10000-4, 5.13.2).
@@ -143,7 +143,7 @@ func (d *decoder) itemResults(want int) ([]itemResult, error) {
 	}
 	results := make([]itemResult, want)
 	for i := range results {
-		results[i] = itemResult{status: d.status(), id: d.u32(), sampling: revised(d.f64())}
+		results[i] = itemResult{status: d.status(), id: d.u32(), sampling: revisedDuration(d.f64())}
 		d.u32() // queue size
 		d.extensionObject()
 	}

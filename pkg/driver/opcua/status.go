@@ -104,7 +104,7 @@ var meanings = map[ua.StatusCode]meaning{
 // meaningOf returns the meaning of a bad status.
 func meaningOf(status ua.StatusCode) meaning {
 	// The lower half has only details.
-	if m, ok := meanings[status&0xFFFF0000]; ok {
+	if m, ok := meanings[status&statusCodeMask]; ok {
 		return m
 	}
 	return meaning{driver.ReasonDeviceFailure, true}
@@ -112,7 +112,7 @@ func meaningOf(status ua.StatusCode) meaning {
 
 // statusText returns a status in the notation of the standard, such as "BadNodeIdUnknown (0x80340000)".
 func statusText(status ua.StatusCode) string {
-	if known, ok := ua.StatusCodes[status&0xFFFF0000]; ok && known.Name != "" {
+	if known, ok := ua.StatusCodes[status&statusCodeMask]; ok && known.Name != "" {
 		name := known.Name
 		if len(name) > len("Status") && name[:len("Status")] == "Status" {
 			name = name[len("Status"):]
@@ -150,3 +150,6 @@ func atStep(err error, hostPort, step string) *driver.Error {
 	e.Answered = false
 	return &e
 }
+
+// statusCodeMask removes the flags from a status code (OPC 10000-4, 7.39).
+const statusCodeMask ua.StatusCode = 0xFFFF0000

@@ -65,23 +65,19 @@ func (l *List) Apply(c *config.Config) {
 func (l *List) armed(a *alarm) bool { return a != nil && (l.running || !a.limits.whileRunning) }
 
 func (l *List) observe(readings []values.Reading) {
+	l.eachArmed(readings, func(a *alarm, value float64, at time.Time) { a.record(value, at) })
+}
+
+func (l *List) observeChanges(changes []values.Reading) { l.eachArmed(changes, (*alarm).recordChange) }
+
+// eachArmed calls record for each reading that has a number and an armed alarm.
+func (l *List) eachArmed(readings []values.Reading, record func(a *alarm, value float64, at time.Time)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, read := range readings {
 		a := l.byTag[read.Tag.TagKey]
 		if number, ok := read.Value.Number(); ok && l.armed(a) {
-			a.record(number, read.At)
-		}
-	}
-}
-
-func (l *List) observeChanges(changes []values.Reading) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, change := range changes {
-		a := l.byTag[change.Tag.TagKey]
-		if number, ok := change.Value.Number(); ok && l.armed(a) {
-			a.recordChange(number, change.At)
+			record(a, number, read.At)
 		}
 	}
 }

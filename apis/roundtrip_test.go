@@ -33,7 +33,7 @@ func newScheme() *runtime.Scheme {
 // kinds returns all served kinds.
 func kinds() []schema.GroupVersionKind {
 	var all []schema.GroupVersionKind
-	for _, kind := range []string{"IOModule", "Controller", "ControlModule", "Unit", "DeviceProfile", "DeviceScan"} {
+	for _, kind := range []string{"IOModule", "Controller", "ControlModule", "Unit", "DeviceProfile", "DeviceScan", "Alarm"} {
 		all = append(all, physical.SchemeGroupVersion.WithKind(kind))
 	}
 	for _, kind := range []string{"TalosCluster", "TalosMachine"} {

@@ -29,7 +29,7 @@ var allowedReaders = map[string]string{
 	"pkg/talos/internal/remark/scrub.go Scrub": anyWording + "removes secrets",
 	"pkg/backup/backup.go Explain":             anyWording + "removes the settings of the target",
 	"pkg/cli/terminal/errors.go FirstLine":     anyWording + "shortens it",
-	"pkg/cli/console/reasons.go sentence":      anyWording + "adds a full stop",
+	"pkg/cli/console/reasons.go withFullStop":  anyWording + "adds a full stop",
 
 	"pkg/controllers/physical/networkprobe/problems.go Set":            anyWording + "reports a change",
 	"pkg/controllers/physical/unit/interlocks.go setInterlockBypassed": anyWording + "reports a change",

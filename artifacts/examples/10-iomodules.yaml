@@ -6,6 +6,7 @@ metadata:
   name: mixer
   namespace: site-a
 spec:
+  description: Drive of the mixer
   protocol: modbus
   modbus:
     endpoint: tcp://127.0.51.1:5020
@@ -28,6 +29,7 @@ metadata:
   name: tank
   namespace: site-a
 spec:
+  description: I/O of the mixing tank
   protocol: modbus
   modbus:
     endpoint: tcp://127.0.51.2:5020
@@ -48,6 +50,7 @@ metadata:
   name: pump
   namespace: site-a
 spec:
+  description: Dosing pump, behind the gateway
   protocol: modbus
   modbus:
     endpoint: tcp://127.0.51.3:5020
@@ -60,6 +63,7 @@ metadata:
   name: valve
   namespace: site-a
 spec:
+  description: Inlet valve, behind the gateway
   protocol: modbus
   modbus:
     endpoint: tcp://127.0.51.3:5020
@@ -73,6 +77,7 @@ metadata:
   name: fan
   namespace: site-a
 spec:
+  description: Drive of the cooling fan
   protocol: modbus
   modbus:
     endpoint: tcp://127.0.51.6:5020
@@ -85,6 +90,7 @@ metadata:
   name: press
   namespace: site-a
 spec:
+  description: Controller of the press
   protocol: opcua
   opcua:
     endpoint: opc.tcp://127.0.51.4:4840
@@ -99,6 +105,7 @@ metadata:
   name: packer
   namespace: site-a
 spec:
+  description: PLC of the carton packer
   protocol: ethernetip
   ethernetip:
     endpoint: tcp://127.0.51.5:44818
@@ -119,6 +126,7 @@ metadata:
   name: conveyor
   namespace: site-a
 spec:
+  description: Simulated conveyor
   protocol: simulation
   controllerRef:
     name: simulated-line

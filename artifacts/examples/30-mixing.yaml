@@ -7,6 +7,7 @@ apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
 metadata: {name: dosing, namespace: site-a}
 spec:
+  description: Dosing pump and inlet valve
   unitRef: {name: mixing}
   tags:
   - {name: pump-running, ioModuleRef: {name: pump}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false"}
@@ -28,6 +29,7 @@ apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
 metadata: {name: tank, namespace: site-a}
 spec:
+  description: Heated mixing tank
   unitRef: {name: mixing}
   tags:
   # A tag inherits the data type, scaling and unit of its channel.
@@ -41,6 +43,7 @@ apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
 metadata: {name: mixer-drive, namespace: site-a}
 spec:
+  description: Drive of the mixer
   unitRef: {name: mixing}
   tags:
   - {name: temperature, ioModuleRef: {name: mixer}, channel: temperature, range: {low: 0, high: 100}}
@@ -52,6 +55,7 @@ apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit
 metadata: {name: mixing, namespace: site-a}
 spec:
+  description: Doses and mixes a batch of 60 l
   keyValues: [tank/level, dosing/flow, dosing/valve-position, mixer-drive/temperature]
   interlocks:
   - {name: overfill, tag: tank/level, above: 90}

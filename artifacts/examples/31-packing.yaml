@@ -26,6 +26,7 @@ apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit
 metadata: {name: packing, namespace: site-a}
 spec:
+  description: Packs the product into cartons
   keyValues: [plc/state, plc/cartons, plc/batch-size]
   interlocks:
   - {name: plc-halted, tag: plc/heartbeat, unchangedFor: 5s}

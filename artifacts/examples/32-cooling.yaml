@@ -24,6 +24,7 @@ apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit
 metadata: {name: cooling, namespace: site-a}
 spec:
+  description: Cooling fan
   keyValues: [drive/speed, drive/current]
   interlocks:
   - {name: drive-fault, tag: drive/fault, in: ["true"], armed: Running}

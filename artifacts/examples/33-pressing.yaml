@@ -20,12 +20,22 @@ spec:
     dataType: float64
     engineeringUnit: "°C"
     range: {low: 0, high: 100}
-    alarm: {high: 60, deadband: 2, delay: 1s, priority: Medium, response: Clean the oil cooler of cylinder 3.}
+    description: Oil temperature of cylinder 3
+    alarm:
+      high: 60
+      highHigh: 95
+      deadband: 2
+      delay: 1s
+      priority: Medium
+      response: Clean the oil cooler of cylinder 3.
+      perLimit:
+      - {limit: HighHigh, priority: High, response: Stop the press.}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit
 metadata: {name: pressing, namespace: site-a}
 spec:
+  description: Hydraulic press
   keyValues: [press/oil-temperature, press/force, press/cycles]
   interlocks:
   - {name: door-open, tag: press/door-closed, in: ["false"]}

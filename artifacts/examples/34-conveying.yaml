@@ -13,6 +13,7 @@ apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit
 metadata: {name: conveying, namespace: site-a}
 spec:
+  description: Conveyor belt
   keyValues: [belt/load]
   sequences:
     start: &run

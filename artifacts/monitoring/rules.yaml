@@ -281,6 +281,36 @@ spec:
         description: >-
           The ConfigMap fieldplane-store-backup in the server's namespace has the problem, and the server's log has the details.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneJournalFailing
+      expr: sum by (pod) (increase(fieldplane_journal_write_failures_total[2m])) > 0
+      for: 3m
+      labels:
+        severity: critical
+      annotations:
+        summary: 'The server {{ $labels.pod }} cannot store records in the journal'
+        description: >-
+          Records wait in memory, and are dropped when that is full. Units are not affected. The server's log has the error.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneJournalAlmostFull
+      expr: max(fieldplane_journal_size_bytes / fieldplane_journal_limit_bytes > 0.8)
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: 'The journal is {{ $value | humanizePercentage }} full'
+        description: >-
+          A full journal deletes records before their age limit. Free its disk, raise --journal-max-bytes, or lower --journal-max-age.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
+    - alert: FieldplaneJournalBackupOld
+      expr: time() - min(fieldplane_journal_backup_due_timestamp_seconds) > 3600
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: 'The backup of the journal is {{ $value | humanizeDuration }} late'
+        description: >-
+          The key journal.problem of the ConfigMap fieldplane-store-backup in the server's namespace has the problem.
+        runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneClusterBackupOld
       expr: time() - min by (namespace, cluster) (fieldplane_cluster_backup_due_timestamp_seconds) > 3600
       for: 10m

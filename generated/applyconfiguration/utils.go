@@ -18,6 +18,18 @@ import (
 func ForKind(kind schema.GroupVersionKind) interface{} {
 	switch kind {
 	// Group=physical.fieldplane.dev, Version=v1alpha1
+	case v1alpha1.SchemeGroupVersion.WithKind("Alarm"):
+		return &physicalv1alpha1.AlarmApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("AlarmAcknowledgement"):
+		return &physicalv1alpha1.AlarmAcknowledgementApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("AlarmLimitSettings"):
+		return &physicalv1alpha1.AlarmLimitSettingsApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("AlarmShelf"):
+		return &physicalv1alpha1.AlarmShelfApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("AlarmSpec"):
+		return &physicalv1alpha1.AlarmSpecApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("AlarmStatus"):
+		return &physicalv1alpha1.AlarmStatusApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Channel"):
 		return &physicalv1alpha1.ChannelApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("CommandWarning"):
@@ -120,8 +132,6 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.TrippedInterlockApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Unit"):
 		return &physicalv1alpha1.UnitApplyConfiguration{}
-	case v1alpha1.SchemeGroupVersion.WithKind("UnitAlarm"):
-		return &physicalv1alpha1.UnitAlarmApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitBlocker"):
 		return &physicalv1alpha1.UnitBlockerApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitCommandRecord"):
@@ -136,6 +146,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.UnitPublishApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitReference"):
 		return &physicalv1alpha1.UnitReferenceApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("UnitRun"):
+		return &physicalv1alpha1.UnitRunApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitSpec"):
 		return &physicalv1alpha1.UnitSpecApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitStatus"):

@@ -38,6 +38,8 @@ func (f *genericInformer) Lister() cache.GenericLister {
 func (f *sharedInformerFactory) ForResource(resource schema.GroupVersionResource) (GenericInformer, error) {
 	switch resource {
 	// Group=physical.fieldplane.dev, Version=v1alpha1
+	case v1alpha1.SchemeGroupVersion.WithResource("alarms"):
+		return &genericInformer{resource: resource.GroupResource(), informer: f.Physical().V1alpha1().Alarms().Informer()}, nil
 	case v1alpha1.SchemeGroupVersion.WithResource("controlmodules"):
 		return &genericInformer{resource: resource.GroupResource(), informer: f.Physical().V1alpha1().ControlModules().Informer()}, nil
 	case v1alpha1.SchemeGroupVersion.WithResource("controllers"):
@@ -48,6 +50,8 @@ func (f *sharedInformerFactory) ForResource(resource schema.GroupVersionResource
 		return &genericInformer{resource: resource.GroupResource(), informer: f.Physical().V1alpha1().DeviceScans().Informer()}, nil
 	case v1alpha1.SchemeGroupVersion.WithResource("iomodules"):
 		return &genericInformer{resource: resource.GroupResource(), informer: f.Physical().V1alpha1().IOModules().Informer()}, nil
+	case v1alpha1.SchemeGroupVersion.WithResource("journalrecords"):
+		return &genericInformer{resource: resource.GroupResource(), informer: f.Physical().V1alpha1().JournalRecords().Informer()}, nil
 	case v1alpha1.SchemeGroupVersion.WithResource("units"):
 		return &genericInformer{resource: resource.GroupResource(), informer: f.Physical().V1alpha1().Units().Informer()}, nil
 

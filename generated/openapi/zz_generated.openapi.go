@@ -19,6 +19,17 @@ import (
 
 func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenAPIDefinition {
 	return map[string]common.OpenAPIDefinition{
+		v1alpha1.Alarm{}.OpenAPIModelName():                       schema_fieldplane_apis_physical_v1alpha1_Alarm(ref),
+		v1alpha1.AlarmAcknowledgeRequest{}.OpenAPIModelName():     schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgeRequest(ref),
+		v1alpha1.AlarmAcknowledgeRequestSpec{}.OpenAPIModelName(): schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgeRequestSpec(ref),
+		v1alpha1.AlarmAcknowledgement{}.OpenAPIModelName():        schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgement(ref),
+		v1alpha1.AlarmLimitSettings{}.OpenAPIModelName():          schema_fieldplane_apis_physical_v1alpha1_AlarmLimitSettings(ref),
+		v1alpha1.AlarmList{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_AlarmList(ref),
+		v1alpha1.AlarmShelf{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_AlarmShelf(ref),
+		v1alpha1.AlarmShelveRequest{}.OpenAPIModelName():          schema_fieldplane_apis_physical_v1alpha1_AlarmShelveRequest(ref),
+		v1alpha1.AlarmShelveRequestSpec{}.OpenAPIModelName():      schema_fieldplane_apis_physical_v1alpha1_AlarmShelveRequestSpec(ref),
+		v1alpha1.AlarmSpec{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_AlarmSpec(ref),
+		v1alpha1.AlarmStatus{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref),
 		v1alpha1.Channel{}.OpenAPIModelName():                     schema_fieldplane_apis_physical_v1alpha1_Channel(ref),
 		v1alpha1.ChannelListOptions{}.OpenAPIModelName():          schema_fieldplane_apis_physical_v1alpha1_ChannelListOptions(ref),
 		v1alpha1.CommandWarning{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_CommandWarning(ref),
@@ -54,6 +65,8 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.IOModuleStatus{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref),
 		v1alpha1.Interlock{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_Interlock(ref),
 		v1alpha1.InterlockBypass{}.OpenAPIModelName():             schema_fieldplane_apis_physical_v1alpha1_InterlockBypass(ref),
+		v1alpha1.JournalRecord{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref),
+		v1alpha1.JournalRecordList{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_JournalRecordList(ref),
 		v1alpha1.MachineReference{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_MachineReference(ref),
 		v1alpha1.ModbusConnection{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref),
 		v1alpha1.ModbusConstant{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ModbusConstant(ref),
@@ -65,6 +78,8 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.OverriddenObject{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref),
 		v1alpha1.ProbePlacement{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ProbePlacement(ref),
 		v1alpha1.ProbeSettings{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_ProbeSettings(ref),
+		v1alpha1.RecordChange{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_RecordChange(ref),
+		v1alpha1.RecordObject{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_RecordObject(ref),
 		v1alpha1.Scaling{}.OpenAPIModelName():                     schema_fieldplane_apis_physical_v1alpha1_Scaling(ref),
 		v1alpha1.ScanProtocol{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_ScanProtocol(ref),
 		v1alpha1.SequenceStatus{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_SequenceStatus(ref),
@@ -84,7 +99,6 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.TagWriteRecord{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_TagWriteRecord(ref),
 		v1alpha1.TrippedInterlock{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref),
 		v1alpha1.Unit{}.OpenAPIModelName():                        schema_fieldplane_apis_physical_v1alpha1_Unit(ref),
-		v1alpha1.UnitAlarm{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_UnitAlarm(ref),
 		v1alpha1.UnitBlocker{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitBlocker(ref),
 		v1alpha1.UnitCommand{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitCommand(ref),
 		v1alpha1.UnitCommandRecord{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref),
@@ -96,6 +110,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.UnitMetrics{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitMetrics(ref),
 		v1alpha1.UnitPublish{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref),
 		v1alpha1.UnitReference{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_UnitReference(ref),
+		v1alpha1.UnitRun{}.OpenAPIModelName():                     schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref),
 		v1alpha1.UnitSpec{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref),
 		v1alpha1.UnitStatus{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref),
 		v1alpha1.UnitTags{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_UnitTags(ref),
@@ -235,6 +250,536 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_Alarm(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "Alarm is an alarm by ISA-18.2: something that needs an operator. Only the server creates and deletes Alarms, one for each source. An Alarm stays until it has ended and a user has acknowledged it.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Standard object metadata. One source always has the same name.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"spec": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Source of the alarm.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1alpha1.AlarmSpec{}.OpenAPIModelName()),
+						},
+					},
+					"status": {
+						SchemaProps: spec.SchemaProps{
+							Description: "State of the alarm.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1alpha1.AlarmStatus{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"spec"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.AlarmSpec{}.OpenAPIModelName(), v1alpha1.AlarmStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgeRequest(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AlarmAcknowledgeRequest acknowledges an alarm. POST it to alarms/acknowledge. It means \"seen\": it ends no hold and no interlock.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Object metadata. If you set a name, it must be the name of the Alarm.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"spec": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The acknowledgement.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1alpha1.AlarmAcknowledgeRequestSpec{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"spec"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.AlarmAcknowledgeRequestSpec{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgeRequestSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AlarmAcknowledgeRequestSpec names the occurrence that a user has seen.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"occurrenceID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The status.occurrenceID that you have seen. If the alarm has begun again since then, the server refuses the request.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Note for the journal, at most 1024 characters.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"occurrenceID"},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgement(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AlarmAcknowledgement shows who has seen an alarm.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"actor": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Authenticated user.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"acknowledgedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the user acknowledged the alarm.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Note of the user.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"actor", "acknowledgedAt"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_AlarmLimitSettings(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AlarmLimitSettings are the priority and the response of one limit.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"limit": {
+						SchemaProps: spec.SchemaProps{
+							Description: "LowLow, Low, High or HighHigh. The alarm must set that limit.\n\nPossible enum values:\n - `\"High\"` : the highest normal value.\n - `\"HighHigh\"` : the second limit above the normal values.\n - `\"Low\"` : the lowest normal value.\n - `\"LowLow\"` : the second limit below the normal values.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"High", "HighHigh", "Low", "LowLow"},
+						},
+					},
+					"priority": {
+						SchemaProps: spec.SchemaProps{
+							Description: "How soon the operator must act. Default: the priority of the alarm.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"High", "Low", "Medium"},
+						},
+					},
+					"response": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the operator does. Default: the response of the alarm.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"limit"},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_AlarmList(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AlarmList is a list of Alarms.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Standard list metadata.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ListMeta{}.OpenAPIModelName()),
+						},
+					},
+					"items": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The Alarms.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.Alarm{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"items"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.Alarm{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_AlarmShelf(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AlarmShelf shows who has put an alarm aside, why, and for how long.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"actor": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Authenticated user.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Reason that the user gave.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"until": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the shelf ends. An active alarm is then Unacknowledged.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"actor", "reason", "until"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_AlarmShelveRequest(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AlarmShelveRequest shelves an alarm, or ends its shelf. POST it to alarms/shelve. A shelved alarm makes no sound and is not counted. It is still recorded, and its cause still holds a Unit.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Object metadata. If you set a name, it must be the name of the Alarm.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"spec": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The shelf.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1alpha1.AlarmShelveRequestSpec{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"spec"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.AlarmShelveRequestSpec{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_AlarmShelveRequestSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AlarmShelveRequestSpec defines a shelf. Set either duration and reason, or unshelve.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"duration": {
+						SchemaProps: spec.SchemaProps{
+							Description: "How long the shelf lasts, from now, 1s to 168h.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Why you shelve the alarm, at most 1024 characters.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"unshelve": {
+						SchemaProps: spec.SchemaProps{
+							Description: "End the shelf now. An active alarm is then Acknowledged.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1.Duration{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_AlarmSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AlarmSpec is the source of an alarm. It never changes.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind of the object that has the problem: Unit, IOModule, Controller, TalosMachine or TalosCluster. Server for fieldplane itself.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of that object.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The problem in one word, for example OutsideLimits or Held. docs/reference/alarms.md lists them.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"tag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Tag of the Unit that has the problem, as CONTROLMODULE/TAG.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"limit": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Limit that the value of the tag exceeds.\n\nPossible enum values:\n - `\"High\"` : the highest normal value.\n - `\"HighHigh\"` : the second limit above the normal values.\n - `\"Low\"` : the lowest normal value.\n - `\"LowLow\"` : the second limit below the normal values.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"High", "HighHigh", "Low", "LowLow"},
+						},
+					},
+					"interlock": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Interlock of the Unit that has the problem.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"kind", "name", "reason"},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AlarmStatus is the state of an alarm.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"state": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Unacknowledged, Acknowledged, Returned or Shelved.\n\nPossible enum values:\n - `\"Acknowledged\"` : the alarm is active, and an operator has seen it. With returnedAt, it has ended, and the server deletes it.\n - `\"Returned\"` : the alarm has ended, and no operator has acknowledged it.\n - `\"Shelved\"` : an operator has put the alarm aside for a time. It may be active or not.\n - `\"Unacknowledged\"` : the alarm is active, and waits for an operator.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Acknowledged", "Returned", "Shelved", "Unacknowledged"},
+						},
+					},
+					"occurrenceID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Id of the last occurrence. An acknowledgement names it.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"count": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Number of occurrences since the source was last Normal.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"priority": {
+						SchemaProps: spec.SchemaProps{
+							Description: "High, Medium or Low.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"High", "Low", "Medium"},
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What is wrong, for example \"above 80 bar\".",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"response": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the operator does.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"description": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Description of the tag, or else of the object.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"raisedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the last occurrence began.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"returnedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the last occurrence ended. Absent while the alarm is active.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"acknowledgement": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Who has acknowledged the last occurrence.",
+							Ref:         ref(v1alpha1.AlarmAcknowledgement{}.OpenAPIModelName()),
+						},
+					},
+					"shelf": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Who has shelved the alarm, and until when. Only in the state Shelved.",
+							Ref:         ref(v1alpha1.AlarmShelf{}.OpenAPIModelName()),
+						},
+					},
+					"causedBy": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the Alarm that probably explains this one, such as that of the device that has held the Unit. Screens show the two together. That Alarm may no longer exist.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"runID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Id of the Unit's run when the last occurrence began.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.AlarmAcknowledgement{}.OpenAPIModelName(), v1alpha1.AlarmShelf{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -347,6 +892,13 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 									},
 								},
 							},
+						},
+					},
+					"description": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the value means, at most 256 characters.",
+							Type:        []string{"string"},
+							Format:      "",
 						},
 					},
 				},
@@ -603,6 +1155,13 @@ func schema_fieldplane_apis_physical_v1alpha1_ControlModuleSpec(ref common.Refer
 									},
 								},
 							},
+						},
+					},
+					"description": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the module is, in the words of the operators, at most 256 characters.",
+							Type:        []string{"string"},
+							Format:      "",
 						},
 					},
 				},
@@ -1990,6 +2549,13 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 							},
 						},
 					},
+					"description": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What and where the device is, at most 256 characters.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"protocol"},
 			},
@@ -2236,6 +2802,222 @@ func schema_fieldplane_apis_physical_v1alpha1_InterlockBypass(ref common.Referen
 		},
 		Dependencies: []string{
 			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "JournalRecord is one record of the journal: what happened, when, who did it, and why. Only the server adds records, and no record ever changes. It outlives its object.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Object metadata. Name and resourceVersion are the number of the record. A later record has a higher number.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"occurredAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When it happened.",
+							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
+						},
+					},
+					"recordedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the journal stored the record.",
+							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
+						},
+					},
+					"type": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the record is about.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Bypass\"` : an interlock was bypassed or a device was taken out of service, or that has ended.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a user got a certificate for a cluster.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Run\"` : a run has begun or ended, or its parameters were read.\n - `\"State\"` : a Unit has a new state.\n - `\"Write\"` : a user wrote a value to a tag.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Alarm", "Approval", "Backup", "Bypass", "Command", "Credential", "Device", "Edit", "Export", "Gap", "Hold", "Machine", "Run", "State", "Write"},
+						},
+					},
+					"action": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What happened, in one word: the command, the new state, or a verb such as Updated or Acknowledged. docs/reference/journal.md lists the actions of each type.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"object": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Object that it happened to. Absent if the record is about the journal or the store.",
+							Ref:         ref(v1alpha1.RecordObject{}.OpenAPIModelName()),
+						},
+					},
+					"subject": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Part of the object: a tag as CONTROLMODULE/TAG, an interlock, or the cause of a hold.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"unit": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Unit that the object is, or belongs to.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"runID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Id of the Unit's run at that time.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"actor": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Authenticated user who did it. Absent if no user did.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Reason that the user gave.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"override": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the user acted with override.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"outcome": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Result of a request, for example Done, Refused or Uncertain.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Details in a sentence.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"changes": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Former and new values.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.RecordChange{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"correlationID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Id that the records of one command, hold, operation, or occurrence of an alarm share.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"priority": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Priority of an alarm.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"High", "Low", "Medium"},
+						},
+					},
+					"until": {
+						SchemaProps: spec.SchemaProps{
+							Description: "End of a time that began at occurredAt: that of a gap, a bypass, a shelf, or the life of a credential.",
+							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"occurredAt", "recordedAt", "type"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.RecordChange{}.OpenAPIModelName(), v1alpha1.RecordObject{}.OpenAPIModelName(), v1.MicroTime{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_JournalRecordList(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "JournalRecordList is a page of the journal.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Standard list metadata. A watch from its resourceVersion gets all later records.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ListMeta{}.OpenAPIModelName()),
+						},
+					},
+					"items": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The records, in the order of their numbers.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.JournalRecord{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"items"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.JournalRecord{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
 	}
 }
 
@@ -2725,6 +3507,13 @@ func schema_fieldplane_apis_physical_v1alpha1_ModuleChannel(ref common.Reference
 							Format:      "",
 						},
 					},
+					"description": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the value means, if the module or its profile declares that.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"name", "address"},
 			},
@@ -2972,6 +3761,79 @@ func schema_fieldplane_apis_physical_v1alpha1_ProbeSettings(ref common.Reference
 		},
 		Dependencies: []string{
 			v1.Duration{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_RecordChange(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RecordChange is a value before and after a change.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"field": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Path of a field, such as spec.tags[level].alarm.high, or a tag as CONTROLMODULE/TAG.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"from": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Former value as text. Absent if there was none, or if it is not known.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"to": {
+						SchemaProps: spec.SchemaProps{
+							Description: "New value as text. Absent if there is none.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"field"},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_RecordObject(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RecordObject names the object of a record. It is in the namespace of the record.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind of the object, for example Unit or TalosMachine.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the object.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"uid": {
+						SchemaProps: spec.SchemaProps{
+							Description: "UID of the object. A later object with the same name has another one.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"kind", "name"},
+			},
+		},
 	}
 }
 
@@ -3499,6 +4361,13 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
+					"description": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the value means, at most 256 characters. Default: the description of its channel.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"name", "ioModuleRef"},
 			},
@@ -3566,12 +4435,49 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 							Format:      "double",
 						},
 					},
+					"lowLow": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Second limit, below low. It needs low, and raises an alarm of its own.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"highHigh": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Second limit, above high. It needs high, and raises an alarm of its own.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"perLimit": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-map-keys": []interface{}{
+									"limit",
+								},
+								"x-kubernetes-list-type":       "map",
+								"x-kubernetes-patch-merge-key": "limit",
+								"x-kubernetes-patch-strategy":  "merge",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Limits that have their own priority or response.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.AlarmLimitSettings{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
 				},
 				Required: []string{"response"},
 			},
 		},
 		Dependencies: []string{
-			v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.AlarmLimitSettings{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -4030,13 +4936,6 @@ func schema_fieldplane_apis_physical_v1alpha1_TagWriteRecord(ref common.Referenc
 							Format:      "",
 						},
 					},
-					"actor": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Authenticated user who wrote the value.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
 					"requestedAt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "When the write was recorded.",
@@ -4045,24 +4944,10 @@ func schema_fieldplane_apis_physical_v1alpha1_TagWriteRecord(ref common.Referenc
 					},
 					"outcome": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Pending, Done, Refused or Uncertain.\n\nPossible enum values:\n - `\"Done\"` : the device accepted the value.\n - `\"Pending\"` : the write is recorded but not sent yet.\n - `\"Refused\"` : the value was not sent, or the device refused it.\n - `\"Uncertain\"` : the device did not respond. It may or may not have the value.",
+							Description: "Pending, Done or Uncertain.\n\nPossible enum values:\n - `\"Done\"` : the device accepted the value.\n - `\"Pending\"` : the write is recorded but not sent yet.\n - `\"Refused\"` : the value was not sent, or the device refused it.\n - `\"Uncertain\"` : the device did not respond. It may or may not have the value.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Done", "Pending", "Refused", "Uncertain"},
-						},
-					},
-					"message": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Why the write was refused.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"reason": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Reason that the user gave.",
-							Type:        []string{"string"},
-							Format:      "",
 						},
 					},
 				},
@@ -4158,65 +5043,6 @@ func schema_fieldplane_apis_physical_v1alpha1_Unit(ref common.ReferenceCallback)
 		},
 		Dependencies: []string{
 			v1alpha1.UnitSpec{}.OpenAPIModelName(), v1alpha1.UnitStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_fieldplane_apis_physical_v1alpha1_UnitAlarm(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "UnitAlarm is an active alarm of a tag.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"tag": {
-						SchemaProps: spec.SchemaProps{
-							Description: "The tag, as CONTROLMODULE/TAG.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"message": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Which limit the value exceeds, for example \"above 80 bar\", or \"true\" for a bool.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"priority": {
-						SchemaProps: spec.SchemaProps{
-							Description: "High, Medium or Low.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"High", "Low", "Medium"},
-						},
-					},
-					"response": {
-						SchemaProps: spec.SchemaProps{
-							Description: "What the operator does.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"raisedAt": {
-						SchemaProps: spec.SchemaProps{
-							Description: "When the alarm began.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-					"reason": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, RefreshFailed, HoldValueMissing or NotSafe.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"tag"},
-			},
-		},
-		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -4385,7 +5211,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "If the command is Refused, the blockers that refused it. If it is Done, those that its override ignored. At most 32. In recentCommands only the message names them.",
+							Description: "If the command is Refused, the blockers that refused it. If it is Done, those that its override ignored. At most 32.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -4419,6 +5245,13 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 									},
 								},
 							},
+						},
+					},
+					"runID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Id for the run that the sender of a START gave.",
+							Type:        []string{"string"},
+							Format:      "",
 						},
 					},
 				},
@@ -4466,6 +5299,13 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 							Format:      "",
 						},
 					},
+					"runID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Id for the run that START begins, such as the id of a batch: at most 64 letters, digits, and the characters \"-\", \"_\", \".\" and \"/\". Several Units may use the same one. If absent, the server creates one.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"command"},
 			},
@@ -4510,6 +5350,13 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandStatus(ref common.Refer
 									},
 								},
 							},
+						},
+					},
+					"runID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Id of the Unit's run after the command.",
+							Type:        []string{"string"},
+							Format:      "",
 						},
 					},
 				},
@@ -4829,6 +5676,36 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitReference(ref common.Reference
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "UnitRun is one run of a Unit, such as a batch. Its records in the journal have its id.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"id": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The runID of the START, or else an id that the server has created.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"startedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the server executed the START.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"id", "startedAt"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -4981,6 +5858,13 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
+					"description": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the Unit is, in the words of the operators, at most 256 characters.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
 			},
 		},
@@ -5066,7 +5950,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Commands before the last one, newest first, at most 15. The server ignores a new command that has one of their ids.",
+							Description: "Commands before the last one, newest first, at most 15. The server ignores a new command that has one of their ids. Their reasons, blockers and warnings are only in the journal.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5084,7 +5968,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Values that users wrote to the Unit's tags, newest first, at most 32.",
+							Description: "Writes of users that are in progress, and the last write of each tag since the Unit became Running. Newest first, at most 32. A new runtime expects these values. The journal has all writes.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5120,27 +6004,9 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							Format:      "",
 						},
 					},
-					"alarms": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "Alarms of the Unit's tags that are active now, the most urgent first, at most 32.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.UnitAlarm{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
 					"alarmCount": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of active alarms, including those that alarms does not list.",
+							Description: "Number of active alarms of the Unit's tags that are not shelved. Each is an object of the kind Alarm.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -5201,11 +6067,17 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							Format:      "",
 						},
 					},
+					"run": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The current run. It begins with START, and stays until the Unit is Idle again.",
+							Ref:         ref(v1alpha1.UnitRun{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.OverriddenObject{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitAlarm{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.OverriddenObject{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1alpha1.UnitRun{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 

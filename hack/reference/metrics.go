@@ -31,7 +31,7 @@ The path is always ` + "`/metrics`" + `:
 		folders []string
 	}{
 		{"All programs", []string{"pkg/version"}},
-		{"fieldplane-apiserver", []string{"cmd/fieldplane-apiserver", "pkg/apiserver", "pkg/controllers", "pkg/pki"}},
+		{"fieldplane-apiserver", []string{"cmd/fieldplane-apiserver", "pkg/apiserver", "pkg/controllers", "pkg/journal", "pkg/pki"}},
 		{"io-probe", []string{"cmd/io-probe", "pkg/field/pod", "pkg/field/probe"}},
 		{"unit-runtime", []string{"cmd/unit-runtime", "pkg/field/pod", "pkg/field/runtime"}},
 	} {

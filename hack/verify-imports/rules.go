@@ -18,14 +18,16 @@ func rules() []rule {
 	const plugin = "pkg/cli"
 	var (
 		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/panics", "pkg/ranges", "pkg/shortlist", "pkg/wildcard"}
-		types      = append([]string{"apis", "pkg/difference", "pkg/field/protocol"}, foundation...)
+		types      = append([]string{"apis", "pkg/difference", "pkg/field/protocol", "pkg/isa18"}, foundation...)
 		clients    = append([]string{"generated"}, types...)
 		field      = append([]string{"pkg/field", "pkg/talos", "pkg/pki/authority", "pkg/version"}, clients...)
-		server     = append([]string{"pkg/pki", "pkg/backup"}, field...)
+		server     = append([]string{"pkg/pki", "pkg/backup", "pkg/journal"}, field...)
 		commands   = append([]string{plugin + "/connection", plugin + "/terminal"}, field...)
 		frame      = append([]string{"pkg/controllers/caches", "pkg/controllers/internal", "pkg/controllers/failure"}, server...)
 		assembly   = append([]string{"pkg/controllers", "pkg/registry", "pkg/admission", "pkg/etcd"}, server...)
 	)
+	views := append([]string{plugin + "/alarms", plugin + "/journal", plugin + "/machines", plugin + "/units", plugin + "/devices"},
+		commands...)
 	return []rule{
 		{path: "pkg/backup", imports: []string{"pkg/panics"}},
 		{path: "pkg/driver"},
@@ -40,6 +42,7 @@ func rules() []rule {
 
 		{path: "apis", imports: foundation, kubernetes: true},
 		{path: "pkg/difference", kubernetes: true},
+		{path: "pkg/isa18", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/field/protocol", imports: append([]string{"apis/physical/v1alpha1"}, foundation...), kubernetes: true},
 		{path: "apis/physical/validation", imports: types, kubernetes: true},
 		{path: "apis/talos/validation", imports: append([]string{"apis", "pkg/backup/schedule"}, foundation...), kubernetes: true},
@@ -48,11 +51,14 @@ func rules() []rule {
 		{path: "pkg/testkit"},
 		{path: "pkg/testkit/kubekit", imports: []string{"generated"}, kubernetes: true},
 
+		{path: "pkg/journal", imports: types, kubernetes: true},
+		{path: "pkg/journal/postgrestest", imports: []string{"pkg/testkit"}},
 		{path: "pkg/etcd", kubernetes: true},
 		{path: "pkg/pki", imports: []string{"pkg/pki/authority"}, kubernetes: true},
 		{path: "pkg/pki/authority", kubernetes: true},
 		{path: "pkg/field/effective", imports: append([]string{"pkg/field/wire/runtimeapi"}, types...), kubernetes: true},
 		{path: "pkg/field/sharedindex", imports: append([]string{"pkg/field/effective"}, clients...), kubernetes: true},
+		{path: "pkg/field/explain", imports: types, kubernetes: true},
 		{path: "pkg/field/skewtest", kubernetes: true},
 		{path: "pkg/field/configfile", imports: types, kubernetes: true},
 		{path: "pkg/field/reading", imports: append([]string{"pkg/field/effective"}, types...), kubernetes: true},
@@ -105,21 +111,15 @@ func rules() []rule {
 			path: plugin,
 			imports: append([]string{
 				plugin + "/console", plugin + "/plant", plugin + "/machines", plugin + "/units", plugin + "/devices", plugin + "/uninstall",
-				plugin + "/backups",
+				plugin + "/backups", plugin + "/journal", plugin + "/alarms",
 			}, commands...),
 			kubernetes: true,
 		},
-		// The plugin's packages: cli → plant, console → machines, units, devices, uninstall → connection → terminal.
-		{
-			path:       plugin + "/plant",
-			imports:    append([]string{plugin + "/machines", plugin + "/units", plugin + "/devices"}, commands...),
-			kubernetes: true,
-		},
-		{
-			path:       plugin + "/console",
-			imports:    append([]string{plugin + "/machines", plugin + "/units", plugin + "/devices"}, commands...),
-			kubernetes: true,
-		},
+		// The plugin's packages: cli → plant, console → alarms → journal → machines, units, devices, uninstall → connection → terminal.
+		{path: plugin + "/plant", imports: views, kubernetes: true},
+		{path: plugin + "/console", imports: views, kubernetes: true},
+		{path: plugin + "/alarms", imports: append([]string{plugin + "/journal", plugin + "/units"}, commands...), kubernetes: true},
+		{path: plugin + "/journal", imports: append([]string{plugin + "/units"}, commands...), kubernetes: true},
 		{path: plugin + "/machines", imports: append([]string{"artifacts/deploy"}, commands...), kubernetes: true},
 		{path: plugin + "/units", imports: commands, kubernetes: true},
 		{path: plugin + "/devices", imports: append([]string{"artifacts/profiles"}, commands...), kubernetes: true},

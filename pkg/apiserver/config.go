@@ -19,9 +19,11 @@ import (
 	"k8s.io/client-go/dynamic"
 	kubeinformers "k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
+	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/rest"
 	cliflag "k8s.io/component-base/cli/flag"
 	"k8s.io/component-base/compatibility"
+	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -35,7 +37,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/probe/channels"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/journal"
 	unitregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
+	"github.com/fieldplane/fieldplane/pkg/registry/recording"
 	"github.com/fieldplane/fieldplane/pkg/registry/talos/talosmachine"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -74,6 +78,8 @@ type Settings struct {
 	DialMachine machine.Factory
 	// LoopbackMachines allows machines at loopback addresses, for simulated machines.
 	LoopbackMachines bool
+	// Journal gets the records of what happens, and serves them. The log gets them too.
+	Journal *journal.Journal
 	// StoreHealth, if set, is an additional readiness check.
 	StoreHealth func() error
 	// Installation prevents the server from serving a store that does not belong to the host cluster.
@@ -101,6 +107,8 @@ type Server struct {
 	authorities *authorities
 	caches      *watchCaches
 	inspector   inspector
+	journal     *journal.Journal
+	namespaces  corelisters.NamespaceLister
 }
 
 // inspector answers requests with the dependencies of the controllers. The stores are opened before these exist, so AddControllers fills
@@ -112,7 +120,7 @@ func New(settings Settings) (*Server, error) {
 	scheme := NewScheme()
 	codecs := serializer.NewCodecFactory(scheme)
 	config := genericapiserver.NewRecommendedConfig(codecs)
-	server := &Server{}
+	server := &Server{journal: settings.Journal}
 
 	if err := settings.ServerRun.ApplyTo(&config.Config); err != nil {
 		return nil, err
@@ -162,7 +170,14 @@ func New(settings Settings) (*Server, error) {
 	}
 	generic.ShutdownTimeout = connectionsTimeout
 	server.Generic = generic
-	stores, err := InstallGroups(generic, scheme, codecs, config.RESTOptionsGetter, settings.Clock, server.subresources(settings))
+	subresources := server.subresources(settings)
+	parameters := recording.NewParameters(server.index.ControlModulesOf, subresources.Runtimes, subresources.Recorder, settings.Clock)
+	generic.RegisterDestroyFunc(parameters.Stop)
+	recorded := &recording.Stores{
+		RESTOptionsGetter: config.RESTOptionsGetter, Journal: subresources.Recorder, Clock: settings.Clock,
+		IsServer: setup.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser).Is, RunBegan: parameters.Record,
+	}
+	stores, err := InstallGroups(generic, scheme, codecs, recorded, settings.Clock, subresources)
 	if err != nil {
 		return nil, err
 	}
@@ -183,6 +198,8 @@ func (s *Server) subresources(settings Settings) Subresources {
 	host := s.HostClient.CoreV1()
 	configurations := configuration.NewReader(talos, s.bundles, settings.DialMachine)
 	return Subresources{
+		Journal:   settings.Journal,
+		Recorder:  recording.Logged{Logger: klog.Background(), Journal: settings.Journal},
 		Catalogue: channels.NewReader(host, s.Client.PhysicalV1alpha1(), settings.Probes),
 		Runtimes:  tags.NewRuntimes(host, settings.Runtimes),
 		Issuer:    &access.Issuer{Client: talos, Bundles: s.bundles, Events: host, EventSource: EventSource, Clock: settings.Clock},
@@ -209,6 +226,7 @@ func (s *Server) connectHost(settings Settings, config *genericapiserver.Recomme
 	}
 	s.HostClient = client
 	s.HostInformers = config.SharedInformerFactory
+	s.namespaces = s.HostInformers.Core().V1().Namespaces().Lister()
 	if slices.Contains(settings.Recommended.Admission.DisablePlugins, mutatingadmissionpolicy.PluginName) {
 		return nil
 	}

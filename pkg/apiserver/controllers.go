@@ -91,7 +91,8 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 		return settings.Controllers.apply(tracker, controllers.New(deps, tracker, controllers.Optional, controllers.Mandatory))
 	}
 	afterRestore := restored.New(restored.Options{
-		Client: s.Client, Marks: restoreMarks{settings.Restored}, Recorder: recorder, Clock: settings.Clock, NewID: deps.NewID,
+		Client: s.Client, Marks: restoreMarks{marks: settings.Restored, journal: s.journal}, Recorder: recorder,
+		Clock: settings.Clock, NewID: deps.NewID,
 	})
 	lead := func(ctx context.Context) {
 		if retryUntilDone(ctx, afterRestore.Process, settings.Clock) {
@@ -168,13 +169,14 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 			Credentials:   authority.NewControllerClient(settings.Authority, settings.Clock),
 			Dial:          DialProbe,
 		},
-		Bundles:       s.bundles,
-		Recorder:      recorder,
-		Backups:       settings.Backups,
-		BackupMetrics: storebackup.NewMetrics(settings.Metrics),
-		HoldMetrics:   unit.NewMetrics(settings.Metrics),
-		Clock:         settings.Clock,
-		NewID:         func() string { return string(uuid.NewUUID()) },
+		Bundles:        s.bundles,
+		Recorder:       recorder,
+		Backups:        settings.Backups,
+		BackupMetrics:  storebackup.NewMetrics(settings.Metrics),
+		JournalProblem: func() string { return journalProblem(s.journal.Health(), settings.Clock.Now()) },
+		HoldMetrics:    unit.NewMetrics(settings.Metrics),
+		Clock:          settings.Clock,
+		NewID:          func() string { return string(uuid.NewUUID()) },
 	}
 }
 

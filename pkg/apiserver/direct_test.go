@@ -58,7 +58,7 @@ func newDirectFixture(t testing.TB) directFixture {
 	scheme := NewScheme()
 	factory := NewStorageFactory(*config, StorageMediaType, scheme, serializer.NewCodecFactory(scheme))
 	stores := object.NewGroup(scheme, genericoptions.NewEtcdOptions(config).CreateRESTOptionsGetter(factory, nil), clock.RealClock{})
-	require.NoError(t, unit.Install(stores, unit.Plant{}, nil))
+	require.NoError(t, unit.Install(stores, unit.Plant{}, nil, nil))
 	client := &directClient{Interface: fake.NewSimpleClientset(), stores: stores, admission: refuseAborted{}}
 	f := directFixture{units: client.PhysicalV1alpha1().Units("site"), store: stores.Served["units"].(rest.StandardStorage)}
 	t.Cleanup(f.store.Destroy)

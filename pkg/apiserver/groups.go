@@ -11,12 +11,15 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/registry/physical/alarm"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/controller"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/controlmodule"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/deviceprofile"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/devicescan"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/iomodule"
+	"github.com/fieldplane/fieldplane/pkg/registry/physical/journalrecord"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/registry/talos/taloscluster"
 	"github.com/fieldplane/fieldplane/pkg/registry/talos/talosmachine"
@@ -27,6 +30,10 @@ type installKind func(object.Group) error
 
 // Subresources has the dependencies of the subresources that do more than read and write the store.
 type Subresources struct {
+	// Recorder gets the records of requests that the store does not show.
+	Recorder journal.Recorder
+	// Journal provides the data of journalrecords.
+	Journal journalrecord.Journal
 	// Catalogue provides the data of iomodules/channels, and Runtimes that of units/tags.
 	Catalogue iomodule.Catalogue
 	Runtimes  unit.Runtimes
@@ -46,13 +53,18 @@ func InstallGroups(server *genericapiserver.GenericAPIServer, scheme *runtime.Sc
 		kinds         []installKind
 	}{
 		{physical.GroupName, physical.SchemeGroupVersion.Version, []installKind{
-			controller.Install, devicescan.Install, controlmodule.Install, deviceprofile.Install,
+			alarm.Install, controller.Install, devicescan.Install, controlmodule.Install, deviceprofile.Install,
 			func(g object.Group) error { return iomodule.Install(g, subresources.Catalogue) },
+			func(g object.Group) error { return journalrecord.Install(g, subresources.Journal) },
 			// Units are last, because units/tags needs the kinds that define tags to check writes.
-			func(g object.Group) error { return unit.Install(g, unit.PlantOf(g), subresources.Runtimes) },
+			func(g object.Group) error {
+				return unit.Install(g, unit.PlantOf(g), subresources.Runtimes, subresources.Recorder)
+			},
 		}},
 		{talos.GroupName, talos.SchemeGroupVersion.Version, []installKind{
-			func(g object.Group) error { return taloscluster.Install(g, subresources.Issuer, subresources.Planner) },
+			func(g object.Group) error {
+				return taloscluster.Install(g, subresources.Issuer, subresources.Planner, subresources.Recorder)
+			},
 			func(g object.Group) error { return talosmachine.Install(g, subresources.Machines) },
 		}},
 	}

@@ -19,6 +19,7 @@ import (
 	physicallisters "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
 	taloslisters "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/etcdbackup"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
 // maxReasons is the maximum number of reasons of modules in a namespace. A hostile probe can invent reasons.
@@ -34,6 +35,7 @@ type plantMetrics struct {
 	machines taloslisters.TalosMachineLister
 	modules  physicallisters.IOModuleLister
 	units    physicallisters.UnitLister
+	alarms   physicallisters.AlarmLister
 	synced   []cache.InformerSynced
 	now      func() time.Time
 
@@ -47,6 +49,7 @@ type plantMetrics struct {
 	lastBackup, backupDue                            *prometheus.Desc
 	modulesByState, modulesOutOfService              *prometheus.Desc
 	unitsByState, unitAlarms, unconfirmed            *prometheus.Desc
+	alarmsByState                                    *prometheus.Desc
 }
 
 func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Time) *plantMetrics {
@@ -54,10 +57,10 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 	talos := factory.Talos().V1alpha1()
 	return &plantMetrics{
 		clusters: talos.TalosClusters().Lister(), machines: talos.TalosMachines().Lister(),
-		modules: physical.IOModules().Lister(), units: physical.Units().Lister(),
+		modules: physical.IOModules().Lister(), units: physical.Units().Lister(), alarms: physical.Alarms().Lister(),
 		synced: []cache.InformerSynced{
 			talos.TalosClusters().Informer().HasSynced, talos.TalosMachines().Informer().HasSynced,
-			physical.IOModules().Informer().HasSynced, physical.Units().Informer().HasSynced,
+			physical.IOModules().Informer().HasSynced, physical.Units().Informer().HasSynced, physical.Alarms().Informer().HasSynced,
 		},
 		now: now,
 		controllersRunning: prometheus.NewDesc("fieldplane_controllers_running",
@@ -94,8 +97,11 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 		unconfirmed: prometheus.NewDesc("fieldplane_unit_safe_state_unconfirmed",
 			"1 for each Unit whose condition SafeState is False or Unknown.", []string{"namespace", "unit", "reason"}, nil),
 		unitAlarms: prometheus.NewDesc("fieldplane_unit_alarms",
-			"Active alarms of a Unit's tags by priority, the 32 most urgent at most. Units without alarms have no sample.",
+			"Active alarms of a Unit's tags by priority, without shelved ones. Units without alarms have no sample.",
 			[]string{"namespace", "unit", "priority"}, nil),
+		alarmsByState: prometheus.NewDesc("fieldplane_alarms",
+			"Alarms of all sources by state and priority. Unacknowledged and Returned ones wait for an operator.",
+			[]string{"namespace", "state", "priority"}, nil),
 	}
 }
 
@@ -104,7 +110,7 @@ func (m *plantMetrics) Describe(descs chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{
 		m.controllersRunning, m.machinesByPhase, m.machinesAwaitingApproval, m.sweptAddresses, m.sweptMachines, m.sweptUnregistered,
 		m.modulesByState, m.modulesOutOfService, m.unitsByState, m.unitAlarms, m.unconfirmed, m.machineNotReady, m.machineOutOfSync,
-		m.lastBackup, m.backupDue,
+		m.lastBackup, m.backupDue, m.alarmsByState,
 	} {
 		descs <- desc
 	}
@@ -129,6 +135,7 @@ func (m *plantMetrics) Collect(out chan<- prometheus.Metric) {
 	m.collectMachines(gauge)
 	m.collectModules(gauge)
 	m.collectUnits(gauge)
+	m.collectAlarms(gauge)
 }
 
 // series has the labels of a count.
@@ -218,16 +225,31 @@ func (m *plantMetrics) collectUnits(gauge func(desc *prometheus.Desc, value int,
 		if written != nil && written.Status != metav1.ConditionTrue {
 			gauge(m.unconfirmed, 1, unit.Namespace, unit.Name, written.Reason)
 		}
-		alarms := map[physicalv1alpha1.AlarmPriority]int{}
-		for i := range unit.Status.Alarms {
-			alarms[unit.Status.Alarms[i].Priority]++
-		}
-		for priority, n := range alarms {
-			gauge(m.unitAlarms, n, unit.Namespace, unit.Name, string(priority))
-		}
 	}
 	for g, n := range states {
 		gauge(m.unitsByState, n, g.namespace, g.state)
+	}
+}
+
+func (m *plantMetrics) collectAlarms(gauge func(desc *prometheus.Desc, value int, labels ...string)) {
+	alarms, _ := m.alarms.List(labels.Everything())
+	byState := map[[3]string]int{}
+	byUnit := map[[3]string]int{}
+	for _, alarm := range alarms {
+		if isa18.Normal(alarm) {
+			continue
+		}
+		priority := string(alarm.Status.Priority)
+		byState[[3]string{alarm.Namespace, string(alarm.Status.State), priority}]++
+		if alarm.Spec.Tag != "" && alarm.Active() && alarm.Status.Shelf == nil {
+			byUnit[[3]string{alarm.Namespace, alarm.Spec.Name, priority}]++
+		}
+	}
+	for values, n := range byState {
+		gauge(m.alarmsByState, n, values[:]...)
+	}
+	for values, n := range byUnit {
+		gauge(m.unitAlarms, n, values[:]...)
 	}
 }
 

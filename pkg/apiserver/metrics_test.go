@@ -58,12 +58,17 @@ func TestPlantMetrics(t *testing.T) {
 				Type: "SafeState", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept",
 			}}
 		}
-		if i == 1 {
-			unit.Status.Alarms = []physicalv1alpha1.UnitAlarm{
-				{Priority: physicalv1alpha1.AlarmHigh}, {Priority: physicalv1alpha1.AlarmLow}, {Priority: physicalv1alpha1.AlarmLow},
-			}
-		}
 		add(physical.Units().Informer().GetIndexer().Add(unit))
+	}
+	for i, status := range []physicalv1alpha1.AlarmStatus{
+		{Priority: "High", State: "Unacknowledged"}, {Priority: "Low", State: "Acknowledged"}, {Priority: "Low", State: "Acknowledged"},
+		{Priority: "Low", State: "Returned", ReturnedAt: &metav1.Time{}},
+		{Priority: "Low", State: "Acknowledged", ReturnedAt: &metav1.Time{}},
+		{Priority: "Low", State: "Shelved", Shelf: &physicalv1alpha1.AlarmShelf{}},
+	} {
+		add(physical.Alarms().Informer().GetIndexer().Add(&physicalv1alpha1.Alarm{
+			ObjectMeta: named("site-a", fmt.Sprint(i)), Spec: physicalv1alpha1.AlarmSpec{Name: "1", Tag: "tank/level"}, Status: status,
+		}))
 	}
 	for i, module := range []struct {
 		state        physicalv1alpha1.ModuleState
@@ -118,7 +123,11 @@ func TestPlantMetrics(t *testing.T) {
 	metrics.running.Store(true)
 	assert.Equal(t, "fieldplane_controllers_running 1\n", samples(registry), "the caches are not complete")
 	metrics.synced = nil
-	const want = `fieldplane_controllers_running 1
+	const want = `fieldplane_alarms{namespace="site-a",priority="High",state="Unacknowledged"} 1
+fieldplane_alarms{namespace="site-a",priority="Low",state="Acknowledged"} 2
+fieldplane_alarms{namespace="site-a",priority="Low",state="Returned"} 1
+fieldplane_alarms{namespace="site-a",priority="Low",state="Shelved"} 1
+fieldplane_controllers_running 1
 fieldplane_discovery_addresses{cluster="edge",namespace="site-a"} 254
 fieldplane_discovery_machines{cluster="edge",namespace="site-a"} 3
 fieldplane_discovery_unregistered_machines{cluster="edge",namespace="site-a"} 2

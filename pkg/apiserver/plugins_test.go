@@ -48,9 +48,10 @@ func TestAdmissionOrderContainsRegisteredPlugins(t *testing.T) {
 func TestOwnPluginsHandleTheirOperations(t *testing.T) {
 	writes := []admission.Operation{admission.Create, admission.Update}
 	exceptions := map[string][]admission.Operation{
-		"DeleteGuard": {admission.Delete},
-		"UnitGuard":   {admission.Create, admission.Update, admission.Delete},
-		"MemoryGuard": {admission.Create},
+		"DeleteGuard":     {admission.Delete},
+		"PermissionRules": {admission.Create, admission.Update, admission.Delete},
+		"UnitGuard":       {admission.Create, admission.Update, admission.Delete},
+		"MemoryGuard":     {admission.Create},
 	}
 	for _, own := range newOwnPlugins(t) {
 		want, isException := exceptions[own.name]

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/utils/clock"
 
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 )
 
@@ -33,7 +34,14 @@ func TestControllersWaitForRestoreProcessing(t *testing.T) {
 	})
 }
 
-type oneMark struct{ mark *etcd.Mark }
+type oneMark struct {
+	mark    *etcd.Mark
+	records []*physical.JournalRecord
+}
+
+func (m *oneMark) Record(records ...*physical.JournalRecord) {
+	m.records = append(m.records, records...)
+}
 
 func (m *oneMark) Read(context.Context) (*etcd.Mark, error) { return m.mark, nil }
 
@@ -48,7 +56,7 @@ func (m *oneMark) Remove(_ context.Context, mark etcd.Mark) error {
 // Req: A-02
 func TestRestoreMarksAreConverted(t *testing.T) {
 	stored := &oneMark{mark: &etcd.Mark{ID: "a", RestoredAt: time.Unix(1, 0), Revision: 7}}
-	marks := restoreMarks{stored}
+	marks := restoreMarks{stored, stored}
 	mark, err := marks.Read(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, "a", mark.ID)
@@ -56,6 +64,8 @@ func TestRestoreMarksAreConverted(t *testing.T) {
 	require.True(t, mark.RestoredAt.Equal(time.Unix(1, 0)), mark)
 	require.NoError(t, marks.Remove(t.Context(), *mark))
 	assert.Nil(t, stored.mark)
+	require.Len(t, stored.records, 1)
+	assert.Equal(t, "a", stored.records[0].CorrelationID)
 	mark, err = marks.Read(t.Context())
 	require.NoError(t, err)
 	assert.Nil(t, mark)

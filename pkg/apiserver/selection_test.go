@@ -14,7 +14,7 @@ func TestControllerSelection(t *testing.T) {
 		"*":                  {},
 		"*,-unit,-discovery": {"discovery", "unit"},
 		"-unit,*,unit":       {"unit"},
-		"controlmodule":      ControllerNames()[1:],
+		"alarm":              ControllerNames()[1:],
 		"-unit":              ControllerNames(),
 	} {
 		selection := ControllerSelection(strings.Split(flag, ","))

@@ -27,6 +27,7 @@ func resources() []schema.GroupResource {
 		physical.Resource("units"),
 		physical.Resource("deviceprofiles"),
 		physical.Resource("devicescans"),
+		physical.Resource("alarms"),
 		talos.Resource("talosclusters"),
 		talos.Resource("talosmachines"),
 	}

@@ -36,9 +36,9 @@ func TestKindsAreStoredAsProtobufByGroup(t *testing.T) {
 	scheme := NewScheme()
 	factory := NewStorageFactory(*storagebackend.NewDefaultConfig(EtcdPrefix, nil), StorageMediaType, scheme,
 		serializer.NewCodecFactory(scheme))
-	// Types that are only request bodies have no list and are not stored.
+	// Types that are only request bodies have no list and are not stored. The journal has its own database.
 	kinds := slices.DeleteFunc(kindsOf(scheme), func(gvk schema.GroupVersionKind) bool {
-		return !scheme.Recognizes(gvk.GroupVersion().WithKind(gvk.Kind + "List"))
+		return gvk.Kind == "JournalRecord" || !scheme.Recognizes(gvk.GroupVersion().WithKind(gvk.Kind+"List"))
 	})
 	assert.Len(t, kinds, len(resources()))
 	for _, gvk := range kinds {

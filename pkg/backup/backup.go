@@ -1,7 +1,7 @@
-// Package backup keeps encrypted snapshots of an etcd on a volume or in S3 (L-07).
+// Package backup keeps encrypted snapshots of an etcd or of the journal on a volume or in S3 (L-07).
 //
-// A target has one folder for each etcd. A backup is two files in it: TIME.db.age is the snapshot, encrypted with age, and
-// TIME.db.age.sha256 is the checksum of that file in the format of sha256sum. A backup exists only if both exist.
+// A target has one folder for each etcd and each journal. A backup is two files in it: TIME.db.age is the snapshot, encrypted with age,
+// and TIME.db.age.sha256 is the checksum of that file in the format of sha256sum. A backup exists only if both exist.
 package backup
 
 import (
@@ -21,16 +21,20 @@ const (
 	checksumSuffix = ".sha256"
 
 	storePrefix   = "store-"
+	journalPrefix = "journal-"
 	clusterPrefix = "cluster-"
 	// bundleDigits is the number of digits of the bundle's hash in the name of a folder.
 	bundleDigits = 8
 )
 
-var folderPattern = regexp.MustCompile(`^(` + storePrefix + `|` + clusterPrefix + `)[0-9a-z.-]+$`)
+var folderPattern = regexp.MustCompile(`^(` + storePrefix + `|` + journalPrefix + `|` + clusterPrefix + `)[0-9a-z.-]+$`)
 
 // StoreFolder returns the folder for the store of an installation. A new installation has another id, so its backups never replace those
 // of a lost one.
 func StoreFolder(installation string) string { return storePrefix + installation }
+
+// JournalFolder returns the folder for the journal of an installation.
+func JournalFolder(installation string) string { return journalPrefix + installation }
 
 // ClusterFolder returns the folder for the etcd of a cluster. The hash of its bundle separates clusters that have the same name.
 func ClusterFolder(namespace, name, bundleHash string) string {
@@ -43,6 +47,17 @@ func RequestedFolder(folder string) string { return folder + "-requested" }
 
 // IsOfStore reports whether a name is that of a backup of fieldplane's store.
 func IsOfStore(name string) bool { return strings.HasPrefix(name, storePrefix) }
+
+// NewestOfJournal returns the name of the newest backup of the journal that belongs to a backup of the store, or "" if there is none.
+func NewestOfJournal(ctx context.Context, target Target, ofStore string) (string, error) {
+	installation, _, _ := strings.Cut(strings.TrimPrefix(ofStore, storePrefix), "/")
+	files, err := target.list(ctx, JournalFolder(installation))
+	backups := backupsIn(files)
+	if err != nil || len(backups) == 0 {
+		return "", err
+	}
+	return backups[len(backups)-1].Name, nil
+}
 
 // Backup describes one backup.
 type Backup struct {

@@ -9,7 +9,7 @@ import (
 	"io"
 )
 
-// Snapshot writes a snapshot of an etcd: the database, followed by its SHA-256.
+// Snapshot writes a snapshot of an etcd or of the journal: the data, followed by its SHA-256.
 type Snapshot = func(ctx context.Context, w io.Writer) error
 
 // ErrIncomplete means that a snapshot does not end with its checksum.
@@ -26,6 +26,18 @@ func Copy(ctx context.Context, w io.Writer, snapshot Snapshot) error {
 		return ErrIncomplete
 	}
 	return nil
+}
+
+// WithChecksum returns a Snapshot that adds the SHA-256 to the data of write.
+func WithChecksum(write func(context.Context, io.Writer) error) Snapshot {
+	return func(ctx context.Context, w io.Writer) error {
+		hash := sha256.New()
+		if err := write(ctx, io.MultiWriter(hash, w)); err != nil {
+			return err
+		}
+		_, err := w.Write(hash.Sum(nil))
+		return err
+	}
 }
 
 // trailerCheck keeps the last bytes of a stream, and hashes all others.

@@ -10,10 +10,12 @@ import (
 	utiluuid "k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/fieldplane/fieldplane/pkg/cli/alarms"
 	"github.com/fieldplane/fieldplane/pkg/cli/backups"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/console"
 	"github.com/fieldplane/fieldplane/pkg/cli/devices"
+	"github.com/fieldplane/fieldplane/pkg/cli/journal"
 	"github.com/fieldplane/fieldplane/pkg/cli/machines"
 	"github.com/fieldplane/fieldplane/pkg/cli/plant"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -44,6 +46,7 @@ func Run(streams genericiooptions.IOStreams, args []string) int {
 }
 
 const long = `Show the state of the plant. Hold, restart, start and stop its Units. Watch and write their tags.
+Acknowledge alarms, and read in the journal what happened.
 
 Add field devices: make their channels from the list in a data sheet, find out why a device does not work, and show its values.
 
@@ -55,6 +58,9 @@ The server changes nothing on a machine before you approve it.
 
 const example = `  # Show the state of the whole plant
   kubectl fieldplane status -A
+
+  # Show what happened in the last 8 hours
+  kubectl fieldplane journal
 
   # Hold a Unit now
   kubectl fieldplane hold mixing
@@ -95,7 +101,7 @@ func newCommand(env connection.Environment) *cobra.Command {
 		help(cmd, args)
 		fmt.Fprintln(env.Out, "\nUse \"kubectl options\" for a list of the flags that all commands take, for example --namespace.")
 	})
-	addGroup(cmd, "Plant", plant.NewStatusCommand(env), console.NewCommand(env))
+	addGroup(cmd, "Plant", plant.NewStatusCommand(env), alarms.NewCommand(env), journal.NewCommand(env), console.NewCommand(env))
 	unitCommands := units.Commands(env)
 	for _, command := range unitCommands {
 		// Both Units and machines have a reset.

@@ -32,6 +32,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 		"docs/quickstart.md", "docs/howto/approve-machines.md", "docs/howto/operate-units.md", "docs/howto/add-a-device.md",
 		"docs/howto/configure-machines.md", "docs/howto/adopt-a-cluster.md", "docs/howto/access-clusters.md",
 		"docs/howto/use-the-console.md", "docs/howto/raise-alarms.md", "docs/howto/upgrade.md", "docs/howto/replace-a-machine.md",
+		"docs/howto/hand-over-a-shift.md",
 	} {
 		manual, err := os.ReadFile("../../" + name)
 		require.NoError(t, err)
@@ -48,7 +49,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 		assert.NotEmpty(t, lines, "%s: no command found", source)
 		for _, line := range lines {
 			t.Run(source+": "+line[1], func(t *testing.T) {
-				command, _, _ := strings.Cut(line[1], " > ")
+				command, _, _ := strings.Cut(line[1], " >")
 				command, _, _ = strings.Cut(command, " | ")
 				args := words(command)
 				for i, arg := range args {
@@ -59,7 +60,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 						if args[0] == "adopt" {
 							args[i] = os.DevNull
 						}
-					case "first.kubeconfig", "plant.kubeconfig", "plant.talosconfig":
+					case "first.kubeconfig", "plant.kubeconfig", "plant.talosconfig", "journal.cursor":
 						args[i] = filepath.Join(t.TempDir(), arg)
 					case "/mnt/backup":
 						args[i] = volumeWithBackup(t)
@@ -68,7 +69,8 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 						require.NoError(t, os.WriteFile(args[i], []byte(listFor(args)), 0o600))
 					}
 				}
-				s := newSession(siteFor(args)...)
+				run := physical.JournalRecord{Type: physical.RecordRun, Action: physical.ActionBegan, Unit: "mixing", RunID: "B-1042"}
+				s := newSession(siteFor(args)...).UseJournal((&plugintest.Journal{}).Add(run))
 				if slices.Contains(args, "init") && !slices.Contains(args, "--list-images") {
 					// test/e2e/baremachine has a machine for it. Here it ends after the check of its flags.
 					s.Run(t, append(args, "--dir", os.DevNull)...).WantRefused(t, "cannot write to --dir", "Choose a directory")
@@ -203,6 +205,7 @@ func siteFor(args []string) []runtime.Object {
 	objects := append(plugintest.Site(), device("mixer"), device("meter"), device("plc-1"), &physical.DeviceProfile{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "meter"}, Spec: physical.DeviceProfileSpec{Channels: channels},
 	}, plugintest.Mixer(safe, plugintest.WithLogic, func(u *physical.Unit) { u.Name = "mixing" }))
+	objects = append(objects, plugintest.TagAlarm("mixing", "mixer-drive/temperature", physical.AlarmMedium))
 	machine := objects[0].(*v1alpha1.TalosMachine)
 	given := map[string]bool{}
 	for _, arg := range args {

@@ -19,7 +19,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 )
 
-const longNamespace = "bottling-leipzig"
+const (
+	longNamespace = "bottling-leipzig"
+	longText      = "Open the bypass valve V7 of the degasser, then call the shift leader and check the strainer in front of the pump"
+)
 
 // longPlant is a plant with long names and messages.
 func longPlant() []runtime.Object {
@@ -62,17 +65,12 @@ func longPlant() []runtime.Object {
 			func(u *physical.Unit) {
 				u.Status.Overridden = []physical.OverriddenObject{{Kind: physical.OverriddenIOModule, Name: "valve-island-7"}}
 			}),
-		unit("labeller-1", func(u *physical.Unit) {
-			u.Status.AlarmCount = 1
-			u.Status.Alarms = []physical.UnitAlarm{{
-				Tag:      "carbonation-flow-meter/volume-flow-behind-degasser-0",
-				Priority: physical.AlarmMedium,
-				RaisedAt: plugintest.Ago(12 * time.Minute),
-				Message:  "below 1450.25 hl/h",
-				Response: "Open the bypass valve V7 of the degasser, " +
-					"then call the shift leader and check the strainer in front of the pump",
-			}}
-		}),
+		unit("labeller-1", func(u *physical.Unit) { u.Status.AlarmCount = 1 }),
+		plugintest.TagAlarm("labeller-1", "carbonation-flow-meter/volume-flow-behind-degasser-0", physical.AlarmMedium,
+			func(a *physical.Alarm) {
+				a.Namespace = longNamespace
+				a.Status.Response = longText
+			}),
 		module("carbonation-plc-main",
 			"opc.tcp://plc-carbonation-03.leipzig.plant.example.com:4840/Softing/OpcUa/PerformanceTest_Server/Line3", physical.ModuleFault,
 			"CertificateRejected",
@@ -145,6 +143,18 @@ func longPlant() []runtime.Object {
 	}
 }
 
+func longJournal() *plugintest.Journal {
+	return (&plugintest.Journal{}).Add(physical.JournalRecord{
+		ObjectMeta: metav1.ObjectMeta{Namespace: longNamespace},
+		Type:       physical.RecordRun,
+		Action:     physical.ActionParameters,
+		Unit:       "carbonation-mixer-2",
+		RunID:      "B-1",
+		Actor:      "system:serviceaccount:manufacturing-execution:batch-scheduler-leipzig",
+		Changes:    []physical.RecordChange{{Field: "carbonation-flow-meter/volume-flow-behind-degasser-0", To: longText}},
+	})
+}
+
 func longTags() *physical.UnitTags {
 	tags := &physical.UnitTags{}
 	for i, value := range []string{"1450.25", "-3", "true", "Batch 2026-11-29/0173, Apfelschorle naturtrüb 0,5 l PET"} {
@@ -181,6 +191,9 @@ func TestTablesFitInto150Columns(t *testing.T) {
 	for _, args := range [][]string{
 		{"status", "-A"},
 		{"status"},
+		{"alarms", "-A"},
+		{"journal", "-A"},
+		{"journal", "--run", "B-1"},
 		{"pending", "-A"},
 		{"pending", "-A", "--all"},
 		{"discover", "leipzig-line-3"},
@@ -194,7 +207,7 @@ func TestTablesFitInto150Columns(t *testing.T) {
 	} {
 		t.Run(strings.Join(args, " "), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newSession(longPlant()...).AnswerUnits(nil, longTags(), nil)
+				s := newSession(longPlant()...).AnswerUnits(nil, longTags(), nil).UseJournal(longJournal())
 				s.Namespace = longNamespace
 				s.Channels = longChannels
 				s.Input = "y\n"

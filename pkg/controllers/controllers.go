@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/fieldplane/fieldplane/pkg/controllers/alarm"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failurestatus"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/activeunits"
@@ -49,6 +50,7 @@ type entry struct {
 func list() []entry {
 	return []entry{
 		{activeunits.Name, Mandatory, newActiveUnits},
+		{alarm.Name, Optional, newAlarm},
 		{controlmodule.Name, Supervisor, newControlModule},
 		{devicescan.Name, Optional, newDeviceScan},
 		{discovery.Name, Optional, newDiscovery},
@@ -62,7 +64,7 @@ func list() []entry {
 		{runtimelink.Name, Supervisor, func(w *wiring) Controller { return w.runtimeLink }},
 		{storebackup.Name, Optional, newStoreBackup},
 		{taloscluster.Name, Optional, newTalosCluster},
-		{unit.Name, Supervisor, newUnit},
+		{unit.Name, Supervisor, func(w *wiring) Controller { return w.unit }},
 		{unitruntime.Name, Supervisor, newUnitRuntime},
 	}
 }
@@ -81,10 +83,15 @@ func Names(roles ...Role) []string {
 // New returns the supervisors and the controllers with the other roles, by name. They share data in memory, so they must start and stop
 // together.
 func New(d Dependencies, tracker *failure.Tracker, others ...Role) map[string]Controller {
+	return NewNamed(d, tracker, Names(others...)...)
+}
+
+// NewNamed is like New, but selects the other controllers by name.
+func NewNamed(d Dependencies, tracker *failure.Tracker, others ...string) map[string]Controller {
 	w := newWiring(d, tracker)
 	set := map[string]Controller{}
 	for _, e := range list() {
-		if e.role == Supervisor || slices.Contains(others, e.role) {
+		if e.role == Supervisor || slices.Contains(others, e.name) {
 			set[e.name] = e.build(w)
 		}
 	}

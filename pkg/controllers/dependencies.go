@@ -41,6 +41,8 @@ type Dependencies struct {
 
 	Backups       BackupSettings
 	BackupMetrics *storebackup.Metrics
+	// JournalProblem returns why the journal does not work, or "". It must not block, and may be nil.
+	JournalProblem func() string
 	// NewID returns a unique name.
 	NewID func() string
 }
@@ -77,6 +79,7 @@ func (d Dependencies) RequestInformers() {
 	d.Informers.Physical().V1alpha1().Units().Informer()
 	d.Informers.Physical().V1alpha1().ControlModules().Informer()
 	d.Informers.Physical().V1alpha1().DeviceScans().Informer()
+	d.Informers.Physical().V1alpha1().Alarms().Informer()
 	d.Informers.Talos().V1alpha1().TalosClusters().Informer()
 	d.Informers.Talos().V1alpha1().TalosMachines().Informer()
 }

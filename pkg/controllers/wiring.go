@@ -2,10 +2,13 @@ package controllers
 
 import (
 	"math/rand/v2"
+	"sync/atomic"
 
 	"k8s.io/apimachinery/pkg/types"
 	coreinformers "k8s.io/client-go/informers/core/v1"
+	"k8s.io/utils/ptr"
 
+	"github.com/fieldplane/fieldplane/pkg/controllers/alarm"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failurestatus"
@@ -36,6 +39,7 @@ import (
 type shared struct {
 	Dependencies
 	probes, runtimes hosted.Dependencies
+	alarms           caches.Alarms
 	units            caches.Units
 	controlModules   caches.ControlModules
 	modules          caches.IOModules
@@ -44,8 +48,9 @@ type shared struct {
 	nodes            caches.Nodes
 
 	tracker       *failure.Tracker
-	rollout       *hosted.Rollout       // networkprobe and unitruntime share its slots
-	probeProblems networkprobe.Problems // networkprobe → iomodule
+	rollout       *hosted.Rollout        // networkprobe and unitruntime share its slots
+	probeProblems networkprobe.Problems  // networkprobe → iomodule
+	backupProblem atomic.Pointer[string] // storebackup → alarm
 
 	probeCertificateErrors   watch.Topic[string]               // iomodule → networkprobe
 	runtimeCertificateErrors watch.Topic[string]               // runtimelink → unitruntime
@@ -54,17 +59,19 @@ type shared struct {
 	contactChanges           watch.Topic[types.NamespacedName] // runtimelink → unit
 }
 
-// wiring adds the two controllers that have the connections to the pods. Other controllers call them. They know no other controller.
+// wiring adds the controllers that others call. The first two have the connections to the pods, and know no other controller.
 type wiring struct {
 	*shared
 	ioModule    *iomodule.Controller
 	runtimeLink *runtimelink.Controller
+	unit        *unit.Controller
 }
 
 func newWiring(d Dependencies, tracker *failure.Tracker) *wiring {
 	plant := d.Informers.Physical().V1alpha1()
 	s := &shared{
 		Dependencies:   d,
+		alarms:         caches.Of(plant.Alarms()),
 		units:          caches.Of(plant.Units()),
 		controlModules: caches.Of(plant.ControlModules()),
 		modules:        caches.Of(plant.IOModules()),
@@ -76,7 +83,9 @@ func newWiring(d Dependencies, tracker *failure.Tracker) *wiring {
 	}
 	s.probes = s.program(d.Pods.ProbeImage, d.ProbeInformers.Core().V1())
 	s.runtimes = s.program(d.Pods.RuntimeImage, d.RuntimeInformers.Core().V1())
-	return &wiring{shared: s, ioModule: newIOModule(s), runtimeLink: newRuntimeLink(s)}
+	w := &wiring{shared: s, ioModule: newIOModule(s), runtimeLink: newRuntimeLink(s)}
+	w.unit = newUnit(w)
+	return w
 }
 
 // program returns the dependencies of a controller that runs pods with this image.
@@ -105,9 +114,10 @@ func newIOModule(s *shared) *iomodule.Controller {
 func newRuntimeLink(s *shared) *runtimelink.Controller {
 	return runtimelink.New(runtimelink.Options{
 		Pods: s.runtimes.Pods, Clock: s.Clock,
-		Connect:    runtimelink.ConnectRuntimes(s.Pods.Credentials, s.Pods.Dial, s.Clock),
-		Distrusted: s.runtimeCertificateErrors.Publish,
-		Changed:    s.contactChanges.Publish,
+		Connect:      runtimelink.ConnectRuntimes(s.Pods.Credentials, s.Pods.Dial, s.Clock),
+		Distrusted:   s.runtimeCertificateErrors.Publish,
+		Changed:      s.contactChanges.Publish,
+		StoredAlarms: alarm.Stored(s.alarms),
 	})
 }
 
@@ -134,7 +144,7 @@ func newUnitRuntime(w *wiring) Controller {
 	})
 }
 
-func newUnit(w *wiring) Controller {
+func newUnit(w *wiring) *unit.Controller {
 	clusters := caches.Of(w.Informers.Talos().V1alpha1().TalosClusters())
 	return unit.New(unit.Options{
 		Client: w.Client.PhysicalV1alpha1(), Recorder: w.Recorder, Clock: w.Clock, Wall: w.Clock.Now,
@@ -146,6 +156,21 @@ func newUnit(w *wiring) Controller {
 		UnstoredChanges: &w.unstoredChanges,
 		Outages:         occupancy.Outages{Plant: newPlant(w.Dependencies), Client: w.Client.TalosV1alpha1(), Clusters: clusters},
 		OutageChanges:   &w.outageChanges,
+	})
+}
+
+func newAlarm(w *wiring) Controller {
+	talos := w.talos()
+	return alarm.New(alarm.Options{
+		Client: w.Client.PhysicalV1alpha1(), Recorder: w.Recorder, Clock: w.Clock, NewID: w.NewID, Namespace: w.Namespace,
+		Alarms: w.alarms, Units: w.units, ControlModules: w.controlModules, Modules: w.modules, Profiles: w.profiles,
+		Controllers: w.controllers, Clusters: talos.Clusters, Machines: talos.Machines,
+		UnitsOf:        w.Index.UnitsOf,
+		Contacts:       w.runtimeLink.Contacts,
+		ContactChanges: &w.contactChanges,
+		UrgentWaits:    w.unit.UrgentWaits,
+		BackupProblem:  func() string { return ptr.Deref(w.backupProblem.Load(), "") },
+		JournalProblem: w.JournalProblem,
 	})
 }
 
@@ -181,6 +206,7 @@ func newStoreBackup(w *wiring) Controller {
 		Settings: w.Backups.Store, Volume: w.Backups.Volume,
 		Secrets: w.Host.CoreV1().Secrets(w.Namespace), ConfigMaps: w.Host.CoreV1().ConfigMaps(w.Namespace),
 		Installation: w.Installation, Metrics: w.BackupMetrics, Recorder: w.Recorder, Clock: w.Clock,
+		Report: func(problem string) { w.backupProblem.Store(&problem) },
 	})
 }
 

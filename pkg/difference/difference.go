@@ -2,64 +2,90 @@
 package difference
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
-
-	"k8s.io/apimachinery/pkg/api/equality"
 )
 
 // Describe returns each change with its values, except for those of the ignored fields. A field is named by its JSON path without
 // indexes, such as "channels.texts".
 func Describe(before, after any, ignored ...string) []string {
 	var found []string
-	walk(before, after, ignored, func(_, path string, a, b reflect.Value) {
-		found = append(found, fmt.Sprintf("%s %s → %s", path, display(a), display(b)))
-	})
+	walker{ignored: ignored, changed: func(at place, a, b reflect.Value) {
+		found = append(found, fmt.Sprintf("%s %s → %s", at.path, display(a), display(b)))
+	}}.walk(before, after)
 	return found
 }
 
 // Fields returns each changed field once, except for the ignored ones.
 func Fields(before, after any, ignored ...string) []string {
 	var found []string
-	walk(before, after, ignored, func(field, _ string, _, _ reflect.Value) {
-		if !slices.Contains(found, field) {
-			found = append(found, field)
+	walker{ignored: ignored, changed: func(at place, _, _ reflect.Value) {
+		if !slices.Contains(found, at.field) {
+			found = append(found, at.field)
 		}
-	})
+	}}.walk(before, after)
 	return found
 }
 
-// walk calls changed for each difference. path is the field with its indexes.
-func walk(before, after any, ignored []string, changed func(field, path string, a, b reflect.Value)) {
-	var compare func(a, b reflect.Value, field, path string)
-	compare = func(a, b reflect.Value, field, path string) {
-		if slices.Contains(ignored, strings.TrimPrefix(field, ".")) || equality.Semantic.DeepEqual(a.Interface(), b.Interface()) {
-			return
+// Change is a changed value that has no fields of its own.
+type Change struct {
+	// Path names the items of a list by their key, or else by their position: "tags[level].alarm.high", "sequences.start[0].wait".
+	Path string
+	// Member names the field in its Go struct, such as "TagAlarm.high".
+	Member string
+	// From and To are the values as text. An absent value is empty.
+	From, To string
+	// Textual is false for numbers, bools, times and durations.
+	Textual bool
+}
+
+// Changes returns each changed value. It also lists the values inside a struct, list or map that was added or removed.
+func Changes(before, after any) []Change {
+	var found []Change
+	walker{toLeaves: true, changed: func(at place, a, b reflect.Value) {
+		change := Change{Path: at.path, Member: at.member, From: text(a), To: text(b), Textual: isTextual(present(a, b).Type())}
+		if change.From != change.To {
+			found = append(found, change)
 		}
-		_, scalar := a.Interface().(json.Marshaler)
-		switch {
-		case a.Kind() == reflect.Pointer && !a.IsNil() && !b.IsNil():
-			compare(a.Elem(), b.Elem(), field, path)
-		case a.Kind() == reflect.Slice && a.Len() == b.Len():
-			for i := range a.Len() {
-				compare(a.Index(i), b.Index(i), field, fmt.Sprintf("%s[%d]", path, i))
-			}
-		case a.Kind() == reflect.Struct && !scalar:
-			for i := range a.NumField() {
-				name, _, _ := strings.Cut(a.Type().Field(i).Tag.Get("json"), ",")
-				if name != "" { // An inlined struct has no name.
-					name = "." + name
-				}
-				compare(a.Field(i), b.Field(i), field+name, path+name)
-			}
-		default:
-			changed(strings.TrimPrefix(field, "."), strings.TrimPrefix(path, "."), a, b)
-		}
+	}}.walk(before, after)
+	return found
+}
+
+func isTextual(t reflect.Type) bool {
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice:
+		return isTextual(t.Elem())
+	case reflect.Bool, reflect.Int32, reflect.Int64, reflect.Float64, reflect.Struct:
+		return false
+	default:
+		return true
 	}
-	compare(reflect.ValueOf(before), reflect.ValueOf(after), "", "")
+}
+
+// text returns a value in full, or "" for an absent one.
+func text(value reflect.Value) string {
+	switch {
+	case !value.IsValid(), value.Kind() == reflect.Pointer && value.IsNil(), value.Kind() == reflect.Slice && value.Len() == 0:
+		return ""
+	case value.Kind() == reflect.String:
+		return value.String()
+	case value.Kind() == reflect.Pointer:
+		return cmp.Or(text(value.Elem()), `""`)
+	case value.Kind() == reflect.Slice:
+		items := make([]string, value.Len())
+		for i := range items {
+			items[i] = text(value.Index(i))
+		}
+		return "[" + strings.Join(items, ", ") + "]"
+	case hasFields(value.Type()):
+		return "{}"
+	}
+	encoded, _ := json.Marshal(value.Interface())
+	return strings.Trim(string(encoded), `"`)
 }
 
 // display returns a value for a message.

@@ -7,11 +7,16 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"go.etcd.io/etcd/server/v3/storage/datadir"
 )
 
 const (
 	lockFile  = "LOCK"
 	memberDir = "member"
+
+	// JournalDir is a folder in the data directory that does not belong to etcd. A restore does not change it.
+	JournalDir = "journal"
 
 	// wantedMode allows only the owner to access the sockets. etcd creates the
 	// sockets with mode 0755, so the directory must protect them.
@@ -73,6 +78,15 @@ func prepareDataDir(dir string) (string, error) {
 		return "", fmt.Errorf("--data-dir %q must have mode 0700, but its file system does not change %#o", dir, info.Mode().Perm())
 	}
 	return abs, nil
+}
+
+// DatabaseBytes returns the size of the database file in a data directory, or 0 if it cannot be read.
+func DatabaseBytes(dir string) int64 {
+	info, err := os.Stat(datadir.ToBackendFileName(dir))
+	if err != nil {
+		return 0
+	}
+	return info.Size()
 }
 
 func isPrivate(info fs.FileInfo) bool { return info.Mode().Perm() == wantedMode }

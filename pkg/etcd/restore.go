@@ -164,7 +164,8 @@ func mayRestoreInto(dir string, setAside bool) error {
 		switch name := entry.Name(); {
 		case name == memberDir:
 			store = true
-		case slices.Contains([]string{lockFile, clientSocket, httpSocket, stagingDir}, name), strings.HasPrefix(name, asidePrefix):
+		case slices.Contains([]string{lockFile, clientSocket, httpSocket, stagingDir, JournalDir}, name):
+		case strings.HasPrefix(name, asidePrefix):
 		default:
 			foreign = append(foreign, name)
 		}

@@ -26,7 +26,7 @@ await run(async page => {
   await step('written')
 
   // The alarm and the trend of a tag come from its runtime.
-  await page.locator('.panel.urgent2', { hasText: 'mixing/speed is above 1000. Reduce the speed.' }).waitFor()
+  await page.locator('.panel.urgent2', { hasText: 'mixing/speed: above 1000. Reduce the speed.' }).waitFor()
   await page.getByRole('button', { name: /^Trend of mixing\/speed, .*: .* to 1200, now 1200/ }).waitFor()
   await picture(page, 'alarm-of-tag')
 
@@ -54,10 +54,10 @@ await run(async page => {
   await unit.getByText('Held', { exact: true }).waitFor()
   await picture(page, 'plant-fault')
   await accessible(page, 'the plant with a fault')
-  await unit.getByText('make it safe locally').waitFor()
+  await unit.getByText('Make the equipment safe locally').waitFor()
   await complete(page, 'the plant')
   await unit.getByRole('link', { name: 'mixing', exact: true }).click()
-  await page.locator('.panel.urgent1').getByText('make it safe locally').waitFor()
+  await page.locator('.panel.urgent1').getByText('Make the equipment safe locally').waitFor()
   await complete(page, 'the Unit')
   await page.getByRole('link', { name: 'Plant' }).click()
 
@@ -73,14 +73,14 @@ await run(async page => {
   await page.locator('.title', { hasText: 'Running' }).waitFor()
 
   // The channels of a device, with values, and as tags for Git.
-  await page.getByRole('link', { name: 'pump' }).click()
+  await page.getByRole('link', { name: 'pump' }).last().click()
   await page.getByLabel('Read values').check()
   await page.locator('.channel', { hasText: 'temperature' }).getByText('215').waitFor()
   await page.getByRole('button', { name: 'Make a tag' }).click()
   await page.getByText('kind: ControlModule').waitFor()
   await picture(page, 'channels')
   await accessible(page, 'the channels of a device')
-  await page.getByRole('link', { name: 'mixing' }).click()
+  await page.getByRole('link', { name: 'mixing', exact: true }).click()
   const current = page.locator('.tag', { hasText: 'mixing/temperature' }).locator('.value:not(.hatched)')
   await current.waitFor()
 

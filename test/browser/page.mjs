@@ -19,6 +19,7 @@ export async function run(scenario, options = {}) {
   const browser = await chromium.launch({
     executablePath: CHROMIUM,
     args: [
+      '--autoplay-policy=document-user-activation-required',
       '--disable-gpu',
       '--disable-quic',
       '--no-first-run',
@@ -113,4 +114,15 @@ export async function complete(page, where, widths = [360, 900, 1280]) {
     for (let look = 1; look < 10 && cut.length; look++) cut = await cutTexts(page)
     assert.deepEqual(cut, [], `these texts of ${where} are cut off at ${width} pixels`)
   }
+}
+
+// check looks at a page on a telephone and on the screen of a control room.
+export async function check(page, name) {
+  const before = page.viewportSize()
+  for (const width of [390, 1920]) {
+    await complete(page, name, [width])
+    await picture(page, `${name}-${width}`)
+  }
+  await accessible(page, name)
+  await page.setViewportSize(before)
 }

@@ -16,7 +16,7 @@ await run(async page => {
   await picture(page, 'key-values')
 
   await go('alarms')
-  await page.locator('tr', { hasText: 'pump' }).getByText('and 1 more alarm of tags').waitFor()
+  await page.locator('.alarm', { hasText: 'drying/outlet: above 90 °C.' }).getByText('Air behind the dryer').waitFor()
   await picture(page, 'alarms-of-tags')
 
   await go('unit/drying')

@@ -198,6 +198,25 @@ var alertCases = map[string][]alertCase{
 		// Retries have an hour to succeed.
 		{`fieldplane_store_backup_due_timestamp_seconds{instance="a"} 7200x180`, ""},
 	},
+	"FieldplaneJournalFailing": {
+		{`fieldplane_journal_write_failures_total{pod="server-a"} 0x170 6+6x9
+		  fieldplane_journal_write_failures_total{pod="server-b"} 3x180`, "The server server-a cannot store records in the journal"},
+		// The database restarts.
+		{`fieldplane_journal_write_failures_total{pod="server-a"} 0x178 20x1`, ""},
+	},
+	"FieldplaneJournalAlmostFull": {
+		{`fieldplane_journal_size_bytes{instance="a"} 900x180
+		  fieldplane_journal_limit_bytes{instance="a"} 1000x180`, "The journal is 90% full"},
+		// The database of one server has never answered.
+		{`fieldplane_journal_size_bytes{instance="a"} 700x180
+		  fieldplane_journal_limit_bytes{instance="a"} 1000x180
+		  fieldplane_journal_size_bytes{instance="b"} 0x180
+		  fieldplane_journal_limit_bytes{instance="b"} 0x180`, ""},
+	},
+	"FieldplaneJournalBackupOld": {
+		{`fieldplane_journal_backup_due_timestamp_seconds{instance="a"} 3600x180`, "The backup of the journal is 2h 0m 0s late"},
+		{`fieldplane_journal_backup_due_timestamp_seconds{instance="a"} 7200x180`, ""},
+	},
 	"FieldplaneClusterBackupOld": {
 		// The first backup has never succeeded.
 		{`fieldplane_cluster_backup_due_timestamp_seconds{namespace="site-a",cluster="line-1"} 0x180

@@ -91,6 +91,7 @@ func TestDeployments(t *testing.T) {
 			assert.Equal(t, tc.strategy, deployment.Spec.Strategy.Type)
 			assert.Equal(t, strings.Contains(args, "--data-dir="), tc.embedded, "the wrong store")
 			assert.NotEqual(t, strings.Contains(args, "--etcd-servers=https://"), tc.embedded, "the wrong store")
+			assert.NotEqual(t, strings.Contains(args, "--journal-url-file="), tc.embedded, "the wrong journal")
 			assert.Equal(t, has[corev1.PersistentVolumeClaim](objects), tc.embedded,
 				"a claim goes with the embedded store, a disruption budget with several replicas")
 			assert.NotEqual(t, has[policyv1.PodDisruptionBudget](objects), tc.embedded)

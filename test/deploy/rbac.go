@@ -49,7 +49,10 @@ func neverAggregated() []right {
 		{group: physicalGroup, resource: "units", verbs: []string{"override"}},
 		{group: physicalGroup, resource: "units/command", verbs: all},
 		{group: physicalGroup, resource: "units/tags", verbs: write},
+		{group: physicalGroup, resource: "alarms/acknowledge", verbs: all},
+		{group: physicalGroup, resource: "alarms/shelve", verbs: all},
 		// Only the server's own controllers write status.
+		{group: physicalGroup, resource: "alarms", verbs: write},
 		{group: physicalGroup, resource: "units/status", verbs: write},
 		{group: physicalGroup, resource: "iomodules/status", verbs: write},
 		{group: talosGroup, resource: "talosclusters/status", verbs: write},

@@ -100,14 +100,16 @@ func TestRightsOfPhysicalRoles(t *testing.T) {
 	for role, want := range map[string]granted{
 		"fieldplane-unit-operator": {
 			"controllers": reads, "controlmodules": reads, "iomodules": reads, "units": reads,
-			"units/command": "create start", "units/tags": "get watch update",
+			"units/command": "create start", "units/tags": "get watch update", "journalrecords": reads,
+			"alarms": reads, "alarms/acknowledge": "create", "alarms/shelve": "create",
 		},
 		"fieldplane-unit-stop": {
 			"controllers": reads, "controlmodules": reads, "iomodules": reads, "units": reads,
-			"units/command": "create", "units/tags": "get watch",
+			"units/command": "create", "units/tags": "get watch", "alarms": reads,
 		},
 		"fieldplane-unit-override":  {"units/command": "override"},
 		"fieldplane-device-scanner": {"devicescans": "get list watch create delete scan"},
+		"fieldplane-journal-reader": {"journalrecords": reads},
 	} {
 		have := granted{}
 		for _, rule := range find[rbacv1.ClusterRole](t, objects, role).Rules {

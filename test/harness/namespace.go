@@ -83,6 +83,7 @@ func (e *Env) deleteContents(ctx context.Context, namespace string) error {
 		{"/apis/physical.fieldplane.dev/v1alpha1",
 			[]string{"units", "controlmodules", "iomodules", "controllers", "devicescans", "deviceprofiles"}},
 		{"/apis/talos.fieldplane.dev/v1alpha1", []string{"talosclusters", "talosmachines"}},
+		{"/apis/physical.fieldplane.dev/v1alpha1", []string{"alarms"}},
 		{"/api/v1", []string{"pods"}},
 	} {
 		for _, resource := range group.resources {

@@ -26,13 +26,15 @@ func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 	limits := cost{
 		"writes to the store": 1 + few, "reads from the store": few, "requests over HTTP": few, "requests for ControlModules": few,
 		"decisions": 3, "checks of runtimes": few, "Events": 1 + few, "other requests to the host": few,
-		// An optimized server needs about 1,900. The meter adds about 600.
-		allocations: 4000,
+		"Alarms": 1 + few,
+		// With its Alarm and its records, a hold needs about 4,800. The meter adds about 600.
+		allocations: 7500,
 	}
 	meter := newMeter(t, func(own, host counters) cost {
 		const store, requests, adds = "etcd_requests_total", "apiserver_request_total", "workqueue_adds_total"
 		used := cost{
 			"writes to the store":         own.sum(store, `resource="units"`, `operation="update"`),
+			"Alarms":                      own.sum(store, `resource="alarms"`, `operation="create"`),
 			"reads from the store":        own.sum(store, `resource="units"`, `operation="get"`),
 			"requests over HTTP":          own.sum(requests, `resource="units"`, `subresource="status"`),
 			"requests for ControlModules": own.sum(requests, `resource="controlmodules"`),
@@ -51,9 +53,14 @@ func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 	least := requireCost(t, "a hold", limits, func() cost {
 		namespace := env.Namespace(t)
 		runUnitsWithoutRuntimes(t, namespace, units)
+		alarms := harness.Record[*v1alpha1.Alarm](t, server.Alarms(namespace).Watch)
 		used := meter.measure(units, func() {
 			require.NoError(t, server.Controllers(namespace).Delete(t.Context(), "sim", metav1.DeleteOptions{}))
 			waitForEvents(t, namespace, v1alpha1.ReasonHeldByDevice, units)
+			for i := range units {
+				name := fmt.Sprint("unit-", i, ".held")
+				alarms.First(t, time.Minute, name, func(alarm *v1alpha1.Alarm) bool { return alarm.Name == name })
+			}
 		})
 		list, err := env.Admin(t).PhysicalV1alpha1().Units(namespace).List(t.Context(), metav1.ListOptions{})
 		require.NoError(t, err)

@@ -472,8 +472,6 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 	assert.Equal(t, "drive/speed", record.Tag)
 	assert.Equal(t, "7.5", record.Value)
 	assert.Equal(t, v1alpha1.WriteDone, record.Outcome)
-	assert.NotEmpty(t, record.Actor)
-	assert.Equal(t, "trial", record.Reason)
 	assert.NotNil(t, record.RequestedAt)
 	for shown := false; !shown; {
 		event := nextEvent(t, watcher)

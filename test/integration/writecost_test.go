@@ -74,11 +74,11 @@ func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 		return used
 	}
 
-	// A write includes the status that a controller writes afterwards. It needs about 3,900 or 5,300 allocations.
+	// A write includes its records, and the status that a controller writes afterwards. It needs about 5,000 or 6,500 allocations.
 	// The meter adds about 200.
 	limits := cost{
-		"create store": 2 + few, "create host": few, "create " + allocations: 5000,
-		"update store": 2 + few, "update host": 1 + few, "update " + allocations: 6500,
+		"create store": 2 + few, "create host": few, "create " + allocations: 6500,
+		"update store": 2 + few, "update host": 1 + few, "update " + allocations: 8000,
 	}
 	atFirst := requireCost(t, "a write beside few modules", limits, measure)
 	var filling sync.WaitGroup

@@ -101,7 +101,7 @@ func (r *run) build(ctx context.Context, running *sync.WaitGroup) error {
 		history.Administrator: r.form.Client(history.Administrator),
 	}
 	for _, namespace := range created {
-		for _, resource := range []string{"units", "controlmodules", "iomodules", "deviceprofiles"} {
+		for _, resource := range []string{"units", "controlmodules", "iomodules", "deviceprofiles", "alarms"} {
 			running.Go(func() { r.watch(ctx, namespace, resource) })
 		}
 	}

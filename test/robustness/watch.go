@@ -46,6 +46,9 @@ func (r *run) observe(object history.Object, deleted bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.history.Versions = append(r.history.Versions, history.Version{At: time.Now(), Object: object, Deleted: deleted})
+	if _, isAlarm := object.(*v1alpha1.Alarm); isAlarm {
+		return // Users neither create nor edit it.
+	}
 	r.objects[history.NameOf(object)] = object
 	if deleted {
 		delete(r.objects, history.NameOf(object))

@@ -20,6 +20,11 @@ const (
 	ControlModuleUnitRef = "spec.unitRef.name"
 	// UnitStateField selects Units by state.
 	UnitStateField = "status.state"
+	// AlarmKindField and AlarmNameField select Alarms by the object that has the problem.
+	AlarmKindField = "spec.kind"
+	AlarmNameField = "spec.name"
+	// AlarmStateField selects Alarms by state.
+	AlarmStateField = "status.state"
 )
 
 // SelectableFields returns the field selectors of each kind, besides the metadata.
@@ -29,6 +34,11 @@ func SelectableFields() map[string][]string {
 		"Controller":    {ControllerPhaseField},
 		"ControlModule": {ControlModuleUnitRef},
 		"Unit":          {UnitStateField},
+		"Alarm":         {AlarmKindField, AlarmNameField, AlarmStateField},
+		"JournalRecord": {
+			RecordTypeField, RecordUnitField, RecordRunField, RecordActorField, RecordKindField, RecordNameField,
+			RecordSinceField, RecordBeforeField, RecordOrderField,
+		},
 	}
 }
 

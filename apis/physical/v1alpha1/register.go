@@ -38,6 +38,8 @@ func addKnownTypes(scheme *runtime.Scheme) error {
 		&Unit{}, &UnitList{},
 		&DeviceProfile{}, &DeviceProfileList{},
 		&DeviceScan{}, &DeviceScanList{},
+		&Alarm{}, &AlarmList{}, &AlarmAcknowledgeRequest{}, &AlarmShelveRequest{},
+		&JournalRecord{}, &JournalRecordList{},
 		&IOModuleChannels{}, &ChannelListOptions{},
 		&UnitCommand{}, &UnitTags{}, &TagListOptions{},
 	)

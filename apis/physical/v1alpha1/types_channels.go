@@ -126,6 +126,10 @@ type ModuleChannel struct {
 	// +optional
 	// +k8s:optional
 	Status string `json:"status,omitempty" protobuf:"bytes,15,opt,name=status"`
+	// What the value means, if the module or its profile declares that.
+	// +optional
+	// +k8s:optional
+	Description string `json:"description,omitempty" protobuf:"bytes,17,opt,name=description"`
 }
 
 // ChannelSource is the source of a channel's description.

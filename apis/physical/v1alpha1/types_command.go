@@ -40,6 +40,12 @@ type UnitCommandSpec struct {
 	// +optional
 	// +k8s:optional
 	Override bool `json:"override,omitempty" protobuf:"varint,4,opt,name=override"`
+	// Id for the run that START begins, such as the id of a batch: at most 64 letters, digits, and the characters "-", "_", "." and "/".
+	// Several Units may use the same one. If absent, the server creates one.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=64
+	RunID string `json:"runID,omitempty" protobuf:"bytes,5,opt,name=runID"`
 }
 
 // UnitCommandStatus is the result of a command.
@@ -58,4 +64,8 @@ type UnitCommandStatus struct {
 	// +listType=atomic
 	// +k8s:optional
 	AtHoldValues []TagValue `json:"atHoldValues,omitempty" protobuf:"bytes,3,rep,name=atHoldValues"`
+	// Id of the Unit's run after the command.
+	// +optional
+	// +k8s:optional
+	RunID string `json:"runID,omitempty" protobuf:"bytes,4,opt,name=runID"`
 }

@@ -56,6 +56,11 @@ type ControlModuleSpec struct {
 	// +k8s:optional
 	// +k8s:maxItems=1024
 	TagsFrom []TagSource `json:"tagsFrom,omitempty" protobuf:"bytes,3,rep,name=tagsFrom"`
+	// What the module is, in the words of the operators, at most 256 characters.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=256
+	Description string `json:"description,omitempty" protobuf:"bytes,4,opt,name=description"`
 }
 
 // TagSource makes a read-only tag of each channel that an IOModule or its profile declares and that matches a pattern.
@@ -200,6 +205,11 @@ type Tag struct {
 	// +optional
 	// +k8s:optional
 	RefreshPeriod *metav1.Duration `json:"refreshPeriod,omitempty" protobuf:"bytes,20,opt,name=refreshPeriod"`
+	// What the value means, at most 256 characters. Default: the description of its channel.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=256
+	Description string `json:"description,omitempty" protobuf:"bytes,21,opt,name=description"`
 }
 
 // TagRole is a special use of a tag.
@@ -260,7 +270,58 @@ type TagAlarm struct {
 	// +optional
 	// +k8s:optional
 	Deadband *float64 `json:"deadband,omitempty" protobuf:"fixed64,7,opt,name=deadband"`
+	// Second limit, below low. It needs low, and raises an alarm of its own.
+	// +optional
+	// +k8s:optional
+	LowLow *float64 `json:"lowLow,omitempty" protobuf:"fixed64,8,opt,name=lowLow"`
+	// Second limit, above high. It needs high, and raises an alarm of its own.
+	// +optional
+	// +k8s:optional
+	HighHigh *float64 `json:"highHigh,omitempty" protobuf:"fixed64,9,opt,name=highHigh"`
+	// Limits that have their own priority or response.
+	// +optional
+	// +listType=map
+	// +listMapKey=limit
+	// +patchStrategy=merge
+	// +patchMergeKey=limit
+	// +k8s:optional
+	// +k8s:listType=map
+	// +k8s:listMapKey=limit
+	// +k8s:maxItems=4
+	PerLimit []AlarmLimitSettings `json:"perLimit,omitempty" patchStrategy:"merge" patchMergeKey:"limit" protobuf:"bytes,10,rep,name=perLimit"`
 }
+
+// AlarmLimitSettings are the priority and the response of one limit.
+type AlarmLimitSettings struct {
+	// LowLow, Low, High or HighHigh. The alarm must set that limit.
+	// +k8s:required
+	Limit AlarmLimit `json:"limit" protobuf:"bytes,1,opt,name=limit,casttype=AlarmLimit"`
+	// How soon the operator must act. Default: the priority of the alarm.
+	// +optional
+	// +k8s:optional
+	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,2,opt,name=priority,casttype=AlarmPriority"`
+	// What the operator does. Default: the response of the alarm.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=256
+	Response string `json:"response,omitempty" protobuf:"bytes,3,opt,name=response"`
+}
+
+// AlarmLimit is one of the four limits of a tag.
+// +enum
+// +k8s:enum
+type AlarmLimit string
+
+const (
+	// LimitLowLow: the second limit below the normal values.
+	LimitLowLow AlarmLimit = "LowLow"
+	// LimitLow: the lowest normal value.
+	LimitLow AlarmLimit = "Low"
+	// LimitHigh: the highest normal value.
+	LimitHigh AlarmLimit = "High"
+	// LimitHighHigh: the second limit above the normal values.
+	LimitHighHigh AlarmLimit = "HighHigh"
+)
 
 // AlarmPriority shows how soon the operator must act.
 // +enum

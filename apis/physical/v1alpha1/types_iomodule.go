@@ -115,6 +115,11 @@ type IOModuleSpec struct {
 	// +k8s:optional
 	// +k8s:maxItems=16
 	AllowedIdentities []DeviceIdentity `json:"allowedIdentities,omitempty" protobuf:"bytes,12,rep,name=allowedIdentities"`
+	// What and where the device is, at most 256 characters.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=256
+	Description string `json:"description,omitempty" protobuf:"bytes,13,opt,name=description"`
 }
 
 // DeviceProfileReference names a DeviceProfile in the same namespace.
@@ -591,6 +596,11 @@ type Channel struct {
 	// +optional
 	// +k8s:optional
 	Texts map[string]string `json:"texts,omitempty" protobuf:"bytes,12,rep,name=texts"`
+	// What the value means, at most 256 characters.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=256
+	Description string `json:"description,omitempty" protobuf:"bytes,13,opt,name=description"`
 }
 
 // Scaling converts a raw value to engineering units: raw × factor + offset.

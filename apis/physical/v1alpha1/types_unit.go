@@ -111,6 +111,11 @@ type UnitSpec struct {
 	// +optional
 	// +k8s:optional
 	SafeWithin *metav1.Duration `json:"safeWithin,omitempty" protobuf:"bytes,13,opt,name=safeWithin"`
+	// What the Unit is, in the words of the operators, at most 256 characters.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=256
+	Description string `json:"description,omitempty" protobuf:"bytes,14,opt,name=description"`
 }
 
 // UnitMetrics selects the tags whose values the Unit's runtime publishes. It publishes at most 2000.
@@ -194,12 +199,14 @@ type UnitStatus struct {
 	// +k8s:optional
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty" protobuf:"bytes,8,opt,name=lastTransitionTime"`
 	// Commands before the last one, newest first, at most 15. The server ignores a new command that has one of their ids.
+	// Their reasons, blockers and warnings are only in the journal.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=15
 	RecentCommands []UnitCommandRecord `json:"recentCommands,omitempty" protobuf:"bytes,9,rep,name=recentCommands"`
-	// Values that users wrote to the Unit's tags, newest first, at most 32.
+	// Writes of users that are in progress, and the last write of each tag since the Unit became Running. Newest first, at most 32.
+	// A new runtime expects these values. The journal has all writes.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -215,13 +222,7 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	RuntimePodUID types.UID `json:"runtimePodUID,omitempty" protobuf:"bytes,12,opt,name=runtimePodUID,casttype=k8s.io/apimachinery/pkg/types.UID"`
-	// Alarms of the Unit's tags that are active now, the most urgent first, at most 32.
-	// +optional
-	// +listType=atomic
-	// +k8s:optional
-	// +k8s:maxItems=32
-	Alarms []UnitAlarm `json:"alarms,omitempty" protobuf:"bytes,13,rep,name=alarms"`
-	// Number of active alarms, including those that alarms does not list.
+	// Number of active alarms of the Unit's tags that are not shelved. Each is an object of the kind Alarm.
 	// +optional
 	// +k8s:optional
 	AlarmCount int32 `json:"alarmCount,omitempty" protobuf:"varint,14,opt,name=alarmCount"`
@@ -250,6 +251,19 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	RestoreID string `json:"restoreID,omitempty" protobuf:"bytes,19,opt,name=restoreID"`
+	// The current run. It begins with START, and stays until the Unit is Idle again.
+	// +optional
+	// +k8s:optional
+	Run *UnitRun `json:"run,omitempty" protobuf:"bytes,20,opt,name=run"`
+}
+
+// UnitRun is one run of a Unit, such as a batch. Its records in the journal have its id.
+type UnitRun struct {
+	// The runID of the START, or else an id that the server has created.
+	// +k8s:required
+	ID string `json:"id" protobuf:"bytes,1,opt,name=id"`
+	// When the server executed the START.
+	StartedAt metav1.Time `json:"startedAt" protobuf:"bytes,2,opt,name=startedAt"`
 }
 
 // UnitBlocker is a problem for which the server refuses START, RESTART or RESET.
@@ -270,33 +284,6 @@ type UnitBlocker struct {
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,4,opt,name=message"`
-}
-
-// UnitAlarm is an active alarm of a tag.
-type UnitAlarm struct {
-	// The tag, as CONTROLMODULE/TAG.
-	// +k8s:required
-	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
-	// Which limit the value exceeds, for example "above 80 bar", or "true" for a bool.
-	// +optional
-	// +k8s:optional
-	Message string `json:"message,omitempty" protobuf:"bytes,3,opt,name=message"`
-	// High, Medium or Low.
-	// +optional
-	// +k8s:optional
-	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,4,opt,name=priority,casttype=AlarmPriority"`
-	// What the operator does.
-	// +optional
-	// +k8s:optional
-	Response string `json:"response,omitempty" protobuf:"bytes,5,opt,name=response"`
-	// When the alarm began.
-	// +optional
-	// +k8s:optional
-	RaisedAt *metav1.Time `json:"raisedAt,omitempty" protobuf:"bytes,6,opt,name=raisedAt"`
-	// Kind of alarm: OutsideLimits, BadMeasurement, SetpointNotKept, RefreshFailed, HoldValueMissing or NotSafe.
-	// +optional
-	// +k8s:optional
-	Reason string `json:"reason,omitempty" protobuf:"bytes,7,opt,name=reason"`
 }
 
 // OverriddenKind is the kind of an object that a command ignored by override.
@@ -457,7 +444,6 @@ type UnitCommandRecord struct {
 	// +k8s:optional
 	Override bool `json:"override,omitempty" protobuf:"varint,8,opt,name=override"`
 	// If the command is Refused, the blockers that refused it. If it is Done, those that its override ignored. At most 32.
-	// In recentCommands only the message names them.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -473,6 +459,10 @@ type UnitCommandRecord struct {
 	// +k8s:optional
 	// +k8s:maxItems=16
 	Warnings []CommandWarning `json:"warnings,omitempty" protobuf:"bytes,11,rep,name=warnings"`
+	// Id for the run that the sender of a START gave.
+	// +optional
+	// +k8s:optional
+	RunID string `json:"runID,omitempty" protobuf:"bytes,12,opt,name=runID"`
 }
 
 // CommandWarning is a risk that does not block a command.
@@ -508,24 +498,12 @@ type TagWriteRecord struct {
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Value in engineering units, as text.
 	Value string `json:"value" protobuf:"bytes,3,opt,name=value"`
-	// Authenticated user who wrote the value.
-	// +optional
-	// +k8s:optional
-	Actor string `json:"actor,omitempty" protobuf:"bytes,4,opt,name=actor"`
 	// When the write was recorded.
 	// +optional
 	// +k8s:optional
 	RequestedAt *metav1.MicroTime `json:"requestedAt,omitempty" protobuf:"bytes,5,opt,name=requestedAt"`
-	// Pending, Done, Refused or Uncertain.
+	// Pending, Done or Uncertain.
 	// +optional
 	// +k8s:optional
 	Outcome WriteOutcome `json:"outcome,omitempty" protobuf:"bytes,6,opt,name=outcome,casttype=WriteOutcome"`
-	// Why the write was refused.
-	// +optional
-	// +k8s:optional
-	Message string `json:"message,omitempty" protobuf:"bytes,7,opt,name=message"`
-	// Reason that the user gave.
-	// +optional
-	// +k8s:optional
-	Reason string `json:"reason,omitempty" protobuf:"bytes,8,opt,name=reason"`
 }

@@ -6,6 +6,61 @@
 package v1alpha1
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in Alarm) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Alarm"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AlarmAcknowledgeRequest) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmAcknowledgeRequest"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AlarmAcknowledgeRequestSpec) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmAcknowledgeRequestSpec"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AlarmAcknowledgement) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmAcknowledgement"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AlarmLimitSettings) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmLimitSettings"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AlarmList) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmList"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AlarmShelf) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmShelf"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AlarmShelveRequest) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmShelveRequest"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AlarmShelveRequestSpec) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmShelveRequestSpec"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AlarmSpec) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmSpec"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AlarmStatus) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in Channel) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Channel"
 }
@@ -181,6 +236,16 @@ func (in InterlockBypass) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in JournalRecord) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.JournalRecord"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in JournalRecordList) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.JournalRecordList"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in MachineReference) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.MachineReference"
 }
@@ -233,6 +298,16 @@ func (in ProbePlacement) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ProbeSettings) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ProbeSettings"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RecordChange) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.RecordChange"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RecordObject) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.RecordObject"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -331,11 +406,6 @@ func (in Unit) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in UnitAlarm) OpenAPIModelName() string {
-	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitAlarm"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in UnitBlocker) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitBlocker"
 }
@@ -388,6 +458,11 @@ func (in UnitPublish) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in UnitReference) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitReference"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in UnitRun) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitRun"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

@@ -26,14 +26,70 @@ func validateAlarm(tag *physical.Tag, path *field.Path) field.ErrorList {
 		return field.ErrorList{field.Forbidden(path, "must be absent: the tag is write-only. Set access to ReadWrite")}
 	}
 	errs := validateDuration(path.Child("delay"), alarm.Delay, 0, maxAlarmDelay)
-	if alarm.Low == nil && alarm.High == nil {
+	if alarm.Low == nil && alarm.High == nil && alarm.LowLow == nil && alarm.HighHigh == nil {
 		errs = append(errs, field.Required(path.Child("high"), "set high, low or both"))
 	}
 	if strings.TrimSpace(alarm.Response) == "" {
 		errs = append(errs, field.Required(path.Child("response"), "write what the operator does when the alarm begins"))
 	}
 	errs = append(errs, validateDeadband(tag, path.Child("deadband"))...)
+	errs = append(errs, validateSecondLimits(tag, path)...)
+	errs = append(errs, validatePerLimit(alarm, path.Child("perLimit"))...)
 	return append(errs, validateRange(&physical.ValueRange{Low: alarm.Low, High: alarm.High}, "", path)...)
+}
+
+// validateSecondLimits checks that lowLow and highHigh are beyond the first limit of their side.
+func validateSecondLimits(tag *physical.Tag, path *field.Path) field.ErrorList {
+	var errs field.ErrorList
+	for _, side := range []struct {
+		name, firstName string
+		second, first   *float64
+		// sign is the direction away from the normal values, and rule names it.
+		sign float64
+		rule string
+	}{
+		{"lowLow", "low", tag.Alarm.LowLow, tag.Alarm.Low, -1, "less"},
+		{"highHigh", "high", tag.Alarm.HighHigh, tag.Alarm.High, 1, "greater"},
+	} {
+		at := path.Child(side.name)
+		switch notFinite := validateFinite(at, side.second); {
+		case side.second == nil:
+		case len(notFinite) > 0:
+			errs = append(errs, notFinite...)
+		case tag.DataType == physical.DataTypeBool:
+			errs = append(errs, field.Forbidden(at, "must be absent for a bool: use "+side.firstName))
+		case side.first == nil:
+			errs = append(errs, field.Forbidden(at, "is a second limit: also set "+side.firstName+", or use only "+side.firstName))
+		case (*side.second-*side.first)*side.sign <= 0:
+			errs = append(errs, field.Invalid(at, number(*side.second),
+				fmt.Sprintf("must be %s than %s, %s", side.rule, side.firstName, number(*side.first))))
+		}
+	}
+	return errs
+}
+
+// validatePerLimit checks that each entry names a limit that the alarm sets. The generated validation refuses unknown limits.
+func validatePerLimit(alarm *physical.TagAlarm, path *field.Path) field.ErrorList {
+	limits := AlarmLimits(alarm)
+	var errs field.ErrorList
+	for i, settings := range alarm.PerLimit {
+		at := path.Index(i)
+		if value, known := limits[settings.Limit]; known && value == nil {
+			errs = append(errs, field.Invalid(at.Child("limit"), settings.Limit, "is not set in this alarm: set it, or remove this entry"))
+		}
+		if settings.Response != "" && strings.TrimSpace(settings.Response) == "" {
+			errs = append(errs, field.Invalid(at.Child("response"), settings.Response, "write what the operator does, or remove the field"))
+		}
+	}
+	return errs
+}
+
+// AlarmLimits returns the value of each of the four limits of an alarm. It is nil for a limit that is not set.
+func AlarmLimits(alarm *physical.TagAlarm) map[physical.AlarmLimit]*float64 {
+	return map[physical.AlarmLimit]*float64{
+		physical.LimitLowLow: alarm.LowLow, physical.LimitLow: alarm.Low,
+		physical.LimitHigh: alarm.High, physical.LimitHighHigh: alarm.HighHigh,
+	}
 }
 
 // validateDeadband checks that a value can become normal again after it has crossed a limit.

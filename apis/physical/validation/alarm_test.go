@@ -21,6 +21,12 @@ func TestAlarms(t *testing.T) {
 	reported := func(access physical.Access, role physical.TagRole) physical.Tag {
 		return physical.Tag{Access: access, Role: role, OnDifference: "Report"}
 	}
+	changed := func(change func(*physical.TagAlarm)) physical.Tag {
+		alarm := &physical.TagAlarm{LowLow: new(5.0), Low: new(10.0), High: high, HighHigh: new(90.0), Response: response}
+		change(alarm)
+		return physical.Tag{Alarm: alarm}
+	}
+	perLimit := []physical.AlarmLimitSettings{{Limit: physical.LimitHighHigh, Priority: physical.AlarmHigh}}
 	for _, tc := range []struct {
 		name  string
 		tag   physical.Tag
@@ -28,6 +34,19 @@ func TestAlarms(t *testing.T) {
 		text  string
 	}{
 		{"one limit", physical.Tag{Alarm: &physical.TagAlarm{High: high, Response: response}}, "", ""},
+		{"four limits", changed(func(a *physical.TagAlarm) { a.PerLimit = perLimit }), "", ""},
+		{"highHigh at high", changed(func(a *physical.TagAlarm) { a.HighHigh = high }), "alarm.highHigh", "greater than high, 80"},
+		{"lowLow above low", changed(func(a *physical.TagAlarm) { a.LowLow = new(11.0) }), "alarm.lowLow", "less than low, 10"},
+		{"highHigh without high", changed(func(a *physical.TagAlarm) { a.High = nil }), "alarm.highHigh", "also set high"},
+		{"lowLow is no number", changed(func(a *physical.TagAlarm) { a.LowLow = new(math.NaN()) }), "alarm.lowLow", "finite"},
+		{"highHigh of a bool", physical.Tag{DataType: physical.DataTypeBool, Alarm: &physical.TagAlarm{
+			High: new(0.0), HighHigh: new(0.5), Response: response,
+		}}, "alarm.highHigh", "bool"},
+		{"settings of a missing limit", physical.Tag{Alarm: &physical.TagAlarm{High: high, Response: response, PerLimit: perLimit}},
+			"alarm.perLimit[0].limit", "is not set"},
+		{"blank response of a limit", changed(func(a *physical.TagAlarm) {
+			a.PerLimit = []physical.AlarmLimitSettings{{Limit: physical.LimitLow, Response: " "}}
+		}), "alarm.perLimit[0].response", "what the operator does"},
 		{"a bool", physical.Tag{DataType: physical.DataTypeBool, Alarm: &physical.TagAlarm{High: ptr.To(0.0), Response: response}}, "", ""},
 		{"deadband of one limit", banded("", nil, 100), "", ""},
 		{"deadband between limits", banded("", ptr.To(70.0), 9), "", ""},

@@ -16,6 +16,7 @@ func ValidateChannel(channel *physical.Channel, spec *physical.IOModuleSpec, pat
 	errs = append(errs, validateRange(channel.Range, channel.DataType, path.Child("range"))...)
 	errs = append(errs, validateNoValue(channel.NoValue, channel.DataType, path.Child("noValue"))...)
 	errs = append(errs, validateTexts(channel.Texts, channel.DataType, path.Child("texts"))...)
+	errs = append(errs, validateDescription(channel.Description, path)...)
 	if channel.ScaleFrom != "" && (channel.DataType == physical.DataTypeBool || channel.DataType == physical.DataTypeString) {
 		errs = append(errs, field.Forbidden(path.Child("scaleFrom"), "must be absent: a "+string(channel.DataType)+" has no scale"))
 	}

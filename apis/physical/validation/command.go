@@ -3,6 +3,7 @@ package validation
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 
@@ -15,6 +16,7 @@ import (
 // Maximum lengths, in characters, of the texts in a command or a write.
 const (
 	maxCommandID = 128
+	maxRunID     = 64
 	maxReason    = 1024
 )
 
@@ -43,10 +45,24 @@ func ValidateUnitCommand(command *physical.UnitCommand) field.ErrorList {
 		errs = append(errs, field.Forbidden(path.Child("override"),
 			"must be absent: "+string(spec.Command)+" has no checks, so there is nothing to override"))
 	}
+	switch run := path.Child("runID"); {
+	case spec.RunID == "":
+	case spec.Command != physical.CommandStart:
+		errs = append(errs, field.Forbidden(run, "must be absent: only START begins a run"))
+	case !IsRunID(spec.RunID):
+		errs = append(errs, field.Invalid(run, strconv.QuoteToASCII(Cut(spec.RunID)),
+			`must have at most 64 letters, digits, and the characters "-", "_", "." and "/"`))
+	}
 	if spec.Override && spec.Reason == "" {
 		errs = append(errs, field.Required(path.Child("reason"), "say why you override the checks of the command"))
 	}
 	return errs
+}
+
+// IsRunID reports whether a text is a valid id of a run.
+func IsRunID(id string) bool {
+	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./"
+	return id != "" && len(id) <= maxRunID && strings.Trim(id, allowed) == ""
 }
 
 // validateText checks a text that is shown on terminals.

@@ -24,7 +24,8 @@ func ValidateControlModule(module *physical.ControlModule) field.ErrorList {
 
 // ValidateControlModuleUpdate checks a changed ControlModule.
 func ValidateControlModuleUpdate(module, _ *physical.ControlModule) field.ErrorList {
-	return append(validateTags(module.Spec.Tags), validateTagsFrom(module.Spec.TagsFrom)...)
+	errs := append(validateTags(module.Spec.Tags), validateTagsFrom(module.Spec.TagsFrom)...)
+	return append(errs, validateDescription(module.Spec.Description, field.NewPath("spec"))...)
 }
 
 // ValidateControlModuleStatusUpdate checks a changed status.
@@ -64,6 +65,7 @@ func validateTags(tags []physical.Tag) field.ErrorList {
 		errs = append(errs, scaling...)
 		errs = append(errs, validateNoValue(tag.NoValue, tag.DataType, path.Child("noValue"))...)
 		errs = append(errs, validateTexts(tag.Texts, tag.DataType, path.Child("texts"))...)
+		errs = append(errs, validateDescription(tag.Description, path)...)
 		errs = append(errs, validateAlarm(tag, path.Child("alarm"))...)
 		writes := tag.Access == physical.AccessWrite || tag.Access == physical.AccessReadWrite
 		if tag.ScaleFrom != "" && writes {

@@ -54,6 +54,7 @@ func ValidateOutOfService(module, stored *physical.IOModule, now time.Time) fiel
 
 func validateIOModuleSpec(spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {
 	errs := validateProtocolMembers(spec, path)
+	errs = append(errs, validateDescription(spec.Description, path)...)
 	errs = append(errs, validateAllowedIdentities(spec, path.Child("allowedIdentities"))...)
 
 	for _, row := range protocol.All() {

@@ -48,6 +48,7 @@ func ValidateUnitStatusUpdate(unit, _ *physical.Unit) field.ErrorList {
 
 func validateUnitSpec(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
 	errs := validateNodeSelector(spec.NodeSelector, path.Child("nodeSelector"))
+	errs = append(errs, validateDescription(spec.Description, path)...)
 
 	holdOn := path.Child("holdOn")
 	if !slices.Contains(spec.HoldOn, physical.ModuleFault) {

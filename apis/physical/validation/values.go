@@ -20,6 +20,11 @@ const (
 	maxText  = 64
 )
 
+// validateDescription checks the description in a spec, tag or channel. The generated validation checks its length.
+func validateDescription(text string, parent *field.Path) field.ErrorList {
+	return validateText(parent.Child("description"), text, len(text))
+}
+
 // validateNoValue checks the raw values that mean "no value".
 func validateNoValue(texts []string, dataType physical.DataType, path *field.Path) field.ErrorList {
 	if len(texts) > 0 && dataType == physical.DataTypeBool {

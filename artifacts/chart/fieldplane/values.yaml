@@ -24,14 +24,17 @@ image:
 # probes and runtimes.
 imagePullSecrets: []
 
-# More than one replica needs your own etcd.
+# More than one replica needs your own etcd, and your own PostgreSQL for the journal.
 replicas: 1
 etcd:
   # For example [https://etcd.fieldplane-etcd.svc:2379]. Without servers, fieldplane runs its own etcd.
   servers: []
   # Secret with ca.crt, tls.crt and tls.key. Create it before you install.
   clientSecret: fieldplane-etcd-client
-# The volume of fieldplane's own etcd. `helm uninstall` keeps it.
+journal:
+  # Only with etcd.servers: Secret whose key url has the URL of a PostgreSQL database. Create it before you install.
+  secret: fieldplane-journal
+# The volume of fieldplane's own etcd and of the journal. `helm uninstall` keeps it.
 storage:
   # The default is the default StorageClass of the cluster.
   className: ""

@@ -13,6 +13,7 @@ metadata:
 rules:
 - apiGroups: [physical.fieldplane.dev]
   resources:
+  - alarms
   - controllers
   - controllers/status
   - controlmodules
@@ -23,6 +24,7 @@ rules:
   - iomodules
   - iomodules/channels
   - iomodules/status
+  - journalrecords
   - units
   - units/status
   - units/tags
@@ -162,7 +164,7 @@ metadata:
     app.kubernetes.io/part-of: fieldplane
 rules:
 - apiGroups: [physical.fieldplane.dev]
-  resources: [controllers, controlmodules, iomodules, units]
+  resources: [alarms, controllers, controlmodules, iomodules, units]
   verbs: [get, list, watch]
 - apiGroups: [physical.fieldplane.dev]
   resources: [units/command]
@@ -171,7 +173,8 @@ rules:
   resources: [units/tags]
   verbs: [get, watch]
 ---
-# For users who operate Units. They stop and start them, see tags and write values. They cannot ignore the cause of a hold.
+# For users who operate Units. They stop and start them, see tags, write values, and acknowledge and shelve alarms. They cannot ignore
+# the cause of a hold.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -180,7 +183,7 @@ metadata:
     app.kubernetes.io/part-of: fieldplane
 rules:
 - apiGroups: [physical.fieldplane.dev]
-  resources: [controllers, controlmodules, iomodules, units]
+  resources: [alarms, controllers, controlmodules, iomodules, units]
   verbs: [get, list, watch]
 - apiGroups: [physical.fieldplane.dev]
   resources: [units/command]
@@ -188,6 +191,12 @@ rules:
 - apiGroups: [physical.fieldplane.dev]
   resources: [units/tags]
   verbs: [get, watch, update]
+- apiGroups: [physical.fieldplane.dev]
+  resources: [alarms/acknowledge, alarms/shelve]
+  verbs: [create]
+- apiGroups: [physical.fieldplane.dev]
+  resources: [journalrecords]
+  verbs: [get, list, watch]
 ---
 # For users who may run a Unit although a required module is not Online, and who may change what holds a Unit that is not at rest. Bind it
 # beside fieldplane-unit-operator or fieldplane-edit. It has no effect without them.
@@ -213,6 +222,18 @@ rules:
 - apiGroups: [physical.fieldplane.dev]
   resources: [devicescans]
   verbs: [get, list, watch, create, delete, scan]
+---
+# For auditors, and for programs that copy the journal to another place. They see who did what, with former and new values.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fieldplane-journal-reader
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+rules:
+- apiGroups: [physical.fieldplane.dev]
+  resources: [journalrecords]
+  verbs: [get, list, watch]
 ---
 # For simulators of Controllers with `heartbeat: External`. Users with this role can make any simulation in the namespace look alive.
 apiVersion: rbac.authorization.k8s.io/v1

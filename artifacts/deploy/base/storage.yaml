@@ -1,4 +1,5 @@
-# The embedded store. Its own quota is 8 GiB; the rest is for the log of transactions and for defragmenting.
+# The embedded store and the journal. The store's quota is 8 GiB, and the journal takes up to 1 GiB. The rest is for the log of
+# transactions and for defragmenting.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

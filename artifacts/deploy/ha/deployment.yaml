@@ -33,6 +33,7 @@ spec:
         - --etcd-cafile=/etc/fieldplane/etcd/ca.crt
         - --etcd-certfile=/etc/fieldplane/etcd/tls.crt
         - --etcd-keyfile=/etc/fieldplane/etcd/tls.key
+        - --journal-url-file=/etc/fieldplane/journal/url
         # While a replica stops, it still serves requests until clients use another one.
         - --shutdown-delay-duration=5s
         volumeMounts:
@@ -41,10 +42,17 @@ spec:
         - name: etcd-client
           mountPath: /etc/fieldplane/etcd
           readOnly: true
+        - name: journal
+          mountPath: /etc/fieldplane/journal
+          readOnly: true
       volumes:
       - name: store
         $patch: delete
       - name: etcd-client
         secret:
           secretName: fieldplane-etcd-client
+          defaultMode: 0440
+      - name: journal
+        secret:
+          secretName: fieldplane-journal
           defaultMode: 0440

@@ -1,8 +1,9 @@
-# Three replicas on an etcd cluster of your own: `kubectl apply -k artifacts/deploy/ha`.
+# Three replicas on your own etcd cluster and PostgreSQL: `kubectl apply -k artifacts/deploy/ha`.
 #
-# Before that, set --etcd-servers in deployment.yaml, and create the Secret with the client certificate for your etcd:
+# Before that, set --etcd-servers in deployment.yaml, and create the Secrets for your etcd and for the database of the journal:
 #   kubectl apply -f artifacts/deploy/base/namespace.yaml
 #   kubectl -n fieldplane-system create secret generic fieldplane-etcd-client --from-file=ca.crt --from-file=tls.crt --from-file=tls.key
+#   kubectl -n fieldplane-system create secret generic fieldplane-journal --from-file=url
 #
 # If the server already has objects in the embedded store, run migrate.yaml first.
 apiVersion: kustomize.config.k8s.io/v1beta1

@@ -1,5 +1,5 @@
-# Copies the embedded store to the etcd cluster of deployment.yaml. Run it after the Deployment is scaled to 0, and before `kubectl apply -k
-# artifacts/deploy/ha`. Set the same --etcd-servers.
+# Copies the embedded store to the etcd cluster of deployment.yaml, and the journal to its PostgreSQL. Run it after the Deployment is scaled
+# to 0, and before `kubectl apply -k artifacts/deploy/ha`. Set the same --etcd-servers.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -36,6 +36,7 @@ spec:
         - --etcd-cafile=/etc/fieldplane/etcd/ca.crt
         - --etcd-certfile=/etc/fieldplane/etcd/tls.crt
         - --etcd-keyfile=/etc/fieldplane/etcd/tls.key
+        - --journal-url-file=/etc/fieldplane/journal/url
         securityContext:
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
@@ -47,6 +48,9 @@ spec:
         - name: etcd-client
           mountPath: /etc/fieldplane/etcd
           readOnly: true
+        - name: journal
+          mountPath: /etc/fieldplane/journal
+          readOnly: true
       volumes:
       - name: store
         persistentVolumeClaim:
@@ -54,4 +58,8 @@ spec:
       - name: etcd-client
         secret:
           secretName: fieldplane-etcd-client
+          defaultMode: 0440
+      - name: journal
+        secret:
+          secretName: fieldplane-journal
           defaultMode: 0440

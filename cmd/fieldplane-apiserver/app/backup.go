@@ -15,6 +15,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
+	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/journal/sqlstore"
 )
 
 const (
@@ -69,10 +71,23 @@ func contains(directory, path string) bool {
 }
 
 // settings returns the settings of the controllers.
-func (o *BackupOptions) settings(snapshot etcd.Stream) (controllers.BackupSettings, error) {
+func (o *BackupOptions) settings(
+	snapshot etcd.Stream, database *sqlstore.Store, records *journal.Journal,
+) (controllers.BackupSettings, error) {
+	dump := func(ctx context.Context, w io.Writer) error {
+		// Head has a time limit. So a database that hangs does not delay the next backup of the store.
+		if _, err := records.Head(ctx); err != nil {
+			return err
+		}
+		return database.Dump(ctx, w)
+	}
 	times, err := schedule.Parse(o.Schedule)
 	return controllers.BackupSettings{
-		Volume: o.Volume, Store: storebackup.Settings{Secret: o.Secret, Schedule: times, Keep: o.Keep, Snapshot: snapshot},
+		Volume: o.Volume,
+		Store: storebackup.Settings{
+			Secret: o.Secret, Schedule: times, Keep: o.Keep, Snapshot: snapshot,
+			JournalSnapshot: backup.WithChecksum(dump), Journal: records,
+		},
 	}, err
 }
 
@@ -85,15 +100,29 @@ func (f *backupFlags) add(flags *pflag.FlagSet) {
 	flags.StringVar(&f.identity, "identity", "", "File with a private key of age, for a backup.")
 }
 
+// selected reports whether the flags select a backup instead of a file.
+func (f *backupFlags) selected() bool { return *f != backupFlags{} }
+
+// journalOf returns the file or the backup with the journal for a snapshot or a backup of the store, or "" if there is none.
+func (f *backupFlags) journalOf(ctx context.Context, ofStore string) (string, error) {
+	if !f.selected() {
+		if !exists(ofStore + journalSuffix) {
+			return "", nil
+		}
+		return ofStore + journalSuffix, nil
+	}
+	target, err := backup.Open(f.settings, f.volume)
+	if err != nil {
+		return "", err
+	}
+	return backup.NewestOfJournal(ctx, target, ofStore)
+}
+
 // snapshotFile returns the file with a snapshot. If the flags select a backup, it decrypts that into a temporary file, which remove
 // deletes.
 func (f *backupFlags) snapshotFile(ctx context.Context, name string, out io.Writer) (file string, remove func(), err error) {
-	if *f == (backupFlags{}) {
+	if !f.selected() {
 		return name, func() {}, nil
-	}
-	if !backup.IsOfStore(name) {
-		return "", nil, fmt.Errorf("%q is not a backup of the store: choose a name from kubectl fieldplane backup list that begins with %s",
-			name, backup.StoreFolder(""))
 	}
 	target, err := backup.Open(f.settings, f.volume)
 	if err != nil {

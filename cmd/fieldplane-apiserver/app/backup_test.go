@@ -39,7 +39,11 @@ func TestFlagsKeepTheirValuesWhenDefinedAgain(t *testing.T) {
 	sets := options.Flags()
 	want := map[*pflag.Flag]string{}
 	sets.FlagSet("fieldplane").VisitAll(func(flag *pflag.Flag) {
-		require.NoError(t, flag.Value.Set("1"), flag.Name)
+		value := "1"
+		if flag.Value.Type() == "duration" {
+			value = "1s"
+		}
+		require.NoError(t, flag.Value.Set(value), flag.Name)
 		want[flag] = flag.Value.String()
 	})
 	options.Flags()

@@ -22,7 +22,8 @@ type connectedStore struct {
 	marks      *etcd.Marks
 	identities *etcd.Identities
 	snapshot   etcd.Stream
-	// close closes the connection. Call it after the controllers have stopped.
+	writers    journalMarks
+	// close closes the connection. Call it after the controllers and the journal have stopped.
 	close func()
 }
 
@@ -35,6 +36,7 @@ func connectStore(options *Options) (*connectedStore, error) {
 	}
 	return &connectedStore{
 		marks: etcd.NewMarks(client, config.Prefix), identities: etcd.NewIdentities(client, config.Prefix),
+		writers: newJournalMarks(client, config.Prefix),
 		snapshot: func(ctx context.Context, w io.Writer) error {
 			// A member that is cut off from the others has old data.
 			return etcd.StreamFrom(client)(clientv3.WithRequireLeader(ctx), w)

@@ -87,6 +87,10 @@ func (s *testServer) routes(t testing.TB) []route {
 		for _, entry := range list.APIResources {
 			kinds[entry.Name] = served.WithKind(entry.Kind)
 			resource, subresource, _ := strings.Cut(entry.Name, "/")
+			if resource == "alarms" {
+				// Users cannot write an Alarm, and the requests to its subresources have no part of variable shape.
+				continue
+			}
 			for _, verb := range entry.Verbs {
 				for _, media := range media[verb] {
 					routes = append(routes, route{kinds[resource], kinds[entry.Name], resource, subresource, methods[verb], media})

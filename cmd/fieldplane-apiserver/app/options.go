@@ -24,6 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
+	"github.com/fieldplane/fieldplane/pkg/journal/sqlstore"
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
 
@@ -61,6 +62,8 @@ type Options struct {
 	LoopbackMachines bool
 	// Backups has the volume for backups, and defines those of the store.
 	Backups BackupOptions
+	// Journal has the database and the limits of the journal.
+	Journal JournalOptions
 }
 
 // NewOptions returns options with their defaults.
@@ -76,6 +79,7 @@ func NewOptions(components compatibility.ComponentGlobalsRegistry) *Options {
 		Identity:       os.Getenv("POD_NAME"),
 		Controllers:    []string{"*"},
 		Backups:        BackupOptions{Schedule: defaultBackupSchedule, Keep: defaultBackupKeep},
+		Journal:        JournalOptions{MaxAge: sqlstore.DefaultMaxAge, MaxBytes: sqlstore.DefaultMaxBytes},
 		ServiceAccount: "fieldplane-apiserver",
 		ServiceName:    "fieldplane-apiserver",
 		ProbeImage:     "ghcr.io/fieldplane/io-probe:v" + version.Version,
@@ -108,7 +112,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 	var sets cliflag.NamedFlagSets
 	serverFlags := sets.FlagSet("fieldplane")
 	serverFlags.StringVar(&o.DataDir, "data-dir", o.DataDir,
-		"Directory of the embedded etcd. Created with mode 0700. Not used with --etcd-servers.")
+		"Directory of the embedded etcd and the journal. Created with mode 0700. Not used with --etcd-servers.")
 	serverFlags.Int64Var(&o.QuotaBytes, "embedded-etcd-quota-bytes", o.QuotaBytes,
 		"Maximum size of the embedded etcd. Above it, the server only accepts deletes.")
 	serverFlags.StringVar(&o.Namespace, "namespace", o.Namespace,
@@ -130,6 +134,7 @@ func (o *Options) Flags() cliflag.NamedFlagSets {
 		"Id of an installation whose store is lost. A new installation replaces it. The readiness message of the server contains the id. "+
 			"Works only once.")
 	o.Backups.addFlags(serverFlags)
+	o.Journal.addFlags(serverFlags)
 
 	serverFlags.BoolVar(&o.LoopbackMachines, "allow-loopback-machines", o.LoopbackMachines,
 		"Allow simulated Talos machines at loopback addresses. Only for tests: "+
@@ -228,6 +233,9 @@ func (o *Options) Validate() error {
 			o.Recommended.Etcd.DefaultStorageMediaType, apiserver.StorageMediaType))
 	}
 	errs = append(errs, o.Backups.validate(dataDir)...)
+	if dataDir != "" || !o.EmbeddedEtcd() {
+		errs = append(errs, o.Journal.validate(dataDir)...)
+	}
 	errs = append(errs, recommended.Validate()...)
 	errs = append(errs, o.ServerRun.Validate()...)
 	if err := logsapi.ValidateAndApply(o.Logs, nil); err != nil {

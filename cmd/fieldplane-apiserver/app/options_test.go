@@ -41,10 +41,16 @@ func TestValidateNamesWrongFlags(t *testing.T) {
 		wrong []string
 	}{
 		{name: "defaults"},
-		{name: "external etcd", args: []string{"--etcd-servers=https://192.0.2.1:2379"}},
+		{name: "external etcd", args: []string{"--etcd-servers=https://192.0.2.1:2379", "--journal-url=postgres://db/journal"}},
+		{name: "external etcd, no journal", args: []string{"--etcd-servers=https://192.0.2.1:2379"}, wrong: []string{"--journal-url"}},
+		{
+			name: "limits of the journal", args: []string{"--journal-max-age=0", "--journal-max-bytes=1"},
+			wrong: []string{"--journal-max-age", "--journal-max-bytes"},
+		},
 		{
 			name: "external etcd without a data directory",
-			args: []string{"--etcd-servers=https://192.0.2.1:2379", "--data-dir=", "--embedded-etcd-quota-bytes=0"},
+			args: []string{"--etcd-servers=https://192.0.2.1:2379", "--data-dir=", "--embedded-etcd-quota-bytes=0",
+				"--journal-url=/journal.db"},
 		},
 		{name: "JSON", args: []string{"--storage-media-type=application/json"}},
 		{name: "data directory missing", args: []string{"--data-dir="}, wrong: []string{"--data-dir"}},
@@ -60,7 +66,7 @@ func TestValidateNamesWrongFlags(t *testing.T) {
 		{name: "image missing", args: []string{"--io-probe-image="}, wrong: []string{"--io-probe-image"}},
 		{
 			name:  "replica without an identity",
-			args:  []string{"--etcd-servers=https://192.0.2.1:2379", "--leader-election-identity="},
+			args:  []string{"--etcd-servers=https://192.0.2.1:2379", "--leader-election-identity=", "--journal-url=/journal.db"},
 			wrong: []string{"--leader-election-identity"},
 		},
 		{name: "single server without an identity", args: []string{"--leader-election-identity="}},

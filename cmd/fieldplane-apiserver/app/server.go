@@ -11,6 +11,7 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/spf13/cobra"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apimachinery/pkg/util/wait"
 	utilfeature "k8s.io/apiserver/pkg/util/feature"
@@ -26,6 +27,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/channels"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
+	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
@@ -75,7 +77,7 @@ func NewCommand(ctx context.Context) *cobra.Command {
 		},
 	}
 	command.SetContext(ctx)
-	command.AddCommand(newSnapshotCommand(clock.RealClock{}), newMigrateCommand())
+	command.AddCommand(newSnapshotCommand(clock.RealClock{}), newMigrateCommand(clock.RealClock{}))
 	if componentsErr == nil {
 		for _, set := range options.Flags().FlagSets {
 			command.Flags().AddFlagSet(set)
@@ -85,7 +87,7 @@ func NewCommand(ctx context.Context) *cobra.Command {
 }
 
 // Run runs the server until the context ends. Then it stops the server in this order:
-// readiness fails, controllers stop, requests drain, and the store closes.
+// readiness fails, controllers stop, requests drain, the journal stores its last records, and the store closes.
 func Run(parent context.Context, options *Options) (err error) {
 	ctx, cancel := context.WithCancelCause(parent)
 	var tuning sync.WaitGroup
@@ -147,11 +149,27 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 		Clock: clock, NewID: func() string { return string(uuid.NewUUID()) },
 	})
 
-	server, err := newServer(options, host, installation, storeHealth, clock)
+	var dataDir string
+	if embedded(storeHealth) {
+		dataDir = options.DataDir
+	}
+	database, err := options.Journal.open(dataDir)
 	if err != nil {
 		return err
 	}
-	backups, err := options.Backups.settings(store.snapshot)
+	defer database.Close()
+	// The journal asks for namespaces only after the server has begun to run.
+	var server *apiserver.Server
+	records := journal.New(journal.Options{
+		Store: database, Marks: store.writers, NamespaceUID: func(name string) types.UID { return server.NamespaceUID(name) },
+		Server: options.Identity, Exclusive: embedded(storeHealth), Metrics: legacyregistry.Registerer(), Now: clock.Now,
+	})
+
+	server, err = newServer(options, host, installation, records, storeHealth, clock)
+	if err != nil {
+		return err
+	}
+	backups, err := options.Backups.settings(store.snapshot, database, records)
 	if err != nil {
 		return err
 	}
@@ -181,6 +199,8 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 	if err := server.LoadAuthorities(ctx); err != nil {
 		return err
 	}
+	stopJournal := startJournal(ctx, records)
+	defer stopJournal()
 	if err := server.Generic.PrepareRun().RunWithContext(ctx); err != nil {
 		return err
 	}
@@ -192,7 +212,8 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 
 // newServer returns a server that registers itself in the host cluster and renews its certificates.
 func newServer(
-	options *Options, host *hostCluster, installation *apiserver.Installation, storeHealth func() error, clock clock.WithTicker,
+	options *Options, host *hostCluster, installation *apiserver.Installation, records *journal.Journal, storeHealth func() error,
+	clock clock.WithTicker,
 ) (*apiserver.Server, error) {
 	controllers := authority.NewControllerClient(host.credentials.Authority, clock)
 	server, err := apiserver.New(apiserver.Settings{
@@ -210,6 +231,7 @@ func newServer(
 		LoopbackMachines:   options.LoopbackMachines,
 		StoreHealth:        storeHealth,
 		Installation:       installation,
+		Journal:            records,
 		Clock:              clock,
 	})
 	if err != nil {

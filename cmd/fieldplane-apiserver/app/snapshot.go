@@ -25,11 +25,17 @@ const defaultDataDir = "/var/lib/fieldplane"
 func newSnapshotCommand(clock clock.PassiveClock) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "snapshot",
-		Short: "Save, check and restore the store",
+		Short: "Save, check and restore the store and the journal",
 		Args:  cobra.NoArgs,
 		RunE:  func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newSaveCommand(), newCheckCommand(), newRestoreCommand(clock), newMarkCommand(clock))
+	command.AddCommand(
+		newSaveCommand(),
+		newCheckCommand(),
+		newRestoreCommand(clock),
+		newRestoreJournalCommand(clock),
+		newMarkCommand(clock),
+	)
 	return command
 }
 
@@ -38,6 +44,7 @@ type storeFlags struct {
 	dataDir   string
 	endpoints etcd.Endpoints
 	prefix    string
+	journal   JournalOptions
 	timeout   time.Duration
 }
 
@@ -69,6 +76,7 @@ func newSaveCommand() *cobra.Command {
 		Use:   "save FILE",
 		Short: "Save a snapshot of the store of a running or stopped server",
 		Long: "Saves a snapshot to FILE, which must not exist. If FILE is -, the command writes the snapshot to the standard output.\n" +
+			"Otherwise it also saves the journal, to FILE" + journalSuffix + ".\n" +
 			"The snapshot is not encrypted. For regular backups, start the server with --store-backup-secret.",
 		Args:         cobra.ExactArgs(1),
 		SilenceUsage: true,
@@ -79,9 +87,17 @@ func newSaveCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return errors.Join(save(ctx, stream, args[0], command.OutOrStdout()), closeStream())
+			out := command.OutOrStdout()
+			if err := errors.Join(save(ctx, stream, args[0], out), closeStream()); err != nil || args[0] == "-" {
+				return err
+			}
+			if err := flags.saveJournal(ctx, args[0]+journalSuffix, out); err != nil {
+				return fmt.Errorf("the store is saved, but not the journal: %w", err)
+			}
+			return nil
 		},
 	}
+	flags.journal.addDatabaseFlags(command.Flags())
 	flags.addDataDir(command.Flags())
 	flags.addEndpoints(command.Flags())
 	flags.addTimeout(command.Flags())
@@ -161,10 +177,17 @@ func newCheckCommand() *cobra.Command {
 		SilenceUsage: true,
 		RunE: func(command *cobra.Command, args []string) error {
 			info, err := etcd.CheckSnapshot(args[0])
-			if err == nil {
-				fmt.Fprintf(command.OutOrStdout(), "Complete: %s\n", described(args[0], info))
+			if err != nil {
+				return err
 			}
-			return err
+			fmt.Fprintf(command.OutOrStdout(), "Complete: %s\n", described(args[0], info))
+			if !exists(args[0] + journalSuffix) {
+				return nil
+			}
+			return readJournalFile(command.Context(), args[0]+journalSuffix, func(io.Reader) error {
+				fmt.Fprintf(command.OutOrStdout(), "Complete: %s\n", args[0]+journalSuffix)
+				return nil
+			})
 		},
 	}
 }
@@ -182,6 +205,8 @@ func newRestoreCommand(clock clock.PassiveClock) *cobra.Command {
 		Long: "Creates the embedded store from a snapshot and marks it as restored. " +
 			"At its next start, the server first holds every active Unit.\n" +
 			"Pending commands and approvals become void. If the command fails, the existing store does not change.\n" +
+			"A journal that has records stays. Otherwise the command restores FILE" + journalSuffix +
+			", or the newest backup of the journal.\n" +
 			"With --identity and either --settings or --volume, it fetches the backup NAME and decrypts it into a temporary file.",
 		Args:         cobra.ExactArgs(1),
 		SilenceUsage: true,
@@ -189,6 +214,10 @@ func newRestoreCommand(clock clock.PassiveClock) *cobra.Command {
 			ctx, cancel := context.WithTimeout(command.Context(), flags.timeout)
 			defer cancel()
 			out := command.OutOrStdout()
+			if from.selected() && !backup.IsOfStore(args[0]) {
+				return fmt.Errorf("%q is not a backup of the store: choose a name from kubectl fieldplane backup list that begins with %s",
+					args[0], backup.StoreFolder(""))
+			}
 			file, remove, err := from.snapshotFile(ctx, args[0], out)
 			if err != nil {
 				return err
@@ -210,9 +239,13 @@ func newRestoreCommand(clock clock.PassiveClock) *cobra.Command {
 			if restored.SetAside != "" {
 				fmt.Fprintf(out, "The old store is in %s. Delete it when you no longer need it.\n", restored.SetAside)
 			}
+			if err := flags.restoreJournal(ctx, &from, args[0], clock.Now(), out); err != nil {
+				return fmt.Errorf("the store is restored, but not the journal: %w. Try snapshot restore-journal", err)
+			}
 			return nil
 		},
 	}
+	flags.journal.addDatabaseFlags(command.Flags())
 	flags.addDataDir(command.Flags())
 	flags.addPrefix(command.Flags())
 	flags.addTimeout(command.Flags())
@@ -242,12 +275,21 @@ func newMarkCommand(clock clock.PassiveClock) *cobra.Command {
 			}
 			defer client.Close()
 			mark, err := etcd.NewMarks(client, flags.prefix).Set(ctx, newMark(clock))
-			if err == nil {
-				fmt.Fprintf(command.OutOrStdout(), "Marked as restored at revision %d (%s)\n", mark.Revision, mark.ID)
+			if err != nil {
+				return err
 			}
-			return err
+			fmt.Fprintf(command.OutOrStdout(), "Marked as restored at revision %d (%s)\n", mark.Revision, mark.ID)
+			if !flags.journal.hasDatabase() {
+				return nil
+			}
+			settings, err := flags.journal.database("")
+			if err != nil {
+				return err
+			}
+			return keepJournal(ctx, settings, mark.RestoredAt)
 		},
 	}
+	flags.journal.addDatabaseFlags(command.Flags())
 	flags.addEndpoints(command.Flags())
 	flags.addPrefix(command.Flags())
 	command.Flags().DurationVar(&flags.timeout, "timeout", 30*time.Second, "Maximum duration of the command.")

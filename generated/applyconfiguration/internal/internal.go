@@ -23,6 +23,133 @@ func Parser() *typed.Parser {
 var parserOnce sync.Once
 var parser *typed.Parser
 var schemaYAML = typed.YAMLObject(`types:
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Alarm
+  map:
+    fields:
+    - name: apiVersion
+      type:
+        scalar: string
+    - name: kind
+      type:
+        scalar: string
+    - name: metadata
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta
+      default: {}
+    - name: spec
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmSpec
+      default: {}
+    - name: status
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmStatus
+      default: {}
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmAcknowledgement
+  map:
+    fields:
+    - name: acknowledgedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: actor
+      type:
+        scalar: string
+      default: ""
+    - name: reason
+      type:
+        scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmLimitSettings
+  map:
+    fields:
+    - name: limit
+      type:
+        scalar: string
+      default: ""
+    - name: priority
+      type:
+        scalar: string
+    - name: response
+      type:
+        scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmShelf
+  map:
+    fields:
+    - name: actor
+      type:
+        scalar: string
+      default: ""
+    - name: reason
+      type:
+        scalar: string
+      default: ""
+    - name: until
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmSpec
+  map:
+    fields:
+    - name: interlock
+      type:
+        scalar: string
+    - name: kind
+      type:
+        scalar: string
+      default: ""
+    - name: limit
+      type:
+        scalar: string
+    - name: name
+      type:
+        scalar: string
+      default: ""
+    - name: reason
+      type:
+        scalar: string
+      default: ""
+    - name: tag
+      type:
+        scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmStatus
+  map:
+    fields:
+    - name: acknowledgement
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmAcknowledgement
+    - name: causedBy
+      type:
+        scalar: string
+    - name: count
+      type:
+        scalar: numeric
+    - name: description
+      type:
+        scalar: string
+    - name: message
+      type:
+        scalar: string
+    - name: occurrenceID
+      type:
+        scalar: string
+    - name: priority
+      type:
+        scalar: string
+    - name: raisedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: response
+      type:
+        scalar: string
+    - name: returnedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: runID
+      type:
+        scalar: string
+    - name: shelf
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmShelf
+    - name: state
+      type:
+        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Channel
   map:
     fields:
@@ -37,6 +164,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: numeric
     - name: dataType
+      type:
+        scalar: string
+    - name: description
       type:
         scalar: string
     - name: engineeringUnit
@@ -103,6 +233,9 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ControlModuleSpec
   map:
     fields:
+    - name: description
+      type:
+        scalar: string
     - name: tags
       type:
         list:
@@ -479,6 +612,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: controllerRef
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ControllerReference
+    - name: description
+      type:
+        scalar: string
     - name: ethernetip
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.EtherNetIPConnection
@@ -965,6 +1101,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: dataType
       type:
         scalar: string
+    - name: description
+      type:
+        scalar: string
     - name: engineeringUnit
       type:
         scalar: string
@@ -1026,9 +1165,23 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: high
       type:
         scalar: numeric
+    - name: highHigh
+      type:
+        scalar: numeric
     - name: low
       type:
         scalar: numeric
+    - name: lowLow
+      type:
+        scalar: numeric
+    - name: perLimit
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmLimitSettings
+          elementRelationship: associative
+          keys:
+          - limit
     - name: priority
       type:
         scalar: string
@@ -1086,16 +1239,7 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagWriteRecord
   map:
     fields:
-    - name: actor
-      type:
-        scalar: string
-    - name: message
-      type:
-        scalar: string
     - name: outcome
-      type:
-        scalar: string
-    - name: reason
       type:
         scalar: string
     - name: requestedAt
@@ -1143,28 +1287,6 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitStatus
       default: {}
-- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitAlarm
-  map:
-    fields:
-    - name: message
-      type:
-        scalar: string
-    - name: priority
-      type:
-        scalar: string
-    - name: raisedAt
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: reason
-      type:
-        scalar: string
-    - name: response
-      type:
-        scalar: string
-    - name: tag
-      type:
-        scalar: string
-      default: ""
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitBlocker
   map:
     fields:
@@ -1217,6 +1339,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: requestedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: runID
+      type:
+        scalar: string
     - name: warnings
       type:
         list:
@@ -1310,12 +1435,25 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitRun
+  map:
+    fields:
+    - name: id
+      type:
+        scalar: string
+      default: ""
+    - name: startedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitSpec
   map:
     fields:
     - name: completeWhen
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagCondition
+    - name: description
+      type:
+        scalar: string
     - name: holdOn
       type:
         list:
@@ -1374,12 +1512,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: alarmCount
       type:
         scalar: numeric
-    - name: alarms
-      type:
-        list:
-          elementType:
-            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitAlarm
-          elementRelationship: atomic
     - name: blockerCount
       type:
         scalar: numeric
@@ -1430,6 +1562,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: restoreID
       type:
         scalar: string
+    - name: run
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitRun
     - name: runtimePodName
       type:
         scalar: string

@@ -1,6 +1,7 @@
 // Package exempt exempts safety-relevant requests from the admission plugins of Kubernetes, so that the configuration of the host
 // cluster cannot block them. Policies, webhooks, quotas and NamespaceLifecycle do not see the commands HOLD, STOP and ABORT, nor the
 // server's writes to the status of Units and IOModules. ResourceQuota sees no writes of the server.
+// NamespaceLifecycle still checks the Alarms that the server creates, so a terminating namespace gets no new Alarm.
 // The fieldplane plugins see all requests.
 package exempt
 
@@ -8,6 +9,7 @@ import (
 	"context"
 
 	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/admission/plugin/namespace/lifecycle"
 	"k8s.io/apiserver/pkg/admission/plugin/resourcequota"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -17,7 +19,7 @@ import (
 // Safety returns a decorator that exempts these requests from a plugin.
 func Safety(server setup.ServerIdentity) admission.Decorator {
 	return admission.DecoratorFunc(func(handler admission.Interface, name string) admission.Interface {
-		return &plugin{Interface: handler, server: server, quota: name == resourcequota.PluginName}
+		return &plugin{Interface: handler, server: server, name: name}
 	})
 }
 
@@ -25,8 +27,7 @@ func Safety(server setup.ServerIdentity) admission.Decorator {
 type plugin struct {
 	admission.Interface
 	server setup.ServerIdentity
-	// quota is true for the plugin ResourceQuota.
-	quota bool
+	name   string
 }
 
 var (
@@ -53,7 +54,7 @@ func (p *plugin) Validate(ctx context.Context, a admission.Attributes, o admissi
 }
 
 func (p *plugin) exempts(a admission.Attributes) bool {
-	if p.quota && p.server.Is(a.GetUserInfo()) {
+	if p.name == resourcequota.PluginName && p.server.Is(a.GetUserInfo()) {
 		return true
 	}
 	resource := a.GetResource().GroupResource()
@@ -62,6 +63,9 @@ func (p *plugin) exempts(a admission.Attributes) bool {
 		return stops(a)
 	case resource == physical.Resource("units"), resource == physical.Resource("iomodules"):
 		return a.GetSubresource() == "status" && a.GetOperation() == admission.Update && p.server.Is(a.GetUserInfo())
+	case resource == physical.Resource("alarms"):
+		needsNamespace := p.name == lifecycle.PluginName && a.GetOperation() == admission.Create
+		return p.server.Is(a.GetUserInfo()) && !needsNamespace
 	}
 	return false
 }

@@ -60,6 +60,8 @@ func TestOtherPluginsDoNotSeeStatusWrites(t *testing.T) {
 			admission.Update, false},
 		{"units of another group", &user.DefaultInfo{Name: "system:apiserver"},
 			schema.GroupResource{Group: "example.com", Resource: "units"}, "status", admission.Update, false},
+		{"server raises an alarm", &user.DefaultInfo{Name: server}, physical.Resource("alarms"), "", admission.Create, true},
+		{"user shelves an alarm", &user.DefaultInfo{Name: alice}, physical.Resource("alarms"), "shelve", admission.Create, false},
 		{"user sends a command", &user.DefaultInfo{Name: alice}, physical.Resource("units"), "command", admission.Create, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -132,4 +134,12 @@ func TestQuotaDoesNotLimitServer(t *testing.T) {
 		quota := decorate(validating{admission.NewHandler(admission.Create)}, "ResourceQuota").(admission.ValidationInterface)
 		assert.Equal(t, exempt, quota.Validate(t.Context(), a, nil) == nil, "%s creates a machine", name)
 	}
+}
+
+// An Alarm in a namespace that is gone would stay forever.
+func TestNewAlarmNeedsItsNamespace(t *testing.T) {
+	lifecycle := Safety(setup.NewServerIdentity("server")).Decorate(mutating{admission.NewHandler(admission.Create)}, "NamespaceLifecycle")
+	a := admission.NewAttributesRecord(nil, nil, schema.GroupVersionKind{}, "plant", "mixing.held",
+		physical.Resource("alarms").WithVersion("v1alpha1"), "", admission.Create, nil, false, &user.DefaultInfo{Name: "server"})
+	assert.ErrorIs(t, lifecycle.(admission.MutationInterface).Admit(t.Context(), a, nil), errNo)
 }

@@ -3,6 +3,7 @@
 package permissionrules
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,8 +12,10 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 	"github.com/fieldplane/fieldplane/pkg/admission/setup"
+	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 )
 
 // PluginName is the name of the plugin in errors and metrics.
@@ -23,21 +26,26 @@ type Plugin struct {
 	*admission.Handler
 	authorizer authorizer.UnconditionalAuthorizer
 	server     setup.ServerIdentity
+	namespaces terminating.Namespaces
 	rules      []rule
 }
 
 // New returns the plugin.
 func New(d setup.Dependencies) *Plugin {
 	return &Plugin{
-		Handler:    admission.NewHandler(admission.Create, admission.Update),
+		Handler:    admission.NewHandler(admission.Create, admission.Update, admission.Delete),
 		authorizer: d.Authorizer,
 		server:     d.Server,
+		namespaces: d.Namespaces,
 		rules:      rules(),
 	}
 }
 
 // Validate implements admission.ValidationInterface.
 func (p *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
+	if a.GetOperation() == admission.Delete {
+		return p.validateDeletion(ctx, a)
+	}
 	resource := a.GetResource().GroupResource()
 	found := slices.IndexFunc(p.rules, func(r rule) bool { return r.resource == resource && r.subresource == a.GetSubresource() })
 	if found < 0 {
@@ -48,8 +56,8 @@ func (p *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 		if p.server.Is(a.GetUserInfo()) {
 			return nil
 		}
-		return apierrors.NewForbidden(resource, a.GetName(),
-			fmt.Errorf("the %s of %s is written only by the server's controllers", rule.subresource, resource.Resource))
+		return apierrors.NewForbidden(resource, a.GetName(), fmt.Errorf("the %s of %s is written only by the server's controllers",
+			cmp.Or(rule.subresource, "content"), resource.Resource))
 	}
 	permissions, err := rule.needs(a)
 	if err != nil {
@@ -61,6 +69,18 @@ func (p *Plugin) Validate(ctx context.Context, a admission.Attributes, _ admissi
 		}
 	}
 	return nil
+}
+
+// validateDeletion keeps the users of a namespace from removing an alarm without an acknowledgement. An administrator of the cluster
+// needs that to uninstall fieldplane.
+func (p *Plugin) validateDeletion(ctx context.Context, a admission.Attributes) error {
+	isAlarm := a.GetResource().GroupResource() == physical.Resource("alarms")
+	if !isAlarm || p.server.Is(a.GetUserInfo()) || p.namespaces.IsTerminatingCached(a.GetNamespace()) {
+		return nil
+	}
+	return permission.Require(ctx, p.authorizer, a, permission.Permission{
+		Verb: "delete", AllNamespaces: true, To: "delete an Alarm. Acknowledge or shelve it",
+	})
 }
 
 // needs returns the permissions that a request needs.

@@ -38,6 +38,7 @@ func rules() []rule {
 		{resource: physical.Resource("devicescans"), subresource: "status", onlyServer: true},
 		{resource: talos.Resource("talosclusters"), subresource: "status", onlyServer: true},
 		{resource: talos.Resource("talosmachines"), subresource: "status", onlyServer: true},
+		{resource: physical.Resource("alarms"), onlyServer: true},
 	}
 }
 

@@ -48,6 +48,8 @@ func TestOnlyServerWritesGuardedStatus(t *testing.T) {
 		{"user writes the approval of a TalosMachine", talos.GroupName, "talosmachines", "approval", []string{"alice"}, false},
 		{"user requests a sweep", talos.GroupName, "talosclusters", "discover", []string{"alice"}, false},
 		{"user writes the status of a DeviceScan", physical.GroupName, "devicescans", "status", []string{"alice"}, true},
+		{"user writes an Alarm", physical.GroupName, "alarms", "", []string{"alice"}, true},
+		{"user acknowledges an Alarm", physical.GroupName, "alarms", "acknowledge", []string{"alice"}, false},
 		{"user writes the spec of an IOModule", physical.GroupName, "iomodules", "", []string{"alice"}, false},
 		{"user writes the status of another group's units", "example.com", "units", "status", []string{"alice"}, false},
 	} {
@@ -64,7 +66,7 @@ func TestOnlyServerWritesGuardedStatus(t *testing.T) {
 						return
 					}
 					require.True(t, apierrors.IsForbidden(err), err)
-					assert.ErrorContains(t, err, "status of "+tc.resource)
+					assert.ErrorContains(t, err, " of "+tc.resource+" is written only by the server")
 				})
 			}
 		}

@@ -78,3 +78,23 @@ func Refusal(err error, subject func(field string) string) string {
 	}
 	return terminal.Clean(strings.Join(problems, "; "))
 }
+
+// Explain returns the error of a request with advice. The operation completes "cannot", and rights completes "You need".
+func Explain(err error, operation, rights string) *terminal.Error {
+	failed := &terminal.Error{Cause: err, Problem: "cannot " + operation + ": " + terminal.Clean(err.Error())}
+	switch {
+	case NotServed(err):
+		failed.Advice = "Check that fieldplane is installed and as new as this plugin: kubectl fieldplane --version"
+	case apierrors.IsForbidden(err):
+		failed.Advice = "You need " + rights + "."
+	case apierrors.IsUnauthorized(err):
+		failed.Advice = "Check the credentials of your kubeconfig: kubectl auth whoami"
+	case Unavailable(err):
+		failed.Advice = "Try again later. Check that the fieldplane server runs: kubectl get apiservice " + PhysicalAPIService
+	case Answered(err):
+		failed.Advice = "Solve the problem and run the command again."
+	default:
+		failed.Advice = "Check that the cluster answers: kubectl version"
+	}
+	return failed
+}

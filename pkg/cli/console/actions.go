@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -27,6 +28,8 @@ type Action struct {
 		Name     physical.UnitCommandName `json:"name"`
 		Reason   string                   `json:"reason,omitempty"`
 		Override bool                     `json:"override,omitempty"`
+		// Run is the id for the run that START begins.
+		Run string `json:"run,omitempty"`
 	} `json:"command,omitempty"`
 	Write *struct {
 		Unit string `json:"unit"`
@@ -34,6 +37,17 @@ type Action struct {
 		Values map[string]string `json:"values"`
 		Reason string            `json:"reason,omitempty"`
 	} `json:"write,omitempty"`
+	// Acknowledge names the occurrences that the user has seen.
+	Acknowledge *struct {
+		Alarms []Occurrence `json:"alarms"`
+		Reason string       `json:"reason,omitempty"`
+	} `json:"acknowledge,omitempty"`
+	// Shelve shelves an alarm for some minutes, or with 0 minutes ends its shelf.
+	Shelve *struct {
+		Alarm   string `json:"alarm"`
+		Reason  string `json:"reason,omitempty"`
+		Minutes int    `json:"minutes"`
+	} `json:"shelve,omitempty"`
 	Approve *machines.Approval `json:"approve,omitempty"`
 	Reject  *struct {
 		Machine string `json:"machine"`
@@ -76,14 +90,21 @@ type Action struct {
 func (a *Action) run(ctx context.Context, env connection.Environment, t connection.Target) (any, error) {
 	switch {
 	case a.Command != nil:
-		spec := physical.UnitCommandSpec{Command: a.Command.Name, Reason: strings.TrimSpace(a.Command.Reason), Override: a.Command.Override}
+		spec := physical.UnitCommandSpec{
+			Command: a.Command.Name, Reason: strings.TrimSpace(a.Command.Reason), Override: a.Command.Override,
+			RunID: strings.TrimSpace(a.Command.Run),
+		}
 		return nil, units.Send(ctx, env, t, a.Command.Unit, spec)
 	case a.Write != nil:
 		var writes []physical.TagWrite
 		for name, value := range a.Write.Values {
 			writes = append(writes, physical.TagWrite{Tag: name, Value: value})
 		}
-		return nil, units.Write(ctx, env, t, a.Write.Unit, writes, a.Write.Reason)
+		return nil, units.Write(ctx, env, t, a.Write.Unit, writes, strings.TrimSpace(a.Write.Reason))
+	case a.Acknowledge != nil:
+		return acknowledge(ctx, t, a.Acknowledge.Alarms, strings.TrimSpace(a.Acknowledge.Reason))
+	case a.Shelve != nil:
+		return nil, shelve(ctx, t, a.Shelve.Alarm, strings.TrimSpace(a.Shelve.Reason), time.Duration(a.Shelve.Minutes)*time.Minute)
 	case a.Approve != nil:
 		return machines.Approve(ctx, env, t, *a.Approve)
 	case a.Reject != nil:
@@ -109,6 +130,41 @@ func (a *Action) run(ctx context.Context, env connection.Environment, t connecti
 	default:
 		return nil, terminal.NewError("the page is newer than the plugin", "Reload the page.")
 	}
+}
+
+// acknowledge acknowledges occurrences of alarms. It returns the number of alarms that have begun again, and so still wait for a user.
+// It sends one request at a time, so that a HOLD does not queue behind a flood.
+func acknowledge(ctx context.Context, t connection.Target, seen []Occurrence, reason string) (int, error) {
+	begunAgain := 0
+	for _, occurrence := range seen {
+		request := &physical.AlarmAcknowledgeRequest{
+			Spec: physical.AlarmAcknowledgeRequestSpec{OccurrenceID: occurrence.ID, Reason: reason},
+		}
+		attempt, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+		_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Acknowledge(attempt, occurrence.Name, request, metav1.CreateOptions{})
+		cancel()
+		switch {
+		case apierrors.IsConflict(err):
+			begunAgain++
+		case connection.NotFound(err, occurrence.Name):
+			// The alarm has ended, and another user was faster.
+		case err != nil:
+			return 0, err
+		}
+	}
+	return begunAgain, nil
+}
+
+// shelve shelves an alarm, or without a duration ends its shelf.
+func shelve(ctx context.Context, t connection.Target, alarm, reason string, duration time.Duration) error {
+	request := &physical.AlarmShelveRequest{Spec: physical.AlarmShelveRequestSpec{Unshelve: true}}
+	if duration != 0 {
+		request.Spec = physical.AlarmShelveRequestSpec{Duration: &metav1.Duration{Duration: duration}, Reason: reason}
+	}
+	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	defer cancel()
+	_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Shelve(ctx, alarm, request, metav1.CreateOptions{})
+	return err
 }
 
 // maintain takes a device out of service, or back into service.

@@ -9,8 +9,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime"
+	clienttesting "k8s.io/client-go/testing"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
 )
@@ -60,4 +63,31 @@ func TestPageGetsRefusalOfWrite(t *testing.T) {
 		s.AnswerUnits(nil, nil, refusal).Run(t, "act").WantOK(t)
 		assert.Contains(t, problem, "/on belongs to the sequences")
 	}
+}
+
+// Req: R-05
+func TestAcknowledgementNamesWhatThePageHadShown(t *testing.T) {
+	resource := physical.Resource("alarms")
+	answers := map[string]error{
+		"again":  apierrors.NewConflict(resource, "again", errors.New("it has begun again")),
+		"gone":   apierrors.NewNotFound(resource, "gone"),
+		"secret": apierrors.NewForbidden(resource, "secret", errors.New("no")),
+	}
+	var sent []string
+	client := fake.NewSimpleClientset()
+	client.PrependReactor("create", "alarms", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		create := action.(clienttesting.CreateActionImpl)
+		spec := create.Object.(*physical.AlarmAcknowledgeRequest).Spec
+		sent = append(sent, create.Name+" "+spec.OccurrenceID+" "+spec.Reason)
+		return true, create.Object, answers[create.Name]
+	})
+	target := connection.Target{Client: client, Namespace: "site-a"}
+
+	begunAgain, err := acknowledge(t.Context(), target, []Occurrence{{"again", "1"}, {"gone", "2"}, {"hot", "3"}}, "seen")
+	require.NoError(t, err)
+	assert.Equal(t, 1, begunAgain)
+	assert.Equal(t, []string{"again 1 seen", "gone 2 seen", "hot 3 seen"}, sent)
+
+	_, err = acknowledge(t.Context(), target, []Occurrence{{"secret", "4"}}, "")
+	assert.True(t, apierrors.IsForbidden(err), err)
 }

@@ -1,185 +1,184 @@
 package console
 
 import (
+	"errors"
 	"fmt"
+	"math/rand/v2"
+	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-// Req: U-02
-func TestAlarmsHaveOneEntryForEachCause(t *testing.T) {
-	thousand := func(edit func(int) []metav1.Object) []metav1.Object {
+const (
+	high   = physical.AlarmHigh
+	medium = physical.AlarmMedium
+	low    = physical.AlarmLow
+)
+
+// outline returns alarms as NAME or NAME<GROUP.
+func outline(all []*Alarm) string {
+	return strings.Join(names(all, func(a *Alarm) string { return strings.TrimSuffix(a.Name+"<"+a.Group, "<") }), " ")
+}
+
+// Req: R-05, U-02
+func TestAlarmsAreSortedAndGrouped(t *testing.T) {
+	voltages := func(count int) []metav1.Object {
 		var all []metav1.Object
-		for i := range 1000 {
-			all = append(all, edit(i)...)
+		for i := range count {
+			all = append(all, raised(fmt.Sprint("v", i), fmt.Sprintf("Unit/line-%d/meter-%d/voltage", i, i), medium))
 		}
 		return all
 	}
-	ready := plugintest.UnitCondition(physical.ConditionRuntimeReady, metav1.ConditionFalse, "RuntimeUnreachable",
-		"no runtime of the Unit answers")
+	notSafe := func(a *physical.Alarm) { a.Spec.Reason = physical.ReasonNotSafe }
 	for name, test := range map[string]struct {
 		objects []metav1.Object
-		want    []string
+		want    string
 	}{
-		"all is well": {
-			[]metav1.Object{mixer("mixing"), wire("mixing", "pump"), device("pump", "192.0.2.1:502", physical.ModuleOnline, "Connected")},
-			nil,
+		"active, ended, shelved": {[]metav1.Object{
+			raised("a", "Unit/a", high, shelved), raised("b", "Unit/b", high, returned), raised("c", "Unit/c", low),
+			raised("d", "Unit/d", high, acknowledged), raised("e", "Unit/e", high),
+		}, "d e c b a"},
+		"ended and acknowledged": {[]metav1.Object{raised("a", "Unit/a", high, returned, acknowledged)}, ""},
+		"a chain of causes": {[]metav1.Object{
+			raised("held", "Unit/a", high, causedBy("pump")), raised("pump", "IOModule/pump", medium, causedBy("rack")),
+			raised("rack", "Controller/rack", medium), raised("unsafe", "Unit/a", high, notSafe, causedBy("pump")),
+		}, "unsafe<rack held<rack rack pump<rack"},
+		"the cause is gone": {[]metav1.Object{raised("held", "Unit/a", high, causedBy("pump"))}, "held"},
+		"the cause has ended": {
+			[]metav1.Object{raised("held", "Unit/a", high, causedBy("pump")), raised("pump", "IOModule/pump", high, returned)}, "held pump",
 		},
-		"a device of no Unit": {[]metav1.Object{device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout")},
-			[]string{"3 pump does not answer (Timeout). Affects 0"}},
-		"a device that starts": {
-			[]metav1.Object{
-				mixer("mixing"), wire("mixing", "pump"), device("pump", "192.0.2.1:502", physical.ModuleUnknown, "ProbePending"),
-			},
-			nil,
+		"the cause is shelved": {
+			[]metav1.Object{raised("held", "Unit/a", high, causedBy("pump")), raised("pump", "IOModule/pump", high, shelved)}, "held pump",
 		},
-		"a device out of service": {
-			[]metav1.Object{
-				mixer("mixing"), wire("mixing", "pump"), device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout", outOfService),
-			},
-			nil,
-		},
-		"a Unit that will be held": {
-			[]metav1.Object{
-				mixer("mixing"), wire("mixing", "pump"), device("pump", "192.0.2.1:502", physical.ModuleUnknown, "ProbeUnavailable"),
-			},
-			[]string{"2 pump is not measured: its probe does not answer. Affects 1"},
-		},
-		"a thousand Units need one device": {
-			append(thousand(func(i int) []metav1.Object {
-				name := fmt.Sprintf("line-%d", i)
-				return []metav1.Object{mixer(name, plugintest.HeldByFault("plc")), wire(name, "plc")}
-			}), device("plc", "192.0.2.1:502", physical.ModuleFault, "Refused")),
-			[]string{"1 plc refuses the connection (Refused). Affects 1000"},
-		},
-		"a switch fails": {
-			thousand(func(i int) []metav1.Object {
-				name := fmt.Sprintf("line-%03d", i)
-				return []metav1.Object{
-					mixer(name, plugintest.HeldByFault(name)), wire(name, name),
-					device(name, fmt.Sprintf("10.0.%d.%d:502", i/250, i%250), physical.ModuleFault, "Timeout"),
-				}
-			}),
-			[]string{"1 line-000 does not answer (Timeout). 999 more devices have the same problem. Affects 1000"},
-		},
-		"devices fail one after another": {
-			[]metav1.Object{
-				device("a", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
-				device("b", "192.0.2.2:502", physical.ModuleFault, "Timeout"),
-			},
-			[]string{"3 a does not answer (Timeout). Affects 0", "3 b does not answer (Timeout). Affects 0"},
-		},
-		"a gateway fails": {
-			[]metav1.Object{
-				device("a", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
-				device("b", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
-			},
-			[]string{"3 a does not answer (Timeout). b has the same problem. Affects 0"},
-		},
-		"a device is back": {
-			[]metav1.Object{
-				mixer("mixing", plugintest.HeldByFault("pump")), wire("mixing", "pump"), mixer("dosing", plugintest.HeldByFault("pump")),
-				wire("dosing", "pump"),
-				device("pump", "192.0.2.1:502", physical.ModuleOnline, "Connected"),
-			},
-			[]string{"2 pump works again. The Units that it held wait for RESTART. Affects 2"},
-		},
-		"an operator holds": {[]metav1.Object{mixer("mixing", heldByOperator)}, nil},
-		"a node with two runtimes": {[]metav1.Object{mixer("mixing", ready), mixer("dosing", ready)},
-			[]string{"2 dosing No runtime of the Unit answers. Affects 2"}},
-		"hold values are missing": {
-			[]metav1.Object{
-				mixer("mixing", plugintest.HeldByFault("pump"),
-					plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused",
-						"refused: a/b")),
-			},
-			[]string{"1 mixing NOT SAFE: refused: a/b. Affects 1"},
-		},
-		"a device that does not exist": {
-			[]metav1.Object{mixer("mixing"), wire("mixing", "pump")}, []string{"2 pump does not exist, but tags use it. Affects 1"},
-		},
-		"a value is outside its limits": {
-			[]metav1.Object{mixer("mixing", tagAlarms("outlet above 90 °C Medium"))},
-			[]string{"2 mixing/outlet is above 90 °C. Affects 1"},
-		},
-		"a held Unit has consequences, and one that cannot wait": {
-			[]metav1.Object{
-				mixer("mixing", plugintest.HeldByFault("pump"),
-					tagAlarms("pressure above 80 bar High", "flow below 2 m³/h Medium", "level below 10 % Low")), wire("mixing", "pump"),
-				device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
-			},
-			[]string{"1 mixing/pressure is above 80 bar. Affects 1", "1 pump does not answer (Timeout). Affects 1 and 2 grouped"},
-		},
-		"an operator held a Unit with alarms": {
-			[]metav1.Object{mixer("mixing", heldByOperator, tagAlarms("flow below 2 m³/h Medium", "level below 10 % Low"))},
-			[]string{"2 mixing/flow is below 2 m³/h. Affects 1 and 1 grouped"},
-		},
-		"a device is lost, but holds no Unit": {
-			[]metav1.Object{
-				mixer("mixing", plugintest.InState(physical.UnitIdle),
-					tagAlarms("pump above 80 bar Low", "flow below 2 m³/h Low", "valve above 3 bar Medium")),
-				wire("mixing", "pump", "valve"),
-				device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
-				device("valve", "192.0.2.2:502", physical.ModuleFault, "Refused"),
-			},
-			[]string{
-				"2 mixing/valve is above 3 bar. Affects 1", "3 mixing/flow is below 2 m³/h. Affects 1",
-				"3 pump does not answer (Timeout). Affects 1 and 1 grouped",
-				"3 valve refuses the connection (Refused). Affects 1",
-			},
-		},
-		"a Unit has more alarms than its status lists": {
-			[]metav1.Object{
-				mixer("mixing", tagAlarms("a above 1 High", "b above 1 High", "c above 1 High", "d above 1 High", "e above 1 Low"),
-					func(u *physical.Unit) { u.Status.AlarmCount = 40 }),
-			},
-			[]string{
-				"1 mixing/a is above 1. Affects 1 and 36 grouped", "1 mixing/b is above 1. Affects 1", "1 mixing/c is above 1. Affects 1",
-				"1 mixing/d is above 1. Affects 1",
-			},
-		},
-		"the voltage drops in a thousand Units": {
-			thousand(func(i int) []metav1.Object {
-				return []metav1.Object{mixer(fmt.Sprintf("line-%d", i), tagAlarms("voltage below 360 V Medium"))}
-			}),
-			[]string{"2 voltage is below 360 V. Affects 1000"},
-		},
-		"machines wait": {[]metav1.Object{plugintest.PendingMachine()}, []string{"3 7MK1J33 waits for approval. Affects 0"}},
+		"a circle":   {[]metav1.Object{raised("a", "Unit/a", low, causedBy("b")), raised("b", "Unit/b", low, causedBy("a"))}, "a b"},
+		"few equal":  {voltages(4), "v0 v1 v2 v3"},
+		"many equal": {append(voltages(5), raised("w", "Unit/a/b/c", low, causedBy("v3"))), "v0 v1<v0 v2<v0 v3<v0 v4<v0 w<v0"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			began := time.Now()
-			have := names(alarmsOf(plantOf(test.objects...), now).list, func(a *Alarm) string {
-				text := fmt.Sprintf("%d %s %s Affects %d", a.Priority, a.Subject, a.What, a.Affected)
-				if a.Grouped > 0 {
-					text += fmt.Sprintf(" and %d grouped", a.Grouped)
-				}
-				return text
-			})
-			assert.Equal(t, fmt.Sprint(test.want), fmt.Sprint(have))
-			t.Log(time.Since(began))
-		})
+		assert.Equal(t, test.want, outline(alarmsOf(plantOf(test.objects...)).list), name)
 	}
 }
 
-// Req: U-02
-func TestPageShowsMostUrgentAlarms(t *testing.T) {
-	var all []metav1.Object
-	for i := range 300 {
-		priority := "Low"
-		if i == 299 {
-			priority = "High"
+// Req: R-05
+func TestNoAlarmHidesAnother(t *testing.T) {
+	const count = 300
+	for seed := range uint64(20) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		var objects []metav1.Object
+		for i := range count {
+			state := []func(*physical.Alarm){func(*physical.Alarm) {}, acknowledged, returned, shelved}[random.IntN(4)]
+			objects = append(objects, raised(fmt.Sprint(i), fmt.Sprintf("Unit/%d/a/%d", i%7, i%3),
+				[]physical.AlarmPriority{high, medium, low}[random.IntN(3)], state, causedBy(fmt.Sprint(random.IntN(count)))))
 		}
-		all = append(all, mixer(fmt.Sprintf("line-%03d", i), tagAlarms(fmt.Sprintf("level-%d above 9 m %s", i, priority))))
+		list := alarmsOf(plantOf(objects...)).list
+		require.Len(t, list, count, "seed %d", seed)
+		first := map[string]*Alarm{}
+		for _, alarm := range list {
+			if alarm.Group == "" && !alarm.shelved() {
+				first[alarm.Name] = alarm
+			}
+		}
+		for _, alarm := range list {
+			if alarm.Group != "" {
+				require.Contains(t, first, alarm.Group, "seed %d: %s is in no listed group", seed, alarm.Name)
+				assert.LessOrEqual(t, first[alarm.Group].stage(), alarm.stage(), "seed %d: %s", seed, alarm.Name)
+			}
+		}
 	}
-	v := alarmView(alarmsOf(plantOf(all...), now))
-	assert.Equal(t, 100, v.head)
-	require.Len(t, v.rows, 200)
-	assert.Equal(t, "tag/line-299/line-299/level-299/above 9 m", v.rows[0].key)
+}
+
+// Req: R-05, U-02
+func TestAlarmsAreShownWithTheirUnits(t *testing.T) {
+	a := alarmsOf(plantOf(
+		mixer("mixing"), wire("mixing", "pump"), mixer("drying"),
+		raised("pump", "IOModule/pump", medium), raised("spare", "IOModule/spare", low), raised("aside", "IOModule/old", low, shelved),
+		raised("node", "Controller/rack", medium), raised("held", "Unit/drying", high, causedBy("node")),
+		raised("deleted", "Unit/deleted", low, returned),
+		raised("hot", "Unit/mixing/tank/t", low), raised("hotter", "Unit/mixing/tank/t", high),
+		raised("full", "Unit/mixing/tank/level", high, shelved),
+	))
+	assert.Equal(t, "hotter pump hot full", outline(a.ofUnit["mixing"]))
+	assert.Equal(t, "held<node node", outline(a.ofUnit["drying"]))
+	assert.Equal(t, "spare deleted", outline(a.ofNoUnit))
+	assert.Equal(t, []TagValue{{Name: "tank/t", Alarm: 1}, {Name: "tank/level"}},
+		a.markTags("mixing", []TagValue{{Name: "tank/t"}, {Name: "tank/level"}}))
+}
+
+// Req: R-05, U-01
+func TestButtonsOfAlarmsFollowRights(t *testing.T) {
+	s := plantOf(raised("a", "Unit/a", high), raised("b", "Unit/b", high), raised("c", "Unit/c", high, acknowledged))
+	s.permissions = permissions{rightAcknowledge: {names: []string{"a", "c"}}, rightShelve: {names: []string{"b"}}}
+	assert.Equal(t, []string{"true false", "false true", "false false"},
+		names(alarmsOf(s).list, func(a *Alarm) string { return fmt.Sprint(a.MayAcknowledge, a.MayShelve) }))
+}
+
+// Req: R-05
+func TestOnlyNewUnacknowledgedAlarmsSound(t *testing.T) {
+	again := func(a *physical.Alarm) { a.Status.OccurrenceID = "2" }
+	hot := func(edits ...func(*physical.Alarm)) *physical.Alarm { return raised("hot", "Unit/a", high, edits...) }
+	slow := raised("slow", "Unit/b", low)
+	var n annunciator
+	for _, step := range []struct {
+		name    string
+		silence bool
+		alarms  []metav1.Object
+		// want has the sound, the counts, and the counts of what blinks.
+		want string
+	}{
+		{"an alarm begins", false, []metav1.Object{hot()}, "1 [1 0 0] [1 0 0]"},
+		{"another one begins during the click", true, []metav1.Object{hot(), slow}, "3 [1 0 1] [1 0 1]"},
+		{"both are silenced", true, []metav1.Object{hot(), slow}, "0 [1 0 1] [1 0 1]"},
+		{"one ends", false, []metav1.Object{hot(returned), slow}, "0 [1 0 1] [0 0 1]"},
+		{"it begins again", false, []metav1.Object{hot(again)}, "1 [1 0 0] [1 0 0]"},
+		{"it is shelved", true, []metav1.Object{hot(again, shelved)}, "0 [0 0 0] [0 0 0]"},
+		{"the shelf expires", false, []metav1.Object{hot(again)}, "1 [1 0 0] [1 0 0]"},
+		{"it is acknowledged", false, []metav1.Object{hot(again, acknowledged)}, "0 [1 0 0] [0 0 0]"},
+	} {
+		if step.silence {
+			n.silence()
+		}
+		have := n.update(alarmsOf(plantOf(step.alarms...)).list)
+		assert.Equal(t, step.want, fmt.Sprint(have.Sound, have.Alarms, have.Unacknowledged), step.name)
+	}
+}
+
+// Req: R-05, U-04
+func TestUnreadableAlarmsAreReported(t *testing.T) {
+	f := newFeed("site-a", []kind{{resource: resourceAlarms}}, terminal.New(genericiooptions.IOStreams{}))
+	for _, step := range []struct {
+		problem error
+		want    string
+	}{
+		{apierrors.NewNotFound(physical.Resource("alarms"), ""), "^The server has no alarms"},
+		{errors.New("connection refused"), "connection refused"},
+		{apierrors.NewForbidden(physical.Resource("alarms"), "", errors.New("no")), "^You do not have the right"},
+		{nil, "^$"},
+	} {
+		f.report(resourceAlarms, step.problem)
+		s, _ := f.snapshot()
+		assert.Regexp(t, step.want, s.alarmsProblem)
+	}
+}
+
+// Req: R-05
+func TestSuppressedAlarmsAreListed(t *testing.T) {
+	whileRunning := func(unit string) *physical.ControlModule {
+		part := wire(unit, "flow", "level")
+		part.Spec.Tags[0].Alarm = &physical.TagAlarm{When: physical.AlarmWhileRunning}
+		part.Spec.Tags[1].Alarm = &physical.TagAlarm{}
+		return part
+	}
+	s := plantOf(mixer("runs"), whileRunning("runs"), mixer("rests", plugintest.InState(physical.UnitIdle)), whileRunning("rests"),
+		device("flow", "192.0.2.1:502", physical.ModuleOnline, ""),
+		device("level", "192.0.2.2:502", physical.ModuleFault, "", outOfService))
+	assert.Equal(t, []string{"level is out of service: New seal.", "rests is not Running. These limits do not apply: rests/flow."},
+		names(suppressed(s, now), func(n Notice) string { return n.Subject + " " + n.What }))
 }

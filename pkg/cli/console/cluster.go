@@ -233,32 +233,24 @@ type Frame struct {
 	Cluster  string   `json:"cluster,omitempty"`
 	Clusters []string `json:"clusters,omitempty"`
 	// Ready is false until the objects were read once.
-	Ready bool `json:"ready"`
-	// Alarms counts the alarms of each priority.
-	Alarms [priorityLow]int `json:"alarms"`
-	// Newest is the newest alarm that cannot wait. Screen readers announce it.
-	Newest string `json:"newest,omitempty"`
+	Ready        bool `json:"ready"`
+	Annunciation `tstype:",extends"`
+	// AlarmsProblem is the reason if the alarms are not known, or may be out of date.
+	AlarmsProblem string `json:"alarmsProblem,omitempty"`
 	// Denied has the kinds that the user may not read.
 	Denied []string `json:"denied,omitempty"`
 	Outage *Outage  `json:"outage,omitempty"`
 }
 
-func (c *cluster) frame(s *snapshot, a *alarms) Frame {
+func (c *cluster) frame(s *snapshot, annunciation Annunciation) Frame {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f := Frame{
 		Site: s.site, Sites: c.sites, User: c.user, Cluster: c.name, Clusters: c.names, Ready: s.synced, Denied: s.denied, Outage: c.outage,
+		Annunciation: annunciation, AlarmsProblem: s.alarmsProblem,
 	}
 	if f.Outage == nil && s.synced && !s.lostAt.IsZero() && s.lostReason != "" {
 		f.Outage = &Outage{Since: s.lostAt.UnixMilli(), Message: terminal.Clean(s.lostReason)}
-	}
-	var newest int64
-	for _, alarm := range a.list {
-		f.Alarms[alarm.Priority-1]++
-		if alarm.Priority < priorityLow && alarm.Since > newest {
-			newest = alarm.Since
-			f.Newest = fmt.Sprintf("Priority %d: %s %s", alarm.Priority, alarm.Subject, alarm.What)
-		}
 	}
 	return f
 }

@@ -39,6 +39,8 @@ type declaration struct {
 	Type      physical.DataType
 	Texts     map[string]string
 	HoldValue *string
+	// Description is that of the tag, and ModuleDescription that of its ControlModule.
+	Description, ModuleDescription string
 }
 
 func newDependencies(
@@ -85,6 +87,12 @@ func (d *dependencies) declarations(unit string) map[physical.TagReference]decla
 		Unit: &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: unit}}, ControlModules: d.parts[unit],
 	})
 	declared := map[physical.TagReference]declaration{}
+	parts := map[string]*physical.ControlModule{}
+	descriptions := map[string]func(tag string) string{}
+	for _, part := range d.parts[unit] {
+		parts[part.Name] = part
+		descriptions[part.Name] = effective.Descriptions(part, func(module string) *physical.IOModuleSpec { return d.specs[module] })
+	}
 	explicit := make([]runtimeapi.TagKey, len(config.Tags))
 	for i, tag := range config.Tags {
 		explicit[i] = tag.TagKey
@@ -97,6 +105,8 @@ func (d *dependencies) declarations(unit string) map[physical.TagReference]decla
 		one := declaration{
 			Type: resolved.DataType, Texts: resolved.Texts, HoldValue: tag.HoldValue, Alarm: tag.Alarm, IOModule: tag.IOModule,
 			Parameter: tag.Role == physical.TagRoleParameter,
+
+			Description: descriptions[tag.ControlModule](tag.Name), ModuleDescription: parts[tag.ControlModule].Spec.Description,
 		}
 		writes := resolved.Access == physical.AccessWrite || resolved.Access == physical.AccessReadWrite
 		one.Writable = writes && tag.Role != physical.TagRoleWatchdog

@@ -12,14 +12,15 @@ import (
 
 // DeviceRow is an IOModule.
 type DeviceRow struct {
-	Name     string `json:"name"`
-	State    string `json:"state"`
-	Mark     Mark   `json:"mark,omitempty"`
-	What     string `json:"what,omitempty"`
-	Todo     string `json:"todo,omitempty"`
-	Since    int64  `json:"since,omitempty"`
-	Endpoint string `json:"endpoint,omitempty"`
-	Protocol string `json:"protocol,omitempty"`
+	Name        string `json:"name"`
+	Description string `json:"description,omitempty"`
+	State       string `json:"state"`
+	Mark        Mark   `json:"mark,omitempty"`
+	What        string `json:"what,omitempty"`
+	Todo        string `json:"todo,omitempty"`
+	Since       int64  `json:"since,omitempty"`
+	Endpoint    string `json:"endpoint,omitempty"`
+	Protocol    string `json:"protocol,omitempty"`
 	// Product is the vendor and the product that the device reports.
 	Product  string   `json:"product,omitempty"`
 	Channels int32    `json:"channels,omitempty"`
@@ -46,13 +47,14 @@ func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceRo
 	status := &module.Status
 	out := module.Spec.OutOfServiceAt(now)
 	row := DeviceRow{
-		Name:     module.Name,
-		State:    string(cmp.Or(status.State, physical.ModuleUnknown)),
-		Mark:     markOf(module, out),
-		Since:    milliseconds(status.LastTransitionTime),
-		Endpoint: devices.Endpoint(module),
-		Protocol: string(module.Spec.Protocol),
-		Units:    s.neededBy[module.Name],
+		Name:        module.Name,
+		Description: module.Spec.Description,
+		State:       string(cmp.Or(status.State, physical.ModuleUnknown)),
+		Mark:        markOf(module, out),
+		Since:       milliseconds(status.LastTransitionTime),
+		Endpoint:    devices.Endpoint(module),
+		Protocol:    string(module.Spec.Protocol),
+		Units:       s.neededBy[module.Name],
 		// A device out of service can change what holds any Unit, so the server wants the right to override all of them.
 		MayMaintain:     s.permissions.allow(rightEditModule, module.Name) && s.permissions.allow(rightOverride, ""),
 		MayListChannels: s.permissions.allow(rightChannels, module.Name),

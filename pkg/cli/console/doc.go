@@ -4,7 +4,8 @@
 //	cluster → feed (objects of a site, kept up to date) → snapshot (one moment) → view (rows for the page)
 //	→ session (changes over a WebSocket)
 //
-// Views are pure functions of a snapshot. The page in web/ shows them and sends actions, which run the same code as the plugin's commands.
+// Views are pure functions of a snapshot, and of the tags and journal records that the session follows for its page. The page in web/
+// shows them and sends actions, which run the same code as the plugin's commands. Alarms are the server's: the console only groups them.
 //
 // The exported types are the messages of the page. hack/update-console.sh generates web/src/model.ts from them.
 package console

@@ -43,6 +43,7 @@ const (
 	resourceControllers    = "controllers"
 	resourceProfiles       = "deviceprofiles"
 	resourceScans          = "devicescans"
+	resourceAlarms         = "alarms"
 	resourceMachines       = "talosmachines"
 	resourceClusters       = "talosclusters"
 )
@@ -67,6 +68,7 @@ func kindsOf(client versioned.Interface, namespace string) []kind {
 		kindOf(resourceControlModules, physical.ControlModules(namespace)), kindOf(resourceControllers, physical.Controllers(namespace)),
 		kindOf(resourceProfiles, physical.DeviceProfiles(namespace)), kindOf(resourceScans, physical.DeviceScans(namespace)),
 		kindOf(resourceMachines, talos.TalosMachines(namespace)), kindOf(resourceClusters, talos.TalosClusters(namespace)),
+		kindOf(resourceAlarms, physical.Alarms(namespace)),
 	}
 }
 
@@ -175,7 +177,7 @@ func (s store) Replace(all []any, _ string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.objects[s.resource] = objects
-	s.dependencies = nil
+	s.forgetDependencies()
 	s.announce()
 	return nil
 }
@@ -195,7 +197,7 @@ func (s store) Update(item any) error {
 	before := s.objects[s.resource][object.GetName()]
 	// Most changes are of a status, which decides no dependency.
 	if before == nil || before.GetGeneration() != object.GetGeneration() || before.GetUID() != object.GetUID() {
-		s.dependencies = nil
+		s.forgetDependencies()
 	}
 	s.objects[s.resource][object.GetName()] = object
 	s.announce()
@@ -211,9 +213,16 @@ func (s store) Delete(item any) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.objects[s.resource], object.GetName())
-	s.dependencies = nil
+	s.forgetDependencies()
 	s.announce()
 	return nil
+}
+
+// forgetDependencies makes the next snapshot compute the dependencies again, unless they do not depend on this kind.
+func (s store) forgetDependencies() {
+	if s.resource == resourceControlModules || s.resource == resourceModules || s.resource == resourceProfiles {
+		s.dependencies = nil
+	}
 }
 
 // Resync implements cache.ReflectorStore.
@@ -235,7 +244,7 @@ func (f *feed) report(resource string, problem error) {
 	} else {
 		f.problems[resource] = problem
 	}
-	if (before == nil) != (problem == nil) || before == errNotReadYet {
+	if (before == nil) != (problem == nil) || denied(before) != denied(problem) || before == errNotReadYet {
 		f.announce()
 	}
 	if !f.outdated() {

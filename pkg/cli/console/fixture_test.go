@@ -34,6 +34,8 @@ func plantOf(objects ...metav1.Object) *snapshot {
 			resource = resourceModules
 		case *physical.ControlModule:
 			resource = resourceControlModules
+		case *physical.Alarm:
+			resource = resourceAlarms
 		case *physical.DeviceScan:
 			resource = resourceScans
 		case *physical.Controller:
@@ -99,27 +101,37 @@ func heldByOperator(u *physical.Unit) {
 	}
 }
 
-// tagAlarms gives a Unit alarms of tags of its own ControlModule, each as TAG MESSAGE PRIORITY.
-func tagAlarms(alarms ...string) func(*physical.Unit) {
-	return func(u *physical.Unit) {
-		for _, text := range alarms {
-			tag, rest, _ := strings.Cut(text, " ")
-			end := strings.LastIndex(rest, " ")
-			reason := physical.ReasonOutsideLimits
-			if rest[:end] == "bad measurement" {
-				reason = physical.ReasonBadMeasurement
-			}
-			u.Status.Alarms = append(u.Status.Alarms, physical.UnitAlarm{
-				Reason:   reason,
-				Tag:      u.Name + "/" + tag,
-				Message:  rest[:end],
-				Priority: physical.AlarmPriority(rest[end+1:]),
-				Response: "close valve V7",
-				RaisedAt: plugintest.Ago(2 * time.Minute),
-			})
-		}
-		u.Status.AlarmCount = int32(len(u.Status.Alarms))
+// raised returns an unacknowledged Alarm with a name, which is also its message. The object is "Unit/mixing" or "Unit/mixing/tank/level".
+func raised(name, object string, priority physical.AlarmPriority, edits ...func(*physical.Alarm)) *physical.Alarm {
+	parts := append(strings.SplitN(object, "/", 3), "")
+	alarm := &physical.Alarm{
+		ObjectMeta: named(name),
+		Spec:       physical.AlarmSpec{Kind: parts[0], Name: parts[1], Tag: parts[2], Reason: "Problem"},
+		Status: physical.AlarmStatus{
+			State: physical.AlarmUnacknowledged, OccurrenceID: "1", Priority: priority, Message: name,
+			RaisedAt: plugintest.Ago(time.Minute),
+		},
 	}
+	for _, edit := range edits {
+		edit(alarm)
+	}
+	return alarm
+}
+
+func causedBy(name string) func(*physical.Alarm) {
+	return func(a *physical.Alarm) { a.Status.CausedBy = name }
+}
+
+func acknowledged(a *physical.Alarm) { a.Status.State = physical.AlarmAcknowledged }
+
+func returned(a *physical.Alarm) {
+	a.Status.State = physical.AlarmReturned
+	a.Status.ReturnedAt = plugintest.Ago(time.Second)
+}
+
+func shelved(a *physical.Alarm) {
+	a.Status.State = physical.AlarmShelved
+	a.Status.Shelf = &physical.AlarmShelf{Actor: "bob", Reason: "broken sensor", Until: *plugintest.Ago(-time.Hour)}
 }
 
 func names[T any](all []T, name func(T) string) []string {

@@ -19,11 +19,9 @@ func withLogic(edits ...func(*physical.Unit)) *physical.Unit {
 	return mixer("mixing", append(unitEdits{plugintest.WithLogic}, edits...)...)
 }
 
-// Req: E-01, E-02, E-03
-func TestPlantShowsInterlocksAndSequences(t *testing.T) {
+// Req: E-02, E-03
+func TestPlantShowsSequences(t *testing.T) {
 	idle := plugintest.InState(physical.UnitIdle)
-	overfill := plugintest.HeldByInterlock("overfill")
-	bypass := "Interlock overfill is bypassed until " + now.Add(time.Hour).Local().Format("2006-01-02 15:04") + ": new sensor."
 	for want, edits := range map[string]unitEdits{
 		"0 HOLD Step 3 of 3: wait 2s.": {
 			plugintest.InState(physical.UnitResetting), plugintest.AtStep(physical.SequenceReset, physical.SequenceRunning, 3),
@@ -33,44 +31,25 @@ func TestPlantShowsInterlocksAndSequences(t *testing.T) {
 			idle, plugintest.UnitCondition(physical.ConditionReady, metav1.ConditionTrue, "ReadyToRun", ""),
 			plugintest.Blocked(physical.UnitBlocker{Message: "no tank"}, physical.UnitBlocker{Message: "no pump"}),
 		},
-		"1 RESTART Held by interlock overfill: the value is 91. Remove":       {overfill, plugintest.Overfilled},
-		"1 RESTART Held by interlock overfill: tank/level is 93 %, above 90.": {heldByOperator, plugintest.Overfilled},
-		"2 RESTART Held by interlock overfill: the value is 91. It no longer": {overfill},
-		"1 RESTART Held by interlock dry-run: the value is 91.":               {plugintest.HeldByInterlock("dry-run")},
-		"1 RESTART Held by interlock completeWhen: the value is 91. Check the measurement of plc/state": {
-			plugintest.HeldByInterlock(physical.ObjectCompleteWhen),
-		},
-		"1 STOP The reset sequence failed at step 2 of 3: timeout. Check the equipment, then send STOP and RESET.": {
-			plugintest.HeldBySequence(physical.UnitResetting),
-		},
-		"1 RESET The stop sequence failed at step 3 of 3: wait 2s. The equipment": {
-			plugintest.InState(physical.UnitStopped), plugintest.AtStep(physical.SequenceStop, physical.SequenceFailed, 3),
-		},
-		"2 HOLD " + bypass:  {plugintest.Bypassed(time.Hour), plugintest.Overfilled},
-		"3 START " + bypass: {idle, plugintest.Bypassed(time.Hour)},
 	} {
 		s := plantOf(withLogic(edits...))
-		row := plantRows(s, alarmsOf(s, now), now)[0]
+		row := plantRows(s, alarmsOf(s), now)[0]
 		have := strings.Join(strings.Fields(fmt.Sprintln(row.Priority, row.Command, row.Subject, row.What, row.Todo, row.Step)), " ")
 		assert.True(t, strings.HasPrefix(have, want), "want %q, have %q", want, have)
 	}
 }
 
-// Req: E-01, U-02
-func TestLostDeviceExplainsItsInterlock(t *testing.T) {
-	tank := wire("mixing", "level")
-	tank.Name = "tank"
-	tank.Spec.Tags[0].DataType = physical.DataTypeUint16
-	s := plantOf(withLogic(plugintest.HeldByFault("level"), plugintest.Overfilled), tank,
-		device("level", "192.0.2.1:502", physical.ModuleFault, "Timeout"))
-	assert.Equal(t, []string{"level"}, names(alarmsOf(s, now).list, func(alarm *Alarm) string { return alarm.Subject }))
+// Req: E-01
+func TestPlantMarksBypass(t *testing.T) {
+	s := plantOf(withLogic(plugintest.Bypassed(time.Hour)))
+	assert.Equal(t, []string{"overfill"}, plantRows(s, alarmsOf(s), now)[0].Bypassed)
 }
 
 // Req: A-12
 func TestPageShowsOnlyBlockersOfServer(t *testing.T) {
 	head := func(edits ...func(*physical.Unit)) UnitHead {
 		s := plantOf(withLogic(edits...), wire("mixing", "pump"), device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout"))
-		return unitHeadOf(s, alarmsOf(s, now), "mixing", now)
+		return unitHeadOf(s, alarmsOf(s), "mixing", now)
 	}
 	assert.Empty(t, head(plugintest.HeldByFault("pump"), plugintest.Overfilled).Blockers)
 
@@ -102,7 +81,7 @@ func TestConditionsShowTheTextsOfTags(t *testing.T) {
 	plc.Spec.Tags[0].DataType = physical.DataTypeUint16
 	plc.Spec.Tags[0].Texts = map[string]string{"17": "Complete"}
 	s := plantOf(withLogic(), plc, device("state", "192.0.2.1:502", physical.ModuleOnline, "Connected"))
-	assert.Equal(t, "plc/state is 17 (Complete)", unitHeadOf(s, alarmsOf(s, now), "mixing", now).Completion.Condition)
+	assert.Equal(t, "plc/state is 17 (Complete)", unitHeadOf(s, alarmsOf(s), "mixing", now).Completion.Condition)
 }
 
 func TestAnyReportedStepIsSafeToShow(t *testing.T) {

@@ -46,7 +46,7 @@ func TestPagesShowExcerptOfLargeUnit(t *testing.T) {
 			s.place = place
 			s.followTags(current)
 			synctest.Wait()
-			return s.view(current, alarmsOf(current, now), now)
+			return s.view(current, alarmsOf(current), now)
 		}
 
 		plant := show(Place{Site: "site-a", View: PagePlant})

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/machines"
 )
@@ -101,52 +99,4 @@ func backupOf(cluster *talos.TalosCluster) *Backup {
 		backup.Problem = messageOf(failure.Message)
 	}
 	return backup
-}
-
-// addMaintenance adds alarms for failed operations, upgrades and backups, and one for all machines that wait for consent.
-func (a *alarms) addMaintenance(s *snapshot) {
-	var waiting []string
-	consent := Alarm{key: "consent", Priority: priorityLow, Todo: "Bring the Units to rest, or give consent.", Link: "machines"}
-	for _, name := range slices.Sorted(maps.Keys(s.machines)) {
-		machine := s.machines[name]
-		switch operation := machines.OperationOf(machine); {
-		case operation.Failed():
-			a.add(&Alarm{
-				key: "operation/" + name, Priority: priorityMedium, Subject: machines.Summarize(machine).Name,
-				What: "needs help. " + operation.Title + " failed. " + messageOf(operation.Message),
-				Todo: operation.Advice, Since: milliseconds(operation.Since), Link: "machines/" + name,
-			})
-		case operation != nil && operation.AwaitsConsent:
-			waiting = append(waiting, machines.Summarize(machine).Name)
-			consent.since(operation.Since)
-		}
-	}
-	if len(waiting) > 0 {
-		consent.Subject, consent.What = count(waiting, "machine", "waits for consent.", "wait for consent.")
-		a.add(&consent)
-	}
-	for _, name := range slices.Sorted(maps.Keys(s.talosClusters)) {
-		a.addCluster(s, s.talosClusters[name])
-	}
-}
-
-func (a *alarms) addCluster(s *snapshot, cluster *talos.TalosCluster) {
-	add := func(key, what, todo string, since *metav1.Time) {
-		a.add(&Alarm{
-			key: "cluster/" + cluster.Name + "/" + key, Priority: priorityMedium, Subject: "Cluster " + cluster.Name,
-			What: what, Todo: todo, Since: milliseconds(since), Link: "machines",
-		})
-	}
-	for _, upgrade := range machines.UpgradesOf(cluster) {
-		// A failed operation has its own alarm.
-		machine := s.machines[upgrade.MachineName]
-		if upgrade.Failed() && (machine == nil || !machines.OperationOf(machine).Failed()) {
-			add(upgrade.Title, "has stopped its upgrade to "+upgrade.Title+". "+messageOf(upgrade.Describe(machine)),
-				"Solve the problem, then run: "+upgrade.Command, upgrade.StepStartedAt)
-		}
-	}
-	if failure := machines.BackupFailure(cluster); failure != nil {
-		add("backup", "was not backed up. "+messageOf(failure.Message), "Check the target of the backups, and etcd.",
-			&failure.LastTransitionTime)
-	}
 }

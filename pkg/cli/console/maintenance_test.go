@@ -1,12 +1,12 @@
 package console
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
@@ -49,39 +49,15 @@ func TestMachinesShowUpgradeAndWhatItWaitsFor(t *testing.T) {
 	assert.Empty(t, clusterRows(plantOf(plugintest.PlantCluster())))
 }
 
-// Req: L-01, L-03
-func TestMaintenanceIsAnAlarmIfItNeedsAUser(t *testing.T) {
-	silent := func(step talos.OperationStep) *talos.TalosMachine {
-		machine := upgrading(step)
-		machine.Status.Conditions = []metav1.Condition{{Type: talos.ConditionReady, Reason: talos.ReasonUnreachable}}
-		return machine
-	}
-	notBackedUp := plugintest.PlantCluster(func(c *talos.TalosCluster) {
-		c.Status.Conditions = []metav1.Condition{{Type: talos.ConditionBackedUp, Status: metav1.ConditionFalse, Message: "no space"}}
-	})
-	for name, test := range map[string]struct {
-		site *snapshot
-		want []string
-	}{
-		"queued":            {plantOf(upgrading(talos.StepWaiting), clusterIn(talos.UpgradeWaiting)), nil},
-		"planned reboot":    {plantOf(silent(talos.StepRebooting)), nil},
-		"dead while queued": {plantOf(silent(talos.StepWaiting)), []string{"mixer-1 does not answer."}},
-		"consent":           {plantOf(upgrading(talos.StepWaiting, plugintest.NeededByUnit)), []string{"mixer-1 waits for consent."}},
-		"machine failed": {
-			plantOf(upgrading(talos.StepFailed, func(o *talos.MachineOperation) { o.Message = "no image" }),
-				clusterIn(talos.UpgradeFailed)),
-			[]string{"mixer-1 needs help. Upgrade to Talos v1.13.9 failed. No image"},
-		},
-		"only the cluster failed": {
-			plantOf(upgrading(talos.StepWaiting), clusterIn(talos.UpgradeFailed)),
-			[]string{"Cluster plant has stopped its upgrade to Talos v1.13.9. 3 of 8 machines done. mixer-1: why"},
-		},
-		"backup failed": {plantOf(notBackedUp), []string{"Cluster plant was not backed up. No space"}},
+// Req: L-01, U-02
+func TestWaitingMachinesAreNotices(t *testing.T) {
+	other := plugintest.PendingMachine(func(m *talos.TalosMachine) { m.Name = "other" })
+	for want, site := range map[string]*snapshot{
+		"[]":                              plantOf(upgrading(talos.StepWaiting)),
+		"[mixer-1 waits for consent.]":    plantOf(upgrading(talos.StepWaiting, plugintest.NeededByUnit)),
+		"[7MK1J33 waits for approval.]":   plantOf(plugintest.PendingMachine()),
+		"[2 machines wait for approval.]": plantOf(plugintest.PendingMachine(), other),
 	} {
-		var have []string
-		for _, alarm := range alarmsOf(test.site, now).list {
-			have = append(have, alarm.Subject+" "+alarm.What)
-		}
-		assert.Equal(t, test.want, have, name)
+		assert.Equal(t, want, fmt.Sprint(names(waitingMachines(site), func(n Notice) string { return n.Subject + " " + n.What })))
 	}
 }

@@ -23,6 +23,8 @@ var (
 	rightEditModule   = right{physical.GroupName, "patch", "iomodules", ""}
 	rightCreateModule = right{physical.GroupName, "create", "iomodules", ""}
 	rightChannels     = right{physical.GroupName, "get", "iomodules", "channels"}
+	rightAcknowledge  = right{physical.GroupName, "create", "alarms", "acknowledge"}
+	rightShelve       = right{physical.GroupName, "create", "alarms", "shelve"}
 	rightApprove      = right{talos.GroupName, "approve", "talosmachines", "approval"}
 	rightReboot       = right{talos.GroupName, "create", "talosmachines", "reboot"}
 )
@@ -57,6 +59,7 @@ func permissionsOf(rules []authorizationv1.ResourceRule) permissions {
 	p := permissions{}
 	for _, r := range []right{
 		rightCommand, rightStart, rightOverride, rightWrite, rightEditModule, rightCreateModule, rightChannels, rightApprove, rightReboot,
+		rightAcknowledge, rightShelve,
 	} {
 		var granted grant
 		resources := []string{r.resource}

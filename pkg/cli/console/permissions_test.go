@@ -81,7 +81,7 @@ func TestButtonsAreThoseOfTheObject(t *testing.T) {
 		rightCommand: {names: []string{"mixing"}}, rightWrite: {names: []string{"drying"}}, rightOverride: {all: true},
 		rightEditModule: {names: []string{"pump"}}, rightChannels: {names: []string{"valve"}},
 	}
-	a := alarmsOf(s, now)
+	a := alarmsOf(s)
 	have := names(plantRows(s, a, now), func(row UnitRow) string {
 		head := unitHeadOf(s, a, row.Name, now)
 		return fmt.Sprintf("%s %s %t %t", row.Name, row.Command, len(head.Commands) > 0, head.Write)
@@ -109,7 +109,7 @@ func TestStartButtonsNeedVerbStart(t *testing.T) {
 		for _, state := range []physical.UnitState{physical.UnitIdle, physical.UnitRunning, physical.UnitComplete} {
 			s := plantOf(mixer("mixing", plugintest.InState(state)))
 			s.permissions = granted
-			head := unitHeadOf(s, alarmsOf(s, now), "mixing", now)
+			head := unitHeadOf(s, alarmsOf(s), "mixing", now)
 			buttons := append([]string{head.Command}, names(head.Commands, func(c AllowedCommand) string { return c.Name })...)
 			have = append(have, strings.TrimSpace(strings.Join(buttons, " ")))
 		}

@@ -17,17 +17,30 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
+// PlantHead is what the plant shows besides its Units: the alarms that affect none of them, and notices.
+type PlantHead struct {
+	SomeAlarms `tstype:",extends"`
+	Notices    []Notice `json:"notices,omitempty"`
+}
+
 // UnitRow is a Unit in the plant.
 type UnitRow struct {
-	Name     string `json:"name"`
-	State    string `json:"state"`
-	Since    int64  `json:"since,omitempty"`
-	Priority int    `json:"priority,omitempty"`
-	Mark     Mark   `json:"mark,omitempty"`
+	Name        string `json:"name"`
+	Description string `json:"description,omitempty"`
+	State       string `json:"state"`
+	Since       int64  `json:"since,omitempty"`
+	// Priority is that of the most urgent active alarm. Unacknowledged is true if an active alarm waits for an operator.
+	Priority       int  `json:"priority,omitempty"`
+	Unacknowledged bool `json:"unacknowledged,omitempty"`
+	// Returned counts the alarms that have ended, and wait for an operator.
+	Returned int  `json:"returned,omitempty"`
+	Mark     Mark `json:"mark,omitempty"`
 	// Subject and What are a sentence: why the Unit needs action, or what it waits for.
 	Subject string `json:"subject,omitempty"`
 	What    string `json:"what,omitempty"`
 	Todo    string `json:"todo,omitempty"`
+	// Cause has the alarm that explains the first one.
+	Cause string `json:"cause,omitempty"`
 	// Step is a sentence about the step that runs. Bypassed has the names of bypassed interlocks.
 	Step     string   `json:"step,omitempty"`
 	Bypassed []string `json:"bypassed,omitempty"`
@@ -47,7 +60,7 @@ func plantRows(s *snapshot, a *alarms, now time.Time) []UnitRow {
 		rows = append(rows, rowOf(s, a, unit, now))
 	}
 	slices.SortFunc(rows, func(x, y UnitRow) int {
-		return cmp.Or(cmp.Compare(cmp.Or(x.Priority, priorityLow+1), cmp.Or(y.Priority, priorityLow+1)), cmp.Compare(x.rank, y.rank),
+		return cmp.Or(cmp.Compare(cmp.Or(x.Priority, priorities+1), cmp.Or(y.Priority, priorities+1)), cmp.Compare(x.rank, y.rank),
 			cmp.Compare(x.Name, y.Name))
 	})
 	return rows
@@ -57,6 +70,7 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	status := &unit.Status
 	row := UnitRow{
 		Name: unit.Name, State: string(status.State), Since: milliseconds(status.LastTransitionTime), rank: units.Rank(status.State),
+		Description: unit.Spec.Description,
 	}
 	if units.RunningSequence(unit) != nil {
 		row.Step = currentStep(s.labeled(unit).Status.Sequence)
@@ -69,20 +83,14 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	if command := nextCommand(unit); s.permissions.allowCommand(command, unit.Name) {
 		row.Command = command
 	}
-	if unitAlarms := a.ofUnit[unit.Name]; len(unitAlarms) > 0 {
-		first := unitAlarms[0]
-		row.Priority = first.Priority
-		row.Subject = first.Subject
-		row.What = first.What
-		row.Todo = first.Todo
-		if first.Subject == unit.Name {
-			row.Subject = "" // The row already has the name.
+	for _, alarm := range a.ofUnit[unit.Name] {
+		row.Unacknowledged = row.Unacknowledged || alarm.State == physical.AlarmUnacknowledged
+		if alarm.State == physical.AlarmReturned {
+			row.Returned++
 		}
-		if more := len(unitAlarms) - 1 + a.groupedOf(unit); more == 1 {
-			row.What += " 1 more alarm."
-		} else if more > 1 {
-			row.What += fmt.Sprintf(" %d more alarms.", more)
-		}
+	}
+	if active := a.active(unit.Name); len(active) > 0 {
+		row.describe(active)
 		return row
 	}
 	row.Subject, row.What, row.Mark = quietText(s, unit, now)
@@ -91,6 +99,29 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 		row.What = strings.TrimSpace(row.What + " " + describeSafeState(safe))
 	}
 	return row
+}
+
+// describe shows the first of the active alarms of a Unit with its cause, and counts the others.
+func (row *UnitRow) describe(active []*Alarm) {
+	first := active[0]
+	row.Priority = first.Priority
+	row.Subject = first.Subject + ":"
+	row.What = first.What
+	row.Todo = first.Todo
+	if first.Subject == row.Name {
+		row.Subject = "" // The row already has the name.
+		row.What = sentence(first.What)
+	}
+	more := len(active) - 1
+	if cause := first.cause; cause != first {
+		row.Cause = strings.TrimSpace(cause.Subject + ": " + cause.What + " " + cause.Todo)
+		more--
+	}
+	if more == 1 {
+		row.What += " 1 more alarm."
+	} else if more > 1 {
+		row.What += fmt.Sprintf(" %d more alarms.", more)
+	}
 }
 
 // quietText returns what a Unit without an alarm waits for, and the mark of a device that is not measured or out of service.
@@ -121,6 +152,11 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 		}
 	}
 	switch status.State {
+	case physical.UnitHolding, physical.UnitHeld:
+		// The alarm of the hold is shelved, or the user may not read it.
+		if hold := status.Hold; hold != nil && len(hold.Causes) > 0 && hold.Causes[0].Message != "" {
+			return "", "Cause: " + withFullStop(hold.Causes[0].Message), ""
+		}
 	case physical.UnitIdle:
 		if len(status.Blockers) > 0 {
 			return "", "Not ready: " + firstBlocker(unit), ""
@@ -146,19 +182,10 @@ func firstBlocker(unit *physical.Unit) string {
 	return shortlist.AndMore(first, int(unit.Status.BlockerCount)-1) + "."
 }
 
-// reasonOf returns the reason of the last command of a kind, after a colon, and ends the sentence.
+// reasonOf returns the reason of the last command after a colon, if it is of this kind, and ends the sentence.
 func reasonOf(unit *physical.Unit, command physical.UnitCommandName) string {
-	records := unit.Status.RecentCommands
-	if last := unit.Status.LastCommand; last != nil {
-		records = append([]physical.UnitCommandRecord{*last}, records...)
-	}
-	for _, record := range records {
-		if record.Command == command {
-			if reason := strings.TrimSpace(record.Reason); reason != "" {
-				return ": " + strings.TrimSuffix(reason, ".") + "."
-			}
-			break
-		}
+	if last := unit.Status.LastCommand; last != nil && last.Command == command && strings.TrimSpace(last.Reason) != "" {
+		return ": " + withFullStop(last.Reason)
 	}
 	return "."
 }

@@ -30,16 +30,23 @@ func TestPlantShowsMostUrgentUnitsFirst(t *testing.T) {
 		device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
 		device("valve", "192.0.2.2:502", physical.ModuleUnknown, "NotMeasured"),
 		device("scale", "192.0.2.3:502", physical.ModuleFault, "Timeout", outOfService),
+		raised("silent", "IOModule/pump", medium, acknowledged), raised("held", "Unit/d-held", high, causedBy("silent")),
+		raised("hot", "Unit/d-held/tank/temperature", low), raised("cold", "Unit/b-running/tank/temperature", high, returned),
+		mixer("j-shelved", plugintest.HeldByInterlock("overfill")), raised("full", "Unit/j-shelved", high, shelved),
 	)
-	have := names(plantRows(s, alarmsOf(s, now), now), func(row UnitRow) string {
+	rows := plantRows(s, alarmsOf(s), now)
+	assert.Equal(t, "[true 0 false 0 false 0 false 0 false 0 false 0 false 1 false 0 false 0 false 0]",
+		fmt.Sprint(names(rows, func(row UnitRow) string { return fmt.Sprint(row.Unacknowledged, row.Returned) })))
+	have := names(rows, func(row UnitRow) string {
 		return strings.Join(strings.Fields(fmt.Sprintf("%d %s %s %s %s: %s %s %s",
-			row.Priority, row.Mark, row.Name, row.State, row.Command, row.Subject, row.What, row.Todo)), " ")
+			row.Priority, row.Mark, row.Name, row.State, row.Command, row.Subject, row.What, row.Cause)), " ")
 	})
 	want := []string{
-		"1 d-held Held RESTART: pump does not answer (Timeout). Check power and cable of 192.0.2.1.",
-		"1 e-endangered Running HOLD: pump does not answer (Timeout). Check power and cable of 192.0.2.1.",
+		"1 d-held Held RESTART: Held. 1 more alarm. pump: silent.",
+		"2 e-endangered Running HOLD: pump: silent.",
 		"0 c-held-by-hand Held RESTART: bob held it: leak at the pump.",
 		"0 i-holding Holding :",
+		"0 j-shelved Held RESTART: Cause: interlock overfill: the value is 91.",
 		"0 h-stopped Stopped RESET:",
 		"0 b-running Running HOLD:",
 		"0 ? f-waits Running HOLD: valve is not measured yet: its probe starts. The Unit is held if this lasts longer than 1 min.",
@@ -71,6 +78,23 @@ func TestDeclaredRangeIsInUnitsOfTag(t *testing.T) {
 	assert.Equal(t, physical.DataTypeUint16, declared.Type)
 }
 
+func TestTagsHaveDescriptions(t *testing.T) {
+	part := wire("mixing", "pump", "valve")
+	part.Spec.Description = "Tank 1"
+	part.Spec.Tags[0].Description = "Speed of the pump"
+	withChannel := func(module *physical.IOModule) {
+		module.Spec.Channels = []physical.Channel{
+			{Name: "a", Address: "holding:0", DataType: physical.DataTypeUint16, Description: "Output"},
+		}
+	}
+	s := plantOf(mixer("mixing"), part, device("pump", "192.0.2.1:502", physical.ModuleOnline, "", withChannel),
+		device("valve", "192.0.2.2:502", physical.ModuleOnline, "", withChannel))
+	values := map[physical.TagReference]physical.TagValue{{Tag: "mixing/pump"}: {}, {Tag: "mixing/valve"}: {}}
+	rows := tagRows(s.units["mixing"], values, s.declarations("mixing"))
+	assert.Equal(t, []string{"Tank 1: Speed of the pump", "Tank 1: Output"},
+		names(rows, func(v TagValue) string { return v.Module + ": " + v.Description }))
+}
+
 func TestUnitNamesWhatIsInTheWay(t *testing.T) {
 	s := plantOf(
 		mixer("mixing", plugintest.HeldByFault("pump"), func(u *physical.Unit) {
@@ -81,23 +105,13 @@ func TestUnitNamesWhatIsInTheWay(t *testing.T) {
 				Message:    "pump is Fault (Timeout)",
 			}}
 			plugintest.Blocked(physical.UnitBlocker{Reason: physical.ReasonModuleFault, Object: "pump", Overridable: true})(u)
-			u.Status.LastCommand = &physical.UnitCommandRecord{
-				Warnings:    []physical.CommandWarning{{Message: "active alarms"}},
-				Command:     physical.CommandStart,
-				Actor:       "alice",
-				Reason:      "batch 4711",
-				RequestedAt: plugintest.Ago(time.Hour),
-				Outcome:     physical.CommandDone,
-			}
 		}), wire("mixing", "pump", "mixer"), device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
 		device("mixer", "192.0.2.2:502", physical.ModuleOnline, "Connected"),
 	)
-	head := unitHeadOf(s, alarmsOf(s, now), "mixing", now)
+	head := unitHeadOf(s, alarmsOf(s), "mixing", now)
 	assert.Equal(t, "[{RESTART Running true []} {STOP Stopped false []} {ABORT Aborted false []}]", fmt.Sprint(head.Commands))
 	assert.Equal(t, "[{pump does not answer (Timeout). Check power and cable of 192.0.2.1. F true}]", fmt.Sprint(head.Blockers))
-	have := fmt.Sprint(names(head.History, func(e HistoryEntry) string { return e.Text }))
-	assert.Equal(t, "[Held pump is Fault (Timeout) START by alice: batch 4711 Warning: active alarms]", have)
-	have = fmt.Sprint(names(head.Devices, func(c DeviceChain) string { return c.Name + " " + string(c.Mark) + c.Probe }))
+	have := fmt.Sprint(names(head.Devices, func(c DeviceChain) string { return c.Name + " " + string(c.Mark) + c.Probe }))
 	assert.Equal(t, "[mixer network-io-probe pump Fnetwork-io-probe]", have)
-	assert.True(t, unitHeadOf(s, alarmsOf(s, now), "absent", now).Missing, "a Unit that does not exist is not missing")
+	assert.True(t, unitHeadOf(s, alarmsOf(s), "absent", now).Missing, "a Unit that does not exist is not missing")
 }

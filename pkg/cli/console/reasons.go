@@ -2,6 +2,7 @@ package console
 
 import (
 	"strings"
+	"unicode"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -17,52 +18,6 @@ const (
 	MarkMaintenance   Mark = "M"
 	MarkUnknown       Mark = "?"
 )
-
-// explainUnit returns what to do for the reason of a Unit's condition, or "". The condition's own message describes the problem.
-func explainUnit(reason string) string {
-	switch reason {
-	case physical.ReasonNotReached:
-		return "Find out why it does not stop, then repeat the command."
-	case physical.ReasonHoldValuesRefused:
-		return "Correct the tag or the device."
-	case physical.ReasonHoldValuesNotKept:
-		return "Find what changes the output, then repeat the command."
-	case physical.ReasonHoldValuesSkipped:
-		return "Give each output only one tag."
-	case physical.ReasonHoldPlanOutdated:
-		return "Check the runtime's version and the last edit of the tags."
-	case physical.ReasonWatchdogRefused:
-		return "Correct the watchdog tag."
-	case physical.ReasonStateTooLong:
-		return "Check what the equipment waits for."
-	case physical.ReasonRuntimeUnschedulable:
-		return "Check the nodes, and the node selector of the Unit."
-	case physical.ReasonRuntimeNodeLost, physical.ReasonRuntimeUnreachable, physical.ReasonRuntimeReplaced:
-		return "Check the node of the runtime."
-	case physical.ReasonRuntimeConfigRefused:
-		return "Correct the tags of the Unit."
-	case physical.ReasonTagNotFound, physical.ReasonTagInvalid:
-		return "Correct the Unit or its ControlModule."
-	case physical.ReasonConfigTooLarge:
-		return "Spread the tags over several Units."
-	case physical.ReasonRuntimeNameTaken:
-		return "Rename or remove the other object."
-	case physical.ReasonDeviceLost:
-		return "Check the network between the runtime's node and the device."
-	case physical.ReasonDeviceHalted:
-		return "Clear the fault of the device, or start its program."
-	case physical.ReasonDeviceUnreadable:
-		return "Check the device and the addresses of its tags."
-	case physical.ReasonDeviceExchanged:
-		return "Connect the right device, or accept the new one in its IOModule."
-	case physical.ReasonValuesTooOld:
-		return "Read fewer tags from the device, or give them a longer period."
-	case physical.ReasonFromSnapshot:
-		return "Check the equipment before you start the Unit."
-	default:
-		return ""
-	}
-}
 
 // markOf returns the mark of a device, or "" if it is normal.
 func markOf(module *physical.IOModule, outOfService bool) Mark {
@@ -88,16 +43,28 @@ func markOf(module *physical.IOModule, outOfService bool) Mark {
 	}
 }
 
-// sentence returns a message of the server as a sentence.
-func sentence(message string) string {
-	message = strings.TrimSpace(message)
-	if message == "" {
+// reasonIn returns the reason of a Fault in brackets. Users can look it up in the documentation.
+func reasonIn(module *physical.IOModule) string {
+	if module.Status.State != physical.ModuleFault || module.Status.Reason == "" {
 		return ""
 	}
-	first := []rune(message)[0]
-	out := strings.ToUpper(string(first)) + message[len(string(first)):]
-	if !strings.ContainsAny(out[len(out)-1:], ".!?") {
-		out += "."
+	return " (" + module.Status.Reason + ")"
+}
+
+// sentence returns a message of the server as a sentence.
+func sentence(message string) string {
+	letters := []rune(withFullStop(message))
+	if len(letters) > 0 {
+		letters[0] = unicode.ToUpper(letters[0])
 	}
-	return out
+	return string(letters)
+}
+
+// withFullStop returns a message of the server as the end of a sentence.
+func withFullStop(message string) string {
+	message = strings.TrimSpace(message)
+	if message == "" || strings.ContainsAny(message[len(message)-1:], ".!?") {
+		return message
+	}
+	return message + "."
 }

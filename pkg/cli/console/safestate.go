@@ -1,7 +1,6 @@
 package console
 
 import (
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -51,46 +50,4 @@ func describeSafeState(safe *metav1.Condition) string {
 	default:
 		return sentence(safe.Message)
 	}
-}
-
-// causesOfUnsafe returns the alarms of failed devices that hold a Unit, if these explain why its equipment is not safe.
-func (a *alarms) causesOfUnsafe(s *snapshot, unit *physical.Unit, unsafe *metav1.Condition) []*Alarm {
-	var causes []*Alarm
-	switch unsafe.Reason {
-	case physical.ReasonHoldValuesUnreachable:
-		for _, module := range s.needs[unit.Name] {
-			if alarm := a.ofModule[module]; alarm != nil && holds(unit, module) {
-				causes = append(causes, alarm)
-			}
-		}
-		if alarm := a.ofRuntime[unit.Name]; alarm != nil && alarm.Priority == priorityHigh {
-			causes = append(causes, alarm)
-		}
-	case physical.ReasonNotReached:
-		for _, when := range unit.Spec.SafeWhen {
-			alarm := a.ofDevice(s, unit, when.Tag)
-			if alarm == nil || alarm.Priority != priorityHigh {
-				return nil // The device of this tag works, so its equipment may have a fault of its own.
-			}
-			causes = append(causes, alarm)
-		}
-	}
-	return causes
-}
-
-// warnOfUnsafe adds to the alarms of failed devices that their equipment may still run.
-func warnOfUnsafe(causes []*Alarm) {
-	const todo = "The equipment may not be safe: make it safe locally. "
-	for _, alarm := range causes {
-		if !alarm.warnsOfUnsafe {
-			alarm.warnsOfUnsafe = true
-			alarm.Todo = todo + alarm.Todo
-		}
-	}
-}
-
-// repeatsSafeState reports whether the runtime has raised an alarm for a false SafeState, which has its own entry.
-func repeatsSafeState(unit *physical.Unit, active *physical.UnitAlarm) bool {
-	ofSafeState := active.Reason == physical.ReasonNotSafe || active.Reason == physical.ReasonHoldValueMissing
-	return ofSafeState && meta.IsStatusConditionFalse(unit.Status.Conditions, physical.ConditionSafeState)
 }

@@ -3,8 +3,6 @@ package console
 import (
 	"fmt"
 
-	"k8s.io/apimachinery/pkg/api/meta"
-
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
 )
@@ -76,38 +74,4 @@ func awaitedTag(unit *physical.Unit) string {
 		return ""
 	}
 	return sequence.Steps[sequence.Current-1].Awaits
-}
-
-// addFailedSequences adds the alarms for sequences that have held a Unit, or have not brought it to rest.
-func (a *alarms) addFailedSequences(unit *physical.Unit, held bool) {
-	// While the equipment is not safe, that alarm says what to do.
-	if failed := units.FailedSequence(unit); failed != nil && units.Unsafe(unit) == nil {
-		priority := priorityHigh
-		if meta.IsStatusConditionTrue(unit.Status.Conditions, physical.ConditionSafeState) {
-			priority = priorityMedium
-		}
-		a.addOfUnit(unit, "sequence", Alarm{
-			Priority: priority, What: "The " + failed.Describe() + ".", Since: milliseconds(failed.ChangedAt),
-			Todo: units.CheckAfterSequence,
-		})
-	}
-	if !held || unit.Status.Hold == nil {
-		return
-	}
-	for _, cause := range unit.Status.Hold.Causes {
-		if cause.Cause == physical.HoldCauseSequence {
-			a.addOfUnit(unit, "sequence/"+cause.Object, Alarm{
-				Priority: priorityHigh, What: "The " + cause.Message + ".", Since: milliseconds(cause.DetectedAt),
-				Todo: "Check the equipment, then " + restartAdvice(unit),
-			})
-		}
-	}
-}
-
-// restartAdvice returns the end of the advice for a held Unit.
-func restartAdvice(unit *physical.Unit) string {
-	if units.NoRunToContinue(unit) {
-		return "send STOP and RESET."
-	}
-	return "send RESTART."
 }

@@ -34,6 +34,10 @@ type Request struct {
 	VisibleUnits []string `json:"visibleUnits,omitempty"`
 	// Do is an action of the user.
 	Do *Action `json:"do,omitempty"`
+	// Silence stops the sound of the alarms that the page has.
+	Silence bool `json:"silence,omitempty"`
+	// Older adds older records to the view "journal".
+	Older bool `json:"older,omitempty"`
 }
 
 // Place is a view of a site.
@@ -44,6 +48,18 @@ type Place struct {
 	View    Page   `json:"view"`
 	// Item is the Unit of the view "unit".
 	Item string `json:"item,omitempty"`
+	// Filter selects the records of the view "journal".
+	Filter *Filter `json:"filter,omitempty"`
+	// Zone is the time zone of the browser, such as Europe/Berlin.
+	Zone string `json:"zone,omitempty"`
+}
+
+// location returns the time zone of the browser. If this computer does not know it, it returns its own.
+func (p Place) location() *time.Location {
+	if zone, err := time.LoadLocation(p.Zone); err == nil {
+		return zone
+	}
+	return time.Local
 }
 
 // Reply is the result of an action. Error is empty if it succeeded.
@@ -61,11 +77,14 @@ type session struct {
 	sent pageState
 
 	place        Place
+	zone         *time.Location
 	feed         *feed
 	visibleUnits []string
 	// streams has the tags of the visible Units.
-	streams map[string]*stream
-	// wake is filled when a tag changed.
+	streams     map[string]*stream
+	journal     tails
+	annunciator annunciator
+	// wake is filled when a tag or the journal changed.
 	wake chan struct{}
 }
 
@@ -100,7 +119,7 @@ func (s *session) run(ctx context.Context) error {
 	case <-ctx.Done():
 		return nil
 	}
-	defer s.stopStreams()
+	defer s.stopView()
 	beats, stop := s.Ticks(beatEvery)
 	defer stop()
 	var last time.Time
@@ -180,6 +199,14 @@ func (s *session) handle(ctx context.Context, request Request, replies chan<- Re
 			case <-ctx.Done():
 			}
 		}()
+	case request.Silence:
+		s.annunciator.silence()
+		// The page has changed its copy of the frame.
+		s.sent.frame = ""
+	case request.Older:
+		if s.place.View == PageJournal {
+			s.journal.listed.extend()
+		}
 	default:
 		s.visibleUnits = request.VisibleUnits
 	}
@@ -196,10 +223,12 @@ func (s *session) show(at Place) error {
 	if at.Site == "" {
 		at.Site = s.Namespace
 	}
-	s.stopStreams()
+	s.stopView()
 	s.place = at
+	s.zone = at.location()
 	s.visibleUnits = nil
 	s.feed = s.cluster.follow(at.Site)
+	s.journal = s.followJournal()
 	s.sent.begin()
 	return nil
 }
@@ -208,10 +237,10 @@ func (s *session) show(at Place) error {
 func (s *session) update() (<-chan struct{}, error) {
 	current, changed := s.feed.snapshot()
 	s.followTags(current)
-	now := s.Clock.Now()
-	a := alarmsOf(current, now)
+	now := s.Clock.Now().In(s.zone)
+	a := alarmsOf(current)
 	begins := s.sent.rows == nil
-	update, err := s.sent.changes(s.frame(current, a), s.view(current, a, now))
+	update, err := s.sent.changes(s.frame(current, s.annunciator.update(a.list)), s.view(current, a, now))
 	if err != nil {
 		return nil, err
 	}
@@ -260,29 +289,35 @@ func (s *session) followTags(current *snapshot) {
 	}
 }
 
-func (s *session) stopStreams() {
+// stopView ends the streams and the tails of the view.
+func (s *session) stopView() {
 	for _, stream := range s.streams {
 		stream.stop()
 	}
 	clear(s.streams)
+	if s.journal.stop != nil {
+		s.journal.stop()
+	}
+}
+
+// wakeUp makes the session update its page. Any goroutine may call it.
+func (s *session) wakeUp() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
 }
 
 func (s *session) startStream(unit string, only []physical.TagReference) *stream {
 	ctx, cancel := context.WithCancel(s.context)
 	one := &stream{only: only, stop: cancel, refusals: make(chan string, 1)}
-	wake := func() {
-		select {
-		case s.wake <- struct{}{}:
-		default:
-		}
-	}
-	one.Changed = wake
+	one.Changed = s.wakeUp
 	target := s.Target
 	target.Namespace = s.place.Site
 	go func() {
 		if err := one.Follow(ctx, s.Environment, target, unit, only...); err != nil {
 			one.refusals <- explain(err)
-			wake()
+			s.wakeUp()
 		}
 	}()
 	return one

@@ -24,7 +24,10 @@ type snapshot struct {
 	scans          map[string]*physical.DeviceScan
 	machines       map[string]*talos.TalosMachine
 	talosClusters  map[string]*talos.TalosCluster
+	alarms         map[string]*physical.Alarm
 	permissions    permissions
+	// alarmsProblem is the reason if the alarms are not known, or may be out of date.
+	alarmsProblem string
 	// denied has the kinds that the user may not read, sorted.
 	denied []string
 	// lostAt is the time since when a kind is not up to date, or zero. lostReason is the cause.
@@ -48,6 +51,15 @@ func newSnapshot(f *feed) *snapshot {
 		scans:          typed[*physical.DeviceScan](f, resourceScans),
 		machines:       typed[*talos.TalosMachine](f, resourceMachines),
 		talosClusters:  typed[*talos.TalosCluster](f, resourceClusters),
+		alarms:         typed[*physical.Alarm](f, resourceAlarms),
+	}
+	switch problem := f.problems[resourceAlarms]; {
+	case apierrors.IsForbidden(problem):
+		s.alarmsProblem = "You do not have the right to list and watch alarms in " + s.site + "."
+	case apierrors.IsNotFound(problem):
+		s.alarmsProblem = "The server has no alarms. Upgrade it to the version of the plugin."
+	case problem != nil && problem != errNotReadYet:
+		s.alarmsProblem = explain(problem)
 	}
 	for _, resource := range slices.Sorted(maps.Keys(f.problems)) {
 		switch problem := f.problems[resource]; {

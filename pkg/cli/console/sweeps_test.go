@@ -5,10 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
 )
@@ -60,22 +58,14 @@ func TestSweepsShowProgressResultAndProblem(t *testing.T) {
 }
 
 // Req: U-02
-func TestDeadMachineIsOneAlarm(t *testing.T) {
+func TestSilentMachineIsDead(t *testing.T) {
 	machine := &talos.TalosMachine{ObjectMeta: named("edge-1")}
 	machine.Status.Phase = talos.MachineRunning
 	machine.Status.NodeName = "node-1"
 	machine.Status.Conditions = []metav1.Condition{{Type: talos.ConditionReady, Status: metav1.ConditionTrue}}
-	assert.Empty(t, alarmsOf(plantOf(machine), now).list)
+	assert.False(t, machineRows(plantOf(machine))[0].Dead)
 
 	machine.Status.Conditions[0].Status = metav1.ConditionUnknown
 	machine.Status.Conditions[0].Reason = talos.ReasonUnreachable
-	controller := &physical.Controller{ObjectMeta: named("cabinet")}
-	controller.Status.Phase = physical.ControllerNotReady
-	controller.Status.NodeName = "node-1"
-	require.Len(t, alarmsOf(plantOf(controller), now).list, 1)
-
-	s := plantOf(machine, controller)
-	have := names(alarmsOf(s, now).list, func(alarm *Alarm) string { return alarm.Subject + " " + alarm.What })
-	assert.Equal(t, []string{"node-1 does not answer."}, have)
-	assert.True(t, machineRows(s)[0].Dead)
+	assert.True(t, machineRows(plantOf(machine))[0].Dead)
 }

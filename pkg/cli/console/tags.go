@@ -35,9 +35,12 @@ type TagValue struct {
 	// AlarmLow and AlarmHigh are the limits of the tag's alarm. They are the normal range if there are any, else Low and High are.
 	AlarmLow  *float64 `json:"alarmLow,omitempty"`
 	AlarmHigh *float64 `json:"alarmHigh,omitempty"`
+	// AlarmLowLow and AlarmHighHigh are the second limits.
+	AlarmLowLow   *float64 `json:"alarmLowLow,omitempty"`
+	AlarmHighHigh *float64 `json:"alarmHighHigh,omitempty"`
 	// Alarm is the priority of the tag's alarm if it is active.
 	Alarm int `json:"alarm,omitempty"`
-	// Outside is "low" or "high" if the value is outside the normal range.
+	// Outside is "low" or "high" if the value is outside the normal range, and "very low" or "very high" beyond a second limit.
 	Outside string `json:"outside,omitempty"`
 	// Before is the value before the hold, while the tag has its hold value.
 	Before    *string           `json:"before,omitempty"`
@@ -45,6 +48,9 @@ type TagValue struct {
 	Parameter bool              `json:"parameter,omitempty"`
 	Type      physical.DataType `json:"type,omitempty"`
 	Texts     map[string]string `json:"texts,omitempty"`
+	// Description is that of the tag, and Module that of its ControlModule.
+	Description string `json:"description,omitempty"`
+	Module      string `json:"module,omitempty"`
 }
 
 func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) TagValue {
@@ -55,6 +61,8 @@ func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) 
 		Low:    declared.Low,
 		High:   declared.High,
 		Before: tag.BeforeHold,
+
+		Description: declared.Description,
 	}
 	if tag.Value != nil {
 		v.Value = *tag.Value
@@ -62,6 +70,8 @@ func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) 
 	if declared.Alarm != nil {
 		v.AlarmLow = declared.Alarm.Low
 		v.AlarmHigh = declared.Alarm.High
+		v.AlarmLowLow = declared.Alarm.LowLow
+		v.AlarmHighHigh = declared.Alarm.HighHigh
 	}
 	// The time of a good value changes with each read, and the page does not show it.
 	if tag.Quality != physical.QualityGood {
@@ -74,11 +84,8 @@ func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) 
 		}
 	} else if declared.Alarm == nil || declared.Alarm.When != physical.AlarmWhileRunning || unit.Status.State == physical.UnitRunning {
 		v.Outside = outside(v.Value, cmp.Or(v.AlarmLow, v.Low), cmp.Or(v.AlarmHigh, v.High))
-	}
-	for i := range unit.Status.Alarms {
-		if active := &unit.Status.Alarms[i]; active.Tag == tag.Tag {
-			v.Alarm = active.Priority.Rank()
-			break // The most urgent alarm is first.
+		if side := outside(v.Value, v.AlarmLowLow, v.AlarmHighHigh); side != "" {
+			v.Outside = "very " + side
 		}
 	}
 	return v
@@ -191,6 +198,7 @@ func tagRows(
 		rows[i].Texts = declared[key].Texts
 		rows[i].Writable = declared[key].Writable
 		rows[i].Parameter = declared[key].Parameter
+		rows[i].Module = declared[key].ModuleDescription
 	}
 	return rows
 }

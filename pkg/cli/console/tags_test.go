@@ -2,9 +2,7 @@ package console
 
 import (
 	"fmt"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"k8s.io/utils/ptr"
@@ -46,7 +44,7 @@ func TestKeyValuesAreThoseOfTheUnit(t *testing.T) {
 
 // Req: U-02
 func TestOnlyAbnormalValuesAreMarked(t *testing.T) {
-	limits := declaration{Low: ptr.To(0.0), High: ptr.To(100.0), Alarm: &physical.TagAlarm{High: ptr.To(80.0)}}
+	limits := declaration{Low: ptr.To(0.0), High: ptr.To(100.0), Alarm: &physical.TagAlarm{High: ptr.To(80.0), HighHigh: ptr.To(90.0)}}
 	whileRunning := declaration{Alarm: &physical.TagAlarm{Low: ptr.To(2.0), When: physical.AlarmWhileRunning}}
 	for name, test := range map[string]struct {
 		declared declaration
@@ -58,8 +56,7 @@ func TestOnlyAbnormalValuesAreMarked(t *testing.T) {
 		"normal":                       {limits, "80", physical.QualityGood, nil, ""},
 		"above the alarm limit":        {limits, "80.5", physical.QualityGood, nil, "high"},
 		"below the declared range":     {limits, "-1", physical.QualityGood, nil, "low"},
-		"the alarm is active":          {limits, "81", physical.QualityGood, tagAlarms("value above 80 bar High"), "high 1"},
-		"another tag has the alarm":    {limits, "20", physical.QualityGood, tagAlarms("other above 80 bar High"), ""},
+		"above the second limit":       {limits, "91", physical.QualityGood, nil, "very high"},
 		"the value is old":             {limits, "81", physical.QualityUncertain, nil, ""},
 		"no limits":                    {declaration{}, "81", physical.QualityGood, nil, ""},
 		"no number":                    {limits, "true", physical.QualityGood, nil, ""},
@@ -73,33 +70,7 @@ func TestOnlyAbnormalValuesAreMarked(t *testing.T) {
 			}
 			v := valueOf(unit, &physical.TagValue{Tag: "mixing/value", Value: &test.value, Quality: test.quality},
 				test.declared)
-			have := v.Outside
-			if v.Alarm > 0 {
-				have += fmt.Sprint(" ", v.Alarm)
-			}
-			assert.Equal(t, test.want, have)
+			assert.Equal(t, test.want, v.Outside)
 		})
 	}
-}
-
-// Req: U-02
-func TestUnitShowsAllItsAlarms(t *testing.T) {
-	s := plantOf(
-		mixer("mixing", plugintest.HeldByFault("pump"), tagAlarms("pressure above 80 bar High", "flow below 2 m³/h Medium")),
-		wire("mixing", "pump"),
-		device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
-	)
-	a := alarmsOf(s, now)
-	text := func(a *Alarm) string {
-		return fmt.Sprintf("%d %s %s %s %s", a.Priority, a.Subject, a.What, a.Todo, time.UnixMilli(a.Since).UTC().Format(time.TimeOnly))
-	}
-	head := unitHeadOf(s, a, "mixing", now)
-	have := strings.Join(append(append(names(head.Alarms, text), "grouped:"), names(head.Grouped, text)...), "\n")
-	want := strings.Join([]string{
-		"1 mixing/pressure is above 80 bar. Close valve V7. " + now.Add(-2*time.Minute).Format(time.TimeOnly),
-		"1 pump does not answer (Timeout). Check power and cable of 192.0.2.1. " + now.Add(-time.Minute).Format(time.TimeOnly),
-		"grouped:", "2 mixing/flow is below 2 m³/h. Close valve V7. " + now.Add(-2*time.Minute).Format(time.TimeOnly),
-	}, "\n")
-	assert.Equal(t, want, have)
-	assert.Equal(t, "is above 80 bar. 2 more alarms.", plantRows(s, a, now)[0].What)
 }

@@ -33,11 +33,11 @@ type UnitHead struct {
 	// Blockers refuse the command that starts the Unit. UnlistedBlockers counts the others.
 	Blockers         []Blocker `json:"blockers,omitempty"`
 	UnlistedBlockers int       `json:"unlistedBlockers,omitempty"`
-	Alarms           []*Alarm  `json:"alarms,omitempty" tstype:"Alarm[]"`
-	// Grouped are alarms of tags that Alarms explain, or that are less urgent.
-	Grouped []*Alarm       `json:"groupedAlarms,omitempty" tstype:"Alarm[]"`
-	Devices []DeviceChain  `json:"devices,omitempty"`
-	History []HistoryEntry `json:"history,omitempty"`
+	SomeAlarms       `tstype:",extends"`
+	Devices          []DeviceChain `json:"devices,omitempty"`
+	// Run is the id of the current run.
+	Run     string  `json:"run,omitempty"`
+	History History `json:"history"`
 	// KeyValues are the tags that the chart shows at first.
 	KeyValues []string `json:"keyValues,omitempty"`
 	// TagsCurrent is false while the values may be old. TagsProblem is the reason if tags are missing.
@@ -75,13 +75,6 @@ type DeviceChain struct {
 	Machine    string `json:"machine,omitempty"`
 }
 
-// HistoryEntry is an event in the history of a Unit.
-type HistoryEntry struct {
-	At   int64  `json:"at"`
-	Text string `json:"text"`
-	Bad  bool   `json:"bad,omitempty"`
-}
-
 func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	unit := s.units[name]
 	if unit == nil {
@@ -90,13 +83,11 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	labeled := s.labeled(unit)
 	status := &unit.Status
 	head := UnitHead{
-		UnitRow:  rowOf(s, a, unit, now),
-		Runtime:  status.RuntimePodName,
-		Alarms:   a.ofUnit[name],
-		Grouped:  a.grouped[name],
-		History:  historyOf(unit),
-		Override: s.permissions.allow(rightOverride, name),
-		Write:    s.permissions.allow(rightWrite, name),
+		UnitRow:    rowOf(s, a, unit, now),
+		Runtime:    status.RuntimePodName,
+		SomeAlarms: firstOf(a.ofUnit[name]),
+		Override:   s.permissions.allow(rightOverride, name),
+		Write:      s.permissions.allow(rightWrite, name),
 
 		OnlyParameters:   isa88.AcceptsParameters(isa88.State(status.State)),
 		Sequence:         sequenceOf(labeled),
@@ -104,6 +95,9 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		Completion:       completionOf(labeled),
 		SafeState:        safeStateOf(labeled),
 		UnlistedBlockers: units.UnlistedBlockers(unit),
+	}
+	if status.Run != nil {
+		head.Run = status.Run.ID
 	}
 	for _, command := range commandsOf(labeled) {
 		if s.permissions.allowCommand(command.Name, name) {
@@ -189,62 +183,4 @@ func chainOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceChain 
 		}
 	}
 	return c
-}
-
-// historyOf returns what the status of a Unit remembers, newest first.
-func historyOf(unit *physical.Unit) []HistoryEntry {
-	status := &unit.Status
-	var out []HistoryEntry
-	add := func(at int64, bad bool, words ...string) {
-		if at != 0 {
-			out = append(out, HistoryEntry{
-				At: at, Text: strings.Join(slices.DeleteFunc(words, func(word string) bool { return word == "" }), " "), Bad: bad,
-			})
-		}
-	}
-	if status.State != "" {
-		add(milliseconds(status.LastTransitionTime), false, string(status.State))
-	}
-	if hold := status.Hold; hold != nil {
-		for _, cause := range hold.Causes {
-			if cause.Cause != physical.HoldCauseOperator {
-				add(milliseconds(cmp.Or(cause.DetectedAt, hold.StartedAt)), true,
-					cmp.Or(cause.Message, strings.TrimSpace(string(cause.Cause)+" "+cause.Object)))
-			}
-		}
-	}
-	records := slices.Clone(status.RecentCommands)
-	if status.LastCommand != nil {
-		records = append(records, *status.LastCommand)
-	}
-	for _, record := range records {
-		reason := ""
-		outcome := ""
-		if record.Reason != "" {
-			reason = ": " + record.Reason
-		}
-		if record.Outcome != physical.CommandDone {
-			outcome = "– " + strings.ToLower(string(record.Outcome))
-			if record.Message != "" {
-				outcome += ": " + record.Message
-			}
-		}
-		add(milliseconds(record.RequestedAt), record.Outcome == physical.CommandRefused, string(record.Command),
-			"by "+record.Actor+reason, outcome)
-		for _, warning := range record.Warnings {
-			add(milliseconds(record.RequestedAt), true, "Warning:", warning.Message)
-		}
-	}
-	for _, write := range status.Writes {
-		if write.RequestedAt != nil {
-			outcome := ""
-			if write.Outcome != physical.WriteDone {
-				outcome = "– " + strings.ToLower(string(write.Outcome)) + strings.TrimSuffix(": "+write.Message, ": ")
-			}
-			add(write.RequestedAt.UnixMilli(), write.Outcome == physical.WriteRefused, write.Tag, "=", write.Value,
-				"by "+write.Actor, outcome)
-		}
-	}
-	slices.SortStableFunc(out, func(x, y HistoryEntry) int { return cmp.Compare(y.At, x.At) })
-	return out
 }

@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -17,6 +16,7 @@ const (
 	PagePlant    Page = "plant"
 	PageUnit     Page = "unit"
 	PageAlarms   Page = "alarms"
+	PageJournal  Page = "journal"
 	PageMachines Page = "machines"
 	PageDevices  Page = "devices"
 )
@@ -28,6 +28,7 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 		head := unitHeadOf(current, a, s.place.Item, now)
 		stream := s.streams[s.place.Site+"/"+s.place.Item]
 		unit := cmp.Or(current.units[s.place.Item], &physical.Unit{})
+		head.History = historyOf(unit, s.journal.listed.records(), s.journal.states.records(), s.journal.writes.records(), now)
 		declared := current.declarations(s.place.Item)
 		excerpt := current.excerpt(unit, maxTagRows)
 		tags, live := stream.Tags(excerpt...)
@@ -40,9 +41,12 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 		for _, tag := range keyValuesOf(unit, tags, declared, "") {
 			head.KeyValues = append(head.KeyValues, tag.Name)
 		}
-		return viewOf(head, tagRows(unit, tags, declared), func(tag TagValue) string { return tag.Name })
+		return viewOf(head, a.markTags(unit.Name, tagRows(unit, tags, declared)), func(tag TagValue) string { return tag.Name })
 	case PageAlarms:
-		return alarmView(a)
+		return viewOf(AlarmsHead{Suppressed: suppressed(current, now)}, a.list, func(alarm *Alarm) string { return alarm.Name })
+	case PageJournal:
+		listed := s.journal.listed.records()
+		return viewOf(listed.head(), listed.entries(now.Location()), func(entry Entry) string { return entry.Number })
 	case PageMachines:
 		head := MachinesHead{Clusters: clusterRows(current), Sweeps: sweepsOf(current)}
 		return viewOf(head, machineRows(current), func(row MachineRow) string { return row.Name })
@@ -57,10 +61,10 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 			}
 			tags, live := stream.Tags()
 			unit := current.units[rows[i].Name]
-			rows[i].Values = keyValuesOf(unit, tags, current.declarations(unit.Name), awaitedTag(unit))
+			rows[i].Values = a.markTags(unit.Name, keyValuesOf(unit, tags, current.declarations(unit.Name), awaitedTag(unit)))
 			rows[i].Old = !live
 		}
-		others := slices.DeleteFunc(slices.Clone(a.list), func(alarm *Alarm) bool { return alarm.Affected > 0 })
-		return viewOf(others, rows, func(row UnitRow) string { return row.Name })
+		head := PlantHead{SomeAlarms: firstOf(a.ofNoUnit), Notices: waitingMachines(current)}
+		return viewOf(head, rows, func(row UnitRow) string { return row.Name })
 	}
 }

@@ -10,8 +10,8 @@ import (
 
 // adviceFor returns what an engineer can do about the reason of a module. It does not ask for a setting that the module already has, or
 // that its protocol does not have.
-func adviceFor(module *v1alpha1.IOModule, problem Explanation) string {
-	advice := cmp.Or(problem.advice, problem.Todo)
+func adviceFor(module *v1alpha1.IOModule, problem remedy) string {
+	advice := problem.advice
 	if network := protocol.NetworkOf(&module.Spec); network != nil && network.Advise != nil {
 		advice = cmp.Or(network.Advise(&module.Spec, driver.Reason(module.Status.Reason)), advice)
 	}

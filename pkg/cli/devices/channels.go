@@ -34,7 +34,7 @@ HOLD writes the values in the order of the flags.`
 const channelsExample = `  # List the channels of a device
   kubectl fieldplane channels mixer
 
-  # Add ranges, device types and messages
+  # Add ranges, device types, descriptions and messages
   kubectl fieldplane channels mixer -o wide
 
   # Follow the values of some channels
@@ -239,7 +239,7 @@ func (c channelsCommand) table(channels []v1alpha1.ModuleChannel) *terminal.Tabl
 		table.Header = append([]terminal.Column{name, address}, terminal.Columns("TYPE", "ACCESS", "UNIT", "PROBLEM")...)
 	}
 	if c.output == "wide" {
-		table.Header = append(table.Header, terminal.Columns("RANGE", "DEVICE TYPE", "SOURCE", "MESSAGE")...)
+		table.Header = append(table.Header, terminal.Columns("RANGE", "DEVICE TYPE", "SOURCE", "DESCRIPTION", "MESSAGE")...)
 	}
 	for _, channel := range channels {
 		kind := cmp.Or(string(channel.DataType), channel.DeviceType)
@@ -257,7 +257,7 @@ func (c channelsCommand) table(channels []v1alpha1.ModuleChannel) *terminal.Tabl
 			if channel.Range != nil {
 				limits = fmt.Sprintf("%g to %g", ptr.Deref(channel.Range.Low, math.Inf(-1)), ptr.Deref(channel.Range.High, math.Inf(1)))
 			}
-			row = append(row, terminal.Cells(limits, channel.DeviceType, string(channel.Source), channel.Message)...)
+			row = append(row, terminal.Cells(limits, channel.DeviceType, string(channel.Source), channel.Description, channel.Message)...)
 		}
 		table.Add(row...)
 	}

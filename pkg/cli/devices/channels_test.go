@@ -25,6 +25,7 @@ func twoPages(options physical.ChannelListOptions) (*physical.IOModuleChannels, 
 				Count:           1,
 				Access:          physical.AccessReadWrite,
 				EngineeringUnit: "1/min",
+				Description:     "Speed of the stirrer",
 				Range:           &physical.ValueRange{Low: ptr.To(0.), High: ptr.To(3000.)},
 			},
 			{Name: "Recipe\x1b[2K", Address: "Program:Main.Recipe[0]", DeviceType: "Recipe", Count: 5},
@@ -74,7 +75,7 @@ func TestChannelsListsEveryPage(t *testing.T) {
 	s := newSession()
 	s.Channels = twoPages
 	s.Run(t, "channels", "mixer", "-o", "wide").WantOK(t)
-	plugintest.WantContains(t, s.Out, "0 to 3000", "no such coil", "Module")
+	plugintest.WantContains(t, s.Out, "0 to 3000", "no such coil", "Module", "Speed of the stirrer")
 
 	s = newSession()
 	s.Channels = twoPages

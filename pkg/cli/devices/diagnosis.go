@@ -63,9 +63,9 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 	status := &module.Status
 	online := status.State == v1alpha1.ModuleOnline
 	reason := cmp.Or(status.Reason, string(driver.ReasonNotMeasured))
-	problem, known := explanations[reason]
+	problem, known := remedyOf(reason)
 	if !known && !online {
-		problem = explanations[string(driver.ReasonProbeUnavailable)]
+		problem, _ = remedyOf(string(driver.ReasonProbeUnavailable))
 	}
 	advice := adviceFor(module, problem)
 	if online && problem.check < checkValue {

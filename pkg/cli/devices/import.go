@@ -50,7 +50,8 @@ A COLUMN is a header, or a position such as #3. LINES are line numbers such as 4
   unit                         "V", or "0.1 V" with the factor
   access, writable             R, W, RW; yes or no
   texts, noValue               "0=Off; 1=Running"; "0xFFFF"
-  remark, ignore               only searched for hints such as "x10"; not read`
+  description                  what the value means; also searched for hints such as "x10"
+  remark, ignore               searched for hints, and a comment replaces a missing description; not read`
 
 const importExample = `  # Make a DeviceProfile from the register map of a data sheet
   kubectl fieldplane import meter.csv > profile.yaml

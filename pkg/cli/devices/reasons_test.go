@@ -47,7 +47,7 @@ func reasonConstants(t *testing.T) []string {
 // Req: F-07, U-02
 func TestEveryReasonIsExplained(t *testing.T) {
 	for _, reason := range reasonConstants(t) {
-		problem, known := explanations[reason]
+		problem, known := remedyOf(reason)
 		if !known {
 			t.Errorf("%s has no explanation", reason)
 			continue
@@ -59,7 +59,7 @@ func TestEveryReasonIsExplained(t *testing.T) {
 			module.Spec.OPCUA = &v1alpha1.OPCUAConnection{Endpoint: "opc.tcp://192.0.2.30"}
 		}
 		says := Explain(module)
-		assert.NotEmpty(t, says.What, reason)
+		assert.NotEmpty(t, ExplainReason(reason), reason)
 		assert.False(t, says.Todo == "" && !says.Passes, "%s: %+v", reason, says)
 		assert.NotContains(t, says.Todo, "HOST", reason)
 		failed := 0

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/field/explain"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
@@ -86,13 +87,7 @@ func Endpoint(module *v1alpha1.IOModule) string {
 }
 
 // Host returns the host of a module's device, or "".
-func Host(module *v1alpha1.IOModule) string {
-	hostPort, _ := protocol.Connection(&module.Spec)
-	if at := strings.LastIndexByte(hostPort, ':'); at > 0 {
-		return strings.Trim(hostPort[:at], "[]")
-	}
-	return hostPort
-}
+func Host(module *v1alpha1.IOModule) string { return explain.Host(module) }
 
 // ControllerReady reports whether a Controller is ready or simulated.
 func ControllerReady(controller *v1alpha1.Controller) bool {

@@ -45,10 +45,10 @@ func TestStatusShowsInterlocksAndSequence(t *testing.T) {
 				"Sequence: hold sequence failed at step 1 of 3", "Interlock overfill: tripped 60s ago: tank/level is 93 %, above 90",
 			},
 		},
-		"not safe, which is one alarm": {
+		"not safe": {
 			edits{plugintest.WithSafeWhen, plugintest.InState(physical.UnitStopped), plugintest.NotReached},
 			[]string{
-				"ready NOT SAFE (NotReached) ALARM", "Safe state: NOT SAFE (NotReached): plc/state is not 2 or 17",
+				"ready NOT SAFE (NotReached) Safe state", "Safe state: NOT SAFE (NotReached): plc/state is not 2 or 17",
 				"Safe when: plc/state is 2 or 17 Safe when: pump-3/flow is below 1",
 			},
 		},
@@ -66,6 +66,13 @@ func TestStatusShowsInterlocksAndSequence(t *testing.T) {
 		"unresolved": {
 			edits{plugintest.UnitCondition(physical.ConditionReferencesResolved, metav1.ConditionFalse, "TagNotFound", "no tank\x1b")},
 			[]string{"ready TagNotFound References: no tank\uFFFD Interlock overfill: unknown;"},
+		},
+		"with description and run": {
+			edits{func(u *physical.Unit) {
+				u.Spec.Description = "Mixer of line 3"
+				u.Status.Run = &physical.UnitRun{ID: "B-1", StartedAt: *plugintest.Ago(time.Hour)}
+			}},
+			[]string{"Description: Mixer of line 3 Run: B-1, started 60m ago"},
 		},
 		"no runtime": {
 			edits{plugintest.UnitCondition(physical.ConditionRuntimeReady, metav1.ConditionFalse, "RuntimeUnreachable", "")},
@@ -102,4 +109,12 @@ func TestStatusShowsBlockers(t *testing.T) {
 	unit.Status.BlockerCount = 40
 	s := newSession(unit).Run(t, "status", "mixer").WantOK(t)
 	assert.Regexp(t, `Blocker:? +the lid is open\nBlocker:? +and 39 more\n`, s.Out)
+}
+
+func TestUnsafeEquipmentIsNoTagAlarm(t *testing.T) {
+	unit := plugintest.Mixer(plugintest.WithSafeWhen, plugintest.NotReached, func(u *physical.Unit) { u.Status.AlarmCount = 2 })
+	unsafe := plugintest.TagAlarm("mixer", "plc/state", physical.AlarmHigh, func(a *physical.Alarm) {
+		a.Spec.Reason = physical.ReasonNotSafe
+	})
+	assert.Contains(t, newSession(unit, unsafe).Run(t, "status").WantOK(t).Out, "NOT SAFE (NotReached), 1 tag alarm\n")
 }

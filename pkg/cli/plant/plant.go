@@ -14,19 +14,23 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/alarms"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/devices"
 	"github.com/fieldplane/fieldplane/pkg/cli/machines"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
 // plant has the objects of all kinds at one time.
 type plant struct {
 	units       []physical.Unit
+	alarms      []physical.Alarm
 	modules     []physical.IOModule
 	controllers []physical.Controller
 	machines    []talos.TalosMachine
@@ -54,8 +58,8 @@ type section struct {
 	rows         []plantRow
 }
 
-// read reads all kinds in parallel, or only the Unit that the user named. It fails only if no kind can be read, because a user may have
-// rights on only some.
+// read reads all kinds in parallel, or only the Unit that the user named and its alarms. It fails only if no kind can be read, because a
+// user may have rights on only some.
 func (c *statusCommand) read(ctx context.Context) (*plant, error) {
 	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
 	defer cancel()
@@ -64,16 +68,17 @@ func (c *statusCommand) read(ctx context.Context) (*plant, error) {
 	ofTalos := c.Client.TalosV1alpha1()
 	reads := []kindReader{
 		readerOf("units", ofPhysical.Units(c.Namespace).List, &plant.units),
+		readerOf("alarms", ofPhysical.Alarms(c.Namespace).List, &plant.alarms),
 		readerOf("iomodules", ofPhysical.IOModules(c.Namespace).List, &plant.modules),
 		readerOf("controllers", ofPhysical.Controllers(c.Namespace).List, &plant.controllers),
 		readerOf("talosmachines", ofTalos.TalosMachines(c.Namespace).List, &plant.machines),
 		readerOf("talosclusters", ofTalos.TalosClusters(c.Namespace).List, &plant.clusters),
 	}
 	if c.unit != "" {
-		for _, other := range reads[1:] {
+		for _, other := range reads[2:] {
 			plant.missing[other.resource] = true
 		}
-		reads = reads[:1]
+		reads = reads[:2]
 	}
 	errs := make([]error, len(reads))
 	var all sync.WaitGroup
@@ -83,9 +88,10 @@ func (c *statusCommand) read(ctx context.Context) (*plant, error) {
 	all.Wait()
 
 	plant.noteMissing(reads, errs)
-	if !slices.Contains(errs, nil) {
+	if !slices.Contains(errs, nil) || (c.unit != "" && errs[0] != nil) {
 		return nil, c.explain(errs[0])
 	}
+	plant.alarms = alarms.Select(plant.alarms, c.unit)
 	if c.unit != "" {
 		plant.units = slices.DeleteFunc(plant.units, func(unit physical.Unit) bool { return unit.Name != c.unit })
 		if len(plant.units) == 0 {
@@ -149,7 +155,7 @@ func (c *statusCommand) explain(err error) error {
 		failed.Advice = "Check that fieldplane is installed and that you use the right cluster: kubectl get apiservice " +
 			connection.PhysicalAPIService
 	case apierrors.IsForbidden(err):
-		failed.Advice = "You need list on units, iomodules, controllers, talosmachines and talosclusters, " +
+		failed.Advice = "You need list on units, alarms, iomodules, controllers, talosmachines and talosclusters, " +
 			"as in the ClusterRole fieldplane-view."
 		if c.Namespace == metav1.NamespaceAll {
 			failed.Advice += " Without -A, the command reads only one namespace."
@@ -164,16 +170,28 @@ func (c *statusCommand) explain(err error) error {
 	return failed
 }
 
+// Positions of the sections.
+const (
+	unitSection = iota
+	alarmSection
+	moduleSection
+	controllerSection
+	machineSection
+	clusterSection
+)
+
 // sections returns the tables in their order, each with the most urgent objects first.
 func (p *plant) sections() []section {
 	sections := []section{
 		{
 			kind: physical.SchemeGroupVersion.WithKind("Unit"),
-			wide: terminal.Columns("RUNTIME POD", "LAST COMMAND"),
+			wide: terminal.Columns("RUN", "DESCRIPTION", "RUNTIME POD", "LAST COMMAND"),
 			header: append(terminal.Columns("UNIT", "STATE", "SINCE"),
 				terminal.Column{Name: "HELD BY", MinWidth: 24}, terminal.Column{Name: "RUNTIME"},
 				terminal.Column{Name: "ALARMS", MinWidth: 24}),
 		},
+		// Alarms have a table of their own.
+		{kind: physical.SchemeGroupVersion.WithKind("Alarm")},
 		{
 			kind: physical.SchemeGroupVersion.WithKind("IOModule"),
 			wide: terminal.Columns("PROBE", "MESSAGE"),
@@ -202,28 +220,37 @@ func (p *plant) sections() []section {
 		row.object, _ = object.(runtime.Object)
 		sections[at].rows = append(sections[at].rows, row)
 	}
+	active := map[types.NamespacedName][]physical.Alarm{}
+	for rank, alarm := range p.unshelved() {
+		add(alarmSection, &alarm, terminal.Row{Rank: rank, State: string(alarm.Status.State) + " " + alarm.Status.Message})
+		if alarm.Spec.Kind == isa18.KindUnit && alarm.Active() {
+			unit := types.NamespacedName{Namespace: alarm.Namespace, Name: alarm.Spec.Name}
+			active[unit] = append(active[unit], alarm)
+		}
+	}
 	for i := range p.units {
-		add(0, &p.units[i], units.Row(&p.units[i], p.now))
+		unit := &p.units[i]
+		add(unitSection, unit, units.Row(unit, active[types.NamespacedName{Namespace: unit.Namespace, Name: unit.Name}], p.now))
 	}
 	for i := range p.modules {
 		module := &p.modules[i]
 		if module.Status.State != physical.ModuleOnline || devices.OutOfService(module) != nil || devices.Exchanged(module) != nil {
-			add(1, module, devices.ModuleRow(module, p.now))
+			add(moduleSection, module, devices.ModuleRow(module, p.now))
 		}
 	}
 	for i := range p.controllers {
 		if controller := &p.controllers[i]; !devices.ControllerReady(controller) {
-			add(2, controller, devices.ControllerRow(controller, p.now))
+			add(controllerSection, controller, devices.ControllerRow(controller, p.now))
 		}
 	}
 	for i := range p.machines {
 		if row, waits := machines.MachineRow(&p.machines[i], p.now); waits {
-			add(3, &p.machines[i], row)
+			add(machineSection, &p.machines[i], row)
 		}
 	}
 	for i := range p.clusters {
 		if row, unsettled := machines.ClusterRow(&p.clusters[i], p.now); unsettled {
-			add(4, &p.clusters[i], row)
+			add(clusterSection, &p.clusters[i], row)
 		}
 	}
 	for i := range sections {
@@ -232,24 +259,9 @@ func (p *plant) sections() []section {
 	return sections
 }
 
-// alarms returns the table of the alarms of tags.
-func (p *plant) alarms() section {
-	alarms := section{
-		header: append(
-			append([]terminal.Column{{Name: "ALARM", MinWidth: 24, CutMiddle: true}}, terminal.Columns("UNIT", "PRIORITY", "SINCE")...),
-			terminal.Column{Name: "MESSAGE", MinWidth: 16}, terminal.Column{Name: "RESPONSE", MinWidth: 24}),
-	}
-	for i := range p.units {
-		unit := &p.units[i]
-		for j := range unit.Status.Alarms {
-			alarm := &unit.Status.Alarms[j]
-			alarms.rows = append(alarms.rows, plantRow{
-				namespace: unit.Namespace, name: alarm.Tag, Row: units.AlarmRow(unit, alarm, p.now),
-			})
-		}
-	}
-	alarms.sort()
-	return alarms
+// unshelved returns the alarms that status lists, the most urgent first.
+func (p *plant) unshelved() []physical.Alarm {
+	return slices.DeleteFunc(slices.Clone(p.alarms), alarms.Shelved)
 }
 
 // sort puts the most urgent rows first.
@@ -335,7 +347,7 @@ func (p *plant) summary(where string) terminal.Line {
 	states := map[string]int{}
 	order := []string{}
 	tones := map[string]terminal.Tone{}
-	for _, row := range sections[0].rows {
+	for _, row := range sections[unitSection].rows {
 		state := cmp.Or(terminal.Clean(row.Cells[0].Text), "without state")
 		if states[state]++; states[state] == 1 {
 			order = append(order, state)
@@ -351,6 +363,18 @@ func (p *plant) summary(where string) terminal.Line {
 	}
 	count("units", "Unit", "Units", len(p.units), states, order, tones)
 
+	if len(p.alarms) > 0 {
+		states = map[string]int{}
+		for i := range p.alarms {
+			states[string(p.alarms[i].Status.State)]++
+			if tone := alarms.Tone(&p.alarms[i]); tone != terminal.Plain {
+				worse(tone)
+			}
+		}
+		count("alarms", "alarm", "alarms", len(p.alarms), states, []string{"Unacknowledged", "Acknowledged", "Returned", "Shelved"},
+			map[string]terminal.Tone{"Unacknowledged": terminal.Warning, "Returned": terminal.Warning})
+	}
+
 	states = map[string]int{}
 	for i := range p.modules {
 		states[string(cmp.Or(p.modules[i].Status.State, physical.ModuleUnknown))]++
@@ -358,15 +382,15 @@ func (p *plant) summary(where string) terminal.Line {
 	count("iomodules", "IOModule", "IOModules", len(p.modules), states, []string{"Fault", "Offline", "Unknown", "Online"},
 		map[string]terminal.Tone{"Fault": terminal.Alarm, "Offline": terminal.Alarm, "Unknown": terminal.Warning})
 
-	notReady := len(sections[2].rows)
+	notReady := len(sections[controllerSection].rows)
 	count("controllers", "Controller", "Controllers", len(p.controllers),
 		map[string]int{"not ready": notReady, "ready": len(p.controllers) - notReady},
 		[]string{"not ready", "ready"}, map[string]terminal.Tone{"not ready": terminal.Warning})
 
 	const toCheck = "to check"
-	count("talosmachines", "machine", "machines", len(p.machines), map[string]int{toCheck: len(sections[3].rows)}, []string{toCheck},
-		map[string]terminal.Tone{toCheck: terminal.Warning})
-	unsettled := len(sections[4].rows)
+	count("talosmachines", "machine", "machines", len(p.machines), map[string]int{toCheck: len(sections[machineSection].rows)},
+		[]string{toCheck}, map[string]terminal.Tone{toCheck: terminal.Warning})
+	unsettled := len(sections[clusterSection].rows)
 	count("talosclusters", "TalosCluster", "TalosClusters", len(p.clusters), map[string]int{"with a problem": unsettled},
 		[]string{"with a problem"},
 		map[string]terminal.Tone{"with a problem": terminal.Warning})

@@ -14,14 +14,16 @@ import (
 	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/alarms"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
 )
 
-const statusLong = `Show the state of the plant, worst first: all Units, alarms of tags, IOModules that are not Online, Controllers that are
+const statusLong = `Show the state of the plant, worst first: all Units, alarms, IOModules that are not Online, Controllers that are
 not ready, and machines and TalosClusters that need a user. The first lines count everything. With the name
-of a Unit, show only this Unit, with its alarms, the first cause of its hold, its safe state, its current step and its conditions.
+of a Unit, show only this Unit, with its alarms, its run, the first cause of its hold, its safe state, its step and its conditions.
+An alarm that has ended is listed until a user acknowledges it. Shelved alarms are only counted.
 
 With -w, update the state every two seconds until Ctrl-C. Without a terminal, write a line for each change. The exit code is 0 in
 every state of the plant. -o wide shows complete texts instead of …`
@@ -61,16 +63,7 @@ func NewStatusCommand(env connection.Environment) *cobra.Command {
 		Example:               statusExample,
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
-		Args: func(cmd *cobra.Command, args []string) (err error) {
-			switch len(args) {
-			case 0:
-			case 1:
-				command.unit, err = units.ParseUnit("status [UNIT]", args)
-			default:
-				err = terminal.NewError(fmt.Sprintf("status takes one Unit, but got %q too", args[1]), "See "+cmd.CommandPath()+" --help")
-			}
-			return err
-		},
+		Args:                  units.OptionalUnit(&command.unit),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case command.output != "" && !slices.Contains(outputs, command.output):
@@ -134,10 +127,11 @@ func (c *statusCommand) show(ctx context.Context) error {
 	return nil
 }
 
-// tables returns a table for each kind, and one for the alarms of tags. If tight, healthy Units are only counted.
+// tables returns a table for each kind. If tight, healthy Units are only counted.
 func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.Line {
 	var lines []terminal.Line
-	for _, section := range slices.Insert(plant.sections(), 1, plant.alarms()) {
+	namespaces := c.Namespace == metav1.NamespaceAll
+	for _, section := range plant.sections() {
 		if len(section.rows) == 0 {
 			continue
 		}
@@ -148,8 +142,10 @@ func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.L
 		if tight && section.kind.Kind == "Unit" {
 			section.rows = slices.DeleteFunc(section.rows, func(row plantRow) bool { return row.Rank >= units.RankRunning })
 		}
-		if len(section.rows) > 0 {
-			lines = append(lines, section.table(c.Namespace == metav1.NamespaceAll, c.output == "wide", limit).Lines(c.noHeaders)...)
+		if section.kind.Kind == "Alarm" {
+			lines = append(lines, alarms.Table(plant.unshelved(), namespaces, limit, plant.now).Lines(c.noHeaders)...)
+		} else if len(section.rows) > 0 {
+			lines = append(lines, section.table(namespaces, c.output == "wide", limit).Lines(c.noHeaders)...)
 		}
 		if well := all - len(section.rows); well > 0 {
 			lines = append(lines, terminal.Line{{Text: fmt.Sprintf("%d healthy Units are not shown", well), Tone: terminal.Dim}})

@@ -66,18 +66,10 @@ func ailing() []runtime.Object {
 		return plugintest.PendingMachine(edit, func(m *talos.TalosMachine) { m.Name = name })
 	}
 	return []runtime.Object{
-		unit("a-idle", plugintest.InState(physical.UnitIdle), func(u *physical.Unit) {
-			u.Status.AlarmCount = 1
-			u.Status.Alarms = []physical.UnitAlarm{
-				{
-					Tag:      "tank/level",
-					Message:  "below 20 %",
-					Priority: physical.AlarmMedium,
-					RaisedAt: plugintest.Ago(5 * time.Minute),
-					Response: "Open valve V7.",
-				},
-			}
-		}),
+		unit("a-idle", plugintest.InState(physical.UnitIdle), func(u *physical.Unit) { u.Status.AlarmCount = 1 }),
+		plugintest.TagAlarm("a-idle", "tank/level", physical.AlarmMedium, plugintest.AlarmAcknowledged),
+		plugintest.TagAlarm("b-runs", "tank/level", physical.AlarmHigh, plugintest.AlarmEnded),
+		plugintest.TagAlarm("b-runs", "tank/weight", physical.AlarmHigh, plugintest.AlarmShelved),
 		unit("b-runs"),
 		unit("c-held", plugintest.HeldByFault("plc-1", "plc-2", "plc-3", "plc-4"),
 			plugintest.UnitCondition(physical.ConditionEquipmentHealthy, metav1.ConditionFalse, "ModuleFault", "plc-1"),
@@ -100,17 +92,9 @@ func ailing() []runtime.Object {
 		unit("g-overridden", func(u *physical.Unit) {
 			u.Status.Overridden = []physical.OverriddenObject{{Kind: physical.OverriddenIOModule, Name: "plc-1"}}
 			u.Status.AlarmCount = 40
-			u.Status.Alarms = []physical.UnitAlarm{
-				{Tag: "drive/speed", Message: "below 200 rpm", Priority: physical.AlarmLow, Response: "Check the belt."},
-				{
-					Tag:      "drive/temperature",
-					Message:  "above 80 °C\x1b",
-					Priority: physical.AlarmHigh,
-					RaisedAt: plugintest.Ago(time.Minute),
-					Response: "Stop the Unit.",
-				},
-			}
 		}),
+		plugintest.TagAlarm("g-overridden", "drive/speed", physical.AlarmLow),
+		plugintest.TagAlarm("g-overridden", "drive/heat", physical.AlarmHigh, func(a *physical.Alarm) { a.Status.Message += "\x1b" }),
 		module("plc-1", physical.ModuleFault, "Timeout"), module("plc-2", physical.ModuleOnline, "Connected"), module("plc-9", "", ""),
 		module("plc-0", physical.ModuleOffline, "HeartbeatLost"),
 		taken(module("plc-3", physical.ModuleFault, "Refused")),
@@ -158,8 +142,10 @@ func ailing() []runtime.Object {
 func TestStatusShowsWorstFirst(t *testing.T) {
 	s := newSession(ailing()...).Run(t, "status").WantOK(t)
 	plugintest.WantText(t, s.Out,
-		`Namespace site-a: 7 Units (1 Holding, 1 Aborted, 1 Held, 3 Running, 1 Idle); 5 IOModules (2 Fault, 1 Offline, 1 Unknown, 1 Online);
-  4 Controllers (2 not ready, 2 ready); 5 machines (4 to check); 3 TalosClusters (2 with a problem)
+		`Namespace site-a: 7 Units (1 Holding, 1 Aborted, 1 Held, 3 Running, 1 Idle); `+
+			`5 alarms (2 Unacknowledged, 1 Acknowledged, 1 Returned, 1 Shelved);
+  5 IOModules (2 Fault, 1 Offline, 1 Unknown, 1 Online); 4 Controllers (2 not ready, 2 ready); 5 machines (4 to check);
+  3 TalosClusters (2 with a problem)
 
 UNIT           STATE     SINCE   HELD BY                                  RUNTIME              ALARMS
 e-stuck        Holding   120m    Operator alice`+"\uFFFD"+
@@ -171,10 +157,11 @@ g-overridden   Running   120m                                             ready 
 b-runs         Running   120m                                             ready
 a-idle         Idle      120m                                             ready                1 tag alarm
 
-ALARM               UNIT           PRIORITY   SINCE   MESSAGE         RESPONSE
-drive/temperature   g-overridden   High       60s     above 80 °C`+"\uFFFD"+`    Stop the Unit.
-tank/level          a-idle         Medium     5m      below 20 %      Open valve V7.
-drive/speed         g-overridden   Low                below 200 rpm   Check the belt.
+ALARM                           PRIORITY   STATE            SINCE   COUNT   MESSAGE AND RESPONSE
+g-overridden.drive.heat.high    High       Unacknowledged   5m      1       drive/heat: above 80`+"\uFFFD"+`. Close valve V7.
+a-idle.tank.level.high          Medium     Acknowledged     5m      1       tank/level: above 80. Close valve V7. Acknowledged by bob.
+g-overridden.drive.speed.high   Low        Unacknowledged   5m      1       drive/speed: above 80. Close valve V7.
+b-runs.tank.level.high          High       Returned         5m      1       tank/level: above 80. Ended 60s ago.
 
 IOMODULE   STATE     REASON                  SINCE   ENDPOINT
 plc-1      Fault     Timeout                 5m      tcp://192.0.2.7:502
@@ -238,15 +225,24 @@ resting        Paused
 
 func TestStatusOfUnitShowsItsAlarms(t *testing.T) {
 	s := newSession(ailing()...).Run(t, "status", "unit/g-overridden").WantOK(t)
-	plugintest.WantText(t, s.Out, `Namespace site-a: 1 Unit (1 Running)
+	plugintest.WantText(t, s.Out, `Namespace site-a: 1 Unit (1 Running); 2 alarms (2 Unacknowledged)
 
 UNIT           STATE     SINCE   HELD BY   RUNTIME   ALARMS
 g-overridden   Running   120m              ready     40 tag alarms, 1 ignored
 
-ALARM               UNIT           PRIORITY   SINCE   MESSAGE         RESPONSE
-drive/temperature   g-overridden   High       60s     above 80 °C`+"\uFFFD"+`    Stop the Unit.
-drive/speed         g-overridden   Low                below 200 rpm   Check the belt.
+ALARM                           PRIORITY   STATE            SINCE   COUNT   MESSAGE AND RESPONSE
+g-overridden.drive.heat.high    High       Unacknowledged   5m      1       drive/heat: above 80`+"\uFFFD"+`. Close valve V7.
+g-overridden.drive.speed.high   Low        Unacknowledged   5m      1       drive/speed: above 80. Close valve V7.
 `)
+}
+
+// Req: R-05
+func TestStatusOfUnitNeedsNoRightOnAlarms(t *testing.T) {
+	forbidden := apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("no"))
+	s := newSession(ailing()...).Deny("alarms", forbidden).Run(t, "status", "g-overridden").WantOK(t)
+	assert.Equal(t, "Not shown: alarms. You may not list them.\n", s.ErrOut)
+	assert.Contains(t, s.Out, "40 tag alarms")
+	newSession(ailing()...).Deny("units", forbidden).Run(t, "status", "g-overridden").WantRefused(t, "forbidden", "fieldplane-view")
 }
 
 func TestStatusHasColoursOnTerminal(t *testing.T) {
@@ -260,13 +256,14 @@ func TestStatusShowsReadableKinds(t *testing.T) {
 	forbidden := func(resource string) error {
 		return apierrors.NewForbidden(schema.GroupResource{Resource: resource}, "", errors.New("no"))
 	}
-	s := newSession(ailing()...).Deny("talosmachines", forbidden("talosmachines")).Deny("talosclusters", forbidden("talosclusters")).
+	s := newSession(ailing()...).Deny("alarms", forbidden("alarms")).
+		Deny("talosmachines", forbidden("talosmachines")).Deny("talosclusters", forbidden("talosclusters")).
 		Deny("controllers", apierrors.NewServiceUnavailable("away\x1b")).Deny("iomodules",
 		apierrors.NewGenericServerResponse(404, "get", schema.GroupResource{}, "", "404", 0, true))
 	s.Run(t, "status").WantOK(t)
 	plugintest.WantText(t, s.ErrOut, `Not shown: iomodules. This cluster does not serve them.
 Not shown: controllers. Cannot read them: away`+"\uFFFD"+`
-Not shown: talosmachines, talosclusters. You may not list them.
+Not shown: alarms, talosmachines, talosclusters. You may not list them.
 `)
 	assert.True(t, strings.HasPrefix(s.Out, "Namespace site-a: 7 Units (1 Holding, 1 Aborted, 1 Held, 3 Running, 1 Idle)\n\nUNIT "), s.Out)
 	for _, test := range []struct {

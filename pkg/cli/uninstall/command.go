@@ -24,8 +24,9 @@ Helm chart installed. Machines and devices stay as they are. Nothing supervises 
 
 The command refuses while a Unit is not at rest. If it is interrupted, run it again.
 
-The store and the namespace of the server stay, with your Secrets in it. A new installation continues with them. With --delete-data,
-the store, all objects in it and the client certificates for OPC UA servers are deleted too.
+The store, the journal, and the server's namespace with your Secrets stay. A new installation continues with them. With --delete-data,
+the store, all objects in it, the journal on its volume, and the client certificates for OPC UA servers are deleted too.
+To keep the records, export them first: see journal. A journal in your own PostgreSQL always stays.
 
 You need the rights of a cluster administrator.`
 
@@ -72,7 +73,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&u.serverNamespace, "server-namespace", "fieldplane-system", "Namespace of the server")
-	cmd.Flags().BoolVar(&u.deleteData, "delete-data", false, "Delete the store and all objects in it")
+	cmd.Flags().BoolVar(&u.deleteData, "delete-data", false, "Delete the store, all objects in it, and the journal on its volume")
 	cmd.Flags().BoolVarP(&u.yes, "yes", "y", false, "Do not ask for confirmation")
 	return cmd
 }
@@ -103,7 +104,7 @@ func (u uninstallCommand) run(ctx context.Context) error {
 	}
 	question := terminal.Question{Text: "Remove fieldplane from this cluster?", Done: "removed", Flag: "--yes"}
 	if u.deleteData {
-		question.Text = "Remove fieldplane from this cluster, and delete its store with all Units, modules and machines?"
+		question.Text = "Remove fieldplane from this cluster, and delete its store with all Units, modules and machines, and its journal?"
 	}
 	if !u.yes {
 		if err := u.Confirm(question); err != nil {
@@ -192,13 +193,14 @@ func (u uninstallCommand) printRest(served bool) {
 	fmt.Fprintln(u.Out, "fieldplane is removed.")
 	switch {
 	case !u.deleteData:
-		fmt.Fprintf(u.Out, "Its store and your Secrets are still in namespace %s. A new installation continues with them.\n",
+		fmt.Fprintf(u.Out, "Its store, its journal and your Secrets are still in namespace %s. A new installation continues with them.\n",
 			u.serverNamespace)
 	case !served:
 		fmt.Fprintln(u.Out,
 			"The server did not answer. If it used your own etcd, its objects are still there. Delete the keys below /fieldplane.")
 		fallthrough
 	default:
+		fmt.Fprintln(u.Out, "If the journal is in your own PostgreSQL, it is still there.")
 		fmt.Fprintf(u.Out,
 			"Namespace %[1]s is still there, because it may have secrets bundles of machines. To delete it: "+
 				"kubectl delete namespace %[1]s\n", u.serverNamespace)

@@ -42,8 +42,8 @@ type step struct {
 	resource schema.GroupVersionResource
 	// namespace is empty for all namespaces, and for kinds without namespaces.
 	namespace string
-	// labels or name selects the objects. If both are empty, all objects are removed.
-	labels, name string
+	// labels, fields or name selects the objects. If all are empty, all objects are removed.
+	labels, fields, name string
 }
 
 // steps returns the steps in their order. An interrupted run can begin again with the first.
@@ -65,6 +65,8 @@ func steps(namespace string, deleteData, served bool) []step {
 		for _, name := range []string{"units", "controlmodules", "iomodules", "controllers", "devicescans", "deviceprofiles"} {
 			steps = append(steps, step{resource: resource("physical.fieldplane.dev", "v1alpha1", name)})
 		}
+		// The server would raise its own alarms again.
+		steps = append(steps, step{resource: resource("physical.fieldplane.dev", "v1alpha1", "alarms"), fields: "spec.kind!=Server"})
 	}
 	steps = append(steps,
 		// An APIService without a server keeps every namespace from being deleted.
@@ -115,7 +117,7 @@ func steps(namespace string, deleteData, served bool) []step {
 
 // remove deletes the objects of a step, and returns when they are gone.
 func (u uninstallCommand) remove(ctx context.Context, s step) error {
-	options := metav1.ListOptions{LabelSelector: s.labels}
+	options := metav1.ListOptions{LabelSelector: s.labels, FieldSelector: s.fields}
 	if s.name != "" {
 		options.FieldSelector = fields.OneTermEqualSelector(metav1.ObjectNameField, s.name).String()
 	}

@@ -61,9 +61,15 @@ back. Tags that a sequence writes are never restored.`,
 
   # Restart it although a required IOModule is not Online
   kubectl fieldplane restart mixing --override --reason 'level-2 is out of order; level-1 measures the same'`},
-		{command: v1alpha1.CommandStart, shows: true, starts: true, short: "Start an idle Unit", long: `Start an idle Unit.` + startLong,
+		{command: v1alpha1.CommandStart, shows: true, starts: true, short: "Start an idle Unit",
+			long: `Start an idle Unit.` + startLong + `
+
+START begins a run, which lasts until the Unit is Idle again. Its records in the journal have its id. --run sets this id.`,
 			example: `  # Start a Unit
-  kubectl fieldplane start mixing`},
+  kubectl fieldplane start mixing
+
+  # Give the run the id of your batch
+  kubectl fieldplane start mixing --run B-1042`},
 		{command: v1alpha1.CommandStop, short: "Stop a Unit",
 			long: `Stop a Unit, also an idle or complete one. It executes its stop sequence, and its tags get their hold values.
 An idle Unit sends only its stop commands and hold values. The command is sent at once, without confirmation. Reset a stopped Unit
@@ -99,7 +105,7 @@ IOModule that is not Online, or while the tags of its conditions do not permit a
 the run at once, the command waits for Complete and the safe state. You need the verbs create and start on units/command.
 
 --override lists the blockers, and ignores those that the server allows. It needs a reason and the verb override on units/command.
-The Unit's status records what was ignored. It never ignores an interlock: see bypass.`
+The journal records what was ignored. It never ignores an interlock: see bypass.`
 
 // safeLong is the common help of commands that lead to the safe state.
 const safeLong = `
@@ -121,6 +127,7 @@ type unitCommand struct {
 	unit     string
 	reason   string
 	id       string
+	runID    string
 	override bool
 	noWait   bool
 	timeout  time.Duration
@@ -177,7 +184,11 @@ func newUnitCommands(env connection.Environment) []*cobra.Command {
 func (c *unitCommand) addFlags(cmd *cobra.Command) {
 	cmd.DisableFlagsInUseLine = true
 	cmd.Flags().SortFlags = false
-	cmd.Flags().StringVar(&c.reason, "reason", "", "Reason, recorded in the Unit's status")
+	cmd.Flags().StringVar(&c.reason, "reason", "", "Reason, recorded in the journal")
+	if c.command == v1alpha1.CommandStart {
+		cmd.Flags().StringVar(&c.runID, "run", "", "Id of the run, such as that of a batch. By default the server creates one")
+		connection.CompleteFlag(cmd, "run")
+	}
 	if c.starts {
 		cmd.Flags().BoolVar(&c.override, "override", false, "Ignore blockers such as an IOModule that is not Online. Needs --reason")
 	}
@@ -336,14 +347,14 @@ func (c *unitCommand) post(ctx context.Context, send bool) (*v1alpha1.UnitComman
 func (c *unitCommand) request() *v1alpha1.UnitCommand {
 	return &v1alpha1.UnitCommand{
 		ObjectMeta: metav1.ObjectMeta{Name: c.unit, Namespace: c.Namespace},
-		Spec:       v1alpha1.UnitCommandSpec{ID: c.id, Command: c.command, Reason: c.reason, Override: c.override},
+		Spec:       v1alpha1.UnitCommandSpec{ID: c.id, Command: c.command, Reason: c.reason, Override: c.override, RunID: c.runID},
 	}
 }
 
 // responseFrom returns the server's response, built from the stored record.
 func (c *unitCommand) responseFrom(record *v1alpha1.UnitCommandRecord, unit *v1alpha1.Unit) *v1alpha1.UnitCommand {
 	response := c.request()
-	response.Status = v1alpha1.UnitCommandStatus{Record: record, State: unit.Status.State}
+	response.Status = v1alpha1.UnitCommandStatus{Record: record, State: unit.Status.State, RunID: runID(unit)}
 	response.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("UnitCommand"))
 	return response
 }
@@ -355,6 +366,14 @@ func (c *unitCommand) unknownOutcome(cause string, err error) error {
 	return terminal.NewUnfinished(fmt.Sprintf("it is unknown whether %s was executed: %s", c.command, cause),
 		fmt.Sprintf("Check: kubectl -n %s get unit %s -o yaml. To try again without executing it twice, add --id %s",
 			c.Namespace, c.unit, c.id))
+}
+
+// runID returns the id of a Unit's run, or "".
+func runID(unit *v1alpha1.Unit) string {
+	if unit.Status.Run == nil {
+		return ""
+	}
+	return unit.Status.Run.ID
 }
 
 // findRecord returns the record of a command, or nil.
@@ -376,7 +395,7 @@ func Send(ctx context.Context, env connection.Environment, t connection.Target, 
 	env.Terminal = env.Silent()
 	c := &unitCommand{
 		Environment: env, Target: t, unitVerb: unitVerb{command: spec.Command},
-		unit: unit, reason: spec.Reason, override: spec.Override, id: env.NewID(), timeout: commandTimeout,
+		unit: unit, reason: spec.Reason, override: spec.Override, runID: spec.RunID, id: env.NewID(), timeout: commandTimeout,
 	}
 	for _, verb := range unitVerbs() {
 		if verb.command == spec.Command {

@@ -571,3 +571,18 @@ func TestEveryCommandHasDestination(t *testing.T) {
 		assert.Equal(t, want, destination(command), command)
 	}
 }
+
+// Req: R-06
+func TestStartSendsAndPrintsItsRun(t *testing.T) {
+	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitIdle))).
+		AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), plugintest.MixerTags(), nil)
+	assert.Contains(t, s.Run(t, "start", "mixer", "--run", "B-1").WantOK(t).Out, "/mixer: run B-1 has begun\n")
+
+	s = newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitIdle))).
+		AnswerUnits(plugintest.AnsweredWith(v1alpha1.CommandAccepted, v1alpha1.UnitIdle), plugintest.MixerTags(), nil).
+		ThenUnit(t, plugintest.InState(v1alpha1.UnitRunning), func(u *v1alpha1.Unit) {
+			u.Status.LastCommand = plugintest.Recorded(v1alpha1.CommandStart, v1alpha1.CommandDone, "")
+			u.Status.Run = &v1alpha1.UnitRun{ID: "of-server"}
+		})
+	assert.Contains(t, s.Run(t, "start", "mixer").WantOK(t).Out, "/mixer: run of-server has begun\n")
+}

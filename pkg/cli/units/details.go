@@ -13,11 +13,17 @@ type Detail struct {
 	terminal.Span
 }
 
-// Details returns the first cause of a Unit's hold, its safe state, and the state of its sequence and conditions.
+// Details returns a Unit's description and run, the first cause of its hold, its safe state, and the state of its sequence and conditions.
 func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 	var all []Detail
 	add := func(name, text string, tone terminal.Tone) {
 		all = append(all, Detail{Name: terminal.Clean(name), Span: terminal.Span{Text: terminal.Clean(text), Tone: tone}})
+	}
+	if unit.Spec.Description != "" {
+		add("Description", unit.Spec.Description, terminal.Plain)
+	}
+	if run := unit.Status.Run; run != nil {
+		add("Run", run.ID+", started "+terminal.Age(now, run.StartedAt)+" ago", terminal.Plain)
 	}
 	if cause := firstCause(unit); cause != "" {
 		add("First cause", cause, terminal.Plain)

@@ -38,6 +38,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				done = true
 				shown.End()
 				c.printDone(record, state)
+				c.printRun(response.Status.RunID)
 				c.printOverridden(record)
 				if c.noWait {
 					return nil
@@ -90,6 +91,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				response.Status.Record = record
 			}
 			response.Status.State = unit.Status.State
+			response.Status.RunID = runID(unit)
 		case c.endsSafe() && !connection.Retriable(err):
 			return c.unconfirmed(err)
 		case apierrors.IsForbidden(err):
@@ -128,6 +130,13 @@ func (c *unitCommand) printDone(record *v1alpha1.UnitCommandRecord, state v1alph
 	fmt.Fprintln(c.messages)
 	for _, warning := range record.Warnings {
 		fmt.Fprintln(c.ErrOut, terminal.Wrap("WARNING: "+terminal.Clean(warning.Message)))
+	}
+}
+
+// printRun prints the id of the run that START has begun.
+func (c *unitCommand) printRun(id string) {
+	if c.command == v1alpha1.CommandStart && id != "" {
+		fmt.Fprintf(c.messages, "%s: run %s has begun\n", unitResource(c.unit), terminal.Clean(id))
 	}
 }
 

@@ -144,7 +144,8 @@ func TestEveryFailureAdvisesLocalStop(t *testing.T) {
 // Req: S-13
 func TestUnsafeUnitComesFirst(t *testing.T) {
 	for _, state := range holdingCommands {
-		row := Row(plugintest.Mixer(plugintest.InState(state), safeState(metav1.ConditionFalse, "HoldValuesNotKept")), plugintest.Now())
+		unit := plugintest.Mixer(plugintest.InState(state), safeState(metav1.ConditionFalse, "HoldValuesNotKept"))
+		row := Row(unit, nil, plugintest.Now())
 		assert.Equal(t, RankAlarm, row.Rank, state)
 		assert.Contains(t, row.State, "HoldValuesNotKept", state)
 	}

@@ -3,7 +3,6 @@ package units
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -27,9 +26,10 @@ const (
 	rankResting
 )
 
-func Row(unit *v1alpha1.Unit, now time.Time) terminal.Row {
+// Row returns the row of a Unit. The Alarms are those of the Unit that are active and not shelved.
+func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.Row {
 	status := &unit.Status
-	alarms, alarm := unitAlarms(unit, now)
+	alarms, alarm := unitAlarms(unit, active, now)
 	rank, emphasis := unitRank(status.State)
 	if alarm && rank > RankUnhealthy && isa88.Active(isa88.State(status.State)) {
 		rank = RankUnhealthy
@@ -74,26 +74,8 @@ func Row(unit *v1alpha1.Unit, now time.Time) terminal.Row {
 	if status.LastCommand != nil {
 		last = describeRecord(status.LastCommand, now)
 	}
-	row.Wide = []terminal.Span{{Text: status.RuntimePodName}, {Text: last}}
+	row.Wide = terminal.Cells(runID(unit), unit.Spec.Description, status.RuntimePodName, last)
 	return row
-}
-
-// AlarmRow returns the row of a tag's alarm.
-func AlarmRow(unit *v1alpha1.Unit, alarm *v1alpha1.UnitAlarm, now time.Time) terminal.Row {
-	tone := terminal.Plain
-	switch alarm.Priority {
-	case v1alpha1.AlarmHigh:
-		tone = terminal.Alarm
-	case v1alpha1.AlarmMedium:
-		tone = terminal.Warning
-	}
-	return terminal.Row{Rank: alarm.Priority.Rank(), Cells: []terminal.Span{
-		{Text: unit.Name},
-		{Text: string(alarm.Priority), Tone: tone},
-		{Text: terminal.Since(now, alarm.RaisedAt)},
-		{Text: alarm.Message},
-		{Text: alarm.Response},
-	}}
 }
 
 // Rank returns the place of a state among others. The most urgent state has the lowest rank.
@@ -123,8 +105,8 @@ func unitRank(state v1alpha1.UnitState) (int, terminal.Tone) {
 	}
 }
 
-// unitAlarms returns the reasons of conditions that a user must know, and true if one is urgent.
-func unitAlarms(unit *v1alpha1.Unit, now time.Time) (alarms []string, urgent bool) {
+// unitAlarms returns the entries of the column ALARMS, and true if one is urgent.
+func unitAlarms(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (alarms []string, urgent bool) {
 	switch safe := SafeState(unit); {
 	case safe == nil || safe.Status == metav1.ConditionTrue:
 	case safe.Status == metav1.ConditionFalse:
@@ -174,13 +156,20 @@ func unitAlarms(unit *v1alpha1.Unit, now time.Time) (alarms []string, urgent boo
 			alarms = append(alarms, cmp.Or(found.Reason, check.kind))
 		}
 	}
-	switch count := int(unit.Status.AlarmCount) - alarmsOfSafeState(unit); {
+	count := unit.Status.AlarmCount
+	for _, alarm := range active {
+		urgent = urgent || alarm.Status.Priority == v1alpha1.AlarmHigh
+		// The safe state above reports this alarm.
+		if alarm.Spec.Tag != "" && alarm.Spec.Reason == v1alpha1.ReasonNotSafe {
+			count--
+		}
+	}
+	switch {
 	case count == 1:
 		alarms = append(alarms, "1 tag alarm")
 	case count > 1:
 		alarms = append(alarms, fmt.Sprintf("%d tag alarms", count))
 	}
-	urgent = urgent || hasHighAlarm(unit)
 	if last := unit.Status.LastCommand; last != nil && last.Outcome == v1alpha1.CommandAccepted {
 		alarms = append(alarms, string(last.Command)+" not executed yet")
 	}
@@ -189,16 +178,4 @@ func unitAlarms(unit *v1alpha1.Unit, now time.Time) (alarms []string, urgent boo
 		urgent = true
 	}
 	return alarms, urgent
-}
-
-// alarmsOfSafeState returns 1 if one of a Unit's alarms reports that its equipment has not stopped, and otherwise 0.
-func alarmsOfSafeState(unit *v1alpha1.Unit) int {
-	if safe := SafeState(unit); safe != nil && safe.Reason == v1alpha1.ReasonNotReached && hasHighAlarm(unit) {
-		return 1
-	}
-	return 0
-}
-
-func hasHighAlarm(unit *v1alpha1.Unit) bool {
-	return slices.ContainsFunc(unit.Status.Alarms, func(a v1alpha1.UnitAlarm) bool { return a.Priority == v1alpha1.AlarmHigh })
 }

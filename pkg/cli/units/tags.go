@@ -17,13 +17,14 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 const tagsLong = `Show the tags of a Unit with value, quality and age. Name ControlModules or tags to show only these.
 
 The quality is that of OPC UA. Good: use the value. Uncertain: the value is older than three periods, or the device doubts it.
-Bad: do not use the value; it is the last known one. STATUS has the OPC UA status, and -o wide adds a message.
+Bad: do not use the value; it is the last known one. STATUS has the OPC UA status, and -o wide adds message and description.
 If the Unit has parameters, the column PARAMETER marks them. You can write them also while the Unit is Idle or Held.
 
 With -w, follow the values until Ctrl-C. On a terminal the command updates the table. Elsewhere it writes a line for each changed
@@ -65,6 +66,8 @@ type tagsCommand struct {
 	since time.Duration
 	// parameters has the tags with role: Parameter, as MODULE/TAG.
 	parameters map[string]bool
+	// descriptions has the descriptions of the tags of each ControlModule. Only -o wide reads them.
+	descriptions map[string]func(tag string) string
 }
 
 func newTagsCommand(env connection.Environment) *cobra.Command {
@@ -109,7 +112,7 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 			ctx, cancel := env.Interruptible(cmd.Context())
 			defer cancel()
 			if command.output == "" || command.output == "wide" {
-				command.readParameters(ctx)
+				command.readDeclarations(ctx)
 			}
 			if command.watching {
 				return command.watch(ctx)
@@ -129,19 +132,33 @@ func (c *tagsCommand) attempt(verb string) unitAttempt {
 	return unitAttempt{operation: "read the tags", namespace: c.Namespace, unit: c.unit, verb: verb, subresource: "tags", role: viewRole}
 }
 
-// readParameters finds the parameters of the Unit. A user who may not read ControlModules sees the values without marks.
-func (c *tagsCommand) readParameters(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+// readDeclarations finds the parameters and descriptions. A user who may not read ControlModules sees the values without them.
+func (c *tagsCommand) readDeclarations(ctx context.Context) {
+	reading, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
 	defer cancel()
-	controlModules, _ := controlModulesOf(ctx, c.Target, c.unit)
+	controlModules, _ := controlModulesOf(reading, c.Target, c.unit)
 	c.parameters = map[string]bool{}
+	c.descriptions = map[string]func(string) string{}
+	specOf := specLookup(ctx, c.Target, c.Namespace)
 	for _, controlModule := range controlModules {
+		if c.output == "wide" {
+			c.descriptions[controlModule.Name] = effective.Descriptions(&controlModule, specOf)
+		}
 		for _, tag := range controlModule.Spec.Tags {
 			if tag.Role == v1alpha1.TagRoleParameter {
 				c.parameters[tagName(controlModule.Name, tag.Name)] = true
 			}
 		}
 	}
+}
+
+// description returns the description of MODULE/TAG, or "".
+func (c *tagsCommand) description(tag string) string {
+	key := runtimeapi.ParseTagKey(tag)
+	if describe := c.descriptions[key.ControlModule]; describe != nil {
+		return describe(key.Name)
+	}
+	return ""
 }
 
 func controlModulesOf(ctx context.Context, t connection.Target, unit string) ([]v1alpha1.ControlModule, error) {
@@ -309,7 +326,7 @@ func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool
 		table.Header = append(table.Header, terminal.Column{Name: "PARAMETER"})
 	}
 	if wide {
-		table.Header = append(table.Header, terminal.Columns("ACCESS", "IOMODULE", "ADDRESS", "MESSAGE")...)
+		table.Header = append(table.Header, terminal.Columns("ACCESS", "IOMODULE", "ADDRESS", "MESSAGE", "DESCRIPTION")...)
 	}
 	for i := range tags {
 		tag := &tags[i]
@@ -334,7 +351,7 @@ func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool
 		}
 		if wide {
 			row = append(row, terminal.Span{Text: string(tag.Access)}, terminal.Span{Text: tag.IOModule}, terminal.Span{Text: tag.Address},
-				terminal.Span{Text: tag.Message})
+				terminal.Span{Text: tag.Message}, terminal.Span{Text: c.description(tag.Tag)})
 		}
 		table.Add(row...)
 	}

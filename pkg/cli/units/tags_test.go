@@ -39,7 +39,7 @@ valve-1/open                      Bad         Bad_NoCommunication
 		lines int
 	}{
 		{"wide", []string{"-o", "wide"},
-			[]string{"ACCESS      IOMODULE   ADDRESS     MESSAGE\n", "ReadWrite   plc-1      holding:7   connection refused\uFFFD\n"}, 5},
+			[]string{"ACCESS      IOMODULE   ADDRESS     MESSAGE ", "ReadWrite   plc-1      holding:7   connection refused\uFFFD\n"}, 5},
 		{"without headers", []string{"--no-headers"}, []string{"pump-3/speed "}, 4},
 		{"names in the format of write", []string{"-o", "name"}, []string{"pump-3/speed\npump-3/temp\nvalve-1/batch\nvalve-1/open\n"}, 4},
 		{"tags of one ControlModule", []string{"pump-3", "-o", "name"}, []string{"pump-3/speed\npump-3/temp\n"}, 2},
@@ -480,4 +480,12 @@ func TestRoutineEndOfWatchShowsNoGap(t *testing.T) {
 		plugintest.WantText(t, w.Out.String(), shown)
 		plugintest.WantText(t, w.ErrOut.String(), "")
 	})
+}
+
+func TestWideTagsHaveDescriptions(t *testing.T) {
+	pump := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump-3"}}
+	pump.Spec.UnitRef.Name = "mixer"
+	pump.Spec.Tags = []v1alpha1.Tag{{Name: "speed", Description: "Speed of the pump"}}
+	s := newSession(pump).AnswerUnits(nil, plugintest.MixerTags(), nil).Run(t, "tags", "mixer", "-o", "wide").WantOK(t)
+	assert.Regexp(t, `(?m)^pump-3/speed .* Speed of the pump$`, s.Out)
 }

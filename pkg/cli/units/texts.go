@@ -29,8 +29,7 @@ func ReadTexts(ctx context.Context, t connection.Target, unit *v1alpha1.Unit) Te
 	}
 	ctx, cancel := context.WithTimeout(ctx, textsTimeout)
 	defer cancel()
-	physical := t.Client.PhysicalV1alpha1()
-	list, err := physical.ControlModules(unit.Namespace).List(ctx, metav1.ListOptions{
+	list, err := t.Client.PhysicalV1alpha1().ControlModules(unit.Namespace).List(ctx, metav1.ListOptions{
 		FieldSelector: v1alpha1.ControlModuleUnitRef + "=" + unit.Name,
 	})
 	if err != nil {
@@ -40,16 +39,26 @@ func ReadTexts(ctx context.Context, t connection.Target, unit *v1alpha1.Unit) Te
 	for i := range list.Items {
 		objects.ControlModules = append(objects.ControlModules, &list.Items[i])
 	}
+	return effective.Of(objects).TextsOf(references, specLookup(ctx, t, unit.Namespace))
+}
+
+// specLookup reads IOModules with their profiles. It leaves out what it cannot read.
+func specLookup(ctx context.Context, t connection.Target, namespace string) effective.SpecLookup {
+	physical := t.Client.PhysicalV1alpha1()
 	moduleOf := func(name string) *v1alpha1.IOModule {
-		return ifRead(physical.IOModules(unit.Namespace).Get(ctx, name, metav1.GetOptions{}))
+		ctx, cancel := context.WithTimeout(ctx, textsTimeout)
+		defer cancel()
+		return ifRead(physical.IOModules(namespace).Get(ctx, name, metav1.GetOptions{}))
 	}
 	profileOf := func(namespace, name string) *v1alpha1.DeviceProfile {
 		if name == "" {
 			return nil
 		}
+		ctx, cancel := context.WithTimeout(ctx, textsTimeout)
+		defer cancel()
 		return ifRead(physical.DeviceProfiles(namespace).Get(ctx, name, metav1.GetOptions{}))
 	}
-	return effective.Of(objects).TextsOf(references, effective.NewSpecLookup(moduleOf, profileOf))
+	return effective.NewSpecLookup(moduleOf, profileOf)
 }
 
 // ifRead returns nil after an error. The client returns an empty object then.

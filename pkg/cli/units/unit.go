@@ -38,6 +38,21 @@ func ParseUnit(form string, args []string) (string, error) {
 	return name, nil
 }
 
+// OptionalUnit checks the arguments of a command that takes one Unit or none, and stores the Unit's name.
+func OptionalUnit(name *string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) (err error) {
+		switch len(args) {
+		case 0:
+		case 1:
+			*name, err = ParseUnit(strings.TrimPrefix(cmd.UseLine(), cmd.Root().DisplayName()+" "), args)
+		default:
+			err = terminal.NewError(fmt.Sprintf("%s takes one Unit, but got %q too", cmd.Name(), args[1]),
+				"See "+cmd.CommandPath()+" --help")
+		}
+		return err
+	}
+}
+
 func unitResource(name string) string { return "unit." + v1alpha1.GroupName + "/" + name }
 
 // getUnit reads a Unit within ReadTimeout.

@@ -18,13 +18,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-const writeLong = `Write values to tags of a running Unit, in engineering units. The access of a tag must be Write or ReadWrite. The Unit's
-status records each value with user and reason. You can write parameters also while the Unit is Idle or Held.
+const writeLong = `Write values to tags of a running Unit, in engineering units. The access of a tag must be Write or ReadWrite. The journal
+records each value with user and reason. You can write parameters also while the Unit is Idle or Held.
 
 Commands and bools that a sequence writes belong to the Unit's sequences. --override writes them anyway. It needs a reason and the
 verb override on units/command.
 
-Each value is sent once. If no answer comes, the record in the Unit's status shows the result.`
+Each value is sent once. If no answer comes, the journal shows the result.`
 
 const writeExample = `  # Write one value
   kubectl fieldplane write mixing mixer-drive/speed=1450
@@ -179,7 +179,7 @@ func (w *writeCommand) send(ctx context.Context, writes []v1alpha1.TagWrite) err
 }
 
 func (w *writeCommand) recordsAdvice() string {
-	return fmt.Sprintf("Check the record of each value: kubectl -n %s get unit %s -o jsonpath='{.status.writes}'", w.Namespace, w.unit)
+	return fmt.Sprintf("Check the record of each value: kubectl fieldplane -n %s journal %s --type Write", w.Namespace, w.unit)
 }
 
 // writeOutcomeUnknown reports whether it is unknown what was written. If the server itself answers "unavailable", it wrote nothing.

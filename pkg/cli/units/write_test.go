@@ -98,7 +98,7 @@ func TestWriteIsNeverSentTwice(t *testing.T) {
 			[]string{
 				"error: it is unknown whether all values were written: ",
 				"0 of 1 values were written: pump-3/speed is uncertain\n" +
-					"Check the record of each value: kubectl -n site-a get unit mixer -o jsonpath='{.status.writes}'",
+					"Check the record of each value: kubectl fieldplane -n site-a journal mixer --type Write",
 			},
 		},
 		{

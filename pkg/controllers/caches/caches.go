@@ -19,6 +19,7 @@ type (
 	Namespaces     = Cache[*corev1.Namespace]
 	Nodes          = Cache[*corev1.Node]
 	Pods           = Cache[*corev1.Pod]
+	Alarms         = Cache[*physical.Alarm]
 	Controllers    = Cache[*physical.Controller]
 	ControlModules = Cache[*physical.ControlModule]
 	DeviceProfiles = Cache[*physical.DeviceProfile]

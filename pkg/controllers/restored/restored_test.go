@@ -330,7 +330,7 @@ func TestOnlyOldCommandsAndWritesBecomeVoid(t *testing.T) {
 			write := unit.Status.Writes[0]
 			void := command.Outcome == physical.CommandSuperseded && strings.HasPrefix(command.Message, explained)
 			assert.Equal(t, tc.void, void, "have command %+v", command)
-			assert.Equal(t, tc.void, write.Outcome == physical.WriteUncertain && write.Message == explained, "have write %+v", write)
+			assert.Equal(t, tc.void, write.Outcome == physical.WriteUncertain, "have write %+v", write)
 			assert.Equal(t, physical.WriteDone, unit.Status.Writes[1].Outcome)
 			assert.Equal(t, physical.UnitStopped, unit.Status.State)
 		})

@@ -11,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/retry"
-	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
@@ -64,8 +63,6 @@ func (p *Processor) unit(ctx context.Context, name types.NamespacedName, mark Ma
 		}
 		changed = true
 		if message != "" {
-			klog.FromContext(ctx).Info("Hold", "unit", klog.KObj(unit), "episode", unit.Status.Hold.Episode,
-				"cause", v1alpha1.HoldCauseSystem, "causedBy", v1alpha1.ObjectStore, "reason", message)
 			p.sendEvent("Unit", unit, v1alpha1.SchemeGroupVersion.String(), message)
 		}
 		return nil
@@ -178,7 +175,6 @@ func closeWrites(unit *v1alpha1.Unit, mark Mark) (changed bool) {
 			continue
 		}
 		write.Outcome = v1alpha1.WriteUncertain
-		write.Message = mark.String()
 		changed = true
 	}
 	return changed

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -22,6 +24,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
 	"github.com/fieldplane/fieldplane/pkg/backup/schedule"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
@@ -35,6 +38,20 @@ type fixture struct {
 	host   *kubefake.Clientset
 	volume backuptest.Volume
 	events kubekit.Events
+	// records has the action and the message of each record.
+	records []string
+}
+
+// Record implements journal.Recorder.
+func (f *fixture) Record(records ...*v1alpha1.JournalRecord) {
+	for _, record := range records {
+		f.records = append(f.records, record.Action+" "+record.Subject+record.Message)
+	}
+}
+
+// names returns the names of the backups with a prefix.
+func (f *fixture) names(prefix string) []string {
+	return slices.DeleteFunc(f.volume.Names(f.t), func(name string) bool { return !strings.HasPrefix(name, prefix) })
 }
 
 func newFixture(t *testing.T) *fixture {
@@ -45,9 +62,12 @@ func newFixture(t *testing.T) *fixture {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "server", Name: "backup"}, Data: f.volume.Secret(),
 	})
 	f.Options = Options{
-		Settings: Settings{Secret: "backup", Schedule: hourly, Keep: 2, Snapshot: backuptest.Stream(backuptest.Complete("store"))},
-		Volume:   f.volume.Directory, Secrets: f.host.CoreV1().Secrets("server"), ConfigMaps: f.host.CoreV1().ConfigMaps("server"),
-		Installation: installation("a"), Recorder: &f.events, Clock: clock.RealClock{},
+		Settings: Settings{
+			Secret: "backup", Schedule: hourly, Keep: 2, Snapshot: backuptest.Stream(backuptest.Complete("store")),
+			JournalSnapshot: backuptest.Stream(backuptest.Complete("journal")), Journal: f,
+		},
+		Volume: f.volume.Directory, Secrets: f.host.CoreV1().Secrets("server"), ConfigMaps: f.host.CoreV1().ConfigMaps("server"),
+		Installation: installation("a"), Recorder: &f.events, Clock: clock.RealClock{}, Report: func(string) {},
 	}
 	return f
 }
@@ -90,11 +110,11 @@ func TestStoreBackupsSurviveRestarts(t *testing.T) {
 		f := newFixture(t)
 		f.run(2 * time.Hour)
 		last, due := f.run(time.Minute)
-		assert.Equal(t, []string{"store-a/20000101T001700Z.db.age", "store-a/20000101T011700Z.db.age"}, f.volume.Names(t))
+		assert.Equal(t, []string{"store-a/20000101T001700Z.db.age", "store-a/20000101T011700Z.db.age"}, f.names("store-"))
 		assert.Equal(t, "01:17", last)
 		assert.Equal(t, "02:17", due)
 		assert.Equal(t, backuptest.Complete("store"), f.volume.Fetch(t, f.status()[keyName]))
-		assert.Len(t, f.events.With("Normal BackedUp"), 3)
+		assert.Len(t, f.events.With("Normal BackedUp"), 6, "three of the store and three of the journal")
 
 		time.Sleep(5 * time.Hour)
 		last, _ = f.run(5 * time.Minute)
@@ -122,7 +142,8 @@ func TestFailingStoreBackupStaysDue(t *testing.T) {
 			assert.Empty(t, last)
 			assert.Equal(t, "00:00", due)
 			assert.Contains(t, f.status()[keyProblem], want)
-			assert.Len(t, f.events.All(), 1)
+			assert.LessOrEqual(t, len(f.events.With("Warning")), 2, "at most one for the store and one for the journal")
+			assert.NotEmpty(t, f.events.With("Warning"))
 
 			f.Options = healthy
 			last, _ = f.run(time.Minute)
@@ -137,16 +158,16 @@ func TestAnotherStoreNeverReplacesBackups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.run(time.Hour)
-		good := f.volume.Names(t)
+		good := f.names("store-")
 
 		f.Installation = func(context.Context) (string, error) { return "", errors.New("the store is empty") }
 		_, due := f.run(3 * time.Hour)
-		assert.Equal(t, good, f.volume.Names(t))
+		assert.Equal(t, good, f.names("store-"))
 		assert.Equal(t, "01:00", due, "the alert needs a sample, also if no attempt begins")
 
 		f.Installation = installation("b")
 		f.run(3 * time.Hour)
-		assert.Equal(t, append(good, "store-b/20000101T051700Z.db.age", "store-b/20000101T061700Z.db.age"), f.volume.Names(t))
+		assert.Equal(t, append(good, "store-b/20000101T051700Z.db.age", "store-b/20000101T061700Z.db.age"), f.names("store-"))
 	})
 }
 
@@ -161,7 +182,7 @@ func TestLowerKeepFreesFailingTarget(t *testing.T) {
 		f.Keep = 1
 		f.run(17*time.Minute + time.Second)
 		assert.Contains(t, f.status()[keyProblem], "cannot use the volume")
-		assert.Equal(t, []string{"store-a/20000101T011700Z.db.age"}, f.volume.Names(t))
+		assert.Equal(t, []string{"store-a/20000101T011700Z.db.age"}, f.names("store-"))
 	})
 }
 
@@ -190,8 +211,8 @@ func TestEachNewReasonHasOneEvent(t *testing.T) {
 		f.Secret = "backup"
 		f.Volume = os.DevNull
 		f.run(time.Hour)
-		assert.Len(t, f.events.With("Warning BackupSecretInvalid"), 1)
-		assert.Len(t, f.events.With("Warning TargetFailed"), 1)
+		assert.Len(t, f.events.With("Warning BackupSecretInvalid"), 2, "one for the store and one for the journal")
+		assert.Len(t, f.events.With("Warning TargetFailed"), 2)
 	})
 }
 
@@ -200,13 +221,39 @@ func TestUnwritableStatusReplacesNoBackups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		f.run(time.Hour)
-		good := f.volume.Names(t)
+		good := f.names("store-")
 		f.host.PrependReactor("update", "configmaps", func(clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, errors.New("denied")
 		})
 		_, due := f.run(time.Hour)
-		assert.Equal(t, good, f.volume.Names(t))
+		assert.Equal(t, good, f.names("store-"))
 		assert.Equal(t, "01:17", due, "the alert reports it")
+	})
+}
+
+// Req: R-04, L-07
+func TestJournalHasOwnBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.Keep = 10
+		f.run(5 * time.Hour)
+		newest := []string{
+			"journal-a/20000101T021700Z.db.age", "journal-a/20000101T031700Z.db.age", "journal-a/20000101T041700Z.db.age",
+		}
+		assert.Equal(t, newest, f.names("journal-"))
+		assert.Equal(t, backuptest.Complete("journal"), f.volume.Fetch(t, f.status()[journalPrefix+keyName]))
+
+		f.records = nil
+		f.JournalSnapshot = func(context.Context, io.Writer) error { return errors.New("the database is away") }
+		last, _ := f.run(2 * time.Hour)
+		assert.Equal(t, "06:17", last)
+		assert.NotContains(t, f.status(), keyProblem)
+		assert.Contains(t, f.status()[journalPrefix+keyProblem], "the database is away")
+		assert.Equal(t, newest, f.names("journal-"))
+		assert.ElementsMatch(t, []string{
+			"Taken store-a/20000101T051700Z.db.age", "Taken store-a/20000101T061700Z.db.age",
+			"Failed no backup of the journal: SnapshotFailed",
+		}, f.records)
 	})
 }
 

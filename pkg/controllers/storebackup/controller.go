@@ -1,4 +1,5 @@
-// Package storebackup takes the backups of fieldplane's own store (L-07). It reports them in a ConfigMap in the server's namespace.
+// Package storebackup takes the backups of fieldplane's own store and journal (L-07, R-04). It reports them in a ConfigMap in the server's
+// namespace.
 //
 // RBAC in the host cluster: secrets get; configmaps get, create, update.
 package storebackup
@@ -17,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/backuploop"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
 // Name identifies the controller in flags, logs and metrics.
@@ -30,10 +32,12 @@ type Settings struct {
 	// Secret is the name of the Secret with the target and the recipients.
 	Secret   string
 	Schedule schedule.Schedule
-	// Keep is the number of backups to keep.
+	// Keep is the number of backups of the store to keep.
 	Keep int
-	// Snapshot reads the store.
-	Snapshot backup.Snapshot
+	// Snapshot reads the store, and JournalSnapshot the journal.
+	Snapshot, JournalSnapshot backup.Snapshot
+	// Journal records the results.
+	Journal journal.Recorder
 }
 
 // Options configure the controller. Every field is required, except Volume.
@@ -49,9 +53,11 @@ type Options struct {
 	Metrics      *Metrics
 	Recorder     record.EventRecorder
 	Clock        clock.WithTicker
+	// Report gets the problem of the last attempt, or "".
+	Report func(problem string)
 }
 
-// Controller takes backups of the store.
+// Controller takes backups of the store and of the journal.
 type Controller struct {
 	Options
 
@@ -71,6 +77,7 @@ func (c *Controller) Run(ctx context.Context) error {
 		// The alert needs a sample, also if the status cannot be read.
 		c.Metrics.set(time.Time{}, c.Clock.Now())
 		c.loop.Queue.Add(types.NamespacedName{Name: ConfigMapName})
+		c.loop.Queue.Add(types.NamespacedName{Name: journalKey})
 	}
 	return work.Run(ctx, c.loop.Queue, nil,
 		work.Workers{Object: failure.ConfigMap.Named, Count: 1, Timeout: backuploop.Timeout, Reconcile: c.reconcile})

@@ -7,7 +7,7 @@ import (
 )
 
 // Metrics has the times of the backups. They have samples only while the controller runs.
-type Metrics struct{ last, due *prometheus.GaugeVec }
+type Metrics struct{ last, due, journalDue *prometheus.GaugeVec }
 
 // NewMetrics registers the metrics.
 func NewMetrics(registry prometheus.Registerer) *Metrics {
@@ -20,8 +20,12 @@ func NewMetrics(registry prometheus.Registerer) *Metrics {
 			Name: "fieldplane_store_backup_due_timestamp_seconds",
 			Help: "Time at which the next backup of the store is or was due. There is no sample without --store-backup-secret.",
 		}, nil),
+		journalDue: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "fieldplane_journal_backup_due_timestamp_seconds",
+			Help: "Time at which the next backup of the journal is or was due. There is no sample without --store-backup-secret.",
+		}, nil),
 	}
-	registry.MustRegister(m.last, m.due)
+	registry.MustRegister(m.last, m.due, m.journalDue)
 	return m
 }
 
@@ -35,4 +39,5 @@ func (m *Metrics) set(last, due time.Time) {
 func (m *Metrics) reset() {
 	m.last.Reset()
 	m.due.Reset()
+	m.journalDue.Reset()
 }

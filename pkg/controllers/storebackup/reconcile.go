@@ -1,6 +1,7 @@
 package storebackup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -32,7 +33,7 @@ const (
 	keyProblem = "problem"
 )
 
-// reconcile takes a backup, if one is due.
+// reconcile takes a backup of the store or of the journal, if one is due.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	// The backups of a wrong store would replace those of the right one.
 	installation, err := c.Installation(ctx)
@@ -43,6 +44,10 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	status, err := c.status(ctx, installation, now)
 	if err != nil {
 		return work.Again{}, fmt.Errorf("ConfigMap %s: %w", ConfigMapName, err)
+	}
+	c.report(status)
+	if key.Name == journalKey {
+		return c.loop.Step(ctx, key, now, c.journalJob(status, installation, now))
 	}
 	last := timeIn(status, keySucceededAt)
 	due := c.Schedule.Due(timeIn(status, keyEnabledAt), last, now)
@@ -55,23 +60,31 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 			status.Data[keyAttemptedAt] = now.UTC().Format(time.RFC3339)
 			return c.update(ctx, status)
 		},
-		Open: func(ctx context.Context) (backuploop.Source, error) { return c.open(ctx, installation) },
+		Open: func(ctx context.Context) (backuploop.Source, error) {
+			return c.open(ctx, backup.StoreFolder(installation), c.Keep, backuploop.Member{Name: "the store", Snapshot: c.Snapshot})
+		},
 		Record: func(ctx context.Context, result backuploop.Result) error {
-			setResult(status.Data, result)
+			c.record("store", status.Data[keyReason], result)
+			setResult(status.Data, "", result)
+			c.report(status)
 			return c.update(ctx, status)
 		},
 	})
 }
 
-func (c *Controller) open(ctx context.Context, installation string) (backuploop.Source, error) {
+// report reports the problem of the store's backups, or else that of the journal's.
+func (c *Controller) report(status *corev1.ConfigMap) {
+	c.Report(cmp.Or(status.Data[keyProblem], status.Data[journalPrefix+keyProblem]))
+}
+
+func (c *Controller) open(ctx context.Context, folder string, keep int, member backuploop.Member) (backuploop.Source, error) {
 	secret, err := c.Secrets.Get(ctx, c.Secret, metav1.GetOptions{})
 	if err != nil {
 		message := fmt.Sprintf("--store-backup-secret=%s: %v", c.Secret, err)
 		return backuploop.Source{}, &backuploop.Failure{Reason: v1alpha1.ReasonBackupSecretInvalid, Message: message}
 	}
 	return backuploop.Source{
-		SecretName: c.Secret, SecretData: secret.Data, Folder: backup.StoreFolder(installation), Keep: c.Keep,
-		Members: []backuploop.Member{{Name: "the store", Snapshot: c.Snapshot}},
+		SecretName: c.Secret, SecretData: secret.Data, Folder: folder, Keep: keep, Members: []backuploop.Member{member},
 	}, nil
 }
 
@@ -108,16 +121,17 @@ func timeIn(status *corev1.ConfigMap, key string) time.Time {
 	return at
 }
 
-func setResult(data map[string]string, result backuploop.Result) {
-	data[keyReason] = result.Reason
-	data[keyProblem] = result.Message
+// setResult writes a result into the keys with a prefix.
+func setResult(data map[string]string, prefix string, result backuploop.Result) {
+	data[prefix+keyReason] = result.Reason
+	data[prefix+keyProblem] = result.Message
 	if result.Reason == v1alpha1.ReasonBackedUp {
-		delete(data, keyProblem)
+		delete(data, prefix+keyProblem)
 	}
 	if saved := result.Saved; saved != nil {
-		data[keySucceededAt] = saved.Time.Format(time.RFC3339)
-		data[keyName] = saved.Name
-		data[keySize] = strconv.FormatInt(saved.Size, 10)
-		data[keyChecksum] = saved.Checksum
+		data[prefix+keySucceededAt] = saved.Time.Format(time.RFC3339)
+		data[prefix+keyName] = saved.Name
+		data[prefix+keySize] = strconv.FormatInt(saved.Size, 10)
+		data[prefix+keyChecksum] = saved.Checksum
 	}
 }

@@ -164,7 +164,7 @@ func (w *worker) subscribe(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	var receiving sync.WaitGroup
 	receiving.Go(func() { cancel(w.receive(ctx, id)) })
-	for round, woken := 0, true; ctx.Err() == nil; woken = w.wait(ctx) {
+	for round, woken := 0, true; w.usable(ctx); woken = w.wait(ctx) {
 		if !woken {
 			w.compare(ctx, round)
 			round++

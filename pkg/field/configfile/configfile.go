@@ -5,6 +5,7 @@ package configfile
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -33,6 +34,7 @@ func ProfilesOf(modules []*v1alpha1.IOModule, get func(namespace, name string) *
 		}
 		spec := profile.Spec
 		spec.Devices = nil // Only scans need them.
+		spec.Channels = withoutDescriptions(spec.Channels)
 		var err error
 		if profiles[name], err = json.Marshal(spec); err != nil {
 			return nil, fmt.Errorf("encode DeviceProfile %s/%s: %w", profile.Namespace, name, err)
@@ -49,6 +51,25 @@ type Module struct {
 	Spec       *v1alpha1.IOModuleSpec `json:"spec"`
 	// Baseline is from the status of the module.
 	Baseline *v1alpha1.DeviceBaseline `json:"baseline,omitempty"`
+}
+
+// ModuleOf returns the entry of an IOModule, without a baseline. It has no descriptions, so an edit of one reconnects no device.
+func ModuleOf(module *v1alpha1.IOModule) Module {
+	spec := module.Spec
+	spec.Description = ""
+	spec.Channels = withoutDescriptions(spec.Channels)
+	return Module{Name: module.Name, UID: string(module.UID), Generation: module.Generation, Spec: &spec}
+}
+
+func withoutDescriptions(channels []v1alpha1.Channel) []v1alpha1.Channel {
+	if !slices.ContainsFunc(channels, func(c v1alpha1.Channel) bool { return c.Description != "" }) {
+		return channels
+	}
+	channels = slices.Clone(channels)
+	for i := range channels {
+		channels[i].Description = ""
+	}
+	return channels
 }
 
 // Runtime is the config file of a Unit's runtime.

@@ -68,6 +68,9 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 	if errs := validation.ValidateChannel(&r.Channel, c.module, path); len(errs) > 0 {
 		return errs
 	}
+	if errs := c.checkSecondLimits(t.Alarm, &r, path.Child("alarm")); len(errs) > 0 {
+		return errs
+	}
 	if t.writes() && c.registers != nil {
 		if overlapped := c.registers.PartlyWritten(protocol.DriverChannel(&r.Channel)); overlapped != nil {
 			name, text := t.reference()

@@ -19,9 +19,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
-// While a Unit is not at rest, no field of a spec is harmless: each can hide a value, mislead an operator or hold the Unit. These lists
-// name the fields that are harmless for other Units, and at rest. A change of any other field is guarded.
+// While a Unit is not at rest, only descriptions are harmless: each other field can hide a value, mislead an operator or hold the Unit.
+// These lists also name the fields that are harmless for other Units, and at rest. A change of any other field is guarded.
 var (
+	// Probes and runtimes never get these fields.
+	descriptions = []string{"description", "channels.description"}
+
 	// These fields change no request, so they do not concern the Units of other modules on the same line.
 	harmlessForLine = []string{"channels.engineeringUnit", "channels.texts", "outOfService"}
 
@@ -135,7 +138,12 @@ func objectChanges(before, after metav1.Object, harmless ...string) []string {
 		return []string{"deleted"}
 	}
 	spec := func(object metav1.Object) any { return reflect.ValueOf(object).Elem().FieldByName("Spec").Interface() }
-	return append(difference.Describe(spec(before), spec(after), harmless...), lifetimeChanges(before, after)...)
+	return append(fieldChanges(spec(before), spec(after), harmless...), lifetimeChanges(before, after)...)
+}
+
+// fieldChanges returns the changes of a spec or a tag, except for those of descriptions and of the harmless fields.
+func fieldChanges(before, after any, harmless ...string) []string {
+	return difference.Describe(before, after, slices.Concat(descriptions, harmless)...)
 }
 
 // lifetimeChanges returns the new finalizers and owners of an object. They delay its deletion, or cause one later.
@@ -238,8 +246,8 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 		if i, existed := remaining[tag.Name]; existed {
 			delete(remaining, tag.Name)
 			former := before.Spec.Tags[i]
-			changes = difference.Describe(former, tag)
-			atRest = difference.Describe(former, tag, harmlessInTagAtRest...)
+			changes = fieldChanges(former, tag)
+			atRest = fieldChanges(former, tag, harmlessInTagAtRest...)
 			if former.HoldValue != nil && tag.HoldValue != nil {
 				if i < lastOutput {
 					changes = append(changes, "another order in tags")

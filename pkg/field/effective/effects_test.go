@@ -91,10 +91,11 @@ func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
 			after := before.(runtime.Object).DeepCopyObject().(metav1.Object)
 			changeEachField(f, specOf(after), reflect.TypeOf(after).Elem().Name()+".", func(path string) {
 				e := onMixer(x, before, after)
-				assert.NotEmpty(t, e.Active, "seed %d, %s", seed, path)
+				isDescription := strings.HasSuffix(path, ".Description.")
+				assert.Equal(t, isDescription, len(e.Active) == 0, "seed %d, %s", seed, path)
 				atRest := slices.Concat(e.AtRest, e.OnLogicAtRest(&v1alpha1.UnitSpec{}))
 				assert.NotContains(t, fmt.Sprint(e.Active), "..", "seed %d, %s", seed, path)
-				assert.Equal(t, listed(harmlessAtRest, path), len(atRest) == 0, "seed %d, %s", seed, path)
+				assert.Equal(t, isDescription || listed(harmlessAtRest, path), len(atRest) == 0, "seed %d, %s", seed, path)
 			})
 			assertMetadataGuarded(t, x, before)
 		}
@@ -133,7 +134,7 @@ func TestRuntimeGetsEveryFieldOfTags(t *testing.T) {
 	}
 	before := encode()
 	changeEachField(f, reflect.ValueOf(&c.Spec), "", func(path string) {
-		assert.NotEqual(t, before, encode(), "%s does not reach the runtime", path)
+		assert.Equal(t, strings.HasSuffix(path, "Description."), before == encode(), "only descriptions stay in the server: %s", path)
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
@@ -39,6 +40,27 @@ func (c Channels) checkLimit(r Reference, resolved *Resolved) field.ErrorList {
 	return field.ErrorList{field.Invalid(r.parent.Child(name), limit, fmt.Sprintf(
 		"is %s true: tag %s has values from %.15g to %.15g. Correct the limit, or the tag's dataType or scaling",
 		result, r.Tag.Path(), low, high))}
+}
+
+// checkSecondLimits refuses a lowLow or highHigh that the tag can never pass. low and high may be at the ends of the range: they also
+// describe the normal values. alarm may be nil.
+func (c Channels) checkSecondLimits(alarm *v1alpha1.TagAlarm, resolved *Resolved, path *field.Path) field.ErrorList {
+	if alarm == nil {
+		return nil
+	}
+	low, high, known := c.readableRange(resolved)
+	if resolved.DataType == v1alpha1.DataTypeBool {
+		low, high, known = 0, 1, true
+	}
+	rule := fmt.Sprintf("is never passed: the tag has values from %.15g to %.15g. Correct the limit, or the dataType or scaling", low, high)
+	var errs field.ErrorList
+	if known && alarm.LowLow != nil && *alarm.LowLow <= low {
+		errs = append(errs, field.Invalid(path.Child("lowLow"), *alarm.LowLow, rule))
+	}
+	if known && alarm.HighHigh != nil && *alarm.HighHigh >= high {
+		errs = append(errs, field.Invalid(path.Child("highHigh"), *alarm.HighHigh, rule))
+	}
+	return errs
 }
 
 // readableRange returns the lowest and the highest Good value of a tag, in engineering units. It ignores declared ranges, because devices

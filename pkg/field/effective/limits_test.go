@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -121,4 +122,25 @@ func TestLimitsOfFloatsAndDeviceScaledTags(t *testing.T) {
 	assert.Len(t, v.config().CheckReferences(ReferencesOf(&v.unit), v.specOf), 1)
 	v.plc = nil
 	assert.Empty(t, v.config().CheckReferences(ReferencesOf(&v.unit), v.specOf))
+}
+
+// Req: R-05
+func TestSecondLimitsMustBeReachable(t *testing.T) {
+	spec := modbusAt("tcp://192.0.2.1")
+	spec.Channels = []v1alpha1.Channel{{Name: "level", Address: "input:0", DataType: v1alpha1.DataTypeUint16}}
+	for _, tc := range []struct {
+		lowLow, highHigh float64
+		refused          []string
+	}{
+		{1, 65534, nil},
+		{0, 100, []string{"tag.alarm.lowLow"}},
+		{1, 65535, []string{"tag.alarm.highHigh"}},
+	} {
+		tag := &v1alpha1.Tag{Channel: "level", Alarm: &v1alpha1.TagAlarm{LowLow: &tc.lowLow, HighHigh: &tc.highHigh}}
+		var refused []string
+		for _, err := range ChannelsOf(&spec).Check(tag, field.NewPath("tag")) {
+			refused = append(refused, err.Field)
+		}
+		assert.Equal(t, tc.refused, refused, "%+v", tc)
+	}
 }

@@ -56,10 +56,12 @@ func TestAlarmsOfReportedState(t *testing.T) {
 			d.values["p"] = int16(50)
 		})
 		after(time.Minute)
-		s.wantAlarms("m/p above 80 bar for 1m12s")
+		both := s.ReportedState().Alarms
+		require.Len(t, both, 2)
+		assert.Contains(t, alarmsOf(s.ReportedState()), "m/p above 80 bar for 1m12s, m/p bad measurement")
 		d.cut()
 		after(time.Minute)
-		s.wantAlarms("m/p above 80 bar for 2m12s")
+		assert.Equal(t, both, s.ReportedState().Alarms)
 		d.with(func(d *fakeDevice) {
 			d.link = nil
 			d.refused = map[string]*driver.Error{}
@@ -98,9 +100,9 @@ func TestAlarmWhileRunning(t *testing.T) {
 		s.wantAlarms("")
 		after(3 * time.Second)
 		s.wantAlarms("m/p above 80 bar for 12s")
-		held := s.putState(3, isa88.Holding, "1")
-		assert.Empty(t, alarmsOf(held), "the response to HOLD has alarms")
-		assert.Zero(t, held.AlarmCount, "the response to HOLD has alarms")
+		s.putState(3, isa88.Holding, "1")
+		after(watchPeriod)
+		s.wantAlarms("")
 		after(time.Minute)
 		s.wantAlarms("")
 	})
@@ -132,27 +134,26 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 				}
 				s.apply(configFile([]string{moduleEntry("io", 1)}, limited("m/p", when)))
 				after(tc.measured)
-				assert.False(t, s.ReportedState().AlarmsKnown, "the runtime claims to know the alarms before its first desired state")
-				former := inJSON([]runtimeapi.Alarm{
+				former := []runtimeapi.Alarm{
 					{
 						TagKey:   runtimeapi.TagKey{ControlModule: "m", Name: "p"},
 						Reason:   "OutsideLimits",
+						Limit:    v1alpha1.LimitHigh,
 						Message:  "above 79 bar",
 						Response: "an earlier response",
 						Since:    time.Now().Add(-time.Hour),
 					},
-					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "removed"}, Message: "above 1"},
-				})
-				desired := runtimeapi.DesiredState{Revision: 1, State: tc.state, Alarms: former}
-				reported := s.putDesired(desired)
-				assert.True(t, reported.AlarmsKnown, "unexpected reported state after the first desired state")
-				assert.Equal(t, runtimeapi.DesiredState{UID: "unit-1", Revision: 1, State: tc.state}, *reported.Desired,
-					"unexpected reported state after the first desired state")
+					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "removed"}, Reason: "OutsideLimits", Message: "above 1"},
+				}
+				assert.NotNil(t, s.ResumeAlarms(former), "a standby runtime")
+				assert.False(t, s.putState(1, tc.state, "").AlarmsKnown, "before it has the stored alarms")
+				require.Nil(t, s.ResumeAlarms(former))
+				assert.True(t, s.ReportedState().AlarmsKnown)
 				after(time.Second)
 				s.wantAlarms(tc.first)
 				after(14 * time.Second)
-				// The status of the Unit may be older than the decision of the runtime.
-				s.putDesired(desired)
+				// The stored alarms may be older than the decision of the runtime.
+				require.Nil(t, s.ResumeAlarms(former))
 				s.wantAlarms(tc.later)
 			})
 		})
@@ -178,6 +179,10 @@ func TestReportedAlarmsAreLimited(t *testing.T) {
 		reported := s.ReportedState()
 		require.Len(t, reported.Alarms, runtimeapi.MaxAlarms, "want 32 of 100")
 		require.Equal(t, 100, reported.AlarmCount)
+		all := s.Alarms()
+		require.Len(t, all.Alarms, 100)
+		assert.Equal(t, reported.Alarms, all.Alarms[:runtimeapi.MaxAlarms])
+		assert.Equal(t, reported.AlarmsRevision, all.Revision)
 		// 33 alarms are High. The latest of them is not listed.
 		for i, a := range reported.Alarms {
 			n := 3*i + 2
@@ -212,5 +217,60 @@ func TestChatteringValueIsReportedOncePerSecond(t *testing.T) {
 		d.with(func(d *fakeDevice) { d.values["p"] = true })
 		after(2 * time.Second)
 		s.wantAlarms("m/p true for 2s")
+	})
+}
+
+// Req: R-05
+func TestEachLimitIsAnAlarm(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		apply := func(high int, response string) {
+			s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/p", "io", fmt.Sprintf(
+				`"alarm":{"lowLow":5,"low":10,"high":%d,"highHigh":90,"delay":"0s","priority":"Medium","response":%q,"perLimit":[`+
+					`{"limit":"HighHigh","priority":"High","response":"stop"},{"limit":"LowLow","response":"fill"}]}`, high, response))))
+		}
+		measure := func(value int16) (texts []string) {
+			s.device("uid-io").with(func(d *fakeDevice) { d.values["p"] = value })
+			after(3 * time.Second)
+			for _, a := range s.ReportedState().Alarms {
+				texts = append(texts, fmt.Sprintf("%s %s, %s: %s", a.Limit, a.Message, a.Priority, a.Response))
+			}
+			return texts
+		}
+		measure(50)
+		apply(80, "look")
+		assert.Empty(t, measure(50))
+		assert.Equal(t, []string{"High above 80, Medium: look"}, measure(85))
+		since := s.ReportedState().Alarms[0].Since
+		assert.Equal(t, []string{"HighHigh above 90, High: stop", "High above 80, Medium: look"}, measure(95))
+		apply(82, "look again")
+		assert.Equal(t, []string{"High above 82, Medium: look again"}, measure(85))
+		assert.Equal(t, since, s.ReportedState().Alarms[0].Since, "it is still the first occurrence")
+		assert.Equal(t, []string{"Low below 10, Medium: look again", "LowLow below 5, Medium: fill"}, measure(0))
+		measure(85)
+		assert.NotEqual(t, since, s.ReportedState().Alarms[0].Since, "it is a new occurrence")
+	})
+}
+
+// Req: R-05
+func TestNewRuntimeResumesAlarmsOfOutputs(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		d := s.runWith(moduleEntry("io", 1), output("pump", ""), output("fan", ""))
+		former := func(name string) runtimeapi.Alarm {
+			return runtimeapi.Alarm{
+				TagKey: runtimeapi.TagKey{ControlModule: "m", Name: name}, Reason: v1alpha1.ReasonSetpointNotKept,
+				Message: "former", Since: time.Now().Add(-time.Hour),
+			}
+		}
+		require.Nil(t, s.ResumeAlarms([]runtimeapi.Alarm{former("fan"), former("pump")}))
+		s.wantAlarms("m/fan former for 1h0m0s, m/pump former for 1h0m0s")
+		since := s.ReportedState().Alarms[1].Since
+		_, refusal := s.write("m/pump", "40")
+		require.Nil(t, refusal)
+		d.with(func(d *fakeDevice) { d.values["pump"] = int16(100) })
+		after(time.Minute)
+		alarms := s.ReportedState().Alarms
+		require.Len(t, alarms, 1, "the cause of the other one is gone")
+		assert.Contains(t, alarms[0].Message, "value not kept")
+		assert.Equal(t, since, alarms[0].Since)
 	})
 }

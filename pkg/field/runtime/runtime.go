@@ -1,7 +1,7 @@
 // Package runtime is the runtime of one Unit (P-14, P-15, P-16b). It wires these packages together:
 //
 //	config ─▶ values ─▶ conditions ─▶ outputs, alarms, trends ─▶ server
-//	             └────▶ publish
+//	             └────▶ publish ◀───────────────────┘
 //
 // It does not use the API server: its config file names the tags, and the desired state from the controllers allows writes.
 package runtime
@@ -102,7 +102,8 @@ func New(o Options) *Runtime {
 		Open: o.Open, Store: r.store, Clock: o.Clock, Seed: o.Seed, Paused: o.Paused,
 		Changed: r.changes.Notify, Measured: r.metrics.exchanged, Log: o.Log,
 	})
-	r.alarms = alarms.New(r.store, o.Clock, o.Log)
+	r.publisher = r.newPublisher()
+	r.alarms = alarms.New(alarms.Options{Store: r.store, Clock: o.Clock, Changed: r.publisher.RecordAlarms, Log: o.Log})
 	r.trends = trends.New(r.store, o.Clock)
 	r.outputs = outputs.New(outputs.Options{
 		Store: r.store, State: outputs.NewStateFile(o.StateFile, o.Clock), Clock: o.Clock, PodUID: o.PodUID, NewID: o.NewID,
@@ -110,7 +111,6 @@ func New(o Options) *Runtime {
 		Conditions: conditions.New(r.store, o.Clock), Failed: r.devices.Failed,
 		Metrics: outputs.Metrics{Writes: r.metrics.writes, Latches: r.metrics.latches, StateErrors: r.metrics.stateErrors},
 	})
-	r.publisher = r.newPublisher()
 	return r
 }
 
@@ -125,7 +125,7 @@ func (r *Runtime) Run(ctx context.Context) {
 		}
 		r.applyWaiting()
 		r.store.Sweep()
-		if r.alarms.Update(r.outputs.Alarms()) {
+		if r.alarms.Update(r.outputs) {
 			r.changes.Notify()
 		}
 	}
@@ -156,9 +156,25 @@ func (r *Runtime) PutDesiredState(ctx context.Context, desired runtimeapi.Desire
 		return runtimeapi.ReportedState{}, refusal
 	}
 	r.metrics.desiredStates.WithLabelValues("Accepted").Inc()
-	r.alarms.Resume(desired.Alarms)
 	r.publisher.Observe()
 	return r.ReportedState(), nil
+}
+
+// Alarms returns all active alarms.
+func (r *Runtime) Alarms() runtimeapi.AlarmList {
+	list := r.alarms.All()
+	list.BootID = r.options.BootID
+	return list
+}
+
+// ResumeAlarms continues the alarms that the server has stored. Only the active runtime does: they change until it takes over.
+func (r *Runtime) ResumeAlarms(stored []runtimeapi.Alarm) *wire.Error {
+	if !r.outputs.ReportedState().IsActiveRuntime {
+		return &wire.Error{Code: http.StatusConflict, Message: "this is not the active runtime of the Unit"}
+	}
+	r.alarms.Resume(stored)
+	r.changes.Notify()
+	return nil
 }
 
 // Write writes users' values. See outputs.Outputs.Write.

@@ -362,6 +362,9 @@ func TestEachWriteHasItsOwnResult(t *testing.T) {
 		}
 		response, failure := s.Write(t.Context(), request)
 		require.Nil(t, failure)
+		assert.Equal(t, "0.5", response.Results[0].Former)
+		assert.Equal(t, "21.5", response.Results[1].Former)
+		assert.Empty(t, response.Results[4].Former)
 		for i, w := range wanted {
 			r := response.Results[i]
 			got := r.Reason

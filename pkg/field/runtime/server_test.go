@@ -270,3 +270,29 @@ func FuzzRequestsNeverPanic(f *testing.F) {
 		}
 	})
 }
+
+// Req: R-05
+func TestOnlyControllersSendStoredAlarms(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serve(t)
+		s.runWith(moduleEntry("io", 1), output("pump", ""))
+		flood := make([]runtimeapi.Alarm, 5000)
+		for i := range flood {
+			flood[i] = runtimeapi.Alarm{
+				TagKey: runtimeapi.TagKey{Name: fmt.Sprint(i)}, Reason: "SetpointNotKept", Response: strings.Repeat("r", 256),
+			}
+		}
+		stored := inJSON(runtimeapi.AlarmList{Alarms: flood})
+		require.Greater(t, len(stored), wire.MaxRequest)
+		code, _ := s.do(t, s.namespace, http.MethodPut, runtimeapi.AlarmsPath, strings.NewReader("{}"))
+		assert.Equal(t, http.StatusForbidden, code)
+		code, _ = s.do(t, s.controllers, http.MethodPut, runtimeapi.AlarmsPath, strings.NewReader(stored))
+		require.Equal(t, http.StatusOK, code)
+
+		_, text := s.do(t, s.controllers, http.MethodGet, runtimeapi.AlarmsPath, nil)
+		var all runtimeapi.AlarmList
+		require.NoError(t, json.Unmarshal([]byte(text), &all))
+		assert.Len(t, all.Alarms, len(flood))
+		assert.Less(t, len(inJSON(s.ReportedState())), 20<<10, "a heartbeat stays small")
+	})
+}

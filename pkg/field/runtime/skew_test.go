@@ -73,7 +73,7 @@ func TestUnknownFieldsAllowOnlyHoldValues(t *testing.T) {
 		assert.NotNil(t, refusal)
 
 		const list = `[{"controlModule":"m","name":"other","unknown":1}]`
-		hold := runtimeapi.DesiredState{UID: "unit-1", Revision: 3, State: isa88.Holding, Skipped: list, Commanded: list, Alarms: list}
+		hold := runtimeapi.DesiredState{UID: "unit-1", Revision: 3, State: isa88.Holding, Skipped: list, Commanded: list}
 		putVariants(runtimeapi.UnitPath, hold, http.StatusOK)
 		after(time.Second)
 		assert.Equal(t, "pump=0", d.writes())

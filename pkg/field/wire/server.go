@@ -24,9 +24,14 @@ const (
 
 // ReadRequest returns the body of a request. The caller decodes it, because each message has its own rule for unknown fields.
 func ReadRequest(w http.ResponseWriter, r *http.Request) ([]byte, *Error) {
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, MaxRequest))
+	return ReadRequestUpTo(w, r, MaxRequest)
+}
+
+// ReadRequestUpTo is ReadRequest with another maximum size, a whole number of MiB in bytes.
+func ReadRequestUpTo(w http.ResponseWriter, r *http.Request, limit int64) ([]byte, *Error) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
 	if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
-		message := fmt.Sprintf("the request exceeds %d MiB", MaxRequest>>20)
+		message := fmt.Sprintf("the request exceeds %d MiB", limit>>20)
 		return nil, &Error{Code: http.StatusRequestEntityTooLarge, Reason: ErrorInvalid, Message: message}
 	}
 	if err != nil {

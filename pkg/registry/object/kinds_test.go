@@ -79,8 +79,8 @@ func kinds(t *testing.T, scheme *runtime.Scheme) []kind {
 	var all []kind
 	for _, install := range []func(object.Group) error{
 		controller.Install, controlmodule.Install, deviceprofile.Install, devicescan.Install,
-		func(g object.Group) error { return taloscluster.Install(g, nil, nil) },
-		func(g object.Group) error { return unit.Install(g, unit.Plant{}, nil) },
+		func(g object.Group) error { return taloscluster.Install(g, nil, nil, nil) },
+		func(g object.Group) error { return unit.Install(g, unit.Plant{}, nil, nil) },
 		func(g object.Group) error { return iomodule.Install(g, nil) },
 		func(g object.Group) error { return talosmachine.Install(g, talosmachine.Dependencies{}) },
 	} {

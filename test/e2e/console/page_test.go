@@ -34,6 +34,7 @@ func TestOperatorNeedsOnlyTheKeyboard(t *testing.T) {
 			if err := s.client.Tracker().Update(physical.SchemeGroupVersion.WithResource("iomodules"), robot, namespace); err != nil {
 				return err
 			}
+			s.add(t, alarm("Unit palletizer Held", physical.AlarmHigh, "held: robot is Fault (Refused)", "Remove the cause."))
 			held := unit("palletizer", physical.UnitHeld, time.Second)
 			held.Status.Hold = &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "robot"}}}
 			return s.client.Tracker().Update(physical.SchemeGroupVersion.WithResource("units"), held, namespace)

@@ -19,13 +19,10 @@ func TestProblemsAreCompleteSentences(t *testing.T) {
 	t.Parallel()
 	s := dayShift(t)
 	const name = "clean-in-place-of-the-second-filling-line"
-	cleaning := unit(name, physical.UnitRunning, time.Hour)
-	cleaning.Status.AlarmCount = 1
-	cleaning.Status.Alarms = []physical.UnitAlarm{{
-		Tag: name + "/pressure", Reason: physical.ReasonOutsideLimits, Message: "above 4 bar", Priority: physical.AlarmHigh,
-		Response: strings.Repeat("Close the valve and call the shift leader. ", 6),
-	}}
-	s.add(t, cleaning,
+	s.add(t, unit(name, physical.UnitRunning, time.Hour),
+		alarm("Unit "+name+" OutsideLimits "+name+"/pressure", physical.AlarmHigh, "above 4 bar",
+			strings.Repeat("Close the valve and call the shift leader. ", 6)),
+		alarm("TalosMachine edge-1 Unreachable", physical.AlarmMedium, "does not answer", "Check power and network of the machine."),
 		device("doser", "192.0.2.80", physical.ModuleFault, "CredentialsNotBound", time.Minute),
 		s.equip(name, "doser",
 			declared{name: "conductivity-of-the-return-flow", value: "3", quality: physical.QualityBad},

@@ -81,5 +81,7 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 			Reason: physical.ReasonNotSafe, Overridable: true, Message: "leaking/flow is not below 1",
 		}}
 	})
+	s.add(t, alarm("Unit leaking NotSafe", physical.AlarmHigh, "NOT SAFE: leaking/flow is not below 1",
+		"Make the equipment safe locally."))
 	browser.Run(t, "sequences.mjs", s.serve(t), nil)
 }

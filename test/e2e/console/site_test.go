@@ -48,6 +48,8 @@ type site struct {
 	// answers delays the answer to each command, unless it is nil.
 	answers chan struct{}
 	tags    map[string][]physical.TagValue
+	// records are the journal, oldest first.
+	records []physical.JournalRecord
 	// trendRequests counts the tags whose trend was read.
 	trendRequests atomic.Int32
 }
@@ -98,6 +100,7 @@ func newSite(objects ...runtime.Object) *site {
 	})
 	s.client.PrependReactor("update", "talosmachines", s.approve)
 	s.client.PrependReactor("get", "units", s.readTrends)
+	s.client.PrependReactor("list", "journalrecords", s.listRecords)
 	return s
 }
 
@@ -358,30 +361,12 @@ func dayShift(t testing.TB) *site {
 		RequestedAt: ago(25 * time.Minute),
 		Outcome:     physical.CommandDone,
 	}
-	mixing.Status.Alarms = []physical.UnitAlarm{
-		{
-			Tag:      "mixing/temperature",
-			Reason:   physical.ReasonOutsideLimits,
-			Message:  "below 25 °C",
-			Priority: physical.AlarmLow,
-			Response: "Open the steam valve.",
-			RaisedAt: ago(100 * time.Second),
-		},
-	}
-	mixing.Status.AlarmCount = 1
+	mixing.Spec.Description = "Mixer of line 1"
+	mixing.Status.Run = &physical.UnitRun{ID: "batch-4711"}
 	drying := unit("drying", physical.UnitRunning, 3*time.Hour)
 	drying.Spec.KeyValues = []string{"drying/outlet", "drying/flow"}
-	drying.Status.Alarms = []physical.UnitAlarm{
-		{
-			Tag:      "drying/outlet",
-			Reason:   physical.ReasonOutsideLimits,
-			Message:  "above 90 °C",
-			Priority: physical.AlarmMedium,
-			Response: "Reduce the burner to 60 %.",
-			RaisedAt: ago(130 * time.Second),
-		},
-	}
-	drying.Status.AlarmCount = 1
+	s.records = dayRecords()
+	s.add(t, dayAlarms()...)
 	s.add(t,
 		mixing, held, drying, unit("boiler", physical.UnitRunning, 26*time.Hour),
 		unit("dosing", physical.UnitRunning, 5*time.Hour), unit("palletizer", physical.UnitRunning, 5*time.Hour),
@@ -426,7 +411,8 @@ func dayShift(t testing.TB) *site {
 				high:     120,
 				writable: true,
 				alarm: &physical.TagAlarm{
-					Low: ptr.To(60.0), High: ptr.To(90.0), Priority: physical.AlarmMedium, Response: "Reduce the burner to 60 %.",
+					Low: ptr.To(60.0), High: ptr.To(90.0), HighHigh: ptr.To(100.0), Priority: physical.AlarmMedium,
+					Response: "Reduce the burner to 60 %.",
 				},
 			},
 			declared{name: "flow", value: "3.2", unit: "m³/h", low: 0, high: 8}, declared{name: "fan", value: "true"},

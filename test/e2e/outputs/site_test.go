@@ -230,9 +230,11 @@ func (s *site) waitForHeld(cause v1alpha1.HoldCause, object, pattern string) {
 
 // alarm returns the message of a tag's alarm, or "".
 func (s *site) alarm(point int) string {
-	for _, alarm := range s.status().Alarms {
-		if alarm.Tag == controlName+"/"+s.tags[point].Name {
-			return alarm.Message
+	alarms, err := s.admin.Alarms(s.namespace).List(s.Context(), metav1.ListOptions{})
+	require.NoError(s, err)
+	for _, alarm := range alarms.Items {
+		if alarm.Spec.Tag == controlName+"/"+s.tags[point].Name && alarm.Active() {
+			return alarm.Status.Message
 		}
 	}
 	return ""

@@ -36,10 +36,11 @@ func TestOneReplicaLeadsAndTheOtherTakesOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	etcd := externalEtcd(t)
+	journal := journalFlag(t)
 	replicas := map[string]*process{}
 	start := func(name string) {
 		t.Helper()
-		replicas[name] = startServer(t, freePort(t), "--etcd-servers="+etcd, "--leader-election-identity="+name)
+		replicas[name] = startServer(t, freePort(t), "--etcd-servers="+etcd, journal, "--leader-election-identity="+name)
 	}
 	start("a")
 	start("b")
@@ -161,6 +162,11 @@ func externalEtcd(t *testing.T) string {
 	t.Helper()
 	forgetInstallation(t)
 	return startEtcd(t)
+}
+
+// journalFlag returns the flag for a new journal. Replicas on one computer can share its file.
+func journalFlag(t *testing.T) string {
+	return "--journal-url=" + filepath.Join(t.TempDir(), "journal.db")
 }
 
 // startEtcd starts an etcd and returns its address.

@@ -40,9 +40,10 @@ func TestNewLeaderHoldsAfterFault(t *testing.T) {
 		t.Fatal(err)
 	}
 	etcd := externalEtcd(t)
+	journal := journalFlag(t)
 	replicas := map[string]*process{}
 	for _, name := range []string{"a", "b"} {
-		replicas[name] = startServer(t, freePort(t), "--etcd-servers="+etcd, "--leader-election-identity="+name)
+		replicas[name] = startServer(t, freePort(t), "--etcd-servers="+etcd, journal, "--leader-election-identity="+name)
 	}
 	for _, replica := range replicas {
 		replica.waitReady(t)

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -53,20 +54,25 @@ func TestMigratedStoreKeepsObjectsAndClients(t *testing.T) {
 	version := newestVersion(t, env.Admin(t))
 
 	endpoint := startEtcd(t)
+	journal := journalFlag(t)
 	t.Cleanup(func() { require.NoError(t, removeTraces(context.Background())) })
-	output, err := runProgram(t, "migrate", "--data-dir="+env.Installation.DataDir(), "--etcd-servers="+endpoint)
+	output, err := runProgram(t, "migrate", "--data-dir="+env.Installation.DataDir(), "--etcd-servers="+endpoint, journal)
 	assert.Error(t, err, "with a running server")
 	assert.Contains(t, output, "in use", "with a running server")
 	ensureStopped(t)
-	output, err = runProgram(t, "migrate", "--data-dir="+env.Installation.DataDir(), "--etcd-servers="+endpoint)
+	output, err = runProgram(t, "migrate", "--data-dir="+env.Installation.DataDir(), "--etcd-servers="+endpoint, journal)
 	require.NoError(t, err)
 	require.Contains(t, output, "Copied", err)
-	migrated := startServer(t, 0, "--etcd-servers="+endpoint)
+	migrated := startServer(t, 0, "--etcd-servers="+endpoint, journal)
 	migrated.waitReady(t)
 	require.NoError(t, env.Installation.WaitAvailable(t.Context()))
 	_, err = units.Get(t.Context(), "before", metav1.GetOptions{})
 	assert.NoError(t, err)
 	assert.Greater(t, newestVersion(t, env.Admin(t)), version)
+	records, err := env.Admin(t).PhysicalV1alpha1().JournalRecords(namespace).List(t.Context(),
+		metav1.ListOptions{FieldSelector: "type=Edit,object.name=last"})
+	require.NoError(t, err)
+	assert.True(t, slices.ContainsFunc(records.Items, func(record physicalv1alpha1.JournalRecord) bool { return record.Unit == "last" }))
 	create("after")
 	seen("after")
 

@@ -350,7 +350,8 @@ func TestSnapshotOfExternalEtcd(t *testing.T) {
 	namespace := env.Namespace(t)
 	ensureStopped(t)
 	endpoint := externalEtcd(t)
-	server := startServer(t, freePort(t), "--etcd-servers="+endpoint)
+	journal := journalFlag(t)
+	server := startServer(t, freePort(t), "--etcd-servers="+endpoint, journal)
 	server.waitReady(t)
 	client := directClient(t, server.address)
 	_, err := client.PhysicalV1alpha1().Units(namespace).Create(t.Context(),
@@ -374,10 +375,10 @@ func TestSnapshotOfExternalEtcd(t *testing.T) {
 	require.NoError(t, err, output)
 	server.Stop(t.Context(), 30*time.Second)
 
-	output, err = runProgram(t, "snapshot", "mark", "--etcd-servers="+endpoint)
+	output, err = runProgram(t, "snapshot", "mark", "--etcd-servers="+endpoint, journal)
 	require.NoError(t, err)
 	require.Contains(t, output, "Marked as restored", err)
-	server = startServer(t, freePort(t), "--etcd-servers="+endpoint)
+	server = startServer(t, freePort(t), "--etcd-servers="+endpoint, journal)
 	server.waitReady(t)
 	client = directClient(t, server.address)
 	harness.Within(40*time.Second).NoError(t, func() error {

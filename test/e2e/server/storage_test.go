@@ -130,7 +130,7 @@ func TestObjectsAreStoredAsProtobuf(t *testing.T) {
 		assert.True(t, bytes.HasPrefix(value, protobufMagic), "%s is not protobuf", key)
 	}
 	for key := range storedValues(t, env.Installation.DataDir(), "") {
-		if !strings.HasPrefix(key, "/fieldplane/") && key != "/fieldplane.installation" {
+		if !strings.HasPrefix(key, "/fieldplane/") && !strings.HasPrefix(key, "/fieldplane.journal/") && key != "/fieldplane.installation" {
 			assert.Equal(t, "compact_rev_key", key)
 		}
 	}

@@ -83,7 +83,7 @@ func TestUninstallAndInstallAgain(t *testing.T) {
 	t.Run("your own etcd is empty after --delete-data", func(t *testing.T) {
 		ensureStopped(t)
 		etcd := externalEtcd(t)
-		server := startServer(t, 0, "--etcd-servers="+etcd)
+		server := startServer(t, 0, "--etcd-servers="+etcd, journalFlag(t))
 		server.waitReady(t)
 		require.NoError(t, env.Installation.WaitAvailable(t.Context()))
 		_, err := env.Admin(t).PhysicalV1alpha1().ControlModules(namespace).Create(t.Context(),
@@ -227,7 +227,7 @@ func installHighlyAvailable(t *testing.T) {
 	block := regexp.MustCompile("(?s)\\*\\*High availability.*?```sh\n(.*?)```").FindSubmatch(text)
 	require.NotNil(t, block, "docs/howto/install.md has no commands for high availability")
 	dir := t.TempDir()
-	for _, name := range []string{"ca.crt", "tls.crt", "tls.key"} {
+	for _, name := range []string{"ca.crt", "tls.crt", "tls.key", "url"} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte("test"), 0o600))
 	}
 	manifests := env.MustKubectl(t, "", "kustomize", filepath.Join(repo, "artifacts/deploy/ha"))

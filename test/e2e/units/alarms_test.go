@@ -2,64 +2,140 @@ package units
 
 import (
 	"fmt"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	rbacv1 "k8s.io/api/rbac/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
-// An alarm begins and ends with the value, and does not hold the Unit.
-//
-// Req: U-01
-func TestAlarmsOfTagsReachStatus(t *testing.T) {
-	t.Parallel()
-	s := newSite(t)
-	d := newDevice(t, 1)
-	d.Unit(1).SetHolding(0, 60)
-	s.addModule(t, "pump", d, 1)
-	level := readOnlyTag("level", "pump", temperature)
-	level.EngineeringUnit = "%"
-	level.Alarm = &v1alpha1.TagAlarm{
-		High: ptr.To(80.), Delay: &metav1.Duration{Duration: time.Second}, Priority: v1alpha1.AlarmHigh, Response: "Close valve V7.",
-	}
-	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, level)
-	s.ready(t, "mixing")
-	s.run(t, "mixing", v1alpha1.CommandStart)
-	alarms := func(count int) *v1alpha1.Unit {
-		t.Helper()
-		var unit *v1alpha1.Unit
-		harness.Within(settleLimit).Until(t, func() string {
-			if unit = s.unit(t, "mixing"); int(unit.Status.AlarmCount) != count || len(unit.Status.Alarms) != count {
-				return fmt.Sprintf("have %d alarms, want %d: %+v", unit.Status.AlarmCount, count, unit.Status.Alarms)
-			}
-			return ""
-		})
-		return unit
-	}
-	assert.Equal(t, v1alpha1.UnitRunning, alarms(0).Status.State)
+func (s site) alarms() typed.AlarmInterface { return s.client.PhysicalV1alpha1().Alarms(s.name) }
 
-	d.Unit(1).SetHolding(0, 90)
-	began := alarms(1).Status.Alarms[0]
-	assert.Equal(t, "mixing/level", began.Tag)
-	assert.Equal(t, "above 80 %", began.Message)
-	assert.Equal(t, v1alpha1.AlarmHigh, began.Priority)
-	assert.NotNil(t, began.RaisedAt)
-	waitForEvents(t, s.name, "mixing", "Warning", "AlarmBegan")
-	s.runPlugin(t, 0, []string{"status", "mixing"}, "1 tag alarm", "mixing/level", "above 80 %", "Close valve V7.")
-
-	d.Unit(1).SetHolding(0, 60)
-	assert.Equal(t, v1alpha1.UnitRunning, alarms(0).Status.State)
+func (s site) waitForAlarm(t *testing.T, name string, state v1alpha1.AlarmState) *v1alpha1.Alarm {
+	t.Helper()
+	var alarm *v1alpha1.Alarm
+	harness.Within(settleLimit).NoError(t, func() (err error) {
+		if alarm, err = s.alarms().Get(t.Context(), name, metav1.GetOptions{}); err == nil && alarm.Status.State != state {
+			return fmt.Errorf("the Alarm %s is %s, want %s", name, alarm.Status.State, state)
+		}
+		return err
+	})
+	return alarm
 }
 
-// A value leaves its limits. The alarm is in the status of the Unit, the trend shows the value, and a restart of the runtime does not begin
-// the alarm again.
+// alarmsAs returns the client of a user with one role.
+func (s site) alarmsAs(t *testing.T, role string) typed.AlarmInterface {
+	t.Helper()
+	_, err := env.Host().RbacV1().RoleBindings(s.name).Create(t.Context(), &rbacv1.RoleBinding{
+		ObjectMeta: metav1.ObjectMeta{Name: "alarms-" + role},
+		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: role},
+		Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: role + "." + s.name}},
+	}, metav1.CreateOptions{})
+	require.NoError(t, err)
+	alarms := env.As(t, role+"."+s.name).PhysicalV1alpha1().Alarms(s.name)
+	harness.Within(settleLimit).NoError(t, func() error {
+		_, err := alarms.List(t.Context(), metav1.ListOptions{})
+		return err
+	})
+	return alarms
+}
+
+// Forty alarms begin and end with their value, do not hold the Unit, and stay until an operator has acknowledged them.
+//
+// Req: U-01, R-05
+func TestAlarmsWaitForTheOperator(t *testing.T) {
+	t.Parallel()
+	const count = 40
+	ctx := t.Context()
+	s := newSite(t)
+	d := newDevice(t, 1)
+	d.Unit(1).SetHolding(0, 90)
+	s.addModule(t, "pump", d, 1)
+	var tags []v1alpha1.Tag
+	for i := range count {
+		level := readOnlyTag(fmt.Sprint("level", i), "pump", temperature)
+		level.EngineeringUnit = "%"
+		level.Description = "Level of the tank"
+		level.Alarm = &v1alpha1.TagAlarm{
+			High: ptr.To(80.), Delay: &metav1.Duration{}, Priority: v1alpha1.AlarmHigh, Response: "Close valve V7.",
+		}
+		tags = append(tags, level)
+	}
+	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, tags...)
+	operator := s.alarmsAs(t, "fieldplane-unit-operator")
+	watcher := s.alarmsAs(t, "fieldplane-unit-stop")
+	// waitFor waits until the other screen has a number of the Unit's alarms in a state.
+	waitFor := func(want int, state v1alpha1.AlarmState) (alarms []v1alpha1.Alarm) {
+		t.Helper()
+		harness.Within(contactLimit).For(t, fmt.Sprint(want, " alarms are ", state), func() bool {
+			selector := "spec.kind=Unit,spec.name=mixing,status.state=" + string(state)
+			list, err := watcher.List(ctx, metav1.ListOptions{FieldSelector: selector})
+			require.NoError(t, err)
+			alarms = slices.DeleteFunc(list.Items, func(a v1alpha1.Alarm) bool { return a.Spec.Reason != v1alpha1.ReasonOutsideLimits })
+			return len(alarms) == want
+		})
+		return alarms
+	}
+	acknowledge := func(user typed.AlarmInterface, alarm v1alpha1.Alarm) error {
+		_, err := user.Acknowledge(ctx, alarm.Name, &v1alpha1.AlarmAcknowledgeRequest{
+			Spec: v1alpha1.AlarmAcknowledgeRequestSpec{OccurrenceID: alarm.Status.OccurrenceID, Reason: "seen"},
+		}, metav1.CreateOptions{})
+		return err
+	}
+	shelve := func(user typed.AlarmInterface, name string, duration time.Duration) error {
+		_, err := user.Shelve(ctx, name, &v1alpha1.AlarmShelveRequest{
+			Spec: v1alpha1.AlarmShelveRequestSpec{Duration: &metav1.Duration{Duration: duration}, Reason: "repair"},
+		}, metav1.CreateOptions{})
+		return err
+	}
+
+	raised := waitFor(count, v1alpha1.AlarmUnacknowledged)
+	first := raised[0]
+	assert.Equal(t, "mixing.mixing.level0.high", first.Name)
+	assert.Equal(t, "above 80 %", first.Status.Message)
+	assert.Equal(t, "Level of the tank", first.Status.Description)
+	waitForEvents(t, s.name, "mixing", "Warning", "AlarmBegan")
+	s.ready(t, "mixing")
+	s.run(t, "mixing", v1alpha1.CommandStart)
+	s.runPlugin(t, 0, []string{"status", "mixing"}, "mixing/level0", "above 80 %", "Close valve V7.")
+	assert.Contains(t, env.MustKubectl(t, "", "get", "alarms", "-n", s.name), "above 80 %")
+
+	assert.True(t, apierrors.IsForbidden(acknowledge(watcher, first)))
+	assert.True(t, apierrors.IsForbidden(shelve(watcher, first.Name, time.Hour)))
+	_, err := s.alarms().Update(ctx, &first, metav1.UpdateOptions{})
+	assert.True(t, apierrors.IsForbidden(err), "only the server writes Alarms: %v", err)
+	stale := first
+	stale.Status.OccurrenceID = "former"
+	assert.True(t, apierrors.IsConflict(acknowledge(operator, stale)))
+
+	require.NoError(t, acknowledge(operator, first))
+	require.NoError(t, acknowledge(operator, first))
+	assert.Equal(t, "fieldplane-unit-operator."+s.name, waitFor(1, v1alpha1.AlarmAcknowledged)[0].Status.Acknowledgement.Actor)
+	require.NoError(t, shelve(operator, first.Name, time.Second))
+	waitFor(count, v1alpha1.AlarmUnacknowledged)
+
+	d.Unit(1).SetHolding(0, 60)
+	for _, alarm := range waitFor(count, v1alpha1.AlarmReturned) {
+		require.NoError(t, acknowledge(operator, alarm))
+	}
+	waitFor(0, v1alpha1.AlarmReturned)
+	waitFor(0, v1alpha1.AlarmAcknowledged)
+	harness.Within(settleLimit).For(t, "the Unit counts no alarm", func() bool { return s.unit(t, "mixing").Status.AlarmCount == 0 })
+	assert.Equal(t, v1alpha1.UnitRunning, s.unit(t, "mixing").Status.State)
+}
+
+// A value leaves its limits. It has an Alarm, the trend shows the value, and a restart of the runtime does not begin the alarm again.
 //
 // Req: P-15, U-02
 func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
@@ -74,13 +150,14 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{KeyValues: []string{"mixing/temperature"}}, tag)
 	s.ready(t, "mixing")
-	units := harness.RecordObject[*v1alpha1.Unit](t, "mixing", s.units().Watch)
+	const name = "mixing.mixing.temperature.high"
+	alarms := harness.Record[*v1alpha1.Alarm](t, kubekit.Named(name, s.alarms().Watch))
 
 	left := time.Now()
 	d.Unit(1).SetHolding(0, 321)
-	began := units.FirstSince(t, left, settleLimit, "an alarm", func(u *v1alpha1.Unit) bool { return u.Status.AlarmCount == 1 })
-	alarm := began.Object.Status.Alarms[0]
-	assert.Equal(t, "mixing/temperature", alarm.Tag)
+	began := alarms.FirstSince(t, left, settleLimit, "an alarm", (*v1alpha1.Alarm).Active)
+	alarm := began.Object.Status
+	assert.Equal(t, "mixing/temperature", began.Object.Spec.Tag)
 	assert.Equal(t, "above 300 °C", alarm.Message)
 	assert.Equal(t, v1alpha1.AlarmHigh, alarm.Priority)
 	assert.Equal(t, "Close valve V7.", alarm.Response)
@@ -114,17 +191,9 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	})
 	s.ready(t, "mixing")
 	d.Unit(1).SetHolding(0, 215)
-	ended := units.FirstSince(t, killed, settleLimit, "the end of the alarm", func(u *v1alpha1.Unit) bool {
-		return u.Status.AlarmCount == 0
-	})
-	for _, seen := range units.All() {
-		if seen.At.Before(began.At) || !seen.At.Before(ended.At) {
-			continue
-		}
-		alarms := seen.Object.Status.Alarms
-		require.Len(t, alarms, 1)
-		assert.True(t, alarms[0].RaisedAt.Equal(alarm.RaisedAt))
-	}
+	ended := alarms.FirstSince(t, killed, settleLimit, "the end of the alarm", func(a *v1alpha1.Alarm) bool { return !a.Active() })
+	assert.Equal(t, alarm.OccurrenceID, ended.Object.Status.OccurrenceID)
+	assert.Equal(t, v1alpha1.AlarmReturned, ended.Object.Status.State)
 	// The new program has measured the value inside the limits for the delay. Before, it could not end the alarm.
 	assert.GreaterOrEqual(t, ended.At.Sub(killed), tag.Alarm.Delay.Duration)
 }

@@ -106,8 +106,9 @@ func (s site) viewer(t *testing.T) string {
 func (s site) bind(t *testing.T, user, kind, role string) {
 	t.Helper()
 	_, err := env.Host().RbacV1().RoleBindings(s.name).Create(t.Context(), &rbacv1.RoleBinding{
-		ObjectMeta: metav1.ObjectMeta{Name: role}, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: kind, Name: role},
-		Subjects: []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: user}},
+		ObjectMeta: metav1.ObjectMeta{Name: user + "-" + role},
+		RoleRef:    rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: kind, Name: role},
+		Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: user}},
 	}, metav1.CreateOptions{})
 	require.NoError(t, err)
 }
@@ -131,4 +132,70 @@ func TestRoleForOneUnitGivesItsButtons(t *testing.T) {
 	user := s.viewer(t)
 	s.bind(t, user, "Role", "mixing-operator")
 	browser.Run(t, "role-for-one-unit.mjs", browser.StartConsole(t, env.Plugin(t.Context(), s.name, "console", "--as", user)), nil)
+}
+
+// consoleOfOperator starts the console for a new user who has only the operator's role.
+func (s site) consoleOfOperator(t *testing.T, user string) string {
+	t.Helper()
+	s.bind(t, user, "ClusterRole", "fieldplane-unit-operator")
+	// The console asks again only after a minute, so the role must be in effect before it starts.
+	harness.Within(settleLimit).Until(t, func() string {
+		if output, err := env.Plugin(t.Context(), s.name, "alarms", "--as", user).CombinedOutput(); err != nil {
+			return string(output)
+		}
+		return ""
+	})
+	return browser.StartConsole(t, env.Plugin(t.Context(), s.name, "console", "--as", user))
+}
+
+// alarmingTag returns a tag that has an alarm as soon as its register is above 2000.
+func alarmingTag(name string, register int, priority v1alpha1.AlarmPriority) v1alpha1.Tag {
+	tag := readOnlyTag(name, "pump", fmt.Sprintf("holding:%d", register))
+	tag.Alarm = &v1alpha1.TagAlarm{High: ptr.To(2000.0), Delay: &metav1.Duration{}, Priority: priority, Response: "Open the cooling valve."}
+	return tag
+}
+
+// setRegisters returns a step that sets the registers from an address.
+func (d device) setRegisters(address uint16, values ...uint16) func() error {
+	return func() error {
+		d.Unit(1).SetHolding(address, values...)
+		return nil
+	}
+}
+
+// Req
+func TestMorningShiftSeesTheNight(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	d := newDevice(t, 1)
+	d.Unit(1).SetHolding(speedRegister, 900)
+	s.addModule(t, "pump", d, 1)
+	jacket := alarmingTag("temperature", 0, v1alpha1.AlarmMedium)
+	jacket.Description = "Jacket of the tank"
+	overfill := v1alpha1.Interlock{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "mixing/level", Above: ptr.To(2000.0)}}
+	s.addUnit(t, "mixing", v1alpha1.UnitSpec{Description: "Mixer of line 1", Interlocks: []v1alpha1.Interlock{overfill}},
+		jacket, readOnlyTag("level", "pump", "holding:1"), outputTag("speed", "pump", speed, "5"))
+	s.ready(t, "mixing")
+	browser.Run(t, "night.mjs", s.consoleOfOperator(t, "night"), map[string]func() error{
+		"hot": d.setRegisters(0, 2100), "cool": d.setRegisters(0, 215),
+		"overfill": d.setRegisters(1, 2100), "drain": d.setRegisters(1, 1480),
+	})
+	browser.Run(t, "morning.mjs", s.consoleOfOperator(t, "morning"), nil)
+}
+
+// Req: R-05
+func TestTwoScreensAgreeInAFlood(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	d := newDevice(t, 1)
+	s.addModule(t, "pump", d, 1)
+	tags := []v1alpha1.Tag{alarmingTag("pressure", 1, v1alpha1.AlarmHigh)}
+	for i := range 40 {
+		tags = append(tags, alarmingTag(fmt.Sprintf("temperature-%02d", i), 0, v1alpha1.AlarmLow))
+	}
+	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, tags...)
+	s.ready(t, "mixing")
+	browser.Run(t, "flood.mjs", s.consoleOfOperator(t, "operator"), map[string]func() error{
+		"flood": d.setRegisters(0, 2100), "pressure": d.setRegisters(1, 2100), "calm": d.setRegisters(0, 215, 1480),
+	})
 }

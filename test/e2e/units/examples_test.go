@@ -138,7 +138,7 @@ func TestUnitFollowsPackMLMachineToComplete(t *testing.T) {
 	e.waitForMachine(process.Stopped)
 	e.waitForConditions(t, settleLimit, e.unit, "SafeState True Confirmed")
 	for _, version := range versions.All() {
-		assert.Empty(t, version.Object.Status.Alarms)
+		assert.Zero(t, version.Object.Status.AlarmCount)
 	}
 	e.commandMachine("reset", process.Idle)
 }
@@ -180,7 +180,7 @@ func TestHeldMachineIsKeptSafe(t *testing.T) {
 	e.do("packer", "unhold")
 	e.waitForConditions(t, settleLimit, e.unit, "SafeState False NotReached")
 	e.runPlugin(t, 2, []string{"hold", e.unit}, "plc/state")
-	assert.NotEmpty(t, e.site.unit(t, e.unit).Status.Alarms)
+	e.waitForAlarm(t, e.unit+".not-safe", v1alpha1.AlarmUnacknowledged)
 	e.waitForMachine(process.Aborted)
 	e.do("packer", "remote")
 	e.send("stop")

@@ -2,13 +2,16 @@ package units
 
 import (
 	"bytes"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/harness"
@@ -113,4 +116,40 @@ func TestOperatorControlsUnitWithPlugin(t *testing.T) {
 	require.NoError(t, follower.Process.Signal(syscall.SIGINT))
 	assert.NoError(t, follower.Wait(), "tags -w printed:\n%s", lines.String())
 	assert.Contains(t, lines.String(), "Bad")
+}
+
+// Req
+func TestNextShiftReadsRunAndAcknowledgesAlarm(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	d := newDevice(t, 1)
+	s.addModule(t, "pump", d, 1)
+	level := readOnlyTag("level", "pump", temperature)
+	level.Alarm = &v1alpha1.TagAlarm{High: new(300.), Delay: &metav1.Duration{Duration: time.Second}, Response: "Close valve V7."}
+	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, level)
+	s.ready(t, "mixing")
+	// awaitOutput repeats a command until it has printed a text, and returns all that it has printed.
+	awaitOutput := func(text string, args ...string) (printed string) {
+		t.Helper()
+		harness.Within(settleLimit).Until(t, func() string {
+			output, _ := env.Plugin(t.Context(), s.name, args...).CombinedOutput()
+			if printed += string(output); !strings.Contains(printed, text) {
+				return "the last output is " + string(output)
+			}
+			return ""
+		})
+		return printed
+	}
+	follow := []string{"journal", "mixing", "-o", "wide", "--cursor-file", filepath.Join(t.TempDir(), "cursor")}
+
+	s.runPlugin(t, 0, []string{"start", "mixing", "--run", "B-1"}, "run B-1 has begun")
+	awaitOutput("Run B-1 began", follow...)
+	d.Unit(1).SetHolding(0, 321)
+	awaitOutput("mixing.mixing.level.high", "alarms", "mixing")
+	d.Unit(1).SetHolding(0, 215)
+	awaitOutput("mixing/level: above 300. Ended", "alarms", "mixing", "-o", "wide")
+	s.runPlugin(t, 0, []string{"alarms", "acknowledge", "mixing.mixing.level.high", "--reason", "seen at 6"}, "acknowledged")
+	assert.NotContains(t, awaitOutput("Reason: seen at 6", follow...), "Run B-1 began", "the follower repeats records")
+	s.runPlugin(t, 0, []string{"journal", "--run", "B-1", "-o", "wide"}, "Run B-1\n", "START: Done", "Reason: seen at 6")
+	s.runPlugin(t, 1, []string{"journal", "--run", "B-2"}, "has no run")
 }

@@ -67,6 +67,7 @@ func TestSpecPublishReachesASubscriber(t *testing.T) {
 	s.set(t, "mixing", "speed", "40")
 	arrives("mixing/speed", "40 Good")
 	arrives("State", "Running Good")
+	arrives("RunID", s.unit(t, "mixing").Status.Run.ID+" Good")
 
 	broker.Cut(true)
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))

@@ -36,8 +36,6 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 	record := s.unit(t, "mixing").Status.Writes[0]
 	assert.Equal(t, "1200", record.Value)
 	assert.Equal(t, v1alpha1.WriteDone, record.Outcome)
-	assert.NotEmpty(t, record.Actor)
-	assert.Equal(t, "a test", record.Reason)
 	assert.Equal(t, "mixing/speed", record.Tag)
 	shown := func(name, value string, quality v1alpha1.TagQuality) func(*v1alpha1.UnitTags) bool {
 		return func(tags *v1alpha1.UnitTags) bool {

@@ -279,7 +279,7 @@ func TestServerNeedsExactlyTheShippedRights(t *testing.T) {
 		},
 		{
 			name:   "with an external store nothing is refused, and every rule is used",
-			store:  func(t *testing.T) []string { return []string{"--etcd-servers=" + externalEtcd(t)} },
+			store:  externalStore,
 			unused: func(shipped) bool { return false },
 		},
 	} {
@@ -310,7 +310,7 @@ func TestServerNeedsExactlyTheShippedRights(t *testing.T) {
 		t.Run("without "+ruleName(rule.PolicyRule), func(t *testing.T) {
 			var extraArgs []string
 			if slices.Contains(rule.Resources, "leases") {
-				extraArgs = []string{"--etcd-servers=" + externalEtcd(t)}
+				extraArgs = externalStore(t)
 			}
 			removeRule(t, s.client, rule.namespace, rule.index)
 			s.invalidateState(t)
@@ -436,8 +436,8 @@ func removeRule(t *testing.T, client kubernetes.Interface, namespace string, ind
 	})
 }
 
-// externalEtcd starts an etcd that the server treats as an external cluster.
-func externalEtcd(t *testing.T) string {
+// externalStore starts an etcd, and returns the flags with which the server treats it as an external cluster.
+func externalStore(t *testing.T) []string {
 	t.Helper()
 	store, err := etcd.Start(t.Context(), etcd.Options{DataDir: filepath.Join(t.TempDir(), "etcd")})
 	require.NoError(t, err)
@@ -446,7 +446,7 @@ func externalEtcd(t *testing.T) string {
 		defer cancel()
 		assert.NoError(t, store.Close(ctx))
 	})
-	return store.Endpoint()
+	return []string{"--etcd-servers=" + store.Endpoint(), "--journal-url=" + filepath.Join(t.TempDir(), "journal.db")}
 }
 
 func ignoreAlreadyExists(err error) error {

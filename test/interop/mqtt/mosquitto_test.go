@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -78,6 +79,27 @@ func TestForeignDecoderReadsLimitsOfEachType(t *testing.T) {
 		patiently.For(t, fmt.Sprint("DDATA with ", c.text), func() bool { return s.get(fmt.Sprint("DDATA m/", i)).Value == c.text })
 	}
 	check("DBIRTH")
+}
+
+// Req: R-05
+func TestForeignDecoderReadsAlarms(t *testing.T) {
+	t.Parallel()
+	for _, format := range []v1alpha1.PublishFormat{v1alpha1.PublishSparkplugB, v1alpha1.PublishJSON} {
+		t.Run(string(format), func(t *testing.T) {
+			t.Parallel()
+			var level atomic.Int32
+			s := newSite(t, v1alpha1.MQTTVersion5, format)
+			s.startRuntime(func(channels []driver.Channel) []driver.Sample {
+				return slices.Repeat([]driver.Sample{{Value: level.Load()}}, len(channels))
+			}, tag("tank", "level", `,"dataType":"int32","alarm":{"high":80,"delay":"0s","response":"Close V7."}`))
+			s.waitFor("AlarmCount", "0")
+			for _, value := range []int32{90, 50} {
+				level.Store(value)
+				want := fmt.Sprintf(`{"tag":"tank/level","reason":"OutsideLimits","limit":"High","active":%t,`, value > 80)
+				patiently.For(t, want, func() bool { return strings.HasPrefix(s.get("Alarm").Value, want) })
+			}
+		})
+	}
 }
 
 // Req: R-02

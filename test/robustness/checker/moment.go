@@ -178,6 +178,9 @@ func (m *moment) apply(version history.Version) {
 	if object, ok := version.Object.(*v1alpha1.Unit); ok {
 		m.applyUnit(object, version)
 	}
+	if _, isAlarm := version.Object.(*v1alpha1.Alarm); isAlarm {
+		return
+	}
 	if before != nil && !version.Deleted && before.GetUID() == version.Object.GetUID() &&
 		before.GetGeneration() == version.Object.GetGeneration() {
 		return
@@ -189,6 +192,19 @@ func (m *moment) apply(version history.Version) {
 		}
 		u.plans = follow(u.plans, u.declared, version.At)
 	}
+}
+
+// hasAlarm reports whether a tag has an active Alarm. The Alarms of a deleted Unit have ended, and still wait for an operator.
+func (m *moment) hasAlarm(u *unit, t *tag) bool {
+	for _, object := range m.objects {
+		alarm, ok := object.(*v1alpha1.Alarm)
+		if ok && alarm.Namespace == u.Namespace && alarm.Spec.Name == u.Name && alarm.Spec.Tag == t.name {
+			if alarm.Active() || u.phase == deleted {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {

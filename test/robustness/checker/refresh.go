@@ -172,8 +172,7 @@ func lastValuesAreRefreshed(m *moment, u *unit, t *tag, report suspect) {
 func fallbacksAreAnnounced(m *moment, u *unit, t *tag, report suspect) {
 	written := m.lastEntry(t, m.now, func(e devices.Entry) bool { return isWrite(e) && e.Fate == devices.TakeWrites })
 	lapsed := written.At.After(u.phaseBegan) && m.now.Sub(m.lastEntry(t, m.now, isAccepted).At) > lapsePeriods*t.refreshPeriod()
-	announced := slices.ContainsFunc(u.Status.Alarms, func(a v1alpha1.UnitAlarm) bool { return a.Tag == t.name })
-	if u.phase == idle || !lapsed || announced || m.anyDisturbed(m.present()) || !m.steady(u, written.At) {
+	if u.phase == idle || !lapsed || m.hasAlarm(u, t) || m.anyDisturbed(m.present()) || !m.steady(u, written.At) {
 		return
 	}
 	// A Unit that holds shows a device that it cannot reach in its safe state.

@@ -24,18 +24,22 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 	"github.com/fieldplane/fieldplane/pkg/admission/unitguard"
 	"github.com/fieldplane/fieldplane/pkg/controllers"
+	"github.com/fieldplane/fieldplane/pkg/controllers/alarm"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	alarmregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/alarm"
 	controllerregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/controller"
 	controlmoduleregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/controlmodule"
 	profileregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/deviceprofile"
 	moduleregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/iomodule"
 	unitregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
+	"github.com/fieldplane/fieldplane/pkg/registry/recording"
 	clusterregistry "github.com/fieldplane/fieldplane/pkg/registry/talos/taloscluster"
+	machineregistry "github.com/fieldplane/fieldplane/pkg/registry/talos/talosmachine"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -90,9 +94,12 @@ func (s *server) registry() map[string]rest.Storage {
 		moduleregistry.Install(group, nil),
 		controlmoduleregistry.Install(group),
 		profileregistry.Install(group),
-		unitregistry.Install(group, unitregistry.PlantOf(group), runtimes),
+		unitregistry.Install(group, unitregistry.PlantOf(group), runtimes, recording.Logged{}),
 		// START reads the operations of machines.
-		clusterregistry.Install(group, nil, nil),
+		clusterregistry.Install(group, nil, nil, nil),
+		alarmregistry.Install(group),
+		// Machines are a source of alarms.
+		machineregistry.Install(group, machineregistry.Dependencies{}),
 	))
 }
 
@@ -120,7 +127,7 @@ func (onlyAdministrator) Authorize(_ context.Context, a authorizer.Attributes) (
 
 func (s *server) supervisors() map[string]controllers.Controller {
 	metrics := prometheus.NewRegistry()
-	return controllers.New(controllers.Dependencies{
+	return controllers.NewNamed(controllers.Dependencies{
 		Client:           s.client,
 		Informers:        s.informers,
 		Index:            s.index,
@@ -140,5 +147,5 @@ func (s *server) supervisors() map[string]controllers.Controller {
 		HoldMetrics: unit.NewMetrics(metrics),
 		Clock:       clock.RealClock{},
 		NewID:       s.cluster.ids.next,
-	}, failure.NewTracker(failure.NewMetrics(metrics), controllers.Names(controllers.Supervisor)...))
+	}, failure.NewTracker(failure.NewMetrics(metrics), controllers.Names(controllers.Supervisor)...), alarm.Name)
 }

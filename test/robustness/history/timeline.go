@@ -121,6 +121,8 @@ func statusOf(object Object) string {
 	switch object := object.(type) {
 	case *v1alpha1.IOModule:
 		return fmt.Sprint(object.Status.State, " ", object.Status.Reason)
+	case *v1alpha1.Alarm:
+		return fmt.Sprint(object.Status.State, " ", object.Status.Message)
 	case *v1alpha1.Unit:
 		status := object.Status
 		text := string(status.State)

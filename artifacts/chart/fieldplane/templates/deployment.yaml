@@ -86,6 +86,7 @@ spec:
         - --etcd-cafile=/etc/fieldplane/etcd/ca.crt
         - --etcd-certfile=/etc/fieldplane/etcd/tls.crt
         - --etcd-keyfile=/etc/fieldplane/etcd/tls.key
+        - --journal-url-file=/etc/fieldplane/journal/url
         # While a replica stops, it still serves requests until clients use another one.
         - --shutdown-delay-duration=5s
         {{- else }}
@@ -166,6 +167,9 @@ spec:
         - name: etcd-client
           mountPath: /etc/fieldplane/etcd
           readOnly: true
+        - name: journal
+          mountPath: /etc/fieldplane/journal
+          readOnly: true
         {{- else }}
         - name: store
           mountPath: /var/lib/fieldplane
@@ -193,6 +197,10 @@ spec:
       - name: etcd-client
         secret:
           secretName: {{ .Values.etcd.clientSecret }}
+          defaultMode: 0440
+      - name: journal
+        secret:
+          secretName: {{ .Values.journal.secret }}
           defaultMode: 0440
       {{- else }}
       - name: store

@@ -46,6 +46,8 @@ type ChannelApplyConfiguration struct {
 	// Texts for numbers, for example "0": "Off" and "1": "Running". Clients show the
 	// text beside the number.
 	Texts map[string]string `json:"texts,omitempty"`
+	// What the value means, at most 256 characters.
+	Description *string `json:"description,omitempty"`
 }
 
 // ChannelApplyConfiguration constructs a declarative configuration of the Channel type for use with
@@ -155,5 +157,13 @@ func (b *ChannelApplyConfiguration) WithTexts(entries map[string]string) *Channe
 	for k, v := range entries {
 		b.Texts[k] = v
 	}
+	return b
+}
+
+// WithDescription sets the Description field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Description field is set to the value of the last call.
+func (b *ChannelApplyConfiguration) WithDescription(value string) *ChannelApplyConfiguration {
+	b.Description = &value
 	return b
 }

@@ -15,6 +15,8 @@ type ControlModuleSpecApplyConfiguration struct {
 	// a ControlModule has at most 10000 tags. An entry of tags replaces a tag of tagsFrom
 	// with the same name.
 	TagsFrom []TagSourceApplyConfiguration `json:"tagsFrom,omitempty"`
+	// What the module is, in the words of the operators, at most 256 characters.
+	Description *string `json:"description,omitempty"`
 }
 
 // ControlModuleSpecApplyConfiguration constructs a declarative configuration of the ControlModuleSpec type for use with
@@ -54,5 +56,13 @@ func (b *ControlModuleSpecApplyConfiguration) WithTagsFrom(values ...*TagSourceA
 		}
 		b.TagsFrom = append(b.TagsFrom, *values[i])
 	}
+	return b
+}
+
+// WithDescription sets the Description field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Description field is set to the value of the last call.
+func (b *ControlModuleSpecApplyConfiguration) WithDescription(value string) *ControlModuleSpecApplyConfiguration {
+	b.Description = &value
 	return b
 }

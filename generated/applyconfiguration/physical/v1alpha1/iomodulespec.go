@@ -47,6 +47,8 @@ type IOModuleSpecApplyConfiguration struct {
 	// replacement, or the partner of a redundant PLC. An empty field matches any value, and
 	// the revision is ignored. Any other device holds its Units and gets no writes. At most 16.
 	AllowedIdentities []DeviceIdentityApplyConfiguration `json:"allowedIdentities,omitempty"`
+	// What and where the device is, at most 256 characters.
+	Description *string `json:"description,omitempty"`
 }
 
 // IOModuleSpecApplyConfiguration constructs a declarative configuration of the IOModuleSpec type for use with
@@ -158,5 +160,13 @@ func (b *IOModuleSpecApplyConfiguration) WithAllowedIdentities(values ...*Device
 		}
 		b.AllowedIdentities = append(b.AllowedIdentities, *values[i])
 	}
+	return b
+}
+
+// WithDescription sets the Description field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Description field is set to the value of the last call.
+func (b *IOModuleSpecApplyConfiguration) WithDescription(value string) *IOModuleSpecApplyConfiguration {
+	b.Description = &value
 	return b
 }

@@ -68,6 +68,8 @@ type TagApplyConfiguration struct {
 	// While the Unit holds, the runtime writes the hold value instead. In Idle it writes nothing.
 	// Choose a quarter of the device's fallback time, or less. If absent, a user's value is written only once.
 	RefreshPeriod *v1.Duration `json:"refreshPeriod,omitempty"`
+	// What the value means, at most 256 characters. Default: the description of its channel.
+	Description *string `json:"description,omitempty"`
 }
 
 // TagApplyConfiguration constructs a declarative configuration of the Tag type for use with
@@ -241,5 +243,13 @@ func (b *TagApplyConfiguration) WithOnDifference(value physicalv1alpha1.Differen
 // If called multiple times, the RefreshPeriod field is set to the value of the last call.
 func (b *TagApplyConfiguration) WithRefreshPeriod(value v1.Duration) *TagApplyConfiguration {
 	b.RefreshPeriod = &value
+	return b
+}
+
+// WithDescription sets the Description field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Description field is set to the value of the last call.
+func (b *TagApplyConfiguration) WithDescription(value string) *TagApplyConfiguration {
+	b.Description = &value
 	return b
 }

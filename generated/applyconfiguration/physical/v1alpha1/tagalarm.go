@@ -28,6 +28,12 @@ type TagAlarmApplyConfiguration struct {
 	// How far a value that has crossed a limit must come back before it is normal again, in
 	// engineering units. With high 80 and deadband 2, it must fall to 78. Default 0.
 	Deadband *float64 `json:"deadband,omitempty"`
+	// Second limit, below low. It needs low, and raises an alarm of its own.
+	LowLow *float64 `json:"lowLow,omitempty"`
+	// Second limit, above high. It needs high, and raises an alarm of its own.
+	HighHigh *float64 `json:"highHigh,omitempty"`
+	// Limits that have their own priority or response.
+	PerLimit []AlarmLimitSettingsApplyConfiguration `json:"perLimit,omitempty"`
 }
 
 // TagAlarmApplyConfiguration constructs a declarative configuration of the TagAlarm type for use with
@@ -89,5 +95,34 @@ func (b *TagAlarmApplyConfiguration) WithWhen(value physicalv1alpha1.AlarmWhen) 
 // If called multiple times, the Deadband field is set to the value of the last call.
 func (b *TagAlarmApplyConfiguration) WithDeadband(value float64) *TagAlarmApplyConfiguration {
 	b.Deadband = &value
+	return b
+}
+
+// WithLowLow sets the LowLow field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the LowLow field is set to the value of the last call.
+func (b *TagAlarmApplyConfiguration) WithLowLow(value float64) *TagAlarmApplyConfiguration {
+	b.LowLow = &value
+	return b
+}
+
+// WithHighHigh sets the HighHigh field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the HighHigh field is set to the value of the last call.
+func (b *TagAlarmApplyConfiguration) WithHighHigh(value float64) *TagAlarmApplyConfiguration {
+	b.HighHigh = &value
+	return b
+}
+
+// WithPerLimit adds the given value to the PerLimit field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the PerLimit field.
+func (b *TagAlarmApplyConfiguration) WithPerLimit(values ...*AlarmLimitSettingsApplyConfiguration) *TagAlarmApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithPerLimit")
+		}
+		b.PerLimit = append(b.PerLimit, *values[i])
+	}
 	return b
 }

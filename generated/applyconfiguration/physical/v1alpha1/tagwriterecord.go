@@ -16,16 +16,10 @@ type TagWriteRecordApplyConfiguration struct {
 	Tag *string `json:"tag,omitempty"`
 	// Value in engineering units, as text.
 	Value *string `json:"value,omitempty"`
-	// Authenticated user who wrote the value.
-	Actor *string `json:"actor,omitempty"`
 	// When the write was recorded.
 	RequestedAt *v1.MicroTime `json:"requestedAt,omitempty"`
-	// Pending, Done, Refused or Uncertain.
+	// Pending, Done or Uncertain.
 	Outcome *physicalv1alpha1.WriteOutcome `json:"outcome,omitempty"`
-	// Why the write was refused.
-	Message *string `json:"message,omitempty"`
-	// Reason that the user gave.
-	Reason *string `json:"reason,omitempty"`
 }
 
 // TagWriteRecordApplyConfiguration constructs a declarative configuration of the TagWriteRecord type for use with
@@ -50,14 +44,6 @@ func (b *TagWriteRecordApplyConfiguration) WithValue(value string) *TagWriteReco
 	return b
 }
 
-// WithActor sets the Actor field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Actor field is set to the value of the last call.
-func (b *TagWriteRecordApplyConfiguration) WithActor(value string) *TagWriteRecordApplyConfiguration {
-	b.Actor = &value
-	return b
-}
-
 // WithRequestedAt sets the RequestedAt field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the RequestedAt field is set to the value of the last call.
@@ -71,21 +57,5 @@ func (b *TagWriteRecordApplyConfiguration) WithRequestedAt(value v1.MicroTime) *
 // If called multiple times, the Outcome field is set to the value of the last call.
 func (b *TagWriteRecordApplyConfiguration) WithOutcome(value physicalv1alpha1.WriteOutcome) *TagWriteRecordApplyConfiguration {
 	b.Outcome = &value
-	return b
-}
-
-// WithMessage sets the Message field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Message field is set to the value of the last call.
-func (b *TagWriteRecordApplyConfiguration) WithMessage(value string) *TagWriteRecordApplyConfiguration {
-	b.Message = &value
-	return b
-}
-
-// WithReason sets the Reason field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Reason field is set to the value of the last call.
-func (b *TagWriteRecordApplyConfiguration) WithReason(value string) *TagWriteRecordApplyConfiguration {
-	b.Reason = &value
 	return b
 }

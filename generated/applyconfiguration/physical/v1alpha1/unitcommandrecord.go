@@ -29,12 +29,13 @@ type UnitCommandRecordApplyConfiguration struct {
 	// Whether the sender overrode modules that are not Online or not measured.
 	Override *bool `json:"override,omitempty"`
 	// If the command is Refused, the blockers that refused it. If it is Done, those that its override ignored. At most 32.
-	// In recentCommands only the message names them.
 	Blockers []UnitBlockerApplyConfiguration `json:"blockers,omitempty"`
 	// Number of blockers, including those that blockers does not list.
 	BlockerCount *int32 `json:"blockerCount,omitempty"`
 	// What the sender of an executed START or RESTART should know, at most 16.
 	Warnings []CommandWarningApplyConfiguration `json:"warnings,omitempty"`
+	// Id for the run that the sender of a START gave.
+	RunID *string `json:"runID,omitempty"`
 }
 
 // UnitCommandRecordApplyConfiguration constructs a declarative configuration of the UnitCommandRecord type for use with
@@ -138,5 +139,13 @@ func (b *UnitCommandRecordApplyConfiguration) WithWarnings(values ...*CommandWar
 		}
 		b.Warnings = append(b.Warnings, *values[i])
 	}
+	return b
+}
+
+// WithRunID sets the RunID field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the RunID field is set to the value of the last call.
+func (b *UnitCommandRecordApplyConfiguration) WithRunID(value string) *UnitCommandRecordApplyConfiguration {
+	b.RunID = &value
 	return b
 }

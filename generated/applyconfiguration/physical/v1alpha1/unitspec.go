@@ -43,6 +43,8 @@ type UnitSpecApplyConfiguration struct {
 	SafeWhen []TagConditionApplyConfiguration `json:"safeWhen,omitempty"`
 	// Time that the equipment needs until safeWhen is true, from the end of the sequence, 1s to 10m. Default 10s.
 	SafeWithin *v1.Duration `json:"safeWithin,omitempty"`
+	// What the Unit is, in the words of the operators, at most 256 characters.
+	Description *string `json:"description,omitempty"`
 }
 
 // UnitSpecApplyConfiguration constructs a declarative configuration of the UnitSpec type for use with
@@ -172,5 +174,13 @@ func (b *UnitSpecApplyConfiguration) WithSafeWhen(values ...*TagConditionApplyCo
 // If called multiple times, the SafeWithin field is set to the value of the last call.
 func (b *UnitSpecApplyConfiguration) WithSafeWithin(value v1.Duration) *UnitSpecApplyConfiguration {
 	b.SafeWithin = &value
+	return b
+}
+
+// WithDescription sets the Description field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Description field is set to the value of the last call.
+func (b *UnitSpecApplyConfiguration) WithDescription(value string) *UnitSpecApplyConfiguration {
+	b.Description = &value
 	return b
 }

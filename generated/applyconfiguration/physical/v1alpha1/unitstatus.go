@@ -29,17 +29,17 @@ type UnitStatusApplyConfiguration struct {
 	// When the state last changed.
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty"`
 	// Commands before the last one, newest first, at most 15. The server ignores a new command that has one of their ids.
+	// Their reasons, blockers and warnings are only in the journal.
 	RecentCommands []UnitCommandRecordApplyConfiguration `json:"recentCommands,omitempty"`
-	// Values that users wrote to the Unit's tags, newest first, at most 32.
+	// Writes of users that are in progress, and the last write of each tag since the Unit became Running. Newest first, at most 32.
+	// A new runtime expects these values. The journal has all writes.
 	Writes []TagWriteRecordApplyConfiguration `json:"writes,omitempty"`
 	// IOModules and pods of former runtimes that the last START or RESTART ignored by override. Such a module does not hold the Unit
 	// until its state changes. The list is cleared when the Unit is held or Idle.
 	Overridden []OverriddenObjectApplyConfiguration `json:"overridden,omitempty"`
 	// UID of the pod that runtimePodName names.
 	RuntimePodUID *types.UID `json:"runtimePodUID,omitempty"`
-	// Alarms of the Unit's tags that are active now, the most urgent first, at most 32.
-	Alarms []UnitAlarmApplyConfiguration `json:"alarms,omitempty"`
-	// Number of active alarms, including those that alarms does not list.
+	// Number of active alarms of the Unit's tags that are not shelved. Each is an object of the kind Alarm.
 	AlarmCount *int32 `json:"alarmCount,omitempty"`
 	// Progress of the current sequence, or the result of the last one. Absent if the last change of state had no steps.
 	Sequence *SequenceStatusApplyConfiguration `json:"sequence,omitempty"`
@@ -52,6 +52,8 @@ type UnitStatusApplyConfiguration struct {
 	BlockerCount *int32 `json:"blockerCount,omitempty"`
 	// Id of the last restore of the store from a snapshot that the server has applied to this Unit.
 	RestoreID *string `json:"restoreID,omitempty"`
+	// The current run. It begins with START, and stays until the Unit is Idle again.
+	Run *UnitRunApplyConfiguration `json:"run,omitempty"`
 }
 
 // UnitStatusApplyConfiguration constructs a declarative configuration of the UnitStatus type for use with
@@ -168,19 +170,6 @@ func (b *UnitStatusApplyConfiguration) WithRuntimePodUID(value types.UID) *UnitS
 	return b
 }
 
-// WithAlarms adds the given value to the Alarms field in the declarative configuration
-// and returns the receiver, so that objects can be build by chaining "With" function invocations.
-// If called multiple times, values provided by each call will be appended to the Alarms field.
-func (b *UnitStatusApplyConfiguration) WithAlarms(values ...*UnitAlarmApplyConfiguration) *UnitStatusApplyConfiguration {
-	for i := range values {
-		if values[i] == nil {
-			panic("nil value passed to WithAlarms")
-		}
-		b.Alarms = append(b.Alarms, *values[i])
-	}
-	return b
-}
-
 // WithAlarmCount sets the AlarmCount field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the AlarmCount field is set to the value of the last call.
@@ -236,5 +225,13 @@ func (b *UnitStatusApplyConfiguration) WithBlockerCount(value int32) *UnitStatus
 // If called multiple times, the RestoreID field is set to the value of the last call.
 func (b *UnitStatusApplyConfiguration) WithRestoreID(value string) *UnitStatusApplyConfiguration {
 	b.RestoreID = &value
+	return b
+}
+
+// WithRun sets the Run field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Run field is set to the value of the last call.
+func (b *UnitStatusApplyConfiguration) WithRun(value *UnitRunApplyConfiguration) *UnitStatusApplyConfiguration {
+	b.Run = value
 	return b
 }

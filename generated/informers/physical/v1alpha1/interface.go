@@ -8,6 +8,8 @@ import (
 
 // Interface provides access to all the informers in this group version.
 type Interface interface {
+	// Alarms returns a AlarmInformer.
+	Alarms() TypedAlarmInformer
 	// ControlModules returns a ControlModuleInformer.
 	ControlModules() TypedControlModuleInformer
 	// Controllers returns a ControllerInformer.
@@ -18,6 +20,8 @@ type Interface interface {
 	DeviceScans() TypedDeviceScanInformer
 	// IOModules returns a IOModuleInformer.
 	IOModules() TypedIOModuleInformer
+	// JournalRecords returns a JournalRecordInformer.
+	JournalRecords() TypedJournalRecordInformer
 	// Units returns a UnitInformer.
 	Units() TypedUnitInformer
 }
@@ -31,6 +35,11 @@ type version struct {
 // New returns a new Interface.
 func New(f internalinterfaces.SharedInformerFactory, namespace string, tweakListOptions internalinterfaces.TweakListOptionsFunc) Interface {
 	return &version{factory: f, namespace: namespace, tweakListOptions: tweakListOptions}
+}
+
+// Alarms returns a TypedAlarmInformer.
+func (v *version) Alarms() TypedAlarmInformer {
+	return &alarmInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
 }
 
 // ControlModules returns a TypedControlModuleInformer.
@@ -56,6 +65,11 @@ func (v *version) DeviceScans() TypedDeviceScanInformer {
 // IOModules returns a TypedIOModuleInformer.
 func (v *version) IOModules() TypedIOModuleInformer {
 	return &iOModuleInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
+}
+
+// JournalRecords returns a TypedJournalRecordInformer.
+func (v *version) JournalRecords() TypedJournalRecordInformer {
+	return &journalRecordInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
 }
 
 // Units returns a TypedUnitInformer.

@@ -2,6 +2,14 @@
 
 package v1alpha1
 
+// AlarmListerExpansion allows custom methods to be added to
+// AlarmLister.
+type AlarmListerExpansion interface{}
+
+// AlarmNamespaceListerExpansion allows custom methods to be added to
+// AlarmNamespaceLister.
+type AlarmNamespaceListerExpansion interface{}
+
 // ControlModuleListerExpansion allows custom methods to be added to
 // ControlModuleLister.
 type ControlModuleListerExpansion interface{}
@@ -41,6 +49,14 @@ type IOModuleListerExpansion interface{}
 // IOModuleNamespaceListerExpansion allows custom methods to be added to
 // IOModuleNamespaceLister.
 type IOModuleNamespaceListerExpansion interface{}
+
+// JournalRecordListerExpansion allows custom methods to be added to
+// JournalRecordLister.
+type JournalRecordListerExpansion interface{}
+
+// JournalRecordNamespaceListerExpansion allows custom methods to be added to
+// JournalRecordNamespaceLister.
+type JournalRecordNamespaceListerExpansion interface{}
 
 // UnitListerExpansion allows custom methods to be added to
 // UnitLister.

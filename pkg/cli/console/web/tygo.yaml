@@ -1,6 +1,8 @@
 # The Go types that the page sends and receives. hack/update-console.sh joins the results into src/model.ts.
 type_mappings:
   machines.Approval: Approval
+  physical.AlarmState: "'Unacknowledged' | 'Acknowledged' | 'Returned' | 'Shelved'"
+  physical.RecordType: string
   physical.DataType: string
   physical.UnitCommandName: string
   v1alpha1.MachineRole: string

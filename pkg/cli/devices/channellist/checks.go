@@ -76,7 +76,7 @@ func (e *entry) checkRemarks() {
 	unclearFactor := factor != "" && (source == nil || source.unclear)
 	hasFactor := isScaled(e.channel.Scaling) || e.channel.ScaleFrom != "" || unclearFactor
 	for _, c := range e.columns {
-		if c.meaning != columnName && c.meaning != columnRemark {
+		if !c.meaning.isFreeText() {
 			continue
 		}
 		text := c.cell(e.row)

@@ -23,8 +23,8 @@ type column struct {
 	values []string
 	// hasFractions is set if a cell has a sign of division.
 	hasFractions bool
-	// isDescription is set if the header is that of a description.
-	isDescription bool
+	// isComment is set if the header is that of a comment.
+	isComment bool
 	// hasTypes reports whether a cell names a data type. It searches the cells only once.
 	hasTypes func() bool
 	// replacements has the answers of --cell.
@@ -139,7 +139,7 @@ func (p *parser) findColumns() error {
 	}
 	for i := range width {
 		c := &column{index: i, header: shorten(printable(p.header.at(i)), maxHeader), replacements: map[string]string{}}
-		c.isDescription = descriptions.MatchString(normalize(c.header))
+		c.isComment = comments.MatchString(normalize(c.header))
 		c.hasTypes = sync.OnceValue(func() bool { return slices.ContainsFunc(c.values, columnType.fits) })
 		p.columns = append(p.columns, c)
 	}
@@ -267,7 +267,7 @@ func (p *parser) askColumn(c *column, text string) {
 func (p *parser) findDecimal() {
 	seen := map[decimal]bool{}
 	for _, c := range p.columns {
-		if slices.Contains([]meaning{"", columnAddress, columnName, columnRemark, columnIgnore, columnFunction, columnBit}, c.meaning) {
+		if c.meaning.isFreeText() || slices.Contains([]meaning{"", columnAddress, columnIgnore, columnFunction, columnBit}, c.meaning) {
 			continue
 		}
 		for _, cell := range c.values {
@@ -286,10 +286,10 @@ func (p *parser) findDecimal() {
 
 func (p *parser) checkColumns() {
 	for _, c := range p.columns {
-		if !c.confirmed && c.meaning == columnRemark && p.column(columnName) == nil && c.isDescription {
+		if !c.confirmed && c.meaning == columnDescription && p.column(columnName) == nil {
 			c.meaning = columnName
 		}
-		repeatable := slices.Contains([]meaning{"", columnName, columnRemark, columnIgnore}, c.meaning)
+		repeatable := c.meaning.isFreeText() || c.meaning == "" || c.meaning == columnIgnore
 		if first := p.column(c.meaning); first != c && !repeatable {
 			p.askColumn(first, fmt.Sprintf("has the same purpose as %q. Which one applies?", c.key))
 			p.askColumn(c, fmt.Sprintf("has the same purpose as %q. Which one applies?", first.key))

@@ -9,10 +9,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
 // formats returns the cell of each column, in the order of exported lists.
@@ -47,6 +46,7 @@ var formats = []struct {
 	{columnNoValue, func(c *v1alpha1.Channel) string { return noValueCell(c.NoValue) }},
 	{columnScaleFrom, func(c *v1alpha1.Channel) string { return c.ScaleFrom }},
 	{columnTexts, func(c *v1alpha1.Channel) string { return textsCell(c.Texts) }},
+	{columnDescription, func(c *v1alpha1.Channel) string { return c.Description }},
 }
 
 // Format returns channels as CSV that Parse reads. It has only the columns that are used.
@@ -113,31 +113,19 @@ func textsCell(texts map[string]string) string {
 // referenceHeader replaces the header "address" above reference numbers.
 const referenceHeader = "referenceNumber"
 
-var (
-	exportedReference = regexp.MustCompile(`^[0-9]{5,6}($|[.\[])`)
-	formula           = regexp.MustCompile(`^[-=+@'"＝＋－＠]`)
-	// innerFormula matches a formula for a spreadsheet that splits lines at semicolons.
-	innerFormula = regexp.MustCompile(`;[ "]*[-=+@＝＋－＠]`)
-)
+var exportedReference = regexp.MustCompile(`^[0-9]{5,6}($|[.\[])`)
 
-// escape makes a cell harmless in spreadsheets and terminals. An apostrophe marks a literal text with the escapes of Go.
+// escape makes a cell harmless in spreadsheets and terminals. It also marks a text as literal if Parse would change it.
 func escape(column meaning, cell string) string {
-	isFormula := formula.MatchString(cell) && !plainNumber.MatchString(cell)
-	literal := isFormula || innerFormula.MatchString(cell) || isEmpty(cell) || clean(cell) != cell || !utf8.ValidString(cell) ||
-		strings.ContainsFunc(cell, func(r rune) bool { return !unicode.IsPrint(r) })
+	literal := isEmpty(cell) || clean(cell) != cell
 	if column == columnUnit {
 		name, _, err := decimal('.').unit(cell)
 		literal = literal || err != nil || name != cell
 	}
-	if cell == "" || !literal {
-		return cell
+	if cell != "" && literal {
+		return terminal.LiteralCell(cell)
 	}
-	quoted := strconv.Quote(cell)
-	cell = strings.ReplaceAll(quoted[1:len(quoted)-1], ";", `\x3b`)
-	if rest, found := strings.CutSuffix(cell, " "); found {
-		cell = rest + `\x20`
-	}
-	return "'" + cell
+	return terminal.EscapeCell(cell)
 }
 
 // unescape reverses escape.

@@ -36,6 +36,7 @@ func randomChannel(r *rand.Rand, n int, reference bool) v1alpha1.Channel {
 		DataType: v1alpha1.DataType(
 			pick("", "int8", "uint8", "int16", "uint16", "int32", "uint32", "int64", "uint64", "float32", "float64", "string", "bool")),
 	}
+	c.Description = pick("", "Level, in tenths", "=1+1", "n/a", " two  spaces; -1 ", "40001")
 	c.Address = fmt.Sprintf("holding:%d", 4*n)
 	if reference {
 		c.Address = fmt.Sprintf("4%04d", 4*n+1)

@@ -49,6 +49,7 @@ const (
 	columnRawRange    meaning = "rawRange"
 	columnNoValue     meaning = "noValue"
 	columnTexts       meaning = "texts"
+	columnDescription meaning = "description"
 	columnRemark      meaning = "remark"
 	columnIgnore      meaning = "ignore"
 )
@@ -57,8 +58,8 @@ func oneOf(patterns ...string) *regexp.Regexp {
 	return regexp.MustCompile("^(?:" + strings.Join(patterns, "|") + ")$")
 }
 
-// descriptions are the headers of remarks that can serve as names.
-var descriptions = oneOf("(signal|object|register|parameter)?(description|designation)|desc|title|label|content|meaning|beschreibung")
+// comments are the headers of remarks that can serve as descriptions.
+var comments = oneOf("remarks?|comments?|notes?|kommentar|bemerkung|备注")
 
 // headers has all meanings with their normalized headers. A pattern matches the whole header, so that no word is lost.
 // If a header has several meanings, the cells decide.
@@ -105,7 +106,8 @@ var headers = map[meaning]*regexp.Regexp{
 	columnRawRange:    oneOf("rawrange"),
 	columnNoValue:     oneOf("novalue|invalidvalue|nan"),
 	columnTexts:       oneOf("texts|enums?|enumeration|states|valuetable|texte"),
-	columnRemark:      oneOf(descriptions.String(), "remarks?|comments?|notes?|info|details|group|category|section|kommentar|bemerkung|备注"),
+	columnDescription: oneOf("(signal|object|register|parameter)?(description|designation)|desc|title|label|content|meaning|beschreibung"),
+	columnRemark:      oneOf(comments.String(), "info|details|group|category|section"),
 	columnIgnore: oneOf("(default|initial)(value)?|scanrate|(poll|read|scan)interval|respectdatatype|version|icon|(device|state)class",
 		"clamp(low|high)|scaleddatatype"),
 }
@@ -130,6 +132,11 @@ func (m meaning) group() []meaning {
 		}
 	}
 	return []meaning{m}
+}
+
+// isFreeText reports whether cells with this meaning are words for people. A list may have several such columns.
+func (m meaning) isFreeText() bool {
+	return m == columnName || m == columnDescription || m == columnRemark
 }
 
 // fits reports whether a cell is typical of a meaning that shares its headers with others.

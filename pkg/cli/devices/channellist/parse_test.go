@@ -36,10 +36,13 @@ func parse(t *testing.T, text, flags string) List {
 	return list
 }
 
-// cellsOf returns the exported channels, without headers and empty cells.
+// cellsOf returns the exported channels, without headers, descriptions and empty cells.
 func cellsOf(t *testing.T, list List) string {
 	t.Helper()
 	require.Empty(t, list.Questions)
+	for i := range list.Channels {
+		list.Channels[i].Description = ""
+	}
 	text, err := Format(list.Channels)
 	require.NoError(t, err)
 	var lines []string
@@ -120,6 +123,28 @@ func TestListsAreRightOrAsk(t *testing.T) {
 			}
 			assert.Equal(t, test.want, cellsOf(t, parse(t, test.text, plain+test.answers)))
 		})
+	}
+}
+
+// Req: F-10
+func TestDescriptionsAreImported(t *testing.T) {
+	const studio = "TYPE,SCOPE,NAME,DESCRIPTION,DATATYPE,SPECIFIER\nTAG,,A,Level of$Ntank $Q1$Q,INT,"
+	for _, test := range []struct{ text, flags, want string }{
+		{"Name,Address,Description\na,1,Level", plain, "Level"},
+		{"Name,Address,Comment,Beschreibung\na,1,new,Level", plain, "Level"},
+		{"Name,Address,Group,Description,Comment\na,1,Tanks,,Level", plain, "Level"},
+		{"Description,Address\nLevel,1", plain, ""},
+		{"Name,Address,Comment\na,1,Level", plain + "--ignore-column Comment", ""},
+		{"Name,Address,Klartext\na,1,Level", plain + "--column Klartext=description", "Level"},
+		{"Name,Address\na,1", plain + "--set 2:description=Level", "Level"},
+		{"Name,Address,Description\na,1,\"two\nlines\u202e\"", plain, "two lines"},
+		{"Name,Address,Description\na,1," + strings.Repeat("ä", 300), plain, strings.Repeat("ä", 255) + "…"},
+		{strings.Replace(kepwareExport, "bar,,0", "bar,Pressure,0", 1), "--first-register 40001 --word-order CDAB", "Pressure"},
+		{studio, "--protocol ethernetip", `Level of tank "1"`},
+	} {
+		list := parse(t, test.text, test.flags)
+		require.Empty(t, list.Questions, test.text)
+		assert.Equal(t, test.want, list.Channels[0].Description, test.text)
 	}
 }
 

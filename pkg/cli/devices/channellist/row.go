@@ -143,21 +143,33 @@ func (p *parser) readRows() error {
 // unsplitLine matches a channel whose cells have another separator than the rest of the list.
 var unsplitLine = regexp.MustCompile(`^[0-9]\w*[,;\t]`)
 
-// readName takes the first name of the line, or else its description.
+// maxDescription is the maximum number of characters of a description in the API.
+const maxDescription = 256
+
+// readName takes the first name of the line, or else its description. The description is the first one, or else the first comment.
 func (e *entry) readName() {
 	name := e.cell(columnName)
-	description := ""
+	description := e.cell(columnDescription)
+	comment := ""
 	for _, c := range e.columns {
-		if c.meaning == columnName {
+		switch {
+		case c.meaning == columnName:
 			name = cmp.Or(name, c.cell(e.row))
-		} else if c.meaning == columnRemark && c.isDescription {
-			description = c.cell(e.row)
+		case c.meaning == columnDescription:
+			description = cmp.Or(description, c.cell(e.row))
+		case c.meaning == columnRemark && c.isComment:
+			comment = cmp.Or(comment, c.cell(e.row))
 		}
 	}
 	if !e.exported {
 		name = shorten(printable(cmp.Or(name, description)), 200)
+		if printable(description) == name {
+			description = ""
+		}
+		description = shorten(printable(cmp.Or(description, comment)), maxDescription)
 	}
 	e.channel.Name = name
+	e.channel.Description = description
 }
 
 func (e *entry) read(address string) {

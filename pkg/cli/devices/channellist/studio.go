@@ -11,6 +11,8 @@ import (
 var (
 	studioType   = regexp.MustCompile(`^(BOOL|U?[SDL]?INT|L?REAL|STRING|)(?:\[([0-9]+)\])?$`)
 	studioAccess = regexp.MustCompile(`ExternalAccess := ([^,)]+)`)
+	// studioEscapes are the escapes in descriptions. Line breaks and tabs become spaces.
+	studioEscapes = strings.NewReplacer("$$", "$", "$'", "'", "$Q", `"`, "$N", " ", "$L", " ", "$R", " ", "$P", " ", "$T", " ")
 )
 
 func (p *parser) isCIP() bool { return p.Protocol == v1alpha1.ProtocolEtherNetIP }
@@ -27,7 +29,8 @@ func (p *parser) convertStudio(all []record) []record {
 	}
 	p.note("Studio 5000: SCOPE and NAME give name and address, DATATYPE gives type and elements, and ATTRIBUTES gives access.")
 	at := slices.IndexFunc(all, isStudioHeader)
-	converted := []record{{all[at].line, []string{"name", "address", "type", "elements", "access", "description"}}}
+	// With the header "description", the list would count as an exported one.
+	converted := []record{{all[at].line, []string{"name", "address", "type", "elements", "access", "Description"}}}
 	for _, row := range all[at+1:] {
 		scope := row.at(1)
 		name := row.at(2)
@@ -52,7 +55,8 @@ func (p *parser) convertStudio(all []record) []record {
 		case dataType == nil:
 			p.noteLine(row.line, "Left out, because a structure or a matrix (the controller lists its members)")
 		default:
-			converted = append(converted, record{row.line, []string{name, address, dataType[1], dataType[2], access, row.at(3)}})
+			description := studioEscapes.Replace(row.at(3))
+			converted = append(converted, record{row.line, []string{name, address, dataType[1], dataType[2], access, description}})
 		}
 	}
 	return converted

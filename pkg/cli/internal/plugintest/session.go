@@ -126,6 +126,7 @@ func NewSession(root func(connection.Environment) *cobra.Command, objects ...run
 		return action.GetSubresource() == "consent", &talos.ConsentRequest{}, nil
 	})
 	s.Client.PrependReactor("update", "talosmachines", s.reviewApproval)
+	s.Client.PrependReactor("create", "alarms", s.answerAlarm)
 	// The fake clientset does not generate names. A scan ends at once.
 	s.Client.PrependReactor("create", "devicescans", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		scan := action.(clienttesting.CreateAction).GetObject().(*physical.DeviceScan)

@@ -148,6 +148,7 @@ func AnsweredWith(outcome v1alpha1.CommandOutcome, state v1alpha1.UnitState) fun
 			Override: command.Spec.Override,
 			Outcome:  outcome,
 		}}
+		command.Status.RunID = command.Spec.RunID
 		return command, nil
 	}
 }
@@ -206,13 +207,9 @@ func WithSafeWhen(u *v1alpha1.Unit) {
 	u.Spec.SafeWithin = &metav1.Duration{Duration: 5 * time.Minute}
 }
 
-// NotReached sets the condition and the alarm with which a Unit reports that the safeWhen of WithSafeWhen is false.
+// NotReached sets the condition with which a Unit reports that the safeWhen of WithSafeWhen is false.
 func NotReached(u *v1alpha1.Unit) {
 	UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, v1alpha1.ReasonNotReached, "plc/state is not 2 or 17")(u)
-	u.Status.Alarms = append(u.Status.Alarms, v1alpha1.UnitAlarm{
-		Tag: "plc/state", Reason: v1alpha1.ReasonNotSafe, Message: "not safe", Priority: v1alpha1.AlarmHigh,
-	})
-	u.Status.AlarmCount++
 }
 
 // AtStep sets the progress of a sequence of WithLogic.

@@ -16,7 +16,7 @@ import (
 )
 
 func encodeEntry(module *v1alpha1.IOModule) ([]byte, error) {
-	entry := configfile.Module{Name: module.Name, UID: string(module.UID), Generation: module.Generation, Spec: &module.Spec}
+	entry := configfile.ModuleOf(module)
 	if namespaces := boundNamespaces(module); len(namespaces) > 0 {
 		entry.Baseline = &v1alpha1.DeviceBaseline{Namespaces: namespaces}
 	}

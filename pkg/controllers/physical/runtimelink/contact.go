@@ -26,7 +26,8 @@ type Contact struct {
 	// Gone is true if the pod no longer exists, but its runtime may have written hold values: it was deleted by force, it reported a latch,
 	// or it was silent for runtimeapi.Contact.
 	Gone bool
-	// Reported is the last reported state, or the zero value.
+	// Reported is the last reported state, or the zero value. Its Alarms are all active alarms, and must not be changed. If AlarmCount is
+	// higher, they are only the most urgent ones: a flood has just begun, or cannot be fetched whole. Without AlarmsKnown there are none.
 	Reported  runtimeapi.ReportedState
 	InContact bool
 	// Silent is the time since the runtime last reported.

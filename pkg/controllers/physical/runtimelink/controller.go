@@ -43,6 +43,8 @@ const (
 type Runtime interface {
 	WatchReportedState(ctx context.Context, handle func(runtimeapi.ReportedState)) error
 	Put(ctx context.Context, desired runtimeapi.DesiredState) (*runtimeapi.ReportedState, error)
+	Alarms(ctx context.Context) (*runtimeapi.AlarmList, error)
+	ResumeAlarms(ctx context.Context, stored []runtimeapi.Alarm) error
 	Close()
 }
 
@@ -64,7 +66,9 @@ type Options struct {
 	Distrusted func(namespace string)
 	// Changed is called when the result of Contacts changes, except its times. It must not block.
 	Changed func(unit types.NamespacedName)
-	Clock   clock.WithTicker
+	// StoredAlarms returns the active alarms of a Unit's tags, which a new active runtime continues. ok is false if they are not known yet.
+	StoredAlarms func(unit types.NamespacedName) (alarms []runtimeapi.Alarm, ok bool)
+	Clock        clock.WithTicker
 }
 
 // Controller keeps a session to each runtime. A Unit has several while a runtime replaces another one.

@@ -53,6 +53,9 @@ type fakeRuntime struct {
 	following int
 	closed    int
 	watches   int
+	// alarms is the response to a request for all alarms; nil makes it hang. resumed has the stored alarms of each ResumeAlarms.
+	alarms  *runtimeapi.AlarmList
+	resumed [][]runtimeapi.Alarm
 }
 
 func newFakeRuntime(uid string) *fakeRuntime {
@@ -182,9 +185,10 @@ func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRu
 			defer s.mu.Unlock()
 			return s.runtimes[address]
 		},
-		Distrusted: func(string) { s.distrusted.Add(1) },
-		Clock:      ticking,
-		Changed:    func(types.NamespacedName) { s.changes.Add(1) },
+		Distrusted:   func(string) { s.distrusted.Add(1) },
+		StoredAlarms: func(types.NamespacedName) ([]runtimeapi.Alarm, bool) { return alarmsOf(1), true },
+		Clock:        ticking,
+		Changed:      func(types.NamespacedName) { s.changes.Add(1) },
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	factory.Start(ctx.Done())
@@ -362,11 +366,9 @@ func TestNewDesiredStateCancelsHangingRequest(t *testing.T) {
 		s.c.Tell(mixer(), desiredState(1, isa88.Running))
 		s.create(podOf("mixer", "192.0.2.1", "p1"))
 		s.await("first desired state hangs", func() bool { return len(f.taken()) == 1 })
-		alarms := desiredState(2, isa88.Running)
-		alarms.Alarms = "[]"
-		s.c.Tell(mixer(), alarms)
+		s.c.Tell(mixer(), desiredState(2, isa88.Running))
 		time.Sleep(20 * time.Millisecond)
-		assert.Len(t, f.taken(), 1, "want 1: a desired state that only changes alarms must not interrupt")
+		assert.Len(t, f.taken(), 1, "want 1: a desired state that only changes the revision must not interrupt")
 		s.c.Tell(mixer(), desiredState(3, isa88.Holding))
 		s.await("HOLD received", func() bool {
 			desiredStates := f.taken()

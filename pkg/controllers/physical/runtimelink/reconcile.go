@@ -83,6 +83,9 @@ func (c *Controller) startSessions(
 			distrusted:  c.Distrusted,
 			runtime:     c.Connect(unit.Namespace, net.JoinHostPort(pod.address, strconv.Itoa(runtimeapi.Port))),
 			wakeups:     make(chan struct{}, 1),
+
+			storedAlarms: c.StoredAlarms,
+			alarmWakeups: make(chan struct{}, 1),
 		}
 		var desired *runtimeapi.DesiredState
 		if known, ok := c.desiredStates[unit]; ok {

@@ -42,6 +42,8 @@ type session struct {
 	clock     clock.WithTicker
 	startedAt time.Time
 	delays    *delays
+	// storedAlarms is Options.StoredAlarms.
+	storedAlarms func(types.NamespacedName) ([]runtimeapi.Alarm, bool)
 	// changed is called without the lock and must not block. distrusted is called after each handshake that failed because of a
 	// certificate.
 	changed    func(types.NamespacedName)
@@ -49,8 +51,8 @@ type session struct {
 
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	// wakeups wakes the sender.
-	wakeups chan struct{}
+	// wakeups wakes the sender, and alarmWakeups wakes syncAlarms.
+	wakeups, alarmWakeups chan struct{}
 
 	mu      sync.Mutex
 	desired *runtimeapi.DesiredState
@@ -61,6 +63,7 @@ type session struct {
 	// interrupt cancels the current request.
 	interrupt context.CancelFunc
 	reported  runtimeapi.ReportedState
+	alarms    alarmList
 	// lastReportedAt is the time of the last reported state, lastAcceptedAt that of the last desired state that the runtime accepted.
 	lastReportedAt, lastAcceptedAt time.Time
 	// inContact is the last reported state.
@@ -79,6 +82,7 @@ func (s *session) start(ctx context.Context, desired *runtimeapi.DesiredState) {
 	unit := failure.Unit.Named(s.unit)
 	s.running.Go(func() { failure.GuardLoop(ctx, s.clock, "reported state of "+string(s.pod.uid), unit, s.follow) })
 	s.running.Go(func() { failure.GuardLoop(ctx, s.clock, "desired state of "+string(s.pod.uid), unit, s.send) })
+	s.running.Go(func() { failure.GuardLoop(ctx, s.clock, "alarms of "+string(s.pod.uid), unit, s.syncAlarms) })
 }
 
 // stop returns when all goroutines of the session have ended.
@@ -164,6 +168,7 @@ func (s *session) current() *runtimeapi.DesiredState {
 		desired.Revision = last.Revision
 		desired.ActiveRuntime = last.ActiveRuntime
 		desired.Skipped = last.Skipped
+		desired.RunID = last.RunID
 		return desired
 	}
 	for _, before := range []*runtimeapi.DesiredState{s.reported.Desired, s.desired} {
@@ -171,14 +176,17 @@ func (s *session) current() *runtimeapi.DesiredState {
 			desired.Revision = max(desired.Revision, before.Revision+1)
 			desired.ActiveRuntime = before.ActiveRuntime
 			desired.Skipped = before.Skipped
+			desired.RunID = before.RunID
 		}
 	}
 	return desired
 }
 
-func (s *session) wake() {
+func (s *session) wake() { signal(s.wakeups) }
+
+func signal(wakeups chan<- struct{}) {
 	select {
-	case s.wakeups <- struct{}{}:
+	case wakeups <- struct{}{}:
 	default:
 	}
 }
@@ -301,6 +309,10 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	defer s.mu.Unlock()
 	changed := !sameReportedState(s.reported, reported)
 	s.reported = reported
+	s.alarms.receive(&reported)
+	if needsStoredAlarms(&reported) || s.alarms.outdated(&reported) {
+		signal(s.alarmWakeups)
+	}
 	s.lastReportedAt = s.clock.Now()
 	contact := s.contact()
 	changed = changed || contact != s.inContact
@@ -390,12 +402,15 @@ func (s *session) state() Contact {
 	silent := s.silence()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	reported := s.reported
+	reported.Alarms = s.alarms.Alarms
+	reported.AlarmCount = s.alarms.Count
 	return Contact{
 		Pod:         s.pod.name,
 		UID:         s.pod.uid,
 		Created:     s.pod.created,
 		Terminating: s.terminating,
-		Reported:    s.reported,
+		Reported:    reported,
 		InContact:   s.contact(),
 		Silent:      silent,
 	}

@@ -1,6 +1,8 @@
 package unit
 
 import (
+	"cmp"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"time"
@@ -104,6 +106,15 @@ func (d *draft) executeIfReady() {
 	overrides := d.overrides()
 	d.execute(c, next, overridden)
 	d.status.Overridden = overrides
+	if c.Command == v1alpha1.CommandStart {
+		d.status.Run = &v1alpha1.UnitRun{ID: cmp.Or(c.RunID, d.newRunID(c)), StartedAt: d.now}
+	}
+}
+
+// newRunID returns an id such as 20261227-201200-7f3a9c01. The suffix distinguishes Units that start in the same second.
+func (d *draft) newRunID(start *v1alpha1.UnitCommandRecord) string {
+	sum := sha256.Sum256([]byte(string(d.unit.UID) + start.ID))
+	return fmt.Sprintf("%s-%x", d.now.UTC().Format("20060102-150405"), sum[:4])
 }
 
 // checkBlockers reports whether a command may be executed now, and returns the blockers that its override ignores. Otherwise it refuses the

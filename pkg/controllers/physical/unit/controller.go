@@ -102,7 +102,6 @@ type Controller struct {
 	sources       []watch.Source
 	queue         work.Queue
 	delayedEvents *delayedEvents
-	alarms        *alarmWriter
 }
 
 // New returns a controller. The caller starts the informers.
@@ -114,7 +113,6 @@ func New(o Options) *Controller {
 		skipped: newSkippedTags(),
 		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
-	c.alarms = newAlarmWriter(o, c.cache, c.queue.UrgentWaits)
 	c.unreadable.Store(&unreadable{})
 	c.delayedEvents = &delayedEvents{recorder: o.Recorder, urgent: c.queue.UrgentWaits}
 	c.sources = []watch.Source{
@@ -124,10 +122,7 @@ func New(o Options) *Controller {
 		watch.OnChange(o.Modules, c.moduleChanged),
 		watch.OnIndex(o.Index, c.indexChanged),
 	}
-	o.ContactChanges.Subscribe(func(unit types.NamespacedName) {
-		c.queue.Add(unit)
-		c.alarms.queue.AddAfter(unit, alarmPause)
-	})
+	o.ContactChanges.Subscribe(c.queue.Add)
 	o.UnstoredChanges.Subscribe(func(module types.NamespacedName) { c.addUrgent(c.Index.UnitsOf(module)) })
 	o.OutageChanges.Subscribe(c.outageChanged)
 	o.Tracker.OnChange(c.failureChanged)
@@ -136,12 +131,14 @@ func New(o Options) *Controller {
 
 // Run reconciles until the context ends, and returns after all of its goroutines have ended. Call it once.
 func (c *Controller) Run(ctx context.Context) error {
-	defer c.alarms.queue.ShutDown()
 	defer c.delayedEvents.sendAll()
 	return work.Run(ctx, c.queue, c.sources,
 		work.Workers{Object: failure.Unit.Named, Count: workers, Timeout: reconcileTimeout, Reconcile: c.supervise},
-		c.timers.start, c.runPatrols, c.alarms.run)
+		c.timers.start, c.runPatrols)
 }
+
+// UrgentWaits reports whether a Unit waits for a hold or a command. Work that can wait yields to it.
+func (c *Controller) UrgentWaits() bool { return c.queue.UrgentWaits() }
 
 func (c *Controller) unitChanged(before, after metav1.Object) {
 	unit, _ := after.(*v1alpha1.Unit)
@@ -154,7 +151,6 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 	if former, _ := before.(*v1alpha1.Unit); wasStarted(unit) && !wasStarted(former) {
 		c.recheckSkipped(unit.Namespace)
 	}
-	c.alarms.queue.AddAfter(work.Key(unit), alarmPause)
 	if command := unit.Status.LastCommand; command != nil && command.Outcome == v1alpha1.CommandAccepted {
 		c.queue.AddUrgent(work.Key(unit))
 		return

@@ -102,6 +102,7 @@ func (d *draft) setState(state isa88.State) {
 	case isa88.Idle:
 		d.status.Hold = nil
 		d.status.Overridden = nil
+		d.status.Run = nil
 	}
 }
 

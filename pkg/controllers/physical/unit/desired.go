@@ -17,7 +17,7 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 	desired := runtimeapi.DesiredState{
 		UID: string(unit.UID), Revision: revisionOf(unit), State: stateOf(unit),
 		ActiveRuntime: string(unit.Status.RuntimePodUID), Contested: r.contested(unit), Doubled: len(r.formers) > 0,
-		Alarms: continuedAlarms(unit), Commanded: commanded(unit), Doubtful: r.doubtful && !r.established,
+		Commanded: commanded(unit), Doubtful: r.doubtful && !r.established,
 		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit),
 		Handover: r.handover, Unwatched: r.unwatched && isa88.Holdable(stateOf(unit)),
 	}
@@ -32,6 +32,13 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 	}
 	if hold := unit.Status.Hold; isa88.HoldOf(desired.State) == isa88.Held && hold != nil {
 		desired.Episode = hold.Episode
+		if len(hold.Causes) > 0 {
+			first := hold.Causes[0]
+			desired.Cause = runtimeapi.HoldCause{Cause: first.Cause, Object: first.Object, Message: first.Message}
+		}
+	}
+	if run := unit.Status.Run; run != nil {
+		desired.RunID = run.ID
 	}
 	if latch := r.latch(unit); latch != nil && storesLatch(unit, latch) {
 		desired.LatchAcknowledged = latch.ID

@@ -23,7 +23,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	apiwatch "k8s.io/apimachinery/pkg/watch"
 	clienttesting "k8s.io/client-go/testing"
-	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -81,8 +80,6 @@ type plant struct {
 	tracker  *failure.Tracker
 	// tracksPanics lets the test continue after a panic of the controller.
 	tracksPanics bool
-	// log is the logger of the controllers. The zero value discards all lines.
-	log klog.Logger
 }
 
 // wallClock is a clock that users can set.
@@ -434,7 +431,7 @@ func newTracker() *failure.Tracker {
 
 // lead starts controllers without any state.
 func (p *plant) lead() *leader {
-	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), p.log))
+	ctx, cancel := context.WithCancel(context.Background())
 	l := &leader{cancel: cancel, plant: p, informs: informers.NewSharedInformerFactory(p.fake, 0)}
 	physical := l.informs.Physical().V1alpha1()
 	p.metrics = prometheus.NewRegistry()

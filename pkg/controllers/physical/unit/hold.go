@@ -136,32 +136,24 @@ func systemCause(object string, at *metav1.Time, message string) []v1alpha1.Unit
 
 // latchCauses returns the causes of a hold that the runtime began by itself. The latch may be nil.
 func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
-	if !latch.Holds() {
-		return nil
-	}
-	// A cause without a time gets the current time.
-	at := reportedTime(latch.At)
-	switch failed := latch.Sequence; {
-	case latch.Interlock != nil:
-		return []v1alpha1.UnitHoldCause{causeOfTrip(*latch.Interlock)}
-	case failed != nil:
-		return []v1alpha1.UnitHoldCause{{
-			Cause: v1alpha1.HoldCauseSequence, Object: string(failed.Name), DetectedAt: at, Message: failed.Describe(),
-		}}
-	case latch.Unwatched:
-		return systemCause(v1alpha1.ObjectSupervision, at,
-			"the server and the runtime were both lost, as in a power cut. Check the equipment before RESTART")
-	case len(latch.Modules) == 0:
-		return systemCause(v1alpha1.ObjectRuntime, at, "the runtime held the Unit because it had to end before a standby runtime took over")
-	}
 	var causes []v1alpha1.UnitHoldCause
-	for _, name := range latch.Modules {
-		message := fmt.Sprintf("the runtime held the Unit because %s failed while the server was away", name)
-		causes = append(causes, v1alpha1.UnitHoldCause{
-			Cause: v1alpha1.HoldCauseDevice, Object: name, DetectedAt: at, Message: notice.Bounded(message),
-		})
+	for _, cause := range latch.Causes() {
+		// A cause without a time gets the current time.
+		at := reportedTime(latch.At)
+		switch cause.Cause {
+		case v1alpha1.HoldCauseInterlock:
+			at = latch.Interlock.TrippedAt
+		case v1alpha1.HoldCauseDevice:
+			cause.Message = notice.Bounded(cause.Message)
+		default:
+		}
+		causes = append(causes, holdCause(cause, at))
 	}
 	return causes
+}
+
+func holdCause(cause runtimeapi.HoldCause, at *metav1.Time) v1alpha1.UnitHoldCause {
+	return v1alpha1.UnitHoldCause{Cause: cause.Cause, Object: cause.Object, DetectedAt: at, Message: cause.Message}
 }
 
 func messagesOfCauses(causes []v1alpha1.UnitHoldCause) []string {

@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"k8s.io/apimachinery/pkg/api/operation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -89,76 +88,6 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 				assert.Equal(t, latch.ID, desiredStateOf(f.unit, f.runtime).LatchAcknowledged)
 			})
 		}
-	}
-}
-
-// Req: P-12, U-01
-func TestHostileAlarmsFitStore(t *testing.T) {
-	huge := strings.Repeat("\x00\xffä", 1<<20)
-	many := make([]runtimeapi.Alarm, 100_000)
-	for i := range many {
-		many[i] = runtimeapi.Alarm{
-			TagKey:   runtimeapi.TagKey{ControlModule: strings.Repeat("ä", 1000), Name: fmt.Sprint(i)},
-			Message:  strings.Repeat("m", 1000),
-			Response: strings.Repeat("r", 1000),
-			Priority: "High",
-		}
-	}
-	for name, tc := range map[string]struct {
-		alarms []runtimeapi.Alarm
-		count  int
-		// stored is the number of alarms in the status, and counted is their reported number.
-		stored  int
-		counted int32
-	}{
-		"too many": {many, len(many), runtimeapi.MaxAlarms, 100_000},
-		"huge texts": {
-			[]runtimeapi.Alarm{{
-				TagKey: runtimeapi.TagKey{ControlModule: huge, Name: huge}, Reason: huge, Message: huge, Priority: huge, Response: huge,
-			}},
-			1,
-			1,
-			1,
-		},
-		"no tag": {
-			[]runtimeapi.Alarm{{Message: "above 80 bar", Priority: "High"}, {TagKey: runtimeapi.TagKey{ControlModule: "\x00", Name: "\n"}}},
-			0,
-			0,
-			0,
-		},
-		"year 10000": {
-			[]runtimeapi.Alarm{{
-				TagKey: runtimeapi.TagKey{ControlModule: "tank", Name: "level"}, Since: time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC),
-			}},
-			1,
-			1,
-			1,
-		},
-		"negative number":      {many[:2], -1, 2, 2},
-		"number above 32 bits": {many[:2], 1 << 40, 2, 1<<31 - 1},
-	} {
-		t.Run(name, func(t *testing.T) {
-			f := factsOf(unitIn(isa88.Running))
-			f.runtime.reported.Alarms = tc.alarms
-			f.runtime.reported.AlarmCount = tc.count
-			f.unit.Status.Alarms, f.unit.Status.AlarmCount = f.runtime.alarms()
-			assert.Len(t, f.unit.Status.Alarms, tc.stored)
-			assert.Equal(t, tc.counted, f.unit.Status.AlarmCount)
-			for _, err := range v1alpha1.Validate_UnitStatus(t.Context(), operation.Operation{Type: operation.Create}, nil, &f.unit.Status,
-				nil) {
-				t.Error(err)
-			}
-			d := decide(f)
-			storable(t, f, d)
-			// The desired state is as small, and the runtime can read it.
-			var continued []runtimeapi.Alarm
-			text := desiredStateOf(f.unit, f.runtime).Alarms
-			require.LessOrEqual(t, len(text), 100_000)
-			if text != "" {
-				assert.NoError(t, json.Unmarshal([]byte(text), &continued))
-			}
-			assert.Len(t, continued, tc.stored)
-		})
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // The runtime decides whether an interlock is tripped. The server stores that, and refuses commands.
@@ -20,6 +21,8 @@ import (
 const (
 	// maxReportedText limits the texts of a runtime about interlocks and steps.
 	maxReportedText = 320
+	// maxReportedName limits the names and short details in a report of a runtime.
+	maxReportedName = 256
 	// minTripShown is how long a trip stays in the status. A value that hovers at its limit must not flood the store.
 	minTripShown = 2 * time.Second
 )
@@ -40,7 +43,7 @@ func (d *draft) tripped() []v1alpha1.TrippedInterlock {
 
 // storableTrip returns a reported trip in a form that a status can store. The runtime may be compromised.
 func storableTrip(trip v1alpha1.TrippedInterlock) v1alpha1.TrippedInterlock {
-	trip.Name = notice.Printable(trip.Name, maxAlarmText)
+	trip.Name = notice.Printable(trip.Name, maxReportedName)
 	trip.Message = notice.Printable(trip.Message, maxReportedText)
 	if trip.TrippedAt != nil {
 		trip.TrippedAt = reportedTime(trip.TrippedAt.Time)
@@ -79,11 +82,7 @@ func (d *draft) interlockCauses() []v1alpha1.UnitHoldCause {
 }
 
 func causeOfTrip(trip v1alpha1.TrippedInterlock) v1alpha1.UnitHoldCause {
-	message := trip.Name + ": " + trip.Message
-	if trip.Name != v1alpha1.ObjectCompleteWhen {
-		message = "interlock " + message
-	}
-	return v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: trip.Name, DetectedAt: trip.TrippedAt, Message: message}
+	return holdCause(runtimeapi.CauseOfTrip(trip), trip.TrippedAt)
 }
 
 // checkOf returns the ID of the command that needs the permissive of the runtime, or "".

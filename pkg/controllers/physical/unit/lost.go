@@ -92,9 +92,9 @@ func connectionOf(reported runtimeapi.ModuleConnection, m module) connection {
 		answers:        reported.Answers,
 		reason:         reported.Reason,
 		problem:        reported.Problem,
-		detail:         notice.Printable(reported.ProblemMessage, maxAlarmText),
-		unreadableTags: notice.Printable(reported.UnreadableTags, maxAlarmText),
-		oldTags:        notice.Printable(reported.OldTags, maxAlarmText),
+		detail:         notice.Printable(reported.ProblemMessage, maxReportedName),
+		unreadableTags: notice.Printable(reported.UnreadableTags, maxReportedName),
+		oldTags:        notice.Printable(reported.OldTags, maxReportedName),
 		reportsMode:    reported.ReportsMode,
 	}
 }

@@ -101,7 +101,6 @@ func TestPatrolHasTimeLimit(t *testing.T) {
 			Tracker:         newTracker(),
 		})
 		defer c.queue.ShutDown()
-		defer c.alarms.queue.ShutDown()
 		began := time.Now()
 		failed := c.patrol(t.Context())
 		took := time.Since(began)

@@ -10,7 +10,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -114,7 +113,7 @@ func (c *Controller) patchHold(ctx context.Context, f facts, d decision, err err
 		var stored *v1alpha1.Unit
 		stored, err = c.Client.Units(f.unit.Namespace).Patch(ctx, f.unit.Name, types.JSONPatchType, patch, metav1.PatchOptions{}, "status")
 		if err == nil {
-			c.announce(ctx, f.unit, stored, d)
+			c.announce(f.unit, stored, d)
 			return f, d, stored, nil
 		}
 		if !apierrors.IsConflict(err) && !apierrors.IsInvalid(err) {
@@ -194,21 +193,16 @@ func (c *Controller) store(ctx context.Context, unit *v1alpha1.Unit, d decision)
 	if err != nil {
 		return nil, err
 	}
-	c.announce(ctx, unit, stored, d)
+	c.announce(unit, stored, d)
 	return stored, nil
 }
 
-// announce logs a stored decision and queues the Events.
-func (c *Controller) announce(ctx context.Context, unit, stored *v1alpha1.Unit, d decision) {
+// announce counts a stored decision and queues the Events.
+func (c *Controller) announce(unit, stored *v1alpha1.Unit, d decision) {
 	c.cache.newestUnits.remember(stored)
-	if before := unit.Status.State; before != stored.Status.State {
-		klog.FromContext(ctx).Info("Unit", "before", before, "state", stored.Status.State)
-		if stored.Status.State == v1alpha1.UnitHolding {
-			c.countHold(stored)
-		}
+	if stored.Status.State == v1alpha1.UnitHolding && unit.Status.State != v1alpha1.UnitHolding {
+		c.countHold(stored)
 	}
-	logCommand(ctx, unit, &d.status)
-	logHold(ctx, unit, d.status.Hold)
 	c.delayedEvents.add(stored, d.events)
 }
 

@@ -2,6 +2,7 @@ package unit
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
 	"time"
 
@@ -109,6 +110,16 @@ func logicExpectations() []phrase[expectationFunc] {
 				return "sequence: " + string(sequence.Name) + " " + string(sequence.Phase)
 			}
 			return "sequence: none"
+		}},
+		{"run: TEXT", func(s *scene, _ []string) string {
+			run := s.unit.Status.Run
+			switch {
+			case run == nil:
+				return "run: none"
+			case regexp.MustCompile("^" + run.StartedAt.UTC().Format("20060102-150405") + "-[0-9a-f]{8}$").MatchString(run.ID):
+				return "run: created"
+			}
+			return "run: " + run.ID
 		}},
 		{"tripped: TEXT", func(s *scene, _ []string) string {
 			var names []string

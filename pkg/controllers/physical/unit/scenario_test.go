@@ -510,6 +510,10 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"unknownHoldAfter: TIME", func(s *scene, args []string) { s.unit.Spec.UnknownHoldAfter.Duration = duration(args[0]) }},
 		{"onRuntimeLost: Hold", func(s *scene, _ []string) { s.unit.Spec.OnRuntimeLost = v1alpha1.RuntimeLostHold }},
 
+		{"START of run TEXT", func(s *scene, args []string) {
+			send(s, "START", 0, false)
+			s.unit.Status.LastCommand.RunID = args[0]
+		}},
 		{"COMMAND with override", func(s *scene, args []string) { send(s, args[0], 0, true) }},
 		{"COMMAND sent TIME ago", func(s *scene, args []string) { send(s, args[0], duration(args[1]), false) }},
 		{"COMMAND", func(s *scene, args []string) { send(s, args[0], 0, false) }},

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
 
-// maxWarningList is the length of the names in one warning, in bytes. The status keeps the warnings of 16 commands.
+// maxWarningList is the length of the names in one warning, in bytes.
 const maxWarningList = 80
 
 // warnings returns the warnings of a START or RESTART that is about to be executed.
@@ -24,8 +24,9 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 			bypassed = append(bypassed, i.Name)
 		}
 	}
-	for _, a := range d.status.Alarms {
-		alarms = append(alarms, fmt.Sprintf("%s %s", a.Tag, a.Message))
+	reported := d.runtime.reported.Alarms
+	for _, a := range reported[:min(len(reported), maxWarningList)] {
+		alarms = append(alarms, notice.Printable(a.Path()+" "+a.Message, maxReportedText))
 	}
 	for _, m := range d.modules {
 		if m.faultTime > effective.MaxFaultTime {
@@ -44,7 +45,7 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 			Reason: v1alpha1.ReasonStartUnfinished, Message: "the start sequence did not end, and RESTART does not continue it",
 		})
 	}
-	add(v1alpha1.ReasonAlarmsActive, "active alarms", alarms, int(d.status.AlarmCount)-len(alarms))
+	add(v1alpha1.ReasonAlarmsActive, "active alarms", alarms, len(reported)-len(alarms))
 	add(v1alpha1.ReasonBypassed, "bypassed interlocks", bypassed, 0)
 	unchanged := "these outputs have no hold value, so HOLD does not change them"
 	if effective.HasSteps(d.unit, isa88.Holding) {

@@ -51,8 +51,10 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 		mixer.Spec.Tags[2].Role = v1alpha1.TagRoleWatchdog
 		mixer.Spec.Tags[3].Access = v1alpha1.AccessRead
 		p.idleWriters(mixer, writerOf("press", 5))
-		p.raise("mixer", alarm("pressure"))
-		time.Sleep(2 * alarmPause)
+		p.runtimes.set("mixer", func(u *fakeRuntime) {
+			u.reported.Alarms = []runtimeapi.Alarm{{TagKey: runtimeapi.ParseTagKey("tank/pressure"), Message: "above 80 bar\x00"}}
+		})
+		time.Sleep(2 * time.Second)
 		for unit, want := range map[string][]v1alpha1.CommandWarning{
 			"press": nil,
 			"mixer": {
@@ -102,7 +104,7 @@ func TestWarningsAreShort(t *testing.T) {
 			bypassed := v1alpha1.Interlock{Name: name, Bypass: &v1alpha1.InterlockBypass{Until: *at(time.Hour)}}
 			d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, bypassed)
 			d.modules = append(d.modules, module{name: name, faultTime: time.Hour, connection: connection{connected: true}})
-			d.status.Alarms = append(d.status.Alarms, v1alpha1.UnitAlarm{Tag: "tank/" + name})
+			d.runtime.reported.Alarms = append(d.runtime.reported.Alarms, runtimeapi.Alarm{TagKey: runtimeapi.TagKey{Name: name}})
 			d.withoutHoldValue = append(d.withoutHoldValue, runtimeapi.TagKey{Name: name})
 		}
 		d.withoutHeartbeat = []string{name}

@@ -109,7 +109,8 @@ func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 	configured := effective.Of(objects)
 	result := content{Tags: configured.Tags, TagsFrom: configured.Sources, Logic: configured.Logic}
 	for _, m := range configured.Modules {
-		entry := configfile.Module{Name: m.Name, UID: string(m.UID), Generation: m.Generation, Spec: &m.Spec, Baseline: m.Status.Baseline}
+		entry := configfile.ModuleOf(m.IOModule)
+		entry.Baseline = m.Status.Baseline
 		result.Modules = append(result.Modules, configfile.RuntimeModule{Module: entry})
 	}
 	var err error

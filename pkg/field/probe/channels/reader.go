@@ -60,7 +60,7 @@ type Reader struct {
 	limiter  *limiter
 }
 
-// NewReader returns a reader that finds probes through their pods. It reads the profiles of simulations, which have no probe.
+// NewReader returns a reader that finds probes through their pods. It reads profiles for descriptions, and for simulations.
 func NewReader(pods corev1client.PodsGetter, profiles physicalclient.DeviceProfilesGetter, ask Ask) *Reader {
 	return &Reader{pods: pods, profiles: profiles, ask: ask, limiter: newLimiter()}
 }
@@ -98,8 +98,17 @@ func (r *Reader) Page(ctx context.Context, module *physical.IOModule, query prob
 		Truncated:    page.Truncated,
 		Items:        make([]physical.ModuleChannel, 0, min(len(page.Items), query.Limit)),
 	}
+	// The probe knows no descriptions. A missing profile is already the problem of the module, and only leaves its descriptions out.
+	spec, _ := r.specOf(ctx, module)
+	descriptions := make(map[string]string, len(spec.Channels))
+	for i := range spec.Channels {
+		descriptions[spec.Channels[i].Name] = spec.Channels[i].Description
+	}
 	for i, info := range page.Items[:min(len(page.Items), query.Limit)] {
 		c := channel(module, info)
+		if info.Declared {
+			c.Description = descriptions[info.Name]
+		}
 		if query.Values && i < len(page.Values) {
 			addValue(&c, page.Values[i])
 		}
@@ -166,6 +175,19 @@ func apiError(ctx context.Context, module *physical.IOModule, err error) error {
 	return unavailable(module, "its probe does not respond: "+text(err.Error()))
 }
 
+// specOf returns the specification of a module with its profile. After an error, it returns the module's own.
+func (r *Reader) specOf(ctx context.Context, module *physical.IOModule) (*physical.IOModuleSpec, error) {
+	name := effective.ProfileName(&module.Spec)
+	if name == "" {
+		return &module.Spec, nil
+	}
+	profile, err := r.profiles.DeviceProfiles(module.Namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return &module.Spec, unavailable(module, fmt.Sprintf("its DeviceProfile %s cannot be read: %v", name, err))
+	}
+	return effective.SpecWithProfile(&module.Spec, &profile.Spec), nil
+}
+
 // declaredToken starts the token of declared channels. The number of channels on earlier pages follows.
 const declaredToken = "declared-"
 
@@ -173,19 +195,14 @@ const declaredToken = "declared-"
 func (r *Reader) simulated(
 	ctx context.Context, module *physical.IOModule, query probeapi.ChannelQuery,
 ) (*physical.IOModuleChannels, error) {
-	spec := &module.Spec
-	if name := effective.ProfileName(spec); name != "" {
-		profile, err := r.profiles.DeviceProfiles(module.Namespace).Get(ctx, name, metav1.GetOptions{})
-		if err != nil {
-			return nil, unavailable(module, fmt.Sprintf("its DeviceProfile %s cannot be read: %v", name, err))
-		}
-		spec = effective.SpecWithProfile(spec, &profile.Spec)
+	spec, err := r.specOf(ctx, module)
+	if err != nil {
+		return nil, err
 	}
 	from := 0
 	all := spec.Channels
 	if query.Continue != "" {
 		text, valid := strings.CutPrefix(query.Continue, declaredToken)
-		var err error
 		if from, err = strconv.Atoi(text); !valid || err != nil || from < 0 || from > len(all) {
 			return nil, apierrors.NewBadRequest(
 				fmt.Sprintf("continue=%q must be the value from an earlier page of this module", query.Continue))
@@ -203,7 +220,9 @@ func (r *Reader) simulated(
 				Name: c.Name, Address: c.Address, DataType: driver.DataType(c.DataType), Count: int(ptr.Deref(c.Count, 1)),
 				Access: driver.Access(c.Access), Unit: c.EngineeringUnit, Declared: true,
 			}
-			out.Items = append(out.Items, channel(module, info))
+			item := channel(module, info)
+			item.Description = c.Description
+			out.Items = append(out.Items, item)
 			listed = append(listed, info)
 		default:
 			if remaining++; remaining == 1 {

@@ -328,3 +328,27 @@ func TestQuirksOfProbeAreLimited(t *testing.T) {
 	require.Len(t, page.Quirks, maxQuirks)
 	assert.Equal(t, physical.DeviceQuirk{Evidence: "requests are lost", Remedy: strings.Repeat("r", 1024)}, page.Quirks[0])
 }
+
+func TestDeclaredChannelsHaveTheirDescriptions(t *testing.T) {
+	m := module()
+	m.Spec.ProfileRef = &physical.DeviceProfileReference{Name: "pump"}
+	m.Spec.Channels = []physical.Channel{{Name: "own", Description: "of the module"}}
+	profiles := physicalfake.NewSimpleClientset(&physical.DeviceProfile{
+		ObjectMeta: metav1.ObjectMeta{Namespace: m.Namespace, Name: "pump"},
+		Spec: physical.DeviceProfileSpec{
+			Protocol: m.Spec.Protocol, Channels: []physical.Channel{{Name: "shared", Description: "of the profile"}},
+		},
+	})
+	reader := NewReader(fake.NewSimpleClientset(pod()).CoreV1(), profiles.PhysicalV1alpha1(),
+		func(context.Context, string, string, string, probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
+			items := []driver.ChannelInfo{{Name: "own", Declared: true}, {Name: "shared", Declared: true}, {Name: "own"}}
+			return &probeapi.ChannelPage{Items: items}, nil
+		})
+	page, err := reader.Page(t.Context(), m, probeapi.ChannelQuery{Limit: 10})
+	require.NoError(t, err)
+	var descriptions []string
+	for _, item := range page.Items {
+		descriptions = append(descriptions, item.Description)
+	}
+	assert.Equal(t, []string{"of the module", "of the profile", ""}, descriptions)
+}

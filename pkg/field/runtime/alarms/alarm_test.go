@@ -2,67 +2,105 @@ package alarms
 
 import (
 	"fmt"
-	"math"
+	"maps"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// Each sample is SECOND:VALUE. Each change is SECOND and "above", "below" or "end", with the second since which the value was outside.
+// Each sample is SECOND:VALUE or SECOND:bad.
+// Each change is SECOND and a limit, with the second since which the value was outside, or "end".
 //
 // Req: U-02
 func TestAlarmDecision(t *testing.T) {
 	for _, tc := range []struct {
-		name      string
-		low, high float64
-		delay     time.Duration
-		samples   string
-		want      string
+		name          string
+		delay         time.Duration
+		samples, want string
 	}{
-		{"inside", 2, 80, 10 * time.Second, "0:2 20:80 40:50", ""},
-		{"too high for the delay", 2, 80, 10 * time.Second, "0:50 1:81 5:82 10:81 11:90 12:95", "11 above since 1"},
-		{"too low for the delay", 2, 80, 10 * time.Second, "0:50 1:1 11:1", "11 below since 1"},
-		{"outside at the first value", 2, 80, 10 * time.Second, "3:81 12:81 13:81", "13 above since 3"},
-		{"back inside before the delay", 2, 80, 10 * time.Second, "0:81 9:80 10:81 19:81", ""},
-		{"inside for the delay", 2, 80, 10 * time.Second, "0:81 10:81 11:50 20:50 21:50 22:50", "10 above since 0, 21 end"},
-		{"outside again before the end", 2, 80, 10 * time.Second, "0:81 10:81 11:50 20:81 21:50 30:50 31:50", "10 above since 0, 31 end"},
-		{"from one limit to the other", 2, 80, 10 * time.Second, "0:81 5:1 10:1 11:81", "10 below since 0, 11 above since 0"},
-		{"without delay", 2, 80, 0, "0:50 1:81 2:50 3:1", "1 above since 1, 2 end, 3 below since 3"},
-		{"only a high limit", math.Inf(-1), 80, 0, "0:-1e300 1:81", "1 above since 1"},
-		{"a bool that must be false", math.Inf(-1), 0, 0, "0:0 1:1", "1 above since 1"},
-		{"reads slower than the delay", 2, 80, 10 * time.Second, "0:81 60:81 120:50 180:50", "60 above since 0, 180 end"},
-		{"an older value arrives late", 2, 80, 10 * time.Second, "20:81 15:81 29:81 30:81", "30 above since 20"},
+		{"inside", 10 * time.Second, "0:2 20:80 40:50", ""},
+		{"too high for the delay", 10 * time.Second, "0:50 1:81 5:82 10:81 11:90 12:95", "11 High since 1"},
+		{"too low for the delay", 10 * time.Second, "0:50 1:1 11:1", "11 Low since 1"},
+		{"outside at the first value", 10 * time.Second, "3:81 12:81 13:81", "13 High since 3"},
+		{"back inside before the delay", 10 * time.Second, "0:81 9:79 10:81 19:81", ""},
+		{"inside for the delay", 10 * time.Second, "0:81 10:81 11:50 20:50 21:50 22:50", "10 High since 0, 21 High end"},
+		{"outside again before the end", 10 * time.Second, "0:81 10:81 11:50 20:81 21:50 30:50 31:50", "10 High since 0, 31 High end"},
+		{"from one side to the other", 10 * time.Second, "0:81 10:81 15:1 25:1", "10 High since 0, 25 High end, 25 Low since 15"},
+		{"each limit has its delay", 10 * time.Second, "0:81 5:101 10:101 15:101 16:81 26:81",
+			"10 High since 0, 15 HighHigh since 5, 26 HighHigh end"},
+		{"without delay", 0, "0:50 1:81 2:50 3:-1", "1 High since 1, 2 High end, 3 Low since 3, 3 LowLow since 3"},
+		{"deadband of each limit", 0, "0:101 1:99.5 2:99 3:79.5 4:79", "0 High since 0, 0 HighHigh since 0, 2 HighHigh end, 4 High end"},
+		{"reads slower than the delay", 10 * time.Second, "0:81 60:81 120:50 180:50", "60 High since 0, 180 High end"},
+		{"an older value arrives late", 10 * time.Second, "20:81 15:81 29:81 30:81", "30 High since 20"},
+		{"a bad measurement ends nothing", 10 * time.Second, "0:81 10:81 11:50 12:bad 22:bad 30:50 39:50 40:50",
+			"10 High since 0, 22 Bad since 12, 40 Bad end, 40 High end"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			start := time.Now()
-			a := alarm{limits: limits{low: tc.low, high: tc.high, delay: tc.delay}}
+			var tag tagAlarms
+			tag.apply(&v1alpha1.TagAlarm{
+				LowLow: new(0.0), Low: new(2.0), High: new(80.0), HighHigh: new(100.0),
+				Deadband: new(1.0), Delay: &metav1.Duration{Duration: tc.delay},
+			}, values.Current{})
+			byName := map[string]*alarm{"Bad": &tag.bad}
+			for _, a := range tag.limits {
+				byName[string(a.name)] = &a.alarm
+			}
 			var got []string
-			for _, sample := range strings.Fields(tc.samples) {
-				var at int
-				var value float64
-				_, err := fmt.Sscanf(sample, "%d:%g", &at, &value)
+			active := map[string]bool{}
+			for sample := range strings.FieldsSeq(tc.samples) {
+				second, text, _ := strings.Cut(sample, ":")
+				elapsed, err := time.ParseDuration(second + "s")
 				require.NoError(t, err)
-				if !a.record(value, start.Add(time.Duration(at)*time.Second)) {
-					continue
-				}
-				change := fmt.Sprintf("%d %s", at, map[position]string{above: "above", below: "below"}[a.exceeded])
-				if a.active {
-					change += fmt.Sprintf(" since %.0f", a.since.Sub(start).Seconds())
+				if value, err := strconv.ParseFloat(text, 64); err == nil {
+					tag.record(value, start.Add(elapsed))
 				} else {
-					change = fmt.Sprintf("%d end", at)
+					tag.recordBad(start.Add(elapsed))
 				}
-				got = append(got, change)
+				for _, name := range slices.Sorted(maps.Keys(byName)) {
+					switch a := byName[name]; {
+					case a.active && !active[name]:
+						got = append(got, fmt.Sprintf("%s %s since %.0f", second, name, a.since.Sub(start).Seconds()))
+					case !a.active && active[name]:
+						got = append(got, fmt.Sprintf("%s %s end", second, name))
+					}
+					active[name] = byName[name].active
+				}
 			}
 			assert.Equal(t, tc.want, strings.Join(got, ", "))
 		})
 	}
 }
 
+// Req: R-05
+func TestResumeKeepsOccurrencesApart(t *testing.T) {
+	start := time.Now()
+	for formerSince, want := range map[time.Duration]time.Duration{
+		// This runtime has seen the value inside its limits since then.
+		-time.Hour: time.Minute,
+		// Both runtimes have seen the same occurrence.
+		59 * time.Second: 59 * time.Second,
+	} {
+		var a alarm
+		a.move(inside, start)
+		a.move(outside, start.Add(time.Minute))
+		a.resume(runtimeapi.Alarm{Since: start.Add(formerSince)})
+		assert.Equal(t, want, a.since.Sub(start))
+	}
+}
+
 // Req: F-11
 func TestDeadbandEndsAtItsDecimal(t *testing.T) {
-	assert.Equal(t, inside, limits{low: 0.1, high: 1, deadband: 0.2}.positionOf(0.3, below))
-	assert.Equal(t, inside, limits{low: 0, high: 0.3, deadband: 0.1}.positionOf(0.2, above))
+	assert.Equal(t, inside, limit{name: v1alpha1.LimitLow, value: 0.1, deadband: 0.2}.positionOf(0.3, outside))
+	assert.Equal(t, inside, limit{name: v1alpha1.LimitHigh, value: 0.3, deadband: 0.1}.positionOf(0.2, outside))
 }

@@ -1,12 +1,13 @@
-// Package alarms decides which tags have an alarm: their value is outside their limits, or their measurement is bad (U-02, S-15).
+// Package alarms decides which tags have an alarm: their value is outside a limit, or their measurement is bad (U-02, S-15, R-05).
 package alarms
 
 import (
 	"cmp"
-	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -18,31 +19,62 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// pace is the minimum time between two changes of the reported alarms. Each change is stored in the Unit's status.
+// pace is the minimum time between two changes of the list. The server stores each change.
 const pace = time.Second
 
-// List has the alarms of a Unit.
-type List struct {
-	clock clock.PassiveClock
-	store *values.Store
-	log   logr.Logger
-
-	mu sync.Mutex
-	// byTag has the tags with limits. ofOutputs are the alarms of outputs that differ.
-	byTag     map[runtimeapi.TagKey]*alarm
-	ofOutputs []runtimeapi.Alarm
-	// running is true while the Unit is Running. resumed is true after the first desired state.
-	running, resumed bool
-	// active are the alarms at updatedAt, the most urgent first. Reported states share the slice, so it is replaced but never changed.
-	active    []runtimeapi.Alarm
-	updatedAt time.Time
+// Options are the dependencies of a List.
+type Options struct {
+	Store *values.Store
+	Clock clock.PassiveClock
+	// Changed gets each new list, and its differences from the last one.
+	Changed func(active []runtimeapi.Alarm, changes []Change)
+	Log     logr.Logger
 }
 
-// New returns a List that observes a store.
-func New(store *values.Store, c clock.PassiveClock, log logr.Logger) *List {
-	l := &List{clock: c, store: store, log: log}
-	store.AddObserver(l.observe)
-	store.AddChangeObserver(l.observeChanges)
+// Change is an alarm that has begun or changed, or has ended.
+type Change struct {
+	runtimeapi.Alarm
+	Active bool
+}
+
+// List has the alarms of a Unit. A hold calls only SetRunning and AddTo, which never wait.
+type List struct {
+	options Options
+	running atomic.Bool
+	// current is shared with reported states, so it is replaced but never changed.
+	current atomic.Pointer[snapshot]
+
+	// mu guards byTag, which has the tags with limits. The readers of devices wait for it.
+	mu    sync.Mutex
+	byTag map[runtimeapi.TagKey]*tagAlarms
+
+	// updateMu keeps the updates in order, and guards the fields below. Lock it before mu.
+	updateMu   sync.Mutex
+	updatedAt  time.Time
+	wasRunning bool
+	// ofOutputs are the alarms of outputs that differ. inherited are those of the former runtime that this one has not decided since
+	// resumedAt.
+	ofOutputs []runtimeapi.Alarm
+	inherited map[runtimeapi.AlarmID]runtimeapi.Alarm
+	resumedAt time.Time
+	// known has the last change of each alarm that Options.Changed knows as active.
+	known map[runtimeapi.AlarmID]runtimeapi.Alarm
+}
+
+// snapshot is the result of an update.
+type snapshot struct {
+	// alarms has the most urgent first.
+	alarms   []runtimeapi.Alarm
+	revision int64
+	resumed  bool
+}
+
+// New returns a List that observes the store.
+func New(o Options) *List {
+	l := &List{options: o, inherited: map[runtimeapi.AlarmID]runtimeapi.Alarm{}, known: map[runtimeapi.AlarmID]runtimeapi.Alarm{}}
+	l.current.Store(&snapshot{})
+	o.Store.AddObserver(func(readings []values.Reading) { l.eachArmed(readings, (*tagAlarms).record) })
+	o.Store.AddChangeObserver(func(changes []values.Reading) { l.eachArmed(changes, (*tagAlarms).recordChange) })
 	return l
 }
 
@@ -50,131 +82,184 @@ func New(store *values.Store, c clock.PassiveClock, log logr.Logger) *List {
 func (l *List) Apply(c *config.Config) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	byTag := map[runtimeapi.TagKey]*alarm{}
+	byTag := map[runtimeapi.TagKey]*tagAlarms{}
 	for _, t := range c.Tags {
 		if t.Alarm != nil {
-			a := cmp.Or(l.byTag[t.TagKey], &alarm{})
-			a.setLimits(limitsOf(t.Alarm), l.store.Current(t.TagKey))
-			byTag[t.TagKey] = a
+			alarms := cmp.Or(l.byTag[t.TagKey], &tagAlarms{})
+			alarms.apply(t.Alarm, l.options.Store.Current(t.TagKey))
+			byTag[t.TagKey] = alarms
 		}
 	}
 	l.byTag = byTag
 }
 
-// armed reports whether the limits of an alarm apply now. a may be nil.
-func (l *List) armed(a *alarm) bool { return a != nil && (l.running || !a.limits.whileRunning) }
-
-func (l *List) observe(readings []values.Reading) {
-	l.eachArmed(readings, func(a *alarm, value float64, at time.Time) { a.record(value, at) })
+// armed reports whether the limits of a tag apply now. t may be nil.
+func (l *List) armed(t *tagAlarms) bool {
+	return t != nil && (l.running.Load() || t.settings.When != v1alpha1.AlarmWhileRunning)
 }
 
-func (l *List) observeChanges(changes []values.Reading) { l.eachArmed(changes, (*alarm).recordChange) }
-
-// eachArmed calls record for each reading that has a number and an armed alarm.
-func (l *List) eachArmed(readings []values.Reading, record func(a *alarm, value float64, at time.Time)) {
+// eachArmed calls record for each reading that has a number and armed limits.
+func (l *List) eachArmed(readings []values.Reading, record func(t *tagAlarms, value float64, at time.Time)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, read := range readings {
-		a := l.byTag[read.Tag.TagKey]
-		if number, ok := read.Value.Number(); ok && l.armed(a) {
-			record(a, number, read.At)
+		t := l.byTag[read.Tag.TagKey]
+		if number, ok := read.Value.Number(); ok && l.armed(t) {
+			record(t, number, read.At)
 		}
 	}
 }
 
-// SetRunning sets whether the Unit is Running. Alarms that apply only then end at once when it no longer is.
-func (l *List) SetRunning(running bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.running != running {
-		l.running = running
-		l.update()
-	}
-}
+// SetRunning sets whether the Unit is Running. When it no longer is, the next Update ends the alarms that apply only then.
+func (l *List) SetRunning(running bool) { l.running.Store(running) }
 
-// Resume continues the alarms of the former runtime, in the format of runtimeapi.DesiredState. Only the first call has an effect.
-func (l *List) Resume(encoded string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.resumed {
+// Resume continues the alarms of the former runtime. Only the first call has an effect.
+func (l *List) Resume(former []runtimeapi.Alarm) {
+	l.updateMu.Lock()
+	defer l.updateMu.Unlock()
+	if !l.resumedAt.IsZero() {
 		return
 	}
-	l.resumed = true
-	var former []runtimeapi.Alarm
-	// Ignore invalid JSON: it has no alarms.
-	_ = json.Unmarshal([]byte(encoded), &former)
+	l.resumedAt = l.options.Clock.Now()
+	l.wasRunning = l.running.Load()
+	l.mu.Lock()
 	for _, f := range former {
-		// The alarms of outputs begin again if their cause lasts.
-		ofLimits := f.Reason == v1alpha1.ReasonOutsideLimits || f.Reason == v1alpha1.ReasonBadMeasurement
-		if a := l.byTag[f.TagKey]; l.armed(a) && ofLimits {
-			a.resume(f, l.clock.Now())
+		f.Since = wholeSeconds(f.Since)
+		// The former runtime has announced the beginning, so this one must announce the end.
+		l.known[f.ID()] = f
+		if !hasLimits(f) {
+			l.inherited[f.ID()] = f
+		} else if t := l.byTag[f.TagKey]; l.armed(t) {
+			t.resume(f)
 		}
 	}
+	l.mu.Unlock()
 	l.update()
 }
 
-// Update updates the reported alarms, at most once a second. It reports whether they changed.
-func (l *List) Update(ofOutputs []runtimeapi.Alarm) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.ofOutputs = ofOutputs
-	return l.clock.Since(l.updatedAt) >= pace && l.update()
+// hasLimits reports whether an alarm comes from the limits of its tag, and not from an output.
+func hasLimits(a runtimeapi.Alarm) bool {
+	return a.Reason == v1alpha1.ReasonOutsideLimits || a.Reason == v1alpha1.ReasonBadMeasurement
 }
 
-// AddTo sets the alarms of a reported state.
-func (l *List) AddTo(reported *runtimeapi.ReportedState) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	reported.Alarms = l.active[:min(len(l.active), runtimeapi.MaxAlarms)]
-	reported.AlarmCount = len(l.active)
-	reported.AlarmsKnown = l.resumed && !reported.StoodDown
-}
+func wholeSeconds(t time.Time) time.Time { return t.UTC().Truncate(time.Second) }
 
-// update finds bad measurements and lists the active alarms. It reports whether they changed. The caller holds the lock.
-func (l *List) update() bool {
-	l.updatedAt = l.clock.Now()
-	active := slices.Clone(l.ofOutputs)
-	for key, a := range l.byTag {
-		current := l.store.Current(key)
-		switch {
-		case !l.armed(a):
-			a.end()
-		case current.Status.Bad() && !current.Waiting:
-			a.move(bad, l.updatedAt)
-		}
-		if a.active || a.unlisted {
-			a.unlisted = false
-			active = append(active, runtimeapi.Alarm{
-				TagKey: key, Reason: a.reason(), Message: a.describe(current),
-				Priority: string(a.limits.priority), Response: a.limits.response, Since: a.since,
-			})
-		}
+// Update updates the list at most once a second, and when the Unit enters or leaves Running. It reports whether the list changed.
+func (l *List) Update(outputs Outputs) bool {
+	l.updateMu.Lock()
+	defer l.updateMu.Unlock()
+	if len(l.inherited) > 0 {
+		// Ask before the alarms are read: the outputs may raise one in between.
+		undecided := undecidedBy(outputs.ReportedState(), l.options.Clock.Since(l.resumedAt))
+		maps.DeleteFunc(l.inherited, func(id runtimeapi.AlarmID, _ runtimeapi.Alarm) bool { return !undecided(id) })
 	}
+	l.ofOutputs = outputs.Alarms()
+	running := l.running.Load()
+	switched := running != l.wasRunning
+	l.wasRunning = running
+	return (switched || l.options.Clock.Since(l.updatedAt) >= pace) && l.update()
+}
+
+// All returns all alarms.
+func (l *List) All() runtimeapi.AlarmList {
+	s := l.current.Load()
+	return runtimeapi.AlarmList{Revision: s.revision, Alarms: s.alarms, Count: len(s.alarms)}
+}
+
+// AddTo adds the most urgent alarms to a reported state.
+func (l *List) AddTo(reported *runtimeapi.ReportedState) {
+	s := l.current.Load()
+	reported.Alarms = s.alarms[:min(len(s.alarms), runtimeapi.MaxAlarms)]
+	reported.AlarmCount = len(s.alarms)
+	reported.AlarmsRevision = s.revision
+	reported.AlarmsKnown = s.resumed && !reported.StoodDown
+}
+
+// update replaces the list, and reports whether it changed. The caller holds updateMu.
+func (l *List) update() bool {
+	l.updatedAt = l.options.Clock.Now()
+	active := append(l.listOfOutputs(), l.listOfLimits()...)
 	for i := range active {
-		active[i].Since = active[i].Since.UTC().Truncate(time.Second)
+		active[i].Since = wholeSeconds(active[i].Since)
 	}
 	slices.SortFunc(active, compareUrgency)
-	if slices.Equal(active, l.active) {
+	former := l.current.Load()
+	resumed := !l.resumedAt.IsZero()
+	if slices.Equal(active, former.alarms) && resumed == former.resumed {
 		return false
 	}
-	l.logMissing("Alarm ended", l.active, active)
-	l.logMissing("Alarm began", active, l.active)
-	l.active = active
+	l.current.Store(&snapshot{alarms: active, revision: former.revision + 1, resumed: resumed})
+	l.announce(active)
 	return true
 }
 
-// logMissing logs the alarms that another sorted list does not have.
-func (l *List) logMissing(event string, list, other []runtimeapi.Alarm) {
-	for _, a := range list {
-		if _, found := slices.BinarySearchFunc(other, a, compareUrgency); !found {
-			l.log.Info(event, "tag", a.Path(), "message", a.Message, "priority", a.Priority)
+// listOfOutputs returns the alarms of outputs. One that is in the last list keeps its time.
+func (l *List) listOfOutputs() []runtimeapi.Alarm {
+	list := slices.Clone(l.ofOutputs)
+	for i, a := range list {
+		if former, lasts := l.known[a.ID()]; lasts {
+			list[i].Since = former.Since
+		}
+		delete(l.inherited, a.ID())
+	}
+	for _, a := range l.inherited {
+		list = append(list, a)
+	}
+	return list
+}
+
+// listOfLimits finds bad measurements, and returns the alarms of the tags with limits.
+func (l *List) listOfLimits() []runtimeapi.Alarm {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var list []runtimeapi.Alarm
+	for key, t := range l.byTag {
+		current := l.options.Store.Current(key)
+		switch {
+		case !l.armed(t):
+			t.end()
+		case current.Status.Bad() && !current.Waiting:
+			t.recordBad(l.updatedAt)
+		}
+		list = t.appendListed(list, key, current)
+	}
+	return list
+}
+
+// announce logs and passes on the differences between the known alarms and a new list: first the ends, then the rest.
+func (l *List) announce(active []runtimeapi.Alarm) {
+	next := make(map[runtimeapi.AlarmID]runtimeapi.Alarm, len(active))
+	for _, a := range active {
+		next[a.ID()] = a
+	}
+	var changes []Change
+	for id, a := range l.known {
+		if now, lasts := next[id]; !lasts || !now.Since.Equal(a.Since) {
+			changes = append(changes, Change{Alarm: a})
+			l.log("Alarm ended", a)
 		}
 	}
+	slices.SortFunc(changes, func(a, b Change) int { return compareUrgency(a.Alarm, b.Alarm) })
+	for _, a := range active {
+		former := l.known[a.ID()]
+		if a != former {
+			changes = append(changes, Change{Alarm: a, Active: true})
+		}
+		if !a.Since.Equal(former.Since) {
+			l.log("Alarm began", a)
+		}
+	}
+	l.known = next
+	l.options.Changed(active, changes)
+}
+
+func (l *List) log(event string, a runtimeapi.Alarm) {
+	l.options.Log.Info(event, "tag", a.Path(), "message", a.Message, "priority", a.Priority)
 }
 
 // compareUrgency sorts alarms by priority, then the oldest first.
 func compareUrgency(a, b runtimeapi.Alarm) int {
 	return cmp.Or(
 		v1alpha1.AlarmPriority(a.Priority).Rank()-v1alpha1.AlarmPriority(b.Priority).Rank(),
-		a.Since.Compare(b.Since), a.Compare(b.TagKey), strings.Compare(a.Message, b.Message))
+		a.Since.Compare(b.Since), a.Compare(b.TagKey), strings.Compare(a.Reason, b.Reason), cmp.Compare(a.Limit, b.Limit))
 }

@@ -39,7 +39,6 @@ func (g *Gate) accept(desired runtimeapi.DesiredState) *wire.Error {
 	// The desired state is only stored if it changes, and these fields change often.
 	desired.Handover = false
 	desired.Heard = 0
-	desired.Alarms = ""
 	desired.Delays = ""
 	if hasWatched := previous.fresh && !previous.desired.Unwatched; hasWatched {
 		desired.Unwatched = false
@@ -155,7 +154,7 @@ func (g *Gate) commit(s State, fresh bool) {
 	defer activate(true)
 	s.BeforeHold = g.options.Store.StoredBeforeHold()
 	if s.sameButRevision(g.saved) {
-		// The revision changes with every alarm. A hold must not wait until a slow disk has stored that.
+		// The revision changes with every write of the status. A hold must not wait until a slow disk has stored that.
 		return
 	}
 	if permissionOf(s.Desired, s.Latch, fresh, g.options.PodUID) != allowUserValues {

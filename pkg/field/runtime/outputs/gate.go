@@ -1,6 +1,7 @@
 package outputs
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -249,6 +250,9 @@ type Standing struct {
 	IsActiveRuntime, Contested bool
 	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
 	SafeState string
+	// Cause is the first cause of the hold while the Unit is Holding or Held. RunID is the id of its run. Both may be empty.
+	Cause runtimeapi.HoldCause
+	RunID string
 }
 
 // standing returns the present standing without SafeState.
@@ -258,11 +262,19 @@ func (g *Gate) standing() Standing {
 		return Standing{}
 	}
 	s := Standing{
-		State: m.desired.State, Latched: m.latch.Holds(), InContact: m.fresh && g.options.Clock.Since(m.lastContact) <= runtimeapi.Contact,
-		IsActiveRuntime: m.isActiveRuntime(g.options.PodUID), Contested: m.desired.Contested,
+		State:           m.desired.State,
+		Latched:         m.latch.Holds(),
+		InContact:       m.fresh && g.options.Clock.Since(m.lastContact) <= runtimeapi.Contact,
+		IsActiveRuntime: m.isActiveRuntime(g.options.PodUID),
+		Contested:       m.desired.Contested,
+		Cause:           m.desired.Cause,
+		RunID:           m.desired.RunID,
 	}
 	if m.latch != nil {
 		s.State = m.observedState()
+	}
+	if s.Latched && s.State == isa88.Holding {
+		s.Cause = cmp.Or(s.Cause, m.latch.Causes()[0])
 	}
 	return s
 }

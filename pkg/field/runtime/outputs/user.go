@@ -45,10 +45,11 @@ func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (r
 	for _, indices := range byModule {
 		done.Go(func() {
 			for _, i := range indices {
+				former := o.options.Store.Last(request.Writes[i].TagKey)
 				result := p.writeUserValue(ctx, m.epoch, request.Writes[i])
 				results[i] = runtimeapi.WriteResult{
 					TagKey: request.Writes[i].TagKey, Done: result.response == accepted, Uncertain: result.uncertain(),
-					Reason: result.problem().reason, Message: result.problem().message,
+					Reason: result.problem().reason, Message: result.problem().message, Former: former,
 				}
 			}
 		})

@@ -1,7 +1,9 @@
 package publish
 
 import (
+	"cmp"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -23,6 +25,8 @@ type plainJSON struct {
 	// prefix is fieldplane/NAMESPACE/UNIT.
 	prefix    string
 	checkedAt time.Time
+	// listedAt is when all active alarms were sent.
+	listedAt time.Time
 	// ending is the result of appendJSONEnd for endingOf. The values of one read share it.
 	ending   []byte
 	endingOf queue.Sample
@@ -54,7 +58,12 @@ func (f *plainJSON) birth() error {
 	if err := f.publishState(); err != nil {
 		return err
 	}
+	f.listedAt = f.clock.Now()
 	for index, g := range f.view.groups {
+		if index == unitGroup {
+			// Alarms have their own topic.
+			g.end = alarmPlace
+		}
 		err := f.publishValues("/values", index, g.end-g.first, func(b []byte, i int) []byte {
 			return f.appendValue(b, f.view.metrics[g.first+i].name, &f.view.samples[g.first+i], f.view.sourceTimes.at(g.first+i))
 		})
@@ -66,6 +75,14 @@ func (f *plainJSON) birth() error {
 }
 
 func (f *plainJSON) data(group int, changes []change, historical bool) error {
+	if group == unitGroup {
+		if err := f.publishAlarms(changes, historical); err != nil {
+			return err
+		}
+		if changes = slices.DeleteFunc(changes, isAlarm); len(changes) == 0 {
+			return nil
+		}
+	}
 	level := "/values"
 	if historical {
 		level = "/history"
@@ -79,7 +96,14 @@ func (f *plainJSON) data(group int, changes []change, historical bool) error {
 	return f.publishState()
 }
 
-func (f *plainJSON) caughtUp() error { return nil }
+// caughtUp repeats the active alarms for new subscribers.
+func (f *plainJSON) caughtUp() error {
+	if f.clock.Since(f.listedAt) < repeatAge {
+		return nil
+	}
+	f.listedAt = f.clock.Now()
+	return f.publishAlarms(f.recorder.activeAlarms(), false)
+}
 
 func (f *plainJSON) end() error { return nil }
 
@@ -88,22 +112,51 @@ func (f *plainJSON) publishValues(level string, group, count int, add func(b []b
 	if group != unitGroup {
 		topic += "/" + f.view.groups[group].name
 	}
-	// The last value ends with a comma, too.
-	finish := func(b []byte) []byte { return append(b[:len(b)-1], "]}"...) }
-	return f.publishAll(mqtt.Message{Topic: topic, QoS: 1}, count, `{"values":[`, add, finish)
+	return f.publishAll(mqtt.Message{Topic: topic, QoS: 1}, count, `{"values":[`, add, finishList)
 }
 
+// publishAlarms publishes those changes that are events of alarms.
+func (f *plainJSON) publishAlarms(changes []change, historical bool) error {
+	topic := f.prefix + "/alarms"
+	if historical {
+		topic += "/history"
+	}
+	var events []string
+	for _, c := range changes {
+		if isAlarm(c) {
+			events = append(events, c.Text)
+		}
+	}
+	add := func(b []byte, i int) []byte { return append(append(b, events[i]...), ',') }
+	return f.publishAll(mqtt.Message{Topic: topic, QoS: 1}, len(events), `{"alarms":[`, add, finishList)
+}
+
+func isAlarm(c change) bool { return c.place == alarmPlace }
+
+// finishList closes a list and its object. The last element ends with a comma, too.
+func finishList(b []byte) []byte { return append(b[:len(b)-1], "]}"...) }
+
 func (f *plainJSON) publishState() error {
-	state := &f.view.samples[statePlace]
-	latch := &f.view.samples[latchPlace]
-	safe := &f.view.samples[safeStatePlace]
+	samples := f.view.samples[:alarmPlace]
 	b := append(f.buffer, `{"online":true,"state":`...)
-	b = appendJSONString(b, state.Text)
+	b = appendJSONString(b, samples[statePlace].Text)
 	b = append(b, `,"heldByRuntime":`...)
-	b = strconv.AppendBool(b, latch.Bits != 0)
+	b = strconv.AppendBool(b, samples[latchPlace].Bits != 0)
 	b = append(b, `,"safeState":`...)
-	b = appendJSONString(b, safe.Text)
-	b = appendJSONEnd(b, state.Status, max(state.Time, latch.Time, safe.Time))
+	b = appendJSONString(b, samples[safeStatePlace].Text)
+	if cause := samples[causePlace].Text; cause != "" {
+		b = appendJSONString(append(b, `,"hold":{"cause":`...), cause)
+		b = appendJSONString(append(b, `,"object":`...), samples[causeObjectPlace].Text)
+		b = appendJSONString(append(b, `,"message":`...), samples[causeMessagePlace].Text)
+		b = append(b, '}')
+	}
+	if run := samples[runPlace].Text; run != "" {
+		b = appendJSONString(append(b, `,"runID":`...), run)
+	}
+	b = append(b, `,"alarmCount":`...)
+	b = strconv.AppendUint(b, samples[alarmCountPlace].Bits, 10)
+	newest := slices.MaxFunc(samples, func(a, b queue.Sample) int { return cmp.Compare(a.Time, b.Time) })
+	b = appendJSONEnd(b, samples[statePlace].Status, newest.Time)
 	return f.publish(f.stateMessage(b))
 }
 

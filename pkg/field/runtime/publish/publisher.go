@@ -41,6 +41,9 @@ type Unit struct {
 	IsActiveRuntime, Contested bool
 	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
 	SafeState string
+	// Cause is the first cause of the hold while the Unit is Holding or Held. RunID is the id of its run. Both may be empty.
+	Cause runtimeapi.HoldCause
+	RunID string
 }
 
 // Network is how a publisher reaches brokers.

@@ -130,7 +130,8 @@ func TestJSONServesLateSubscribers(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.settings.Format = v1alpha1.PublishJSON
 		s.start("pump/speed")
-		assert.JSONEq(t, `{"online":true,"state":"Running","heldByRuntime":false,"safeState":"","quality":"Good","time":946684800100}`,
+		assert.JSONEq(t, `{"online":true,"state":"Running","heldByRuntime":false,"safeState":"","alarmCount":0,`+
+			`"quality":"Good","time":946684800100}`,
 			s.consumer.State())
 		for range 3 {
 			s.consumer.TakeKinds()

@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/queue"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 const (
@@ -37,6 +38,8 @@ type recorder struct {
 	isActiveRuntime, queueing bool
 	// sampledAt is the last time at which the recorder itself has put a time on samples.
 	sampledAt int64
+	// alarms are the active alarms. The slice never changes.
+	alarms []runtimeapi.Alarm
 }
 
 // tracked is the latest sample of a metric. Its time is that of its last publication.
@@ -56,7 +59,10 @@ type view struct {
 }
 
 func newRecorder(c clock.PassiveClock) *recorder {
-	return &recorder{clock: c, layout: unitLayout(), latest: make([]tracked, firstTagPlace)}
+	r := &recorder{clock: c, layout: unitLayout(), latest: make([]tracked, firstTagPlace)}
+	r.latest[alarmCountPlace].Kind = reading.KindInt
+	r.latest[alarmPlace].Kind = reading.KindString
+	return r
 }
 
 // apply sets the tags. Call it while there is no subscription, and not concurrently.
@@ -155,9 +161,17 @@ func (r *recorder) recordUnit(u Unit) {
 		latch.Bits = 1
 	}
 	r.setActiveRuntime(u.IsActiveRuntime)
+	noteText := func(place int, text string) {
+		r.note(place, &queue.Sample{Time: now, Kind: reading.KindString, Text: strings.ToValidUTF8(text, "\uFFFD")})
+	}
+	// A consumer that reacts to the state already has its cause and its run.
+	noteText(causePlace, string(u.Cause.Cause))
+	noteText(causeObjectPlace, u.Cause.Object)
+	noteText(causeMessagePlace, u.Cause.Message)
+	noteText(runPlace, u.RunID)
 	r.note(statePlace, &state)
 	r.note(latchPlace, &latch)
-	r.note(safeStatePlace, &queue.Sample{Time: now, Kind: reading.KindString, Text: u.SafeState})
+	noteText(safeStatePlace, u.SafeState)
 }
 
 func (r *recorder) setActiveRuntime(isActiveRuntime bool) {
@@ -260,7 +274,7 @@ func (r *recorder) repeatFrom(first int, age time.Duration) (more bool) {
 	now := r.clock.Now().UnixMilli()
 	for place := first; place < min(first+repeatAtOnce, len(r.latest)); place++ {
 		// The clock may have been set back.
-		if t := &r.latest[place]; now-t.Time >= age.Milliseconds() || t.Time > now {
+		if t := &r.latest[place]; place != alarmPlace && (now-t.Time >= age.Milliseconds() || t.Time > now) {
 			r.sampledAt = now
 			t.Time = now
 			r.enqueue(place, false)

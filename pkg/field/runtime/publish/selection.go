@@ -101,6 +101,13 @@ const (
 	statePlace = iota
 	latchPlace
 	safeStatePlace
+	causePlace
+	causeObjectPlace
+	causeMessagePlace
+	runPlace
+	alarmCountPlace
+	// alarmPlace has events, and no present value.
+	alarmPlace
 	firstTagPlace
 )
 
@@ -138,6 +145,12 @@ func unitLayout() *layout {
 	l.add("", metric{name: "State", declared: typeString})
 	l.add("", metric{name: "HeldByRuntime", declared: typeBoolean})
 	l.add("", metric{name: "SafeState", declared: typeString})
+	l.add("", metric{name: "HoldCause", declared: typeString})
+	l.add("", metric{name: "HoldObject", declared: typeString})
+	l.add("", metric{name: "HoldMessage", declared: typeString})
+	l.add("", metric{name: "RunID", declared: typeString})
+	l.add("", metric{name: "AlarmCount", declared: typeInt64})
+	l.add("", metric{name: "Alarm", declared: typeString})
 	return l
 }
 

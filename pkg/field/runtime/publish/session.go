@@ -36,7 +36,7 @@ type format interface {
 	demand() (ready, rebirth bool)
 	// birth sends the whole view.
 	birth() error
-	// data sends changes of one group. The view already has those that are not historical.
+	// data sends changes of one group, if there are any. The view already has those that are not historical.
 	data(group int, changes []change, historical bool) error
 	// caughtUp is called after each batch that leaves no backlog.
 	caughtUp() error
@@ -164,6 +164,9 @@ func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 			return queue.Batch{}, nil
 		}
 		if err := s.format.birth(); err != nil {
+			return queue.Batch{}, err
+		}
+		if err := s.format.data(unitGroup, s.recorder.activeAlarms(), false); err != nil {
 			return queue.Batch{}, err
 		}
 	}

@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// readTimeout limits ReportedState and Tags. putTimeout limits Put: a desired state that takes longer is sent again.
+	// readTimeout limits ReportedState, Tags and the requests for alarms. putTimeout limits Put: a desired state that takes longer is sent
+	// again.
 	readTimeout = 10 * time.Second
 	putTimeout  = 2 * time.Second
 	// writeTimeout limits WriteTags. A device may need several of its own timeouts.
@@ -55,6 +56,20 @@ func (c *Client) ReportedState(ctx context.Context) (*runtimeapi.ReportedState, 
 func (c *Client) Put(ctx context.Context, desired runtimeapi.DesiredState) (*runtimeapi.ReportedState, error) {
 	request := wire.Request{Method: http.MethodPut, Path: runtimeapi.UnitPath, Body: desired, Timeout: putTimeout, Limit: maxReportedState}
 	return wire.Call[runtimeapi.ReportedState](ctx, c.desiredStates, request)
+}
+
+// Alarms returns all active alarms. It takes at most 10 s.
+func (c *Client) Alarms(ctx context.Context) (*runtimeapi.AlarmList, error) {
+	request := wire.Request{Path: runtimeapi.AlarmsPath, Timeout: readTimeout, Limit: runtimeapi.MaxAlarmListBytes}
+	return wire.Call[runtimeapi.AlarmList](ctx, c.requests, request)
+}
+
+// ResumeAlarms makes a new active runtime continue the stored alarms. It takes at most 10 s.
+func (c *Client) ResumeAlarms(ctx context.Context, stored []runtimeapi.Alarm) error {
+	list := runtimeapi.AlarmList{Alarms: stored}.Fitted()
+	request := wire.Request{Method: http.MethodPut, Path: runtimeapi.AlarmsPath, Body: list, Timeout: readTimeout, Limit: maxReportedState}
+	_, err := wire.Call[struct{}](ctx, c.requests, request)
+	return err
 }
 
 // Tags returns the tags that a query selects, with their values. It takes at most 10 s.

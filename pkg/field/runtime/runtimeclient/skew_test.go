@@ -20,6 +20,7 @@ func TestUnknownFieldsInResponsesAreIgnored(t *testing.T) {
 	checkVariants(t, func(c *Client) (*runtimeapi.WriteResponse, error) {
 		return c.WriteTags(ctx, runtimeapi.WriteRequest{Writes: make([]runtimeapi.TagWrite, 1)})
 	})
+	checkVariants(t, func(c *Client) (*runtimeapi.AlarmList, error) { return c.Alarms(ctx) })
 	// A watch always ends with an error.
 	checkVariants(t, func(c *Client) (last *runtimeapi.ReportedState, _ error) {
 		_ = c.WatchReportedState(ctx, func(r runtimeapi.ReportedState) { last = &r })

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"net/http"
 
 	kjson "sigs.k8s.io/json"
@@ -23,6 +24,15 @@ func (s *server) putDesiredState(ctx context.Context, body []byte) (any, *wire.E
 	return s.Unit.PutDesiredState(ctx, desired)
 }
 
+// putAlarms continues the stored alarms. It ignores unknown fields.
+func (s *server) putAlarms(_ context.Context, body []byte) (any, *wire.Error) {
+	var stored runtimeapi.AlarmList
+	if err := json.Unmarshal(body, &stored); err != nil {
+		return nil, wire.Invalid(err.Error())
+	}
+	return struct{}{}, s.Unit.ResumeAlarms(stored.Alarms)
+}
+
 // putTags writes users' values. It refuses unknown fields, because they may change what the write means.
 func (s *server) putTags(ctx context.Context, body []byte) (any, *wire.Error) {
 	var request runtimeapi.WriteRequest
@@ -41,15 +51,15 @@ func (s *server) putTags(ctx context.Context, body []byte) (any, *wire.Error) {
 	}
 }
 
-// servePut serves a request of the controllers. It rejects all other clients.
-func (s *server) servePut(put func(ctx context.Context, body []byte) (any, *wire.Error)) http.HandlerFunc {
+// servePut serves a request of the controllers of at most limit bytes. It rejects all other clients.
+func (s *server) servePut(limit int64, put func(ctx context.Context, body []byte) (any, *wire.Error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, req *http.Request) {
 		if !wire.IsFrom(req, authority.ControllersURI) {
 			wire.Respond(w, s.Log, nil, &wire.Error{Code: http.StatusForbidden, Message: "only the controllers may do this"})
 			return
 		}
 		var response any
-		body, refusal := wire.ReadRequest(w, req)
+		body, refusal := wire.ReadRequestUpTo(w, req, limit)
 		if refusal == nil {
 			response, refusal = put(req.Context(), body)
 		}

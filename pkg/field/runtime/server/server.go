@@ -40,6 +40,8 @@ type Unit interface {
 	// Config returns the current config. It is empty before the first valid one.
 	Config() *config.Config
 	PutDesiredState(context.Context, runtimeapi.DesiredState) (runtimeapi.ReportedState, *wire.Error)
+	Alarms() runtimeapi.AlarmList
+	ResumeAlarms(stored []runtimeapi.Alarm) *wire.Error
 	Write(context.Context, runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error)
 }
 
@@ -62,8 +64,8 @@ type server struct {
 	writers chan struct{}
 }
 
-// New returns the handler for the reported state, the tags and their metrics. It must only be reachable over TLS with wire.ServerConfig. It
-// accepts desired states and writes only from the controllers.
+// New returns the handler for the reported state, the alarms, the tags and their metrics. It must only be reachable over TLS with
+// wire.ServerConfig. It accepts desired states, alarms and writes only from the controllers.
 func New(o Options) http.Handler {
 	s := &server{Options: o, writers: make(chan struct{}, maxWriters)}
 	registry := prometheus.NewRegistry()
@@ -72,14 +74,20 @@ func New(o Options) http.Handler {
 	mux.HandleFunc("GET "+runtimeapi.UnitPath, wire.GetOrWatch(o.Log, o.Watches, s.getReportedState, s.watchUnit))
 	mux.HandleFunc("GET "+runtimeapi.TagsPath, s.serveTags)
 	mux.HandleFunc("POST "+runtimeapi.TagWatchPath, wire.LimitWatches(o.Log, o.Watches, s.watchTags))
-	mux.HandleFunc("PUT "+runtimeapi.UnitPath, s.servePut(s.putDesiredState))
-	mux.HandleFunc("PUT "+runtimeapi.TagsPath, s.servePut(s.putTags))
+	mux.HandleFunc("PUT "+runtimeapi.UnitPath, s.servePut(wire.MaxRequest, s.putDesiredState))
+	mux.HandleFunc("PUT "+runtimeapi.TagsPath, s.servePut(wire.MaxRequest, s.putTags))
+	mux.HandleFunc("GET "+runtimeapi.AlarmsPath, s.serveAlarms)
+	mux.HandleFunc("PUT "+runtimeapi.AlarmsPath, s.servePut(runtimeapi.MaxAlarmListBytes, s.putAlarms))
 	mux.Handle("GET "+pod.MetricsPath, promhttp.HandlerFor(registry, promhttp.HandlerOpts{EnableOpenMetrics: true}))
 	return mux
 }
 
 func (s *server) getReportedState(*http.Request) (any, *wire.Error) {
 	return s.Unit.ReportedState(), nil
+}
+
+func (s *server) serveAlarms(w http.ResponseWriter, _ *http.Request) {
+	wire.Respond(w, s.Log, s.Unit.Alarms().Fitted(), nil)
 }
 
 func (s *server) serveTags(w http.ResponseWriter, req *http.Request) {

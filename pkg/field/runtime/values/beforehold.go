@@ -86,6 +86,17 @@ func (s *Store) beforeHold(c *cell) *string {
 	return ptr.To(value)
 }
 
+// Last returns the value that was last read or written, in engineering units. It is empty if there is none.
+func (s *Store) Last(key runtimeapi.TagKey) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c := s.find(key)
+	if c == nil || c.last() == nil {
+		return ""
+	}
+	return c.tag.Display(c.last())
+}
+
 // last returns the raw value that was last read or written, or nil.
 func (c *cell) last() any {
 	if w := c.unreadWrite(); w != nil {

@@ -22,6 +22,9 @@ const (
 	// UnitPath returns a ReportedState. With ?watch=true it returns a stream of them, one JSON document per line: the first at once, then
 	// one after every change and every wire.Heartbeat. The controllers PUT a DesiredState and get a ReportedState.
 	UnitPath = "/v1/unit"
+	// AlarmsPath returns an AlarmList. The controllers PUT the AlarmList that they have stored, so that a new active runtime continues it.
+	// Alarms have their own requests, so that a flood delays no hold.
+	AlarmsPath = "/v1/alarms"
 	// TagsPath returns a TagList; a TagQuery selects tags and adds trends.
 	// The controllers PUT a WriteRequest and get a WriteResponse.
 	TagsPath = "/v1/tags"
@@ -55,6 +58,9 @@ type DesiredState struct {
 	State isa88.State `json:"state"`
 	// Episode identifies the hold. Each episode begins with a write of all hold values.
 	Episode string `json:"episode,omitempty"`
+	// Cause is the first cause of that hold, and RunID the id of the Unit's run. The runtime only publishes them.
+	Cause HoldCause `json:"cause,omitzero"`
+	RunID string    `json:"runID,omitempty"`
 	// Command is the ID of the last command if it is HOLD, STOP or ABORT. A new one repeats all hold values and stop commands.
 	Command string `json:"command,omitempty"`
 	// Check is the ID of a START or RESTART that waits for ReportedState.Permissive, or empty.
@@ -92,9 +98,6 @@ type DesiredState struct {
 	// Unwatched is true while the server knows no runtime that has watched the running Unit since before the server's start. A runtime that
 	// has had a desired state without it knows better, and drops it. Any other holds the Unit when it becomes the active runtime.
 	Unwatched bool `json:"unwatched,omitempty"`
-	// Alarms has the alarms in the status of the Unit, as JSON of a []Alarm. A runtime that has just started continues them until it has
-	// read their tags.
-	Alarms string `json:"alarms,omitempty"`
 	// Heard is the RuntimeInfo.Uptime in the last reported state that the server received. The age of the desired state counts from then,
 	// by the runtime's own clock. So a delayed one is old when it arrives.
 	Heard time.Duration `json:"heard,omitempty"`
@@ -152,7 +155,6 @@ func (d *DesiredState) IsActiveRuntime(pod string, age time.Duration) bool {
 func (d *DesiredState) SameTask(other *DesiredState) bool {
 	desired := *d
 	desired.Revision = other.Revision
-	desired.Alarms = other.Alarms
 	desired.Commanded = other.Commanded
 	desired.Check = other.Check
 	return desired == *other
@@ -210,12 +212,14 @@ type ReportedState struct {
 	// Overwritten are tags that changed to their hold value since the last hold, although neither a user nor this runtime wrote it,
 	// and the tags of a safeWhen that became true. There are at most MaxOverwritten.
 	Overwritten []TagKey `json:"overwritten,omitempty"`
-	// Alarms are the active alarms of tags, the most urgent first. There are at most MaxAlarms; AlarmCount counts all. They change at most
-	// once a second, and when the Unit leaves Running.
+	// Alarms are the active alarms of tags, the most urgent first. AlarmCount counts all. The runtime sends at most MaxAlarms here, and
+	// all at AlarmsPath. They change at most once a second, and when the Unit leaves Running.
 	Alarms     []Alarm `json:"alarms,omitempty"`
 	AlarmCount int     `json:"alarmCount,omitempty"`
-	// AlarmsKnown is false before the first desired state since the program started, because the runtime does not know DesiredState.Alarms
-	// yet, and after it has stood down. The status of the Unit then keeps its alarms.
+	// AlarmsRevision is that of the AlarmList.
+	AlarmsRevision int64 `json:"alarmsRevision,omitempty"`
+	// AlarmsKnown is false until the runtime has got the stored alarms, and after it has stood down. Until then, a missing alarm has not
+	// ended.
 	AlarmsKnown bool `json:"alarmsKnown,omitempty"`
 	// Publishing is nil if the runtime has no settings for MQTT.
 	Publishing *Publishing `json:"publishing,omitempty"`
@@ -282,21 +286,6 @@ type Publishing struct {
 	Message string `json:"message"`
 }
 
-// Alarm is a tag that is outside its limits or has a bad measurement, or an output that differs from what was written.
-type Alarm struct {
-	TagKey
-	// Reason is the kind of the alarm, as in v1alpha1.UnitAlarm.
-	Reason string `json:"reason"`
-	// Message names the limit, for example "above 80 bar", or "true" for a bool. It does not follow the value: the controllers store it.
-	Message string `json:"message"`
-	// Priority is High, Medium or Low.
-	Priority string `json:"priority"`
-	// Response is what the operator does.
-	Response string `json:"response"`
-	// Since is when the value left the limits, by the runtime's clock, in whole seconds.
-	Since time.Time `json:"since"`
-}
-
 // CanReplace reports whether the runtime can take over from another one of the Unit without a gap: it reaches every device that the other
 // reaches, it has decided all interlocks, and the other does not execute steps.
 func (r ReportedState) CanReplace(other ReportedState) bool {
@@ -313,9 +302,6 @@ func (r ReportedState) CanReplace(other ReportedState) bool {
 
 // MaxListed is the maximum number of tags in a TagList. The server limits the size of a response.
 const MaxListed = 30_000
-
-// MaxAlarms is the maximum number of alarms in a ReportedState and in the status of a Unit.
-const MaxAlarms = 32
 
 // MaxOverwritten is the maximum number of overwritten tags in a ReportedState.
 const MaxOverwritten = 8
@@ -382,6 +368,46 @@ type Latch struct {
 
 // Holds reports whether the latch is a hold. l may be nil.
 func (l *Latch) Holds() bool { return l != nil && l.Completion == "" }
+
+// HoldCause is a v1alpha1.UnitHoldCause without its time.
+type HoldCause struct {
+	Cause   v1alpha1.HoldCause `json:"cause"`
+	Object  string             `json:"object"`
+	Message string             `json:"message"`
+}
+
+// CauseOfTrip returns the cause of a hold by an interlock, or by a completeWhen that cannot be decided.
+func CauseOfTrip(trip v1alpha1.TrippedInterlock) HoldCause {
+	message := trip.Name + ": " + trip.Message
+	if trip.Name != v1alpha1.ObjectCompleteWhen {
+		message = "interlock " + message
+	}
+	return HoldCause{v1alpha1.HoldCauseInterlock, trip.Name, message}
+}
+
+// Causes returns at least one cause if the latch is a hold, and otherwise none. l may be nil.
+func (l *Latch) Causes() []HoldCause {
+	switch {
+	case !l.Holds():
+		return nil
+	case l.Interlock != nil:
+		return []HoldCause{CauseOfTrip(*l.Interlock)}
+	case l.Sequence != nil:
+		return []HoldCause{{v1alpha1.HoldCauseSequence, string(l.Sequence.Name), l.Sequence.Describe()}}
+	case l.Unwatched:
+		return []HoldCause{{v1alpha1.HoldCauseSystem, v1alpha1.ObjectSupervision,
+			"the server and the runtime were both lost, as in a power cut. Check the equipment before RESTART"}}
+	case len(l.Modules) == 0:
+		return []HoldCause{{v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime,
+			"the runtime held the Unit because it had to end before a standby runtime took over"}}
+	}
+	causes := make([]HoldCause, len(l.Modules))
+	for i, name := range l.Modules {
+		message := "the runtime held the Unit because " + name + " failed while the server was away"
+		causes[i] = HoldCause{v1alpha1.HoldCauseDevice, name, message}
+	}
+	return causes
+}
 
 // ModuleConnection is the connection of the runtime to a device.
 type ModuleConnection struct {
@@ -577,6 +603,8 @@ type WriteResult struct {
 	Uncertain bool   `json:"uncertain,omitempty"`
 	Reason    string `json:"reason,omitempty"`
 	Message   string `json:"message,omitempty"`
+	// Former is the value that the runtime last read or wrote before, in engineering units. It is empty if there is none.
+	Former string `json:"former,omitempty"`
 }
 
 // WriteResponse is the response to a WriteRequest.

@@ -2,7 +2,6 @@ package unit
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/uuid"
-	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/storage"
 	"k8s.io/apiserver/pkg/util/dryrun"
@@ -23,6 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/shortlist"
 )
@@ -49,6 +48,7 @@ type Command struct {
 	units    rest.Getter
 	status   statusChanger
 	runtimes Runtimes
+	journal  journal.Recorder
 	clock    clock.WithTicker
 }
 
@@ -76,53 +76,48 @@ func (c *Command) Create(
 		command = command.DeepCopy()
 		command.Spec.ID = string(uuid.NewUUID())
 	}
-	result, err := c.submit(ctx, name, command, validate, options)
-	if !dryrun.IsDryRun(options.DryRun) {
-		logCommand(ctx, name, command.Spec, result, err)
+	dryRun := dryrun.IsDryRun(options.DryRun)
+	unit, err := c.submit(ctx, name, command, validate, options)
+	if err != nil {
+		if !dryRun {
+			c.recordUnstored(ctx, name, command.Spec, err)
+		}
+		return nil, err
 	}
+	spec := command.Spec
+	record := findRecord(unit, spec.ID)
+	if record != nil && record.Outcome == physical.CommandAccepted && !dryRun {
+		if unit, record, err = c.await(ctx, unit, record); err != nil {
+			return nil, err
+		}
+	}
+	result, err := resultOf(unit, record, spec)
 	if err != nil {
 		return nil, err
+	}
+	if record.Outcome == physical.CommandDone && startsWithoutSteps(unit, spec.Command) {
+		result.Status.AtHoldValues = c.atHoldValues(ctx, unit)
 	}
 	return result, nil
 }
 
-// submit checks and records a command, and waits for its outcome.
+// submit checks a command, and returns the Unit in which it has stored it.
 func (c *Command) submit(
 	ctx context.Context, name string, command *physical.UnitCommand, validate rest.ValidateObjectFunc, options *metav1.CreateOptions,
-) (*physical.UnitCommand, error) {
+) (*physical.Unit, error) {
 	if errs := validation.ValidateUnitCommand(command); len(errs) > 0 {
 		return nil, apierrors.NewInvalid(physical.Kind("UnitCommand"), name, errs)
 	}
 	if err := validate(ctx, command.DeepCopy()); err != nil {
 		return nil, err
 	}
-	spec := command.Spec
-	actor := actorOf(ctx)
-	var former *physical.UnitCommandRecord
 	changed, err := c.status.ChangeStatus(ctx, name, options.DryRun, func(obj runtime.Object) error {
-		former = obj.(*physical.Unit).Status.LastCommand.DeepCopy()
-		return accept(obj.(*physical.Unit), spec, actor, c.clock.Now())
+		return accept(obj.(*physical.Unit), command.Spec, actorOf(ctx), c.clock.Now())
 	})
 	if err != nil {
 		return nil, err
 	}
-	unit := changed.(*physical.Unit)
-	if former != nil && !dryrun.IsDryRun(options.DryRun) {
-		if current := findRecord(unit, former.ID); current != nil && current.Outcome != former.Outcome {
-			logSuperseded(ctx, name, current)
-		}
-	}
-	record := findRecord(unit, spec.ID)
-	if record != nil && record.Outcome == physical.CommandAccepted && !dryrun.IsDryRun(options.DryRun) {
-		if unit, record, err = c.await(ctx, unit, record); err != nil {
-			return nil, err
-		}
-	}
-	result, err := resultOf(unit, record, spec)
-	if err == nil && record.Outcome == physical.CommandDone && startsWithoutSteps(unit, spec.Command) {
-		result.Status.AtHoldValues = c.atHoldValues(ctx, unit)
-	}
-	return result, err
+	return changed.(*physical.Unit), nil
 }
 
 // startsWithoutSteps reports whether a command is a START or RESTART that leaves all outputs as they are.
@@ -142,24 +137,6 @@ func (c *Command) atHoldValues(ctx context.Context, unit *physical.Unit) []physi
 		return nil
 	}
 	return tagsOf(slices.DeleteFunc(list.Tags, func(v runtimeapi.TagValue) bool { return v.BeforeHold == nil }))
-}
-
-// actorOf returns the authenticated user for the status. It replaces the end of a very long name by a hash, because records of
-// commands and writes must leave space for a hold.
-func actorOf(ctx context.Context) string {
-	const (
-		maxLength  = 512
-		keptLength = 400
-	)
-	info, ok := genericapirequest.UserFrom(ctx)
-	if !ok {
-		return ""
-	}
-	name := info.GetName()
-	if len(name) <= maxLength {
-		return strings.ToValidUTF8(name, "?")
-	}
-	return fmt.Sprintf("%s… (SHA-256 %x)", strings.ToValidUTF8(name[:keptLength], ""), sha256.Sum256([]byte(name)))
 }
 
 // await polls the Unit until the command has an outcome, or until outcomeTimeout.
@@ -231,11 +208,15 @@ func resultOf(unit *physical.Unit, record *physical.UnitCommandRecord, spec phys
 		}
 		return nil, refusal
 	}
-	return &physical.UnitCommand{
+	result := &physical.UnitCommand{
 		ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name},
-		Spec:       physical.UnitCommandSpec{ID: record.ID, Command: record.Command, Reason: record.Reason, Override: record.Override},
+		Spec:       spec,
 		Status:     physical.UnitCommandStatus{Record: record.DeepCopy(), State: unit.Status.State},
-	}, nil
+	}
+	if unit.Status.Run != nil {
+		result.Status.RunID = unit.Status.Run.ID
+	}
+	return result, nil
 }
 
 // findRecord returns the record of a command, or nil.
@@ -277,9 +258,7 @@ func accept(unit *physical.Unit, spec physical.UnitCommandSpec, actor string, no
 	}
 
 	if last != nil {
-		earlier := *last.DeepCopy()
-		// The blockers of 16 commands would leave no room for a hold. The message names the first ones.
-		earlier.Blockers = nil
+		earlier := remembered(last)
 		if earlier.Outcome == physical.CommandAccepted {
 			earlier.Outcome = physical.CommandSuperseded
 			earlier.Message = fmt.Sprintf("%s by %s came before it was executed", spec.Command, userName(actor))
@@ -287,11 +266,28 @@ func accept(unit *physical.Unit, spec physical.UnitCommandSpec, actor string, no
 		status.RecentCommands = append([]physical.UnitCommandRecord{earlier}, status.RecentCommands...)
 		status.RecentCommands = status.RecentCommands[:min(len(status.RecentCommands), maxRecentCommands)]
 	}
-	status.LastCommand = &physical.UnitCommandRecord{
-		ID: spec.ID, Command: spec.Command, Actor: actor, Reason: spec.Reason, Override: spec.Override,
-		RequestedAt: &metav1.Time{Time: now}, Outcome: physical.CommandAccepted,
-	}
+	status.LastCommand = commandOf(spec, actor)
+	status.LastCommand.RequestedAt = &metav1.Time{Time: now}
 	return nil
+}
+
+func commandOf(spec physical.UnitCommandSpec, actor string) *physical.UnitCommandRecord {
+	return &physical.UnitCommandRecord{
+		ID: spec.ID, Command: spec.Command, Actor: actor, Reason: spec.Reason, Override: spec.Override, RunID: spec.RunID,
+		Outcome: physical.CommandAccepted,
+	}
+}
+
+// remembered returns the part of a command that a request with the same id needs. The journal has the rest.
+func remembered(command *physical.UnitCommandRecord) physical.UnitCommandRecord {
+	kept := physical.UnitCommandRecord{
+		ID: command.ID, Command: command.Command, Actor: command.Actor, Override: command.Override, RunID: command.RunID,
+		RequestedAt: command.RequestedAt, Outcome: command.Outcome,
+	}
+	if command.Outcome != physical.CommandDone {
+		kept.Message = command.Message
+	}
+	return kept
 }
 
 // checkRepeated refuses an id that belongs to another user or another command.
@@ -306,6 +302,8 @@ func checkRepeated(unit *physical.Unit, known *physical.UnitCommandRecord, spec 
 			other += " with override"
 		}
 		return refuse(unit, "spec.id %q belongs to another command, %s: choose another id", spec.ID, other)
+	case known.RunID != spec.RunID:
+		return refuse(unit, "spec.id %q belongs to a START with the runID %q: choose another id", spec.ID, known.RunID)
 	}
 	return nil
 }

@@ -103,7 +103,7 @@ func TestCommandWithStepsListsNoHoldValues(t *testing.T) {
 			store := &memory{unit: in(tc.state), onRead: becomes(physical.CommandDone, "", physical.UnitRunning)}
 			store.unit.Spec.Sequences = &tc.sequences
 			r := &runtimes{tags: []runtimeapi.TagValue{limit}}
-			command := &Command{units: store, status: store, runtimes: r, clock: clock.RealClock{}}
+			command := &Command{units: store, status: store, journal: store, runtimes: r, clock: clock.RealClock{}}
 			obj, err := command.Create(as("ada"), "mixer", send(physical.UnitCommandSpec{Command: tc.command}), admitted,
 				&metav1.CreateOptions{})
 			require.NoError(t, err)

@@ -5,6 +5,7 @@ import (
 	"k8s.io/apiserver/pkg/registry/rest"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/unit/tagwatch"
 )
@@ -23,7 +24,7 @@ func PlantOf(group object.Group) Plant {
 
 // Install adds the resource units and its subresources to a group. It does not call plant or runtimes before the server handles
 // requests.
-func Install(group object.Group, plant Plant, runtimes Runtimes) error {
+func Install(group object.Group, plant Plant, runtimes Runtimes, recorder journal.Recorder) error {
 	err := object.Install(group, object.Kind{
 		Resource:   physical.Resource("units"),
 		Singular:   physical.Resource("unit"),
@@ -38,8 +39,10 @@ func Install(group object.Group, plant Plant, runtimes Runtimes) error {
 	}
 	units := group.Served["units"].(rest.Getter)
 	status := group.Served["units/status"].(*object.Subresource)
-	group.Served["units/command"] = &Command{units: units, status: status, runtimes: runtimes, clock: group.Clock}
+	group.Served["units/command"] = &Command{units: units, status: status, runtimes: runtimes, journal: recorder, clock: group.Clock}
 	watches := tagwatch.NewHub(runtimes, tagwatch.DefaultLimits(), group.Clock)
-	group.Served["units/tags"] = &Tags{units: units, plant: plant, status: status, runtimes: runtimes, watches: watches, clock: group.Clock}
+	group.Served["units/tags"] = &Tags{
+		units: units, plant: plant, status: status, runtimes: runtimes, watches: watches, journal: recorder, clock: group.Clock,
+	}
 	return nil
 }

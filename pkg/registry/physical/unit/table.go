@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
@@ -29,6 +30,12 @@ func newTable(clock clock.PassiveClock) table {
 			Description: "Number of active alarms of tags.",
 			Type:        "integer",
 			Cell:        func(u *physical.Unit) any { return int64(u.Status.AlarmCount) },
+		},
+		{
+			Name:        "Run",
+			Description: "Id of the current run.",
+			Wide:        true,
+			Cell:        func(u *physical.Unit) any { return ptr.Deref(u.Status.Run, physical.UnitRun{}).ID },
 		},
 		{
 			Name:        "Modules",

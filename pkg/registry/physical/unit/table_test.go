@@ -27,18 +27,18 @@ func TestTableOfUnits(t *testing.T) {
 			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{
 				State:          physical.UnitHeld,
 				RuntimePodName: "reactor-0",
+				Run:            &physical.UnitRun{ID: "B-7"},
 				Hold: &physical.UnitHold{Causes: []physical.UnitHoldCause{
 					{Cause: "Device", Object: "plc1"}, {Cause: "Device", Object: "plc2"},
 				}},
 				LastTransitionTime: &metav1.Time{Time: now.Add(-time.Minute)},
 				AlarmCount:         40,
-				Alarms:             make([]physical.UnitAlarm, 32),
 				LastCommand: &physical.UnitCommandRecord{
 					Command: physical.CommandRestart, Actor: "ada", Outcome: physical.CommandRefused,
 				},
 			}},
 			want: []any{
-				"reactor", "Held", "60s", "Device(plc1)", int64(40), "plc1, plc2", "<none>", "RESTART by ada: Refused",
+				"reactor", "Held", "60s", "Device(plc1)", int64(40), "B-7", "plc1, plc2", "<none>", "RESTART by ada: Refused",
 				"reactor-0", "60m",
 			},
 		},
@@ -50,13 +50,13 @@ func TestTableOfUnits(t *testing.T) {
 			}},
 			want: []any{
 				"reactor", "Held", "<none>", "NotSafe(HoldValuesNotKept),Operator", int64(0), "<none>", "<none>", "<none>", "<none>",
-				"60m",
+				"<none>", "60m",
 			},
 		},
 		{
 			name: "idle",
 			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{State: physical.UnitIdle}},
-			want: []any{"reactor", "Idle", "<none>", "<none>", int64(0), "<none>", "<none>", "<none>", "<none>", "60m"},
+			want: []any{"reactor", "Idle", "<none>", "<none>", int64(0), "<none>", "<none>", "<none>", "<none>", "<none>", "60m"},
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -18,6 +18,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/unit/tagwatch"
 )
 
@@ -43,6 +44,7 @@ type Tags struct {
 	status   statusChanger
 	runtimes Runtimes
 	watches  *tagwatch.Hub
+	journal  journal.Recorder
 	clock    clock.WithTicker
 }
 

@@ -155,6 +155,7 @@ func serve(unit *physical.Unit, r *runtimes) (*Tags, *memory) {
 		units:    store,
 		plant:    Plant{ControlModules: modules, IOModules: getter{"press": press}},
 		status:   store,
+		journal:  store,
 		runtimes: r,
 		watches:  tagwatch.NewHub(r, tagwatch.DefaultLimits(), clock.RealClock{}),
 		clock:    clock.RealClock{},
@@ -646,8 +647,6 @@ func TestWriteIsRecordedBeforeAndAfterSending(t *testing.T) {
 			r.answer = func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
 				for i, record := range store.unit.Status.Writes {
 					assert.Equal(t, physical.WritePending, record.Outcome, "during the request")
-					assert.Equal(t, "ada", record.Actor, "during the request")
-					assert.Equal(t, "trial", record.Reason, "during the request")
 					assert.NotNil(t, record.RequestedAt, "during the request")
 					assert.Equal(t, writes[i].Path(), record.Tag, "during the request")
 					assert.Equal(t, writes[i].Value, record.Value, "during the request")
@@ -662,8 +661,8 @@ func TestWriteIsRecordedBeforeAndAfterSending(t *testing.T) {
 				assert.ErrorContains(t, err, text)
 			}
 			for i, want := range test.outcomes {
-				record := store.unit.Status.Writes[i]
-				assert.Equal(t, want, record.Outcome)
+				record := store.records[i]
+				assert.EqualValues(t, want, record.Outcome)
 				assert.Equal(t, want == physical.WriteDone, record.Message == "")
 			}
 		})
@@ -729,7 +728,7 @@ func TestUnitRecordsLatestWrites(t *testing.T) {
 		var records []physical.TagWriteRecord
 		for _, name := range names {
 			records = append(records, physical.TagWriteRecord{
-				Tag: "drive/" + name, Actor: "bo", Outcome: outcome, RequestedAt: &metav1.MicroTime{Time: now.Add(-age)},
+				Tag: "drive/" + name, Outcome: outcome, RequestedAt: &metav1.MicroTime{Time: now.Add(-age)},
 			})
 		}
 		return records
@@ -766,7 +765,7 @@ func TestUnitRecordsLatestWrites(t *testing.T) {
 		unit := in(physical.UnitRunning)
 		unit.Status.Writes = test.writes
 		before := len(unit.Status.Writes)
-		_, err := recordPending(unit, writing("drive/speed", "1"), "ada", now)
+		_, err := recordPending(unit, writing("drive/speed", "1"), now)
 		if test.want == "" {
 			assert.True(t, apierrors.IsTooManyRequests(err), "%s: %v", name, err)
 			assert.Len(t, unit.Status.Writes, before, name)
@@ -781,18 +780,48 @@ func TestUnitRecordsLatestWrites(t *testing.T) {
 
 	// Two requests at the same time have different timestamps, and each updates only its own records.
 	unit := in(physical.UnitRunning)
-	first, _ := recordPending(unit, writing("drive/speed", "1"), "ada", now.Add(300*time.Nanosecond))
-	second, _ := recordPending(unit, writing("drive/speed", "2"), "ada", now)
+	first, _ := recordPending(unit, writing("drive/speed", "1"), now.Add(300*time.Nanosecond))
+	second, _ := recordPending(unit, writing("drive/speed", "2"), now)
 	require.True(t, second.After(first.Time), "%v, %v", first, second)
 	require.Zero(t, first.Nanosecond()%1000)
-	recordOutcomes(unit, "ada", first, []tagOutcome{{
+	recordOutcomes(unit, first, []tagOutcome{{
 		TagKey: runtimeapi.TagKey{ControlModule: "drive", Name: "speed"}, outcome: physical.WriteDone,
 	}})
 	assert.Equal(t, "map[Done:1 Pending:1]", summary(unit))
 	assert.Equal(t, "1", unit.Status.Writes[1].Value)
 	assert.Equal(t, physical.WriteDone, unit.Status.Writes[1].Outcome)
-	recordOutcomes(unit, "mallory", second, []tagOutcome{{
-		TagKey: runtimeapi.TagKey{ControlModule: "drive", Name: "speed"}, outcome: physical.WriteDone,
-	}})
-	assert.Equal(t, physical.WritePending, unit.Status.Writes[0].Outcome, "the record of another user was updated")
+}
+
+// Req: R-04
+func TestStatusKeepsOnlyWritesForAHandover(t *testing.T) {
+	write := func(tag, value string, outcome physical.WriteOutcome, sinceRunning time.Duration) physical.TagWriteRecord {
+		return physical.TagWriteRecord{
+			Tag:         tag,
+			Value:       value,
+			Outcome:     outcome,
+			RequestedAt: &metav1.MicroTime{Time: now.Add(sinceRunning)},
+		}
+	}
+	writes := []physical.TagWriteRecord{
+		write("a", "pending", physical.WritePending, 9),
+		write("a", "refused", physical.WriteRefused, 8),
+		write("a", "last", physical.WriteDone, 7),
+		write("a", "overwritten", physical.WriteDone, 6),
+		write("b", "uncertain", physical.WriteUncertain, 5),
+		write("b", "perhaps overwritten", physical.WriteDone, 4),
+		write("b", "overtaken", physical.WritePending, 3),
+		write("c", "before the hold", physical.WriteDone, -time.Second),
+	}
+	for state, want := range map[physical.UnitState][]string{
+		physical.UnitRunning: {"pending", "last", "uncertain", "overtaken"},
+		physical.UnitHeld:    {"pending", "overtaken"},
+	} {
+		status := physical.UnitStatus{State: state, LastTransitionTime: &metav1.Time{Time: now}, Writes: writes}
+		dropFinishedWrites(&status)
+		var kept []string
+		for _, write := range status.Writes {
+			kept = append(kept, write.Value)
+		}
+		assert.Equal(t, want, kept, state)
+	}
 }

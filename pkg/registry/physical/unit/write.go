@@ -57,7 +57,7 @@ func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObje
 		outcomes, err = t.write(ctx, unit, request, options.DryRun)
 	}
 	if !dryrun.IsDryRun(options.DryRun) {
-		logWrites(ctx, name, request, outcomes, err)
+		t.recordWrites(ctx, unit, request, outcomes, err)
 	}
 	if err != nil {
 		return nil, false, err
@@ -241,7 +241,6 @@ func (t *Tags) profile(ctx context.Context, name string) (*physical.DeviceProfil
 // disconnects, so that the outcomes are always recorded. It returns no outcomes if it sent nothing.
 func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical.UnitTags, dryRun []string) ([]tagOutcome, error) {
 	var at metav1.MicroTime
-	actor := actorOf(ctx)
 	uid := unit.UID
 	changed, err := t.status.ChangeStatus(ctx, unit.Name, dryRun, func(obj runtime.Object) error {
 		stored := obj.(*physical.Unit)
@@ -253,7 +252,7 @@ func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical
 			return err
 		}
 		var err error
-		at, err = recordPending(stored, request, actor, t.clock.Now())
+		at, err = recordPending(stored, request, t.clock.Now())
 		return err
 	})
 	if err != nil || dryrun.IsDryRun(dryRun) {
@@ -275,7 +274,7 @@ func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical
 	defer stopRecording()
 	outcomes := outcomesOf(writes, results)
 	_, err = t.status.ChangeStatus(recording, unit.Name, nil, func(obj runtime.Object) error {
-		recordOutcomes(obj.(*physical.Unit), actor, at, outcomes)
+		recordOutcomes(obj.(*physical.Unit), at, outcomes)
 		return nil
 	})
 	if failure := failureOf(unit, outcomes); failure != nil {
@@ -290,23 +289,22 @@ func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical
 
 // recordPending adds writes to status.writes before they are sent. It returns their timestamp, which differs from those of
 // all other requests.
-func recordPending(unit *physical.Unit, request *physical.UnitTags, actor string, now time.Time) (metav1.MicroTime, error) {
+func recordPending(unit *physical.Unit, request *physical.UnitTags, now time.Time) (metav1.MicroTime, error) {
 	at := now.Truncate(time.Microsecond)
-	kept := make([]physical.TagWriteRecord, 0, len(unit.Status.Writes))
+	earlier := slices.Clone(unit.Status.Writes)
 	pending := 0
-	for _, earlier := range unit.Status.Writes {
-		if earlier.RequestedAt != nil && !earlier.RequestedAt.Time.Before(at) && earlier.RequestedAt.Sub(at) < pendingTimeout {
-			at = earlier.RequestedAt.Add(time.Microsecond)
+	for i := range earlier {
+		write := &earlier[i]
+		if write.RequestedAt != nil && !write.RequestedAt.Time.Before(at) && write.RequestedAt.Sub(at) < pendingTimeout {
+			at = write.RequestedAt.Add(time.Microsecond)
 		}
-		if earlier.Outcome == physical.WritePending {
-			if earlier.RequestedAt == nil || now.Sub(earlier.RequestedAt.Time).Abs() > pendingTimeout {
-				earlier.Outcome = physical.WriteUncertain
-				earlier.Message = "the server ended before it received the outcome"
-			} else {
-				pending++
-			}
+		switch {
+		case write.Outcome != physical.WritePending:
+		case write.RequestedAt == nil || now.Sub(write.RequestedAt.Time).Abs() > pendingTimeout:
+			write.Outcome = physical.WriteUncertain
+		default:
+			pending++
 		}
-		kept = append(kept, earlier)
 	}
 	if pending+len(request.Writes) > maxWrites {
 		return metav1.MicroTime{}, apierrors.NewTooManyRequests(
@@ -314,26 +312,42 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, actor string
 	}
 
 	stamp := metav1.MicroTime{Time: at}
-	all := make([]physical.TagWriteRecord, 0, maxWrites)
+	var added []physical.TagWriteRecord
 	for _, write := range request.Writes {
-		all = append(all, physical.TagWriteRecord{
-			Tag: write.Tag, Value: write.Value,
-			Actor: actor, RequestedAt: stamp.DeepCopy(), Outcome: physical.WritePending, Reason: request.Reason,
+		added = append(added, physical.TagWriteRecord{
+			Tag: write.Tag, Value: write.Value, RequestedAt: stamp.DeepCopy(), Outcome: physical.WritePending,
 		})
 	}
-	// Keep all writes that are in progress, and as many of the others as there is space for.
-	room := maxWrites - len(all) - pending
-	for _, earlier := range kept {
-		if earlier.Outcome != physical.WritePending {
-			if room == 0 {
-				continue
-			}
+	unit.Status.Writes = append(added, earlier...)
+	dropFinishedWrites(&unit.Status)
+	return stamp, nil
+}
+
+// dropFinishedWrites keeps only the writes that a new runtime needs: those in progress, and for each tag the last one that was not
+// refused since the Unit became Running. Above maxWrites, it drops the oldest finished ones.
+func dropFinishedWrites(status *physical.UnitStatus) {
+	room := maxWrites
+	for _, write := range status.Writes {
+		if write.Outcome == physical.WritePending {
 			room--
 		}
-		all = append(all, earlier)
 	}
-	unit.Status.Writes = all
-	return stamp, nil
+	since := status.LastTransitionTime
+	var kept []physical.TagWriteRecord
+	seen := map[string]bool{}
+	for _, write := range status.Writes {
+		if write.Outcome != physical.WritePending {
+			earlier := since != nil && (write.RequestedAt == nil || write.RequestedAt.Time.Before(since.Time))
+			expected := status.State == physical.UnitRunning && !earlier && write.Outcome != physical.WriteRefused
+			if !expected || seen[write.Tag] || room == 0 {
+				continue
+			}
+			seen[write.Tag] = true
+			room--
+		}
+		kept = append(kept, write)
+	}
+	status.Writes = kept
 }
 
 // tagOutcome is the outcome of the write to one tag.
@@ -341,6 +355,8 @@ type tagOutcome struct {
 	runtimeapi.TagKey
 	outcome physical.WriteOutcome
 	message string
+	// former is the value before the write, or "".
+	former string
 }
 
 // outcomesOf converts the results of the runtime. A result counts only if it names the tag of the write.
@@ -354,6 +370,7 @@ func outcomesOf(writes []runtimeapi.TagWrite, results []runtimeapi.WriteResult) 
 		}
 		// A result counts only if it names the tag at the same position.
 		if i < len(results) && results[i].TagKey == write.TagKey {
+			o.former = results[i].Former
 			switch result := results[i]; {
 			case result.Uncertain:
 				o.message = messageOf(result)
@@ -385,19 +402,19 @@ func messageOf(result runtimeapi.WriteResult) string {
 }
 
 // recordOutcomes records the outcomes of the writes of one request.
-func recordOutcomes(unit *physical.Unit, actor string, at metav1.MicroTime, outcomes []tagOutcome) {
+func recordOutcomes(unit *physical.Unit, at metav1.MicroTime, outcomes []tagOutcome) {
 	for i := range unit.Status.Writes {
 		record := &unit.Status.Writes[i]
-		if record.RequestedAt == nil || !record.RequestedAt.Time.Equal(at.Time) || record.Actor != actor {
+		if record.RequestedAt == nil || !record.RequestedAt.Time.Equal(at.Time) {
 			continue
 		}
 		for _, o := range outcomes {
 			if record.Tag == o.Path() {
 				record.Outcome = o.outcome
-				record.Message = o.message
 			}
 		}
 	}
+	dropFinishedWrites(&unit.Status)
 }
 
 // failureOf returns an error that lists the values that were not written, or nil.

@@ -1,6 +1,7 @@
 package taloscluster
 
 import (
+	"cmp"
 	"context"
 	"crypto"
 	"fmt"
@@ -21,9 +22,13 @@ import (
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/util/dryrun"
+	"k8s.io/client-go/util/cert"
 	"k8s.io/utils/ptr"
 
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/journal/records"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
 )
@@ -47,6 +52,7 @@ type Issuer interface {
 type Access struct {
 	subresource string
 	issuer      Issuer
+	journal     journal.Recorder
 }
 
 var (
@@ -85,6 +91,9 @@ func (a *Access) Create(
 		return nil, apierrors.NewInvalid(v1alpha1.Kind("AccessRequest"), name, errs)
 	}
 	if err := validate(ctx, response.DeepCopy()); err != nil {
+		if apierrors.IsForbidden(err) && !dryrun.IsDryRun(options.DryRun) {
+			a.record(user, response)
+		}
 		return nil, err
 	}
 
@@ -100,11 +109,32 @@ func (a *Access) Create(
 	if err != nil {
 		return nil, err
 	}
+	response.Status = status
 	if status.Certificate != "" {
+		a.record(user, response)
 		audit.AddAuditAnnotation(ctx, auditKey, fmt.Sprintf("groups %q for %d seconds", spec.Groups, *spec.ExpirationSeconds))
 	}
-	response.Status = status
 	return response, nil
+}
+
+// record gives the journal a request. One without a certificate is refused.
+func (a *Access) record(user string, request *v1alpha1.AccessRequest) {
+	r := &physical.JournalRecord{
+		Type: physical.RecordCredential, Action: physical.ActionKubeconfig, Actor: user, Outcome: records.OutcomeRefused,
+		Message: "groups: " + cmp.Or(strings.Join(request.Spec.Groups, ", "), "none"),
+	}
+	if a.subresource == v1alpha1.SubresourceTalosconfig {
+		r.Action = physical.ActionTalosconfig
+	}
+	if request.Status.Certificate != "" {
+		r.Outcome = records.OutcomeDone
+	}
+	if issued, err := cert.ParseCertsPEM([]byte(request.Status.Certificate)); err == nil {
+		r.Until = &metav1.MicroTime{Time: issued[0].NotAfter}
+		r.CorrelationID = issued[0].SerialNumber.Text(16)
+	}
+	// The journal sets the time.
+	a.journal.Record(records.Complete(records.For(&v1alpha1.TalosCluster{ObjectMeta: request.ObjectMeta}), time.Time{}, r)...)
 }
 
 func (a *Access) withDefaults(spec v1alpha1.AccessRequestSpec) v1alpha1.AccessRequestSpec {

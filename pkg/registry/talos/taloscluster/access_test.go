@@ -16,17 +16,30 @@ import (
 	"k8s.io/apiserver/pkg/authentication/user"
 	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/client-go/util/cert"
 
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
 )
 
-// recordingIssuer keeps its requests.
-type recordingIssuer struct{ requests []access.Request }
+// recordingIssuer keeps its requests, and the records of the journal.
+type recordingIssuer struct {
+	certificate string
+	requests    []access.Request
+	records     []*physical.JournalRecord
+}
+
+func (r *recordingIssuer) Record(records ...*physical.JournalRecord) {
+	r.records = append(r.records, records...)
+}
 
 func (r *recordingIssuer) Issue(_ context.Context, request access.Request) (talos.AccessRequestStatus, error) {
 	r.requests = append(r.requests, request)
-	return talos.AccessRequestStatus{}, nil
+	if request.DryRun {
+		return talos.AccessRequestStatus{}, nil
+	}
+	return talos.AccessRequestStatus{Certificate: r.certificate}, nil
 }
 
 // requestAccess sends a request, and returns what the issuer got. A spec without a key gets a new one.
@@ -41,7 +54,7 @@ func requestAccess(
 	}
 	issuer := &recordingIssuer{}
 	ctx := genericapirequest.WithUser(t.Context(), &user.DefaultInfo{Name: caller, Groups: []string{user.SystemPrivilegedGroup}})
-	storage := &Access{subresource: subresource, issuer: issuer}
+	storage := &Access{subresource: subresource, issuer: issuer, journal: issuer}
 	_, err := storage.Create(ctx, "plant", &talos.AccessRequest{Spec: spec}, admit, &metav1.CreateOptions{})
 	return issuer.requests, err
 }
@@ -122,4 +135,36 @@ func TestAdmissionDecidesBeforeSigning(t *testing.T) {
 	})
 	assert.Equal(t, refusal, err)
 	assert.Empty(t, issued)
+}
+
+// Req: R-04
+func TestCertificatesAreRecordedWithoutKeys(t *testing.T) {
+	key, err := access.NewKey()
+	require.NoError(t, err)
+	certificate, _, err := cert.GenerateSelfSignedCertKey("alice", nil, nil)
+	require.NoError(t, err)
+	issuer := &recordingIssuer{certificate: string(certificate)}
+	storage := &Access{subresource: talos.SubresourceTalosconfig, issuer: issuer, journal: issuer}
+	ctx := genericapirequest.WithUser(genericapirequest.WithNamespace(t.Context(), "site-a"), &user.DefaultInfo{Name: "alice"})
+	forbid := func(context.Context, runtime.Object) error {
+		return apierrors.NewForbidden(talos.Resource("talosclusters"), "plant", assert.AnError)
+	}
+	for _, dryRun := range [][]string{{metav1.DryRunAll}, nil} {
+		for _, admit := range []rest.ValidateObjectFunc{forbid, rest.ValidateAllObjectFunc} {
+			request := &talos.AccessRequest{Spec: talos.AccessRequestSpec{PublicKey: string(key.PublicPEM)}}
+			_, _ = storage.Create(ctx, "plant", request, admit, &metav1.CreateOptions{DryRun: dryRun})
+		}
+	}
+
+	issued, err := cert.ParseCertsPEM(certificate)
+	require.NoError(t, err)
+	refused := physical.JournalRecord{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a"}, Object: &physical.RecordObject{Kind: "TalosCluster", Name: "plant"},
+		Type: physical.RecordCredential, Action: "Talosconfig", Actor: "alice", Outcome: "Refused", Message: "groups: os:reader",
+	}
+	done := refused
+	done.Outcome = "Done"
+	done.Until = &metav1.MicroTime{Time: issued[0].NotAfter}
+	done.CorrelationID = issued[0].SerialNumber.Text(16)
+	assert.Equal(t, []*physical.JournalRecord{&refused, &done}, issuer.records)
 }

@@ -4,11 +4,12 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
 // Install adds the resource talosclusters and its subresources to a group.
-func Install(group object.Group, issuer Issuer, planner Planner) error {
+func Install(group object.Group, issuer Issuer, planner Planner, recorder journal.Recorder) error {
 	err := object.Install(group, object.Kind{
 		Resource:   talos.Resource("talosclusters"),
 		Singular:   talos.Resource("taloscluster"),
@@ -26,7 +27,7 @@ func Install(group object.Group, issuer Issuer, planner Planner) error {
 	group.Served["talosclusters/backup"] = &Backup{status: status, clock: group.Clock}
 	group.Served["talosclusters/upgradeplan"] = &UpgradePlan{clusters: status, planner: planner}
 	for _, subresource := range []string{talos.SubresourceKubeconfig, talos.SubresourceTalosconfig} {
-		group.Served["talosclusters/"+subresource] = &Access{subresource: subresource, issuer: issuer}
+		group.Served["talosclusters/"+subresource] = &Access{subresource: subresource, issuer: issuer, journal: recorder}
 	}
 	return nil
 }

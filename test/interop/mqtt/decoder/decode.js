@@ -30,6 +30,9 @@ function jsonValues(kind, device, data) {
   if (kind === 'state') {
     return [{ tag: 'online', value: String(message.online) }]
   }
+  if (kind === 'alarms') {
+    return message.alarms.map(alarm => ({ tag: 'Alarm', value: JSON.stringify(alarm), historical: device === 'history' }))
+  }
   return message.values.map(v => ({
     ...v,
     tag: device ? `${device}/${v.tag}` : v.tag,

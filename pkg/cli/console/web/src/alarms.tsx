@@ -1,75 +1,220 @@
-import { frame, head, order, row } from './connection'
-import type { Alarm } from './model'
-import { Priority } from './parts'
-import { addressOf, to } from './route'
-import { clock } from './text'
+import { useSignal } from '@preact/signals'
+import { AcknowledgeMany, Answers } from './answers'
+import { frame, head, order, outage, row } from './connection'
+import { List, useSteady } from './list'
+import type { Alarm, AlarmsHead, Frame, Notice, Remark, SomeAlarms } from './model'
+import { Priority, Sentence } from './parts'
+import { addressOf, route, to } from './route'
+import { clock, counted } from './text'
+
+// smallGroup is the largest group that is open at first.
+const smallGroup = 4
+
+const known = (of: Frame) => of.ready && !of.alarmsProblem && !outage.value
+
+// Counts are the numbers of alarms, on each page.
+export const Counts = ({ of }: { of: Frame }) => (
+  <a class="counts" href={to(of.site, 'alarms')}>
+    {known(of) ? (
+      <span class="hidden">{of.alarms.some(count => count) ? 'Alarms:' : 'No alarms'}</span>
+    ) : (
+      <span class="flag">alarms not known</span>
+    )}
+    {of.alarms.map(
+      (count, index) =>
+        count > 0 && (
+          <span key={index}>
+            <Priority of={index + 1} blinks={of.unacknowledged[index] > 0} /> {count}
+          </span>
+        ),
+    )}
+  </a>
+)
+
+// groupsOf returns the alarms of each group, by the name of its first alarm. A group has the place of its most urgent alarm.
+function groupsOf(alarms: Alarm[]) {
+  const groups = new Map<string, Alarm[]>()
+  for (const alarm of alarms) {
+    const name = alarm.group ?? alarm.name
+    const members = groups.get(name) ?? []
+    groups.set(name, members)
+    if (alarm.group) members.push(alarm)
+    else members.unshift(alarm)
+  }
+  return groups
+}
 
 export function Alarms() {
-  const { site } = frame.value!
-  if (!order.value.length)
-    return (
-      <>
-        <h1 class="hidden">Alarms</h1>
-        <p class="empty">There are no alarms.</p>
-      </>
-    )
+  const now = frame.value!
+  const search = useSignal(route.value.item)
+  // chosen has the groups that the user has opened or closed.
+  const chosen = useSignal<Record<string, boolean>>({})
+  const text = search.value.toLowerCase()
+  const all = useSteady(order.value).map(key => row<Alarm>(key)!.value)
+  const found = all
+    .filter(alarm => [alarm.unit, alarm.subject, alarm.description, alarm.what].join(' ').toLowerCase().includes(text))
+    .map(alarm => (text ? { ...alarm, group: undefined } : alarm))
+  const listed = found.filter(alarm => alarm.state !== 'Shelved')
+  const shelved = found.filter(alarm => alarm.state === 'Shelved')
+  const { suppressed } = head.value as AlarmsHead
+
+  const lines = new Map<string, preact.JSX.Element>()
+  for (const [name, [first, ...others]] of groupsOf(listed)) {
+    lines.set(first.name, <AlarmLine alarm={first} />)
+    if (!others.length) continue
+    const open = chosen.value[name] ?? others.length < smallGroup
+    const toggle = () => {
+      chosen.value = { ...chosen.value, [name]: !open }
+    }
+    lines.set(`group ${name}`, <Group first={first} others={others} open={open} toggle={toggle} />)
+    if (open) for (const alarm of others) lines.set(alarm.name, <AlarmLine alarm={alarm} member />)
+  }
   return (
-    <section class="panel">
-      <h1>Alarms</h1>
-      <table class="wide">
-        <thead>
-          <tr>
-            <th>Priority</th>
-            <th>Problem</th>
-            <th>What to do</th>
-            <th>Since</th>
-            <th>Affects</th>
-          </tr>
-        </thead>
-        <tbody>
-          {order.value.map(key => (
-            <Row key={key} name={key} site={site} />
-          ))}
-        </tbody>
-      </table>
-      {head.value ? <p class="dim">{String(head.value)} more alarms are less urgent.</p> : null}
+    <>
+      <section class="panel">
+        <div class="line wraps">
+          <h1>Alarms</h1>
+          {listed.length > 0 && (
+            <span class="dim">
+              {counted(listed.length, 'alarm')}, {listed.filter(alarm => alarm.state !== 'Acknowledged').length} not acknowledged
+            </span>
+          )}
+          <span class="space" />
+          <input
+            type="search"
+            aria-label="Search alarms"
+            placeholder="Search"
+            value={search.value}
+            onInput={event => {
+              search.value = event.currentTarget.value
+            }}
+          />
+          <AcknowledgeMany alarms={listed}>{text ? 'Acknowledge these' : 'Acknowledge all'}</AcknowledgeMany>
+        </div>
+        {!listed.length && (
+          <p class="empty">{!known(now) ? 'The alarms are not known.' : text ? 'No alarm matches.' : 'There are no alarms.'}</p>
+        )}
+        <List keys={[...lines.keys()]} size={() => 42} label="Alarms, the most urgent first">
+          {key => lines.get(key)}
+        </List>
+      </section>
+      {shelved.length > 0 && (
+        <section class="panel">
+          <h2>Shelved: {counted(shelved.length, 'alarm')}</h2>
+          <AlarmLines of={shelved} label="Shelved alarms" />
+        </section>
+      )}
+      {suppressed && (
+        <details class="panel">
+          <summary>Out of service or suppressed by design: {suppressed.length}</summary>
+          <Notices of={suppressed} label="What cannot raise an alarm now" />
+        </details>
+      )}
+    </>
+  )
+}
+
+// Group opens the other alarms of a group. Its signs show all their priorities, so that a closed group hides no urgent alarm.
+function Group({ first, others, open, toggle }: { first: Alarm; others: Alarm[]; open: boolean; toggle: () => void }) {
+  return (
+    <div class="group">
+      <button type="button" class="plain" aria-expanded={open} onClick={toggle}>
+        {open ? '▾' : '▸'} {counted(others.length, 'related alarm')}
+      </button>
+      {[1, 2, 3].map(priority => {
+        const some = others.filter(alarm => alarm.priority === priority)
+        if (open || !some.length) return null
+        return (
+          <span key={priority} class="line">
+            <Priority
+              of={priority}
+              blinks={some.some(alarm => alarm.state === 'Unacknowledged')}
+              hollow={some.every(alarm => alarm.ended)}
+            />
+            {some.length}
+          </span>
+        )
+      })}
+      <span class="space" />
+      <span class="do">
+        <AcknowledgeMany alarms={[first, ...others]}>Acknowledge group</AcknowledgeMany>
+      </span>
+    </div>
+  )
+}
+
+const remarkOf = ({ user, reason }: Remark) => `by ${user}${reason ? `: ${reason}` : ''}`
+
+function stateOf({ state, shelved, acknowledged }: Alarm) {
+  if (shelved) return `Shelved until ${clock(shelved.time)} ${remarkOf(shelved)}`
+  if (state === 'Acknowledged' && acknowledged) return `Acknowledged ${remarkOf(acknowledged)}`
+  return state === 'Returned' ? 'Ended, not acknowledged' : state
+}
+
+function AlarmLine({ alarm, member }: { alarm: Alarm; member?: boolean }) {
+  const { since, ended, count = 1 } = alarm
+  const subject = <b>{alarm.subject}</b>
+  const about = [alarm.unit && alarm.unit !== alarm.subject && `Unit ${alarm.unit}`, alarm.description].filter(part => part)
+  return (
+    <div class={member ? 'alarm member' : 'alarm'}>
+      <Priority of={alarm.priority} blinks={alarm.state === 'Unacknowledged'} hollow={Boolean(ended || alarm.shelved)} />
+      <span>
+        {alarm.link ? <a href={addressOf(frame.value!.site, alarm.link)}>{subject}</a> : subject}: {alarm.what}
+        {!ended && <span class="dim"> {alarm.todo}</span>}
+        {about.length > 0 && <small class="dim">{about.join(' · ')}</small>}
+      </span>
+      <span>
+        {stateOf(alarm)}
+        <small class="dim">
+          {since && (ended ? `${clock(since)} to ${clock(ended)}` : `since ${clock(since)}`)}
+          {count > 1 && ` · ${count} times`}
+        </small>
+      </span>
+      <Answers alarm={alarm} />
+    </div>
+  )
+}
+
+function AlarmLines({ of, label }: { of: Alarm[]; label: string }) {
+  const byName = new Map(of.map(alarm => [alarm.name, alarm]))
+  return (
+    <ul aria-label={label}>
+      {useSteady([...byName.keys()]).map(name => (
+        <li key={name}>
+          <AlarmLine alarm={byName.get(name)!} />
+        </li>
+      ))}
+    </ul>
+  )
+}
+
+// AlarmsInBrief are the first alarms of a Unit, or of those that affect no Unit.
+export function AlarmsInBrief({ of, unit }: { of: SomeAlarms; unit?: string }) {
+  if (!of.alarms?.length) return null
+  const [first] = of.alarms
+  return (
+    <section class={first.ended || first.shelved ? 'panel brief' : `panel brief urgent${first.priority}`}>
+      <AlarmLines of={of.alarms} label={unit ? `Alarms of ${unit}` : 'Alarms that affect no Unit'} />
+      {of.moreAlarms && (
+        <p>
+          <a href={to(frame.value!.site, 'alarms', unit)}>{counted(of.moreAlarms, 'more alarm')}</a>
+        </p>
+      )}
     </section>
   )
 }
 
-function Row({ name, site }: { name: string; site: string }) {
-  const alarm = row<Alarm>(name)?.value
-  if (!alarm) return null
-  const more = (alarm.affected ?? 0) - (alarm.affects?.length ?? 0)
-  return (
-    <tr>
-      <td>
-        <Priority of={alarm.priority} />
-      </td>
-      <td>
-        <a href={addressOf(site, alarm.link)}>
-          <b>{alarm.subject}</b>
-        </a>{' '}
-        {alarm.what}
-        {alarm.grouped ? (
-          <small class="dim">
-            and {alarm.grouped} more {alarm.grouped === 1 ? 'alarm' : 'alarms'} of tags
-          </small>
-        ) : null}
-      </td>
-      <td>{alarm.todo}</td>
-      <td class="time">{alarm.since ? clock(alarm.since) : ''}</td>
-      <td>
-        {alarm.affects?.map((unit, index) => (
-          <>
-            {index > 0 && ', '}
-            <a key={unit} href={to(site, 'unit', unit)}>
-              {unit}
-            </a>
-          </>
-        ))}
-        {more > 0 && ` and ${more} more`}
-      </td>
-    </tr>
-  )
-}
+// Notices are no alarms, so they have no sign and no colour.
+export const Notices = ({ of, label }: { of: Notice[]; label: string }) => (
+  <ul class="notices" aria-label={label}>
+    {of.map(notice => (
+      <li key={`${notice.subject} ${notice.what}`}>
+        <Sentence subject={notice.subject} what={notice.what} todo={notice.until ? `Until ${clock(notice.until)}.` : notice.todo} />
+        <span class="space" />
+        <a class="button" href={addressOf(frame.value!.site, notice.link)} aria-label={`Show ${notice.subject}`}>
+          Show
+        </a>
+      </li>
+    ))}
+  </ul>
+)

@@ -110,7 +110,7 @@ setInterval(() => {
 
 // show asks for a view.
 export function show(next: Place) {
-  place = { ...next, cluster }
+  place = { ...next, cluster, zone: Intl.DateTimeFormat().resolvedOptions().timeZone }
   visibleUnits = []
   shown.value = null
   send({ show: place })
@@ -122,6 +122,15 @@ export function watch(keys: string[]) {
   visibleUnits = keys
   send({ visibleUnits })
 }
+
+// silence stops the sound until the next new alarm. It also works without a connection.
+export function silence() {
+  if (frame.value) frame.value = { ...frame.value, sound: 0 }
+  send({ silence: true })
+}
+
+// showOlder adds older records to the journal.
+export const showOlder = () => send({ older: true })
 
 // act sends an action and returns its result.
 export function act<T = void>(action: Omit<Action, 'id'>): Promise<T> {

@@ -1,5 +1,5 @@
 // What the small and the large pictures of trends share. They are drawn in percent of their width and height.
-import type { TagValue } from './model'
+import type { TagValue, TrendEvent } from './model'
 import type { Axis, Piece } from './trends'
 
 export type Curve = { tag: TagValue; pieces: Piece[] }
@@ -33,8 +33,10 @@ export function scaleOf(curves: Curve[]): Scale {
 
 export const limitsOf = (tag: TagValue) =>
   [
+    { name: 'very high', value: tag.alarmHighHigh },
     { name: 'high', value: tag.alarmHigh },
     { name: 'low', value: tag.alarmLow },
+    { name: 'very low', value: tag.alarmLowLow },
   ].filter((limit): limit is { name: string; value: number } => limit.value !== undefined)
 
 // merge joins pieces up to a size, so that a small picture has less to draw. It keeps the gaps.
@@ -73,8 +75,10 @@ function pathsOf({ tag, pieces }: Curve, axis: Axis, scale: Scale) {
   return { line, band: band + back }
 }
 
-// Plot draws curves with one scale, each with its own kind of line. held is the time at which the Unit was held.
-export function Plot({ curves, axis, scale, grid, held }: { curves: Curve[]; axis: Axis; scale: Scale; grid?: string; held?: number }) {
+type PlotProps = { curves: Curve[]; axis: Axis; scale: Scale; grid?: string; events: TrendEvent[] }
+
+// Plot draws curves with one scale, each with its own kind of line. Holds and writes are vertical lines.
+export function Plot({ curves, axis, scale, grid, events }: PlotProps) {
   const paths = curves.map(curve => pathsOf(curve, axis, scale))
   const limits = curves.flatMap(({ tag }) => limitsOf(tag).map(({ value }) => `M0 ${yOf(scale, value)}H100`)).join('')
   return (
@@ -84,7 +88,9 @@ export function Plot({ curves, axis, scale, grid, held }: { curves: Curve[]; axi
         <path class="band" d={band} />
       ))}
       {limits && <path class="limit" d={limits} />}
-      {held && held > axis.start ? <path class="held" d={`M${xOf(axis, held)} 0V100`} /> : null}
+      {events.map(
+        ({ at, tag }) => at > axis.start && <path class={tag ? 'written' : 'held'} d={`M${Math.min(100, xOf(axis, at))} 0V100`} />,
+      )}
       {paths.map(({ line }, index) => line && <path class={`last line${index}`} d={line} />)}
     </svg>
   )

@@ -14,7 +14,9 @@ export function Devices() {
   const text = search.value.toLowerCase()
   const keys = order.value.filter(key => {
     const device = row<DeviceRow>(key)?.value
-    return !text || `${key} ${device?.endpoint} ${device?.product} ${device?.state}`.toLowerCase().includes(text)
+    return (
+      !text || `${key} ${device?.endpoint} ${device?.description ?? ''} ${device?.product} ${device?.state}`.toLowerCase().includes(text)
+    )
   })
   const chosen = row<DeviceRow>(route.value.item)?.value
   const scans = (head.value as ScanRow[] | null) ?? []
@@ -65,7 +67,7 @@ function Row({ name, site, chosen }: { name: string; site: string; chosen: boole
         {device.mark && device.since ? <small>for {since(device.since)}</small> : null}
       </span>
       <span class="text">
-        {device.what?.replace(/^(?=[a-z])/, 'It ') || device.product}
+        {device.what?.replace(/^(?=[a-z])/, 'It ') || device.description || device.product}
         <small class="dim">{device.endpoint}</small>
       </span>
     </div>
@@ -76,6 +78,7 @@ function Details({ device, site }: { device: DeviceRow; site: string }) {
   return (
     <section class="panel" ref={reveal}>
       <h2>{device.name}</h2>
+      {device.description && <p class="dim">{device.description}</p>}
       {device.what && (
         <p>
           <b>{device.name}</b> {device.what} <span class="dim">{device.todo}</span>
@@ -326,7 +329,7 @@ function ChannelRow({ channel, read }: { channel: ModuleChannel; read?: ModuleCh
     <div class="channel">
       <span class="name">
         {channel.name}
-        <small class="dim">{channel.address}</small>
+        <small class="dim">{[channel.address, channel.description].filter(part => part).join(' · ')}</small>
       </span>
       {read ? (
         <Value

@@ -21,6 +21,24 @@ addEventListener('resize', () => {
   height.value = innerHeight
 })
 
+// pointed is true while the pointer is on the buttons of a row.
+const pointed = signal(false)
+addEventListener('pointerover', event => {
+  pointed.value = (event.target as Element).closest('.do') !== null
+})
+addEventListener('pointerout', event => {
+  if (!event.relatedTarget) pointed.value = false
+})
+
+// useSteady keeps the order of rows while the pointer is on a button, and adds new rows at the end. Otherwise a click could reach the row
+// that has just moved there.
+export function useSteady(keys: string[]) {
+  const shown = useRef(keys)
+  const present = new Set(keys)
+  shown.current = pointed.value ? [...new Set([...shown.current.filter(key => present.has(key)), ...keys])] : keys
+  return shown.current
+}
+
 type Props = {
   keys: string[]
   // size returns the least height of a row in pixels. A row grows with its text.

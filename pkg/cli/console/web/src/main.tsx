@@ -1,14 +1,16 @@
 import './main.css'
 import { effect, signal } from '@preact/signals'
 import { render } from 'preact'
-import { Alarms } from './alarms'
+import { Alarms, Counts } from './alarms'
+import { Question } from './answers'
 import { Devices } from './devices'
 import { connect, delay, frame, outage, refused, shown } from './connection'
+import { Journal } from './journal'
 import { Machines } from './machines'
 import type { Frame, Page } from './model'
-import { Priority } from './parts'
 import { Plant } from './plant'
 import { follow, route, to } from './route'
+import { Sound } from './sound'
 import { since } from './text'
 import { Unit } from './unit'
 
@@ -18,6 +20,7 @@ const views: Record<Page, () => preact.JSX.Element | null> = {
   devices: Devices,
   machines: Machines,
   alarms: Alarms,
+  journal: Journal,
 }
 // needed are the kinds without which the page is incomplete.
 const needed = { units: 'Units', controlmodules: 'tags', iomodules: 'devices' }
@@ -26,6 +29,7 @@ const tabs = [
   ['devices', 'Devices'],
   ['machines', 'Machines'],
   ['alarms', 'Alarms'],
+  ['journal', 'Journal'],
 ] as const
 
 // The theme follows the computer until the user chooses another one.
@@ -55,17 +59,8 @@ function Header({ of }: { of: Frame }) {
           ))}
       </nav>
       <span class="space" />
-      <a class="counts" href={to(of.site, 'alarms')}>
-        <span class="hidden">{of.alarms.some(count => count) ? 'Alarms:' : 'No alarms'}</span>
-        {of.alarms.map(
-          (count, index) =>
-            count > 0 && (
-              <span key={index}>
-                <Priority of={index + 1} /> {count}
-              </span>
-            ),
-        )}
-      </a>
+      <Counts of={of} />
+      <Sound />
       {(of.clusters?.length ?? 0) > 1 && (
         <select
           aria-label="Cluster"
@@ -129,6 +124,11 @@ function Console() {
             <b>No connection for {since(lost.since)}. This page may be out of date.</b> {lost.message}
           </p>
         )}
+        {!lost && now.alarmsProblem && (
+          <p class="outage">
+            <b>This page does not show or sound new alarms.</b> {now.alarmsProblem}
+          </p>
+        )}
       </div>
       <div class="hidden" role="status">
         {now.newest}
@@ -139,6 +139,7 @@ function Console() {
         </p>
       )}
       <main tabIndex={-1}>{ready ? <View /> : <p class="empty">Reading {now.site}.</p>}</main>
+      <Question />
     </div>
   )
 }

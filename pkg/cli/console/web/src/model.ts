@@ -10,11 +10,21 @@ export interface Action {
     name: string
     reason?: string
     override?: boolean
+    run?: string
   }
   write?: {
     unit: string
     values: { [key: string]: string }
     reason?: string
+  }
+  acknowledge?: {
+    alarms: Occurrence[]
+    reason?: string
+  }
+  shelve?: {
+    alarm: string
+    reason?: string
+    minutes: number /* int */
   }
   approve?: Approval
   reject?: {
@@ -52,16 +62,49 @@ export interface Action {
 //////////
 // source: alarms.go
 
-export interface Alarm {
+export interface Alarm extends Occurrence {
+  state: 'Unacknowledged' | 'Acknowledged' | 'Returned' | 'Shelved'
   priority: number /* int */
-  subject?: string
+  subject: string
+  unit?: string
+  description?: string
   what: string
-  todo: string
+  todo?: string
   since?: number /* int64 */
-  affects?: string[]
-  affected?: number /* int */
-  grouped?: number /* int */
-  link: string
+  ended?: number /* int64 */
+  count?: number /* int32 */
+  acknowledged?: Remark
+  shelved?: Remark
+  group?: string
+  link?: string
+  mayAcknowledge?: boolean
+  mayShelve?: boolean
+}
+export interface Occurrence {
+  name: string
+  id: string
+}
+export interface Remark {
+  user: string
+  reason?: string
+  time: number /* int64 */
+}
+export interface AlarmsHead {
+  suppressed?: Notice[]
+}
+export interface SomeAlarms {
+  alarms?: Alarm[]
+  moreAlarms?: number /* int */
+}
+
+//////////
+// source: annunciator.go
+
+export interface Annunciation {
+  alarms: number /* int */[]
+  unacknowledged: number /* int */[]
+  sound?: number /* int */
+  newest?: string
 }
 
 //////////
@@ -84,15 +127,14 @@ export interface Outage {
   since: number /* int64 */
   message: string
 }
-export interface Frame {
+export interface Frame extends Annunciation {
   site: string
   sites: string[]
   user: string
   cluster?: string
   clusters?: string[]
   ready: boolean
-  alarms: number /* int */[]
-  newest?: string
+  alarmsProblem?: string
   denied?: string[]
   outage?: Outage
 }
@@ -108,6 +150,7 @@ export interface Frame {
 
 export interface DeviceRow {
   name: string
+  description?: string
   state: string
   mark?: Mark
   what?: string
@@ -127,6 +170,43 @@ export interface DeviceRow {
 // source: feed.go
 
 //////////
+// source: history.go
+
+export interface Entry {
+  number: string
+  at: number /* int64 */
+  type: string
+  unit?: string
+  run?: string
+  user?: string
+  text: string
+  priority?: number /* int */
+}
+export interface JournalHead {
+  read?: boolean
+  problem?: string
+  older?: boolean
+  full?: boolean
+}
+export interface History extends JournalHead {
+  entries?: Entry[]
+  start: number /* int64 */
+  states?: Span[]
+  gaps?: Span[]
+  events?: TrendEvent[]
+}
+export interface Span {
+  state?: string
+  from: number /* int64 */
+  to?: number /* int64 */
+}
+export interface TrendEvent {
+  at: number /* int64 */
+  tag?: string
+  text: string
+}
+
+//////////
 // source: interlocks.go
 
 export interface Interlock {
@@ -141,6 +221,18 @@ export interface Interlock {
 export interface Condition {
   tag: string
   condition: string
+}
+
+//////////
+// source: journal.go
+
+export interface Filter {
+  unit?: string
+  type?: string
+  run?: string
+  user?: string
+  since?: number /* int64 */
+  before?: number /* int64 */
 }
 
 //////////
@@ -213,20 +305,38 @@ export interface Operation {
 }
 
 //////////
+// source: notices.go
+
+export interface Notice {
+  subject: string
+  what: string
+  todo?: string
+  until?: number /* int64 */
+  link: string
+}
+
+//////////
 // source: permissions.go
 
 //////////
 // source: plant.go
 
+export interface PlantHead extends SomeAlarms {
+  notices?: Notice[]
+}
 export interface UnitRow {
   name: string
+  description?: string
   state: string
   since?: number /* int64 */
   priority?: number /* int */
+  unacknowledged?: boolean
+  returned?: number /* int */
   mark?: Mark
   subject?: string
   what?: string
   todo?: string
+  cause?: string
   step?: string
   bypassed?: string[]
   command?: string
@@ -305,12 +415,16 @@ export interface Request {
   show?: Place
   visibleUnits?: string[]
   do?: Action
+  silence?: boolean
+  older?: boolean
 }
 export interface Place {
   cluster?: string
   site: string
   view: Page
   item?: string
+  filter?: Filter
+  zone?: string
 }
 export interface Reply {
   id: number /* int64 */
@@ -332,9 +446,6 @@ export interface Sweep {
 }
 
 //////////
-// source: tagalarms.go
-
-//////////
 // source: tags.go
 
 export interface TagValue {
@@ -351,6 +462,8 @@ export interface TagValue {
   high?: number /* float64 */
   alarmLow?: number /* float64 */
   alarmHigh?: number /* float64 */
+  alarmLowLow?: number /* float64 */
+  alarmHighHigh?: number /* float64 */
   alarm?: number /* int */
   outside?: string
   before?: string
@@ -358,6 +471,8 @@ export interface TagValue {
   parameter?: boolean
   type?: string
   texts?: { [key: string]: string }
+  description?: string
+  module?: string
 }
 
 //////////
@@ -368,7 +483,7 @@ export type Interval = number /* float64 */[]
 //////////
 // source: unit.go
 
-export interface UnitHead extends UnitRow {
+export interface UnitHead extends UnitRow, SomeAlarms {
   missing?: boolean
   runtime?: string
   commands?: AllowedCommand[]
@@ -381,10 +496,9 @@ export interface UnitHead extends UnitRow {
   safeState?: SafeState
   blockers?: Blocker[]
   unlistedBlockers?: number /* int */
-  alarms?: Alarm[]
-  groupedAlarms?: Alarm[]
   devices?: DeviceChain[]
-  history?: HistoryEntry[]
+  run?: string
+  history: History
   keyValues?: string[]
   tagsCurrent: boolean
   tagsProblem?: string
@@ -408,11 +522,6 @@ export interface DeviceChain extends DeviceRow {
   node?: string
   machine?: string
 }
-export interface HistoryEntry {
-  at: number /* int64 */
-  text: string
-  bad?: boolean
-}
 
 //////////
 // source: views.go
@@ -420,9 +529,10 @@ export interface HistoryEntry {
 export const PagePlant = 'plant'
 export const PageUnit = 'unit'
 export const PageAlarms = 'alarms'
+export const PageJournal = 'journal'
 export const PageMachines = 'machines'
 export const PageDevices = 'devices'
-export type Page = typeof PagePlant | typeof PageUnit | typeof PageAlarms | typeof PageMachines | typeof PageDevices
+export type Page = typeof PagePlant | typeof PageUnit | typeof PageAlarms | typeof PageJournal | typeof PageMachines | typeof PageDevices
 // Code generated by tygo. DO NOT EDIT.
 
 //////////
@@ -482,6 +592,7 @@ export interface ModuleChannel {
   text?: string
   quality?: TagQuality
   status?: string
+  description?: string
 }
 export type ChannelSource = string
 export const ChannelFromDevice: ChannelSource = 'Device'

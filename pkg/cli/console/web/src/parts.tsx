@@ -1,4 +1,4 @@
-import { useSignal } from '@preact/signals'
+import { type Signal, useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { outage } from './connection'
 import type { Mark as MarkLetter, TagValue } from './model'
@@ -12,9 +12,14 @@ const marks: Record<MarkLetter, string> = {
   '?': 'Not measured',
 }
 
-// Priority is the sign of an alarm: a square with its number.
-export const Priority = ({ of }: { of: number }) => (
-  <span class={`sign p${of}`} role="img" aria-label={`Priority ${of}`}>
+// Priority is the sign of an alarm: a square with its number. It blinks until an operator acknowledges the alarm, and is hollow if the
+// alarm has ended or is shelved.
+export const Priority = ({ of, blinks, hollow }: { of: number; blinks?: boolean; hollow?: boolean }) => (
+  <span
+    class={`sign p${of}${blinks ? ' blinks' : hollow ? ' hollow' : ''}`}
+    role="img"
+    aria-label={`Priority ${of}${blinks ? ', unacknowledged' : ''}`}
+  >
     {of}
   </span>
 )
@@ -64,7 +69,7 @@ export function Value({ tag, old, label }: { tag: TagValue; old: boolean; label?
           ? 'old'
           : ''
   return (
-    <span class={`value${stale ? ' hatched' : ''}`} title={tag.problem}>
+    <span class={`value${stale ? ' hatched' : ''}`} title={tag.problem ?? tag.description}>
       {tag.alarm ? <Priority of={tag.alarm} /> : null}
       <Gauge tag={tag} />
       <span>
@@ -79,22 +84,40 @@ export function Value({ tag, old, label }: { tag: TagValue; old: boolean; label?
 }
 
 // Gauge shows a value against its normal range, which is the grey band. Without one of the limits, the band has no end on that side.
+// The second limits of an alarm are lines.
 function Gauge({ tag }: { tag: TagValue }) {
   const value = Number(tag.value),
-    low = tag.alarmLow ?? tag.low,
-    high = tag.alarmHigh ?? tag.high
+    low = tag.alarmLow ?? tag.alarmLowLow ?? tag.low,
+    high = tag.alarmHigh ?? tag.alarmHighHigh ?? tag.high
   if ((low === undefined && high === undefined) || tag.value === '' || Number.isNaN(value)) return null
-  const from = low ?? high! - (Math.abs(high!) || 1),
-    to = high ?? low! + (Math.abs(low!) || 1)
+  const from = tag.alarmLowLow ?? low ?? high! - (Math.abs(high!) || 1),
+    to = tag.alarmHighHigh ?? high ?? low! + (Math.abs(low!) || 1)
   const margin = (to - from) * 0.2
   // The pointer stays in the gauge.
-  const place = Math.min(0.93, Math.max(0.07, (to + margin - value) / (to - from + 2 * margin || 1)))
+  const place = (of: number) => `${100 * Math.min(0.93, Math.max(0.07, (to + margin - of) / (to - from + 2 * margin || 1)))}%`
+  const band = { '--from': high === undefined ? '0%' : place(high), '--to': low === undefined ? '100%' : place(low) }
   return (
-    <span class={`gauge ${tag.outside ?? ''}${low === undefined ? ' nolow' : high === undefined ? ' nohigh' : ''}`} aria-hidden="true">
-      <i style={{ top: `${place * 100}%` }} />
+    <span class={tag.outside ? 'gauge outside' : 'gauge'} style={band} aria-hidden="true">
+      {[tag.alarmLowLow, tag.alarmHighHigh].map(limit => limit !== undefined && <span style={{ top: place(limit) }} />)}
+      <i style={{ top: place(value) }} />
     </span>
   )
 }
+
+// Field is a line of text that the user types.
+export const Field = ({ of, label, most = 1024 }: { of: Signal<string>; label: string; most?: number }) => (
+  <label>
+    {label}
+    <input
+      type="text"
+      maxLength={most}
+      value={of.value}
+      onInput={event => {
+        of.value = event.currentTarget.value
+      }}
+    />
+  </label>
+)
 
 const revealed = new WeakSet<Element>()
 

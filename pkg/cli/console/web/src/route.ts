@@ -1,12 +1,23 @@
-// The address of the page: #/SITE/VIEW/ITEM?do=COMMAND
+// The address of the page: #/SITE/VIEW/ITEM?do=COMMAND or #/SITE/journal?FILTER
 import { signal } from '@preact/signals'
 import { show } from './connection'
-import type { Page, Place } from './model'
+import type { Filter, Page, Place } from './model'
 
 const read = () => {
   const [path, query] = location.hash.slice(2).split('?')
   const [site, view, ...item] = path.split('/').map(decodeURIComponent)
-  return { site: site ?? '', view: (view || 'plant') as Page, item: item.join('/'), command: new URLSearchParams(query).get('do') ?? '' }
+  const given = new URLSearchParams(query)
+  const text = (name: string) => given.get(name) || undefined
+  const time = (name: string) => Math.trunc(Number(given.get(name))) || undefined
+  const filter: Filter = {
+    unit: text('unit'),
+    type: text('type'),
+    run: text('run'),
+    user: text('user'),
+    since: time('since'),
+    before: time('before'),
+  }
+  return { site: site ?? '', view: (view || 'plant') as Page, item: item.join('/'), command: text('do') ?? '', filter }
 }
 
 export const route = signal(read())
@@ -16,6 +27,12 @@ export const to = (site: string, view: string, item = '', command = '') =>
     .filter(part => part)
     .map(encodeURIComponent)
     .join('/')}${command ? `?do=${command}` : ''}`
+
+// toJournal returns the address of the records that a filter selects.
+export function toJournal(site: string, filter: Filter) {
+  const given = Object.entries(filter).flatMap(([name, value]) => (value ? [[name, String(value)]] : []))
+  return `${to(site, 'journal')}?${new URLSearchParams(given)}`
+}
 
 // addressOf returns the address for the links of the plugin, such as "unit/mixing".
 export const addressOf = (site: string, target: string) => {
@@ -32,7 +49,12 @@ export const openIfStillHere = (address: string) => {
 }
 
 export function follow() {
-  const place = ({ site, view, item }: ReturnType<typeof read>): Place => ({ site, view, item: view === 'unit' ? item : undefined })
+  const place = ({ site, view, item, filter }: ReturnType<typeof read>): Place => ({
+    site,
+    view,
+    item: view === 'unit' ? item : undefined,
+    filter: view === 'journal' ? filter : undefined,
+  })
   addEventListener('hashchange', () => {
     const before = JSON.stringify(place(route.value))
     route.value = read()

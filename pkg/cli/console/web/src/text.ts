@@ -13,6 +13,9 @@ export function age(milliseconds: number): string {
   return `${days} d`
 }
 
+// counted returns "1 alarm" or "2 alarms".
+export const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`
+
 export const since = (at?: number) => (at ? age(now.value - at) : '')
 
 // clock returns the time of day, and the date if it is not today.

@@ -3,7 +3,7 @@ import { useEffect, useRef } from 'preact/hooks'
 import { row } from './connection'
 import { type Curve, formatValue, isBool, limitsOf, merge, Plot, type Scale, scaleOf, spanOf, summaryOf, xOf, yOf } from './curve'
 import { narrow } from './list'
-import type { TagValue } from './model'
+import type { TagValue, TrendEvent } from './model'
 import { clock } from './text'
 import { type Axis, axisOf, hour, minute, period, piecesOf, read, resolutionOf, second, useTrends } from './trends'
 
@@ -37,11 +37,11 @@ export const Periods = () => (
   </fieldset>
 )
 
-// held is the time at which the Unit was held. old is true if the present values may be out of date.
-export type TrendProps = { held?: number; old: boolean; toggle: (tag: string) => void }
+// events are the holds and writes of the Unit. old is true if the present values may be out of date.
+export type TrendProps = { events: TrendEvent[]; old: boolean; toggle: (tag: string) => void }
 
 // SmallTrend is the trend in a row, with the length of its axis. It adds the tag to the large chart, or removes it.
-export function SmallTrend({ tag, held, old, chosen, toggle }: TrendProps & { tag: TagValue; chosen: boolean }) {
+export function SmallTrend({ tag, events, old, chosen, toggle }: TrendProps & { tag: TagValue; chosen: boolean }) {
   const [trend] = useTrends([tag.name])
   const axis = axisOf([trend])
   const length = axis.end - axis.start
@@ -56,7 +56,9 @@ export function SmallTrend({ tag, held, old, chosen, toggle }: TrendProps & { ta
       onClick={() => toggle(tag.name)}
     >
       <small>{lengthOf(length)}</small>
-      {curve.pieces.length > 0 && <Plot curves={[curve]} axis={axis} scale={scaleOf([curve])} held={held} />}
+      {curve.pieces.length > 0 && (
+        <Plot curves={[curve]} axis={axis} scale={scaleOf([curve])} events={events.filter(event => !event.tag || event.tag === tag.name)} />
+      )}
     </button>
   )
 }
@@ -80,9 +82,9 @@ function valueMarks(tag: TagValue, { low, high }: Scale, most: number) {
 }
 
 // timeMarks returns some round times of an axis, with their labels.
-function timeMarks({ start, end }: Axis, most: number) {
-  const distances = [2, 5, 10, 20, 30, 60, 120, 300, 600, 1200].map(seconds => seconds * second)
-  const distance = distances.find(distance => distance * most >= end - start) ?? hour
+export function timeMarks({ start, end }: Axis, most: number) {
+  const distances = [2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 3600, 7200].map(seconds => seconds * second)
+  const distance = distances.find(distance => distance * most >= end - start) ?? 3 * hour
   return multiples(distance, start, end).map(time => ({ time, label: clock(time).slice(-8, distance < minute ? undefined : -3) }))
 }
 
@@ -110,7 +112,7 @@ function lanesOf(curves: Curve[]) {
 
 // Chart shows tags over one time axis, in a lane for each unit. Its legends have the values of the time that the user points to.
 // That time is a slider, so that keyboards and screen readers reach it.
-export function Chart({ names, held, old, toggle }: TrendProps & { names: string[] }) {
+export function Chart({ names, events, old, toggle }: TrendProps & { names: string[] }) {
   const trends = useTrends(names)
   const box = useRef<HTMLDivElement>(null)
   useEffect(() => {
@@ -127,6 +129,10 @@ export function Chart({ names, held, old, toggle }: TrendProps & { names: string
   const at = pointer.value === null ? null : axis.start + pointer.value * length
   const when = at === null ? `Last ${lengthOf(length)}` : `At ${clock(at)}`
   const textOf = (curve: Curve) => (at === null ? summaryOf(curve, old) : readingOf(curve, at))
+  const marked = events.filter(event => event.at > axis.start)
+  const near = marked
+    .filter(event => at !== null && Math.abs(event.at - at) <= Math.max(length / 50, resolutionOf(axis)))
+    .map(event => event.text)
   const steps = Math.round(length / resolutionOf(axis))
   const widest = Math.max(3, ...lanes.flatMap(lane => lane.marks.map(mark => mark.label.length)))
   const leave = () => {
@@ -166,7 +172,7 @@ export function Chart({ names, held, old, toggle }: TrendProps & { names: string
                 curves={curves}
                 axis={axis}
                 scale={scale}
-                held={held}
+                events={events}
                 grid={[
                   ...marks.map(({ value }) => `M0 ${yOf(scale, value)}H100`),
                   ...times.map(({ time }) => `M${xOf(axis, time)} 0V100`),
@@ -191,6 +197,11 @@ export function Chart({ names, held, old, toggle }: TrendProps & { names: string
             </div>
           </div>
         ))}
+        {marked.map(event => (
+          <span class="event-mark" style={{ left: `${Math.min(100, xOf(axis, event.at))}%` }}>
+            {event.tag ? 'W' : 'H'}
+          </span>
+        ))}
         {times.map(({ time, label }) => (
           <span key={time} class="time-mark" style={{ left: `${xOf(axis, time)}%` }}>
             {label}
@@ -199,7 +210,7 @@ export function Chart({ names, held, old, toggle }: TrendProps & { names: string
         <input
           type="range"
           aria-label="Time in the chart"
-          aria-valuetext={[when, ...curves.map(curve => `${curve.tag.name} ${textOf(curve)}`)].join('; ')}
+          aria-valuetext={[when, ...near, ...curves.map(curve => `${curve.tag.name} ${textOf(curve)}`)].join('; ')}
           min={0}
           max={steps}
           value={Math.round((pointer.value ?? 1) * steps)}
@@ -217,6 +228,7 @@ export function Chart({ names, held, old, toggle }: TrendProps & { names: string
           onBlur={leave}
         />
       </div>
+      <p class="events dim">{near.join(' · ') || (marked.length > 0 && 'H: hold. W: write. Point to one for details.')}</p>
     </div>
   )
 }

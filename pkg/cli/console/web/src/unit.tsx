@@ -1,12 +1,14 @@
-import { type Signal, useSignal } from '@preact/signals'
+import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
+import { AlarmsInBrief } from './alarms'
 import { act, frame, head, order, outage, row, sendCommand } from './connection'
+import { Recent, Timeline } from './history'
 import { List, narrow } from './list'
 import { Completion, Interlocks, Planned, Progress, Safety } from './logic'
-import type { Alarm, DeviceChain, AllowedCommand, Blocker, TagValue, UnitHead } from './model'
-import { Act, Cause, Mark, Priority, Sentence, Value } from './parts'
-import { openIfStillHere, route, to } from './route'
-import { clock, since } from './text'
+import type { DeviceChain, AllowedCommand, Blocker, TagValue, UnitHead } from './model'
+import { Act, Cause, Field, Mark, Sentence, Value } from './parts'
+import { openIfStillHere, route, to, toJournal } from './route'
+import { since } from './text'
 import { Chart, mostCurves, Periods, SmallTrend, type TrendProps } from './trend'
 import { read } from './trends'
 
@@ -25,34 +27,31 @@ export function Unit() {
     <>
       <header class="title">
         <h1>{unit.name}</h1>
+        {unit.description && <span class="dim">{unit.description}</span>}
         <span>
           <b>{unit.state}</b>
           {unit.since ? <> for {since(unit.since)}</> : null}
         </span>
+        {unit.run && (
+          <a class="long" href={toJournal(site, { run: unit.run })}>
+            Run {unit.run}
+          </a>
+        )}
         <span class="space" />
         {unit.commands?.map(command => (
           <Send key={command.name} unit={unit.name} command={command} site={site} />
         ))}
       </header>
       {chosen && <Review key={chosen.name} unit={unit} command={chosen} site={site} />}
-      {!chosen &&
-        unit.alarms?.map(alarm => (
-          <section key={`${alarm.subject} ${alarm.what}`} class={`panel line urgent${alarm.priority}`}>
-            <Priority of={alarm.priority} />
-            <span>
-              <Sentence subject={alarm.subject === unit.name ? '' : alarm.subject} what={alarm.what} todo={alarm.todo} />
-              {alarm.since ? <small class="dim"> Since {clock(alarm.since)}.</small> : null}
-            </span>
-          </section>
-        ))}
-      {!chosen && unit.groupedAlarms && <Grouped alarms={unit.groupedAlarms} />}
-      {!unit.alarms?.length && unit.what && (
+      {!chosen && <AlarmsInBrief of={unit} unit={unit.name} />}
+      {!unit.priority && unit.what && (
         <section class="panel line">
           {unit.mark && <Mark of={unit.mark} />}
           <Sentence subject={unit.subject} what={unit.what} />
         </section>
       )}
       {unit.sequence && <Progress of={unit.sequence} unit={unit} />}
+      <Timeline of={unit.history} />
       <div class="columns">
         <Tags key={unit.name} unit={unit} />
         <div>
@@ -60,41 +59,12 @@ export function Unit() {
           {unit.interlocks && <Interlocks of={unit.interlocks} unit={unit} />}
           <Completion unit={unit} />
           <Devices devices={unit.devices ?? []} site={site} />
-          <section class="panel">
-            <h2>History</h2>
-            <ol class="history">
-              {unit.history?.map(entry => (
-                <li key={`${entry.at}${entry.text}`}>
-                  <time>{clock(entry.at)}</time> <span class={entry.bad ? 'strong' : ''}>{entry.text}</span>
-                </li>
-              ))}
-            </ol>
-          </section>
+          <Recent of={unit.history} unit={unit.name} />
         </div>
       </div>
     </>
   )
 }
-
-// Grouped are the alarms of tags that have no entry of their own.
-const Grouped = ({ alarms }: { alarms: Alarm[] }) => (
-  <details class="panel">
-    <summary>
-      {alarms.length} more {alarms.length === 1 ? 'alarm' : 'alarms'} of tags
-    </summary>
-    <ul class="entries">
-      {alarms.map(alarm => (
-        <li key={`${alarm.subject} ${alarm.what}`}>
-          <Priority of={alarm.priority} />
-          <span>
-            <Sentence subject={alarm.subject} what={alarm.what} todo={alarm.todo} />
-            {alarm.since ? <small class="dim">Since {clock(alarm.since)}.</small> : null}
-          </span>
-        </li>
-      ))}
-    </ul>
-  </details>
-)
 
 // Send is a button for a command. Only HOLD is sent at once.
 function Send({ unit, command, site }: { unit: string; command: AllowedCommand; site: string }) {
@@ -114,11 +84,13 @@ function Send({ unit, command, site }: { unit: string; command: AllowedCommand; 
 // Review shows what a command does, and the problems that prevent it, before it is sent.
 function Review({ unit, command, site }: { unit: UnitHead; command: AllowedCommand; site: string }) {
   const reason = useSignal('')
+  const run = useSignal('')
   const title = useRef<HTMLHeadingElement>(null)
   useEffect(() => title.current?.focus(), [])
   const blockers = command.starts ? (unit.blockers ?? []) : []
   const close = openIfStillHere(to(site, 'unit', unit.name))
-  const send = (override: boolean) => sendCommand({ unit: unit.name, name: command.name, reason: reason.value, override }).then(close)
+  const send = (override: boolean) =>
+    sendCommand({ unit: unit.name, name: command.name, reason: reason.value, override, run: run.value }).then(close)
   const keeps = (key: string) => row<TagValue>(key)?.value.before !== undefined
   const unsafe = command.name === 'RESET' && unit.safeState?.open
   const overridable = blockers.length > 0 && unit.override && blockers.every(found => found.overridable)
@@ -157,11 +129,12 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
         ) : (
           !unsafe && <p>{command.name} is possible. Check the equipment first.</p>
         ))}
-      {!blockers.length && <Reason of={reason} label="Reason (optional)" />}
+      {command.name === 'START' && (!blockers.length || overridable) && <Field of={run} label="Batch id (optional)" most={64} />}
+      {!blockers.length && <Field of={reason} label="Reason (optional)" />}
       {overridable && (
         <details>
           <summary>Ignore these problems</summary>
-          <Reason of={reason} label="Why is that safe? The reason is recorded." />
+          <Field of={reason} label="Why is that safe? The reason is recorded." />
           {reason.value.trim() && (
             <p>
               <Act run={() => send(true)}>{command.name} anyway</Act>
@@ -182,20 +155,6 @@ function Review({ unit, command, site }: { unit: UnitHead; command: AllowedComma
     </section>
   )
 }
-
-const Reason = ({ of, label }: { of: Signal<string>; label: string }) => (
-  <label>
-    {label}
-    <input
-      type="text"
-      maxLength={1024}
-      value={of.value}
-      onInput={event => {
-        of.value = event.currentTarget.value
-      }}
-    />
-  </label>
-)
 
 const Problem = ({ of }: { of: Blocker }) => (
   <li>
@@ -218,6 +177,7 @@ function Devices({ devices, site }: { devices: DeviceChain[]; site: string }) {
                 <b>{device.name}</b>
               </a>{' '}
               {device.what || device.state}
+              {device.description && <small class="dim">{device.description}</small>}
               <small class="dim">
                 {[device.endpoint, device.controller && `Controller ${device.controller}`, device.node && `node ${device.node}`]
                   .filter(part => part)
@@ -244,14 +204,16 @@ function Tags({ unit }: { unit: UnitHead }) {
   const known = new Set(order.value)
   const charted = (chosen.value ?? unit.keyValues ?? []).filter(key => known.has(key) && row<TagValue>(key)!.peek().type !== 'string')
   const trends = {
-    held: unit.state === 'Held' ? unit.since : undefined,
+    events: unit.history.events ?? [],
     old: !unit.tagsCurrent || outage.value !== null,
     toggle: (tag: string) => {
       chosen.value = charted.includes(tag) ? charted.filter(key => key !== tag) : [...charted, tag].slice(-mostCurves)
     },
   }
   const text = search.value.toLowerCase()
-  const keys = text ? order.value.filter(key => key.toLowerCase().includes(text)) : order.value
+  const keys = text
+    ? order.value.filter(key => `${key} ${descriptionOf(row<TagValue>(key)!.peek())}`.toLowerCase().includes(text))
+    : order.value
   const held = order.value.filter(key => row<TagValue>(key)?.value.before !== undefined)
   const writes = Boolean(unit.write) && unit.state === 'Running'
   const restore = () =>
@@ -298,6 +260,8 @@ function Tags({ unit }: { unit: UnitHead }) {
   )
 }
 
+const descriptionOf = (tag: TagValue) => [tag.module, tag.description].filter(part => part).join(': ')
+
 type RowProps = { name: string; unit: UnitHead; charted: boolean; trends: TrendProps }
 
 function TagRow({ name, unit, charted, trends }: RowProps) {
@@ -311,7 +275,10 @@ function TagRow({ name, unit, charted, trends }: RowProps) {
   const note = tag.before !== undefined ? `hold value, was ${tag.before}` : (tag.outside ?? (tag.parameter && 'parameter'))
   return (
     <div class="tag">
-      <span class="name">{name}</span>
+      <span class="name">
+        {name}
+        {descriptionOf(tag) && <small class="dim">{descriptionOf(tag)}</small>}
+      </span>
       {tag.type === 'string' ? <span /> : <SmallTrend tag={tag} chosen={charted} {...trends} />}
       {edits.value && writes ? (
         <Setpoint tag={tag} unit={unit.name} close={close} />
@@ -339,6 +306,7 @@ function TagRow({ name, unit, charted, trends }: RowProps) {
 // Setpoint writes a value. The server decides whether it is allowed.
 function Setpoint({ tag, unit, close }: { tag: TagValue; unit: string; close: () => void }) {
   const value = useSignal(tag.before ?? tag.value)
+  const reason = useSignal('')
   const input = useRef<HTMLInputElement & HTMLSelectElement>(null)
   useEffect(() => {
     input.current?.focus()
@@ -350,7 +318,7 @@ function Setpoint({ tag, unit, close }: { tag: TagValue; unit: string; close: ()
     event.preventDefault()
     busy.value = true
     try {
-      await act({ write: { unit, values: { [tag.name]: value.value } } })
+      await act({ write: { unit, values: { [tag.name]: value.value }, reason: reason.value } })
       close()
     } catch (error) {
       problem.value = (error as Error).message
@@ -398,6 +366,7 @@ function Setpoint({ tag, unit, close }: { tag: TagValue; unit: string; close: ()
       <span class="dim">
         {tag.unit} {range && `(${range})`}
       </span>
+      <Field of={reason} label="Reason (optional)" />
       <button type="submit" class="main" aria-busy={busy.value}>
         Write
       </button>

@@ -17,7 +17,7 @@ import (
 
 // Value is a value that a consumer has got.
 type Value struct {
-	// Tag is CONTROLMODULE/TAG, or the name of a metric of the Unit.
+	// Tag is CONTROLMODULE/TAG, or the name of a metric of the Unit. The events of alarms have the name Alarm in both formats.
 	Tag string
 	// Value is nil, a bool, a string or a number: int64, uint64, float32 or float64 in Sparkplug, and json.Number in JSON.
 	Value any
@@ -88,7 +88,10 @@ func (c *Consumer) expect(ok bool, format string, args ...any) {
 }
 
 func (c *Consumer) json(kind, controlModule string, payload []byte) {
-	var message struct{ Values []Value }
+	var message struct {
+		Values []Value
+		Alarms []json.RawMessage
+	}
 	decoder := json.NewDecoder(bytes.NewReader(payload))
 	decoder.UseNumber()
 	if err := decoder.Decode(&message); err != nil {
@@ -96,6 +99,9 @@ func (c *Consumer) json(kind, controlModule string, payload []byte) {
 	}
 	if kind == "state" {
 		c.state = string(payload)
+	}
+	for _, event := range message.Alarms {
+		c.receive(Value{Tag: "Alarm", Value: string(event), Quality: "Good", Historical: controlModule == "history"})
 	}
 	for _, v := range message.Values {
 		v.Tag = path.Join(controlModule, v.Tag)

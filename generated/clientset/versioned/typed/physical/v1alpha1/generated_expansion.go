@@ -2,6 +2,8 @@
 
 package v1alpha1
 
+type AlarmExpansion interface{}
+
 type ControlModuleExpansion interface{}
 
 type ControllerExpansion interface{}
@@ -11,3 +13,5 @@ type DeviceProfileExpansion interface{}
 type DeviceScanExpansion interface{}
 
 type IOModuleExpansion interface{}
+
+type JournalRecordExpansion interface{}

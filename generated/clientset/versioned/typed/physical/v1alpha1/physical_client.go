@@ -12,17 +12,23 @@ import (
 
 type PhysicalV1alpha1Interface interface {
 	RESTClient() rest.Interface
+	AlarmsGetter
 	ControlModulesGetter
 	ControllersGetter
 	DeviceProfilesGetter
 	DeviceScansGetter
 	IOModulesGetter
+	JournalRecordsGetter
 	UnitsGetter
 }
 
 // PhysicalV1alpha1Client is used to interact with features provided by the physical.fieldplane.dev group.
 type PhysicalV1alpha1Client struct {
 	restClient rest.Interface
+}
+
+func (c *PhysicalV1alpha1Client) Alarms(namespace string) AlarmInterface {
+	return newAlarms(c, namespace)
 }
 
 func (c *PhysicalV1alpha1Client) ControlModules(namespace string) ControlModuleInterface {
@@ -43,6 +49,10 @@ func (c *PhysicalV1alpha1Client) DeviceScans(namespace string) DeviceScanInterfa
 
 func (c *PhysicalV1alpha1Client) IOModules(namespace string) IOModuleInterface {
 	return newIOModules(c, namespace)
+}
+
+func (c *PhysicalV1alpha1Client) JournalRecords(namespace string) JournalRecordInterface {
+	return newJournalRecords(c, namespace)
 }
 
 func (c *PhysicalV1alpha1Client) Units(namespace string) UnitInterface {

@@ -12,6 +12,10 @@ type FakePhysicalV1alpha1 struct {
 	*testing.Fake
 }
 
+func (c *FakePhysicalV1alpha1) Alarms(namespace string) v1alpha1.AlarmInterface {
+	return newFakeAlarms(c, namespace)
+}
+
 func (c *FakePhysicalV1alpha1) ControlModules(namespace string) v1alpha1.ControlModuleInterface {
 	return newFakeControlModules(c, namespace)
 }
@@ -30,6 +34,10 @@ func (c *FakePhysicalV1alpha1) DeviceScans(namespace string) v1alpha1.DeviceScan
 
 func (c *FakePhysicalV1alpha1) IOModules(namespace string) v1alpha1.IOModuleInterface {
 	return newFakeIOModules(c, namespace)
+}
+
+func (c *FakePhysicalV1alpha1) JournalRecords(namespace string) v1alpha1.JournalRecordInterface {
+	return newFakeJournalRecords(c, namespace)
 }
 
 func (c *FakePhysicalV1alpha1) Units(namespace string) v1alpha1.UnitInterface {

@@ -1,0 +1,77 @@
+package v1alpha1
+
+// Actions of records. A record of the type Command has the command as its action. One of the types State, Device and Machine has the new
+// state, phase or step.
+const (
+	// ActionBegan and ActionEnded are for runs, bypasses and alarms. ActionBegan is also for the first cause of a hold.
+	ActionBegan = "Began"
+	ActionEnded = "Ended"
+	// ActionCauseAdded is for each further cause of a hold.
+	ActionCauseAdded = "CauseAdded"
+	// ActionParameters is for the values of a Unit's parameters at the beginning of a run.
+	ActionParameters = "Parameters"
+
+	// ActionCreated, ActionUpdated and ActionDeleted are for edits.
+	ActionCreated = "Created"
+	ActionUpdated = "Updated"
+	ActionDeleted = "Deleted"
+
+	// ActionAcknowledged, ActionShelved and ActionUnshelved are for alarms.
+	ActionAcknowledged = "Acknowledged"
+	ActionShelved      = "Shelved"
+	ActionUnshelved    = "Unshelved"
+
+	// ActionWrite is for writes.
+	ActionWrite = "Write"
+
+	// ActionApproved, ActionRejected, ActionWithdrawn and ActionConsented are for approvals.
+	ActionApproved  = "Approved"
+	ActionRejected  = "Rejected"
+	ActionWithdrawn = "Withdrawn"
+	ActionConsented = "Consented"
+
+	// ActionKubeconfig and ActionTalosconfig are for credentials.
+	ActionKubeconfig  = "Kubeconfig"
+	ActionTalosconfig = "Talosconfig"
+
+	// ActionDiscoveryRequested and ActionBootstrapped are for machines.
+	ActionDiscoveryRequested = "DiscoveryRequested"
+	ActionBootstrapped       = "Bootstrapped"
+
+	// ActionRequested, ActionTaken and ActionFailed are for backups.
+	ActionRequested = "Requested"
+	ActionTaken     = "Taken"
+	ActionFailed    = "Failed"
+
+	// ActionRestored is for a restore of the store, and for the gap that a restore of the journal leaves.
+	ActionRestored = "Restored"
+	// ActionRead is for exports.
+	ActionRead = "Read"
+
+	// ActionDropped is for a gap because the queue was full, or the database rejected a record.
+	ActionDropped = "Dropped"
+	// ActionInterrupted is for a gap because a server ended before it could store all records.
+	ActionInterrupted = "Interrupted"
+	// ActionLost is for a gap because the database was damaged, deleted, or replaced by an older copy.
+	ActionLost = "Lost"
+	// ActionUnconfirmed is for a gap after a write that the store did not confirm.
+	ActionUnconfirmed = "Unconfirmed"
+)
+
+// Field selectors of JournalRecords. Records of the type Gap match every selector but those of the time.
+const (
+	// RecordTypeField, RecordUnitField, RecordRunField and RecordActorField select by the field of that name.
+	RecordTypeField  = "type"
+	RecordUnitField  = "unit"
+	RecordRunField   = "runID"
+	RecordActorField = "actor"
+	// RecordKindField and RecordNameField select by the object.
+	RecordKindField = "object.kind"
+	RecordNameField = "object.name"
+	// RecordSinceField selects what occurred at or after a time in RFC 3339, and RecordBeforeField what occurred before one.
+	RecordSinceField  = "since"
+	RecordBeforeField = "before"
+	// RecordOrderField with the value RecordOrderNewestFirst reverses the order of a list.
+	RecordOrderField       = "order"
+	RecordOrderNewestFirst = "NewestFirst"
+)

@@ -1,0 +1,211 @@
+package v1alpha1
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// +genclient
+// +genclient:noStatus
+// +genclient:method=Acknowledge,verb=create,subresource=acknowledge,input=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.AlarmAcknowledgeRequest,result=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.AlarmAcknowledgeRequest
+// +genclient:method=Shelve,verb=create,subresource=shelve,input=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.AlarmShelveRequest,result=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.AlarmShelveRequest
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+
+// Alarm is an alarm by ISA-18.2: something that needs an operator. Only the server creates and deletes Alarms, one for each source. An
+// Alarm stays until it has ended and a user has acknowledged it.
+type Alarm struct {
+	metav1.TypeMeta `json:",inline"`
+	// Standard object metadata. One source always has the same name.
+	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
+
+	// Source of the alarm.
+	Spec AlarmSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
+	// State of the alarm.
+	Status AlarmStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
+}
+
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+
+// AlarmList is a list of Alarms.
+type AlarmList struct {
+	metav1.TypeMeta `json:",inline"`
+	// Standard list metadata.
+	metav1.ListMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
+
+	// The Alarms.
+	Items []Alarm `json:"items" protobuf:"bytes,2,rep,name=items"`
+}
+
+// AlarmSpec is the source of an alarm. It never changes.
+type AlarmSpec struct {
+	// Kind of the object that has the problem: Unit, IOModule, Controller, TalosMachine or TalosCluster. Server for fieldplane itself.
+	// +k8s:required
+	Kind string `json:"kind" protobuf:"bytes,1,opt,name=kind"`
+	// Name of that object.
+	// +k8s:required
+	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
+	// The problem in one word, for example OutsideLimits or Held. docs/reference/alarms.md lists them.
+	// +k8s:required
+	Reason string `json:"reason" protobuf:"bytes,3,opt,name=reason"`
+	// Tag of the Unit that has the problem, as CONTROLMODULE/TAG.
+	// +optional
+	// +k8s:optional
+	Tag string `json:"tag,omitempty" protobuf:"bytes,4,opt,name=tag"`
+	// Limit that the value of the tag exceeds.
+	// +optional
+	// +k8s:optional
+	Limit AlarmLimit `json:"limit,omitempty" protobuf:"bytes,5,opt,name=limit,casttype=AlarmLimit"`
+	// Interlock of the Unit that has the problem.
+	// +optional
+	// +k8s:optional
+	Interlock string `json:"interlock,omitempty" protobuf:"bytes,6,opt,name=interlock"`
+}
+
+// AlarmState is a state of an alarm by ISA-18.2. A source in the state Normal has no Alarm.
+// +enum
+// +k8s:enum
+type AlarmState string
+
+const (
+	// AlarmUnacknowledged: the alarm is active, and waits for an operator.
+	AlarmUnacknowledged AlarmState = "Unacknowledged"
+	// AlarmAcknowledged: the alarm is active, and an operator has seen it. With returnedAt, it has ended, and the server deletes it.
+	AlarmAcknowledged AlarmState = "Acknowledged"
+	// AlarmReturned: the alarm has ended, and no operator has acknowledged it.
+	AlarmReturned AlarmState = "Returned"
+	// AlarmShelved: an operator has put the alarm aside for a time. It may be active or not.
+	AlarmShelved AlarmState = "Shelved"
+)
+
+// AlarmStatus is the state of an alarm.
+type AlarmStatus struct {
+	// Unacknowledged, Acknowledged, Returned or Shelved.
+	// +optional
+	// +k8s:optional
+	State AlarmState `json:"state,omitempty" protobuf:"bytes,1,opt,name=state,casttype=AlarmState"`
+	// Id of the last occurrence. An acknowledgement names it.
+	// +optional
+	// +k8s:optional
+	OccurrenceID string `json:"occurrenceID,omitempty" protobuf:"bytes,2,opt,name=occurrenceID"`
+	// Number of occurrences since the source was last Normal.
+	// +optional
+	// +k8s:optional
+	Count int32 `json:"count,omitempty" protobuf:"varint,3,opt,name=count"`
+	// High, Medium or Low.
+	// +optional
+	// +k8s:optional
+	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,4,opt,name=priority,casttype=AlarmPriority"`
+	// What is wrong, for example "above 80 bar".
+	// +optional
+	// +k8s:optional
+	Message string `json:"message,omitempty" protobuf:"bytes,5,opt,name=message"`
+	// What the operator does.
+	// +optional
+	// +k8s:optional
+	Response string `json:"response,omitempty" protobuf:"bytes,6,opt,name=response"`
+	// Description of the tag, or else of the object.
+	// +optional
+	// +k8s:optional
+	Description string `json:"description,omitempty" protobuf:"bytes,7,opt,name=description"`
+	// When the last occurrence began.
+	// +optional
+	// +k8s:optional
+	RaisedAt *metav1.Time `json:"raisedAt,omitempty" protobuf:"bytes,8,opt,name=raisedAt"`
+	// When the last occurrence ended. Absent while the alarm is active.
+	// +optional
+	// +k8s:optional
+	ReturnedAt *metav1.Time `json:"returnedAt,omitempty" protobuf:"bytes,9,opt,name=returnedAt"`
+	// Who has acknowledged the last occurrence.
+	// +optional
+	// +k8s:optional
+	Acknowledgement *AlarmAcknowledgement `json:"acknowledgement,omitempty" protobuf:"bytes,10,opt,name=acknowledgement"`
+	// Who has shelved the alarm, and until when. Only in the state Shelved.
+	// +optional
+	// +k8s:optional
+	Shelf *AlarmShelf `json:"shelf,omitempty" protobuf:"bytes,11,opt,name=shelf"`
+	// Name of the Alarm that probably explains this one, such as that of the device that has held the Unit. Screens show the two together.
+	// That Alarm may no longer exist.
+	// +optional
+	// +k8s:optional
+	CausedBy string `json:"causedBy,omitempty" protobuf:"bytes,12,opt,name=causedBy"`
+	// Id of the Unit's run when the last occurrence began.
+	// +optional
+	// +k8s:optional
+	RunID string `json:"runID,omitempty" protobuf:"bytes,13,opt,name=runID"`
+}
+
+// AlarmAcknowledgement shows who has seen an alarm.
+type AlarmAcknowledgement struct {
+	// Authenticated user.
+	Actor string `json:"actor" protobuf:"bytes,1,opt,name=actor"`
+	// When the user acknowledged the alarm.
+	AcknowledgedAt metav1.Time `json:"acknowledgedAt" protobuf:"bytes,2,opt,name=acknowledgedAt"`
+	// Note of the user.
+	// +optional
+	// +k8s:optional
+	Reason string `json:"reason,omitempty" protobuf:"bytes,3,opt,name=reason"`
+}
+
+// AlarmShelf shows who has put an alarm aside, why, and for how long.
+type AlarmShelf struct {
+	// Authenticated user.
+	Actor string `json:"actor" protobuf:"bytes,1,opt,name=actor"`
+	// Reason that the user gave.
+	Reason string `json:"reason" protobuf:"bytes,2,opt,name=reason"`
+	// When the shelf ends. An active alarm is then Unacknowledged.
+	Until metav1.Time `json:"until" protobuf:"bytes,3,opt,name=until"`
+}
+
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+
+// AlarmAcknowledgeRequest acknowledges an alarm. POST it to alarms/acknowledge. It means "seen": it ends no hold and no interlock.
+type AlarmAcknowledgeRequest struct {
+	metav1.TypeMeta `json:",inline"`
+	// Object metadata. If you set a name, it must be the name of the Alarm.
+	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
+
+	// The acknowledgement.
+	Spec AlarmAcknowledgeRequestSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
+}
+
+// AlarmAcknowledgeRequestSpec names the occurrence that a user has seen.
+type AlarmAcknowledgeRequestSpec struct {
+	// The status.occurrenceID that you have seen. If the alarm has begun again since then, the server refuses the request.
+	// +k8s:required
+	// +k8s:maxLength=128
+	OccurrenceID string `json:"occurrenceID" protobuf:"bytes,1,opt,name=occurrenceID"`
+	// Note for the journal, at most 1024 characters.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=1024
+	Reason string `json:"reason,omitempty" protobuf:"bytes,2,opt,name=reason"`
+}
+
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+
+// AlarmShelveRequest shelves an alarm, or ends its shelf. POST it to alarms/shelve. A shelved alarm makes no sound and is not counted. It
+// is still recorded, and its cause still holds a Unit.
+type AlarmShelveRequest struct {
+	metav1.TypeMeta `json:",inline"`
+	// Object metadata. If you set a name, it must be the name of the Alarm.
+	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
+
+	// The shelf.
+	Spec AlarmShelveRequestSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
+}
+
+// AlarmShelveRequestSpec defines a shelf. Set either duration and reason, or unshelve.
+type AlarmShelveRequestSpec struct {
+	// How long the shelf lasts, from now, 1s to 168h.
+	// +optional
+	// +k8s:optional
+	Duration *metav1.Duration `json:"duration,omitempty" protobuf:"bytes,1,opt,name=duration"`
+	// Why you shelve the alarm, at most 1024 characters.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=1024
+	Reason string `json:"reason,omitempty" protobuf:"bytes,2,opt,name=reason"`
+	// End the shelf now. An active alarm is then Acknowledged.
+	// +optional
+	// +k8s:optional
+	Unshelve bool `json:"unshelve,omitempty" protobuf:"varint,3,opt,name=unshelve"`
+}

@@ -1,0 +1,163 @@
+package v1alpha1
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// +genclient
+// +genclient:onlyVerbs=get,list,watch
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+
+// JournalRecord is one record of the journal: what happened, when, who did it, and why. Only the server adds records, and no record
+// ever changes. It outlives its object.
+type JournalRecord struct {
+	metav1.TypeMeta `json:",inline"`
+	// Object metadata. Name and resourceVersion are the number of the record. A later record has a higher number.
+	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
+
+	// When it happened.
+	OccurredAt metav1.MicroTime `json:"occurredAt" protobuf:"bytes,2,opt,name=occurredAt"`
+	// When the journal stored the record.
+	RecordedAt metav1.MicroTime `json:"recordedAt" protobuf:"bytes,3,opt,name=recordedAt"`
+	// What the record is about.
+	// +k8s:required
+	Type RecordType `json:"type" protobuf:"bytes,4,opt,name=type,casttype=RecordType"`
+	// What happened, in one word: the command, the new state, or a verb such as Updated or Acknowledged.
+	// docs/reference/journal.md lists the actions of each type.
+	// +optional
+	// +k8s:optional
+	Action string `json:"action,omitempty" protobuf:"bytes,5,opt,name=action"`
+	// Object that it happened to. Absent if the record is about the journal or the store.
+	// +optional
+	// +k8s:optional
+	Object *RecordObject `json:"object,omitempty" protobuf:"bytes,6,opt,name=object"`
+	// Part of the object: a tag as CONTROLMODULE/TAG, an interlock, or the cause of a hold.
+	// +optional
+	// +k8s:optional
+	Subject string `json:"subject,omitempty" protobuf:"bytes,7,opt,name=subject"`
+	// Unit that the object is, or belongs to.
+	// +optional
+	// +k8s:optional
+	Unit string `json:"unit,omitempty" protobuf:"bytes,8,opt,name=unit"`
+	// Id of the Unit's run at that time.
+	// +optional
+	// +k8s:optional
+	RunID string `json:"runID,omitempty" protobuf:"bytes,9,opt,name=runID"`
+	// Authenticated user who did it. Absent if no user did.
+	// +optional
+	// +k8s:optional
+	Actor string `json:"actor,omitempty" protobuf:"bytes,10,opt,name=actor"`
+	// Reason that the user gave.
+	// +optional
+	// +k8s:optional
+	Reason string `json:"reason,omitempty" protobuf:"bytes,11,opt,name=reason"`
+	// Whether the user acted with override.
+	// +optional
+	// +k8s:optional
+	Override bool `json:"override,omitempty" protobuf:"varint,12,opt,name=override"`
+	// Result of a request, for example Done, Refused or Uncertain.
+	// +optional
+	// +k8s:optional
+	Outcome string `json:"outcome,omitempty" protobuf:"bytes,13,opt,name=outcome"`
+	// Details in a sentence.
+	// +optional
+	// +k8s:optional
+	Message string `json:"message,omitempty" protobuf:"bytes,14,opt,name=message"`
+	// Former and new values.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	Changes []RecordChange `json:"changes,omitempty" protobuf:"bytes,15,rep,name=changes"`
+	// Id that the records of one command, hold, operation, or occurrence of an alarm share.
+	// +optional
+	// +k8s:optional
+	CorrelationID string `json:"correlationID,omitempty" protobuf:"bytes,16,opt,name=correlationID"`
+	// Priority of an alarm.
+	// +optional
+	// +k8s:optional
+	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,17,opt,name=priority,casttype=AlarmPriority"`
+	// End of a time that began at occurredAt: that of a gap, a bypass, a shelf, or the life of a credential.
+	// +optional
+	// +k8s:optional
+	Until *metav1.MicroTime `json:"until,omitempty" protobuf:"bytes,18,opt,name=until"`
+}
+
+// +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
+
+// JournalRecordList is a page of the journal.
+type JournalRecordList struct {
+	metav1.TypeMeta `json:",inline"`
+	// Standard list metadata. A watch from its resourceVersion gets all later records.
+	metav1.ListMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
+
+	// The records, in the order of their numbers.
+	Items []JournalRecord `json:"items" protobuf:"bytes,2,rep,name=items"`
+}
+
+// RecordType is what a record of the journal is about.
+// +enum
+// +k8s:enum
+type RecordType string
+
+const (
+	// RecordCommand: a command to a Unit, and its outcome.
+	RecordCommand RecordType = "Command"
+	// RecordState: a Unit has a new state.
+	RecordState RecordType = "State"
+	// RecordHold: a hold has a new cause.
+	RecordHold RecordType = "Hold"
+	// RecordRun: a run has begun or ended, or its parameters were read.
+	RecordRun RecordType = "Run"
+	// RecordWrite: a user wrote a value to a tag.
+	RecordWrite RecordType = "Write"
+	// RecordEdit: an object was created, changed or deleted.
+	RecordEdit RecordType = "Edit"
+	// RecordBypass: an interlock was bypassed or a device was taken out of service, or that has ended.
+	RecordBypass RecordType = "Bypass"
+	// RecordDevice: an IOModule has a new state.
+	RecordDevice RecordType = "Device"
+	// RecordAlarm: an alarm has begun or ended, or a user has acknowledged or shelved it.
+	RecordAlarm RecordType = "Alarm"
+	// RecordApproval: a machine was approved or rejected, or its approval was withdrawn.
+	RecordApproval RecordType = "Approval"
+	// RecordCredential: a user got a certificate for a cluster.
+	RecordCredential RecordType = "Credential"
+	// RecordMachine: a machine has a new phase, or its operation a new step.
+	RecordMachine RecordType = "Machine"
+	// RecordBackup: a backup was taken or has failed, or the store was restored.
+	RecordBackup RecordType = "Backup"
+	// RecordExport: a user read the journal.
+	RecordExport RecordType = "Export"
+	// RecordGap: records between occurredAt and until may be missing.
+	RecordGap RecordType = "Gap"
+)
+
+// RecordObject names the object of a record. It is in the namespace of the record.
+type RecordObject struct {
+	// Kind of the object, for example Unit or TalosMachine.
+	// +k8s:required
+	Kind string `json:"kind" protobuf:"bytes,1,opt,name=kind"`
+	// Name of the object.
+	// +k8s:required
+	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
+	// UID of the object. A later object with the same name has another one.
+	// +optional
+	// +k8s:optional
+	UID types.UID `json:"uid,omitempty" protobuf:"bytes,3,opt,name=uid,casttype=k8s.io/apimachinery/pkg/types.UID"`
+}
+
+// RecordChange is a value before and after a change.
+type RecordChange struct {
+	// Path of a field, such as spec.tags[level].alarm.high, or a tag as CONTROLMODULE/TAG.
+	// +k8s:required
+	Field string `json:"field" protobuf:"bytes,1,opt,name=field"`
+	// Former value as text. Absent if there was none, or if it is not known.
+	// +optional
+	// +k8s:optional
+	From string `json:"from,omitempty" protobuf:"bytes,2,opt,name=from"`
+	// New value as text. Absent if there is none.
+	// +optional
+	// +k8s:optional
+	To string `json:"to,omitempty" protobuf:"bytes,3,opt,name=to"`
+}

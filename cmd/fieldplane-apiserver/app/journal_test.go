@@ -1,0 +1,185 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/uuid"
+	clocktesting "k8s.io/utils/clock/testing"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/backup"
+	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
+	"github.com/fieldplane/fieldplane/pkg/etcd"
+	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/journal/sqlstore"
+)
+
+// Req: R-04
+func TestJournalPasswordStaysSecret(t *testing.T) {
+	for address, validInFile := range map[string]bool{
+		"postgres://ada:hunter2@db/journal":           true,
+		"postgresql://db/journal?password=hunter2":    true,
+		"postgres://ada:hunter2@db:port/journal":      false,
+		"postgres://ada:hunter2@db/journal?sslmode=x": false,
+		"host=db password=hunter2":                    false,
+	} {
+		_, err := (&JournalOptions{URL: address}).open("")
+		require.ErrorContains(t, err, "--journal-url", address)
+		assert.NotContains(t, err.Error(), "hunter2")
+
+		file := filepath.Join(t.TempDir(), "url")
+		require.NoError(t, os.WriteFile(file, []byte(address+"\n"), 0o600))
+		database, err := (&JournalOptions{URLFile: file}).open("")
+		if validInFile {
+			require.NoError(t, err, address)
+			assert.NoError(t, database.Close())
+			continue
+		}
+		require.Error(t, err, address)
+		assert.NotContains(t, err.Error(), "hunter2")
+	}
+}
+
+// lateStore does not answer at first, and counts the marks that it takes.
+type lateStore struct {
+	journal.Marks
+
+	answers atomic.Bool
+	taken   atomic.Int64
+}
+
+func (s *lateStore) List(context.Context) ([]journal.Mark, error) {
+	if !s.answers.Load() {
+		return nil, errors.New("connection refused")
+	}
+	return nil, nil
+}
+
+func (s *lateStore) Put(context.Context, journal.Mark) error {
+	s.taken.Add(1)
+	return nil
+}
+
+// Req
+func TestJournalStartsWhenStoreAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		database, err := new(JournalOptions).open(t.TempDir())
+		require.NoError(t, err)
+		defer database.Close()
+		marks := &lateStore{}
+		stop := startJournal(t.Context(), journal.New(journal.Options{Store: database, Marks: marks}))
+		defer stop()
+		marks.answers.Store(true)
+		time.Sleep(journalStartTimeout + time.Second)
+		assert.NotZero(t, marks.taken.Load())
+	})
+}
+
+// journalOf uses the default journal of a data directory.
+func journalOf(t *testing.T, dataDir string, use func(*sqlstore.Store) error) {
+	t.Helper()
+	settings, err := new(JournalOptions).database(dataDir)
+	require.NoError(t, err)
+	require.NoError(t, useJournal(settings, use))
+}
+
+// addRecords stores a record for each subject, as a server does. Without subjects, it only begins the journal.
+func addRecords(t *testing.T, dataDir string, subjects ...string) {
+	t.Helper()
+	batch := journal.Batch{Now: time.Now()}
+	for _, subject := range subjects {
+		batch.Entries = append(batch.Entries, journal.Entry{JournalRecord: &physical.JournalRecord{
+			ObjectMeta: metav1.ObjectMeta{UID: uuid.NewUUID()}, OccurredAt: metav1.NowMicro(), Type: physical.RecordEdit, Subject: subject,
+		}})
+	}
+	journalOf(t, dataDir, func(database *sqlstore.Store) error {
+		_, err := database.Append(t.Context(), batch)
+		return err
+	})
+}
+
+// recordsIn returns the subjects of the records, and "Gap" for each gap.
+func recordsIn(t *testing.T, dataDir string) (subjects []string) {
+	t.Helper()
+	journalOf(t, dataDir, func(database *sqlstore.Store) error {
+		page, err := database.List(t.Context(), journal.Query{})
+		for _, entry := range page.Entries {
+			subjects = append(subjects, strings.TrimPrefix(string(entry.Type), string(physical.RecordEdit))+entry.Subject)
+		}
+		return err
+	})
+	return subjects
+}
+
+// Req: R-04, L-07
+func TestRestoreBringsBackOnlyLostJournal(t *testing.T) {
+	clock := clocktesting.NewFakeClock(time.Now())
+	run := func(args ...string) error {
+		// Renamed files have the time in their names.
+		clock.Step(time.Second)
+		command := newSnapshotCommand(clock)
+		command.SetOut(io.Discard)
+		command.SetErr(io.Discard)
+		command.SetArgs(args)
+		return command.ExecuteContext(t.Context())
+	}
+	dataDir := filepath.Join(t.TempDir(), "store")
+	store, err := etcd.Start(t.Context(), etcd.Options{DataDir: dataDir})
+	require.NoError(t, err)
+	volume := backuptest.NewVolume(t)
+	ofStore, err := backup.Save(t.Context(), volume.Settings(), backup.StoreFolder("1"), time.Now(), store.Snapshot)
+	require.NoError(t, err)
+	addRecords(t, dataDir, "saved")
+	file := filepath.Join(t.TempDir(), "snapshot.db")
+	require.NoError(t, run("save", file, "--data-dir", dataDir))
+	require.NoError(t, store.Close(t.Context()))
+	addRecords(t, dataDir, "later")
+	journalOf(t, dataDir, func(database *sqlstore.Store) error {
+		_, err := backup.Save(t.Context(), volume.Settings(), backup.JournalFolder("1"), time.Now(), backup.WithChecksum(database.Dump))
+		return err
+	})
+
+	require.NoError(t, run("restore", file, "--data-dir", dataDir, "--set-aside"))
+	assert.Equal(t, []string{"saved", "later"}, recordsIn(t, dataDir), "a newer journal stays")
+
+	assert.ErrorContains(t, run("restore-journal", file+journalSuffix, "--data-dir", dataDir), "--set-aside")
+	require.NoError(t, run("restore-journal", file+journalSuffix, "--data-dir", dataDir, "--set-aside"))
+	assert.Equal(t, []string{"saved", "Gap"}, recordsIn(t, dataDir))
+
+	// A server has already started on the new volume.
+	newDir := filepath.Join(t.TempDir(), "store")
+	addRecords(t, newDir)
+	key := filepath.Join(t.TempDir(), "key.txt")
+	require.NoError(t, os.WriteFile(key, []byte(volume.Identity.String()), 0o600))
+	require.NoError(t, run("restore", ofStore.Name, "--volume", volume.Directory, "--identity", key, "--data-dir", newDir))
+	assert.Equal(t, []string{"saved", "later", "Gap"}, recordsIn(t, newDir))
+
+	require.NoError(t, run("check", file))
+	require.NoError(t, os.Truncate(file+journalSuffix, 100))
+	assert.ErrorIs(t, run("check", file), backup.ErrIncomplete)
+}
+
+// Req: R-04, I-05
+func TestMigrationRefusesOutdatedCopyOfJournal(t *testing.T) {
+	target := t.TempDir()
+	flags := storeFlags{dataDir: t.TempDir(), journal: JournalOptions{URL: filepath.Join(target, etcd.JournalDir, "journal.db")}}
+	addRecords(t, flags.dataDir, "copied")
+	for range 2 {
+		require.NoError(t, flags.migrateJournal(t.Context(), time.Now()))
+		assert.Equal(t, []string{"copied", "Gap"}, recordsIn(t, target))
+	}
+	addRecords(t, flags.dataDir, "later")
+	assert.ErrorContains(t, flags.migrateJournal(t.Context(), time.Now()), "use an empty database")
+}

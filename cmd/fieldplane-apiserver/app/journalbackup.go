@@ -1,0 +1,237 @@
+package app
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"k8s.io/utils/clock"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/backup"
+	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/journal/sqlstore"
+)
+
+// journalSuffix is added to the name of a snapshot for the file with its journal.
+const journalSuffix = ".journal"
+
+func exists(file string) bool {
+	_, err := os.Stat(file)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// embeddedDir returns the directory of the embedded etcd, or "" for an external one.
+func (f *storeFlags) embeddedDir() string {
+	if len(f.endpoints.Servers) > 0 {
+		return ""
+	}
+	return f.dataDir
+}
+
+// useJournal calls a function with the database of the journal.
+func useJournal(settings sqlstore.Options, use func(*sqlstore.Store) error) error {
+	database, err := sqlstore.Open(settings)
+	if err != nil {
+		return err
+	}
+	return errors.Join(use(database), database.Close())
+}
+
+// saveJournal writes the journal to a new file, if the flags select one.
+func (f *storeFlags) saveJournal(ctx context.Context, path string, out io.Writer) error {
+	if f.embeddedDir() == "" && !f.journal.hasDatabase() {
+		fmt.Fprintln(out, "The journal is not saved. To save it too, add --journal-url or --journal-url-file.")
+		return nil
+	}
+	settings, err := f.journal.database(f.embeddedDir())
+	if err != nil {
+		return err
+	}
+	if settings.File != "" && !exists(settings.File) {
+		fmt.Fprintf(out, "There is no journal in %s.\n", settings.File)
+		return nil
+	}
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	err = useJournal(settings, func(database *sqlstore.Store) error { return backup.WithChecksum(database.Dump)(ctx, file) })
+	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	fmt.Fprintf(out, "Saved the journal in %s\n", path)
+	return nil
+}
+
+// readJournalFile verifies the checksum of a file, and calls use with the dump in it.
+func readJournalFile(ctx context.Context, path string, use func(dump io.Reader) error) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	var size int64
+	err = backup.Copy(ctx, io.Discard, func(_ context.Context, w io.Writer) (err error) {
+		size, err = io.Copy(w, file)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return use(io.NewSectionReader(file, 0, size-sha256.Size))
+}
+
+// hasRecords reports whether a journal has more than gaps. A server that has waited for a lost store leaves a journal without records.
+func hasRecords(ctx context.Context, settings sqlstore.Options) (found bool, err error) {
+	if settings.File != "" && !exists(settings.File) {
+		return false, nil
+	}
+	err = useJournal(settings, func(database *sqlstore.Store) error {
+		page, err := database.List(ctx, journal.Query{Limit: journal.MaxLimit})
+		found = page.More || slices.ContainsFunc(page.Entries, func(entry journal.Entry) bool { return entry.Type != physical.RecordGap })
+		return err
+	})
+	return found, err
+}
+
+// keepJournal gives the records to the namespaces of the same names. After a restore, the host cluster may be a new one.
+func keepJournal(ctx context.Context, settings sqlstore.Options, restoredAt time.Time) error {
+	return useJournal(settings, func(database *sqlstore.Store) error { return database.Adopt(ctx, restoredAt) })
+}
+
+// loadJournal restores a file. It renames an existing SQLite database, and refuses a PostgreSQL database that has a journal.
+func loadJournal(ctx context.Context, settings sqlstore.Options, path string, now time.Time, out io.Writer) error {
+	return readJournalFile(ctx, path, func(dump io.Reader) error {
+		if settings.File != "" && exists(settings.File) {
+			suffix := now.UTC().Format(".20060102T150405Z")
+			if err := sqlstore.SetAside(settings.File, suffix); err != nil {
+				return err
+			}
+			fmt.Fprintf(out, "The old journal is in %s.\n", settings.File+suffix)
+		}
+		err := useJournal(settings, func(database *sqlstore.Store) error { return database.Restore(ctx, dump, now) })
+		if errors.Is(err, sqlstore.ErrNotEmpty) {
+			return fmt.Errorf("%w: use an empty database", err)
+		}
+		if err == nil {
+			fmt.Fprintln(out, "Restored the journal.")
+		}
+		return err
+	})
+}
+
+// restoreJournal restores the journal that belongs to a snapshot or backup of the store, unless the present one has records.
+func (f *storeFlags) restoreJournal(ctx context.Context, from *backupFlags, ofStore string, now time.Time, out io.Writer) error {
+	settings, err := f.journal.database(f.dataDir)
+	if err != nil {
+		return err
+	}
+	used, err := hasRecords(ctx, settings)
+	if err != nil {
+		return err
+	}
+	if used {
+		fmt.Fprintln(out, "The journal keeps its records.")
+		return keepJournal(ctx, settings, now)
+	}
+	name, err := from.journalOf(ctx, ofStore)
+	if err != nil {
+		return err
+	}
+	if name == "" {
+		fmt.Fprintln(out, "There is no backup of the journal.")
+		return nil
+	}
+	file, remove, err := from.snapshotFile(ctx, name, out)
+	if err != nil {
+		return err
+	}
+	defer remove()
+	return loadJournal(ctx, settings, file, now, out)
+}
+
+func newRestoreJournalCommand(clock clock.PassiveClock) *cobra.Command {
+	var (
+		flags    storeFlags
+		from     backupFlags
+		setAside bool
+	)
+	command := &cobra.Command{
+		Use:   "restore-journal FILE|NAME",
+		Short: "Restore only the journal, while no server runs",
+		Long: "Loads a file of snapshot save, or a backup whose name begins with " + backup.JournalFolder("") + ". " +
+			"A PostgreSQL database must be empty.",
+		Args:         cobra.ExactArgs(1),
+		SilenceUsage: true,
+		RunE: func(command *cobra.Command, args []string) error {
+			ctx, cancel := context.WithTimeout(command.Context(), flags.timeout)
+			defer cancel()
+			settings, err := flags.journal.database(flags.dataDir)
+			if err != nil {
+				return err
+			}
+			if settings.File != "" && exists(settings.File) && !setAside {
+				return fmt.Errorf("%s already exists: rename it with --set-aside", settings.File)
+			}
+			file, remove, err := from.snapshotFile(ctx, args[0], command.OutOrStdout())
+			if err != nil {
+				return err
+			}
+			defer remove()
+			return loadJournal(ctx, settings, file, clock.Now(), command.OutOrStdout())
+		},
+	}
+	flags.addDataDir(command.Flags())
+	flags.journal.addDatabaseFlags(command.Flags())
+	flags.addTimeout(command.Flags())
+	from.add(command.Flags())
+	command.Flags().BoolVar(&setAside, "set-aside", false, "If the SQLite file already exists, rename it instead of returning an error.")
+	return command
+}
+
+// migrateJournal copies the journal in the data directory to the database of the flags. It can be repeated.
+func (f *storeFlags) migrateJournal(ctx context.Context, now time.Time) error {
+	target, err := f.journal.database("")
+	if err != nil {
+		return err
+	}
+	source, err := new(JournalOptions).database(f.dataDir)
+	if err != nil || !exists(source.File) {
+		return err
+	}
+	return useJournal(source, func(from *sqlstore.Store) error {
+		return useJournal(target, func(to *sqlstore.Store) error { return copyJournal(ctx, from, to, now) })
+	})
+}
+
+func copyJournal(ctx context.Context, from, to *sqlstore.Store, now time.Time) error {
+	reader, writer := io.Pipe()
+	var dumping sync.WaitGroup
+	dumping.Go(func() { writer.CloseWithError(from.Dump(ctx, writer)) })
+	err := to.Restore(ctx, reader, now)
+	reader.Close()
+	dumping.Wait()
+	if !errors.Is(err, sqlstore.ErrNotEmpty) {
+		return err
+	}
+
+	// A former attempt has copied all records if the target knows the position of the newest one.
+	newest, err := from.List(ctx, journal.Query{Limit: 1})
+	if err != nil {
+		return err
+	}
+	_, err = to.List(ctx, journal.Query{Through: newest.Head, Limit: 1})
+	if errors.Is(err, journal.ErrExpired) {
+		return errors.New("the database has another journal, or an older copy of this one: use an empty database")
+	}
+	return err
+}

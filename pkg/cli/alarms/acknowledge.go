@@ -1,0 +1,158 @@
+package alarms
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/cli/units"
+)
+
+const acknowledgeLong = `Record that you have seen alarms. This ends no hold and no interlock. An active alarm stays listed.
+
+The command reads the alarms, and prints each one that it acknowledges. If an alarm begins again meanwhile, it stays Unacknowledged,
+and the command fails. You need create on alarms/acknowledge.`
+
+const acknowledgeExample = `  # Acknowledge one alarm, with a note for the journal
+  kubectl fieldplane alarms acknowledge mixing.mixer-drive.temperature.high --reason 'speed is reduced'
+
+  # Acknowledge all alarms of a Unit
+  kubectl fieldplane alarms acknowledge --unit mixing`
+
+// acknowledgeCommand is one run of alarms acknowledge.
+type acknowledgeCommand struct {
+	connection.Environment
+	connection.Target
+
+	names        []string
+	unit, reason string
+	all          bool
+}
+
+func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
+	const form = "acknowledge (NAME... | --unit UNIT | --all)"
+	c := &acknowledgeCommand{Environment: env}
+	cmd := &cobra.Command{
+		Use:                   form,
+		Aliases:               []string{"ack"},
+		Short:                 "Acknowledge alarms",
+		Long:                  acknowledgeLong + "\n\n" + terminal.ExitCodesHelp,
+		Example:               acknowledgeExample,
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     completeNames(env, true, func(alarm v1alpha1.Alarm) bool { return alarm.AwaitsAcknowledgement() }),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			choices := slices.DeleteFunc([]bool{len(args) > 0, c.unit != "", c.all}, func(given bool) bool { return !given })
+			if len(choices) != 1 {
+				return terminal.NewError("choose the alarms by name, by --unit or by --all", "Write: kubectl fieldplane alarms "+form)
+			}
+			for _, arg := range args {
+				c.names = append(c.names, parseName(arg))
+			}
+			if c.Target, err = env.Connect(); err != nil {
+				return err
+			}
+			ctx, cancel := env.Interruptible(cmd.Context())
+			defer cancel()
+			return c.run(ctx)
+		},
+	}
+	cmd.Flags().StringVar(&c.unit, "unit", "", "Acknowledge all alarms of this Unit")
+	cmd.Flags().BoolVar(&c.all, "all", false, "Acknowledge all alarms of the namespace")
+	cmd.Flags().StringVar(&c.reason, "reason", "", "Note for the journal")
+	connection.CompleteFlag(cmd, "reason")
+	// This fails only for an unknown flag.
+	_ = cmd.RegisterFlagCompletionFunc("unit", units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }))
+	return cmd
+}
+
+// parseName reads the name of an alarm, also in the form of -o name.
+func parseName(arg string) string { return strings.TrimPrefix(arg, resourceName("")) }
+
+func unknownAlarm(name, namespace string) error {
+	return terminal.NewError(fmt.Sprintf("there is no alarm %q in namespace %s", name, namespace),
+		"It may have ended. List the complete names with: kubectl fieldplane alarms -o wide -n "+namespace)
+}
+
+// explainWrite returns the error of a request to a subresource of an alarm.
+func explainWrite(err error, subresource, name string) *terminal.Error {
+	failed := connection.Explain(err, subresource+" "+name,
+		"create on alarms/"+subresource+", as in the ClusterRole fieldplane-unit-operator")
+	if connection.OutcomeUnknown(err) {
+		failed.ExitCode = terminal.ExitUnfinished
+	}
+	return failed
+}
+
+func (c *acknowledgeCommand) run(ctx context.Context) error {
+	alarms, err := c.choose(ctx)
+	if err != nil {
+		return err
+	}
+	if len(alarms) == 0 {
+		fmt.Fprintln(c.ErrOut, "No alarm is acknowledged: none of them waits for that.")
+	}
+	exitCode := terminal.ExitFailed
+	var again []string
+	for _, alarm := range alarms {
+		err := c.send(ctx, &alarm)
+		// An alarm that is gone has ended, and another user has acknowledged it.
+		gone := err != nil && connection.NotFound(err, alarm.Name) && !connection.NotServed(err)
+		switch {
+		case err == nil || gone:
+			exitCode = terminal.ExitUnfinished
+			fmt.Fprintln(c.Out, terminal.Wrap(terminal.Clean(alarm.Name+" acknowledged: "+problem(&alarm))))
+		case apierrors.IsConflict(err):
+			again = append(again, alarm.Name)
+		default:
+			failed := explainWrite(err, "acknowledge", alarm.Name)
+			failed.ExitCode = max(failed.ExitCode, exitCode)
+			return failed
+		}
+	}
+	if len(again) == 0 {
+		return nil
+	}
+	return &terminal.Error{
+		Problem:  "these alarms have begun again, and are not acknowledged: " + strings.Join(again, ", "),
+		Advice:   "Look at them, and acknowledge them again: kubectl fieldplane alarms -n " + c.Namespace,
+		ExitCode: exitCode,
+	}
+}
+
+// choose reads the alarms that the user means and that wait for an acknowledgement.
+func (c *acknowledgeCommand) choose(ctx context.Context) ([]v1alpha1.Alarm, error) {
+	alarms, err := list(ctx, c.Target, c.unit)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range c.names {
+		i := slices.IndexFunc(alarms, func(alarm v1alpha1.Alarm) bool { return alarm.Name == name })
+		if i < 0 {
+			return nil, unknownAlarm(name, c.Namespace)
+		}
+		if !alarms[i].AwaitsAcknowledgement() {
+			fmt.Fprintf(c.ErrOut, "%s is already %s.\n", name, terminal.Clean(string(alarms[i].Status.State)))
+		}
+	}
+	return slices.DeleteFunc(alarms, func(alarm v1alpha1.Alarm) bool {
+		chosen := len(c.names) == 0 || slices.Contains(c.names, alarm.Name)
+		return !chosen || !alarm.AwaitsAcknowledgement()
+	}), nil
+}
+
+func (c *acknowledgeCommand) send(ctx context.Context, alarm *v1alpha1.Alarm) error {
+	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	defer cancel()
+	_, err := c.Client.PhysicalV1alpha1().Alarms(c.Namespace).Acknowledge(ctx, alarm.Name, &v1alpha1.AlarmAcknowledgeRequest{
+		Spec: v1alpha1.AlarmAcknowledgeRequestSpec{OccurrenceID: alarm.Status.OccurrenceID, Reason: strings.TrimSpace(c.reason)},
+	}, metav1.CreateOptions{})
+	return err
+}

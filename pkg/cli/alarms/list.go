@@ -1,0 +1,253 @@
+package alarms
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/cli-runtime/pkg/printers"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/journal"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/cli/units"
+)
+
+const listLong = `List the alarms, the most urgent first, each with what to do. An alarm stays until it has ended and is acknowledged.
+
+Unacknowledged: it is active and new. Acknowledged: it is active, and a user has seen it. Returned: it has ended, and no user has
+seen it. COUNT is how often it has begun. Shelved alarms are listed only with --shelved.
+
+With -w, print each alarm again when it changes, until Ctrl-C. The exit code is 0 also if there are alarms.
+
+For a Unit with the name of a subcommand, write unit/NAME.`
+
+const listExample = `  # List the alarms of the current namespace
+  kubectl fieldplane alarms
+
+  # Follow the alarms of one Unit
+  kubectl fieldplane alarms mixing -w
+
+  # List the shelved alarms of all namespaces
+  kubectl fieldplane alarms -A --shelved`
+
+// watchEvery is the time between two reads of the alarms.
+const watchEvery = 2 * time.Second
+
+// listCommand is one run of alarms.
+type listCommand struct {
+	connection.Environment
+	connection.Target
+
+	unit, output                             string
+	everywhere, watching, shelved, noHeaders bool
+}
+
+// NewCommand returns the command alarms with its subcommands.
+func NewCommand(env connection.Environment) *cobra.Command {
+	c := &listCommand{Environment: env}
+	outputs := []string{"wide", "json", "yaml", "name"}
+	cmd := &cobra.Command{
+		Use:                   "alarms [UNIT]",
+		Aliases:               []string{"alarm"},
+		Short:                 "List, acknowledge and shelve alarms",
+		Long:                  listLong,
+		Example:               listExample,
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
+		Args:                  units.OptionalUnit(&c.unit),
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			switch {
+			case c.output != "" && !slices.Contains(outputs, c.output):
+				return terminal.NewError(fmt.Sprintf("-o %s is not supported", c.output), "Use -o wide, json, yaml or name.")
+			case c.watching && c.output != "" && c.output != "wide":
+				return terminal.NewError(fmt.Sprintf("-o %s cannot be used with -w", c.output),
+					"Follow the journal instead: kubectl fieldplane journal --type Alarm -w -o json")
+			}
+			if c.Target, err = connect(env, c.everywhere); err != nil {
+				return err
+			}
+			ctx, cancel := env.Interruptible(cmd.Context())
+			defer cancel()
+			if c.watching {
+				return c.watch(ctx)
+			}
+			return c.show(ctx)
+		},
+	}
+	cmd.Flags().BoolVarP(&c.everywhere, "all-namespaces", "A", false, "Show all namespaces")
+	cmd.Flags().BoolVarP(&c.watching, "watch", "w", false, "Print changes until Ctrl-C")
+	cmd.Flags().BoolVar(&c.shelved, "shelved", false, "List the shelved alarms instead of the others")
+	cmd.Flags().StringVarP(&c.output, "output", "o", "", "Output format: wide, json, yaml or name")
+	cmd.Flags().BoolVar(&c.noHeaders, "no-headers", false, "Do not print headers")
+	connection.CompleteFlag(cmd, "output", outputs...)
+	cmd.AddCommand(newAcknowledgeCommand(env), newShelveCommand(env), newUnshelveCommand(env), newReportCommand(env))
+	return cmd
+}
+
+func connect(env connection.Environment, everywhere bool) (connection.Target, error) {
+	t, err := env.Connect()
+	if everywhere {
+		t.Namespace = metav1.NamespaceAll
+	}
+	return t, err
+}
+
+// list reads the alarms of a Unit, or all for "", the most urgent first.
+func list(ctx context.Context, t connection.Target, unit string) ([]v1alpha1.Alarm, error) {
+	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	defer cancel()
+	all, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, connection.Explain(err, "read the alarms", "list on alarms, as in the ClusterRole fieldplane-view")
+	}
+	return Select(all.Items, unit), nil
+}
+
+func resourceName(name string) string { return "alarm." + v1alpha1.GroupName + "/" + name }
+
+func (c *listCommand) hides(alarm v1alpha1.Alarm) bool { return Shelved(alarm) != c.shelved }
+
+func (c *listCommand) show(ctx context.Context) error {
+	all, err := list(ctx, c.Target, c.unit)
+	if err != nil {
+		return err
+	}
+	shown := slices.DeleteFunc(slices.Clone(all), c.hides)
+	switch c.output {
+	case "json":
+		return terminal.JSONPrinter{}.PrintObj(asList(shown), c.Out)
+	case "yaml":
+		return (&printers.YAMLPrinter{}).PrintObj(asList(shown), c.Out)
+	case "name":
+		for _, alarm := range shown {
+			fmt.Fprintln(c.Out, resourceName(alarm.Name))
+		}
+		return nil
+	}
+	if len(shown) == 0 {
+		if err := c.checkUnit(ctx); err != nil {
+			return err
+		}
+		fmt.Fprintln(c.ErrOut, "No alarms to show.")
+	} else if err := c.PrintLines(c.table(shown).Lines(c.noHeaders)); err != nil {
+		return err
+	}
+	if hidden := len(all) - len(shown); hidden > 0 && !c.shelved {
+		fmt.Fprintf(c.ErrOut, "Shelved alarms: %d. List them with --shelved.\n", hidden)
+	}
+	return nil
+}
+
+// checkUnit returns an error if the Unit does not exist. A user must not take a typo for a Unit without alarms.
+func (c *listCommand) checkUnit(ctx context.Context) error {
+	if c.unit == "" || c.everywhere {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	defer cancel()
+	if _, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).Get(ctx, c.unit, metav1.GetOptions{}); connection.NotFound(err, c.unit) {
+		return terminal.NewError(fmt.Sprintf("there is no Unit %s in namespace %s", c.unit, c.Namespace),
+			"List them with: kubectl get units -A")
+	}
+	return nil
+}
+
+func (c *listCommand) table(alarms []v1alpha1.Alarm) *terminal.TextTable {
+	return Table(alarms, c.everywhere, c.Display().TextWidthLimit(c.output), c.Clock.Now())
+}
+
+func asList(alarms []v1alpha1.Alarm) *v1alpha1.AlarmList {
+	list := &v1alpha1.AlarmList{Items: []v1alpha1.Alarm{}}
+	list.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("AlarmList"))
+	for _, alarm := range alarms {
+		alarm.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("Alarm"))
+		alarm.ManagedFields = nil
+		list.Items = append(list.Items, alarm)
+	}
+	return list
+}
+
+// watch prints the alarms and then their changes, until it is interrupted or the server refuses a read.
+func (c *listCommand) watch(ctx context.Context) error {
+	var former []v1alpha1.Alarm
+	var widths []int
+	lost := false
+	for {
+		current, err := list(ctx, c.Target, c.unit)
+		now := c.Clock.Now().Format(journal.TimeFormat)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil && !connection.Retriable(err):
+			return err
+		case err != nil && !lost:
+			fmt.Fprintf(c.ErrOut, "%s The alarms above may be out of date: %s. Trying again.\n", now, terminal.FirstLine(err))
+		case err == nil && lost:
+			fmt.Fprintln(c.ErrOut, now, "Connected again.")
+		}
+		if lost = err != nil; !lost {
+			if changed := changes(former, current, c.hides); len(changed) > 0 {
+				table := c.table(changed)
+				table.MinWidths = widths
+				if err := c.PrintLines(table.Lines(c.noHeaders || widths != nil)); err != nil {
+					return err
+				}
+				widths = table.Widths()
+			}
+			former = current
+		}
+		if c.Pause(ctx, watchEvery) != nil {
+			return nil
+		}
+	}
+}
+
+// changes returns the alarms with a new state or occurrence, except those that stay hidden. A deleted alarm counts as Normal.
+func changes(former, current []v1alpha1.Alarm, hides func(v1alpha1.Alarm) bool) []v1alpha1.Alarm {
+	key := func(alarm v1alpha1.Alarm) string { return alarm.Namespace + "/" + alarm.Name }
+	shown := map[string]v1alpha1.AlarmStatus{}
+	for _, alarm := range former {
+		if !hides(alarm) {
+			shown[key(alarm)] = alarm.Status
+		}
+	}
+	var changed []v1alpha1.Alarm
+	for _, alarm := range current {
+		old, wasShown := shown[key(alarm)]
+		delete(shown, key(alarm))
+		if (wasShown || !hides(alarm)) && (old.State != alarm.Status.State || old.OccurrenceID != alarm.Status.OccurrenceID) {
+			changed = append(changed, alarm)
+		}
+	}
+	for _, alarm := range former {
+		if old, gone := shown[key(alarm)]; gone {
+			alarm.Status = v1alpha1.AlarmStatus{Priority: old.Priority, Count: old.Count, Message: "no longer an alarm"}
+			changed = append(changed, alarm)
+		}
+	}
+	return changed
+}
+
+// completeNames completes the names of the alarms that a command is for.
+func completeNames(env connection.Environment, several bool, offers func(v1alpha1.Alarm) bool) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		if len(args) > 0 && !several {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return env.Complete(cmd, func(ctx context.Context, t connection.Target) (out []cobra.Completion, err error) {
+			alarms, err := list(ctx, t, "")
+			for _, alarm := range alarms {
+				if strings.HasPrefix(alarm.Name, toComplete) && offers(alarm) && !slices.Contains(args, alarm.Name) {
+					out = append(out, cobra.CompletionWithDesc(alarm.Name, terminal.Clean(problem(&alarm))))
+				}
+			}
+			return out, err
+		}), cobra.ShellCompDirectiveNoFileComp
+	}
+}

@@ -1,0 +1,148 @@
+package alarms
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"k8s.io/apimachinery/pkg/fields"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/journal"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
+)
+
+const reportLong = `Show the figures of ISA-18.2 from the journal, with their targets for one operator, and the ten most frequent alarms.
+
+A flood begins with more than 10 alarms in 10 minutes, and ends with fewer than 5. An alarm chatters if it begins 3 times in a minute.
+It is stale if it has now been active for more than 24 hours. Shelved alarms count too.`
+
+const reportExample = `  # Show the figures of the last week
+  kubectl fieldplane alarms report --since 168h`
+
+// shownSources is the number of alarms that a list of the report names.
+const shownSources = 10
+
+// reportCommand is one run of alarms report.
+type reportCommand struct {
+	connection.Environment
+	connection.Target
+
+	unit       string
+	everywhere bool
+}
+
+func newReportCommand(env connection.Environment) *cobra.Command {
+	c := &reportCommand{Environment: env}
+	var since string
+	cmd := &cobra.Command{
+		Use:                   "report [UNIT]",
+		Short:                 "Show the rate of alarms, floods, and the most frequent alarms",
+		Long:                  reportLong,
+		Example:               reportExample,
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
+		Args:                  units.OptionalUnit(&c.unit),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			now := env.Clock.Now()
+			begin, err := journal.ParseTime("since", since, now)
+			if err != nil {
+				return err
+			}
+			if now.Sub(begin) < interval {
+				return terminal.NewError(fmt.Sprintf("--since %s is less than 10 minutes ago", since), "Use a time such as 24h.")
+			}
+			if c.Target, err = connect(env, c.everywhere); err != nil {
+				return err
+			}
+			return c.run(cmd.Context(), begin, now)
+		},
+	}
+	cmd.Flags().StringVar(&since, "since", "24h", "Begin this long ago or at this local time")
+	cmd.Flags().BoolVarP(&c.everywhere, "all-namespaces", "A", false, "Count all namespaces")
+	connection.CompleteFlag(cmd, "since", "8h", "24h", "168h")
+	return cmd
+}
+
+func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
+	began := map[string][]time.Time{}
+	gaps := 0
+	selectors := fields.Set{
+		v1alpha1.RecordTypeField:  string(v1alpha1.RecordAlarm),
+		v1alpha1.RecordUnitField:  c.unit,
+		v1alpha1.RecordSinceField: journal.SelectorTime(since),
+	}
+	err := journal.Each(ctx, c.Target, selectors, func(record *v1alpha1.JournalRecord) {
+		if record.Type == v1alpha1.RecordGap {
+			gaps++
+		} else if record.Action == v1alpha1.ActionBegan {
+			source := c.qualified(record.Namespace, strings.TrimSpace(record.Unit+" "+journal.AlarmSource(record)))
+			began[source] = append(began[source], record.OccurredAt.Time)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	current, err := list(ctx, c.Target, c.unit)
+	if err != nil {
+		return err
+	}
+	var stale []string
+	for _, alarm := range current {
+		if alarm.Active() && now.Sub(raisedAt(&alarm)) > staleAfter {
+			stale = append(stale, c.qualified(alarm.Namespace, alarm.Name))
+		}
+	}
+	if gaps > 0 {
+		fmt.Fprintf(c.ErrOut, "WARNING: the figures may be too low. Gaps in the journal: %d.\n", gaps)
+	}
+	period := terminal.TextLine("Alarms from ", since.In(now.Location()).Format(journal.TimeFormat), " to ", now.Format(journal.TimeFormat))
+	return c.PrintLines(append([]terminal.Line{period, nil}, reportLines(figuresOf(began, since, now), stale)...))
+}
+
+func (c *reportCommand) qualified(namespace, name string) string {
+	if c.everywhere {
+		return namespace + "/" + name
+	}
+	return name
+}
+
+// reportLines returns the table of the figures, and that of the most frequent alarms.
+func reportLines(f figures, stale []string) []terminal.Line {
+	var chattering []string
+	for _, source := range f.sources {
+		if source.chatters {
+			chattering = append(chattering, source.name)
+		}
+	}
+	table := terminal.TextTable{
+		Table: terminal.Table{Header: terminal.Columns("FIGURE", "VALUE", "TARGET"), MaxWidth: terminal.MaxWidth}, TextHeader: "ALARMS",
+	}
+	add := func(name string, value any, target string, alarms ...string) {
+		table.Add(terminal.Span{Text: shortlist.Join(alarms, shownSources)}, terminal.Cells(name, fmt.Sprint(value), target)...)
+	}
+	add("Alarms", f.total, "")
+	add("Average in 10 minutes", fmt.Sprintf("%.2f", f.average), "about 1, at most 2")
+	add("Most in 10 minutes", f.peak, "at most 10")
+	add("Floods", f.floods, "")
+	add("Time in floods", fmt.Sprintf("%.1f %%", 100*f.floodShare), "below 1 %")
+	add("Chattering", len(chattering), "0", chattering...)
+	add("Stale", len(stale), "below 5", stale...)
+	lines := table.Lines(false)
+	if f.total == 0 {
+		return lines
+	}
+	frequent := terminal.TextTable{
+		Table: terminal.Table{Header: terminal.Columns("COUNT", "SHARE"), MaxWidth: terminal.MaxWidth}, TextHeader: "MOST FREQUENT ALARMS",
+	}
+	for _, source := range f.sources[:min(len(f.sources), shownSources)] {
+		share := fmt.Sprintf("%.0f %%", 100*float64(source.count)/float64(f.total))
+		frequent.Add(terminal.Span{Text: source.name}, terminal.Cells(fmt.Sprint(source.count), share)...)
+	}
+	return append(append(lines, nil), frequent.Lines(false)...)
+}

@@ -1,0 +1,106 @@
+package alarms
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/journal"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+const shelveLong = `Put an alarm aside for a limited time, at most 7 days. Until then it makes no sound and is not counted. The journal
+still records it, and its cause still holds a Unit. If it is active when the time ends, it is Unacknowledged again.
+
+You need create on alarms/shelve.`
+
+const shelveExample = `  # Shelve an alarm for two hours
+  kubectl fieldplane alarms shelve mixing.mixer-drive.temperature.high --for 2h --reason 'the sensor is loose; Kim repairs it'`
+
+const unshelveExample = `  # End the shelf of an alarm
+  kubectl fieldplane alarms unshelve mixing.mixer-drive.temperature.high`
+
+func newShelveCommand(env connection.Environment) *cobra.Command {
+	var duration time.Duration
+	var reason string
+	cmd := &cobra.Command{
+		Use:                   "shelve NAME --for TIME --reason TEXT",
+		Short:                 "Put an alarm aside for a limited time",
+		Long:                  shelveLong + "\n\n" + terminal.ExitCodesHelp,
+		Example:               shelveExample,
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     completeNames(env, false, func(v1alpha1.Alarm) bool { return true }),
+		Args:                  oneName,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			reason = strings.TrimSpace(reason)
+			switch {
+			case duration < time.Second:
+				return terminal.NewError("a shelf needs --for with a time of at least 1s", "Add a time such as --for 2h.")
+			case reason == "":
+				return terminal.NewError("a shelf needs --reason", "Add why the alarm needs no response now. The next shift reads it.")
+			}
+			spec := v1alpha1.AlarmShelveRequestSpec{Duration: &metav1.Duration{Duration: duration}, Reason: reason}
+			until := env.Clock.Now().Add(duration).Format(journal.TimeFormat)
+			return sendShelf(cmd.Context(), env, parseName(args[0]), spec, "is shelved until "+until)
+		},
+	}
+	cmd.Flags().DurationVar(&duration, "for", 0, "How long the shelf lasts, for example 2h; at most 168h")
+	cmd.Flags().StringVar(&reason, "reason", "", "Why the alarm needs no response now")
+	connection.CompleteFlag(cmd, "for", "30m", "2h", "8h")
+	connection.CompleteFlag(cmd, "reason")
+	return cmd
+}
+
+func newUnshelveCommand(env connection.Environment) *cobra.Command {
+	return &cobra.Command{
+		Use:   "unshelve NAME",
+		Short: "End the shelf of an alarm",
+		Long: "End the shelf of an alarm now. If the alarm is active, it is then Acknowledged. You need create on alarms/shelve.\n\n" +
+			terminal.ExitCodesHelp,
+		Example:               unshelveExample,
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     completeNames(env, false, Shelved),
+		Args:                  oneName,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return sendShelf(cmd.Context(), env, parseName(args[0]), v1alpha1.AlarmShelveRequestSpec{Unshelve: true}, "is not shelved")
+		},
+	}
+}
+
+func oneName(cmd *cobra.Command, args []string) error {
+	if len(args) != 1 {
+		return terminal.NewError(cmd.Name()+" takes the name of one alarm", "Write: kubectl fieldplane alarms "+cmd.Use)
+	}
+	return nil
+}
+
+// sendShelf sets or ends a shelf, and prints the result.
+func sendShelf(ctx context.Context, env connection.Environment, name string, spec v1alpha1.AlarmShelveRequestSpec, result string) error {
+	t, err := env.Connect()
+	if err != nil {
+		return err
+	}
+	if len(validation.IsDNS1123Subdomain(name)) > 0 {
+		return unknownAlarm(name, t.Namespace)
+	}
+	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	defer cancel()
+	request := &v1alpha1.AlarmShelveRequest{Spec: spec}
+	_, err = t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Shelve(ctx, name, request, metav1.CreateOptions{})
+	switch {
+	case err == nil:
+		fmt.Fprintln(env.Out, name, result)
+		return nil
+	case connection.NotFound(err, name) && !connection.NotServed(err):
+		return unknownAlarm(name, t.Namespace)
+	default:
+		return explainWrite(err, "shelve", name)
+	}
+}

@@ -1,0 +1,126 @@
+// Package alarms has the commands that list, acknowledge and shelve alarms, and the report of their figures.
+package alarms
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/journal"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
+)
+
+// Select returns the alarms of a Unit, or all for "", the most urgent first. It leaves out those that are Normal.
+func Select(all []v1alpha1.Alarm, unit string) []v1alpha1.Alarm {
+	selected := slices.DeleteFunc(slices.Clone(all), func(alarm v1alpha1.Alarm) bool {
+		ofUnit := alarm.Spec.Kind == isa18.KindUnit && alarm.Spec.Name == unit
+		return isa18.Normal(&alarm) || (unit != "" && !ofUnit)
+	})
+	slices.SortFunc(selected, func(a, b v1alpha1.Alarm) int { return compare(&a, &b) })
+	return selected
+}
+
+// compare puts active alarms first, then orders by priority. Among equals, new ones come before those that an operator has seen.
+func compare(a, b *v1alpha1.Alarm) int {
+	// last sorts the alarms in a state after the others.
+	last := func(state v1alpha1.AlarmState) int {
+		rank := map[v1alpha1.AlarmState]int{state: 1}
+		return cmp.Compare(rank[a.Status.State], rank[b.Status.State])
+	}
+	return cmp.Or(
+		last(v1alpha1.AlarmShelved),
+		last(v1alpha1.AlarmReturned),
+		cmp.Compare(a.Status.Priority.Rank(), b.Status.Priority.Rank()),
+		last(v1alpha1.AlarmAcknowledged),
+		raisedAt(b).Compare(raisedAt(a)),
+		cmp.Compare(a.Namespace, b.Namespace),
+		cmp.Compare(a.Name, b.Name),
+	)
+}
+
+func raisedAt(alarm *v1alpha1.Alarm) time.Time {
+	return ptr.Deref(alarm.Status.RaisedAt, metav1.Time{}).Time
+}
+
+// Shelved reports whether an alarm is shelved.
+func Shelved(alarm v1alpha1.Alarm) bool { return alarm.Status.State == v1alpha1.AlarmShelved }
+
+// Table returns the table of alarms, at most as wide as the limit; 0 is no limit.
+func Table(alarms []v1alpha1.Alarm, namespaces bool, limit int, now time.Time) *terminal.TextTable {
+	table := &terminal.TextTable{Table: terminal.Table{MaxWidth: limit}, TextHeader: "MESSAGE AND RESPONSE"}
+	if namespaces {
+		table.Header = terminal.Columns("NAMESPACE")
+	}
+	table.Header = append(table.Header, terminal.Column{Name: "ALARM", MinWidth: 40, CutMiddle: true})
+	table.Header = append(table.Header, terminal.Columns("PRIORITY", "STATE", "SINCE", "COUNT")...)
+	for i := range alarms {
+		alarm := &alarms[i]
+		var cells []terminal.Span
+		if namespaces {
+			cells = terminal.Cells(alarm.Namespace)
+		}
+		state := terminal.Span{Text: string(alarm.Status.State)}
+		if isa18.Normal(alarm) {
+			state.Text = "Normal"
+		}
+		if alarm.AwaitsAcknowledgement() {
+			state.Tone = terminal.Heading
+		}
+		cells = append(cells, terminal.Span{Text: alarm.Name}, terminal.Span{Text: string(alarm.Status.Priority), Tone: Tone(alarm)}, state,
+			terminal.Span{Text: terminal.Since(now, alarm.Status.RaisedAt)}, terminal.Span{Text: fmt.Sprint(alarm.Status.Count)})
+		table.Add(terminal.Span{Text: describe(alarm, now)}, cells...)
+	}
+	return table
+}
+
+// Tone returns how urgent an alarm is.
+func Tone(alarm *v1alpha1.Alarm) terminal.Tone {
+	switch {
+	case !alarm.Active() || Shelved(*alarm):
+		return terminal.Plain
+	case alarm.Status.Priority == v1alpha1.AlarmHigh:
+		return terminal.Alarm
+	case alarm.Status.Priority == v1alpha1.AlarmMedium:
+		return terminal.Warning
+	default:
+		return terminal.Plain
+	}
+}
+
+// problem returns what is wrong, such as "tank/level (Level of the tank): above 80 %".
+func problem(alarm *v1alpha1.Alarm) string {
+	subject := cmp.Or(alarm.Spec.Tag, alarm.Spec.Interlock, alarm.Spec.Name)
+	if alarm.Status.Description != "" {
+		subject += " (" + alarm.Status.Description + ")"
+	}
+	return subject + ": " + alarm.Status.Message
+}
+
+// describe returns what is wrong, what to do, and who has seen it.
+func describe(alarm *v1alpha1.Alarm, now time.Time) string {
+	status := &alarm.Status
+	text := problem(alarm)
+	add := func(sentence string) { text = strings.TrimSuffix(text, ".") + ". " + sentence }
+	if !alarm.Active() {
+		add("Ended " + terminal.Since(now, status.ReturnedAt) + " ago.")
+	} else if status.Response != "" {
+		add(status.Response)
+	}
+	switch seen := status.Acknowledgement; {
+	case status.Shelf != nil:
+		until := status.Shelf.Until.In(now.Location()).Format(journal.TimeFormat)
+		add(fmt.Sprintf("Shelved by %s until %s: %s", status.Shelf.Actor, until, status.Shelf.Reason))
+	case seen != nil && seen.Reason != "":
+		add("Acknowledged by " + seen.Actor + ": " + seen.Reason)
+	case seen != nil:
+		add("Acknowledged by " + seen.Actor + ".")
+	}
+	return text
+}

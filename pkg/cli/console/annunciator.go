@@ -1,0 +1,61 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// Annunciation is what every page shows and sounds of the alarms. Shelved alarms are not part of it.
+type Annunciation struct {
+	// Alarms counts the alarms of each priority. Unacknowledged counts those of them that are active and wait for an operator.
+	Alarms         [priorities]int `json:"alarms"`
+	Unacknowledged [priorities]int `json:"unacknowledged"`
+	// Sound is the priority that the page sounds, or 0.
+	Sound int `json:"sound,omitempty"`
+	// Newest is the newest unacknowledged alarm. Screen readers announce it.
+	Newest string `json:"newest,omitempty"`
+}
+
+// annunciator remembers the alarms that the user of one page has silenced.
+type annunciator struct {
+	// silenced has each occurrence that was Unacknowledged at the last update.
+	silenced map[Occurrence]bool
+}
+
+// update returns the annunciation of alarms, which are sorted by urgency.
+func (n *annunciator) update(sorted []*Alarm) Annunciation {
+	var out Annunciation
+	var newest *Alarm
+	silenced := map[Occurrence]bool{}
+	for _, alarm := range sorted {
+		if alarm.shelved() {
+			continue
+		}
+		out.Alarms[alarm.Priority-1]++
+		if alarm.State != physical.AlarmUnacknowledged {
+			continue
+		}
+		out.Unacknowledged[alarm.Priority-1]++
+		silenced[alarm.Occurrence] = n.silenced[alarm.Occurrence]
+		if !silenced[alarm.Occurrence] {
+			out.Sound = cmp.Or(out.Sound, alarm.Priority)
+		}
+		if newest == nil || alarm.Since > newest.Since {
+			newest = alarm
+		}
+	}
+	n.silenced = silenced
+	if newest != nil {
+		out.Newest = fmt.Sprintf("Priority %d: %s: %s", newest.Priority, newest.Subject, newest.What)
+	}
+	return out
+}
+
+// silence stops the sound of the alarms of the last update.
+func (n *annunciator) silence() {
+	for occurrence := range n.silenced {
+		n.silenced[occurrence] = true
+	}
+}

@@ -1,0 +1,150 @@
+package console
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/journal"
+)
+
+const (
+	// recentRecords is the number of records on the page of a Unit.
+	recentRecords = 20
+	// timelineLength is the time that the timeline of a Unit shows, and maxStates the highest number of states in it.
+	timelineLength = 8 * time.Hour
+	maxStates      = 500
+)
+
+// Entry is a record of the journal, for the page.
+type Entry struct {
+	Number string              `json:"number"`
+	At     int64               `json:"at"`
+	Type   physical.RecordType `json:"type"`
+	Unit   string              `json:"unit,omitempty"`
+	Run    string              `json:"run,omitempty"`
+	User   string              `json:"user,omitempty"`
+	Text   string              `json:"text"`
+	// Priority is that of an alarm that begins.
+	Priority int `json:"priority,omitempty"`
+}
+
+// JournalHead is the state of a list of records.
+type JournalHead struct {
+	// Read is false until the journal has answered. Problem is the reason if records may be missing.
+	Read    bool   `json:"read,omitempty"`
+	Problem string `json:"problem,omitempty"`
+	// Older is true if the journal has older records, and Full if the page cannot show more.
+	Older bool `json:"older,omitempty"`
+	Full  bool `json:"full,omitempty"`
+}
+
+// History is what the page of a Unit shows of the journal.
+type History struct {
+	JournalHead `tstype:",extends"`
+	Entries     []Entry `json:"entries,omitempty"`
+	// Start is the beginning of the timeline. States are oldest first. In Gaps, states may be missing.
+	Start  int64  `json:"start"`
+	States []Span `json:"states,omitempty"`
+	Gaps   []Span `json:"gaps,omitempty"`
+	// Events are marked in the trends.
+	Events []TrendEvent `json:"events,omitempty"`
+}
+
+// Span is a time in one state. To is 0 while it lasts.
+type Span struct {
+	State string `json:"state,omitempty"`
+	From  int64  `json:"from"`
+	To    int64  `json:"to,omitempty"`
+}
+
+// TrendEvent is a write to a tag. Without a tag it is a hold.
+type TrendEvent struct {
+	At   int64  `json:"at"`
+	Tag  string `json:"tag,omitempty"`
+	Text string `json:"text"`
+}
+
+func (r records) head() JournalHead {
+	return JournalHead{Read: r.read, Problem: r.problem, Older: r.older, Full: len(r.items) >= maxRecords}
+}
+
+func (r records) entries(zone *time.Location) []Entry {
+	entries := make([]Entry, len(r.items))
+	for i := range r.items {
+		record := &r.items[i]
+		entries[i] = Entry{
+			Number: record.Name, At: record.OccurredAt.UnixMilli(), Type: record.Type, Unit: record.Unit, Run: record.RunID,
+			User: record.Actor, Text: journal.Sentence(record, zone),
+		}
+		if record.Type == physical.RecordAlarm && record.Action == physical.ActionBegan {
+			entries[i].Priority = record.Priority.Rank()
+		}
+	}
+	return entries
+}
+
+// historyOf returns the history of a Unit from its newest records, and from those of its states and its writes.
+// Times in texts have the zone of now.
+func historyOf(unit *physical.Unit, recent, states, writes records, now time.Time) History {
+	// A start that moves only each minute keeps the updates of the page rare.
+	start := max(now.Add(-timelineLength).Truncate(time.Minute).UnixMilli(), milliseconds(&unit.CreationTimestamp))
+	history := History{
+		JournalHead: recent.head(), Entries: recent.entries(now.Location()), Start: start, States: statesOf(unit, states, start),
+	}
+	history.Problem = cmp.Or(recent.problem, states.problem, writes.problem)
+	for i := range states.items {
+		if record := &states.items[i]; record.Type == physical.RecordGap && record.Until != nil && record.Until.UnixMilli() > start {
+			history.Gaps = append(history.Gaps, Span{From: max(start, record.OccurredAt.UnixMilli()), To: record.Until.UnixMilli()})
+		}
+	}
+	for i, span := range history.States {
+		afterHolding := i > 0 && history.States[i-1].State == string(physical.UnitHolding)
+		begins := span.State == string(physical.UnitHolding) || (span.State == string(physical.UnitHeld) && !afterHolding)
+		if begins && span.From > start {
+			history.Events = append(history.Events, TrendEvent{At: span.From, Text: "The Unit was held"})
+		}
+	}
+	for i := range writes.items {
+		if record := &writes.items[i]; record.Type == physical.RecordWrite && record.Outcome != string(physical.WriteRefused) {
+			history.Events = append(history.Events, TrendEvent{
+				At: record.OccurredAt.UnixMilli(), Tag: record.Subject,
+				Text: record.Actor + ": " + journal.Sentence(record, now.Location()),
+			})
+		}
+	}
+	return history
+}
+
+// statesOf returns the states of a Unit since a time, oldest first. A time with an unknown state has no span.
+func statesOf(unit *physical.Unit, states records, start int64) []Span {
+	var spans []Span
+	begin := func(state string, at int64) {
+		at = max(at, start)
+		if len(spans) > 0 {
+			last := &spans[len(spans)-1]
+			if last.State == state {
+				return
+			}
+			// Clocks step back, and the status has only whole seconds.
+			at = max(at, last.From)
+			last.To = at
+		}
+		spans = append(spans, Span{State: state, From: at})
+	}
+	for _, record := range slices.Backward(states.items) {
+		if record.Type != physical.RecordState {
+			continue
+		}
+		if len(spans) == 0 && !states.older && len(record.Changes) > 0 && record.Changes[0].From != "" {
+			begin(record.Changes[0].From, start)
+		}
+		begin(record.Action, record.OccurredAt.UnixMilli())
+	}
+	// The status is the truth about the present: the journal may be late or away.
+	if unit.Status.State != "" {
+		begin(string(unit.Status.State), milliseconds(unit.Status.LastTransitionTime))
+	}
+	return slices.DeleteFunc(spans, func(span Span) bool { return span.To == start })
+}

@@ -1,0 +1,176 @@
+// What an operator does with alarms: acknowledge and shelve them.
+import { signal, useSignal } from '@preact/signals'
+import type { ComponentChildren } from 'preact'
+import { useEffect, useRef } from 'preact/hooks'
+import { act } from './connection'
+import type { Alarm } from './model'
+import { Act, Field } from './parts'
+import { counted } from './text'
+
+// alarmsPerRequest keeps a request below the size that the plugin accepts.
+const alarmsPerRequest = 100
+const shelfTimes = { 15: '15 min', 60: '1 h', 240: '4 h', 480: '8 h', 1440: '24 h' }
+
+// question is the open form. It keeps the alarms as they were on the screen, so that it does not acknowledge a later one.
+const question = signal<ComponentChildren>(null)
+const close = () => {
+  question.value = null
+}
+// The form must not reach another site.
+addEventListener('hashchange', close)
+
+// Question shows the open form. It is not modal: HOLD stays within reach.
+export const Question = () => <>{question.value}</>
+
+async function acknowledge(alarms: Alarm[], reason = '') {
+  let begunAgain = 0
+  for (let first = 0; first < alarms.length; first += alarmsPerRequest) {
+    const seen = alarms.slice(first, first + alarmsPerRequest).map(({ name, id }) => ({ name, id }))
+    begunAgain += await act<number>({ acknowledge: { alarms: seen, reason } })
+  }
+  if (begunAgain) throw new Error(`Not acknowledged: ${counted(begunAgain, 'alarm')} began again. Look at the list again.`)
+}
+
+const nameOf = (alarm: Alarm) => [...new Set([alarm.unit, alarm.subject])].filter(part => part).join(' ')
+
+// Answers are the buttons of one alarm.
+export function Answers({ alarm }: { alarm: Alarm }) {
+  const name = nameOf(alarm)
+  const shelved = alarm.state === 'Shelved'
+  return (
+    <span class="do">
+      {alarm.mayAcknowledge && (
+        <>
+          <Act label={`Acknowledge ${name}`} run={() => acknowledge([alarm])}>
+            Acknowledge
+          </Act>
+          <Ask label={`Note for ${name}`} form={() => <Acknowledge key={Symbol()} alarms={[alarm]} />}>
+            Note
+          </Ask>
+        </>
+      )}
+      {alarm.mayShelve && !shelved && (
+        <Ask label={`Shelve ${name}`} form={() => <Shelve key={Symbol()} alarm={alarm} />}>
+          Shelve
+        </Ask>
+      )}
+      {alarm.mayShelve && shelved && (
+        <Act label={`Unshelve ${name}`} run={() => act({ shelve: { alarm: alarm.name, minutes: 0 } })}>
+          Unshelve
+        </Act>
+      )}
+    </span>
+  )
+}
+
+// AcknowledgeMany is the button for several alarms.
+export function AcknowledgeMany({ alarms, children }: { alarms: Alarm[]; children: ComponentChildren }) {
+  const waiting = alarms.filter(alarm => alarm.mayAcknowledge)
+  return waiting.length ? <Ask form={() => <Acknowledge key={Symbol()} alarms={waiting} />}>{children}</Ask> : null
+}
+
+const Ask = ({ form, label, children }: { form: () => ComponentChildren; label?: string; children: ComponentChildren }) => (
+  <button
+    type="button"
+    aria-label={label}
+    onClick={() => {
+      question.value = form()
+    }}
+  >
+    {children}
+  </button>
+)
+
+function Acknowledge({ alarms }: { alarms: Alarm[] }) {
+  const note = useSignal('')
+  const what = alarms.length === 1 ? nameOf(alarms[0]) : counted(alarms.length, 'alarm')
+  return (
+    <Form verb="Acknowledge" what={what} run={() => acknowledge(alarms, note.value)}>
+      <p>This means "seen". It ends no hold and no interlock. An alarm that begins from now on is not included.</p>
+      <Field of={note} label="Note (optional)" />
+    </Form>
+  )
+}
+
+function Shelve({ alarm }: { alarm: Alarm }) {
+  const reason = useSignal('')
+  const minutes = useSignal(60)
+  const shelve = async () => {
+    if (!reason.value.trim()) throw new Error('Give a reason.')
+    await act({ shelve: { alarm: alarm.name, reason: reason.value, minutes: minutes.value } })
+  }
+  return (
+    <Form verb="Shelve" what={nameOf(alarm)} run={shelve}>
+      <p>A shelved alarm makes no sound and is not counted, on all screens. It is still recorded, and its cause still holds a Unit.</p>
+      <Field of={reason} label="Reason" />
+      <label>
+        Duration
+        <select
+          value={minutes.value}
+          onChange={event => {
+            minutes.value = Number(event.currentTarget.value)
+          }}
+        >
+          {Object.entries(shelfTimes).map(([value, text]) => (
+            <option key={value} value={value}>
+              {text}
+            </option>
+          ))}
+        </select>
+      </label>
+    </Form>
+  )
+}
+
+function Form({ verb, what, run, children }: { verb: string; what: string; run: () => Promise<void>; children: ComponentChildren }) {
+  const form = useRef<HTMLFormElement>(null)
+  const busy = useSignal(false)
+  const problem = useSignal('')
+  useEffect(() => {
+    const opener = document.activeElement as HTMLElement | null
+    form.current?.querySelector('input')?.focus()
+    return () => opener?.focus({ preventScroll: true })
+  }, [])
+  const send = async (event: Event) => {
+    event.preventDefault()
+    if (busy.value) return
+    const asked = question.value
+    busy.value = true
+    try {
+      await run()
+      if (question.value === asked) close()
+    } catch (error) {
+      problem.value = (error as Error).message
+    }
+    busy.value = false
+  }
+  return (
+    <form
+      class="panel question"
+      aria-labelledby="question"
+      ref={form}
+      onSubmit={send}
+      onKeyDown={event => {
+        if (event.key === 'Escape') close()
+      }}
+    >
+      <h2 id="question">
+        {verb} {what}?
+      </h2>
+      {children}
+      {problem.value && (
+        <p class="problem" role="alert">
+          {problem.value}
+        </p>
+      )}
+      <div class="buttons">
+        <button type="submit" class="main" aria-busy={busy.value}>
+          {verb}
+        </button>
+        <button type="button" onClick={close}>
+          Cancel
+        </button>
+      </div>
+    </form>
+  )
+}

@@ -1,0 +1,129 @@
+import { frame, head, order, row, showOlder } from './connection'
+import { List } from './list'
+import type { Entry, Filter, JournalHead } from './model'
+import { Priority } from './parts'
+import { route, to, toJournal } from './route'
+import { clock } from './text'
+
+const types = 'Alarm Approval Backup Bypass Command Credential Device Edit Export Gap Hold Machine Run State Write'.split(' ')
+
+export function Journal() {
+  const { site } = frame.value!
+  const { filter } = route.value
+  const journal = head.value as JournalHead
+  const keys = order.value
+  const oldest = row<Entry>(keys.at(-1) ?? '')?.value
+  return (
+    <section class="panel">
+      <h1>Journal</h1>
+      <Filters key={JSON.stringify(filter)} of={filter} site={site} />
+      <JournalState of={journal} empty={!keys.length} />
+      {keys.length > 0 && (
+        <div class="record titles" aria-hidden="true">
+          {['Time', 'Type', 'Unit', 'What happened', 'User', 'Run'].map(title => (
+            <span key={title}>{title}</span>
+          ))}
+        </div>
+      )}
+      <List keys={keys} size={() => 31} label="Records, the newest first">
+        {key => <Line name={key} site={site} />}
+      </List>
+      {journal.older && oldest && (
+        <div class="buttons">
+          {journal.full ? (
+            <a class="button" href={toJournal(site, { ...filter, before: oldest.at + 1 })}>
+              Older records
+            </a>
+          ) : (
+            <button type="button" onClick={showOlder}>
+              Older records
+            </button>
+          )}
+        </div>
+      )}
+    </section>
+  )
+}
+
+// JournalState shows why a list has no records, or may lack some.
+export function JournalState({ of, empty }: { of: JournalHead; empty: boolean }) {
+  if (of.problem)
+    return (
+      <p class="warning" role="status">
+        {of.problem} {!empty && 'Newer records may be missing.'}
+      </p>
+    )
+  return empty ? <p class="dim">{of.read ? 'There are no records.' : 'Reading the journal.'}</p> : null
+}
+
+// localTime returns a time as an input of the type datetime-local has it.
+const localTime = (at?: number) => (at ? new Date(at - new Date(at).getTimezoneOffset() * 60_000).toISOString().slice(0, 19) : '')
+
+function Filters({ of, site }: { of: Filter; site: string }) {
+  const apply = (event: Event) => {
+    event.preventDefault()
+    const form = new FormData(event.currentTarget as HTMLFormElement)
+    const text = (name: string) => String(form.get(name)).trim()
+    const time = (name: string) => new Date(text(name)).getTime()
+    location.hash = toJournal(site, {
+      unit: text('unit'),
+      type: text('type'),
+      run: text('run'),
+      user: text('user'),
+      since: time('since'),
+      before: time('before'),
+    })
+  }
+  return (
+    <form class="filter" aria-label="Filter" onSubmit={apply}>
+      <label>
+        Unit <input type="text" name="unit" defaultValue={of.unit} />
+      </label>
+      <label>
+        Type
+        <select name="type">
+          <option value="">all</option>
+          {types.map(type => (
+            <option key={type} selected={type === of.type}>
+              {type}
+            </option>
+          ))}
+        </select>
+      </label>
+      <label>
+        Run <input type="text" name="run" defaultValue={of.run} />
+      </label>
+      <label>
+        User <input type="text" name="user" defaultValue={of.user} />
+      </label>
+      <label>
+        Since <input type="datetime-local" step={1} name="since" defaultValue={localTime(of.since)} />
+      </label>
+      <label>
+        Before <input type="datetime-local" step={1} name="before" defaultValue={localTime(of.before)} />
+      </label>
+      <button type="submit" class="main">
+        Show
+      </button>
+      {Object.values(of).some(value => value) && <a href={to(site, 'journal')}>Show all</a>}
+    </form>
+  )
+}
+
+function Line({ name, site }: { name: string; site: string }) {
+  const entry = row<Entry>(name)?.value
+  if (!entry) return null
+  return (
+    <div class={`record ${entry.type}`}>
+      <time>{clock(entry.at)}</time>
+      <span>{entry.type}</span>
+      <span>{entry.unit && <a href={to(site, 'unit', entry.unit)}>{entry.unit}</a>}</span>
+      <span class="text">
+        {entry.priority && <Priority of={entry.priority} hollow />}
+        {entry.text}
+      </span>
+      <span>{entry.user}</span>
+      <span>{entry.run && <a href={toJournal(site, { run: entry.run })}>{entry.run}</a>}</span>
+    </div>
+  )
+}

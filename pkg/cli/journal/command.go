@@ -1,0 +1,227 @@
+package journal
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/cli/units"
+)
+
+const long = `Show what happened, oldest first: commands, states, holds, alarms, writes, edits and more, each with user, reason and result.
+The default is the last 8 hours. Tables have local times; the other formats have UTC. -o json prints one record on each line.
+
+RECORDS MAY BE MISSING marks a gap in the journal. Every selection shows the gaps of its time.
+
+With --run, show the report of one run, whenever it was: its Units, times, last state and parameters, and then its records.
+
+With -w, follow the journal until Ctrl-C. After a lost connection the command continues where it was.
+
+With --cursor-file, print only the records that the last run with this file has not printed. The first run begins at --since, or else
+with the oldest record. The command fails if the server has deleted records that it has not printed.`
+
+const example = `  # Show the last shift
+  kubectl fieldplane journal
+
+  # Show the night of one Unit
+  kubectl fieldplane journal mixing --since '2026-03-01 22:00' --before '2026-03-02 06:00'
+
+  # Show who changed or wrote something in the last week
+  kubectl fieldplane journal --type Edit,Write --since 168h
+
+  # Show the report of a batch
+  kubectl fieldplane journal --run B-1042
+
+  # Copy all new records to a file
+  kubectl fieldplane journal -A -w -o json --cursor-file journal.cursor >> journal.log`
+
+// shift is the time that the command shows by default.
+const shift = 8 * time.Hour
+
+// command is one run of journal.
+type command struct {
+	connection.Environment
+	connection.Target
+
+	unit, since, before, runID, user string
+	types                            []string
+	after, cursorFile                string
+	output                           string
+	everywhere, watching, noHeaders  bool
+
+	selectors fields.Set
+	cursor    *cursor
+	// run is nil without --run.
+	run     *runSummary
+	print   printer
+	printed int
+}
+
+func outputs() []string { return []string{"wide", "csv", "json", "yaml"} }
+
+func recordTypes() []string {
+	var names []string
+	for _, recordType := range []v1alpha1.RecordType{
+		v1alpha1.RecordCommand, v1alpha1.RecordState, v1alpha1.RecordHold, v1alpha1.RecordRun, v1alpha1.RecordWrite, v1alpha1.RecordEdit,
+		v1alpha1.RecordBypass, v1alpha1.RecordDevice, v1alpha1.RecordAlarm, v1alpha1.RecordApproval, v1alpha1.RecordCredential,
+		v1alpha1.RecordMachine, v1alpha1.RecordBackup, v1alpha1.RecordExport, v1alpha1.RecordGap,
+	} {
+		names = append(names, string(recordType))
+	}
+	return names
+}
+
+// NewCommand returns the command journal.
+func NewCommand(env connection.Environment) *cobra.Command {
+	c := &command{Environment: env}
+	cmd := &cobra.Command{
+		Use:                   "journal [UNIT]",
+		Short:                 "Show or follow what happened, and who did it",
+		Long:                  long,
+		Example:               example,
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
+		Args:                  units.OptionalUnit(&c.unit),
+		RunE:                  func(cmd *cobra.Command, _ []string) error { return c.start(cmd.Context()) },
+	}
+	flags := cmd.Flags()
+	flags.SortFlags = false
+	flags.StringVar(&c.since, "since", "", "Begin this long ago or at this local time, for example 24h or '2026-03-01 22:00'")
+	flags.StringVar(&c.before, "before", "", "End this long ago or at this local time")
+	flags.StringVar(&c.runID, "run", "", "Show the report of the run with this id")
+	flags.StringSliceVar(&c.types, "type", nil, "Show only these types of records, for example Hold,Alarm")
+	flags.StringVar(&c.user, "user", "", "Show only what this user did")
+	flags.BoolVarP(&c.everywhere, "all-namespaces", "A", false, "Show all namespaces")
+	flags.BoolVarP(&c.watching, "watch", "w", false, "Follow the journal until Ctrl-C")
+	flags.StringVar(&c.after, "after", "", "Begin after the record with this number, and not at --since")
+	flags.StringVar(&c.cursorFile, "cursor-file", "", "Begin after the number in this file, and keep the file up to date")
+	flags.StringVarP(&c.output, "output", "o", "", "Output format: wide, csv, json or yaml")
+	flags.BoolVar(&c.noHeaders, "no-headers", false, "Do not print headers")
+	connection.CompleteFlag(cmd, "since", "1h", "8h", "24h")
+	connection.CompleteFlag(cmd, "type", recordTypes()...)
+	connection.CompleteFlag(cmd, "output", outputs()...)
+	for _, flag := range []string{"before", "run", "user", "after"} {
+		connection.CompleteFlag(cmd, flag)
+	}
+	return cmd
+}
+
+func (c *command) start(ctx context.Context) error {
+	err := c.readFlags()
+	if err != nil {
+		return err
+	}
+	if c.Target, err = c.Connect(); err != nil {
+		return err
+	}
+	if c.everywhere {
+		c.Namespace = metav1.NamespaceAll
+	}
+	ctx, cancel := c.Interruptible(ctx)
+	defer cancel()
+	if c.runID != "" {
+		if err := c.summarizeRun(ctx); err != nil {
+			return err
+		}
+	}
+	c.print = c.printer()
+	if c.watching {
+		return c.follow(ctx)
+	}
+	resumed := c.cursor.set
+	if err := c.catchUp(ctx); err != nil {
+		return explain(err)
+	}
+	if c.printed == 0 && !resumed {
+		fmt.Fprintln(c.ErrOut, "No record matches. To see older records, use --since. To see other namespaces, use -n or -A.")
+	}
+	return nil
+}
+
+// readFlags checks the flags, and sets the cursor and the selectors.
+func (c *command) readFlags() (err error) {
+	switch {
+	case c.output != "" && !slices.Contains(outputs(), c.output):
+		return terminal.NewError(fmt.Sprintf("-o %s is not supported", c.output), "Use -o wide, csv, json or yaml.")
+	case c.before != "" && (c.watching || c.cursorFile != ""):
+		return terminal.NewError("--before cannot be used with -w or --cursor-file", "Remove one of them.")
+	}
+	known := recordTypes()
+	for i, name := range c.types {
+		found := slices.IndexFunc(known, func(recordType string) bool { return strings.EqualFold(recordType, name) })
+		if found < 0 {
+			return terminal.NewError(fmt.Sprintf("--type %q is not a type of records", name), "The types are: "+strings.Join(known, ", "))
+		}
+		c.types[i] = known[found]
+	}
+	if c.cursor, err = openCursor(c.after, c.cursorFile); err != nil {
+		return err
+	}
+	c.selectors = fields.Set{v1alpha1.RecordUnitField: c.unit, v1alpha1.RecordRunField: c.runID, v1alpha1.RecordActorField: c.user}
+	// The server selects only one type.
+	if len(c.types) == 1 {
+		c.selectors[v1alpha1.RecordTypeField] = c.types[0]
+	}
+	return c.selectTimes()
+}
+
+func (c *command) selectTimes() (err error) {
+	now := c.Clock.Now()
+	end := now
+	if c.before != "" {
+		if end, err = ParseTime("before", c.before, now); err != nil {
+			return err
+		}
+		c.selectors[v1alpha1.RecordBeforeField] = SelectorTime(end)
+	}
+	begin := end.Add(-shift)
+	if c.since != "" {
+		if begin, err = ParseTime("since", c.since, now); err != nil {
+			return err
+		}
+	}
+	switch {
+	case c.before != "" && !begin.Before(end):
+		return terminal.NewError(fmt.Sprintf("--since %s is not earlier than --before %s", c.since, c.before), "Exchange the two times.")
+	case c.cursor.set:
+		// A follower that was stopped for long must not skip its older records.
+	case c.since != "" || (c.runID == "" && c.cursorFile == ""):
+		c.selectors[v1alpha1.RecordSinceField] = SelectorTime(begin)
+	}
+	return nil
+}
+
+// summarizeRun reads the whole run once, and prints its head above a table.
+func (c *command) summarizeRun(ctx context.Context) error {
+	c.run = &runSummary{}
+	if err := Each(ctx, c.Target, fields.Set{v1alpha1.RecordUnitField: c.unit, v1alpha1.RecordRunField: c.runID}, c.run.add); err != nil {
+		return err
+	}
+	if len(c.run.units) == 0 {
+		return terminal.NewError(fmt.Sprintf("the journal has no run %q", c.runID),
+			"Check the Unit and the namespace. List the runs with: kubectl fieldplane journal -A --type Run --since 168h")
+	}
+	if c.noHeaders || (c.output != "" && c.output != "wide") {
+		return nil
+	}
+	head := []terminal.Line{terminal.TextLine("Run ", c.runID), nil}
+	head = append(head, c.run.lines(c.everywhere, c.Clock.Now().Location(), terminal.WidthLimit(c.output))...)
+	return c.PrintLines(append(head, nil))
+}
+
+// wants reports whether a record matches what the server cannot select.
+func (c *command) wants(record *v1alpha1.JournalRecord) bool {
+	if record.Type == v1alpha1.RecordGap {
+		return c.run == nil || c.run.overlaps(record)
+	}
+	return len(c.types) == 0 || slices.Contains(c.types, string(record.Type))
+}

@@ -1,0 +1,227 @@
+package journal
+
+import (
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+)
+
+func newSession(j *plugintest.Journal) *plugintest.Session {
+	return plugintest.NewSession(plugintest.Root(func(env connection.Environment) []*cobra.Command {
+		return []*cobra.Command{NewCommand(env)}
+	})).UseJournal(j)
+}
+
+func newJournal(records ...record) *plugintest.Journal {
+	return (&plugintest.Journal{}).Add(records...)
+}
+
+// night has a batch with a hold, and records before and beside it.
+func night() *plugintest.Journal {
+	records := []record{
+		{OccurredAt: ago(30 * time.Hour), Type: "Gap", Until: new(ago(29 * time.Hour))},
+		{OccurredAt: ago(9 * time.Hour), Type: "Run", Action: "Began", Actor: "alice"},
+		{OccurredAt: ago(9 * time.Hour), Type: "Run", Action: "Parameters", Changes: changed("pump/speed", "", "30")},
+		{OccurredAt: ago(7 * time.Hour), Type: "Hold", Action: "Began", Subject: "Interlock(overfill)", Message: "tank/level is 93"},
+		{OccurredAt: ago(6 * time.Hour), Type: "Gap", Until: new(ago(5 * time.Hour)), Message: "the database was away"},
+		{OccurredAt: ago(4 * time.Hour), Type: "Write", Actor: "a,b=c", Changes: changed("pump/speed", "30", "-4"), Reason: "=foam\x1b"},
+		{OccurredAt: ago(3 * time.Hour), Type: "State", Action: "Stopped", Changes: changed("state", "Stopping", "Stopped")},
+		{OccurredAt: ago(2 * time.Hour), Type: "State", Action: "Idle", Changes: changed("state", "Resetting", "Idle")},
+		{OccurredAt: ago(2 * time.Hour), Type: "Run", Action: "Ended"},
+	}
+	for i := range records {
+		if records[i].Type != "Gap" {
+			records[i].Unit = "mixer"
+			records[i].RunID = "B-1"
+		}
+	}
+	elsewhere := record{Type: "Command", Action: "HOLD", Unit: "filler"}
+	elsewhere.Namespace = "site-b"
+	return newJournal(records...).Add(record{Type: "Gap"}, elsewhere)
+}
+
+// numbers returns the numbers of the records in the output of -o json.
+func numbers(t *testing.T, out string) []int {
+	t.Helper()
+	var all []int
+	for line := range strings.Lines(out) {
+		var r record
+		require.NoError(t, json.Unmarshal([]byte(line), &r))
+		require.Equal(t, "JournalRecord", r.Kind)
+		number, err := strconv.Atoi(r.Name)
+		require.NoError(t, err)
+		all = append(all, number)
+	}
+	return all
+}
+
+// Req: R-04
+func TestJournalShowsTheShiftInLocalTime(t *testing.T) {
+	s := newSession(night())
+	s.Clock.SetTime(plugintest.Now().In(time.FixedZone("CET", 3600)))
+	plugintest.WantText(t, s.Run(t, "journal").WantOK(t).Out, `TIME                  UNIT    USER    WHAT
+2026-11-29 06:00:00   mixer           Held by Interlock(overfill): tank/level is 93
+2026-11-29 07:00:00                   RECORDS MAY BE MISSING until 2026-11-29 08:00:00: the database was away
+2026-11-29 09:00:00   mixer   a,b=c   Write pump/speed 30 → -4. Reason: =foam`+"\uFFFD"+`
+2026-11-29 10:00:00   mixer           Stopping → Stopped
+2026-11-29 11:00:00   mixer           Resetting → Idle
+2026-11-29 11:00:00   mixer           Run B-1 ended
+2026-11-29 12:59:00                   RECORDS MAY BE MISSING
+`)
+	s.Display.Colours = true
+	assert.Contains(t, s.Run(t, "journal", "-o", "wide").Out, "\x1b[1;31mRECORDS MAY BE MISSING")
+	assert.Contains(t, s.Out, "2026-11-29 06:00:00.000 +0100")
+	assert.Equal(t, []int{4}, numbers(t, s.Run(t, "journal", "-o", "json", "--since", "2026-11-29 06:00", "--before", "6h").Out))
+}
+
+// Req: R-04
+func TestFlagsSelectRecords(t *testing.T) {
+	for args, want := range map[string][]int{
+		"-A":                              {4, 5, 6, 7, 8, 9, 10, 11},
+		"filler -A":                       {5, 10, 11},
+		"--user a,b=c":                    {5, 6, 10},
+		"--type hold":                     {4, 5, 10},
+		"--type Hold,Run --since 10h":     {2, 3, 4, 5, 9, 10},
+		"--before 2026-11-29T05:00:00Z":   {2, 3},
+		"--after 1 --since 1h --type Run": {2, 3, 5, 9, 10},
+		"--run B-1":                       {2, 3, 4, 5, 6, 7, 8, 9},
+		"--run B-1 --type Write":          {5, 6},
+	} {
+		s := newSession(night()).Run(t, strings.Fields("journal -o json "+args)...).WantOK(t)
+		assert.Equal(t, want, numbers(t, s.Out), args)
+	}
+	assert.Contains(t, newSession(newJournal()).Run(t, "journal").WantOK(t).ErrOut, "No record matches")
+	assert.Equal(t, 7, strings.Count(newSession(night()).Run(t, "journal", "-o", "yaml").Out, "---\n"))
+}
+
+// Req: R-04
+func TestCSVHasUTCAndNoFormulas(t *testing.T) {
+	s := newSession(night())
+	s.Clock.SetTime(plugintest.Now().In(time.FixedZone("CET", 3600)))
+	rows, err := csv.NewReader(strings.NewReader(s.Run(t, "journal", "--since", "48h", "-o", "csv").WantOK(t).Out)).ReadAll()
+	require.NoError(t, err)
+	require.Len(t, rows, 11)
+	for column, want := range map[string]string{
+		"number": "6", "occurredAt": "2026-11-29T08:00:00.000000Z", "actor": "a,b=c", "reason": `'=foam\x1b`, "until": "",
+		"changes": "pump/speed 30 → -4",
+	} {
+		assert.Equal(t, want, rows[6][slices.Index(rows[0], column)])
+	}
+}
+
+// Req: R-06
+func TestReportOfRunHasAHead(t *testing.T) {
+	j := night()
+	j.Add(record{Type: "Run", Action: "Began", Unit: "packer", RunID: "B-1"}, record{Type: "Gap", OccurredAt: ago(0)})
+	head, records, _ := strings.Cut(newSession(j).Run(t, "journal", "--run", "B-1").WantOK(t).Out, "TIME ")
+	plugintest.WantText(t, head, `Run B-1
+
+UNIT     BEGAN                 ENDED                 STATE     HOLDS   ALARMS   WRITES   PARAMETERS
+mixer    2026-11-29 03:00:00   2026-11-29 10:00:00   Stopped   1       0        1        pump/speed = 30
+packer   2026-11-29 11:59:00   <none>                <none>    0       0        0
+
+`)
+	assert.Equal(t, 3, strings.Count(records, "MAY BE MISSING"), "want all gaps since its beginning, because the run lasts")
+}
+
+func TestErrorsSayWhatToDo(t *testing.T) {
+	empty := filepath.Join(t.TempDir(), "cursor")
+	require.NoError(t, os.WriteFile(empty, nil, 0o600))
+	for args, want := range map[string][2]string{
+		"--run B-2":                     {`the journal has no run "B-2"`, "--type Run"},
+		"--after 1":                     {"records may be missing", "begin again with --since"},
+		"--after 1 -w":                  {"records may be missing", "begin again with --since"},
+		"--after x":                     {`--after: "x" is not the number`, "-o wide"},
+		"--cursor-file " + empty:        {`"" is not the number`, "-o wide"},
+		"--after 1 --cursor-file other": {"cannot be used with", "remove --after"},
+		"--since yesterday":             {`--since "yesterday" is not a time`, "8h"},
+		"--since 1h --before 2h":        {"is not earlier", "Exchange"},
+		"--before 1h -w":                {"cannot be used with", "Remove"},
+		"--type Lunch":                  {"is not a type", "Command, State"},
+		"-o name":                       {"is not supported", "csv"},
+		"a b":                           {"takes one Unit", "--help"},
+	} {
+		j := night()
+		j.Trimmed = 2
+		newSession(j).Run(t, strings.Fields("journal "+args)...).WantRefused(t, want[0], want[1])
+	}
+	forbidden := apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("no"))
+	newSession(night()).Deny("*", forbidden).Run(t, "journal", "-w").WantRefused(t, "cannot read the journal", "fieldplane-journal-reader")
+}
+
+// Req: R-04
+func TestPagesHaveEachRecordOfOneInstant(t *testing.T) {
+	have := numbers(t, newSession(newJournal(make([]record, 1000)...)).Run(t, "journal", "-o", "json").WantOK(t).Out)
+	require.Len(t, have, 1000)
+	for i, number := range have {
+		require.Equal(t, i+1, number)
+	}
+}
+
+// The follower loses its connection, and is stopped for longer than --since. Some rounds end with an error between two pages.
+//
+// Req: R-04
+func TestFollowerPrintsEachRecordOnce(t *testing.T) {
+	for failEvery := 3; failEvery < 9; failEvery++ {
+		j := &plugintest.Journal{FailEvery: failEvery}
+		file := filepath.Join(t.TempDir(), "cursor")
+		var have, want []int
+		count := 0
+		next := func(n int, age time.Duration) (records []record) {
+			for range n {
+				count++
+				records = append(records, record{Unit: "filler", OccurredAt: ago(age)})
+				if count%5 != 0 {
+					records[len(records)-1].Unit = "mixer"
+					want = append(want, count)
+				}
+			}
+			return records
+		}
+		args := []string{"journal", "mixer", "--since", "1h", "-o", "json", "--cursor-file", file}
+		for round := range 4 {
+			j.Add(next(50, time.Duration(round)*2*time.Hour)...)
+			have = append(have, numbers(t, newSession(j).Run(t, args...).Out)...)
+			j.Later = next(25, 0)
+			s := newSession(j).Run(t, append(args, "-w")...).WantOK(t)
+			have = append(have, numbers(t, s.Out)...)
+			assert.Contains(t, s.ErrOut, "Trying again.")
+		}
+		require.Equal(t, want, have)
+		saved, err := os.ReadFile(file)
+		require.NoError(t, err)
+		assert.Equal(t, "300\n", string(saved), "the cursor must pass records that are not selected")
+	}
+}
+
+func TestResumedCSVHasNoSecondHeader(t *testing.T) {
+	args := []string{"journal", "-o", "csv", "--cursor-file", filepath.Join(t.TempDir(), "cursor")}
+	j := night()
+	out := newSession(j).Run(t, args...).WantOK(t).Out
+	out += newSession(j.Add(record{})).Run(t, args...).WantOK(t).Out
+	assert.Equal(t, 1+11, strings.Count(out, "\n"))
+}
+
+func TestCursorStaysIfOutputFails(t *testing.T) {
+	c := &command{cursor: &cursor{}, print: func([]record) error { return errors.New("no space") }}
+	records := make([]record, 1)
+	records[0].ResourceVersion = "7"
+	assert.True(t, explained(c.emit(records)), "a follower must not try again")
+	assert.Empty(t, c.cursor.String())
+}

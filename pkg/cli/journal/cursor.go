@@ -1,0 +1,88 @@
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+// cursor is the number of a record. All selected records up to it are printed.
+type cursor struct {
+	// file keeps the number between two runs of the plugin. It is optional.
+	file   string
+	number uint64
+	// set is false before the first record.
+	set bool
+}
+
+// openCursor returns the cursor of the flags --after and --cursor-file. A missing file is the first run.
+func openCursor(after, file string) (*cursor, error) {
+	source := "--after"
+	switch {
+	case after != "" && file != "":
+		return nil, terminal.NewError("--after cannot be used with --cursor-file", "Write the number into the file, and remove --after.")
+	case file != "":
+		content, err := os.ReadFile(file)
+		if errors.Is(err, fs.ErrNotExist) {
+			return &cursor{file: file}, nil
+		}
+		if err != nil {
+			return nil, terminal.NewError("cannot read --cursor-file: "+err.Error(), "Name a file that you may read and write.")
+		}
+		source = file
+		after = strings.TrimSpace(string(content))
+	case after == "":
+		return &cursor{}, nil
+	}
+	number, err := strconv.ParseUint(after, 10, 64)
+	if err != nil {
+		return nil, terminal.NewError(fmt.Sprintf("%s: %.40q is not the number of a record", source, after),
+			"Use the number of the last record that you have. -o wide, csv and json show it.")
+	}
+	return &cursor{file: file, number: number, set: true}, nil
+}
+
+// String returns the number, or "" before the first record.
+func (c *cursor) String() string {
+	if !c.set {
+		return ""
+	}
+	return strconv.FormatUint(c.number, 10)
+}
+
+// advance moves the cursor forward to a resource version, and saves it.
+func (c *cursor) advance(resourceVersion string) error {
+	number, err := strconv.ParseUint(resourceVersion, 10, 64)
+	if err != nil || (c.set && number <= c.number) {
+		// A cursor that stays behind loses no record.
+		return nil
+	}
+	c.number = number
+	c.set = true
+	if c.file == "" {
+		return nil
+	}
+	if err := c.save(); err != nil {
+		return terminal.NewError("cannot write --cursor-file: "+err.Error(),
+			fmt.Sprintf("Solve the problem, and write %d into the file. Otherwise the next run repeats records.", number))
+	}
+	return nil
+}
+
+// save replaces the file at once, so that a crash leaves the former or the new number.
+func (c *cursor) save() error {
+	next, err := os.Create(c.file + ".new")
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(next, c.number)
+	if err := errors.Join(err, next.Sync(), next.Close()); err != nil {
+		return err
+	}
+	return os.Rename(next.Name(), c.file)
+}

@@ -1,0 +1,132 @@
+package runtimelink
+
+import (
+	"context"
+	"strconv"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+const alarmTimeout = 10 * time.Second
+
+func (f *fakeRuntime) Alarms(ctx context.Context) (*runtimeapi.AlarmList, error) {
+	f.mu.Lock()
+	list := f.alarms
+	f.mu.Unlock()
+	if list != nil {
+		return list, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, alarmTimeout)
+	defer cancel()
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func (f *fakeRuntime) ResumeAlarms(_ context.Context, stored []runtimeapi.Alarm) error {
+	f.set(func() {
+		f.resumed = append(f.resumed, stored)
+		f.reported.AlarmsKnown = true
+	})
+	return nil
+}
+
+// raise reports a new list of alarms. Without answers, a request for all of them hangs.
+func (f *fakeRuntime) raise(count int, answers bool) {
+	f.set(func() {
+		all := alarmsOf(count)
+		f.reported.AlarmsKnown = true
+		f.reported.AlarmsRevision++
+		f.reported.Alarms = all[:min(count, runtimeapi.MaxAlarms)]
+		f.reported.AlarmCount = count
+		f.alarms = nil
+		if answers {
+			f.alarms = new(listOf(&f.reported))
+			f.alarms.Alarms = all
+		}
+	})
+	time.Sleep(time.Second)
+}
+
+func alarmsOf(count int) []runtimeapi.Alarm {
+	alarms := make([]runtimeapi.Alarm, count)
+	for i := range alarms {
+		alarms[i].Name = strconv.Itoa(i)
+	}
+	return alarms
+}
+
+func withRuntime(t *testing.T, test func(t *testing.T, s *site, f *fakeRuntime)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeRuntime("uid-of-mixer")
+		s := newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("192.0.2.1"): f})
+		s.c.Tell(mixer(), desiredState(1, isa88.Running))
+		s.create(podOf("mixer", "192.0.2.1", "p1"))
+		s.await("first desired state", func() bool { return len(f.taken()) > 0 })
+		test(t, s, f)
+	})
+}
+
+// Req: R-05
+func TestContactHasAllAlarms(t *testing.T) {
+	withRuntime(t, func(t *testing.T, s *site, f *fakeRuntime) {
+		want := func(step string, listed, count int) {
+			reported := s.c.Contacts(mixer())[0].Reported
+			assert.Equal(t, [2]int{listed, count}, [2]int{len(reported.Alarms), reported.AlarmCount}, step)
+		}
+		f.raise(3, false)
+		want("few alarms need no request", 3, 3)
+		f.raise(5000, true)
+		want("a flood", 5000, 5000)
+		f.raise(40, true)
+		want("a smaller flood", 40, 40)
+		f.raise(50, false)
+		want("the last list stays during a request", 40, 40)
+		time.Sleep(alarmTimeout)
+		want("after a failed request", runtimeapi.MaxAlarms, 50)
+		f.raise(0, true)
+		want("all have ended", 0, 0)
+		time.Sleep(alarmTimeout)
+		f.raise(2*runtimeapi.MaxListedAlarms, true)
+		want("a compromised runtime", runtimeapi.MaxListedAlarms, 2*runtimeapi.MaxListedAlarms)
+		f.set(func() {
+			f.reported.Runtime.BootID = "b2"
+			f.reported.AlarmsRevision = 0
+			f.alarms = nil
+		})
+		f.raise(40, false)
+		want("the program has restarted", runtimeapi.MaxAlarms, 40)
+	})
+}
+
+// Req: R-05, P-16b
+func TestFloodDelaysNoHold(t *testing.T) {
+	withRuntime(t, func(t *testing.T, s *site, f *fakeRuntime) {
+		f.raise(5000, false)
+		s.c.Tell(mixer(), desiredState(2, isa88.Holding))
+		f.say(func(r *runtimeapi.ReportedState) { r.Latch = &runtimeapi.Latch{ID: "l"} })
+		synctest.Wait()
+		reported := s.c.Contacts(mixer())[0].Reported
+		assert.Equal(t, isa88.Holding, reported.Desired.State)
+		assert.NotNil(t, reported.Latch)
+	})
+}
+
+// Req: R-05
+func TestOnlyActiveRuntimeGetsStoredAlarms(t *testing.T) {
+	withRuntime(t, func(t *testing.T, _ *site, f *fakeRuntime) {
+		time.Sleep(time.Minute)
+		f.set(func() {
+			assert.Empty(t, f.resumed, "a standby runtime")
+			f.reported.IsActiveRuntime = true
+		})
+		time.Sleep(time.Minute)
+		f.set(func() { assert.Equal(t, [][]runtimeapi.Alarm{alarmsOf(1)}, f.resumed) })
+	})
+}

@@ -1,0 +1,187 @@
+package difference
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+)
+
+// walker calls changed for each difference. An absent value is the zero reflect.Value.
+type walker struct {
+	ignored []string
+	// toLeaves also enters maps, lists of different lengths, and structs that only one side has.
+	toLeaves bool
+	changed  func(at place, a, b reflect.Value)
+}
+
+// place names a value. path is field with the keys and positions of items.
+type place struct{ field, path, member string }
+
+func (p place) item(key string) place {
+	p.path += "[" + key + "]"
+	return p
+}
+
+func (p place) child(owner reflect.Type, name string) place {
+	if name == "" { // An inlined struct has no name.
+		return p
+	}
+	return place{
+		field:  strings.TrimPrefix(p.field+"."+name, "."),
+		path:   strings.TrimPrefix(p.path+"."+name, "."),
+		member: owner.Name() + "." + name,
+	}
+}
+
+func (w walker) walk(before, after any) {
+	w.compare(place{}, reflect.ValueOf(before), reflect.ValueOf(after), "")
+}
+
+// compare walks two values. key is the merge key of a list.
+func (w walker) compare(at place, a, b reflect.Value, key string) {
+	if slices.Contains(w.ignored, at.field) || equal(a, b) {
+		return
+	}
+	t := present(a, b).Type()
+	switch kind := t.Kind(); {
+	case hasFields(t):
+		for i := range t.NumField() {
+			w.compare(at.child(t, jsonName(t.Field(i))), fieldOf(a, i), fieldOf(b, i), t.Field(i).Tag.Get("patchMergeKey"))
+		}
+	case w.toLeaves:
+		w.compareToLeaves(at, a, b, key)
+	case kind == reflect.Pointer && !a.IsNil() && !b.IsNil():
+		w.compare(at, a.Elem(), b.Elem(), "")
+	case kind == reflect.Slice && a.Len() == b.Len():
+		for i := range a.Len() {
+			w.compare(at.item(strconv.Itoa(i)), a.Index(i), b.Index(i), "")
+		}
+	default:
+		w.changed(at, a, b)
+	}
+}
+
+func (w walker) compareToLeaves(at place, a, b reflect.Value, key string) {
+	t := present(a, b).Type()
+	switch kind := t.Kind(); {
+	case kind == reflect.Pointer && hasFields(t.Elem()):
+		w.compareItem(at, reflect.Indirect(a), reflect.Indirect(b))
+	case kind == reflect.Slice && hasFields(t.Elem()):
+		former, unique := itemsByKey(a, cmp.Or(key, "name"))
+		updated, alsoUnique := itemsByKey(b, cmp.Or(key, "name"))
+		if unique && alsoUnique {
+			w.compareItems(at, former, updated)
+			return
+		}
+		for i := range max(length(a), length(b)) {
+			w.compareItem(at.item(strconv.Itoa(i)), itemOf(a, i), itemOf(b, i))
+		}
+	case kind == reflect.Map:
+		w.compareItems(at, entries(a), entries(b))
+	default:
+		w.changed(at, a, b)
+	}
+}
+
+func (w walker) compareItems(at place, former, updated map[string]reflect.Value) {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(former)), maps.Keys(updated))
+	slices.Sort(keys)
+	for _, key := range slices.Compact(keys) {
+		w.compareItem(at.item(key), former[key], updated[key])
+	}
+}
+
+// compareItem walks two values whose presence counts, also if they are empty.
+func (w walker) compareItem(at place, a, b reflect.Value) {
+	if a.IsValid() != b.IsValid() && equal(a, b) {
+		w.changed(at, pointerTo(a), pointerTo(b))
+		return
+	}
+	w.compare(at, a, b, "")
+}
+
+// equal treats an absent value like the zero value.
+func equal(a, b reflect.Value) bool {
+	if !a.IsValid() && !b.IsValid() {
+		return true
+	}
+	zero := reflect.Zero(present(a, b).Type())
+	return equality.Semantic.DeepEqual(present(a, zero).Interface(), present(b, zero).Interface())
+}
+
+// present returns a, or b if a is absent.
+func present(a, b reflect.Value) reflect.Value {
+	if a.IsValid() {
+		return a
+	}
+	return b
+}
+
+// hasFields is false for structs that JSON shows as one value, such as times.
+func hasFields(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct && !t.Implements(reflect.TypeFor[json.Marshaler]())
+}
+
+func jsonName(field reflect.StructField) string {
+	name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+	return name
+}
+
+func pointerTo(value reflect.Value) reflect.Value {
+	if !value.IsValid() {
+		return value
+	}
+	pointer := reflect.New(value.Type())
+	pointer.Elem().Set(value)
+	return pointer
+}
+
+func fieldOf(value reflect.Value, i int) reflect.Value {
+	if !value.IsValid() {
+		return value
+	}
+	return value.Field(i)
+}
+
+func length(list reflect.Value) int {
+	if !list.IsValid() {
+		return 0
+	}
+	return list.Len()
+}
+
+func itemOf(list reflect.Value, i int) reflect.Value {
+	if i >= length(list) {
+		return reflect.Value{}
+	}
+	return list.Index(i)
+}
+
+// itemsByKey returns the structs of a list by one of their fields. It returns false unless each has its own key.
+func itemsByKey(list reflect.Value, key string) (map[string]reflect.Value, bool) {
+	items := map[string]reflect.Value{}
+	for i := range length(list) {
+		for field, value := range list.Index(i).Fields() {
+			if jsonName(field) == key && value.String() != "" {
+				items[value.String()] = list.Index(i)
+			}
+		}
+	}
+	return items, len(items) == length(list)
+}
+
+func entries(value reflect.Value) map[string]reflect.Value {
+	items := map[string]reflect.Value{}
+	if length(value) > 0 {
+		for key, item := range value.Seq2() {
+			items[key.String()] = item
+		}
+	}
+	return items
+}

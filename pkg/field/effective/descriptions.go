@@ -1,0 +1,39 @@
+package effective
+
+import (
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// Descriptions returns a function that returns the description of a ControlModule's tag, or else that of its channel, or "". It also
+// knows the tags of tagsFrom. The function must not be called concurrently.
+func Descriptions(controlModule *v1alpha1.ControlModule, specOf SpecLookup) func(tag string) string {
+	listed := make(map[string]*v1alpha1.Tag, len(controlModule.Spec.Tags))
+	for i := range controlModule.Spec.Tags {
+		listed[controlModule.Spec.Tags[i].Name] = &controlModule.Spec.Tags[i]
+	}
+	sources := SourcesOf(controlModule)
+	channelsOf := specOf.channels()
+	ofChannel := func(tag Tag) string {
+		// A tag with an invalid setting still has its channel.
+		if r, _ := channelsOf(tag.IOModule).Resolve(&tag); r.Declared != nil {
+			return r.Declared.Description
+		}
+		return ""
+	}
+	return func(name string) string {
+		switch tag := listed[name]; {
+		case tag != nil && tag.Description != "":
+			return tag.Description
+		case tag != nil:
+			return ofChannel(tagOf(controlModule.Name, tag))
+		}
+		key := runtimeapi.TagKey{ControlModule: controlModule.Name, Name: name}
+		for _, source := range sources {
+			if tag, found := channelsOf(source.IOModule).tagFrom(source, key); found {
+				return ofChannel(tag)
+			}
+		}
+		return ""
+	}
+}

@@ -1,0 +1,117 @@
+package publish
+
+import (
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/alarms"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+func highAlarm(name string) runtimeapi.Alarm {
+	return runtimeapi.Alarm{
+		TagKey: runtimeapi.TagKey{ControlModule: "tank", Name: name}, Reason: v1alpha1.ReasonOutsideLimits, Limit: v1alpha1.LimitHigh,
+		Message: "above 80 %", Priority: "Low", Response: `Close "V7"`, Since: time.UnixMilli(5000),
+	}
+}
+
+// events returns the events of alarms in the order of their arrival.
+func (s *site) events() []string {
+	var texts []string
+	for _, v := range s.history.Of("Alarm") {
+		// A birth of Sparkplug defines the metric without an event.
+		if v.Value != "" {
+			var event alarmEvent
+			require.NoError(s.t, json.Unmarshal([]byte(v.Value.(string)), &event))
+			texts = append(texts, fmt.Sprintf("%s active=%t historical=%t", event.Tag, event.Active, v.Historical))
+		}
+	}
+	return texts
+}
+
+// Req: R-05
+func TestAlarmsBeginAndEnd(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, s *site) {
+		s.start()
+		level := highAlarm("level")
+		began := time.Now().UnixMilli()
+		s.RecordAlarms([]runtimeapi.Alarm{level}, []alarms.Change{{Alarm: level, Active: true}})
+		after(time.Second)
+		assert.Equal(t, "1 Good", s.history.Current("AlarmCount"))
+		assert.Equal(t, fmt.Sprintf(`{"tag":"tank/level","reason":"OutsideLimits","limit":"High","active":true,"priority":"Low",`+
+			`"message":"above 80 %%","response":"Close \"V7\"","since":5000,"time":%d} Good`, began), s.history.Current("Alarm"))
+		s.RecordAlarms(nil, []alarms.Change{{Alarm: level}})
+		after(3 * time.Minute)
+		assert.Equal(t, []string{"tank/level active=true historical=false", "tank/level active=false historical=false"}, s.events())
+		assert.Equal(t, "0 Good", s.history.Current("AlarmCount"))
+	})
+}
+
+// Req: R-05
+func TestAlarmsOutlastAnOutage(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, s *site) {
+		s.apply()
+		short := highAlarm("short")
+		lasting := highAlarm("lasting")
+		s.RecordAlarms([]runtimeapi.Alarm{short}, []alarms.Change{{Alarm: short, Active: true}})
+		after(time.Second)
+		s.RecordAlarms([]runtimeapi.Alarm{lasting}, []alarms.Change{{Alarm: short}, {Alarm: lasting, Active: true}})
+		s.serve(mqtttest.Options{})
+		after(20 * time.Second)
+		assert.Equal(t, []string{
+			"tank/lasting active=true historical=false",
+			"tank/short active=true historical=true", "tank/short active=false historical=true", "tank/lasting active=true historical=true",
+		}, s.events())
+	})
+}
+
+// Req: R-05
+func TestNewSubscriberGetsWholeFlood(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, s *site) {
+		flood := make([]runtimeapi.Alarm, 500)
+		for i := range flood {
+			flood[i] = highAlarm(strconv.Itoa(i))
+		}
+		s.RecordAlarms(flood, nil)
+		s.start()
+		assert.Len(t, s.events(), len(flood), "after the birth")
+		if s.settings.Format == v1alpha1.PublishJSON {
+			after(time.Minute)
+			assert.Len(t, s.events(), 2*len(flood), "a subscriber to JSON cannot ask for a birth")
+		}
+	})
+}
+
+// Req: R-06
+func TestCauseAndRunArePublished(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, s *site) {
+		s.start()
+		s.setUnit(func(u *Unit) {
+			u.State = isa88.Held
+			u.Cause = runtimeapi.HoldCause{Cause: v1alpha1.HoldCauseDevice, Object: "press", Message: "press is Fault"}
+			u.RunID = "batch-7"
+		})
+		after(time.Second)
+		for name, want := range map[string]string{
+			"HoldCause": "Device", "HoldObject": "press", "HoldMessage": "press is Fault", "RunID": "batch-7",
+		} {
+			assert.Equal(t, want+" Good", s.history.Current(name))
+		}
+		if s.settings.Format == v1alpha1.PublishJSON {
+			assert.Contains(
+				t,
+				s.consumer.State(),
+				`"hold":{"cause":"Device","object":"press","message":"press is Fault"},"runID":"batch-7"`,
+			)
+		}
+	})
+}

@@ -1,0 +1,91 @@
+// Package isa18 has the states of an alarm by ISA-18.2, and the names of Alarms.
+//
+// Each function returns the status after an event, and does not change its argument. The zero status is Normal.
+package isa18
+
+import (
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// Normal reports whether an alarm has ended and is acknowledged. The server stores that for the journal, and then deletes the Alarm.
+func Normal(alarm *v1alpha1.Alarm) bool { return normal(alarm.Status) }
+
+func normal(s v1alpha1.AlarmStatus) bool {
+	return s.State == "" || (s.State == v1alpha1.AlarmAcknowledged && s.ReturnedAt != nil)
+}
+
+// Begin returns the status of a new occurrence. A shelf stays.
+func Begin(s v1alpha1.AlarmStatus, id string, at time.Time) v1alpha1.AlarmStatus {
+	next := v1alpha1.AlarmStatus{State: v1alpha1.AlarmUnacknowledged, OccurrenceID: id, Count: 1, RaisedAt: stored(at)}
+	if !normal(s) {
+		next.Count += s.Count
+	}
+	if s.State == v1alpha1.AlarmShelved {
+		next.State = s.State
+		next.Shelf = s.Shelf
+	}
+	return next
+}
+
+// End returns the status after the cause has ended.
+func End(s v1alpha1.AlarmStatus, at time.Time) v1alpha1.AlarmStatus {
+	if s.State == "" || s.ReturnedAt != nil {
+		return s
+	}
+	s.ReturnedAt = stored(at)
+	if s.State == v1alpha1.AlarmUnacknowledged {
+		s.State = v1alpha1.AlarmReturned
+	}
+	return s
+}
+
+// Acknowledge returns the status after a user has seen the alarm. It changes only an alarm that waits for that.
+func Acknowledge(s v1alpha1.AlarmStatus, actor, note string, at time.Time) v1alpha1.AlarmStatus {
+	if s.State != v1alpha1.AlarmUnacknowledged && s.State != v1alpha1.AlarmReturned {
+		return s
+	}
+	s.State = v1alpha1.AlarmAcknowledged
+	s.Acknowledgement = &v1alpha1.AlarmAcknowledgement{Actor: actor, AcknowledgedAt: *stored(at), Reason: note}
+	return s
+}
+
+// Shelve returns the status with a new shelf.
+func Shelve(s v1alpha1.AlarmStatus, actor, reason string, until time.Time) v1alpha1.AlarmStatus {
+	s.State = v1alpha1.AlarmShelved
+	s.Shelf = &v1alpha1.AlarmShelf{Actor: actor, Reason: reason, Until: *stored(until)}
+	return s
+}
+
+// Unshelve returns the status after a user has ended the shelf. That user has seen the alarm.
+func Unshelve(s v1alpha1.AlarmStatus, actor string, at time.Time) v1alpha1.AlarmStatus {
+	if s.State != v1alpha1.AlarmShelved {
+		return s
+	}
+	s.State = v1alpha1.AlarmAcknowledged
+	s.Shelf = nil
+	if s.Acknowledgement == nil {
+		s.Acknowledgement = &v1alpha1.AlarmAcknowledgement{Actor: actor, AcknowledgedAt: *stored(at)}
+	}
+	return s
+}
+
+// Expire returns the status without a shelf that has ended by now. An active alarm needs a new acknowledgement.
+func Expire(s v1alpha1.AlarmStatus, now time.Time) v1alpha1.AlarmStatus {
+	if s.Shelf == nil || now.Before(s.Shelf.Until.Time) {
+		return s
+	}
+	s.Shelf = nil
+	s.State = v1alpha1.AlarmAcknowledged
+	if s.ReturnedAt == nil {
+		s.State = v1alpha1.AlarmUnacknowledged
+		s.Acknowledgement = nil
+	}
+	return s
+}
+
+// stored returns a time with the precision of the store.
+func stored(at time.Time) *metav1.Time { return &metav1.Time{Time: at.Truncate(time.Second)} }

@@ -1,0 +1,162 @@
+package journal
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/klog/v2"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+const (
+	markInterval = 5 * time.Second
+	markTimeout  = 5 * time.Second
+	// missedRenewals is how often a mark is read unchanged until its process counts as ended. Counting needs no common clock, and it
+	// pauses while the marks cannot be read.
+	missedRenewals = 4
+	// recordDelay is the time that may pass between an event and the call of Record. A gap begins that much earlier.
+	recordDelay = 5 * time.Second
+)
+
+// Marks keeps one Mark for each process, outside the journal's database. It needs no leases and no transactions.
+type Marks interface {
+	// List returns all marks.
+	List(ctx context.Context) ([]Mark, error)
+	// Put creates or replaces the mark with the same ID.
+	Put(ctx context.Context, mark Mark) error
+	// Delete deletes a mark. A missing mark is not an error.
+	Delete(ctx context.Context, id string) error
+}
+
+// Mark is what a process leaves behind, so that another one can record its gap. The process renews it every 5 s.
+type Mark struct {
+	// ID is a UUID. Each start has a new one.
+	ID     string    `json:"id"`
+	Server string    `json:"server,omitempty"`
+	State  MarkState `json:"state"`
+	// Renewal counts the writes of the mark.
+	Renewal int64 `json:"renewal"`
+	// CompleteUntil is the time before which all records of the process are in the database.
+	CompleteUntil time.Time `json:"completeUntil"`
+	// KnownHead and Began are those of Batch. Each process inherits them from the marks that it finds.
+	KnownHead int64     `json:"knownHead"`
+	Began     time.Time `json:"began"`
+}
+
+// MarkState is the state of the process that wrote a Mark.
+type MarkState string
+
+const (
+	// MarkRunning means that the process runs, or was killed.
+	MarkRunning MarkState = "Running"
+	// MarkStopped means that it has stopped, and has stored all records.
+	MarkStopped MarkState = "Stopped"
+	// MarkIncomplete means that it has stopped with records in its queue.
+	MarkIncomplete MarkState = "Incomplete"
+)
+
+// observation counts how often the mark of another process was read unchanged.
+type observation struct {
+	renewal   int64
+	unchanged int
+}
+
+func (j *Journal) keepMark(ctx context.Context) {
+	for wait(ctx, markInterval, nil) {
+		// A cancelled write could arrive after that of Stop.
+		renewCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), markTimeout)
+		if err := j.renewMark(renewCtx); err != nil {
+			klog.FromContext(ctx).Error(err, "Cannot read the marks of the journal")
+		}
+		cancel()
+	}
+}
+
+// renewMark writes the mark of this process, and takes over those of ended processes. It returns an error only if it cannot read them:
+// a full store refuses the mark, and the deletions that make room in it need their records.
+func (j *Journal) renewMark(ctx context.Context) error {
+	marks, err := j.options.Marks.List(ctx)
+	if err != nil {
+		return fmt.Errorf("read the marks: %w", err)
+	}
+	if err := j.replaceMarks(ctx, j.observe(marks)); err != nil {
+		klog.FromContext(ctx).Error(err, "Cannot renew the mark of the journal")
+	}
+	return nil
+}
+
+// observe queues the gaps of ended processes, and returns the IDs of their marks.
+func (j *Journal) observe(marks []Mark) (ended []string) {
+	running := map[string]observation{}
+	for _, mark := range marks {
+		if mark.ID == j.id {
+			continue
+		}
+		j.inherit(mark)
+		seen := observation{renewal: mark.Renewal}
+		if former, ok := j.others[mark.ID]; ok && former.renewal == mark.Renewal {
+			seen.unchanged = former.unchanged + 1
+		}
+		running[mark.ID] = seen
+		if mark.State == MarkRunning && !j.options.Exclusive && seen.unchanged < missedRenewals {
+			continue
+		}
+		if mark.State != MarkStopped {
+			j.queueGap(mark)
+		}
+		ended = append(ended, mark.ID)
+	}
+	j.others = running
+	return ended
+}
+
+// replaceMarks writes the own mark, which covers the queued gaps. So the ended marks can go, even while the database is away.
+func (j *Journal) replaceMarks(ctx context.Context, ended []string) error {
+	if err := j.putMark(ctx, MarkRunning); err != nil {
+		return err
+	}
+	for _, id := range ended {
+		if err := j.options.Marks.Delete(ctx, id); err != nil {
+			return fmt.Errorf("delete the mark of an ended server: %w", err)
+		}
+	}
+	return nil
+}
+
+func (j *Journal) inherit(mark Mark) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.knownHead = max(j.knownHead, mark.KnownHead)
+	j.began = earlier(j.began, mark.Began)
+}
+
+func (j *Journal) queueGap(mark Mark) {
+	message := fmt.Sprintf("The server %s ended without a clean stop.", mark.Server)
+	if mark.State == MarkIncomplete {
+		message = fmt.Sprintf("The server %s stopped while the database did not take records.", mark.Server)
+	}
+	gap := NewGap(v1alpha1.ActionInterrupted, mark.CompleteUntil, j.options.Now(), message)
+	// Every process that finds the mark makes the same UID, so the gap is stored once.
+	gap.UID = types.UID(fmt.Sprintf("%s-%d", mark.ID, mark.Renewal))
+	j.queue.addGap(sanitize(gap, j.options.Now()))
+	wake(j.recorded)
+}
+
+func (j *Journal) putMark(ctx context.Context, state MarkState) error {
+	j.renewal++
+	now := j.options.Now()
+	// Nothing is missing from before the start, unless the clock has stepped back.
+	complete := earlier(now, later(now.Add(-recordDelay), j.started))
+	mark := Mark{ID: j.id, Server: j.options.Server, State: state, Renewal: j.renewal, CompleteUntil: j.queue.oldest(complete)}
+	j.mu.Lock()
+	mark.KnownHead = j.knownHead
+	mark.Began = j.began
+	j.mu.Unlock()
+	if err := j.options.Marks.Put(ctx, mark); err != nil {
+		return fmt.Errorf("write the mark: %w", err)
+	}
+	return nil
+}

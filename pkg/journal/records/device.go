@@ -1,0 +1,26 @@
+package records
+
+import (
+	"cmp"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// device returns the records of an IOModule.
+func (c Change) device() []*record {
+	old, module := versions[physical.IOModule](c)
+	var found []*record
+	if c.specChanged() {
+		found = c.bypass("", (*physical.InterlockBypass)(old.Spec.OutOfService), (*physical.InterlockBypass)(module.Spec.OutOfService))
+	}
+	if from, to := old.Status.State, module.Status.State; from != to && from != "" && to != "" {
+		message := cmp.Or(module.Status.Reason, module.Status.Message)
+		if module.Status.Reason != "" && module.Status.Message != "" {
+			message += ": " + module.Status.Message
+		}
+		found = append(found, &record{
+			Type: physical.RecordDevice, Action: string(to), Changes: changeOf("status.state", from, to), Message: message,
+		})
+	}
+	return found
+}

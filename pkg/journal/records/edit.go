@@ -1,0 +1,76 @@
+package records
+
+import (
+	"maps"
+	"reflect"
+	"strings"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/difference"
+)
+
+// reasonAnnotation is the reason for an edit that sets it.
+const reasonAnnotation = "kubernetes.io/change-cause"
+
+// edit returns the record of a creation, a deletion, or a change of the spec or the labels.
+func (c Change) edit() []*record {
+	switch {
+	case c.Old == nil:
+		return []*record{c.editRecord(physical.ActionCreated, nil)}
+	case c.Old.GetDeletionTimestamp() == nil && (c.New == nil || c.New.GetDeletionTimestamp() != nil):
+		return []*record{c.editRecord(physical.ActionDeleted, nil)}
+	case c.New == nil:
+		return nil // the last finalizer has gone
+	}
+	var changes []physical.RecordChange
+	if c.specChanged() {
+		changes = changesOf("spec.", specOf(c.Old), specOf(c.New))
+	}
+	if !maps.Equal(c.Old.GetLabels(), c.New.GetLabels()) {
+		for _, label := range difference.Changes(c.Old.GetLabels(), c.New.GetLabels()) {
+			changes = append(changes, changeOf("metadata.labels"+label.Path, label.From, label.To)...)
+		}
+	}
+	if len(changes) == 0 {
+		return nil
+	}
+	return []*record{c.editRecord(physical.ActionUpdated, changes)}
+}
+
+// specChanged spares the writes of a status, such as holds, a comparison of the specs.
+func (c Change) specChanged() bool {
+	return c.New != nil && (c.Old == nil || c.Old.GetGeneration() != c.New.GetGeneration())
+}
+
+func specOf(object any) any {
+	return reflect.ValueOf(object).Elem().FieldByName("Spec").Interface()
+}
+
+func (c Change) editRecord(action string, changes []physical.RecordChange) *record {
+	r := &record{Type: physical.RecordEdit, Action: action, Actor: c.Actor, Changes: changes}
+	if c.New == nil {
+		return r
+	}
+	// An annotation that stays explains an earlier edit.
+	if reason := c.New.GetAnnotations()[reasonAnnotation]; c.Old == nil || c.Old.GetAnnotations()[reasonAnnotation] != reason {
+		r.Reason = reason
+	}
+	// kubectl --record sets the annotation to its command line, which may contain the text of a patch.
+	if strings.Contains(r.Reason, " --record=true") {
+		r.Reason = hidden
+	}
+	return r
+}
+
+// changesOf returns the changed values, without those that may contain a secret.
+func changesOf(prefix string, old, updated any) []physical.RecordChange {
+	var changes []physical.RecordChange
+	for _, change := range difference.Changes(old, updated) {
+		if change.Textual {
+			change.From = shown(change.Member, change.From)
+			change.To = shown(change.Member, change.To)
+		}
+		changes = append(changes, changeOf(prefix+change.Path, change.From, change.To)...)
+	}
+	return changes
+}

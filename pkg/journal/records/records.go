@@ -1,0 +1,210 @@
+// Package records turns the changes of stored objects into records of the journal. docs/reference/journal.md lists them.
+package records
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"reflect"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// Outcomes of requests.
+const (
+	OutcomeDone      = "Done"
+	OutcomeRefused   = "Refused"
+	OutcomeUncertain = "Uncertain"
+)
+
+const (
+	// maxText is the length of a reason or a message, and maxValue that of a name or a value, in characters.
+	maxText  = 1024
+	maxValue = 256
+	// maxChanges and maxChangesBytes limit the changes in one record. The journal cuts them at 32 KiB.
+	maxChanges      = 100
+	maxChangesBytes = 24 << 10
+)
+
+type record = physical.JournalRecord
+
+// Change is a stored write.
+type Change struct {
+	// Old is nil for a creation, and New for a deletion.
+	Old, New metav1.Object
+	// Actor is the user of the request. It is empty for the server.
+	Actor string
+	Time  time.Time
+	// RunOf returns the id of the current run of a Unit in the object's namespace, or "".
+	RunOf func(unit string) string
+}
+
+// Of returns the records of a change. They share no memory with its objects.
+func Of(c Change) []*physical.JournalRecord {
+	object := c.Object()
+	common := For(object)
+	var found []*record
+	switch object := object.(type) {
+	case *physical.Alarm:
+		found = c.alarm()
+		common.Object = &physical.RecordObject{Kind: object.Spec.Kind, Name: object.Spec.Name}
+		if object.Spec.Kind == "Unit" {
+			common.Unit = object.Spec.Name
+		}
+	case *physical.Unit:
+		found = append(c.edit(), c.unit()...)
+		if old, _ := versions[physical.Unit](c); common.RunID == "" && old.Status.Run != nil {
+			common.RunID = old.Status.Run.ID
+		}
+	case *physical.ControlModule:
+		if found = c.edit(); len(found) > 0 {
+			common.Unit = object.Spec.UnitRef.Name
+			common.RunID = c.RunOf(common.Unit)
+		}
+	case *physical.IOModule:
+		found = append(c.edit(), c.device()...)
+	case *talos.TalosMachine:
+		found = append(c.edit(), c.machine()...)
+	case *talos.TalosCluster:
+		found = append(c.edit(), c.cluster()...)
+	default:
+		found = c.edit()
+	}
+	return Complete(common, c.Time, found...)
+}
+
+// Object returns the newest version of the changed object.
+func (c Change) Object() metav1.Object {
+	if c.New == nil {
+		return c.Old
+	}
+	return c.New
+}
+
+// versions returns the object before and after a change. An absent version is empty.
+func versions[T any](c Change) (old, updated *T) {
+	version := func(object metav1.Object) *T {
+		if object == nil {
+			return new(T)
+		}
+		return any(object).(*T)
+	}
+	return version(c.Old), version(c.New)
+}
+
+// For returns the fields that all records of an object share.
+func For(object metav1.Object) *physical.JournalRecord {
+	common := &record{
+		ObjectMeta: metav1.ObjectMeta{Namespace: object.GetNamespace()},
+		Object:     &physical.RecordObject{Kind: reflect.TypeOf(object).Elem().Name(), Name: object.GetName(), UID: object.GetUID()},
+	}
+	if unit, ok := object.(*physical.Unit); ok {
+		common.Unit = unit.Name
+		if unit.Status.Run != nil {
+			common.RunID = unit.Status.Run.ID
+		}
+	}
+	return common
+}
+
+// Complete gives records the common fields, and the time if they have none. It cuts long texts, which may come from an invalid request,
+// and splits a record that has too many changes.
+func Complete(common *physical.JournalRecord, now time.Time, records ...*physical.JournalRecord) []*physical.JournalRecord {
+	var all []*record
+	for _, r := range records {
+		r.Namespace = common.Namespace
+		r.Object = common.Object.DeepCopy()
+		r.Unit = common.Unit
+		if common.RunID != "" {
+			r.RunID = common.RunID
+		}
+		if r.OccurredAt.IsZero() {
+			r.OccurredAt = metav1.NewMicroTime(now)
+		}
+		bound(r)
+		all = append(all, split(r)...)
+	}
+	return all
+}
+
+// split returns a record as several if it has too many changes.
+func split(r *record) []*record {
+	changes := r.Changes
+	r.Changes = nil
+	parts := []*record{r}
+	size := 0
+	for _, change := range changes {
+		last := parts[len(parts)-1]
+		if size += change.Size(); len(last.Changes) == maxChanges || size > maxChangesBytes {
+			last = r.DeepCopy()
+			last.Changes = nil
+			parts = append(parts, last)
+			size = change.Size()
+		}
+		last.Changes = append(last.Changes, change)
+	}
+	return parts
+}
+
+func bound(r *record) {
+	r.Action = cut(r.Action, maxValue)
+	r.Subject = cut(r.Subject, maxText)
+	r.CorrelationID = cut(r.CorrelationID, maxValue)
+	r.Reason = cut(r.Reason, maxText)
+	r.Message = cut(r.Message, maxText)
+	for i := range r.Changes {
+		change := &r.Changes[i]
+		change.Field = cut(change.Field, maxText)
+		change.From = cut(change.From, maxValue)
+		change.To = cut(change.To, maxValue)
+	}
+}
+
+// cut returns valid UTF-8 of at most limit characters and an ellipsis.
+func cut(text string, limit int) string {
+	count := 0
+	for i := range text {
+		if count++; count > limit {
+			text = text[:i] + "…"
+			break
+		}
+	}
+	return strings.ToValidUTF8(text, "?")
+}
+
+// Actor returns the name of a user for a record or a status. It replaces the end of a very long name by a hash.
+func Actor(name string) string {
+	const (
+		maxLength  = 512
+		keptLength = 400
+	)
+	if len(name) <= maxLength {
+		return strings.ToValidUTF8(name, "?")
+	}
+	return fmt.Sprintf("%s… (SHA-256 %x)", strings.ToValidUTF8(name[:keptLength], ""), sha256.Sum256([]byte(name)))
+}
+
+// earlier reports whether a stored time is clearly before the change. Stored times have no fractions of a second.
+func (c Change) earlier(stored *metav1.Time) bool {
+	return !stored.IsZero() && c.Time.Sub(stored.Time) > 2*time.Second
+}
+
+// timeOf returns when an event with a stored time occurred. For a recent event, the time of the change is more exact.
+func (c Change) timeOf(stored *metav1.Time) metav1.MicroTime {
+	if c.earlier(stored) {
+		return metav1.NewMicroTime(stored.Time)
+	}
+	return metav1.NewMicroTime(c.Time)
+}
+
+func changeOf[T ~string](field string, from, to T) []physical.RecordChange {
+	return []physical.RecordChange{{Field: field, From: string(from), To: string(to)}}
+}
+
+func until(end metav1.Time) *metav1.MicroTime {
+	return &metav1.MicroTime{Time: end.Time}
+}

@@ -1,0 +1,345 @@
+package records
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+
+func after(d time.Duration) *metav1.Time { return &metav1.Time{Time: now.Add(d)} }
+
+func of(old, updated metav1.Object, actor string) []*record {
+	return Of(Change{Old: old, New: updated, Actor: actor, Time: now, RunOf: func(unit string) string { return "run-of-" + unit }})
+}
+
+// summary returns the fields of a record that have a value.
+func summary(r *record) string {
+	parts := []string{string(r.Type), r.Action, r.Subject, r.Outcome}
+	for _, change := range r.Changes {
+		parts = append(parts, fmt.Sprintf("%s:%s→%s", change.Field, change.From, change.To))
+	}
+	for _, field := range [][2]string{{"by", r.Actor}, {"why", r.Reason}, {"run", r.RunID}, {"id", r.CorrelationID}, {"msg", r.Message}} {
+		if field[1] != "" {
+			parts = append(parts, field[0]+"="+field[1])
+		}
+	}
+	if !r.OccurredAt.Time.Equal(now) {
+		parts = append(parts, fmt.Sprint("at=", r.OccurredAt.Sub(now)))
+	}
+	if r.Until != nil {
+		parts = append(parts, fmt.Sprint("until=", r.Until.Sub(now)))
+	}
+	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), " ")
+}
+
+type object interface {
+	metav1.Object
+	runtime.Object
+}
+
+// life is a stored object. Each step checks the records of one write.
+type life[T object] struct {
+	t      *testing.T
+	stored T
+}
+
+func create[T object](t *testing.T, created T, actor string, want ...string) *life[T] {
+	t.Helper()
+	l := &life[T]{t, created}
+	l.check(of(nil, created, actor), want)
+	return l
+}
+
+func (l *life[T]) step(actor string, edit func(T), want ...string) {
+	l.t.Helper()
+	updated := l.stored.DeepCopyObject().(T)
+	edit(updated)
+	if !assert.ObjectsAreEqual(specOf(l.stored), specOf(updated)) {
+		updated.SetGeneration(updated.GetGeneration() + 1)
+	}
+	l.check(of(l.stored, updated, actor), want)
+	l.stored = updated
+}
+
+func (l *life[T]) remove(actor string, want ...string) {
+	l.t.Helper()
+	l.check(of(l.stored, nil, actor), want)
+}
+
+func (l *life[T]) check(records []*record, want []string) {
+	l.t.Helper()
+	var have []string
+	for _, r := range records {
+		have = append(have, summary(r))
+	}
+	assert.Equal(l.t, want, have)
+}
+
+// send stores a command as the registry does.
+func send(id string, command physical.UnitCommandName, requested time.Duration) func(*physical.Unit) {
+	return func(u *physical.Unit) {
+		if last := u.Status.LastCommand; last != nil {
+			earlier := physical.UnitCommandRecord{ID: last.ID, Outcome: last.Outcome}
+			if last.Outcome == physical.CommandAccepted {
+				earlier.Outcome = physical.CommandSuperseded
+				earlier.Message = "too late"
+			}
+			u.Status.RecentCommands = slices.Insert(u.Status.RecentCommands, 0, earlier)
+		}
+		u.Status.LastCommand = &physical.UnitCommandRecord{
+			ID: id, Command: command, Actor: "ada", Reason: "order", Outcome: physical.CommandAccepted, RequestedAt: after(requested),
+		}
+	}
+}
+
+func execute(state physical.UnitState) func(*physical.Unit) {
+	return func(u *physical.Unit) {
+		u.Status.LastCommand.Outcome = physical.CommandDone
+		u.Status.State = state
+	}
+}
+
+// Req: R-04, R-06
+func TestRecordsOfARun(t *testing.T) {
+	type unit = *physical.Unit
+	l := create(t, &physical.Unit{Status: physical.UnitStatus{State: physical.UnitIdle}}, "eve", "Edit Created by=eve")
+	l.step("ada", send("1", physical.CommandStart, -time.Minute))
+	l.step("", func(u unit) {
+		u.Status.LastCommand.Outcome = physical.CommandExpired
+		u.Status.LastCommand.RunID = "B7"
+	}, "Command START Expired by=ada why=order run=B7 id=1 at=-1m0s")
+	l.step("ada", send("2", physical.CommandStart, -time.Second))
+	l.step("", func(u unit) {
+		execute(physical.UnitRunning)(u)
+		u.Status.LastCommand.Message = "started"
+		u.Status.LastCommand.Warnings = []physical.CommandWarning{{Message: "alarms"}}
+		u.Status.Run = &physical.UnitRun{ID: "B7"}
+	},
+		"Command START Done by=ada why=order run=B7 id=2 msg=started; warning: alarms",
+		"Run Began by=ada why=order run=B7 id=2",
+		"State Running status.state:Idle→Running run=B7 id=2")
+	l.step("", func(u unit) { u.Status.RuntimePodName = "other" })
+	l.step("", func(u unit) {
+		u.Status.State = physical.UnitHolding
+		u.Status.Hold = &physical.UnitHold{Episode: "e1", Causes: []physical.UnitHoldCause{
+			{Cause: physical.HoldCauseInterlock, Object: "door", Message: "open", DetectedAt: after(-time.Hour)},
+			{Cause: physical.HoldCauseDevice, Object: "pump", DetectedAt: after(0)},
+		}}
+	},
+		"Hold Began Interlock(door) run=B7 id=e1 msg=open; since 2026-03-01T11:00:00Z",
+		"Hold CauseAdded Device(pump) run=B7 id=e1",
+		"State Holding status.state:Running→Holding run=B7 id=e1")
+	l.step("", func(u unit) {
+		u.Status.Hold.Episode = "e2"
+		u.Status.Hold.Causes = append(u.Status.Hold.Causes, physical.UnitHoldCause{Cause: physical.HoldCauseSystem, Object: "store"})
+	}, "Hold CauseAdded System(store) run=B7 id=e2")
+	l.step("", func(u unit) { u.Status.State = physical.UnitRestarting }, "State Restarting status.state:Holding→Restarting run=B7")
+	l.step("", func(u unit) {
+		u.Status.State = physical.UnitHolding
+		u.Status.Hold = &physical.UnitHold{Episode: "e3", Causes: []physical.UnitHoldCause{
+			{Cause: physical.HoldCauseOperator, Object: "bo"}, {Cause: physical.HoldCauseDevice, Object: "pump"},
+		}}
+	},
+		"Hold Began Operator by=bo run=B7 id=e3",
+		"Hold CauseAdded Device(pump) run=B7 id=e3",
+		"State Holding status.state:Restarting→Holding run=B7 id=e3")
+	l.step("ada", send("3", physical.CommandStop, 0))
+	l.step("bo", send("4", physical.CommandAbort, 0), "Command STOP Superseded by=ada why=order run=B7 id=3 msg=too late")
+	l.step("", execute(physical.UnitAborting),
+		"Command ABORT Done by=ada why=order run=B7 id=4", "State Aborting status.state:Holding→Aborting run=B7 id=4")
+	l.step("", func(u unit) { u.Status = physical.UnitStatus{State: physical.UnitIdle} },
+		"State Idle status.state:Aborting→Idle run=B7", "Run Ended run=B7")
+	l.step("ada", send("5", physical.CommandStart, 0))
+	l.remove("eve",
+		"Edit Deleted by=eve", "Command START Superseded by=ada why=order id=5 msg=the Unit was deleted before it was executed")
+}
+
+// kubectl --record writes its command line into the annotation (kubernetes#20508).
+//
+// Req: R-04
+func TestCommandLineIsNotRecordedAsReason(t *testing.T) {
+	const commandLine = `kubectl patch taloscluster site --patch={"spec":{"patches":[{"inline":"token: secret"}]}} --record=true`
+	l := create(t, &talos.TalosCluster{}, "eve", "Edit Created by=eve")
+	l.step("eve", func(c *talos.TalosCluster) {
+		c.Labels = map[string]string{"line": "1"}
+		c.Annotations = map[string]string{reasonAnnotation: commandLine}
+	}, "Edit Updated metadata.labels[line]:→1 by=eve why=(hidden)")
+}
+
+// Req: R-04
+func TestRecordsOfEdits(t *testing.T) {
+	type module = *physical.ControlModule
+	const inRun = " by=eve run=run-of-mixer"
+	l := create(t, &physical.ControlModule{Spec: physical.ControlModuleSpec{
+		UnitRef: physical.UnitReference{Name: "mixer"},
+		Tags:    []physical.Tag{{Name: "flow"}, {Name: "level", Alarm: &physical.TagAlarm{High: new(60.)}}},
+	}}, "eve", "Edit Created"+inRun)
+	l.step("eve", func(m module) {
+		m.Spec.Tags[1].Alarm.High = new(99.)
+		m.Annotations = map[string]string{reasonAnnotation: "new sensor"}
+	}, "Edit Updated spec.tags[level].alarm.high:60→99 by=eve why=new sensor run=run-of-mixer")
+	l.step("eve", func(m module) { m.Spec.Tags = m.Spec.Tags[1:] }, "Edit Updated spec.tags[flow].name:flow→"+inRun)
+	l.step("eve", func(m module) {
+		m.Spec.Tags[0].Alarm = nil
+		m.Spec.Tags[0].Scaling = &physical.Scaling{}
+		m.Spec.Tags[0].HoldValue = new("")
+		m.Spec.Tags[0].NoValue = []string{"0", "-1"}
+	}, `Edit Updated spec.tags[level].scaling:→{} spec.tags[level].holdValue:→"" spec.tags[level].noValue:→[0, -1] `+
+		"spec.tags[level].alarm.high:99→"+inRun)
+	l.step("eve", func(m module) {
+		m.Spec.TagsFrom = []physical.TagSource{{Period: &metav1.Duration{Duration: time.Second}}}
+	},
+		"Edit Updated spec.tagsFrom[0].period:→1s"+inRun)
+	l.step("eve", func(m module) { m.Labels = map[string]string{"line": "1", "new": ""} },
+		`Edit Updated metadata.labels[line]:→1 metadata.labels[new]:→""`+inRun)
+	l.step("eve", func(m module) {
+		m.Annotations["kubectl.kubernetes.io/last-applied-configuration"] = "{}"
+		m.Finalizers = []string{"keep"}
+		m.Status.ObservedGeneration++
+	})
+	l.step("eve", func(m module) { m.DeletionTimestamp = after(0) }, "Edit Deleted"+inRun)
+	l.remove("finalizer")
+}
+
+// Req: R-04
+func TestLargeEditLosesNoChange(t *testing.T) {
+	for _, description := range []string{"pump", strings.Repeat("泵", maxValue)} {
+		module := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Generation: 2}}
+		for i := range maxChanges + 1 {
+			module.Spec.Channels = append(module.Spec.Channels, physical.Channel{Name: fmt.Sprint("c", i), Description: description})
+		}
+		fields := map[string]bool{}
+		for _, r := range of(&physical.IOModule{}, module, "eve") {
+			assert.Equal(t, "eve", r.Actor)
+			require.LessOrEqual(t, len(r.Changes), maxChanges)
+			require.Less(t, r.Size(), 32<<10)
+			for _, change := range r.Changes {
+				fields[change.Field] = true
+			}
+		}
+		assert.Len(t, fields, 2*len(module.Spec.Channels))
+	}
+}
+
+// Req: R-04
+func TestRecordsOfBypassesAndDevices(t *testing.T) {
+	const bypass = "Edit Updated spec.interlocks[door].bypass."
+	unit := create(t, &physical.Unit{Spec: physical.UnitSpec{Interlocks: []physical.Interlock{
+		{Name: "door", Bypass: &physical.InterlockBypass{Reason: "repair", Until: *after(time.Hour)}},
+		{Name: "old", Bypass: &physical.InterlockBypass{Until: *after(-time.Hour)}},
+	}}}, "eve", "Edit Created by=eve", "Bypass Began door by=eve why=repair until=1h0m0s")
+	unit.step("eve", func(u *physical.Unit) { u.Spec.Interlocks[1].Bypass = nil },
+		"Edit Updated spec.interlocks[old].bypass.until:2026-03-01T11:00:00Z→ by=eve")
+	unit.step("bo", func(u *physical.Unit) { u.Spec.Interlocks[0].Bypass.Until = *after(2 * time.Hour) },
+		bypass+"until:2026-03-01T13:00:00Z→2026-03-01T14:00:00Z by=bo", "Bypass Began door by=bo why=repair until=2h0m0s")
+	unit.step("bo", func(u *physical.Unit) { u.Spec.Interlocks[0].Bypass = nil },
+		bypass+"reason:repair→ spec.interlocks[door].bypass.until:2026-03-01T14:00:00Z→ by=bo", "Bypass Ended door by=bo")
+
+	module := create(t, &physical.IOModule{
+		Spec:   physical.IOModuleSpec{OutOfService: &physical.OutOfService{Reason: "repair", Until: *after(time.Hour)}},
+		Status: physical.IOModuleStatus{State: physical.ModuleUnknown},
+	}, "eve", "Edit Created by=eve", "Bypass Began by=eve why=repair until=1h0m0s")
+	module.step("", func(m *physical.IOModule) {
+		m.Status = physical.IOModuleStatus{State: physical.ModuleFault, Reason: "Timeout", Message: "no answer"}
+	}, "Device Fault status.state:Unknown→Fault msg=Timeout: no answer")
+	module.step("", func(m *physical.IOModule) { m.Status.Reason = "Refused" })
+	module.remove("eve", "Edit Deleted by=eve")
+}
+
+// Req: R-04, R-05
+func TestRecordsOfAnAlarm(t *testing.T) {
+	type alarm = *physical.Alarm
+	l := create(t, &physical.Alarm{
+		Spec:   physical.AlarmSpec{Kind: "Unit", Name: "mixer", Tag: "t/l", Reason: "OutsideLimits", Limit: "High"},
+		Status: physical.AlarmStatus{OccurrenceID: "1", RunID: "B7", Priority: physical.AlarmHigh, RaisedAt: after(-time.Minute)},
+	}, "", "Alarm Began t/l High run=B7 id=1 at=-1m0s")
+	first := of(nil, l.stored, "")[0]
+	assert.Equal(t, &physical.RecordObject{Kind: "Unit", Name: "mixer"}, first.Object)
+	assert.Equal(t, "mixer", first.Unit)
+	assert.Equal(t, physical.AlarmHigh, first.Priority)
+
+	l.step("", func(a alarm) { a.Status.CausedBy = "other" })
+	l.step("ada", func(a alarm) { a.Status.Acknowledgement = &physical.AlarmAcknowledgement{Actor: "ada", Reason: "seen"} },
+		"Alarm Acknowledged t/l High by=ada why=seen run=B7 id=1")
+	l.step("bo", func(a alarm) {
+		a.Status.Shelf = &physical.AlarmShelf{Actor: "bo", Reason: "chatters", Until: *after(time.Hour)}
+	},
+		"Alarm Shelved t/l High by=bo why=chatters run=B7 id=1 until=1h0m0s")
+	l.step("", func(a alarm) { a.Status.ReturnedAt = after(0) }, "Alarm Ended t/l High run=B7 id=1")
+	l.step("", func(a alarm) { a.Status = physical.AlarmStatus{OccurrenceID: "2", Shelf: a.Status.Shelf} },
+		"Alarm Began t/l High id=2")
+	l.step("", func(a alarm) { a.Status.OccurrenceID = "3" }, "Alarm Ended t/l High id=2", "Alarm Began t/l High id=3")
+	l.step("bo", func(a alarm) {
+		a.Status.Shelf = nil
+		a.Status.Acknowledgement = &physical.AlarmAcknowledgement{Actor: "bo"}
+	}, "Alarm Unshelved t/l High by=bo id=3")
+	l.remove("")
+	l.remove("admin", "Alarm Deleted t/l High by=admin id=3")
+}
+
+// Req: R-04
+func TestRecordsOfAMachine(t *testing.T) {
+	type machine = *talos.TalosMachine
+	l := create(t, &talos.TalosMachine{Status: talos.TalosMachineStatus{Phase: talos.MachinePending}}, "", "Edit Created")
+	l.step("ada", func(m machine) { m.Spec.Rejected = &talos.MachineRejection{Reason: "unknown"} },
+		"Edit Updated spec.rejected.reason:→unknown by=ada", "Approval Rejected by=ada why=unknown")
+	l.step("ada", func(m machine) {
+		m.Spec = talos.TalosMachineSpec{Approved: new(true)}
+		m.Status = talos.TalosMachineStatus{Phase: talos.MachineApproved, Approval: &talos.MachineApproval{Role: talos.RoleWorker}}
+	},
+		"Edit Updated spec.approved:→true spec.rejected.reason:unknown→ by=ada",
+		"Approval Approved by=ada msg=role worker",
+		"Machine Approved status.phase:Pending→Approved")
+	l.step("bo", func(m machine) {
+		m.Status.Operation = &talos.MachineOperation{ID: "1", Type: talos.OperationReboot, Step: talos.StepWaiting}
+	}, "Machine Waiting Reboot status.operation.step:→Waiting by=bo id=1")
+	l.step("", func(m machine) { m.Status.Operation.Message = "waits for Units" })
+	l.step("ada", func(m machine) {
+		m.Status.Operation.Consent = &talos.Consent{User: "ada", Reason: "ok", Namespaces: []string{"a"}}
+	},
+		"Machine Consented Reboot status.operation.consent.namespaces:→[a] by=ada why=ok id=1")
+	l.step("ada", func(m machine) { m.Status.Operation.Consent = nil },
+		"Machine Withdrawn Reboot status.operation.consent.namespaces:[a]→ by=ada id=1")
+	l.step("", func(m machine) {
+		m.Status.Operation = &talos.MachineOperation{ID: "2", Type: talos.OperationUpgrade, Step: talos.StepFailed, Message: "no image"}
+	},
+		"Machine Ended Reboot status.operation.step:Waiting→ id=1",
+		"Machine Failed Upgrade status.operation.step:→Failed id=2 msg=no image")
+	l.step("ada", func(m machine) {
+		m.Spec.Approved = new(false)
+		m.Status.Approval = nil
+	}, "Edit Updated spec.approved:true→false by=ada", "Approval Withdrawn by=ada")
+	l.remove("ada", "Edit Deleted by=ada")
+}
+
+// Req: R-04
+func TestRecordsOfACluster(t *testing.T) {
+	type cluster = *talos.TalosCluster
+	l := create(t, &talos.TalosCluster{}, "ada", "Edit Created by=ada")
+	l.step("ada", func(c cluster) { c.Status.Discovery = &talos.DiscoveryStatus{RequestedAt: after(0)} },
+		"Machine DiscoveryRequested by=ada")
+	l.step("", func(c cluster) {
+		c.Status.Bootstrap = &talos.ClusterBootstrap{MachineName: "m1", CompletedAt: after(0)}
+	},
+		"Machine Bootstrapped m1")
+	l.step("ada", func(c cluster) { c.Status.Backup = &talos.BackupStatus{RequestedAt: after(0)} }, "Backup Requested by=ada")
+	l.step("", func(c cluster) { c.Status.Backup.AttemptedAt = after(0) })
+	l.step("", func(c cluster) {
+		c.Status.Backup.FailedAt = after(0)
+		c.Status.Conditions = []metav1.Condition{{Type: talos.ConditionBackedUp, Message: "disk full"}}
+	}, "Backup Failed msg=disk full")
+	l.step("", func(c cluster) { c.Status.Backup = &talos.BackupStatus{SucceededAt: after(0), Name: "b1"} }, "Backup Taken b1")
+	l.remove("ada", "Edit Deleted by=ada")
+}

@@ -1,0 +1,132 @@
+package records
+
+import (
+	"fmt"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// machine returns the records of a TalosMachine.
+func (c Change) machine() []*record {
+	if c.New == nil {
+		return nil
+	}
+	old, machine := versions[talos.TalosMachine](c)
+	found := c.approval(old, machine)
+	if from, to := old.Status.Phase, machine.Status.Phase; from != to && from != "" && to != "" {
+		found = append(found, &record{Type: physical.RecordMachine, Action: string(to), Changes: changeOf("status.phase", from, to)})
+	}
+	return append(found, c.operation(old.Status.Operation, machine.Status.Operation)...)
+}
+
+func (c Change) approval(old, machine *talos.TalosMachine) []*record {
+	r := &record{Type: physical.RecordApproval, Actor: c.Actor}
+	approval := machine.Status.Approval
+	rejection := machine.Spec.Rejected
+	switch {
+	case approval != nil && !equality.Semantic.DeepEqual(approval, old.Status.Approval):
+		r.Action = physical.ActionApproved
+		r.Message = describeApproval(approval)
+	case rejection != nil && !ptr.Equal(rejection, old.Spec.Rejected):
+		r.Action = physical.ActionRejected
+		r.Reason = rejection.Reason
+	case talos.IsApproved(old) && !talos.IsApproved(machine):
+		r.Action = physical.ActionWithdrawn
+	default:
+		return nil
+	}
+	return []*record{r}
+}
+
+func describeApproval(approval *talos.MachineApproval) string {
+	text := fmt.Sprintf("role %s", approval.Role)
+	if approval.Trust != nil {
+		text += fmt.Sprintf(", trust %s", approval.Trust.Mode)
+	}
+	if approval.InstallDisk != nil {
+		text += ", install disk " + approval.InstallDisk.Path
+	}
+	return text
+}
+
+// operation returns the records of a machine's operation. Both versions may be nil.
+func (c Change) operation(old, updated *talos.MachineOperation) []*record {
+	const stepField = "status.operation.step"
+	var found []*record
+	add := func(action string, of *talos.MachineOperation, changes []physical.RecordChange) *record {
+		r := &record{
+			Type: physical.RecordMachine, Action: action, Subject: string(of.Type), Actor: c.Actor, Changes: changes, CorrelationID: of.ID,
+		}
+		found = append(found, r)
+		return r
+	}
+	if old != nil && (updated == nil || updated.ID != old.ID) {
+		add(physical.ActionEnded, old, changeOf(stepField, old.Step, ""))
+		old = nil
+	}
+	if updated == nil {
+		return found
+	}
+	former := ptr.Deref(old, talos.MachineOperation{})
+	if former.Step != updated.Step {
+		add(string(updated.Step), updated, changeOf(stepField, former.Step, updated.Step)).Message = updated.Message
+	}
+	if !equality.Semantic.DeepEqual(former.Consent, updated.Consent) {
+		effects := changesOf("status.operation.consent.", effectsOf(former.Consent), effectsOf(updated.Consent))
+		r := add(physical.ActionWithdrawn, updated, effects)
+		if updated.Consent != nil {
+			r.Action = physical.ActionConsented
+			r.Reason = updated.Consent.Reason
+		}
+	}
+	return found
+}
+
+// effectsOf returns a consent without its user and reason. It may be nil.
+func effectsOf(consent *talos.Consent) talos.Consent {
+	effects := ptr.Deref(consent, talos.Consent{})
+	effects.User = ""
+	effects.Reason = ""
+	return effects
+}
+
+// cluster returns the records of a TalosCluster.
+func (c Change) cluster() []*record {
+	old, cluster := versions[talos.TalosCluster](c)
+	var found []*record
+	addIfNew := func(former, at *metav1.Time, r record) {
+		if at != nil && !at.Equal(former) {
+			r.Actor = c.Actor
+			found = append(found, &r)
+		}
+	}
+
+	sweep := ptr.Deref(cluster.Status.Discovery, talos.DiscoveryStatus{})
+	addIfNew(ptr.Deref(old.Status.Discovery, talos.DiscoveryStatus{}).RequestedAt, sweep.RequestedAt,
+		record{Type: physical.RecordMachine, Action: physical.ActionDiscoveryRequested})
+	bootstrap := ptr.Deref(cluster.Status.Bootstrap, talos.ClusterBootstrap{})
+	addIfNew(ptr.Deref(old.Status.Bootstrap, talos.ClusterBootstrap{}).CompletedAt, bootstrap.CompletedAt,
+		record{Type: physical.RecordMachine, Action: physical.ActionBootstrapped, Subject: bootstrap.MachineName})
+
+	former := ptr.Deref(old.Status.Backup, talos.BackupStatus{})
+	backup := ptr.Deref(cluster.Status.Backup, talos.BackupStatus{})
+	condition := ptr.Deref(meta.FindStatusCondition(cluster.Status.Conditions, talos.ConditionBackedUp), metav1.Condition{})
+	addIfNew(former.RequestedAt, backup.RequestedAt, record{Type: physical.RecordBackup, Action: physical.ActionRequested})
+	addIfNew(
+		former.SucceededAt,
+		backup.SucceededAt,
+		record{Type: physical.RecordBackup, Action: physical.ActionTaken, Subject: backup.Name},
+	)
+	addIfNew(
+		former.FailedAt,
+		backup.FailedAt,
+		record{Type: physical.RecordBackup, Action: physical.ActionFailed, Message: condition.Message},
+	)
+	return found
+}

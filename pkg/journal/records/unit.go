@@ -1,0 +1,165 @@
+package records
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// unit returns the records of a Unit, with causes before their effects.
+func (c Change) unit() []*record {
+	old, unit := versions[physical.Unit](c)
+	found := c.bypasses(old, unit)
+	// command has caused the rest of the change.
+	var command physical.UnitCommandRecord
+	if finished := finishedCommand(&old.Status, &unit.Status); finished != nil {
+		found = append(found, c.command(finished))
+		if finished.Outcome == physical.CommandDone {
+			command = *finished
+		}
+	}
+	if old.Status.Run == nil && unit.Status.Run != nil {
+		found = append(found, &record{
+			Type: physical.RecordRun, Action: physical.ActionBegan, Actor: command.Actor, Reason: command.Reason, CorrelationID: command.ID,
+		})
+	}
+	found = append(found, c.holdCauses(&old.Status, &unit.Status)...)
+	if from, to := old.Status.State, unit.Status.State; from != to && from != "" && to != "" {
+		state := &record{
+			Type: physical.RecordState, Action: string(to), Changes: changeOf("status.state", from, to), CorrelationID: command.ID,
+		}
+		if hold := unit.Status.Hold; hold != nil && (to == physical.UnitHolding || to == physical.UnitHeld) {
+			state.CorrelationID = hold.Episode
+		}
+		found = append(found, state)
+	}
+	if old.Status.Run != nil && unit.Status.Run == nil {
+		found = append(found, &record{Type: physical.RecordRun, Action: physical.ActionEnded})
+	}
+	return found
+}
+
+// finishedCommand returns the command that a change gives its final outcome, or nil. Only the last command can be without one.
+func finishedCommand(old, status *physical.UnitStatus) *physical.UnitCommandRecord {
+	pending := old.LastCommand
+	if pending == nil || pending.Outcome != physical.CommandAccepted {
+		return nil
+	}
+	if last := status.LastCommand; last != nil && last.ID == pending.ID {
+		if last.Outcome == physical.CommandAccepted {
+			return nil
+		}
+		return last
+	}
+	// recentCommands does not keep the reason.
+	finished := *pending
+	finished.Outcome = physical.CommandSuperseded
+	finished.Message = "the Unit was deleted before it was executed"
+	if i := slices.IndexFunc(status.RecentCommands, func(r physical.UnitCommandRecord) bool { return r.ID == pending.ID }); i >= 0 {
+		finished.Outcome = status.RecentCommands[i].Outcome
+		finished.Message = status.RecentCommands[i].Message
+	}
+	return &finished
+}
+
+func (c Change) command(command *physical.UnitCommandRecord) *record {
+	r := Command(command)
+	r.OccurredAt = c.timeOf(command.RequestedAt)
+	return r
+}
+
+// Command returns the record of a command that has its final outcome. It needs Complete.
+func Command(command *physical.UnitCommandRecord) *physical.JournalRecord {
+	r := &record{
+		Type: physical.RecordCommand, Action: string(command.Command), Actor: command.Actor, Reason: command.Reason,
+		Override: command.Override, Outcome: string(command.Outcome), Message: command.Message, CorrelationID: command.ID,
+		RunID: command.RunID,
+	}
+	for _, warning := range command.Warnings {
+		r.Message += "; warning: " + warning.Message
+	}
+	return r
+}
+
+// holdCauses returns a record for each new cause of a hold.
+func (c Change) holdCauses(old, status *physical.UnitStatus) []*record {
+	if status.Hold == nil {
+		return nil
+	}
+	var known []physical.UnitHoldCause
+	// After a restore, a hold continues with a new episode.
+	if old.Hold != nil && (old.Hold.Episode == status.Hold.Episode || old.State == status.State) {
+		known = old.Hold.Causes
+	}
+	var found []*record
+	for i, cause := range status.Hold.Causes {
+		if slices.ContainsFunc(known, func(k physical.UnitHoldCause) bool { return k.Cause == cause.Cause && k.Object == cause.Object }) {
+			continue
+		}
+		r := &record{
+			Type: physical.RecordHold, Action: physical.ActionCauseAdded, Subject: fmt.Sprintf("%s(%s)", cause.Cause, cause.Object),
+			Message: cause.Message, CorrelationID: status.Hold.Episode,
+		}
+		if i == 0 {
+			r.Action = physical.ActionBegan
+		}
+		if cause.Cause == physical.HoldCauseOperator {
+			r.Subject = string(cause.Cause)
+			r.Actor = cause.Object
+		}
+		// The cause can be days older than the hold, so its time is not that of the record.
+		if c.earlier(cause.DetectedAt) {
+			r.Message += "; since " + cause.DetectedAt.UTC().Format(time.RFC3339)
+		}
+		found = append(found, r)
+	}
+	return found
+}
+
+// bypasses returns a record for each bypass of an interlock that a change sets, changes or ends.
+func (c Change) bypasses(old, unit *physical.Unit) []*record {
+	if !c.specChanged() {
+		return nil
+	}
+	var found []*record
+	for _, interlock := range old.Spec.Interlocks {
+		if bypassOf(unit, interlock.Name) == nil {
+			found = append(found, c.bypass(interlock.Name, interlock.Bypass, nil)...)
+		}
+	}
+	for _, interlock := range unit.Spec.Interlocks {
+		if interlock.Bypass != nil {
+			found = append(found, c.bypass(interlock.Name, bypassOf(old, interlock.Name), interlock.Bypass)...)
+		}
+	}
+	return found
+}
+
+func bypassOf(unit *physical.Unit, name string) *physical.InterlockBypass {
+	for _, interlock := range unit.Spec.Interlocks {
+		if interlock.Name == name {
+			return interlock.Bypass
+		}
+	}
+	return nil
+}
+
+// bypass returns the record of a changed bypass, if any. A bypass that has expired does not end again.
+func (c Change) bypass(subject string, old, updated *physical.InterlockBypass) []*record {
+	r := &record{Type: physical.RecordBypass, Subject: subject, Actor: c.Actor}
+	wasActive := old != nil && c.Time.Before(old.Until.Time)
+	isActive := updated != nil && c.Time.Before(updated.Until.Time)
+	switch {
+	case isActive && (old == nil || old.Reason != updated.Reason || !old.Until.Equal(&updated.Until)):
+		r.Action = physical.ActionBegan
+		r.Reason = updated.Reason
+		r.Until = until(updated.Until)
+	case wasActive && !isActive:
+		r.Action = physical.ActionEnded
+	default:
+		return nil
+	}
+	return []*record{r}
+}

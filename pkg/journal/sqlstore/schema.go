@@ -1,0 +1,140 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"k8s.io/apimachinery/pkg/types"
+)
+
+const (
+	// format is the version of the tables and of dumps. Raise it if a published release would misread them.
+	format = 1
+	// spanNumbers is the length of a span. Changing it changes the format.
+	spanNumbers = 1024
+	// rowOverhead is about what a record takes besides its body, in columns and indexes.
+	rowOverhead = 250
+)
+
+// schemaStatements returns the tables. Times are microseconds since 1970. The engine replaces the words in braces.
+func schemaStatements() []string {
+	return []string{
+		`CREATE TABLE IF NOT EXISTS journal_state (
+			format BIGINT NOT NULL, head BIGINT NOT NULL, appended BIGINT NOT NULL, trimmed_early BIGINT NOT NULL,
+			adopted BIGINT NOT NULL)`,
+		`CREATE TABLE IF NOT EXISTS journal_scopes (
+			id BIGINT PRIMARY KEY, name TEXT NOT NULL, uid TEXT NOT NULL, created BIGINT NOT NULL, adoptable BOOLEAN NOT NULL,
+			bytes BIGINT NOT NULL, oldest BIGINT NOT NULL, trimmed BIGINT NOT NULL, trimmed_head BIGINT NOT NULL)`,
+		`CREATE INDEX IF NOT EXISTS journal_scopes_name ON journal_scopes (name)`,
+		// The body is the record in protobuf. The other columns repeat the parts of it that queries need. An empty text is NULL.
+		`CREATE TABLE IF NOT EXISTS journal_records (
+			number {key}, scope BIGINT NOT NULL, id {bytes} NOT NULL UNIQUE,
+			recorded BIGINT NOT NULL, occurred BIGINT NOT NULL, ended BIGINT,
+			type TEXT, unit TEXT, run TEXT, actor TEXT, kind TEXT, name TEXT, body {bytes} NOT NULL)`,
+		`CREATE INDEX IF NOT EXISTS journal_records_scope ON journal_records (scope{, number})`,
+		// SQLite prefers the index above whenever it fits. A query with "scope + 0" fits only the next two.
+		`CREATE INDEX IF NOT EXISTS journal_records_unit ON journal_records ((scope + 0), unit{, number}) WHERE unit IS NOT NULL`,
+		`CREATE INDEX IF NOT EXISTS journal_records_run ON journal_records ((scope + 0), run{, number}) WHERE run IS NOT NULL`,
+		// Only gaps have an end.
+		`CREATE INDEX IF NOT EXISTS journal_records_gap ON journal_records (number, ended) WHERE ended IS NOT NULL`,
+		// A span has the range of times of spanNumbers numbers. Unlike an index of times, spans lead to records in the order of their
+		// numbers. A late record or a wrong clock widens only one span.
+		`CREATE TABLE IF NOT EXISTS journal_spans (span {key}, earliest BIGINT NOT NULL, latest BIGINT NOT NULL)`,
+		`CREATE INDEX IF NOT EXISTS journal_spans_time ON journal_spans (latest, earliest)`,
+		// Numbers between these two belonged to records that the database has lost.
+		`CREATE TABLE IF NOT EXISTS journal_jumps (former_head {key}, next_head BIGINT NOT NULL)`,
+		fmt.Sprintf(`INSERT INTO journal_state SELECT %d, 0, 0, 0, 0 WHERE NOT EXISTS (SELECT 1 FROM journal_state)`, format),
+	}
+}
+
+func (s *Store) createTables(ctx context.Context, db *sql.DB) error {
+	return transact(ctx, db, func(tx *sql.Tx) error {
+		if err := s.engine.lockSchema(ctx, tx); err != nil {
+			return err
+		}
+		for _, statement := range schemaStatements() {
+			if _, err := tx.ExecContext(ctx, s.engine.schema(statement)); err != nil {
+				return err
+			}
+		}
+		_, err := readState(ctx, tx)
+		return err
+	})
+}
+
+// state is the row of journal_state.
+type state struct {
+	// head is the highest number that was used. It is 0 before the first write.
+	head int64
+	// appended, trimmedEarly and adopted are the last times of these operations.
+	appended, trimmedEarly, adopted int64
+}
+
+func readState(ctx context.Context, db querier) (state, error) {
+	var s state
+	var stored int
+	err := db.QueryRowContext(ctx, `SELECT format, head, appended, trimmed_early, adopted FROM journal_state`).
+		Scan(&stored, &s.head, &s.appended, &s.trimmedEarly, &s.adopted)
+	if err != nil {
+		return state{}, err
+	}
+	return s, checkFormat(stored)
+}
+
+func checkFormat(stored int) error {
+	if stored > format {
+		return fmt.Errorf("the journal has format %d, but this release reads only format %d: use a newer release", stored, format)
+	}
+	return nil
+}
+
+func (s state) write(ctx context.Context, tx *sql.Tx) error {
+	_, err := tx.ExecContext(ctx, `UPDATE journal_state SET head = $1, appended = $2, trimmed_early = $3, adopted = $4`,
+		s.head, s.appended, s.trimmedEarly, s.adopted)
+	return err
+}
+
+// scope is a row of journal_scopes. It owns the records of one namespace, or those without a namespace.
+type scope struct {
+	ID      int64     `json:"id"`
+	Name    string    `json:"name"`
+	UID     types.UID `json:"uid"`
+	Created int64     `json:"created"`
+	// Trimmed is the highest number that retention has deleted, and trimmedHead the head after that deletion.
+	Trimmed     int64 `json:"trimmed"`
+	trimmedHead int64
+	// adoptable means that the next namespace with this name takes over the scope.
+	adoptable bool
+}
+
+func readScopes(ctx context.Context, db querier, condition string, args ...any) ([]scope, error) {
+	fields := func(s *scope) []any {
+		return []any{&s.ID, &s.Name, &s.UID, &s.Created, &s.Trimmed, &s.trimmedHead, &s.adoptable}
+	}
+	const columns = `SELECT id, name, uid, created, trimmed, trimmed_head, adoptable FROM journal_scopes WHERE `
+	return selectAll(ctx, db, fields, columns+condition+` ORDER BY id`, args...)
+}
+
+func (s scope) insert(ctx context.Context, tx *sql.Tx) error {
+	_, err := tx.ExecContext(ctx, `INSERT INTO journal_scopes VALUES ($1, $2, $3, $4, FALSE, 0, 0, $5, $5)`,
+		s.ID, s.Name, string(s.UID), s.Created, s.Trimmed)
+	return err
+}
+
+// jump is a row of journal_jumps.
+type jump struct {
+	FormerHead int64 `json:"formerHead"`
+	NextHead   int64 `json:"nextHead"`
+}
+
+func readJumps(ctx context.Context, db querier) ([]jump, error) {
+	fields := func(j *jump) []any { return []any{&j.FormerHead, &j.NextHead} }
+	return selectAll(ctx, db, fields, `SELECT former_head, next_head FROM journal_jumps`)
+}
+
+func (j jump) insert(ctx context.Context, tx *sql.Tx) error {
+	_, err := tx.ExecContext(ctx, `INSERT INTO journal_jumps VALUES ($1, $2)
+		ON CONFLICT (former_head) DO UPDATE SET next_head = excluded.next_head`, j.FormerHead, j.NextHead)
+	return err
+}

@@ -1,0 +1,206 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"k8s.io/klog/v2"
+	"modernc.org/sqlite"
+	codes "modernc.org/sqlite/lib"
+)
+
+const (
+	pageBytes = 4096
+	// logBytes is the part of the size limit for the write-ahead log. No write begins with a log above maxLogBytes. The rest is enough
+	// for the largest transaction, and for maintenanceBytes.
+	logBytes    = 12 << 20
+	maxLogBytes = 4 << 20
+	// maintenanceBytes is how far writes that add no records may exceed the capacity.
+	maintenanceBytes = 256 << 10
+	// headroomBytes stay free in the file for the next batches.
+	headroomBytes = 1 << 20
+	shrinkPages   = 128
+)
+
+type sqliteEngine struct {
+	file       string
+	maxBytes   int64
+	spareBytes func() int64
+	// opened identifies the file of the connections.
+	opened fs.FileInfo
+}
+
+func newSQLite(file string, maxBytes int64, spareBytes func() int64) (*sqliteEngine, error) {
+	file, err := filepath.Abs(file)
+	if spareBytes == nil {
+		spareBytes = func() int64 { return maxBytes }
+	}
+	return &sqliteEngine{file: file, maxBytes: maxBytes, spareBytes: spareBytes}, err
+}
+
+func (e *sqliteEngine) connect(context.Context) (*connections, error) {
+	if err := e.createFile(); err != nil {
+		return nil, err
+	}
+	var err error
+	if e.opened, err = os.Stat(e.file); err != nil {
+		return nil, err
+	}
+	const shared = "_pragma=busy_timeout(5000)&_pragma=temp_store(memory)"
+	readers, err := sql.Open("sqlite", e.address(shared))
+	if err != nil {
+		return nil, err
+	}
+	// The driver applies pragmas in the order of the alphabet. auto_vacuum works only before journal_mode has created the database.
+	// With synchronous, a confirmed record survives a loss of power.
+	writer, err := sql.Open("sqlite", e.address(shared+"&_txlock=immediate&_pragma=auto_vacuum(incremental)&_pragma=journal_mode(wal)"+
+		fmt.Sprintf("&_pragma=synchronous(full)&_pragma=wal_autocheckpoint(%d)&_pragma=journal_size_limit(%d)",
+			maxLogBytes/2/pageBytes, maxLogBytes)))
+	if err != nil {
+		return nil, errors.Join(err, readers.Close())
+	}
+	return newConnections(writer, readers), nil
+}
+
+func (e *sqliteEngine) address(parameters string) string {
+	return (&url.URL{Scheme: "file", Path: e.file, RawQuery: parameters}).String()
+}
+
+// createFile creates the file if it is missing, so that only its owner can read it.
+func (e *sqliteEngine) createFile() error {
+	if _, err := os.Stat(e.file); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(e.file), 0o700); err != nil {
+		return err
+	}
+	file, err := os.OpenFile(e.file, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return file.Close()
+}
+
+func (e *sqliteEngine) replaced() bool {
+	current, err := os.Stat(e.file)
+	return errors.Is(err, fs.ErrNotExist) || (err == nil && !os.SameFile(current, e.opened))
+}
+
+func (e *sqliteEngine) classify(err error) failure {
+	cause, ok := errors.AsType[*sqlite.Error](err)
+	if !ok {
+		return otherFailure
+	}
+	// The higher bits have details.
+	switch cause.Code() & 0xff {
+	case codes.SQLITE_CORRUPT, codes.SQLITE_NOTADB:
+		return damaged
+	case codes.SQLITE_ERROR:
+		// A missing table has no code of its own. Creating the tables does no harm after other errors.
+		return noTables
+	case codes.SQLITE_TOOBIG:
+		return badRecord
+	}
+	return otherFailure
+}
+
+func (e *sqliteEngine) setAside() error {
+	const suffix = ".damaged"
+	klog.Background().Error(nil, "The file of the journal is damaged. A new journal begins", "renamedTo", e.file+suffix)
+	return SetAside(e.file, suffix)
+}
+
+// SetAside adds a suffix to the name of a SQLite database, if it exists. It replaces a former database with that name.
+func SetAside(file, suffix string) error {
+	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	// The database comes last, so that a new one never meets the log of this one.
+	for _, part := range []string{"-wal", "-shm", ""} {
+		if err := os.Remove(file + suffix + part); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := os.Rename(file+part, file+suffix+part); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e *sqliteEngine) schema(statement string) string {
+	// Each index of SQLite ends with the key of its table.
+	return strings.NewReplacer("{key}", "INTEGER PRIMARY KEY", "{bytes}", "BLOB", "{, number}", "").Replace(statement)
+}
+
+// The writer's transactions lock the whole file.
+func (e *sqliteEngine) lockSchema(context.Context, *sql.Tx) error { return nil }
+func (e *sqliteEngine) lock(context.Context, *sql.Tx) error       { return nil }
+
+func (e *sqliteEngine) boundLog(ctx context.Context, db *sql.DB) error {
+	if log, err := os.Stat(e.file + "-wal"); err != nil || log.Size() <= maxLogBytes {
+		return nil
+	}
+	var busy, frames, moved int
+	if err := db.QueryRowContext(ctx, `PRAGMA wal_checkpoint(TRUNCATE)`).Scan(&busy, &frames, &moved); err != nil {
+		return err
+	}
+	if busy != 0 {
+		return fmt.Errorf("%s-wal is full, because a program keeps reading the database: end that program", e.file)
+	}
+	return nil
+}
+
+func (e *sqliteEngine) boundSize(ctx context.Context, tx *sql.Tx, extra int64) error {
+	size, err := pragmaBytes(ctx, tx, "page_count")
+	if err != nil {
+		return err
+	}
+	limit := capacity(size, e.maxBytes, e.spareBytes())
+	if size > limit+maintenanceBytes {
+		// The limit was lowered.
+		limit = size
+	}
+	_, err = pragmaBytes(ctx, tx, fmt.Sprintf("max_page_count = %d", (limit+extra)/pageBytes))
+	return err
+}
+
+// capacity returns the size to which the database file may grow.
+func capacity(size, maxBytes, spareBytes int64) int64 {
+	reachable := size + max(0, min(spareBytes, maxBytes)-logBytes)
+	return min(max(reachable, MinBytes-logBytes), maxBytes-logBytes)
+}
+
+func (e *sqliteEngine) space(ctx context.Context, db querier) (space, error) {
+	var pages, free int64
+	err := db.QueryRowContext(ctx, `SELECT page_count, freelist_count FROM pragma_page_count, pragma_freelist_count`).Scan(&pages, &free)
+	size := pages * pageBytes
+	limit := capacity(size, e.maxBytes, e.spareBytes())
+	return space{
+		used:      size - free*pageBytes,
+		limit:     limit - headroomBytes,
+		oversized: size > limit+maintenanceBytes && free*pageBytes > headroomBytes,
+	}, err
+}
+
+func (e *sqliteEngine) shrink(ctx context.Context, tx *sql.Tx) error {
+	// Each row frees one page.
+	_, err := selectAll(ctx, tx, func(*struct{}) []any { return nil }, fmt.Sprintf(`PRAGMA incremental_vacuum(%d)`, shrinkPages))
+	return err
+}
+
+// pragmaBytes runs a pragma that returns a number of pages.
+func pragmaBytes(ctx context.Context, db querier, pragma string) (int64, error) {
+	var pages int64
+	err := db.QueryRowContext(ctx, "PRAGMA "+pragma).Scan(&pages)
+	return pages * pageBytes, err
+}

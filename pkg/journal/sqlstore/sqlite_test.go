@@ -1,0 +1,167 @@
+package sqlstore
+
+import (
+	"database/sql"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/journal"
+)
+
+func withFile(t *testing.T, maxBytes int64, test func(*fixture)) {
+	options := newFile(t)
+	options.MaxBytes = maxBytes
+	synctest.Test(t, func(t *testing.T) { test(newFixture(t, options, Options{})) })
+}
+
+func (f *fixture) fileBytes() (sum int64) {
+	files, _ := filepath.Glob(f.options.File + "*")
+	for _, file := range files {
+		info, err := os.Stat(file)
+		require.NoError(f, err)
+		sum += info.Size()
+	}
+	return sum
+}
+
+// flood appends and trims as the journal does, and returns the largest size of the files.
+func (f *fixture) flood(bytes int) (peak int64) {
+	for range bytes / (256 << 10) {
+		f.append(newEntries(16, "north", strings.Repeat("x", 16<<10))...)
+		peak = max(peak, f.fileBytes())
+		f.trim()
+	}
+	return peak
+}
+
+// openrun#100
+//
+// Req: R-04
+func TestFilesStayBoundedBesideStalledExport(t *testing.T) {
+	withFile(t, MinBytes, func(f *fixture) {
+		f.flood(1 << 20)
+		reader, writer := io.Pipe()
+		defer reader.Close()
+		go func() { _ = f.store.Dump(f.Context(), writer) }()
+		// The dump goes on until it has more to write than these bytes.
+		_, err := io.ReadFull(reader, make([]byte, 20))
+		require.NoError(f, err)
+		assert.LessOrEqual(f, f.flood(2*MinBytes), int64(MinBytes))
+	})
+}
+
+func TestForeignReaderCannotFillTheDisk(t *testing.T) {
+	withFile(t, DefaultMaxBytes, func(f *fixture) {
+		f.append()
+		db, err := sql.Open("sqlite", f.options.File)
+		require.NoError(f, err)
+		defer db.Close()
+		tx, err := db.Begin()
+		require.NoError(f, err)
+		_, err = readState(f.Context(), tx)
+		require.NoError(f, err)
+		for err == nil {
+			batch := journal.Batch{Entries: newEntries(16, "north", strings.Repeat("x", 16<<10)), Now: time.Now()}
+			_, err = f.store.Append(f.Context(), batch)
+			require.Less(f, f.fileBytes(), int64(logBytes))
+		}
+		assert.ErrorContains(f, err, "keeps reading")
+		require.NoError(f, tx.Rollback())
+		f.append(newEntry("north", ""))
+	})
+}
+
+// Req: R-04
+func TestJournalLeavesReserveOfTheDisk(t *testing.T) {
+	withFile(t, DefaultMaxBytes, func(f *fixture) {
+		const available = 20 << 20
+		f.options.SpareBytes = func() int64 { return available - f.fileBytes() }
+		f.store = f.open(f.options)
+		assert.LessOrEqual(f, f.flood(available+4<<20), int64(available))
+		assert.NotZero(f, f.trim().TrimmedEarlyAt)
+	})
+}
+
+// omni#2628
+//
+// Req: R-04
+func TestRecordsArriveWhileLowerLimitIsApplied(t *testing.T) {
+	withFile(t, DefaultMaxBytes, func(f *fixture) {
+		f.flood(MinBytes + 4<<20)
+		require.NoError(f, f.store.Close())
+		f.options.MaxBytes = MinBytes
+		f.store = f.open(f.options)
+		p := f.start(healthy, journal.Options{Exclusive: true})
+		p.record(newEntry("south", ""))
+		time.Sleep(100 * time.Millisecond)
+		assert.Len(f, f.list(in("south")), 1)
+		assert.True(f, p.Health().Unfinished)
+		assert.True(f, p.Health().NearlyFull())
+		time.Sleep(time.Minute)
+		assert.LessOrEqual(f, f.fileBytes(), int64(MinBytes))
+		assert.NotEmpty(f, f.list(in("north")))
+	})
+}
+
+// Req: R-04
+func TestLostFileIsReplacedAndRecorded(t *testing.T) {
+	for name, lose := range map[string]func(file string) error{
+		"deleted":     os.Remove,
+		"overwritten": func(file string) error { return os.WriteFile(file, []byte(strings.Repeat("no database", 1000)), 0o600) },
+		"cut":         func(file string) error { return os.Truncate(file, 3*pageBytes) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFile(t, DefaultMaxBytes, func(f *fixture) {
+				p := f.start(healthy, journal.Options{})
+				lost := p.record(newEntry("north", ""))[0]
+				time.Sleep(time.Minute)
+				cursor, err := p.Head(f.Context())
+				require.NoError(f, err)
+				require.NoError(f, p.stop())
+				require.NoError(f, lose(f.options.File))
+
+				p = f.start(healthy, journal.Options{})
+				p.record(newEntry("north", ""))
+				require.NoError(f, p.stop())
+				stored := f.list(in("north"))
+				require.Len(f, stored, 2)
+				assert.Equal(f, v1alpha1.ActionLost, stored[0].Action)
+				assert.True(f, covers(stored[0], lost.OccurredAt.Time))
+				f.requireExpired(journal.Query{After: cursor})
+				if name != "deleted" {
+					assert.FileExists(f, f.options.File+".damaged")
+				}
+			})
+		})
+	}
+}
+
+// Req: R-04
+func TestScansFollowTheirIndex(t *testing.T) {
+	withFile(t, DefaultMaxBytes, func(f *fixture) {
+		f.append()
+		for field, index := range map[string]string{"unit": "_unit", "runID": "_run", "actor": "_scope"} {
+			query := journal.Query{Namespace: "north", Since: time.Now(), Conditions: []journal.Condition{{Field: field, Value: "a"}}}
+			filters, err := filtersOf(query, []scope{{ID: 1}})
+			require.NoError(f, err)
+			for i, index := range []string{index, "_gap"} {
+				statement, args := newSearch(query, 10).statement(filters[i], numberRange{1, 10})
+				plan, err := selectAll(f.Context(), f.store.connections.readers,
+					func(step *string) []any { return []any{new(int), new(int), new(int), step} }, "EXPLAIN QUERY PLAN "+statement, args...)
+				require.NoError(f, err)
+				require.Len(f, plan, 1, "nothing is sorted")
+				assert.Contains(f, plan[0], "journal_records"+index)
+				assert.Contains(f, plan[0], "<?", "the index limits the numbers")
+			}
+		}
+	})
+}

@@ -1,0 +1,258 @@
+// Package sqlstore keeps the journal in SQLite or PostgreSQL.
+//
+// Every write locks the only row of journal_state, so numbers commit in their order. Records never change, so a reader needs no
+// transaction: it reads the head first, and ignores higher numbers.
+package sqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/journal"
+)
+
+const (
+	// DefaultMaxAge is a year, and a month for its audit.
+	DefaultMaxAge = 400 * 24 * time.Hour
+	// DefaultMaxBytes is enough for about 2 million records. MinBytes is the lowest limit.
+	DefaultMaxBytes = 1 << 30
+	MinBytes        = 16 << 20
+
+	maxReaders = 8
+)
+
+// Options are the settings of a Store. Set either File or URL.
+type Options struct {
+	// File is the path of a SQLite database. Its folder is created if needed. Several processes on one machine may share it.
+	File string
+	// URL is the address of a PostgreSQL database.
+	URL string
+	// MaxAge limits the time since a record was stored. The default is DefaultMaxAge.
+	MaxAge time.Duration
+	// MaxBytes limits all files of SQLite together. For PostgreSQL it limits an estimate. The default is DefaultMaxBytes.
+	MaxBytes int64
+	// SpareBytes returns how much of the free space beside File the journal may take. Without spare space the files do not grow beyond
+	// MinBytes or their present size, and new records replace old ones. It may be nil.
+	SpareBytes func() int64
+}
+
+// Store implements journal.Store.
+type Store struct {
+	maxAge time.Duration
+	engine engine
+	// connecting is a lock for connections that a caller can stop waiting for.
+	connecting  chan struct{}
+	connections *connections
+	closed      bool
+}
+
+var _ journal.Store = (*Store)(nil)
+
+// engine has all that differs between the databases.
+type engine interface {
+	// connect returns connections to a database that may have no tables.
+	connect(ctx context.Context) (*connections, error)
+	// replaced reports whether the connections belong to a database that no longer exists.
+	replaced() bool
+	// classify returns the kind of an error.
+	classify(err error) failure
+	// setAside makes room for a new database after damage.
+	setAside() error
+	// schema adapts the statements that create the tables.
+	schema(statement string) string
+	// lockSchema keeps other processes from creating the tables during a transaction.
+	lockSchema(ctx context.Context, tx *sql.Tx) error
+	// lock keeps other processes from writing during a transaction.
+	lock(ctx context.Context, tx *sql.Tx) error
+	// boundLog runs before each write. It fails if the write would make the database's log too large.
+	boundLog(ctx context.Context, db *sql.DB) error
+	// boundSize keeps a transaction within the size limit plus extra bytes.
+	boundSize(ctx context.Context, tx *sql.Tx, extra int64) error
+	// space measures the database.
+	space(ctx context.Context, db querier) (space, error)
+	// shrink gives some unused space back to the file system.
+	shrink(ctx context.Context, tx *sql.Tx) error
+}
+
+// failure is a kind of error.
+type failure int
+
+const (
+	otherFailure failure = iota
+	noTables
+	damaged
+	badRecord
+)
+
+// space is the size of a database in bytes.
+type space struct {
+	// used is what the records take. Above limit they are trimmed.
+	used, limit int64
+	// oversized is true if the file should shrink, and can.
+	oversized bool
+}
+
+// connections has a separate pool for writes, so that readers cannot take all connections.
+type connections struct{ writer, readers *sql.DB }
+
+func newConnections(writer, readers *sql.DB) *connections {
+	writer.SetMaxOpenConns(1)
+	readers.SetMaxOpenConns(maxReaders)
+	return &connections{writer: writer, readers: readers}
+}
+
+// querier is a *sql.DB or a *sql.Tx.
+type querier interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
+}
+
+// Open checks the options. It does not connect: each operation does that if it is necessary.
+func Open(options Options) (*Store, error) {
+	maxBytes := cmp.Or(options.MaxBytes, DefaultMaxBytes)
+	s := &Store{maxAge: cmp.Or(options.MaxAge, DefaultMaxAge), connecting: make(chan struct{}, 1)}
+	var err error
+	switch {
+	case maxBytes < MinBytes:
+		err = fmt.Errorf("the size limit of the journal is %d bytes: use at least %d MiB", maxBytes, MinBytes>>20)
+	case s.maxAge < 0:
+		err = fmt.Errorf("the age limit of the journal is %s: use a positive time", s.maxAge)
+	case (options.File == "") == (options.URL == ""):
+		err = errors.New("the journal needs either a file for SQLite or the URL of PostgreSQL")
+	case options.File != "":
+		s.engine, err = newSQLite(options.File, maxBytes, options.SpareBytes)
+	default:
+		s.engine, err = newPostgres(options.URL, maxBytes)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// Close closes the connections. Later operations fail.
+func (s *Store) Close() error {
+	s.connecting <- struct{}{}
+	defer func() { <-s.connecting }()
+	s.closed = true
+	return s.disconnect()
+}
+
+func (s *Store) disconnect() error {
+	former := s.connections
+	if former == nil {
+		return nil
+	}
+	s.connections = nil
+	return errors.Join(former.readers.Close(), former.writer.Close())
+}
+
+// connect returns the connections, and replaces those that have found damage.
+func (s *Store) connect(ctx context.Context, broken *connections) (*connections, error) {
+	select {
+	case s.connecting <- struct{}{}:
+		defer func() { <-s.connecting }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	switch {
+	case s.closed:
+		return nil, errors.New("the journal is closed")
+	case s.connections == nil:
+	case s.engine.replaced():
+		_ = s.disconnect()
+	case s.connections == broken:
+		_ = s.disconnect()
+		if err := s.engine.setAside(); err != nil {
+			return nil, err
+		}
+	default:
+		return s.connections, nil
+	}
+	var err error
+	s.connections, err = s.engine.connect(ctx)
+	return s.connections, err
+}
+
+// use calls an operation. It calls it again after it has replaced a damaged database, or has created the tables.
+func (s *Store) use(ctx context.Context, operation func(*connections) error) error {
+	c, err := s.connect(ctx, nil)
+	if err != nil {
+		return err
+	}
+	err = operation(c)
+	switch s.engine.classify(err) {
+	case damaged:
+		if c, err = s.connect(ctx, c); err != nil {
+			return err
+		}
+	case noTables:
+	default:
+		return err
+	}
+	if err := s.createTables(ctx, c.writer); err != nil {
+		return fmt.Errorf("create the tables of the journal: %w", err)
+	}
+	return operation(c)
+}
+
+// write calls change in a transaction that excludes all other writes. It stores the state if change has changed it.
+func (s *Store) write(ctx context.Context, change func(*sql.Tx, *state) error) error {
+	return s.use(ctx, func(c *connections) error {
+		if err := s.engine.boundLog(ctx, c.writer); err != nil {
+			return err
+		}
+		return transact(ctx, c.writer, func(tx *sql.Tx) error {
+			if err := s.engine.lock(ctx, tx); err != nil {
+				return err
+			}
+			former, err := readState(ctx, tx)
+			if err != nil {
+				return err
+			}
+			// Only records need to stay below the limit. Deleting them must work in a full database.
+			if err := s.engine.boundSize(ctx, tx, maintenanceBytes); err != nil {
+				return err
+			}
+			next := former
+			if err := change(tx, &next); err != nil || next == former {
+				return err
+			}
+			return next.write(ctx, tx)
+		})
+	})
+}
+
+func transact(ctx context.Context, db *sql.DB, change func(*sql.Tx) error) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }()
+	if err := change(tx); err != nil {
+		return err
+	}
+	return tx.Commit()
+}
+
+// selectAll returns all rows of a query. fields returns the destinations of the columns.
+func selectAll[T any](ctx context.Context, db querier, fields func(*T) []any, query string, args ...any) ([]T, error) {
+	rows, err := db.QueryContext(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var all []T
+	for rows.Next() {
+		var row T
+		if err := rows.Scan(fields(&row)...); err != nil {
+			return nil, err
+		}
+		all = append(all, row)
+	}
+	return all, rows.Err()
+}

@@ -1,0 +1,99 @@
+package journal
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sort"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// pollInterval is the delay until followers see the records of other processes.
+	pollInterval = 250 * time.Millisecond
+	tailBytes    = 1 << 20
+)
+
+// tail has the newest records of all namespaces. All followers share it, so their number does not matter to the database.
+type tail struct{ current atomic.Pointer[recentRecords] }
+
+// recentRecords has all records with after < number <= head. It never changes.
+type recentRecords struct {
+	// generation is 0 until the head is known. It rises if the records do not continue the former ones.
+	generation  int
+	after, head int64
+	entries     []Entry
+	bytes       int
+	// changed is closed when there are newer recentRecords.
+	changed chan struct{}
+}
+
+func newTail() *tail {
+	t := &tail{}
+	t.current.Store(&recentRecords{changed: make(chan struct{})})
+	return t
+}
+
+func (t *tail) snapshot() *recentRecords { return t.current.Load() }
+
+func (t *tail) replace(next recentRecords) {
+	next.changed = make(chan struct{})
+	close(t.current.Swap(&next).changed)
+}
+
+// extended returns the records with newer ones up to head, and without the oldest ones that no longer fit.
+func (r recentRecords) extended(entries []Entry, head int64) recentRecords {
+	r.head = head
+	r.entries = slices.Concat(r.entries, entries)
+	for _, entry := range entries {
+		r.bytes += entry.Size() + recordOverhead
+	}
+	for r.bytes > tailBytes {
+		r.bytes -= r.entries[0].Size() + recordOverhead
+		r.after = Number(r.entries[0].JournalRecord)
+		r.entries = r.entries[1:]
+	}
+	return r
+}
+
+// matching returns copies of the records after the cursor that a query selects.
+func (r recentRecords) matching(query Query) []Entry {
+	first := sort.Search(len(r.entries), func(i int) bool { return Number(r.entries[i].JournalRecord) > query.After })
+	var selected []Entry
+	for _, entry := range r.entries[first:] {
+		if query.Matches(entry) {
+			selected = append(selected, Entry{JournalRecord: entry.DeepCopy(), NamespaceUID: entry.NamespaceUID})
+		}
+	}
+	return selected
+}
+
+func (j *Journal) keepTail(ctx context.Context) {
+	interval := pollInterval
+	if j.options.Exclusive {
+		interval = checkInterval
+	}
+	for wait(ctx, interval, j.appended) {
+		j.readTail(ctx)
+	}
+}
+
+// readTail ignores failures of the database. The writer reports them, and followers wait.
+func (j *Journal) readTail(ctx context.Context) {
+	recent := j.tail.snapshot()
+	if recent.generation > 0 {
+		_, err := j.catchUp(ctx, Query{After: recent.head}, func(entries []Entry, cursor int64) error {
+			if former := j.tail.snapshot(); cursor > former.head {
+				j.tail.replace(former.extended(entries, cursor))
+			}
+			return nil
+		})
+		if !errors.Is(err, ErrExpired) {
+			return
+		}
+	}
+	if head, err := j.Head(ctx); err == nil {
+		j.tail.replace(recentRecords{generation: recent.generation + 1, after: head, head: head})
+	}
+}

@@ -1,0 +1,110 @@
+package journal
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/fieldplane/fieldplane/pkg/panics"
+)
+
+const (
+	writeTimeout = 10 * time.Second
+	flushTimeout = 5 * time.Second
+	// writePause lets records gather, and leaves the disk and the lock of the database to others.
+	writePause    = 20 * time.Millisecond
+	retryDelay    = 500 * time.Millisecond
+	checkInterval = 5 * time.Second
+	// ageDelay is how long a process deletes no records because of their age. After a boot, the clock may be years ahead.
+	ageDelay = time.Hour
+)
+
+// keepWriting appends and trims in turns, so that neither waits long for the other.
+func (j *Journal) keepWriting(ctx context.Context) {
+	began := time.Now()
+	for {
+		count, appendErr := j.appendNext(ctx, false)
+		usage, trimErr := j.trim(ctx, time.Since(began) >= ageDelay)
+		if ctx.Err() != nil {
+			return
+		}
+		err := cmp.Or(appendErr, trimErr)
+		j.reportHealth(ctx, usage, err)
+		switch {
+		case usage.Unfinished:
+			wait(ctx, writePause, nil)
+		case appendErr != nil:
+			wait(ctx, retryDelay, nil)
+		case count == batchRecords:
+			// More records are probably waiting.
+		case j.queue.length() > 0:
+			wait(ctx, writePause, nil)
+		default:
+			wait(ctx, writePause, nil)
+			wait(ctx, checkInterval, j.recorded)
+		}
+	}
+}
+
+// appendNext stores one batch, and returns its length. An empty batch checks that the database works and has lost nothing.
+func (j *Journal) appendNext(ctx context.Context, hurry bool) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	batch := Batch{Entries: j.queue.next(hurry), Now: j.options.Now()}
+	j.mu.Lock()
+	batch.KnownHead = j.knownHead
+	batch.Began = j.began
+	j.mu.Unlock()
+
+	var head int64
+	err := panics.Catch(func() (err error) {
+		head, err = j.options.Store.Append(ctx, batch)
+		return err
+	})
+	if rejected, ok := errors.AsType[*RejectedError](err); ok {
+		klog.FromContext(ctx).Error(err, "The journal drops a record")
+		j.queue.reject(rejected.Index)
+		j.metrics.dropped.Inc()
+		return 0, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	// The order matters: a mark that no longer covers the batch must have its head.
+	j.noteHead(head)
+	j.queue.confirm()
+	j.metrics.appended.Add(float64(len(batch.Entries)))
+	wake(j.appended)
+	return len(batch.Entries), nil
+}
+
+func (j *Journal) trim(ctx context.Context, byAge bool) (usage Usage, err error) {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	err = panics.Catch(func() (err error) {
+		usage, err = j.options.Store.Trim(ctx, j.options.Now(), byAge)
+		return err
+	})
+	return usage, err
+}
+
+// flush stores the whole queue, unless the time runs out.
+func (j *Journal) flush() error {
+	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
+	defer cancel()
+	for j.queue.length() > 0 {
+		_, err := j.appendNext(ctx, true)
+		if err == nil {
+			continue
+		}
+		// The database may be full.
+		usage, _ := j.trim(ctx, false)
+		if !usage.Unfinished && !wait(ctx, retryDelay, nil) {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,65 @@
+package recording
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/journal/records"
+	"github.com/fieldplane/fieldplane/pkg/shortlist"
+)
+
+// serverGap is the length of the gap after a failed write of the server. It covers the retries, and the other objects of the namespace.
+const serverGap = 30 * time.Second
+
+// gaps has the last gap for the server's writes in each namespace.
+type gaps struct {
+	mu   sync.Mutex
+	last map[string]span
+}
+
+type span struct{ from, until time.Time }
+
+// open returns a new gap that covers a span, or false if the last gap does.
+func (g *gaps) open(namespace string, missing span) (span, bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if last := g.last[namespace]; !missing.from.Before(last.from) && !missing.until.After(last.until) {
+		return span{}, false
+	}
+	if g.last == nil {
+		g.last = map[string]span{}
+	}
+	g.last[namespace] = span{missing.from, missing.until.Add(serverGap)}
+	return g.last[namespace], true
+}
+
+// recordGap records that the records of a change may be missing. The records themselves could be false, or come again after a retry.
+func (s *Stores) recordGap(change records.Change, missing []*physical.JournalRecord, why string) {
+	common := records.For(change.Object())
+	gap := span{change.Time, change.Time}
+	var names []string
+	for _, r := range missing {
+		names = append(names, fmt.Sprintf("%s %s", r.Type, r.Action))
+		if r.OccurredAt.Time.Before(gap.from) {
+			gap.from = r.OccurredAt.Time
+		}
+	}
+	message := fmt.Sprintf("a change of %s %s is not recorded: %s", common.Object.Kind, common.Object.Name, why)
+	if len(names) > 0 {
+		message += " (" + shortlist.Join(names, 5) + ")"
+	}
+	if change.Actor == "" {
+		var opened bool
+		if gap, opened = s.gaps.open(common.Namespace, gap); !opened {
+			return
+		}
+	}
+	s.Journal.Record(records.Complete(common, gap.from, &physical.JournalRecord{
+		Type: physical.RecordGap, Action: physical.ActionUnconfirmed, Actor: change.Actor, Message: message,
+		Until: &metav1.MicroTime{Time: gap.until},
+	})...)
+}

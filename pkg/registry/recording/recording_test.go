@@ -1,0 +1,270 @@
+package recording
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apiserver/pkg/authentication/user"
+	"k8s.io/apiserver/pkg/endpoints/request"
+	"k8s.io/apiserver/pkg/storage"
+	"k8s.io/klog/v2/ktesting"
+	"k8s.io/utils/clock"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// collected is a journal in memory.
+type collected struct {
+	mu      sync.Mutex
+	records []*physical.JournalRecord
+}
+
+func (c *collected) Record(records ...*physical.JournalRecord) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.records = append(c.records, records...)
+}
+
+// take returns the new records as text.
+func (c *collected) take() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var texts []string
+	for _, r := range c.records {
+		texts = append(texts, fmt.Sprintf("%s/%s/%s/%s", r.Type, r.Action, r.Actor, r.Message))
+	}
+	c.records = nil
+	return texts
+}
+
+// faultyStore has one Unit. As with a stale cache, it tries each update twice.
+type faultyStore struct {
+	storage.Interface
+	unit *physical.Unit
+	// delay and err are those of its answer.
+	delay time.Duration
+	err   error
+}
+
+func (f *faultyStore) Create(context.Context, string, runtime.Object, runtime.Object, uint64) error {
+	return f.err
+}
+
+func (f *faultyStore) GuaranteedUpdate(
+	ctx context.Context, _ string, out runtime.Object, _ bool, _ *storage.Preconditions, try storage.UpdateFunc, _ runtime.Object,
+) error {
+	_, _, _ = try(&physical.Unit{}, storage.ResponseMeta{})
+	updated, _, err := try(f.unit.DeepCopy(), storage.ResponseMeta{})
+	if err != nil {
+		return err
+	}
+	select {
+	case <-time.After(f.delay):
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	updated.(*physical.Unit).DeepCopyInto(out.(*physical.Unit))
+	return f.err
+}
+
+type fixture struct {
+	faultyStore
+	journal collected
+	store   store
+	runs    int
+}
+
+func newFixture() *fixture {
+	f := &fixture{}
+	f.unit = &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Status: physical.UnitStatus{State: physical.UnitIdle}}
+	f.store = store{&f.faultyStore, &Stores{
+		Journal: &f.journal, Clock: clock.RealClock{}, RunBegan: func(*physical.Unit) { f.runs++ },
+		IsServer: func(u user.Info) bool { return u.GetName() == "server" },
+	}}
+	return f
+}
+
+// update changes the stored object in place, as a deletion does.
+func (f *fixture) update(ctx context.Context, caller string, edit func(*physical.Unit) error) error {
+	ctx = request.WithUser(ctx, &user.DefaultInfo{Name: caller})
+	try := func(stored runtime.Object, _ storage.ResponseMeta) (runtime.Object, *uint64, error) {
+		return stored, nil, edit(stored.(*physical.Unit))
+	}
+	return f.store.GuaranteedUpdate(ctx, "key", &physical.Unit{}, false, nil, try, nil)
+}
+
+func start(u *physical.Unit) error {
+	u.Status.State = physical.UnitRunning
+	u.Status.Run = &physical.UnitRun{ID: "B7"}
+	return nil
+}
+
+func label(u *physical.Unit) error {
+	u.Labels = map[string]string{"line": "1"}
+	return nil
+}
+
+// Req: R-04, R-06
+func TestOnlyStoredChangesAreRecorded(t *testing.T) {
+	f := newFixture()
+	require.NoError(t, f.update(t.Context(), "server", start))
+	assert.Equal(t, []string{"Run/Began//", "State/Running//"}, f.journal.take())
+	assert.Equal(t, 1, f.runs)
+	require.NoError(t, f.update(t.Context(), "ada", label))
+	require.NoError(t, f.update(t.Context(), "server", label))
+	assert.Equal(t, []string{"Edit/Updated/ada/", "Edit/Updated//"}, f.journal.take())
+
+	require.Error(t, f.update(t.Context(), "ada", func(u *physical.Unit) error {
+		if u.Name == "" {
+			return label(u)
+		}
+		return errors.New("only the stale version is valid")
+	}))
+	f.err = storage.NewKeyExistsError("key", 0)
+	require.Error(t, f.store.Create(t.Context(), "key", f.unit, &physical.Unit{}, 0))
+	assert.Empty(t, f.journal.take())
+}
+
+// Req: R-04
+func TestServerSideApplyIsRecordedAsCreation(t *testing.T) {
+	f := newFixture()
+	// The store gives an empty object to the update of a missing one.
+	f.unit = &physical.Unit{}
+	require.NoError(t, f.update(t.Context(), "flux", func(u *physical.Unit) error {
+		u.Name = "mixer"
+		return label(u)
+	}))
+	assert.Equal(t, []string{"Edit/Created/flux/"}, f.journal.take())
+}
+
+// Req: R-04
+func TestWriteIsRecordedAfterItsCallerHasGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture()
+		f.delay = answerTimeout / 2
+		ctx, leave := context.WithCancel(t.Context())
+		time.AfterFunc(time.Millisecond, leave)
+		require.NoError(t, f.update(ctx, "ada", label))
+		assert.Equal(t, []string{"Edit/Updated/ada/"}, f.journal.take())
+		require.ErrorIs(t, f.update(ctx, "ada", label), context.Canceled)
+		assert.Empty(t, f.journal.take())
+
+		// A write that hangs must not start a Unit later.
+		ctx, cancel := context.WithTimeout(t.Context(), f.delay/2)
+		defer cancel()
+		require.ErrorIs(t, f.update(ctx, "server", start), context.DeadlineExceeded)
+	})
+}
+
+// Req: R-04
+func TestUnconfirmedWritesLeaveFewGaps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const gap = "a change of Unit mixer is not recorded: the store did not confirm it "
+		f := newFixture()
+		f.err = errors.New("timeout")
+		for range 2 {
+			for range 20 {
+				require.Error(t, f.update(t.Context(), "server", start))
+				time.Sleep(time.Second)
+			}
+			require.Error(t, f.update(t.Context(), "ada", label))
+			assert.Equal(t, []string{
+				"Gap/Unconfirmed//" + gap + "(Run Began, State Running)", "Gap/Unconfirmed/ada/" + gap + "(Edit Updated)",
+			}, f.journal.take())
+			time.Sleep(serverGap)
+		}
+		assert.Zero(t, f.runs)
+	})
+}
+
+// Req: R-04, I-09
+func TestPanicLeavesAGapAndKeepsTheWrite(t *testing.T) {
+	f := newFixture()
+	// The fixture cannot look up the run of a Unit.
+	require.NoError(t, f.store.Create(t.Context(), "key", &physical.ControlModule{}, &physical.ControlModule{}, 0))
+	require.Len(t, f.journal.records, 1)
+	assert.Equal(t, physical.RecordGap, f.journal.records[0].Type)
+}
+
+type runtimeFunc func(context.Context, runtimeapi.TagQuery) (*runtimeapi.TagList, error)
+
+func (f runtimeFunc) Tags(ctx context.Context, _ *physical.Unit, query runtimeapi.TagQuery) (*runtimeapi.TagList, error) {
+	return f(ctx, query)
+}
+
+// Req: R-06
+func TestParametersAreReadInTheBackground(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		module := &physical.ControlModule{ObjectMeta: metav1.ObjectMeta{Name: "m"}}
+		for i := range runtimeapi.MaxPatterns + 1 {
+			module.Spec.Tags = append(module.Spec.Tags, physical.Tag{Name: fmt.Sprint(i), Role: physical.TagRoleParameter})
+		}
+		module.Spec.Tags = append(module.Spec.Tags, physical.Tag{Name: "level"})
+		modules := map[string][]*physical.ControlModule{"mixer": {module}}
+		modulesOf := func(unit types.NamespacedName) []*physical.ControlModule { return modules[unit.Name] }
+		delay := time.Second
+		read := func(ctx context.Context, query runtimeapi.TagQuery) (*runtimeapi.TagList, error) {
+			select {
+			case <-time.After(delay):
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+			list := &runtimeapi.TagList{}
+			for _, path := range query.Tags {
+				tag := runtimeapi.TagValue{ControlModule: "m", Name: runtimeapi.ParseTagKey(path).Name, Value: new("5")}
+				if tag.Name == "0" {
+					tag.Status = driver.StatusBadWaitingForInitialData
+				}
+				list.Tags = append(list.Tags, tag)
+			}
+			return list, runtimeapi.CheckPatterns(query.Tags)
+		}
+		journal := &collected{}
+		parameters := NewParameters(modulesOf, runtimeFunc(read), journal, clock.RealClock{})
+		unit := newFixture().unit
+		require.NoError(t, start(unit))
+
+		began := time.Now()
+		parameters.Record(unit)
+		parameters.Record(&physical.Unit{})
+		assert.Zero(t, time.Since(began))
+		time.Sleep(readTimeout)
+		synctest.Wait()
+		require.Len(t, journal.records, 1)
+		r := journal.records[0]
+		assert.Equal(t, "B7", r.RunID)
+		assert.Equal(t, began, r.OccurredAt.Time)
+		require.Len(t, r.Changes, runtimeapi.MaxPatterns)
+		assert.Equal(t, physical.RecordChange{Field: "m/1", To: "5"}, r.Changes[0])
+		assert.Equal(t, []string{"Run/Parameters//no good value for m/0"}, journal.take())
+
+		parameters.Record(unit)
+		parameters.Stop()
+		require.Len(t, journal.records, 1)
+		assert.Empty(t, journal.records[0].Changes)
+		assert.Contains(t, journal.records[0].Message, "canceled")
+	})
+}
+
+func TestEachRecordIsOneLineOfTheLog(t *testing.T) {
+	logger := ktesting.NewLogger(t, ktesting.NewConfig(ktesting.BufferLogs(true), ktesting.Verbosity(0)))
+	journal := &collected{}
+	Logged{Logger: logger, Journal: journal}.Record(&physical.JournalRecord{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a"}, Type: physical.RecordCommand, Action: "HOLD", Unit: "mixer", Actor: "ada",
+	})
+	log := logger.GetSink().(ktesting.Underlier).GetBuffer().String()
+	assert.Equal(t, `INFO Record type="Command" action="HOLD" unit="site-a/mixer" user="ada"`+"\n", log)
+	assert.Len(t, journal.records, 1)
+}

@@ -1,0 +1,224 @@
+// Package recording gives the journal the records of everything that the server stores.
+package recording
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/authentication/user"
+	"k8s.io/apiserver/pkg/endpoints/request"
+	"k8s.io/apiserver/pkg/registry/generic"
+	"k8s.io/apiserver/pkg/storage"
+	"k8s.io/apiserver/pkg/storage/storagebackend"
+	"k8s.io/apiserver/pkg/storage/storagebackend/factory"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
+	"k8s.io/utils/clock"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/journal/records"
+	"github.com/fieldplane/fieldplane/pkg/panics"
+)
+
+const (
+	// answerTimeout is how long a write whose caller has gone still waits for the answer of the store.
+	answerTimeout = time.Second
+	// lookupTimeout limits the search for the run of a Unit.
+	lookupTimeout = time.Second
+)
+
+// Stores opens stores that record their changes. They are below dry runs, admission and validation, so they see each stored change once,
+// with the user of its request.
+type Stores struct {
+	generic.RESTOptionsGetter
+	Journal journal.Recorder
+	Clock   clock.PassiveClock
+	// IsServer reports whether a user is the server itself.
+	IsServer func(user.Info) bool
+	// RunBegan receives a Unit whose run has begun. It must return at once.
+	RunBegan func(*physical.Unit)
+
+	// units and unitKey are set before the server starts.
+	units   storage.Interface
+	unitKey func(runtime.Object) (string, error)
+	gaps    gaps
+}
+
+// GetRESTOptions implements generic.RESTOptionsGetter.
+func (s *Stores) GetRESTOptions(resource schema.GroupResource, example runtime.Object) (generic.RESTOptions, error) {
+	options, err := s.RESTOptionsGetter.GetRESTOptions(resource, example)
+	open := options.Decorator
+	options.Decorator = func(config *storagebackend.ConfigForResource, prefix string, keyOf func(runtime.Object) (string, error),
+		newObject, newList func() runtime.Object, attributes storage.AttrFunc, triggers storage.IndexerFuncs, indexers *cache.Indexers,
+	) (storage.Interface, factory.DestroyFunc, error) {
+		opened, destroy, err := open(config, prefix, keyOf, newObject, newList, attributes, triggers, indexers)
+		if err != nil {
+			return nil, nil, err
+		}
+		if resource == physical.Resource("units") {
+			s.units = opened
+			s.unitKey = keyOf
+		}
+		return store{opened, s}, destroy, nil
+	}
+	return options, err
+}
+
+// store is the store of one kind.
+type store struct {
+	storage.Interface
+	stores *Stores
+}
+
+// Create implements storage.Interface.
+func (s store) Create(ctx context.Context, key string, obj, out runtime.Object, ttl uint64) error {
+	w := s.stores.begin(ctx)
+	defer w.cancel()
+	if err := w.send(nil, obj); err != nil {
+		return err
+	}
+	return w.end(s.Interface.Create(w.ctx, key, obj, out, ttl))
+}
+
+// GuaranteedUpdate implements storage.Interface.
+func (s store) GuaranteedUpdate(ctx context.Context, key string, destination runtime.Object, ignoreNotFound bool,
+	preconditions *storage.Preconditions, tryUpdate storage.UpdateFunc, cached runtime.Object,
+) error {
+	w := s.stores.begin(ctx)
+	defer w.cancel()
+	try := func(stored runtime.Object, meta storage.ResponseMeta) (runtime.Object, *uint64, error) {
+		w.sent = false
+		// A deletion changes the metadata of the stored object in place.
+		old := shallowCopy(stored)
+		// Server-side apply creates an object by an update of an empty one.
+		if old.(metav1.Object).GetName() == "" {
+			old = nil
+		}
+		updated, ttl, err := tryUpdate(stored, meta)
+		if err != nil {
+			return nil, nil, err
+		}
+		return updated, ttl, w.send(old, updated)
+	}
+	err := s.Interface.GuaranteedUpdate(w.ctx, key, destination, ignoreNotFound, preconditions, try, cached)
+	if err == nil {
+		// Only the decoded object has its times as the old one has them: without fractions of a second.
+		w.change.New, _ = destination.(metav1.Object)
+	}
+	return w.end(err)
+}
+
+// Delete implements storage.Interface.
+func (s store) Delete(ctx context.Context, key string, out runtime.Object, preconditions *storage.Preconditions,
+	validate storage.ValidateObjectFunc, cached runtime.Object, options storage.DeleteOptions,
+) error {
+	w := s.stores.begin(ctx)
+	defer w.cancel()
+	check := func(_ context.Context, stored runtime.Object) error {
+		w.sent = false
+		if err := validate(ctx, stored); err != nil {
+			return err
+		}
+		return w.send(stored, nil)
+	}
+	return w.end(s.Interface.Delete(w.ctx, key, out, preconditions, check, cached, options))
+}
+
+func shallowCopy(object runtime.Object) runtime.Object {
+	copied := reflect.New(reflect.TypeOf(object).Elem())
+	copied.Elem().Set(reflect.ValueOf(object).Elem())
+	return copied.Interface().(runtime.Object)
+}
+
+// write is one call to a store.
+type write struct {
+	stores  *Stores
+	request context.Context
+	// ctx has the deadline of the request, but ends answerTimeout after a cancellation. Otherwise a client that disconnects, or a server
+	// that stops, would not know whether its last write is stored.
+	ctx    context.Context
+	cancel func()
+	change records.Change
+	// sent is true if the store may have received the change.
+	sent bool
+}
+
+func (s *Stores) begin(request context.Context) *write {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(request))
+	release := func() {}
+	if deadline, ok := request.Deadline(); ok {
+		ctx, release = context.WithDeadline(ctx, deadline)
+	}
+	stop := context.AfterFunc(request, func() { time.AfterFunc(answerTimeout, cancel) })
+	return &write{stores: s, request: request, ctx: ctx, cancel: func() {
+		stop()
+		release()
+		cancel()
+	}}
+}
+
+// send notes the change that the store gets next. It returns an error if the request has ended.
+func (w *write) send(old, updated runtime.Object) error {
+	if err := w.request.Err(); err != nil {
+		return err
+	}
+	w.change.Old, _ = old.(metav1.Object)
+	w.change.New, _ = updated.(metav1.Object)
+	w.sent = true
+	return nil
+}
+
+// end records the change, and returns the result of the store.
+func (w *write) end(result error) error {
+	refused := storage.IsExist(result) || storage.IsNotFound(result) || storage.IsConflict(result) || storage.IsInvalidObj(result)
+	if !w.sent || refused {
+		return result
+	}
+	s := w.stores
+	change := w.change
+	change.Time = s.Clock.Now()
+	change.RunOf = func(unit string) string { return s.runOf(w.ctx, change.Object().GetNamespace(), unit) }
+	if caller, ok := request.UserFrom(w.request); ok && !s.IsServer(caller) {
+		change.Actor = records.Actor(caller.GetName())
+	}
+	var found []*physical.JournalRecord
+	if err := panics.Try(func() { found = records.Of(change) }); err != nil {
+		klog.FromContext(w.request).Error(err, "A change has no records", "object", klog.KObj(change.Object()), "stack", panics.Stack(err))
+		s.recordGap(change, nil, err.Error())
+		return result
+	}
+	switch {
+	case len(found) == 0:
+	case result != nil:
+		s.recordGap(change, found, "the store did not confirm it")
+	default:
+		began := slices.ContainsFunc(found, beginsRun)
+		s.Journal.Record(found...)
+		if began {
+			s.RunBegan(change.New.(*physical.Unit))
+		}
+	}
+	return result
+}
+
+func beginsRun(r *physical.JournalRecord) bool {
+	return r.Type == physical.RecordRun && r.Action == physical.ActionBegan
+}
+
+// runOf returns the id of the run of a Unit in the watch cache, or "".
+func (s *Stores) runOf(ctx context.Context, namespace, name string) string {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
+	key, err := s.unitKey(unit)
+	if err != nil || s.units.Get(ctx, key, storage.GetOptions{ResourceVersion: "0"}, unit) != nil {
+		return ""
+	}
+	return records.For(unit).RunID
+}

@@ -139,8 +139,8 @@ func (j *Journal) queueGap(mark Mark) {
 		message = fmt.Sprintf("The server %s stopped while the database did not take records.", mark.Server)
 	}
 	gap := NewGap(v1alpha1.ActionInterrupted, mark.CompleteUntil, j.options.Now(), message)
-	// Every process that finds the mark makes the same UID, so the gap is stored once.
-	gap.UID = types.UID(fmt.Sprintf("%s-%d", mark.ID, mark.Renewal))
+	// Each process stores the gap once. A full store keeps the mark, and it then stands for the processes that could write none.
+	gap.UID = types.UID(fmt.Sprintf("%s-%s-%d", j.id, mark.ID, mark.Renewal))
 	j.queue.addGap(sanitize(gap, j.options.Now()))
 	wake(j.recorded)
 }

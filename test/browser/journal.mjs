@@ -31,8 +31,14 @@ await run(async page => {
   await page.locator('.totals', { hasText: 'Held 2 times' }).getByText('Gap in the journal 20 min').waitFor()
   await page.locator('.plot .written').first().waitFor({ state: 'attached' })
   const time = page.getByLabel('Time in the chart')
-  const [mark, axis] = [await page.locator('.event-mark', { hasText: 'W' }).boundingBox(), await time.boundingBox()]
-  await time.hover({ position: { x: mark.x + mark.width / 2 - axis.x, y: 50 } })
-  await page.locator('.chart .events', { hasText: 'the paste is too thick' }).waitFor()
+  // The mark moves with the time, so the pointer follows it.
+  const details = page.locator('.chart .events', { hasText: 'the paste is too thick' })
+  for (let look = 0; look < 20 && !(await details.isVisible()); look++) {
+    const mark = await page.locator('.event-mark', { hasText: 'W' }).boundingBox()
+    const axis = await time.boundingBox()
+    await time.hover({ position: { x: mark.x + mark.width / 2 - axis.x, y: 50 } })
+    await page.evaluate(() => new Promise(requestAnimationFrame))
+  }
+  await details.waitFor()
   await check(page, 'timeline')
 })

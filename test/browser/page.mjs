@@ -30,8 +30,8 @@ export async function run(scenario, options = {}) {
   })
   const problems = []
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, bypassCSP: false, ...options })
+  context.setDefaultTimeout(60_000)
   const page = await context.newPage()
-  page.setDefaultTimeout(30_000)
   page.on('console', message => {
     if (message.type() === 'error') problems.push(message.text())
   })

@@ -40,7 +40,7 @@ func TestTableColumnsOfEveryKind(t *testing.T) {
 		"ControlModule": {
 			[]string{"Name", "Unit", "Tags", "References"}, []string{"Message"}, map[string]string{"Unit": "first", "Tags": "0"},
 		},
-		"Unit": {[]string{"Name", "State", "Since", "Hold", "Alarms"}, []string{"Run", "Modules", "Step", "Command", "Runtime"},
+		"Unit": {[]string{"Name", "State", "Since", "Hold", "Tag-Alarms"}, []string{"Run", "Modules", "Step", "Command", "Runtime"},
 			map[string]string{"State": "Idle", "Hold": "<none>"}},
 		"TalosCluster": {
 			[]string{"Name", "Endpoint", "Machines", "Pending", "Running", "Failed", "Reason", "Upgrade", "Sweep"},

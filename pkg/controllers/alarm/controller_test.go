@@ -163,6 +163,36 @@ func TestContinuedAlarmThatRecursNeedsNewAcknowledgement(t *testing.T) {
 }
 
 // Req: R-05
+func TestInterlockThatTripsAgainNeedsNewAcknowledgement(t *testing.T) {
+	const overfill = "mixing.overfill.interlock-tripped"
+	trip := func(s *v1alpha1.UnitStatus) {
+		s.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", TrippedAt: new(metav1.Now())}}
+	}
+	inPlant(t, func(t *testing.T, p *plant) {
+		p.addUnit(site, "mixing", 1)
+		unit := p.unit()
+		unit.Spec.Interlocks = []v1alpha1.Interlock{{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "mixing/t0"}}}
+		_, err := p.client.Units(site).Update(t.Context(), unit, metav1.UpdateOptions{})
+		require.NoError(t, err)
+		p.changeUnit(trip)
+		p.wait(time.Minute)
+		assert.Equal(t, "Tag 0", p.alarm(overfill).Status.Description)
+		p.act(overfill, acknowledge)
+
+		p.changeRuntime(site, "mixing", func(c *runtimelink.Contact) { c.Created = time.Now() })
+		p.changeUnit(trip)
+		p.wait(time.Hour)
+		require.Equal(t, "Acknowledged", stateOf(p.alarm(overfill)), "the new runtime continues the alarm")
+
+		p.stop()
+		p.changeUnit(trip)
+		p.start()
+		p.wait(time.Minute)
+		assert.Equal(t, []string{"Unacknowledged", "Acknowledged", "Normal", "Unacknowledged"}, p.history(overfill))
+	})
+}
+
+// Req: R-05
 func TestShortAlarmsAndHoldsAreNotLost(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		const tags = 3 * maxBacklog

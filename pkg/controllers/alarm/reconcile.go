@@ -158,7 +158,8 @@ func (c *Controller) prepare(next *change, o *observation, tags *tagFinder, now 
 		return true
 	case stepBegin:
 		next.status = isa18.Begin(former, c.NewID(), beganAt(former, f, o))
-		next.status.Description = notice.Printable(cmp.Or(tags.description(next.source.Tag), o.description), maxText)
+		description := tags.description(cmp.Or(next.source.Tag, f.tag))
+		next.status.Description = notice.Printable(cmp.Or(description, o.description), maxText)
 		next.status.RunID = o.runID
 	default:
 		next.status = former

@@ -30,7 +30,7 @@ func ofTags(unit *v1alpha1.Unit, contacts []runtimelink.Contact, now time.Time) 
 	reported := &contacts[active].Reported
 	o := newUnitObservation(unit, now)
 	o.incomplete = reported.AlarmCount > len(reported.Alarms)
-	o.runtimeStart = reported.Runtime.Time.Add(-reported.Runtime.Uptime)
+	o.runtimeStart = startOf(&contacts[active])
 	if o.comparing = reported.Runtime.Uptime < comparingFor; o.comparing {
 		o.recheckIn(max(comparingFor-reported.Runtime.Uptime, time.Second))
 	}
@@ -68,6 +68,11 @@ func knowsAlarms(c *runtimelink.Contact, unit *v1alpha1.Unit) bool {
 	desired := c.Reported.Desired
 	active := c.UID == unit.Status.RuntimePodUID && desired != nil && desired.ActiveRuntime == string(c.UID)
 	return active && c.InContact && !c.Gone && c.Reported.AlarmsKnown && c.Reported.Runtime.UID == string(unit.UID)
+}
+
+// startOf returns when the program of a runtime started, by its clock.
+func startOf(c *runtimelink.Contact) time.Time {
+	return c.Reported.Runtime.Time.Add(-c.Reported.Runtime.Uptime)
 }
 
 // outerLimit returns the source of the second limit on the side of a first one. valid is false if the source names no limit of the API.

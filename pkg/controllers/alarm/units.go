@@ -153,9 +153,13 @@ func (o *observation) addInterlocks(unit *v1alpha1.Unit, contacts []runtimelink.
 		case i.BypassedAt(o.at):
 		case stored >= 0:
 			trip := unit.Status.Interlocks[stored]
+			// A new runtime decides the trip of the former one again, with a later time.
+			isNew := func(c runtimelink.Contact) bool {
+				return c.InContact && c.UID == unit.Status.RuntimePodUID && timeOf(trip.TrippedAt).After(startOf(&c).Add(comparingFor))
+			}
 			o.raise(source, finding{
 				priority: v1alpha1.AlarmHigh, message: fmt.Sprintf("interlock %s: %s", i.Name, trip.Message), response: "Remove the cause.",
-				since: timeOf(trip.TrippedAt), tag: i.Tag,
+				since: timeOf(trip.TrippedAt), identifies: slices.ContainsFunc(contacts, isNew), tag: i.Tag,
 			})
 		case slices.ContainsFunc(contacts, mayBeTripped):
 			o.unknown[source] = true

@@ -56,12 +56,31 @@ func onlyUncleanEndsLeaveGaps(f *fixture) {
 	assert.Positive(f, p.Health().Bytes)
 }
 
-// A full store refuses the mark. Users can still delete objects.
-func recordsAreStoredWithoutMark(f *fixture) {
+// startWithoutMark starts a process on a full store. It refuses the mark, but users can still delete objects.
+func (f *fixture) startWithoutMark() *process {
 	p := &process{}
 	p.killed.Store(true)
-	p.Journal = journal.New(journal.Options{Store: f.store, Marks: memoryMarks{f.marks, p}, NamespaceUID: uidOf})
+	p.Journal = journal.New(journal.Options{Store: f.store, Marks: memoryMarks{f.marks, p}, NamespaceUID: uidOf, Exclusive: true})
 	require.NoError(f, p.Start(f.Context()))
+	return p
+}
+
+func killWithoutMarkLeavesGap(f *fixture) {
+	f.start(healthy, journal.Options{Exclusive: true}).kill()
+	p := f.startWithoutMark()
+	time.Sleep(time.Hour)
+	assert.Len(f, f.gaps(), 1)
+	ended := time.Now()
+	require.Error(f, p.Stop())
+
+	f.start(healthy, journal.Options{Exclusive: true})
+	time.Sleep(time.Second)
+	require.Len(f, f.gaps(), 2)
+	assert.True(f, covers(f.gaps()[1], ended))
+}
+
+func recordsAreStoredWithoutMark(f *fixture) {
+	p := f.startWithoutMark()
 	recorded := p.record(newEntry("north", ""))
 	time.Sleep(time.Second)
 	assert.Equal(f, uids(recorded), uids(f.list(in("north"))))

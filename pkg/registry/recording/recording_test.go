@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
@@ -132,8 +133,9 @@ func TestOnlyStoredChangesAreRecorded(t *testing.T) {
 		}
 		return errors.New("only the stale version is valid")
 	}))
-	f.err = storage.NewKeyExistsError("key", 0)
-	require.Error(t, f.store.Create(t.Context(), "key", f.unit, &physical.Unit{}, 0))
+	for _, f.err = range []error{storage.NewKeyExistsError("key", 0), rpctypes.ErrRequestTooLarge, rpctypes.ErrTooManyRequests} {
+		require.Error(t, f.store.Create(t.Context(), "key", f.unit, &physical.Unit{}, 0))
+	}
 	assert.Empty(t, f.journal.take())
 }
 

@@ -3,10 +3,12 @@ package recording
 
 import (
 	"context"
+	"errors"
 	"reflect"
 	"slices"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -176,8 +178,7 @@ func (w *write) send(old, updated runtime.Object) error {
 
 // end records the change, and returns the result of the store.
 func (w *write) end(result error) error {
-	refused := storage.IsExist(result) || storage.IsNotFound(result) || storage.IsConflict(result) || storage.IsInvalidObj(result)
-	if !w.sent || refused {
+	if !w.sent || refused(result) {
 		return result
 	}
 	s := w.stores
@@ -205,6 +206,13 @@ func (w *write) end(result error) error {
 		}
 	}
 	return result
+}
+
+// refused reports whether the store has certainly not applied a write. That is not so if it is full: etcd applies the write that exceeds
+// its quota, and then returns the error.
+func refused(err error) bool {
+	return storage.IsExist(err) || storage.IsNotFound(err) || storage.IsConflict(err) || storage.IsInvalidObj(err) ||
+		errors.Is(err, rpctypes.ErrRequestTooLarge) || errors.Is(err, rpctypes.ErrTooManyRequests)
 }
 
 func beginsRun(r *physical.JournalRecord) bool {

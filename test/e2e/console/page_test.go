@@ -65,7 +65,6 @@ func TestSlowCommandKeepsPage(t *testing.T) {
 
 // Req: S-13
 func TestUnconfirmedHoldAdvisesLocalStop(t *testing.T) {
-	t.Parallel()
 	s := dayShift(t)
 	answers := make(chan struct{})
 	s.client.PrependReactor("create", "units", func(clienttesting.Action) (bool, runtime.Object, error) {

@@ -16,7 +16,6 @@ import (
 
 // Req: U-02, U-03, U-05
 func TestProblemsAreCompleteSentences(t *testing.T) {
-	t.Parallel()
 	s := dayShift(t)
 	const name = "clean-in-place-of-the-second-filling-line"
 	s.add(t, unit(name, physical.UnitRunning, time.Hour),

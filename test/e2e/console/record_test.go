@@ -122,13 +122,11 @@ func (s *site) listRecords(action clienttesting.Action) (bool, runtime.Object, e
 
 // Req, U-05
 func TestJournalHasFiltersOlderRecordsAndGaps(t *testing.T) {
-	t.Parallel()
 	browser.Run(t, "journal.mjs", dayShift(t).serve(t), nil)
 }
 
 // Req, U-04
 func TestPageReportsWhatItCannotRead(t *testing.T) {
-	t.Parallel()
 	s := dayShift(t)
 	for resource, problem := range map[string]error{
 		"alarms":         apierrors.NewForbidden(physical.Resource("alarms"), "", nil),

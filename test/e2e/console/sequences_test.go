@@ -43,7 +43,6 @@ func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, le
 
 // Req: E-01, E-02, E-03, E-05, U-05
 func TestPagesShowSequencesAndInterlocks(t *testing.T) {
-	t.Parallel()
 	s := newSite(device("plc", "192.0.2.90", physical.ModuleOnline, "Connected", time.Hour))
 	progress := func(u *physical.Unit, name physical.SequenceName, phase physical.SequencePhase, result string) {
 		message := u.Spec.Sequences.Start[1].Describe() + result

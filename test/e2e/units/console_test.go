@@ -41,7 +41,6 @@ func kubeconfigThrough(t *testing.T) (string, *faultproxy.Proxy) {
 
 // Req: U-01, U-03, U-04
 func TestOperatorRunsUnitOnConsole(t *testing.T) {
-	t.Parallel()
 	s := newSite(t)
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1)
@@ -86,7 +85,6 @@ func TestOperatorRunsUnitOnConsole(t *testing.T) {
 
 // Req: U-01
 func TestViewerIsOfferedNoAction(t *testing.T) {
-	t.Parallel()
 	s := newSite(t)
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1)
@@ -115,7 +113,6 @@ func (s site) bind(t *testing.T, user, kind, role string) {
 
 // Req: U-01
 func TestRoleForOneUnitGivesItsButtons(t *testing.T) {
-	t.Parallel()
 	s := newSite(t)
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{})
 	s.addUnit(t, "drying", v1alpha1.UnitSpec{})
@@ -165,7 +162,6 @@ func (d device) setRegisters(address uint16, values ...uint16) func() error {
 
 // Req
 func TestMorningShiftSeesTheNight(t *testing.T) {
-	t.Parallel()
 	s := newSite(t)
 	d := newDevice(t, 1)
 	d.Unit(1).SetHolding(speedRegister, 900)
@@ -185,7 +181,6 @@ func TestMorningShiftSeesTheNight(t *testing.T) {
 
 // Req: R-05
 func TestTwoScreensAgreeInAFlood(t *testing.T) {
-	t.Parallel()
 	s := newSite(t)
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1)

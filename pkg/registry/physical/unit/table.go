@@ -26,8 +26,8 @@ func newTable(clock clock.PassiveClock) table {
 		{Name: "Hold", Description: "Whether the equipment is not safe, why the Unit is held, and which sequence failed.",
 			Cell: func(u *physical.Unit) any { return holdCause(u) }},
 		{
-			Name:        "Alarms",
-			Description: "Number of active alarms of tags.",
+			Name:        "Tag-Alarms",
+			Description: "Number of active alarms of tags. The resource alarms also has those of holds and interlocks.",
 			Type:        "integer",
 			Cell:        func(u *physical.Unit) any { return int64(u.Status.AlarmCount) },
 		},

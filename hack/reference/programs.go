@@ -11,6 +11,7 @@ import (
 	cliflag "k8s.io/component-base/cli/flag"
 
 	server "github.com/fieldplane/fieldplane/cmd/fieldplane-apiserver/app"
+	console "github.com/fieldplane/fieldplane/cmd/fieldplane-console/app"
 	probe "github.com/fieldplane/fieldplane/cmd/io-probe/app"
 	runtime "github.com/fieldplane/fieldplane/cmd/unit-runtime/app"
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
@@ -61,6 +62,8 @@ func writeFlags(out *bytes.Buffer) error {
 	var sections bytes.Buffer
 	cliflag.PrintSections(&sections, server.NewOptions(components).Flags(), width)
 	out.WriteString(strings.TrimSpace(sections.String()) + "\n```\n")
+	fmt.Fprintf(out, "\n## fieldplane-console\n\nThe chart sets these flags: see [Share the console](../howto/share-the-console.md).\n"+
+		"\n```text\n%s\n```\n", strings.TrimRight(console.NewCommand().Flags().FlagUsagesWrapped(width), "\n"))
 	for _, program := range []*cobra.Command{probe.NewCommand(), runtime.NewCommand()} {
 		fmt.Fprintf(out, "\n## %s\n\nThe server starts this program and sets its flags.\n\n```text\n%s\n```\n",
 			program.Name(), strings.TrimRight(program.Flags().FlagUsagesWrapped(width), "\n"))

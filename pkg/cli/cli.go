@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/journal"
 	"github.com/fieldplane/fieldplane/pkg/cli/machines"
 	"github.com/fieldplane/fieldplane/pkg/cli/plant"
+	"github.com/fieldplane/fieldplane/pkg/cli/station"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/uninstall"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
@@ -101,7 +102,8 @@ func newCommand(env connection.Environment) *cobra.Command {
 		help(cmd, args)
 		fmt.Fprintln(env.Out, "\nUse \"kubectl options\" for a list of the flags that all commands take, for example --namespace.")
 	})
-	addGroup(cmd, "Plant", plant.NewStatusCommand(env), alarms.NewCommand(env), journal.NewCommand(env), console.NewCommand(env))
+	addGroup(cmd, "Plant", plant.NewStatusCommand(env), alarms.NewCommand(env), journal.NewCommand(env), console.NewCommand(env),
+		station.NewCommand(env))
 	unitCommands := units.Commands(env)
 	for _, command := range unitCommands {
 		// Both Units and machines have a reset.

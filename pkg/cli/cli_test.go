@@ -64,7 +64,7 @@ func TestHelpShowsExamples(t *testing.T) {
 	newSession().Run(t, "aprove").WantRefused(t, `unknown command "aprove"`,
 		"The commands are: abort, accept, accept-drift, add, adopt, alarms, approve, backup, bypass, channels, client-certificate, "+
 			"config, consent, console, discover, doctor, export, gen-secrets, hold, import, init, journal, kubeconfig, "+
-			"pending, profiles, reboot, reject, replace, reset, restart, restore-setpoints, scan, start, status, "+
+			"pending, profiles, reboot, reject, replace, reset, restart, restore-setpoints, scan, start, station, status, "+
 			"stop, tags, talosconfig, trust, unapprove, uninstall, unreject, upgrade, write. See")
 }
 

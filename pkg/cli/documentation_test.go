@@ -87,6 +87,9 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 				if args[0] == "client-certificate" {
 					s.PublishClientCertificate(t, string(plugintest.ClientKeyPair(t)))
 				}
+				if slices.Contains(args, "station") && !slices.Contains(args, "enrol") {
+					s.Run(t, "station", "enrol", "line-1", "--console", "https://console.example.com").WantOK(t)
+				}
 				s.Input = "y\n"
 				s.ThenMachine(t, plugintest.Rebooted)
 				rebooted := s.Steps

@@ -43,13 +43,8 @@ await run(async page => {
   await page.getByRole('link', { name: 'Plant' }).click()
   await unit.getByText('Running').waitFor()
 
-  // The page shows a fault as soon as it is stored.
+  // The page shows a fault. BenchmarkLongControlRoom measures how soon.
   await step('fault')
-  const stored = Date.now()
-  await unit.getByText(/^(Holding|Held)$/).waitFor()
-  const took = Date.now() - stored
-  console.log(`the page showed the hold ${took} ms after the test saw it stored`)
-  assert.ok(took <= 1000, `the page showed the hold after ${took} ms`)
   await unit.getByText('does not answer').waitFor()
   await unit.getByText('Held', { exact: true }).waitFor()
   await picture(page, 'plant-fault')

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+	rbacv1client "k8s.io/client-go/kubernetes/typed/rbac/v1"
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/util/connrotation"
@@ -54,8 +55,10 @@ type Target struct {
 	WatchTags         TagsWatcher
 	// Secrets are those of the cluster in which fieldplane runs.
 	Secrets corev1client.SecretsGetter
-	// ConfigMaps, Objects and ServerNamespace are of the same cluster. Objects reads and deletes all kinds.
+	// The next five are of the same cluster. Objects reads and deletes all kinds.
 	ConfigMaps      corev1client.ConfigMapsGetter
+	ServiceAccounts corev1client.ServiceAccountsGetter
+	RoleBindings    rbacv1client.RoleBindingsGetter
 	Objects         metadata.Interface
 	ServerNamespace ServerNamespaceReader
 	// Live is for a long connection, and for questions about rights.
@@ -75,40 +78,61 @@ func Open(flags *Flags, errOut io.Writer) (Target, error) {
 	if err != nil {
 		return Target{}, terminal.NewError("cannot read the kubeconfig: "+err.Error(), check)
 	}
-	// A command that follows a Unit reads it several times a second. The client's default limits would delay these reads.
-	restConfig.QPS = 50
-	restConfig.Burst = 100
 	restConfig.WarningHandler = rest.NewWarningWriter(errOut, rest.WarningWriterOptions{Deduplicate: true})
-	dialer := connrotation.NewDialer((&net.Dialer{Timeout: ReadTimeout, KeepAlive: ReadTimeout}).DialContext)
+	dialer := NewDialer()
 	restConfig.Dial = dialer.DialContext
+	target, err := NewTarget(restConfig, namespace, dialer.CloseAll)
+	if err != nil {
+		return Target{}, terminal.NewError("cannot use the kubeconfig: "+err.Error(), check)
+	}
+	return target, nil
+}
+
+// NewDialer returns a dialer that can close all its connections.
+func NewDialer() *connrotation.Dialer {
+	return connrotation.NewDialer((&net.Dialer{Timeout: ReadTimeout, KeepAlive: ReadTimeout}).DialContext)
+}
+
+// NewTarget returns the clients of a configuration. disconnect closes their connections.
+func NewTarget(config *rest.Config, namespace string, disconnect func()) (Target, error) {
+	// A command that follows a Unit reads it several times a second. The client's default limits would delay these reads.
+	config = rest.CopyConfig(config)
+	config.QPS = 50
+	config.Burst = 100
 	// All clients share the connections of one HTTP client.
-	httpClient, err := rest.HTTPClientFor(restConfig)
+	httpClient, err := rest.HTTPClientFor(config)
 	if err != nil {
-		return Target{}, terminal.NewError("cannot use the kubeconfig: "+err.Error(), check)
+		return Target{}, err
 	}
-	client, err := versioned.NewForConfigAndClient(restConfig, httpClient)
+	client, err := versioned.NewForConfigAndClient(config, httpClient)
 	if err != nil {
-		return Target{}, terminal.NewError("cannot use the kubeconfig: "+err.Error(), check)
+		return Target{}, err
 	}
-	core, err := corev1client.NewForConfigAndClient(restConfig, httpClient)
+	core, err := corev1client.NewForConfigAndClient(config, httpClient)
 	if err != nil {
-		return Target{}, terminal.NewError("cannot use the kubeconfig: "+err.Error(), check)
+		return Target{}, err
 	}
-	live, err := newLive(restConfig, httpClient, client.Discovery().RESTClient(), dialer.CloseAll)
+	rbac, err := rbacv1client.NewForConfigAndClient(config, httpClient)
 	if err != nil {
-		return Target{}, terminal.NewError("cannot use the kubeconfig: "+err.Error(), check)
+		return Target{}, err
+	}
+	live, err := newLive(config, httpClient, client.Discovery().RESTClient(), disconnect)
+	if err != nil {
+		return Target{}, err
 	}
 	// uninstall may delete many objects. The API servers limit it themselves.
-	unlimited := rest.CopyConfig(restConfig)
+	unlimited := rest.CopyConfig(config)
 	unlimited.QPS = -1
 	objects, err := metadata.NewForConfigAndClient(unlimited, httpClient)
 	if err != nil {
-		return Target{}, terminal.NewError("cannot use the kubeconfig: "+err.Error(), check)
+		return Target{}, err
 	}
 	return Target{
 		Client:            client,
 		Secrets:           core,
 		ConfigMaps:        core,
+		ServiceAccounts:   core,
+		RoleBindings:      rbac,
 		Objects:           objects,
 		ServerNamespace:   newServerNamespaceReader(client.Discovery().RESTClient()),
 		ReadConfiguration: newConfigurationReader(client.TalosV1alpha1().RESTClient()),

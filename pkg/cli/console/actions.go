@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/machines"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 
 // Action is what a user does on the page. It has one of these.
@@ -86,6 +87,28 @@ type Action struct {
 	} `json:"manifest,omitempty"`
 }
 
+// stops reports whether the action is HOLD, STOP or ABORT.
+func (a *Action) stops() bool { return a.Command != nil && a.Command.Name.Stops() }
+
+// reads reports whether the action only gets something to show.
+func (a *Action) reads() bool { return a.Channels != nil || a.Trends != nil || a.Manifest != nil }
+
+// runAs executes the action as the first of the users whom the cluster does not refuse.
+func (a *Action) runAs(ctx context.Context, env connection.Environment, site string, users []connection.Target) (result any, err error) {
+	for _, user := range users {
+		user.Namespace = site
+		// The shared console must survive whatever a page sends.
+		err = panics.Catch(func() (err error) {
+			result, err = a.run(ctx, env, user)
+			return err
+		})
+		if !apierrors.IsUnauthorized(err) && !apierrors.IsForbidden(err) {
+			break
+		}
+	}
+	return result, err
+}
+
 // run executes the action in the namespace of the target, with the code of the plugin's commands.
 func (a *Action) run(ctx context.Context, env connection.Environment, t connection.Target) (any, error) {
 	switch {
@@ -128,7 +151,7 @@ func (a *Action) run(ctx context.Context, env connection.Environment, t connecti
 	case a.Manifest != nil:
 		return devices.ControlModule(ctx, env, t, a.Manifest.Module, a.Manifest.Channels)
 	default:
-		return nil, terminal.NewError("the page is newer than the plugin", "Reload the page.")
+		return nil, terminal.NewError("the page is newer than the console", "Reload the page.")
 	}
 }
 

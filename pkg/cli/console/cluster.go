@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -20,8 +19,10 @@ const (
 	// pingEvery and pingTimeout decide how soon the page shows that the cluster does not answer.
 	pingEvery   = time.Second
 	pingTimeout = 3 * time.Second
-	// lookupEvery is the time between two lookups of the sites and the user's permissions.
+	// lookupEvery is the time between two lookups of the user's name and the sites.
 	lookupEvery = time.Minute
+	// permissionsEvery is the time between two lookups of the user's permissions in a site.
+	permissionsEvery = 10 * time.Second
 )
 
 // Outage is the time since when the page may be out of date, and the reason.
@@ -92,6 +93,8 @@ type cluster struct {
 	// name is the context in the kubeconfig, and names are all of them.
 	name  string
 	names []string
+	// accessChanged is called if the cluster no longer accepts the user, or if the user's rights to read have changed.
+	accessChanged func()
 
 	mu sync.Mutex
 	// feeds has the sites that a page has shown.
@@ -105,7 +108,10 @@ type cluster struct {
 }
 
 func newCluster(ctx context.Context, env connection.Environment, target connection.Target) *cluster {
-	return &cluster{Environment: env, Target: target, context: ctx, feeds: map[string]*feed{}, sites: []string{target.Namespace}}
+	return &cluster{
+		Environment: env, Target: target, context: ctx, accessChanged: func() {},
+		feeds: map[string]*feed{}, sites: []string{target.Namespace},
+	}
 }
 
 // run checks the connection until the console ends.
@@ -157,6 +163,12 @@ func (c *cluster) ping() {
 		// Watches on a dead connection would be silent for up to a minute.
 		c.Live.Disconnect()
 	}
+	if apierrors.IsUnauthorized(err) {
+		// The fieldplane server also answers 401 if it does not accept the kube-apiserver.
+		if _, err := c.Live.UserName(ctx); apierrors.IsUnauthorized(err) {
+			c.accessChanged()
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
@@ -168,60 +180,72 @@ func (c *cluster) ping() {
 	}
 }
 
-// answered reports whether a lookup had an answer, also if that was a refusal.
-// Otherwise it is repeated soon: without permissions, the page has no button for HOLD.
+// answered reports whether a lookup had an answer, also if that was a refusal. Otherwise it is repeated soon.
 func answered(err error) bool { return err == nil || connection.Answered(err) }
 
-// lookup reads the name of the user, the names of the sites, and the user's permissions in the open sites. Without an answer, it keeps
-// the last ones.
+// lookup reads the name of the user and the names of the sites. Without an answer, it keeps the last ones.
 func (c *cluster) lookup() error {
 	ctx, cancel := context.WithTimeout(c.context, connection.ReadTimeout)
 	defer cancel()
 	user, userErr := c.Live.UserName(ctx)
 	sites, sitesErr := siteNames(ctx, kindsOf(c.Client, metav1.NamespaceAll), c.Namespace)
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	if userErr == nil {
 		c.user = user
 	}
 	if sitesErr == nil {
 		c.sites = sites
 	}
-	open := slices.Collect(maps.Values(c.feeds))
-	c.mu.Unlock()
-	for _, site := range open {
-		if err := c.lookupPermissions(site); err != nil {
-			return err
-		}
-	}
 	return cmp.Or(userErr, sitesErr)
 }
 
-func (c *cluster) lookupPermissions(site *feed) error {
-	ctx, cancel := context.WithTimeout(c.context, connection.ReadTimeout)
-	defer cancel()
-	now, err := readPermissions(ctx, c.Live, site.namespace)
-	if err == nil {
-		site.permit(now)
+// followPermissions keeps the permissions of a feed up to date until the context ends.
+func (c *cluster) followPermissions(ctx context.Context, site *feed) {
+	for ctx.Err() == nil {
+		attempt, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+		now, err := readPermissions(attempt, c.Live, site.namespace)
+		cancel()
+		if err != nil {
+			// Without permissions, the page has no button for HOLD.
+			_ = c.Pause(ctx, retryEvery)
+			continue
+		}
+		if former := site.permit(now); former != nil && !former.readsTheSame(now) {
+			c.accessChanged()
+		}
+		_ = c.Pause(ctx, permissionsEvery)
 	}
-	return err
 }
 
-// follow returns the feed of a site. It runs from the first call until the console ends.
+// follow returns the feed of a site. It runs from the first call until the console ends, or until forget is called.
 func (c *cluster) follow(namespace string) *feed {
+	return c.followKinds(namespace, kindsOf(c.Client, namespace))
+}
+
+func (c *cluster) followKinds(namespace string, kinds []kind) *feed {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if site := c.feeds[namespace]; site != nil {
 		return site
 	}
-	kinds := kindsOf(c.Client, namespace)
+	ctx, stop := context.WithCancel(c.context)
 	site := newFeed(namespace, kinds, c.Terminal)
+	site.stop = stop
 	c.feeds[namespace] = site
-	go site.run(c.context, kinds)
-	go func() {
-		for !answered(c.lookupPermissions(site)) && c.Pause(c.context, pingEvery) == nil {
-		}
-	}()
+	go site.run(ctx, kinds)
+	go c.followPermissions(ctx, site)
 	return site
+}
+
+// forget ends the feed of a site, if it has one.
+func (c *cluster) forget(namespace string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if site := c.feeds[namespace]; site != nil {
+		site.stop()
+		delete(c.feeds, namespace)
+	}
 }
 
 // Frame is what every page shows.
@@ -229,6 +253,8 @@ type Frame struct {
 	Site  string   `json:"site"`
 	Sites []string `json:"sites"`
 	User  string   `json:"user"`
+	// Account is set in the shared console.
+	Account *Account `json:"account,omitempty"`
 	// Cluster is the context of the kubeconfig, and Clusters are all of them.
 	Cluster  string   `json:"cluster,omitempty"`
 	Clusters []string `json:"clusters,omitempty"`
@@ -240,6 +266,22 @@ type Frame struct {
 	// Denied has the kinds that the user may not read.
 	Denied []string `json:"denied,omitempty"`
 	Outage *Outage  `json:"outage,omitempty"`
+}
+
+// Account is who uses a page of the shared console: a station, a person, or a person at a station.
+type Account struct {
+	Station string `json:"station,omitempty"`
+	Person  string `json:"person,omitempty"`
+}
+
+// Admission is the answer of the shared console to a page that wants to connect.
+type Admission struct {
+	// Refusal is the reason if the page may not connect.
+	Refusal string `json:"refusal,omitempty"`
+	// HasProvider is true if persons can log in.
+	HasProvider bool `json:"hasProvider,omitempty"`
+	// Version is that of the console. The page loads itself again when it changes.
+	Version string `json:"version"`
 }
 
 func (c *cluster) frame(s *snapshot, annunciation Annunciation) Frame {

@@ -1,5 +1,5 @@
-// Package console serves the operator console: one page with the state of a site, from the plugin itself and with the user's own
-// permissions.
+// Package console serves the operator console: one page with the state of a site, with the user's own permissions. The plugin
+// serves it to one user, and the package shared to a control room.
 //
 //	cluster → feed (objects of a site, kept up to date) → snapshot (one moment) → view (rows for the page)
 //	→ session (changes over a WebSocket)
@@ -7,5 +7,6 @@
 // Views are pure functions of a snapshot, and of the tags and journal records that the session follows for its page. The page in web/
 // shows them and sends actions, which run the same code as the plugin's commands. Alarms are the server's: the console only groups them.
 //
-// The exported types are the messages of the page. hack/update-console.sh generates web/src/model.ts from them.
+// The exported types are the messages of the page, except those in visitors.go. hack/update-console.sh generates web/src/model.ts from
+// them.
 package console

@@ -76,6 +76,7 @@ func kindsOf(client versioned.Interface, namespace string) []kind {
 type feed struct {
 	terminal.Terminal
 	namespace string
+	stop      context.CancelFunc
 
 	mu          sync.Mutex
 	objects     map[string]map[string]metav1.Object
@@ -264,14 +265,16 @@ func (f *feed) outdated() bool {
 	return false
 }
 
-// permit replaces the user's permissions.
-func (f *feed) permit(now permissions) {
+// permit replaces the user's permissions, and returns the former ones. These are nil at first.
+func (f *feed) permit(now permissions) permissions {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !reflect.DeepEqual(f.permissions, now) {
+	former := f.permissions
+	if !reflect.DeepEqual(former, now) {
 		f.permissions = now
 		f.announce()
 	}
+	return former
 }
 
 // announce wakes everyone who waits for a change.

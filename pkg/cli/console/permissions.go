@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	authorizationv1 "k8s.io/api/authorization/v1"
@@ -29,6 +30,21 @@ var (
 	rightReboot       = right{talos.GroupName, "create", "talosmachines", "reboot"}
 )
 
+// readingRights returns the rights of the watches of a page. The cluster checks them only when a watch begins.
+func readingRights() []right {
+	rights := []right{
+		{talos.GroupName, "watch", resourceMachines, ""}, {talos.GroupName, "watch", resourceClusters, ""},
+		{physical.GroupName, "watch", resourceUnits, "tags"},
+	}
+	for _, resource := range []string{
+		resourceUnits, resourceModules, resourceControlModules, resourceControllers, resourceProfiles, resourceScans, resourceAlarms,
+		"journalrecords",
+	} {
+		rights = append(rights, right{physical.GroupName, "watch", resource, ""})
+	}
+	return rights
+}
+
 // grant has the objects on which the user has a right: all, or those with these names.
 type grant struct {
 	all   bool
@@ -51,16 +67,33 @@ func (p permissions) allowCommand(command, unit string) bool {
 	return p.allow(rightCommand, unit) && (stops || p.allow(rightStart, unit))
 }
 
+// readsTheSame reports whether two users may watch the same objects.
+func (p permissions) readsTheSame(other permissions) bool {
+	return !slices.ContainsFunc(readingRights(), func(r right) bool {
+		return p[r].all != other[r].all || !slices.Equal(p[r].names, other[r].names)
+	})
+}
+
+// plus returns the rights of two users together.
+func (p permissions) plus(other permissions) permissions {
+	both := permissions{}
+	maps.Copy(both, p)
+	for r, granted := range other {
+		both[r] = grant{all: p[r].all || granted.all, names: slices.Concat(p[r].names, granted.names)}
+	}
+	return both
+}
+
 // permissionsOf returns the permissions that RBAC rules give.
 func permissionsOf(rules []authorizationv1.ResourceRule) permissions {
 	matches := func(have []string, want ...string) bool {
 		return slices.ContainsFunc(have, func(one string) bool { return one == "*" || slices.Contains(want, one) })
 	}
 	p := permissions{}
-	for _, r := range []right{
+	for _, r := range append(readingRights(),
 		rightCommand, rightStart, rightOverride, rightWrite, rightEditModule, rightCreateModule, rightChannels, rightApprove, rightReboot,
 		rightAcknowledge, rightShelve,
-	} {
+	) {
 		var granted grant
 		resources := []string{r.resource}
 		if r.subresource != "" {

@@ -6,6 +6,7 @@ import (
 	"embed"
 	"fmt"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,7 +23,7 @@ var page embed.FS
 const (
 	pageHTML = "page/index.html"
 	// contentPolicy lets the page load its own files and connect to the console, and nothing else.
-	contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self' ws://%s; " +
+	contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self' %s; " +
 		"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 )
 
@@ -58,29 +59,58 @@ func equal(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []by
 
 // ServeHTTP implements http.Handler.
 func (s *server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	switch {
+	case !Guard(w, r, "http://"+s.address):
+	case r.URL.Path == "/live" && r.Method == http.MethodGet:
+		s.serveLive(w, r)
+	default:
+		ServeFile(w, r)
+	}
+}
+
+// Guard sets the headers of every response. It answers a request that is not for the origin of the console, or that comes from another
+// one, and then returns false.
+func Guard(w http.ResponseWriter, r *http.Request, origin string) bool {
 	header := w.Header()
-	header.Set("Content-Security-Policy", fmt.Sprintf(contentPolicy, s.address))
+	header.Set("Content-Security-Policy", fmt.Sprintf(contentPolicy, strings.Replace(origin, "http", "ws", 1)))
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Referrer-Policy", "no-referrer")
 	header.Set("Cross-Origin-Opener-Policy", "same-origin")
 	header.Set("Cross-Origin-Resource-Policy", "same-origin")
 	header.Set("Cache-Control", "no-store")
-	origin := r.Header.Get("Origin")
-	switch {
-	// Refuse other host names: an attacker can let a name point to 127.0.0.1 (DNS rebinding).
-	case r.Host != s.address:
-		http.Error(w, "Open the console at http://"+s.address, http.StatusMisdirectedRequest)
-	case origin != "" && origin != "http://"+s.address:
+	_, host, _ := strings.Cut(origin, "://")
+	switch from := r.Header.Get("Origin"); {
+	// Refuse other host names: an attacker can let a name point to the console (DNS rebinding).
+	case r.Host != host:
+		http.Error(w, "Open the console at "+origin, http.StatusMisdirectedRequest)
+	// A browser always sends the origin with a WebSocket.
+	case from != origin && (from != "" || websocket.IsWebSocketUpgrade(r)):
 		http.Error(w, "Only the console itself may use this address.", http.StatusForbidden)
+	default:
+		return true
+	}
+	return false
+}
+
+// ServeFile serves a file of the page.
+func ServeFile(w http.ResponseWriter, r *http.Request) {
+	switch {
 	case r.Method != http.MethodGet:
-		http.Error(w, "The console takes only GET.", http.StatusMethodNotAllowed)
-	case r.URL.Path == "/live":
-		s.serveLive(w, r, origin)
+		http.Error(w, "This address takes only GET.", http.StatusMethodNotAllowed)
 	case r.URL.Path == "/":
 		http.ServeFileFS(w, r, page, pageHTML)
 	default:
 		http.ServeFileFS(w, r, page, "page"+r.URL.Path)
 	}
+}
+
+// upgrade begins a WebSocket. After an error, it has answered the request.
+func upgrade(w http.ResponseWriter, r *http.Request) (*websocket.Conn, error) {
+	socket, err := (&websocket.Upgrader{}).Upgrade(w, r, nil)
+	if err == nil {
+		socket.SetReadLimit(maxRequest)
+	}
+	return socket, err
 }
 
 // authenticate reports whether a login has the secret or the unused token. It uses up the token.
@@ -110,16 +140,13 @@ func (s *server) logIn(socket *websocket.Conn) bool {
 	return socket.WriteJSON(Login{Secret: s.secret}) == nil
 }
 
-func (s *server) serveLive(w http.ResponseWriter, r *http.Request, origin string) {
-	// A browser always sends the origin here.
-	upgrader := websocket.Upgrader{CheckOrigin: func(*http.Request) bool { return origin != "" }}
-	socket, err := upgrader.Upgrade(w, r, nil)
+func (s *server) serveLive(w http.ResponseWriter, r *http.Request) {
+	socket, err := upgrade(w, r)
 	if err != nil {
-		return // The upgrader has answered.
+		return
 	}
-	defer socket.Close()
-	socket.SetReadLimit(maxRequest)
 	if !s.logIn(socket) {
+		socket.Close()
 		return
 	}
 	// A page that ends needs no answer.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gorilla/websocket"
@@ -24,6 +26,8 @@ const (
 	maxRequest = 64 << 10
 	// maxStreams is the number of Units whose values a page can show at once.
 	maxStreams = 40
+	// maxActions is the number of actions of a page that may wait for the cluster. As many stop commands may wait besides.
+	maxActions = 100
 )
 
 // Request is a message of the page. It has one of these.
@@ -38,6 +42,9 @@ type Request struct {
 	Silence bool `json:"silence,omitempty"`
 	// Older adds older records to the view "journal".
 	Older bool `json:"older,omitempty"`
+	// Touched reports that a person has used the page, and LogOut ends the person's login. Only the shared console uses them.
+	Touched bool `json:"touched,omitempty"`
+	LogOut  bool `json:"logOut,omitempty"`
 }
 
 // Place is a view of a site.
@@ -75,6 +82,11 @@ type session struct {
 	all  *clusters
 	page *websocket.Conn
 	sent pageState
+	// visitors is nil in the plugin.
+	visitors *visitors
+	// stops and others count the actions that wait for the cluster.
+	stops, others atomic.Int32
+	actions       sync.WaitGroup
 
 	place        Place
 	zone         *time.Location
@@ -101,6 +113,8 @@ type stream struct {
 
 // run serves the page until it is closed.
 func (s *session) run(ctx context.Context) error {
+	defer s.actions.Wait()
+	defer s.page.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	requests := make(chan Request)
@@ -184,21 +198,9 @@ func (s *session) handle(ctx context.Context, request Request, replies chan<- Re
 	case request.Show != nil:
 		return s.show(*request.Show)
 	case request.Do != nil:
-		target := s.Target
-		target.Namespace = s.place.Site
-		go func() {
-			reply := Reply{ID: request.Do.ID}
-			result, err := request.Do.run(ctx, s.Environment, target)
-			if err != nil {
-				reply.Error = explain(err)
-			} else {
-				reply.Result = result
-			}
-			select {
-			case replies <- reply:
-			case <-ctx.Done():
-			}
-		}()
+		return s.begin(ctx, request.Do, replies)
+	case request.Touched || request.LogOut:
+		s.visitors.handle(request)
 	case request.Silence:
 		s.annunciator.silence()
 		// The page has changed its copy of the frame.
@@ -213,6 +215,36 @@ func (s *session) handle(ctx context.Context, request Request, replies chan<- Re
 	return nil
 }
 
+// begin executes an action in the background.
+func (s *session) begin(ctx context.Context, action *Action, replies chan<- Reply) error {
+	waiting, actionCtx := &s.others, ctx
+	if action.stops() {
+		// The command must arrive even if the page is closed. It has its own time limit.
+		waiting, actionCtx = &s.stops, context.WithoutCancel(ctx)
+	}
+	if waiting.Add(1) > maxActions {
+		waiting.Add(-1)
+		return s.send(Update{Reply: &Reply{ID: action.ID, Error: "Too many actions wait for the cluster. Nothing was sent."}})
+	}
+	env, site := s.Environment, s.place.Site
+	users := s.visitors.usersFor(action, s.Target)
+	s.actions.Go(func() {
+		defer waiting.Add(-1)
+		reply := Reply{ID: action.ID}
+		result, err := action.runAs(actionCtx, env, site, users)
+		if err != nil {
+			reply.Error = explain(err)
+		} else {
+			reply.Result = result
+		}
+		select {
+		case replies <- reply:
+		case <-ctx.Done():
+		}
+	})
+	return nil
+}
+
 // show begins a view.
 func (s *session) show(at Place) error {
 	chosen, err := s.all.get(at.Cluster)
@@ -224,6 +256,7 @@ func (s *session) show(at Place) error {
 		at.Site = s.Namespace
 	}
 	s.stopView()
+	s.visitors.move(s.cluster, s.place.Site, at.Site)
 	s.place = at
 	s.zone = at.location()
 	s.visibleUnits = nil
@@ -236,11 +269,14 @@ func (s *session) show(at Place) error {
 // update sends what changed, and returns a channel that is closed at the next change of an object.
 func (s *session) update() (<-chan struct{}, error) {
 	current, changed := s.feed.snapshot()
+	current = s.visitors.addPermissions(current)
 	s.followTags(current)
 	now := s.Clock.Now().In(s.zone)
 	a := alarmsOf(current)
 	begins := s.sent.rows == nil
-	update, err := s.sent.changes(s.frame(current, s.annunciator.update(a.list)), s.view(current, a, now))
+	frame := s.frame(current, s.annunciator.update(a.list))
+	frame.Account = s.visitors.account()
+	update, err := s.sent.changes(frame, s.view(current, a, now))
 	if err != nil {
 		return nil, err
 	}

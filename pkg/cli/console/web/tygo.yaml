@@ -8,6 +8,7 @@ type_mappings:
   v1alpha1.MachineRole: string
 packages:
   - path: github.com/fieldplane/fieldplane/pkg/cli/console
+    exclude_files: [visitors.go]
     output_path: _local/console/types/console.ts
     enum_style: union
     fallback_type: unknown

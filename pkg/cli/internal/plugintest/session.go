@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	authenticationv1 "k8s.io/api/authentication/v1"
 	authorizationv1 "k8s.io/api/authorization/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -127,6 +128,10 @@ func NewSession(root func(connection.Environment) *cobra.Command, objects ...run
 	})
 	s.Client.PrependReactor("update", "talosmachines", s.reviewApproval)
 	s.Client.PrependReactor("create", "alarms", s.answerAlarm)
+	s.Core.PrependReactor("create", "serviceaccounts", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		issued := authenticationv1.TokenRequestStatus{Token: "TOKEN", ExpirationTimestamp: metav1.NewTime(Now().AddDate(1, 0, 0))}
+		return action.GetSubresource() == "token", &authenticationv1.TokenRequest{Status: issued}, nil
+	})
 	// The fake clientset does not generate names. A scan ends at once.
 	s.Client.PrependReactor("create", "devicescans", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		scan := action.(clienttesting.CreateAction).GetObject().(*physical.DeviceScan)
@@ -223,6 +228,7 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 func (s *Session) connect(namespace string) connection.Target {
 	return connection.Target{
 		Client: s.Client, Secrets: s.Core.CoreV1(), ConfigMaps: s.Core.CoreV1(), Objects: s.Objects, Namespace: namespace,
+		ServiceAccounts: s.Core.CoreV1(), RoleBindings: s.Core.RbacV1(),
 		Live: connection.Live{
 			Allowed: func(_ context.Context, right authorizationv1.ResourceAttributes) (bool, error) {
 				return s.Denied == nil || !s.Denied(right), nil

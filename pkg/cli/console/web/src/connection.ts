@@ -1,10 +1,15 @@
-// The connection to the plugin. It keeps what the plugin sent, and knows whether that is current.
+// The connection to the console. It keeps what the console sent, and knows whether that is current.
 import { batch, computed, signal, type Signal } from '@preact/signals'
+import { admit, onLogin, shared, unavailable } from './admission'
 import { loggedIn, login } from './login'
 import type { Action, Frame, Place, Request, Update } from './model'
 
-// silenceTimeout is the time without a message after which the page counts as disconnected. The plugin sends something each second.
+// silenceTimeout is the time without a message after which the page counts as disconnected. The console sends something each second.
 const silenceTimeout = 3000
+// deadTimeout is the time without a message after which the page connects again. A node that loses power closes no connection.
+const deadTimeout = 10_000
+// touchEvery is the shortest time between two reports that a person uses the page.
+const touchEvery = 2000
 // policyViolation is the code with which the plugin closes the connection after a wrong login.
 const policyViolation = 1008
 
@@ -30,7 +35,10 @@ export const outage = computed(() => {
       message: 'The link works only once. End the console with Ctrl-C, run kubectl fieldplane console again, and open the new link.',
     }
   if (!connected.value || now.value - lastMessageAt.value > silenceTimeout)
-    return { since: lastMessageAt.value, message: 'kubectl fieldplane console does not answer. Check whether it still runs.' }
+    return {
+      since: lastMessageAt.value,
+      message: shared ? unavailable.value : 'kubectl fieldplane console does not answer. Check whether it still runs.',
+    }
   return frame.value?.outage ?? null
 })
 
@@ -83,30 +91,64 @@ function receive(event: MessageEvent) {
   })
 }
 
-export function connect() {
-  const opening = new WebSocket(`ws://${location.host}/live`)
-  opening.onopen = () => opening.send(JSON.stringify(login()))
-  opening.onmessage = event => {
-    loggedIn(JSON.parse(event.data))
-    refused.value = false
+// disconnect gives up the present connection, and connects again after a delay.
+let disconnect = (_delay: number) => {}
+
+export async function connect() {
+  const admitted = shared ? await admit() : 'yes'
+  if (admitted === 'no') frame.value = null
+  if (admitted !== 'yes') return void setTimeout(connect, 2000)
+
+  const opening = new WebSocket(`${location.origin.replace('http', 'ws')}/live`)
+  const begin = () => {
     socket = opening
     socket.onmessage = receive
     send({ show: place })
     if (visibleUnits.length) send({ visibleUnits })
   }
+  opening.onopen = shared ? begin : () => opening.send(JSON.stringify(login()))
+  opening.onmessage = event => {
+    loggedIn(JSON.parse(event.data))
+    refused.value = false
+    begin()
+  }
   opening.onclose = event => {
     refused.value = event.code === policyViolation
     connected.value = false
+    disconnect(1000)
+  }
+  // Seconds are counted, because a busy or sleeping page has not waited for the console.
+  let silentFor = 0
+  opening.addEventListener('message', () => (silentFor = 0))
+  const watchdog = setInterval(() => (silentFor += 1000) > deadTimeout && disconnect(0), 1000)
+  disconnect = delay => {
+    disconnect = () => {}
+    clearInterval(watchdog)
+    opening.onclose = null
+    opening.close()
     for (const action of pendingActions.values())
       action.reject(new Error('The connection was lost. The result is unknown. Check the state before you try again.'))
     pendingActions.clear()
-    setTimeout(connect, 1000)
+    setTimeout(connect, delay)
   }
 }
+
+// The console learns of a login from the cookie of a new connection.
+onLogin(() => disconnect(0))
+
+let touchedAt = 0
+for (const type of ['pointerdown', 'keydown', 'wheel'])
+  addEventListener(type, () => {
+    if (!frame.value?.account?.person || Date.now() - touchedAt < touchEvery) return
+    touchedAt = Date.now()
+    send({ touched: true })
+  })
 
 setInterval(() => {
   now.value = Date.now()
 }, 1000)
+
+export const logOut = () => send({ logOut: true })
 
 // show asks for a view.
 export function show(next: Place) {
@@ -142,7 +184,7 @@ export function act<T = void>(action: Omit<Action, 'id'>): Promise<T> {
   })
 }
 
-// confirmationTimeout is the time after which the page reports HOLD, STOP or ABORT as not confirmed. The plugin keeps trying.
+// confirmationTimeout is the time after which the page reports HOLD, STOP or ABORT as not confirmed. The console keeps trying.
 const confirmationTimeout = 5000
 const stopLocally = 'The safe state is not confirmed: stop the equipment locally.'
 

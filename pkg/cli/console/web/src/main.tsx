@@ -1,6 +1,8 @@
 import './main.css'
 import { effect, signal } from '@preact/signals'
 import { render } from 'preact'
+import { Gate, Visitors } from './account'
+import { admission, enrolmentProblem } from './admission'
 import { Alarms, Counts } from './alarms'
 import { Question } from './answers'
 import { Devices } from './devices'
@@ -101,8 +103,10 @@ function Header({ of }: { of: Frame }) {
         ◐
       </button>
       <span class="dim live" title="How long the cluster takes to answer, and your user name">
-        {outage.value ? 'not connected' : `live · ${(delay.value / 1000).toFixed(1)} s`} · {of.user}
+        {outage.value ? 'not connected' : `live · ${(delay.value / 1000).toFixed(1)} s`}
+        {!of.account && ` · ${of.user}`}
       </span>
+      {of.account && <Visitors of={of.account} />}
     </header>
   )
 }
@@ -110,6 +114,7 @@ function Header({ of }: { of: Frame }) {
 function Console() {
   const now = frame.value
   const lost = outage.value
+  if (!now && admission.value?.refusal) return <Gate />
   if (!now) return <p class="empty">{lost && (lost.since || refused.value) ? lost.message : 'Connecting.'}</p>
   const View = views[route.value.view] ?? Plant
   const hidden = Object.entries(needed).flatMap(([resource, name]) => (now.denied?.includes(resource) ? [name] : []))
@@ -133,6 +138,7 @@ function Console() {
       <div class="hidden" role="status">
         {now.newest}
       </div>
+      {enrolmentProblem.value && <p class="note">{enrolmentProblem.value}</p>}
       {hidden.length > 0 && (
         <p class="note">
           Not shown: {hidden.join(', ')}. You do not have the right to list them in {now.site}.
@@ -145,5 +151,5 @@ function Console() {
 }
 
 follow()
-connect()
+void connect()
 render(<Console />, document.body)

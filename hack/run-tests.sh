@@ -41,7 +41,8 @@ suite_extended() {
 # The race detector makes tests many times slower. With -short, exhaustive tests try fewer cases.
 suite_race() {
 	CGO_ENABLED=1 go test -json -race -short -timeout 20m -parallel 8 \
-		./pkg/driver/... ./pkg/field/... ./pkg/controllers/... ./pkg/journal/... ./pkg/talos/... ./cmd/io-probe/... ./cmd/unit-runtime/...
+		./pkg/driver/... ./pkg/field/... ./pkg/controllers/... ./pkg/journal/... ./pkg/talos/... ./pkg/cli/console/... \
+		./cmd/io-probe/... ./cmd/unit-runtime/...
 }
 
 suite_node() {

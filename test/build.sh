@@ -9,7 +9,7 @@ assets=${KUBEBUILDER_ASSETS:+$(realpath -m "$KUBEBUILDER_ASSETS")}
 cd "$(dirname "${BASH_SOURCE[0]}")"
 bin=../_local/bin
 mkdir -p $bin
-packages=(github.com/fieldplane/fieldplane/cmd/{fieldplane-apiserver,io-probe,unit-runtime,kubectl-fieldplane})
+packages=(github.com/fieldplane/fieldplane/cmd/{fieldplane-apiserver,fieldplane-console,io-probe,unit-runtime,kubectl-fieldplane})
 packages+=(./cmd/fieldplane-local ./plant/cmd/plant "$@")
 
 # provide uses ready programs only if all of them are ready, because their versions must be equal.

@@ -3,6 +3,7 @@ package browser
 
 import (
 	"bufio"
+	"context"
 	"net"
 	"net/http"
 	"os"
@@ -39,13 +40,19 @@ func StartConsole(t testing.TB, command *exec.Cmd) string {
 	return regexp.MustCompile(`http://\S+`).FindString(line)
 }
 
+// Script returns the command that runs a script of this folder with Node.js.
+func Script(ctx context.Context, name string) (*exec.Cmd, error) {
+	_, file, _, _ := runtime.Caller(0)
+	folder := filepath.Dir(file)
+	return exec.CommandContext(ctx, "node", filepath.Join(folder, name)), npm.Install(folder)
+}
+
 // Run opens a link in a new browser and runs a scenario of this folder. The scenario calls steps by name to change the plant.
 // Its screenshots are in the test's artifacts, or in the folder FIELDPLANE_SCREENSHOTS. Run returns what the scenario prints.
 func Run(t testing.TB, scenario, link string, steps map[string]func() error) string {
 	t.Helper()
-	_, file, _, _ := runtime.Caller(0)
-	folder := filepath.Dir(file)
-	require.NoError(t, npm.Install(folder))
+	command, err := Script(t.Context(), scenario)
+	require.NoError(t, err)
 	chromium, err := exec.LookPath("chromium")
 	require.NoError(t, err, "%v. As root: apt-get install --no-install-recommends chromium", err)
 	pictures := os.Getenv("FIELDPLANE_SCREENSHOTS")
@@ -67,7 +74,6 @@ func Run(t testing.TB, scenario, link string, steps map[string]func() error) str
 	go func() { _ = plant.Serve(listener) }()
 	defer plant.Close()
 
-	command := exec.CommandContext(t.Context(), "node", filepath.Join(folder, scenario))
 	command.Env = append(os.Environ(), "CHROMIUM="+chromium, "LINK="+link, "PLANT=http://"+listener.Addr().String(), "PICTURES="+pictures)
 	output, err := command.CombinedOutput()
 	t.Logf("%s", output)

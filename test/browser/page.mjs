@@ -21,6 +21,8 @@ export async function run(scenario, options = {}) {
     args: [
       '--autoplay-policy=document-user-activation-required',
       '--disable-gpu',
+      // The shared console has a certificate of the test.
+      '--ignore-certificate-errors',
       '--disable-quic',
       '--no-first-run',
       '--disable-background-networking',

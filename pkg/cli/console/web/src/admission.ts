@@ -32,7 +32,11 @@ const linkPrefix = '#station='
 let stationToken = location.hash.startsWith(linkPrefix) ? location.hash.slice(linkPrefix.length) : ''
 if (stationToken) history.replaceState(null, '', '/')
 // If the console is already open, the link only changes the address.
-addEventListener('hashchange', () => location.hash.startsWith(linkPrefix) && location.reload())
+addEventListener('hashchange', event => {
+  if (!location.hash.startsWith(linkPrefix)) return
+  event.stopImmediatePropagation()
+  location.reload()
+})
 
 async function ask(request: RequestInit = {}) {
   const response = await fetch('/account', { ...request, signal: AbortSignal.timeout(15_000) })

@@ -131,12 +131,22 @@ export interface Frame extends Annunciation {
   site: string
   sites: string[]
   user: string
+  account?: Account
   cluster?: string
   clusters?: string[]
   ready: boolean
   alarmsProblem?: string
   denied?: string[]
   outage?: Outage
+}
+export interface Account {
+  station?: string
+  person?: string
+}
+export interface Admission {
+  refusal?: string
+  hasProvider?: boolean
+  version: string
 }
 
 //////////
@@ -417,6 +427,8 @@ export interface Request {
   do?: Action
   silence?: boolean
   older?: boolean
+  touched?: boolean
+  logOut?: boolean
 }
 export interface Place {
   cluster?: string

@@ -20,6 +20,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 
+// nextUserAfter is how long a stop command of a person may take, until the station sends it too.
+const nextUserAfter = 4 * time.Second
+
 // Action is what a user does on the page. It has one of these.
 type Action struct {
 	ID int64 `json:"id"`
@@ -93,16 +96,22 @@ func (a *Action) stops() bool { return a.Command != nil && a.Command.Name.Stops(
 // reads reports whether the action only gets something to show.
 func (a *Action) reads() bool { return a.Channels != nil || a.Trends != nil || a.Manifest != nil }
 
-// runAs executes the action as the first of the users whom the cluster does not refuse.
+// runAs executes the action as one user after another, until one has succeeded. Only the last one may take its time.
 func (a *Action) runAs(ctx context.Context, env connection.Environment, site string, users []connection.Target) (result any, err error) {
-	for _, user := range users {
+	for i, user := range users {
+		attempt, cancel := ctx, func() {}
+		if i < len(users)-1 {
+			attempt, cancel = context.WithTimeout(ctx, nextUserAfter)
+		}
 		user.Namespace = site
 		// The shared console must survive whatever a page sends.
 		err = panics.Catch(func() (err error) {
-			result, err = a.run(ctx, env, user)
+			result, err = a.run(attempt, env, user)
 			return err
 		})
-		if !apierrors.IsUnauthorized(err) && !apierrors.IsForbidden(err) {
+		cancel()
+		// These answers are about the Unit, and are the same for each user.
+		if err == nil || apierrors.IsConflict(err) || apierrors.IsInvalid(err) {
 			break
 		}
 	}

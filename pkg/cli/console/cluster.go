@@ -200,22 +200,19 @@ func (c *cluster) lookup() error {
 	return cmp.Or(userErr, sitesErr)
 }
 
-// followPermissions keeps the permissions of a feed up to date until the context ends.
-func (c *cluster) followPermissions(ctx context.Context, site *feed) {
-	for ctx.Err() == nil {
-		attempt, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
-		now, err := readPermissions(attempt, c.Live, site.namespace)
-		cancel()
-		if err != nil {
-			// Without permissions, the page has no button for HOLD.
-			_ = c.Pause(ctx, retryEvery)
-			continue
-		}
-		if former := site.permit(now); former != nil && !former.readsTheSame(now) {
-			c.accessChanged()
-		}
-		_ = c.Pause(ctx, permissionsEvery)
+// lookupPermissions updates the permissions of a feed, and returns the time until the next lookup.
+func (c *cluster) lookupPermissions(ctx context.Context, site *feed) time.Duration {
+	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	defer cancel()
+	now, err := readPermissions(ctx, c.Live, site.namespace)
+	if err != nil {
+		// Without permissions, the page has no button for HOLD.
+		return retryEvery
 	}
+	if former := site.permit(now); former != nil && !former.readsTheSame(now) {
+		c.accessChanged()
+	}
+	return permissionsEvery
 }
 
 // follow returns the feed of a site. It runs from the first call until the console ends, or until forget is called.
@@ -233,8 +230,14 @@ func (c *cluster) followKinds(namespace string, kinds []kind) *feed {
 	site := newFeed(namespace, kinds, c.Terminal)
 	site.stop = stop
 	c.feeds[namespace] = site
-	go site.run(ctx, kinds)
-	go c.followPermissions(ctx, site)
+	go func() {
+		// The permissions come first, so that a right that is revoked after a watch has begun is a change.
+		pause := c.lookupPermissions(ctx, site)
+		go site.run(ctx, kinds)
+		for c.Pause(ctx, pause) == nil {
+			pause = c.lookupPermissions(ctx, site)
+		}
+	}()
 	return site
 }
 

@@ -16,8 +16,11 @@ import (
 )
 
 const (
-	// updateEvery is the shortest time between two updates of a page.
+	// updateEvery is the shortest time between two updates of a page. After a request of the page, it is answerEvery.
 	updateEvery = 200 * time.Millisecond
+	answerEvery = 50 * time.Millisecond
+	// refusedRetry is the time until a refused stream of tags is tried again. Servers that start also refuse.
+	refusedRetry = 10 * time.Second
 	// beatEvery is the longest time without a message. A page that hears nothing for longer shows that its values are old.
 	beatEvery = time.Second
 	// sendTimeout is the longest time to send a message.
@@ -106,9 +109,8 @@ type stream struct {
 	// only has the tags that the stream follows, or nil for all.
 	only []physical.TagReference
 	stop context.CancelFunc
-	// refusals has the reason if the server refused the stream.
-	refusals chan string
-	reason   string
+	// refusal is the last reason for which the server has refused the stream, or nil.
+	refusal atomic.Pointer[string]
 }
 
 // run serves the page until it is closed.
@@ -136,41 +138,49 @@ func (s *session) run(ctx context.Context) error {
 	defer s.stopView()
 	beats, stop := s.Ticks(beatEvery)
 	defer stop()
+	var changed <-chan struct{}
+	// due collects the changes of a moment, and keeps a page from causing any number of updates. Actions do not wait for it.
+	due := time.NewTimer(0)
+	defer due.Stop()
 	var last time.Time
+	gap := updateEvery
 	for {
-		changed, err := s.update()
-		if err != nil {
-			return err
-		}
-		last = s.Clock.Now()
+		var err error
 		select {
 		case <-ctx.Done():
 			return nil
 		case err := <-ended:
 			return err
+		case <-due.C:
+			last = time.Now()
+			if changed, err = s.update(); err != nil {
+				return err
+			}
+			gap = updateEvery
+			continue
 		case <-changed:
+			changed = nil
 		case <-s.wake:
 		case <-beats:
-			if err := s.send(Update{Beat: ptr.To(s.roundTrip().Milliseconds())}); err != nil {
-				return err
-			}
-			continue
+			err = s.beat()
 		case reply := <-replies:
-			if err := s.send(Update{Reply: &reply}); err != nil {
-				return err
-			}
-			continue
+			err = s.send(Update{Reply: &reply})
 		case request := <-requests:
-			if err := s.handle(ctx, request, replies); err != nil {
-				return err
-			}
-			continue
+			gap = answerEvery
+			err = s.handle(ctx, request, replies)
 		}
-		// Collect the changes of a moment.
-		if err := s.Pause(ctx, updateEvery-s.Clock.Now().Sub(last)); err != nil {
-			return nil
+		if err != nil {
+			return err
 		}
+		due.Reset(time.Until(last.Add(gap)))
 	}
+}
+
+func (s *session) beat() error {
+	if err := s.page.WriteControl(websocket.PingMessage, nil, time.Now().Add(sendTimeout)); err != nil {
+		return err
+	}
+	return s.send(Update{Beat: ptr.To(s.roundTrip().Milliseconds())})
 }
 
 // receive reads requests until the page is closed.
@@ -346,27 +356,33 @@ func (s *session) wakeUp() {
 
 func (s *session) startStream(unit string, only []physical.TagReference) *stream {
 	ctx, cancel := context.WithCancel(s.context)
-	one := &stream{only: only, stop: cancel, refusals: make(chan string, 1)}
+	one := &stream{only: only, stop: cancel}
 	one.Changed = s.wakeUp
 	target := s.Target
 	target.Namespace = s.place.Site
+	env := s.Environment
 	go func() {
-		if err := one.Follow(ctx, s.Environment, target, unit, only...); err != nil {
-			one.refusals <- explain(err)
-			s.wakeUp()
+		for ctx.Err() == nil {
+			if err := one.Follow(ctx, env, target, unit, only...); err != nil {
+				one.refusal.Store(new(explain(err)))
+				s.wakeUp()
+			}
+			_ = env.Pause(ctx, refusedRetry)
 		}
 	}()
 	return one
 }
 
-// problem returns why the server refused the stream, or "".
-func (s *stream) problem() string {
-	select {
-	case s.reason = <-s.refusals:
-	default:
+// problem returns why the server refuses the stream, or "". live is true if its values are current.
+func (s *stream) problem(live bool) string {
+	if live {
+		s.refusal.Store(nil)
 	}
-	if busy := s.Busy(); busy != nil && s.reason == "" {
+	if reason := s.refusal.Load(); reason != nil {
+		return *reason
+	}
+	if busy := s.Busy(); busy != nil {
 		return sentence(busy.Error())
 	}
-	return s.reason
+	return ""
 }

@@ -33,7 +33,7 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 		excerpt := current.excerpt(unit, maxTagRows)
 		tags, live := stream.Tags(excerpt...)
 		head.TagsCurrent = live
-		head.TagsProblem = stream.problem()
+		head.TagsProblem = stream.problem(live)
 		if excerpt != nil && head.TagsProblem == "" {
 			head.TagsProblem = fmt.Sprintf("This page shows and searches only %d of %d tags. To see all: kubectl fieldplane -n %s tags %s",
 				len(tags), len(declared), s.place.Site, unit.Name)

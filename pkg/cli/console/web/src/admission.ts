@@ -10,8 +10,6 @@ const noAnswer = 'The console does not answer. This page keeps trying.'
 // admission is the last answer of the console, and unavailable explains a missing connection.
 export const admission = signal<Admission | null>(null)
 export const unavailable = signal(noAnswer)
-// enrolmentProblem is the reason if the link of a station did not work.
-export const enrolmentProblem = signal('')
 
 const logins = new BroadcastChannel('login')
 export const onLogin = (call: () => void) => logins.addEventListener('message', call)
@@ -29,7 +27,7 @@ sessionStorage.removeItem('place')
 if (formerPlace) history.replaceState(null, '', `/${formerPlace}`)
 
 const linkPrefix = '#station='
-let stationToken = location.hash.startsWith(linkPrefix) ? location.hash.slice(linkPrefix.length) : ''
+const stationToken = location.hash.startsWith(linkPrefix) ? location.hash.slice(linkPrefix.length) : ''
 if (stationToken) history.replaceState(null, '', '/')
 // If the console is already open, the link only changes the address.
 addEventListener('hashchange', event => {
@@ -37,6 +35,28 @@ addEventListener('hashchange', event => {
   event.stopImmediatePropagation()
   location.reload()
 })
+
+// offeredStation is the station of the link that has opened the page, as SITE/NAME.
+export const offeredStation = signal(stationToken && nameOf(stationToken))
+
+function nameOf(token: string) {
+  try {
+    const { sub } = JSON.parse(atob(token.split('.')[1].replaceAll('-', '+').replaceAll('_', '/')))
+    return (sub as string).replace('system:serviceaccount:', '').replace(':station-', '/')
+  } catch {
+    return 'of an incomplete link'
+  }
+}
+
+// enrol makes this browser the offered station, and returns the reason if that fails.
+export async function enrol() {
+  const refusal = await ask({ method: 'POST', body: stationToken }).then(
+    ({ answer }) => answer.refusal,
+    () => 'The console does not answer. Try again.',
+  )
+  if (!refusal) location.reload()
+  return refusal ?? ''
+}
 
 async function ask(request: RequestInit = {}) {
   const response = await fetch('/account', { ...request, signal: AbortSignal.timeout(15_000) })
@@ -46,14 +66,11 @@ async function ask(request: RequestInit = {}) {
 // admit returns whether the page may connect.
 export async function admit(): Promise<'yes' | 'no' | 'unknown'> {
   try {
-    if (stationToken) {
-      enrolmentProblem.value = (await ask({ method: 'POST', body: stationToken })).answer.refusal ?? ''
-      stationToken = ''
-    }
     const { answer, decided } = await ask()
     if (admission.value && admission.value.version !== answer.version) location.reload()
-    admission.value = answer
-    unavailable.value = decided ? noAnswer : answer.refusal!
+    // A station must not leave for a login because the cluster is away.
+    admission.value = decided ? answer : { ...answer, refusal: undefined }
+    unavailable.value = decided ? 'Connecting.' : answer.refusal!
     return !decided ? 'unknown' : answer.refusal ? 'no' : 'yes'
   } catch {
     unavailable.value = noAnswer
@@ -61,8 +78,16 @@ export async function admit(): Promise<'yes' | 'no' | 'unknown'> {
   }
 }
 
+// loginTimeout is the time after which an unfinished login is closed. In a kiosk, its window may cover the plant and have no buttons.
+const loginTimeout = 120_000
+let closing: ReturnType<typeof setTimeout> | undefined
+
 // logInBeside opens the login in a window. So the plant stays on the screen, also while the provider is down.
-export const logInBeside = () => open('/login?window', 'login', 'popup,width=480,height=680')
+export function logInBeside() {
+  const login = open('/login?window', 'login', 'popup,width=480,height=680')
+  clearTimeout(closing)
+  closing = setTimeout(() => login?.close(), loginTimeout)
+}
 
 export function logInHere() {
   sessionStorage.setItem('place', location.hash)

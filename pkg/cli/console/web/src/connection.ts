@@ -83,11 +83,22 @@ function apply(update: Update) {
   }
 }
 
+// held has the updates of a new connection until it has read the site, or is null. Until then the former rows and their buttons stay.
+let held: Update[] | null = null
+
 function receive(event: MessageEvent) {
+  const update: Update = JSON.parse(event.data)
+  if (held && update.reply) return apply(update)
+  if (held && !update.frame?.ready) {
+    unavailable.value = update.frame?.outage?.message ?? unavailable.value
+    if (update.beat === undefined) held.push(update)
+    return
+  }
   batch(() => {
     connected.value = true
     lastMessageAt.value = now.value = Date.now()
-    apply(JSON.parse(event.data))
+    for (const next of [...(held ?? []), update]) apply(next)
+    held = null
   })
 }
 
@@ -101,6 +112,7 @@ export async function connect() {
 
   const opening = new WebSocket(`${location.origin.replace('http', 'ws')}/live`)
   const begin = () => {
+    held = shared && frame.value?.ready ? [] : null
     socket = opening
     socket.onmessage = receive
     send({ show: place })
@@ -120,7 +132,7 @@ export async function connect() {
   // Seconds are counted, because a busy or sleeping page has not waited for the console.
   let silentFor = 0
   opening.addEventListener('message', () => (silentFor = 0))
-  const watchdog = setInterval(() => (silentFor += 1000) > deadTimeout && disconnect(0), 1000)
+  const watchdog = setInterval(() => (silentFor += 1000) > deadTimeout && shared && disconnect(0), 1000)
   disconnect = delay => {
     disconnect = () => {}
     clearInterval(watchdog)

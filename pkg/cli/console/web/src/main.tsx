@@ -1,8 +1,8 @@
 import './main.css'
 import { effect, signal } from '@preact/signals'
 import { render } from 'preact'
-import { Gate, Visitors } from './account'
-import { admission, enrolmentProblem } from './admission'
+import { Gate, Offer, Visitors } from './account'
+import { admission, offeredStation } from './admission'
 import { Alarms, Counts } from './alarms'
 import { Question } from './answers'
 import { Devices } from './devices'
@@ -114,8 +114,9 @@ function Header({ of }: { of: Frame }) {
 function Console() {
   const now = frame.value
   const lost = outage.value
+  if (offeredStation.value) return <Offer />
   if (!now && admission.value?.refusal) return <Gate />
-  if (!now) return <p class="empty">{lost && (lost.since || refused.value) ? lost.message : 'Connecting.'}</p>
+  if (!now) return <p class="empty">{lost && (lost.since || refused.value || admission.value) ? lost.message : 'Connecting.'}</p>
   const View = views[route.value.view] ?? Plant
   const hidden = Object.entries(needed).flatMap(([resource, name]) => (now.denied?.includes(resource) ? [name] : []))
   const ready = shown.value && now.ready
@@ -138,7 +139,6 @@ function Console() {
       <div class="hidden" role="status">
         {now.newest}
       </div>
-      {enrolmentProblem.value && <p class="note">{enrolmentProblem.value}</p>}
       {hidden.length > 0 && (
         <p class="note">
           Not shown: {hidden.join(', ')}. You do not have the right to list them in {now.site}.

@@ -1,0 +1,72 @@
+package shared
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/fieldplane/fieldplane/pkg/cli/console"
+	"github.com/fieldplane/fieldplane/pkg/panics"
+)
+
+// recheckEvery is the time between two checks of a station that the cluster has refused, while a person uses its page.
+const recheckEvery = 5 * time.Second
+
+// serveLive serves the WebSocket of a page.
+func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
+	at, person, refusal := s.admit(r)
+	if refusal != "" {
+		http.Error(w, refusal, http.StatusUnauthorized)
+		return
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	if at != nil {
+		context.AfterFunc(ctx, s.pages.join("station "+at.namespace+"/"+at.name, cancel))
+		context.AfterFunc(ctx, s.stationPages.join(at.namespace, cancel))
+	} else {
+		context.AfterFunc(ctx, s.pages.join("person "+person.person, cancel))
+		if token := cookie(r, stationCookie); token != "" {
+			go s.awaitStation(ctx, token, cancel)
+		}
+	}
+	if err := panics.Catch(func() error { return s.servePage(ctx, w, r, at, person) }); err != nil {
+		klog.FromContext(ctx).Error(err, "A page has failed", "stack", panics.Stack(err))
+	}
+}
+
+// servePage gives a page its own connections to the cluster. One of at and person may be nil.
+func (s *Server) servePage(ctx context.Context, w http.ResponseWriter, r *http.Request, at *screen, person *login) error {
+	own, err := s.Cluster.newLink()
+	if err != nil {
+		return err
+	}
+	defer own.close()
+	var visit console.Visit
+	if at != nil {
+		visit.Station = &console.Visitor{Name: at.name}
+		if visit.Station.Target, err = own.as(fixed(at.token), at.namespace); err != nil {
+			return err
+		}
+	}
+	if person != nil {
+		visit.Login = person
+		visit.Person = &console.Visitor{Name: person.person}
+		if visit.Person.Target, err = own.as(person, s.Site); err != nil {
+			return err
+		}
+	}
+	visit.Serve(ctx, s.env, w, r)
+	return nil
+}
+
+// awaitStation ends a page when the cluster accepts its station again. The page then connects as that station.
+func (s *Server) awaitStation(ctx context.Context, token string, endPage func()) {
+	for s.env.Pause(ctx, recheckEvery) == nil {
+		if at, _ := s.stationOf(ctx, token); at != nil {
+			endPage()
+		}
+	}
+}

@@ -38,7 +38,7 @@ clean: down ## Delete _local, with the programs and the objects of the cluster.
 
 ##@ Develop
 
-build: ## Build the four programs into _local/bin.
+build: ## Build the five programs into _local/bin.
 	@$(DEV) hack/build.sh $(BIN)/ -ldflags "-s -w" ./cmd/...
 
 build-test: ## Also build the local cluster and the simulated plant.

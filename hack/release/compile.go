@@ -18,7 +18,11 @@ const (
 	probe   = "io-probe"
 	runtime = "unit-runtime"
 	plugin  = "kubectl-fieldplane"
+	console = "fieldplane-console"
 )
+
+// imagePrograms returns the programs that have an image.
+func imagePrograms() []string { return []string{server, probe, runtime, plugin, console} }
 
 // platform is an operating system and a processor architecture, as Go names them.
 type platform struct{ os, arch string }

@@ -25,6 +25,7 @@ var descriptions = map[string]string{
 	probe:   "Checks whether field devices answer",
 	runtime: "Reads, writes and holds the tags of a Unit",
 	plugin:  "The kubectl plugin of fieldplane",
+	console: "The console of fieldplane for a control room",
 }
 
 // newImage returns the image of a program for one platform. The program is on the PATH and is the entry point.
@@ -45,7 +46,8 @@ func newImage(s source, b binary) (v1.Image, error) {
 		return nil, err
 	}
 	if b.program != probe {
-		// Webhooks, clusters and MQTT brokers may have certificates of a public CA. No connection to a device or probe trusts those.
+		// Webhooks, clusters, MQTT brokers and identity providers may have certificates of a public CA.
+		// No connection to a device or probe trusts those.
 		roots := file{"etc/ssl/certs/ca-certificates.crt", 0o644, rootCertificates()}
 		if image, err = addLayer(image, s.time, "CA certificates", roots); err != nil {
 			return nil, err

@@ -13,8 +13,10 @@ type digests map[string]v1.Hash
 
 // writeImages builds the programs and writes their images to an OCI layout.
 func writeImages(ctx context.Context, s source, path string, platforms []platform) (digests, []binary, error) {
-	programs := []string{server, probe, runtime, plugin}
-	packages := []string{"cmd/" + server, "cmd/" + probe, "cmd/" + runtime, "cmd/" + plugin}
+	var packages []string
+	for _, program := range imagePrograms() {
+		packages = append(packages, "cmd/"+program)
+	}
 	var binaries []binary
 	images := map[string][]v1.Image{}
 	sizes := map[string]string{}
@@ -46,7 +48,7 @@ func writeImages(ctx context.Context, s source, path string, platforms []platfor
 		return nil, nil, err
 	}
 	written := digests{}
-	for _, program := range programs {
+	for _, program := range imagePrograms() {
 		index, err := newIndex(s, program, images[program])
 		if err != nil {
 			return nil, nil, err

@@ -146,7 +146,7 @@ func writeArtifacts(path string, chart *helmChart, key crypto.Signer, images dig
 	if err := addChart(l, chart); err != nil || key == nil {
 		return err
 	}
-	for _, program := range []string{server, probe, runtime, plugin} {
+	for _, program := range imagePrograms() {
 		if err := addSignature(l, key, registry+"/"+program, images[program]); err != nil {
 			return err
 		}

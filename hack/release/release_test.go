@@ -68,10 +68,10 @@ func newRepository(t *testing.T) source {
 	write("artifacts/chart/fieldplane/Chart.yaml", "apiVersion: v2\nname: fieldplane\nversion: 0.0.0\nappVersion: 0.0.0\n")
 	write("artifacts/chart/fieldplane/values.yaml",
 		"# A comment.\nimage:\n  digests:\n    fieldplane-apiserver: \"\"\n    io-probe: \"\"\n    unit-runtime: \"\"\n"+
-			"    kubectl-fieldplane: \"\"\n")
+			"    kubectl-fieldplane: \"\"\n    fieldplane-console: \"\"\n")
 	write(".gitignore", "/_local/\n")
 	write("go.mod", "module "+repository+"\n\ngo 1.26\n")
-	for _, program := range []string{server, probe, runtime, plugin} {
+	for _, program := range []string{server, probe, runtime, plugin, console} {
 		write("cmd/"+program+"/main.go",
 			"package main\n\nimport \""+repository+"/pkg/version\"\n\nfunc main() { println(version.Version) }\n")
 	}
@@ -204,6 +204,7 @@ func TestRelease(t *testing.T) {
 		values := string(files["fieldplane/values.yaml"])
 		assert.True(t, strings.HasPrefix(values, "# A comment.\n"), "values.yaml: %s", values)
 		assert.Contains(t, values, `io-probe: "`+digestOf(t, images, probe)+`"`, "values.yaml")
+		assert.Contains(t, values, `fieldplane-console: "`+digestOf(t, images, console)+`"`, "values.yaml")
 	})
 
 	t.Run("the demo archive has programs that run", func(t *testing.T) {
@@ -284,7 +285,7 @@ func digestOf(t *testing.T, images v1.ImageIndex, program string) string {
 }
 
 func checkImages(t *testing.T, images v1.ImageIndex) {
-	for _, program := range []string{server, probe, runtime, plugin} {
+	for _, program := range []string{server, probe, runtime, plugin, console} {
 		digest, err := v1.NewHash(digestOf(t, images, program))
 		require.NoError(t, err)
 		index, err := images.ImageIndex(digest)

@@ -174,13 +174,19 @@ func (d *decision) staysInDrain(m *member, pod *corev1.Pod) bool {
 	// Without the server, no program would reboot the machine.
 	isServer := slices.ContainsFunc(d.servers, func(server corev1.Pod) bool { return work.Key(&server) == work.Key(pod) })
 	needed := slices.Contains(m.usage.Pods, work.Key(pod)) || (isServer && d.hasOnlyServer(m))
-	return belongsToNode || hasEnded(pod) || overdue || needed || hasReturned(pod, stepStart(m.operation()))
+	return belongsToNode || hasEnded(pod) || overdue || needed || hasReturned(m, pod)
 }
 
-// hasReturned reports whether a pod has come to the Node in spite of the cordon. If it were evicted, its successor would come too.
-func hasReturned(pod *corev1.Pod, began metav1.Time) bool {
-	toleratesCordon := func(t corev1.Toleration) bool {
-		return (t.Key == "" || t.Key == corev1.TaintNodeUnschedulable) && (t.Effect == "" || t.Effect == corev1.TaintEffectNoSchedule)
+// hasReturned reports whether a pod has come to a machine's Node in spite of its cordon or taint. If it were evicted, its successor would
+// come too.
+func hasReturned(m *member, pod *corev1.Pod) bool {
+	taint := corev1.TaintNodeUnschedulable
+	if m.mark() == markTainted {
+		taint = v1alpha1.MaintenanceLabel
 	}
-	return !pod.CreationTimestamp.Before(&began) && slices.ContainsFunc(pod.Spec.Tolerations, toleratesCordon)
+	tolerates := func(t corev1.Toleration) bool {
+		return (t.Key == "" || t.Key == taint) && (t.Effect == "" || t.Effect == corev1.TaintEffectNoSchedule)
+	}
+	began := stepStart(m.operation())
+	return !pod.CreationTimestamp.Before(&began) && slices.ContainsFunc(pod.Spec.Tolerations, tolerates)
 }

@@ -30,7 +30,7 @@ const (
 	markOnly nodeMark = "marked"
 	// markCordoned comes with a cordon.
 	markCordoned nodeMark = "cordoned"
-	// markTainted comes with a taint that only fieldplane's server tolerates.
+	// markTainted comes with a taint that fieldplane's server and console tolerate.
 	markTainted nodeMark = "tainted"
 )
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,6 +74,51 @@ func TestPodThatToleratesTheCordonIsEvictedOnce(t *testing.T) {
 		assert.Equal(t, []int{2}, s.reboots())
 		assert.Equal(t, 2, created)
 	})
+}
+
+// The console tolerates the taint of the server's Node, but no cordon. Each evicted replica returns to the same Node once.
+//
+// Req: U-06
+func TestConsoleStaysOnlyOnTheServersNode(t *testing.T) {
+	for name, tc := range map[string]struct{ workers, evictions int }{
+		"only machine": {workers: 0, evictions: 2},
+		// The scheduler may have chosen the Node before its cordon.
+		"cordoned worker": {workers: 1, evictions: 4},
+	} {
+		runCase(t, name, func(t *testing.T) {
+			s := newSite(t, 1, tc.workers, midTalos)
+			s.addServer(1)
+			drained := s.machines
+			addReplica := func(name string) {
+				s.addPod(serverNamespace, name, drained, func(pod *corev1.Pod) {
+					pod.CreationTimestamp = metav1.Now()
+					pod.Spec.Tolerations = []corev1.Toleration{{
+						Key: v1alpha1.MaintenanceLabel, Operator: corev1.TolerationOpExists, Effect: corev1.TaintEffectNoSchedule,
+					}}
+				})
+			}
+			addReplica("console-a")
+			addReplica("console-b")
+			var evictions atomic.Int32
+			s.kube.PrependReactor("create", "pods", func(action clienttesting.Action) (bool, runtime.Object, error) {
+				name := action.(clienttesting.CreateAction).GetObject().(metav1.Object).GetName()
+				if !strings.HasPrefix(name, "console") {
+					return false, nil, nil
+				}
+				evictions.Add(1)
+				if tc.workers == 0 || !strings.HasSuffix(name, "-next") {
+					addReplica(name + "-next")
+				}
+				return false, nil, nil
+			})
+			s.pass(time.Minute)
+			s.upgradeOnly(drained)
+			s.consent(drained)
+			s.pass(time.Minute)
+			assert.Equal(t, []int{drained}, s.reboots())
+			assert.EqualValues(t, tc.evictions, evictions.Load())
+		})
+	}
 }
 
 // Req: L-03

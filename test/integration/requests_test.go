@@ -94,6 +94,7 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		"fieldplane-access-escalate": "escalate talosclusters/kubeconfig, escalate talosclusters/talosconfig",
 		"fieldplane-unit-operator":   "create units/command, start units/command, get units/tags, watch units/tags, update units/tags",
 		"fieldplane-unit-stop":       "create units/command, get units/tags, watch units/tags",
+		"fieldplane-station":         "list talosmachines, create units/command, get units/tags, watch units/tags",
 		"fieldplane-unit-override":   "override units/command",
 		"fieldplane-device-scanner":  "scan devicescans",
 	} {

@@ -19,6 +19,7 @@ image:
     io-probe: ""
     unit-runtime: ""
     kubectl-fieldplane: ""
+    fieldplane-console: ""
 
 # Secrets in the namespace of the release, for all images, for example [{name: registry}]. The server copies them to the namespaces of
 # probes and runtimes.
@@ -87,14 +88,14 @@ extraVolumeMounts: []
 initContainers: []
 extraContainers: []
 
-# The pod of the server, and those of `helm test` and `helm uninstall`.
+# The pod of the server, and those of the console, `helm test` and `helm uninstall`.
 nodeSelector:
   kubernetes.io/os: linux
 tolerations:
 - key: node-role.kubernetes.io/control-plane
   operator: Exists
   effect: NoSchedule
-# The default for the server is the chart's PriorityClass fieldplane-apiserver.
+# The default for the server and the console is the chart's PriorityClass fieldplane-apiserver.
 priorityClassName: ""
 podSecurityContext:
   runAsNonRoot: true
@@ -110,6 +111,52 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities:
     drop: [ALL]
+
+# The console for a control room, with two replicas. docs/howto/share-the-console.md explains it.
+console:
+  # What the address bar shows, for example https://console.example.com. No other service may use this host. Empty means no console.
+  url: ""
+  # The namespace that a person sees first.
+  site: default
+  # A person who does nothing for this time is logged out.
+  idleTimeout: 15m
+  # Secret with tls.crt and tls.key for the host of the URL. Without it, the chart generates a certificate for 824 days, and keeps it.
+  tlsSecret: ""
+  # The identity provider. Without it, only stations work. The redirect URI is the URL with the path /callback.
+  oidc:
+    issuerURL: ""
+    clientID: ""
+    # Secret with the key client-secret. A public client needs none.
+    secret: ""
+    # ConfigMap with the key ca.crt, if the provider has no certificate of a public CA.
+    caConfigMap: ""
+    scopes: [openid, profile, email, groups, offline_access]
+  service:
+    # ClusterIP, NodePort or LoadBalancer. ClusterIP needs an Ingress or another proxy.
+    type: ClusterIP
+    port: 443
+    # With 0, Kubernetes chooses the port.
+    nodePort: 0
+    annotations: {}
+  ingress:
+    enabled: false
+    className: ""
+    # The controller must use HTTPS to the pods, keep a browser on one pod, and pass on WebSockets and the header Host.
+    # These annotations do that for ingress-nginx. Other controllers ignore them, and need their own.
+    annotations:
+      nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+      nginx.ingress.kubernetes.io/affinity: cookie
+      nginx.ingress.kubernetes.io/affinity-mode: persistent
+      nginx.ingress.kubernetes.io/proxy-read-timeout: "3600"
+      nginx.ingress.kubernetes.io/proxy-send-timeout: "3600"
+  resources:
+    requests:
+      cpu: 100m
+      memory: 128Mi
+    limits:
+      memory: 1Gi
+  # Additional flags of fieldplane-console, for example [--v=2].
+  extraArgs: []
 
 # The pods of probes and runtimes: the field `template` of a core/v1 PodTemplate. artifacts/kustomize/field-pods/podtemplate.yaml shows
 # all fields that you can set.

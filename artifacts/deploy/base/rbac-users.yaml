@@ -173,6 +173,30 @@ rules:
   resources: [units/tags]
   verbs: [get, watch]
 ---
+# For the screens of the shared console, without a login. They read all that the console shows, and send HOLD, STOP and ABORT.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fieldplane-station
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+rules:
+- apiGroups: [physical.fieldplane.dev]
+  resources: [alarms, controllers, controlmodules, deviceprofiles, devicescans, iomodules, journalrecords, units]
+  verbs: [get, list, watch]
+- apiGroups: [talos.fieldplane.dev]
+  resources: [talosclusters, talosmachines]
+  verbs: [get, list, watch]
+- apiGroups: [physical.fieldplane.dev]
+  resources: [iomodules/channels]
+  verbs: [get]
+- apiGroups: [physical.fieldplane.dev]
+  resources: [units/tags]
+  verbs: [get, watch]
+- apiGroups: [physical.fieldplane.dev]
+  resources: [units/command]
+  verbs: [create]
+---
 # For users who operate Units. They stop and start them, see tags, write values, and acknowledge and shelve alarms. They cannot ignore
 # the cause of a hold.
 apiVersion: rbac.authorization.k8s.io/v1

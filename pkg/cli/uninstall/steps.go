@@ -71,7 +71,7 @@ func steps(namespace string, deleteData, served bool) []step {
 	steps = append(steps,
 		// An APIService without a server keeps every namespace from being deleted.
 		step{resource: apiServices, labels: partOf},
-		// The server would create probes and runtimes again.
+		// The server would create probes and runtimes again. This also removes the console.
 		step{resource: deployments, namespace: namespace, labels: partOf},
 		// The pod of the Job that copies the store mounts its volume.
 		step{resource: resource("batch", "v1", "jobs"), namespace: namespace, labels: partOf},
@@ -91,8 +91,11 @@ func steps(namespace string, deleteData, served bool) []step {
 		step{resource: core("secrets"), name: "fieldplane-pull"},
 
 		step{resource: core("secrets"), namespace: namespace, name: server + "-tls"},
+		step{resource: core("secrets"), namespace: namespace, name: "fieldplane-console-generated-tls"},
 		step{resource: resource("coordination.k8s.io", "v1", "leases"), namespace: namespace, name: server},
 		step{resource: resource("policy", "v1", "poddisruptionbudgets"), namespace: namespace, labels: partOf},
+		step{resource: resource("networking.k8s.io", "v1", "ingresses"), namespace: namespace, labels: partOf},
+		step{resource: resource("networking.k8s.io", "v1", "networkpolicies"), namespace: namespace, labels: partOf},
 		step{resource: core("services"), namespace: namespace, labels: partOf},
 		step{resource: core("serviceaccounts"), namespace: namespace, labels: partOf},
 		step{resource: rbac("rolebindings"), namespace: namespace, labels: partOf},

@@ -132,6 +132,7 @@ func installed(t *testing.T) []runtime.Object {
 	managed := []string{"app.kubernetes.io/managed-by", "fieldplane"}
 	probe := append([]string{"app.kubernetes.io/name", "io-probe"}, managed...)
 	unit := append([]string{"app.kubernetes.io/name", "unit-runtime"}, managed...)
+	console := []string{"app.kubernetes.io/name", "fieldplane-console", "app.kubernetes.io/part-of", "fieldplane"}
 	return append(manifests(t),
 		apiService(),
 		object("v1", "Pod", own, "fieldplane-apiserver-x", "app.kubernetes.io/name", "fieldplane-apiserver"),
@@ -148,6 +149,12 @@ func installed(t *testing.T) []runtime.Object {
 		object("v1", "Secret", "site", "fieldplane-pull", managed...),
 		object("v1", "Secret", "site", "fieldplane-client-certificate", managed...),
 		object("v1", "ConfigMap", "site", "fieldplane-client-certificate", managed...),
+		object("apps/v1", "Deployment", own, "fieldplane-console", console...),
+		object("policy/v1", "PodDisruptionBudget", own, "fieldplane-console", console...),
+		object("v1", "Service", own, "fieldplane-console", console...),
+		object("networking.k8s.io/v1", "Ingress", own, "fieldplane-console", console...),
+		object("networking.k8s.io/v1", "NetworkPolicy", own, "fieldplane-console", console...),
+		object("v1", "Secret", own, "fieldplane-console-generated-tls", console...),
 		// These belong to users.
 		object("v1", "Secret", own, "users-bundle"),
 		object("v1", "Secret", "site", "fieldplane-device-credentials"),
@@ -349,7 +356,10 @@ func TestPodOfLostNodeIsDeletedByForce(t *testing.T) {
 // Req: I-05
 func TestAPIServiceOfEndingServerIsDeleted(t *testing.T) {
 	c := newCluster(t, installed(t))
-	c.objects.PrependReactor("delete", "deployments", func(clienttesting.Action) (bool, runtime.Object, error) {
+	c.objects.PrependReactor("delete", "deployments", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		if action.(clienttesting.DeleteAction).GetName() != server {
+			return false, nil, nil
+		}
 		err := c.objects.Tracker().Add(apiService())
 		return err != nil, nil, err
 	})

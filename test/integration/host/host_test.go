@@ -54,7 +54,7 @@ spec: {policyName: label}
 
 // Each step needs the steps before it.
 //
-// Req: I-10, I-11
+// Req: I-10, I-11, U-06
 func TestInstallationOnOlderHostWithoutStorage(t *testing.T) {
 	bin, err := filepath.Abs(repo + "/_local/bin")
 	require.NoError(t, err)
@@ -62,7 +62,7 @@ func TestInstallationOnOlderHostWithoutStorage(t *testing.T) {
 	// This version has no MutatingAdmissionPolicy by default.
 	older := []string{"--emulated-version=1.35"}
 	env.Cluster, err = localcluster.Start(startContext(t), localcluster.Options{
-		Dir: filepath.Join(env.Dir, "cluster"), BinDir: bin,
+		Dir: filepath.Join(env.Dir, "cluster"), BinDir: bin, PodBinDir: standInPrograms(t),
 		ExtraArgs: map[string][]string{"kube-apiserver": older, "kube-controller-manager": older, "kube-scheduler": older},
 	})
 	require.NoError(t, err)
@@ -82,6 +82,8 @@ func TestInstallationOnOlderHostWithoutStorage(t *testing.T) {
 		{"the server needs no flags", startServer},
 		{"new policies apply after an upgrade of the host", upgradeHost},
 		{"the APIServices are deleted with the manifests", deleteManifests},
+		{"an upgrade keeps the certificate of the console", upgradeConsole},
+		{"a drain leaves one replica of the console", drainConsole},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, env) }) {
 			return

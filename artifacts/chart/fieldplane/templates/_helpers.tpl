@@ -12,6 +12,12 @@
 {{- merge (dict "app.kubernetes.io/version" .Chart.AppVersion) $common | toYaml }}
 {{- end }}
 
+{{- /* The labels of the console's objects and pods. */}}
+{{- define "fieldplane.consoleLabels" }}
+{{- $own := dict "app.kubernetes.io/name" "fieldplane-console" "app.kubernetes.io/part-of" "fieldplane" }}
+{{- merge $own (include "fieldplane.labels" . | fromYaml) | toYaml }}
+{{- end }}
+
 {{- /* Settings of probe and runtime pods, or nothing. */}}
 {{- define "fieldplane.podTemplate" }}
 {{- $template := deepCopy .Values.fieldPods }}

@@ -80,10 +80,10 @@ func TestInstallationOnOlderHostWithoutStorage(t *testing.T) {
 		{"a server that cannot start blocks no namespace", applyWithoutStorage},
 		{"the claim gets the local volume", addLocalVolume},
 		{"the server needs no flags", startServer},
-		{"new policies apply after an upgrade of the host", upgradeHost},
-		{"the APIServices are deleted with the manifests", deleteManifests},
 		{"an upgrade keeps the certificate of the console", upgradeConsole},
 		{"a drain leaves one replica of the console", drainConsole},
+		{"new policies apply after an upgrade of the host", upgradeHost},
+		{"the APIServices are deleted with the manifests", deleteManifests},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.do(t, env) }) {
 			return

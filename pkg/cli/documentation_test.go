@@ -32,7 +32,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 		"docs/quickstart.md", "docs/howto/approve-machines.md", "docs/howto/operate-units.md", "docs/howto/add-a-device.md",
 		"docs/howto/configure-machines.md", "docs/howto/adopt-a-cluster.md", "docs/howto/access-clusters.md",
 		"docs/howto/use-the-console.md", "docs/howto/raise-alarms.md", "docs/howto/upgrade.md", "docs/howto/replace-a-machine.md",
-		"docs/howto/hand-over-a-shift.md",
+		"docs/howto/hand-over-a-shift.md", "docs/howto/share-the-console.md",
 	} {
 		manual, err := os.ReadFile("../../" + name)
 		require.NoError(t, err)
@@ -88,7 +88,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 					s.PublishClientCertificate(t, string(plugintest.ClientKeyPair(t)))
 				}
 				if slices.Contains(args, "station") && !slices.Contains(args, "enrol") {
-					s.Run(t, "station", "enrol", "line-1", "--console", "https://console.example.com").WantOK(t)
+					s.Run(t, "station", "enrol", args[len(args)-1], "--console", "https://console.example.com").WantOK(t)
 				}
 				s.Input = "y\n"
 				s.ThenMachine(t, plugintest.Rebooted)

@@ -1,7 +1,11 @@
 package node
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/base64"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -61,6 +66,7 @@ func TestChartOnRealNodes(t *testing.T) {
 		{"helm test", func(t *testing.T, _ *modbustest.Device) { run(t, "helm test fieldplane --namespace fieldplane-system") }},
 		{"Unit runs and is held", runUnit},
 		{"uninstall is refused while a Unit runs", refuseUninstall},
+		{"console admits a station", admitStation},
 		{"uninstall", func(t *testing.T, _ *modbustest.Device) { uninstall(t, chart, before) }},
 	})
 }
@@ -169,6 +175,36 @@ func refuseUninstall(t *testing.T, _ *modbustest.Device) {
 	waitForServer(t)
 	// The pods of the site can pull from a registry with a login.
 	kubectl(t, "-n site get secret fieldplane-pull")
+}
+
+// admitStation turns the console on. Its pods then ask the cluster about the token of a station.
+//
+// Req: U-06
+func admitStation(t *testing.T, _ *modbustest.Device) {
+	origin := "https://" + nodes[1].address() + ":30443"
+	run(t, strings.Replace(chart.install, "install", "upgrade", 1)+
+		" --set console.url="+origin+",console.service.type=NodePort,console.service.nodePort=30443")
+	kubectl(t, "-n fieldplane-system wait deployment/fieldplane-console --for=jsonpath={.status.readyReplicas}=2 --timeout=2m")
+	secret := `-n fieldplane-system get secret fieldplane-console-generated-tls -o jsonpath={.data.ca\.crt}`
+	ca, err := base64.StdEncoding.DecodeString(kubectl(t, secret))
+	require.NoError(t, err)
+	roots := x509.NewCertPool()
+	require.True(t, roots.AppendCertsFromPEM(ca))
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: 10 * time.Second}
+
+	link := strings.Fields(kubectl(t, "fieldplane station enrol wall -n site --console "+origin))[0]
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, origin+"/account", nil)
+	require.NoError(t, err)
+	request.AddCookie(&http.Cookie{Name: "__Host-station", Value: strings.TrimPrefix(link, origin+"/#station=")})
+	harness.Within(30*time.Second).Until(t, func() string {
+		response, err := client.Do(request)
+		if err != nil {
+			return err.Error()
+		}
+		defer response.Body.Close()
+		return testkit.Unless(len(response.Cookies()) == 1, "the console does not renew the cookie: %s", response.Status)
+	})
+	kubectl(t, "fieldplane station revoke wall -n site")
 }
 
 // loadImages loads the images of this source into the nodes.

@@ -88,6 +88,8 @@ func writeKubeconfig(path string, config *rest.Config) error {
 }
 
 // pods returns the network of the node's pods.
+func (n *Node) address() string { return fmt.Sprintf("198.18.%d.2", n.number) }
+
 func (n *Node) pods() string { return fmt.Sprintf("10.244.%d.0/24", n.number) }
 
 // Boot starts the node and waits until it is Ready.
@@ -132,7 +134,7 @@ func (n *Node) Boot(ctx context.Context) error {
 // connect gives the node its network. The control plane routes between nodes and pods.
 func (n *Node) connect(ctx context.Context) error {
 	gateway := fmt.Sprintf("198.18.%d.1", n.number)
-	address := fmt.Sprintf("198.18.%d.2", n.number)
+	address := n.address()
 	for _, command := range []string{
 		"ip link add " + n.name + " type veth peer name eth0 netns " + n.pid,
 		"ip addr add " + gateway + "/24 dev " + n.name,

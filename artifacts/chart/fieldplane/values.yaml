@@ -130,7 +130,7 @@ console:
     secret: ""
     # ConfigMap with the key ca.crt, if the provider has no certificate of a public CA.
     caConfigMap: ""
-    scopes: [openid, profile, email, groups, offline_access]
+    scopes: [openid, profile, email]
   service:
     # ClusterIP, NodePort or LoadBalancer. ClusterIP needs an Ingress or another proxy.
     type: ClusterIP

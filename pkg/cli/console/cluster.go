@@ -93,8 +93,8 @@ type cluster struct {
 	// name is the context in the kubeconfig, and names are all of them.
 	name  string
 	names []string
-	// accessChanged is called if the cluster no longer accepts the user, or if the user's rights to read have changed.
-	accessChanged func()
+	// refused is called if the cluster no longer accepts the user.
+	refused func()
 
 	mu sync.Mutex
 	// feeds has the sites that a page has shown.
@@ -109,7 +109,7 @@ type cluster struct {
 
 func newCluster(ctx context.Context, env connection.Environment, target connection.Target) *cluster {
 	return &cluster{
-		Environment: env, Target: target, context: ctx, accessChanged: func() {},
+		Environment: env, Target: target, context: ctx, refused: func() {},
 		feeds: map[string]*feed{}, sites: []string{target.Namespace},
 	}
 }
@@ -166,7 +166,7 @@ func (c *cluster) ping() {
 	if apierrors.IsUnauthorized(err) {
 		// The fieldplane server also answers 401 if it does not accept the kube-apiserver.
 		if _, err := c.Live.UserName(ctx); apierrors.IsUnauthorized(err) {
-			c.accessChanged()
+			c.refused()
 		}
 	}
 	c.mu.Lock()
@@ -209,9 +209,7 @@ func (c *cluster) lookupPermissions(ctx context.Context, site *feed) time.Durati
 		// Without permissions, the page has no button for HOLD.
 		return retryEvery
 	}
-	if former := site.permit(now); former != nil && !former.readsTheSame(now) {
-		c.accessChanged()
-	}
+	site.permit(now)
 	return permissionsEvery
 }
 
@@ -231,7 +229,7 @@ func (c *cluster) followKinds(namespace string, kinds []kind) *feed {
 	site.stop = stop
 	c.feeds[namespace] = site
 	go func() {
-		// The permissions come first, so that a right that is revoked after a watch has begun is a change.
+		// The permissions come first, so that the rows have their buttons from the start.
 		pause := c.lookupPermissions(ctx, site)
 		go site.run(ctx, kinds)
 		for c.Pause(ctx, pause) == nil {

@@ -25,7 +25,7 @@ const (
 	listTimeout = 30 * time.Second
 	// retryEvery is the time between two attempts to follow a kind. A kind that the user may not read is tried again after deniedRetry.
 	retryEvery  = time.Second
-	deniedRetry = time.Minute
+	deniedRetry = 10 * time.Second
 )
 
 // kind is a kind of objects that a feed follows.
@@ -245,7 +245,13 @@ func (f *feed) report(resource string, problem error) {
 	} else {
 		f.problems[resource] = problem
 	}
-	if (before == nil) != (problem == nil) || denied(before) != denied(problem) || before == errNotReadYet {
+	// The server ends a watch whose user has lost the right. The page must not keep the objects.
+	revoked := apierrors.IsForbidden(problem) && len(f.objects[resource]) > 0
+	if revoked {
+		clear(f.objects[resource])
+		f.dependencies = nil
+	}
+	if revoked || (before == nil) != (problem == nil) || denied(before) != denied(problem) || before == errNotReadYet {
 		f.announce()
 	}
 	if !f.outdated() {
@@ -265,16 +271,14 @@ func (f *feed) outdated() bool {
 	return false
 }
 
-// permit replaces the user's permissions, and returns the former ones. These are nil at first.
-func (f *feed) permit(now permissions) permissions {
+// permit replaces the user's permissions.
+func (f *feed) permit(now permissions) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	former := f.permissions
-	if !reflect.DeepEqual(former, now) {
+	if !reflect.DeepEqual(f.permissions, now) {
 		f.permissions = now
 		f.announce()
 	}
-	return former
 }
 
 // announce wakes everyone who waits for a change.

@@ -30,21 +30,6 @@ var (
 	rightReboot       = right{talos.GroupName, "create", "talosmachines", "reboot"}
 )
 
-// readingRights returns the rights of the watches of a page. The cluster checks them only when a watch begins.
-func readingRights() []right {
-	rights := []right{
-		{talos.GroupName, "watch", resourceMachines, ""}, {talos.GroupName, "watch", resourceClusters, ""},
-		{physical.GroupName, "watch", resourceUnits, "tags"},
-	}
-	for _, resource := range []string{
-		resourceUnits, resourceModules, resourceControlModules, resourceControllers, resourceProfiles, resourceScans, resourceAlarms,
-		"journalrecords",
-	} {
-		rights = append(rights, right{physical.GroupName, "watch", resource, ""})
-	}
-	return rights
-}
-
 // grant has the objects on which the user has a right: all, or those with these names.
 type grant struct {
 	all   bool
@@ -67,13 +52,6 @@ func (p permissions) allowCommand(command, unit string) bool {
 	return p.allow(rightCommand, unit) && (stops || p.allow(rightStart, unit))
 }
 
-// readsTheSame reports whether two users may watch the same objects.
-func (p permissions) readsTheSame(other permissions) bool {
-	return !slices.ContainsFunc(readingRights(), func(r right) bool {
-		return p[r].all != other[r].all || !slices.Equal(p[r].names, other[r].names)
-	})
-}
-
 // plus returns the rights of two users together.
 func (p permissions) plus(other permissions) permissions {
 	both := permissions{}
@@ -90,10 +68,10 @@ func permissionsOf(rules []authorizationv1.ResourceRule) permissions {
 		return slices.ContainsFunc(have, func(one string) bool { return one == "*" || slices.Contains(want, one) })
 	}
 	p := permissions{}
-	for _, r := range append(readingRights(),
+	for _, r := range []right{
 		rightCommand, rightStart, rightOverride, rightWrite, rightEditModule, rightCreateModule, rightChannels, rightApprove, rightReboot,
 		rightAcknowledge, rightShelve,
-	) {
+	} {
 		var granted grant
 		resources := []string{r.resource}
 		if r.subresource != "" {

@@ -19,8 +19,6 @@ const (
 	// updateEvery is the shortest time between two updates of a page. After a request of the page, it is answerEvery.
 	updateEvery = 200 * time.Millisecond
 	answerEvery = 50 * time.Millisecond
-	// refusedRetry is the time until a refused stream of tags is tried again. Servers that start also refuse.
-	refusedRetry = 10 * time.Second
 	// beatEvery is the longest time without a message. A page that hears nothing for longer shows that its values are old.
 	beatEvery = time.Second
 	// sendTimeout is the longest time to send a message.
@@ -367,7 +365,8 @@ func (s *session) startStream(unit string, only []physical.TagReference) *stream
 				one.refusal.Store(new(explain(err)))
 				s.wakeUp()
 			}
-			_ = env.Pause(ctx, refusedRetry)
+			// A server that starts may refuse too.
+			_ = env.Pause(ctx, deniedRetry)
 		}
 	}()
 	return one

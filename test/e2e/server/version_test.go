@@ -41,7 +41,7 @@ func TestBinaryHasExpectedFeatureGates(t *testing.T) {
 	}
 
 	assert.Contains(t, metrics, `version="`+version.Version+`"} 1`, "the metrics have no fieldplane_build_info with the version")
-	for _, program := range []string{"fieldplane-apiserver", "io-probe", "unit-runtime", "kubectl-fieldplane"} {
+	for _, program := range []string{"fieldplane-apiserver", "io-probe", "unit-runtime", "kubectl-fieldplane", "fieldplane-console"} {
 		out, err := exec.CommandContext(t.Context(), filepath.Join(env.BinDir, program), "--version").CombinedOutput()
 		require.NoError(t, err, "%s --version prints %q", program, out)
 		assert.True(t, strings.HasSuffix(string(out), " version "+version.Version+"\n"), "%s --version prints %q", program, out)

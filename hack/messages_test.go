@@ -30,6 +30,7 @@ var allowedReaders = map[string]string{
 	"pkg/backup/backup.go Explain":             anyWording + "removes the settings of the target",
 	"pkg/cli/terminal/errors.go FirstLine":     anyWording + "shortens it",
 	"pkg/cli/console/reasons.go withFullStop":  anyWording + "adds a full stop",
+	"pkg/cli/console/words.go withLabels":      anyWording + "replaces the names of tags",
 
 	"pkg/controllers/physical/networkprobe/problems.go Set":            anyWording + "reports a change",
 	"pkg/controllers/physical/unit/interlocks.go setInterlockBypassed": anyWording + "reports a change",

@@ -24,8 +24,9 @@ type Alarm struct {
 	Occurrence `tstype:",extends"`
 	State      physical.AlarmState `json:"state"`
 	Priority   int                 `json:"priority"`
-	// Subject is the tag or the object. Unit is its Unit, if it has one.
+	// Subject is the tag or the object. Unit is its Unit, if it has one. Tag is the name of the tag if Subject is its label.
 	Subject     string `json:"subject"`
+	Tag         string `json:"tag,omitempty"`
 	Unit        string `json:"unit,omitempty"`
 	Description string `json:"description,omitempty"`
 	What        string `json:"what"`
@@ -39,6 +40,8 @@ type Alarm struct {
 	Shelved      *Remark `json:"shelved,omitempty"`
 	// Group is the name of the alarm under which the page lists this one. It is empty for the first alarm of a group.
 	Group string `json:"group,omitempty"`
+	// Machine is true if the alarm is about the computers, and not about the process.
+	Machine bool `json:"machine,omitempty"`
 	// Link is the page that helps: "unit/mixing", "devices", "machines".
 	Link           string `json:"link,omitempty"`
 	MayAcknowledge bool   `json:"mayAcknowledge,omitempty"`
@@ -146,8 +149,15 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		MayShelve:      s.permissions.allow(rightShelve, source.Name),
 		source:         source,
 	}
-	if spec.Kind == isa18.KindUnit {
+	switch spec.Kind {
+	case isa18.KindUnit:
 		alarm.Unit = spec.Name
+		alarm.What = s.withLabels(spec.Name, alarm.What)
+		if spec.Tag != "" {
+			alarm.labelTag(s.declarations(spec.Name)[tagReference(spec.Tag)])
+		}
+	case isa18.KindTalosMachine, isa18.KindTalosCluster, isa18.KindServer:
+		alarm.Machine = true
 	}
 	if machine := s.machines[spec.Name]; spec.Kind == isa18.KindTalosMachine && machine != nil {
 		alarm.Subject = machines.Summarize(machine).Name
@@ -159,6 +169,15 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		alarm.Shelved = &Remark{User: shelf.Actor, Reason: shelf.Reason, Time: milliseconds(&shelf.Until)}
 	}
 	return alarm
+}
+
+// labelTag makes the label of a tag the subject of its alarm, if it has one.
+func (a *Alarm) labelTag(declared declaration) {
+	if declared.Label != "" {
+		a.Tag = a.Subject
+		a.Subject = declared.Label
+		a.Description = ""
+	}
 }
 
 // linkTo returns the page that shows an object, or "".

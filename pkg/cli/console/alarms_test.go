@@ -150,6 +150,17 @@ func TestOnlyNewUnacknowledgedAlarmsSound(t *testing.T) {
 	}
 }
 
+// Req: U-02
+func TestBannerPrefersUnacknowledgedAlarms(t *testing.T) {
+	banner := func(all ...metav1.Object) *Alarm {
+		return new(annunciator).update(alarmsOf(plantOf(all...)).list).Banner
+	}
+	seen := raised("seen", "Unit/a", high, acknowledged)
+	assert.Equal(t, "hot", banner(seen, raised("slow", "Unit/b", low), raised("hot", "Unit/c", medium)).Name)
+	assert.Equal(t, "seen", banner(seen, raised("slow", "Unit/b", low, acknowledged)).Name)
+	assert.Nil(t, banner(raised("ended", "Unit/a", high, returned), raised("shelved", "Unit/b", high, shelved)))
+}
+
 // Req: R-05, U-04
 func TestUnreadableAlarmsAreReported(t *testing.T) {
 	f := newFeed("site-a", []kind{{resource: resourceAlarms}}, terminal.New(genericiooptions.IOStreams{}))

@@ -16,6 +16,8 @@ type Annunciation struct {
 	Sound int `json:"sound,omitempty"`
 	// Newest is the newest unacknowledged alarm. Screen readers announce it.
 	Newest string `json:"newest,omitempty"`
+	// Banner is the most urgent unacknowledged alarm, else the most urgent one that is still active.
+	Banner *Alarm `json:"banner,omitempty"`
 }
 
 // annunciator remembers the alarms that the user of one page has silenced.
@@ -27,16 +29,20 @@ type annunciator struct {
 // update returns the annunciation of alarms, which are sorted by urgency.
 func (n *annunciator) update(sorted []*Alarm) Annunciation {
 	var out Annunciation
-	var newest *Alarm
+	var newest, active *Alarm
 	silenced := map[Occurrence]bool{}
 	for _, alarm := range sorted {
 		if alarm.shelved() {
 			continue
 		}
 		out.Alarms[alarm.Priority-1]++
+		if alarm.stage() == stageActive {
+			active = cmp.Or(active, alarm)
+		}
 		if alarm.State != physical.AlarmUnacknowledged {
 			continue
 		}
+		out.Banner = cmp.Or(out.Banner, alarm)
 		out.Unacknowledged[alarm.Priority-1]++
 		silenced[alarm.Occurrence] = n.silenced[alarm.Occurrence]
 		if !silenced[alarm.Occurrence] {
@@ -47,6 +53,7 @@ func (n *annunciator) update(sorted []*Alarm) Annunciation {
 		}
 	}
 	n.silenced = silenced
+	out.Banner = cmp.Or(out.Banner, active)
 	if newest != nil {
 		out.Newest = fmt.Sprintf("Priority %d: %s: %s", newest.Priority, newest.Subject, newest.What)
 	}

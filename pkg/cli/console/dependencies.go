@@ -41,6 +41,8 @@ type declaration struct {
 	HoldValue *string
 	// Description is that of the tag, and ModuleDescription that of its ControlModule.
 	Description, ModuleDescription string
+	// Label names the tag among all tags of its Unit. It is empty without a description.
+	Label string
 }
 
 func newDependencies(
@@ -113,6 +115,7 @@ func (d *dependencies) declarations(unit string) map[physical.TagReference]decla
 		one.Low, one.High = rangeOf(resolved)
 		declared[physical.TagReference{Tag: tag.Path()}] = one
 	}
+	setLabels(declared)
 	d.tags[unit] = declared
 	d.excerpts[unit] = excerptOf(declared)
 	return declared

@@ -32,14 +32,12 @@ type DeviceRow struct {
 	MayListChannels bool `json:"mayListChannels,omitempty"`
 }
 
-// deviceRows returns all IOModules, the most urgent first.
+// deviceRows returns all IOModules, sorted by name.
 func deviceRows(s *snapshot, now time.Time) []DeviceRow {
 	rows := make([]DeviceRow, 0, len(s.modules))
 	for _, name := range slices.Sorted(maps.Keys(s.modules)) {
 		rows = append(rows, deviceRowOf(s, s.modules[name], now))
 	}
-	order := []Mark{MarkFailure, MarkUnknown, MarkSpecification, MarkMaintenance, MarkFunctionCheck, ""}
-	slices.SortStableFunc(rows, func(x, y DeviceRow) int { return cmp.Compare(slices.Index(order, x.Mark), slices.Index(order, y.Mark)) })
 	return rows
 }
 

@@ -33,6 +33,8 @@ type MachineRow struct {
 	Role     string `json:"role,omitempty"`
 	Node     string `json:"node,omitempty"`
 	Talos    string `json:"talos,omitempty"`
+	// Kubernetes is the version that the machine was last seen to run.
+	Kubernetes string `json:"kubernetes,omitempty"`
 	// WaitsFor is approval, reboot or nothing. Problem explains it in words.
 	WaitsFor WaitsFor `json:"waitsFor,omitempty"`
 	Failed   bool     `json:"failed,omitempty"`
@@ -68,7 +70,7 @@ const (
 	WaitsForReboot   WaitsFor = "reboot"
 )
 
-// machineRows returns the machines that wait for a user, those that failed, and then the others.
+// machineRows returns the machines that wait for approval, and then the others. A failure does not move a machine.
 func machineRows(s *snapshot) []MachineRow {
 	var rows []MachineRow
 	for _, name := range slices.Sorted(maps.Keys(s.machines)) {
@@ -78,20 +80,10 @@ func machineRows(s *snapshot) []MachineRow {
 		rows = withFindings(rows, s, s.talosClusters[name])
 	}
 	rank := func(row MachineRow) int {
-		needsCommand := row.Operation != nil && row.Operation.Command != ""
-		operationFailed := row.Operation != nil && row.Operation.Failed
-		switch {
-		case row.WaitsFor == WaitsForApproval:
+		if row.WaitsFor == WaitsForApproval {
 			return 0
-		case row.Failed || row.Dead || operationFailed:
-			return 1
-		case row.WaitsFor != "" || row.Problem != "" || row.Finding != "" || needsCommand:
-			return 2
-		case row.Operation != nil:
-			return 3
-		default:
-			return 4
 		}
+		return 1
 	}
 	slices.SortStableFunc(rows, func(x, y MachineRow) int { return cmp.Compare(rank(x), rank(y)) })
 	return rows
@@ -123,6 +115,8 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		Talos:    machine.Status.TalosVersion,
 		Failed:   summary.Failed,
 		Dead:     deadSince(machine) != nil,
+
+		Kubernetes: machine.Status.KubernetesVersion,
 	}
 	if operation := machines.OperationOf(machine); operation != nil {
 		row.Operation = operationOf(operation)

@@ -1,8 +1,8 @@
 package console
 
 import (
-	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -20,7 +20,21 @@ import (
 // PlantHead is what the plant shows besides its Units: the alarms that affect none of them, and notices.
 type PlantHead struct {
 	SomeAlarms `tstype:",extends"`
-	Notices    []Notice `json:"notices,omitempty"`
+	// Machines has the alarms about machines, and Notices what machines wait for.
+	Machines SomeAlarms `json:"machines"`
+	Notices  []Notice   `json:"notices,omitempty"`
+}
+
+func plantHeadOf(s *snapshot, a *alarms) PlantHead {
+	var process, machines []*Alarm
+	for _, alarm := range a.ofNoUnit {
+		if alarm.Machine {
+			machines = append(machines, alarm)
+		} else {
+			process = append(process, alarm)
+		}
+	}
+	return PlantHead{SomeAlarms: firstOf(process), Machines: firstOf(machines), Notices: waitingMachines(s)}
 }
 
 // UnitRow is a Unit in the plant.
@@ -47,33 +61,29 @@ type UnitRow struct {
 	// Command is what the user would send next: HOLD, or how to get it going again. It is empty if the user may send none.
 	Command string     `json:"command,omitempty"`
 	Values  []TagValue `json:"values,omitempty"`
+	// Awaited is the value that the step waits for, unless it is one of Values.
+	Awaited *TagValue `json:"awaited,omitempty"`
 	// Old is true if the values are not current.
 	Old bool `json:"old,omitempty"`
-
-	rank int
 }
 
-// plantRows returns all Units, the most urgent first.
+// plantRows returns all Units, sorted by name: operators learn where each one is.
 func plantRows(s *snapshot, a *alarms, now time.Time) []UnitRow {
 	rows := make([]UnitRow, 0, len(s.units))
-	for _, unit := range s.units {
-		rows = append(rows, rowOf(s, a, unit, now))
+	for _, name := range slices.Sorted(maps.Keys(s.units)) {
+		rows = append(rows, rowOf(s, a, s.units[name], now))
 	}
-	slices.SortFunc(rows, func(x, y UnitRow) int {
-		return cmp.Or(cmp.Compare(cmp.Or(x.Priority, priorities+1), cmp.Or(y.Priority, priorities+1)), cmp.Compare(x.rank, y.rank),
-			cmp.Compare(x.Name, y.Name))
-	})
 	return rows
 }
 
 func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	status := &unit.Status
 	row := UnitRow{
-		Name: unit.Name, State: string(status.State), Since: milliseconds(status.LastTransitionTime), rank: units.Rank(status.State),
+		Name: unit.Name, State: string(status.State), Since: milliseconds(status.LastTransitionTime),
 		Description: unit.Spec.Description,
 	}
 	if units.RunningSequence(unit) != nil {
-		row.Step = currentStep(s.labeled(unit).Status.Sequence)
+		row.Step = s.withLabels(unit.Name, currentStep(s.labeled(unit)))
 	}
 	for _, interlock := range units.Interlocks(unit, now) {
 		if interlock.Bypass != nil {
@@ -98,6 +108,7 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	if safe := units.SafeState(unit); safe != nil && safe.Reason != physical.ReasonConfirmed && row.Step == "" {
 		row.What = strings.TrimSpace(row.What + " " + describeSafeState(safe))
 	}
+	row.What = s.withLabels(unit.Name, row.What)
 	return row
 }
 

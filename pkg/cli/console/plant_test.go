@@ -16,7 +16,7 @@ import (
 )
 
 // Req: U-02
-func TestPlantShowsMostUrgentUnitsFirst(t *testing.T) {
+func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 	s := plantOf(
 		mixer("a-idle", plugintest.InState(physical.UnitIdle),
 			plugintest.UnitCondition(physical.ConditionReady, metav1.ConditionTrue, "ReadyToRun", "")),
@@ -35,25 +35,34 @@ func TestPlantShowsMostUrgentUnitsFirst(t *testing.T) {
 		mixer("j-shelved", plugintest.HeldByInterlock("overfill")), raised("full", "Unit/j-shelved", high, shelved),
 	)
 	rows := plantRows(s, alarmsOf(s), now)
-	assert.Equal(t, "[true 0 false 0 false 0 false 0 false 0 false 0 false 1 false 0 false 0 false 0]",
+	assert.Equal(t, "[false 0 false 1 false 0 true 0 false 0 false 0 false 0 false 0 false 0 false 0]",
 		fmt.Sprint(names(rows, func(row UnitRow) string { return fmt.Sprint(row.Unacknowledged, row.Returned) })))
 	have := names(rows, func(row UnitRow) string {
 		return strings.Join(strings.Fields(fmt.Sprintf("%d %s %s %s %s: %s %s %s",
 			row.Priority, row.Mark, row.Name, row.State, row.Command, row.Subject, row.What, row.Cause)), " ")
 	})
 	want := []string{
+		"0 a-idle Idle START: Ready to start.",
+		"0 b-running Running HOLD:",
+		"0 c-held-by-hand Held RESTART: bob held it: leak at the pump.",
 		"1 d-held Held RESTART: Held. 1 more alarm. pump: silent.",
 		"2 e-endangered Running HOLD: pump: silent.",
-		"0 c-held-by-hand Held RESTART: bob held it: leak at the pump.",
-		"0 i-holding Holding :",
-		"0 j-shelved Held RESTART: Cause: interlock overfill: the value is 91.",
-		"0 h-stopped Stopped RESET:",
-		"0 b-running Running HOLD:",
 		"0 ? f-waits Running HOLD: valve is not measured yet: its probe starts. The Unit is held if this lasts longer than 1 min.",
 		"0 C g-serviced Running HOLD: scale is out of service: New seal.",
-		"0 a-idle Idle START: Ready to start.",
+		"0 h-stopped Stopped RESET:",
+		"0 i-holding Holding :",
+		"0 j-shelved Held RESTART: Cause: interlock overfill: the value is 91.",
 	}
 	assert.Equal(t, strings.Join(want, "\n"), strings.Join(have, "\n"))
+}
+
+// Req: U-02
+func TestAlarmsOfMachinesAreApart(t *testing.T) {
+	s := plantOf(raised("spare", "IOModule/spare", low), raised("dead", "TalosMachine/edge-1", medium),
+		raised("backup", "TalosCluster/plant", low))
+	head := plantHeadOf(s, alarmsOf(s))
+	assert.Equal(t, "spare", outline(head.Alarms))
+	assert.Equal(t, "dead backup", outline(head.Machines.Alarms))
 }
 
 func TestDeclaredRangeIsInUnitsOfTag(t *testing.T) {

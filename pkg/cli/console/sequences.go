@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -24,12 +25,22 @@ type Step struct {
 	Awaits string `json:"awaits,omitempty"`
 }
 
-// labeled returns a Unit with the texts of the values in its conditions and steps.
+// labeled returns a Unit with the texts of the values in its conditions and steps. A bool has only its word.
 func (d *dependencies) labeled(unit *physical.Unit) *physical.Unit {
+	unit = unit.DeepCopy()
 	texts := units.Texts{}
+	// The references share their values with the Unit.
 	for _, r := range units.NamedValues(unit) {
-		if found := d.declarations(unit.Name)[tagReference(r.Tag.Path())].Texts; len(found) > 0 {
-			texts[r.Tag] = found
+		declared := d.declarations(unit.Name)[tagReference(r.Tag.Path())]
+		if len(declared.Texts) > 0 {
+			texts[r.Tag] = declared.Texts
+		}
+		if r.Write != nil {
+			r.Write.Value = cmp.Or(declared.wordFor(r.Write.Value), r.Write.Value)
+			continue
+		}
+		for i, value := range r.Condition.In {
+			r.Condition.In[i] = cmp.Or(declared.wordFor(value), value)
 		}
 	}
 	return texts.Label(unit)
@@ -63,8 +74,13 @@ func stepsOf(declared []physical.Step) []Step {
 }
 
 // currentStep returns a sentence about the step that runs.
-func currentStep(running *physical.SequenceStatus) string {
-	return fmt.Sprintf("Step %d of %d: %s.", running.Step, running.Steps, running.Message)
+func currentStep(unit *physical.Unit) string {
+	running := unit.Status.Sequence
+	text := running.Message
+	if steps := units.StepsOf(unit, running); running.Step >= 1 && int(running.Step) <= len(steps) {
+		text = steps[running.Step-1].Describe()
+	}
+	return fmt.Sprintf("Step %d of %d: %s.", running.Step, running.Steps, text)
 }
 
 // awaitedTag returns the tag that the current step waits for, or "".

@@ -51,6 +51,8 @@ type TagValue struct {
 	// Description is that of the tag, and Module that of its ControlModule.
 	Description string `json:"description,omitempty"`
 	Module      string `json:"module,omitempty"`
+	// Label names the tag among all tags of its Unit. It is empty without a description.
+	Label string `json:"label,omitempty"`
 }
 
 func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) TagValue {
@@ -63,9 +65,11 @@ func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) 
 		Before: tag.BeforeHold,
 
 		Description: declared.Description,
+		Label:       declared.Label,
 	}
 	if tag.Value != nil {
 		v.Value = *tag.Value
+		v.Text = cmp.Or(v.Text, declared.wordFor(v.Value))
 	}
 	if declared.Alarm != nil {
 		v.AlarmLow = declared.Alarm.Low
@@ -107,9 +111,8 @@ func outside(value string, low, high *float64) string {
 }
 
 // keyValuesOf returns the key values of a Unit. If it names none, these are the first with a normal range.
-// The tag that a step waits for comes before them.
 func keyValuesOf(
-	unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]declaration, awaited string,
+	unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]declaration,
 ) []TagValue {
 	if len(tags) == 0 {
 		return nil // The runtime has not reported yet.
@@ -122,10 +125,6 @@ func keyValuesOf(
 		keys = slices.SortedFunc(maps.Keys(tags), func(x, y physical.TagReference) int {
 			return cmp.Or(cmp.Compare(keyRank(tags[x], declared[x]), keyRank(tags[y], declared[y])), compareTags(x, y))
 		})
-	}
-	if awaited != "" {
-		first := tagReference(awaited)
-		keys = slices.Insert(slices.DeleteFunc(keys, func(key physical.TagReference) bool { return key == first }), 0, first)
 	}
 	var out []TagValue
 	for _, key := range keys[:min(len(keys), keyValues)] {
@@ -195,7 +194,7 @@ func tagRows(
 		tag := tags[key]
 		rows[i] = valueOf(unit, &tag, declared[key])
 		rows[i].Type = declared[key].Type
-		rows[i].Texts = declared[key].Texts
+		rows[i].Texts = declared[key].textsFor(rows[i].Value)
 		rows[i].Writable = declared[key].Writable
 		rows[i].Parameter = declared[key].Parameter
 		rows[i].Module = declared[key].ModuleDescription

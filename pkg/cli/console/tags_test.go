@@ -32,13 +32,13 @@ func TestKeyValuesAreThoseOfTheUnit(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			unit := mixer("mixing", func(u *physical.Unit) { u.Spec.KeyValues = test.chosen })
-			have := fmt.Sprint(names(keyValuesOf(unit, tags, declared, ""), func(v TagValue) string {
+			have := fmt.Sprint(names(keyValuesOf(unit, tags, declared), func(v TagValue) string {
 				return v.Name + "=" + v.Value + " " + v.Quality
 			}))
 			assert.Equal(t, test.want, have)
 		})
 	}
-	have := keyValuesOf(mixer("mixing", func(u *physical.Unit) { u.Spec.KeyValues = []string{"pump-3/temp"} }), nil, declared, "")
+	have := keyValuesOf(mixer("mixing", func(u *physical.Unit) { u.Spec.KeyValues = []string{"pump-3/temp"} }), nil, declared)
 	assert.Nil(t, have, "before the first report")
 }
 

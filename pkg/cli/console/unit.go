@@ -112,6 +112,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 			head.Devices = append(head.Devices, chainOf(s, s.modules[module], now))
 		}
 	}
+	head.labelTags(s.dependencies)
 	return head
 }
 

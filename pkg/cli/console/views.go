@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -38,7 +39,7 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 			head.TagsProblem = fmt.Sprintf("This page shows and searches only %d of %d tags. To see all: kubectl fieldplane -n %s tags %s",
 				len(tags), len(declared), s.place.Site, unit.Name)
 		}
-		for _, tag := range keyValuesOf(unit, tags, declared, "") {
+		for _, tag := range keyValuesOf(unit, tags, declared) {
 			head.KeyValues = append(head.KeyValues, tag.Name)
 		}
 		return viewOf(head, a.markTags(unit.Name, tagRows(unit, tags, declared)), func(tag TagValue) string { return tag.Name })
@@ -61,10 +62,15 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 			}
 			tags, live := stream.Tags()
 			unit := current.units[rows[i].Name]
-			rows[i].Values = a.markTags(unit.Name, keyValuesOf(unit, tags, current.declarations(unit.Name), awaitedTag(unit)))
+			declared := current.declarations(unit.Name)
+			rows[i].Values = a.markTags(unit.Name, keyValuesOf(unit, tags, declared))
+			awaited := tagReference(awaitedTag(unit))
+			isKeyValue := slices.ContainsFunc(rows[i].Values, func(value TagValue) bool { return value.Name == awaited.Tag })
+			if tag, known := tags[awaited]; known && !isKeyValue {
+				rows[i].Awaited = new(valueOf(unit, &tag, declared[awaited]))
+			}
 			rows[i].Old = !live
 		}
-		head := PlantHead{SomeAlarms: firstOf(a.ofNoUnit), Notices: waitingMachines(current)}
-		return viewOf(head, rows, func(row UnitRow) string { return row.Name })
+		return viewOf(plantHeadOf(current, a), rows, func(row UnitRow) string { return row.Name })
 	}
 }

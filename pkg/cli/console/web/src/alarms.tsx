@@ -3,14 +3,14 @@ import { AcknowledgeMany, Answers } from './answers'
 import { frame, head, order, outage, row } from './connection'
 import { List, useSteady } from './list'
 import type { Alarm, AlarmsHead, Frame, Notice, Remark, SomeAlarms } from './model'
-import { Priority, Sentence } from './parts'
+import { Priority, Reserved, Sentence } from './parts'
 import { addressOf, route, to } from './route'
 import { clock, counted } from './text'
 
 // smallGroup is the largest group that is open at first.
 const smallGroup = 4
 
-const known = (of: Frame) => of.ready && !of.alarmsProblem && !outage.value
+export const known = (of: Frame) => of.ready && !of.alarmsProblem && !outage.value
 
 // Counts are the numbers of alarms, on each page.
 export const Counts = ({ of }: { of: Frame }) => (
@@ -20,16 +20,38 @@ export const Counts = ({ of }: { of: Frame }) => (
     ) : (
       <span class="flag">alarms not known</span>
     )}
-    {of.alarms.map(
-      (count, index) =>
-        count > 0 && (
-          <span key={index}>
-            <Priority of={index + 1} blinks={of.unacknowledged[index] > 0} /> {count}
-          </span>
-        ),
+    {of.alarms.map((count, index) =>
+      count > 0 ? (
+        <span key={index} class="count">
+          <Priority of={index + 1} blinks={of.unacknowledged[index] > 0} /> {count}
+        </span>
+      ) : (
+        known(of) && <span key={index} class="count" />
+      ),
     )}
   </a>
 )
+
+// Banner has the alarm that needs the operator first. It stays on the screen, so the lists need not move an alarm into sight.
+export function Banner({ of }: { of: Frame }) {
+  const alarm = of.banner
+  if (!alarm)
+    return (
+      <aside class="pinned banner dim" aria-label="First alarm">
+        {of.ready && 'No alarm is active.'}
+      </aside>
+    )
+  const subject = [...new Set([alarm.unit, alarm.subject])].filter(part => part).join(' · ')
+  return (
+    <aside class={`pinned banner p${alarm.priority}`} aria-label="First alarm">
+      <Priority of={alarm.priority} blinks={alarm.state === 'Unacknowledged'} />
+      <Reserved name="news">
+        <Sentence subject={`${subject}:`} what={alarm.what} todo={alarm.todo} />
+      </Reserved>
+      <a href={addressOf(of.site, alarm.link ?? 'alarms')}>Show</a>
+    </aside>
+  )
+}
 
 // groupsOf returns the alarms of each group, by the name of its first alarm. A group has the place of its most urgent alarm.
 function groupsOf(alarms: Alarm[]) {
@@ -52,14 +74,21 @@ export function Alarms() {
   const text = search.value.toLowerCase()
   const all = useSteady(order.value).map(key => row<Alarm>(key)!.value)
   const found = all
-    .filter(alarm => [alarm.unit, alarm.subject, alarm.description, alarm.what].join(' ').toLowerCase().includes(text))
+    .filter(alarm => [alarm.unit, alarm.subject, alarm.tag, alarm.description, alarm.what].join(' ').toLowerCase().includes(text))
     .map(alarm => (text ? { ...alarm, group: undefined } : alarm))
   const listed = found.filter(alarm => alarm.state !== 'Shelved')
   const shelved = found.filter(alarm => alarm.state === 'Shelved')
   const { suppressed } = head.value as AlarmsHead
 
   const lines = new Map<string, preact.JSX.Element>()
-  for (const [name, [first, ...others]] of groupsOf(listed)) {
+  // A machine that causes alarms of the process stays with them.
+  const ofMachines: Alarm[] = []
+  for (const [name, members] of groupsOf(listed)) {
+    if (members.every(alarm => alarm.machine)) {
+      ofMachines.push(...members)
+      continue
+    }
+    const [first, ...others] = members
     lines.set(first.name, <AlarmLine alarm={first} />)
     if (!others.length) continue
     const open = chosen.value[name] ?? others.length < smallGroup
@@ -98,6 +127,12 @@ export function Alarms() {
           {key => lines.get(key)}
         </List>
       </section>
+      {ofMachines.length > 0 && (
+        <section class="panel">
+          <h2>Machines</h2>
+          <AlarmLines of={ofMachines} label="Alarms of machines" />
+        </section>
+      )}
       {shelved.length > 0 && (
         <section class="panel">
           <h2>Shelved: {counted(shelved.length, 'alarm')}</h2>
@@ -154,13 +189,13 @@ function stateOf({ state, shelved, acknowledged }: Alarm) {
 function AlarmLine({ alarm, member }: { alarm: Alarm; member?: boolean }) {
   const { since, ended, count = 1 } = alarm
   const subject = <b>{alarm.subject}</b>
-  const about = [alarm.unit && alarm.unit !== alarm.subject && `Unit ${alarm.unit}`, alarm.description].filter(part => part)
+  const about = [alarm.unit && alarm.unit !== alarm.subject && `Unit ${alarm.unit}`, alarm.tag, alarm.description].filter(part => part)
   return (
     <div class={member ? 'alarm member' : 'alarm'}>
       <Priority of={alarm.priority} blinks={alarm.state === 'Unacknowledged'} hollow={Boolean(ended || alarm.shelved)} />
       <span>
         {alarm.link ? <a href={addressOf(frame.value!.site, alarm.link)}>{subject}</a> : subject}: {alarm.what}
-        {!ended && <span class="dim"> {alarm.todo}</span>}
+        {!ended && <span class={alarm.shelved ? 'dim' : 'todo'}> {alarm.todo}</span>}
         {about.length > 0 && <small class="dim">{about.join(' · ')}</small>}
       </span>
       <span>
@@ -188,19 +223,24 @@ function AlarmLines({ of, label }: { of: Alarm[]; label: string }) {
   )
 }
 
+// urgencyOf returns the class of a panel with some alarms.
+export function urgencyOf({ alarms }: SomeAlarms) {
+  const first = alarms?.[0]
+  return first && !first.ended && !first.shelved ? `urgent${first.priority}` : ''
+}
+
 // AlarmsInBrief are the first alarms of a Unit, or of those that affect no Unit.
-export function AlarmsInBrief({ of, unit }: { of: SomeAlarms; unit?: string }) {
+export function AlarmsInBrief({ of, label, unit }: { of: SomeAlarms; label: string; unit?: string }) {
   if (!of.alarms?.length) return null
-  const [first] = of.alarms
   return (
-    <section class={first.ended || first.shelved ? 'panel brief' : `panel brief urgent${first.priority}`}>
-      <AlarmLines of={of.alarms} label={unit ? `Alarms of ${unit}` : 'Alarms that affect no Unit'} />
+    <div class="brief">
+      <AlarmLines of={of.alarms} label={label} />
       {of.moreAlarms && (
         <p>
           <a href={to(frame.value!.site, 'alarms', unit)}>{counted(of.moreAlarms, 'more alarm')}</a>
         </p>
       )}
-    </section>
+    </div>
   )
 }
 

@@ -6,7 +6,7 @@ export type Curve = { tag: TagValue; pieces: Piece[] }
 export type Scale = { low: number; high: number }
 
 // A tag that gets its type from the device has no declared one.
-export const isBool = ({ type, value }: TagValue) => type === 'bool' || value === 'true' || value === 'false'
+export const isBool = ({ type, value }: TagValue) => type === 'bool' || (type !== 'string' && ['true', 'false'].includes(value))
 
 const percent = (part: number) => Math.round(part * 10_000) / 100
 export const xOf = ({ start, end }: Axis, time: number) => percent((time - start) / (end - start))
@@ -51,28 +51,50 @@ export function merge(pieces: Piece[], size: number) {
   return out
 }
 
-// pathsOf returns the line of the last values, and the band between the lowest and the highest. States and setpoints change in steps.
+// pathsOf returns the line of the values, and the band of those that the line does not reach. A piece has no times for its values.
+// So the line slopes only where a measurement keeps moving. Each other change is a step, and a change that returns is a pulse.
 function pathsOf({ tag, pieces }: Curve, axis: Axis, scale: Scale) {
-  const steps = isBool(tag) || tag.texts || tag.writable
+  const measured = !isBool(tag) && !tag.texts && !tag.writable
+  const y = (value: number) => yOf(scale, value)
+  const continues = (index: number) => index > 0 && pieces[index - 1].to === pieces[index]?.from
+  const moveOf = (index: number) => (continues(index) ? pieces[index].last - pieces[index - 1].last : 0)
   let line = ''
   let band = ''
-  let back = ''
-  pieces.forEach((piece, index) => {
-    const from = xOf(axis, piece.from)
-    const to = xOf(axis, piece.to)
-    const last = yOf(scale, piece.last)
-    const top = yOf(scale, piece.max)
-    const bottom = yOf(scale, piece.min)
-    if (pieces[index - 1]?.to !== piece.from) {
-      line += `M${from} ${last}`
-      band += `${back}M${from} ${top}`
-      back = `L${from} ${bottom}Z`
+  pieces.forEach(({ from, to, min, max, last }, index) => {
+    const x = (part: number) => xOf(axis, from + part * (to - from))
+    const shade = (left: number, right: number, low: number, high: number) => {
+      if (low < high) band += `M${x(left)} ${y(high)}H${x(right)}V${y(low)}H${x(left)}Z`
     }
-    line += steps ? `V${last}H${to}` : `L${to} ${last}`
-    band += steps ? `V${top}H${to}` : `L${to} ${top}`
-    back = steps ? `V${bottom}H${from}${back}` : `L${to} ${bottom}${back}`
+    if (!continues(index)) {
+      line += `M${x(0)} ${y(last)}H${x(1)}`
+      shade(0, 1, min, max)
+      return
+    }
+    const first = pieces[index - 1].last
+    const move = moveOf(index)
+    const low = Math.min(first, last)
+    const high = Math.max(first, last)
+    if (measured && move && [index - 1, index + 1].some(neighbor => moveOf(neighbor) / move > 1 / 3)) {
+      const over = Math.max(0, max - high)
+      const under = Math.max(0, low - min)
+      line += `L${x(1)} ${y(last)}`
+      if (over || under) band += `M${x(0)} ${y(first + over)}L${x(1)} ${y(last + over)}V${y(last - under)}L${x(0)} ${y(first - under)}Z`
+    } else if (min === max) {
+      line += `V${y(last)}H${x(1)}`
+    } else if (!move && (last === min || last === max)) {
+      line += `H${x(0.25)}V${y(last === min ? max : min)}H${x(0.75)}V${y(last)}H${x(1)}`
+    } else {
+      line += `H${x(0.5)}V${y(last)}H${x(1)}`
+      if (high - low > (max - min) / 2) {
+        const lowSide = move > 0 ? 0 : 0.5
+        shade(lowSide, lowSide + 0.5, min, low)
+        shade(0.5 - lowSide, 1 - lowSide, high, max)
+      } else {
+        shade(0, 1, min, max)
+      }
+    }
   })
-  return { line, band: band + back }
+  return { line, band }
 }
 
 type PlotProps = { curves: Curve[]; axis: Axis; scale: Scale; grid?: string; events: TrendEvent[] }
@@ -99,7 +121,7 @@ export function Plot({ curves, axis, scale, grid, events }: PlotProps) {
 // formatValue returns the text that the tag has for a value, or the number with at least four digits.
 export function formatValue(tag: TagValue, value: number) {
   const digits = Math.max(0, 3 - Math.floor(Math.log10(Math.abs(value) || 1)))
-  return tag.texts?.[value] ?? (isBool(tag) ? String(value === 1) : String(Number(value.toFixed(Math.min(20, digits)))))
+  return tag.texts?.[value] ?? String(Number(value.toFixed(Math.min(20, digits))))
 }
 
 // spanOf returns the lowest and the highest value of some pieces.
@@ -107,7 +129,7 @@ export function spanOf(tag: TagValue, pieces: Piece[]) {
   const low = formatValue(tag, Math.min(...pieces.map(piece => piece.min)))
   const high = formatValue(tag, Math.max(...pieces.map(piece => piece.max)))
   const span = low === high ? low : `${low} to ${high}`
-  return tag.unit ? `${span} ${tag.unit}` : span
+  return tag.unit && !isBool(tag) ? `${span} ${tag.unit}` : span
 }
 
 // summaryOf returns a curve in words. old is true if the present value may be out of date.

@@ -44,7 +44,7 @@ export function Devices() {
             }}
           />
         </div>
-        <List keys={keys} size={() => (narrow.value ? 84 : 58)} label="Devices, the most urgent first">
+        <List keys={keys} size={() => (narrow.value ? 104 : 58)} label="Devices">
           {key => <Row name={key} site={site} chosen={chosen?.name === key} />}
         </List>
       </section>
@@ -81,7 +81,7 @@ function Details({ device, site }: { device: DeviceRow; site: string }) {
       {device.description && <p class="dim">{device.description}</p>}
       {device.what && (
         <p>
-          <b>{device.name}</b> {device.what} <span class="dim">{device.todo}</span>
+          <b>{device.name}</b> {device.what} <span class="todo">{device.todo}</span>
         </p>
       )}
       <dl class="facts">

@@ -4,7 +4,7 @@ import { xOf } from './curve'
 import { JournalState } from './journal'
 import { narrow } from './list'
 import type { History } from './model'
-import { Priority } from './parts'
+import { Priority, Reserved } from './parts'
 import { toJournal } from './route'
 import { age, clock } from './text'
 import { timeMarks } from './trend'
@@ -25,18 +25,7 @@ export function Timeline({ of }: { of: History }) {
   }
   return (
     <section class="panel">
-      <div class="line wraps">
-        <h2>States since {clock(axis.start)}</h2>
-        <ul class="totals dim">
-          {[...totals].map(([state, { count, time }]) => (
-            <li key={state}>
-              <i class={state} />
-              {state === 'Gap' ? 'Gap in the journal' : state} {count > 1 && `${count} times, `}
-              {age(time)}
-            </li>
-          ))}
-        </ul>
-      </div>
+      <h2>States since {clock(axis.start)}</h2>
       {of.problem && <p class="warning">States may be missing. {of.problem}</p>}
       <div class="timeline">
         <ol aria-label="States, the oldest first">
@@ -49,7 +38,7 @@ export function Timeline({ of }: { of: History }) {
             )
           })}
         </ol>
-        {timeMarks(axis, narrow.value ? 3 : 9)
+        {timeMarks(axis, narrow.value ? 3 : 5)
           .filter(({ time }) => Math.abs(xOf(axis, time) - 50) < 47)
           .map(({ time, label }) => (
             <span key={time} class="time-mark" style={{ left: `${xOf(axis, time)}%` }}>
@@ -57,6 +46,17 @@ export function Timeline({ of }: { of: History }) {
             </span>
           ))}
       </div>
+      <Reserved name="sums">
+        <ul class="totals dim">
+          {[...totals].map(([state, { count, time }]) => (
+            <li key={state}>
+              <i class={state} />
+              {state === 'Gap' ? 'Gap in the journal' : state} {count > 1 && `${count} times, `}
+              {age(time)}
+            </li>
+          ))}
+        </ul>
+      </Reserved>
     </section>
   )
 }

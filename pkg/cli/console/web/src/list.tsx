@@ -2,11 +2,18 @@ import { computed, signal, useSignalEffect } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useLayoutEffect, useMemo, useRef } from 'preact/hooks'
 
-const media = matchMedia('(max-width: 760px)')
-export const narrow = signal(media.matches)
-media.onchange = () => {
-  narrow.value = media.matches
+function matches(query: string) {
+  const media = matchMedia(query)
+  const result = signal(media.matches)
+  media.onchange = () => {
+    result.value = media.matches
+  }
+  return result
 }
+
+// narrow is true on a telephone, and wide on the screen of a control room. main.css has the same limits.
+export const narrow = matches('(max-width: 760px)')
+export const wide = matches('(min-width: 1700px)')
 
 const top = signal(0)
 const height = signal(innerHeight)

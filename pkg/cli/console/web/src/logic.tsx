@@ -1,6 +1,6 @@
 import { row } from './connection'
 import type { Interlock, SafeState, Sequence, Step, TagValue, UnitHead } from './model'
-import { Value } from './parts'
+import { Reserved, Value } from './parts'
 import { clock, since } from './text'
 
 // Live is the present value of a tag of the Unit.
@@ -13,9 +13,10 @@ function Live({ name, unit }: { name: string; unit: UnitHead }) {
 export function Progress({ of, unit }: { of: Sequence; unit: UnitHead }) {
   const state = (number: number) => (number < of.current ? 'done' : number > of.current ? '' : of.failed ? 'failed' : since(of.since))
   return (
-    <section class="panel">
+    <div>
       <h2>
         The {of.name} sequence {of.failed ? 'has failed' : 'runs'}
+        {of.current > 0 && of.steps && `: step ${of.current} of ${of.steps.length}`}
       </h2>
       {!of.steps && unit.step && <p>{unit.step}</p>}
       <ol class="sequence">
@@ -28,7 +29,7 @@ export function Progress({ of, unit }: { of: Sequence; unit: UnitHead }) {
           </li>
         ))}
       </ol>
-    </section>
+    </div>
   )
 }
 
@@ -89,26 +90,22 @@ export const Completion = ({ unit }: { unit: UnitHead }) =>
 // Safety shows whether the equipment is safe, and the conditions by which it shows that.
 export const Safety = ({ of, unit }: { of: SafeState; unit: UnitHead }) => (
   <section class="panel">
-    <h2>Safe state</h2>
-    {of.label && (
-      <p>
-        <span class={of.urgent ? 'flag tripped' : of.open ? 'flag' : 'dim'}>{of.label}</span> {of.message}
-      </p>
-    )}
+    <h2>Safe state {of.label && <span class={of.urgent ? 'flag tripped' : of.open ? 'flag' : 'dim'}>{of.label}</span>}</h2>
     {of.when && (
-      <>
-        <ul class="conditions">
-          {of.when.map((part, i) => (
-            <li key={i}>
-              <span>
-                {i === 0 ? 'Safe when' : 'and'} {part.condition}
-              </span>
-              <Live name={part.tag} unit={unit} />
-            </li>
-          ))}
-        </ul>
-        <p class="dim">The equipment has {of.within} to stop.</p>
-      </>
+      <ul class="conditions">
+        {of.when.map((part, i) => (
+          <li key={i}>
+            <span>
+              {i === 0 ? 'Safe when' : 'and'} {part.condition}
+            </span>
+            <Live name={part.tag} unit={unit} />
+          </li>
+        ))}
+      </ul>
     )}
+    <Reserved name="safety">
+      {of.message && <div class={of.open ? 'todo' : ''}>{of.message}</div>}
+      {of.within && <div class="dim">The equipment has {of.within} to stop.</div>}
+    </Reserved>
   </section>
 )

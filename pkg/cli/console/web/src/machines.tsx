@@ -27,6 +27,8 @@ export function Machines() {
           <thead>
             <tr>
               <th>Machine</th>
+              <th>Role</th>
+              <th>Versions</th>
               <th>Address</th>
               <th>Hardware</th>
               <th>State</th>
@@ -67,6 +69,8 @@ const state = (machine: MachineRow) =>
         ? 'Waits for a reboot'
         : machine.operation?.state || machine.phase || 'Cannot be approved'
 
+const roleOf = ({ role }: MachineRow) => (role === 'controlplane' ? 'control plane' : role)
+
 function Row({ name, site, chosen }: { name: string; site: string; chosen: boolean }) {
   const machine = row<MachineRow>(name)?.value
   if (!machine) return null
@@ -77,6 +81,11 @@ function Row({ name, site, chosen }: { name: string; site: string; chosen: boole
           <b>{machine.title}</b>
         </a>
         <small class="dim">{machine.phase ? name : ''}</small>
+      </td>
+      <td class="time">{roleOf(machine)}</td>
+      <td class="time">
+        {machine.talos && <div>Talos {machine.talos}</div>}
+        {machine.kubernetes && <div>Kubernetes {machine.kubernetes}</div>}
       </td>
       <td class="time">{machine.address}</td>
       <td>{machine.hardware}</td>
@@ -118,10 +127,16 @@ function Details({ machine, site }: { machine: MachineRow; site: string }) {
             <dd>{machine.talos}</dd>
           </>
         )}
+        {machine.kubernetes && (
+          <>
+            <dt>Kubernetes</dt>
+            <dd>{machine.kubernetes}</dd>
+          </>
+        )}
         {machine.role && (
           <>
             <dt>Role</dt>
-            <dd>{machine.role === 'controlplane' ? 'control plane' : machine.role}</dd>
+            <dd>{roleOf(machine)}</dd>
           </>
         )}
       </dl>

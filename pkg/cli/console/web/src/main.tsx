@@ -1,7 +1,7 @@
 import './main.css'
 import { effect, signal } from '@preact/signals'
 import { render } from 'preact'
-import { Alarms, Counts } from './alarms'
+import { Alarms, Banner, Counts } from './alarms'
 import { Question } from './answers'
 import { Devices } from './devices'
 import { connect, delay, frame, outage, refused, shown } from './connection'
@@ -118,7 +118,8 @@ function Console() {
   return (
     <div class={lost ? 'outdated' : ''}>
       <Header of={now} />
-      <div role="alert">
+      {!lost && !now.alarmsProblem && <Banner of={now} />}
+      <div class="pinned" role="alert">
         {lost && (
           <p class="outage">
             <b>No connection for {since(lost.since)}. This page may be out of date.</b> {lost.message}

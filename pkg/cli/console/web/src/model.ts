@@ -66,6 +66,7 @@ export interface Alarm extends Occurrence {
   state: 'Unacknowledged' | 'Acknowledged' | 'Returned' | 'Shelved'
   priority: number /* int */
   subject: string
+  tag?: string
   unit?: string
   description?: string
   what: string
@@ -76,6 +77,7 @@ export interface Alarm extends Occurrence {
   acknowledged?: Remark
   shelved?: Remark
   group?: string
+  machine?: boolean
   link?: string
   mayAcknowledge?: boolean
   mayShelve?: boolean
@@ -105,6 +107,7 @@ export interface Annunciation {
   unacknowledged: number /* int */[]
   sound?: number /* int */
   newest?: string
+  banner?: Alarm
 }
 
 //////////
@@ -254,6 +257,7 @@ export interface MachineRow {
   role?: string
   node?: string
   talos?: string
+  kubernetes?: string
   waitsFor?: WaitsFor
   failed?: boolean
   problem?: string
@@ -322,6 +326,7 @@ export interface Notice {
 // source: plant.go
 
 export interface PlantHead extends SomeAlarms {
+  machines: SomeAlarms
   notices?: Notice[]
 }
 export interface UnitRow {
@@ -341,6 +346,7 @@ export interface UnitRow {
   bypassed?: string[]
   command?: string
   values?: TagValue[]
+  awaited?: TagValue
   old?: boolean
 }
 
@@ -473,6 +479,7 @@ export interface TagValue {
   texts?: { [key: string]: string }
   description?: string
   module?: string
+  label?: string
 }
 
 //////////

@@ -12,16 +12,39 @@ const marks: Record<MarkLetter, string> = {
   '?': 'Not measured',
 }
 
-// Priority is the sign of an alarm: a square with its number. It blinks until an operator acknowledges the alarm, and is hollow if the
+// Each priority has its own shape. baseline is that of its number.
+const shapes = [
+  { points: '2,2 22,2 22,22 2,22', baseline: 17 },
+  { points: '12,0 24,22 0,22', baseline: 19.5 },
+  { points: '0,2 24,2 12,24', baseline: 14 },
+]
+
+// Priority is the sign of an alarm: a shape with its number. It blinks until an operator acknowledges the alarm, and is hollow if the
 // alarm has ended or is shelved.
-export const Priority = ({ of, blinks, hollow }: { of: number; blinks?: boolean; hollow?: boolean }) => (
-  <span
-    class={`sign p${of}${blinks ? ' blinks' : hollow ? ' hollow' : ''}`}
-    role="img"
-    aria-label={`Priority ${of}${blinks ? ', unacknowledged' : ''}`}
-  >
-    {of}
-  </span>
+export function Priority({ of, blinks, hollow }: { of: number; blinks?: boolean; hollow?: boolean }) {
+  const { points, baseline } = shapes[of - 1]
+  return (
+    <span
+      class={`sign p${of}${blinks ? ' blinks' : hollow ? ' hollow' : ''}`}
+      role="img"
+      aria-label={`Priority ${of}${blinks ? ', unacknowledged' : ''}`}
+    >
+      <svg viewBox="0 0 24 24" aria-hidden="true">
+        <polygon class="frame" points={points} />
+        <polygon class="shape" points={points} />
+        <text x="12" y={baseline}>
+          {of}
+        </text>
+      </svg>
+    </span>
+  )
+}
+
+// Reserved is a place for text that comes and goes. Its size is fixed, so nothing around it moves. Text that does not fit scrolls.
+export const Reserved = ({ name, children }: { name: string; children: ComponentChildren }) => (
+  <div class={`reserved ${name}`} tabIndex={0}>
+    {children}
+  </div>
 )
 
 // Mark is the sign of a device after NAMUR NE 107: each letter has its own shape.
@@ -31,14 +54,13 @@ export const Mark = ({ of }: { of: MarkLetter }) => (
   </span>
 )
 
-export const Sentence = ({ subject, what, todo, step }: { subject?: string; what?: string; todo?: string; step?: string }) => (
+export const Sentence = ({ subject, what, todo }: { subject?: string; what?: string; todo?: string }) => (
   <span class="sentence">
     <span>
       {subject && <b>{subject} </b>}
       {what}
     </span>
-    {todo && <span class="dim"> {todo}</span>}
-    {step && <span class="step">{step}</span>}
+    {todo && <span class="todo"> {todo}</span>}
   </span>
 )
 
@@ -68,17 +90,24 @@ export function Value({ tag, old, label }: { tag: TagValue; old: boolean; label?
         : stale
           ? 'old'
           : ''
+  const sign = tag.alarm ? <Priority of={tag.alarm} /> : null
   return (
-    <span class={`value${stale ? ' hatched' : ''}`} title={tag.problem ?? tag.description}>
-      {tag.alarm ? <Priority of={tag.alarm} /> : null}
+    <span class={`value${stale ? ' hatched' : ''}`} title={tag.problem ?? tag.name}>
       <Gauge tag={tag} />
       <span>
+        {label && <small>{label}</small>}
         <b>
           {tag.text || tag.value || '–'}
           {tag.unit && !tag.text && <> {tag.unit}</>}
         </b>
-        {label && <small>{[label, tag.outside, age].filter(part => part).join(', ')}</small>}
+        {label && (
+          <small class="condition">
+            {sign}
+            {[tag.outside, age].filter(part => part).join(', ')}
+          </small>
+        )}
       </span>
+      {!label && sign}
     </span>
   )
 }
@@ -89,7 +118,7 @@ function Gauge({ tag }: { tag: TagValue }) {
   const value = Number(tag.value),
     low = tag.alarmLow ?? tag.alarmLowLow ?? tag.low,
     high = tag.alarmHigh ?? tag.alarmHighHigh ?? tag.high
-  if ((low === undefined && high === undefined) || tag.value === '' || Number.isNaN(value)) return null
+  if ((low === undefined && high === undefined) || tag.value === '' || Number.isNaN(value)) return <span class="gauge absent" />
   const from = tag.alarmLowLow ?? low ?? high! - (Math.abs(high!) || 1),
     to = tag.alarmHighHigh ?? high ?? low! + (Math.abs(low!) || 1)
   const margin = (to - from) * 0.2

@@ -1,44 +1,47 @@
-import { AlarmsInBrief, Notices } from './alarms'
+import { AlarmsInBrief, Notices, urgencyOf } from './alarms'
 import { frame, head, order, row, watch, sendCommand } from './connection'
-import { List, narrow, useSteady } from './list'
+import { List, narrow, wide } from './list'
 import type { PlantHead, UnitRow } from './model'
-import { Act, Mark, Priority, Sentence, Value } from './parts'
+import { Act, Mark, Priority, Reserved, Sentence, Value } from './parts'
 import { to } from './route'
-import { counted, since } from './text'
+import { counted, shortName, since } from './text'
 
 // These states are part of every run, so they are not emphasized.
 const normal = ['Idle', 'Starting', 'Running', 'Completing', 'Complete']
 
 export function Plant() {
-  const keys = useSteady(order.value)
   const plant = head.value as PlantHead
+  const height = narrow.value ? 254 : wide.value ? 100 : 140
   return (
     <>
       <h1 class="hidden">Plant</h1>
-      <AlarmsInBrief of={plant} />
-      {!keys.length && <p class="empty">This site has no Unit.</p>}
-      <List keys={keys} size={size} sight={watch} label="Units, the most urgent first">
+      {!order.value.length && <p class="empty">This site has no Unit.</p>}
+      <List keys={order.value} size={() => height} sight={watch} label="Units">
         {key => <Unit name={key} />}
       </List>
-      {plant.notices && <Notices of={plant.notices} label="Notices" />}
+      {plant.alarms?.length ? (
+        <section class={`panel ${urgencyOf(plant)}`}>
+          <h2>Alarms that affect no Unit</h2>
+          <AlarmsInBrief of={plant} label="Alarms that affect no Unit" />
+        </section>
+      ) : null}
+      {plant.notices || plant.machines.alarms?.length ? (
+        <section class="panel">
+          <h2>Machines</h2>
+          <AlarmsInBrief of={plant.machines} label="Alarms of machines" />
+          {plant.notices && <Notices of={plant.notices} label="Notices" />}
+        </section>
+      ) : null}
     </>
   )
-}
-
-// size returns the height of a row: a Unit with an alarm has more text.
-function size(key: string) {
-  const unit = row<UnitRow>(key)?.value
-  if (narrow.value) return unit?.priority ? 196 : unit?.what || unit?.step ? 160 : 132
-  return !unit?.priority ? 64 : unit.priority < 3 ? 124 : 92
 }
 
 function Unit({ name }: { name: string }) {
   const unit = row<UnitRow>(name)?.value
   const shown = frame.value
   if (!unit || !shown) return null
-  const urgent = unit.priority && unit.priority < 3 ? ` urgent${unit.priority}` : ''
   return (
-    <div class={`unit${urgent}`}>
+    <div class={unit.priority ? `unit urgent${unit.priority}` : 'unit'}>
       <span class="signs">
         {unit.priority ? <Priority of={unit.priority} blinks={unit.unacknowledged} /> : unit.mark ? <Mark of={unit.mark} /> : null}
       </span>
@@ -52,17 +55,22 @@ function Unit({ name }: { name: string }) {
         {unit.bypassed && <span class="flag">{unit.bypassed.length === 1 ? 'bypass' : `${unit.bypassed.length} bypasses`}</span>}
         {unit.returned && <span class="flag">{counted(unit.returned, 'ended alarm')}</span>}
       </span>
-      <Sentence
-        subject={unit.subject}
-        what={unit.what}
-        todo={unit.todo}
-        step={unit.cause ? `Cause: ${unit.cause} ${unit.step ?? ''}` : unit.step}
-      />
       <span class="values">
         {unit.values?.slice(0, narrow.value ? 3 : 4).map(tag => (
-          <Value key={tag.name} tag={tag} old={Boolean(unit.old)} label={tag.name.slice(tag.name.indexOf('/') + 1)} />
+          <Value key={tag.name} tag={tag} old={Boolean(unit.old)} label={tag.label ?? shortName(tag)} />
         ))}
       </span>
+      {(unit.what || unit.step) && (
+        <Reserved name="news">
+          <Sentence subject={unit.subject} what={unit.what} todo={unit.todo} />
+          {unit.cause && <div>Cause: {unit.cause}</div>}
+          {unit.step && (
+            <div>
+              {unit.step} {unit.awaited && <Value tag={unit.awaited} old={Boolean(unit.old)} />}
+            </div>
+          )}
+        </Reserved>
+      )}
       <span class="do">{unit.command && <Next unit={unit} site={shown.site} />}</span>
     </div>
   )

@@ -1,4 +1,5 @@
 import { now } from './connection'
+import type { TagValue } from './model'
 
 // age returns a time span as people say it.
 export function age(milliseconds: number): string {
@@ -15,6 +16,9 @@ export function age(milliseconds: number): string {
 
 // counted returns "1 alarm" or "2 alarms".
 export const counted = (count: number, noun: string) => `${count} ${noun}${count === 1 ? '' : 's'}`
+
+// shortName returns the name of a tag without its ControlModule.
+export const shortName = ({ name }: TagValue) => name.slice(name.indexOf('/') + 1)
 
 export const since = (at?: number) => (at ? age(now.value - at) : '')
 

@@ -4,7 +4,7 @@ import { row } from './connection'
 import { type Curve, formatValue, isBool, limitsOf, merge, Plot, type Scale, scaleOf, spanOf, summaryOf, xOf, yOf } from './curve'
 import { narrow } from './list'
 import type { TagValue, TrendEvent } from './model'
-import { clock } from './text'
+import { clock, shortName } from './text'
 import { type Axis, axisOf, hour, minute, period, piecesOf, read, resolutionOf, second, useTrends } from './trends'
 
 // mostCurves is the number of kinds of lines.
@@ -125,7 +125,7 @@ export function Chart({ names, events, old, toggle }: TrendProps & { names: stri
   const length = axis.end - axis.start
   const curves = names.map((name, index) => ({ tag: row<TagValue>(name)!.value, pieces: piecesOf(trends[index], axis) }))
   const lanes = lanesOf(curves)
-  const times = timeMarks(axis, narrow.value ? 3 : 7)
+  const times = timeMarks(axis, narrow.value ? 3 : 5)
   const at = pointer.value === null ? null : axis.start + pointer.value * length
   const when = at === null ? `Last ${lengthOf(length)}` : `At ${clock(at)}`
   const textOf = (curve: Curve) => (at === null ? summaryOf(curve, old) : readingOf(curve, at))
@@ -134,7 +134,7 @@ export function Chart({ names, events, old, toggle }: TrendProps & { names: stri
     .filter(event => at !== null && Math.abs(event.at - at) <= Math.max(length / 50, resolutionOf(axis)))
     .map(event => event.text)
   const steps = Math.round(length / resolutionOf(axis))
-  const widest = Math.max(3, ...lanes.flatMap(lane => lane.marks.map(mark => mark.label.length)))
+  const widest = Math.max(5, ...lanes.flatMap(lane => lane.marks.map(mark => mark.label.length)))
   const leave = () => {
     pointer.value = null
   }
@@ -154,7 +154,7 @@ export function Chart({ names, events, old, toggle }: TrendProps & { names: stri
                     <path class={`last line${index}`} d="M0 5H30" />
                   </svg>
                   <span>
-                    <b>{curve.tag.name}</b> {textOf(curve)}
+                    <b>{curve.tag.label ?? curve.tag.name}</b> {textOf(curve)}
                   </span>
                   <button
                     type="button"
@@ -188,7 +188,7 @@ export function Chart({ names, events, old, toggle }: TrendProps & { names: stri
                   .filter(({ value }) => marks.length && value > scale.low && value < scale.high)
                   .map(({ name, value }) => (
                     <span class="limit-mark" style={{ top: `${yOf(scale, value)}%` }}>
-                      {curves.length > 1 && `${tag.name.split('/').at(-1)} `}
+                      {curves.length > 1 && `${tag.label ?? shortName(tag)} `}
                       {name} {formatValue(tag, value)}
                     </span>
                   )),

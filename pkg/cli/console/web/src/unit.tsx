@@ -1,14 +1,15 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
-import { AlarmsInBrief } from './alarms'
+import { AlarmsInBrief, known, urgencyOf } from './alarms'
 import { act, frame, head, order, outage, row, sendCommand } from './connection'
+import { isBool } from './curve'
 import { Recent, Timeline } from './history'
 import { List, narrow } from './list'
 import { Completion, Interlocks, Planned, Progress, Safety } from './logic'
 import type { DeviceChain, AllowedCommand, Blocker, TagValue, UnitHead } from './model'
-import { Act, Cause, Field, Mark, Sentence, Value } from './parts'
+import { Act, Cause, Field, Mark, Reserved, Sentence, Value } from './parts'
 import { openIfStillHere, route, to, toJournal } from './route'
-import { since } from './text'
+import { shortName, since } from './text'
 import { Chart, mostCurves, Periods, SmallTrend, type TrendProps } from './trend'
 import { read } from './trends'
 
@@ -26,43 +27,107 @@ export function Unit() {
   return (
     <>
       <header class="title">
-        <h1>{unit.name}</h1>
-        {unit.description && <span class="dim">{unit.description}</span>}
-        <span>
+        <div class="name">
+          <h1>{unit.name}</h1>
+          {unit.description && <span class="dim">{unit.description}</span>}
+        </div>
+        <Reserved name="state">
           <b>{unit.state}</b>
           {unit.since ? <> for {since(unit.since)}</> : null}
-        </span>
-        {unit.run && (
-          <a class="long" href={toJournal(site, { run: unit.run })}>
-            Run {unit.run}
-          </a>
-        )}
-        <span class="space" />
-        {unit.commands?.map(command => (
-          <Send key={command.name} unit={unit.name} command={command} site={site} />
-        ))}
+          {unit.run && (
+            <div class="long">
+              <a href={toJournal(site, { run: unit.run })}>Run {unit.run}</a>
+            </div>
+          )}
+        </Reserved>
+        <div class="commands">
+          {unit.commands?.map(command => (
+            <span key={command.name} class={command.name}>
+              <Send unit={unit.name} command={command} site={site} />
+            </span>
+          ))}
+        </div>
       </header>
       {chosen && <Review key={chosen.name} unit={unit} command={chosen} site={site} />}
-      {!chosen && <AlarmsInBrief of={unit} unit={unit.name} />}
-      {!unit.priority && unit.what && (
-        <section class="panel line">
-          {unit.mark && <Mark of={unit.mark} />}
-          <Sentence subject={unit.subject} what={unit.what} />
-        </section>
-      )}
-      {unit.sequence && <Progress of={unit.sequence} unit={unit} />}
-      <Timeline of={unit.history} />
-      <div class="columns">
-        <Tags key={unit.name} unit={unit} />
-        <div>
-          {unit.safeState && <Safety of={unit.safeState} unit={unit} />}
-          {unit.interlocks && <Interlocks of={unit.interlocks} unit={unit} />}
-          <Completion unit={unit} />
-          <Devices devices={unit.devices ?? []} site={site} />
-          <Recent of={unit.history} unit={unit.name} />
-        </div>
-      </div>
+      <Desk key={unit.name} unit={unit} site={site} />
     </>
+  )
+}
+
+// Desk has the parts of the page. The parts that grow are at the ends of its columns.
+function Desk({ unit, site }: { unit: UnitHead; site: string }) {
+  // The chart has the key values until the user chooses.
+  const chosen = useSignal<string[] | null>(null)
+  const tags = new Set(order.value)
+  const charted = (chosen.value ?? unit.keyValues ?? []).filter(key => tags.has(key) && row<TagValue>(key)!.peek().type !== 'string')
+  const trends = {
+    events: unit.history.events ?? [],
+    old: !unit.tagsCurrent || outage.value !== null,
+    toggle: (tag: string) => {
+      chosen.value = charted.includes(tag) ? charted.filter(key => key !== tag) : [...charted, tag].slice(-mostCurves)
+    },
+  }
+  return (
+    <div class="desk">
+      <Now unit={unit} />
+      <Tags unit={unit} charted={charted} trends={trends} />
+      <div class="past">
+        <section class="panel trends">
+          <div class="line wraps">
+            <h2>Trends</h2>
+            <Periods />
+          </div>
+          {charted.length > 0 ? <Chart names={charted} {...trends} /> : <p class="dim">Click the small trend of a tag to show it here.</p>}
+        </section>
+        <Timeline of={unit.history} />
+      </div>
+      <div class="side">
+        {unit.interlocks && <Interlocks of={unit.interlocks} unit={unit} />}
+        <Completion unit={unit} />
+        {unit.safeState && <Safety of={unit.safeState} unit={unit} />}
+        <Devices devices={unit.devices ?? []} site={site} />
+        <Recent of={unit.history} unit={unit.name} />
+      </div>
+    </div>
+  )
+}
+
+// Now has all that comes and goes: alarms, what the Unit waits for, and the sequence that runs.
+function Now({ unit }: { unit: UnitHead }) {
+  const held = order.value.filter(key => row<TagValue>(key)?.value.before !== undefined)
+  const restore = () =>
+    act({
+      write: {
+        unit: unit.name,
+        values: Object.fromEntries(held.map(key => [key, row<TagValue>(key)!.value.before!])),
+        reason: 'setpoints restored after a hold',
+      },
+    })
+  return (
+    <Reserved name={`panel now ${urgencyOf(unit)}`}>
+      <div>
+        {!unit.tagsCurrent && order.value.length > 0 && !outage.value && (
+          <p class="warning" role="status">
+            The runtime does not answer. These are the last known values.
+          </p>
+        )}
+        {unit.tagsProblem && <p class="warning">{unit.tagsProblem}</p>}
+        {!unit.priority && unit.what && (
+          <p class="line">
+            {unit.mark && <Mark of={unit.mark} />}
+            <Sentence subject={unit.subject} what={unit.what} />
+          </p>
+        )}
+        {unit.write && unit.state === 'Running' && held.length > 0 && (
+          <p>
+            <Act run={restore}>Restore {held.length === 1 ? 'the value' : `${held.length} values`} from before the hold</Act>
+          </p>
+        )}
+        <AlarmsInBrief of={unit} label={`Alarms of ${unit.name}`} unit={unit.name} />
+        {!unit.alarms?.length && <p class="dim">{known(frame.value!) ? 'The Unit has no alarm.' : 'Its alarms are not known.'}</p>}
+      </div>
+      {unit.sequence && <Progress of={unit.sequence} unit={unit} />}
+    </Reserved>
   )
 }
 
@@ -197,42 +262,26 @@ function Devices({ devices, site }: { devices: DeviceChain[]; site: string }) {
   )
 }
 
-function Tags({ unit }: { unit: UnitHead }) {
+const moduleOf = (tag: string) => tag.slice(0, tag.indexOf('/'))
+
+function Tags({ unit, charted, trends }: { unit: UnitHead; charted: string[]; trends: TrendProps }) {
   const search = useSignal('')
-  // The chart has the key values until the user chooses.
-  const chosen = useSignal<string[] | null>(null)
-  const known = new Set(order.value)
-  const charted = (chosen.value ?? unit.keyValues ?? []).filter(key => known.has(key) && row<TagValue>(key)!.peek().type !== 'string')
-  const trends = {
-    events: unit.history.events ?? [],
-    old: !unit.tagsCurrent || outage.value !== null,
-    toggle: (tag: string) => {
-      chosen.value = charted.includes(tag) ? charted.filter(key => key !== tag) : [...charted, tag].slice(-mostCurves)
-    },
-  }
   const text = search.value.toLowerCase()
-  const keys = text
-    ? order.value.filter(key => `${key} ${descriptionOf(row<TagValue>(key)!.peek())}`.toLowerCase().includes(text))
-    : order.value
-  const held = order.value.filter(key => row<TagValue>(key)?.value.before !== undefined)
-  const writes = Boolean(unit.write) && unit.state === 'Running'
-  const restore = () =>
-    act({
-      write: {
-        unit: unit.name,
-        values: Object.fromEntries(held.map(key => [key, row<TagValue>(key)!.value.before!])),
-        reason: 'setpoints restored after a hold',
-      },
-    })
+  // headings has the description of each ControlModule. The tags are sorted by their ControlModules.
+  const headings = new Map<string, string | undefined>()
+  const keys: string[] = []
+  for (const key of order.value) {
+    const { module, description } = row<TagValue>(key)!.peek()
+    if (text && ![key, module, description].join(' ').toLowerCase().includes(text)) continue
+    if (!headings.has(moduleOf(key))) keys.push(moduleOf(key))
+    headings.set(moduleOf(key), module)
+    keys.push(key)
+  }
   return (
-    <section class="panel">
-      <div class="line wraps">
+    <section class="panel tags">
+      <div class="line">
         <h2>Tags</h2>
-        {order.value.length > 0 && <Periods />}
         <span class="space" />
-        {writes && held.length > 0 && (
-          <Act run={restore}>Restore {held.length === 1 ? 'the value' : `${held.length} values`} from before the hold</Act>
-        )}
         {order.value.length > 12 && (
           <input
             type="search"
@@ -245,22 +294,23 @@ function Tags({ unit }: { unit: UnitHead }) {
           />
         )}
       </div>
-      {!unit.tagsCurrent && order.value.length > 0 && !outage.value && (
-        <p class="warning" role="status">
-          The runtime does not answer. These are the last known values.
-        </p>
-      )}
-      {unit.tagsProblem && <p class="warning">{unit.tagsProblem}</p>}
       {!order.value.length && <p class="dim">{unit.tagsCurrent ? 'The Unit has no tags.' : 'Waiting for the runtime of the Unit.'}</p>}
-      {charted.length > 0 && <Chart names={charted} {...trends} />}
-      <List keys={keys} size={() => (narrow.value ? 80 : 42)} sight={read} label="Tags">
-        {key => <TagRow name={key} unit={unit} charted={charted.includes(key)} trends={trends} />}
+      <List keys={keys} size={key => (headings.has(key) ? 36 : narrow.value ? 92 : 47)} sight={read} label="Tags">
+        {key =>
+          headings.has(key) ? (
+            <h3 class="module">
+              {headings.get(key) ?? key} {headings.get(key) && <span class="dim">{key}</span>}
+            </h3>
+          ) : (
+            <TagRow name={key} unit={unit} charted={charted.includes(key)} trends={trends} />
+          )
+        }
       </List>
     </section>
   )
 }
 
-const descriptionOf = (tag: TagValue) => [tag.module, tag.description].filter(part => part).join(': ')
+const wordFor = (tag: TagValue, value: string) => tag.texts?.[{ false: '0', true: '1' }[value] ?? value] ?? value
 
 type RowProps = { name: string; unit: UnitHead; charted: boolean; trends: TrendProps }
 
@@ -272,12 +322,12 @@ function TagRow({ name, unit, charted, trends }: RowProps) {
     edits.value = false
   }
   const writes = unit.write && (unit.state === 'Running' || (unit.onlyParameters && tag.parameter))
-  const note = tag.before !== undefined ? `hold value, was ${tag.before}` : (tag.outside ?? (tag.parameter && 'parameter'))
+  const note = tag.before !== undefined ? `hold value, was ${wordFor(tag, tag.before)}` : (tag.outside ?? (tag.parameter && 'parameter'))
   return (
     <div class="tag">
       <span class="name">
-        {name}
-        {descriptionOf(tag) && <small class="dim">{descriptionOf(tag)}</small>}
+        {tag.description ?? shortName(tag)}
+        <small class="dim">{name}</small>
       </span>
       {tag.type === 'string' ? <span /> : <SmallTrend tag={tag} chosen={charted} {...trends} />}
       {edits.value && writes ? (
@@ -328,7 +378,7 @@ function Setpoint({ tag, unit, close }: { tag: TagValue; unit: string; close: ()
   const set = (event: Event) => {
     value.value = (event.currentTarget as HTMLInputElement).value
   }
-  const choices = tag.type === 'bool' ? { false: tag.texts?.['0'] ?? 'false', true: tag.texts?.['1'] ?? 'true' } : tag.texts
+  const choices = isBool(tag) ? { false: wordFor(tag, 'false'), true: wordFor(tag, 'true') } : tag.texts
   const range =
     tag.low !== undefined && tag.high !== undefined
       ? `${tag.low} to ${tag.high}`

@@ -1,0 +1,51 @@
+package console
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// Req: U-02
+func TestSentencesHaveDescriptionsAndWords(t *testing.T) {
+	part := wire("mixing", "PT101_PV", "P1", "P2", "plain")
+	for i := range part.Spec.Tags {
+		part.Spec.Tags[i].IOModuleRef.Name = "io"
+	}
+	part.Spec.Tags[0].Description = "Pressure"
+	part.Spec.Tags[1].Description = "Pump"
+	part.Spec.Tags[2].Description = "Pump"
+	unit := mixer("mixing", func(u *physical.Unit) {
+		u.Spec.CompleteWhen = &physical.TagCondition{Tag: "mixing/P1", In: []string{"false"}}
+	})
+	s := plantOf(unit, part, device("io", "192.0.2.1:502", physical.ModuleOnline, ""),
+		raised("mixing/plain or mixing/PT101_PV", "Unit/mixing/mixing/PT101_PV", high))
+
+	head := unitHeadOf(s, alarmsOf(s), "mixing", now)
+	assert.Equal(t, &Condition{Tag: "mixing/P1", Condition: "Pump (mixing/P1) is Off"}, head.Completion)
+	assert.Equal(t, "Pressure: mixing/plain or Pressure.", head.Subject+" "+head.What)
+	assert.Equal(t, "mixing/PT101_PV", head.Alarms[0].Tag)
+	assert.Equal(t, []string{"false"}, unit.Spec.CompleteWhen.In, "the Unit of the snapshot has changed")
+}
+
+// Req: U-02
+func TestBoolsHaveWords(t *testing.T) {
+	for name, test := range map[string]struct {
+		declared declaration
+		text     string
+		texts    map[string]string
+	}{
+		"bool":               {declaration{Type: physical.DataTypeBool}, "On", map[string]string{"0": "Off", "1": "On"}},
+		"type of the device": {declaration{}, "On", map[string]string{"0": "Off", "1": "On"}},
+		"one declared text":  {declaration{Texts: map[string]string{"1": "Open"}}, "Open", map[string]string{"0": "Off", "1": "Open"}},
+		"string":             {declaration{Type: physical.DataTypeString}, "", nil},
+	} {
+		key := tagReference("mixing/valve")
+		rows := tagRows(mixer("mixing"), map[physical.TagReference]physical.TagValue{key: {Value: new("true")}},
+			map[physical.TagReference]declaration{key: test.declared})
+		assert.Equal(t, test.text, rows[0].Text, name)
+		assert.Equal(t, test.texts, rows[0].Texts, name)
+	}
+}

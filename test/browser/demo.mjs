@@ -2,6 +2,7 @@
 import { accessible, picture, run, step } from './page.mjs'
 
 await run(async page => {
+  await page.setViewportSize({ width: 1280, height: 900 })
   const unit = name => page.locator('.unit', { hasText: name })
   await unit('pressing').getByText('Clean the oil cooler').waitFor()
   await unit('packing').getByText('Execute').waitFor()

@@ -67,19 +67,6 @@ await run(async page => {
   await page.getByText('IOModule created').waitFor()
   await page.locator('.device', { hasText: 'em-100-192-0-2-70' }).waitFor()
 
-  // While the pointer is on a button, no other Unit takes its place.
-  await page.evaluate(() => {
-    location.hash = '#/site-a/plant'
-  })
-  const button = page.getByRole('button', { name: 'HOLD drying' })
-  await button.hover()
-  const before = await button.boundingBox()
-  await step('fault')
-  await page.locator('.unit.urgent1', { hasText: 'palletizer' }).waitFor()
-  assert.deepEqual(await button.boundingBox(), before)
-  await page.mouse.move(5, 5)
-  await page.waitForFunction(y => document.querySelector('[aria-label="HOLD drying"]').getBoundingClientRect().y !== y, before.y)
-
   // The cluster is away: the page says so, and marks all values as old.
   await page.evaluate(() => {
     location.hash = '#/site-a/plant'

@@ -32,7 +32,7 @@ await run(async page => {
 
   // HOLD is one click.
   await page.getByRole('link', { name: 'Plant' }).click()
-  await unit.getByText('speed, high').waitFor()
+  await unit.locator('.value', { hasText: 'speed' }).getByText('high').waitFor()
   assert.equal(await unit.locator('.value').count(), 1)
   await page.getByRole('button', { name: 'HOLD mixing' }).click()
   await unit.getByText('Held', { exact: true }).waitFor()

@@ -36,6 +36,7 @@ await run(async page => {
   assert.equal(await page.getByRole('button', { name: /^Write/ }).count(), 1)
   await page.getByRole('button', { name: 'Write full/batch-size' }).click()
   await page.getByLabel('New value of full/batch-size').waitFor()
+  await check('write')
 
   await go('unit/serviced')
   await page.locator('.conditions li', { hasText: 'the level sensor is replaced' }).waitFor()

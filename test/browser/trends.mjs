@@ -11,7 +11,10 @@ await run(async page => {
   // The plant shows the alarm of a tag, and marks the value.
   const drying = page.locator('.unit', { hasText: 'drying' })
   await drying.getByText('Reduce the burner to 60 %.').waitFor()
-  await drying.locator('.value', { hasText: 'outlet, high' }).getByRole('img', { name: 'Priority 2' }).waitFor()
+  await drying
+    .locator('.value', { hasText: /outlet.*high/ })
+    .getByRole('img', { name: 'Priority 2' })
+    .waitFor()
   assert.equal(await drying.locator('.value').count(), 2)
   await picture(page, 'key-values')
 
@@ -41,6 +44,7 @@ await run(async page => {
     assert.equal((await lineOf(picture).getAttribute('d')).split('M').length, 3)
   await small('drying/flow').getByText('10 min').waitFor()
   await fills(small('drying/flow'))
+  assert.match(await lineOf(small('drying/flow')).getAttribute('d'), /L/, 'a measurement that keeps moving has a slope')
 
   // The keyboard adds tags, and reads values. Tags with the same unit share a scale, and differ by their line.
   for (const name of ['drying/inlet', 'drying/fan']) await small(name).press('Enter')
@@ -73,12 +77,7 @@ await run(async page => {
   // Live values continue the trend with each second. The runtime has only 7 intervals for a minute.
   await page.getByLabel('1 min', { exact: true }).check()
   await chart.getByText('Last 1 min').waitFor()
-  await page.waitForFunction(() => document.querySelectorAll('.plot')[1].querySelector('.last').getAttribute('d').split('L').length > 14)
-  assert.doesNotMatch(
-    await chart.locator('.plot').nth(1).locator('.band').getAttribute('d'),
-    /[HV]/,
-    'the band of a measurement has no steps',
-  )
+  await page.waitForFunction(() => document.querySelectorAll('.plot')[1].querySelector('.last').getAttribute('d').split(/[LV]/).length > 14)
   await picture(page, 'trends-minute')
 
   // A tag without a history has an axis of seconds.

@@ -29,16 +29,6 @@ func TestOperatorNeedsOnlyTheKeyboard(t *testing.T) {
 	browser.Run(t, "keyboard.mjs", s.serve(t), map[string]func() error{
 		"cut":    func() error { s.cut.Store(true); return nil },
 		"repair": func() error { s.cut.Store(false); return nil },
-		"fault": func() error {
-			robot := device("robot", "192.0.2.63", physical.ModuleFault, "Refused", time.Second)
-			if err := s.client.Tracker().Update(physical.SchemeGroupVersion.WithResource("iomodules"), robot, namespace); err != nil {
-				return err
-			}
-			s.add(t, alarm("Unit palletizer Held", physical.AlarmHigh, "held: robot is Fault (Refused)", "Remove the cause."))
-			held := unit("palletizer", physical.UnitHeld, time.Second)
-			held.Status.Hold = &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "robot"}}}
-			return s.client.Tracker().Update(physical.SchemeGroupVersion.WithResource("units"), held, namespace)
-		},
 		"approved": func() error {
 			machine, err := s.client.TalosV1alpha1().TalosMachines(namespace).Get(t.Context(), "3f1d2c4b-5a69-4788-9c0d-1e2f3a4b5c01",
 				metav1.GetOptions{})

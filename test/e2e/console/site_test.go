@@ -48,6 +48,8 @@ type site struct {
 	// answers delays the answer to each command, unless it is nil.
 	answers chan struct{}
 	tags    map[string][]physical.TagValue
+	// change edits each tag that a runtime reports, unless it is nil.
+	change atomic.Pointer[func(*physical.TagValue)]
 	// records are the journal, oldest first.
 	records []physical.JournalRecord
 	// trendRequests counts the tags whose trend was read.
@@ -233,6 +235,9 @@ func (s *site) read(tags []physical.TagValue, second int) []physical.TagValue {
 				out[i].Value = ptr.To(fmt.Sprintf("%.1f", value+math.Sin(float64(second+i)/3)))
 			}
 		}
+		if change := s.change.Load(); change != nil {
+			(*change)(&out[i])
+		}
 	}
 	return out
 }
@@ -284,11 +289,19 @@ type declared struct {
 	writable          bool
 	before            string
 	alarm             *physical.TagAlarm
+	description       string
+	// past has the last intervals of the trend, without their times. If it is nil, the trend is a wave.
+	past []physical.TagInterval
 }
 
 // equip gives a Unit a ControlModule with these tags of a device.
 func (s *site) equip(unit, module string, tags ...declared) *physical.ControlModule {
-	part := &physical.ControlModule{ObjectMeta: named(unit)}
+	return s.equipPart(unit, unit, module, tags...)
+}
+
+// equipPart is equip with the name of the ControlModule.
+func (s *site) equipPart(unit, name, module string, tags ...declared) *physical.ControlModule {
+	part := &physical.ControlModule{ObjectMeta: named(name)}
 	part.Spec.UnitRef.Name = unit
 	for i, d := range tags {
 		tag := physical.Tag{
@@ -298,6 +311,7 @@ func (s *site) equip(unit, module string, tags ...declared) *physical.ControlMod
 			DataType:        physical.DataTypeUint16,
 			EngineeringUnit: d.unit,
 			Alarm:           d.alarm,
+			Description:     d.description,
 		}
 		if d.high > d.low {
 			tag.Range = &physical.ValueRange{Low: &d.low, High: &d.high}
@@ -307,7 +321,8 @@ func (s *site) equip(unit, module string, tags ...declared) *physical.ControlMod
 		}
 		part.Spec.Tags = append(part.Spec.Tags, tag)
 		value := physical.TagValue{
-			Tag:             unit + "/" + d.name,
+			Tag:             name + "/" + d.name,
+			Trend:           d.past,
 			Value:           &d.value,
 			EngineeringUnit: d.unit,
 			Quality:         physical.QualityGood,

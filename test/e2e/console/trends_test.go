@@ -39,6 +39,14 @@ func (s *site) readTrends(action clienttesting.Action) (bool, runtime.Object, er
 		if _, err := fmt.Sscanf(*tag.Value, "%g", &value); err != nil || !slices.Contains(options.Tags, tag.Tag) {
 			continue
 		}
+		if tag.Trend != nil {
+			tag.Trend = slices.Clone(tag.Trend)
+			for i := range tag.Trend {
+				tag.Trend[i].StartedAt = metav1.NewTime(last.Add(time.Duration(i+1-len(tag.Trend)) * 10 * time.Second))
+			}
+			read.Items = append(read.Items, tag)
+			continue
+		}
 		length := 360
 		if strings.Contains(tag.Tag, "/flow") {
 			length = 60

@@ -1,0 +1,115 @@
+// A screen that operators can learn: alarms move nothing, priorities differ in shape, tags have words, and steps are steps.
+import assert from 'node:assert/strict'
+import { accessible, complete, picture, run, step } from './page.mjs'
+
+// Lists draw only the rows on the screen, so the narrow screens are tall.
+const screens = [
+  { width: 390, height: 2600 },
+  { width: 1280, height: 1600 },
+  { width: 1920, height: 1080 },
+]
+const pages = {
+  plant: { path: 'plant', loaded: '.unit .values .value >> nth=4', parts: '.unit, .unit :is(.name, .values b, .do)' },
+  unit: {
+    path: 'unit/mixing',
+    loaded: '.legend :text("0 to 100")',
+    parts: '.commands :is(.STOP, .ABORT), .module, .tag, .tag :is(.trend, b), .plot, .timeline, .conditions b',
+  },
+  devices: { path: 'devices', loaded: '.device >> nth=1', parts: '.device, .device .name' },
+}
+
+await run(async page => {
+  const go = path =>
+    page.evaluate(path => {
+      location.hash = `#/site-a/${path}`
+    }, path)
+  const placesOf = parts =>
+    page.evaluate(async selector => {
+      // A busy machine can interrupt the connection for a moment.
+      for (let calm = 0; calm < 6; calm = document.querySelector('.outdated') ? 0 : calm + 1) await new Promise(requestAnimationFrame)
+      return [...document.querySelectorAll(selector)].map(one => {
+        const { x, y } = one.getBoundingClientRect()
+        return `${one.closest('li')?.dataset.key ?? ''} ${one.classList[0] ?? one.localName} at ${Math.round(x)}, ${Math.round(y)}`
+      })
+    }, `nav a, .count, .sound, ${parts}`)
+  const survey = async (state, look) => {
+    const places = {}
+    for (const [name, { path, loaded, parts }] of Object.entries(pages)) {
+      await go(path)
+      for (const screen of screens) {
+        await page.setViewportSize(screen)
+        await page.locator(loaded).first().waitFor()
+        await look?.[name]?.()
+        await complete(page, name, [screen.width])
+        places[`${name} at ${screen.width}`] = await placesOf(parts)
+        await picture(page, `${state}-${name}-${screen.width}`)
+      }
+    }
+    return places
+  }
+
+  const atRest = await survey('rest')
+
+  await go('unit/mixing')
+  await page.locator('.tag', { hasText: 'Feed pump' }).getByText('On', { exact: true }).waitFor()
+  assert.deepEqual(await page.locator('.module').allTextContents(), ['Feed pump and inlet valve feed', 'Mixing tank tank'])
+  await page.getByText('Trips if Pressure in the tank is above 4.').waitFor()
+
+  // The valve has opened for a moment, and later for good. Its line has three edges, and neither a slope nor a band.
+  const valve = page.locator('.lane', { hasText: 'Inlet valve' }).getByText('0 to 100')
+  await valve.waitFor()
+  for (const name of ['tank/LT101_PV', 'tank/PT101_PV', 'feed/P101_RUN']) await page.getByLabel(`Remove ${name} from the chart`).click()
+  const line = await page.locator('.plot .last').getAttribute('d')
+  assert.doesNotMatch(line, /L/)
+  const levels = [...line.matchAll(/[ V]([\d.]+)/g)].map(found => found[1])
+  assert.equal(levels.filter((level, index) => index > 0 && level !== levels[index - 1]).length, 3, line)
+  assert.equal(await page.locator('.plot .band').getAttribute('d'), '')
+
+  await step('fault')
+  const advice = 'Make the equipment safe locally.'
+  // The advice is bold, and needs no scrolling.
+  const urgent = async place => {
+    const text = page.locator(place).getByText(advice)
+    await text.waitFor()
+    assert.equal(await text.evaluate(one => getComputedStyle(one).fontWeight), '700')
+    const hidden = await text.evaluate(one => one.getBoundingClientRect().bottom - one.closest('.reserved').getBoundingClientRect().bottom)
+    assert.ok(hidden <= 1, `${hidden} pixels of the advice in ${place} are out of sight`)
+  }
+  const inAlarm = await survey('alarm', {
+    plant: async () => {
+      await page.locator('.unit .hatched').first().waitFor()
+      await page.locator('.unit', { hasText: 'Holding' }).waitFor()
+      await page.locator('.panel', { hasText: 'Machines' }).getByText('edge-1').waitFor()
+      await urgent('.unit')
+      await urgent('.banner')
+    },
+    unit: async () => {
+      await page.getByText('hold value, was 1200').waitFor()
+      await page.getByText('write Off to Feed pump').waitFor()
+      await urgent('.now')
+    },
+    devices: () => page.locator('.device', { hasText: 'Fault' }).waitFor(),
+  })
+  for (const [where, places] of Object.entries(atRest)) {
+    const moved = inAlarm[where].flatMap((place, index) => (place === places[index] ? [] : [`${places[index]} → ${place}`]))
+    assert.deepEqual(moved, [], `the alarm has moved these parts of ${where}`)
+    assert.equal(inAlarm[where].length, places.length, where)
+  }
+
+  const shapes = await page.locator('.counts .shape').evaluateAll(all => all.map(one => one.getAttribute('points')))
+  assert.equal(new Set(shapes).size, 3)
+
+  await go('alarms')
+  await page.locator('.alarm', { hasText: 'Pressure in the tank: above 3 bar.' }).getByText('tank/PT101_PV').waitFor()
+  await page.getByRole('list', { name: 'Alarms of machines' }).getByText('edge-1').waitFor()
+  assert.equal(await page.locator('.alarm', { hasText: 'edge-1' }).count(), 1)
+  await picture(page, 'alarm-alarms-1920')
+
+  await go('machines')
+  await page.locator('tr', { hasText: /control plane.*Talos v1.13.9.*Kubernetes v1.35.2/ }).waitFor()
+  await picture(page, 'alarm-machines-1920')
+
+  await go('unit/mixing')
+  await urgent('.now')
+  await accessible(page, 'a Unit in an alarm')
+})

@@ -78,12 +78,6 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	return row
 }
 
-// Rank returns the place of a state among others. The most urgent state has the lowest rank.
-func Rank(state v1alpha1.UnitState) int {
-	rank, _ := unitRank(state)
-	return rank
-}
-
 func unitRank(state v1alpha1.UnitState) (int, terminal.Tone) {
 	switch state {
 	case v1alpha1.UnitAborting, v1alpha1.UnitAborted:

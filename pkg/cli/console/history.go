@@ -110,7 +110,7 @@ func historyOf(unit *physical.Unit, recent, states, writes records, now time.Tim
 		if record := &writes.items[i]; record.Type == physical.RecordWrite && record.Outcome != string(physical.WriteRefused) {
 			history.Events = append(history.Events, TrendEvent{
 				At: record.OccurredAt.UnixMilli(), Tag: record.Subject,
-				Text: record.Actor + ": " + journal.Sentence(record, now.Location()),
+				Text: userLabel(record.Actor) + ": " + journal.Sentence(record, now.Location()),
 			})
 		}
 	}

@@ -11,6 +11,9 @@ type row struct {
 	value any
 }
 
+// encoded is a value in JSON.
+type encoded string
+
 // view is what the page shows of a site.
 type view struct {
 	head any
@@ -90,10 +93,17 @@ func (s *pageState) changes(frame any, v view) (Update, error) {
 
 // changed returns the JSON of a value if it differs from the last one.
 func changed(last *string, value any) (json.RawMessage, error) {
-	text, err := json.Marshal(value)
-	if err != nil || string(text) == *last {
-		return nil, err
+	text, isEncoded := value.(encoded)
+	if !isEncoded {
+		data, err := json.Marshal(value)
+		if err != nil {
+			return nil, err
+		}
+		text = encoded(data)
+	}
+	if string(text) == *last {
+		return nil, nil
 	}
 	*last = string(text)
-	return text, nil
+	return json.RawMessage(text), nil
 }

@@ -2,7 +2,6 @@ package console
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -67,15 +66,6 @@ type UnitRow struct {
 	Old bool `json:"old,omitempty"`
 }
 
-// plantRows returns all Units, sorted by name: operators learn where each one is.
-func plantRows(s *snapshot, a *alarms, now time.Time) []UnitRow {
-	rows := make([]UnitRow, 0, len(s.units))
-	for _, name := range slices.Sorted(maps.Keys(s.units)) {
-		rows = append(rows, rowOf(s, a, s.units[name], now))
-	}
-	return rows
-}
-
 func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	status := &unit.Status
 	row := UnitRow{
@@ -110,6 +100,23 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	}
 	row.What = s.withLabels(unit.Name, row.What)
 	return row
+}
+
+// addValues adds the key values of a Unit, and the value that its step waits for. stream is nil if the Unit is not on the screen.
+func (row *UnitRow) addValues(s *snapshot, a *alarms, stream *stream) {
+	if stream == nil {
+		return
+	}
+	tags, live := stream.Tags()
+	unit := s.units[row.Name]
+	declared := s.declarations(unit.Name)
+	row.Values = a.markTags(unit.Name, keyValuesOf(unit, tags, declared))
+	awaited := tagReference(awaitedTag(unit))
+	isKeyValue := slices.ContainsFunc(row.Values, func(value TagValue) bool { return value.Name == awaited.Tag })
+	if tag, known := tags[awaited]; known && !isKeyValue {
+		row.Awaited = new(valueOf(unit, &tag, declared[awaited]))
+	}
+	row.Old = !live
 }
 
 // describe shows the first of the active alarms of a Unit with its cause, and counts the others.

@@ -95,6 +95,7 @@ type session struct {
 	visibleUnits []string
 	// streams has the tags of the visible Units.
 	streams     map[string]*stream
+	steady      steadyRows
 	journal     tails
 	annunciator annunciator
 	// wake is filled when a tag or the journal changed.

@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -54,23 +53,6 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 	case PageDevices:
 		return viewOf(scanRows(current), deviceRows(current, now), func(row DeviceRow) string { return row.Name })
 	default:
-		rows := plantRows(current, a, now)
-		for i := range rows {
-			stream := s.streams[s.place.Site+"/"+rows[i].Name]
-			if stream == nil {
-				continue
-			}
-			tags, live := stream.Tags()
-			unit := current.units[rows[i].Name]
-			declared := current.declarations(unit.Name)
-			rows[i].Values = a.markTags(unit.Name, keyValuesOf(unit, tags, declared))
-			awaited := tagReference(awaitedTag(unit))
-			isKeyValue := slices.ContainsFunc(rows[i].Values, func(value TagValue) bool { return value.Name == awaited.Tag })
-			if tag, known := tags[awaited]; known && !isKeyValue {
-				rows[i].Awaited = new(valueOf(unit, &tag, declared[awaited]))
-			}
-			rows[i].Old = !live
-		}
-		return viewOf(plantHeadOf(current, a), rows, func(row UnitRow) string { return row.Name })
+		return view{head: plantHeadOf(current, a), rows: s.plantRows(current, a, now)}
 	}
 }

@@ -87,9 +87,10 @@ func writeKubeconfig(path string, config *rest.Config) error {
 	return localcluster.WriteKubeconfig(path, config)
 }
 
-// pods returns the network of the node's pods.
+// address returns the IP address of the node.
 func (n *Node) address() string { return fmt.Sprintf("198.18.%d.2", n.number) }
 
+// pods returns the network of the node's pods.
 func (n *Node) pods() string { return fmt.Sprintf("10.244.%d.0/24", n.number) }
 
 // Boot starts the node and waits until it is Ready.

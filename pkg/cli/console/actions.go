@@ -96,7 +96,7 @@ func (a *Action) stops() bool { return a.Command != nil && a.Command.Name.Stops(
 // reads reports whether the action only gets something to show.
 func (a *Action) reads() bool { return a.Channels != nil || a.Trends != nil || a.Manifest != nil }
 
-// runAs executes the action as one user after another, until one has succeeded. Only the last one may take its time.
+// runAs executes the action as each user in turn, until one succeeds. All users except the last have the time limit nextUserAfter.
 func (a *Action) runAs(ctx context.Context, env connection.Environment, site string, users []connection.Target) (result any, err error) {
 	for i, user := range users {
 		attempt, cancel := ctx, func() {}

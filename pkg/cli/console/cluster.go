@@ -269,7 +269,7 @@ type Frame struct {
 	Outage *Outage  `json:"outage,omitempty"`
 }
 
-// Account is who uses a page of the shared console: a station, a person, or a person at a station.
+// Account names the station and the person of a page of the shared console.
 type Account struct {
 	Station string `json:"station,omitempty"`
 	Person  string `json:"person,omitempty"`

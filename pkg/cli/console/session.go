@@ -19,6 +19,8 @@ const (
 	// updateEvery is the shortest time between two updates of a page. After a request of the page, it is answerEvery.
 	updateEvery = 200 * time.Millisecond
 	answerEvery = 50 * time.Millisecond
+	// collectFor is how long an update waits for more changes. A command or a fault changes several objects in a row.
+	collectFor = 50 * time.Millisecond
 	// beatEvery is the longest time without a message. A page that hears nothing for longer shows that its values are old.
 	beatEvery = time.Second
 	// sendTimeout is the longest time to send a message.
@@ -138,13 +140,14 @@ func (s *session) run(ctx context.Context) error {
 	beats, stop := s.Ticks(beatEvery)
 	defer stop()
 	var changed <-chan struct{}
-	// due collects the changes of a moment, and keeps a page from causing any number of updates. Actions do not wait for it.
+	// due limits the rate of updates, whatever the plant and the page do. Actions do not wait for it.
 	due := time.NewTimer(0)
 	defer due.Stop()
-	var last time.Time
-	gap := updateEvery
+	// last is the time of the last update, and next that of the timer, or zero.
+	var last, next time.Time
 	for {
 		var err error
+		gap, delay := updateEvery, collectFor
 		select {
 		case <-ctx.Done():
 			return nil
@@ -152,10 +155,10 @@ func (s *session) run(ctx context.Context) error {
 			return err
 		case <-due.C:
 			last = time.Now()
+			next = time.Time{}
 			if changed, err = s.update(); err != nil {
 				return err
 			}
-			gap = updateEvery
 			continue
 		case <-changed:
 			changed = nil
@@ -165,13 +168,16 @@ func (s *session) run(ctx context.Context) error {
 		case reply := <-replies:
 			err = s.send(Update{Reply: &reply})
 		case request := <-requests:
-			gap = answerEvery
+			gap, delay = answerEvery, 0
 			err = s.handle(ctx, request, replies)
 		}
 		if err != nil {
 			return err
 		}
-		due.Reset(time.Until(last.Add(gap)))
+		if at := time.Now().Add(max(delay, gap-time.Since(last))); next.IsZero() || at.Before(next) {
+			next = at
+			due.Reset(time.Until(next))
+		}
 	}
 }
 

@@ -16,6 +16,8 @@ const recheckEvery = 5 * time.Second
 
 // serveLive serves the WebSocket of a page.
 func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
+	s.serving.RLock()
+	defer s.serving.RUnlock()
 	at, person, refusal := s.admit(r)
 	if refusal != "" {
 		http.Error(w, refusal, http.StatusUnauthorized)
@@ -38,7 +40,7 @@ func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 }
 
 // servePage gives a page its own connections to the cluster. One of at and person may be nil.
-func (s *Server) servePage(ctx context.Context, w http.ResponseWriter, r *http.Request, at *screen, person *login) error {
+func (s *Server) servePage(ctx context.Context, w http.ResponseWriter, r *http.Request, at *acceptedStation, person *login) error {
 	own, err := s.Cluster.newLink()
 	if err != nil {
 		return err

@@ -97,7 +97,7 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 		return err
 	}
 	if len(alarms) == 0 {
-		fmt.Fprintln(c.ErrOut, "No alarm is acknowledged: none of them waits for that.")
+		fmt.Fprintf(c.ErrOut, "No selected alarm in namespace %s waits for an acknowledgement.\n", c.Namespace)
 	}
 	exitCode := terminal.ExitFailed
 	var again []string

@@ -134,7 +134,11 @@ func (c *listCommand) show(ctx context.Context) error {
 		if err := c.checkUnit(ctx); err != nil {
 			return err
 		}
-		fmt.Fprintln(c.ErrOut, "No alarms to show.")
+		where := "namespace " + c.Namespace
+		if c.everywhere {
+			where = "any namespace"
+		}
+		fmt.Fprintf(c.ErrOut, "No alarms to show in %s.\n", where)
 	} else if err := c.PrintLines(c.table(shown).Lines(c.noHeaders)); err != nil {
 		return err
 	}

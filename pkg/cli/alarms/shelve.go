@@ -69,7 +69,7 @@ func newUnshelveCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction:     completeNames(env, false, Shelved),
 		Args:                  oneName,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return sendShelf(cmd.Context(), env, parseName(args[0]), v1alpha1.AlarmShelveRequestSpec{Unshelve: true}, "is not shelved")
+			return sendShelf(cmd.Context(), env, parseName(args[0]), v1alpha1.AlarmShelveRequestSpec{Unshelve: true}, "is unshelved")
 		},
 	}
 }

@@ -63,6 +63,8 @@ func event(record *v1alpha1.JournalRecord) string {
 		return bypass(record)
 	case v1alpha1.RecordAlarm:
 		return join(" ", "Alarm", AlarmSource(record), parentheses(priority(record)), verb)
+	case v1alpha1.RecordExport:
+		return "Read the journal"
 	case v1alpha1.RecordGap:
 		return join(" ", "RECORDS MAY BE MISSING", parentheses(object(record)))
 	default:

@@ -107,7 +107,7 @@ func (p *Parameters) record(unit *physical.Unit, now time.Time) {
 	p.journal.Record(records.Complete(records.For(unit), now, r)...)
 }
 
-// read adds the good values of tags to values.
+// read adds the present values of tags to values.
 func (p *Parameters) read(unit *physical.Unit, tags []string, values map[string]string) error {
 	ctx, cancel := context.WithTimeout(p.ctx, readTimeout)
 	defer cancel()
@@ -123,7 +123,11 @@ func (p *Parameters) read(unit *physical.Unit, tags []string, values map[string]
 			return err
 		}
 		for i := range list.Tags {
-			if tag := &list.Tags[i]; tag.Value != nil && tag.Status.Good() {
+			switch tag := &list.Tags[i]; {
+			// START often follows a write at once, before the next read.
+			case tag.Written != nil:
+				values[tag.Key().Path()] = *tag.Written
+			case tag.Value != nil && tag.Status.Good():
 				values[tag.Key().Path()] = *tag.Value
 			}
 		}

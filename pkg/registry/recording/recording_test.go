@@ -229,6 +229,9 @@ func TestParametersAreReadInTheBackground(t *testing.T) {
 				if tag.Name == "0" {
 					tag.Status = driver.StatusBadWaitingForInitialData
 				}
+				if tag.Name == "2" {
+					tag.Written = new("6")
+				}
 				list.Tags = append(list.Tags, tag)
 			}
 			return list, runtimeapi.CheckPatterns(query.Tags)
@@ -249,7 +252,7 @@ func TestParametersAreReadInTheBackground(t *testing.T) {
 		assert.Equal(t, "B7", r.RunID)
 		assert.Equal(t, began, r.OccurredAt.Time)
 		require.Len(t, r.Changes, runtimeapi.MaxPatterns)
-		assert.Equal(t, physical.RecordChange{Field: "m/1", To: "5"}, r.Changes[0])
+		assert.Equal(t, []physical.RecordChange{{Field: "m/1", To: "5"}, {Field: "m/2", To: "6"}}, r.Changes[:2])
 		assert.Equal(t, []string{"Run/Parameters//no good value for m/0"}, journal.take())
 
 		parameters.Record(unit)

@@ -70,17 +70,13 @@ func TestJournalReportsTheNightOfARun(t *testing.T) {
 	size := readOnlyTag("size", "tank", valve)
 	size.Access = v1alpha1.AccessReadWrite
 	size.Role = v1alpha1.TagRoleParameter
+	// The run begins before the runtime reads the new value.
+	size.Period = &metav1.Duration{Duration: time.Minute}
 	overfill := v1alpha1.Interlock{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "mixing/level", Above: new(90.)}}
 	spec := v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{overfill}}
 	s.addUnit(t, "mixing", spec, level, size, outputTag("speed", "tank", speed, "0"))
 	s.ready(t, "mixing")
 	s.set(t, "mixing", "size", "500")
-	harness.Within(settleLimit).Until(t, func() string {
-		if tag, err := s.tag(t, "mixing", "size"); err != nil || tag.Quality != v1alpha1.QualityGood || *tag.Value != "500" {
-			return fmt.Sprintf("the parameter is %+v: %v", tag, err)
-		}
-		return ""
-	})
 
 	start := v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart, Reason: "order 12", RunID: run}
 	attempts := 0

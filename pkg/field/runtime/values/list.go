@@ -29,6 +29,9 @@ func (s *Store) tagValue(c *cell, q quality) runtimeapi.TagValue {
 	if q.status == driver.StatusBadNoCommunication {
 		t.Reason = c.source.down.reason
 	}
+	if w := c.unreadWrite(); w != nil && c.tag.Parameter {
+		t.Written = new(c.tag.Display(w.raw))
+	}
 	if c.value.Exists() {
 		text := c.value.Text()
 		t.Value = &text

@@ -478,6 +478,8 @@ type TagValue struct {
 	Message string `json:"message,omitempty"`
 	// BeforeHold is the value before the last hold. It is set while the tag has its hold value.
 	BeforeHold *string `json:"beforeHold,omitempty"`
+	// Written is the value that the device has accepted for a parameter, until a later read has it.
+	Written *string `json:"written,omitempty"`
 	// Text is the text for the value, if the tag has texts.
 	Text string `json:"text,omitempty"`
 	// Trend has the past values, oldest first, if the query has Since. Intervals without a usable value are missing.

@@ -454,6 +454,9 @@ export interface Reply {
 // source: snapshot.go
 
 //////////
+// source: steady.go
+
+//////////
 // source: sweeps.go
 
 export interface Sweep {

@@ -4,6 +4,7 @@ package units
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )
 
@@ -29,6 +31,14 @@ func TestDriveExampleRunsOnPymodbus(t *testing.T) {
 	})
 	require.NoError(t, err)
 	t.Cleanup(drive.Kill)
+	// Otherwise the runtime may be refused just before the probe connects, and then waits before its next attempt.
+	harness.Within(settleLimit).NoError(t, func() error {
+		connection, err := net.Dial("tcp", host+":5020")
+		if err == nil {
+			connection.Close()
+		}
+		return err
+	})
 
 	speed := func() float64 {
 		text, err := os.ReadFile(speeds.Name())

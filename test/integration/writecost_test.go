@@ -25,6 +25,10 @@ func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 		maxGrowth = others * 2 / 3
 	)
 	namespace := env.Namespace(t)
+	env.MustKubectl(t, "", "-n", namespace, "create", "rolebinding", "override", "--clusterrole=fieldplane-unit-override",
+		"--group=system:authenticated")
+	// Otherwise each module would get an alarm after 10 s, in whichever measurement runs then.
+	outOfService := &v1alpha1.OutOfService{Reason: "not installed", Until: metav1.NewTime(time.Now().Add(time.Hour))}
 	modules := env.Editor(t, namespace).PhysicalV1alpha1().IOModules(namespace)
 	versions := harness.Record[*v1alpha1.IOModule](t, modules.Watch)
 	meter := newMeter(t, func(own, host counters) cost {
@@ -39,8 +43,9 @@ func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 			ObjectMeta: metav1.ObjectMeta{Name: name},
 			Spec: v1alpha1.IOModuleSpec{
 				Protocol: v1alpha1.ProtocolModbus, ControllerRef: &v1alpha1.ControllerReference{Name: "absent"},
-				Modbus:   &v1alpha1.ModbusConnection{Endpoint: "tcp://" + name + ".example.com:502"},
-				Channels: []v1alpha1.Channel{{Name: "power", Address: "holding:0"}},
+				Modbus:       &v1alpha1.ModbusConnection{Endpoint: "tcp://" + name + ".example.com:502"},
+				Channels:     []v1alpha1.Channel{{Name: "power", Address: "holding:0"}},
+				OutOfService: outOfService,
 			},
 		}, metav1.CreateOptions{})
 	}
@@ -75,9 +80,9 @@ func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 	}
 
 	// A write includes its records, and the status that a controller writes afterwards. It needs about 5,000 or 6,500 allocations.
-	// The meter adds about 200.
+	// The meter adds about 200. The host reviews the right to update a module, and the right to take it out of service.
 	limits := cost{
-		"create store": 2 + few, "create host": few, "create " + allocations: 6500,
+		"create store": 2 + few, "create host": 1 + few, "create " + allocations: 6500,
 		"update store": 2 + few, "update host": 1 + few, "update " + allocations: 8000,
 	}
 	atFirst := requireCost(t, "a write beside few modules", limits, measure)

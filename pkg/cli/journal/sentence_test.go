@@ -55,7 +55,8 @@ func TestEachTypeHasASentence(t *testing.T) {
 			Type: "Machine", Action: "Draining", Subject: "Upgrade", Changes: changed("step", "Waiting", "Draining"),
 		},
 		"TalosCluster c: Failed: no space": {Type: "Backup", Action: "Failed", Object: of("TalosCluster", "c"), Message: "no space"},
-		"Export":                           {Type: "Export"},
+		"Read the journal":                 {Type: "Export"},
+		"Backup":                           {Type: "Backup"},
 		"RECORDS MAY BE MISSING until 2026-11-29 13:00:00": {Type: "Gap", Until: until},
 	} {
 		assert.Equal(t, want, Sentence(&r, time.FixedZone("CET", 3600)))

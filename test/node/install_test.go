@@ -192,10 +192,11 @@ func admitStation(t *testing.T, _ *modbustest.Device) {
 	require.True(t, roots.AppendCertsFromPEM(ca))
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: 10 * time.Second}
 
-	link := strings.Fields(kubectl(t, "fieldplane station enrol wall -n site --console "+origin))[0]
+	_, printed, found := strings.Cut(kubectl(t, "fieldplane station enrol wall -n site --console "+origin), "#station=")
+	require.True(t, found)
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, origin+"/account", nil)
 	require.NoError(t, err)
-	request.AddCookie(&http.Cookie{Name: "__Host-station", Value: strings.TrimPrefix(link, origin+"/#station=")})
+	request.AddCookie(&http.Cookie{Name: "__Host-station", Value: strings.Fields(printed)[0]})
 	harness.Within(30*time.Second).Until(t, func() string {
 		response, err := client.Do(request)
 		if err != nil {

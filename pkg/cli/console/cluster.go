@@ -269,22 +269,6 @@ type Frame struct {
 	Outage *Outage  `json:"outage,omitempty"`
 }
 
-// Account names the station and the person of a page of the shared console.
-type Account struct {
-	Station string `json:"station,omitempty"`
-	Person  string `json:"person,omitempty"`
-}
-
-// Admission is the answer of the shared console to a page that wants to connect.
-type Admission struct {
-	// Refusal is the reason if the page may not connect.
-	Refusal string `json:"refusal,omitempty"`
-	// HasProvider is true if persons can log in.
-	HasProvider bool `json:"hasProvider,omitempty"`
-	// Version is that of the console. The page loads itself again when it changes.
-	Version string `json:"version"`
-}
-
 func (c *cluster) frame(s *snapshot, annunciation Annunciation) Frame {
 	c.mu.Lock()
 	defer c.mu.Unlock()

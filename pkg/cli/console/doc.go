@@ -1,5 +1,5 @@
 // Package console serves the operator console: one page with the state of a site, with the user's own permissions. The plugin
-// serves it to one user, and the package shared to a control room.
+// serves it to one user. The subpackage shared serves it to a control room.
 //
 //	cluster → feed (objects of a site, kept up to date) → snapshot (one moment) → view (rows for the page)
 //	→ session (changes over a WebSocket)

@@ -102,21 +102,20 @@ func deadSince(machine *talos.TalosMachine) *metav1.Time {
 func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 	summary := machines.Summarize(machine)
 	row := MachineRow{
-		Name:     machine.Name,
-		Title:    summary.Name,
-		Serial:   machine.Spec.Identity.Serial,
-		Address:  machine.Spec.Endpoint,
-		Hardware: machines.Product(machine),
-		Cluster:  machine.Spec.ClusterRef.Name,
-		Since:    milliseconds(cmp.Or(deadSince(machine), summary.Since, &machine.CreationTimestamp)),
-		Phase:    string(machine.Status.Phase),
-		Role:     string(machine.Spec.Role),
-		Node:     machine.Status.NodeName,
-		Talos:    machine.Status.TalosVersion,
-		Failed:   summary.Failed,
-		Dead:     deadSince(machine) != nil,
-
+		Name:       machine.Name,
+		Title:      summary.Name,
+		Serial:     machine.Spec.Identity.Serial,
+		Address:    machine.Spec.Endpoint,
+		Hardware:   machines.Product(machine),
+		Cluster:    machine.Spec.ClusterRef.Name,
+		Since:      milliseconds(cmp.Or(deadSince(machine), summary.Since, &machine.CreationTimestamp)),
+		Phase:      string(machine.Status.Phase),
+		Role:       string(machine.Spec.Role),
+		Node:       machine.Status.NodeName,
+		Talos:      machine.Status.TalosVersion,
 		Kubernetes: machine.Status.KubernetesVersion,
+		Failed:     summary.Failed,
+		Dead:       deadSince(machine) != nil,
 	}
 	if operation := machines.OperationOf(machine); operation != nil {
 		row.Operation = operationOf(operation)

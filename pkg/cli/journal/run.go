@@ -68,7 +68,7 @@ func (u *unitRun) add(record *v1alpha1.JournalRecord) {
 		u.holds++
 	case is(v1alpha1.RecordAlarm, v1alpha1.ActionBegan):
 		u.alarms++
-	case record.Type == v1alpha1.RecordWrite && record.Outcome != string(v1alpha1.CommandRefused):
+	case record.Type == v1alpha1.RecordWrite && record.Outcome != string(v1alpha1.WriteRefused):
 		u.writes++
 	}
 }

@@ -132,7 +132,7 @@ func checkTrimmed(ctx context.Context, db querier, query journal.Query, visible 
 	return err
 }
 
-// search collects the rows of a page. It merges several scans, each of which follows one index.
+// search collects the rows of a page. It merges several scans. Each scan follows one index.
 type search struct {
 	query journal.Query
 	limit int

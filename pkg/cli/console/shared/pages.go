@@ -29,7 +29,7 @@ func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 		context.AfterFunc(ctx, s.pages.join("station "+at.namespace+"/"+at.name, cancel))
 		context.AfterFunc(ctx, s.stationPages.join(at.namespace, cancel))
 	} else {
-		context.AfterFunc(ctx, s.pages.join("person "+person.person, cancel))
+		context.AfterFunc(ctx, s.pages.join("person "+person.name, cancel))
 		if token := cookie(r, stationCookie); token != "" {
 			go s.awaitStation(ctx, token, cancel)
 		}
@@ -55,7 +55,7 @@ func (s *Server) servePage(ctx context.Context, w http.ResponseWriter, r *http.R
 	}
 	if person != nil {
 		visit.Login = person
-		visit.Person = &console.Visitor{Name: person.person}
+		visit.Person = &console.Visitor{Name: person.name}
 		if visit.Person.Target, err = own.as(person, s.Site); err != nil {
 			return err
 		}

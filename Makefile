@@ -9,7 +9,7 @@ OPTIMIZED := export GOFLAGS=-buildvcs=false CGO_ENABLED=0 &&
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 VERSION ?=
-PLATFORMS ?= linux/amd64,linux/arm64
+PLATFORMS ?=
 FUZZTIME ?= 2000x
 DURATION ?= 20m
 SEED ?= $(shell date +%s)
@@ -166,8 +166,8 @@ images: ## Build the container images into _local/images. For one platform: PLAT
 push: ## Push the images of _local/images: REGISTRY=registry.example.com/fieldplane
 	@$(DEV) cd hack/release && go run . push $(REGISTRY) $(LOCAL)/images
 
-release: ## Build a release into _local/release: VERSION=v0.1.0 SIGN_KEY=key.pem
-	@$(DEV) cd hack/release && go run . all -version "$(VERSION)" -key "$(abspath $(SIGN_KEY))"
+release: ## Build a release into _local/release: VERSION=v0.1.0 PLATFORMS=linux/amd64 SIGN_KEY=key.pem
+	@$(DEV) cd hack/release && go run . all -version "$(VERSION)" -platforms "$(PLATFORMS)" -key "$(abspath $(SIGN_KEY))"
 
 publish: ## Push the images and the chart of a built release, and draft its page with gh: VERSION=v0.1.0
 	@hack/publish.sh $(VERSION)

@@ -24,21 +24,6 @@ const (
 // imagePrograms returns the programs that have an image.
 func imagePrograms() []string { return []string{server, probe, runtime, plugin, console} }
 
-// platform is an operating system and a processor architecture, as Go names them.
-type platform struct{ os, arch string }
-
-// parsePlatforms reads a list such as linux/amd64,linux/arm64.
-func parsePlatforms(list string) []platform {
-	var platforms []platform
-	for text := range strings.SplitSeq(list, ",") {
-		os, arch, _ := strings.Cut(text, "/")
-		platforms = append(platforms, platform{os, arch})
-	}
-	return platforms
-}
-
-func (p platform) String() string { return p.os + "/" + p.arch }
-
 // binary is a compiled program, and what must be shipped with it.
 type binary struct {
 	program  string
@@ -84,7 +69,9 @@ func compile(ctx context.Context, s source, module string, p platform, packages 
 	command.Stderr = os.Stderr
 	command.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch, "GOWORK=off")
 	if !s.development {
-		command.Env = append(command.Env, "GOAMD64=v1", "GOARM64=v8.0", "GOFLAGS=-trimpath -buildvcs=false", "GOEXPERIMENT=")
+		// The linker drops debug information anyway. Leaving it out, and collecting less garbage, only makes the build faster.
+		command.Env = append(command.Env, "GOAMD64=v1", "GOARM64=v8.0", "GOEXPERIMENT=", "GOGC=400",
+			"GOFLAGS=-trimpath -buildvcs=false -gcflags=all=-dwarf=false")
 	}
 	if s.toolchain != "" {
 		command.Env = append(command.Env, "GOTOOLCHAIN="+s.toolchain)

@@ -91,6 +91,7 @@ if [ -n "$registry" ]; then
 	"Linux aarch64") arch=arm64 ;;
 	*) fail "no program for $(uname -sm). Use a computer with Linux on amd64 or arm64" ;;
 	esac
+	[ -d "$folder/release/$arch" ] || fail "this bundle has no program for this computer. Build it with linux/$arch in PLATFORMS"
 	"$folder/release/$arch/release" push "$registry" "$folder/images" "$folder/artifacts"
 fi
 if [ -n "$containerd" ]; then

@@ -1,10 +1,10 @@
 // Command release builds what users install: container images, and the files of a release. It needs no Docker. Two builds of one commit
 // with one version of Go are equal, bit for bit.
 //
-//	release images [-version v0.2.0] [-platforms linux/amd64,linux/arm64]   write the images to _local/images
-//	release demo [-version v0.2.0] [-platforms linux/amd64,linux/arm64]     write the demo archives to _local
-//	release all -version v0.2.0 [-key FILE]                                 write a release to _local/release/v0.2.0
-//	release push REGISTRY LAYOUT...                                         copy the images of OCI layouts to a registry
+//	release images [-version v0.2.0] [-platforms LIST]          write the images to _local/images
+//	release demo [-version v0.2.0] [-platforms LIST]            write the demo archives to _local
+//	release all -version v0.2.0 [-platforms LIST] [-key FILE]   write a release to _local/release/v0.2.0
+//	release push REGISTRY LAYOUT...                             copy the images of OCI layouts to a registry
 package main
 
 import (
@@ -36,7 +36,7 @@ func run(ctx context.Context, args []string) error {
 	}
 	flags := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	version := flags.String("version", "", "`version` of the programs, such as v0.2.0. Default: the one in pkg/version")
-	platforms := flags.String("platforms", "linux/amd64,linux/arm64", "platforms of the images or demo archives")
+	platformList := flags.String("platforms", "", "`list` of platforms. Default: "+allPlatforms)
 	development := flags.Bool("development", false, "compile images or demo archives with the settings in GOFLAGS, for tests")
 	keyFile := flags.String("key", "", "`file` with the private key that signs a release: ECDSA or RSA, in PEM, without password")
 	if err := flags.Parse(args[1:]); err != nil {
@@ -50,6 +50,10 @@ func run(ctx context.Context, args []string) error {
 			flags.Args()[1:]...)
 	}
 
+	platforms, err := parsePlatforms(*platformList)
+	if err != nil {
+		return err
+	}
 	root, err := output(ctx, ".", "git", "rev-parse", "--show-toplevel")
 	if err != nil {
 		return err
@@ -61,10 +65,10 @@ func run(ctx context.Context, args []string) error {
 	switch args[0] {
 	case "demo":
 		s.development = *development
-		return writeDemos(ctx, s, parsePlatforms(*platforms))
+		return writeDemos(ctx, s, onlyLinux(platforms))
 	case "images":
 		s.development = *development
-		_, _, err := writeImages(ctx, s, filepath.Join(root, "_local", "images"), parsePlatforms(*platforms))
+		_, _, err := writeImages(ctx, s, filepath.Join(root, "_local", "images"), onlyLinux(platforms))
 		return err
 	case "all":
 		if *version == "" {
@@ -76,8 +80,7 @@ func run(ctx context.Context, args []string) error {
 		} else if key, err = readKey(*keyFile); err != nil {
 			return err
 		}
-		out, err := writeRelease(ctx, s, key, parsePlatforms("linux/amd64,linux/arm64"),
-			parsePlatforms("linux/amd64,linux/arm64,darwin/amd64,darwin/arm64,windows/amd64,windows/arm64"))
+		out, err := writeRelease(ctx, s, key, platforms)
 		if err == nil {
 			fmt.Println("The release is in", out)
 		}

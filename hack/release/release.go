@@ -20,7 +20,7 @@ import (
 var installScript []byte
 
 // writeRelease builds everything that a release has, and returns the folder with it. Without a key, nothing is signed.
-func writeRelease(ctx context.Context, s source, key crypto.Signer, imagePlatforms, pluginPlatforms []platform) (string, error) {
+func writeRelease(ctx context.Context, s source, key crypto.Signer, platforms []platform) (string, error) {
 	if strings.HasSuffix(s.revision, "-dirty") {
 		return "", errors.New("files have changed since the last commit. Commit them first: a release is built from a commit")
 	}
@@ -33,6 +33,7 @@ func writeRelease(ctx context.Context, s source, key crypto.Signer, imagePlatfor
 		s.toolchain = string(match[1])
 	}
 	local := filepath.Join(s.root, "_local")
+	imagePlatforms := onlyLinux(platforms)
 	images, binaries, err := writeImages(ctx, s, filepath.Join(local, "images"), imagePlatforms)
 	if err != nil {
 		return "", err
@@ -43,7 +44,7 @@ func writeRelease(ctx context.Context, s source, key crypto.Signer, imagePlatfor
 		return "", err
 	}
 	archives := map[platform]file{}
-	for _, p := range pluginPlatforms {
+	for _, p := range platforms {
 		built, err := compile(ctx, s, ".", p, "cmd/"+plugin)
 		if err != nil {
 			return "", err
@@ -65,7 +66,7 @@ func writeRelease(ctx context.Context, s source, key crypto.Signer, imagePlatfor
 		return "", err
 	}
 
-	krew, err := krewManifest(s, pluginPlatforms, archives)
+	krew, err := krewManifest(s, platforms, archives)
 	if err != nil {
 		return "", err
 	}

@@ -109,7 +109,7 @@ func TestRelease(t *testing.T) {
 	host := platform{"linux", goruntime.GOARCH}
 	build := func(s source) string {
 		t.Helper()
-		out, err := writeRelease(t.Context(), s, key, []platform{host}, []platform{host, {"windows", "amd64"}})
+		out, err := writeRelease(t.Context(), s, key, []platform{host, {"windows", "amd64"}})
 		require.NoError(t, err)
 		return out
 	}
@@ -227,7 +227,7 @@ func TestReleaseNeedsCommit(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(s.root, "LICENSE"), nil, 0o600))
 	s, err := readSource(t.Context(), s.root, "v0.2.0")
 	require.NoError(t, err)
-	_, err = writeRelease(t.Context(), s, nil, nil, nil)
+	_, err = writeRelease(t.Context(), s, nil, nil)
 	assert.ErrorContains(t, err, "Commit them first", "a release of files that are not committed")
 	_, err = readSource(t.Context(), s.root, "0.2")
 	assert.ErrorContains(t, err, "such as v0.2.0", "the version 0.2")

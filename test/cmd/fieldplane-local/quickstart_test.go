@@ -7,67 +7,34 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/hack/docs"
 	"github.com/fieldplane/fieldplane/test/installation"
 	"github.com/fieldplane/fieldplane/test/localcluster/child"
 )
 
-const repo = "../../.."
+const (
+	repo       = "../../.."
+	quickstart = "docs/quickstart.md"
+)
 
 func TestQuickstartWorks(t *testing.T) { followQuickstart(t, copyCheckout(t)) }
 
-// followQuickstart starts a plant and runs the commands of docs/quickstart.md. Like a reader, it repeats commands that
-// only show something until their output is as documented.
+// followQuickstart starts a plant and runs the commands of docs/quickstart.md.
 func followQuickstart(t *testing.T, paths localPaths) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(paths.repo, "docs", "quickstart.md"))
+	text, err := os.ReadFile(filepath.Join(paths.repo, quickstart))
 	require.NoError(t, err)
 	console, err := http.Get(startLocal(t, paths))
 	require.NoError(t, err, "the printed link does not lead to the console")
 	console.Body.Close()
 	assert.Equal(t, http.StatusOK, console.StatusCode)
-	showing := regexp.MustCompile(`(?m)^kubectl (get|fieldplane tags|fieldplane status) .*`)
-	var commands, output string
-	for _, block := range regexp.MustCompile("(?s)\n```(sh|text)\n(.*?)```").FindAllStringSubmatch(string(text), -1) {
-		switch kind, content := block[1], block[2]; {
-		case kind == "text":
-			harness.Within(10*time.Second).Until(t, func() string {
-				problem := missingLine(content, output)
-				if repeatable := showing.FindAllString(commands, -1); problem != "" && repeatable != nil {
-					output = shell(t, paths, strings.Join(repeatable, "\n"))
-				}
-				return problem
-			})
-		case !strings.Contains(content, "make "):
-			commands = content
-			output = shell(t, paths, commands)
-		}
-	}
-}
-
-// missingLine describes the first documented line whose first two words are not in the output, or returns "". A number with a
-// decimal point is a measured value, and may differ.
-func missingLine(documented, output string) string {
-	measured := regexp.MustCompile(`^\d+\.\d+$`)
-	compact := strings.Join(strings.Fields(output), " ")
-	for line := range strings.Lines(documented) {
-		words := strings.Fields(line)
-		if len(words) < 2 {
-			continue
-		}
-		if !strings.Contains(compact, words[0]+" "+measured.ReplaceAllString(words[1], "")) {
-			return fmt.Sprintf("docs/quickstart.md promises %q; the output is:\n%s", strings.TrimSpace(line), output)
-		}
-	}
-	return ""
+	newReader(t, paths).follow(docs.Examples(quickstart, string(text)))
 }
 
 // startLocal starts the same system as make run, and stops it when the test ends. It returns the printed link of the console.
@@ -136,7 +103,7 @@ func environment(paths localPaths) []string {
 	return []string{"KUBECONFIG=" + paths.kubeconfig, "PATH=" + paths.bin, "HOME=" + paths.repo}
 }
 
-// shell runs commands as a reader of the quickstart does, and returns all that they print.
+// shell runs commands on the demo, and returns all that they print.
 func shell(t *testing.T, paths localPaths, commands string) string {
 	t.Helper()
 	command := exec.Command("sh", "-ec", "exec 2>&1\n"+commands)

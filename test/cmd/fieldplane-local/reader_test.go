@@ -1,0 +1,139 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/hack/docs"
+	"github.com/fieldplane/fieldplane/test/harness"
+)
+
+const (
+	blockLimit  = 5 * time.Minute
+	outputLimit = time.Minute
+
+	// The test starts and stops the demo itself, with the program that these two targets call.
+	firstState = `make() { [ "$*" = up ] || [ "$*" = down ]; }`
+	// Each block has its own shell. A file passes variables, functions and the folder on to the next one.
+	loadState = `. "$STATE"; set -ae -o pipefail`
+	saveState = `{ export -p; declare -f; printf 'cd %q\n' "$PWD"; } >"$STATE"`
+)
+
+// reader follows a document on the demo, in a folder that looks like the repository. It answers each question with yes.
+type reader struct {
+	t   *testing.T
+	dir string
+	env []string
+}
+
+func newReader(t *testing.T, demo localPaths) reader {
+	t.Helper()
+	own := newPlace(shortTempDir(t))
+	state := filepath.Join(own.repo, ".state")
+	require.NoError(t, os.WriteFile(state, []byte(firstState), 0o600))
+	require.NoError(t, os.Mkdir(filepath.Dir(own.bin), 0o700))
+	require.NoError(t, os.Symlink(demo.bin, own.bin))
+	require.NoError(t, os.Symlink(filepath.Join(demo.repo, "artifacts"), filepath.Join(own.repo, "artifacts")))
+	mustRun(t, exec.Command("cp", demo.kubeconfig, own.kubeconfig))
+	return reader{t: t, dir: own.repo, env: append(os.Environ(),
+		"STATE="+state, "KUBECONFIG="+own.kubeconfig, "KUBECACHEDIR="+filepath.Join(own.repo, ".cache"), "KUBERC=off",
+		"PATH="+demo.bin+":"+os.Getenv("PATH"),
+	)}
+}
+
+// follow runs the examples of a document in their order.
+func (r reader) follow(examples []docs.Block) {
+	for _, block := range examples {
+		if !block.OnDemo() {
+			continue
+		}
+		switch {
+		case block.Has("file"):
+			require.NoError(r.t, os.WriteFile(filepath.Join(r.dir, block.Marks["file"]), []byte(block.Text), 0o600))
+		case block.Has("patch"):
+			r.dryRun(block, "patch "+block.Marks["patch"]+" -n "+exampleNamespace+" --type=merge --patch-file=/dev/stdin")
+		case block.Language == "yaml":
+			r.dryRun(block, "apply --validate=strict -f -")
+		case block.Has("background"):
+			r.runInBackground(block)
+		default:
+			require.Equal(r.t, "sh", block.Language, "%s cannot run", block)
+			r.runCommands(block)
+		}
+	}
+}
+
+func (r reader) dryRun(block docs.Block, arguments string) {
+	output, err := r.run("kubectl " + arguments + " --dry-run=server <<'END'\n" + block.Text + "END")
+	require.NoError(r.t, err, "%s: %s", block, output)
+	require.NotContains(r.t, output, "unknown field", block.String())
+}
+
+// runCommands runs a block. Like a person, it repeats the commands that only show something until the output is as documented.
+func (r reader) runCommands(block docs.Block) {
+	began := time.Now()
+	first, err := r.run(block.Text)
+	r.t.Logf("%s, %s\n%s%s", block, time.Since(began).Round(time.Second), block.Text, first)
+	require.Equal(r.t, block.Has("fails"), err != nil, "%s ends with the error %v", block, err)
+
+	showing := regexp.MustCompile(`(?m)^kubectl (-n \S+ )?(get|describe|fieldplane (tags|status|journal|\w+ (list|channels|doctor))) .*`)
+	repeatable := strings.Join(showing.FindAllString(strings.ReplaceAll(block.Text, "\\\n", ""), -1), "\n")
+	if problem := difference(block, first); problem == "" || repeatable == "" {
+		require.Empty(r.t, problem)
+		return
+	}
+	harness.Within(outputLimit).Every(time.Second).Until(r.t, func() string {
+		again, _ := r.run(repeatable)
+		return difference(block, first+again)
+	})
+}
+
+// runInBackground starts a block, and waits for its output. The block runs until the test ends.
+func (r reader) runInBackground(block docs.Block) {
+	log, err := os.CreateTemp(r.dir, ".output")
+	require.NoError(r.t, err)
+	defer log.Close()
+	command := r.command(r.t.Context(), block.Text)
+	command.Stdout = log
+	command.Stderr = log
+	require.NoError(r.t, command.Start())
+	r.t.Cleanup(func() { command.Wait() })
+	harness.Within(outputLimit).Until(r.t, func() string {
+		output, _ := os.ReadFile(log.Name())
+		return difference(block, string(output))
+	})
+}
+
+func difference(block docs.Block, output string) string {
+	if line := block.MissingLine(output); line != "" {
+		return fmt.Sprintf("%s promises %q. The output is:\n%s", block, line, output)
+	}
+	return ""
+}
+
+func (r reader) run(script string) (string, error) {
+	ctx, cancel := context.WithTimeout(r.t.Context(), blockLimit)
+	defer cancel()
+	output, err := r.command(ctx, script+"\n"+`[ $? = 0 ]`+"\n"+saveState).CombinedOutput()
+	return string(output), err
+}
+
+func (r reader) command(ctx context.Context, script string) *exec.Cmd {
+	command := exec.CommandContext(ctx, "bash", "-c", loadState+"\n"+script)
+	command.Dir = r.dir
+	command.Env = r.env
+	command.Stdin = strings.NewReader("y\n")
+	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	command.Cancel = func() error { return syscall.Kill(-command.Process.Pid, syscall.SIGKILL) }
+	return command
+}

@@ -43,12 +43,15 @@ extended)
 	need age age --version
 	need chromium chromium --version
 	need iproute2 ip -V
+	need curl curl --version
+	need jq jq --version
 	need openssl openssl version
 	need "mosquitto mosquitto-clients" test -x /usr/sbin/mosquitto -a -x /usr/bin/mosquitto_sub
 	need strace strace --version
 	need postgresql compgen -G '/usr/lib/postgresql/*/bin/initdb'
 	# Debian's packages belong to Debian's python3.
 	need "python3-pymodbus python3-serial-asyncio" /usr/bin/python3 -c 'import pymodbus.server'
+	need python3-kubernetes /usr/bin/python3 -c 'import kubernetes'
 	need libmodbus-dev test -e /usr/include/modbus/modbus.h
 	;;
 acceptance) need_backup_programs ;;

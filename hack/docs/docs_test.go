@@ -1,11 +1,8 @@
-// Package docs checks the links, paths, commands and examples in the project's documents.
 package docs
 
 import (
-	"go/format"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -24,25 +21,7 @@ const root = "../.."
 // documents returns the text of each Markdown file in the repository. The key is its path from the root.
 func documents(t *testing.T) map[string]string {
 	t.Helper()
-	texts := map[string]string{}
-	err := filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case entry.IsDir() && name != root &&
-			(strings.HasPrefix(entry.Name(), ".") || slices.Contains([]string{"_local", "node_modules"}, entry.Name())):
-			return fs.SkipDir
-		case entry.IsDir() || filepath.Ext(name) != ".md":
-			return nil
-		}
-		text, err := os.ReadFile(name)
-		if err != nil {
-			return err
-		}
-		relative, err := filepath.Rel(root, name)
-		texts[filepath.ToSlash(relative)] = string(text)
-		return err
-	})
+	texts, err := Read(root)
 	require.NoError(t, err)
 	for _, name := range []string{"README.md", "docs/quickstart.md", "docs/architecture/README.md"} {
 		assert.NotEmpty(t, texts[name], "%s is missing", name)
@@ -106,10 +85,10 @@ func TestNamedMakeTargetsExist(t *testing.T) {
 	}
 }
 
-// Req: I-07
-func TestNamedTestsExist(t *testing.T) {
-	declared := map[string]bool{}
-	function := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
+// declaredTests returns the source of each test function by its name.
+func declaredTests(t *testing.T) map[string]string {
+	declared := map[string]string{}
+	function := regexp.MustCompile(`(?m)^func (Test\w+)\(.*(?:\n\t.*|\n$)*`)
 	for _, dir := range []string{"apis", "cmd", "hack", "pkg", "test"} {
 		err := filepath.WalkDir(filepath.Join(root, dir), func(name string, entry fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(name, "_test.go") {
@@ -117,16 +96,22 @@ func TestNamedTestsExist(t *testing.T) {
 			}
 			text, err := os.ReadFile(name)
 			for _, match := range function.FindAllSubmatch(text, -1) {
-				declared[string(match[1])] = true
+				declared[string(match[1])] += string(match[0])
 			}
 			return err
 		})
 		require.NoError(t, err)
 	}
+	return declared
+}
+
+// Req: I-07
+func TestNamedTestsExist(t *testing.T) {
+	declared := declaredTests(t)
 	named := regexp.MustCompile("`(Test\\w+)`")
 	for name, text := range documents(t) {
 		for _, match := range named.FindAllStringSubmatch(text, -1) {
-			assert.True(t, declared[match[1]], "%s names %s, which does not exist", name, match[1])
+			assert.NotEmpty(t, declared[match[1]], "%s names %s, which does not exist", name, match[1])
 		}
 	}
 }
@@ -182,41 +167,6 @@ func TestCIRunsTheTestCommandOfTheReadme(t *testing.T) {
 	require.NoError(t, err)
 	assert.Contains(t, documents(t)["README.md"], "    make test ", "README.md and .ci/run do not both name make test")
 	assert.Contains(t, string(run), "\nmake test\n")
-}
-
-// The shell examples have valid syntax.
-func TestShellExamplesParse(t *testing.T) {
-	shell, err := exec.LookPath("sh")
-	require.NoError(t, err)
-	block := regexp.MustCompile("(?s)\n *```sh\n(.*?)\n *```")
-	for name, text := range documents(t) {
-		for _, match := range block.FindAllStringSubmatch(text, -1) {
-			command := exec.Command(shell, "-n")
-			command.Stdin = strings.NewReader(match[1])
-			output, err := command.CombinedOutput()
-			assert.NoError(t, err, "%s: %v: %s\n%s", name, err, output, match[1])
-		}
-	}
-}
-
-// The Go programs in the documents are formatted and compile.
-func TestGoExamplesCompile(t *testing.T) {
-	block := regexp.MustCompile("(?s)\n```go\n(package main\n.*?)```")
-	for name, text := range documents(t) {
-		for _, match := range block.FindAllStringSubmatch(text, -1) {
-			if formatted, err := format.Source([]byte(match[1])); err != nil || string(formatted) != match[1] {
-				t.Errorf("%s: run gofmt on the example: %v", name, err)
-				continue
-			}
-			file := filepath.Join(t.TempDir(), "main.go")
-			require.NoError(t, os.WriteFile(file, []byte(match[1]), 0o600))
-			// -export compiles the program and does not link it.
-			compile := exec.Command("go", "list", "-export", file)
-			compile.Dir = root
-			output, err := compile.CombinedOutput()
-			assert.NoError(t, err, "%s: %s", name, output)
-		}
-	}
 }
 
 // prose returns a document without its code.

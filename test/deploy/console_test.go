@@ -4,9 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"maps"
-	"os"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -25,6 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/fieldplane/fieldplane/hack/docs"
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
 
@@ -241,14 +240,11 @@ func TestChartRefusesWrongConsoleValues(t *testing.T) {
 
 // Req: U-06
 func TestDocumentedConsoleValuesWork(t *testing.T) {
-	page, err := os.ReadFile("../../docs/howto/share-the-console.md")
-	require.NoError(t, err)
-	block := regexp.MustCompile("(?s)```yaml\n(console:\n.*?)```").FindSubmatch(page)
-	require.NotNil(t, block)
-	objects, _ := renderChart(t, string(block[1]))
+	page := docs.Open(t, "../../docs/howto/share-the-console.md")
+	objects, _ := renderChart(t, page.Block("^console:"))
 	for _, volume := range find[appsv1.Deployment](t, objects, console).Spec.Template.Spec.Volumes {
 		if volume.Secret != nil {
-			assert.Regexp(t, `create secret \w+ `+volume.Secret.SecretName+" ", string(page))
+			assert.Regexp(t, `create secret \w+ `+volume.Secret.SecretName+" ", page.Block("helm upgrade"))
 		}
 	}
 }

@@ -21,7 +21,7 @@ import (
 func TestDocumentedPatchesForLoginsAreAccepted(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/howto/share-the-console.md")
 	require.NoError(t, err)
-	blocks := regexp.MustCompile("(?s)```yaml\n(spec:\n.*?)```").FindAllSubmatch(page, -1)
+	blocks := regexp.MustCompile("(?s)```yaml patch=\\S+\n(spec:\n.*?)```").FindAllSubmatch(page, -1)
 	require.Len(t, blocks, 2)
 	data, err := rendertest.GenerateBundle()
 	require.NoError(t, err)

@@ -8,6 +8,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -18,7 +19,7 @@ import (
 
 var useRunningDemo = flag.Bool("running", false, "follow the documents on the demo of make up")
 
-// TestDocumentsWorkOnTheDemo follows all documents but the quickstart on one demo. None of them may change the objects of the examples.
+// TestDocumentsWorkOnTheDemo follows all documents but the quickstart on one demo. They must leave its equipment as it was.
 func TestDocumentsWorkOnTheDemo(t *testing.T) {
 	root, err := filepath.Abs(repo)
 	require.NoError(t, err)
@@ -30,19 +31,48 @@ func TestDocumentsWorkOnTheDemo(t *testing.T) {
 		demo = copyCheckout(t)
 		startLocal(t, demo)
 	}
-	for _, page := range slices.Sorted(maps.Keys(texts)) {
-		examples := docs.Examples(page, texts[page])
-		if !slices.ContainsFunc(examples, docs.Block.OnDemo) {
-			continue
-		}
-		t.Run(path.Base(page), func(t *testing.T) {
-			before := exampleSpecs(t, demo)
-			newReader(t, demo).follow(examples)
-			assert.Equal(t, before, exampleSpecs(t, demo), "%s changes the objects of the demo", page)
+	before := equipment(t, demo)
+	var readers sync.WaitGroup
+	for _, pages := range readingLists(texts) {
+		readers.Go(func() {
+			for _, page := range pages {
+				if examples := docs.Examples(page, texts[page]); slices.ContainsFunc(examples, docs.Block.OnDemo) {
+					t.Run(path.Base(page), func(t *testing.T) { newDeveloper(t, demo, root).follow(examples) })
+				}
+			}
 		})
 	}
+	readers.Wait()
+	assert.Equal(t, before, equipment(t, demo), "a page has changed the equipment of the demo")
 }
 
-func exampleSpecs(t *testing.T, demo localPaths) string {
-	return shell(t, demo, `kubectl get -f ~/artifacts/examples -o jsonpath='{range .items[*]}{.metadata.name} {.spec}{"\n"}{end}'`)
+// readingLists divides the pages into lists that do not disturb each other.
+func readingLists(texts map[string]string) [][]string {
+	machines := []string{
+		"docs/howto/approve-machines.md", "docs/howto/access-clusters.md", "docs/howto/configure-machines.md", "docs/howto/upgrade.md",
+		"docs/reference/machines.md", "docs/howto/replace-a-machine.md", "docs/howto/rotate-cas.md",
+	}
+	ownNamespace := []string{"docs/tutorial.md", "docs/howto/add-a-device.md"}
+	others := slices.DeleteFunc(slices.Sorted(maps.Keys(texts)), func(page string) bool {
+		return slices.Contains(machines, page) || slices.Contains(ownNamespace, page)
+	})
+	return [][]string{machines, ownNamespace, others}
+}
+
+// newDeveloper returns a reader who also has the Go module of the repository, and the programs of hack/prerequisites.sh.
+func newDeveloper(t *testing.T, demo localPaths, root string) reader {
+	r := newReader(t, demo)
+	r.env = append(r.env, "REPOSITORY="+root)
+	output, err := r.run(`
+		go work init "$REPOSITORY"
+		PATH=$PATH:$REPOSITORY/_local/talosctl/bin
+		python3() { /usr/bin/python3 -u "$@"; }`)
+	require.NoError(t, err, output)
+	return r
+}
+
+// equipment returns the state and the specification of each Unit of the demo, and of its parts.
+func equipment(t *testing.T, demo localPaths) string {
+	const format = `{range .items[*]}{.metadata.name} {.status.state} {.spec}{"\n"}{end}`
+	return shell(t, demo, "kubectl get units,controlmodules,iomodules -n "+exampleNamespace+" -o jsonpath='"+format+"'")
 }

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -29,20 +28,13 @@ func TestPrintedLinkShowsTheLivingPlant(t *testing.T) {
 	})
 }
 
-func TestEquipmentHowToWorksAfterEachStart(t *testing.T) {
+func TestUnitsRunAfterEachStart(t *testing.T) {
 	paths := copyCheckout(t)
-	howto, err := os.ReadFile(filepath.Join(paths.repo, "docs", "howto", "run-equipment.md"))
-	require.NoError(t, err)
-	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(string(howto), -1)
-	require.NotEmpty(t, blocks)
 	for _, name := range []string{"new cluster", "kept cluster"} {
 		t.Run(name, func(t *testing.T) {
 			startLocal(t, paths)
 			units := shell(t, paths, "kubectl get units -n site-a")
 			assert.Equal(t, 4, strings.Count(units, " Running "), units)
-			for _, block := range blocks {
-				shell(t, paths, block[1])
-			}
 		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/fieldplane/fieldplane/hack/docs"
 	"github.com/fieldplane/fieldplane/test/harness"
@@ -42,8 +43,9 @@ func newReader(t *testing.T, demo localPaths) reader {
 	state := filepath.Join(own.repo, ".state")
 	require.NoError(t, os.WriteFile(state, []byte(firstState), 0o600))
 	require.NoError(t, os.Mkdir(filepath.Dir(own.bin), 0o700))
-	require.NoError(t, os.Symlink(demo.bin, own.bin))
-	require.NoError(t, os.Symlink(filepath.Join(demo.repo, "artifacts"), filepath.Join(own.repo, "artifacts")))
+	for _, shared := range []string{"artifacts", "_local/bin", "_local/data"} {
+		require.NoError(t, os.Symlink(filepath.Join(demo.repo, shared), filepath.Join(own.repo, shared)))
+	}
 	mustRun(t, exec.Command("cp", demo.kubeconfig, own.kubeconfig))
 	return reader{t: t, dir: own.repo, env: append(os.Environ(),
 		"STATE="+state, "KUBECONFIG="+own.kubeconfig, "KUBECACHEDIR="+filepath.Join(own.repo, ".cache"), "KUBERC=off",
@@ -86,7 +88,7 @@ func (r reader) runCommands(block docs.Block) {
 	r.t.Logf("%s, %s\n%s%s", block, time.Since(began).Round(time.Second), block.Text, first)
 	require.Equal(r.t, block.Has("fails"), err != nil, "%s ends with the error %v", block, err)
 
-	showing := regexp.MustCompile(`(?m)^kubectl (-n \S+ )?(get|describe|fieldplane (tags|status|journal|\w+ (list|channels|doctor))) .*`)
+	showing := regexp.MustCompile(`(?m)^kubectl (fieldplane )?(-n \S+ )?(get|describe|auth|tags|journal|(\w+ )?(status|list|channels))\b.*`)
 	repeatable := strings.Join(showing.FindAllString(strings.ReplaceAll(block.Text, "\\\n", ""), -1), "\n")
 	if problem := difference(block, first); problem == "" || repeatable == "" {
 		require.Empty(r.t, problem)
@@ -132,8 +134,24 @@ func (r reader) command(ctx context.Context, script string) *exec.Cmd {
 	command := exec.CommandContext(ctx, "bash", "-c", loadState+"\n"+script)
 	command.Dir = r.dir
 	command.Env = r.env
-	command.Stdin = strings.NewReader("y\n")
+	command.Stdin = r.keyboard()
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	command.Cancel = func() error { return syscall.Kill(-command.Process.Pid, syscall.SIGKILL) }
 	return command
+}
+
+// keyboard returns a terminal on which the answers are typed already. The plugin asks only on a terminal.
+func (r reader) keyboard() *os.File {
+	keys, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	require.NoError(r.t, err)
+	r.t.Cleanup(func() { keys.Close() })
+	require.NoError(r.t, unix.IoctlSetPointerInt(int(keys.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetUint32(int(keys.Fd()), unix.TIOCGPTN)
+	require.NoError(r.t, err)
+	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	require.NoError(r.t, err)
+	r.t.Cleanup(func() { terminal.Close() })
+	_, err = keys.WriteString(strings.Repeat("y\n", 10))
+	require.NoError(r.t, err)
+	return terminal
 }

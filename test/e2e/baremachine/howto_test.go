@@ -25,6 +25,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/hack/docs"
 	"github.com/fieldplane/fieldplane/pkg/version"
 	"github.com/fieldplane/fieldplane/test/installation"
 	"github.com/fieldplane/fieldplane/test/localcluster"
@@ -47,7 +48,7 @@ func TestFromBareMachines(t *testing.T) {
 	first := startMachine(t, firstAddress, firstUUID, trustd)
 	second := startMachine(t, secondAddress, secondUUID, trustd)
 	home := t.TempDir()
-	page := readPage(t, first.Fingerprint())
+	page := simulatedBlocks(docs.Open(t, "../../../docs/howto/from-bare-machines.md"), first.Fingerprint())
 	require.NoError(t, os.WriteFile(filepath.Join(home, "registry.yaml"), []byte(page["yaml"][0]), 0o600))
 	listImages := page["sh"][0]
 	initCluster := strings.TrimSpace(page["sh"][1]) + " --yes"
@@ -101,17 +102,17 @@ func TestFromBareMachines(t *testing.T) {
 	wantSameAsKustomize(t, home)
 }
 
-// readPage returns the blocks of the page by language, with the values of the simulated machines.
-func readPage(t *testing.T, fingerprint string) map[string][]string {
-	text, err := os.ReadFile("../../../docs/howto/from-bare-machines.md")
-	require.NoError(t, err)
-	page := strings.NewReplacer(
+// simulatedBlocks returns the blocks of the page by language, with the values of the simulated machines.
+func simulatedBlocks(page docs.Page, fingerprint string) map[string][]string {
+	values := strings.NewReplacer(
 		"192.0.2.10", firstAddress, "192.0.2.11", secondAddress, "xA9a1t2dMxB0NJ0qH1pDzilWbA3+DK/DjVbFaJBYheE=", fingerprint,
 		"--timeout=20m", "--timeout="+patience.String(),
-	).Replace(string(text))
+	)
 	blocks := map[string][]string{}
-	for _, block := range regexp.MustCompile("(?s)```(\\w+)\n(.*?)```").FindAllStringSubmatch(page, -1) {
-		blocks[block[1]] = append(blocks[block[1]], block[2])
+	for _, language := range []string{"sh", "yaml"} {
+		for _, block := range page.Blocks(language) {
+			blocks[language] = append(blocks[language], values.Replace(block))
+		}
 	}
 	return blocks
 }

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/hack/docs"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption/adoptiontest"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
@@ -85,9 +85,7 @@ func newHandmade(t *testing.T, third, minor int) handmade {
 // Req: L-05
 func TestClusterFromTalosctlIsAdoptedUnchanged(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/howto/adopt-a-cluster.md")
-	require.NoError(t, err)
-	commands := regexp.MustCompile(`(?m)^kubectl .*$`).FindAllString(string(page), -1)
+	commands := docs.Open(t, "../../../docs/howto/adopt-a-cluster.md").Blocks("sh")
 	for third, minor := range map[int]int{181: 12, 182: 9} {
 		t.Run(fmt.Sprint("v1.", minor), func(t *testing.T) {
 			t.Parallel()
@@ -133,7 +131,7 @@ func (h handmade) expectWipedMachineWaits(t *testing.T, node *talosnode.Node) {
 	name := node.Hardware().UUID
 	planned, err := h.machines.Get(t.Context(), name, metav1.GetOptions{})
 	require.NoError(t, err)
-	h.run(t, "kubectl fieldplane unapprove machine --yes "+name)
+	h.run(t, "kubectl fieldplane machine withdraw --yes "+name)
 	h.run(t, "kubectl delete talosmachine "+name)
 	require.NoError(t, node.Wipe())
 	waitForStage(t, node, talosnode.StageMaintenance)

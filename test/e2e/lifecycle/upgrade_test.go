@@ -29,10 +29,10 @@ const (
 // The commands of that page.
 const (
 	startTalos = `--talos \S+$`
-	showStatus = `upgrade status cluster plant$`
-	waitForEnd = `upgrade status .* --wait$`
-	consent    = `consent machine`
-	resume     = `upgrade resume`
+	showStatus = `cluster status plant$`
+	waitForEnd = `cluster status .* --wait$`
+	consent    = `machine consent`
+	resume     = `cluster resume`
 )
 
 func isUpgraded(m *v1alpha1.TalosMachine) bool {
@@ -159,12 +159,12 @@ func TestFallbackStopsTheRolloutUntilResume(t *testing.T) {
 	require.NoError(t, s.nodes["control-1"].Inject(talosnode.FaultFallback))
 	page := s.readPage("upgrade.md")
 	env.MustKubectl(t, "", "patch", "taloscluster", clusterName, "-n", s.namespace, "--dry-run=server", "--type=merge",
-		"--patch", page.blocks("yaml")[0])
+		"--patch", page.Block("windows:"))
 
 	output, err := page.try(startTalos, "--yes", "--wait")
 	require.Error(t, err)
 	assert.Contains(t, output, "its former Talos v1.13.2")
-	assert.Contains(t, output, "upgrade resume cluster "+clusterName)
+	assert.Contains(t, output, "cluster resume "+clusterName)
 	assert.Empty(t, s.nodes["control-2"].Shutdowns())
 	assert.Empty(t, s.nodes["control-3"].Shutdowns())
 

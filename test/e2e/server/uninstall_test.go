@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +21,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/hack/docs"
 	"github.com/fieldplane/fieldplane/test/deploy"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/installation"
@@ -107,7 +107,7 @@ func TestUninstallAndInstallAgain(t *testing.T) {
 
 	t.Run("high availability is installed as the documentation says", func(t *testing.T) {
 		t.Cleanup(func() { installAgain(t) })
-		installHighlyAvailable(t)
+		installHighlyAvailable(t, docs.Open(t, filepath.Join(repo, "docs/howto/install.md")))
 		output, err := env.Kubectl(t, "", "apply", "--server-side", "-k", filepath.Join(repo, "artifacts/deploy/ha"))
 		assert.NoError(t, err, "apply --server-side after apply: %s", output)
 		output, err = uninstall(t, env.Cluster.Kubeconfig(), "--yes")
@@ -220,19 +220,15 @@ func installAgain(t *testing.T) {
 }
 
 // installHighlyAvailable runs the commands of the documentation.
-func installHighlyAvailable(t *testing.T) {
+func installHighlyAvailable(t *testing.T, page docs.Page) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(repo, "docs/howto/install.md"))
-	require.NoError(t, err)
-	block := regexp.MustCompile("(?s)\\*\\*High availability.*?```sh\n(.*?)```").FindSubmatch(text)
-	require.NotNil(t, block, "docs/howto/install.md has no commands for high availability")
 	dir := t.TempDir()
 	for _, name := range []string{"ca.crt", "tls.crt", "tls.key", "url"} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte("test"), 0o600))
 	}
 	manifests := env.MustKubectl(t, "", "kustomize", filepath.Join(repo, "artifacts/deploy/ha"))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "install-ha.yaml"), []byte(manifests), 0o600))
-	command := exec.CommandContext(t.Context(), "sh", "-exc", string(block[1]))
+	command := exec.CommandContext(t.Context(), "sh", "-exc", page.Block("fieldplane-etcd-client"))
 	command.Dir = dir
 	command.Env = append(os.Environ(), "KUBECONFIG="+env.Cluster.Kubeconfig(),
 		"PATH="+env.BinDir+string(os.PathListSeparator)+os.Getenv("PATH"))

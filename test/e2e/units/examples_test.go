@@ -103,17 +103,6 @@ func (e example) waitForMachine(want process.MachineState) {
 	})
 }
 
-func TestHowToShowsOnlyTheTestedExamples(t *testing.T) {
-	t.Parallel()
-	howto, err := os.ReadFile("../../../docs/howto/run-equipment.md")
-	require.NoError(t, err)
-	sections := regexp.MustCompile("(?s)artifacts/examples/(3[^)]+)\\).*?```yaml\n(.*?)```").FindAllStringSubmatch(string(howto), -1)
-	assert.Len(t, sections, strings.Count(string(howto), "```yaml"))
-	for _, section := range sections {
-		assert.Contains(t, readExample(t, section[1]), section[2])
-	}
-}
-
 // Req: E-03, E-04
 func TestUnitFollowsPackMLMachineToComplete(t *testing.T) {
 	t.Parallel()

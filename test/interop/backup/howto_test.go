@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talosv1alpha1 "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/hack/docs"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
@@ -72,20 +72,10 @@ func (s terminal) retry(script string) {
 	})
 }
 
-// block returns the only block of code on a page that contains a text. The pairs replace values of the example.
-func block(t *testing.T, page, text string, pairs ...string) string {
-	t.Helper()
-	content, err := os.ReadFile("../../../docs/howto/" + page)
-	require.NoError(t, err)
-	var found []string
-	for _, match := range regexp.MustCompile("(?s)```(?:sh|yaml)\n(.*?)```").FindAllStringSubmatch(string(content), -1) {
-		if strings.Contains(match[1], text) {
-			found = append(found, match[1])
-		}
-	}
-	require.Len(t, found, 1, "blocks with %q in %s", text, page)
+// block returns the first block of a page that matches a pattern. The pairs replace values of the example.
+func block(page docs.Page, pattern string, pairs ...string) string {
 	pairs = append(pairs, "192.0.2.10", firstAddress, "192.0.2.11 192.0.2.12", secondAddress)
-	return strings.NewReplacer(pairs...).Replace(found[0])
+	return strings.NewReplacer(pairs...).Replace(page.Block(pattern))
 }
 
 // TestBackUpAndRestoreAsDocumented runs both pages. The restores run while the server is killed.
@@ -117,22 +107,23 @@ func TestBackUpAndRestoreAsDocumented(t *testing.T) {
 	require.NoError(t, err)
 
 	// Back up
+	backup := docs.Open(t, "../../../docs/howto/backup.md")
 	require.NoError(t, os.WriteFile(filepath.Join(offline.home, "company-ca.crt"), s3.CA, 0o600))
-	offline.run(block(t, "backup.md", "age-keygen"))
-	offline.run(block(t, "backup.md", "> backup-settings/target", "https://s3.example.com", "https://"+s3.Address))
-	online.run(block(t, "backup.md", "patch taloscluster", "10m", patience.String()))
+	offline.run(block(backup, "age-keygen"))
+	offline.run(block(backup, "> backup-settings/target", "https://s3.example.com", "https://"+s3.Address))
+	online.run(block(backup, "patch taloscluster", "10m", patience.String()))
 	cluster, err := env.Admin(t).TalosV1alpha1().TalosClusters("site-a").Get(t.Context(), "plant", metav1.GetOptions{})
 	require.NoError(t, err)
 	require.True(t, meta.IsStatusConditionTrue(cluster.Status.Conditions, talosv1alpha1.ConditionBackedUp))
 	ofCluster := cluster.Status.Backup.Name
 	assert.Positive(t, first.Calls("EtcdSnapshot"), "the control plane with the cut snapshot was not asked")
 	require.NoError(t, first.Heal())
-	assert.Regexp(t, `(?m)^cluster-site-a\.plant-\w+-requested/\w+\.db\.age$`, online.run(block(t, "backup.md", "backup create")))
+	assert.Regexp(t, `(?m)^cluster-site-a\.plant-\w+-requested/\w+\.db\.age$`, online.run(block(backup, "backup create")))
 
-	online.run(block(t, "backup.md", "create secret generic fieldplane-backup "))
+	online.run(block(backup, "create secret generic fieldplane-backup "))
 	env.Installation.Kill()
 	require.NoError(t, env.Installation.StartServer(t.Context(), "--store-backup-secret=fieldplane-backup"))
-	online.retry(strings.TrimSpace(block(t, "backup.md", "get configmap")) + " | grep succeededAt")
+	online.retry(strings.TrimSpace(block(backup, "get configmap")) + " | grep succeededAt")
 	status, err := env.Host().CoreV1().ConfigMaps(installation.Namespace).Get(t.Context(), "fieldplane-store-backup", metav1.GetOptions{})
 	require.NoError(t, err)
 	ofStore := status.Data["name"]
@@ -141,26 +132,26 @@ func TestBackUpAndRestoreAsDocumented(t *testing.T) {
 	require.NoError(t, os.RemoveAll(env.Installation.DataDir()))
 
 	// Restore the cluster
-	const page = "restore-a-cluster.md"
-	assert.Subset(t, strings.Fields(offline.run(block(t, page, "backup list"))), []string{ofCluster, ofStore})
-	assert.Contains(t, offline.run(block(t, page, "backup fetch", exampleOfCluster, ofCluster)), cluster.Status.Backup.Checksum)
-	offline.run(block(t, page, "gen config"))
+	restore := docs.Open(t, "../../../docs/howto/restore-a-cluster.md")
+	assert.Subset(t, strings.Fields(offline.run(block(restore, "backup list"))), []string{ofCluster, ofStore})
+	assert.Contains(t, offline.run(block(restore, "backup fetch", exampleOfCluster, ofCluster)), cluster.Status.Backup.Checksum)
+	offline.run(block(restore, "gen config"))
 	offline.env = append(offline.env, "TALOSCONFIG=talosconfig")
-	offline.run(block(t, page, " reset "))
+	offline.run(block(restore, " reset "))
 	for _, node := range []*talosnode.Node{first, second} {
 		harness.Within(patience).For(t, "a control plane without etcd", func() bool {
 			return node.EtcdSnapshot() == nil && node.Stage() == talosnode.StageRunning
 		})
 	}
-	offline.retry(block(t, page, "--recover-from"))
-	offline.retry(block(t, page, "etcd status"))
+	offline.retry(block(restore, "--recover-from"))
+	offline.retry(block(restore, "etcd status"))
 	harness.Within(patience).For(t, "two members", func() bool { return len(second.EtcdMembers()) == 2 })
 	assert.Equal(t, "the data of Kubernetes", markIn(t, second.EtcdSnapshot()))
 
 	// Restore the store
-	online.run(block(t, "backup.md", "create secret generic fieldplane-restore"))
+	online.run(block(backup, "create secret generic fieldplane-restore"))
 	var job batchv1.Job
-	require.NoError(t, yaml.UnmarshalStrict([]byte(block(t, "backup.md", "kind: Job", exampleOfStore, ofStore)), &job))
+	require.NoError(t, yaml.UnmarshalStrict([]byte(block(backup, "kind: Job", exampleOfStore, ofStore)), &job))
 	offline.run("mkdir mounted; cp backup-settings/* backup-key.txt mounted")
 	mounts := strings.NewReplacer("/var/lib/fieldplane/store", env.Installation.DataDir(), "/restore", "mounted")
 	offline.run("fieldplane-apiserver " + mounts.Replace(strings.Join(job.Spec.Template.Spec.Containers[0].Args, " ")))
@@ -175,7 +166,7 @@ func TestBackUpAndRestoreAsDocumented(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(offline.home, "20260301T121700Z.db.age"+suffix),
 			[]byte(strings.ReplaceAll(s3.download(t, "plant/"+ofStore+suffix), filepath.Base(ofStore), "20260301T121700Z.db.age")), 0o600))
 	}
-	offline.run(block(t, "backup.md", "age --decrypt") + "fieldplane-apiserver snapshot check snapshot.db")
+	offline.run(block(backup, "age --decrypt") + "fieldplane-apiserver snapshot check snapshot.db")
 }
 
 // startCluster creates the TalosCluster site-a/plant with two control planes. Its bundle is in secrets.yaml.
@@ -212,7 +203,7 @@ spec:
   discovery: {addresses: [%[1]s, %[2]s]}
 EOF`, firstAddress, secondAddress))
 	for _, node := range nodes {
-		admin.retry("kubectl fieldplane approve machine " + node.Hardware().UUID +
+		admin.retry("kubectl fieldplane machine approve " + node.Hardware().UUID +
 			" -n site-a --yes --role controlplane --install-disk /dev/sda --fingerprint " + node.Fingerprint())
 	}
 	harness.Within(patience).For(t, "two members", func() bool { return len(nodes[0].EtcdMembers()) == 2 })

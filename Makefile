@@ -4,8 +4,8 @@ LOCAL := $(CURDIR)/_local
 BIN := $(LOCAL)/bin
 # Runs a command with the compiler settings of development builds.
 DEV := . hack/env.sh &&
-# Runs a command with the compiler settings of releases.
-OPTIMIZED := export GOFLAGS=-buildvcs=false CGO_ENABLED=0 &&
+# Runs a command with the compiler settings of releases, as in hack/release/compile.go. So both share compiled packages.
+OPTIMIZED := export GOFLAGS='-trimpath -buildvcs=false -gcflags=all=-dwarf=false' CGO_ENABLED=0 &&
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 VERSION ?=
@@ -64,7 +64,7 @@ picture: build-test ## Take docs/console.png from the simulated plant. Needs Chr
 
 # The tests use features of the Kubernetes version in test/go.mod.
 test test-integration test-extended test-node test-talos test-acceptance: export override KUBEBUILDER_ASSETS =
-test-losses test-robustness test-upgrade bench bench-long: export override KUBEBUILDER_ASSETS =
+test-losses test-robustness test-soak test-upgrade bench bench-long: export override KUBEBUILDER_ASSETS =
 
 test: build-test ## Run the unit, integration and end-to-end tests.
 	@hack/run-tests.sh unit integration
@@ -130,6 +130,10 @@ test-robustness: build-test ## Try generated faults and edits on real processes:
 	@$(DEV) cd test && go test -count=1 -run TestLostRuntimeStartsNothingTwice ./robustness/fast -all-losses
 	@$(DEV) cd test && GOGC=300 ETCD_UNSAFE_NO_FSYNC=true go test -tags robustness -count=1 -timeout 0 -v ./robustness/real \
 		-duration $(DURATION) -seed $(SEED) -batch $(BATCH)
+
+test-soak: DURATION = 2h
+test-soak: build-test ## Check that memory, goroutines, metric series and stores level off: DURATION=2h
+	@$(DEV) cd test && go test -tags robustness -count=1 -timeout 0 -v ./soak -duration $(DURATION)
 
 test-outage: ## Cut the link to Mosquitto for 10 minutes at 1,000 changes a second. Needs root.
 	@hack/prerequisites.sh extended

@@ -17,4 +17,4 @@ body:
   - type: textarea
     attributes:
       label: Diagnosis
-      description: The output of `kubectl fieldplane doctor` for the IOModule.
+      description: The output of `kubectl fieldplane device doctor` for the IOModule.

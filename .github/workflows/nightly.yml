@@ -18,7 +18,7 @@ jobs:
       matrix:
         targets:
           [test-race, test-fuzz FUZZTIME=3m, test-losses, test-robustness, test-mutants, test-fresh, images, bench, bench-long,
-          test-outage, test-talos, vulnerabilities]
+          test-outage, test-soak, test-talos, vulnerabilities]
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

@@ -128,7 +128,7 @@ func waitForControllers(b *testing.B, user side, site string) {
 func waitForGarbageCollector(b *testing.B) {
 	b.Helper()
 	watching := regexp.MustCompile(`apiserver_longrunning_requests\{.*resource="iomodules",scope="cluster".*verb="WATCH".*\} [1-9]`)
-	server := serverClient(b)
+	server := env.DirectClient(b)
 	testkit.Within(3*time.Minute).Every(time.Second).Until(b, func() string {
 		metrics, err := server.Get().AbsPath("/metrics").DoRaw(b.Context())
 		require.NoError(b, err)

@@ -9,8 +9,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"k8s.io/client-go/kubernetes"
-	"k8s.io/client-go/rest"
 )
 
 // profilesVariable names the folder for the server's profiles. Without it, the benchmarks take none.
@@ -24,7 +22,7 @@ func profile(b *testing.B, name string, duration time.Duration) (finish func()) 
 		return func() {}
 	}
 	require.NoError(b, os.MkdirAll(folder, 0o755))
-	server := serverClient(b)
+	server := env.DirectClient(b)
 	save := func(path, suffix string) {
 		content, err := server.Get().RequestURI(path).DoRaw(b.Context())
 		if assert.NoError(b, err, path) {
@@ -43,17 +41,4 @@ func profile(b *testing.B, name string, duration time.Duration) (finish func()) 
 		<-done
 		save("/debug/pprof/heap", ".heap")
 	}
-}
-
-// serverClient returns a client for the paths of the server that the kube-apiserver does not pass on.
-func serverClient(b *testing.B) rest.Interface {
-	b.Helper()
-	config := rest.CopyConfig(env.Cluster.AdminConfig())
-	config.Host = "https://" + env.Installation.Address()
-	config.CAData = nil
-	config.CAFile = ""
-	config.Insecure = true
-	client, err := kubernetes.NewForConfig(config)
-	require.NoError(b, err)
-	return client.RESTClient()
 }

@@ -10,13 +10,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/interop/npm"
 )
 
@@ -42,8 +42,11 @@ func StartConsole(t testing.TB, command *exec.Cmd) string {
 
 // Script returns the command that runs a script of this folder with Node.js.
 func Script(ctx context.Context, name string) (*exec.Cmd, error) {
-	_, file, _, _ := runtime.Caller(0)
-	folder := filepath.Dir(file)
+	repo, err := harness.RepoDir()
+	if err != nil {
+		return nil, err
+	}
+	folder := filepath.Join(repo, "test", "browser")
 	return exec.CommandContext(ctx, "node", filepath.Join(folder, name)), npm.Install(folder)
 }
 

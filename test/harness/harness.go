@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -79,7 +78,10 @@ func (e *Env) Stop() {
 
 // Start starts an environment. Tests use it for a second cluster. The caller stops it and removes its Dir.
 func Start(options Options) (*Env, error) {
-	repo := repoDir()
+	repo, err := RepoDir()
+	if err != nil {
+		return nil, err
+	}
 	bin := cmp.Or(os.Getenv(ProgramsVariable), filepath.Join(repo, "_local", "bin"))
 	for _, program := range []string{"kube-apiserver", "kubectl", "fieldplane-apiserver", "io-probe", "unit-runtime"} {
 		if _, err := os.Stat(filepath.Join(bin, program)); err != nil {
@@ -115,10 +117,18 @@ func Start(options Options) (*Env, error) {
 	return &Env{Cluster: cluster, Installation: install, Dir: dir, BinDir: bin}, nil
 }
 
-// repoDir returns the root of the repository, two folders above this file.
-func repoDir() string {
-	_, file, _, _ := runtime.Caller(0)
-	return filepath.Dir(filepath.Dir(filepath.Dir(file)))
+// RepoDir returns the root of the repository. Tests run in the folder of their package, which is below it.
+func RepoDir() (string, error) {
+	start, err := os.Getwd()
+	if err != nil {
+		return "", err
+	}
+	for dir := start; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "test", "harness")); err == nil {
+			return dir, nil
+		}
+	}
+	return "", fmt.Errorf("%s is not in the repository: run the test in the folder of its package", start)
 }
 
 // Admin returns a fieldplane client of the cluster administrator, through the aggregator.
@@ -145,6 +155,19 @@ func (e *Env) ServerConfig() *rest.Config {
 		Groups:   []string{"system:masters"},
 	}
 	return config
+}
+
+// DirectClient returns a client for the paths of the server that the kube-apiserver does not pass on.
+func (e *Env) DirectClient(t testing.TB) rest.Interface {
+	t.Helper()
+	config := rest.CopyConfig(e.Cluster.AdminConfig())
+	config.Host = "https://" + e.Installation.Address()
+	config.CAData = nil
+	config.CAFile = ""
+	config.Insecure = true
+	client, err := kubernetes.NewForConfig(config)
+	require.NoError(t, err)
+	return client.RESTClient()
 }
 
 // Host returns an administrator client for the host cluster's built-in kinds.

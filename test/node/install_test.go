@@ -120,7 +120,10 @@ func runSteps(t *testing.T, steps []step) {
 // unpack checks the files of a release, and unpacks its bundle and the kubectl plugin in it.
 func unpack(t *testing.T, file, folder string) {
 	release := "env --chdir=" + filepath.Dir(file) + " "
-	run(t, release+"openssl dgst -sha256 -verify release-key.pub -signature SHA256SUMS.sig SHA256SUMS")
+	// A release that was built without SIGN_KEY has no key. make publish refuses it.
+	if _, err := os.Stat(filepath.Join(filepath.Dir(file), "release-key.pub")); err == nil {
+		run(t, release+"openssl dgst -sha256 -verify release-key.pub -signature SHA256SUMS.sig SHA256SUMS")
+	}
 	run(t, release+"sha256sum --check --ignore-missing SHA256SUMS")
 	run(t, "tar -xf "+file+" -C "+folder)
 	plugin, err := filepath.Glob(filepath.Join(folder, "*", "kubectl-fieldplane_*_linux_"+runtime.GOARCH+".tar.gz"))

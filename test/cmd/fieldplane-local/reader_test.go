@@ -81,21 +81,31 @@ func (r reader) dryRun(block docs.Block, arguments string) {
 	require.NotContains(r.t, output, "unknown field", block.String())
 }
 
-// runCommands runs a block. Like a person, it repeats the commands that only show something until the output is as documented.
+// runCommands runs a block. Like a person, it repeats the commands that only show something until the result is as documented.
 func (r reader) runCommands(block docs.Block) {
-	began := time.Now()
 	first, err := r.run(block.Text)
-	r.t.Logf("%s, %s\n%s%s", block, time.Since(began).Round(time.Second), block.Text, first)
-	require.Equal(r.t, block.Has("fails"), err != nil, "%s ends with the error %v", block, err)
-
-	showing := regexp.MustCompile(`(?m)^kubectl (fieldplane )?(-n \S+ )?(get|describe|auth|tags|journal|(\w+ )?(status|list|channels))\b.*`)
-	repeatable := strings.Join(showing.FindAllString(strings.ReplaceAll(block.Text, "\\\n", ""), -1), "\n")
-	if problem := difference(block, first); problem == "" || repeatable == "" {
-		require.Empty(r.t, problem)
+	r.t.Logf("%s\n%s%s", block, block.Text, first)
+	if block.Has("fails") {
+		require.Error(r.t, err, block.String())
+		require.Empty(r.t, difference(block, first))
 		return
 	}
+	if err == nil && difference(block, first) == "" {
+		return
+	}
+
+	showing := regexp.MustCompile(`(?m)^kubectl (fieldplane )?(-n \S+ )?(get|describe|auth|tags|journal|(\w+ )?(status|list|channels)).*\n`)
+	commands := strings.ReplaceAll(block.Text, "\\\n", "")
+	repeatable := strings.Join(showing.FindAllString(commands, -1), "")
+	if repeatable != commands {
+		require.NoError(r.t, err, block.String())
+	}
+	require.NotEmpty(r.t, repeatable, difference(block, first))
 	harness.Within(outputLimit).Every(time.Second).Until(r.t, func() string {
-		again, _ := r.run(repeatable)
+		again, err := r.run(repeatable)
+		if err != nil {
+			return fmt.Sprintf("%s: %v\n%s", block, err, again)
+		}
 		return difference(block, first+again)
 	})
 }

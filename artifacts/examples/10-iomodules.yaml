@@ -83,7 +83,7 @@ spec:
     endpoint: tcp://127.0.51.6:5020
 ---
 # The press is an OPC UA server. The probe trusts only the certificate with this thumbprint. To see and trust the certificate of a new
-# server: kubectl fieldplane trust press -n site-a. The server lists its channels: kubectl fieldplane channels press -n site-a
+# server: kubectl fieldplane device trust press -n site-a. The server lists its channels: kubectl fieldplane device channels press -n site-a
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: IOModule
 metadata:

@@ -41,7 +41,8 @@ func writeHelp(out *bytes.Buffer, command []string) error {
 	for _, group := range strings.Split(help.String(), " Commands:\n")[1:] {
 		list, _, _ := strings.Cut(group, "\n\n")
 		for line := range strings.Lines(list) {
-			if name := strings.Fields(line)[0]; name != "help" {
+			// A deeper indent continues a description.
+			if name := strings.Fields(line)[0]; !strings.HasPrefix(line, "   ") {
 				if err := writeHelp(out, append(command[:len(command):len(command)], name)); err != nil {
 					return err
 				}

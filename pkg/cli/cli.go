@@ -2,11 +2,7 @@
 package cli
 
 import (
-	"fmt"
-	"strings"
-
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	utiluuid "k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
@@ -46,14 +42,9 @@ func Run(streams genericiooptions.IOStreams, args []string) int {
 	return terminal.Report(streams.ErrOut, cmd.Execute())
 }
 
-const long = `Show the state of the plant. Hold, restart, start and stop its Units. Watch and write their tags.
-Acknowledge alarms, and read in the journal what happened.
+const long = `Show the state of the plant, operate its Units, and manage its devices and machines.
 
-Add field devices: make their channels from the list in a data sheet, find out why a device does not work, and show its values.
-
-Find machines in the address ranges of a TalosCluster. Approve or reject them, show their configuration, and reboot them when a
-change requires it. Upgrade Talos and Kubernetes. Reset and replace machines.
-The server changes nothing on a machine before you approve it.
+Commands for Units are verbs: "hold mixing". Commands for other things are a noun and a verb: "device scan", "machine approve".
 
 ` + terminal.ExitCodesHelp
 
@@ -70,16 +61,16 @@ const example = `  # Show the state of the whole plant
   kubectl fieldplane tags mixing -w
 
   # Find out why a device does not work
-  kubectl fieldplane doctor mixer
+  kubectl fieldplane device doctor mixer
 
   # Look for machines now
-  kubectl fieldplane discover plant
+  kubectl fieldplane cluster discover plant
 
   # List the machines that wait for approval, in all namespaces
-  kubectl fieldplane pending -A
+  kubectl fieldplane machine list --pending -A
 
   # Show a machine and approve it as a worker
-  kubectl fieldplane approve machine ` + machines.ExampleUUID + ` --role worker --install-disk /dev/sda`
+  kubectl fieldplane machine approve 7MK1J33 --role worker --install-disk /dev/sda`
 
 func newCommand(env connection.Environment) *cobra.Command {
 	cmd := connection.NewRootCommand(env)
@@ -87,37 +78,17 @@ func newCommand(env connection.Environment) *cobra.Command {
 	cmd.Long = long
 	cmd.Example = example
 	cmd.Version = version.Version
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if len(args) > 0 {
-			return terminal.NewError(fmt.Sprintf("unknown command %q", args[0]),
-				"The commands are: "+strings.Join(commandNames(cmd), ", ")+". See "+cmd.CommandPath()+" --help")
-		}
-		return nil
-	}
-	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
-	help := cmd.HelpFunc()
-	cmd.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		// The persistent flags are those of kubectl, which hides them too.
-		cmd.Root().PersistentFlags().VisitAll(func(flag *pflag.Flag) { flag.Hidden = true })
-		help(cmd, args)
-		fmt.Fprintln(env.Out, "\nUse \"kubectl options\" for a list of the flags that all commands take, for example --namespace.")
-	})
 	addGroup(cmd, "Plant", plant.NewStatusCommand(env), alarms.NewCommand(env), journal.NewCommand(env), console.NewCommand(env),
 		station.NewCommand(env))
-	unitCommands := units.Commands(env)
-	for _, command := range unitCommands {
-		// Both Units and machines have a reset.
-		if command.Name() == "reset" {
-			command.AddCommand(machines.NewResetCommand(env))
-		}
-	}
-	addGroup(cmd, "Unit", unitCommands...)
+	addGroup(cmd, "Unit", units.Commands(env)...)
 	addGroup(cmd, "Device", devices.Commands(env)...)
-	addGroup(cmd, "Machine", machines.Commands(env)...)
+	addGroup(cmd, "Machine", machines.NewMachineCommand(env), machines.NewClusterCommand(env))
 	backup := backups.NewCommand(env)
 	backup.AddCommand(machines.NewBackupCreateCommand(env))
 	addGroup(cmd, "Other", backup, uninstall.NewCommand(env))
-	cmd.SetHelpCommandGroupID("Other")
+	cmd.SetHelpCommand(&cobra.Command{Use: "help", Hidden: true, RunE: runHelp})
+	cmd.SetHelpFunc(printHelp)
+	refuseUnknownCommands(cmd)
 	return cmd
 }
 
@@ -128,15 +99,4 @@ func addGroup(root *cobra.Command, name string, commands ...*cobra.Command) {
 		command.GroupID = name
 		root.AddCommand(command)
 	}
-}
-
-// commandNames lists the commands that a user may type.
-func commandNames(cmd *cobra.Command) []string {
-	var names []string
-	for _, command := range cmd.Commands() {
-		if command.IsAvailableCommand() {
-			names = append(names, command.Name())
-		}
-	}
-	return names
 }

@@ -1,77 +1,104 @@
 package cli
 
 import (
-	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/assert"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-func TestHelpShowsExamples(t *testing.T) {
-	for _, test := range []struct {
-		args  []string
-		wants []string
-	}{
-		{
-			[]string{"--help"},
-			[]string{
-				"kubectl fieldplane [command]", "approve", "config", "discover", "gen-secrets", "pending", "reboot", "reject", "unapprove",
-				"unreject", "kubectl fieldplane pending -A",
-			},
-		},
-		{nil, []string{"kubectl fieldplane [command]"}},
-		{
-			[]string{"approve", "--help"},
-			[]string{
-				"kubectl fieldplane approve machine UUID --role ROLE", "--install-disk-selector", "--cert-fingerprint", "--dry-run",
-				"--accept-shared-hardware", "--renew",
-			},
-		},
-		{[]string{"discover", "--help"}, []string{"kubectl fieldplane discover CLUSTER", "--no-wait", "--timeout"}},
-		{[]string{"reject", "--help"},
-			[]string{"kubectl fieldplane reject machine UUID --reason TEXT", "kubectl fieldplane pending --all"}},
-		{[]string{"unreject", "--help"}, []string{"kubectl fieldplane unreject machine UUID"}},
-		{[]string{"unapprove", "--help"}, []string{"kubectl fieldplane unapprove machine UUID", "--yes"}},
-		{[]string{"config", "--help"}, []string{"kubectl fieldplane config machine UUID", "--diff"}},
-		{[]string{"reboot", "--help"}, []string{"kubectl fieldplane reboot machine UUID", "--wait"}},
-		{[]string{"upgrade", "--help"}, []string{"kubectl fieldplane upgrade cluster plant --talos", "pause", "resume", "status"}},
-		{[]string{"consent", "--help"}, []string{"kubectl fieldplane consent machine UUID", "--skip-drain", "--withdraw"}},
-		{[]string{"reset", "--help"}, []string{"kubectl fieldplane reset UNIT", "reset machine NAME"}},
-		{[]string{"reset", "machine", "--help"}, []string{"kubectl fieldplane reset machine UUID", "--confirm"}},
-		{[]string{"replace", "--help"}, []string{"kubectl fieldplane replace machine UUID [--with UUID", "--fingerprint", "--link"}},
-		{[]string{"gen-secrets", "--help"},
-			[]string{"kubectl fieldplane gen-secrets CLUSTER", "--from-file", "--secret-namespace", "fieldplane-system"}},
-		{[]string{"hold", "--help"}, []string{"kubectl fieldplane hold UNIT", "--reason", "--no-wait", "Exit codes: 0 means done"}},
-		{[]string{"restart", "--help"}, []string{"kubectl fieldplane restart UNIT", "--override", "verb override"}},
-		{[]string{"tags", "--help"}, []string{"kubectl fieldplane tags UNIT [MODULE[/TAG]...]", "--watch"}},
-		{[]string{"write", "--help"}, []string{"kubectl fieldplane write UNIT MODULE/TAG=VALUE...", "--reason"}},
-		{[]string{"status", "--help"}, []string{"kubectl fieldplane status", "--all-namespaces", "--watch"}},
-		{[]string{"uninstall", "--help"}, []string{"kubectl fieldplane uninstall", "--delete-data", "--server-namespace"}},
-		{[]string{"pending", "--help"}, []string{"kubectl fieldplane pending -A -o wide"}},
-	} {
-		t.Run(strings.Join(test.args, " "), func(t *testing.T) {
-			s := newSession().Run(t, test.args...).WantOK(t)
-			plugintest.WantContains(t, s.Out, test.wants...)
-			assert.NotContains(t, s.Out, "kubectl-fieldplane", "help contains the binary's name kubectl-fieldplane")
-			assert.Contains(t, s.Out, `Use "kubectl options"`, "help contains kubectl's flags, or no hint to kubectl options")
-			assert.NotContains(t, s.Out, "--kubeconfig", "help contains kubectl's flags, or no hint to kubectl options")
-			assert.NotContains(t, s.Out, "Global Flags", "help contains kubectl's flags, or no hint to kubectl options")
-		})
+// allCommands returns each command by its words, such as "machine list". The root has none.
+func allCommands() map[string]*cobra.Command {
+	all := map[string]*cobra.Command{}
+	var add func(path string, cmd *cobra.Command)
+	add = func(path string, cmd *cobra.Command) {
+		all[path] = cmd
+		for _, child := range cmd.Commands() {
+			add(strings.TrimSpace(path+" "+child.Name()), child)
+		}
 	}
-	newSession().Run(t, "aprove").WantRefused(t, `unknown command "aprove"`,
-		"The commands are: abort, accept, accept-drift, add, adopt, alarms, approve, backup, bypass, channels, client-certificate, "+
-			"config, consent, console, discover, doctor, export, gen-secrets, hold, import, init, journal, kubeconfig, "+
-			"pending, profiles, reboot, reject, replace, reset, restart, restore-setpoints, scan, start, station, status, "+
-			"stop, tags, talosconfig, trust, unapprove, uninstall, unreject, upgrade, write. See")
+	add("", newCommand(connection.Environment{}))
+	return all
 }
 
-func TestHelpShowsEveryCommandInAGroup(t *testing.T) {
-	help := newSession().Run(t, "--help").WantOK(t).Out
-	// Commands without a group get another heading: "Additional Commands".
-	have := regexp.MustCompile(`(?m)^.* Commands:$`).FindAllString(help, -1)
-	want := []string{"Plant Commands:", "Unit Commands:", "Device Commands:", "Machine Commands:", "Other Commands:"}
-	assert.Equal(t, want, have, help)
+func TestCommandsFollowOneGrammar(t *testing.T) {
+	all := allCommands()
+	assert.LessOrEqual(t, len(all[""].Commands()), 22)
+	for path, cmd := range all {
+		assert.LessOrEqual(t, len(strings.Fields(path)), 2, "%s: a command is VERB or NOUN VERB", path)
+		assert.Empty(t, cmd.Aliases, "%s: a command has one name", path)
+		assert.NotRegexp(t, `^\S+ [a-z]`, cmd.Use, "%s: no kind follows the verb", path)
+		if cmd.HasSubCommands() {
+			assert.Regexp(t, `^\S+[^s]$`, cmd.Use, "%s: a noun is singular and takes no arguments", path)
+		}
+	}
+}
+
+func TestCommandsHaveNoNearTwins(t *testing.T) {
+	all := allCommands()
+	for path, cmd := range all {
+		if !cmd.HasParent() {
+			continue
+		}
+		// Cobra suggests names that differ in so many letters, or begin with the word.
+		cmd.Parent().SuggestionsMinimumDistance = 1
+		assert.Equal(t, []string{cmd.Name()}, cmd.Parent().SuggestionsFor(cmd.Name()), path)
+		if top := all[cmd.Name()]; top != nil && top != cmd {
+			assert.NotEqual(t, "Unit", top.GroupID, "%s: without its noun, it would act on a Unit", path)
+		}
+	}
+}
+
+func TestCommandsThatShowSomethingTakeAllFormats(t *testing.T) {
+	// These commands change something and only report the result, or they write a file for another program.
+	exempt := []string{
+		"console", "uninstall", "bypass", "restore-setpoints", "alarm acknowledge", "alarm shelve", "alarm unshelve",
+		"device accept", "device trust", "station enrol", "station revoke", "backup fetch",
+		"machine reject", "machine withdraw", "machine revert", "machine reboot", "machine consent",
+		"machine erase", "machine replace", "cluster pause", "cluster resume",
+	}
+	for path, cmd := range allCommands() {
+		flag := cmd.Flags().ShorthandLookup("o")
+		if cmd.HasSubCommands() || flag == nil && slices.Contains(exempt, path) {
+			continue
+		}
+		if assert.NotNil(t, flag, "%s has no -o", path) {
+			for _, format := range []string{"json", "yaml", "jsonpath={.kind}"} {
+				assert.NoError(t, flag.Value.Set(format), path)
+			}
+			assert.Error(t, flag.Value.Set("bogus"), path)
+		}
+	}
+}
+
+func TestHelpIsCompleteAndFits80Columns(t *testing.T) {
+	unwrapped := func(text string) string {
+		return strings.Join(strings.Fields(strings.NewReplacer("\\\n", "", "  # ", "").Replace(text)), " ")
+	}
+	for path, cmd := range allCommands() {
+		help := newSession().Run(t, strings.Fields(path+" --help")...).WantOK(t).Out
+		for line := range strings.SplitSeq(help, "\n") {
+			assert.LessOrEqual(t, terminal.TextWidth(line), 80, "%s: %s", path, line)
+		}
+		parts := []string{cmd.Long, cmd.Example, "Usage: " + cmd.CommandPath(), `Use "kubectl options"`}
+		for _, child := range cmd.Commands() {
+			parts = append(parts, child.Name()+" "+child.Short)
+		}
+		cmd.Flags().VisitAll(func(flag *pflag.Flag) {
+			if _, usage := pflag.UnquoteUsage(flag); flag.Name != "help" && !flag.Hidden {
+				parts = append(parts, "--"+flag.Name, usage)
+			}
+		})
+		for _, part := range parts {
+			assert.Contains(t, unwrapped(help), unwrapped(part), path)
+		}
+		assert.NotContains(t, help, "--kubeconfig", path)
+		assert.Equal(t, help, newSession().Run(t, strings.Fields("help "+path)...).WantOK(t).Out)
+	}
 }

@@ -53,7 +53,7 @@ contexts:
 				},
 			})
 			flags.Add(cmd.PersistentFlags())
-			cmd.SetArgs(append([]string{"pending", "--kubeconfig", path}, test.args...))
+			cmd.SetArgs(append([]string{"machine", "list", "--pending", "--kubeconfig", path}, test.args...))
 			require.NotZero(t, terminal.Report(&out, cmd.Execute()), out.String())
 			rest, err := flags.Config().ClientConfig()
 			require.NoError(t, err)
@@ -69,7 +69,7 @@ func TestUnreadableKubeconfigIsReported(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "config")
 	require.NoError(t, os.WriteFile(path, []byte("{"), 0o600))
 	code := Run(genericiooptions.IOStreams{In: strings.NewReader(""), Out: &out, ErrOut: &errOut},
-		[]string{"pending", "--kubeconfig", path})
+		[]string{"machine", "list", "--pending", "--kubeconfig", path})
 	assert.NotZero(t, code, "exit code 0")
 	plugintest.WantContains(t, errOut.String(), "error: cannot read the kubeconfig: ", "\nCheck the cluster that kubectl is set to")
 }

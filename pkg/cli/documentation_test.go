@@ -24,24 +24,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
 )
 
-// TestEveryDocumentedCommandWorks runs all commands in the documentation and in the help texts.
-func TestEveryDocumentedCommandWorks(t *testing.T) {
+// The commands of the documents run on the demo instead, in test/cmd/fieldplane-local.
+func TestExamplesOfHelpTextsWork(t *testing.T) {
 	root := newCommand(connection.Environment{})
 	texts := map[string]string{"help": root.Example}
-	for _, name := range []string{
-		"docs/quickstart.md", "docs/howto/approve-machines.md", "docs/howto/operate-units.md", "docs/howto/add-a-device.md",
-		"docs/howto/configure-machines.md", "docs/howto/adopt-a-cluster.md", "docs/howto/access-clusters.md",
-		"docs/howto/use-the-console.md", "docs/howto/raise-alarms.md", "docs/howto/upgrade.md", "docs/howto/replace-a-machine.md",
-		"docs/howto/hand-over-a-shift.md", "docs/howto/share-the-console.md",
-	} {
-		manual, err := os.ReadFile("../../" + name)
-		require.NoError(t, err)
-		// The quickstart approves a machine of the simulated plant.
-		texts[name] = strings.ReplaceAll(string(manual), "3f1d2c4b-5a69-4788-9c0d-1e2f3a4b5c02", plugintest.UUID)
-	}
 	for _, cmd := range root.Commands() {
 		for _, command := range append(cmd.Commands(), cmd) {
-			texts["help of "+command.CommandPath()] = command.Example
+			if !command.HasSubCommands() {
+				texts["help of "+command.CommandPath()] = command.Example
+			}
 		}
 	}
 	for source, text := range texts {
@@ -57,7 +48,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 					case "secrets.yaml":
 						args[i] = plugintest.BundleFile(t, plugintest.BundleForTests(t))
 					case "talosconfig":
-						if args[0] == "adopt" {
+						if slices.Contains(args, "adopt") {
 							args[i] = os.DevNull
 						}
 					case "first.kubeconfig", "plant.kubeconfig", "plant.talosconfig", "journal.cursor":
@@ -84,7 +75,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 						},
 					}, nil
 				}
-				if args[0] == "client-certificate" {
+				if slices.Contains(args, "client-certificate") {
 					s.PublishClientCertificate(t, string(plugintest.ClientKeyPair(t)))
 				}
 				if slices.Contains(args, "station") && !slices.Contains(args, "enrol") {
@@ -105,7 +96,7 @@ func TestEveryDocumentedCommandWorks(t *testing.T) {
 				s.AnswerUnits(func(command *physical.UnitCommand) (*physical.UnitCommand, error) {
 					return plugintest.Done(destinations[command.Spec.Command])(command)
 				}, quickstartTags(), nil)
-				if args[0] == "adopt" {
+				if slices.Contains(args, "adopt") {
 					s.WithRunningCluster(t)
 				}
 				if slices.Contains(args, "upgrade") {
@@ -141,7 +132,7 @@ func volumeWithBackup(t *testing.T) string {
 }
 
 func removes(args []string) bool {
-	return slices.Contains(args, "machine") && (slices.Contains(args, "reset") || slices.Contains(args, "replace"))
+	return slices.Contains(args, "machine") && (slices.Contains(args, "erase") || slices.Contains(args, "replace"))
 }
 
 // listFor returns a list of channels that leaves open only what the flags of a command answer.
@@ -210,6 +201,7 @@ func siteFor(args []string) []runtime.Object {
 	}, plugintest.Mixer(safe, plugintest.WithLogic, func(u *physical.Unit) { u.Name = "mixing" }))
 	objects = append(objects, plugintest.TagAlarm("mixing", "mixer-drive/temperature", physical.AlarmMedium))
 	machine := objects[0].(*v1alpha1.TalosMachine)
+	machine.Status.NodeName = "mixer-1"
 	given := map[string]bool{}
 	for _, arg := range args {
 		given[arg] = true
@@ -218,9 +210,9 @@ func siteFor(args []string) []runtime.Object {
 	case given["--renew"]:
 		plugintest.ApproveAs(machine, v1alpha1.RoleWorker)
 		machine.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionBackInMaintenance, Status: metav1.ConditionTrue}}
-	case given["unapprove"]:
+	case given["withdraw"]:
 		plugintest.ApproveAs(machine, v1alpha1.RoleWorker)
-	case given["accept-drift"]:
+	case given["revert"]:
 		plugintest.WaitingForReboot(machine)
 		machine.Status.Drift = "0123"
 	case given["reboot"]:
@@ -237,8 +229,6 @@ func siteFor(args []string) []runtime.Object {
 		}, plugintest.FoundProfile())
 	case given["uninstall"]:
 		return nil
-	case given["unreject"]:
-		machine.Spec.Rejected = &v1alpha1.MachineRejection{Reason: "scrap"}
 	}
 	return objects
 }

@@ -191,19 +191,19 @@ func TestTablesFitInto150Columns(t *testing.T) {
 	for _, args := range [][]string{
 		{"status", "-A"},
 		{"status"},
-		{"alarms", "-A"},
+		{"alarm", "list", "-A"},
 		{"journal", "-A"},
 		{"journal", "--run", "B-1"},
-		{"pending", "-A"},
-		{"pending", "-A", "--all"},
-		{"discover", "leipzig-line-3"},
+		{"machine", "list", "--pending", "-A"},
+		{"machine", "list", "-A"},
+		{"cluster", "discover", "leipzig-line-3"},
 		{"tags", "carbonation-mixer-2"},
 		{"tags", "carbonation-mixer-2", "-w"},
 		{"tags", "carbonation-mixer-2", "--since", "1h"},
-		{"channels", "carbonation-plc-main"},
+		{"device", "channels", "carbonation-plc-main"},
 		{"restore-setpoints", "carbonation-mixer-2", "--yes"},
-		{"approve", "machine", plugintest.UUID, "--role", "worker", "--install-disk", "/dev/sda", "--yes"},
-		{"reject", "machine", plugintest.UUID, "--reason", "scrap"},
+		{"machine", "approve", plugintest.UUID, "--role", "worker", "--install-disk", "/dev/sda", "--yes"},
+		{"machine", "reject", plugintest.UUID, "--reason", "scrap"},
 	} {
 		t.Run(strings.Join(args, " "), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

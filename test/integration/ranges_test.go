@@ -256,7 +256,7 @@ func TestClusterSecretsAndTalosVersionAreImmutable(t *testing.T) {
 		_, err := objects(t, k, namespace).Patch(t.Context(), "cluster", types.MergePatchType, []byte(`{"spec":`+spec+`}`),
 			metav1.PatchOptions{})
 		require.True(t, apierrors.IsInvalid(err), "%s: %v", field, err)
-		assert.ErrorContains(t, err, field)
+		assert.ErrorContains(t, err, field+": Forbidden: is immutable: ")
 	}
 }
 

@@ -156,7 +156,7 @@ func TestApprovalIsBoundToItsReview(t *testing.T) {
 	assert.True(t, apierrors.IsConflict(err), err)
 	assert.False(t, isApproved(m.read(t, machine)))
 
-	args := []string{"approve", "machine", machine, "--role", "worker", "--install-disk", "/dev/sda", "--yes"}
+	args := []string{"machine", "approve", machine, "--role", "worker", "--install-disk", "/dev/sda", "--yes"}
 	output, err := env.Plugin(t.Context(), m.namespace, args...).CombinedOutput()
 	require.NoError(t, err, "%s", output)
 	assert.Contains(t, string(output), "[Manifest] cluster.inlineManifests[0].contents: kind: ClusterRoleBinding")

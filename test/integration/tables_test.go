@@ -146,9 +146,11 @@ func TestDeclaredFieldsWorkInFieldSelectors(t *testing.T) {
 		"Unit":         {"status.state": {value: "Idle"}},
 		"TalosCluster": {},
 		"TalosMachine": {
-			"spec.clusterRef.name": {value: "chosen", yes: fields{"clusterRef": fields{"name": "chosen"}}},
-			"spec.approved":        {value: "true", yes: fields{"approved": true, "install": fields{"disk": "/dev/sda"}}},
-			"spec.role":            {value: "controlplane", yes: fields{"role": "controlplane"}},
+			"spec.clusterRef.name":  {value: "chosen", yes: fields{"clusterRef": fields{"name": "chosen"}}},
+			"spec.approved":         {value: "true", yes: fields{"approved": true, "install": fields{"disk": "/dev/sda"}}},
+			"spec.role":             {value: "controlplane", yes: fields{"role": "controlplane"}},
+			"spec.network.hostname": {value: "cp-1", yes: fields{"network": fields{"hostname": "cp-1"}}},
+			"spec.identity.serial":  {value: "S1"},
 			"status.phase": {
 				value: "Rejected", yes: fields{"rejected": fields{"reason": "x"}}, status: fields{"phase": "Rejected"},
 			},
@@ -252,6 +254,27 @@ func beat(t *testing.T, namespace, name string) {
 	now := nested(metav1.Now().UTC().Format(time.RFC3339), "status", "lastAlive")
 	_, err := objects(t, k, namespace).Patch(t.Context(), name, types.MergePatchType, []byte(now), metav1.PatchOptions{}, "status")
 	require.NoError(t, err)
+}
+
+// Req: A-08
+func TestNotFoundShowsHowToFindAMachine(t *testing.T) {
+	t.Parallel()
+	namespace := env.Namespace(t)
+	k := kindOf("TalosMachine")
+	create(t, k, k.object(namespace, k.name(1), fields{"network": fields{"hostname": "cp-1"}}))
+	create(t, k, k.object(namespace, k.name(2)))
+	for _, name := range []string{"cp-1", "S1"} {
+		_, err := objects(t, k, namespace).Get(t.Context(), name, metav1.GetOptions{})
+		require.True(t, apierrors.IsNotFound(err), "%v", err)
+		commands := strings.Split(strings.ReplaceAll(err.Error(), "'", ""), "\n  kubectl ")[1:]
+		require.Len(t, commands, 2, "%v", err)
+		listed, err := env.Plugin(t.Context(), namespace, strings.Fields(commands[1])[1:]...).CombinedOutput()
+		require.NoError(t, err, "%s", listed)
+		for _, output := range []string{env.MustKubectl(t, "", strings.Fields(commands[0])...), string(listed)} {
+			assert.Contains(t, output, k.name(1))
+			assert.NotContains(t, output, k.name(2))
+		}
+	}
 }
 
 // Req: A-08

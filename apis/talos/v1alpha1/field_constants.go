@@ -14,6 +14,10 @@ const (
 	MachineApprovedField = "spec.approved"
 	// MachineRoleField selects machines by role.
 	MachineRoleField = "spec.role"
+	// MachineHostnameField selects machines by host name.
+	MachineHostnameField = "spec.network.hostname"
+	// MachineSerialField selects machines by serial number.
+	MachineSerialField = "spec.identity.serial"
 	// MachinePhaseField selects machines by phase.
 	MachinePhaseField = "status.phase"
 )
@@ -22,7 +26,9 @@ const (
 func SelectableFields() map[string][]string {
 	return map[string][]string{
 		"TalosCluster": nil,
-		"TalosMachine": {MachineClusterRefField, MachineApprovedField, MachineRoleField, MachinePhaseField},
+		"TalosMachine": {
+			MachineClusterRefField, MachineApprovedField, MachineRoleField, MachineHostnameField, MachineSerialField, MachinePhaseField,
+		},
 	}
 }
 

@@ -36,7 +36,7 @@ rules:
   - talosmachines
   - talosmachines/status
   verbs: [get, list, watch]
-# For kubectl fieldplane client-certificate. The ConfigMap has no private key.
+# For kubectl fieldplane device client-certificate. The ConfigMap has no private key.
 - apiGroups: [""]
   resources: [configmaps]
   resourceNames: [fieldplane-client-certificate]

@@ -104,7 +104,7 @@ func (g *Guard) machineInUse(ctx context.Context, machine *talos.TalosMachine) e
 	switch {
 	case talos.IsApproved(machine):
 		return errors.New(
-			"an approved machine cannot be deleted; withdraw the approval first: kubectl fieldplane unapprove machine " + machine.Name)
+			"an approved machine cannot be deleted; withdraw the approval first: kubectl fieldplane machine withdraw " + machine.Name)
 	case !operation.Underway():
 		return nil
 	}

@@ -131,7 +131,7 @@ func TestDeleteOfObjectsInUseIsRefused(t *testing.T) {
 		{name: "approved machine", resource: "talosmachines", old: machine(ptr.To(true)), code: http.StatusForbidden,
 			texts: []string{
 				`talosmachines.talos.fieldplane.dev "x" is forbidden`, "an approved machine cannot be deleted",
-				"kubectl fieldplane unapprove machine x",
+				"kubectl fieldplane machine withdraw x",
 			}},
 		{name: "machine with approved: false", resource: "talosmachines", old: machine(ptr.To(false)), code: http.StatusOK},
 		{name: "machine without spec.approved", resource: "talosmachines", old: machine(nil), code: http.StatusOK},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -63,8 +64,6 @@ func NewCommand(env connection.Environment) *cobra.Command {
 		Short:   "Create, list and fetch backups",
 		Long:    long,
 		Example: listExample + "\n\n" + fetchExample,
-		Args:    connection.NoArgs,
-		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(newListCommand(env), newFetchCommand(env))
 	return cmd
@@ -72,6 +71,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 
 func newListCommand(env connection.Environment) *cobra.Command {
 	var from source
+	var output terminal.Output
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List the complete backups in a target",
@@ -83,6 +83,8 @@ func newListCommand(env connection.Environment) *cobra.Command {
 				switch {
 				case err != nil:
 					return err
+				case output.Structured():
+					return output.Print(env.Out, listOf(backups))
 				case len(backups) == 0:
 					return errors.New("the target has no backups")
 				}
@@ -96,7 +98,17 @@ func newListCommand(env connection.Environment) *cobra.Command {
 		},
 	}
 	from.addFlags(cmd)
+	output.AddFlag(cmd)
 	return cmd
+}
+
+// listOf returns the backups for -o.
+func listOf(backups []backup.Backup) any {
+	var items []map[string]any
+	for _, b := range backups {
+		items = append(items, map[string]any{"name": b.Name, "time": b.Time, "sizeBytes": b.Size})
+	}
+	return terminal.List(items)
 }
 
 func newFetchCommand(env connection.Environment) *cobra.Command {
@@ -119,7 +131,9 @@ func newFetchCommand(env connection.Environment) *cobra.Command {
 				if err != nil {
 					return fmt.Errorf("--identity: %w", err)
 				}
-				checksum, err := fetch(ctx, target, args[0], identities, args[1])
+				progress := env.NewProgress()
+				checksum, err := fetch(ctx, target, args[0], identities, args[1], &byteCounter{progress: progress})
+				progress.End()
 				if err == nil {
 					fmt.Fprintf(env.Out, "Saved the complete snapshot in %s. The backup has the SHA-256 %s\n", args[1], checksum)
 				}
@@ -132,8 +146,20 @@ func newFetchCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
+// byteCounter shows how much was written.
+type byteCounter struct {
+	progress *terminal.Progress
+	bytes    int64
+}
+
+func (c *byteCounter) Write(data []byte) (int, error) {
+	c.bytes += int64(len(data))
+	c.progress.Show(0, 0, fmt.Sprintf("%d MB fetched", c.bytes/1e6))
+	return len(data), nil
+}
+
 // fetch writes the snapshot of a backup to a new file, and returns the checksum of the backup.
-func fetch(ctx context.Context, target backup.Target, name string, identities []age.Identity, path string) (string, error) {
+func fetch(ctx context.Context, target backup.Target, name string, identities []age.Identity, path string, counter io.Writer) (string, error) {
 	if _, err := os.Lstat(path); err == nil {
 		return "", fmt.Errorf("%s already exists: choose another file", path)
 	}
@@ -142,7 +168,7 @@ func fetch(ctx context.Context, target backup.Target, name string, identities []
 		return "", err
 	}
 	defer os.Remove(partial.Name())
-	checksum, err := backup.Fetch(ctx, target, name, identities, partial)
+	checksum, err := backup.Fetch(ctx, target, name, identities, io.MultiWriter(partial, counter))
 	if err := errors.Join(err, partial.Sync(), partial.Close()); err != nil {
 		return "", err
 	}

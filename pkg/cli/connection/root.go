@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-// NewRootCommand returns the command kubectl fieldplane without subcommands and texts.
+// NewRootCommand returns the root of the plugin without subcommands and texts.
 func NewRootCommand(env Environment) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:           "kubectl-fieldplane",

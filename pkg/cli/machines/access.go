@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -26,10 +28,10 @@ cannot be revoked. The private key is created on this computer.
 Without --group it has no rights until a RoleBinding in that cluster names you. --group needs the verb escalate.`
 
 const kubeconfigExample = `  # Write a kubeconfig for one hour into a new file
-  kubectl fieldplane kubeconfig plant --file plant.kubeconfig
+  kubectl fieldplane cluster kubeconfig plant --file plant.kubeconfig
 
   # Print a kubeconfig for the first administrator of a new cluster
-  kubectl fieldplane kubeconfig plant --group system:masters --ttl 10m`
+  kubectl fieldplane cluster kubeconfig plant --group system:masters --ttl 10m`
 
 const talosconfigLong = `Get a short-lived talosconfig for the machines of a TalosCluster. Its certificate has your user name, and
 cannot be revoked. The private key is created on this computer.
@@ -37,10 +39,10 @@ cannot be revoked. The private key is created on this computer.
 It has the role os:reader. Other roles need the verb escalate. With os:admin you can read the keys of the cluster.`
 
 const talosconfigExample = `  # Write a talosconfig for one hour into a new file
-  kubectl fieldplane talosconfig plant --file plant.talosconfig
+  kubectl fieldplane cluster talosconfig plant --file plant.talosconfig
 
   # Print a talosconfig that can restart services
-  kubectl fieldplane talosconfig plant --role os:operator --ttl 10m`
+  kubectl fieldplane cluster talosconfig plant --role os:operator --ttl 10m`
 
 // accessCommand is one run of the command kubeconfig or talosconfig.
 type accessCommand struct {
@@ -53,6 +55,7 @@ type accessCommand struct {
 	file        string
 	ttl         time.Duration
 	groups      []string
+	output      terminal.Output
 }
 
 func newKubeconfigCommand(env connection.Environment) *cobra.Command {
@@ -81,7 +84,7 @@ func (a *accessCommand) build(short, long, example string) *cobra.Command {
 		ValidArgsFunction:     completeClusters(a.Environment),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
-			if a.cluster, err = parseCluster(a.subresource, args); err != nil {
+			if a.cluster, err = parseCluster("cluster "+a.subresource, args); err != nil {
 				return err
 			}
 			if a.Target, err = a.Connect(); err != nil {
@@ -95,11 +98,12 @@ func (a *accessCommand) build(short, long, example string) *cobra.Command {
 	set.StringVar(&a.file, "file", "", "Write into this new file, which only you can read. The default is standard output")
 	set.DurationVar(&a.ttl, "ttl", v1alpha1.DefaultAccessSeconds*time.Second, "Lifetime of the certificate, from 1m to 8h")
 	connection.CompleteFlag(cmd, "ttl", "10m", "1h", "8h")
+	a.output.AddFlag(cmd)
 	return cmd
 }
 
 func (a *accessCommand) run(ctx context.Context) (err error) {
-	out := a.Out
+	out := terminal.Verbatim(a.Out)
 	if a.file != "" {
 		// Create the file first, so that no certificate is issued in vain.
 		file, openErr := os.OpenFile(a.file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
@@ -135,11 +139,23 @@ func (a *accessCommand) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, err := out.Write(text); err != nil {
+	if err := a.write(out, text); err != nil {
 		return fmt.Errorf("cannot write the %s: %w", a.subresource, err)
 	}
 	a.report(pair.Leaf, status.Endpoints)
 	return nil
+}
+
+func (a *accessCommand) write(out io.Writer, text []byte) error {
+	if !a.output.Structured() {
+		_, err := out.Write(text)
+		return err
+	}
+	var fields map[string]any
+	if err := yaml.Unmarshal(text, &fields); err != nil {
+		return err
+	}
+	return a.output.Print(out, fields)
 }
 
 func (a *accessCommand) request(ctx context.Context, key access.Key) (*v1alpha1.AccessRequestStatus, error) {

@@ -21,14 +21,14 @@ import (
 
 // Req: L-04
 func TestKubeconfigShowsOwnerEndAndRights(t *testing.T) {
-	s := newSession().Run(t, "kubeconfig", "plant").WantOK(t)
+	s := newSession().Run(t, "cluster", "kubeconfig", "plant").WantOK(t)
 	config, err := clientcmd.Load([]byte(s.Out))
 	require.NoError(t, err)
 	assert.Equal(t, "alice@plant", config.CurrentContext)
 	assert.Equal(t, "https://192.0.2.10:6443", config.Clusters["plant"].Server)
 	plugintest.WantContains(t, s.ErrOut, "for alice until 2026-11-29T13:00:00Z", "no rights until", "--group system:masters")
 
-	s = newSession().Run(t, "kubeconfig", "plant", "--group", "system:masters", "--ttl", "10m").WantOK(t)
+	s = newSession().Run(t, "cluster", "kubeconfig", "plant", "--group", "system:masters", "--ttl", "10m").WantOK(t)
 	assert.Equal(t, "This kubeconfig is for alice (system:masters) until 2026-11-29T12:10:00Z. It cannot be revoked.\n", s.ErrOut)
 }
 
@@ -38,9 +38,9 @@ func TestCredentialsGoOnlyIntoNewPrivateFiles(t *testing.T) {
 		path := filepath.Join(t.TempDir(), command)
 		link := path + ".link"
 		require.NoError(t, os.Symlink(path, link))
-		newSession().Run(t, command, "plant", "--file", link).WantRefused(t, "file exists", "never replaces")
+		newSession().Run(t, "cluster", command, "plant", "--file", link).WantRefused(t, "file exists", "never replaces")
 
-		s := newSession().Run(t, command, "plant", "--file", path).WantOK(t)
+		s := newSession().Run(t, "cluster", command, "plant", "--file", path).WantOK(t)
 		assert.Empty(t, s.Out)
 		info, err := os.Stat(path)
 		require.NoError(t, err)
@@ -51,7 +51,7 @@ func TestCredentialsGoOnlyIntoNewPrivateFiles(t *testing.T) {
 		written, err := os.ReadFile(path)
 		require.NoError(t, err)
 		assert.Contains(t, string(written), "192.0.2.10")
-		newSession().Run(t, command, "plant", "--file", path).WantRefused(t, "file exists", "never replaces")
+		newSession().Run(t, "cluster", command, "plant", "--file", path).WantRefused(t, "file exists", "never replaces")
 		kept, err := os.ReadFile(path)
 		require.NoError(t, err)
 		assert.Equal(t, written, kept)
@@ -59,7 +59,7 @@ func TestCredentialsGoOnlyIntoNewPrivateFiles(t *testing.T) {
 }
 
 func TestLongLifetimeDoesNotWrapAround(t *testing.T) {
-	s := newSession().Run(t, "talosconfig", "plant", "--ttl", "1193047h")
+	s := newSession().Run(t, "cluster", "talosconfig", "plant", "--ttl", "1193047h")
 	sent := s.Writes()[0].(clienttesting.CreateAction).GetObject().(*v1alpha1.AccessRequest)
 	assert.EqualValues(t, math.MaxInt32, *sent.Spec.ExpirationSeconds)
 }
@@ -85,7 +85,7 @@ func TestRefusedAccessNamesVerbAndRole(t *testing.T) {
 			return true, nil, refusal
 		})
 		path := filepath.Join(t.TempDir(), "new")
-		s.Run(t, test.command, "plant", "--file", path)
+		s.Run(t, "cluster", test.command, "plant", "--file", path)
 		assert.NotZero(t, s.Code)
 		assert.Contains(t, s.ErrOut, test.want)
 		assert.NoFileExists(t, path)

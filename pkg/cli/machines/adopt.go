@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -26,16 +25,18 @@ TalosCluster, its Secrets and an approved TalosMachine for each machine.
 Settings that differ from the defaults become patches, so nothing is sent to the machines. The command shows the patches first.
 Values that may be secret go into Secrets and are never shown.
 
-If the command is interrupted, run it again. It never replaces a Secret, a TalosCluster or an approved machine.`
+If the command is interrupted, run it again. It never replaces a Secret, a TalosCluster or an approved machine.
+
+With --dry-run, -o prints the objects, except the Secrets.`
 
 const adoptExample = `  # Show the machines and the patches, and store nothing
-  kubectl fieldplane adopt factory --talosconfig talosconfig --dry-run
+  kubectl fieldplane cluster adopt factory --talosconfig talosconfig --dry-run
 
   # Adopt the cluster
-  kubectl fieldplane adopt factory --talosconfig talosconfig
+  kubectl fieldplane cluster adopt factory --talosconfig talosconfig
 
   # Adopt a cluster in which Talos's discovery is disabled
-  kubectl fieldplane adopt factory --talosconfig talosconfig --nodes 192.0.2.31,192.0.2.32`
+  kubectl fieldplane cluster adopt factory --talosconfig talosconfig --nodes 192.0.2.31,192.0.2.32`
 
 // adoptCommand is one run of the command.
 type adoptCommand struct {
@@ -44,7 +45,7 @@ type adoptCommand struct {
 
 	source      adoption.Source
 	options     adoption.Options
-	output      string
+	output      terminal.Output
 	dryRun, yes bool
 	timeout     time.Duration
 }
@@ -62,7 +63,7 @@ func newAdoptCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction:     cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
-			if command.options.Name, err = parseCluster("adopt", args); err != nil {
+			if command.options.Name, err = parseCluster("cluster adopt", args); err != nil {
 				return err
 			}
 			if command.dryRun, err = parseDryRun(dryRun); err != nil {
@@ -94,11 +95,10 @@ func newAdoptCommand(env connection.Environment) *cobra.Command {
 	set.StringVar(&dryRun, "dry-run", "none",
 		"none or server. With server, or without a value, the server checks the objects and stores nothing")
 	set.Lookup("dry-run").NoOptDefVal = "server"
-	set.StringVarP(&command.output, "output", "o", "", "With --dry-run, yaml prints the objects, except the Secrets")
+	command.output.AddFlag(cmd)
 	set.BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
 	set.DurationVar(&command.timeout, "timeout", 5*time.Minute, "How long to wait until the server has adopted all machines")
 	connection.CompleteFlag(cmd, "dry-run", "none", "server")
-	connection.CompleteFlag(cmd, "output", "yaml")
 	for _, flag := range []string{"talos-context", "nodes", "secret-namespace", "timeout"} {
 		connection.CompleteFlag(cmd, flag)
 	}
@@ -114,7 +114,7 @@ func (a adoptCommand) run(ctx context.Context) error {
 	if err != nil {
 		return explainRefusal(err)
 	}
-	if a.output != "" {
+	if a.output.Structured() {
 		return a.printManifests(plan)
 	}
 	a.show(plan, machines)
@@ -162,17 +162,12 @@ func (a adoptCommand) checkOnServer(ctx context.Context, plan adoption.Plan) err
 }
 
 func (a adoptCommand) printManifests(plan adoption.Plan) error {
-	printer := &printers.YAMLPrinter{}
-	if err := printer.PrintObj(plan.Cluster, a.Out); err != nil {
-		return err
-	}
+	objects := []any{plan.Cluster}
 	for _, machine := range plan.Machines {
-		if err := printer.PrintObj(machine, a.Out); err != nil {
-			return err
-		}
+		objects = append(objects, machine)
 	}
 	fmt.Fprintln(a.ErrOut, "The Secrets are not printed. The command creates them when it runs without --dry-run.")
-	return nil
+	return a.output.Print(a.Out, terminal.List(objects))
 }
 
 // show prints the plan. It has only public values.

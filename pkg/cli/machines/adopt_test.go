@@ -28,7 +28,7 @@ import (
 const adoptionWrites = 5
 
 func adoptArgs(more ...string) []string {
-	return append([]string{"adopt", "factory", "--talosconfig", os.DevNull}, more...)
+	return append([]string{"cluster", "adopt", "factory", "--talosconfig", os.DevNull}, more...)
 }
 
 // adoptionSession returns a session with a running cluster. stored returns the objects on the server; it may change the plan.

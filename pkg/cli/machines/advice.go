@@ -28,11 +28,11 @@ func approvalAdvice(machine *v1alpha1.TalosMachine) adviceByCause {
 			" If it still differs after a minute, find out which machine answers.",
 
 		"spec.approved": "To approve it anyway, withdraw the rejection first: " +
-			pluginCommand(machine.Namespace, "unreject machine", machine.Name),
+			pluginCommand(machine.Namespace, "machine withdraw", machine.Name),
 		v1alpha1.ReasonSharedHardwareNotAccepted: "Compare both machines. To approve it anyway, add --accept-shared-hardware. " +
-			"To reject it: " + pluginCommand(machine.Namespace, "reject machine", machine.Name, "--reason TEXT"),
+			"To reject it: " + pluginCommand(machine.Namespace, "machine reject", machine.Name, "--reason TEXT"),
 		string(v1alpha1.CauseMachineTerminating): "After the deletion, discovery finds it again: " +
-			pluginCommand(machine.Namespace, "pending"),
+			pluginCommand(machine.Namespace, "machine list --pending"),
 	}
 }
 

@@ -3,6 +3,7 @@ package machines
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -21,7 +22,7 @@ import (
 const approveLong = `Show a machine and, after confirmation, approve it. The server then sends the machine its configuration.
 
 The command shows the server's review: everything that the machine gets, with the values of each patch. Values from Secrets
-are hidden. Manifests, pods, files and images are marked.
+are hidden. Manifests, pods, files and images are marked. -o prints the review for programs.
 
 Choose the role and the install disk. The disk must be one that the machine reports. It will be erased.
 
@@ -37,21 +38,21 @@ If the machine or its cluster changes after the review, nothing is written. Valu
 taints are added by key.`
 
 const approveExample = `  # Show a machine and approve it as a worker
-  kubectl fieldplane approve machine ` + ExampleUUID + ` --role worker --install-disk /dev/sda
+  kubectl fieldplane machine approve 7MK1J33 --role worker --install-disk /dev/sda
 
   # See the review without approving
-  kubectl fieldplane approve machine ` + ExampleUUID + ` --role worker --install-disk /dev/sda --dry-run
+  kubectl fieldplane machine approve 7MK1J33 --role worker --install-disk /dev/sda --dry-run
 
   # Install on the only NVMe disk; set a host name, a label and a taint
-  kubectl fieldplane approve machine/` + ExampleUUID + ` --role worker --install-disk-selector type=nvme \
+  kubectl fieldplane machine approve 7MK1J33 --role worker --install-disk-selector type=nvme \
     --hostname mixer-1 --label line=mixing --taint plant=mixing:NoSchedule
 
   # Approve a control plane with the fingerprint from its console
-  kubectl fieldplane approve machine ` + ExampleUUID + ` --role controlplane --install-disk /dev/sda \
+  kubectl fieldplane machine approve 7MK1J33 --role controlplane --install-disk /dev/sda \
     --fingerprint 'xA9a1t2dMxB0NJ0qH1pDzilWbA3+DK/DjVbFaJBYheE='
 
   # Renew the approval of a worker that was wiped
-  kubectl fieldplane approve machine ` + ExampleUUID + ` --role worker --install-disk /dev/sda --renew`
+  kubectl fieldplane machine approve 7MK1J33 --role worker --install-disk /dev/sda --renew`
 
 // approveCommand is one run of the command.
 type approveCommand struct {
@@ -63,6 +64,7 @@ type approveCommand struct {
 	dryRun  bool
 	yes     bool
 	renew   bool
+	output  resultOutput
 	// reviewHash identifies a review that the user has seen before, if any.
 	reviewHash string
 	// expected, if set, is the machine for which the values were chosen.
@@ -71,50 +73,43 @@ type approveCommand struct {
 
 // approveFlags are the unparsed flags.
 type approveFlags struct {
-	role, hostname, disk, diskSelector, fingerprint, dryRun, review string
-	labels, taints                                                  []string
-	acceptUnverified, acceptShared, yes, renew                      bool
+	role, hostname, disk, diskSelector, fingerprint, dryRun string
+	labels, taints                                          []string
+	acceptUnverified, acceptShared, yes                     bool
 }
 
 func newApproveCommand(env connection.Environment) *cobra.Command {
 	flags := approveFlags{}
-	cmd := &cobra.Command{
-		Use:     "approve machine UUID --role ROLE (--install-disk DISK | --install-disk-selector KEY=VALUE,...)",
-		Short:   "Show a machine and approve it",
-		Long:    approveLong,
-		Example: approveExample,
-		// The help lists the flags below.
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeMachines(env, (*v1alpha1.TalosMachine).AwaitsApproval),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			command := approveCommand{Environment: env, yes: flags.yes, renew: flags.renew, reviewHash: flags.review}
-			var err error
-			if command.machine, err = parseMachine("approve", args); err != nil {
-				return err
-			}
+	command := approveCommand{Environment: env}
+	cmd := newMachineVerb(env, machineVerb{
+		name: "approve", usage: "--role ROLE (--install-disk DISK | --install-disk-selector KEY=VALUE,...)",
+		short: "Show a machine and approve it", long: approveLong, example: approveExample,
+		completes: (*v1alpha1.TalosMachine).AwaitsApproval,
+		check: func() (err error) {
 			if command.values, err = flags.parse(); err != nil {
 				return err
 			}
-			if command.dryRun, err = parseDryRun(flags.dryRun); err != nil {
-				return err
-			}
-			if command.Target, err = env.Connect(); err != nil {
-				return err
-			}
-			return command.run(cmd.Context())
+			command.dryRun, err = parseDryRun(flags.dryRun)
+			return err
 		},
-	}
+		run: func(ctx context.Context, t connection.Target, machine string) error {
+			command.Target = t
+			command.machine = machine
+			command.output.reserve(&command.Terminal)
+			return command.run(ctx)
+		},
+	})
 	set := cmd.Flags()
-	set.SortFlags = false
 	set.StringVar(&flags.role, "role", "", "Role of the machine: worker or controlplane")
 	flags.addApprovalFlags(set)
 	set.StringVar(&flags.dryRun, "dry-run", "none",
 		"none or server. With server, or without a value, the server checks the request and stores nothing")
 	set.Lookup("dry-run").NoOptDefVal = "server"
-	set.StringVar(&flags.review, "review", "", "Hash of the review that --dry-run has shown. Nothing else is approved")
-	set.BoolVar(&flags.renew, "renew", false,
+	set.StringVar(&command.reviewHash, "review", "", "Hash of the review that --dry-run has shown. Nothing else is approved")
+	set.BoolVar(&command.renew, "renew", false,
 		"Renew the approval of a machine that is back in maintenance mode or has another disk. The install disk is erased again")
-	set.BoolVarP(&flags.yes, "yes", "y", false, "Do not ask for confirmation")
+	set.BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
+	command.output.AddFlag(cmd)
 
 	words := func(words ...cobra.Completion) cobra.CompletionFunc {
 		return cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)
@@ -235,6 +230,9 @@ func (a approveCommand) run(ctx context.Context) error {
 		return err
 	}
 	printReview(a.Out, approval.review)
+	if err := a.output.print(approval.review); err != nil {
+		return err
+	}
 	if v1alpha1.IsApproved(approval.shown) && !equality.Semantic.DeepEqual(approval.shown.Spec, approval.wanted.Spec) {
 		fmt.Fprint(a.Out, "\nChanges:\n")
 		printChanges(a.Out, &approval.shown.Spec, &approval.wanted.Spec)
@@ -260,7 +258,23 @@ func (a approveCommand) run(ctx context.Context) error {
 	}
 	fmt.Fprintf(a.Out, "%s approved as %s\n", resourceName(a.machine), role)
 	fmt.Fprintf(a.Out, "Follow it with: kubectl -n %s get talosmachine %s --watch\n", a.Namespace, a.machine)
+	if role == v1alpha1.RoleWorker && !v1alpha1.IsConfigured(approval.shown) {
+		a.warnWithoutControlPlane(ctx, approval.wanted.Spec.ClusterRef.Name)
+	}
 	return nil
+}
+
+// warnWithoutControlPlane prints nothing if it cannot list the machines: an approver may have rights for only one.
+func (a approveCommand) warnWithoutControlPlane(ctx context.Context, cluster string) {
+	machines, err := listMachines(ctx, a.Target)
+	found := slices.ContainsFunc(machines, func(machine v1alpha1.TalosMachine) bool {
+		joins := v1alpha1.IsApproved(&machine) || v1alpha1.IsConfigured(&machine)
+		return joins && machine.Spec.ClusterRef.Name == cluster && machine.Spec.Role == v1alpha1.RoleControlPlane
+	})
+	if err == nil && !found {
+		printParagraph(a.Out, "The worker waits for a control plane, and cluster "+cluster+" has none.")
+		fmt.Fprintln(a.Out, "Approve a machine with --role controlplane.")
+	}
 }
 
 // requestReview shows the hardware of the machine, and sends the approval as a dry run.

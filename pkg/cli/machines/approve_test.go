@@ -102,7 +102,7 @@ func TestApproveRefuses(t *testing.T) {
 		"  /dev/nvme0n1   960 GB   nvme   PM9A3      S64G\n" +
 		"  /dev/sda       4.0 TB   hdd    ST4000NM   ZC1A\n" +
 		"  /dev/sdb       4.0 TB   hdd    ST4000NM   ZC1B\n"
-	approve := func(args ...string) []string { return append([]string{"approve", "machine", plugintest.UUID}, args...) }
+	approve := func(args ...string) []string { return append([]string{"machine", "approve", plugintest.UUID}, args...) }
 	unverifiedByManifest := func(m *v1alpha1.TalosMachine) {
 		m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}
 	}
@@ -233,7 +233,7 @@ func TestApproveRefuses(t *testing.T) {
 			edit: func(m *v1alpha1.TalosMachine) { m.Spec.Rejected = &v1alpha1.MachineRejection{Reason: "scrap"} },
 			args: plugintest.ApprovalArgs("--yes"),
 			what: "while spec.rejected is set",
-			todo: "kubectl fieldplane -n site-a unreject machine " + plugintest.UUID,
+			todo: "kubectl fieldplane -n site-a machine withdraw " + plugintest.UUID,
 		},
 		{
 			name:       "without a terminal and without --yes",
@@ -304,44 +304,23 @@ func TestApproveRefuses(t *testing.T) {
 		},
 		{
 			name:   "no machine",
-			args:   []string{"approve", "--role", "worker"},
+			args:   []string{"machine", "approve", "--role", "worker"},
 			what:   "the machine is missing",
-			todo:   "approve machine UUID",
-			unseen: true,
-		},
-		{
-			name:   "UUID without the word machine",
-			args:   []string{"approve", plugintest.UUID},
-			what:   "needs a machine, not",
-			todo:   "approve machine UUID",
-			unseen: true,
-		},
-		{
-			name:   "kind that needs no approval",
-			args:   []string{"approve", "cluster/plant"},
-			what:   `needs a machine, not "cluster"`,
-			todo:   "approve machine UUID",
-			unseen: true,
-		},
-		{
-			name:   "machine of another API group",
-			args:   []string{"approve", "machines.cluster.x-k8s.io/" + plugintest.UUID},
-			what:   "needs a machine, not",
-			todo:   "approve machine UUID",
+			todo:   "machine approve NAME",
 			unseen: true,
 		},
 		{
 			name:   "two machines",
-			args:   []string{"approve", "machine", plugintest.UUID, plugintest.UUID},
+			args:   []string{"machine", "approve", plugintest.UUID, plugintest.UUID},
 			what:   "takes one machine, not 3 arguments",
-			todo:   "approve machine UUID",
+			todo:   "machine approve NAME",
 			unseen: true,
 		},
 		{
 			name:   "unknown flag",
 			args:   plugintest.ApprovalArgs("--force"),
 			what:   "unknown flag: --force",
-			todo:   "kubectl fieldplane approve --help",
+			todo:   "kubectl fieldplane machine approve --help",
 			unseen: true,
 		},
 	} {
@@ -376,7 +355,7 @@ func TestApproveAccepts(t *testing.T) {
 	}{
 		{name: "control plane with the fingerprint of its console",
 			args: []string{
-				"approve", "machine/" + plugintest.UUID, "--role", "controlplane", "--install-disk", "/dev/sda", "--fingerprint",
+				"machine", "approve", plugintest.UUID, "--role", "controlplane", "--install-disk", "/dev/sda", "--fingerprint",
 				plugintest.Fingerprint, "-y",
 			},
 			check: func(t *testing.T, spec v1alpha1.TalosMachineSpec) {
@@ -385,7 +364,7 @@ func TestApproveAccepts(t *testing.T) {
 			}},
 		{name: "control plane with --accept-unverified-fingerprint",
 			args: []string{
-				"approve", "machine", plugintest.UUID, "--role", "controlplane", "--install-disk", "/dev/sda",
+				"machine", "approve", plugintest.UUID, "--role", "controlplane", "--install-disk", "/dev/sda",
 				"--accept-unverified-fingerprint", "-y",
 			},
 			check: func(t *testing.T, spec v1alpha1.TalosMachineSpec) {
@@ -401,12 +380,12 @@ func TestApproveAccepts(t *testing.T) {
 		},
 		{name: "UUID in upper case, name in the format of -o name",
 			args: []string{
-				"approve", "talosmachine.talos.fieldplane.dev/" + strings.ToUpper(plugintest.UUID), "--role", "worker", "--install-disk",
+				"machine", "approve", "talosmachine.talos.fieldplane.dev/" + strings.ToUpper(plugintest.UUID), "--role", "worker", "--install-disk",
 				"/dev/sda", "-y",
 			}},
 		{name: "selector with one matching disk",
 			args: []string{
-				"approve", "machine", plugintest.UUID, "--role", "worker", "--install-disk-selector",
+				"machine", "approve", plugintest.UUID, "--role", "worker", "--install-disk-selector",
 				"capacity=>= 1TB, serial=*1B, type=hdd", "-y",
 			},
 			check: func(t *testing.T, spec v1alpha1.TalosMachineSpec) {
@@ -417,21 +396,21 @@ func TestApproveAccepts(t *testing.T) {
 		{
 			name: "bus path",
 			args: []string{
-				"approve", "machine", plugintest.UUID, "--role", "worker", "--install-disk-selector", "busPath=/pci0000:00/*,type=hdd",
+				"machine", "approve", plugintest.UUID, "--role", "worker", "--install-disk-selector", "busPath=/pci0000:00/*,type=hdd",
 				"-y",
 			},
 			out: "  * /dev/sdb",
 		},
 		{name: "any disk of a machine with unknown hardware",
 			edit: func(m *v1alpha1.TalosMachine) { m.Status.Hardware = nil },
-			args: []string{"approve", "machine", plugintest.UUID, "--role", "worker", "--install-disk", "/dev/vda", "-y"},
+			args: []string{"machine", "approve", plugintest.UUID, "--role", "worker", "--install-disk", "/dev/vda", "-y"},
 			out:  "Disks: unknown"},
 		{name: "stored install disk, other stored values are shown",
 			edit: func(m *v1alpha1.TalosMachine) {
 				m.Spec.Install = &v1alpha1.MachineInstall{Disk: "/dev/sdb", Wipe: true}
 				m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine:\n  sysctls: {a: c}\n"}}
 			},
-			args: []string{"approve", "machine", plugintest.UUID, "--role", "worker", "-y"},
+			args: []string{"machine", "approve", plugintest.UUID, "--role", "worker", "-y"},
 			check: func(t *testing.T, spec v1alpha1.TalosMachineSpec) {
 				assert.Equal(t, "/dev/sdb", spec.Install.Disk)
 				assert.True(t, spec.Install.Wipe)
@@ -511,13 +490,13 @@ func TestApproveWithSameValuesWritesNothing(t *testing.T) {
 				m.Spec.Trust = v1alpha1.NewFingerprintTrust(plugintest.OtherFingerprint)
 			},
 			args: []string{
-				"approve", "machine", plugintest.UUID, "--role", "controlplane", "--install-disk", "/dev/sda", "--fingerprint",
+				"machine", "approve", plugintest.UUID, "--role", "controlplane", "--install-disk", "/dev/sda", "--fingerprint",
 				plugintest.OtherFingerprint,
 			}},
 		{name: "control plane without a repeated fingerprint", edit: func(m *v1alpha1.TalosMachine) {
 			plugintest.ApproveAs(m, v1alpha1.RoleControlPlane)
 			m.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified}
-		}, args: []string{"approve", "machine", plugintest.UUID, "--role", "controlplane"}},
+		}, args: []string{"machine", "approve", plugintest.UUID, "--role", "controlplane"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.PendingMachine(test.edit), plugintest.PlantCluster())
@@ -755,17 +734,17 @@ func TestOutputHasNoControlCharactersOfMachines(t *testing.T) {
 		"approve":          {args: plugintest.ApprovalArgs("--dry-run")},
 		"doubtful machine": {doubtful, plugintest.ApprovalArgs("--dry-run", "--accept-shared-hardware")},
 		"another disk":     {anotherDisk, plugintest.ApprovalArgs("--dry-run")},
-		"refusal":          {args: []string{"approve", "machine", plugintest.UUID, "--role", "worker"}},
+		"refusal":          {args: []string{"machine", "approve", plugintest.UUID, "--role", "worker"}},
 		"rejected machine": {rejected, plugintest.ApprovalArgs("--yes")},
-		"pending":          {doubtful, []string{"pending", "-o", "wide"}},
-		"pending --all":    {rejected, []string{"pending", "--all"}},
-		"pending as yaml":  {args: []string{"pending", "-o", "yaml"}},
-		"completion":       {args: []string{"__complete", "approve", "machine", ""}},
-		"reject":           {args: []string{"reject", "machine", plugintest.UUID, "--reason", "scrap"}},
-		"unreject":         {rejected, []string{"unreject", "machine", plugintest.UUID}},
-		"unapprove":        {runs, []string{"unapprove", "machine", plugintest.UUID, "--yes"}},
-		"reboot":           {runs, []string{"reboot", "machine", plugintest.UUID, "--yes"}},
-		"discover":         {doubtful, []string{"discover", "plant"}},
+		"pending":          {doubtful, []string{"machine", "list", "--pending", "-o", "wide"}},
+		"pending --all":    {rejected, []string{"machine", "list"}},
+		"pending as yaml":  {args: []string{"machine", "list", "--pending", "-o", "yaml"}},
+		"completion":       {args: []string{"__complete", "machine", "approve", ""}},
+		"reject":           {args: []string{"machine", "reject", plugintest.UUID, "--reason", "scrap"}},
+		"unreject":         {rejected, []string{"machine", "withdraw", plugintest.UUID}},
+		"unapprove":        {runs, []string{"machine", "withdraw", plugintest.UUID, "--yes"}},
+		"reboot":           {runs, []string{"machine", "reboot", plugintest.UUID, "--yes"}},
+		"discover":         {doubtful, []string{"cluster", "discover", "plant"}},
 		"refused command":  {args: plugintest.ApprovalArgs("--fingerprint", plugintest.Fingerprint)},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -32,6 +32,7 @@ type backupCommand struct {
 
 	cluster string
 	timeout time.Duration
+	output  resultOutput
 }
 
 // NewBackupCreateCommand returns the command create, which belongs below the command backup.
@@ -55,10 +56,12 @@ func NewBackupCreateCommand(env connection.Environment) *cobra.Command {
 			if command.Target, err = env.Connect(); err != nil {
 				return err
 			}
+			command.output.reserve(&command.Terminal)
 			return command.run(cmd.Context())
 		},
 	}
 	cmd.Flags().DurationVar(&command.timeout, "timeout", backupTimeout, "Longest time to wait for the backup")
+	command.output.AddFlag(cmd)
 	return cmd
 }
 
@@ -81,12 +84,12 @@ func (b backupCommand) run(ctx context.Context) error {
 	if result := backupCondition(cluster); result.Reason == v1alpha1.ReasonRetentionFailed {
 		fmt.Fprintf(b.ErrOut, "Warning: the server cannot delete old backups. %s\n", b.seeCondition())
 	}
-	return nil
+	return b.output.print(saved)
 }
 
 // follow returns the cluster when it has a backup that began after the request.
 func (b backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1alpha1.TalosCluster, error) {
-	shown := &terminal.Progress{Out: b.ErrOut, Draws: b.Draws(), Clock: b.Clock}
+	shown := b.NewProgress()
 	defer shown.End()
 	answers := func(at *metav1.Time) bool { return at != nil && !at.Before(requested) }
 	for deadline := b.Clock.Now().Add(b.timeout); b.Clock.Now().Before(deadline); {

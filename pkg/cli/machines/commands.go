@@ -10,10 +10,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 )
 
-// machineCommand describes a command about one machine.
-type machineCommand struct {
+// machineVerb describes a command about one machine.
+type machineVerb struct {
 	// usage follows the machine in the usage line.
 	name, usage, short, long, example string
+	// suggestFor has other words that users try for this command.
+	suggestFor []string
 	// completes selects the machines for completion.
 	completes func(*v1alpha1.TalosMachine) bool
 	// check validates the flags before the command connects; it may be nil.
@@ -21,21 +23,22 @@ type machineCommand struct {
 	run   func(ctx context.Context, t connection.Target, machine string) error
 }
 
-func newMachineCommand(env connection.Environment, c machineCommand) *cobra.Command {
-	use := c.name + " machine UUID"
+func newMachineVerb(env connection.Environment, c machineVerb) *cobra.Command {
+	use := c.name + " NAME"
 	if c.usage != "" {
 		use += " " + c.usage
 	}
 	cmd := &cobra.Command{
-		Use:     use,
-		Short:   c.short,
-		Long:    c.long,
-		Example: c.example,
+		Use:        use,
+		Short:      c.short,
+		Long:       c.long + nameHelp,
+		Example:    c.example,
+		SuggestFor: c.suggestFor,
 		// The help lists the flags below.
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     completeMachines(env, c.completes),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			machine, err := parseMachine(c.name, args)
+			name, err := parseMachine(c.name, args)
 			if err != nil {
 				return err
 			}
@@ -48,6 +51,10 @@ func newMachineCommand(env connection.Environment, c machineCommand) *cobra.Comm
 			if err != nil {
 				return err
 			}
+			machine, err := resolveMachine(cmd.Context(), t, name)
+			if err != nil {
+				return err
+			}
 			return c.run(cmd.Context(), t, machine)
 		},
 	}
@@ -55,16 +62,19 @@ func newMachineCommand(env connection.Environment, c machineCommand) *cobra.Comm
 	return cmd
 }
 
-// Commands returns the commands about machines and their clusters.
-func Commands(env connection.Environment) []*cobra.Command {
-	return []*cobra.Command{
-		newInitCommand(env),
-		newDiscoverCommand(env), newPendingCommand(env), newGenSecretsCommand(env), newAdoptCommand(env),
-		acceptAnyName(env, newApproveCommand(env)), acceptAnyName(env, newUnapproveCommand(env)),
-		acceptAnyName(env, newRejectCommand(env)), acceptAnyName(env, newUnrejectCommand(env)),
-		acceptAnyName(env, newConfigCommand(env)), acceptAnyName(env, newAcceptDriftCommand(env)),
-		acceptAnyName(env, newRebootCommand(env)), acceptAnyName(env, newConsentCommand(env)),
-		newUpgradeCommand(env), newReplaceCommand(env),
-		newKubeconfigCommand(env), newTalosconfigCommand(env),
-	}
+// NewMachineCommand returns the command machine with its verbs.
+func NewMachineCommand(env connection.Environment) *cobra.Command {
+	cmd := &cobra.Command{Use: "machine", Short: "List, approve, reboot and remove Talos machines"}
+	cmd.AddCommand(newListCommand(env), newApproveCommand(env), newRejectCommand(env), newWithdrawCommand(env), newConfigCommand(env),
+		newRevertCommand(env), newRebootCommand(env), newConsentCommand(env), newEraseCommand(env), newReplaceCommand(env))
+	return cmd
+}
+
+// NewClusterCommand returns the command cluster with its verbs.
+func NewClusterCommand(env connection.Environment) *cobra.Command {
+	cmd := &cobra.Command{Use: "cluster", Short: "Create, access and upgrade Talos clusters"}
+	cmd.AddCommand(newInitCommand(env), newAdoptCommand(env), newDiscoverCommand(env), newGenSecretsCommand(env),
+		newKubeconfigCommand(env), newTalosconfigCommand(env))
+	cmd.AddCommand(newUpgradeCommands(env)...)
+	return cmd
 }

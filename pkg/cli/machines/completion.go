@@ -15,13 +15,7 @@ import (
 // completeMachines completes machines by UUID or any other name.
 func completeMachines(env connection.Environment, offers func(*v1alpha1.TalosMachine) bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		prefix := ""
-		switch {
-		case len(args) == 0 && strings.HasPrefix(toComplete, "machine/"):
-			prefix = "machine/"
-		case len(args) == 0:
-			return []cobra.Completion{"machine"}, cobra.ShellCompDirectiveNoFileComp
-		case len(args) > 1 || strings.Contains(args[0], "/"):
+		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return env.Complete(cmd, func(ctx context.Context, t connection.Target) (out []cobra.Completion, err error) {
@@ -31,10 +25,9 @@ func completeMachines(env connection.Environment, offers func(*v1alpha1.TalosMac
 				if !offers(machine) {
 					continue
 				}
-				for _, name := range append([]string{machine.Name}, otherNames(machine)...) {
-					// A shell would split a name with spaces.
-					if strings.HasPrefix(prefix+name, toComplete) && !strings.Contains(name, " ") {
-						out = append(out, cobra.CompletionWithDesc(prefix+terminal.Clean(name), describeMachine(machine)))
+				for _, name := range uniqueNames(machine, machines) {
+					if strings.HasPrefix(name, toComplete) {
+						out = append(out, cobra.CompletionWithDesc(name, describeMachine(machine)))
 						break
 					}
 				}
@@ -44,10 +37,10 @@ func completeMachines(env connection.Environment, offers func(*v1alpha1.TalosMac
 	}
 }
 
-// completeName completes the name of a machine without the word machine before it.
-func completeName(env connection.Environment, offers func(*v1alpha1.TalosMachine) bool) cobra.CompletionFunc {
+// completeMachineFlag completes a flag that names a machine.
+func completeMachineFlag(env connection.Environment, offers func(*v1alpha1.TalosMachine) bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return completeMachines(env, offers)(cmd, []string{"machine"}, toComplete)
+		return completeMachines(env, offers)(cmd, nil, toComplete)
 	}
 }
 

@@ -12,31 +12,29 @@ import (
 )
 
 func TestCompletionOffersWaitingMachines(t *testing.T) {
+	const serial = "7MK1J33\t192.0.2.10 7MK1J33 Dell Inc. PowerEdge R650\n"
 	line := plugintest.UUID + "\t192.0.2.10 7MK1J33 Dell Inc. PowerEdge R650\n"
 	for _, test := range []struct {
 		name string
 		args []string
 		want string
 	}{
-		{"word machine", []string{"approve", ""}, "machine\n"},
-		{"UUID", []string{"approve", "machine", ""}, line},
-		{"prefix of a UUID", []string{"approve", "machine", "4c4c"}, line},
-		{"prefix of a serial number", []string{"approve", "machine", "7MK"}, "7MK1J33\t192.0.2.10 7MK1J33 Dell Inc. PowerEdge R650\n"},
-		{"prefix without a match", []string{"approve", "machine", "ffff"}, ""},
-		{"after a slash", []string{"approve", "machine/4"}, "machine/" + line},
-		{"no second UUID", []string{"approve", "machine", plugintest.UUID, ""}, ""},
-		{"roles", []string{"approve", "--role", ""}, "worker\ncontrolplane\n"},
-		{"dry runs", []string{"approve", "--dry-run="}, "none\nserver\n"},
-		{"no reasons", []string{"reject", "--reason", ""}, ""},
-		{"clusters", []string{"discover", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
-		{"cluster prefix without a match", []string{"gen-secrets", "x"}, ""},
-		{"no second cluster", []string{"discover", "plant", ""}, ""},
-		{"clusters to upgrade", []string{"upgrade", "cluster", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
-		{"word cluster", []string{"upgrade", "pause", ""}, "cluster\n"},
-		{"clusters to pause", []string{"upgrade", "pause", "cluster", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
-		{"new machines", []string{"replace", "machine", "mixer-1", "--with", ""}, line},
-		{"outputs of secrets", []string{"gen-secrets", "-o", ""}, "yaml\n"},
-		{"outputs", []string{"pending", "-o", ""}, "wide\njson\nyaml\nname\n"},
+		{"shortest name", []string{"machine", "approve", ""}, serial},
+		{"prefix of a UUID", []string{"machine", "approve", "4c4c"}, line},
+		{"prefix of a serial number", []string{"machine", "approve", "7MK"}, serial},
+		{"prefix without a match", []string{"machine", "approve", "ffff"}, ""},
+		{"no second UUID", []string{"machine", "approve", plugintest.UUID, ""}, ""},
+		{"roles", []string{"machine", "approve", "--role", ""}, "worker\ncontrolplane\n"},
+		{"dry runs", []string{"machine", "approve", "--dry-run="}, "none\nserver\n"},
+		{"no reasons", []string{"machine", "reject", "--reason", ""}, ""},
+		{"clusters", []string{"cluster", "discover", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
+		{"cluster prefix without a match", []string{"cluster", "gen-secrets", "x"}, ""},
+		{"no second cluster", []string{"cluster", "discover", "plant", ""}, ""},
+		{"clusters to upgrade", []string{"cluster", "upgrade", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
+		{"clusters to pause", []string{"cluster", "pause", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
+		{"new machines", []string{"machine", "replace", "mixer-1", "--with", ""}, serial},
+		{"outputs of secrets", []string{"cluster", "gen-secrets", "-o", ""}, "yaml\n"},
+		{"outputs", []string{"machine", "list", "--pending", "-o", ""}, "wide\njson\nyaml\nname\n"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.Site()...).Run(t, append([]string{"__complete"}, test.args...)...).WantOK(t)
@@ -66,16 +64,15 @@ func TestCompletionFitsCommand(t *testing.T) {
 		named("rejected", plugintest.RejectedMachine), named("runs", runs), named("waits"),
 	}
 	for command, want := range map[string]string{
-		"approve":   "back waits",
-		"reset":     "back",
-		"replace":   "back changed runs",
-		"reject":    "waits",
-		"unreject":  "rejected",
-		"unapprove": "back changed runs",
-		"config":    "back changed runs",
-		"reboot":    "changed runs",
+		"approve":  "back waits",
+		"erase":    "back",
+		"replace":  "back changed runs",
+		"reject":   "waits",
+		"withdraw": "back changed rejected runs",
+		"config":   "back changed runs",
+		"reboot":   "changed runs",
 	} {
-		s := newSession(objects...).Run(t, "__complete", command, "machine", "").WantOK(t)
+		s := newSession(objects...).Run(t, "__complete", "machine", command, "").WantOK(t)
 		have, _, _ := strings.Cut(s.Out, ":4\n")
 		assert.Equal(t, want, strings.Join(strings.Fields(have), " "), command)
 	}

@@ -28,16 +28,16 @@ func TestConfigPrintsServerAnswer(t *testing.T) {
 		out, errOut  string
 		asked        string
 	}{
-		{name: "configuration", answer: "machine:\n  token: '***'\n", args: []string{"config", "machine", plugintest.UUID},
+		{name: "configuration", answer: "machine:\n  token: '***'\n", args: []string{"machine", "config", plugintest.UUID},
 			out: "machine:\n  token: '***'\n", asked: "site-a/" + plugintest.UUID + " diff=false"},
 		{
 			name:   "difference without control characters",
 			answer: "-  hostname: a\x1b[2K\r\n+  hostname: b",
-			args:   []string{"config", "machine/" + strings.ToUpper(plugintest.UUID), "--diff"},
+			args:   []string{"machine", "config", strings.ToUpper(plugintest.UUID), "--diff"},
 			out:    "-  hostname: a\uFFFD[2K\n+  hostname: b\n",
 			asked:  "site-a/" + plugintest.UUID + " diff=true",
 		},
-		{name: "no difference", args: []string{"config", "machine", plugintest.UUID, "--diff", "-n", "site-b"},
+		{name: "no difference", args: []string{"machine", "config", plugintest.UUID, "--diff", "-n", "site-b"},
 			errOut: "No difference: the machine runs what it would be sent.\n", asked: "site-b/" + plugintest.UUID + " diff=true"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestConfigShowsServerErrors(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession()
 			s.ConfigurationErr = test.answer
-			s.Run(t, "config", "machine", plugintest.UUID, "--diff").WantRefused(t, test.what, test.todo)
+			s.Run(t, "machine", "config", plugintest.UUID, "--diff").WantRefused(t, test.what, test.todo)
 		})
 	}
 }

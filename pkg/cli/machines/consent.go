@@ -25,10 +25,10 @@ The consent is valid only for this operation, and for all active Units in the na
 before the machine has the lock of its cluster.`
 
 const consentExample = `  # Show what the operation waits for, and accept it
-  kubectl fieldplane consent machine ` + ExampleUUID + ` --reason 'agreed with the shift leader'
+  kubectl fieldplane machine consent mixer-1 --reason 'agreed with the shift leader'
 
   # Withdraw the consent before the machine begins
-  kubectl fieldplane consent machine ` + ExampleUUID + ` --withdraw`
+  kubectl fieldplane machine consent mixer-1 --withdraw`
 
 // consentCommand is one run of the command.
 type consentCommand struct {
@@ -41,7 +41,7 @@ type consentCommand struct {
 
 func newConsentCommand(env connection.Environment) *cobra.Command {
 	command := &consentCommand{Environment: env}
-	cmd := newMachineCommand(env, machineCommand{
+	cmd := newMachineVerb(env, machineVerb{
 		name: "consent", short: "Accept the effects of a machine's upgrade, reboot or reset", long: consentLong, example: consentExample,
 		completes: func(machine *v1alpha1.TalosMachine) bool {
 			hasConsent := machine.Status.Operation != nil && machine.Status.Operation.Consent != nil
@@ -78,7 +78,7 @@ func (c *consentCommand) run(ctx context.Context) error {
 	operation := shown.Status.Operation
 	if operation == nil {
 		return terminal.NewError("the machine has no upgrade, reboot or reset that waits",
-			"List the operations with: "+pluginCommand(c.Namespace, "upgrade status cluster", shown.Spec.ClusterRef.Name))
+			"List the operations with: "+pluginCommand(c.Namespace, "cluster status", shown.Spec.ClusterRef.Name))
 	}
 	printOperation(c.Out, shown)
 	if c.withdraw {

@@ -49,7 +49,7 @@ func TestConsentAcceptsExactlyWhatItShowed(t *testing.T) {
 			machine.Status.Operation.Consent = test.given
 			s := newSession(machine)
 			s.Input = "y\n"
-			s.Run(t, strings.Fields("consent machine mixer-1 "+test.flags)...).WantOK(t)
+			s.Run(t, strings.Fields("machine consent mixer-1 "+test.flags)...).WantOK(t)
 			assert.Contains(t, s.Out, test.text)
 			if test.sent == nil {
 				assert.Empty(t, s.Writes())
@@ -75,7 +75,7 @@ func TestConsentRefuses(t *testing.T) {
 		machine           *v1alpha1.TalosMachine
 		flags, what, todo string
 	}{
-		{member(), "--yes", "no upgrade, reboot or reset that waits", "upgrade status cluster plant"},
+		{member(), "--yes", "no upgrade, reboot or reset that waits", "cluster status plant"},
 		{waits(), "--yes", "has not determined the effects", "again"},
 		{needed, "", "the answer was not yes", "nothing was written"},
 		{needed, "--yes --skip-drain", "no problem with the drain", "Remove --skip-drain"},
@@ -83,13 +83,13 @@ func TestConsentRefuses(t *testing.T) {
 		{undrainable, "--yes", "cannot be drained", "add --skip-drain"},
 	} {
 		t.Run(test.what, func(t *testing.T) {
-			newSession(test.machine).Run(t, strings.Fields("consent machine mixer-1 "+test.flags)...).WantRefused(t, test.what, test.todo)
+			newSession(test.machine).Run(t, strings.Fields("machine consent mixer-1 "+test.flags)...).WantRefused(t, test.what, test.todo)
 		})
 	}
 	s := newSession(needed)
 	s.Client.PrependReactor("create", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, nil, apierrors.NewForbidden(v1alpha1.Resource("talosmachines/consent"), plugintest.UUID, errors.New("no"))
 	})
-	s.Run(t, "consent", "machine", "mixer-1", "--yes")
+	s.Run(t, "machine", "consent", "mixer-1", "--yes")
 	plugintest.WantContains(t, s.ErrOut, "the verb create on talosmachines/consent", "the verb override on units/command")
 }

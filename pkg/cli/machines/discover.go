@@ -22,10 +22,10 @@ The search takes up to 70 seconds. Clusters are searched one after another. The 
 configures nothing.`
 
 const discoverExample = `  # Search now and list the machines that answer
-  kubectl fieldplane discover plant
+  kubectl fieldplane cluster discover plant
 
   # Start the search without waiting for it
-  kubectl fieldplane discover plant --no-wait`
+  kubectl fieldplane cluster discover plant --no-wait`
 
 const discoverTimeout = 3 * time.Minute
 
@@ -37,6 +37,14 @@ type discoverCommand struct {
 	cluster string
 	timeout time.Duration
 	noWait  bool
+	output  resultOutput
+}
+
+// searchResult is what -o prints.
+type searchResult struct {
+	*v1alpha1.DiscoveryStatus
+
+	Machines []machineState `json:"machines"`
 }
 
 func newDiscoverCommand(env connection.Environment) *cobra.Command {
@@ -50,7 +58,7 @@ func newDiscoverCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction:     completeClusters(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
-			if command.cluster, err = parseCluster("discover", args); err != nil {
+			if command.cluster, err = parseCluster("cluster discover", args); err != nil {
 				return err
 			}
 			if command.timeout <= 0 {
@@ -60,12 +68,14 @@ func newDiscoverCommand(env connection.Environment) *cobra.Command {
 			if command.Target, err = env.Connect(); err != nil {
 				return err
 			}
+			command.output.reserve(&command.Terminal)
 			return command.run(cmd.Context())
 		},
 	}
 	cmd.Flags().SortFlags = false
 	cmd.Flags().DurationVar(&command.timeout, "timeout", discoverTimeout, "Longest time to wait for the end of the search")
 	cmd.Flags().BoolVar(&command.noWait, "no-wait", false, "Start the search and do not wait for its end")
+	command.output.AddFlag(cmd)
 	return cmd
 }
 
@@ -92,8 +102,8 @@ func (d discoverCommand) run(ctx context.Context) error {
 	}
 	if d.noWait {
 		fmt.Fprintf(d.Out, "The search of TalosCluster %s/%s was requested.\n", d.Namespace, d.cluster)
-		fmt.Fprintf(d.Out, "List the machines with: kubectl fieldplane -n %s pending\n", d.Namespace)
-		return nil
+		fmt.Fprintf(d.Out, "List the machines with: kubectl fieldplane -n %s machine list --pending\n", d.Namespace)
+		return d.output.print(request)
 	}
 	swept, err := d.follow(ctx, request.Status.RequestedAt, before.Status.Discovery)
 	if err != nil {
@@ -186,7 +196,7 @@ func startedAfterRequest(swept, before *v1alpha1.DiscoveryStatus, requestedAt *m
 }
 
 func (d discoverCommand) timedOut(err error, begun bool) error {
-	see := fmt.Sprintf("List the machines later with: kubectl fieldplane -n %s pending", d.Namespace)
+	see := fmt.Sprintf("List the machines later with: kubectl fieldplane -n %s machine list --pending", d.Namespace)
 	switch {
 	case err != nil:
 		return request{operation: "follow the search", namespace: d.Namespace, cluster: d.cluster}.explain(err)
@@ -210,6 +220,7 @@ func (d discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClus
 	if swept.Answered == 0 && len(swept.Weak)+len(swept.Collisions) == 0 {
 		fmt.Fprint(d.Out, "Only machines in maintenance mode answer: Talos without a configuration, on port 50000.\n")
 	}
+	result := searchResult{DiscoveryStatus: swept, Machines: []machineState{}}
 	if known == nil {
 		fmt.Fprintln(d.ErrOut, "The machines that answered are not shown: you may not list talosmachines.")
 	} else {
@@ -220,13 +231,16 @@ func (d discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClus
 		seen := d.sightings(machines, known)
 		if len(seen) > 0 {
 			fmt.Fprintln(d.Out)
-			d.PrintTable(sightingTable(seen), false)
+			d.PrintTable(sightingTable(seen, machines), false)
 		}
 		d.printAnswerCount(swept, seen)
+		for _, one := range seen {
+			result.Machines = append(result.Machines, stateOf(one.machine))
+		}
 	}
 	if found := findings([]v1alpha1.TalosCluster{*cluster}); len(found) > 0 {
 		fmt.Fprint(d.Out, "\nMachines with an incomplete or ambiguous identity:\n")
-		d.PrintTable(findingTable(found, d.Clock.Now(), false, ""), false)
+		d.PrintTable(findingTable(found, d.Clock.Now(), false, false), false)
 		printHints(d.Out, found)
 	}
 	failed := meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionDiscoveryReady)
@@ -234,7 +248,7 @@ func (d discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClus
 		return terminal.NewError("the search failed: "+terminal.Clean(failed.Message),
 			"The next search, within a minute, tries again to register the other machines.")
 	}
-	return nil
+	return d.output.print(result)
 }
 
 // sighting is a machine in maintenance mode. isNew is true if this search registered it.
@@ -282,21 +296,16 @@ func (d discoverCommand) printAnswerCount(swept *v1alpha1.DiscoveryStatus, seen 
 	}
 }
 
-func sightingTable(all []sighting) *terminal.Table {
-	table := &terminal.Table{MaxWidth: terminal.MaxWidth, Header: append(terminal.Columns("FOUND", "UUID", "ADDRESS"),
-		terminal.Column{Name: "SERIAL", MinWidth: 16, CutMiddle: true}, terminal.Column{Name: "HARDWARE", MinWidth: 16},
-		terminal.Column{Name: "WAITS FOR", MinWidth: 24})}
-	for _, one := range all {
+func sightingTable(seen []sighting, all []v1alpha1.TalosMachine) *terminal.Table {
+	table := &terminal.Table{Header: append(terminal.Columns("FOUND", "NAME", "ADDRESS"),
+		terminal.Column{Name: "HARDWARE", MinWidth: 16}, terminal.Column{Name: "WAITS FOR", MinWidth: 24})}
+	for _, one := range seen {
 		found := "known"
-		waiting := waitingFor(one.machine)
 		if one.isNew {
 			found = "new"
 		}
-		if waiting == "" && v1alpha1.IsApproved(one.machine) {
-			waiting = "its configuration"
-		}
-		table.Add(terminal.Cells(found, one.machine.Name, one.machine.Spec.Endpoint, one.machine.Spec.Identity.Serial,
-			product(hardwareOf(one.machine)), waiting)...)
+		machine := one.machine
+		table.Add(terminal.Cells(found, uniqueNames(machine, all)[0], machine.Spec.Endpoint, Product(machine), waitingFor(machine))...)
 	}
 	return table
 }

@@ -83,7 +83,7 @@ func TestDiscoverShowsAnswers(t *testing.T) {
 		}))
 		assert.NoError(t, err)
 	}))
-	wantRequests(t, s.Run(t, "discover", "plant").WantOK(t), 1)
+	wantRequests(t, s.Run(t, "cluster", "discover", "plant").WantOK(t), 1)
 	plugintest.WantText(t, s.Out, `TalosCluster site-a/plant: 254 addresses asked in 12s, 4 answered in maintenance mode, 1 registered.
 
 FOUND   UUID                                   ADDRESS      SERIAL    HARDWARE                   WAITS FOR
@@ -115,14 +115,14 @@ func TestDiscoverShowsProgress(t *testing.T) {
 	}
 	s := newSession(plugintest.PlantCluster())
 	steps(s)
-	s.Run(t, "discover", "plant").WantOK(t)
+	s.Run(t, "cluster", "discover", "plant").WantOK(t)
 	assert.Equal(t, "waiting for the search to begin\n127/254 asked, 2 answered, 1 registered\n", s.ErrOut)
 	assert.False(t, strings.ContainsAny(s.Out+s.ErrOut, "\r\x1b\b"), "control characters in a pipe: %q", s.Out+s.ErrOut)
 
 	s = newSession(plugintest.PlantCluster())
 	s.Draws = true
 	steps(s)
-	s.Run(t, "discover", "plant").WantOK(t)
+	s.Run(t, "cluster", "discover", "plant").WantOK(t)
 	plugintest.WantContains(t, s.ErrOut,
 		"\rwaiting for the search to begin\r[........................] 0/254 asked, 0 answered, 0 registered",
 		"\r[############............] 127/254 asked, 2 answered, 1 registered",
@@ -166,7 +166,7 @@ func TestDiscoverIgnoresEarlierSweep(t *testing.T) {
 		s := newSession(plugintest.PlantCluster(func(c *v1alpha1.TalosCluster) { c.Status.Discovery = plugintest.Sweep(-10, 0) }))
 		s.ThenCluster(t, func(c *v1alpha1.TalosCluster) { c.Status.Discovery = plugintest.Sweep(-10, 1) })
 		s.ThenCluster(t, func(c *v1alpha1.TalosCluster) { c.Status.Discovery = plugintest.Sweep(2, 3) })
-		s.Run(t, "discover", "cluster/plant").WantOK(t)
+		s.Run(t, "cluster", "discover", "cluster/plant").WantOK(t)
 		plugintest.WantContains(t, s.ErrOut, "waiting for the end of an earlier search\n")
 		plugintest.WantContains(t, s.Out, "asked in 1s", "Only machines in maintenance mode answer")
 	})
@@ -175,9 +175,9 @@ func TestDiscoverIgnoresEarlierSweep(t *testing.T) {
 // Req: T-10
 func TestDiscoverNoWaitReturnsAtOnce(t *testing.T) {
 	s := newSession(plugintest.PlantCluster())
-	wantRequests(t, s.Run(t, "discover", "plant", "--no-wait").WantOK(t), 1)
+	wantRequests(t, s.Run(t, "cluster", "discover", "plant", "--no-wait").WantOK(t), 1)
 	plugintest.WantText(t, s.Out,
-		"The search of TalosCluster site-a/plant was requested.\nList the machines with: kubectl fieldplane -n site-a pending\n")
+		"The search of TalosCluster site-a/plant was requested.\nList the machines with: kubectl fieldplane -n site-a machine list --pending\n")
 }
 
 // Req: T-01, T-10
@@ -187,25 +187,25 @@ func TestDiscoverRefuses(t *testing.T) {
 		args       []string
 		what, todo string
 	}{
-		{name: "no cluster", args: []string{"discover"}, what: "the cluster is missing", todo: "kubectl fieldplane discover CLUSTER"},
-		{name: "two clusters", args: []string{"discover", "plant", "filling"}, what: "takes one cluster", todo: "discover CLUSTER"},
+		{name: "no cluster", args: []string{"cluster", "discover"}, what: "the cluster is missing", todo: "kubectl fieldplane cluster discover CLUSTER"},
+		{name: "two clusters", args: []string{"cluster", "discover", "plant", "filling"}, what: "takes one cluster", todo: "discover CLUSTER"},
 		{
 			name: "machine instead of a cluster",
-			args: []string{"discover", "machine/" + plugintest.UUID},
+			args: []string{"cluster", "discover", "machine/" + plugintest.UUID},
 			what: `discover needs a TalosCluster, not "machine"`,
 			todo: "discover CLUSTER",
 		},
 		{
 			name: "cluster of another API group",
-			args: []string{"discover", "clusters.cluster.x-k8s.io/plant"},
+			args: []string{"cluster", "discover", "clusters.cluster.x-k8s.io/plant"},
 			what: "needs a TalosCluster, not",
 			todo: "discover CLUSTER",
 		},
-		{name: "invalid cluster name", args: []string{"discover", "../plant"}, what: "needs a TalosCluster, not", todo: "discover CLUSTER"},
-		{name: "invalid timeout", args: []string{"discover", "plant", "--timeout", "0s"}, what: "--timeout 0s", todo: "--no-wait"},
+		{name: "invalid cluster name", args: []string{"cluster", "discover", "../plant"}, what: "needs a TalosCluster, not", todo: "discover CLUSTER"},
+		{name: "invalid timeout", args: []string{"cluster", "discover", "plant", "--timeout", "0s"}, what: "--timeout 0s", todo: "--no-wait"},
 		{
 			name: "unknown cluster",
-			args: []string{"discover", "filling"},
+			args: []string{"cluster", "discover", "filling"},
 			what: "there is no TalosCluster filling in namespace site-a",
 			todo: "kubectl get talosclusters -A",
 		},
@@ -244,7 +244,7 @@ func TestDiscoverShowsServerErrors(t *testing.T) {
 			s.Client.PrependReactor("create", "talosclusters", func(clienttesting.Action) (bool, runtime.Object, error) {
 				return true, nil, test.answer
 			})
-			wantRequests(t, s.Run(t, "discover", "plant"), 1)
+			wantRequests(t, s.Run(t, "cluster", "discover", "plant"), 1)
 			s.Client.ClearActions()
 			s.WantRefused(t, test.what, test.todo)
 		})
@@ -261,7 +261,7 @@ func TestDiscoverEndsWithoutResult(t *testing.T) {
 		{"sweep does not start in time", func(*v1alpha1.TalosCluster) {}, "the search has not begun within 3m0s",
 			"kubectl -n fieldplane-system logs deployment/fieldplane-apiserver"},
 		{"sweep does not end in time", running(12, 0, 0), "the search has not ended within 3m0s",
-			"It continues in the background. List the machines later with: kubectl fieldplane -n site-a pending"},
+			"It continues in the background. List the machines later with: kubectl fieldplane -n site-a machine list --pending"},
 		{"machines cannot be registered", func(c *v1alpha1.TalosCluster) {
 			c.Status.Discovery = plugintest.Sweep(1, 2)
 			c.Status.Conditions = []metav1.Condition{{Type: "DiscoveryReady", Status: metav1.ConditionFalse, Message: "quota exceeded"}}
@@ -270,7 +270,7 @@ func TestDiscoverEndsWithoutResult(t *testing.T) {
 		for _, draws := range []bool{false, true} {
 			s := newSession(plugintest.PlantCluster()).ThenCluster(t, test.edit)
 			s.Draws = draws
-			wantRequests(t, s.Run(t, "discover", "plant"), 1)
+			wantRequests(t, s.Run(t, "cluster", "discover", "plant"), 1)
 			assert.NotZero(t, s.Code, "%s: exit code 0", test.name)
 			_, text, ok := strings.Cut(s.ErrOut, "error: ")
 			require.True(t, ok, test.name)
@@ -287,7 +287,7 @@ func TestDiscoverEndsWithoutResult(t *testing.T) {
 			gets++
 			return gets == 2, nil, apierrors.NewServiceUnavailable("no endpoints")
 		})
-		s.Run(t, "discover", "plant").WantOK(t)
+		s.Run(t, "cluster", "discover", "plant").WantOK(t)
 		plugintest.WantContains(t, s.ErrOut, "no answer from the server; trying again")
 	})
 }
@@ -301,7 +301,7 @@ func TestDiscoverReportsMissingInformation(t *testing.T) {
 		s.Client.PrependReactor("list", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, apierrors.NewForbidden(v1alpha1.Resource("talosmachines"), "", errors.New("no"))
 		})
-		s.Run(t, "discover", "plant").WantOK(t)
+		s.Run(t, "cluster", "discover", "plant").WantOK(t)
 		plugintest.WantContains(t, s.ErrOut, "you may not list talosmachines")
 		plugintest.WantContains(t, s.Out, "1 answered in maintenance mode")
 	})
@@ -309,7 +309,7 @@ func TestDiscoverReportsMissingInformation(t *testing.T) {
 		s := newSession(plugintest.PlantCluster(), plugintest.PendingMachine(), plugintest.PendingMachine(func(m *v1alpha1.TalosMachine) {
 			m.Name = plugintest.SecondUUID
 		}))
-		s.ThenCluster(t, ended(func(d *v1alpha1.DiscoveryStatus) { d.Answered = 1 })).Run(t, "discover", "plant").WantOK(t)
+		s.ThenCluster(t, ended(func(d *v1alpha1.DiscoveryStatus) { d.Answered = 1 })).Run(t, "cluster", "discover", "plant").WantOK(t)
 		plugintest.WantContains(t, s.ErrOut,
 			"Of the 2 known machines above, only 1 answered this time. The others show their last answer.\n")
 	})

@@ -13,7 +13,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
-	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -28,16 +27,16 @@ namespace of the fieldplane server. You need the right to create Secrets there.
 The command never replaces a Secret, because machines that have the old secrets would be out of reach. For the same reason it
 creates no new secrets for a cluster with configured machines. Restore their secrets with --from-file.
 
-Only --dry-run -o yaml prints the secrets. They give full control of the cluster.`
+Only --dry-run with -o prints the secrets. They give full control of the cluster.`
 
 const genSecretsExample = `  # Create secrets for a new cluster
-  kubectl fieldplane gen-secrets plant
+  kubectl fieldplane cluster gen-secrets plant
 
   # Import the secrets of an existing cluster, from talosctl gen secrets
-  kubectl fieldplane gen-secrets plant --from-file secrets.yaml
+  kubectl fieldplane cluster gen-secrets plant --from-file secrets.yaml
 
   # Print a manifest for a user who may create it
-  kubectl fieldplane gen-secrets plant --dry-run -o yaml`
+  kubectl fieldplane cluster gen-secrets plant --dry-run -o yaml`
 
 const (
 	serverNamespace = "fieldplane-system"
@@ -51,13 +50,13 @@ type genSecretsCommand struct {
 	connection.Target
 
 	cluster, secretNamespace, file string
-	dryRun, manifest               bool
+	dryRun                         bool
+	output                         terminal.Output
 }
 
 func newGenSecretsCommand(env connection.Environment) *cobra.Command {
 	command := genSecretsCommand{Environment: env}
 	dryRun := ""
-	output := ""
 	cmd := &cobra.Command{
 		Use:                   "gen-secrets CLUSTER",
 		Short:                 "Create or import the secrets of a cluster",
@@ -67,14 +66,13 @@ func newGenSecretsCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction:     completeClusters(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
-			if command.cluster, err = parseCluster("gen-secrets", args); err != nil {
+			if command.cluster, err = parseCluster("cluster gen-secrets", args); err != nil {
 				return err
 			}
 			if command.dryRun, err = parseDryRun(dryRun); err != nil {
 				return err
 			}
-			command.manifest = output == "yaml"
-			if err := checkManifestFlags(output, command.dryRun, command.secretNamespace); err != nil {
+			if err := checkManifestFlags(command.output, command.dryRun, command.secretNamespace); err != nil {
 				return err
 			}
 			if command.Target, err = env.Connect(); err != nil {
@@ -90,20 +88,17 @@ func newGenSecretsCommand(env connection.Environment) *cobra.Command {
 	set.StringVar(&dryRun, "dry-run", "none",
 		"none or server. With server, or without a value, the server checks the request and creates nothing")
 	set.Lookup("dry-run").NoOptDefVal = "server"
-	set.StringVarP(&output, "output", "o", "", "With --dry-run, yaml prints the Secret with all secrets")
+	command.output.AddFlag(cmd)
 	connection.CompleteFlag(cmd, "dry-run", "none", "server")
-	connection.CompleteFlag(cmd, "output", "yaml")
 	connection.CompleteFlag(cmd, "secret-namespace")
 	return cmd
 }
 
 // checkManifestFlags checks the flags of a command that creates Secrets or prints manifests.
-func checkManifestFlags(output string, dryRun bool, secretNamespace string) error {
+func checkManifestFlags(output terminal.Output, dryRun bool, secretNamespace string) error {
 	switch {
-	case output != "" && output != "yaml":
-		return terminal.NewError(fmt.Sprintf("-o %s is not supported", output), "Use --dry-run -o yaml.")
-	case output != "" && !dryRun:
-		return terminal.NewError("-o yaml needs --dry-run", "Use --dry-run -o yaml.")
+	case output.Structured() && !dryRun:
+		return terminal.NewError("-o "+output.Format+" needs --dry-run", "Use --dry-run -o yaml.")
 	case len(validation.IsDNS1123Label(secretNamespace)) > 0:
 		return terminal.NewError(fmt.Sprintf("--secret-namespace %q is not the name of a namespace", secretNamespace),
 			"Use the namespace in which the fieldplane server runs.")
@@ -153,7 +148,7 @@ func (g genSecretsCommand) content(cluster *v1alpha1.TalosCluster, machines []v1
 			return nil, terminal.NewError(fmt.Sprintf(
 				"machine %s has the old secrets of TalosCluster %s/%s; new secrets would lock you out of it", name, g.Namespace, g.cluster),
 				"Restore the old secrets from your copy with --from-file. "+
-					"If you no longer need the machine, unapprove it and delete its TalosMachine.")
+					"If you no longer need the machine, withdraw its approval and delete its TalosMachine.")
 		}
 		content, err := g.GenerateSecrets(cluster.Spec.VersionContract)
 		if err != nil {
@@ -177,7 +172,7 @@ func (g genSecretsCommand) content(cluster *v1alpha1.TalosCluster, machines []v1
 	if name := machineWithOtherSecrets(cluster, machines, hash); name != "" {
 		return nil, terminal.NewError(
 			fmt.Sprintf("--from-file %s: machine %s has other secrets; with these you could not reach it", g.file, name),
-			"Use the file of this cluster. If you no longer need the machine, unapprove it and delete its TalosMachine.")
+			"Use the file of this cluster. If you no longer need the machine, withdraw its approval and delete its TalosMachine.")
 	}
 	return content, nil
 }
@@ -229,19 +224,19 @@ func (g genSecretsCommand) checkOnServer(ctx context.Context, secret *corev1.Sec
 	_, err := g.Secrets.Secrets(g.secretNamespace).Create(ctx, probe, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
 	switch {
 	case err == nil:
-	case g.manifest && (apierrors.IsForbidden(err) || apierrors.IsNotFound(err)):
+	case g.output.Structured() && (apierrors.IsForbidden(err) || apierrors.IsNotFound(err)):
 		// Another user may apply the output.
 		fmt.Fprintf(g.ErrOut, "Warning: you cannot create it now: %s\n", terminal.Clean(err.Error()))
 	default:
 		return g.explain(secret.Name, err)
 	}
-	if !g.manifest {
+	if !g.output.Structured() {
 		fmt.Fprintf(g.Out, "secret/%s would be created in namespace %s (server dry run: nothing was stored)\n",
 			secret.Name, g.secretNamespace)
 		return nil
 	}
 	fmt.Fprintln(g.ErrOut, "Warning: this output has the secrets of the cluster. They give full control of every machine.")
-	return (&printers.YAMLPrinter{}).PrintObj(secret, g.Out)
+	return g.output.Print(g.Out, secret)
 }
 
 func (g genSecretsCommand) explain(name string, err error) error {

@@ -90,7 +90,7 @@ func TestGenSecretsCreatesSecretOfCluster(t *testing.T) {
 			s.Input = test.input
 			s.NoTerminal = true
 			s.GenerateSecrets = render.GenerateBundle
-			s.Run(t, append([]string{"gen-secrets", "plant"}, test.args...)...).WantOK(t)
+			s.Run(t, append([]string{"cluster", "gen-secrets", "plant"}, test.args...)...).WantOK(t)
 			secret, dryRun := secretWrite(t, s)
 			assert.False(t, dryRun)
 			assert.Equal(t, test.namespace, secret.Namespace)
@@ -115,7 +115,7 @@ func TestGenSecretsPrintsSecretsOnlyOnRequest(t *testing.T) {
 	content := plugintest.BundleForTests(t)
 	path := plugintest.BundleFile(t, content)
 	t.Run("dry run prints and sends no secrets", func(t *testing.T) {
-		s := newSession(plugintest.PlantCluster()).Run(t, "gen-secrets", "plant", "--from-file", path, "--dry-run").WantOK(t)
+		s := newSession(plugintest.PlantCluster()).Run(t, "cluster", "gen-secrets", "plant", "--from-file", path, "--dry-run").WantOK(t)
 		secret, dryRun := secretWrite(t, s)
 		assert.True(t, dryRun, len(secret.Data["bundle"]))
 		assert.Equal(t, "dry run", string(secret.Data["bundle"]))
@@ -132,7 +132,7 @@ func TestGenSecretsPrintsSecretsOnlyOnRequest(t *testing.T) {
 			s.Core.PrependReactor("create", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) {
 				return answer != nil, nil, answer
 			})
-			s.Run(t, "gen-secrets", "plant", "--from-file", path, "--dry-run", "-o", "yaml").WantOK(t)
+			s.Run(t, "cluster", "gen-secrets", "plant", "--from-file", path, "--dry-run", "-o", "yaml").WantOK(t)
 			_, dryRun := secretWrite(t, s)
 			assert.True(t, dryRun, "the Secret was created, want only a manifest")
 			var printed corev1.Secret
@@ -165,34 +165,34 @@ func TestGenSecretsRefuses(t *testing.T) {
 		args       []string
 		what, todo string
 	}{
-		{name: "no cluster", args: []string{"gen-secrets"}, what: "the cluster is missing", todo: "gen-secrets CLUSTER"},
+		{name: "no cluster", args: []string{"cluster", "gen-secrets"}, what: "the cluster is missing", todo: "gen-secrets CLUSTER"},
 		{
 			name: "unknown cluster",
-			args: []string{"gen-secrets", "filling"},
+			args: []string{"cluster", "gen-secrets", "filling"},
 			what: "there is no TalosCluster filling",
 			todo: "kubectl get talosclusters -A",
 		},
 		{
 			name: "output without a dry run",
-			args: []string{"gen-secrets", "plant", "-o", "yaml"},
+			args: []string{"cluster", "gen-secrets", "plant", "-o", "yaml"},
 			what: "-o yaml needs --dry-run",
 			todo: "--dry-run -o yaml",
 		},
 		{
 			name: "another output",
-			args: []string{"gen-secrets", "plant", "--dry-run", "-o", "json"},
+			args: []string{"cluster", "gen-secrets", "plant", "--dry-run", "-o", "json"},
 			what: "-o json is not supported",
 			todo: "--dry-run -o yaml",
 		},
 		{
 			name: "client-side dry run",
-			args: []string{"gen-secrets", "plant", "--dry-run=client"},
+			args: []string{"cluster", "gen-secrets", "plant", "--dry-run=client"},
 			what: "--dry-run=client",
 			todo: "--dry-run=server",
 		},
 		{
 			name: "empty namespace",
-			args: []string{"gen-secrets", "plant", "--secret-namespace", ""},
+			args: []string{"cluster", "gen-secrets", "plant", "--secret-namespace", ""},
 			what: `--secret-namespace "" is not`,
 			todo: "server runs",
 		},
@@ -208,31 +208,31 @@ func TestGenSecretsRefuses(t *testing.T) {
 		},
 		{
 			name: "missing file",
-			args: []string{"gen-secrets", "plant", "--from-file", "/nonexistent"},
+			args: []string{"cluster", "gen-secrets", "plant", "--from-file", "/nonexistent"},
 			what: "no such file",
 			todo: "talosctl gen secrets",
 		},
 		{
 			name: "empty file",
-			args: []string{"gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, []byte("\n"))},
+			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, []byte("\n"))},
 			what: "the file is empty",
 			todo: "talosctl gen secrets",
 		},
 		{
 			name: "file too large",
-			args: []string{"gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, make([]byte, maxBundle+1))},
+			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, make([]byte, maxBundle+1))},
 			what: "larger than 1 MiB",
 			todo: "talosctl gen secrets",
 		},
 		{
 			name: "truncated file",
-			args: []string{"gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, content[:len(content)/2])},
+			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, content[:len(content)/2])},
 			what: "--from-file",
 			todo: "talosctl gen secrets",
 		},
 		{
 			name: "another kind of file",
-			args: []string{"gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, []byte("apiVersion: v1\nkind: Secret\n"))},
+			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, []byte("apiVersion: v1\nkind: Secret\n"))},
 			what: "must be the YAML output of `talosctl gen secrets`",
 			todo: "complete file",
 		},
@@ -245,7 +245,7 @@ func TestGenSecretsRefuses(t *testing.T) {
 		{
 			name:    "file with other secrets than the machine's",
 			machine: had("abc"),
-			args:    []string{"gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, foreign)},
+			args:    []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, foreign)},
 			what:    "has other secrets",
 			todo:    "file of this cluster",
 		},
@@ -261,7 +261,7 @@ func TestGenSecretsRefuses(t *testing.T) {
 			}
 			args := test.args
 			if args == nil {
-				args = []string{"gen-secrets", "plant"}
+				args = []string{"cluster", "gen-secrets", "plant"}
 			}
 			s := newSession(machine, cluster)
 			s.GenerateSecrets = render.GenerateBundle
@@ -274,7 +274,7 @@ func TestGenSecretsRefuses(t *testing.T) {
 		"secrets of the machine": hashOf(t, content), "secrets of a machine without a stored hash": "",
 	} {
 		t.Run("accepted: "+name, func(t *testing.T) {
-			s := newSession(plugintest.PendingMachine(had(hash)), plugintest.PlantCluster()).Run(t, "gen-secrets", "plant", "--from-file",
+			s := newSession(plugintest.PendingMachine(had(hash)), plugintest.PlantCluster()).Run(t, "cluster", "gen-secrets", "plant", "--from-file",
 				plugintest.BundleFile(t, content)).WantOK(t)
 			secretWrite(t, s)
 		})
@@ -290,7 +290,7 @@ func TestGenSecretsNeverReplacesSecret(t *testing.T) {
 	secrets := corev1.SchemeGroupVersion.WithResource("secrets")
 	s := newSession(plugintest.PlantCluster())
 	require.NoError(t, s.Core.Tracker().Add(kept))
-	s.Run(t, "gen-secrets", "plant")
+	s.Run(t, "cluster", "gen-secrets", "plant")
 	secretWrite(t, s)
 	s.Core.ClearActions()
 	s.WantRefused(t, "Secret fieldplane-system/plant-secrets already exists and is never replaced", "condition BundleReady")
@@ -318,7 +318,7 @@ func TestGenSecretsNeverReplacesSecret(t *testing.T) {
 			s.Core.PrependReactor("create", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) {
 				return true, nil, test.answer
 			})
-			s.Run(t, append([]string{"gen-secrets", "plant"}, test.args...)...)
+			s.Run(t, append([]string{"cluster", "gen-secrets", "plant"}, test.args...)...)
 			s.Core.ClearActions()
 			s.WantRefused(t, test.what, test.todo)
 			assert.Empty(t, s.Out)

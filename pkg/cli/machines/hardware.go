@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/cli-runtime/pkg/printers"
-
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
@@ -32,36 +30,35 @@ func printIdentity(out io.Writer, machine *v1alpha1.TalosMachine, now time.Time)
 	spec := &machine.Spec
 	status := &machine.Status
 	hardware := hardwareOf(machine)
-	table := printers.GetNewTabWriter(out)
+	table := terminal.NewDetails()
 	line := func(name, value string) {
 		if value != "" {
-			fmt.Fprintf(table, "%s:\t%s\n", name, value)
+			table.Add(terminal.Cells(name+":", value)...)
 		}
 	}
-	line("Machine", terminal.Clean(machine.Name))
+	line("Machine", machine.Name)
 	line("Namespace", machine.Namespace)
-	line("Cluster", terminal.Clean(spec.ClusterRef.Name))
+	line("Cluster", spec.ClusterRef.Name)
 	line("Approval", describeApproval(machine, now))
 	if status.Phase != "" && status.Phase != v1alpha1.MachinePending {
-		line("Phase", terminal.Clean(string(status.Phase)))
+		line("Phase", string(status.Phase))
 	}
 	if status.NodeName != "" {
-		line("Node", terminal.Clean(status.NodeName))
+		line("Node", status.NodeName)
 	}
 	line("Address", describeAddress(machine))
-	line("Manufacturer", terminal.Clean(hardware.Manufacturer))
-	line("Product", terminal.Clean(hardware.Product))
-	line("Serial", terminal.Clean(spec.Identity.Serial))
-	line("MACs", terminal.Clean(strings.Join(spec.Identity.MACAddresses, ", ")))
-	fingerprint := terminal.Clean(hardware.Fingerprint)
+	line("Manufacturer", hardware.Manufacturer)
+	line("Product", hardware.Product)
+	line("Serial", spec.Identity.Serial)
+	line("MACs", strings.Join(spec.Identity.MACAddresses, ", "))
+	line("Fingerprint", hardware.Fingerprint)
 	if hardware.Fingerprint != "" {
-		fingerprint += "  (read over the network: compare it with the machine's console)"
+		table.Add(terminal.Cells("", "(read over the network: compare it with the machine's console)")...)
 	}
-	line("Fingerprint", fingerprint)
 	if !machine.CreationTimestamp.IsZero() {
 		line("First seen", terminal.Age(now, machine.CreationTimestamp)+" ago")
 	}
-	_ = table.Flush()
+	table.Print(out)
 }
 
 func describeApproval(machine *v1alpha1.TalosMachine, now time.Time) string {
@@ -95,17 +92,15 @@ func printLinks(out io.Writer, links []v1alpha1.MachineLink) {
 		return
 	}
 	fmt.Fprint(out, "\nLinks:\n")
-	table := printers.GetNewTabWriter(out)
-	fmt.Fprint(table, "  NAME\tMAC\tCABLE\tDRIVER\n")
+	table := &terminal.Table{Header: terminal.Columns("  NAME", "MAC", "CABLE", "DRIVER")}
 	for _, link := range links {
 		cable := "no"
 		if link.Up {
 			cable = "yes"
 		}
-		fmt.Fprintf(table, "  %s\t%s\t%s\t%s\n",
-			terminal.Clean(link.Name), terminal.Clean(link.PermanentMAC), cable, terminal.Clean(link.Driver))
+		table.Add(terminal.Cells("  "+link.Name, link.PermanentMAC, cable, link.Driver)...)
 	}
-	_ = table.Flush()
+	table.Print(out)
 }
 
 func printDisks(out io.Writer, disks []v1alpha1.MachineDisk, install *v1alpha1.MachineInstall) {
@@ -115,8 +110,7 @@ func printDisks(out io.Writer, disks []v1alpha1.MachineDisk, install *v1alpha1.M
 	}
 	picked := installdisk.Choose(install, disks)
 	fmt.Fprint(out, "\nDisks (* is where Talos would be installed):\n")
-	table := printers.GetNewTabWriter(out)
-	fmt.Fprint(table, "    PATH\tSIZE\tTYPE\tMODEL\tSERIAL\n")
+	table := &terminal.Table{Header: terminal.Columns("    PATH", "SIZE", "TYPE", "MODEL", "SERIAL")}
 	for i, disk := range disks {
 		mark := " "
 		switch {
@@ -125,10 +119,9 @@ func printDisks(out io.Writer, disks []v1alpha1.MachineDisk, install *v1alpha1.M
 		case picked.Chosen[i]:
 			mark = "*"
 		}
-		fmt.Fprintf(table, "  %s %s\t%s\t%s\t%s\t%s\n",
-			mark, terminal.Clean(disk.Path), size(disk.SizeBytes), diskType(disk), terminal.Clean(disk.Model), terminal.Clean(disk.Serial))
+		table.Add(terminal.Cells("  "+mark+" "+disk.Path, size(disk.SizeBytes), diskType(disk), disk.Model, disk.Serial)...)
 	}
-	_ = table.Flush()
+	table.Print(out)
 	if system := installdisk.System(disks); system != nil {
 		fmt.Fprintf(out, "Talos is already installed on %s.\n", terminal.Clean(system.Path))
 	}

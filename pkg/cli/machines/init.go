@@ -36,10 +36,10 @@ After a failure, run the same command again. It continues with the same secrets,
 When the cluster is complete, the command only writes a new kubeconfig and talosconfig.`
 
 const initExample = `  # List the images that the cluster needs, and their names in your registry
-  kubectl fieldplane init --list-images --registry registry.example.com/fieldplane --mirror registry.example.com/mirror
+  kubectl fieldplane cluster init --list-images --registry registry.example.com/fieldplane --mirror registry.example.com/mirror
 
   # Create the cluster plant on the machine at 192.0.2.10
-  kubectl fieldplane -n site-a init plant --address 192.0.2.10 --install-disk /dev/sda \
+  kubectl fieldplane -n site-a cluster init plant --address 192.0.2.10 --install-disk /dev/sda \
     --fingerprint 'xA9a1t2dMxB0NJ0qH1pDzilWbA3+DK/DjVbFaJBYheE=' --registry registry.example.com/fieldplane`
 
 // registryPath matches HOST[:PORT][/PATH].
@@ -53,6 +53,7 @@ type initFlags struct {
 	patches, controlPlanePatches, machinePatches []string
 	listImages                                   bool
 	timeout                                      time.Duration
+	output                                       terminal.Output
 }
 
 func newInitCommand(env connection.Environment) *cobra.Command {
@@ -78,12 +79,16 @@ func newInitCommand(env connection.Environment) *cobra.Command {
 				return err
 			}
 			if flags.listImages {
-				return listImages(cmd.Context(), env, request)
+				return listImages(cmd.Context(), env, request, flags.output)
+			}
+			if flags.output.Structured() {
+				return terminal.NewError("-o needs --list-images", "Add it, or remove -o.")
 			}
 			return clusterinit.Run(cmd.Context(), flags.options(env, request), request)
 		},
 	}
 	flags.add(cmd.Flags())
+	flags.output.AddFlag(cmd)
 	return cmd
 }
 
@@ -238,17 +243,20 @@ func validateDisk(install *v1alpha1.MachineInstall, hardware *v1alpha1.MachineHa
 }
 
 // listImages prints a line for each image, with its name in the user's registry if it needs a copy.
-func listImages(ctx context.Context, env connection.Environment, request clusterinit.Request) error {
+func listImages(ctx context.Context, env connection.Environment, request clusterinit.Request, output terminal.Output) error {
 	images, err := clusterinit.Images(ctx, request)
 	if err != nil {
 		return err
 	}
-	for _, image := range images {
-		fmt.Fprintln(env.Out, strings.TrimSpace(image.Source+" "+image.Copy))
-	}
 	if request.TalosVersion != gendata.VersionTag || request.InstallImage != "" {
 		fmt.Fprintf(env.ErrOut, "Warning: etcd, CoreDNS, Flannel and pause are those of Talos %s. "+
 			"For another version, run its talosctl image k8s-bundle.\n", gendata.VersionTag)
+	}
+	if output.Structured() {
+		return output.Print(env.Out, terminal.List(images))
+	}
+	for _, image := range images {
+		fmt.Fprintln(terminal.Verbatim(env.Out), strings.TrimSpace(image.Source+" "+image.Copy))
 	}
 	return nil
 }

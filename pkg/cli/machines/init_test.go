@@ -11,19 +11,19 @@ import (
 
 // Req: L-08
 func TestInitRefusesMalformedFlags(t *testing.T) {
-	const valid = "init plant --address 192.0.2.10 "
+	const valid = "cluster init plant --address 192.0.2.10 "
 	for args, want := range map[string]string{
-		"init --address 192.0.2.10":                 "needs one name",
-		"init plant":                                `--address "" is not an IPv4 address`,
-		"init plant --address 192.0.2.10:50000":     "is not an IPv4 address",
-		valid + "--static-address 192.0.2.7":        "with a prefix length",
-		valid + "--gateway 192.0.2.1":               "need --static-address",
-		valid + "--fingerprint abc":                 "SHA-256",
-		valid + "--registry me:secret@example.com":  "--registry is not",
-		valid + "--mirror me:secret@example.com":    "--mirror is not",
-		valid + "--patch missing.yaml":              "cannot read a patch",
-		"init --list-images --talos-version v1.11":  "v1.12 or later",
-		"init --list-images --kubernetes-version 1": "kubernetesVersion",
+		"cluster init --address 192.0.2.10":                 "needs one name",
+		"cluster init plant":                                `--address "" is not an IPv4 address`,
+		"cluster init plant --address 192.0.2.10:50000":     "is not an IPv4 address",
+		valid + "--static-address 192.0.2.7":                "with a prefix length",
+		valid + "--gateway 192.0.2.1":                       "need --static-address",
+		valid + "--fingerprint abc":                         "SHA-256",
+		valid + "--registry me:secret@example.com":          "--registry is not",
+		valid + "--mirror me:secret@example.com":            "--mirror is not",
+		valid + "--patch missing.yaml":                      "cannot read a patch",
+		"cluster init --list-images --talos-version v1.11":  "v1.12 or later",
+		"cluster init --list-images --kubernetes-version 1": "kubernetesVersion",
 	} {
 		t.Run(args, func(t *testing.T) {
 			s := newSession().Run(t, strings.Fields(args)...)
@@ -36,7 +36,7 @@ func TestInitRefusesMalformedFlags(t *testing.T) {
 // Req: L-08
 func TestInitListsImagesWithoutMachine(t *testing.T) {
 	out := newSession().Run(t, strings.Fields(
-		"init --list-images --kubernetes-version v1.35.1 --registry example.com/fp --mirror http://example.com:5000/m")...).WantOK(t).Out
+		"cluster init --list-images --kubernetes-version v1.35.1 --registry example.com/fp --mirror http://example.com:5000/m")...).WantOK(t).Out
 	var names []string
 	for line := range strings.Lines(out) {
 		name, _, _ := strings.Cut(line, ":")

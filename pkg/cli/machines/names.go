@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -22,78 +23,84 @@ const (
 	shortestPrefix = 4
 )
 
-// acceptAnyName lets a command take every name of a machine. The command itself gets the name of the TalosMachine.
-func acceptAnyName(env connection.Environment, cmd *cobra.Command) *cobra.Command {
-	cmd.Long += anyNameHelp()
-	run := cmd.RunE
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		name, err := machineArgument(cmd.Name(), args)
-		if err != nil {
-			return err
-		}
-		// A complete UUID needs no right to list machines.
-		if len(name) != uuidLength {
-			t, err := env.Connect()
-			if err != nil {
-				return err
-			}
-			if name, err = findMachine(cmd.Context(), t, name); err != nil {
-				return err
-			}
-		}
-		return run(cmd, []string{"machine", name})
+const nameHelp = "\n\nNAME is the host name, the serial number or the UUID of a machine. The first 4 characters of a UUID are enough."
+
+var uuidPattern = regexp.MustCompile(`^[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}$`)
+
+// resolveMachine returns the name of the TalosMachine that a user means.
+func resolveMachine(ctx context.Context, t connection.Target, name string) (string, error) {
+	// A UUID needs no right to list machines, and no machine can claim it as its serial number. Firmware shows it in upper case.
+	if uuidPattern.MatchString(name) {
+		return strings.ToLower(name), nil
 	}
-	return cmd
-}
-
-func anyNameHelp() string {
-	return fmt.Sprintf(
-		"\n\nName the machine by its UUID, by at least the first %d characters of its UUID, by its serial number or by its host name.",
-		shortestPrefix)
-}
-
-// getByAnyName reads the machine that a user means.
-func getByAnyName(ctx context.Context, t connection.Target, name string) (*v1alpha1.TalosMachine, error) {
-	if len(name) != uuidLength {
-		var err error
-		if name, err = findMachine(ctx, t, name); err != nil {
-			return nil, err
-		}
-	}
-	return getMachine(ctx, t, strings.ToLower(name))
-}
-
-// findMachine returns the name of the TalosMachine that a user means.
-func findMachine(ctx context.Context, t connection.Target, name string) (string, error) {
 	machines, err := listMachines(ctx, t)
-	if err != nil {
+	switch {
+	case apierrors.IsForbidden(err):
+		return "", terminal.NewError(fmt.Sprintf("cannot look up %q: you may not list talosmachines in namespace %s", name, t.Namespace),
+			"Use the complete UUID of the machine, or ask for the ClusterRole fieldplane-view.")
+	case err != nil:
 		return "", request{operation: "list machines", namespace: t.Namespace}.explain(err)
 	}
-	var found, candidates []string
+	found := matchMachines(machines, name)
+	switch len(found) {
+	case 0:
+		return "", unknownMachine(t.Namespace, name)
+	case 1:
+		return found[0].Name, nil
+	}
+	// No candidate takes precedence: a machine reports its own serial number, which may be the host name of another.
+	advice := "Use the UUID of one of them:"
+	for _, machine := range found {
+		approval := "not approved"
+		if v1alpha1.IsApproved(machine) {
+			approval = "approved"
+		}
+		advice += fmt.Sprintf("\n  %s, %s\n    %s", machine.Name, approval, describeMachine(machine))
+	}
+	return "", terminal.NewError(
+		fmt.Sprintf("%q is the name of %d machines in namespace %s", terminal.Clean(name), len(found), t.Namespace), advice)
+}
+
+func unknownMachine(namespace, name string) error {
+	return terminal.NewError(fmt.Sprintf("no machine in %s has the name %q", describeNamespace(namespace), name),
+		fmt.Sprintf("Use a UUID or at least its first %d characters, a serial number or a host name. List the machines: "+
+			"kubectl fieldplane machine list -A", shortestPrefix))
+}
+
+func describeNamespace(namespace string) string {
+	if namespace == metav1.NamespaceAll {
+		return "any namespace"
+	}
+	return "namespace " + namespace
+}
+
+// matchMachines returns the machines that have a name.
+func matchMachines(machines []v1alpha1.TalosMachine, name string) []*v1alpha1.TalosMachine {
+	var found []*v1alpha1.TalosMachine
 	for i := range machines {
 		machine := &machines[i]
 		switch {
 		case strings.EqualFold(machine.Name, name):
-			return machine.Name, nil
+			return []*v1alpha1.TalosMachine{machine}
 		case passedOn(machine, name, machines):
 		case slices.ContainsFunc(otherNames(machine), func(other string) bool { return strings.EqualFold(other, name) }),
 			len(name) >= shortestPrefix && strings.HasPrefix(machine.Name, strings.ToLower(name)):
-			found = append(found, machine.Name)
-			candidates = append(candidates, "\n  "+machine.Name+"  "+describeMachine(machine))
+			found = append(found, machine)
 		}
 	}
-	switch len(found) {
-	case 0:
-		return "", terminal.NewError(fmt.Sprintf("no machine in namespace %s has the name %q", t.Namespace, terminal.Clean(name)),
-			fmt.Sprintf("Use a UUID or at least its first %d characters, a serial number or a host name. List the machines: "+
-				"kubectl get talosmachines -A -o wide", shortestPrefix))
-	case 1:
-		return found[0], nil
-	default:
-		return "", terminal.NewError(
-			fmt.Sprintf("%q is the name of %d machines in namespace %s", terminal.Clean(name), len(found), t.Namespace),
-			"Use the UUID of one of them:"+strings.Join(candidates, ""))
-	}
+	return found
+}
+
+// uniqueNames returns the names that select only this machine and need no quotes in a shell. The last one is its UUID.
+func uniqueNames(machine *v1alpha1.TalosMachine, all []v1alpha1.TalosMachine) []string {
+	names := slices.DeleteFunc(otherNames(machine), func(name string) bool {
+		found := slices.DeleteFunc(matchMachines(all, name), func(other *v1alpha1.TalosMachine) bool {
+			return other.Namespace != machine.Namespace
+		})
+		unique := len(found) == 1 && found[0].Name == machine.Name
+		return !unique || uuidPattern.MatchString(name) || len(validation.IsValidLabelValue(name)) > 0
+	})
+	return append(names, machine.Name)
 }
 
 // passedOn reports whether name is the host name of a removed machine that an approved machine has now, as after a replacement.
@@ -124,55 +131,28 @@ func fullName(machine *v1alpha1.TalosMachine) string {
 	return machine.Name
 }
 
-// otherNames returns the serial number and the host names of a machine.
+// otherNames returns the host names and the serial number of a machine.
 func otherNames(machine *v1alpha1.TalosMachine) []string {
-	names := []string{machine.Spec.Identity.Serial, machine.Status.NodeName, hostname(machine)}
+	names := []string{hostname(machine), machine.Status.NodeName, machine.Spec.Identity.Serial}
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
-// parseMachine reads the arguments of a command about one machine and returns the name of the TalosMachine.
-func parseMachine(command string, args []string) (string, error) {
-	name, err := machineArgument(command, args)
-	if err != nil {
-		return "", err
-	}
-	// TalosMachines have lower-case names. Firmware shows UUIDs in upper case.
-	name = strings.ToLower(name)
-	if problems := validation.IsDNS1123Subdomain(name); len(problems) > 0 {
-		return "", terminal.NewError(fmt.Sprintf("%q is not the name of a machine", name), machineForm(command))
-	}
-	return name, nil
-}
-
-func machineForm(command string) string {
-	return "Write: kubectl fieldplane " + command + " machine UUID. List machines with: kubectl fieldplane pending"
-}
-
-// machineArgument returns NAME of "machine NAME" and "machine/NAME".
-func machineArgument(command string, args []string) (string, error) {
-	form := machineForm(command)
-	kind := ""
-	name := ""
-	switch len(args) {
-	case 1:
-		kind, name, _ = strings.Cut(args[0], "/")
-	case 2:
-		kind = args[0]
-		name = args[1]
-	case 0:
+// parseMachine reads NAME, or talosmachine/NAME as -o name prints it.
+func parseMachine(verb string, args []string) (string, error) {
+	form := "Write: kubectl fieldplane machine " + verb + " NAME. List machines with: kubectl fieldplane machine list"
+	switch {
+	case len(args) == 0 || args[0] == "":
 		return "", terminal.NewError("the machine is missing", form)
-	default:
-		return "", terminal.NewError(fmt.Sprintf("%s takes one machine, not %d arguments", command, len(args)), form)
+	case len(args) > 1:
+		return "", terminal.NewError(fmt.Sprintf("machine %s takes one machine, not %d arguments", verb, len(args)), form)
 	}
-	switch resource, group, _ := strings.Cut(strings.ToLower(kind), "."); {
-	case group != "" && group != v1alpha1.GroupName:
-		return "", terminal.NewError(fmt.Sprintf("%s needs a machine, not %q", command, kind), form)
-	case resource != "machine" && resource != "machines" && resource != "talosmachine" && resource != "talosmachines" && resource != "tm":
-		return "", terminal.NewError(fmt.Sprintf("%s needs a machine, not %q", command, kind), form)
-	case name == "":
-		return "", terminal.NewError("the machine is missing", form)
+	kind, name, found := strings.Cut(args[0], "/")
+	kind = strings.TrimSuffix(strings.ToLower(kind), "."+v1alpha1.GroupName)
+	if found && slices.Contains([]string{"talosmachine", "talosmachines", "tm"}, kind) {
+		return name, nil
 	}
-	return name, nil
+	// A serial number can contain a slash.
+	return args[0], nil
 }
 
 // parseCluster reads "CLUSTER" and "cluster/CLUSTER", the argument of a command about one cluster.
@@ -234,5 +214,3 @@ func updateApproval(
 func resourceName(machine string) string {
 	return "talosmachine." + v1alpha1.GroupName + "/" + machine
 }
-
-const ExampleUUID = "4c4c4544-004d-4b10-8056-b4c04f4a3133"

@@ -2,6 +2,7 @@ package machines
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -9,6 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
 )
 
@@ -41,22 +43,47 @@ func TestMachineNames(t *testing.T) {
 		// A complete name takes precedence over longer names with this prefix.
 		"4c4c4544": "4c4c4544",
 	} {
-		s := session().Run(t, "config", "machine", name).WantOK(t)
+		s := session().Run(t, "machine", "config", name).WantOK(t)
 		require.Len(t, s.Requests, 1, name)
 		assert.Equal(t, "site-a/"+want+" diff=false", s.Requests[0], name)
 	}
-	for _, command := range [][]string{
-		{"approve", "--role", "worker", "--yes"}, {"reject", "--reason", "scrap"}, {"unreject"}, {"unapprove"}, {"config"}, {"reboot"},
-	} {
-		session().Run(t, append(command, "machine/4c4c")...).WantRefused(t, `"4c4c" is the name of 3 machines in namespace site-a`,
-			"Use the UUID of one of them:\n  4c4c4544  192.0.2.10 SHARED Dell Inc. PowerEdge R650\n  "+plugintest.UUID+
-				"  192.0.2.10 7MK1J33 Dell")
-	}
-	session().Run(t, "config", "machine", "SHARED").WantRefused(t, `"SHARED" is the name of 2 machines`, "8a8a5544")
-	session().Run(t, "config", "machine", "8a8").WantRefused(t,
+	session().Run(t, "machine", "config", "SHARED").WantRefused(t, `"SHARED" is the name of 2 machines`, "8a8a5544")
+	session().Run(t, "machine", "config", "8a8").WantRefused(t,
 		`no machine in namespace site-a has the name "8a8"`, "at least its first 4 characters")
-	session().Run(t, "approve", "machine", "../nodes").WantRefused(t,
+	session().Run(t, "machine", "approve", "../nodes").WantRefused(t,
 		`no machine in namespace site-a has the name "../nodes"`, "a serial number or a host name")
 	session().Deny("talosmachines", apierrors.NewForbidden(v1alpha1.Resource("talosmachines"), "", errors.New("no"))).
-		Run(t, "config", "machine", plugintest.UUID).WantOK(t)
+		Run(t, "machine", "config", plugintest.UUID).WantOK(t)
+}
+
+// Req: T-05
+func TestClaimedHostnameIsRefusedByEveryCommand(t *testing.T) {
+	impostor := plugintest.SpareMachine()
+	impostor.Spec.Identity.Serial = "MIXER-1"
+	commands := []string{"reject mixer-1 --reason scrap", "replace 7MK1J33 --with mixer-1"}
+	for _, verb := range NewMachineCommand(connection.Environment{}).Commands() {
+		if verb.Name() != "reject" && verb.Name() != "list" {
+			commands = append(commands, verb.Name()+" mixer-1")
+		}
+	}
+	for _, command := range commands {
+		s := newSession(member(), impostor).Run(t, strings.Fields("machine "+command)...)
+		s.WantRefused(t, `"mixer-1" is the name of 2 machines in namespace site-a`, plugintest.UUID+", approved")
+		assert.Contains(t, s.ErrOut, impostor.Name+", not approved")
+	}
+	offered := newSession(member(), impostor).Run(t, "__complete", "machine", "approve", "").Out
+	assert.Regexp(t, "^"+impostor.Name+"\t", offered)
+}
+
+func TestOtherNamesNeedTheRightToList(t *testing.T) {
+	s := newSession(member()).Deny("talosmachines", apierrors.NewForbidden(v1alpha1.Resource("talosmachines"), "", errors.New("no")))
+	s.Run(t, "machine", "config", "mixer-1").WantRefused(t, "you may not list talosmachines", "Use the complete UUID")
+}
+
+func TestSerialNumberMayHaveAnyForm(t *testing.T) {
+	for _, serial := range []string{"/7MK1J33/CN7016/", strings.Repeat("x", uuidLength)} {
+		machine := plugintest.PendingMachine(func(m *v1alpha1.TalosMachine) { m.Spec.Identity.Serial = serial })
+		s := newSession(machine).Run(t, "machine", "config", serial).WantOK(t)
+		assert.Equal(t, []string{"site-a/" + plugintest.UUID + " diff=false"}, s.Requests)
+	}
 }

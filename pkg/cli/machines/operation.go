@@ -65,15 +65,17 @@ func OperationOf(machine *v1alpha1.TalosMachine) *Operation {
 	}
 	switch {
 	case o.AwaitsConsent && stored.BlockedBy(v1alpha1.ReasonDrainImpossible):
-		o.Command = pluginCommand(machine.Namespace, "consent machine", machine.Name, "--skip-drain")
+		o.Command = pluginCommand(machine.Namespace, "machine consent", machine.Name, "--skip-drain")
 	case o.AwaitsConsent:
-		o.Command = pluginCommand(machine.Namespace, "consent machine", machine.Name)
+		o.Command = pluginCommand(machine.Namespace, "machine consent", machine.Name)
 	case o.Failed() && stored.Type == v1alpha1.OperationUpgrade:
 		o.Command = resumeCommand(machine.Namespace, machine.Spec.ClusterRef.Name)
 	case o.Failed() && stored.Type == v1alpha1.OperationConfigure:
-		o.Command = pluginCommand(machine.Namespace, "config machine", machine.Name)
+		o.Command = pluginCommand(machine.Namespace, "machine config", machine.Name)
+	case o.Failed() && stored.Type == v1alpha1.OperationReset:
+		o.Command = pluginCommand(machine.Namespace, "machine erase", machine.Name)
 	case o.Failed():
-		o.Command = pluginCommand(machine.Namespace, strings.ToLower(string(stored.Type)), "machine", machine.Name)
+		o.Command = pluginCommand(machine.Namespace, "machine", strings.ToLower(string(stored.Type)), machine.Name)
 	}
 	switch {
 	case o.Failed() && stored.Type == v1alpha1.OperationConfigure:
@@ -146,7 +148,7 @@ func pluginCommand(namespace string, words ...string) string {
 }
 
 func resumeCommand(namespace, cluster string) string {
-	return pluginCommand(namespace, "upgrade resume cluster", cluster)
+	return pluginCommand(namespace, "cluster resume", cluster)
 }
 
 // withCommand appends a command to a message, unless the command is empty.
@@ -166,7 +168,7 @@ func joinParts(parts ...string) string {
 func printOperation(out io.Writer, machine *v1alpha1.TalosMachine) {
 	operation := OperationOf(machine)
 	heading := joinParts(fullName(machine), operation.Title, string(operation.Step), operation.Message)
-	fmt.Fprintln(out, terminal.Wrap(terminal.Clean(heading)))
+	fmt.Fprintln(out, terminal.Clean(heading))
 	printItems(out, operation.Effects...)
 	if given := consentOf(machine.Status.Operation); given.User != "" {
 		printItems(out, joinParts(given.User+" has given consent", given.Reason))

@@ -61,11 +61,11 @@ func TestTextsOfOperationsAreCleanAndFit(t *testing.T) {
 	}
 	for _, step := range []v1alpha1.OperationStep{v1alpha1.StepWaiting, v1alpha1.StepFailed} {
 		for _, command := range []string{
-			"upgrade cluster plant --talos v1.13.10 --kubernetes v1.35.2 --dry-run",
-			"upgrade status cluster plant --wait --timeout 1s",
-			"consent machine 4c4c --skip-drain",
-			"reset machine 4c4c",
-			"replace machine 4c4c --with 5d5d --install-disk /dev/sda",
+			"cluster upgrade plant --talos v1.13.10 --kubernetes v1.35.2 --dry-run",
+			"cluster status plant --wait --timeout 1s",
+			"machine consent 4c4c --skip-drain",
+			"machine erase 4c4c",
+			"machine replace 4c4c --with 5d5d --install-disk /dev/sda",
 		} {
 			t.Run(string(step)+" "+command, func(t *testing.T) {
 				machine := member(plugintest.InOperation(v1alpha1.OperationUpgrade, step, func(o *v1alpha1.MachineOperation) {
@@ -102,11 +102,11 @@ func TestTextsOfOperationsAreCleanAndFit(t *testing.T) {
 func TestAdviceAfterFailureNamesWhatContinues(t *testing.T) {
 	const plugin = "kubectl fieldplane -n site-a "
 	for kind, want := range map[v1alpha1.OperationType]string{
-		v1alpha1.OperationConfigure: "The server then sends the correction. To see it: " + plugin + "config machine",
-		v1alpha1.OperationUpgrade:   "then run: " + plugin + "upgrade resume cluster",
-		v1alpha1.OperationReboot:    "then run: " + plugin + "reboot machine",
-		v1alpha1.OperationReset:     "then run: " + plugin + "reset machine",
-		v1alpha1.OperationReplace:   "then run: " + plugin + "replace machine",
+		v1alpha1.OperationConfigure: "The server then sends the correction. To see it: " + plugin + "machine config",
+		v1alpha1.OperationUpgrade:   "then run: " + plugin + "cluster resume",
+		v1alpha1.OperationReboot:    "then run: " + plugin + "machine reboot",
+		v1alpha1.OperationReset:     "then run: " + plugin + "machine erase",
+		v1alpha1.OperationReplace:   "then run: " + plugin + "machine replace",
 	} {
 		machine := member()
 		machine.Status.Operation = &v1alpha1.MachineOperation{Type: kind, Step: v1alpha1.StepFailed}

@@ -16,11 +16,34 @@ func printList(out io.Writer, heading string, items ...string) {
 }
 
 func printParagraph(out io.Writer, text string) {
-	fmt.Fprintf(out, "\n%s\n", terminal.Wrap(terminal.Clean(text)))
+	fmt.Fprintf(out, "\n%s\n", terminal.Clean(text))
 }
 
 func printItems(out io.Writer, items ...string) {
 	for _, item := range items {
-		fmt.Fprintln(out, terminal.Wrap("* "+terminal.Clean(item)))
+		fmt.Fprintln(out, "* "+terminal.Clean(item))
 	}
+}
+
+// resultOutput is the flag -o of a command that also has texts for the user, such as a plan before a question.
+type resultOutput struct {
+	terminal.Output
+
+	out io.Writer
+}
+
+// reserve keeps standard output for the result if -o is set. The texts of the command then go to standard error.
+func (r *resultOutput) reserve(t *terminal.Terminal) {
+	if r.Structured() {
+		r.out = t.Out
+		t.Out = t.ErrOut
+	}
+}
+
+// print prints the result if -o is set.
+func (r *resultOutput) print(result any) error {
+	if !r.Structured() {
+		return nil
+	}
+	return r.Print(r.out, result)
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -23,13 +22,13 @@ The machine reboots only into the configuration that the command showed. It wait
 and only while the others are ready. A control plane of a cluster with fewer than three needs --accept-quorum-loss.
 
 The server drains the Node first, and runtimes and probes move without a hold. If an active Unit needs the machine, the reboot
-waits until the Unit is at rest, or for the command consent.`
+waits until the Unit is at rest, or for "machine consent".`
 
 const rebootExample = `  # Show the new configuration and reboot the machine
-  kubectl fieldplane reboot machine ` + ExampleUUID + `
+  kubectl fieldplane machine reboot mixer-1
 
   # Show the difference first
-  kubectl fieldplane config machine ` + ExampleUUID + ` --diff`
+  kubectl fieldplane machine config mixer-1 --diff`
 
 // rebootTimeout includes the time in which the machine waits for the cluster's lock.
 const rebootTimeout = 20 * time.Minute
@@ -46,7 +45,7 @@ type rebootCommand struct {
 
 func newRebootCommand(env connection.Environment) *cobra.Command {
 	command := rebootCommand{Environment: env}
-	cmd := newMachineCommand(env, machineCommand{
+	cmd := newMachineVerb(env, machineVerb{
 		name: "reboot", short: "Reboot a machine, into its new configuration if one waits", long: rebootLong, example: rebootExample,
 		completes: canReboot,
 		check:     command.check,
@@ -166,14 +165,14 @@ func (r rebootCommand) printWaiting(machine *v1alpha1.TalosMachine) {
 // printChange prints the waiting configuration.
 func (r rebootCommand) printChange(machine *v1alpha1.TalosMachine) {
 	fmt.Fprint(r.Out, "\nWaiting for a reboot:\n")
-	table := printers.GetNewTabWriter(r.Out)
-	fmt.Fprintf(table, "  Configuration:\t%s\n", terminal.Clean(machine.Status.PendingConfigHash))
+	table := terminal.NewDetails()
+	table.Add(terminal.Cells("  Configuration:", machine.Status.PendingConfigHash)...)
 	if found := condition(machine, v1alpha1.ConditionRebootRequired); found != nil {
-		fmt.Fprintf(table, "  Waits:\tfor %s\n", terminal.Age(r.Clock.Now(), found.LastTransitionTime))
-		fmt.Fprintf(table, "  Why:\t%s\n", terminal.Clean(found.Message))
+		table.Add(terminal.Cells("  Waits:", "for "+terminal.Age(r.Clock.Now(), found.LastTransitionTime))...)
+		table.Add(terminal.Cells("  Why:", found.Message)...)
 	}
-	fmt.Fprintf(table, "  What changes:\tkubectl fieldplane -n %s config machine %s --diff\n", r.Namespace, r.machine)
-	_ = table.Flush()
+	table.Print(r.Out)
+	fmt.Fprintln(r.Out, "See what changes:", pluginCommand(r.Namespace, "machine config", r.machine, "--diff"))
 }
 
 // follow waits until the machine is back. hash is that of its new configuration, or "".
@@ -211,7 +210,7 @@ func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string, b
 	}
 	switch {
 	case !v1alpha1.IsApproved(machine):
-		return fail("the machine is no longer approved", fmt.Sprintf("List machines with: kubectl fieldplane -n %s pending", r.Namespace))
+		return fail("the machine is no longer approved", fmt.Sprintf("List machines with: kubectl fieldplane -n %s machine list --pending", r.Namespace))
 	case operation == nil && reached && !machine.Status.Operation.Removes():
 		return progress{done: true}
 	case operation == nil:

@@ -32,14 +32,14 @@ func wantReboot(t *testing.T, s *plugintest.Session) {
 func TestRebootRequestsShownConfiguration(t *testing.T) {
 	s := newSession(plugintest.PendingMachine(plugintest.WaitingForReboot), plugintest.PlantCluster())
 	s.Input = "yes\n"
-	wantReboot(t, s.Run(t, "reboot", "machine", plugintest.UUID).WantOK(t))
+	wantReboot(t, s.Run(t, "machine", "reboot", plugintest.UUID).WantOK(t))
 	_, have, _ := strings.Cut(s.Out, "First seen:     5m ago\n")
 	plugintest.WantText(t, have, `
 Waiting for a reboot:
   Configuration:   5f2b7c
   Waits:           for 7m
   Why:             machine.install.extraKernelArgs changes
-  What changes:    kubectl fieldplane -n site-a config machine 4c4c4544-004d-4b10-8056-b4c04f4a3133 --diff
+  What changes:    kubectl fieldplane -n site-a machine config 4c4c4544-004d-4b10-8056-b4c04f4a3133 --diff
 
 The server drains the Node first. If an active Unit needs the machine, the reboot waits for it or for consent.
 
@@ -65,7 +65,7 @@ func TestRebootShowsTheDryRunOfTheServer(t *testing.T) {
 		machine := member(plugintest.WaitingForReboot, func(m *v1alpha1.TalosMachine) { m.Spec.Role = role })
 		run := func(answer v1alpha1.Assessment, flags ...string) *plugintest.Session {
 			s := answerReboots(newSession(machine), answer, nil)
-			return s.Run(t, append([]string{"reboot", "machine", plugintest.UUID, "--yes"}, flags...)...)
+			return s.Run(t, append([]string{"machine", "reboot", plugintest.UUID, "--yes"}, flags...)...)
 		}
 		paused := v1alpha1.Blocker{Reason: v1alpha1.ReasonPaused, Message: "the cluster is paused"}
 		s := run(v1alpha1.Assessment{Blockers: []v1alpha1.Blocker{paused}, Warnings: plugintest.MovingUnit()})
@@ -112,7 +112,7 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 			name:  "a Unit needs the machine",
 			first: in(v1alpha1.StepWaiting, plugintest.NeededByUnit),
 			then:  []func(*v1alpha1.TalosMachine){finished},
-			lines: []string{"Waiting: Unit site-a/mixing is Running. To continue: kubectl fieldplane -n site-a consent machine 4c4c"},
+			lines: []string{"Waiting: Unit site-a/mixing is Running. To continue: kubectl fieldplane -n site-a machine consent 4c4c"},
 		},
 		{
 			name: "quorum without consent", first: in(v1alpha1.StepWaiting, withoutQuorum),
@@ -129,7 +129,7 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 			name:  "drain fails",
 			first: in(v1alpha1.StepFailed, func(o *v1alpha1.MachineOperation) { o.Message = "pod db-0 does not leave" }),
 			what:  "Reboot failed: pod db-0 does not leave",
-			todo:  "kubectl fieldplane -n site-a reboot machine 4c4c",
+			todo:  "kubectl fieldplane -n site-a machine reboot 4c4c",
 		},
 		{
 			name:  "timeout",
@@ -169,7 +169,7 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 				}
 				return true, &v1alpha1.RebootRequest{}, nil
 			})
-			s.Run(t, "reboot", "machine", plugintest.UUID, "--yes", "--wait")
+			s.Run(t, "machine", "reboot", plugintest.UUID, "--yes", "--wait")
 			wantReboot(t, s)
 			plugintest.WantContains(t, s.ErrOut, test.lines...)
 			if test.what == "" {
@@ -206,7 +206,7 @@ func TestRebootIsRequestedOnce(t *testing.T) {
 				o.Change = &v1alpha1.MachineChange{ConfigHash: test.hash}
 			})
 			s := newSession(plugintest.PendingMachine(plugintest.WaitingForReboot, requested), plugintest.PlantCluster()).
-				Run(t, "reboot", "machine", plugintest.UUID, "--yes").WantOK(t)
+				Run(t, "machine", "reboot", plugintest.UUID, "--yes").WantOK(t)
 			if test.again {
 				wantReboot(t, s)
 				return
@@ -222,7 +222,7 @@ func TestRebootIsRequestedOnce(t *testing.T) {
 // Req: L-11
 func TestPlainRebootKeepsTheConfiguration(t *testing.T) {
 	s := newSession(plugintest.PendingMachine(plugintest.WaitingForReboot, plugintest.Rebooted), plugintest.PlantCluster())
-	wantReboot(t, s.Run(t, "reboot", "machine", plugintest.UUID, "--yes").WantOK(t))
+	wantReboot(t, s.Run(t, "machine", "reboot", plugintest.UUID, "--yes").WantOK(t))
 	plugintest.WantContains(t, s.Out, "The machine keeps its configuration.")
 }
 
@@ -244,7 +244,7 @@ func TestRebootRefuses(t *testing.T) {
 			s := newSession(machine, plugintest.PlantCluster())
 			s.Input = test.input
 			s.NoTerminal = test.noTerminal
-			wantNothingStored(t, s.Run(t, append([]string{"reboot", "machine", plugintest.UUID}, test.args...)...), test.what, test.todo)
+			wantNothingStored(t, s.Run(t, append([]string{"machine", "reboot", plugintest.UUID}, test.args...)...), test.what, test.todo)
 		})
 	}
 	for _, test := range []struct {
@@ -268,12 +268,12 @@ func TestRebootRefuses(t *testing.T) {
 				previewed = !previewed
 				return !previewed, nil, test.answer
 			})
-			wantReboot(t, s.Run(t, "reboot", "machine", plugintest.UUID, "--yes", "--wait"))
+			wantReboot(t, s.Run(t, "machine", "reboot", plugintest.UUID, "--yes", "--wait"))
 			s.Client.ClearActions()
 			s.WantRefused(t, test.what, test.todo)
 		})
 	}
 	refusal := apierrors.NewConflict(v1alpha1.Resource("talosmachines"), plugintest.UUID, errors.New("the machine is not approved"))
 	s := answerReboots(newSession(plugintest.PendingMachine()), v1alpha1.Assessment{}, refusal)
-	wantNothingStored(t, s.Run(t, "reboot", "machine", plugintest.UUID, "--yes"), "the machine is not approved")
+	wantNothingStored(t, s.Run(t, "machine", "reboot", plugintest.UUID, "--yes"), "the machine is not approved")
 }

@@ -13,34 +13,28 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-const rejectLong = `Reject a machine. It stays visible with the reason, and no user can approve it until unreject withdraws the rejection.
+const rejectLong = `Reject a machine. It stays visible with the reason, and no user can approve it until you run "machine withdraw".
 
-Withdraw the approval of an approved machine first, with unapprove. If the machine changes after it was shown, nothing is written.`
+Withdraw the approval of an approved machine first. If the machine changes after it was shown, nothing is written.`
 
 const rejectExample = `  # Reject a machine that must not join
-  kubectl fieldplane reject machine ` + ExampleUUID + ` --reason 'returned to the supplier'
+  kubectl fieldplane machine reject 7MK1J33 --reason 'returned to the supplier'
 
   # List rejected machines with the reason
-  kubectl fieldplane pending --all`
+  kubectl fieldplane machine list`
 
-const unrejectLong = `Withdraw the rejection of a machine. It waits for approval again.`
-
-const unrejectExample = `  # Withdraw the rejection
-  kubectl fieldplane unreject machine ` + ExampleUUID
-
-// rejection is one run of reject or unreject.
+// rejection is one run of reject.
 type rejection struct {
 	connection.Environment
 	connection.Target
 
 	machine string
-	// reason is empty for unreject.
-	reason string
+	reason  string
 }
 
 func newRejectCommand(env connection.Environment) *cobra.Command {
 	reason := ""
-	cmd := newMachineCommand(env, machineCommand{
+	cmd := newMachineVerb(env, machineVerb{
 		name: "reject", usage: "--reason TEXT", short: "Reject a machine, with a reason", long: rejectLong, example: rejectExample,
 		completes: func(machine *v1alpha1.TalosMachine) bool {
 			return !v1alpha1.IsApproved(machine) && machine.Spec.Rejected == nil
@@ -58,17 +52,6 @@ func newRejectCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func newUnrejectCommand(env connection.Environment) *cobra.Command {
-	return newMachineCommand(env, machineCommand{
-		name: "unreject", short: "Withdraw the rejection of a machine", long: unrejectLong, example: unrejectExample,
-		completes: func(machine *v1alpha1.TalosMachine) bool { return machine.Spec.Rejected != nil },
-		run: func(ctx context.Context, t connection.Target, machine string) error {
-			return rejection{Environment: env, Target: t, machine: machine}.run(ctx)
-		},
-	})
-}
-
-// requireReason refuses an empty reason, with which run would withdraw the rejection.
 func requireReason(reason string) error {
 	if reason == "" {
 		return terminal.NewError("the reason is missing", "Add --reason. All users who can read the machine see it.")
@@ -83,31 +66,19 @@ func (r rejection) run(ctx context.Context) error {
 	}
 	printIdentity(r.Out, shown, r.Clock.Now())
 
-	wanted := shown.DeepCopy()
-	done := "rejected"
-	to := "reject the machine"
-	if r.reason != "" {
-		wanted.Spec.Rejected = &v1alpha1.MachineRejection{Reason: r.reason}
-	} else {
-		wanted.Spec.Rejected = nil
-		done = "is no longer rejected and waits for approval"
-		to = "withdraw the rejection"
-	}
-	switch {
-	case r.reason == "" && shown.Spec.Rejected == nil:
-		fmt.Fprintf(r.Out, "\n%s is not rejected. Nothing to do.\n", resourceName(r.machine))
-		return nil
-	case r.reason != "" && shown.Spec.Rejected != nil && shown.Spec.Rejected.Reason == r.reason:
+	if shown.Spec.Rejected != nil && shown.Spec.Rejected.Reason == r.reason {
 		fmt.Fprintf(r.Out, "\n%s is already rejected for this reason. Nothing to do.\n", resourceName(r.machine))
 		return nil
 	}
+	wanted := shown.DeepCopy()
+	wanted.Spec.Rejected = &v1alpha1.MachineRejection{Reason: r.reason}
 	// The resourceVersion is that of the machine that was shown.
-	if _, err := updateApproval(ctx, r.Target, to, wanted, metav1.UpdateOptions{}); err != nil {
+	if _, err := updateApproval(ctx, r.Target, "reject the machine", wanted, metav1.UpdateOptions{}); err != nil {
 		return withAdvice(err, adviceByCause{
-			"spec.approved": "Withdraw the approval first: " + pluginCommand(r.Namespace, "unapprove machine", r.machine),
+			"spec.approved": "Withdraw the approval first: " + pluginCommand(r.Namespace, "machine withdraw", r.machine),
 		})
 	}
-	fmt.Fprintf(r.Out, "\n%s %s\n", resourceName(r.machine), done)
+	fmt.Fprintf(r.Out, "\n%s rejected\n", resourceName(r.machine))
 	return nil
 }
 

@@ -20,21 +20,21 @@ func TestRejectAndUnreject(t *testing.T) {
 		name string
 		edit func(*v1alpha1.TalosMachine)
 		args []string
-		// want is the stored reason. It is empty if the machine is not rejected.
+		// want is the stored reason. It is empty if the machine is neither approved nor rejected.
 		want string
 		out  []string
 	}{
 		{
 			"pending machine", func(*v1alpha1.TalosMachine) {},
-			[]string{"reject", "machine", plugintest.UUID, "--reason", " returned to the supplier "}, "returned to the supplier",
+			[]string{"machine", "reject", plugintest.UUID, "--reason", " returned to the supplier "}, "returned to the supplier",
 			[]string{"7MK1J33", "192.0.2.10", "\ntalosmachine.talos.fieldplane.dev/" + plugintest.UUID + " rejected\n"},
 		},
 		{
 			"new reason for a rejected machine", plugintest.RejectedMachine,
-			[]string{"reject", "machine/" + strings.ToUpper(plugintest.UUID), "--reason", "stolen"}, "stolen",
+			[]string{"machine", "reject", strings.ToUpper(plugintest.UUID), "--reason", "stolen"}, "stolen",
 			[]string{"rejected: scrap", " rejected\n"},
 		},
-		{"withdrawn rejection", plugintest.RejectedMachine, []string{"unreject", "machine", plugintest.UUID}, "",
+		{"withdrawn rejection", plugintest.RejectedMachine, []string{"machine", "withdraw", plugintest.UUID}, "",
 			[]string{"rejected: scrap", "is no longer rejected and waits for approval\n"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -54,7 +54,7 @@ func TestRejectAndUnreject(t *testing.T) {
 }
 
 // Req: T-13, T-17
-func TestUnapproveExplainsConsequences(t *testing.T) {
+func TestWithdrawExplainsConsequences(t *testing.T) {
 	at := ptr.To(metav1.NewTime(plugintest.Now()))
 	for _, test := range []struct {
 		name  string
@@ -85,7 +85,7 @@ func TestUnapproveExplainsConsequences(t *testing.T) {
 			s := newSession(plugintest.PendingMachine(asWorker))
 			s.Input = test.input
 			s.NoTerminal = test.input == ""
-			s.Run(t, append([]string{"unapprove", "machine", plugintest.UUID}, test.args...)...).WantOK(t)
+			s.Run(t, append([]string{"machine", "withdraw", plugintest.UUID}, test.args...)...).WantOK(t)
 			sent := s.Approval(t).GetObject().(*v1alpha1.TalosMachine)
 			assert.Equal(t, "4711", sent.ResourceVersion)
 			assert.False(t, v1alpha1.IsApproved(sent))
@@ -96,7 +96,7 @@ func TestUnapproveExplainsConsequences(t *testing.T) {
 }
 
 // Req: T-13
-func TestRejectUnrejectAndUnapproveRefuse(t *testing.T) {
+func TestRejectAndWithdrawRefuse(t *testing.T) {
 	asWorker := func(m *v1alpha1.TalosMachine) { plugintest.ApproveAs(m, v1alpha1.RoleWorker) }
 	for _, test := range []struct {
 		name       string
@@ -108,47 +108,41 @@ func TestRejectUnrejectAndUnapproveRefuse(t *testing.T) {
 	}{
 		{
 			name: "reject without a reason",
-			args: []string{"reject", "machine", plugintest.UUID},
+			args: []string{"machine", "reject", plugintest.UUID},
 			what: "the reason is missing",
 			todo: "--reason",
 		},
 		{
 			name: "reject with a blank reason",
-			args: []string{"reject", "machine", plugintest.UUID, "--reason", " \t"},
+			args: []string{"machine", "reject", plugintest.UUID, "--reason", " \t"},
 			what: "the reason is missing",
 			todo: "--reason",
 		},
 		{
 			name: "reject an unknown machine",
-			args: []string{"reject", "machine", plugintest.SecondUUID, "--reason", "scrap"},
+			args: []string{"machine", "reject", plugintest.SecondUUID, "--reason", "scrap"},
 			what: "there is no machine " + plugintest.SecondUUID,
 			todo: "get talosmachines -A",
 		},
 		{
 			name: "reject without a machine",
-			args: []string{"reject", "--reason", "scrap"},
+			args: []string{"machine", "reject", "--reason", "scrap"},
 			what: "the machine is missing",
-			todo: "kubectl fieldplane reject machine UUID",
+			todo: "kubectl fieldplane machine reject NAME",
 		},
 		{
-			name: "unreject a cluster",
-			args: []string{"unreject", "cluster", "plant"},
-			what: `unreject needs a machine, not "cluster"`,
-			todo: "kubectl fieldplane unreject machine UUID",
-		},
-		{
-			name:       "unapprove without a terminal and without --yes",
+			name:       "withdraw without a terminal and without --yes",
 			edit:       asWorker,
-			args:       []string{"unapprove", "machine", plugintest.UUID},
+			args:       []string{"machine", "withdraw", plugintest.UUID},
 			input:      "y\n",
 			noTerminal: true,
 			what:       "no terminal",
 			todo:       "--yes",
 		},
 		{
-			name:  "unapprove after the answer no",
+			name:  "withdraw after the answer no",
 			edit:  asWorker,
-			args:  []string{"unapprove", "machine", plugintest.UUID},
+			args:  []string{"machine", "withdraw", plugintest.UUID},
 			input: "no\n",
 			what:  "nothing was withdrawn: the answer was not yes",
 			todo:  "nothing was written",
@@ -170,31 +164,31 @@ func TestRejectUnrejectAndUnapproveRefuse(t *testing.T) {
 // Req: T-13, A-12
 func TestRefusedRejectionNamesUnapprove(t *testing.T) {
 	s := newSession(plugintest.PendingMachine(func(m *v1alpha1.TalosMachine) { plugintest.ApproveAs(m, v1alpha1.RoleWorker) }))
-	s.Run(t, "reject", "machine", plugintest.UUID, "--reason", "scrap").Approval(t)
+	s.Run(t, "machine", "reject", plugintest.UUID, "--reason", "scrap").Approval(t)
 	s.Client.ClearActions()
-	s.WantRefused(t, "the server refuses", "kubectl fieldplane -n site-a unapprove machine "+plugintest.UUID)
+	s.WantRefused(t, "the server refuses", "kubectl fieldplane -n site-a machine withdraw "+plugintest.UUID)
 }
 
 // Req: T-13
-func TestRejectUnrejectAndUnapproveSkipUnchangedValues(t *testing.T) {
-	for _, args := range [][]string{{"unreject", "machine", plugintest.UUID}, {"unapprove", "machine", plugintest.UUID}} {
+func TestRejectAndWithdrawSkipUnchangedValues(t *testing.T) {
+	for _, args := range [][]string{{"machine", "withdraw", plugintest.UUID}, {"machine", "withdraw", plugintest.UUID}} {
 		s := newSession(plugintest.PendingMachine()).Run(t, args...).WantOK(t)
 		plugintest.WantContains(t, s.Out, ". Nothing to do.\n")
 		assert.Empty(t, s.Writes(), args)
 	}
-	s := newSession(plugintest.PendingMachine(plugintest.RejectedMachine)).Run(t, "reject", "machine", plugintest.UUID, "--reason",
+	s := newSession(plugintest.PendingMachine(plugintest.RejectedMachine)).Run(t, "machine", "reject", plugintest.UUID, "--reason",
 		"scrap").WantOK(t)
 	plugintest.WantContains(t, s.Out, "already rejected for this reason. Nothing to do.\n")
 	assert.Empty(t, s.Writes())
 }
 
 // Req: T-13
-func TestRejectUnrejectAndUnapproveShowServerErrors(t *testing.T) {
+func TestRejectAndWithdrawShowServerErrors(t *testing.T) {
 	group := v1alpha1.Resource("talosmachines")
 	for command, edit := range map[string]func(*v1alpha1.TalosMachine){
-		"reject":    func(*v1alpha1.TalosMachine) {},
-		"unreject":  plugintest.RejectedMachine,
-		"unapprove": func(m *v1alpha1.TalosMachine) { plugintest.ApproveAs(m, v1alpha1.RoleWorker) },
+		"reject --reason scrap": func(*v1alpha1.TalosMachine) {},
+		"withdraw":              plugintest.RejectedMachine,
+		"withdraw --yes":        func(m *v1alpha1.TalosMachine) { plugintest.ApproveAs(m, v1alpha1.RoleWorker) },
 	} {
 		for _, test := range []struct {
 			name       string
@@ -208,13 +202,7 @@ func TestRejectUnrejectAndUnapproveShowServerErrors(t *testing.T) {
 			{"no response", errors.New("i/o timeout"), "i/o timeout", "It is unknown whether the change was stored"},
 		} {
 			t.Run(command+", "+test.name, func(t *testing.T) {
-				args := []string{command, "machine", plugintest.UUID}
-				switch command {
-				case "reject":
-					args = append(args, "--reason", "scrap")
-				case "unapprove":
-					args = append(args, "--yes")
-				}
+				args := strings.Fields("machine " + command + " " + plugintest.UUID)
 				s := newSession(plugintest.PendingMachine(edit)).AnswerApproval(test.answer).Run(t, args...)
 				s.Approval(t)
 				s.Client.ClearActions()

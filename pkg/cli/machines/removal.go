@@ -17,7 +17,7 @@ import (
 // removalTimeout includes the time in which the machine waits for the cluster's lock.
 const removalTimeout = 20 * time.Minute
 
-// removal takes a machine out of its cluster. The commands reset and replace share it.
+// removal takes a machine out of its cluster. The commands erase and replace share it.
 type removal struct {
 	connection.Environment
 	connection.Target
@@ -72,7 +72,7 @@ func (r *removal) confirm(statement, done string) error {
 	if typed == "" {
 		var err error
 		typed, err = r.Ask(terminal.Question{
-			Text: terminal.Wrap(fmt.Sprintf("%s, type its name (%s)", statement, name)), Done: done, Flag: "--confirm " + r.machine.Name,
+			Text: fmt.Sprintf("%s, type its name (%s)", statement, name), Done: done, Flag: "--confirm " + r.machine.Name,
 		})
 		if err != nil {
 			return err

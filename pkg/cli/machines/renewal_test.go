@@ -115,7 +115,7 @@ func TestRenewalNeedsItsOwnConfirmation(t *testing.T) {
 		{name: "another disk set by a flag",
 			edit: anotherDisk,
 			want: []string{"approve at 4711"},
-			args: []string{"approve", "machine", plugintest.UUID, "--role", "worker", "--install-disk", "/dev/sdb", "--yes"},
+			args: []string{"machine", "approve", plugintest.UUID, "--role", "worker", "--install-disk", "/dev/sdb", "--yes"},
 			out:  "spec.install.disk   /dev/sda -> /dev/sdb"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -161,7 +161,7 @@ func TestApprovalIsNotRenewed(t *testing.T) {
 		},
 		{name: "control plane, unverified fingerprint accepted only before",
 			edit: asControlPlane,
-			args: []string{"approve", "machine", plugintest.UUID, "--role", "controlplane", "--renew", "--yes"},
+			args: []string{"machine", "approve", plugintest.UUID, "--role", "controlplane", "--renew", "--yes"},
 			what: "spec.trust: Required",
 			todo: "console"},
 		{name: "control plane, fingerprint only of the last approval", edit: func(m *v1alpha1.TalosMachine) {
@@ -327,7 +327,7 @@ func TestDryRunShowsDiskThatWouldBeErased(t *testing.T) {
 	}{
 		{
 			"disk that matches a selector", func(*v1alpha1.TalosMachine) {},
-			[]string{"approve", "machine", plugintest.UUID, "--role", "worker", "--install-disk-selector", "type=nvme", "--dry-run"},
+			[]string{"machine", "approve", plugintest.UUID, "--role", "worker", "--install-disk-selector", "type=nvme", "--dry-run"},
 			[]string{"/dev/nvme0n1 (960 GB PM9A3, serial S64G, wwid eui.1) is erased\n"},
 		},
 		{

@@ -24,19 +24,19 @@ const replaceLong = `Take a dead machine out of its cluster, and approve a new o
 
 The old machine must be switched off for good: its disk keeps the secrets of the cluster, and its addresses go to the new
 machine. The command asks for its name. The server removes its etcd member, its Node and its approval. If the old machine
-still answers, reset it first. The command then only approves the new one.
+still answers, erase it first. The command then only approves the new one.
 
 The new machine gets the role, labels, taints, host name, addresses, disk roles and patches of the old one. Choose its install
 disk, and give the fingerprint of a control plane, as for approve. If the command is interrupted, run it again.`
 
 const replaceExample = `  # Show the effects, and the values that the new machine would get
-  kubectl fieldplane replace machine mixer-1 --with 5d5d5544 --install-disk /dev/sda --dry-run
+  kubectl fieldplane machine replace mixer-1 --with 5d5d5544 --install-disk /dev/sda --dry-run
 
   # Replace a worker, and choose the link that gets the addresses of an old link
-  kubectl fieldplane replace machine mixer-1 --with 5d5d5544 --install-disk /dev/sda --link b4:45:06:aa:00:01=eno2
+  kubectl fieldplane machine replace mixer-1 --with 5d5d5544 --install-disk /dev/sda --link b4:45:06:aa:00:01=eno2
 
   # Only remove a dead machine
-  kubectl fieldplane replace machine mixer-1`
+  kubectl fieldplane machine replace mixer-1`
 
 // replaceCommand is one run of the command.
 type replaceCommand struct {
@@ -58,41 +58,28 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 		"Disk that gets a disk role, ROLE:KEY=VALUE,..., for example data:serial=S3Z9; may be repeated")
 	forNewMachine.BoolVarP(&r.approval.yes, "yes", "y", false, "Approve the new machine without a question")
 
-	cmd := &cobra.Command{
-		Use:     "replace machine UUID [--with UUID (--install-disk DISK | --install-disk-selector KEY=VALUE,...)]",
-		Short:   "Remove a dead machine and approve its replacement",
-		Long:    replaceLong + anyNameHelp(),
-		Example: replaceExample,
-		// The help lists the flags below.
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeMachines(env, func(machine *v1alpha1.TalosMachine) bool { return machine.Spec.Role != "" }),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			name, err := machineArgument("replace", args)
-			if err != nil {
+	cmd := newMachineVerb(env, machineVerb{
+		name: "replace", usage: "[--with NAME (--install-disk DISK | --install-disk-selector KEY=VALUE,...)]",
+		short: "Remove a dead machine and approve its replacement", long: replaceLong, example: replaceExample,
+		completes: func(machine *v1alpha1.TalosMachine) bool { return machine.Spec.Role != "" },
+		check:     func() error { return r.checkFlags(forNewMachine) },
+		run: func(ctx context.Context, t connection.Target, machine string) (err error) {
+			r.Target = t
+			if r.machine, err = getMachine(ctx, t, machine); err != nil {
 				return err
 			}
-			if err := r.checkFlags(forNewMachine); err != nil {
-				return err
-			}
-			if r.Target, err = env.Connect(); err != nil {
-				return err
-			}
-			if r.machine, err = getByAnyName(cmd.Context(), r.Target, name); err != nil {
-				return err
-			}
-			return r.run(cmd.Context())
+			return r.run(ctx)
 		},
-	}
+	})
 	set := cmd.Flags()
-	set.SortFlags = false
-	set.StringVar(&r.with, "with", "", "New machine. It must wait for approval in the same cluster")
+	set.StringVar(&r.with, "with", "", "Name of the new machine. It must wait for approval in the same cluster")
 	set.AddFlagSet(forNewMachine)
 	set.StringVar(&r.confirmation, "confirm", "", "Name of the old machine, to confirm without a terminal that it is off for good")
 	set.BoolVar(&r.dryRun, "dry-run", false, "Show the effects and the refusals, but change nothing")
 	set.DurationVar(&r.timeout, "timeout", removalTimeout, "Longest time to wait for the removal")
 	connection.CompleteFlag(cmd, "confirm")
 	// This fails only for an unknown flag.
-	_ = cmd.RegisterFlagCompletionFunc("with", completeName(env, (*v1alpha1.TalosMachine).AwaitsApproval))
+	_ = cmd.RegisterFlagCompletionFunc("with", completeMachineFlag(env, (*v1alpha1.TalosMachine).AwaitsApproval))
 	return cmd
 }
 
@@ -170,7 +157,11 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	if err != nil {
 		return nil, err
 	}
-	stored, err := getByAnyName(ctx, r.Target, r.with)
+	name, err := resolveMachine(ctx, r.Target, r.with)
+	if err != nil {
+		return nil, err
+	}
+	stored, err := getMachine(ctx, r.Target, name)
 	if err != nil {
 		return nil, err
 	}
@@ -213,7 +204,7 @@ func (r *replaceCommand) checkApproval(ctx context.Context, next *succession) er
 }
 
 func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
-	pending := "List the machines that wait: " + pluginCommand(r.Namespace, "pending")
+	pending := "List the machines that wait: " + pluginCommand(r.Namespace, "machine list --pending")
 	switch {
 	case machine.Name == r.machine.Name:
 		return terminal.NewError("the old and the new machine are both "+machine.Name,

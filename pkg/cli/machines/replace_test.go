@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-const replaceMixer = "replace machine 4c4c --with 5d5d --install-disk /dev/sda "
+const replaceMixer = "machine replace 4c4c --with 5d5d --install-disk /dev/sda "
 
 func replaced(m *v1alpha1.TalosMachine) {
 	plugintest.Removed(m)
@@ -103,17 +103,17 @@ func TestReplaceChecksEverythingBeforeItRemoves(t *testing.T) {
 		{replaceMixer + "--yes", same, same, "", "no terminal to confirm on"},
 		{replaceMixer + "--confirm mixer-1", same, same, "", "--yes"},
 		{replaceMixer + "--confirm 8NL2K44 --yes", same, same, "", `"8NL2K44" is not the name of this machine`},
-		{"replace machine 4c4c --yes", same, same, "", "--yes is for the new machine"},
-		{"replace machine 4c4c --with mixer-1", same, same, "", "the old and the new machine are both"},
-		{"replace machine 5d5d --with 4c4c", same, same, "", "Check the order"},
-		{"replace machine 4c4c --with 5d5d", same, same, "", "spec.install: Required"},
+		{"machine replace 4c4c --yes", same, same, "", "--yes is for the new machine"},
+		{"machine replace 4c4c --with mixer-1", same, same, "", "the old and the new machine are both"},
+		{"machine replace 5d5d --with 4c4c", same, same, "", "Check the order"},
+		{"machine replace 4c4c --with 5d5d", same, same, "", "spec.install: Required"},
 		{confirmed, same, same, "approve", "you lack rights: approve on talosmachines/approval"},
 		{confirmed, same, same, "create", "you lack rights: create on talosmachines/replace"},
 		{confirmed, func(m *v1alpha1.TalosMachine) {
 			m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {env: {A: b}}"}}
 		}, same, "patch", "patch on talosmachines"},
 		{confirmed, same, plugintest.Member, "", "already approved or installed"},
-		{confirmed, same, plugintest.RejectedMachine, "", "unreject machine"},
+		{confirmed, same, plugintest.RejectedMachine, "", "machine withdraw"},
 		{confirmed, same, func(m *v1alpha1.TalosMachine) { m.Spec.ClusterRef.Name = "other" }, "", "belongs to TalosCluster other"},
 		{confirmed, func(m *v1alpha1.TalosMachine) { m.Spec.Role = v1alpha1.RoleControlPlane }, same, "", "add --fingerprint"},
 		{confirmed + "--fingerprint " + plugintest.OtherFingerprint, same, same, "", "DO NOT APPROVE"},
@@ -149,7 +149,7 @@ func TestReplaceApprovesOnlyAfterTheRemoval(t *testing.T) {
 
 // Req: L-10
 func TestReplaceWithoutNewMachineOnlyRemoves(t *testing.T) {
-	s := replacementSession(t, member()).Run(t, "replace", "machine", "mixer-1", "--confirm", "mixer-1").WantOK(t)
+	s := replacementSession(t, member()).Run(t, "machine", "replace", "mixer-1", "--confirm", "mixer-1").WantOK(t)
 	assert.Equal(t, []string{"replace"}, stores(s))
 	assert.Contains(t, s.Out, "is out of its cluster")
 }
@@ -216,5 +216,5 @@ func TestLinksAreMappedOnlyIfThatIsClear(t *testing.T) {
 func TestHostNameMeansTheNewMachine(t *testing.T) {
 	s := newSession(member(plugintest.Removed), plugintest.SpareMachine(plugintest.Member))
 	s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{})
-	assert.Contains(t, s.Run(t, "reset", "machine", "mixer-1", "--dry-run").WantOK(t).Out, plugintest.SecondUUID+" can be reset")
+	assert.Contains(t, s.Run(t, "machine", "erase", "mixer-1", "--dry-run").WantOK(t).Out, plugintest.SecondUUID+" can be reset")
 }

@@ -6,8 +6,6 @@ import (
 	"io"
 	"strings"
 
-	"k8s.io/cli-runtime/pkg/printers"
-
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
@@ -15,14 +13,14 @@ import (
 // printReview prints a review, except for the identity, which printIdentity shows. It shortens no value.
 func printReview(out io.Writer, review *v1alpha1.MachineReview) {
 	fmt.Fprint(out, "\nThe machine gets:\n")
-	table := printers.GetNewTabWriter(out)
-	line := func(name, value string) { fmt.Fprintf(table, "  %s:\t%s\n", name, terminal.OrUnknown(value)) }
+	table := terminal.NewDetails()
+	line := func(name, value string) { table.Add(terminal.Cells("  "+name+":", terminal.OrUnknown(value))...) }
 	line("Sent to", review.Endpoint)
 	line("Disk", describeErasedDisk(review))
 	line("Installer", review.Installer)
 	line("Kubernetes", review.KubernetesVersion)
 	line("Joins", review.ControlPlaneEndpoint)
-	_ = table.Flush()
+	table.Print(out)
 
 	fmt.Fprint(out, "\nSettings:\n")
 	printSettings(out, review.Settings)

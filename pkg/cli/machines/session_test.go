@@ -11,8 +11,6 @@ import (
 // newSession returns a session with the commands of this package and these objects on the server.
 func newSession(objects ...runtime.Object) *plugintest.Session {
 	return plugintest.NewSession(plugintest.Root(func(env connection.Environment) []*cobra.Command {
-		reset := &cobra.Command{Use: "reset"}
-		reset.AddCommand(NewResetCommand(env))
-		return append(Commands(env), reset)
+		return []*cobra.Command{NewMachineCommand(env), NewClusterCommand(env)}
 	}), objects...)
 }

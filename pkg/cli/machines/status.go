@@ -16,14 +16,30 @@ import (
 
 // MachineRow returns the row of a machine, and true if the machine waits for a user, has a problem or failed.
 func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bool) {
+	waits, rank, emphasis := attention(machine)
+	hardware := hardwareOf(machine)
+	return terminal.Row{
+		State: strings.TrimSpace(string(machine.Status.Phase) + " " + waits),
+		Rank:  rank,
+		Cells: []terminal.Span{
+			{Text: machine.Spec.ClusterRef.Name},
+			{Text: machine.Spec.Endpoint},
+			{Text: string(machine.Status.Phase), Tone: emphasis},
+			{Text: waits},
+		},
+		Wide: terminal.Cells(seenAt(machine), machine.Spec.Identity.Serial, product(hardware)),
+	}, waits != "" || machine.Status.Phase == v1alpha1.MachineFailed
+}
+
+// attention returns what a machine waits for or its problem, and how urgent that is.
+func attention(machine *v1alpha1.TalosMachine) (string, int, terminal.Tone) {
 	waits := approvalReason(machine)
 	rank := 2
 	emphasis := terminal.Warning
 	if condition(machine, v1alpha1.ConditionBackInMaintenance) != nil {
 		rank = 1
 	}
-	failed := machine.Status.Phase == v1alpha1.MachineFailed
-	if failed {
+	if machine.Status.Phase == v1alpha1.MachineFailed {
 		rank = 0
 		emphasis = terminal.Alarm
 		if waits == "" {
@@ -51,18 +67,23 @@ func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bo
 		rank = 1
 		waits = problem.Reason + ": " + problem.Message
 	}
-	hardware := hardwareOf(machine)
-	return terminal.Row{
-		State: strings.TrimSpace(string(machine.Status.Phase) + " " + waits),
-		Rank:  rank,
-		Cells: []terminal.Span{
-			{Text: machine.Spec.ClusterRef.Name},
-			{Text: machine.Spec.Endpoint},
-			{Text: string(machine.Status.Phase), Tone: emphasis},
-			{Text: waits},
-		},
-		Wide: terminal.Cells(seenAt(machine), machine.Spec.Identity.Serial, product(hardware)),
-	}, waits != "" || failed
+	if missing := missingControlPlane(machine); waits == "" && missing != nil {
+		waits = "a control plane"
+		if missing.Reason == v1alpha1.ReasonNoControlPlane {
+			waits += ": approve one"
+		}
+	}
+	return waits, rank, emphasis
+}
+
+// missingControlPlane returns the condition that shows that an approved worker waits for a control plane, or nil.
+func missingControlPlane(machine *v1alpha1.TalosMachine) *metav1.Condition {
+	ready := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionReady)
+	reasons := []string{v1alpha1.ReasonNoControlPlane, v1alpha1.ReasonAwaitingControlPlane}
+	if ready == nil || !v1alpha1.IsApproved(machine) || !slices.Contains(reasons, ready.Reason) {
+		return nil
+	}
+	return ready
 }
 
 // runningProblem returns the condition that shows a problem of a machine in the phase Running, or nil. An update that proceeds is none.

@@ -105,7 +105,7 @@ func checkOtherNamespaces(ctx context.Context, t connection.Target, plan adoptio
 		planned := slices.ContainsFunc(plan.Machines, func(m *v1alpha1.TalosMachine) bool { return m.Name == stored.Name })
 		if planned && v1alpha1.IsApproved(stored) && stored.Namespace != plan.Cluster.Namespace {
 			return contradiction("talosmachine/"+stored.Name, "is already approved in namespace "+stored.Namespace,
-				"Use -n "+stored.Namespace+", or unapprove and delete the TalosMachines there.")
+				"Use -n "+stored.Namespace+", or withdraw the approvals and delete the TalosMachines there.")
 		}
 	}
 	return nil
@@ -274,11 +274,11 @@ func checkReplaceable(stored, machine *v1alpha1.TalosMachine) error {
 		return contradiction(object, "is being deleted", "Wait until it is gone.")
 	case stored.Spec.ClusterRef != machine.Spec.ClusterRef:
 		return contradiction(object, "belongs to TalosCluster "+stored.Spec.ClusterRef.Name,
-			"Use that name for the cluster, or unapprove and delete the TalosMachine. This does not change the machine.")
+			"Use that name for the cluster, or withdraw the approval and delete the TalosMachine. This does not change the machine.")
 	case !equality.Semantic.DeepEqual(stored.Spec.Identity, machine.Spec.Identity):
 		return contradiction(object, "has another serial number or other MAC addresses", remove)
 	case stored.Spec.Rejected != nil:
-		return contradiction(object, "is rejected", "Take that back with: kubectl fieldplane unreject machine "+machine.Name)
+		return contradiction(object, "is rejected", "Take that back with: kubectl fieldplane machine withdraw "+machine.Name)
 	case v1alpha1.IsApproved(stored), stored.Status.Configuration != nil:
 		return contradiction(object, "was approved with another spec", "Unapprove it and delete the TalosMachine.")
 	}
@@ -321,6 +321,8 @@ func requireRights(ctx context.Context, t connection.Target, rights []right) err
 // awaitAdoption waits until the server has seen that each machine runs the configuration that it renders.
 func awaitAdoption(ctx context.Context, env connection.Environment, t connection.Target, plan adoption.Plan, timeout time.Duration) error {
 	start := env.Clock.Now()
+	shown := env.NewProgress()
+	defer shown.End()
 	for _, planned := range plan.Machines {
 		inspect := fmt.Sprintf("kubectl -n %s describe talosmachine %s", planned.Namespace, planned.Name)
 		for {
@@ -341,10 +343,12 @@ func awaitAdoption(ctx context.Context, env connection.Environment, t connection
 			if env.Clock.Since(start) >= timeout {
 				return terminal.NewUnfinished(problem, fmt.Sprintf("The server still tries after %s. Check it: %s", timeout, inspect))
 			}
+			shown.Show(0, 0, terminal.Clean(shortName(planned)+": "+blocker))
 			if err := env.Pause(ctx, connection.PollInterval); err != nil {
 				return err
 			}
 		}
+		shown.End()
 		fmt.Fprintf(env.Out, "talosmachine/%s adopted\n", planned.Name)
 	}
 	return nil

@@ -14,32 +14,26 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-// machineTable returns the table of waiting machines.
-func machineTable(machines []v1alpha1.TalosMachine, now time.Time, namespaces bool, output string) *terminal.Table {
-	table := &terminal.Table{MaxWidth: terminal.WidthLimit(output)}
+// machineTable returns the table of some machines. Their names are unique among all.
+func machineTable(shown []*v1alpha1.TalosMachine, all []v1alpha1.TalosMachine, now time.Time, namespaces, wide bool) *terminal.Table {
+	table := &terminal.Table{Wide: wide}
 	if namespaces {
 		table.Header = terminal.Columns("NAMESPACE")
 	}
-	table.Header = append(table.Header, terminal.Columns("UUID", "CLUSTER", "ADDRESS")...)
-	table.Header = append(table.Header, terminal.Column{Name: "SERIAL", MinWidth: 16, CutMiddle: true}, terminal.Column{Name: "AGE"},
-		terminal.Column{Name: "WAITS FOR", MinWidth: 24})
-	if output == "wide" {
-		table.Header = append(table.Header, terminal.Columns("SEEN AT", "HARDWARE", "DISKS", "MACS", "FINGERPRINT")...)
-	}
-	for i := range machines {
-		machine := &machines[i]
+	table.Header = slices.Concat(table.Header, terminal.Columns("NAME", "ADDRESS", "ROLE", "PHASE"),
+		[]terminal.Column{{Name: "WAITS FOR", MinWidth: 24}},
+		terminal.WideColumns("UUID", "SERIAL", "CLUSTER", "AGE", "SEEN AT", "HARDWARE", "DISKS", "MACS", "FINGERPRINT"))
+	for _, machine := range shown {
+		spec := &machine.Spec
 		hardware := hardwareOf(machine)
-		var row []terminal.Span
+		var row []string
 		if namespaces {
-			row = terminal.Cells(machine.Namespace)
+			row = []string{machine.Namespace}
 		}
-		row = append(row, terminal.Cells(machine.Name, machine.Spec.ClusterRef.Name, machine.Spec.Endpoint, machine.Spec.Identity.Serial,
-			terminal.Age(now, machine.CreationTimestamp), waitingFor(machine))...)
-		if output == "wide" {
-			row = append(row, terminal.Cells(seenAt(machine), product(hardware), disks(hardware.Disks),
-				strings.Join(machine.Spec.Identity.MACAddresses, ","), hardware.Fingerprint)...)
-		}
-		table.Add(row...)
+		row = append(row, uniqueNames(machine, all)[0], spec.Endpoint, string(spec.Role), string(machine.Status.Phase), waitingFor(machine))
+		row = append(row, machine.Name, spec.Identity.Serial, spec.ClusterRef.Name, terminal.Age(now, machine.CreationTimestamp),
+			seenAt(machine), product(hardware), disks(hardware.Disks), strings.Join(spec.Identity.MACAddresses, ","), hardware.Fingerprint)
+		table.Add(terminal.Cells(row...)...)
 	}
 	return table
 }
@@ -132,20 +126,20 @@ func printHints(out io.Writer, all []finding) {
 		if one.hint != "" {
 			hint := terminal.Clean(one.hint)
 			fmt.Fprintln(out,
-				terminal.Wrap(terminal.Clean(one.address)+": "+strings.TrimPrefix(hint, "the machine at "+terminal.Clean(one.address)+" ")))
+				terminal.Clean(one.address)+": "+strings.TrimPrefix(hint, "the machine at "+terminal.Clean(one.address)+" "))
 		}
 	}
 }
 
 // findingTable returns the table of findings.
-func findingTable(all []finding, now time.Time, namespaces bool, output string) *terminal.Table {
-	table := &terminal.Table{MaxWidth: terminal.WidthLimit(output)}
+func findingTable(all []finding, now time.Time, namespaces, wide bool) *terminal.Table {
+	table := &terminal.Table{Wide: wide}
 	if namespaces {
 		table.Header = terminal.Columns("NAMESPACE")
 	}
-	table.Header = append(table.Header, terminal.Column{Name: "CLUSTER"}, terminal.Column{Name: "ADDRESS"},
-		terminal.Column{Name: "SERIAL", MinWidth: 16, CutMiddle: true},
-		terminal.Column{Name: "PROBLEM", MinWidth: 24}, terminal.Column{Name: "MACHINE"}, terminal.Column{Name: "SINCE"})
+	table.Header = slices.Concat(table.Header, terminal.WideColumns("CLUSTER"),
+		[]terminal.Column{{Name: "ADDRESS"}, {Name: "SERIAL", MinWidth: 16}, {Name: "PROBLEM", MinWidth: 24}, {Name: "MACHINE"}},
+		terminal.WideColumns("SINCE"))
 	for _, one := range all {
 		since := terminal.Since(now, &one.seenAt)
 		var row []terminal.Span

@@ -23,7 +23,7 @@ import (
 const upgradeLong = `Show the plan of an upgrade and, after confirmation, start it. This needs the verb approve.
 
 An upgrade of Talos drains and reboots one machine at a time. Each machine keeps its schematic. A machine that an active Unit
-needs waits until the Unit is at rest, or for the command consent. An upgrade of Kubernetes reboots no machine.
+needs waits until the Unit is at rest, or for "machine consent". An upgrade of Kubernetes reboots no machine.
 
 The command sets spec.upgrade.talosVersion and spec.kubernetesVersion of the TalosCluster. The server does the work, also after
 the command has ended. If the Kubernetes version needs a newer Talos, upgrade Talos first.
@@ -31,21 +31,21 @@ the command has ended. If the Kubernetes version needs a newer Talos, upgrade Ta
 ` + terminal.ExitCodesHelp
 
 const upgradeExample = `  # Show the plan and the Units that it concerns
-  kubectl fieldplane upgrade cluster plant --talos v1.13.9 --dry-run
+  kubectl fieldplane cluster upgrade plant --talos v1.13.9 --dry-run
 
   # Upgrade Talos and show each step
-  kubectl fieldplane upgrade cluster plant --talos v1.13.9 --wait
+  kubectl fieldplane cluster upgrade plant --talos v1.13.9 --wait
 
   # Upgrade Kubernetes
-  kubectl fieldplane upgrade cluster plant --kubernetes v1.36.2`
+  kubectl fieldplane cluster upgrade plant --kubernetes v1.36.2`
 
 const upgradeStatusExample = `  # Show what the upgrade waits for
-  kubectl fieldplane upgrade status cluster plant`
+  kubectl fieldplane cluster status plant`
 
 // upgradeTimeout includes the time in which machines wait for Units.
 const upgradeTimeout = 12 * time.Hour
 
-// upgradeCommand is one run of a subcommand of upgrade.
+// upgradeCommand is one run of upgrade, status, pause or resume.
 type upgradeCommand struct {
 	connection.Environment
 	connection.Target
@@ -55,15 +55,15 @@ type upgradeCommand struct {
 	cluster     *v1alpha1.TalosCluster
 	versions    v1alpha1.UpgradePlanSpec
 	dryRun, yes bool
+	output      resultOutput
 }
 
-func newUpgradeCommand(env connection.Environment) *cobra.Command {
+func newUpgradeCommands(env connection.Environment) []*cobra.Command {
 	u := &upgradeCommand{Environment: env}
 	start := u.subcommand(&cobra.Command{
-		Use:   "cluster CLUSTER [--talos VERSION] [--kubernetes VERSION]",
+		Use:   "upgrade CLUSTER [--talos VERSION] [--kubernetes VERSION]",
 		Short: "Show the plan of an upgrade and start it", Long: upgradeLong, Example: upgradeExample,
 	}, u.checkVersions, u.start)
-	start.ValidArgsFunction = completeClusters(env)
 	start.Flags().StringVar(&u.versions.TalosVersion, "talos", "", "Talos version, for example v1.13.9")
 	start.Flags().StringVar(&u.versions.KubernetesVersion, "kubernetes", "", "Kubernetes version, for example v1.36.2")
 	start.Flags().BoolVar(&u.dryRun, "dry-run", false, "Show the plan and check the change on the server, but store nothing")
@@ -72,58 +72,37 @@ func newUpgradeCommand(env connection.Environment) *cobra.Command {
 	connection.CompleteFlag(start, "kubernetes")
 
 	status := u.subcommand(&cobra.Command{
-		Use: "status cluster CLUSTER", Short: "Show the progress of upgrades, and what each machine waits for",
+		Use: "status CLUSTER", Short: "Show versions, upgrades, and what each machine waits for",
 		Example: upgradeStatusExample,
 	}, u.check, u.status)
 	pause := u.subcommand(&cobra.Command{
-		Use: "pause cluster CLUSTER", Short: "Stop upgrades before the next machine",
+		Use: "pause CLUSTER", Short: "Stop upgrades before the next machine",
 		Long: "Stop upgrades before the next machine. A machine that already reboots finishes.\n" +
 			"This sets spec.upgrade.pauseBeforeNextMachine.",
-		Example: "  # Pause the upgrade\n  kubectl fieldplane upgrade pause cluster plant",
+		Example: "  # Pause the upgrade\n  kubectl fieldplane cluster pause plant",
 	}, u.check, u.pause)
 	resume := u.subcommand(&cobra.Command{
-		Use: "resume cluster CLUSTER", Short: "Continue an upgrade that is paused or has failed",
+		Use: "resume CLUSTER", Short: "Continue an upgrade that is paused or has failed",
 		Long: "Continue an upgrade. The command clears spec.upgrade.pauseBeforeNextMachine. The end of a pause also makes\n" +
 			"the server repeat a failed step. So after a failure, the command first sets that field.\n" +
 			"It also continues a change of the configuration whose first machine was removed before it was healthy.",
-		Example: "  # Continue the upgrade\n  kubectl fieldplane upgrade resume cluster plant",
+		Example: "  # Continue the upgrade\n  kubectl fieldplane cluster resume plant",
 	}, u.check, u.resume)
 	for _, cmd := range []*cobra.Command{start, status, resume} {
 		u.add(cmd, "the upgrade is complete", upgradeTimeout)
 	}
-
-	cmd := &cobra.Command{
-		Use: "upgrade", Short: "Upgrade Talos and Kubernetes of a cluster", Example: upgradeExample + "\n\n" + upgradeStatusExample,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return cmd.Help()
-			}
-			return terminal.NewError(fmt.Sprintf("unknown command \"upgrade %s\"", terminal.Clean(args[0])),
-				"Write: kubectl fieldplane upgrade [status|pause|resume] cluster CLUSTER")
-		},
-		// The flags of a mistyped subcommand must not hide the advice.
-		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true},
-	}
-	cmd.AddCommand(start, status, pause, resume)
-	return cmd
+	u.output.AddFlag(start)
+	u.output.AddFlag(status)
+	return []*cobra.Command{start, status, pause, resume}
 }
 
-// subcommand completes a command whose arguments are CLUSTER, "cluster CLUSTER" or cluster/CLUSTER.
+// subcommand completes a command whose argument is a cluster.
 func (u *upgradeCommand) subcommand(cmd *cobra.Command, check func() error, run func(context.Context) error) *cobra.Command {
 	cmd.DisableFlagsInUseLine = true
 	cmd.Flags().SortFlags = false
-	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if len(args) == 0 {
-			return []cobra.Completion{"cluster"}, cobra.ShellCompDirectiveNoFileComp
-		}
-		return completeClusters(u.Environment)(cmd, args[1:], toComplete)
-	}
+	cmd.ValidArgsFunction = completeClusters(u.Environment)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if len(args) == 2 && args[0] == "cluster" {
-			args = args[1:]
-		}
-		form, _, _ := strings.Cut(cmd.Use, " CLUSTER")
-		name, err := parseCluster("upgrade "+form, args)
+		name, err := parseCluster("cluster "+cmd.Name(), args)
 		if err != nil {
 			return err
 		}
@@ -136,6 +115,7 @@ func (u *upgradeCommand) subcommand(cmd *cobra.Command, check func() error, run 
 		if u.cluster, err = getCluster(cmd.Context(), u.Target, name); err != nil {
 			return err
 		}
+		u.output.reserve(&u.Terminal)
 		return run(cmd.Context())
 	}
 	return cmd
@@ -179,6 +159,9 @@ func (u *upgradeCommand) start(ctx context.Context) error {
 		return err
 	}
 	u.printPlan(&plan.Status, machines)
+	if err := u.output.print(plan); err != nil {
+		return err
+	}
 	if change := u.change(); len(change) == 0 {
 		fmt.Fprintf(u.Out, "\n%s already has these versions in its spec. Nothing was written.\n", u.resourceName())
 	} else if err := u.store(ctx, &plan.Status, change); err != nil {
@@ -206,7 +189,7 @@ func (u *upgradeCommand) explainOrder(blockers []v1alpha1.Blocker) error {
 	talos := cmp.Or(u.versions.TalosVersion, u.cluster.Spec.Upgrade.TalosVersion)
 	return terminal.NewError(terminal.Clean("Talos comes first: "+blockers[i].Message),
 		fmt.Sprintf("Run one after the other:\n  %[1]s --talos %[2]s --wait\n  %[1]s --kubernetes %[3]s --wait",
-			pluginCommand(u.Namespace, "upgrade cluster", u.cluster.Name), terminal.Clean(talos), u.versions.KubernetesVersion))
+			pluginCommand(u.Namespace, "cluster upgrade", u.cluster.Name), terminal.Clean(talos), u.versions.KubernetesVersion))
 }
 
 // change returns the merge patch for the spec. It is empty if the spec has the versions.

@@ -43,7 +43,7 @@ func planForMember() v1alpha1.UpgradePlanStatus {
 
 func runUpgrade(t *testing.T, s *plugintest.Session, arguments string) *plugintest.Session {
 	t.Helper()
-	return s.Run(t, strings.Fields("upgrade "+arguments)...)
+	return s.Run(t, strings.Fields("cluster "+arguments)...)
 }
 
 // Req: L-01, L-02
@@ -59,7 +59,7 @@ func TestUpgradeShowsThePlanAndSetsVersions(t *testing.T) {
 	plan.Warnings = []v1alpha1.Blocker{{Reason: v1alpha1.ReasonWindowClosed, Message: "the window opens on Sunday"}}
 	s := newSession(member(), oldCluster()).AnswerUpgrades(plan)
 	s.Input = "y\n"
-	runUpgrade(t, s, "cluster plant --talos 1.13.9 --kubernetes v1.35.2").WantOK(t)
+	runUpgrade(t, s, "upgrade plant --talos 1.13.9 --kubernetes v1.35.2").WantOK(t)
 
 	assert.Equal(t, []string{`{"spec":{"kubernetesVersion":"v1.35.2","upgrade":{"talosVersion":"v1.13.9"}}}`}, stores(s))
 	plugintest.WantText(t, s.Out, `Plan for TalosCluster plant in namespace site-a
@@ -87,13 +87,13 @@ Patches set these images, so the upgrade does not change them:
 No machine begins now: the window opens on Sunday.
 
 Start the upgrade? [y/N]: The upgrade of taloscluster.talos.fieldplane.dev/plant was requested.
-Follow it with: kubectl fieldplane -n site-a upgrade status cluster plant --wait
+Follow it with: kubectl fieldplane -n site-a cluster status plant --wait
 `)
 }
 
 // Req: L-01
 func TestUpgradeDryRunChecksOnTheServer(t *testing.T) {
-	s := runUpgrade(t, newSession(member(), oldCluster()).AnswerUpgrades(planForMember()), "cluster plant --talos v1.13.9 --dry-run --wait")
+	s := runUpgrade(t, newSession(member(), oldCluster()).AnswerUpgrades(planForMember()), "upgrade plant --talos v1.13.9 --dry-run --wait")
 	plugintest.WantContains(t, s.WantOK(t).Out, "site-a/mixing", "server dry run: nothing was stored")
 	assert.Len(t, s.Writes(), 2, "want the plan and the patch")
 	assert.Empty(t, stores(s))
@@ -101,7 +101,7 @@ func TestUpgradeDryRunChecksOnTheServer(t *testing.T) {
 
 // Req: L-01, L-02
 func TestUpgradeRefuses(t *testing.T) {
-	const talos = "cluster plant --talos v1.13.9"
+	const talos = "upgrade plant --talos v1.13.9"
 	blockedBy := func(reason string) func(*plugintest.Session) {
 		return func(s *plugintest.Session) {
 			s.AnswerUpgrades(v1alpha1.UpgradePlanStatus{Blockers: []v1alpha1.Blocker{{Reason: reason, Message: "the server's answer"}}})
@@ -117,17 +117,16 @@ func TestUpgradeRefuses(t *testing.T) {
 		prepare         func(*plugintest.Session)
 		wants           []string
 	}{
-		{"no version", "cluster plant", nil, []string{"the version is missing"}},
-		{"no patch version", "cluster plant --talos v1.13", nil, []string{`--talos "v1.13" is not a full version`}},
-		{"no word cluster", "plant --talos v1.13.9", nil, []string{"upgrade [status|pause|resume] cluster CLUSTER"}},
-		{"unknown cluster", "cluster other --talos v1.13.9", nil, []string{"there is no TalosCluster other"}},
+		{"no version", "upgrade plant", nil, []string{"the version is missing"}},
+		{"no patch version", "upgrade plant --talos v1.13", nil, []string{`--talos "v1.13" is not a full version`}},
+		{"unknown cluster", "upgrade other --talos v1.13.9", nil, []string{"there is no TalosCluster other"}},
 		{"answer no", talos, func(s *plugintest.Session) { s.Input = "n\n" }, []string{"the answer was not yes"}},
 		{"no terminal", talos, func(s *plugintest.Session) { s.NoTerminal = true }, []string{"--yes"}},
 		{"Kubernetes needs the new Talos", talos + " --kubernetes v1.36.2", blockedBy(v1alpha1.ReasonTalosTooOld), []string{
 			"Talos comes first: the server's answer", "--talos v1.13.9 --wait\n", "--kubernetes v1.36.2 --wait\n",
 		}},
 		{"problem of a machine", talos, blockedBy(v1alpha1.ReasonCannotUpgrade), []string{"the plan has problems"}},
-		{"unknown reason", "cluster plant --kubernetes v1.35.2", blockedBy("Other"), []string{"the plan has problems"}},
+		{"unknown reason", "upgrade plant --kubernetes v1.35.2", blockedBy("Other"), []string{"the plan has problems"}},
 		{"missing right", talos, failPatch(apierrors.NewForbidden(v1alpha1.Resource("talosclusters"), "plant", errors.New("no"))), []string{
 			"the verb patch on talosclusters, as", "can-i patch talosclusters.talos.fieldplane.dev/plant -n site-a", "the verb approve",
 		}},
@@ -162,10 +161,10 @@ func TestUpgradeWaitShowsEachEnd(t *testing.T) {
 		{"complete", []edit{talosUpgrade(v1alpha1.UpgradeWaiting, "a Unit runs"), plugintest.Upgraded}, terminal.ExitDone,
 			"0s  Talos v1.13.9: waiting for the server\n0s  Talos v1.13.9: Waiting: 3 of 8 machines done. " +
 				"mixer-1: Unit site-a/mixing is Running. " +
-				"To continue: kubectl fieldplane -n site-a consent machine " + plugintest.UUID + "\n"},
+				"To continue: kubectl fieldplane -n site-a machine consent " + plugintest.UUID + "\n"},
 		{"failed", []edit{talosUpgrade(v1alpha1.UpgradeFailed, "no image")}, terminal.ExitUnfinished,
 			"error: Talos v1.13.9: Failed: 3 of 8 machines done. mixer-1: no image\n" +
-				"Solve the problem, then run: kubectl fieldplane -n site-a upgrade resume cluster plant"},
+				"Solve the problem, then run: kubectl fieldplane -n site-a cluster resume plant"},
 		{"other version", []edit{func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.TalosVersion = "v1.13.10" }}, terminal.ExitUnfinished,
 			"no longer has Talos v1.13.9"},
 		{"timeout", nil, terminal.ExitUnfinished, "the upgrade is not complete after 10s"},
@@ -178,7 +177,7 @@ func TestUpgradeWaitShowsEachEnd(t *testing.T) {
 			for _, step := range test.steps {
 				s.ThenCluster(t, step)
 			}
-			runUpgrade(t, s, "cluster plant --talos v1.13.9 --yes --wait --timeout 10s")
+			runUpgrade(t, s, "upgrade plant --talos v1.13.9 --yes --wait --timeout 10s")
 			assert.Equal(t, test.code, s.Code)
 			assert.Contains(t, s.ErrOut, test.want)
 		})
@@ -208,7 +207,7 @@ func TestWaitSurvivesTheLossOfTheAPI(t *testing.T) {
 				reads++
 				return reads > 1 && reads <= 1+test.reads, nil, test.err
 			})
-			runUpgrade(t, s, "status cluster plant --wait")
+			runUpgrade(t, s, "status plant --wait")
 			if test.want != "" {
 				wantNothingStored(t, s, test.want)
 				return
@@ -231,10 +230,10 @@ func TestUpgradeStatusShowsWhatMachinesWaitFor(t *testing.T) {
 		}),
 		oldCluster(talosUpgrade(v1alpha1.UpgradePaused, ""),
 			func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.PauseBeforeNextMachine = true }))
-	plugintest.WantText(t, runUpgrade(t, s, "status cluster plant").WantOK(t).Out, `Upgrades of TalosCluster plant in namespace site-a:
+	plugintest.WantText(t, runUpgrade(t, s, "status plant").WantOK(t).Out, `Upgrades of TalosCluster plant in namespace site-a:
 * Talos v1.13.9: Paused: 3 of 8 machines done. mixer-1
 
-Upgrades are paused. To continue: kubectl fieldplane -n site-a upgrade resume cluster plant
+Upgrades are paused. To continue: kubectl fieldplane -n site-a cluster resume plant
 
 MACHINE    ROLE           TALOS     KUBERNETES   OPERATION   STEP      SINCE   MESSAGE
 server-1   controlplane   v1.13.9   v1.35.1
@@ -244,7 +243,7 @@ mixer-1 (4c4c4544-004d-4b10-8056-b4c04f4a3133): Upgrade to Talos v1.13.9: Waitin
 * Unit site-a/mixing is Running
 * these Units move to other nodes without a hold: site-a/filling
 To continue:
-  kubectl fieldplane -n site-a consent machine 4c4c4544-004d-4b10-8056-b4c04f4a3133
+  kubectl fieldplane -n site-a machine consent 4c4c4544-004d-4b10-8056-b4c04f4a3133
 `)
 }
 
@@ -266,7 +265,7 @@ func TestPauseAndResumeChangeOnlyWhatIsNeeded(t *testing.T) {
 		{"failed", "resume", oldCluster(failed), []string{pause, resume}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := runUpgrade(t, newSession(test.cluster, member()), test.verb+" cluster plant").WantOK(t)
+			s := runUpgrade(t, newSession(test.cluster, member()), test.verb+" plant").WantOK(t)
 			if test.want == nil {
 				assert.Empty(t, stores(s))
 				assert.Contains(t, s.Out, "Nothing to do")

@@ -100,7 +100,27 @@ func unfinishedVersions(cluster *v1alpha1.TalosCluster) v1alpha1.UpgradePlanSpec
 	return versions
 }
 
+// printState prints the state for -o. With --wait, it prints the state after the upgrade.
+func (u *upgradeCommand) printState(ctx context.Context) (err error) {
+	if u.wait {
+		if err := u.finish(ctx, unfinishedVersions(u.cluster)); err != nil {
+			return err
+		}
+		if u.cluster, err = getCluster(ctx, u.Target, u.cluster.Name); err != nil {
+			return err
+		}
+	}
+	machines, err := u.listMembers(ctx)
+	if err != nil {
+		return request{operation: "list machines", namespace: u.Namespace}.explain(err)
+	}
+	return u.output.print(stateOfCluster(u.cluster, machines))
+}
+
 func (u *upgradeCommand) status(ctx context.Context) error {
+	if u.output.Structured() {
+		return u.printState(ctx)
+	}
 	machines, err := u.listMembers(ctx)
 	if err != nil {
 		return request{operation: "list machines", namespace: u.Namespace}.explain(err)
@@ -138,10 +158,8 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 	slices.SortStableFunc(machines, func(a, b v1alpha1.TalosMachine) int {
 		return cmp.Or(cmp.Compare(a.Spec.Role, b.Spec.Role), cmp.Compare(shortName(&a), shortName(&b)))
 	})
-	table := &terminal.Table{MaxWidth: terminal.MaxWidth, Header: []terminal.Column{
-		{Name: "MACHINE", MinWidth: uuidLength}, {Name: "ROLE"}, {Name: "TALOS", MinWidth: 16}, {Name: "KUBERNETES", MinWidth: 16},
-		{Name: "OPERATION"}, {Name: "STEP"}, {Name: "SINCE"}, {Name: "MESSAGE", MinWidth: 16},
-	}}
+	columns := terminal.Columns("MACHINE", "ROLE", "TALOS", "KUBERNETES", "OPERATION", "STEP", "SINCE")
+	table := &terminal.Table{Header: append(columns, terminal.SentenceColumn("MESSAGE"))}
 	var detailed []*v1alpha1.TalosMachine
 	for i := range machines {
 		machine := &machines[i]
@@ -153,6 +171,8 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 			if operation.Step != v1alpha1.StepWaiting || operation.AwaitsConsent || machine.Status.Operation.Consent != nil {
 				detailed = append(detailed, machine)
 			}
+		} else if waits := waitingFor(machine); waits != "" {
+			cells = append(cells, terminal.Cells("", "", "", "waits for: "+waits)...)
 		}
 		table.Add(cells...)
 	}
@@ -167,7 +187,7 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 	}
 }
 
-// printCommand prints the command that lets work continue. It has its own line, because a wrapped command could not be copied.
+// printCommand prints the command that lets work continue.
 func printCommand(out io.Writer, command string) {
 	fmt.Fprintf(out, "To continue:\n  %s\n", terminal.Clean(command))
 }
@@ -177,7 +197,7 @@ func (u *upgradeCommand) finish(ctx context.Context, awaited v1alpha1.UpgradePla
 	if awaited == (v1alpha1.UpgradePlanSpec{}) {
 		return nil
 	}
-	status := pluginCommand(u.Namespace, "upgrade status cluster", u.cluster.Name)
+	status := pluginCommand(u.Namespace, "cluster status", u.cluster.Name)
 	if !u.wait {
 		fmt.Fprintf(u.Out, "Follow it with: %s --wait\n", status)
 		return nil
@@ -216,7 +236,7 @@ func (u *upgradeCommand) progressOf(ctx context.Context, cluster *v1alpha1.Talos
 		case target.version == "":
 		case !sameVersion(target.spec, target.version):
 			return progress{failure: terminal.NewUnfinished(terminal.Clean("the spec of the cluster no longer has "+title),
-				"See the current upgrade: "+pluginCommand(u.Namespace, "upgrade status cluster", cluster.Name))}
+				"See the current upgrade: "+pluginCommand(u.Namespace, "cluster status", cluster.Name))}
 		// The status still shows the former upgrade.
 		case i < 0:
 			texts = append(texts, title+": waiting for the server")

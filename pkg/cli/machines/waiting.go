@@ -46,7 +46,14 @@ func waitingFor(machine *v1alpha1.TalosMachine) string {
 	if machine.Spec.Rejected != nil {
 		return "nothing, rejected: " + machine.Spec.Rejected.Reason
 	}
-	return approvalReason(machine)
+	waits, _, _ := attention(machine)
+	if waits == "" && v1alpha1.IsApproved(machine) && machine.Status.Phase != v1alpha1.MachineRunning {
+		if v1alpha1.IsConfigured(machine) {
+			return "its installation"
+		}
+		return joinParts("its configuration", joinBlockers(machine.Status.Blockers))
+	}
+	return waits
 }
 
 // listMachines lists all machines by name. Approved machines can wait too, in any phase.

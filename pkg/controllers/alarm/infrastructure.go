@@ -115,9 +115,11 @@ func responseToOperation(machine *talos.TalosMachine) string {
 	case talos.OperationConfigure:
 		return "Correct the TalosMachine or its TalosCluster. The server then sends the correction."
 	case talos.OperationUpgrade:
-		return solveThen(machine.Namespace, "upgrade resume cluster "+machine.Spec.ClusterRef.Name)
+		return solveThen(machine.Namespace, "cluster resume "+machine.Spec.ClusterRef.Name)
+	case talos.OperationReset:
+		return solveThen(machine.Namespace, "machine erase "+machine.Name)
 	default:
-		return solveThen(machine.Namespace, strings.ToLower(string(kind))+" machine "+machine.Name)
+		return solveThen(machine.Namespace, "machine "+strings.ToLower(string(kind))+" "+machine.Name)
 	}
 }
 
@@ -132,7 +134,7 @@ func ofCluster(cluster *talos.TalosCluster, now time.Time) *observation {
 			o.raise(o.source(isa18.ReasonUpgradeFailed), finding{
 				priority: v1alpha1.AlarmMedium,
 				message:  fmt.Sprintf("upgrade to %s %s failed: %s", product, upgrade.Version, upgrade.Message),
-				response: solveThen(cluster.Namespace, "upgrade resume cluster "+cluster.Name), since: timeOf(upgrade.StepStartedAt),
+				response: solveThen(cluster.Namespace, "cluster resume "+cluster.Name), since: timeOf(upgrade.StepStartedAt),
 				causes: []v1alpha1.AlarmSpec{
 					{Kind: isa18.KindTalosMachine, Name: upgrade.MachineName, Reason: isa18.ReasonOperationFailed},
 				},

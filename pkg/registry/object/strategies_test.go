@@ -429,3 +429,27 @@ func TestKindsHaveStatusAndUniqueNames(t *testing.T) {
 		}
 	})
 }
+
+// Req: A-04
+func TestEveryImmutableFieldHasItsOwnAdvice(t *testing.T) {
+	messages := map[string]string{}
+	each(t, func(t *testing.T, scheme *runtime.Scheme, k kind) {
+		objects := newArbitrary(scheme, 9)
+		declarative := k.main.UpdateStrategy.(rest.DeclarativeValidationStrategy)
+		ctx := request(k, "update", "")
+		for range tries {
+			obj := named(k.main.New().(object.Object))
+			old := named(objects.object(k))
+			config := declarative.DeclarativeValidationConfig(ctx, obj, old)
+			for _, err := range declarative.ValidateDeclaratively(ctx, obj, old, nil, operation.Update, config) {
+				if strings.Contains(err.Detail, "immutable") {
+					messages[err.Field] = err.Error()
+				}
+			}
+		}
+	})
+	assert.Contains(t, messages["spec.versionContract"], "set spec.upgrade.talosVersion")
+	for path, message := range messages {
+		assert.Regexp(t, "^"+path+": Forbidden: is immutable: .", message)
+	}
+}

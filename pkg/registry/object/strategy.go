@@ -42,6 +42,7 @@ func (s Strategy) ValidateDeclaratively(
 ) field.ErrorList {
 	shown := errs[:min(len(errs), maxErrors)]
 	all := s.DeclarativeValidation.ValidateDeclaratively(ctx, obj, old, shown, op, config)
+	explainImmutable(all)
 	// The generated validation finds some errors again, but without a rule.
 	explained := map[string]bool{}
 	for _, err := range shown {

@@ -22,7 +22,7 @@ func TestInitNeedsTheChoicesOfAnApproval(t *testing.T) {
 		"--install-disk /dev/sda --accept-unverified-fingerprint":                                  "no terminal to confirm",
 	} {
 		home := t.TempDir()
-		output, err := shell(t, home, "kubectl-fieldplane init plant --address 127.0.125.1 "+flags).CombinedOutput()
+		output, err := shell(t, home, "kubectl-fieldplane cluster init plant --address 127.0.125.1 "+flags).CombinedOutput()
 		require.Error(t, err, flags)
 		assert.Contains(t, string(output), want)
 		assert.Contains(t, string(output), "SERIAL01", "the machine is shown")

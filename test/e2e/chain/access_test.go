@@ -56,7 +56,7 @@ func bindEverywhere(t *testing.T, user, role string) (revoke func()) {
 func (c cell) credentials(t *testing.T, user, command string, flags ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), command)
-	args := append([]string{command, clusterName, "-n", c.namespace, "--as", user, "--file", path}, flags...)
+	args := append([]string{"cluster", command, clusterName, "-n", c.namespace, "--as", user, "--file", path}, flags...)
 	harness.Within(onlineLimit).Until(t, func() string {
 		if output, err := plugin(t, args...); err != nil {
 			return output
@@ -69,7 +69,7 @@ func (c cell) credentials(t *testing.T, user, command string, flags ...string) s
 // expectRefusal runs the command kubeconfig or talosconfig as a user, and expects an error with a text.
 func (c cell) expectRefusal(t *testing.T, want, user, command string, flags ...string) {
 	t.Helper()
-	output, err := plugin(t, append([]string{command, clusterName, "-n", c.namespace, "--as", user}, flags...)...)
+	output, err := plugin(t, append([]string{"cluster", command, clusterName, "-n", c.namespace, "--as", user}, flags...)...)
 	require.Error(t, err)
 	assert.Contains(t, output, want)
 }
@@ -112,7 +112,7 @@ func TestNamespaceOwnerCannotBecomeClusterAdmin(t *testing.T) {
 	stolen.Spec.SecretsRef.Name = c.secretName()
 	_, err = thief.clusters.Create(t.Context(), stolen, metav1.CreateOptions{})
 	require.NoError(t, err)
-	output, err := plugin(t, "kubeconfig", stolen.Name, "-n", thief.namespace)
+	output, err := plugin(t, "cluster", "kubeconfig", stolen.Name, "-n", thief.namespace)
 	require.Error(t, err)
 	assert.Contains(t, output, v1alpha1.ReasonBundleNotForThisCluster)
 

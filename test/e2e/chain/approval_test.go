@@ -34,10 +34,10 @@ func TestApprovedMachineGetsOneConfiguration(t *testing.T) {
 	}
 
 	// The plugin shows the machine, and refuses an approval without a role.
-	output, err := kubectlPlugin(t, "approve", "machine", control.Hardware().UUID, "-n", c.namespace, "--yes", "--install-disk", talosDisk)
+	output, err := kubectlPlugin(t, "machine", "approve", control.Hardware().UUID, "-n", c.namespace, "--yes", "--install-disk", talosDisk)
 	assert.Error(t, err, "an approval without a role")
 	assert.True(t, containsAll(output, "role", control.Hardware().Serial), "an approval without a role: %s", output)
-	output, err = kubectlPlugin(t, "pending", "-n", c.namespace)
+	output, err = kubectlPlugin(t, "machine", "list", "--pending", "-n", c.namespace)
 	require.NoError(t, err, "what waits")
 	assert.True(t, containsAll(output, control.Hardware().UUID, worker.Hardware().UUID), "what waits: %s", output)
 	expectNoConfiguration(t, control)
@@ -144,7 +144,7 @@ func TestControlPlaneNeedsFingerprintOrExplicitAcceptance(t *testing.T) {
 	node := p.Node("control")
 	c := newCell(t, addresses(host(node))).withBundle(t, secretsBundle())
 	name := c.waitForPending(t, node).Name
-	args := []string{"approve", "machine", name, "-n", c.namespace, "--yes", "--role", "controlplane", "--install-disk", talosDisk}
+	args := []string{"machine", "approve", name, "-n", c.namespace, "--yes", "--role", "controlplane", "--install-disk", talosDisk}
 	output, err := kubectlPlugin(t, args...)
 	assert.Error(t, err, "approved without a fingerprint")
 	assert.Contains(t, output, "fingerprint", "approved without a fingerprint")

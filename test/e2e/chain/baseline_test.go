@@ -54,7 +54,7 @@ func TestExchangedDeviceIsReportedAndAccepted(t *testing.T) {
 		s.waitForDifference(t, name, v1alpha1.ConditionDeviceExchanged, true)
 		event := waitForEvent(t, s.name, "IOModule", name, "Warning", v1alpha1.ConditionDeviceExchanged)
 		assert.True(t, containsAll(event, "Drive 100", "Drive 101"), "have Event %q, want both products", event)
-		mustPlugin(t, "accept", "iomodule/"+name, "-n", s.name, "--yes")
+		mustPlugin(t, "device", "accept", "iomodule/"+name, "-n", s.name, "--yes")
 		s.waitForDifference(t, name, v1alpha1.ConditionDeviceExchanged, false)
 	}
 }

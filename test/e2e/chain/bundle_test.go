@@ -69,7 +69,7 @@ func TestBundleProblemIsReportedAndPluginCreatesBundle(t *testing.T) {
 			test.make(t, c)
 			cluster := c.waitForBundle(t, test.want)
 			assert.Empty(t, cluster.Status.BundleHash, "there is a hash of nothing")
-			output, err := plugin(t, "gen-secrets", clusterName, "-n", c.namespace)
+			output, err := plugin(t, "cluster", "gen-secrets", clusterName, "-n", c.namespace)
 			exists := name == "partial" || name == "of another cluster"
 			require.Equal(t, err != nil, exists, "made although there is one, or not made: %s", output)
 			if exists {

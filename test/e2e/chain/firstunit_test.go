@@ -60,7 +60,7 @@ func TestScanLeadsToRunningUnit(t *testing.T) {
 				c.spec.EtherNetIP[0].Address = host + ":44818"
 			}
 			devices := startPlant(t, c.spec)
-			plugin := "kubectl fieldplane -n " + s.name
+			plugin := "kubectl fieldplane -n " + s.name + " device"
 			// proposal returns the command with a verb that a text proposes.
 			proposal := func(text, verb string) string {
 				command := regexp.MustCompile(plugin + " " + verb + " .*").FindString(text)

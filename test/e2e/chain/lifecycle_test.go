@@ -35,7 +35,7 @@ func TestDeclaredRangeBecomesRunningCluster(t *testing.T) {
 
 	args := func(name, role string) []string {
 		return []string{
-			"approve", "machine", f.uuid(name), "-n", f.namespace, "--yes", "--role", role, "--install-disk", talosDisk, "--hostname", name,
+			"machine", "approve", f.uuid(name), "-n", f.namespace, "--yes", "--role", role, "--install-disk", talosDisk, "--hostname", name,
 		}
 	}
 	mustPlugin(t, append(args("control", "controlplane"), "--fingerprint", f.node("control").Fingerprint())...)

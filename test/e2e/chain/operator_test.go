@@ -63,12 +63,12 @@ func TestConfigurationIsShownWithoutSecrets(t *testing.T) {
 	assert.Contains(t, diff, "by-hand")
 	assert.NotContains(t, diff, "0123456789abcdef")
 	assert.Empty(t, leak(diff, bundleSecrets()))
-	assert.Contains(t, mustPlugin(t, "config", "machine", f.uuid("control"), "-n", f.namespace), "type: controlplane")
+	assert.Contains(t, mustPlugin(t, "machine", "config", f.uuid("control"), "-n", f.namespace), "type: controlplane")
 
 	// A machine without a role has no configuration. The request must not approve it.
 	_, err = configuration(t.Context(), admin, f.namespace, f.uuid("waiting"), false)
 	assert.True(t, apierrors.IsConflict(err), "of a machine without a role: %v", err)
-	output, err := plugin(t, "config", "machine", f.uuid("waiting"), "-n", f.namespace)
+	output, err := plugin(t, "machine", "config", f.uuid("waiting"), "-n", f.namespace)
 	assert.Error(t, err, "of a machine without a role")
 	assert.Contains(t, output, "role is not set", "of a machine without a role")
 	checkUntouched()
@@ -130,14 +130,14 @@ func TestDiscoverCommandShowsNewSweep(t *testing.T) {
 	c.waitForPending(t, p.Node("known"))
 	c.waitForSweep(t)
 	c.editCluster(t, `{"paused":true}`)
-	output, err := plugin(t, "discover", clusterName, "-n", c.namespace)
+	output, err := plugin(t, "cluster", "discover", clusterName, "-n", c.namespace)
 	assert.Error(t, err, "a paused cluster")
 	assert.Contains(t, output, "paused", "a paused cluster")
 	c.editCluster(t, `{"paused":false}`)
 	// The change causes a sweep too. After this one, the next periodic sweep would be a minute later.
 	c.sweepAgain(t)
 	require.NoError(t, p.Heal("new"))
-	output = mustPlugin(t, "discover", clusterName, "-n", c.namespace)
+	output = mustPlugin(t, "cluster", "discover", clusterName, "-n", c.namespace)
 	assert.True(t, containsAll(output, "4 addresses", "3 answered", "1 registered", p.Node("known").Hardware().UUID,
 		p.Node("new").Hardware().UUID, host(p.Node("weak")), "serial"), "shown is\n%s", output)
 	// The command waited for its own sweep.

@@ -44,7 +44,7 @@ func TestApprovalThatCannotWorkIsRefused(t *testing.T) {
 	require.ErrorContains(t, c.patchCluster(t, v1alpha1.ConfigPatch{Inline: deletion}), "no such document: KmsgLogConfig/x")
 	require.NoError(t, c.patchCluster(t, v1alpha1.ConfigPatch{Inline: "machine: {nodeLabels: {line: a}}"}))
 
-	output, err := kubectlPlugin(t, "approve", "machine", machine.Name, "-n", c.namespace, "--yes", "--role", "worker",
+	output, err := kubectlPlugin(t, "machine", "approve", machine.Name, "-n", c.namespace, "--yes", "--role", "worker",
 		"--install-disk", talosDisk, "--label", "line=b")
 	require.Error(t, err)
 	assert.Contains(t, output, "cluster spec.configPatches[0]: must not change machine.nodeLabels.line")
@@ -81,8 +81,8 @@ func TestEditorCannotSelectOrReadPatches(t *testing.T) {
 	waitForEvent(t, f.namespace, "TalosMachine", f.uuid("worker"), corev1.EventTypeWarning, "ChangedOnTheMachine")
 	for _, output := range []string{
 		shell(t, fmt.Sprintf("kubectl -n %s get talosclusters,talosmachines,events -o yaml", f.namespace)),
-		mustPlugin(t, "config", "machine", f.uuid("worker"), "-n", f.namespace),
-		mustPlugin(t, "config", "machine", f.uuid("worker"), "-n", f.namespace, "--diff"),
+		mustPlugin(t, "machine", "config", f.uuid("worker"), "-n", f.namespace),
+		mustPlugin(t, "machine", "config", f.uuid("worker"), "-n", f.namespace, "--diff"),
 	} {
 		assert.Contains(t, output, "password")
 		assert.NotContains(t, output, password)

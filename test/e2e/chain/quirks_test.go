@@ -68,7 +68,7 @@ func TestOnlyDiskThatTalosUsesIsApproved(t *testing.T) {
 		}
 	}, names...), names...)
 	approve := func(name, disk string) (string, error) {
-		return plugin(t, "approve", "machine", f.uuid(name), "-n", f.namespace, "--yes", "--role", "worker", "--install-disk", disk)
+		return plugin(t, "machine", "approve", f.uuid(name), "-n", f.namespace, "--yes", "--role", "worker", "--install-disk", disk)
 	}
 
 	var listed []string
@@ -198,7 +198,7 @@ func TestRunningControlPlaneShowsWhatIsInEffect(t *testing.T) {
 func (f fleet) reboot(t *testing.T, name string) {
 	t.Helper()
 	before := f.node(name).Reboots()
-	mustPlugin(t, "reboot", "machine", f.uuid(name), "-n", f.namespace, "--accept-quorum-loss", "--yes")
+	mustPlugin(t, "machine", "reboot", f.uuid(name), "-n", f.namespace, "--accept-quorum-loss", "--yes")
 	harness.Within(runningLimit).Until(t, func() string {
 		operation := f.get(t, name).Status.Operation
 		if operation == nil && f.node(name).Reboots() > before {
@@ -207,7 +207,7 @@ func (f fleet) reboot(t *testing.T, name string) {
 		var output string
 		if operation != nil && len(operation.OverridableBlockers()) > 0 {
 			// That fails if the operation has gone on meanwhile.
-			output, _ = plugin(t, "consent", "machine", f.uuid(name), "-n", f.namespace, "--skip-drain", "--yes")
+			output, _ = plugin(t, "machine", "consent", f.uuid(name), "-n", f.namespace, "--skip-drain", "--yes")
 		}
 		return fmt.Sprintf("the operation is %+v %s", operation, output)
 	})

@@ -43,13 +43,13 @@ func TestWipedMachineNeedsRenewedApproval(t *testing.T) {
 	f.wake(t)
 	f.waitForSweep(t)
 	sentOnce(t, f.node("worker"), v1alpha1.RoleWorker)
-	output := mustPlugin(t, "pending", "-n", f.namespace)
+	output := mustPlugin(t, "machine", "list", "--pending", "-n", f.namespace)
 	assert.Contains(t, output, m.Name, "what waits")
 	assert.NotContains(t, output, f.uuid("control"), "what waits")
 
 	// The same command without --renew is no new approval, because it would erase the disk again.
 	args := []string{
-		"approve", "machine", m.Name, "-n", f.namespace, "--role", "worker", "--install-disk", talosDisk, "--hostname", "worker", "--yes",
+		"machine", "approve", m.Name, "-n", f.namespace, "--role", "worker", "--install-disk", talosDisk, "--hostname", "worker", "--yes",
 	}
 	output, err := plugin(t, args...)
 	assert.Error(t, err, "approved again without --renew")

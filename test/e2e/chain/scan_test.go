@@ -37,7 +37,7 @@ func TestFoundDevicesBecomeModules(t *testing.T) {
 		return host
 	}
 
-	text, err := kubectlPlugin(t, "scan", hostOf(gateway.Endpoint()), hostOf(press.spec.OPCUA.Endpoint),
+	text, err := kubectlPlugin(t, "device", "scan", hostOf(gateway.Endpoint()), hostOf(press.spec.OPCUA.Endpoint),
 		hostOf(packer.spec.Ethernetip.Endpoint), "127.0.79.0/30",
 		"--protocol", "modbus:5020,opcua,ethernetip", "--unit-ids", "1-3", "--node-selector", "zone=b", "-n", s.name)
 	require.NoError(t, err, text)
@@ -72,7 +72,7 @@ func TestFoundDevicesBecomeModules(t *testing.T) {
 	require.NoError(t, err)
 	assert.Empty(t, modules.Items)
 
-	text, err = kubectlPlugin(t, "add", scan.Name, "--timeout=0", "-n", s.name)
+	text, err = kubectlPlugin(t, "device", "add", scan.Name, "--timeout=0", "-n", s.name)
 	require.NoError(t, err)
 	require.Equal(t, 4, strings.Count(text, " created\n"))
 	added := harness.WatchUntil(t, onlineLimit, scan.Name, physical.DeviceScans(s.name).Watch, func(scan *v1alpha1.DeviceScan) string {
@@ -95,7 +95,7 @@ func TestFoundDevicesBecomeModules(t *testing.T) {
 		}
 	}
 
-	again := []string{"scan", hostOf(gateway.Endpoint()), "--protocol", "modbus:5020", "--unit-ids", "1-3", "-n", s.name}
+	again := []string{"device", "scan", hostOf(gateway.Endpoint()), "--protocol", "modbus:5020", "--unit-ids", "1-3", "-n", s.name}
 	text, err = kubectlPlugin(t, again...)
 	require.NoError(t, err, "a scan of a gateway in use")
 	assert.Contains(t, text, "Endpoints in use by IOModules: 1.", "a scan of a gateway in use")

@@ -107,14 +107,14 @@ func TestBundleSecretsAppearNowhere(t *testing.T) {
 		texts["kubectl "+strings.Join(args, " ")] = output
 	}
 	for _, args := range [][]string{
-		{"pending", "-A", "-o", "wide"},
-		{"pending", "-A", "--all"},
-		{"discover", clusterName, "-n", well.namespace},
-		{"gen-secrets", clusterName, "-n", well.namespace},
-		{"reboot", "machine", taking.Hardware().UUID, "-n", well.namespace, "--yes"},
-		{"approve", "machine", refusing.Hardware().UUID, "-n", well.namespace, "--yes", "--role", "worker", "--install-disk", "/dev/none",
+		{"machine", "list", "--pending", "-A", "-o", "wide"},
+		{"machine", "list", "-A"},
+		{"cluster", "discover", clusterName, "-n", well.namespace},
+		{"cluster", "gen-secrets", clusterName, "-n", well.namespace},
+		{"machine", "reboot", taking.Hardware().UUID, "-n", well.namespace, "--yes"},
+		{"machine", "approve", refusing.Hardware().UUID, "-n", well.namespace, "--yes", "--role", "worker", "--install-disk", "/dev/none",
 			"--dry-run"},
-		{"approve", "machine", broken.Hardware().UUID, "-n", bad.namespace, "--yes", "--role", "worker", "--install-disk", talosDisk,
+		{"machine", "approve", broken.Hardware().UUID, "-n", bad.namespace, "--yes", "--role", "worker", "--install-disk", talosDisk,
 			"--dry-run"},
 	} {
 		output, _ := kubectlPlugin(t, args...)
@@ -152,9 +152,9 @@ func TestBundleSecretsAppearNowhere(t *testing.T) {
 	}
 	// Configurations are shown without their secrets.
 	for _, args := range [][]string{
-		{"config", "machine", taking.Hardware().UUID, "-n", well.namespace},
-		{"config", "machine", taking.Hardware().UUID, "-n", well.namespace, "--diff"},
-		{"config", "machine", refusing.Hardware().UUID, "-n", well.namespace},
+		{"machine", "config", taking.Hardware().UUID, "-n", well.namespace},
+		{"machine", "config", taking.Hardware().UUID, "-n", well.namespace, "--diff"},
+		{"machine", "config", refusing.Hardware().UUID, "-n", well.namespace},
 	} {
 		output := mustPlugin(t, args...)
 		assert.NotContains(t, output, "0123456789abcdef", "%q", args)

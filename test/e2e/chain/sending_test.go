@@ -33,7 +33,7 @@ func TestUnapprovedMachineGetsNoConfiguration(t *testing.T) {
 	for _, name := range f.names {
 		f.waitForConfigured(t, f.uuid(name), "False Unreachable")
 	}
-	mustPlugin(t, "unapprove", "machine", f.uuid("regretted"), "-n", f.namespace, "--yes")
+	mustPlugin(t, "machine", "withdraw", f.uuid("regretted"), "-n", f.namespace, "--yes")
 	m := f.get(t, "regretted")
 	assert.Equal(t, v1alpha1.MachinePending, m.Status.Phase)
 	assert.Nil(t, m.Status.Approval)
@@ -194,7 +194,7 @@ func TestOnlyApprovedInstallDiskIsWiped(t *testing.T) {
 	expectNoConfiguration(t, f.node("refitted"), f.node("stripped"))
 
 	// The user sees the new disk, and must confirm it with --renew.
-	args := []string{"approve", "machine", f.uuid("refitted"), "-n", f.namespace, "--yes", "--role", "worker", "--install-disk", talosDisk}
+	args := []string{"machine", "approve", f.uuid("refitted"), "-n", f.namespace, "--yes", "--role", "worker", "--install-disk", talosDisk}
 	output, err := plugin(t, args...)
 	assert.Error(t, err, "approved with another disk without --renew")
 	assert.True(t, containsAll(output, "SPARE0001", "--renew"), "approved with another disk without --renew: %s", output)

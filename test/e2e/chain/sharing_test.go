@@ -58,7 +58,7 @@ func TestSharedSerialNeedsExplicitAcceptance(t *testing.T) {
 		assert.Error(t, err, "kubectl patch %v", args)
 		assert.True(t, containsAll(output, "acceptSharedHardware", f.uuid("first")), "kubectl patch %v: %s", args, output)
 	}
-	approve := []string{"approve", "machine", m.Name, "-n", f.namespace, "--yes", "--role", "worker", "--install-disk", talosDisk}
+	approve := []string{"machine", "approve", m.Name, "-n", f.namespace, "--yes", "--role", "worker", "--install-disk", talosDisk}
 	output, err := plugin(t, approve...)
 	assert.Error(t, err, "approved")
 	assert.True(t, containsAll(output, "--accept-shared-hardware", f.uuid("first")), "approved: %s", output)

@@ -182,7 +182,7 @@ func (c cell) waitForPending(t *testing.T, node *talosnode.Node) *v1alpha1.Talos
 func (c cell) approve(t *testing.T, node *talosnode.Node, role v1alpha1.MachineRole, more ...string) {
 	t.Helper()
 	args := append([]string{
-		"approve", "machine", node.Hardware().UUID, "-n", c.namespace, "--yes", "--role", string(role), "--install-disk", talosDisk,
+		"machine", "approve", node.Hardware().UUID, "-n", c.namespace, "--yes", "--role", string(role), "--install-disk", talosDisk,
 	}, more...)
 	output, err := kubectlPlugin(t, args...)
 	require.NoError(t, err, "kubectl fieldplane %q: %s", args, output)

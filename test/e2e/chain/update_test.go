@@ -76,7 +76,7 @@ func (f fleet) skipDrain(t *testing.T, name string) {
 		return ""
 	})
 	f.expectNoReboot(t)
-	mustPlugin(t, "consent", "machine", f.uuid(name), "-n", f.namespace, "--skip-drain", "--yes")
+	mustPlugin(t, "machine", "consent", f.uuid(name), "-n", f.namespace, "--skip-drain", "--yes")
 }
 
 // expectNoReboot fails the test if a node was rebooted.
@@ -169,7 +169,7 @@ func TestRebootWaitsForCommand(t *testing.T) {
 	f.sweepAgain(t)
 	sentOnce(t, f.node("worker"), v1alpha1.RoleWorker)
 	f.expectNoReboot(t)
-	output := mustPlugin(t, "config", "machine", m.Name, "-n", f.namespace, "--diff")
+	output := mustPlugin(t, "machine", "config", m.Name, "-n", f.namespace, "--diff")
 	assert.Contains(t, output, `+`)
 	assert.Contains(t, output, "SUBSYSTEM")
 	_, err := f.machines.RequestReboot(t.Context(), m.Name,
@@ -178,7 +178,7 @@ func TestRebootWaitsForCommand(t *testing.T) {
 
 	// The reboot also waits until the cluster is no longer paused.
 	f.editCluster(t, `{"paused":true}`)
-	mustPlugin(t, "reboot", "machine", m.Name, "-n", f.namespace, "--yes")
+	mustPlugin(t, "machine", "reboot", m.Name, "-n", f.namespace, "--yes")
 	f.waitForCondition(t, changeLimit, "worker", "Paused", "True Paused")
 	sentOnce(t, f.node("worker"), v1alpha1.RoleWorker)
 	f.expectNoReboot(t)
@@ -271,7 +271,7 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 		line := waitForEvent(t, f.namespace, "TalosMachine", m.Name, corev1.EventTypeWarning, "ChangedOnTheMachine")
 		assert.NotContains(t, line, "bm90LXRoZS1zZWNyZXQ", "the event shows a secret")
 	}
-	output := mustPlugin(t, "config", "machine", f.uuid("worker"), "-n", f.namespace, "--diff")
+	output := mustPlugin(t, "machine", "config", f.uuid("worker"), "-n", f.namespace, "--diff")
 	assert.Contains(t, output, "-")
 	assert.Contains(t, output, "by-hand")
 	f.wake(t)
@@ -294,7 +294,7 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 		return ""
 	})
 	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
-	output = mustPlugin(t, "accept-drift", "machine", f.uuid("control"), "-n", f.namespace, "--yes")
+	output = mustPlugin(t, "machine", "revert", f.uuid("control"), "-n", f.namespace, "--yes")
 	assert.True(t, containsAll(output, "changed: by-hand", "line: mixing", "secretboxEncryptionSecret: '*** (another value)'"), output)
 	// With another key, the machine could not read the Secrets that it has written since.
 	f.wake(t)
@@ -306,7 +306,7 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 	require.NoError(t, f.plant.Patch("control", fmt.Sprintf(changeKey, bundle.Secrets.SecretboxEncryptionSecret)))
 	f.wake(t)
 	f.waitForCondition(t, changeLimit, "control", "UpToDate", "False DriftNotAccepted")
-	mustPlugin(t, "accept-drift", "machine", f.uuid("control"), "-n", f.namespace, "--yes")
+	mustPlugin(t, "machine", "revert", f.uuid("control"), "-n", f.namespace, "--yes")
 	f.waitForChange(t, "control", "line: mixing")
 	f.waitForCondition(t, changeLimit, "control", "Drifted", "False AsSent")
 	assert.NotContains(t, string(f.node("control").Configuration()), "by-hand", "what was changed by hand is still there")

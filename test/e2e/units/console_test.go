@@ -137,7 +137,7 @@ func (s site) consoleOfOperator(t *testing.T, user string) string {
 	s.bind(t, user, "ClusterRole", "fieldplane-unit-operator")
 	// The console asks again only after a minute, so the role must be in effect before it starts.
 	harness.Within(settleLimit).Until(t, func() string {
-		if output, err := env.Plugin(t.Context(), s.name, "alarms", "--as", user).CombinedOutput(); err != nil {
+		if output, err := env.Plugin(t.Context(), s.name, "alarm", "list", "--as", user).CombinedOutput(); err != nil {
 			return string(output)
 		}
 		return ""

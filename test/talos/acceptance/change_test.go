@@ -89,7 +89,7 @@ func (s *site) reboot(t *testing.T) {
 	before := s.bootIDs(t)
 	stop := s.watchAPIServers(t)
 
-	s.run(t, "kubectl fieldplane reboot machine "+m.uuid+" --yes --wait")
+	s.run(t, "kubectl fieldplane machine reboot "+m.uuid+" --yes --wait")
 
 	for hostname, boot := range s.bootIDs(t) {
 		assert.Equal(t, hostname == m.hostname, boot != before[hostname], "whether %s has rebooted", hostname)

@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-const initCommand = "kubectl fieldplane -n " + namespace + " init plant"
+const initCommand = "kubectl fieldplane -n " + namespace + " cluster init plant"
 
 // initCluster follows docs/howto/from-bare-machines.md.
 func (s *site) initCluster(t *testing.T) { s.initWith(t, s.initFlags(t)) }
@@ -66,7 +66,7 @@ func (s *site) addControlPlanes(t *testing.T) {
 	list, err := json.Marshal(addresses)
 	require.NoError(t, err)
 	s.retry(t, "kubectl patch taloscluster plant --type=merge -p", fmt.Sprintf(`{"spec":{"discovery":{"addresses":%s}}}`, list))
-	s.run(t, "kubectl fieldplane discover plant")
+	s.run(t, "kubectl fieldplane cluster discover plant")
 
 	for i, m := range s.named[1:3] {
 		s.approve(t, m, "controlplane", fmt.Sprint("cp-", i+2))
@@ -87,14 +87,14 @@ func (s *site) approve(t *testing.T, m *machine, role, hostname string) {
 	s.expectPending(t, m)
 	m.hostname = hostname
 	// The server refuses an approval if the cluster has changed since the review.
-	s.retry(t, "kubectl fieldplane approve machine "+m.uuid+" --role="+role+" --hostname="+hostname, s.installFlags(t, m)...)
+	s.retry(t, "kubectl fieldplane machine approve "+m.uuid+" --role="+role+" --hostname="+hostname, s.installFlags(t, m)...)
 }
 
 // expectPending waits until a machine is listed for approval.
 func (s *site) expectPending(t *testing.T, m *machine) {
 	t.Helper()
 	s.await(t, func() error {
-		pending, err := s.try(t, "kubectl fieldplane pending -o name")
+		pending, err := s.try(t, "kubectl fieldplane machine list --pending -o name")
 		if err == nil && !strings.Contains(pending, m.uuid) {
 			return fmt.Errorf("the machine at %s does not wait for approval", m.Address)
 		}

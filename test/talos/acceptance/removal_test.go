@@ -15,7 +15,7 @@ import (
 // resetWorker follows docs/howto/replace-a-machine.md.
 func (s *site) resetWorker(t *testing.T) {
 	worker := s.worker
-	reset := "kubectl fieldplane reset machine " + worker.uuid
+	reset := "kubectl fieldplane machine erase " + worker.uuid
 	pinned := s.units[movableUnits]
 	s.startUnit(t, pinned, corev1.LabelHostname+": "+worker.hostname)
 	boots := s.bootIDs(t)
@@ -33,14 +33,14 @@ func (s *site) resetWorker(t *testing.T) {
 	_, err := worker.fingerprint(t.Context())
 	require.NoError(t, err, "the machine is not back in maintenance mode")
 	// Until the next search, the server has the fingerprint of the former start.
-	s.run(t, "kubectl fieldplane discover plant")
+	s.run(t, "kubectl fieldplane cluster discover plant")
 	s.expectPending(t, worker)
 }
 
 // replaceControlPlane gives the place of a dead control plane to the former worker.
 func (s *site) replaceControlPlane(t *testing.T) {
 	old := s.controlPlanes[2]
-	replace := "kubectl fieldplane replace machine " + old.uuid + " --with=" + s.spare.uuid + " --confirm=" + old.hostname
+	replace := "kubectl fieldplane machine replace " + old.uuid + " --with=" + s.spare.uuid + " --confirm=" + old.hostname
 	s.expectPending(t, s.spare)
 
 	// omni#750: a member that still runs must not be removed.

@@ -113,7 +113,7 @@ func (s *site) refuseUsedAddress(t *testing.T) {
 	} {
 		assert.Contains(t, s.refused(t, s.patchMachine()+" --dry-run=server --type=json -p", s.adding(t, patch)), "has the same address")
 	}
-	s.run(t, "kubectl fieldplane unapprove machine "+absentUUID+" --yes")
+	s.run(t, "kubectl fieldplane machine withdraw "+absentUUID+" --yes")
 	s.run(t, "kubectl delete -f absent.yaml")
 }
 
@@ -140,7 +140,7 @@ func (c change) try(s *site, t *testing.T) {
 func (s *site) restartWithConsent(t *testing.T) {
 	before := s.containers(t, runtimeContainer)
 	waiting := s.addChanges(t, waitsForUnits)
-	s.run(t, "kubectl fieldplane consent machine "+s.named[0].uuid+" --reason=acceptance --yes")
+	s.run(t, "kubectl fieldplane machine consent "+s.named[0].uuid+" --reason=acceptance --yes")
 	s.expectInEffect(t, waiting)
 	assert.Equal(t, before, s.containers(t, runtimeContainer), "the runtime has restarted")
 }
@@ -152,12 +152,12 @@ func (s *site) rebootWithConsent(t *testing.T) {
 	before := s.configVersion(t)
 	stop := s.expectNoInterruption(t)
 	waiting := s.addChanges(t, waitsForReboot)
-	s.run(t, "kubectl fieldplane reboot machine "+m.uuid+" --yes --accept-quorum-loss")
+	s.run(t, "kubectl fieldplane machine reboot "+m.uuid+" --yes --accept-quorum-loss")
 	s.expectConfigStays(t, before)
 	u.expectUnchanged(t)
 	stop()
 
-	s.run(t, "kubectl fieldplane consent machine "+m.uuid+" --reason=acceptance --yes")
+	s.run(t, "kubectl fieldplane machine consent "+m.uuid+" --reason=acceptance --yes")
 	s.expectInEffect(t, waiting)
 	s.awaitUnit(t, u, "Held")
 	u.expectValue(t, holdValue)

@@ -26,14 +26,14 @@ func (s *site) upgradeTalos(t *testing.T) {
 	boots := s.bootIDs(t)
 	stop := s.watchAPIServers(t)
 
-	upgrade := "kubectl fieldplane upgrade cluster plant --talos=" + *newTalos
+	upgrade := "kubectl fieldplane cluster upgrade plant --talos=" + *newTalos
 	plan := s.run(t, upgrade+" --dry-run")
 	for _, u := range s.running {
 		assert.Contains(t, plan, namespace+"/"+u.name)
 	}
 	s.run(t, upgrade+" --yes")
-	s.retry(t, "kubectl fieldplane upgrade pause cluster plant")
-	s.retry(t, "kubectl fieldplane upgrade resume cluster plant")
+	s.retry(t, "kubectl fieldplane cluster pause plant")
+	s.retry(t, "kubectl fieldplane cluster resume plant")
 	s.awaitRollout(t, func() error {
 		return s.checkNodes(t, others, func(m *machine, node *corev1.Node) string {
 			return cmp.Or(runsTalos(*newTalos)(m, node), takesPods(m, node))
@@ -42,8 +42,8 @@ func (s *site) upgradeTalos(t *testing.T) {
 
 	// No user could send HOLD while the server's machine reboots.
 	s.await(t, func() error {
-		status, err := s.try(t, "kubectl fieldplane upgrade status cluster plant")
-		if err == nil && !strings.Contains(status, "consent machine "+host.uuid) {
+		status, err := s.try(t, "kubectl fieldplane cluster status plant")
+		if err == nil && !strings.Contains(status, "machine consent "+host.uuid) {
 			return fmt.Errorf("%s does not ask for consent:\n%s", host.hostname, status)
 		}
 		return err
@@ -53,8 +53,8 @@ func (s *site) upgradeTalos(t *testing.T) {
 	s.expectUnitsUndisturbed(t)
 	s.expectHoldWorks(t)
 
-	s.run(t, "kubectl fieldplane consent machine "+host.uuid+" --reason=acceptance --yes")
-	s.run(t, "kubectl fieldplane upgrade status cluster plant --wait")
+	s.run(t, "kubectl fieldplane machine consent "+host.uuid+" --reason=acceptance --yes")
+	s.run(t, "kubectl fieldplane cluster status plant --wait")
 	// A Node may be reported a moment later than the end of the upgrade.
 	s.await(t, func() error { return s.checkNodes(t, s.members(), runsTalos(*newTalos)) })
 	stop().expectOneAtATime(t)
@@ -68,7 +68,7 @@ func (s *site) upgradeKubernetes(t *testing.T) {
 	boots := s.bootIDs(t)
 	stop := s.watchAPIServers(t)
 
-	upgrade := "kubectl fieldplane upgrade cluster plant --kubernetes=" + *newKubernetes
+	upgrade := "kubectl fieldplane cluster upgrade plant --kubernetes=" + *newKubernetes
 	assert.Contains(t, s.run(t, upgrade+" --dry-run"), "kube-apiserver")
 	s.run(t, upgrade+" --yes --wait")
 

@@ -160,7 +160,7 @@ spec:
       annotations:
         summary: '{{ $value }} machines in {{ $labels.namespace }} wait for approval'
         description: >-
-          Run `kubectl fieldplane pending -n {{ $labels.namespace }}`, and approve or reject them.
+          Run `kubectl fieldplane machine list --pending -n {{ $labels.namespace }}`, and approve or reject them.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneMachineNotRegistered
       expr: sum by (namespace, cluster) (fieldplane_discovery_unregistered_machines) > 0

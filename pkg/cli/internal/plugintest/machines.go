@@ -249,7 +249,7 @@ func (s *Session) AnswerApproval(err error) *Session {
 
 // ApprovalArgs returns a complete command that approves a worker, with additional arguments.
 func ApprovalArgs(more ...string) []string {
-	return append([]string{"approve", "machine", UUID, "--role", "worker", "--install-disk", "/dev/sda"}, more...)
+	return append([]string{"machine", "approve", UUID, "--role", "worker", "--install-disk", "/dev/sda"}, more...)
 }
 
 const WaitingHash = "5f2b7c"

@@ -57,9 +57,9 @@ endpoints:
 
 // Image is an image that the cluster needs.
 type Image struct {
-	Source string
+	Source string `json:"source"`
 	// Copy is the name that the image must have in the user's registry. It is empty if machines pull the source.
-	Copy string
+	Copy string `json:"copy,omitempty"`
 }
 
 // Images returns the images that the cluster needs. It contacts no machine.

@@ -88,7 +88,7 @@ func Run(ctx context.Context, options Options, request Request) error {
 	}
 	defer dir.close()
 	r := &run{Options: options, request: request, dir: dir, pulled: map[render.Image]bool{}}
-	r.progress = &terminal.Progress{Out: r.ErrOut, Draws: r.Draws(), Clock: r.Clock, Since: r.Clock.Now()}
+	r.progress = r.NewProgress()
 	if err := r.load(); err != nil {
 		return err
 	}

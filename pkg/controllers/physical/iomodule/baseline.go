@@ -45,7 +45,7 @@ func identityDifference(module *v1alpha1.IOModule, status *v1alpha1.IOModuleStat
 		return "", ""
 	}
 	return v1alpha1.ReasonIdentityNotAllowed, fmt.Sprintf(
-		"%s answers instead of %s, and gets no writes. To use it: kubectl fieldplane accept %s -n %s",
+		"%s answers instead of %s, and gets no writes. To use it: kubectl fieldplane device accept %s -n %s",
 		effective.DescribeIdentity(*status.Identity), allowed, module.Name, module.Namespace)
 }
 

@@ -65,7 +65,7 @@ func (c connection) failed() bool { return c.unreachable() || c.problem != "" }
 func (c connection) describe(module string) string {
 	switch {
 	case c.exchanged():
-		return fmt.Sprintf("%s: %s. If it is the right one, run: kubectl fieldplane accept %[1]s", module, c.detail)
+		return fmt.Sprintf("%s: %s. If it is the right one, run: kubectl fieldplane device accept %[1]s", module, c.detail)
 	case c.halted():
 		return module + ": " + c.detail
 	case !c.unreachable():

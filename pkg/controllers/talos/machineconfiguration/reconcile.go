@@ -105,7 +105,7 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 	if c.waitsForChange(cluster, machine) {
 		return stop(v1alpha1.ReasonChangeUnverified,
 			"the machine waits until TalosMachine %s is healthy with a change. If it has failed, correct the configuration. "+
-				"If it is removed, you can also continue: kubectl fieldplane -n %s upgrade resume cluster %s",
+				"If it is removed, you can also continue: kubectl fieldplane -n %s cluster resume %s",
 			cluster.Status.UnverifiedChange.MachineName, cluster.Namespace, cluster.Name)
 	}
 

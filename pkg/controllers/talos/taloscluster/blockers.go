@@ -60,7 +60,7 @@ func (s *observedState) rebootBlocker(m *member, op *v1alpha1.MachineOperation) 
 	case m.foreignStagedHash() != "":
 		return new(newBlocker(v1alpha1.ReasonDriftNotAccepted, m.BlockerObject(),
 			"the machine would start a configuration that the server did not send. Add the difference to configPatches, or overwrite it: "+
-				s.command("accept-drift machine "+m.Name)))
+				s.command("machine revert "+m.Name)))
 	}
 	return nil
 }
@@ -87,10 +87,10 @@ func (s *observedState) removalBlockers(m *member, kind v1alpha1.OperationType) 
 	}
 	switch {
 	case kind == v1alpha1.OperationReset && !m.answers():
-		add(v1alpha1.ReasonNotAnswering, "the machine does not answer. If it is gone for good: "+s.command("replace machine "+m.Name))
+		add(v1alpha1.ReasonNotAnswering, "the machine does not answer. If it is gone for good: "+s.command("machine replace "+m.Name))
 	case kind == v1alpha1.OperationReset:
 	case m.answers():
-		add(v1alpha1.ReasonMachineMayRun, "the machine still answers. Erase it first: "+s.command("reset machine "+m.Name))
+		add(v1alpha1.ReasonMachineMayRun, "the machine still answers. Erase it first: "+s.command("machine erase "+m.Name))
 	case m.nodeProblem != "":
 		add(v1alpha1.ReasonMachineMayRun, "the server cannot check that the machine is off: "+m.nodeProblem)
 	case m.nodeReady():
@@ -117,7 +117,7 @@ func (s *observedState) summarize(m *member) string {
 		advice = "To accept that: "
 	}
 	effects := shortlist.JoinWith(v1alpha1.Messages(op.Blockers), maxInMessage, "; ")
-	return "waits for consent: " + effects + ". " + advice + s.command("consent machine "+m.Name)
+	return "waits for consent: " + effects + ". " + advice + s.command("machine consent "+m.Name)
 }
 
 // needsUser reports whether an operation may wait until a user acts. Other blockers end by themselves, or a user has set them.

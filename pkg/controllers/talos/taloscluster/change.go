@@ -65,7 +65,7 @@ func isAnswering(_ *observedState, m *member) string {
 func hasNoOpenDrift(s *observedState, m *member) string {
 	return unless(m.Status.Drift == "" || m.Status.Drift == m.Spec.AcceptedDrift,
 		"the machine has drifted, so it gets nothing. Add the difference to configPatches, or overwrite it: %s",
-		s.command("accept-drift machine "+m.Name))
+		s.command("machine revert "+m.Name))
 }
 
 func isAtEndpoint(_ *observedState, m *member) string {
@@ -179,7 +179,7 @@ func (d *decision) explainReboot(m *member) string {
 	if m.change.effect.Class == effect.NeedsReboot {
 		cause += ". " + d.describe(m.change.effect)
 	}
-	return notice.Cut(cause, maxCause) + ". To reboot: " + d.command("reboot machine "+m.Name)
+	return notice.Cut(cause, maxCause) + ". To reboot: " + d.command("machine reboot "+m.Name)
 }
 
 // describe names the paths that give a change its class. It has no values.

@@ -82,8 +82,7 @@ func (s *observedState) readyCondition(others []metav1.Condition) metav1.Conditi
 	if spec.Paused {
 		return condition(yes, v1alpha1.ReasonPaused, "spec.paused is true, so the server does not change the cluster")
 	}
-	hasControlPlane := s.first(func(m *member) bool { return m.controlPlane() && machines.Approved(m.TalosMachine) }) != nil
-	awaitsApproval := !s.bootstrapped() && !hasControlPlane
+	awaitsApproval := !s.bootstrapped() && !s.hasControlPlane()
 	optional := map[string]bool{
 		v1alpha1.ConditionDiscoveryReady: len(spec.Discovery.Addresses)+len(spec.Discovery.Cidrs) == 0,
 		v1alpha1.ConditionBootstrapped:   awaitsApproval,
@@ -100,4 +99,8 @@ func (s *observedState) readyCondition(others []metav1.Condition) metav1.Conditi
 		return condition(yes, v1alpha1.ReasonAwaitingApproval, "approve a control plane to create the cluster")
 	}
 	return condition(yes, v1alpha1.ReasonReady, "the cluster's etcd runs")
+}
+
+func (s *observedState) hasControlPlane() bool {
+	return s.first(func(m *member) bool { return m.controlPlane() && machines.Approved(m.TalosMachine) }) != nil
 }

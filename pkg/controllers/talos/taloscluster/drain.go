@@ -87,9 +87,9 @@ func (d *decision) finishDrain(m *member, pending remainder) {
 	case pending.message != "" && !d.stepLasts(m, drainTime):
 		d.show(m, pending.message)
 	case pending.message != "":
-		stop := "unapprove machine " + m.Name
+		stop := "machine withdraw " + m.Name
 		if m.operation().Type == v1alpha1.OperationUpgrade {
-			stop = "upgrade pause cluster " + d.cluster.Name
+			stop = "cluster pause " + d.cluster.Name
 		}
 		message := fmt.Sprintf("%s. %s. To end the drain: %s", pending.message, pending.advice, d.command(stop))
 		d.wait(m, newBlocker(v1alpha1.ReasonWaitingForDrain, nil, message))

@@ -107,7 +107,7 @@ func (d *decision) abandonedUpgrade() *v1alpha1.UpgradeProgress {
 		Step:          string(v1alpha1.StepFailed),
 		StepStartedAt: new(d.stamp()),
 		Message: "the machine was removed before it was healthy with the new version. To continue: " +
-			d.command("upgrade resume cluster "+d.cluster.Name),
+			d.command("cluster resume "+d.cluster.Name),
 	}
 }
 

@@ -82,6 +82,11 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 		m.Status.Phase = v1alpha1.MachineFailed
 	case m.hasRun():
 		m.Status.Phase = v1alpha1.MachineRunning
+	// A worker gets the certificate of its API from a control plane, so it cannot answer before one runs.
+	case !m.controlPlane() && !d.bootstrapped() && cause.Reason == v1alpha1.ReasonUnreachable:
+		m.Status.Phase = v1alpha1.MachineInstalling
+		ready = no
+		cause = d.missingControlPlane()
 	case d.sinceConfiguration(m) <= installTime:
 		m.Status.Phase = v1alpha1.MachineInstalling
 	case cause.Reason == v1alpha1.ReasonIdentityMismatch:
@@ -93,6 +98,15 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 			fmt.Sprintf("the machine did not start within %s after its configuration: %s. Read its console", installTime, cause.Message))
 	}
 	d.setCondition(m, v1alpha1.ConditionReady, ready, cause.Reason, cause.Message)
+}
+
+// missingControlPlane returns what a worker waits for in a cluster that is not bootstrapped.
+func (d *decision) missingControlPlane() *v1alpha1.Blocker {
+	if d.hasControlPlane() {
+		return problem(v1alpha1.ReasonAwaitingControlPlane, "the worker waits until a control plane of cluster "+d.cluster.Name+" runs")
+	}
+	return problem(v1alpha1.ReasonNoControlPlane,
+		"the worker waits for a control plane, and cluster "+d.cluster.Name+" has none. Approve a machine with the role controlplane")
 }
 
 // setInMaintenance handles an answer in maintenance mode, which cannot prove an identity.

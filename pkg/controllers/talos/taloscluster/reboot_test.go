@@ -329,7 +329,7 @@ func TestMessageOfRebootEndsWithItsCommand(t *testing.T) {
 
 		message := notice.Bounded(d.explainReboot(m))
 		assert.Contains(t, message, "machine.env.A")
-		assert.Regexp(t, `: kubectl fieldplane -n site-a reboot machine mixer-1$`, message)
+		assert.Regexp(t, `: kubectl fieldplane -n site-a machine reboot mixer-1$`, message)
 	}
 }
 

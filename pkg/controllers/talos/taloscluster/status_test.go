@@ -105,6 +105,24 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 	}
 }
 
+// Req: T-18a
+func TestWorkerReportsTheMissingControlPlane(t *testing.T) {
+	for want, approved := range map[string]bool{"False NoControlPlane": false, "False AwaitingControlPlane": true} {
+		runCase(t, want, func(t *testing.T) {
+			s := newSite(t, 1, 1, newTalos)
+			s.forgetEtcd()
+			s.editSpec(1, func(spec *v1alpha1.TalosMachineSpec) { spec.Approved = &approved })
+			s.editStatus(2, func(status *v1alpha1.TalosMachineStatus) { status.Phase = v1alpha1.MachineInstalling })
+			s.node(1).Fail(machine.OpDial, nodeerror.Unreachable)
+			s.node(2).Fail(machine.OpDial, nodeerror.Unreachable)
+			s.start()
+			s.pass(installTime + time.Minute)
+			assert.Equal(t, v1alpha1.MachineInstalling, s.machine(2).Status.Phase)
+			assert.Contains(t, s.condition(2, v1alpha1.ConditionReady), want)
+		})
+	}
+}
+
 // forgetEtcd makes the cluster one that is not bootstrapped. Call it before the start.
 func (s *site) forgetEtcd() {
 	s.editClusterStatus(func(status *v1alpha1.TalosClusterStatus) { *status = v1alpha1.TalosClusterStatus{} })

@@ -138,7 +138,7 @@ func TestLongDrainShowsWhatToDo(t *testing.T) {
 			s.consent(2)
 			s.pass(drainTime + time.Minute)
 			assert.Contains(t, s.operation(2).Message, advice)
-			assert.Contains(t, s.operation(2).Message, "upgrade pause cluster c")
+			assert.Contains(t, s.operation(2).Message, "cluster pause c")
 			assert.Empty(t, s.reboots())
 		})
 	}

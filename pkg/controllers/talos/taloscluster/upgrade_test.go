@@ -61,7 +61,7 @@ func TestUpgradeHoldsNoUnitAndSparesTheServer(t *testing.T) {
 			s.pass(10 * time.Minute)
 			assert.Equal(t, []int{1, 3, 4, 5, 6, 7, 8}, s.reboots())
 			assert.Equal(t, v1alpha1.UpgradeWaiting, s.progress().Phase)
-			assert.Contains(t, s.progress().Message, "kubectl fieldplane -n site-a consent machine "+name(2))
+			assert.Contains(t, s.progress().Message, "kubectl fieldplane -n site-a machine consent "+name(2))
 			s.expectReleased(2)
 
 			s.consent(2)
@@ -327,7 +327,7 @@ func TestFailedStepStopsTheRollout(t *testing.T) {
 				reboots := s.reboots()
 				s.pass(10 * time.Minute)
 				assert.Contains(t, s.progress().Message, c.message)
-				assert.Contains(t, s.progress().Message, "upgrade resume cluster c")
+				assert.Contains(t, s.progress().Message, "cluster resume c")
 				assert.Equal(t, reboots, s.reboots())
 				assert.NotContains(t, reboots, 3)
 				assert.Len(t, s.events.WithReason(v1alpha1.ReasonOperationFailed), 1)

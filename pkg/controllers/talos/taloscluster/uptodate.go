@@ -67,7 +67,7 @@ func (d *decision) compareSoftware(m *member) {
 		d.setCondition(m, kind, manifests.Status, manifests.Reason, manifests.Message)
 	case m.running.hash != m.desired.hash:
 		d.setCondition(m, kind, yes, v1alpha1.ReasonRenderingChanged, "this version of fieldplane renders the configuration differently. "+
-			"The machine gets that with its next change. See the difference: "+d.command("config machine "+m.Name)+" --diff")
+			"The machine gets that with its next change. See the difference: "+d.command("machine config "+m.Name)+" --diff")
 	default:
 		d.setCondition(m, kind, yes, v1alpha1.ReasonUpToDate, "the machine runs the current configuration")
 	}

@@ -172,6 +172,8 @@ func selectableFields(machine *talos.TalosMachine) fields.Set {
 		talos.MachineClusterRefField: machine.Spec.ClusterRef.Name,
 		talos.MachineApprovedField:   strconv.FormatBool(talos.IsApproved(machine)),
 		talos.MachineRoleField:       string(machine.Spec.Role),
+		talos.MachineHostnameField:   ptr.Deref(machine.Spec.Network, talos.MachineNetwork{}).Hostname,
+		talos.MachineSerialField:     machine.Spec.Identity.Serial,
 		talos.MachinePhaseField:      string(machine.Status.Phase),
 	}
 }

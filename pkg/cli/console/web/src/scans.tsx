@@ -5,7 +5,7 @@ import { Act } from './parts'
 import { to } from './route'
 import { clock } from './text'
 
-// Scans lists what kubectl fieldplane scan has found. The newest scan is open.
+// Scans lists what kubectl fieldplane device scan has found. The newest scan is open.
 export function Scans({ scans, site }: { scans: ScanRow[]; site: string }) {
   if (!scans.length) return null
   return (

@@ -22,7 +22,7 @@ import (
 // Req: A-08, T-04, T-05, T-07, T-09
 func TestPendingListsMachinesAndFindings(t *testing.T) {
 	s := newSession(plugintest.Site()...)
-	s.Run(t, "pending", "-A").WantOK(t)
+	s.Run(t, "machine", "list", "--pending", "-A").WantOK(t)
 	plugintest.WantText(t, s.Out, `NAMESPACE   UUID                                   CLUSTER   ADDRESS        SERIAL    AGE   WAITS FOR
 site-a      4c4c4544-004d-4b10-8056-b4c04f4a3133   plant     192.0.2.10     7MK1J33   5m    approval
 site-b      5d5d5544-004d-4b10-8056-b4c04f4a3134   filling   198.51.100.7             26h   approval
@@ -100,7 +100,7 @@ func TestPendingShowsReasons(t *testing.T) {
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(test.machine, plugintest.PlantCluster()).Run(t, append([]string{"pending", "--no-headers"}, test.args...)...).
+			s := newSession(test.machine, plugintest.PlantCluster()).Run(t, append([]string{"machine", "list", "--pending", "--no-headers"}, test.args...)...).
 				WantOK(t)
 			shown := strings.Contains(s.Out, plugintest.UUID)
 			assert.Equal(t, test.want != "", shown)
@@ -124,7 +124,7 @@ func TestPendingOutputs(t *testing.T) {
 		{"yaml", []string{"-o", "yaml"}, "kind: TalosMachineList\n"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(plugintest.Site()...).Run(t, append([]string{"pending"}, test.args...)...).WantOK(t)
+			s := newSession(plugintest.Site()...).Run(t, append([]string{"machine", "list", "--pending"}, test.args...)...).WantOK(t)
 			plugintest.WantContains(t, s.Out, test.out)
 			for _, foreign := range []string{plugintest.SecondUUID, "6e6e5544", "managedFields"} {
 				assert.NotContains(t, s.Out, foreign)
@@ -133,7 +133,7 @@ func TestPendingOutputs(t *testing.T) {
 	}
 
 	t.Run("json has the stored objects", func(t *testing.T) {
-		s := newSession(plugintest.Site()...).Run(t, "pending", "-A", "-o", "json").WantOK(t)
+		s := newSession(plugintest.Site()...).Run(t, "machine", "list", "--pending", "-A", "-o", "json").WantOK(t)
 		var list v1alpha1.TalosMachineList
 		require.NoError(t, json.Unmarshal([]byte(s.Out), &list), s.Out)
 		assert.Equal(t, "TalosMachineList", list.Kind)
@@ -143,15 +143,15 @@ func TestPendingOutputs(t *testing.T) {
 	})
 
 	t.Run("json without machines is an empty list", func(t *testing.T) {
-		s := newSession().Run(t, "pending", "-o", "json").WantOK(t)
+		s := newSession().Run(t, "machine", "list", "--pending", "-o", "json").WantOK(t)
 		plugintest.WantContains(t, s.Out, `"items": []`)
 		assert.Empty(t, s.ErrOut)
 	})
 
 	t.Run("wide has disks and observed addresses", func(t *testing.T) {
-		plugintest.WantContains(t, newSession(plugintest.Site()...).Run(t, "pending", "-o", "wide").Out,
+		plugintest.WantContains(t, newSession(plugintest.Site()...).Run(t, "machine", "list", "--pending", "-o", "wide").Out,
 			"/dev/nvme0n1 960 GB, /dev/sda 4.0 TB, /dev/sdb 4.0 TB ")
-		plugintest.WantContains(t, newSession(plugintest.Site()...).Run(t, "pending", "-A", "-o", "wide").Out, " approval    198.51.100.9 ")
+		plugintest.WantContains(t, newSession(plugintest.Site()...).Run(t, "machine", "list", "--pending", "-A", "-o", "wide").Out, " approval    198.51.100.9 ")
 	})
 }
 
@@ -186,17 +186,17 @@ func TestEmptyPendingExplainsDiscovery(t *testing.T) {
 			if test.cluster != nil {
 				s = newSession(plugintest.PlantCluster(test.cluster))
 			}
-			s.Run(t, "pending").WantOK(t)
+			s.Run(t, "machine", "list", "--pending").WantOK(t)
 			plugintest.WantText(t, s.ErrOut, "No machine waits for approval in namespace site-a.\n"+test.want+example)
 			assert.Empty(t, s.Out)
 		})
 	}
 	t.Run("all namespaces", func(t *testing.T) {
-		plugintest.WantContains(t, newSession().Run(t, "pending", "-A").WantOK(t).ErrOut,
+		plugintest.WantContains(t, newSession().Run(t, "machine", "list", "--pending", "-A").WantOK(t).ErrOut,
 			"No machine waits for approval in any namespace.", "kubectl -n NAMESPACE patch")
 	})
 	t.Run("unregistered machines are shown", func(t *testing.T) {
-		s := newSession(plugintest.Site()[3]).Run(t, "pending").WantOK(t)
+		s := newSession(plugintest.Site()[3]).Run(t, "machine", "list", "--pending").WantOK(t)
 		plugintest.WantContains(t, s.ErrOut, "No machine waits")
 		plugintest.WantContains(t, s.Out, "missing: serial", "not registered", "qm set ID")
 	})
@@ -208,7 +208,7 @@ func TestPendingNeedsNoRightOnClusters(t *testing.T) {
 	s.Client.PrependReactor("list", "talosclusters", func(clienttesting.Action) (bool, runtime.Object, error) {
 		return true, nil, apierrors.NewForbidden(v1alpha1.Resource("talosclusters"), "", errors.New("no"))
 	})
-	s.Run(t, "pending").WantOK(t)
+	s.Run(t, "machine", "list", "--pending").WantOK(t)
 	plugintest.WantContains(t, s.Out, plugintest.UUID)
 	plugintest.WantContains(t, s.ErrOut, "you may not list talosclusters")
 }
@@ -219,8 +219,8 @@ func TestPendingRefuses(t *testing.T) {
 		args       []string
 		what, todo string
 	}{
-		{"argument", []string{"pending", "site-a"}, `takes no argument, but got "site-a"`, "kubectl fieldplane pending --help"},
-		{"unsupported output", []string{"pending", "-o", "csv"}, "-o csv is not supported", "wide, json, yaml or name"},
+		{"argument", []string{"machine", "list", "--pending", "site-a"}, `takes no argument, but got "site-a"`, "kubectl fieldplane machine list --pending --help"},
+		{"unsupported output", []string{"machine", "list", "--pending", "-o", "csv"}, "-o csv is not supported", "wide, json, yaml or name"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			newSession(plugintest.Site()...).Run(t, test.args...).WantRefused(t, test.what, test.todo)
@@ -232,7 +232,7 @@ func TestPendingRefuses(t *testing.T) {
 			s.Client.PrependReactor("list", resource, func(clienttesting.Action) (bool, runtime.Object, error) {
 				return true, nil, errors.New("connection refused")
 			})
-			s.Run(t, "pending").WantRefused(t, "cannot "+to+": connection refused", "kubectl version")
+			s.Run(t, "machine", "list", "--pending").WantRefused(t, "cannot "+to+": connection refused", "kubectl version")
 		})
 	}
 	t.Run("all namespaces without permission", func(t *testing.T) {
@@ -240,6 +240,6 @@ func TestPendingRefuses(t *testing.T) {
 		s.Client.PrependReactor("list", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, apierrors.NewForbidden(v1alpha1.Resource("talosmachines"), "", errors.New("no"))
 		})
-		s.Run(t, "pending", "-A").WantRefused(t, "forbidden", "Without -A, the command reads only one namespace.")
+		s.Run(t, "machine", "list", "--pending", "-A").WantRefused(t, "forbidden", "Without -A, the command reads only one namespace.")
 	})
 }

@@ -35,7 +35,7 @@ func TestDriftIsShownBeforeItIsAccepted(t *testing.T) {
 			if tc.silent {
 				s.ConfigurationErr = silentMachine()
 			}
-			s.Run(t, "accept-drift", "machine", plugintest.UUID)
+			s.Run(t, "machine", "revert", plugintest.UUID)
 			assert.Contains(t, s.Out+s.ErrOut, tc.want)
 			if !tc.writes {
 				assert.Empty(t, s.Writes())

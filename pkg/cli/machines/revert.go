@@ -12,29 +12,30 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-const acceptDriftLong = `Let the server overwrite a configuration that was changed on a machine.
+const revertLong = `Let the server overwrite a configuration that was changed on a machine.
 Until then, the server sends the machine nothing.
 
 The command shows the difference. Only this difference is accepted. To keep the change, add it to spec.configPatches instead.`
 
-const acceptDriftExample = `  # Show the difference, and overwrite it
-  kubectl fieldplane accept-drift machine ` + ExampleUUID
+const revertExample = `  # Show the difference, and overwrite it
+  kubectl fieldplane machine revert mixer-1`
 
-func newAcceptDriftCommand(env connection.Environment) *cobra.Command {
+func newRevertCommand(env connection.Environment) *cobra.Command {
 	yes := false
-	cmd := newMachineCommand(env, machineCommand{
-		name: "accept-drift", short: "Overwrite a configuration that was changed on a machine",
-		long: acceptDriftLong, example: acceptDriftExample,
-		completes: func(machine *v1alpha1.TalosMachine) bool { return machine.Status.Drift != "" },
+	cmd := newMachineVerb(env, machineVerb{
+		name: "revert", short: "Overwrite a configuration that was changed on a machine",
+		long: revertLong, example: revertExample,
+		suggestFor: []string{"accept-drift"},
+		completes:  func(machine *v1alpha1.TalosMachine) bool { return machine.Status.Drift != "" },
 		run: func(ctx context.Context, t connection.Target, machine string) error {
-			return acceptDrift(ctx, env, t, machine, yes)
+			return revert(ctx, env, t, machine, yes)
 		},
 	})
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask for confirmation")
 	return cmd
 }
 
-func acceptDrift(ctx context.Context, env connection.Environment, t connection.Target, name string, yes bool) error {
+func revert(ctx context.Context, env connection.Environment, t connection.Target, name string, yes bool) error {
 	shown, err := getMachine(ctx, t, name)
 	if err != nil {
 		return err
@@ -53,7 +54,7 @@ func acceptDrift(ctx context.Context, env connection.Environment, t connection.T
 		fmt.Fprintf(env.Out, "\nDrift: %s.\n", terminal.Clean(found.Message))
 	}
 	fmt.Fprint(env.Out, "\nThe machine will lose the lines with - and get the lines with +:\n")
-	if err := printConfiguration(ctx, env, t, name, true); err != nil {
+	if err := printConfiguration(ctx, env, t, name, true, terminal.Output{}); err != nil {
 		return err
 	}
 	if !yes {

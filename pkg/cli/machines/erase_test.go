@@ -20,7 +20,7 @@ func TestResetListsEffectsAndAsksForTheName(t *testing.T) {
 		Assessment: v1alpha1.Assessment{Warnings: plugintest.MovingUnit()},
 	}).ThenMachine(t, plugintest.Removed)
 	s.Input = "mixer-1\n"
-	s.Run(t, "reset", "machine", "4c4c", "--wait").WantOK(t)
+	s.Run(t, "machine", "erase", "4c4c", "--wait").WantOK(t)
 
 	require.Equal(t, []string{"reset"}, stores(s))
 	assert.Equal(t, plugintest.UUID, s.Stores()[0].(clienttesting.CreateActionImpl).Object.(*v1alpha1.RemovalRequest).Spec.Confirm)
@@ -67,7 +67,7 @@ func TestResetRefuses(t *testing.T) {
 			s := newSession(member()).AnswerRemovals(t, answer)
 			s.Input = test.input
 			s.NoTerminal = test.input == ""
-			wantNothingStored(t, s.Run(t, strings.Fields("reset machine mixer-1 "+test.flags)...), test.want)
+			wantNothingStored(t, s.Run(t, strings.Fields("machine erase mixer-1 "+test.flags)...), test.want)
 		})
 	}
 }
@@ -87,7 +87,7 @@ func TestResetIsRequestedOnlyIfItIsDue(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(test.machine).AnswerRemovals(t, v1alpha1.RemovalRequestStatus{})
-			s.Run(t, strings.Fields("reset machine mixer-1 --confirm 7mk1j33 "+test.flags)...).WantOK(t)
+			s.Run(t, strings.Fields("machine erase mixer-1 --confirm 7mk1j33 "+test.flags)...).WantOK(t)
 			assert.Equal(t, test.stored, stores(s))
 		})
 	}
@@ -96,12 +96,12 @@ func TestResetIsRequestedOnlyIfItIsDue(t *testing.T) {
 // Req: L-06
 func TestResetWaitReportsAnIncompleteRemoval(t *testing.T) {
 	for want, edit := range map[string]func(*v1alpha1.TalosMachine){
-		"then run: kubectl fieldplane -n site-a reset machine 4c4c": plugintest.InOperation(v1alpha1.OperationReset, v1alpha1.StepFailed),
+		"then run: kubectl fieldplane -n site-a machine erase 4c4c": plugintest.InOperation(v1alpha1.OperationReset, v1alpha1.StepFailed),
 		"the operation has ended, but":                              func(m *v1alpha1.TalosMachine) { m.Status.Operation = nil },
 		"still in its cluster after 1m0s":                           func(m *v1alpha1.TalosMachine) { m.Spec.Approved = new(false) },
 	} {
 		s := newSession(member()).AnswerRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, edit)
-		s.Run(t, "reset", "machine", "mixer-1", "--confirm", "mixer-1", "--wait", "--timeout", "1m")
+		s.Run(t, "machine", "erase", "mixer-1", "--confirm", "mixer-1", "--wait", "--timeout", "1m")
 		assert.Equal(t, terminal.ExitUnfinished, s.Code)
 		assert.Contains(t, s.ErrOut, want)
 	}

@@ -1,0 +1,77 @@
+package machines
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+)
+
+const eraseLong = `Take a running machine out of its cluster, and erase its configuration and its data. The machine returns to
+maintenance mode and waits for approval. For a machine that no longer answers, use "machine replace". Talos and the API call
+this operation Reset.
+
+The command lists what is erased and what is kept, and asks for the machine's name. The server refuses while a Unit,
+the quorum of etcd or the store of fieldplane needs the machine.`
+
+const eraseExample = `  # Show what would be erased
+  kubectl fieldplane machine erase mixer-1 --dry-run
+
+  # Erase a machine from a script
+  kubectl fieldplane machine erase mixer-1 --confirm mixer-1 --wait`
+
+func newEraseCommand(env connection.Environment) *cobra.Command {
+	r := &removal{Environment: env, kind: v1alpha1.OperationReset}
+	cmd := newMachineVerb(env, machineVerb{
+		name: "erase", short: "Take a machine out of its cluster and erase it", long: eraseLong, example: eraseExample,
+		suggestFor: []string{"reset", "wipe"},
+		completes:  v1alpha1.IsConfigured,
+		check:      r.check,
+		run: func(ctx context.Context, t connection.Target, machine string) (err error) {
+			r.Target = t
+			if r.machine, err = getMachine(ctx, t, machine); err != nil {
+				return err
+			}
+			return r.erase(ctx)
+		},
+	})
+	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "Show the effects and the refusals, but change nothing")
+	cmd.Flags().StringVar(&r.confirmation, "confirm", "", "Name of the machine. It answers the question without a terminal")
+	r.add(cmd, "the machine is out of its cluster", removalTimeout)
+	connection.CompleteFlag(cmd, "confirm")
+	return cmd
+}
+
+func (r *removal) erase(ctx context.Context) error {
+	printIdentity(r.Out, r.machine, r.Clock.Now())
+	switch {
+	case removed(r.machine):
+		fmt.Fprintf(r.Out, "\n%s is not in a cluster. Nothing to do.\n", resourceName(r.machine.Name))
+		return nil
+	case r.requested():
+		printParagraph(r.Out, "The reset was already requested. "+OperationOf(r.machine).progress().text)
+	default:
+		if err := r.preview(ctx); err != nil {
+			return err
+		}
+		r.printControllers(ctx, nil)
+		if r.dryRun {
+			fmt.Fprintf(r.Out, "\n%s can be erased (server dry run: nothing was stored)\n", resourceName(r.machine.Name))
+			return nil
+		}
+		if err := r.confirm("This cannot be undone. To erase the machine", "erased"); err != nil {
+			return err
+		}
+		if err := r.request(ctx); err != nil {
+			return err
+		}
+	}
+	if r.wait && !r.dryRun {
+		return r.await(ctx)
+	}
+	fmt.Fprintf(r.Out, "Follow it with: kubectl -n %s get talosmachine %s --watch\n", r.Namespace, r.machine.Name)
+	return nil
+}

@@ -1,0 +1,167 @@
+package machines
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+const listLong = `List the machines, and what each one waits for. NAME is a name that the other commands take: the host name, else the
+serial number, else the UUID. A second table lists machines that answered without a usable identity, with hints.
+
+--pending lists only the machines that wait for approval. A machine also waits for approval after it went back to maintenance mode,
+or after its install disk or fingerprint changed.
+
+The server searches only the addresses in spec.discovery of a TalosCluster.`
+
+const listExample = `  # List the machines in the current namespace
+  kubectl fieldplane machine list
+
+  # List the machines that wait for approval, with UUIDs and hardware
+  kubectl fieldplane machine list --pending -A -o wide`
+
+// listCommand is one run of the command.
+type listCommand struct {
+	connection.Environment
+	connection.Target
+
+	name      string
+	output    terminal.Output
+	noHeaders bool
+	pending   bool
+}
+
+func newListCommand(env connection.Environment) *cobra.Command {
+	command := listCommand{Environment: env}
+	everywhere := false
+	cmd := &cobra.Command{
+		Use:                   "list [NAME]",
+		SuggestFor:            []string{"pending", "get"},
+		Short:                 "List the machines, and what each one waits for",
+		Long:                  listLong,
+		Example:               listExample,
+		DisableFlagsInUseLine: true,
+		ValidArgsFunction:     completeMachines(env, func(*v1alpha1.TalosMachine) bool { return true }),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var err error
+			if len(args) > 0 {
+				if command.name, err = parseMachine("list", args); err != nil {
+					return err
+				}
+			}
+			if command.Target, err = env.Connect(); err != nil {
+				return err
+			}
+			if everywhere {
+				command.Namespace = metav1.NamespaceAll
+			}
+			return command.run(cmd.Context())
+		},
+	}
+	cmd.Flags().BoolVarP(&everywhere, "all-namespaces", "A", false, "List all namespaces")
+	cmd.Flags().BoolVar(&command.pending, "pending", false, "List only the machines that wait for approval")
+	command.output.AddFlag(cmd, "wide", "name")
+	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers")
+	return cmd
+}
+
+func (c listCommand) run(ctx context.Context) error {
+	all, err := listMachines(ctx, c.Target)
+	if err != nil {
+		return request{operation: "list machines", namespace: c.Namespace}.explain(err)
+	}
+	machines := make([]*v1alpha1.TalosMachine, len(all))
+	for i := range all {
+		machines[i] = &all[i]
+	}
+	if c.name != "" {
+		if machines = matchMachines(all, c.name); len(machines) == 0 {
+			return unknownMachine(c.Namespace, c.name)
+		}
+	}
+	machines = slices.DeleteFunc(machines, func(machine *v1alpha1.TalosMachine) bool { return c.pending && !machine.AwaitsApproval() })
+	switch {
+	case c.output.Structured():
+		return c.output.Print(c.Out, terminal.List(machines))
+	case c.output.Format == "name":
+		for _, machine := range machines {
+			fmt.Fprintln(c.Out, resourceName(machine.Name))
+		}
+		return nil
+	}
+
+	clusters, err := c.Client.TalosV1alpha1().TalosClusters(c.Namespace).List(ctx, metav1.ListOptions{})
+	switch {
+	case apierrors.IsForbidden(err):
+		// An approver needs no right on clusters.
+		fmt.Fprintln(c.ErrOut, "Machines without a usable identity are not shown: you may not list talosclusters.")
+		clusters = &v1alpha1.TalosClusterList{}
+	case err != nil:
+		return request{operation: "list clusters", namespace: c.Namespace}.explain(err)
+	}
+	found := findings(clusters.Items)
+
+	if len(machines) > 0 {
+		c.PrintTable(machineTable(machines, all, c.Clock.Now(), c.Namespace == metav1.NamespaceAll, c.output.Wide()), c.noHeaders)
+	} else {
+		c.explainEmpty(clusters.Items)
+	}
+	if len(found) > 0 && c.name == "" {
+		if len(machines) > 0 {
+			fmt.Fprintln(c.Out)
+		}
+		if !c.noHeaders {
+			fmt.Fprintln(c.Out, "Machines with an incomplete or ambiguous identity:")
+		}
+		c.PrintTable(findingTable(found, c.Clock.Now(), c.Namespace == metav1.NamespaceAll, c.output.Wide()), c.noHeaders)
+		if !c.noHeaders {
+			printHints(c.Out, found)
+		}
+	}
+	return nil
+}
+
+// explainEmpty explains where the server searches for machines.
+func (c listCommand) explainEmpty(clusters []v1alpha1.TalosCluster) {
+	none := "There is no machine"
+	if c.pending {
+		none = "No machine waits for approval"
+	}
+	fmt.Fprintf(c.ErrOut, "%s in %s.\n", none, describeNamespace(c.Namespace))
+	namespace := cmp.Or(c.Namespace, "NAMESPACE")
+	for _, cluster := range clusters {
+		fmt.Fprintf(c.ErrOut, "TalosCluster %s/%s %s.\n", cluster.Namespace, cluster.Name, describeSearch(&cluster, c.Clock.Now()))
+	}
+	fmt.Fprintf(c.ErrOut, "The server searches only the addresses that a TalosCluster declares, for example:\n"+
+		"  kubectl -n %s patch taloscluster NAME --type=merge -p '{\"spec\":{\"discovery\":{\"cidrs\":[\"192.0.2.0/24\"]}}}'\n", namespace)
+}
+
+func describeSearch(cluster *v1alpha1.TalosCluster, now time.Time) string {
+	declared := &cluster.Spec.Discovery
+	if len(declared.Addresses)+len(declared.Cidrs) == 0 {
+		return "declares no addresses to search"
+	}
+	text := "declares " + terminal.Clean(strings.Join(append(slices.Clone(declared.Cidrs), declared.Addresses...), ", "))
+	switch swept := cluster.Status.Discovery; {
+	case cluster.Spec.Paused:
+		return text + "; it is paused and not searched"
+	case swept == nil || swept.StartedAt == nil:
+		return text + "; not searched yet"
+	case swept.CompletedAt == nil:
+		return text + "; the search is running"
+	default:
+		return fmt.Sprintf("%s; searched %s ago: %d addresses, %d answered in maintenance mode",
+			text, terminal.Age(now, *swept.CompletedAt), swept.Candidates, swept.Answered)
+	}
+}

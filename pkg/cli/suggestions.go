@@ -1,0 +1,123 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+const (
+	// comparedWords is the number of words that may belong to the name of a mistyped command.
+	comparedWords = 3
+	// typoDistance is the number of letters in which a typo may differ.
+	typoDistance = 2
+
+	scoreOfTypo = 1
+	scoreOfName = 3
+)
+
+// refuseUnknownCommands makes a command and all commands below it fail with suggestions if the words are not a command.
+func refuseUnknownCommands(cmd *cobra.Command) {
+	for _, child := range cmd.Commands() {
+		refuseUnknownCommands(child)
+	}
+	if cmd.Args == nil {
+		cmd.Args = cobra.ArbitraryArgs
+	}
+	cmd.Args = cobra.MatchAll(checkCommand, cmd.Args)
+	// The flags of the intended command must not hide the suggestion.
+	explainFlag := cmd.FlagErrorFunc()
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		return cmp.Or(checkCommand(cmd, cmd.Flags().Args()), explainFlag(cmd, err))
+	})
+	if cmd.HasSubCommands() {
+		cmd.SuggestionsMinimumDistance = typoDistance
+		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+	}
+	cmd.Flags().BoolP("help", "h", false, "Show this help")
+	help := cmd.Flags().Lookup("help")
+	help.Value = helpFlag{Value: help.Value, cmd: cmd}
+}
+
+// helpFlag refuses --help after an unknown command. Cobra would show the help of another command.
+type helpFlag struct {
+	pflag.Value
+
+	cmd *cobra.Command
+}
+
+func (helpFlag) IsBoolFlag() bool { return true }
+
+func (h helpFlag) Set(value string) error {
+	return cmp.Or(checkCommand(h.cmd, h.cmd.Flags().Args()), h.Value.Set(value))
+}
+
+// checkCommand returns an error if the first argument is meant as a part of the command's name.
+func checkCommand(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 || !cmd.HasSubCommands() && !verbBeforeNoun(cmd, args) {
+		return nil
+	}
+	path := strings.Fields(strings.TrimPrefix(cmd.CommandPath(), cmd.Root().CommandPath()))
+	words := slices.Concat(path, args)
+	problem := fmt.Sprintf("unknown command %q", strings.Join(words[:len(path)+1], " "))
+	closest, score := closestCommands(cmd.Root(), words[:min(len(words), comparedWords)])
+	if score == 0 {
+		return terminal.NewError(problem, "List the commands with: kubectl fieldplane --help")
+	}
+	return terminal.NewError(problem, "Did you mean this?\n  "+strings.Join(closest, "\n  "))
+}
+
+// verbBeforeNoun reports whether the words are VERB NOUN NAME for a verb that both the top level and the noun have.
+func verbBeforeNoun(cmd *cobra.Command, args []string) bool {
+	if cmd.Parent() != cmd.Root() || len(args) < 2 {
+		return false
+	}
+	noun, _, err := cmd.Root().Find(args[:1])
+	if err != nil || noun == cmd.Root() {
+		return false
+	}
+	return slices.ContainsFunc(noun.Commands(), func(verb *cobra.Command) bool { return hasName(verb, cmd.Name()) })
+}
+
+// closestCommands returns the commands at or below cmd that match the words best, in any order of the words.
+func closestCommands(cmd *cobra.Command, words []string) (paths []string, best int) {
+	if !cmd.HasSubCommands() {
+		return []string{cmd.CommandPath()}, 0
+	}
+	for _, child := range cmd.Commands() {
+		below, score := closestCommands(child, words)
+		score += similarity(child, words)
+		switch {
+		case score > best:
+			paths = below
+			best = score
+		case score == best:
+			paths = append(paths, below...)
+		}
+	}
+	return paths, best
+}
+
+func similarity(cmd *cobra.Command, words []string) int {
+	score := 0
+	for _, word := range words {
+		if hasName(cmd, word) {
+			return scoreOfName
+		}
+		if slices.Contains(cmd.Parent().SuggestionsFor(word), cmd.Name()) {
+			score = scoreOfTypo
+		}
+	}
+	return score
+}
+
+// hasName reports whether a word is the name of a command, its plural, or another word that users try for it.
+func hasName(cmd *cobra.Command, word string) bool {
+	return word == cmd.Name() || word == cmd.Name()+"s" || slices.Contains(cmd.SuggestFor, word)
+}

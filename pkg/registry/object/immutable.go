@@ -1,0 +1,24 @@
+package object
+
+import (
+	"k8s.io/apimachinery/pkg/util/validation/field"
+)
+
+// explainImmutable replaces the generated errors about immutable fields. They report the value null, and have no advice.
+func explainImmutable(errs field.ErrorList) {
+	for _, err := range errs {
+		if err.Origin == "immutable" {
+			err.Type = field.ErrorTypeForbidden
+			err.Detail = "is immutable: " + immutableAdvice[err.Field]
+		}
+	}
+}
+
+// immutableAdvice is what to do instead of changing a field. A test requires an entry for each field with the marker.
+var immutableAdvice = map[string]string{
+	"spec.versionContract": "to upgrade Talos, set spec.upgrade.talosVersion, or run: " +
+		"kubectl fieldplane cluster upgrade CLUSTER --talos VERSION",
+	"spec.secretsRef": "the machines trust only these secrets. For other secrets, create another TalosCluster",
+	"spec.clusterRef": "erase the machine if it is installed, delete this TalosMachine, and let the other cluster discover it",
+	"spec.identity":   "for other hardware, run: kubectl fieldplane machine replace NAME --with NEW",
+}

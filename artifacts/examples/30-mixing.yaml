@@ -10,20 +10,25 @@ spec:
   description: Dosing pump and inlet valve
   unitRef: {name: mixing}
   tags:
-  - {name: pump-running, ioModuleRef: {name: pump}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false"}
+  - {name: pump-running, ioModuleRef: {name: pump}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false",
+     description: Switches the pump on}
   # Users can write a parameter before the start.
   - {name: pump-speed, ioModuleRef: {name: pump}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Parameter,
-     engineeringUnit: "%", range: {low: 10, high: 100}}
+     engineeringUnit: "%", range: {low: 10, high: 100}, description: Speed setpoint of the pump}
   - {name: flow, ioModuleRef: {name: pump}, address: "input:0", dataType: uint16, scaling: {factor: 0.1},
-     engineeringUnit: l/min, range: {low: 0, high: 400}}
-  - {name: dosed, ioModuleRef: {name: pump}, address: "input:1", dataType: uint16, scaling: {factor: 0.1}, engineeringUnit: l}
-  - {name: clear-meter, ioModuleRef: {name: pump}, address: "coil:1", dataType: bool, access: ReadWrite, holdValue: "false"}
+     engineeringUnit: l/min, range: {low: 0, high: 400}, description: Flow into the tank}
+  - {name: dosed, ioModuleRef: {name: pump}, address: "input:1", dataType: uint16, scaling: {factor: 0.1}, engineeringUnit: l,
+     description: Amount dosed in this batch}
+  - {name: clear-meter, ioModuleRef: {name: pump}, address: "coil:1", dataType: bool, access: ReadWrite, holdValue: "false",
+     description: Sets the dosed amount to 0}
   - {name: valve, ioModuleRef: {name: valve}, address: "holding:0", dataType: uint16, access: ReadWrite, holdValue: "0",
-     engineeringUnit: "%", range: {low: 0, high: 100}}
+     engineeringUnit: "%", range: {low: 0, high: 100}, description: Setpoint of the inlet valve}
   - {name: valve-position, ioModuleRef: {name: valve}, address: "input:0", dataType: uint16,
-     engineeringUnit: "%", range: {low: 0, high: 100}}
-  - {name: pump-watchdog, ioModuleRef: {name: pump}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog}
-  - {name: valve-watchdog, ioModuleRef: {name: valve}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog}
+     engineeringUnit: "%", range: {low: 0, high: 100}, description: Measured opening of the inlet valve}
+  - {name: pump-watchdog, ioModuleRef: {name: pump}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
+     description: Sign of life for the pump}
+  - {name: valve-watchdog, ioModuleRef: {name: valve}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
+     description: Sign of life for the valve}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
@@ -33,10 +38,13 @@ spec:
   unitRef: {name: mixing}
   tags:
   # A tag inherits the data type, scaling and unit of its channel.
-  - {name: level, ioModuleRef: {name: tank}, channel: level, range: {low: 0, high: 100}}
-  - {name: heater, ioModuleRef: {name: tank}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false"}
-  - {name: drain, ioModuleRef: {name: tank}, address: "coil:1", dataType: bool, access: ReadWrite, holdValue: "false"}
-  - {name: watchdog, ioModuleRef: {name: tank}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog}
+  - {name: level, ioModuleRef: {name: tank}, channel: level, range: {low: 0, high: 100}, description: Amount in the tank}
+  - {name: heater, ioModuleRef: {name: tank}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false",
+     description: Switches the heater on}
+  - {name: drain, ioModuleRef: {name: tank}, address: "coil:1", dataType: bool, access: ReadWrite, holdValue: "false",
+     description: Opens the drain}
+  - {name: watchdog, ioModuleRef: {name: tank}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
+     description: Sign of life for the I/O of the tank}
 ---
 # No step writes the speed of the mixer. Users set it while the Unit runs, and HOLD sets it to the hold value.
 apiVersion: physical.fieldplane.dev/v1alpha1
@@ -46,9 +54,11 @@ spec:
   description: Drive of the mixer
   unitRef: {name: mixing}
   tags:
-  - {name: temperature, ioModuleRef: {name: mixer}, channel: temperature, range: {low: 0, high: 100}}
-  - {name: speed, ioModuleRef: {name: mixer}, channel: speed, access: ReadWrite, holdValue: "0"}
-  - {name: watchdog, ioModuleRef: {name: mixer}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog}
+  - {name: temperature, ioModuleRef: {name: mixer}, channel: temperature, range: {low: 0, high: 100},
+     description: Temperature of the product}
+  - {name: speed, ioModuleRef: {name: mixer}, channel: speed, access: ReadWrite, holdValue: "0", description: Speed setpoint of the mixer}
+  - {name: watchdog, ioModuleRef: {name: mixer}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
+     description: Sign of life for the mixer}
 ---
 # A Unit is equipment that is started and held together. Its runtime, a pod, reads and writes the tags of its ControlModules.
 apiVersion: physical.fieldplane.dev/v1alpha1

@@ -7,14 +7,18 @@ spec:
   tags:
   # The PLC clears this register when it has read a command. So it has no hold value.
   - {name: command, ioModuleRef: {name: packer}, address: "Program:Packing.CntrlCmd", dataType: int32, access: ReadWrite,
-     texts: {"0": None, "1": Reset, "2": Start, "3": Stop, "4": Hold, "5": Unhold, "8": Abort, "9": Clear}}
+     texts: {"0": None, "1": Reset, "2": Start, "3": Stop, "4": Hold, "5": Unhold, "8": Abort, "9": Clear}, description: PackML command}
   # The machine aborts if this value stands still for 20 s while it produces.
-  - {name: watchdog, ioModuleRef: {name: packer}, address: "Program:Packing.Watchdog", dataType: int32, access: ReadWrite, role: Watchdog}
+  - {name: watchdog, ioModuleRef: {name: packer}, address: "Program:Packing.Watchdog", dataType: int32, access: ReadWrite, role: Watchdog,
+     description: Sign of life for the PLC}
   - {name: batch-size, ioModuleRef: {name: packer}, address: "Program:Packing.BatchSize", dataType: int32, access: ReadWrite,
-     role: Parameter}
-  - {name: heartbeat, ioModuleRef: {name: packer}, address: "Program:Packing.Heartbeat", dataType: int32}
-  - {name: cartons, ioModuleRef: {name: packer}, address: "Program:Packing.Cartons", dataType: int32}
+     role: Parameter, description: Number of cartons to pack}
+  - {name: heartbeat, ioModuleRef: {name: packer}, address: "Program:Packing.Heartbeat", dataType: int32,
+     description: Counts while the PLC program runs}
+  - {name: cartons, ioModuleRef: {name: packer}, address: "Program:Packing.Cartons", dataType: int32,
+     description: Cartons packed in this batch}
   - name: state
+    description: PackML state
     ioModuleRef: {name: packer}
     address: "Program:Packing.StateCurrent"
     dataType: int32

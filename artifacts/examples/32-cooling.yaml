@@ -6,19 +6,22 @@ spec:
   unitRef: {name: cooling}
   tags:
   # The drive keeps its control word, so it can have a hold value. With 0 the motor coasts.
-  - {name: control, ioModuleRef: {name: fan}, address: "holding:8501", dataType: uint16, access: ReadWrite, holdValue: "0"}
+  - {name: control, ioModuleRef: {name: fan}, address: "holding:8501", dataType: uint16, access: ReadWrite, holdValue: "0",
+     description: Control word}
   - {name: setpoint, ioModuleRef: {name: fan}, address: "holding:8602", dataType: int16, access: ReadWrite, role: Parameter,
-     engineeringUnit: rpm, range: {low: 300, high: 1500}}
+     engineeringUnit: rpm, range: {low: 300, high: 1500}, description: Speed setpoint of the fan}
   # The drive trips if this value stands still for 20 s while it is enabled.
-  - {name: watchdog, ioModuleRef: {name: fan}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog}
+  - {name: watchdog, ioModuleRef: {name: fan}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
+     description: Sign of life for the drive}
   # Bits of the status word.
-  - {name: ready, ioModuleRef: {name: fan}, address: "holding:3201.0", dataType: bool}
-  - {name: switched-on, ioModuleRef: {name: fan}, address: "holding:3201.1", dataType: bool}
-  - {name: enabled, ioModuleRef: {name: fan}, address: "holding:3201.2", dataType: bool}
-  - {name: fault, ioModuleRef: {name: fan}, address: "holding:3201.3", dataType: bool}
-  - {name: speed, ioModuleRef: {name: fan}, address: "holding:8604", dataType: int16, engineeringUnit: rpm, range: {low: 0, high: 1600}}
+  - {name: ready, ioModuleRef: {name: fan}, address: "holding:3201.0", dataType: bool, description: The drive can be switched on}
+  - {name: switched-on, ioModuleRef: {name: fan}, address: "holding:3201.1", dataType: bool, description: The drive is switched on}
+  - {name: enabled, ioModuleRef: {name: fan}, address: "holding:3201.2", dataType: bool, description: The drive powers the motor}
+  - {name: fault, ioModuleRef: {name: fan}, address: "holding:3201.3", dataType: bool, description: The drive has tripped}
+  - {name: speed, ioModuleRef: {name: fan}, address: "holding:8604", dataType: int16, engineeringUnit: rpm, range: {low: 0, high: 1600},
+     description: Measured speed of the fan}
   - {name: current, ioModuleRef: {name: fan}, address: "holding:3204", dataType: uint16, scaling: {factor: 0.1},
-     engineeringUnit: A, range: {low: 0, high: 10}}
+     engineeringUnit: A, range: {low: 0, high: 10}, description: Motor current}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit

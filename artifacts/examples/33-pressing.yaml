@@ -6,14 +6,16 @@ spec:
   unitRef: {name: pressing}
   tags:
   - {name: setpoint, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force/Setpoint", dataType: float64,
-     access: ReadWrite, holdValue: "0", engineeringUnit: kN}
+     access: ReadWrite, holdValue: "0", engineeringUnit: kN, description: Force setpoint}
   # The press clears its setpoint if this bit stands still for 20 s.
   - {name: watchdog, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Watchdog", dataType: bool,
-     access: ReadWrite, role: Watchdog}
+     access: ReadWrite, role: Watchdog, description: Sign of life for the press}
   - {name: force, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Force", dataType: float64,
-     engineeringUnit: kN, range: {low: 0, high: 1000}}
-  - {name: cycles, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Cycles", dataType: float64}
-  - {name: door-closed, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Doors/Front/Closed", dataType: bool}
+     engineeringUnit: kN, range: {low: 0, high: 1000}, description: Measured force}
+  - {name: cycles, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Cycles", dataType: float64,
+     description: Number of strokes}
+  - {name: door-closed, ioModuleRef: {name: press}, address: "nsu=urn:fieldplane:plant;s=Press/Doors/Front/Closed", dataType: bool,
+     description: The front door is closed}
   - name: oil-temperature
     ioModuleRef: {name: press}
     address: "nsu=urn:fieldplane:plant;s=Press/Cylinders/3/Temperature"

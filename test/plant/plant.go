@@ -43,6 +43,8 @@ type Status struct {
 	// thumbprint of its certificate.
 	UUID        string `json:"uuid,omitempty"`
 	Fingerprint string `json:"fingerprint,omitempty"`
+	// Display is what a person sees at the oven of the example plant.
+	Display string `json:"display,omitempty"`
 	// EtcdMembers are the host names of the members of a control plane's etcd.
 	EtcdMembers []string `json:"etcdMembers,omitempty"`
 	// Bootstraps and Reboots count how often a Talos node accepted these commands.
@@ -112,7 +114,7 @@ func (p *Plant) start(spec Spec, logf func(format string, args ...any)) error {
 	if spec.process {
 		p.process = process.Run(process.Devices{
 			Mixer: p.Modbus("mixer").Unit(1), Tank: p.Modbus("tank").Unit(1), Fan: p.Modbus("fan").Unit(1),
-			Pump: p.Modbus("gateway").Unit(1), Valve: p.Modbus("gateway").Unit(2),
+			Pump: p.Modbus("gateway").Unit(1), Valve: p.Modbus("gateway").Unit(2), Oven: p.Modbus("oven").Unit(1),
 			Packer: p.EtherNetIP("packer"), Press: p.OPCUA("press"),
 			SetPackerFault: p.devices["packer"].(*etherNetIPDevice).setMajorFault,
 		})
@@ -214,6 +216,9 @@ func (p *Plant) List() []Status {
 		if device := p.devices[name]; device != nil {
 			status := device.status()
 			status.Name = name
+			if name == "oven" && p.process != nil {
+				status.Display = p.process.OvenDisplay()
+			}
 			out = append(out, status)
 		}
 	}

@@ -155,7 +155,7 @@ func Load(path string) (Spec, error) {
 }
 
 // Example returns the example plant of the project. It has a future control plane and two future workers, a virtual
-// machine without a serial number, two machines with the same UUID, four Modbus devices, an OPC UA server and an
+// machine without a serial number, two machines with the same UUID, five Modbus devices, an OPC UA server and an
 // EtherNet/IP controller. A process moves the values of the devices.
 func Example() Spec { return ExampleAt(50) }
 
@@ -240,6 +240,7 @@ func ExampleAt(third int) Spec {
 			{Name: "tank", Address: device(2), Units: []ModbusUnit{line(1, "Tank", 642, 88, 1, 0)}},
 			{Name: "gateway", Address: device(3), Units: []ModbusUnit{line(1, "Pump", 55, 1), line(2, "Valve", 100, 0)}},
 			{Name: "fan", Address: device(6), Units: []ModbusUnit{line(1, "Drive", 0)}},
+			{Name: "oven", Address: device(7), Units: []ModbusUnit{line(1, "Oven", 0)}},
 		},
 		OPCUA: []OPCUASpec{{
 			Name: "press", Address: fmt.Sprintf("127.0.%d.4:4840", third+1), Product: "Press", Variables: pressVariables(),

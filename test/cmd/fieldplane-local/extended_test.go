@@ -39,6 +39,8 @@ func TestUnitsRunAfterEachStart(t *testing.T) {
 	}
 }
 
+// TestQuickstartWorks types without a pause. This test has the slow reader, so that it needs no cluster of its own.
+//
 // Req: I-10
 func TestQuickstartWorksOnOldestKubernetes(t *testing.T) {
 	const oldest = "1.30"
@@ -47,7 +49,10 @@ func TestQuickstartWorksOnOldestKubernetes(t *testing.T) {
 	for _, program := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl"} {
 		mustRun(t, exec.Command("ln", "-sf", filepath.Join(assets, program), paths.bin))
 	}
-	followQuickstart(t, paths)
+	startLocal(t, paths)
+	t.Run("slow quickstart", func(t *testing.T) { followSlowly(t, paths, quickstart) })
+	t.Run("slow tutorial", func(t *testing.T) { followSlowly(t, paths, tutorial) })
+	t.Run("README", func(t *testing.T) { runReadmeExample(t, paths) })
 	assert.Contains(t, shell(t, paths, "kubectl version"), "Server Version: v"+oldest+".", "the cluster is not Kubernetes %s", oldest)
 }
 
@@ -58,5 +63,7 @@ func TestQuickstartWorksInDemoArchive(t *testing.T) {
 	require.NoError(t, err)
 	dir := shortTempDir(t)
 	mustRun(t, exec.Command("tar", "-xf", archive, "-C", dir))
-	followQuickstart(t, newPlace(filepath.Join(dir, "fieldplane-demo")))
+	paths := newPlace(filepath.Join(dir, "fieldplane-demo"))
+	followQuickstart(t, paths)
+	newReader(t, paths).follow(examplesOf(t, paths.repo, tutorial))
 }

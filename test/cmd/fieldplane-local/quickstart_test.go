@@ -28,13 +28,20 @@ func TestQuickstartWorks(t *testing.T) { followQuickstart(t, copyCheckout(t)) }
 // followQuickstart starts a plant and runs the commands of docs/quickstart.md.
 func followQuickstart(t *testing.T, paths localPaths) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(paths.repo, quickstart))
-	require.NoError(t, err)
 	console, err := http.Get(startLocal(t, paths))
 	require.NoError(t, err, "the printed link does not lead to the console")
 	console.Body.Close()
 	assert.Equal(t, http.StatusOK, console.StatusCode)
-	newReader(t, paths).follow(docs.Examples(quickstart, string(text)))
+	newReader(t, paths).follow(examplesOf(t, paths.repo, quickstart))
+}
+
+func examplesOf(t *testing.T, root, page string) []docs.Block {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, page))
+	require.NoError(t, err)
+	examples := docs.Examples(page, string(text))
+	require.NotEmpty(t, examples, page)
+	return examples
 }
 
 // startLocal starts the same system as make run, and stops it when the test ends. It returns the printed link of the console.

@@ -1,5 +1,5 @@
-// Package process moves the values of the example plant. It has a tank with a pump and a valve, a PackML machine, a drive and a press.
-// Each is a small model that advances by one scan. Process connects the models to the simulated devices.
+// Package process moves the values of the example plant. It has a tank with a pump and a valve, a PackML machine, a drive, a press and
+// an oven. Each is a small model that advances by one scan. Process connects the models to the simulated devices.
 package process
 
 import (
@@ -23,9 +23,9 @@ const scan = 100 * time.Millisecond
 
 // Devices are the devices that the process reads and sets.
 type Devices struct {
-	Mixer, Tank, Pump, Valve, Fan *modbustest.Unit
-	Packer                        *ethernetiptest.Device
-	Press                         *opcuatest.Server
+	Mixer, Tank, Pump, Valve, Fan, Oven *modbustest.Unit
+	Packer                              *ethernetiptest.Device
+	Press                               *opcuatest.Server
 	// SetPackerFault sets or clears the major fault in the identity of the packer's PLC.
 	SetPackerFault func(on bool)
 }
@@ -35,6 +35,7 @@ type State struct {
 	Tank   Tank
 	Packer Machine
 	Fan    Drive
+	Oven   Oven
 }
 
 // Process is a running process.
@@ -58,6 +59,7 @@ func Run(d Devices) *Process {
 	d.Tank.SetCoil(0, false, false)
 	d.Pump.SetCoil(0, false, false).SetHolding(0, 20)
 	d.Valve.SetHolding(0, 0)
+	d.Oven.SetCoil(0, false).SetDiscrete(0, false)
 	d.Fan.SetHolding(controlWord, 0).SetHolding(speedSetpoint, 1200)
 	for _, unit := range []*modbustest.Unit{d.Mixer, d.Tank, d.Pump, d.Valve, d.Fan} {
 		unit.SetHolding(watchdogRegister, 0)
@@ -66,7 +68,11 @@ func Run(d Devices) *Process {
 	d.Press.Set("Press/Force/Setpoint", 0.0)
 
 	ctx, stop := context.WithCancel(context.Background())
-	p := &Process{devices: d, stop: stop, state: State{Tank: Tank{Temperature: ambient}, Packer: Machine{State: Idle}}}
+	p := &Process{devices: d, stop: stop, state: State{
+		Tank:   Tank{Temperature: ambient},
+		Packer: Machine{State: Idle},
+		Oven:   Oven{Temperature: ambient},
+	}}
 	p.scan()
 	p.running.Go(func() {
 		ticker := time.NewTicker(scan)
@@ -99,6 +105,7 @@ func (p *Process) State() State {
 // Do acts at the equipment, for example "tank overfill". It returns when the tank is no longer filled or drained by hand.
 func (p *Process) Do(ctx context.Context, action string) error {
 	actions := map[string]func(*State){
+		"tank prefill":  func(s *State) { s.Tank.Level = prefill },
 		"tank overfill": func(s *State) { s.Tank.byHand = overfilling },
 		"tank drain":    func(s *State) { s.Tank.byHand = draining },
 		"packer hold":   func(s *State) { s.Packer.execute(Hold) },
@@ -109,6 +116,8 @@ func (p *Process) Do(ctx context.Context, action string) error {
 		"packer fault":  func(s *State) { s.Packer.faulted = true },
 		"packer run":    func(s *State) { s.Packer.resume() },
 		"fan overload":  func(s *State) { s.Fan.State = Fault },
+		"oven open":     func(s *State) { s.Oven.DoorOpen = true },
+		"oven close":    func(s *State) { s.Oven.DoorOpen = false },
 	}
 	act, ok := actions[action]
 	if !ok {
@@ -117,6 +126,7 @@ func (p *Process) Do(ctx context.Context, action string) error {
 	p.mu.Lock()
 	act(&p.state)
 	p.devices.SetPackerFault(p.state.Packer.faulted)
+	p.devices.Oven.SetDiscrete(0, p.state.Oven.DoorOpen)
 	p.mu.Unlock()
 	for p.State().Tank.byHand != untouched {
 		select {
@@ -137,6 +147,7 @@ func (p *Process) scan() {
 	p.scanPacker()
 	p.scanFan()
 	p.scanPress()
+	p.scanOven()
 }
 
 // watchdogRegister is the holding register in which each Modbus device expects its watchdog.
@@ -239,6 +250,19 @@ func (p *Process) scanPress() {
 	press.Set("Press/Cycles", math.Floor(p.strokes))
 	press.Set("Press/Force", math.Round(setpoint*p.wave(0.03, 17)))
 	press.Set("Press/Cylinders/3/Temperature", math.Round(670*p.wave(0.04, 90))/10)
+}
+
+func (p *Process) scanOven() {
+	device := p.devices.Oven
+	oven := &p.state.Oven
+	oven.step(device.Coil(0))
+	device.SetInput(0, tenths(oven.Temperature))
+}
+
+// OvenDisplay describes what a person sees at the oven.
+func (p *Process) OvenDisplay() string {
+	oven := p.State().Oven
+	return oven.display(p.devices.Oven.Coil(0))
 }
 
 // wave returns a factor that swings around 1, with a period in seconds.

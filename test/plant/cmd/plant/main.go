@@ -2,6 +2,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -27,6 +28,7 @@ const usage = `Usage: plant [flags] VERB
 
   run                  run a plant until interrupted; the example plant unless --file names another
   list                 show the simulated machines and devices with their state
+  look NAME            read the display of the oven, or the fingerprint on the screen of a Talos node
   fault NAME MODE      simulate a fault, see below
   heal NAME            end the fault
   do NAME ACTION       act at the equipment of the example plant, see below
@@ -39,6 +41,7 @@ const usage = `Usage: plant [flags] VERB
   configs [NAME]       list the configurations that Talos nodes received: time, size, role and answer
 
 Actions:
+  tank prefill         leave 70 l in the tank, so that the next batch overfills it
   tank overfill        fill the tank to the brim with a hose
   tank drain           empty the tank by hand
   packer hold          press HOLD at the panel of the packer; packer unhold presses UNHOLD
@@ -46,6 +49,7 @@ Actions:
   packer halt          halt the program of its PLC, which does not report that; packer run continues it
   packer fault         give its PLC a major fault; packer run clears it, and leaves the machine Aborted
   fan overload         trip the drive of the fan
+  oven open            open the door of the oven; oven close closes it
 
 Faults of devices: closed, silent, slow, reset; Modbus devices also have exception. Faults of Talos nodes:
 %s
@@ -128,6 +132,12 @@ func run(ctx context.Context, args []string, out, errOut io.Writer) error {
 		}
 
 		return printList(out, statuses, *asJSON)
+	case "look":
+		if err := need(1); err != nil {
+			return err
+		}
+
+		return look(ctx, out, remote, rest[0])
 	case "configs":
 		configs, err := remote.Configurations(ctx)
 		if err != nil {
@@ -228,6 +238,24 @@ func serve(ctx context.Context, file, control string, out, errOut io.Writer) err
 	}
 
 	return p.Serve(ctx, listener)
+}
+
+// look prints what a person reads at a member of the plant.
+func look(ctx context.Context, out io.Writer, remote *plant.Remote, name string) error {
+	statuses, err := remote.List(ctx)
+	if err != nil {
+		return err
+	}
+
+	for _, status := range statuses {
+		if text := cmp.Or(status.Display, status.Fingerprint); status.Name == name && text != "" {
+			_, err := fmt.Fprintln(out, text)
+
+			return err
+		}
+	}
+
+	return fmt.Errorf("%q has no display and no fingerprint: see plant list", name)
 }
 
 func printList(out io.Writer, statuses []plant.Status, asJSON bool) error {

@@ -53,6 +53,9 @@ func TestVerbsControlPlant(t *testing.T) {
 	}{
 		{"list", "board"},
 		{"list", "maintenance"},
+		{"look board", "=\n"},
+		{"look pump", "!"},
+		{"look", "!"},
 		{"fault board silent", ""},
 		{"list", "silent"},
 		{"heal board", ""},

@@ -1,0 +1,34 @@
+package docs
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestReadmeHasAtMost15Links(t *testing.T) {
+	link := regexp.MustCompile(`\]\([^)]+\)|\]: \S+|https?://\S+`)
+	links := link.FindAllString(prose(documents(t)["README.md"]), -1)
+	assert.LessOrEqual(t, len(links), 15, "move links from README.md to docs/README.md: %q", links)
+}
+
+func TestIndexListsEveryPage(t *testing.T) {
+	const index = "docs/README.md"
+	texts := documents(t)
+	for name := range texts {
+		if page, ok := strings.CutPrefix(name, "docs/"); ok && name != index {
+			assert.True(t, strings.Contains(texts[index], "]("+page+")"), "%s lacks a link to %s", index, page)
+		}
+	}
+}
+
+func TestGlossaryExplainsEveryKind(t *testing.T) {
+	_, glossary, _ := strings.Cut(documents(t)["docs/concepts.md"], "\n## Glossary\n")
+	kind := regexp.MustCompile(`(?s)// \+genclient\n.*?\ntype (\w+) struct`)
+	for _, name := range matchesIn(t, kind, "apis/*/v1alpha1/types_*.go") {
+		row := regexp.MustCompile(`(?m)^\|[^|]* ` + name + `\b`)
+		assert.True(t, row.MatchString(glossary), "the glossary of docs/concepts.md lacks %s", name)
+	}
+}

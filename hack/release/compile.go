@@ -59,10 +59,12 @@ func compile(ctx context.Context, s source, module string, p platform, packages 
 		"-ldflags=-s -w -X " + repository + "/pkg/version.Version=" + strings.TrimPrefix(s.version, "v"),
 		"-ldflags=" + repository + "/test/localcluster/...=-s -w " + string(kubernetesVersion),
 	}
+	var names []string
 	for _, path := range packages {
 		args = append(args, repository+"/"+path)
+		names = append(names, filepath.Base(path))
 	}
-	fmt.Println("Building for", p)
+	fmt.Printf("Building for %s: %s\n", p, strings.Join(names, ", "))
 	command := exec.CommandContext(ctx, filepath.Join(s.root, "hack", "build.sh"), args...)
 	command.Dir = filepath.Join(s.root, module)
 	command.Stdout = os.Stdout

@@ -22,10 +22,10 @@ The command reads the alarms, and prints each one that it acknowledges. If an al
 and the command fails. You need create on alarms/acknowledge.`
 
 const acknowledgeExample = `  # Acknowledge one alarm, with a note for the journal
-  kubectl fieldplane alarms acknowledge mixing.mixer-drive.temperature.high --reason 'speed is reduced'
+  kubectl fieldplane alarm acknowledge mixing.mixer-drive.temperature.high --reason 'speed is reduced'
 
   # Acknowledge all alarms of a Unit
-  kubectl fieldplane alarms acknowledge --unit mixing`
+  kubectl fieldplane alarm acknowledge --unit mixing`
 
 // acknowledgeCommand is one run of alarms acknowledge.
 type acknowledgeCommand struct {
@@ -42,7 +42,6 @@ func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
 	c := &acknowledgeCommand{Environment: env}
 	cmd := &cobra.Command{
 		Use:                   form,
-		Aliases:               []string{"ack"},
 		Short:                 "Acknowledge alarms",
 		Long:                  acknowledgeLong + "\n\n" + terminal.ExitCodesHelp,
 		Example:               acknowledgeExample,
@@ -51,7 +50,7 @@ func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			choices := slices.DeleteFunc([]bool{len(args) > 0, c.unit != "", c.all}, func(given bool) bool { return !given })
 			if len(choices) != 1 {
-				return terminal.NewError("choose the alarms by name, by --unit or by --all", "Write: kubectl fieldplane alarms "+form)
+				return terminal.NewError("choose the alarms by name, by --unit or by --all", "Write: kubectl fieldplane alarm "+form)
 			}
 			for _, arg := range args {
 				c.names = append(c.names, parseName(arg))
@@ -78,7 +77,7 @@ func parseName(arg string) string { return strings.TrimPrefix(arg, resourceName(
 
 func unknownAlarm(name, namespace string) error {
 	return terminal.NewError(fmt.Sprintf("there is no alarm %q in namespace %s", name, namespace),
-		"It may have ended. List the complete names with: kubectl fieldplane alarms -o wide -n "+namespace)
+		"It may have ended. List the complete names with: kubectl fieldplane alarm list -o wide -n "+namespace)
 }
 
 // explainWrite returns the error of a request to a subresource of an alarm.
@@ -108,7 +107,7 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 		switch {
 		case err == nil || gone:
 			exitCode = terminal.ExitUnfinished
-			fmt.Fprintln(c.Out, terminal.Wrap(terminal.Clean(alarm.Name+" acknowledged: "+problem(&alarm))))
+			fmt.Fprintln(c.Out, terminal.Clean(alarm.Name+" acknowledged: "+problem(&alarm)))
 		case apierrors.IsConflict(err):
 			again = append(again, alarm.Name)
 		default:
@@ -122,7 +121,7 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 	}
 	return &terminal.Error{
 		Problem:  "these alarms have begun again, and are not acknowledged: " + strings.Join(again, ", "),
-		Advice:   "Look at them, and acknowledge them again: kubectl fieldplane alarms -n " + c.Namespace,
+		Advice:   "Look at them, and acknowledge them again: kubectl fieldplane alarm list -n " + c.Namespace,
 		ExitCode: exitCode,
 	}
 }

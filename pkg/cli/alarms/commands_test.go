@@ -38,7 +38,7 @@ func newSession(more ...runtime.Object) *plugintest.Session {
 
 func run(t *testing.T, s *plugintest.Session, args string) *plugintest.Session {
 	t.Helper()
-	return s.Run(t, strings.Fields("alarms "+args)...)
+	return s.Run(t, strings.Fields("alarm "+args)...)
 }
 
 // edit changes a stored alarm.
@@ -57,18 +57,22 @@ func beginAgain(alarm *v1alpha1.Alarm) {
 
 // Req: R-05
 func TestAlarmsAreListedMostUrgentFirst(t *testing.T) {
-	s := run(t, newSession(), "").WantOK(t)
-	plugintest.WantText(t, s.Out, `ALARM                PRIORITY   STATE            SINCE   COUNT   MESSAGE AND RESPONSE
-mixer.c.new.high     High       Unacknowledged   5m      1       c/new: above 80. Close valve V7.
-mixer.b.seen.high    High       Acknowledged     5m      1       b/seen: above 80. Close valve V7. Acknowledged by bob.
-filler.a.low.high    Low        Unacknowledged   5m      1       a/low (Level`+"\uFFFD"+`): above 80. Close valve V7.
-mixer.a.ended.high   High       Returned         5m      1       a/ended: above 80. Ended 60s ago.
+	s := run(t, newSession(), "list").WantOK(t)
+	plugintest.WantText(t, s.Out, `ALARM                PRIORITY   STATE            SINCE
+mixer.c.new.high     High       Unacknowledged   5m
+  c/new: above 80. Close valve V7.
+mixer.b.seen.high    High       Acknowledged     5m
+  b/seen: above 80. Close valve V7. Acknowledged by bob.
+filler.a.low.high    Low        Unacknowledged   5m
+  a/low (Level`+"\uFFFD"+`): above 80. Close valve V7.
+mixer.a.ended.high   High       Returned         5m
+  a/ended: above 80. Ended 60s ago.
 `)
 	assert.Equal(t, "Shelved alarms: 1. List them with --shelved.\n", s.ErrOut)
-	assert.Contains(t, run(t, s, "--shelved -o wide").Out, "Shelved by bob until 2026-11-29 13:00:00: loose sensor\n")
-	assert.Equal(t, "alarm.physical.fieldplane.dev/filler.a.low.high\n", run(t, s, "filler -o name").Out)
-	assert.Contains(t, run(t, s, "-A -n other -o json").Out, `"name": "mixer.c.new.high"`)
-	assert.Contains(t, s.Run(t, "__complete", "alarms", "unshelve", "").Out, "mixer.d.shelved.high\td/shelved: above 80\n:")
+	assert.Contains(t, run(t, s, "list --shelved -o wide").Out, "Shelved by bob until 2026-11-29 13:00:00: loose sensor\n")
+	assert.Equal(t, "alarm.physical.fieldplane.dev/filler.a.low.high\n", run(t, s, "list filler -o name").Out)
+	assert.Contains(t, run(t, s, "list -A -n other -o json").Out, `"name": "mixer.c.new.high"`)
+	assert.Contains(t, s.Run(t, "__complete", "alarm", "unshelve", "").Out, "mixer.d.shelved.high\td/shelved: above 80\n:")
 }
 
 func TestWatchPrintsChanges(t *testing.T) {
@@ -86,7 +90,7 @@ func TestWatchPrintsChanges(t *testing.T) {
 		func() { edit(t, s, "mixer.b.seen.high", plugintest.AlarmEnded) },
 		func() { s.Interrupt() },
 	}
-	lines := strings.Split(run(t, s, "-w -o wide").WantOK(t).Out, "\n")
+	lines := strings.Split(run(t, s, "list -w -o wide").WantOK(t).Out, "\n")
 	require.Len(t, lines, 1+4+3+1)
 	assert.Regexp(t, `^filler.a.low.high +Low +Unacknowledged +5m6s +2 `, lines[5])
 	assert.Regexp(t, `^mixer.c.new.high +High +Shelved `, lines[6])
@@ -131,9 +135,9 @@ func TestAcknowledgeDoesNotSwallowALaterOccurrence(t *testing.T) {
 func TestShelveAndUnshelve(t *testing.T) {
 	s := run(t, newSession(), "shelve filler.a.low.high --for 2h --reason repair").WantOK(t)
 	assert.Equal(t, "filler.a.low.high is shelved until 2026-11-29 14:00:00\n", s.Out)
-	assert.Contains(t, run(t, s, "filler --shelved -o wide").Out, "Shelved by alice until 2026-11-29 14:00:00: repair")
+	assert.Contains(t, run(t, s, "list filler --shelved -o wide").Out, "Shelved by alice until 2026-11-29 14:00:00: repair")
 	run(t, s, "unshelve alarm.physical.fieldplane.dev/filler.a.low.high").WantOK(t)
-	assert.Contains(t, run(t, s, "filler").Out, "Acknowledged by alice")
+	assert.Contains(t, run(t, s, "list filler").Out, "Acknowledged by alice")
 }
 
 func TestErrorsSayWhatToDo(t *testing.T) {
@@ -145,7 +149,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		"acknowledge mixer.c.new.high a": {`there is no alarm "a"`, "-o wide"},
 		"shelve a --reason repair":       {"needs --for", "2h"},
 		"shelve a --for 2h":              {"needs --reason", "next shift"},
-		"unshelve":                       {"takes the name of one alarm", "alarms unshelve NAME"},
+		"unshelve":                       {"takes the name of one alarm", "alarm unshelve NAME"},
 		"unshelve tank/level":            {"there is no alarm", "-o wide"},
 		"report --since 1m":              {"less than 10 minutes", "24h"},
 	} {
@@ -154,7 +158,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	assert.Contains(t, run(t, newSession(), "unshelve gone").ErrOut, `there is no alarm "gone"`)
 
 	forbidden := apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("no"))
-	run(t, newSession().Deny("alarms", forbidden), "").WantRefused(t, "cannot read the alarms", "fieldplane-view")
+	run(t, newSession().Deny("alarms", forbidden), "list").WantRefused(t, "cannot read the alarms", "fieldplane-view")
 	for _, args := range []string{"acknowledge --all", "unshelve a"} {
 		for err, want := range map[error]int{forbidden: terminal.ExitFailed, io.ErrUnexpectedEOF: terminal.ExitUnfinished} {
 			s := newSession()

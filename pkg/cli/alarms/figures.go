@@ -23,53 +23,53 @@ const (
 
 // figures describe the load of alarms in a period.
 type figures struct {
-	total int
-	// average and peak are numbers of alarms in an interval.
-	average float64
-	peak    int
-	floods  int
-	// floodShare is the part of the period that floods took, from 0 to 1.
-	floodShare float64
-	// sources has the most frequent first.
-	sources []sourceFigures
+	Total int `json:"total"`
+	// Average and Peak are numbers of alarms in an interval.
+	Average float64 `json:"average"`
+	Peak    int     `json:"peak"`
+	Floods  int     `json:"floods"`
+	// FloodShare is the part of the period that floods took, from 0 to 1.
+	FloodShare float64 `json:"floodShare"`
+	// Sources has the most frequent first.
+	Sources []sourceFigures `json:"sources"`
 }
 
 // sourceFigures describe the alarms of one source.
 type sourceFigures struct {
-	name     string
-	count    int
-	chatters bool
+	Name     string `json:"name"`
+	Count    int    `json:"count"`
+	Chatters bool   `json:"chatters"`
 }
 
 // figuresOf returns the figures of a period. For each source, began has the times at which its alarm began.
 func figuresOf(began map[string][]time.Time, since, before time.Time) figures {
-	var f figures
+	f := figures{Sources: []sourceFigures{}}
 	counts := map[int]int{}
 	for name, times := range began {
-		f.total += len(times)
-		f.sources = append(f.sources, sourceFigures{name: name, count: len(times), chatters: chatters(times)})
+		f.Total += len(times)
+		f.Sources = append(f.Sources, sourceFigures{Name: name, Count: len(times), Chatters: chatters(times)})
 		for _, at := range times {
 			counts[int(at.Sub(since)/interval)]++
 		}
 	}
-	slices.SortFunc(f.sources, func(a, b sourceFigures) int {
-		return cmp.Or(cmp.Compare(b.count, a.count), cmp.Compare(a.name, b.name))
+	slices.SortFunc(f.Sources, func(a, b sourceFigures) int {
+		return cmp.Or(cmp.Compare(b.Count, a.Count), cmp.Compare(a.Name, b.Name))
 	})
 
 	flooded := map[int]bool{}
 	for _, i := range slices.Sorted(maps.Keys(counts)) {
-		f.peak = max(f.peak, counts[i])
+		f.Peak = max(f.Peak, counts[i])
 		switch {
 		case flooded[i-1] && counts[i] >= floodEnd:
 			flooded[i] = true
 		case counts[i] > floodBegin:
 			flooded[i] = true
-			f.floods++
+			f.Floods++
 		}
 	}
 	intervals := float64(before.Sub(since)) / float64(interval)
-	f.average = float64(f.total) / intervals
-	f.floodShare = min(1, float64(len(flooded))/intervals)
+	f.Average = float64(f.Total) / intervals
+	f.FloodShare = min(1, float64(len(flooded))/intervals)
 	return f
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -21,52 +20,52 @@ import (
 const listLong = `List the alarms, the most urgent first, each with what to do. An alarm stays until it has ended and is acknowledged.
 
 Unacknowledged: it is active and new. Acknowledged: it is active, and a user has seen it. Returned: it has ended, and no user has
-seen it. COUNT is how often it has begun. Shelved alarms are listed only with --shelved.
+seen it. -o wide adds how often it has begun. Shelved alarms are listed only with --shelved.
 
-With -w, print each alarm again when it changes, until Ctrl-C. The exit code is 0 also if there are alarms.
-
-For a Unit with the name of a subcommand, write unit/NAME.`
+With -w, print each alarm again when it changes, until Ctrl-C. The exit code is 0 also if there are alarms.`
 
 const listExample = `  # List the alarms of the current namespace
-  kubectl fieldplane alarms
+  kubectl fieldplane alarm list
 
   # Follow the alarms of one Unit
-  kubectl fieldplane alarms mixing -w
+  kubectl fieldplane alarm list mixing -w
 
   # List the shelved alarms of all namespaces
-  kubectl fieldplane alarms -A --shelved`
+  kubectl fieldplane alarm list -A --shelved`
 
 // watchEvery is the time between two reads of the alarms.
 const watchEvery = 2 * time.Second
 
-// listCommand is one run of alarms.
+// listCommand is one run of alarm list.
 type listCommand struct {
 	connection.Environment
 	connection.Target
 
-	unit, output                             string
+	unit                                     string
+	output                                   terminal.Output
 	everywhere, watching, shelved, noHeaders bool
 }
 
-// NewCommand returns the command alarms with its subcommands.
+// NewCommand returns the command alarm with its verbs.
 func NewCommand(env connection.Environment) *cobra.Command {
+	cmd := &cobra.Command{Use: "alarm", Short: "List, acknowledge and shelve alarms"}
+	cmd.AddCommand(newListCommand(env), newAcknowledgeCommand(env), newShelveCommand(env), newUnshelveCommand(env), newReportCommand(env))
+	return cmd
+}
+
+func newListCommand(env connection.Environment) *cobra.Command {
 	c := &listCommand{Environment: env}
-	outputs := []string{"wide", "json", "yaml", "name"}
 	cmd := &cobra.Command{
-		Use:                   "alarms [UNIT]",
-		Aliases:               []string{"alarm"},
-		Short:                 "List, acknowledge and shelve alarms",
+		Use:                   "list [UNIT]",
+		Short:                 "List the alarms, the most urgent first",
 		Long:                  listLong,
 		Example:               listExample,
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
 		Args:                  units.OptionalUnit(&c.unit),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			switch {
-			case c.output != "" && !slices.Contains(outputs, c.output):
-				return terminal.NewError(fmt.Sprintf("-o %s is not supported", c.output), "Use -o wide, json, yaml or name.")
-			case c.watching && c.output != "" && c.output != "wide":
-				return terminal.NewError(fmt.Sprintf("-o %s cannot be used with -w", c.output),
+			if c.watching && c.output.Format != "" && !c.output.Wide() {
+				return terminal.NewError(fmt.Sprintf("-o %s cannot be used with -w", c.output.Format),
 					"Follow the journal instead: kubectl fieldplane journal --type Alarm -w -o json")
 			}
 			if c.Target, err = connect(env, c.everywhere); err != nil {
@@ -83,10 +82,8 @@ func NewCommand(env connection.Environment) *cobra.Command {
 	cmd.Flags().BoolVarP(&c.everywhere, "all-namespaces", "A", false, "Show all namespaces")
 	cmd.Flags().BoolVarP(&c.watching, "watch", "w", false, "Print changes until Ctrl-C")
 	cmd.Flags().BoolVar(&c.shelved, "shelved", false, "List the shelved alarms instead of the others")
-	cmd.Flags().StringVarP(&c.output, "output", "o", "", "Output format: wide, json, yaml or name")
+	c.output.AddFlag(cmd, "wide", "name")
 	cmd.Flags().BoolVar(&c.noHeaders, "no-headers", false, "Do not print headers")
-	connection.CompleteFlag(cmd, "output", outputs...)
-	cmd.AddCommand(newAcknowledgeCommand(env), newShelveCommand(env), newUnshelveCommand(env), newReportCommand(env))
 	return cmd
 }
 
@@ -119,12 +116,10 @@ func (c *listCommand) show(ctx context.Context) error {
 		return err
 	}
 	shown := slices.DeleteFunc(slices.Clone(all), c.hides)
-	switch c.output {
-	case "json":
-		return terminal.JSONPrinter{}.PrintObj(asList(shown), c.Out)
-	case "yaml":
-		return (&printers.YAMLPrinter{}).PrintObj(asList(shown), c.Out)
-	case "name":
+	switch {
+	case c.output.Structured():
+		return c.output.Print(c.Out, terminal.List(shown))
+	case c.output.Format == "name":
 		for _, alarm := range shown {
 			fmt.Fprintln(c.Out, resourceName(alarm.Name))
 		}
@@ -162,19 +157,11 @@ func (c *listCommand) checkUnit(ctx context.Context) error {
 	return nil
 }
 
-func (c *listCommand) table(alarms []v1alpha1.Alarm) *terminal.TextTable {
-	return Table(alarms, c.everywhere, c.Display().TextWidthLimit(c.output), c.Clock.Now())
-}
-
-func asList(alarms []v1alpha1.Alarm) *v1alpha1.AlarmList {
-	list := &v1alpha1.AlarmList{Items: []v1alpha1.Alarm{}}
-	list.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("AlarmList"))
-	for _, alarm := range alarms {
-		alarm.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("Alarm"))
-		alarm.ManagedFields = nil
-		list.Items = append(list.Items, alarm)
-	}
-	return list
+func (c *listCommand) table(alarms []v1alpha1.Alarm) *terminal.Table {
+	table := Table(alarms, c.everywhere, c.Clock.Now())
+	table.Wide = c.output.Wide()
+	table.MaxWidth = c.TableWidth(table.Wide, c.noHeaders || c.watching)
+	return table
 }
 
 // watch prints the alarms and then their changes, until it is interrupted or the server refuses a read.

@@ -23,7 +23,7 @@ A flood begins with more than 10 alarms in 10 minutes, and ends with fewer than 
 It is stale if it has now been active for more than 24 hours. Shelved alarms count too.`
 
 const reportExample = `  # Show the figures of the last week
-  kubectl fieldplane alarms report --since 168h`
+  kubectl fieldplane alarm report --since 168h`
 
 // shownSources is the number of alarms that a list of the report names.
 const shownSources = 10
@@ -35,6 +35,17 @@ type reportCommand struct {
 
 	unit       string
 	everywhere bool
+	output     terminal.Output
+}
+
+// report is the result for -o.
+type report struct {
+	Since  time.Time `json:"since"`
+	Before time.Time `json:"before"`
+	figures
+	Stale []string `json:"stale"`
+	// Gaps counts the gaps of the journal. With gaps, the figures may be too low.
+	Gaps int `json:"gaps"`
 }
 
 func newReportCommand(env connection.Environment) *cobra.Command {
@@ -65,6 +76,7 @@ func newReportCommand(env connection.Environment) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&since, "since", "24h", "Begin this long ago or at this local time")
 	cmd.Flags().BoolVarP(&c.everywhere, "all-namespaces", "A", false, "Count all namespaces")
+	c.output.AddFlag(cmd)
 	connection.CompleteFlag(cmd, "since", "8h", "24h", "168h")
 	return cmd
 }
@@ -92,7 +104,7 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	var stale []string
+	stale := []string{}
 	for _, alarm := range current {
 		if alarm.Active() && now.Sub(raisedAt(&alarm)) > staleAfter {
 			stale = append(stale, c.qualified(alarm.Namespace, alarm.Name))
@@ -101,8 +113,13 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 	if gaps > 0 {
 		fmt.Fprintf(c.ErrOut, "WARNING: the figures may be too low. Gaps in the journal: %d.\n", gaps)
 	}
-	period := terminal.TextLine("Alarms from ", since.In(now.Location()).Format(journal.TimeFormat), " to ", now.Format(journal.TimeFormat))
-	return c.PrintLines(append([]terminal.Line{period, nil}, reportLines(figuresOf(began, since, now), stale)...))
+	found := figuresOf(began, since, now)
+	if c.output.Structured() {
+		return c.output.Print(c.Out, report{Since: since.UTC(), Before: now.UTC(), figures: found, Stale: stale, Gaps: gaps})
+	}
+	fmt.Fprintf(c.Out, "Alarms from %s to %s\n\n", since.In(now.Location()).Format(journal.TimeFormat), now.Format(journal.TimeFormat))
+	c.printTables(found, stale)
+	return nil
 }
 
 func (c *reportCommand) qualified(namespace, name string) string {
@@ -112,37 +129,34 @@ func (c *reportCommand) qualified(namespace, name string) string {
 	return name
 }
 
-// reportLines returns the table of the figures, and that of the most frequent alarms.
-func reportLines(f figures, stale []string) []terminal.Line {
+// printTables prints the table of the figures, and that of the most frequent alarms.
+func (c *reportCommand) printTables(f figures, stale []string) {
 	var chattering []string
-	for _, source := range f.sources {
-		if source.chatters {
-			chattering = append(chattering, source.name)
+	for _, source := range f.Sources {
+		if source.Chatters {
+			chattering = append(chattering, source.Name)
 		}
 	}
-	table := terminal.TextTable{
-		Table: terminal.Table{Header: terminal.Columns("FIGURE", "VALUE", "TARGET"), MaxWidth: terminal.MaxWidth}, TextHeader: "ALARMS",
-	}
+	table := &terminal.Table{Header: append(terminal.Columns("FIGURE", "VALUE", "TARGET"), terminal.SentenceColumn("ALARMS"))}
 	add := func(name string, value any, target string, alarms ...string) {
-		table.Add(terminal.Span{Text: shortlist.Join(alarms, shownSources)}, terminal.Cells(name, fmt.Sprint(value), target)...)
+		table.Add(terminal.Cells(name, fmt.Sprint(value), target, shortlist.Join(alarms, shownSources))...)
 	}
-	add("Alarms", f.total, "")
-	add("Average in 10 minutes", fmt.Sprintf("%.2f", f.average), "about 1, at most 2")
-	add("Most in 10 minutes", f.peak, "at most 10")
-	add("Floods", f.floods, "")
-	add("Time in floods", fmt.Sprintf("%.1f %%", 100*f.floodShare), "below 1 %")
+	add("Alarms", f.Total, "")
+	add("Average in 10 minutes", fmt.Sprintf("%.2f", f.Average), "about 1, at most 2")
+	add("Most in 10 minutes", f.Peak, "at most 10")
+	add("Floods", f.Floods, "")
+	add("Time in floods", fmt.Sprintf("%.1f %%", 100*f.FloodShare), "below 1 %")
 	add("Chattering", len(chattering), "0", chattering...)
 	add("Stale", len(stale), "below 5", stale...)
-	lines := table.Lines(false)
-	if f.total == 0 {
-		return lines
+	c.PrintTable(table, false)
+	if f.Total == 0 {
+		return
 	}
-	frequent := terminal.TextTable{
-		Table: terminal.Table{Header: terminal.Columns("COUNT", "SHARE"), MaxWidth: terminal.MaxWidth}, TextHeader: "MOST FREQUENT ALARMS",
+	frequent := &terminal.Table{Header: append(terminal.Columns("COUNT", "SHARE"), terminal.SentenceColumn("MOST FREQUENT ALARMS"))}
+	for _, source := range f.Sources[:min(len(f.Sources), shownSources)] {
+		share := fmt.Sprintf("%.0f %%", 100*float64(source.Count)/float64(f.Total))
+		frequent.Add(terminal.Cells(fmt.Sprint(source.Count), share, source.Name)...)
 	}
-	for _, source := range f.sources[:min(len(f.sources), shownSources)] {
-		share := fmt.Sprintf("%.0f %%", 100*float64(source.count)/float64(f.total))
-		frequent.Add(terminal.Span{Text: source.name}, terminal.Cells(fmt.Sprint(source.count), share)...)
-	}
-	return append(append(lines, nil), frequent.Lines(false)...)
+	fmt.Fprintln(c.Out)
+	c.PrintTable(frequent, false)
 }

@@ -22,10 +22,10 @@ still records it, and its cause still holds a Unit. If it is active when the tim
 You need create on alarms/shelve.`
 
 const shelveExample = `  # Shelve an alarm for two hours
-  kubectl fieldplane alarms shelve mixing.mixer-drive.temperature.high --for 2h --reason 'the sensor is loose; Kim repairs it'`
+  kubectl fieldplane alarm shelve mixing.mixer-drive.temperature.high --for 2h --reason 'the sensor is loose; Kim repairs it'`
 
 const unshelveExample = `  # End the shelf of an alarm
-  kubectl fieldplane alarms unshelve mixing.mixer-drive.temperature.high`
+  kubectl fieldplane alarm unshelve mixing.mixer-drive.temperature.high`
 
 func newShelveCommand(env connection.Environment) *cobra.Command {
 	var duration time.Duration
@@ -76,7 +76,7 @@ func newUnshelveCommand(env connection.Environment) *cobra.Command {
 
 func oneName(cmd *cobra.Command, args []string) error {
 	if len(args) != 1 {
-		return terminal.NewError(cmd.Name()+" takes the name of one alarm", "Write: kubectl fieldplane alarms "+cmd.Use)
+		return terminal.NewError(cmd.Name()+" takes the name of one alarm", "Write: kubectl fieldplane alarm "+cmd.Use)
 	}
 	return nil
 }

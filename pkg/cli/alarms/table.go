@@ -52,14 +52,14 @@ func raisedAt(alarm *v1alpha1.Alarm) time.Time {
 // Shelved reports whether an alarm is shelved.
 func Shelved(alarm v1alpha1.Alarm) bool { return alarm.Status.State == v1alpha1.AlarmShelved }
 
-// Table returns the table of alarms, at most as wide as the limit; 0 is no limit.
-func Table(alarms []v1alpha1.Alarm, namespaces bool, limit int, now time.Time) *terminal.TextTable {
-	table := &terminal.TextTable{Table: terminal.Table{MaxWidth: limit}, TextHeader: "MESSAGE AND RESPONSE"}
+// Table returns the table of alarms.
+func Table(alarms []v1alpha1.Alarm, namespaces bool, now time.Time) *terminal.Table {
+	table := &terminal.Table{}
 	if namespaces {
 		table.Header = terminal.Columns("NAMESPACE")
 	}
-	table.Header = append(table.Header, terminal.Column{Name: "ALARM", MinWidth: 40, CutMiddle: true})
-	table.Header = append(table.Header, terminal.Columns("PRIORITY", "STATE", "SINCE", "COUNT")...)
+	table.Header = append(table.Header, terminal.Columns("ALARM", "PRIORITY", "STATE", "SINCE")...)
+	table.Header = append(table.Header, terminal.Column{Name: "COUNT", Wide: true}, terminal.SentenceColumn("MESSAGE AND RESPONSE"))
 	for i := range alarms {
 		alarm := &alarms[i]
 		var cells []terminal.Span
@@ -75,7 +75,7 @@ func Table(alarms []v1alpha1.Alarm, namespaces bool, limit int, now time.Time) *
 		}
 		cells = append(cells, terminal.Span{Text: alarm.Name}, terminal.Span{Text: string(alarm.Status.Priority), Tone: Tone(alarm)}, state,
 			terminal.Span{Text: terminal.Since(now, alarm.Status.RaisedAt)}, terminal.Span{Text: fmt.Sprint(alarm.Status.Count)})
-		table.Add(terminal.Span{Text: describe(alarm, now)}, cells...)
+		table.Add(append(cells, terminal.Span{Text: describe(alarm, now)})...)
 	}
 	return table
 }

@@ -2,6 +2,7 @@
 package connection
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -79,6 +80,8 @@ func Open(flags *Flags, errOut io.Writer) (Target, error) {
 		return Target{}, terminal.NewError("cannot read the kubeconfig: "+err.Error(), check)
 	}
 	restConfig.WarningHandler = rest.NewWarningWriter(errOut, rest.WarningWriterOptions{Deduplicate: true})
+	// A HOLD for many Units must not wait in the client. The API servers limit requests themselves.
+	restConfig.QPS = -1
 	dialer := NewDialer()
 	restConfig.Dial = dialer.DialContext
 	target, err := NewTarget(restConfig, namespace, dialer.CloseAll)
@@ -97,7 +100,7 @@ func NewDialer() *connrotation.Dialer {
 func NewTarget(config *rest.Config, namespace string, disconnect func()) (Target, error) {
 	// A command that follows a Unit reads it several times a second. The client's default limits would delay these reads.
 	config = rest.CopyConfig(config)
-	config.QPS = 50
+	config.QPS = cmp.Or(config.QPS, 50)
 	config.Burst = 100
 	// All clients share the connections of one HTTP client.
 	httpClient, err := rest.HTTPClientFor(config)
@@ -120,10 +123,7 @@ func NewTarget(config *rest.Config, namespace string, disconnect func()) (Target
 	if err != nil {
 		return Target{}, err
 	}
-	// uninstall may delete many objects. The API servers limit it themselves.
-	unlimited := rest.CopyConfig(config)
-	unlimited.QPS = -1
-	objects, err := metadata.NewForConfigAndClient(unlimited, httpClient)
+	objects, err := metadata.NewForConfigAndClient(config, httpClient)
 	if err != nil {
 		return Target{}, err
 	}

@@ -22,7 +22,7 @@ An exchanged device holds its Units and gets no writes. The command adds its ide
 their hold values to it. They run again only after a command.`
 
 const acceptExample = `  # Use the device that has replaced another one
-  kubectl fieldplane accept mixer`
+  kubectl fieldplane device accept mixer`
 
 const acceptRight = "It needs patch on iomodules, and override on each Unit that uses the device and is not at rest."
 
@@ -124,7 +124,7 @@ func (c *acceptCommand) read(ctx context.Context) (module *v1alpha1.IOModule, id
 	if module.Status.Identity == nil {
 		name := terminal.Clean(c.module)
 		return nil, identity, terminal.NewError("the device of "+name+" has not reported an identity",
-			"Check its connection with: kubectl fieldplane doctor "+name)
+			"Check its connection with: kubectl fieldplane device doctor "+name)
 	}
 	return module, effective.NormalIdentity(*module.Status.Identity), nil
 }

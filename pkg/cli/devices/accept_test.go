@@ -29,9 +29,9 @@ func exchangedPLC(serial string) *v1alpha1.IOModule {
 func TestAcceptAddsIdentityOnce(t *testing.T) {
 	s := newSession(exchangedPLC("3"))
 	s.Input = "y\n"
-	s.Run(t, "accept", "iomodule/plc-1").WantOK(t)
+	s.Run(t, "device", "accept", "iomodule/plc-1").WantOK(t)
 	plugintest.WantContains(t, s.Out, "Expected: Acme (serial 1)", "Found:    Acme (serial 3)", "accepts this device now")
-	s.Run(t, "accept", "plc-1").WantOK(t)
+	s.Run(t, "device", "accept", "plc-1").WantOK(t)
 	plugintest.WantContains(t, s.Out, "already accepts")
 	stored, err := s.Client.PhysicalV1alpha1().IOModules("site-a").Get(t.Context(), "plc-1", metav1.GetOptions{})
 	want := []v1alpha1.DeviceIdentity{{Serial: "2"}, {Vendor: "Acme", Serial: "3"}}
@@ -43,7 +43,7 @@ func TestAcceptAddsIdentityOnce(t *testing.T) {
 func TestAcceptAddsOnlyConfirmedIdentity(t *testing.T) {
 	s := newSession(exchangedPLC("3"))
 	s.Input = "n\n"
-	s.Run(t, "accept", "plc-1").WantRefused(t, "the answer was not yes", "nothing was written")
+	s.Run(t, "device", "accept", "plc-1").WantRefused(t, "the answer was not yes", "nothing was written")
 
 	s = newSession()
 	serial := ""
@@ -51,8 +51,8 @@ func TestAcceptAddsOnlyConfirmedIdentity(t *testing.T) {
 		serial += "3"
 		return true, exchangedPLC(serial), nil
 	})
-	s.Run(t, "accept", "plc-1", "--yes").WantRefused(t, "now Acme (serial 33) answers", "run the command again")
-	newSession(plc("", "Refused")).Run(t, "accept", "plc-1").WantRefused(t, "has not reported an identity", "doctor plc-1")
+	s.Run(t, "device", "accept", "plc-1", "--yes").WantRefused(t, "now Acme (serial 33) answers", "run the command again")
+	newSession(plc("", "Refused")).Run(t, "device", "accept", "plc-1").WantRefused(t, "has not reported an identity", "doctor plc-1")
 }
 
 // Req: S-15

@@ -27,16 +27,16 @@ an included profile, the command creates it. Many devices report no identity: na
 Then the command waits until the devices are measured, and shows their states.`
 
 const addExample = `  # Add everything that the scan has found
-  kubectl fieldplane add scan-x7k2p
+  kubectl fieldplane device add scan-x7k2p
 
   # Add one device
-  kubectl fieldplane add scan-x7k2p 192.0.2.7:502/3
+  kubectl fieldplane device add scan-x7k2p 192.0.2.7:502/3
 
   # Add a meter that reports no identity
-  kubectl fieldplane add scan-x7k2p 192.0.2.7:502/3 --profile eastron-sdm630
+  kubectl fieldplane device add scan-x7k2p 192.0.2.7:502/3 --profile eastron-sdm630
 
   # Print the manifests for a Git repository
-  kubectl fieldplane add scan-x7k2p --dry-run=client -o yaml`
+  kubectl fieldplane device add scan-x7k2p --dry-run=client -o yaml`
 
 // addCommand is one run of the command.
 type addCommand struct {
@@ -48,13 +48,13 @@ type addCommand struct {
 	profile  string
 	dryRun   string
 	manifest bool
+	output   terminal.Output
 	// timeout limits the wait for the first measurements. With 0, the command does not wait.
 	timeout time.Duration
 }
 
 func newAddCommand(env connection.Environment) *cobra.Command {
 	command := addCommand{Environment: env}
-	output := ""
 	cmd := &cobra.Command{
 		Use:                   "add SCAN [DEVICE...]",
 		Short:                 "Create IOModules for found devices",
@@ -63,17 +63,15 @@ func newAddCommand(env connection.Environment) *cobra.Command {
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     completeFound(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			command.manifest = output == "yaml"
+			command.manifest = command.output.Structured()
 			switch {
 			case len(args) == 0:
 				return terminal.NewError("the DeviceScan is missing",
-					"Write: kubectl fieldplane add SCAN. List them with: kubectl get devicescans")
-			case output != "" && output != "yaml":
-				return terminal.NewError(fmt.Sprintf("-o %s is not supported", output), "Use --dry-run=client -o yaml.")
+					"Write: kubectl fieldplane device add SCAN. List them with: kubectl get devicescans")
 			case command.dryRun != "none" && command.dryRun != "client":
 				return terminal.NewError(fmt.Sprintf("--dry-run=%s is not supported", command.dryRun), "Use --dry-run=client.")
 			case command.manifest && command.dryRun == "none":
-				return terminal.NewError("-o yaml needs --dry-run", "Use --dry-run=client -o yaml.")
+				return terminal.NewError("-o "+command.output.Format+" needs --dry-run", "Use --dry-run=client -o yaml.")
 			}
 			command.scan = args[0]
 			command.devices = args[1:]
@@ -89,11 +87,10 @@ func newAddCommand(env connection.Environment) *cobra.Command {
 	cmd.Flags().DurationVar(&command.timeout, "timeout", time.Minute, "How long to wait until the devices are measured. 0 does not wait")
 	cmd.Flags().StringVar(&command.dryRun, "dry-run", "none", "none or client. With client, or without a value, nothing is created")
 	cmd.Flags().Lookup("dry-run").NoOptDefVal = "client"
-	cmd.Flags().StringVarP(&output, "output", "o", "", "With --dry-run, yaml prints the manifests")
+	command.output.AddFlag(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("profile", completeIncludedProfiles)
 	_ = cmd.RegisterFlagCompletionFunc("dry-run",
 		cobra.FixedCompletions([]cobra.Completion{"none", "client"}, cobra.ShellCompDirectiveNoFileComp))
-	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]cobra.Completion{"yaml"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
@@ -133,7 +130,7 @@ func (c addCommand) run(ctx context.Context) error {
 		modules = append(modules, module)
 	}
 	if c.manifest {
-		return printManifests(c.Terminal, append(asObjects(profiles), asObjects(modules)...))
+		return printManifests(c.Out, c.output, append(asObjects(profiles), asObjects(modules)...)...)
 	}
 	physical := c.Client.PhysicalV1alpha1()
 	if err := createAll(ctx, c, physical.DeviceProfiles(c.Namespace).Create, "deviceprofile", profiles); err != nil {
@@ -170,7 +167,7 @@ func (c addCommand) missingProfiles(ctx context.Context, devices []v1alpha1.Foun
 		if !ok {
 			if profile, err = includedProfile(device.Profile); err != nil {
 				return nil, terminal.NewError(fmt.Sprintf("there is no DeviceProfile %s", terminal.Clean(device.Profile)),
-					fmt.Sprintf("List them with: kubectl fieldplane profiles; kubectl -n %s get deviceprofiles", c.Namespace))
+					fmt.Sprintf("List them with: kubectl fieldplane profile list; kubectl -n %s get deviceprofiles", c.Namespace))
 			}
 			profile.Namespace = c.Namespace
 			known[profile.Name] = profile

@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/cli-runtime/pkg/printers"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -32,22 +31,22 @@ Unit does not exist yet, the command prints it too. --hold-value makes a tag wri
 HOLD writes the values in the order of the flags.`
 
 const channelsExample = `  # List the channels of a device
-  kubectl fieldplane channels mixer
+  kubectl fieldplane device channels mixer
 
   # Add ranges, device types, descriptions and messages
-  kubectl fieldplane channels mixer -o wide
+  kubectl fieldplane device channels mixer -o wide
 
   # Follow the values of some channels
-  kubectl fieldplane channels mixer --values -w --filter 'temp*'
+  kubectl fieldplane device channels mixer --values -w --filter 'temp*'
 
   # Read the value of the channel at an address
-  kubectl fieldplane channels meter --values --filter holding:0
+  kubectl fieldplane device channels meter --values --filter holding:0
 
   # Make all channels tags of Unit mixing, which sets the speed to 0 when it is held
-  kubectl fieldplane channels mixer -o controlmodule --unit mixing --hold-value speed=0 | kubectl apply -f -
+  kubectl fieldplane device channels mixer -o controlmodule --unit mixing --hold-value speed=0 | kubectl apply -f -
 
   # Print only the addresses
-  kubectl fieldplane channels mixer -o address`
+  kubectl fieldplane device channels mixer -o address`
 
 // channelsCommand is one run of the command.
 type channelsCommand struct {
@@ -58,7 +57,7 @@ type channelsCommand struct {
 	filter   string
 	values   bool
 	watching bool
-	output   string
+	output   terminal.Output
 	unit     string
 	// holdValues are texts such as "speed=0".
 	holdValues []string
@@ -67,7 +66,6 @@ type channelsCommand struct {
 
 func newChannelsCommand(env connection.Environment) *cobra.Command {
 	command := channelsCommand{Environment: env}
-	outputs := []string{"wide", "json", "yaml", "address", "controlmodule"}
 	cmd := &cobra.Command{
 		Use:                   "channels MODULE",
 		Short:                 "List the channels of a field device",
@@ -81,17 +79,14 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 				return err
 			}
 			switch {
-			case command.output != "" && !slices.Contains(outputs, command.output):
-				return terminal.NewError(fmt.Sprintf("-o %s is not supported", command.output),
-					"Use -o wide, json, yaml, address or controlmodule.")
-			case command.unit != "" && command.output != "controlmodule":
+			case command.unit != "" && command.output.Format != "controlmodule":
 				return terminal.NewError("--unit is only for -o controlmodule", "Add -o controlmodule, or remove --unit.")
-			case len(command.holdValues) > 0 && command.output != "controlmodule":
+			case len(command.holdValues) > 0 && command.output.Format != "controlmodule":
 				return terminal.NewError("--hold-value is only for -o controlmodule", "Add -o controlmodule, or remove --hold-value.")
 			case command.watching && !command.values:
 				return terminal.NewError("-w is only for values", "Add --values, or remove -w.")
-			case command.watching && command.output != "" && command.output != "wide":
-				return terminal.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output), "Remove one of them.")
+			case command.watching && command.output.Format != "" && !command.output.Wide():
+				return terminal.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output.Format), "Remove one of them.")
 			}
 			if command.Target, err = env.Connect(); err != nil {
 				return err
@@ -107,12 +102,11 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 	cmd.Flags().StringVar(&command.filter, "filter", "", "Show only channels whose name or address matches; * matches any text")
 	cmd.Flags().BoolVar(&command.values, "values", false, "Read the values from the device")
 	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "With --values: follow the values until Ctrl-C")
-	cmd.Flags().StringVarP(&command.output, "output", "o", "", "Output format: wide, json, yaml, address or controlmodule")
+	command.output.AddFlag(cmd, "wide", "address", "controlmodule")
 	cmd.Flags().StringVar(&command.unit, "unit", "", "With -o controlmodule: Unit of the tags")
 	cmd.Flags().StringArrayVar(&command.holdValues, "hold-value", nil,
 		"With -o controlmodule: CHANNEL=VALUE that HOLD writes. Repeat it for each output")
 	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers")
-	_ = cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(outputs, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
 
@@ -145,14 +139,13 @@ func (c channelsCommand) run(ctx context.Context) error {
 	if err != nil {
 		return c.explain(err)
 	}
-	switch c.output {
-	case "json":
-		return terminal.JSONPrinter{}.PrintObj(all, c.Out)
-	case "yaml":
-		return (&printers.YAMLPrinter{}).PrintObj(all, c.Out)
+	if c.output.Structured() {
+		return c.output.Print(c.Out, all)
+	}
+	switch c.output.Format {
 	case "address":
 		for _, channel := range all.Items {
-			fmt.Fprintln(c.Out, terminal.Clean(channel.Address))
+			fmt.Fprintln(terminal.Verbatim(c.Out), terminal.Clean(channel.Address))
 		}
 	case "controlmodule":
 		if err := c.printControlModule(ctx, all); err != nil {
@@ -196,19 +189,14 @@ func (c channelsCommand) readOnce(ctx context.Context) (*v1alpha1.IOModuleChanne
 		}
 		if c.values {
 			// More pages would keep the device busy for long.
-			return withKind(all), nil
+			return all, nil
 		}
 		if next = page.Continue; next == "" || len(page.Items) == 0 {
 			all.Continue = ""
 			all.RemainingItemCount = nil
-			return withKind(all), nil
+			return all, nil
 		}
 	}
-}
-
-func withKind(all *v1alpha1.IOModuleChannels) *v1alpha1.IOModuleChannels {
-	all.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("IOModuleChannels"))
-	return all
 }
 
 func (c channelsCommand) print(all *v1alpha1.IOModuleChannels) {
@@ -227,38 +215,30 @@ func (c channelsCommand) explainEmpty() string {
 }
 
 func (c channelsCommand) table(channels []v1alpha1.ModuleChannel) *terminal.Table {
-	name := terminal.Column{Name: "NAME", MinWidth: 16, CutMiddle: true}
-	address := terminal.Column{Name: "ADDRESS", MinWidth: 64, CutMiddle: true}
-	table := &terminal.Table{MaxWidth: terminal.WidthLimit(c.output)}
+	header := terminal.Columns("NAME", "TYPE", "ACCESS", "UNIT", "ADDRESS", "PROBLEM")
 	if c.values {
-		address.MinWidth = 16
-		table.Header = append([]terminal.Column{name, {Name: "VALUE", AlignRight: true, MinWidth: 16}},
-			terminal.Columns("UNIT", "QUALITY", "STATUS")...)
-		table.Header = append(table.Header, address)
-	} else {
-		table.Header = append([]terminal.Column{name, address}, terminal.Columns("TYPE", "ACCESS", "UNIT", "PROBLEM")...)
+		header = []terminal.Column{{Name: "NAME"}, {Name: "VALUE", AlignRight: true, MinWidth: 16}}
+		header = append(header, terminal.Columns("UNIT", "QUALITY", "STATUS")...)
+		header = append(header, terminal.WideColumns("ADDRESS")...)
 	}
-	if c.output == "wide" {
-		table.Header = append(table.Header, terminal.Columns("RANGE", "DEVICE TYPE", "SOURCE", "DESCRIPTION", "MESSAGE")...)
-	}
+	header = append(header, terminal.WideColumns("RANGE", "DEVICE TYPE", "SOURCE", "DESCRIPTION", "MESSAGE")...)
+	table := &terminal.Table{Header: header, Wide: c.output.Wide()}
 	for _, channel := range channels {
 		kind := cmp.Or(string(channel.DataType), channel.DeviceType)
 		if channel.Count > 1 {
 			kind += "[" + strconv.Itoa(int(channel.Count)) + "]"
 		}
-		row := terminal.Cells(channel.Name, channel.Address, kind, string(channel.Access), channel.EngineeringUnit, channel.Problem)
+		row := terminal.Cells(channel.Name, kind, string(channel.Access), channel.EngineeringUnit, channel.Address, channel.Problem)
 		if c.values {
 			row = terminal.Cells(channel.Name, terminal.Value(channel.Value, channel.Text), channel.EngineeringUnit, "", channel.Status,
 				channel.Address)
 			row[3] = terminal.Quality(string(channel.Quality))
 		}
-		if c.output == "wide" {
-			limits := ""
-			if channel.Range != nil {
-				limits = fmt.Sprintf("%g to %g", ptr.Deref(channel.Range.Low, math.Inf(-1)), ptr.Deref(channel.Range.High, math.Inf(1)))
-			}
-			row = append(row, terminal.Cells(limits, channel.DeviceType, string(channel.Source), channel.Description, channel.Message)...)
+		limits := ""
+		if channel.Range != nil {
+			limits = fmt.Sprintf("%g to %g", ptr.Deref(channel.Range.Low, math.Inf(-1)), ptr.Deref(channel.Range.High, math.Inf(1)))
 		}
+		row = append(row, terminal.Cells(limits, channel.DeviceType, string(channel.Source), channel.Description, channel.Message)...)
 		table.Add(row...)
 	}
 	return table

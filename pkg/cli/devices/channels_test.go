@@ -53,12 +53,12 @@ func TestChannelsListsEveryPage(t *testing.T) {
 		args []string
 		out  string
 	}{
-		{"table", []string{"channels", "mixer"}, "" +
+		{"table", []string{"device", "channels", "mixer"}, "" +
 			"NAME            ADDRESS                  TYPE        ACCESS      UNIT     PROBLEM\n" +
 			"Plant/Speed     nsu=urn:x;s=Speed        float64     ReadWrite   1/min \n" +
 			"Recipe\uFFFD[2K     Program:Main.Recipe[0]   Recipe[5]   \n" +
 			"valve           coil:7                   bool           ConfigurationError\n"},
-		{"addresses", []string{"channels", "iomodule/mixer", "-o", "address"}, "nsu=urn:x;s=Speed\nProgram:Main.Recipe[0]\ncoil:7\n"},
+		{"addresses", []string{"device", "channels", "iomodule/mixer", "-o", "address"}, "nsu=urn:x;s=Speed\nProgram:Main.Recipe[0]\ncoil:7\n"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession()
@@ -74,17 +74,17 @@ func TestChannelsListsEveryPage(t *testing.T) {
 
 	s := newSession()
 	s.Channels = twoPages
-	s.Run(t, "channels", "mixer", "-o", "wide").WantOK(t)
+	s.Run(t, "device", "channels", "mixer", "-o", "wide").WantOK(t)
 	plugintest.WantContains(t, s.Out, "0 to 3000", "no such coil", "Module", "Speed of the stirrer")
 
 	s = newSession()
 	s.Channels = twoPages
-	s.Run(t, "channels", "mixer", "-o", "json").WantOK(t)
+	s.Run(t, "device", "channels", "mixer", "-o", "json").WantOK(t)
 	plugintest.WantContains(t, s.Out, `"kind": "IOModuleChannels"`, `"address": "coil:7"`, `"truncated": true`)
 	assert.NotContains(t, s.Out, `"continue"`, "complete list has a continue token")
 
 	s = newSession()
-	s.Run(t, "channels", "mixer").WantOK(t)
+	s.Run(t, "device", "channels", "mixer").WantOK(t)
 	assert.Empty(t, s.Out)
 	assert.Contains(t, s.ErrOut, "mixer has no channels")
 }
@@ -100,7 +100,7 @@ func TestChannelsAreReadAgainAfterChange(t *testing.T) {
 		}
 		return twoPages(options)
 	}
-	s.Run(t, "channels", "mixer", "-o", "address").WantOK(t)
+	s.Run(t, "device", "channels", "mixer", "-o", "address").WantOK(t)
 	assert.Equal(t, 3, strings.Count(s.Out, "\n"))
 	assert.Len(t, s.Requests, 4)
 }
@@ -114,20 +114,19 @@ func TestChannelsShowsServerErrors(t *testing.T) {
 		answer     error
 		what, todo string
 	}{
-		{"no module", []string{"channels"}, nil, "the IOModule is missing", "kubectl get iomodules"},
-		{"two modules", []string{"channels", "a", "b"}, nil, "channels takes one IOModule", "kubectl get iomodules"},
-		{"unsupported output", []string{"channels", "a", "-o", "name"}, nil, "-o name is not supported",
-			"-o wide, json, yaml, address or controlmodule"},
-		{"unknown module", []string{"channels", "a"}, apierrors.NewNotFound(group, "a"), "there is no IOModule a in namespace site-a",
+		{"no module", []string{"device", "channels"}, nil, "the IOModule is missing", "kubectl get iomodules"},
+		{"two modules", []string{"device", "channels", "a", "b"}, nil, "channels takes one IOModule", "kubectl get iomodules"},
+		{"unsupported output", []string{"device", "channels", "a", "-o", "name"}, nil, "json, yaml or jsonpath", "--help"},
+		{"unknown module", []string{"device", "channels", "a"}, apierrors.NewNotFound(group, "a"), "there is no IOModule a in namespace site-a",
 			"kubectl get iomodules -A"},
-		{"missing permission", []string{"channels", "a"}, apierrors.NewForbidden(group, "a", errors.New("no")), "forbidden",
+		{"missing permission", []string{"device", "channels", "a"}, apierrors.NewForbidden(group, "a", errors.New("no")), "forbidden",
 			"fieldplane-view"},
 		{
-			"older server", []string{"channels", "a"},
+			"older server", []string{"device", "channels", "a"},
 			apierrors.NewGenericServerResponse(404, "get", group, "a", "404 page not found", 0, true), "does not know iomodules/channels",
 			"--version",
 		},
-		{"module without a probe", []string{"channels", "a"}, apierrors.NewServiceUnavailable("no probe measures it yet"),
+		{"module without a probe", []string{"device", "channels", "a"}, apierrors.NewServiceUnavailable("no probe measures it yet"),
 			"no probe measures it yet", "describe iomodule a"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -24,13 +24,13 @@ Add it to the trusted clients of each server. The namespace gets it with its fir
 The application URI and the thumbprints go to the standard error. The command never reads the private key.`
 
 const clientCertificateExample = `  # Show the certificate and its thumbprints
-  kubectl fieldplane client-certificate
+  kubectl fieldplane device client-certificate
 
   # Save it in the form that most servers import
-  kubectl fieldplane client-certificate -o der > fieldplane.der`
+  kubectl fieldplane device client-certificate -o der > fieldplane.der`
 
 func newClientCertificateCommand(env connection.Environment) *cobra.Command {
-	var format string
+	var output terminal.Output
 	cmd := &cobra.Command{
 		Use:                   "client-certificate",
 		Short:                 "Print the certificate that OPC UA servers must trust",
@@ -42,9 +42,7 @@ func newClientCertificateCommand(env connection.Environment) *cobra.Command {
 			switch {
 			case len(args) > 0:
 				return terminal.NewError("client-certificate takes no arguments", "A namespace has one certificate. Choose it with -n.")
-			case format != "pem" && format != "der":
-				return terminal.NewError(fmt.Sprintf("--output %q is not a format", format), "Use pem or der.")
-			case format == "der" && env.Display().Draws:
+			case output.Format == "der" && env.Display().Draws:
 				return terminal.NewError("a terminal cannot show DER", "Save it in a file: add > fieldplane.der")
 			}
 			target, err := env.Connect()
@@ -55,10 +53,10 @@ func newClientCertificateCommand(env connection.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return printClientCertificate(env, certificate, format)
+			return printClientCertificate(env, certificate, output)
 		},
 	}
-	cmd.Flags().StringVarP(&format, "output", "o", "pem", "Format: pem or der")
+	output.AddFlag(cmd, "pem", "der")
 	return cmd
 }
 
@@ -85,15 +83,39 @@ func readClientCertificate(ctx context.Context, target connection.Target) (*x509
 	return nil, terminal.NewError("the client certificate of namespace "+target.Namespace+" is invalid", "Find out why with: "+events)
 }
 
-func printClientCertificate(env connection.Environment, certificate *x509.Certificate, format string) error {
-	fmt.Fprintf(env.ErrOut, "Subject:         %s\n", terminal.Clean(certificate.Subject.String()))
-	fmt.Fprintf(env.ErrOut, "Application URI: %s\n", terminal.Clean(certificate.URIs[0].String()))
-	fmt.Fprintf(env.ErrOut, "Expires:         %s\n", certificate.NotAfter.UTC().Format(time.DateOnly))
-	fmt.Fprintf(env.ErrOut, "Thumbprint:      %x (SHA-1)\n", sha1.Sum(certificate.Raw))
-	fmt.Fprintf(env.ErrOut, "                 %x (SHA-256)\n", sha256.Sum256(certificate.Raw))
-	if format == "pem" {
-		return pem.Encode(env.Out, &pem.Block{Type: "CERTIFICATE", Bytes: certificate.Raw})
+// clientCertificate is what the administrator of a server needs to know.
+type clientCertificate struct {
+	Subject        string    `json:"subject"`
+	ApplicationURI string    `json:"applicationURI"`
+	ExpiresAt      time.Time `json:"expiresAt"`
+	SHA1           string    `json:"sha1"`
+	SHA256         string    `json:"sha256"`
+	PEM            string    `json:"pem"`
+}
+
+func printClientCertificate(env connection.Environment, certificate *x509.Certificate, output terminal.Output) error {
+	shown := clientCertificate{
+		Subject:        certificate.Subject.String(),
+		ApplicationURI: certificate.URIs[0].String(),
+		ExpiresAt:      certificate.NotAfter.UTC(),
+		SHA1:           fmt.Sprintf("%x", sha1.Sum(certificate.Raw)),
+		SHA256:         fmt.Sprintf("%x", sha256.Sum256(certificate.Raw)),
+		PEM:            string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Raw})),
 	}
-	_, err := env.Out.Write(certificate.Raw)
+	if output.Structured() {
+		return output.Print(env.Out, shown)
+	}
+	details := terminal.NewDetails()
+	details.Add(terminal.Cells("Subject:", shown.Subject)...)
+	details.Add(terminal.Cells("URI:", shown.ApplicationURI)...)
+	details.Add(terminal.Cells("Expires:", shown.ExpiresAt.Format(time.DateOnly))...)
+	details.Add(terminal.Cells("SHA-1:", shown.SHA1)...)
+	details.Add(terminal.Cells("SHA-256:", shown.SHA256)...)
+	details.Print(env.ErrOut)
+	data := []byte(shown.PEM)
+	if output.Format == "der" {
+		data = certificate.Raw
+	}
+	_, err := terminal.Verbatim(env.Out).Write(data)
 	return err
 }

@@ -7,10 +7,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 )
 
-// Commands returns the commands about field devices.
+// Commands returns the commands device and profile with their verbs.
 func Commands(env connection.Environment) []*cobra.Command {
-	return []*cobra.Command{
-		newScanCommand(env), newAddCommand(env), newProfilesCommand(env), newChannelsCommand(env), newDoctorCommand(env),
-		newTrustCommand(env), newClientCertificateCommand(env), newAcceptCommand(env), newImportCommand(env), newExportCommand(env),
-	}
+	device := &cobra.Command{Use: "device", Short: "Find, add and diagnose field devices"}
+	device.AddCommand(newScanCommand(env), newAddCommand(env), newChannelsCommand(env), newDoctorCommand(env), newTrustCommand(env),
+		newClientCertificateCommand(env), newAcceptCommand(env), newImportCommand(env), newExportCommand(env))
+	profile := &cobra.Command{Use: "profile", Short: "List and show the included DeviceProfiles", Long: profileLong}
+	profile.AddCommand(newProfileListCommand(env), newProfileShowCommand(env))
+	return []*cobra.Command{device, profile}
 }

@@ -28,7 +28,7 @@ func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.I
 	switch n := len(tags); {
 	case n == 0:
 		return terminal.NewError(fmt.Sprintf("none of the %d channels can be a tag", len(all.Items)),
-			"List them with: kubectl fieldplane channels "+terminal.Clean(c.module)+" -o wide")
+			"List them with: kubectl fieldplane device channels "+terminal.Clean(c.module)+" -o wide")
 	case n > maxTags:
 		return terminal.NewError(fmt.Sprintf("%d channels are too many: spec.tags has at most %d tags", n, maxTags),
 			"Select channels with --filter, for example --filter 'Pump/*'. For declared channels, you can use spec.tagsFrom instead.")
@@ -41,7 +41,7 @@ func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.I
 		ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: c.module},
 		Spec:       v1alpha1.ControlModuleSpec{UnitRef: v1alpha1.UnitReference{Name: c.unit}, Tags: tags},
 	})
-	if err := printManifests(c.Terminal, objects); err != nil {
+	if err := printManifests(c.Out, c.output, objects...); err != nil {
 		return err
 	}
 	if len(skipped) > 0 {
@@ -131,7 +131,7 @@ func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string
 	refuse := func(problem, advice string) (v1alpha1.Tag, error) {
 		return v1alpha1.Tag{}, terminal.NewError(fmt.Sprintf("--hold-value %s: %s", terminal.Clean(text), problem), advice)
 	}
-	list := "List the channels with: kubectl fieldplane channels " + terminal.Clean(c.module) + " -o wide"
+	list := "List the channels with: kubectl fieldplane device channels " + terminal.Clean(c.module) + " -o wide"
 	name, value, hasValue := strings.Cut(text, "=")
 	i := slices.IndexFunc(channels, func(channel v1alpha1.ModuleChannel) bool { return channel.Name == name })
 	switch {

@@ -87,7 +87,7 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 			f.advice = advice
 		case c == checkIdentity:
 			f.result = resultFailed
-			f.advice = "Check that this is the right device. Then: kubectl fieldplane accept MODULE"
+			f.advice = "Check that this is the right device. Then: kubectl fieldplane device accept MODULE"
 		case c == checkState:
 			f.result = resultFailed
 			f.detail = reason + ": " + status.Message
@@ -211,7 +211,7 @@ func firstValue(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, 
 	case channels == nil || len(channels.Items) == 0:
 		f.result = resultNotTried
 		f.detail = "the module has no channels. Tags that have an address need none"
-		f.advice = "To check values, declare spec.channels, or make a DeviceProfile: kubectl fieldplane import FILE.csv"
+		f.advice = "To check values, declare spec.channels, or make a DeviceProfile: kubectl fieldplane device import FILE.csv"
 		return f
 	}
 	for _, channel := range channels.Items {
@@ -224,7 +224,7 @@ func firstValue(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, 
 	first := channels.Items[0]
 	f.detail = fmt.Sprintf("no value of %d channels is usable. %s: %s",
 		len(channels.Items), first.Name, cmp.Or(first.Message, first.Status))
-	f.advice = "Compare address and dataType with the data sheet: kubectl fieldplane channels MODULE --values -o wide"
+	f.advice = "Compare address and dataType with the data sheet: kubectl fieldplane device channels MODULE --values -o wide"
 	if first.Status == driver.StatusBadNoCommunication.String() {
 		f.advice = "The device answers checks, but not these reads. Set a longer spec.probe.timeout."
 		if protocol.Of(&module.Spec).Registers != nil {

@@ -144,7 +144,7 @@ func TestDoctorShowsFirstFailure(t *testing.T) {
 		assert.Equal(t, options.Values, options.Limit > 0)
 		return valuesOf(v1alpha1.QualityGood), nil
 	}
-	s.Run(t, "doctor", "meter").WantOK(t)
+	s.Run(t, "device", "doctor", "meter").WantOK(t)
 	plugintest.WantText(t, s.Out, `CHECK         RESULT   FOUND
 probe         ok       pod network-io-probe checks the device
 address       ok       192.0.2.20
@@ -156,11 +156,11 @@ timing        ok       a silent device is Fault after 4s at the latest
 `)
 
 	s = newSession(meter(inState(v1alpha1.ModuleFault, "Refused")))
-	s.Run(t, "doctor", "meter").WantRefused(t, "port: Refused: what happened", "Check the port")
+	s.Run(t, "device", "doctor", "meter").WantRefused(t, "port: Refused: what happened", "Check the port")
 	plugintest.WantContains(t, s.Out, "address       ok", "port          FAILED", "first value   not tried")
 	assert.Empty(t, s.Requests)
 
-	newSession().Run(t, "doctor", "meter").WantRefused(t, "there is no IOModule meter", "kubectl get iomodules")
+	newSession().Run(t, "device", "doctor", "meter").WantRefused(t, "there is no IOModule meter", "kubectl get iomodules")
 }
 
 // Req: F-07
@@ -169,8 +169,8 @@ func TestDoctorAcceptsModuleWithoutChannels(t *testing.T) {
 	s.Channels = func(v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
 		return &v1alpha1.IOModuleChannels{}, nil
 	}
-	s.Run(t, "doctor", "meter").WantOK(t)
-	plugintest.WantContains(t, s.Out, "first value   not tried   the module has no channels", "timing        ok", "declare spec.channels")
+	s.Run(t, "device", "doctor", "meter").WantOK(t)
+	plugintest.WantContains(t, s.Out, "first value  not tried  the module has no channels", "timing       ok", "declare spec.channels")
 }
 
 // Req: F-07. The server refuses channels for such a module, so doctor must not ask for them.
@@ -190,7 +190,7 @@ func TestDoctorUsesIdentityOnlyOfProfile(t *testing.T) {
 	s.Channels = func(v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
 		return &v1alpha1.IOModuleChannels{}, nil
 	}
-	s.Run(t, "doctor", "meter").WantOK(t)
+	s.Run(t, "device", "doctor", "meter").WantOK(t)
 	assert.NotContains(t, s.Out, "first value")
 }
 
@@ -207,15 +207,15 @@ func TestDoctorPrintsSettingForQuirk(t *testing.T) {
 	}
 	s := newSession(meter())
 	s.Channels = answer
-	s.Run(t, "doctor", "meter").WantOK(t)
+	s.Run(t, "device", "doctor", "meter").WantOK(t)
 	plugintest.WantContains(t, s.Out, "Hint: requests are lost", remedy)
 
 	page.Items[0].Quality = v1alpha1.QualityBad
-	s.Run(t, "doctor", "meter").WantRefused(t, "first value: requests are lost", remedy)
+	s.Run(t, "device", "doctor", "meter").WantRefused(t, "first value: requests are lost", remedy)
 
 	s = newSession(meter(inState(v1alpha1.ModuleFault, "Timeout")))
 	s.Channels = answer
 	page = nil
 	failure = errors.New("the channels were not discovered yet")
-	s.Run(t, "doctor", "meter").WantRefused(t, "requests are lost", remedy)
+	s.Run(t, "device", "doctor", "meter").WantRefused(t, "requests are lost", remedy)
 }

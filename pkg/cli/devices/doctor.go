@@ -24,26 +24,53 @@ For the first check that fails, the command shows the cause and what to do. It s
 IOModule and some values. It also shows the quirks that the probe has observed, such as a needed pause, with the setting to add.`
 
 const doctorExample = `  # Find out why a device is not Online, or has no values
-  kubectl fieldplane doctor mixer`
+  kubectl fieldplane device doctor mixer`
 
 // doctorValues is how many channels are read to find a value.
 const doctorValues = 20
 
 func newDoctorCommand(env connection.Environment) *cobra.Command {
 	var command moduleCommand
+	var output terminal.Output
 	cmd := &cobra.Command{
 		Use:     "doctor MODULE",
 		Short:   "Find out why a field device does not work",
 		Long:    doctorLong,
 		Example: doctorExample,
 	}
-	return command.bind(env, cmd, func(ctx context.Context) error { return examine(ctx, env, command.Target, command.module) })
+	output.AddFlag(cmd)
+	return command.bind(env, cmd, func(ctx context.Context) error {
+		found, err := examine(ctx, command.Target, command.module)
+		if err != nil {
+			return err
+		}
+		if !output.Structured() {
+			found.print(env.Terminal)
+		} else if err := output.Print(env.Out, found); err != nil {
+			return err
+		}
+		return found.failure()
+	})
 }
 
-func examine(ctx context.Context, env connection.Environment, target connection.Target, name string) error {
+// examination is the result of doctor.
+type examination struct {
+	Checks []reportedCheck `json:"checks"`
+	// Hints are the quirks that explain no failed check.
+	Hints []v1alpha1.DeviceQuirk `json:"hints,omitempty"`
+}
+
+type reportedCheck struct {
+	Name   string `json:"name"`
+	Result result `json:"result"`
+	Found  string `json:"found,omitempty"`
+	Advice string `json:"advice,omitempty"`
+}
+
+func examine(ctx context.Context, target connection.Target, name string) (*examination, error) {
 	module, err := target.Client.PhysicalV1alpha1().IOModules(target.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
-		return explainModule(err, target.Namespace, name, "read the IOModule", readRight)
+		return nil, explainModule(err, target.Namespace, name, "read the IOModule", readRight)
 	}
 	if profileName := effective.ProfileName(&module.Spec); profileName != "" {
 		// Without the profile, the other checks still work. The module's status reports a missing one.
@@ -58,37 +85,50 @@ func examine(ctx context.Context, env connection.Environment, target connection.
 		// The reads add to the evidence.
 		findings = readQuirks(ctx, target, name)
 	}
-	table := &terminal.Table{Header: terminal.Columns("CHECK", "RESULT", "FOUND")}
-	var failed *checkResult
-	var untried string
-	for _, f := range diagnose(module, channels, err) {
-		tone := map[result]terminal.Tone{resultOK: terminal.Good, resultFailed: terminal.Alarm, resultNotTried: terminal.Dim}[f.result]
-		detail := f.detail
-		if f.result == resultFailed {
-			// The error below has the cause.
-			failed = &f
-			detail = ""
-		}
-		if f.result == resultNotTried && f.advice != "" {
-			untried = f.advice
-		}
-		table.Add(terminal.Span{Text: f.check.String()}, terminal.Span{Text: string(f.result), Tone: tone}, terminal.Span{Text: detail})
-	}
-	env.PrintTable(table, false)
-	if untried != "" {
-		_, _ = fmt.Fprintf(env.Out, "\n%s\n", untried)
-	}
 	suspectsQuirk := err != nil && mayBeQuirk(module)
-	if failed != nil && len(findings) > 0 && (failed.check == checkValue || suspectsQuirk) {
-		failed.detail = findings[0].Evidence
-		failed.advice = findings[0].Remedy
-		findings = findings[1:]
+	var checks []reportedCheck
+	for _, f := range diagnose(module, channels, err) {
+		if f.result == resultFailed && len(findings) > 0 && (f.check == checkValue || suspectsQuirk) {
+			f.detail = findings[0].Evidence
+			f.advice = findings[0].Remedy
+			findings = findings[1:]
+		}
+		checks = append(checks, reportedCheck{Name: f.check.String(), Result: f.result, Found: f.detail, Advice: f.advice})
 	}
-	for _, f := range findings {
-		_, _ = fmt.Fprintf(env.Out, "\nHint: %s.\n%s\n", f.Evidence, f.Remedy)
+	return &examination{Checks: checks, Hints: findings}, nil
+}
+
+func (e *examination) print(t terminal.Terminal) {
+	tones := map[result]terminal.Tone{resultOK: terminal.Good, resultFailed: terminal.Alarm, resultNotTried: terminal.Dim}
+	table := &terminal.Table{Header: append(terminal.Columns("CHECK", "RESULT"), terminal.SentenceColumn("FOUND"))}
+	var untried string
+	for _, check := range e.Checks {
+		if check.Result == resultFailed {
+			// The error has the cause.
+			check.Found = ""
+		}
+		if check.Result == resultNotTried && check.Advice != "" {
+			untried = check.Advice
+		}
+		row := terminal.Cells(check.Name, string(check.Result), check.Found)
+		row[1].Tone = tones[check.Result]
+		table.Add(row...)
 	}
-	if failed != nil {
-		return terminal.NewError(fmt.Sprintf("%s: %s", failed.check, terminal.Clean(failed.detail)), failed.advice)
+	t.PrintTable(table, false)
+	if untried != "" {
+		fmt.Fprintf(t.Out, "\n%s\n", untried)
+	}
+	for _, hint := range e.Hints {
+		fmt.Fprintf(t.Out, "\nHint: %s.\n%s\n", hint.Evidence, hint.Remedy)
+	}
+}
+
+// failure returns the error of the failed check, or nil.
+func (e *examination) failure() error {
+	for _, check := range e.Checks {
+		if check.Result == resultFailed {
+			return terminal.NewError(check.Name+": "+terminal.Clean(check.Found), check.Advice)
+		}
 	}
 	return nil
 }

@@ -11,14 +11,13 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 // showFirstStates waits until new modules are measured, or until the timeout. Then it shows their states and what to do next.
 func (c addCommand) showFirstStates(ctx context.Context, modules []*v1alpha1.IOModule) error {
-	progress := &terminal.Progress{Out: c.ErrOut, Draws: c.Draws(), Clock: c.Clock, Since: c.Clock.Now()}
+	progress := c.NewProgress()
 	defer progress.End()
 	for c.Clock.Since(progress.Since) < c.timeout && slices.ContainsFunc(modules, awaitsMeasurement) {
 		progress.Show(0, 0, "waiting for the first measurement")
@@ -68,16 +67,16 @@ func nextStep(module *v1alpha1.IOModule) string {
 	plugin := "kubectl fieldplane -n " + module.Namespace
 	switch {
 	case status.Reason == string(driver.ReasonCertificateUntrusted):
-		return fmt.Sprintf("%[1]s waits until you trust its certificate:\n  %[2]s trust %[1]s", module.Name, plugin)
+		return fmt.Sprintf("%[1]s waits until you trust its certificate:\n  %[2]s device trust %[1]s", module.Name, plugin)
 	case status.State != v1alpha1.ModuleOnline:
-		return fmt.Sprintf("%s is %s. Find out why:\n  %s doctor %s",
+		return fmt.Sprintf("%s is %s. Find out why:\n  %s device doctor %s",
 			module.Name, cmp.Or(status.State, v1alpha1.ModuleUnknown), plugin, module.Name)
 	case !canHaveChannels(module):
-		return fmt.Sprintf("%[1]s is Online, but has no channels. Create a profile with \"profiles\" or \"import\". Then set it:\n"+
+		return fmt.Sprintf("%[1]s is Online, but has no channels. Get a profile from \"profile show\" or \"device import\". Then set it:\n"+
 			`  kubectl -n %[2]s patch iomodule %[1]s --type=merge -p '{"spec":{"profileRef":{"name":"PROFILE"}}}'`,
 			module.Name, module.Namespace)
 	}
 	return fmt.Sprintf("%s is Online, with %d channels. Use them in a Unit:\n"+
-		"  %s channels %s -o controlmodule --unit UNIT | kubectl apply -f -",
+		"  %s device channels %s -o controlmodule --unit UNIT | kubectl apply -f -",
 		module.Name, ptr.Deref(status.ChannelCount, 0), plugin, module.Name)
 }

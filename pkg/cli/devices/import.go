@@ -54,31 +54,31 @@ A COLUMN is a header, or a position such as #3. LINES are line numbers such as 4
   remark, ignore               searched for hints, and a comment replaces a missing description; not read`
 
 const importExample = `  # Make a DeviceProfile from the register map of a data sheet
-  kubectl fieldplane import meter.csv > profile.yaml
+  kubectl fieldplane device import meter.csv > profile.yaml
 
   # Make an IOModule for one device
-  kubectl fieldplane import meter.csv --endpoint tcp://192.0.2.20:502
+  kubectl fieldplane device import meter.csv --endpoint tcp://192.0.2.20:502
 
   # The list has plain register numbers that count from 0
-  kubectl fieldplane import meter.csv --table holding --first-register 0
+  kubectl fieldplane device import meter.csv --table holding --first-register 0
 
   # Explain a column and a type
-  kubectl fieldplane import meter.xlsx --column Gain=divisor --ignore-column Firmware --type floatbe=float32 --word-order ABCD
+  kubectl fieldplane device import meter.xlsx --column Gain=divisor --ignore-column Firmware --type floatbe=float32 --word-order ABCD
 
   # The list has no headers, and input registers from line 40 on
-  kubectl fieldplane import meter.csv --column '#1=address' --column '#2=name' --column '#3=type' \
+  kubectl fieldplane device import meter.csv --column '#1=address' --column '#2=name' --column '#3=type' \
     --first-register 0 --table holding --set 40-:table=input`
 
-const exportLong = `Print the channels of an IOModule or a DeviceProfile as CSV, for a spreadsheet. "kubectl fieldplane import" reads the
+const exportLong = `Print the channels of an IOModule or a DeviceProfile as CSV, for a spreadsheet. "kubectl fieldplane device import" reads the
 result.
 
 For an IOModule, the list also has the channels that the device reports, if the device is Online.`
 
 const exportExample = `  # Write the channels of a device to a file
-  kubectl fieldplane export mixer > mixer.csv
+  kubectl fieldplane device export mixer > mixer.csv
 
   # Write the channels of a DeviceProfile to a file
-  kubectl fieldplane export deviceprofile/meter > meter.csv`
+  kubectl fieldplane device export deviceprofile/meter > meter.csv`
 
 // maxList is the maximum size of a list in bytes.
 const maxList = 16 << 20
@@ -89,7 +89,7 @@ type importCommand struct {
 	options  channellist.Options
 	name     string
 	endpoint string
-	output   string
+	output   terminal.Output
 }
 
 func newImportCommand(env connection.Environment) *cobra.Command {
@@ -108,8 +108,6 @@ func newImportCommand(env connection.Environment) *cobra.Command {
 					"Write: "+cmd.CommandPath()+" FILE.csv")
 			case !slices.Contains(protocols, protocol):
 				return terminal.NewError(fmt.Sprintf("--protocol %s is not supported", protocol), "Use "+strings.Join(protocols, ", ")+".")
-			case command.output != "yaml":
-				return terminal.NewError(fmt.Sprintf("-o %s is not supported", command.output), "Use -o yaml.")
 			}
 			return command.run(cmd, args[0])
 		},
@@ -120,7 +118,7 @@ func newImportCommand(env connection.Environment) *cobra.Command {
 	cmd.Flags().StringVar(&command.endpoint, "endpoint", "",
 		"Print an IOModule for the device at this endpoint, for example tcp://192.0.2.20:502")
 	command.options.AddFlags(cmd.Flags())
-	cmd.Flags().StringVarP(&command.output, "output", "o", "yaml", "Output format: yaml")
+	command.output.AddFlag(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("protocol", cobra.FixedCompletions(protocols, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
@@ -143,7 +141,7 @@ func (c importCommand) run(cmd *cobra.Command, file string) error {
 	if name == "" {
 		name = nameOfFile(file)
 	}
-	return printManifest(c.Terminal, c.object(name, list))
+	return printManifests(c.Out, c.output, c.object(name, list))
 }
 
 func readList(file string) ([]byte, error) {
@@ -212,7 +210,8 @@ func (c importCommand) object(name string, list channellist.List) runtime.Object
 }
 
 func newExportCommand(env connection.Environment) *cobra.Command {
-	return &cobra.Command{
+	var output terminal.Output
+	cmd := &cobra.Command{
 		Use:                   "export MODULE|deviceprofile/PROFILE",
 		Short:                 "Print the channels of a device as CSV",
 		Long:                  exportLong,
@@ -237,18 +236,23 @@ func newExportCommand(env connection.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if output.Structured() {
+				return output.Print(env.Out, terminal.List(channels))
+			}
 			if len(channels) == 0 {
 				return terminal.NewError(terminal.Clean(name)+" has no channels",
-					"See its state with: kubectl fieldplane doctor "+terminal.Clean(name))
+					"See its state with: kubectl fieldplane device doctor "+terminal.Clean(name))
 			}
 			text, err := channellist.Format(channels)
 			if err != nil {
 				return err
 			}
-			_, err = env.Out.Write(text)
+			_, err = terminal.Verbatim(env.Out).Write(text)
 			return err
 		},
 	}
+	output.AddFlag(cmd, "csv")
+	return cmd
 }
 
 func readProfile(ctx context.Context, target connection.Target, name string) (*v1alpha1.DeviceProfile, error) {

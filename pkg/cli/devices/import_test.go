@@ -27,7 +27,7 @@ func fileOf(t *testing.T, name, text string) string {
 // Req: F-07
 func TestImportPrintsManifest(t *testing.T) {
 	file := fileOf(t, "Meter X 3.csv", "name;address;type;factor;unit\nPower;40001;S16;0,1;W\n")
-	s := newSession().Run(t, "import", file, "--first-register", "40001", "-o", "yaml").WantOK(t)
+	s := newSession().Run(t, "device", "import", file, "--first-register", "40001", "-o", "yaml").WantOK(t)
 	plugintest.WantText(t, s.Out, `apiVersion: physical.fieldplane.dev/v1alpha1
 kind: DeviceProfile
 metadata:
@@ -46,7 +46,7 @@ spec:
 `)
 	plugintest.WantContains(t, s.ErrOut, "MEANING", "factor")
 
-	s = newSession().Run(t, "import", file, "--first-register", "40001", "--endpoint", "tcp://192.0.2.20", "--name", "m").WantOK(t)
+	s = newSession().Run(t, "device", "import", file, "--first-register", "40001", "--endpoint", "tcp://192.0.2.20", "--name", "m").WantOK(t)
 	var module v1alpha1.IOModule
 	require.NoError(t, yaml.UnmarshalStrict([]byte(s.Out), &module))
 	assert.Equal(t, "IOModule", module.Kind, s.Out)
@@ -59,7 +59,7 @@ spec:
 // Req: F-10
 func TestRefusalPrintsTheNextCommand(t *testing.T) {
 	file := fileOf(t, "m.csv", "name,address,type,Gain,It's\x1b\na,100,floatbe,10,\x1b[2J\n")
-	s := newSession().Run(t, "import", file, "--table", "FC03")
+	s := newSession().Run(t, "device", "import", file, "--table", "FC03")
 	assert.NotZero(t, s.Code)
 	assert.Contains(t, s.ErrOut, "import "+file+` --table FC03 \
     --column 'It'\''s=<MEANING|ignore>' \
@@ -68,7 +68,7 @@ func TestRefusalPrintsTheNextCommand(t *testing.T) {
     --type 'floatbe=<TYPE>'`)
 	assert.Empty(t, s.Out)
 	assert.NotContains(t, s.ErrOut, "\x1b")
-	newSession().Run(t, "import", file, "--table", "FC03", "--ignore-column", "It's", "--column", "Gain=divisor",
+	newSession().Run(t, "device", "import", file, "--table", "FC03", "--ignore-column", "It's", "--column", "Gain=divisor",
 		"--first-register", "1", "--type", "floatbe=float32,ABCD").WantOK(t)
 }
 
@@ -99,11 +99,11 @@ func TestImportRefusesOtherFiles(t *testing.T) {
 		{nil, "import takes one file", "FILE.csv"},
 		{[]string{"missing.csv"}, "cannot read the list", "Save the list as CSV"},
 		{[]string{fileOf(t, "m.xlsx", "PK\x03\x04...")}, "cannot read the workbook", "--help"},
-		{[]string{"m.csv", "-o", "json"}, "-o json is not supported", "-o yaml"},
+		{[]string{"m.csv", "-o", "csv"}, "use json, yaml", "--help"},
 		{[]string{"m.csv", "--protocol", "s7"}, "--protocol s7 is not supported", "opcua"},
 		{[]string{fileOf(t, "m.csv", ""), "--table", "x"}, "--table x must be one of holding", "Correct"},
 	} {
-		newSession().Run(t, append([]string{"import"}, test.args...)...).WantRefused(t, test.what, test.todo)
+		newSession().Run(t, append([]string{"device", "import"}, test.args...)...).WantRefused(t, test.what, test.todo)
 	}
 }
 
@@ -122,8 +122,8 @@ func TestExportHasAllChannelsOfDevice(t *testing.T) {
 	module.Spec.ProfileRef = &v1alpha1.DeviceProfileReference{Name: "pump"}
 	s := newSession(module, profile)
 	s.Channels = func(v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) { return pump("1"), nil }
-	s.Run(t, "export", "plc-1").WantOK(t)
-	s = newSession().Run(t, "import", fileOf(t, "plc.csv", s.Out), "--protocol", "opcua", "--endpoint", "opc.tcp://plc").WantOK(t)
+	s.Run(t, "device", "export", "plc-1").WantOK(t)
+	s = newSession().Run(t, "device", "import", fileOf(t, "plc.csv", s.Out), "--protocol", "opcua", "--endpoint", "opc.tcp://plc").WantOK(t)
 	var imported v1alpha1.IOModule
 	require.NoError(t, yaml.UnmarshalStrict([]byte(s.Out), &imported))
 	want := []v1alpha1.Channel{
@@ -136,19 +136,19 @@ func TestExportHasAllChannelsOfDevice(t *testing.T) {
 		m.Spec.Modbus.WordOrder = v1alpha1.WordOrderCDAB
 		m.Spec.Channels = []v1alpha1.Channel{{Name: "p", Address: "holding:0", DataType: v1alpha1.DataTypeFloat32, Count: ptr.To(int32(2))}}
 	})
-	s = newSession(swapped).Run(t, "export", "meter").WantOK(t)
+	s = newSession(swapped).Run(t, "device", "export", "meter").WantOK(t)
 	plugintest.WantText(t, s.Out, "name,address,type,elements,wordOrder\np,holding:0,float32,2,CDAB\n")
 
 	s = newSession(module, profile)
 	s.Channels = func(v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
 		return nil, apierrors.NewServiceUnavailable("the device is not Online")
 	}
-	s.Run(t, "export", "plc-1").WantOK(t)
+	s.Run(t, "device", "export", "plc-1").WantOK(t)
 	assert.Equal(t, 3, strings.Count(s.Out, "\n"))
 	assert.Contains(t, s.ErrOut, "the device is not Online")
-	newSession(profile).Run(t, "export", "deviceprofile/pump").WantOK(t)
-	newSession().Run(t, "export", "deviceprofile/pump").WantRefused(t, "there is no DeviceProfile pump", "kubectl get deviceprofiles")
-	newSession(meter()).Run(t, "export", "meter").WantRefused(t, "meter has no channels", "doctor")
+	newSession(profile).Run(t, "device", "export", "deviceprofile/pump").WantOK(t)
+	newSession().Run(t, "device", "export", "deviceprofile/pump").WantRefused(t, "there is no DeviceProfile pump", "kubectl get deviceprofiles")
+	newSession(meter()).Run(t, "device", "export", "meter").WantRefused(t, "meter has no channels", "doctor")
 }
 
 func TestEndlessListIsRefused(t *testing.T) {

@@ -14,14 +14,14 @@ import (
 
 // printUnderstanding prints the meaning of each column, and the notes.
 func (c importCommand) printUnderstanding(list channellist.List) {
-	table := &terminal.Table{Header: terminal.Columns("COLUMN", "HEADER", "MEANING", "EXAMPLES")}
+	table := &terminal.Table{Header: []terminal.Column{
+		{Name: "COLUMN"}, {Name: "HEADER"}, {Name: "MEANING", MinWidth: 16}, {Name: "EXAMPLES", MinWidth: 16},
+	}}
 	for _, column := range list.Columns {
 		table.Add(terminal.Cells(column.Position, column.Header, column.Meaning, column.Examples)...)
 	}
 	if len(list.Columns) > 0 {
-		stderr := c.Terminal
-		stderr.Out = c.ErrOut
-		stderr.PrintTable(table, false)
+		table.Print(c.ErrOut)
 	}
 	for _, note := range list.Notes {
 		fmt.Fprintln(c.ErrOut, terminal.Clean(note))

@@ -1,12 +1,10 @@
 package devices
 
 import (
-	"encoding/json"
-	"fmt"
+	"io"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"sigs.k8s.io/yaml"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -24,37 +22,30 @@ func asObjects[T runtime.Object](typed []T) []runtime.Object {
 	return objects
 }
 
-// printManifests prints objects as YAML documents.
-func printManifests(t terminal.Terminal, objects []runtime.Object) error {
-	for i, object := range objects {
-		if i > 0 {
-			fmt.Fprintln(t.Out, "---")
+// printManifests prints objects without the fields that only the server sets. The default format is YAML.
+func printManifests(out io.Writer, output terminal.Output, objects ...runtime.Object) error {
+	if !output.Structured() {
+		if err := output.Set("yaml"); err != nil {
+			return err
 		}
-		if err := printManifest(t, object); err != nil {
+	}
+	var manifests []map[string]any
+	for _, object := range objects {
+		fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(object)
+		if err != nil {
+			return err
+		}
+		delete(fields, "status")
+		manifests = append(manifests, fields)
+	}
+	// Only YAML can have several documents.
+	if output.Format != "yaml" && len(manifests) != 1 {
+		return output.Print(out, terminal.List(manifests))
+	}
+	for _, manifest := range manifests {
+		if err := output.Print(out, manifest); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// printManifest prints an object as YAML, without the fields that only the server sets.
-func printManifest(t terminal.Terminal, object runtime.Object) error {
-	text, err := json.Marshal(object)
-	if err != nil {
-		return err
-	}
-	var fields map[string]any
-	if err := yaml.Unmarshal(text, &fields); err != nil {
-		return err
-	}
-	delete(fields, "status")
-	if metadata, ok := fields["metadata"].(map[string]any); ok {
-		delete(metadata, "creationTimestamp")
-	}
-	text, err = yaml.Marshal(fields)
-	if err != nil {
-		return err
-	}
-	_, err = t.Out.Write(text)
-	return err
 }

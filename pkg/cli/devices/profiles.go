@@ -18,46 +18,72 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-const profilesLong = `List the DeviceProfiles that the plugin includes. With NAME, print the manifest of one, with its sources.
+const profileLong = `List and show the DeviceProfiles that the plugin includes. This needs no cluster.
 
-The commands scan and add choose from these profiles automatically. This command needs no cluster.`
+"device scan" and "device add" choose from these profiles automatically.`
 
-const profilesExample = `  # List the included profiles
-  kubectl fieldplane profiles
+const profileListExample = `  # List the included profiles
+  kubectl fieldplane profile list`
 
-  # Create one in the current namespace
-  kubectl fieldplane profiles eastron-sdm630 | kubectl apply -f -`
+const profileShowExample = `  # Create a profile in the current namespace
+  kubectl fieldplane profile show eastron-sdm630 | kubectl apply -f -`
 
 // descriptionAnnotation names the devices that an included profile is for.
 const descriptionAnnotation = "kubernetes.io/description"
 
-func newProfilesCommand(env connection.Environment) *cobra.Command {
-	return &cobra.Command{
-		Use:                   "profiles [NAME]",
-		Short:                 "List or print the included DeviceProfiles",
-		Long:                  profilesLong,
-		Example:               profilesExample,
+func newProfileListCommand(env connection.Environment) *cobra.Command {
+	var output terminal.Output
+	cmd := &cobra.Command{
+		Use:                   "list",
+		Short:                 "List the included DeviceProfiles",
+		Example:               profileListExample,
+		DisableFlagsInUseLine: true,
+		Args:                  connection.NoArgs,
+		ValidArgsFunction:     cobra.NoFileCompletions,
+		RunE: func(*cobra.Command, []string) error {
+			if output.Structured() {
+				return output.Print(env.Out, terminal.List(includedProfiles()))
+			}
+			table := &terminal.Table{Header: append(terminal.Columns("NAME"), terminal.SentenceColumn("DEVICES")), Wide: output.Wide()}
+			for _, profile := range includedProfiles() {
+				table.Add(terminal.Cells(profile.Name, profile.Annotations[descriptionAnnotation])...)
+			}
+			env.PrintTable(table, false)
+			return nil
+		},
+	}
+	output.AddFlag(cmd, "wide")
+	return cmd
+}
+
+func newProfileShowCommand(env connection.Environment) *cobra.Command {
+	var output terminal.Output
+	cmd := &cobra.Command{
+		Use:                   "show NAME",
+		Short:                 "Print an included DeviceProfile with its sources",
+		Example:               profileShowExample,
 		DisableFlagsInUseLine: true,
 		ValidArgsFunction:     completeIncludedProfiles,
 		RunE: func(_ *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				table := &terminal.Table{Header: terminal.Columns("NAME", "DEVICES")}
-				for _, profile := range includedProfiles() {
-					table.Add(terminal.Cells(profile.Name, profile.Annotations[descriptionAnnotation])...)
-				}
-				env.PrintTable(table, false)
-				return nil
-			}
 			name := strings.Join(args, " ")
 			manifest, err := profiles.Files.ReadFile(name + ".yaml")
 			if err != nil {
 				return terminal.NewError(fmt.Sprintf("no included profile has the name %q", name),
-					"List them with: kubectl fieldplane profiles")
+					"List them with: kubectl fieldplane profile list")
 			}
-			_, err = env.Out.Write(manifest)
+			if output.Structured() {
+				profile, err := includedProfile(name)
+				if err != nil {
+					return err
+				}
+				return output.Print(env.Out, profile)
+			}
+			_, err = terminal.Verbatim(env.Out).Write(manifest)
 			return err
 		},
 	}
+	output.AddFlag(cmd)
+	return cmd
 }
 
 // WithIncludedProfiles returns found devices with the included profile that fits, where no profile of the namespace fits.

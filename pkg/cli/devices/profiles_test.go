@@ -20,13 +20,13 @@ func TestEveryIncludedProfileIsListedAndPrinted(t *testing.T) {
 	files, err := fs.Glob(profiles.Files, "*.yaml")
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
-	list := newSession().Run(t, "profiles").WantOK(t).Out
+	list := newSession().Run(t, "profile", "list").WantOK(t).Out
 	for _, file := range files {
 		name := strings.TrimSuffix(file, ".yaml")
 		assert.Regexp(t, `(?m)^`+name+` +\w`, list, "want the name with a description")
-		assert.Contains(t, newSession().Run(t, "profiles", name).WantOK(t).Out, "  name: "+name+"\n")
+		assert.Contains(t, newSession().Run(t, "profile", "show", name).WantOK(t).Out, "  name: "+name+"\n")
 	}
-	newSession().Run(t, "profiles", "../x").WantRefused(t, `no included profile has the name "../x"`, "kubectl fieldplane profiles")
+	newSession().Run(t, "profile", "show", "../x").WantRefused(t, `no included profile has the name "../x"`, "kubectl fieldplane profile list")
 }
 
 // Req: F-08 (D9)
@@ -67,15 +67,15 @@ func inverters() *physical.DeviceScan {
 // Req: F-08 (D9)
 func TestAddCreatesMissingProfileOnce(t *testing.T) {
 	const modules = "iomodule/modbus-192-0-2-1 created\niomodule/modbus-192-0-2-2 created\n"
-	s := newSession(inverters()).Run(t, "add", "a").WantOK(t)
+	s := newSession(inverters()).Run(t, "device", "add", "a").WantOK(t)
 	assert.Equal(t, "deviceprofile/sunspec-inverter created\n"+modules, s.Out)
 	profile, err := s.Client.PhysicalV1alpha1().DeviceProfiles("site-a").Get(t.Context(), "sunspec-inverter", metav1.GetOptions{})
 	require.NoError(t, err)
 	assert.NotEmpty(t, profile.Spec.Channels)
 
-	assert.Equal(t, modules, newSession(inverters(), profile).Run(t, "add", "a").WantOK(t).Out)
+	assert.Equal(t, modules, newSession(inverters(), profile).Run(t, "device", "add", "a").WantOK(t).Out)
 
-	s = newSession(inverters()).Run(t, "add", "a", "--dry-run=client", "-o", "yaml").WantOK(t)
+	s = newSession(inverters()).Run(t, "device", "add", "a", "--dry-run=client", "-o", "yaml").WantOK(t)
 	assert.Equal(t, 1, strings.Count(s.Out, "kind: DeviceProfile"))
 	assert.Equal(t, 2, strings.Count(s.Out, "\n---\n"))
 	assert.Empty(t, s.Writes())
@@ -83,7 +83,7 @@ func TestAddCreatesMissingProfileOnce(t *testing.T) {
 
 // Req: F-08
 func TestAddUsesNamedProfile(t *testing.T) {
-	s := newSession(finished()).Run(t, "add", "a", "192.0.2.7:502/3", "--profile", "eastron-sdm630").WantOK(t)
+	s := newSession(finished()).Run(t, "device", "add", "a", "192.0.2.7:502/3", "--profile", "eastron-sdm630").WantOK(t)
 	module, err := s.Client.PhysicalV1alpha1().IOModules("site-a").Get(t.Context(), "modbus-192-0-2-7-3", metav1.GetOptions{})
 	require.NoError(t, err)
 	assert.Equal(t, &physical.DeviceProfileReference{Name: "eastron-sdm630"}, module.Spec.ProfileRef)
@@ -94,7 +94,7 @@ func TestAddUsesNamedProfile(t *testing.T) {
 		"192.0.2.9 --profile eastron-sdm630": "is for modbus, but 192.0.2.9:4840 speaks opcua",
 		"--profile eastron-sdm630":           "would apply to all 4 devices",
 	} {
-		newSession(finished()).Run(t, append([]string{"add", "a"}, strings.Fields(args)...)...).WantRefused(t, problem, "")
+		newSession(finished()).Run(t, append([]string{"device", "add", "a"}, strings.Fields(args)...)...).WantRefused(t, problem, "")
 	}
 }
 
@@ -115,12 +115,12 @@ func TestAddReportsMeasuredStates(t *testing.T) {
 		report(physical.IOModuleStatus{State: physical.ModuleOnline}),
 		report(physical.IOModuleStatus{State: physical.ModuleOnline, ChannelCount: ptr.To[int32](40)}),
 	}
-	s.Run(t, "add", "a").WantOK(t)
+	s.Run(t, "device", "add", "a").WantOK(t)
 	plugintest.WantContains(t, s.ErrOut,
 		"modbus-192-0-2-1 is Online, with 40 channels", "channels modbus-192-0-2-1 -o controlmodule",
 		"modbus-192-0-2-2 is Unknown", "doctor modbus-192-0-2-2")
 
 	s = newSession(inverters())
 	s.Steps = []func(){report(physical.IOModuleStatus{State: physical.ModuleFault, Reason: "CertificateUntrusted"})}
-	assert.Contains(t, s.Run(t, "add", "a").WantOK(t).ErrOut, "trust modbus-192-0-2-1")
+	assert.Contains(t, s.Run(t, "device", "add", "a").WantOK(t).ErrOut, "trust modbus-192-0-2-1")
 }

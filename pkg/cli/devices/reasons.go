@@ -76,7 +76,7 @@ var remedies = map[string]remedy{
 	string(driver.ReasonPathRejected): {check: checkUnit,
 		advice: "Correct spec.ethernetip.path. A Micro800 needs none. If the device refuses every Forward Open, set identityOnly."},
 	string(driver.ReasonCertificateUntrusted): {check: checkSecurity,
-		advice: "Compare the certificate with the device and trust it: kubectl fieldplane trust MODULE"},
+		advice: "Compare the certificate with the device and trust it: kubectl fieldplane device trust MODULE"},
 	string(driver.ReasonCertificateMissing): {check: checkSecurity,
 		advice: "Export the device's own certificate as PEM, and store it alone under a key of Secret fieldplane-device-credentials. " +
 			"Name the key in spec.opcua.trustedCertificateKey, and remove trustedThumbprint."},
@@ -84,9 +84,9 @@ var remedies = map[string]remedy{
 		advice: "Check that no other device has the address. Then create a new certificate on the device, " +
 			"with an RSA key of 2048 to 4096 bits, and restart its server."},
 	string(driver.ReasonCertificateExpiring): {check: checkSecurity,
-		advice: "Replace the certificate in the message. If it is the device's, trust the new one: kubectl fieldplane trust MODULE"},
+		advice: "Replace the certificate in the message. If it is the device's, trust the new one: kubectl fieldplane device trust MODULE"},
 	string(driver.ReasonClientCertificateRejected): {check: checkSecurity,
-		advice: "Add our certificate to the trusted clients of the device: kubectl fieldplane -n NAMESPACE client-certificate"},
+		advice: "Add our certificate to the trusted clients of the device: kubectl fieldplane -n NAMESPACE device client-certificate"},
 	string(driver.ReasonCredentialsRejected): {check: checkSecurity,
 		advice: "Correct spec.opcua.userName, or the password in Secret fieldplane-device-credentials."},
 	string(driver.ReasonCredentialsNotBound): {check: checkSecurity,

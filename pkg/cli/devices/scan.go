@@ -30,19 +30,20 @@ fieldplane does not use the devices before you add them. If you interrupt the co
 DeviceScan.`
 
 const scanExample = `  # Look for devices of all protocols
-  kubectl fieldplane scan 192.0.2.0/24
+  kubectl fieldplane device scan 192.0.2.0/24
 
   # Look for the Modbus devices behind a gateway
-  kubectl fieldplane scan 192.0.2.7 --protocol modbus:1502 --unit-ids 1-32
+  kubectl fieldplane device scan 192.0.2.7 --protocol modbus:1502 --unit-ids 1-32
 
   # Look from the nodes of another network zone
-  kubectl fieldplane scan 10.0.7.0/24 --node-selector zone=press`
+  kubectl fieldplane device scan 10.0.7.0/24 --node-selector zone=press`
 
 // scanCommand is one run of the command.
 type scanCommand struct {
 	connection.Environment
 	connection.Target
-	spec v1alpha1.DeviceScanSpec
+	spec   v1alpha1.DeviceScanSpec
+	output terminal.Output
 }
 
 func newScanCommand(env connection.Environment) *cobra.Command {
@@ -58,7 +59,7 @@ func newScanCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction:     cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return terminal.NewError("the addresses are missing", "Write for example: kubectl fieldplane scan 192.0.2.0/24")
+				return terminal.NewError("the addresses are missing", "Write for example: kubectl fieldplane device scan 192.0.2.0/24")
 			}
 			for _, arg := range args {
 				if strings.Contains(arg, "/") {
@@ -82,6 +83,7 @@ func newScanCommand(env connection.Environment) *cobra.Command {
 		"Protocols to try, with a port if it is not the usual one: modbus:1502")
 	cmd.Flags().StringVar(&unitIDs, "unit-ids", "1", "Modbus unit ids to try at each address. One without a device takes 1 to 10 seconds")
 	cmd.Flags().StringToStringVar(&command.spec.NodeSelector, "node-selector", nil, "Labels of the nodes that reach the devices")
+	command.output.AddFlag(cmd, "wide")
 	return cmd
 }
 
@@ -119,17 +121,22 @@ func (c scanCommand) run(ctx context.Context) error {
 		return err
 	}
 	devices := WithIncludedProfiles(scan.Status.Devices)
-	if len(devices) > 0 {
-		c.PrintTable(foundTable(devices), false)
+	scan.Status.Devices = devices
+	if c.output.Structured() {
+		if err := c.output.Print(c.Out, scan); err != nil {
+			return err
+		}
+	} else if len(devices) > 0 {
+		c.PrintTable(foundTable(devices, c.output.Wide()), false)
 	}
 	if scan.Status.Phase == v1alpha1.ScanFailed {
 		return terminal.NewUnfinished(fmt.Sprintf("the scan failed after %d addresses: %s",
 			scan.Status.Tried, terminal.Clean(scan.Status.Message)), "Run the command again.")
 	}
 	fmt.Fprintf(c.ErrOut, "%d addresses tried. %s.\n", scan.Status.Tried, terminal.Clean(scan.Status.Message))
-	add := fmt.Sprintf("kubectl fieldplane -n %s add %s", c.Namespace, scan.Name)
+	add := fmt.Sprintf("kubectl fieldplane -n %s device add %s", c.Namespace, scan.Name)
 	if i := slices.IndexFunc(devices, needsProfile); i >= 0 {
-		fmt.Fprintf(c.ErrOut, "A Modbus device without a profile has no channels. Choose one from \"kubectl fieldplane profiles\", or "+
+		fmt.Fprintf(c.ErrOut, "A Modbus device without a profile has no channels. Choose one from \"kubectl fieldplane profile list\", or "+
 			"import its list.\nAdd each such device first:\n  %s %s --profile NAME\n", add, shellWord(FoundName(&devices[i])))
 	}
 	if slices.ContainsFunc(devices, func(device v1alpha1.FoundDevice) bool { return device.IOModule == "" && !needsProfile(device) }) {
@@ -145,7 +152,7 @@ func needsProfile(device v1alpha1.FoundDevice) bool {
 
 // follow shows the progress of a scan until it ends.
 func (c scanCommand) follow(ctx context.Context, name string) (*v1alpha1.DeviceScan, error) {
-	shown := &terminal.Progress{Out: c.ErrOut, Draws: c.Draws(), Clock: c.Clock, Since: c.Clock.Now()}
+	shown := c.NewProgress()
 	defer shown.End()
 	explained := ""
 	for {
@@ -182,7 +189,7 @@ func (c scanCommand) get(ctx context.Context, name string) (*v1alpha1.DeviceScan
 }
 
 func (c scanCommand) explain(err error) error {
-	advice := "Correct the arguments. See kubectl fieldplane scan --help"
+	advice := "Correct the arguments. See kubectl fieldplane device scan --help"
 	switch {
 	case apierrors.IsForbidden(err):
 		advice = "A scan needs the verb scan on devicescans, as in the ClusterRole fieldplane-device-scanner."
@@ -192,10 +199,15 @@ func (c scanCommand) explain(err error) error {
 	return &terminal.Error{Problem: "cannot look for devices: " + terminal.Clean(err.Error()), Advice: advice, Cause: err}
 }
 
-func foundTable(devices []v1alpha1.FoundDevice) *terminal.Table {
-	table := &terminal.Table{MaxWidth: terminal.MaxWidth, Header: append(terminal.Columns("DEVICE", "PROTOCOL"),
-		terminal.Column{Name: "VENDOR", MinWidth: 12}, terminal.Column{Name: "PRODUCT", MinWidth: 16}, terminal.Column{Name: "PROFILE"},
-		terminal.Column{Name: "IOMODULE"})}
+func foundTable(devices []v1alpha1.FoundDevice, wide bool) *terminal.Table {
+	table := &terminal.Table{Wide: wide, Header: []terminal.Column{
+		{Name: "DEVICE"},
+		{Name: "PROTOCOL"},
+		{Name: "VENDOR", Wide: true},
+		{Name: "PRODUCT", MinWidth: 16},
+		{Name: "PROFILE"},
+		{Name: "IOMODULE"},
+	}}
 	for i := range devices {
 		device := &devices[i]
 		identity := v1alpha1.DeviceIdentity{}

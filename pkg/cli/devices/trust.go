@@ -21,7 +21,7 @@ Compare the thumbprint with the one that the device or its configuration tool sh
 IOModule. From then on, the module trusts only this certificate.`
 
 const trustExample = `  # Show the certificate of a server and trust it
-  kubectl fieldplane trust plc-1`
+  kubectl fieldplane device trust plc-1`
 
 // Rights that the commands need.
 const (
@@ -95,7 +95,7 @@ func (c *trustCommand) read(ctx context.Context) (*v1alpha1.IOModule, error) {
 			"Only OPC UA servers have certificates.")
 	case module.Status.ServerCertificate == nil:
 		return nil, terminal.NewError("the server of "+name+" has not presented a certificate yet",
-			"Find out why with: kubectl fieldplane doctor "+name)
+			"Find out why with: kubectl fieldplane device doctor "+name)
 	}
 	return module, nil
 }
@@ -114,7 +114,7 @@ func (c *trustCommand) print(module *v1alpha1.IOModule, certificate *v1alpha1.Se
 			expires += " (expired)"
 		}
 	}
-	fmt.Fprintf(c.Out, "Server:     %s\nSubject:    %s\nExpires:    %s\nThumbprint: %s (SHA-256)\n",
+	fmt.Fprintf(c.Out, "Server:     %s\nSubject:    %s\nExpires:    %s\nSHA-256:    %s\n",
 		terminal.Clean(module.Spec.OPCUA.Endpoint), terminal.OrUnknown(certificate.Subject), expires,
 		terminal.Clean(certificate.Thumbprint))
 	trusted := trustedThumbprint(module)

@@ -46,7 +46,7 @@ func TestTrustPinsPresentedCertificate(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plc(test.trusted, test.reason))
 			s.Input = "y\n"
-			s.Run(t, "trust", "plc-1").WantOK(t)
+			s.Run(t, "device", "trust", "plc-1").WantOK(t)
 			plugintest.WantContains(t, s.Out, "CN=PLC 1,O=Acme", "2031-02-03", strings.Repeat("ab", 32), "trusts this certificate now")
 			assert.Equal(t, test.warns, strings.Contains(s.Out, changed))
 			stored, err := s.Client.PhysicalV1alpha1().IOModules("site-a").Get(t.Context(), "plc-1", metav1.GetOptions{})
@@ -57,7 +57,7 @@ func TestTrustPinsPresentedCertificate(t *testing.T) {
 	}
 
 	s := newSession(plc(strings.Repeat("AB", 32), "Connected"))
-	s.Run(t, "trust", "plc-1").WantOK(t)
+	s.Run(t, "device", "trust", "plc-1").WantOK(t)
 	assert.Contains(t, s.Out, "already trusts")
 	assert.Empty(t, s.Writes())
 }
@@ -66,7 +66,7 @@ func TestTrustPinsPresentedCertificate(t *testing.T) {
 func TestTrustChangesNothingWithoutYes(t *testing.T) {
 	s := newSession(plc("", "CertificateUntrusted"))
 	s.Input = "n\n"
-	s.Run(t, "trust", "plc-1").WantRefused(t, "the answer was not yes", "nothing was written")
+	s.Run(t, "device", "trust", "plc-1").WantRefused(t, "the answer was not yes", "nothing was written")
 
 	// The server presents another certificate while the user compares the first one.
 	s = newSession(plc("", "CertificateUntrusted"))
@@ -78,10 +78,10 @@ func TestTrustChangesNothingWithoutYes(t *testing.T) {
 		}
 		return true, module, nil
 	})
-	s.Run(t, "trust", "plc-1", "--yes").WantRefused(t, "now presents another certificate", "compare the new certificate")
+	s.Run(t, "device", "trust", "plc-1", "--yes").WantRefused(t, "now presents another certificate", "compare the new certificate")
 
 	none := plc("", "Refused")
 	none.Status.ServerCertificate = nil
-	newSession(none).Run(t, "trust", "plc-1").WantRefused(t, "has not presented a certificate", "kubectl fieldplane doctor plc-1")
-	newSession(meter()).Run(t, "trust", "meter").WantRefused(t, "its protocol is modbus", "Only OPC UA")
+	newSession(none).Run(t, "device", "trust", "plc-1").WantRefused(t, "has not presented a certificate", "kubectl fieldplane device doctor plc-1")
+	newSession(meter()).Run(t, "device", "trust", "meter").WantRefused(t, "its protocol is modbus", "Only OPC UA")
 }

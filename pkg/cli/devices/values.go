@@ -19,25 +19,17 @@ func (c channelsCommand) watch(ctx context.Context) error {
 	to := c.Display()
 	screen := &terminal.Screen{Out: c.Out, Colours: to.Colours}
 	var last *v1alpha1.IOModuleChannels
-	render := func(note terminal.Span, height int) []terminal.Line {
+	render := func(note terminal.Span) []terminal.Line {
 		width, _ := to.Size()
 		lines := []terminal.Line{terminal.LeftAndRight(note, c.Clock.Now().Format("15:04:05"), width)}
 		table := c.table(last.Items)
 		table.MaxWidth = width
-		lines = append(lines, table.Lines(c.noHeaders)...)
-		if hidden := len(lines) - height + 1; height > 1 && hidden > 1 {
-			lines = append(lines[:height-1],
-				terminal.TextLine(fmt.Sprintf("%d more channels do not fit. Select channels with --filter", hidden)))
-		}
-		return lines
+		return append(lines, table.Lines(c.noHeaders)...)
 	}
 	defer func() {
 		screen.Close()
 		if to.Draws && last != nil {
-			width, _ := to.Size()
-			for _, line := range render(terminal.Span{Text: "Ended at the time on the right."}, 0) {
-				fmt.Fprintln(c.Out, line.Render(width, to.Colours))
-			}
+			_ = c.PrintLines(render(terminal.Span{Text: "Ended at the time on the right."}))
 		}
 	}()
 	for {
@@ -61,7 +53,7 @@ func (c channelsCommand) watch(ctx context.Context) error {
 		}
 		if to.Draws {
 			width, height := to.Size()
-			if err := screen.Draw(render(note, height), width, height); err != nil {
+			if err := screen.Draw(terminal.Clip(render(note), width, height, "Select channels with --filter"), width, height); err != nil {
 				return err
 			}
 		}

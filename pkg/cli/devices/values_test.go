@@ -68,12 +68,12 @@ func TestChannelsShowsValues(t *testing.T) {
 		page.RemainingItemCount = ptr.To(int64(7))
 		return page, nil
 	}
-	s.Run(t, "channels", "mixer", "--values", "--filter", "P*").WantOK(t)
-	plugintest.WantText(t, s.Out, `NAME             VALUE   UNIT   QUALITY   STATUS                   ADDRESS
-Pump/speed      1450.5   rpm    Good      Good                     ns=2;s=Speed
-state        1 Running          Good      Good                     ns=2;s=State
-valve                           Bad       Bad_NotReadable          ns=2;s=Valve
-recipe                          Bad       Bad_ConfigurationError   ns=2;s=Recipe
+	s.Run(t, "device", "channels", "mixer", "--values", "--filter", "P*").WantOK(t)
+	plugintest.WantText(t, s.Out, `NAME             VALUE   UNIT   QUALITY   STATUS
+Pump/speed      1450.5   rpm    Good      Good
+state        1 Running          Good      Good
+valve                           Bad       Bad_NotReadable
+recipe                          Bad       Bad_ConfigurationError
 `)
 	plugintest.WantContains(t, s.ErrOut, "7 more channels match")
 	assert.Len(t, s.Requests, 1)
@@ -95,7 +95,7 @@ func TestChannelsFollowsValues(t *testing.T) {
 			return pump(answer), nil
 		}
 		edit(s)
-		return s.Run(t, "channels", "mixer", "--values", "-w").WantOK(t)
+		return s.Run(t, "device", "channels", "mixer", "--values", "-w").WantOK(t)
 	}
 
 	s := follow(func(*plugintest.Session) {})
@@ -113,7 +113,7 @@ func TestChannelsFollowsValues(t *testing.T) {
 func TestControlModuleHasTagForEachReadableChannel(t *testing.T) {
 	s := newSession(plugintest.Mixer(func(unit *v1alpha1.Unit) { unit.Name = "mixing" }))
 	s.Channels = func(v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) { return pump("1"), nil }
-	s.Run(t, "channels", "mixer", "-o", "controlmodule", "--unit", "mixing").WantOK(t)
+	s.Run(t, "device", "channels", "mixer", "-o", "controlmodule", "--unit", "mixing").WantOK(t)
 	plugintest.WantText(t, s.Out, `apiVersion: physical.fieldplane.dev/v1alpha1
 kind: ControlModule
 metadata:
@@ -135,13 +135,13 @@ spec:
 	plugintest.WantContains(t, s.ErrOut, "valve, recipe")
 	var controlModule v1alpha1.ControlModule
 	assert.NoError(t, yaml.UnmarshalStrict([]byte(s.Out), &controlModule))
-	s.Run(t, "channels", "mixer", "-o", "controlmodule").WantOK(t)
+	s.Run(t, "device", "channels", "mixer", "-o", "controlmodule").WantOK(t)
 	plugintest.WantContains(t, s.ErrOut, "--unit UNIT")
 
 	s.Channels = func(v1alpha1.ChannelListOptions) (*v1alpha1.IOModuleChannels, error) {
 		return &v1alpha1.IOModuleChannels{Items: make([]v1alpha1.ModuleChannel, 1025)}, nil
 	}
-	s.Run(t, "channels", "mixer", "-o", "controlmodule").WantRefused(t, "at most 1024 tags", "--filter")
-	s.Run(t, "channels", "mixer", "-w").WantRefused(t, "-w is only for values", "--values")
-	s.Run(t, "channels", "mixer", "--unit", "u").WantRefused(t, "--unit is only for", "-o controlmodule")
+	s.Run(t, "device", "channels", "mixer", "-o", "controlmodule").WantRefused(t, "at most 1024 tags", "--filter")
+	s.Run(t, "device", "channels", "mixer", "-w").WantRefused(t, "-w is only for values", "--values")
+	s.Run(t, "device", "channels", "mixer", "--unit", "u").WantRefused(t, "--unit is only for", "-o controlmodule")
 }

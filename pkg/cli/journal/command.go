@@ -18,7 +18,8 @@ import (
 )
 
 const long = `Show what happened, oldest first: commands, states, holds, alarms, writes, edits and more, each with user, reason and result.
-The default is the last 8 hours. Tables have local times; the other formats have UTC. -o json prints one record on each line.
+The default is the last 8 hours. Tables have local times; the other formats have UTC. -o json prints one record on each line, and
+-o jsonpath applies its template to each record. In a pipe, the table also has one line for each record.
 
 RECORDS MAY BE MISSING marks a gap in the journal. Every selection shows the gaps of its time.
 
@@ -55,7 +56,7 @@ type command struct {
 	unit, since, before, runID, user string
 	types                            []string
 	after, cursorFile                string
-	output                           string
+	output                           terminal.Output
 	everywhere, watching, noHeaders  bool
 
 	selectors fields.Set
@@ -65,8 +66,6 @@ type command struct {
 	print   printer
 	printed int
 }
-
-func outputs() []string { return []string{"wide", "csv", "json", "yaml"} }
 
 func recordTypes() []string {
 	var names []string
@@ -104,11 +103,10 @@ func NewCommand(env connection.Environment) *cobra.Command {
 	flags.BoolVarP(&c.watching, "watch", "w", false, "Follow the journal until Ctrl-C")
 	flags.StringVar(&c.after, "after", "", "Begin after the record with this number, and not at --since")
 	flags.StringVar(&c.cursorFile, "cursor-file", "", "Begin after the number in this file, and keep the file up to date")
-	flags.StringVarP(&c.output, "output", "o", "", "Output format: wide, csv, json or yaml")
+	c.output.AddFlag(cmd, "wide", "csv")
 	flags.BoolVar(&c.noHeaders, "no-headers", false, "Do not print headers")
 	connection.CompleteFlag(cmd, "since", "1h", "8h", "24h")
 	connection.CompleteFlag(cmd, "type", recordTypes()...)
-	connection.CompleteFlag(cmd, "output", outputs()...)
 	for _, flag := range []string{"before", "run", "user", "after"} {
 		connection.CompleteFlag(cmd, flag)
 	}
@@ -149,10 +147,7 @@ func (c *command) start(ctx context.Context) error {
 
 // readFlags checks the flags, and sets the cursor and the selectors.
 func (c *command) readFlags() (err error) {
-	switch {
-	case c.output != "" && !slices.Contains(outputs(), c.output):
-		return terminal.NewError(fmt.Sprintf("-o %s is not supported", c.output), "Use -o wide, csv, json or yaml.")
-	case c.before != "" && (c.watching || c.cursorFile != ""):
+	if c.before != "" && (c.watching || c.cursorFile != "") {
 		return terminal.NewError("--before cannot be used with -w or --cursor-file", "Remove one of them.")
 	}
 	known := recordTypes()
@@ -210,11 +205,11 @@ func (c *command) summarizeRun(ctx context.Context) error {
 		return terminal.NewError(fmt.Sprintf("the journal has no run %q", c.runID),
 			"Check the Unit and the namespace. List the runs with: kubectl fieldplane journal -A --type Run --since 168h")
 	}
-	if c.noHeaders || (c.output != "" && c.output != "wide") {
+	if c.noHeaders || (c.output.Format != "" && !c.output.Wide()) {
 		return nil
 	}
 	head := []terminal.Line{terminal.TextLine("Run ", c.runID), nil}
-	head = append(head, c.run.lines(c.everywhere, c.Clock.Now().Location(), terminal.WidthLimit(c.output))...)
+	head = append(head, c.run.lines(c.everywhere, c.Clock.Now().Location(), c.TableWidth(c.output.Wide(), false))...)
 	return c.PrintLines(append(head, nil))
 }
 

@@ -132,9 +132,10 @@ func TestReportOfRunHasAHead(t *testing.T) {
 	head, records, _ := strings.Cut(newSession(j).Run(t, "journal", "--run", "B-1").WantOK(t).Out, "TIME ")
 	plugintest.WantText(t, head, `Run B-1
 
-UNIT     BEGAN                 ENDED                 STATE     HOLDS   ALARMS   WRITES   PARAMETERS
-mixer    2026-11-29 03:00:00   2026-11-29 10:00:00   Stopped   1       0        1        pump/speed = 30
-packer   2026-11-29 11:59:00   <none>                <none>    0       0        0
+UNIT    BEGAN                ENDED                STATE    HOLDS  ALARMS  WRITES
+mixer   2026-11-29 03:00:00  2026-11-29 10:00:00  Stopped  1      0       1
+  PARAMETERS: pump/speed = 30
+packer  2026-11-29 11:59:00  <none>               <none>   0      0       0
 
 `)
 	assert.Equal(t, 3, strings.Count(records, "MAY BE MISSING"), "want all gaps since its beginning, because the run lasts")
@@ -154,7 +155,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		"--since 1h --before 2h":        {"is not earlier", "Exchange"},
 		"--before 1h -w":                {"cannot be used with", "Remove"},
 		"--type Lunch":                  {"is not a type", "Command, State"},
-		"-o name":                       {"is not supported", "csv"},
+		"-o name":                       {"use wide, csv", "--help"},
 		"a b":                           {"takes one Unit", "--help"},
 	} {
 		j := night()

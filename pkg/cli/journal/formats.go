@@ -5,11 +5,12 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"io"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/cli-runtime/pkg/printers"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -23,13 +24,11 @@ type printer func([]v1alpha1.JournalRecord) error
 func (c *command) printer() printer {
 	// The output of a cursor continues a file that has the headers.
 	noHeaders := c.noHeaders || (c.cursor.set && c.cursor.file != "")
-	switch c.output {
-	case "csv":
-		return csvPrinter(c.Out, noHeaders)
-	case "json":
-		return objectPrinter(c.Out, jsonLine)
-	case "yaml":
-		return objectPrinter(c.Out, yamlDocument)
+	switch {
+	case c.output.Format == "csv":
+		return csvPrinter(terminal.Verbatim(c.Out), noHeaders)
+	case c.output.Structured():
+		return c.printObjects
 	default:
 		return c.tablePrinter(noHeaders)
 	}
@@ -37,15 +36,15 @@ func (c *command) printer() printer {
 
 func (c *command) tablePrinter(noHeaders bool) printer {
 	zone := c.Clock.Now().Location()
-	wide := c.output == "wide"
+	wide := c.output.Wide()
 	header := terminal.Columns("TIME")
 	if c.everywhere {
 		header = append(header, terminal.Column{Name: "NAMESPACE"})
 	}
-	header = append(header, terminal.Column{Name: "UNIT"}, terminal.Column{Name: "USER", MinWidth: 16, CutMiddle: true})
+	header = slices.Concat(header, terminal.Columns("UNIT", "USER"), terminal.WideColumns("NUMBER", "TYPE", "RUN"))
+	header = append(header, terminal.SentenceColumn("WHAT"))
 	timeFormat := TimeFormat
 	if wide {
-		header = append(header, terminal.Columns("NUMBER", "TYPE", "RUN")...)
 		timeFormat += ".000 -0700"
 	}
 	var widths []int
@@ -53,20 +52,15 @@ func (c *command) tablePrinter(noHeaders bool) printer {
 		if len(records) == 0 {
 			return nil
 		}
-		table := terminal.TextTable{
-			Table: terminal.Table{Header: header, MinWidths: widths, MaxWidth: c.Display().TextWidthLimit(c.output)}, TextHeader: "WHAT",
-		}
+		table := terminal.Table{Header: header, Wide: wide, MinWidths: widths, MaxWidth: c.TableWidth(wide, true)}
 		for i := range records {
 			record := &records[i]
 			cells := []string{record.OccurredAt.In(zone).Format(timeFormat)}
 			if c.everywhere {
 				cells = append(cells, record.Namespace)
 			}
-			cells = append(cells, record.Unit, record.Actor)
-			if wide {
-				cells = append(cells, record.Name, string(record.Type), record.RunID)
-			}
-			table.Add(terminal.Span{Text: Sentence(record, zone), Tone: Tone(record)}, terminal.Cells(cells...)...)
+			cells = append(cells, record.Unit, record.Actor, record.Name, string(record.Type), record.RunID)
+			table.Add(append(terminal.Cells(cells...), terminal.Span{Text: Sentence(record, zone), Tone: Tone(record)})...)
 		}
 		lines := table.Lines(noHeaders || widths != nil)
 		widths = table.Widths()
@@ -131,35 +125,28 @@ func csvPrinter(out io.Writer, noHeaders bool) printer {
 	}
 }
 
-// objectPrinter prints each record by itself. A list would need all of them in memory.
-func objectPrinter(out io.Writer, encode func(*v1alpha1.JournalRecord, *bytes.Buffer) error) printer {
-	return func(records []v1alpha1.JournalRecord) error {
-		var text bytes.Buffer
-		for i := range records {
-			records[i].SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("JournalRecord"))
-			if err := encode(&records[i], &text); err != nil {
+// printObjects prints each record by itself. A list would need all of them in memory.
+func (c *command) printObjects(records []v1alpha1.JournalRecord) error {
+	var text bytes.Buffer
+	for i := range records {
+		var record bytes.Buffer
+		if err := c.output.Print(&record, &records[i]); err != nil {
+			return err
+		}
+		switch c.output.Format {
+		case "json":
+			// Collectors of logs expect one line for each record.
+			if err := json.Compact(&text, record.Bytes()); err != nil {
 				return err
 			}
+			text.WriteByte('\n')
+		case "yaml":
+			// The first record has a separator too, so that the output of several runs can be appended.
+			text.WriteString("---\n" + strings.TrimPrefix(record.String(), "---\n"))
+		default:
+			text.Write(record.Bytes())
 		}
-		_, err := text.WriteTo(out)
-		return err
 	}
-}
-
-// jsonLine writes a record as one line, as collectors of logs expect.
-func jsonLine(record *v1alpha1.JournalRecord, text *bytes.Buffer) error {
-	var indented bytes.Buffer
-	if err := (terminal.JSONPrinter{}).PrintObj(record, &indented); err != nil {
-		return err
-	}
-	if err := json.Compact(text, indented.Bytes()); err != nil {
-		return err
-	}
-	return text.WriteByte('\n')
-}
-
-// yamlDocument begins each record with a separator, so that the output of several runs can be appended.
-func yamlDocument(record *v1alpha1.JournalRecord, text *bytes.Buffer) error {
-	text.WriteString("---\n")
-	return (&printers.YAMLPrinter{}).PrintObj(record, text)
+	_, err := text.WriteTo(terminal.Verbatim(c.Out))
+	return err
 }

@@ -82,7 +82,7 @@ func (s *runSummary) overlaps(gap *v1alpha1.JournalRecord) bool {
 // lines returns a table with a row for each Unit.
 func (s *runSummary) lines(namespaces bool, zone *time.Location, width int) []terminal.Line {
 	header := terminal.Columns("UNIT", "BEGAN", "ENDED", "STATE", "HOLDS", "ALARMS", "WRITES")
-	table := terminal.TextTable{Table: terminal.Table{Header: header, MaxWidth: width}, TextHeader: "PARAMETERS"}
+	table := terminal.Table{Header: append(header, terminal.Column{Name: "PARAMETERS", MinWidth: 30}), MaxWidth: width}
 	local := func(at time.Time) string {
 		if at.IsZero() {
 			return "<none>"
@@ -94,8 +94,8 @@ func (s *runSummary) lines(namespaces bool, zone *time.Location, width int) []te
 		if namespaces {
 			name = unit.namespace + "/" + name
 		}
-		table.Add(terminal.Span{Text: unit.parameters}, terminal.Cells(name, local(unit.began), local(unit.ended),
-			cmp.Or(unit.state, "<none>"), fmt.Sprint(unit.holds), fmt.Sprint(unit.alarms), fmt.Sprint(unit.writes))...)
+		table.Add(terminal.Cells(name, local(unit.began), local(unit.ended),
+			cmp.Or(unit.state, "<none>"), fmt.Sprint(unit.holds), fmt.Sprint(unit.alarms), fmt.Sprint(unit.writes), unit.parameters)...)
 	}
 	return table.Lines(false)
 }

@@ -185,34 +185,34 @@ func (p *plant) sections() []section {
 	sections := []section{
 		{
 			kind: physical.SchemeGroupVersion.WithKind("Unit"),
-			wide: terminal.Columns("RUN", "DESCRIPTION", "RUNTIME POD", "LAST COMMAND"),
+			wide: terminal.WideColumns("RUN", "DESCRIPTION", "RUNTIME POD", "LAST COMMAND"),
 			header: append(terminal.Columns("UNIT", "STATE", "SINCE"),
-				terminal.Column{Name: "HELD BY", MinWidth: 24}, terminal.Column{Name: "RUNTIME"},
-				terminal.Column{Name: "ALARMS", MinWidth: 24}),
+				terminal.Column{Name: "HELD BY", MinWidth: 16}, terminal.Column{Name: "RUNTIME"},
+				terminal.Column{Name: "ALARMS", MinWidth: 16}),
 		},
 		// Alarms have a table of their own.
 		{kind: physical.SchemeGroupVersion.WithKind("Alarm")},
 		{
-			kind: physical.SchemeGroupVersion.WithKind("IOModule"),
-			wide: terminal.Columns("PROBE", "MESSAGE"),
-			header: append(terminal.Columns("IOMODULE", "STATE", "REASON", "SINCE"),
-				terminal.Column{Name: "ENDPOINT", MinWidth: 24, CutMiddle: true}),
+			kind:   physical.SchemeGroupVersion.WithKind("IOModule"),
+			wide:   terminal.WideColumns("PROBE", "MESSAGE"),
+			header: terminal.Columns("IOMODULE", "STATE", "REASON", "SINCE", "ENDPOINT"),
 		},
 		{
 			kind:   physical.SchemeGroupVersion.WithKind("Controller"),
-			wide:   terminal.Columns("MESSAGE"),
+			wide:   terminal.WideColumns("MESSAGE"),
 			header: terminal.Columns("CONTROLLER", "PHASE", "REASON", "SINCE", "NODE"),
 		},
 		{
 			kind: talos.SchemeGroupVersion.WithKind("TalosMachine"),
-			wide: terminal.Columns("SEEN AT", "SERIAL", "HARDWARE"),
-			header: append(terminal.Columns("MACHINE", "CLUSTER", "ADDRESS", "PHASE"),
-				terminal.Column{Name: "WAITS FOR", MinWidth: 24}),
+			wide: terminal.WideColumns("SEEN AT", "SERIAL", "HARDWARE"),
+			header: []terminal.Column{
+				{Name: "MACHINE"}, {Name: "CLUSTER", Wide: true}, {Name: "ADDRESS"}, {Name: "PHASE"}, {Name: "WAITS FOR", MinWidth: 16},
+			},
 		},
 		{
 			kind:   talos.SchemeGroupVersion.WithKind("TalosCluster"),
-			wide:   terminal.Columns("MESSAGE"),
-			header: terminal.Columns("TALOSCLUSTER", "REASON", "FINDINGS"),
+			wide:   terminal.WideColumns("MESSAGE"),
+			header: append(terminal.Columns("TALOSCLUSTER", "REASON"), terminal.SentenceColumn("FINDINGS")),
 		},
 	}
 	add := func(at int, object metav1.Object, shown terminal.Row) {
@@ -272,11 +272,8 @@ func (s section) sort() {
 }
 
 // table returns the table of a section.
-func (s section) table(namespaces, wide bool, limit int) *terminal.Table {
-	table := &terminal.Table{Header: slices.Clone(s.header), MaxWidth: limit}
-	if wide {
-		table.Header = append(table.Header, s.wide...)
-	}
+func (s section) table(namespaces bool) *terminal.Table {
+	table := &terminal.Table{Header: slices.Concat(s.header, s.wide)}
 	if namespaces {
 		table.Header = append(terminal.Columns("NAMESPACE"), table.Header...)
 	}
@@ -286,9 +283,7 @@ func (s section) table(namespaces, wide bool, limit int) *terminal.Table {
 			cells = append(cells, terminal.Span{Text: row.namespace})
 		}
 		cells = append(append(cells, terminal.Span{Text: row.name}), row.Cells...)
-		if wide {
-			cells = append(cells, row.Wide...)
-		}
+		cells = append(cells, row.Wide...)
 		table.Add(cells...)
 	}
 	return table
@@ -307,7 +302,7 @@ func (p *plant) summaryLines(where string, width int) []terminal.Line {
 		}
 		now += part
 	}
-	return append(out, terminal.Line{{Text: now, Tone: whole.Tone}})
+	return terminal.Fit(width, append(out, terminal.Line{{Text: now, Tone: whole.Tone}})...)
 }
 
 // summary counts all objects in one line.

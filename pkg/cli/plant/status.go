@@ -8,10 +8,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/alarms"
@@ -26,7 +24,7 @@ of a Unit, show only this Unit, with its alarms, its run, the first cause of its
 An alarm that has ended is listed until a user acknowledges it. Shelved alarms are only counted.
 
 With -w, update the state every two seconds until Ctrl-C. Without a terminal, write a line for each change. The exit code is 0 in
-every state of the plant. -o wide shows complete texts instead of …`
+every state of the plant. -o wide adds columns, and prints each row on one line.`
 
 const statusExample = `  # Show the current namespace
   kubectl fieldplane status
@@ -48,14 +46,13 @@ type statusCommand struct {
 	// unit is the only Unit to show, or "" for the plant.
 	unit      string
 	watching  bool
-	output    string
+	output    terminal.Output
 	noHeaders bool
 }
 
 func NewStatusCommand(env connection.Environment) *cobra.Command {
 	command := &statusCommand{Environment: env}
 	everywhere := false
-	outputs := []string{"wide", "json", "yaml", "name"}
 	cmd := &cobra.Command{
 		Use:                   "status [UNIT]",
 		Short:                 "Show the state of the plant",
@@ -65,11 +62,8 @@ func NewStatusCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction:     units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
 		Args:                  units.OptionalUnit(&command.unit),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			switch {
-			case command.output != "" && !slices.Contains(outputs, command.output):
-				return terminal.NewError(fmt.Sprintf("-o %s is not supported", command.output), "Use -o wide, json, yaml or name.")
-			case command.watching && command.output != "" && command.output != "wide":
-				return terminal.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output),
+			if command.watching && command.output.Format != "" && !command.output.Wide() {
+				return terminal.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output.Format),
 					"Watch the kinds themselves: kubectl get units,iomodules -o json --watch")
 			}
 			var err error
@@ -89,9 +83,8 @@ func NewStatusCommand(env connection.Environment) *cobra.Command {
 	}
 	cmd.Flags().BoolVarP(&everywhere, "all-namespaces", "A", false, "Show all namespaces")
 	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "Update the state until Ctrl-C")
-	cmd.Flags().StringVarP(&command.output, "output", "o", "", "Output format: wide, json, yaml or name")
+	command.output.AddFlag(cmd, "wide", "name")
 	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers and the summary")
-	connection.CompleteFlag(cmd, "output", outputs...)
 	return cmd
 }
 
@@ -103,12 +96,10 @@ func (c *statusCommand) show(ctx context.Context) error {
 	for _, note := range plant.notes {
 		fmt.Fprintln(c.ErrOut, note)
 	}
-	switch c.output {
-	case "json":
-		return terminal.JSONPrinter{}.PrintObj(plant.list(), c.Out)
-	case "yaml":
-		return (&printers.YAMLPrinter{}).PrintObj(plant.list(), c.Out)
-	case "name":
+	switch {
+	case c.output.Structured():
+		return c.output.Print(c.Out, terminal.List(plant.objects()))
+	case c.output.Format == "name":
 		for _, section := range plant.sections() {
 			for _, row := range section.rows {
 				fmt.Fprintln(c.Out, row.resourceName())
@@ -116,15 +107,12 @@ func (c *statusCommand) show(ctx context.Context) error {
 		}
 		return nil
 	}
-	to := c.Display()
 	var lines []terminal.Line
 	if !c.noHeaders {
-		lines = plant.summaryLines(c.scope(), terminal.MaxWidth)
+		width, _ := c.Display().Size()
+		lines = plant.summaryLines(c.scope(), width)
 	}
-	for _, line := range append(lines, c.tables(plant, false, terminal.WidthLimit(c.output))...) {
-		fmt.Fprintln(c.Out, line.Render(0, to.Colours))
-	}
-	return nil
+	return c.PrintLines(append(lines, c.tables(plant, false, c.TableWidth(c.output.Wide(), c.noHeaders))...))
 }
 
 // tables returns a table for each kind. If tight, healthy Units are only counted.
@@ -142,10 +130,16 @@ func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.L
 		if tight && section.kind.Kind == "Unit" {
 			section.rows = slices.DeleteFunc(section.rows, func(row plantRow) bool { return row.Rank >= units.RankRunning })
 		}
+		var table *terminal.Table
 		if section.kind.Kind == "Alarm" {
-			lines = append(lines, alarms.Table(plant.unshelved(), namespaces, limit, plant.now).Lines(c.noHeaders)...)
-		} else if len(section.rows) > 0 {
-			lines = append(lines, section.table(namespaces, c.output == "wide", limit).Lines(c.noHeaders)...)
+			table = alarms.Table(plant.unshelved(), namespaces, plant.now)
+		} else {
+			table = section.table(namespaces)
+		}
+		table.Wide = c.output.Wide()
+		table.MaxWidth = limit
+		if len(table.Rows) > 0 {
+			lines = append(lines, table.Lines(c.noHeaders)...)
 		}
 		if well := all - len(section.rows); well > 0 {
 			lines = append(lines, terminal.Line{{Text: fmt.Sprintf("%d healthy Units are not shown", well), Tone: terminal.Dim}})
@@ -154,18 +148,19 @@ func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.L
 	if c.unit != "" && !c.noHeaders {
 		for i := range plant.units {
 			unit := plant.texts.Label(&plant.units[i])
-			lines = append(lines, detailLines(append(units.Details(unit, plant.now), units.BlockerDetails(unit)...))...)
+			lines = append(lines, detailLines(append(units.Details(unit, plant.now), units.BlockerDetails(unit)...), limit)...)
 		}
 	}
 	return lines
 }
 
 // detailLines returns an empty line and a line for each detail, or nil.
-func detailLines(details []units.Detail) []terminal.Line {
+func detailLines(details []units.Detail, limit int) []terminal.Line {
 	if len(details) == 0 {
 		return nil
 	}
-	table := &terminal.Table{Header: terminal.Columns("NAME", "TEXT")}
+	table := terminal.NewDetails()
+	table.MaxWidth = limit
 	for _, detail := range details {
 		table.Add(terminal.Span{Text: detail.Name + ":"}, detail.Span)
 	}
@@ -179,18 +174,15 @@ func (c *statusCommand) scope() string {
 	return "Namespace " + c.Namespace
 }
 
-// list returns all shown objects, as kubectl get does for several kinds.
-func (p *plant) list() *corev1.List {
-	list := &corev1.List{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "List"}, Items: []runtime.RawExtension{}}
+// objects returns all shown objects.
+func (p *plant) objects() []runtime.Object {
+	var objects []runtime.Object
 	for _, section := range p.sections() {
 		for _, row := range section.rows {
-			object := row.object.DeepCopyObject()
-			object.GetObjectKind().SetGroupVersionKind(section.kind)
-			object.(metav1.Object).SetManagedFields(nil)
-			list.Items = append(list.Items, runtime.RawExtension{Object: object})
+			objects = append(objects, row.object)
 		}
 	}
-	return list
+	return objects
 }
 
 // resourceName returns the name of the object as kubectl writes it.

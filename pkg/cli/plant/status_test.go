@@ -190,7 +190,7 @@ resting        Paused
 	}{
 		{"all namespaces", []string{"-A"}, []string{"All namespaces: 8 Units (", "NAMESPACE   UNIT ", "\nsite-b      filler "}},
 		{"another namespace", []string{"-n", "site-b"},
-			[]string{"Namespace site-b: 1 Unit (1 Running); 0 IOModules; 0 Controllers; 0 machines; 0 TalosClusters\n\nUNIT "}},
+			[]string{"Namespace site-b: 1 Unit (1 Running); 0 IOModules; 0 Controllers; 0 machines;\n  0 TalosClusters\n\nUNIT "}},
 		{
 			"wide", []string{"-o", "wide"},
 			[]string{
@@ -220,7 +220,7 @@ resting        Paused
 	s = newSession(ailing()...).Run(t, "status", "--no-headers").WantOK(t)
 	assert.True(t, strings.HasPrefix(s.Out, "e-stuck "), s.Out)
 	s = newSession().Run(t, "status").WantOK(t)
-	plugintest.WantText(t, s.Out, "Namespace site-a: 0 Units; 0 IOModules; 0 Controllers; 0 machines; 0 TalosClusters\n")
+	plugintest.WantText(t, s.Out, "Namespace site-a: 0 Units; 0 IOModules; 0 Controllers; 0 machines;\n  0 TalosClusters\n")
 }
 
 func TestStatusOfUnitShowsItsAlarms(t *testing.T) {
@@ -230,9 +230,11 @@ func TestStatusOfUnitShowsItsAlarms(t *testing.T) {
 UNIT           STATE     SINCE   HELD BY   RUNTIME   ALARMS
 g-overridden   Running   120m              ready     40 tag alarms, 1 ignored
 
-ALARM                           PRIORITY   STATE            SINCE   COUNT   MESSAGE AND RESPONSE
-g-overridden.drive.heat.high    High       Unacknowledged   5m      1       drive/heat: above 80`+"\uFFFD"+`. Close valve V7.
-g-overridden.drive.speed.high   Low        Unacknowledged   5m      1       drive/speed: above 80. Close valve V7.
+ALARM                           PRIORITY   STATE            SINCE
+g-overridden.drive.heat.high    High       Unacknowledged   5m
+  drive/heat: above 80`+"\uFFFD"+`. Close valve V7.
+g-overridden.drive.speed.high   Low        Unacknowledged   5m
+  drive/speed: above 80. Close valve V7.
 `)
 }
 
@@ -283,7 +285,7 @@ Not shown: alarms, talosmachines, talosclusters. You may not list them.
 		{"two Units", nil, []string{"status", "mixer", "filler"}, `status takes one Unit, but got "filler" too`, "--help"},
 		{"invalid name", nil, []string{"status", "Mixer!"}, `"Mixer!" is not the name of a Unit`, "kubectl fieldplane status [UNIT]"},
 		{"unknown Unit", nil, []string{"status", "mixer"}, "Namespace site-a: there is no Unit mixer", "kubectl get units -A"},
-		{"unsupported output", nil, []string{"status", "-o", "table"}, "-o table is not supported", "wide, json, yaml or name"},
+		{"unsupported output", nil, []string{"status", "-o", "table"}, "json, yaml or jsonpath", "--help"},
 		{"-o json with -w", nil, []string{"status", "-w", "-o", "json"}, "-o json cannot be used with -w", "--watch"},
 	} {
 		t.Run(test.name, func(t *testing.T) {

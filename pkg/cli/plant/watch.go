@@ -180,12 +180,12 @@ func (v *statusView) render(width, height int) []terminal.Line {
 	case v.plant == nil:
 		header = terminal.Line{{Text: "Connecting.", Tone: terminal.Dim}}
 	}
-	lines := []terminal.Line{terminal.LeftAndRight(header[0], now.Format("15:04:05"), width)}
+	lines := terminal.Fit(width, terminal.LeftAndRight(header[0], now.Format("15:04:05"), width))
 	if v.plant == nil {
 		return lines
 	}
 	for _, note := range v.plant.notes {
-		lines = append(lines, terminal.Line{{Text: note, Tone: terminal.Warning}})
+		lines = append(lines, terminal.Span{Text: note, Tone: terminal.Warning}.Fold(width)...)
 	}
 	// Ages grow even if the server does not answer.
 	v.plant.now = now
@@ -194,14 +194,7 @@ func (v *statusView) render(width, height int) []terminal.Line {
 	if len(lines)+len(shown) > height {
 		shown = v.tables(v.plant, true, width)
 	}
-	lines = append(lines, shown...)
-	if len(lines) > height && height > 1 {
-		hidden := len(lines) - height + 1
-		lines = append(lines[:height-1], terminal.Line{{
-			Text: fmt.Sprintf("%d more lines do not fit. Without -w, the command shows all", hidden), Tone: terminal.Warning,
-		}})
-	}
-	return lines
+	return terminal.Clip(append(lines, shown...), width, height, "Without -w, the command shows all")
 }
 
 // close prints the last frame as normal lines.
@@ -210,8 +203,5 @@ func (v *statusView) close() {
 	if !v.display.Draws || v.plant == nil {
 		return
 	}
-	width, height := v.display.Size()
-	for _, line := range v.render(width, height) {
-		fmt.Fprintln(v.Out, line.Render(width, v.display.Colours))
-	}
+	_ = v.PrintLines(v.render(v.display.Size()))
 }

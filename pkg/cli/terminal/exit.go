@@ -15,8 +15,8 @@ const (
 	ExitUnfinished = 2
 )
 
-// exitCode returns the exit code for an error; nil means ExitDone.
-func exitCode(err error) int {
+// ExitCode returns the exit code for an error; nil means ExitDone.
+func ExitCode(err error) int {
 	var failed *Error
 	switch {
 	case err == nil:
@@ -35,7 +35,7 @@ incomplete, or the equipment does not show its safe state.`
 // Report prints an error, if there is one, and returns the exit code.
 func Report(errOut io.Writer, err error) int {
 	if err != nil {
-		fmt.Fprintln(errOut, "error:", err)
+		fmt.Fprintln(fitted(errOut), "error:", err)
 	}
-	return exitCode(err)
+	return ExitCode(err)
 }

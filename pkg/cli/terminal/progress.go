@@ -3,6 +3,7 @@ package terminal
 import (
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"time"
 
@@ -13,11 +14,14 @@ import (
 const (
 	// barWidth leaves room for the text on a line of 80 characters.
 	barWidth = 24
-	// lineEvery is the shortest time between two lines in a log.
+	// lineEvery is the shortest time between two lines in a log that differ only in numbers.
 	lineEvery = 5 * time.Second
 	// sameLineEvery is the time after which a log repeats a line with the elapsed time.
 	sameLineEvery = time.Minute
 )
+
+// number matches a count or a measured value, but not the digits in a name.
+var number = regexp.MustCompile(`(^|[ (])-?\d+(\.\d+)?`)
 
 // Progress shows the progress of an operation: on a terminal in one line, elsewhere as a log without control characters.
 type Progress struct {
@@ -30,6 +34,11 @@ type Progress struct {
 	drawnWidth int
 	lastText   string
 	lastTextAt time.Time
+}
+
+// NewProgress returns the progress of a wait that begins now. Call End before any other output.
+func (t Terminal) NewProgress() *Progress {
+	return &Progress{Out: t.ErrOut, Draws: t.Draws(), Clock: t.Clock, Since: t.Clock.Now()}
 }
 
 // Show shows a text and, if total is not 0, a bar.
@@ -45,8 +54,8 @@ func (p *Progress) Show(done, total int32, text string) {
 			line = "[" + strings.Repeat("#", filled) + strings.Repeat(".", barWidth-filled) + "] " + text
 		}
 		// The terminal cannot overwrite a wrapped line.
-		line = cut(line, DefaultWidth-1)
-		fmt.Fprint(p.Out, "\r"+line+strings.Repeat(" ", max(0, p.drawnWidth-TextWidth(line))))
+		line = cut(line, widthOf(p.Out)-1)
+		fmt.Fprint(Verbatim(p.Out), "\r"+line+strings.Repeat(" ", max(0, p.drawnWidth-TextWidth(line))))
 		p.drawnWidth = TextWidth(line)
 		return
 	}
@@ -62,19 +71,19 @@ func (p *Progress) Show(done, total int32, text string) {
 func (p *Progress) due(text string, now time.Time) bool {
 	quiet := now.Sub(p.lastTextAt)
 	switch {
-	case p.lastText == "":
-		return true
-	case p.Since.IsZero():
-		return text != p.lastText && quiet >= lineEvery
+	case text == p.lastText:
+		return quiet >= sameLineEvery
+	case number.ReplaceAllString(text, "") == number.ReplaceAllString(p.lastText, ""):
+		return quiet >= lineEvery
 	default:
-		return text != p.lastText || quiet >= sameLineEvery
+		return true
 	}
 }
 
 // End clears the line.
 func (p *Progress) End() {
 	if p.drawnWidth > 0 {
-		fmt.Fprint(p.Out, "\r"+strings.Repeat(" ", p.drawnWidth)+"\r")
+		fmt.Fprint(Verbatim(p.Out), "\r"+strings.Repeat(" ", p.drawnWidth)+"\r")
 		p.drawnWidth = 0
 	}
 }

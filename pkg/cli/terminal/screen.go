@@ -1,6 +1,7 @@
 package terminal
 
 import (
+	"fmt"
 	"io"
 	"strings"
 	"time"
@@ -38,14 +39,63 @@ func (s *Screen) Draw(lines []Line, width, height int) error {
 		out.WriteString(clearLine)
 	}
 	out.WriteString(clearRest)
-	_, err := io.WriteString(s.Out, out.String())
+	_, err := io.WriteString(Verbatim(s.Out), out.String())
 	return err
+}
+
+// Fit breaks the lines that are wider than a screen: sentences between words, and then long words.
+func Fit(width int, lines ...Line) []Line {
+	var out []Line
+	for _, line := range lines {
+		folded := []Line{line}
+		if len(line) == 1 {
+			folded = line[0].Fold(width)
+		}
+		for _, part := range folded {
+			out = append(out, part.split(width)...)
+		}
+	}
+	return out
+}
+
+// split breaks a line at the edge of a screen.
+func (l Line) split(width int) []Line {
+	if TextWidth(l.Render(0, false)) <= width {
+		return []Line{l}
+	}
+	var lines []Line
+	room := -1
+	for _, span := range l {
+		for _, r := range span.Text {
+			character := Span{Text: string(r), Tone: span.Tone}
+			if TextWidth(character.Text) > room {
+				lines = append(lines, nil)
+				room = width
+			}
+			lines[len(lines)-1] = append(lines[len(lines)-1], character)
+			room -= TextWidth(character.Text)
+		}
+	}
+	return lines
+}
+
+// Clip returns lines that fit a screen. If there are too many, the last ones count the others and give the advice.
+func Clip(lines []Line, width, height int, advice string) []Line {
+	lines = Fit(width, lines...)
+	if len(lines) <= height {
+		return lines
+	}
+	note := func(hidden int) []Line {
+		return Span{Text: fmt.Sprintf("%d more lines do not fit. %s", hidden, advice), Tone: Warning}.Fold(width)
+	}
+	shown := max(1, height-len(note(len(lines))))
+	return append(lines[:shown], note(len(lines)-shown)...)
 }
 
 // Close restores the terminal.
 func (s *Screen) Close() {
 	if s.open {
-		_, _ = io.WriteString(s.Out, LeaveScreen)
+		_, _ = io.WriteString(Verbatim(s.Out), LeaveScreen)
 		s.open = false
 	}
 }

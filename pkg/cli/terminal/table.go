@@ -1,22 +1,23 @@
 package terminal
 
-import (
-	"fmt"
-	"strings"
-)
+import "io"
 
 // Column is a column of a table.
 type Column struct {
 	Name string
 	// AlignRight aligns numbers.
 	AlignRight bool
-	// MinWidth is the width to which long texts may be shortened. 0 never shortens them: users copy names.
+	// MinWidth is the width down to which texts may be folded between words. 0 keeps each cell on one line.
 	MinWidth int
-	// CutMiddle shortens texts in the middle, because paths and addresses differ at both ends.
+	// Sentences need no name when they are below their row.
+	Sentences bool
+	// Wide shows the column only with -o wide.
+	Wide bool
+	// Deprecated: nothing is cut.
 	CutMiddle bool
 }
 
-// Columns returns columns that are never shortened.
+// Columns returns columns that are never folded.
 func Columns(names ...string) []Column {
 	out := make([]Column, len(names))
 	for i, name := range names {
@@ -25,33 +26,47 @@ func Columns(names ...string) []Column {
 	return out
 }
 
-// Table is a table with coloured cells. Its layout is that of kubectl.
+// WideColumns returns columns that only -o wide shows.
+func WideColumns(names ...string) []Column {
+	out := Columns(names...)
+	for i := range out {
+		out[i].Wide = true
+	}
+	return out
+}
+
+// SentenceColumn returns a last column for long texts.
+func SentenceColumn(name string) Column { return Column{Name: name, MinWidth: 30, Sentences: true} }
+
+// Table is a table with coloured cells. It never cuts a cell. Put the columns that matter most first.
 type Table struct {
 	Header []Column
 	Rows   []Line
-	// MaxWidth is the width of the table; 0 is no limit.
+	// Wide shows all columns.
+	Wide bool
+	// MaxWidth is the width of the table; 0 is no limit. PrintTable sets it.
 	MaxWidth int
 	// MinWidths keep the columns of a redrawn table in place.
 	MinWidths []int
 }
 
-const gap = "   "
-
-func (g *Table) Add(cells ...Span) {
-	for i := range cells {
-		cells[i].Text = Clean(cells[i].Text)
+// Add adds a row. Missing cells are empty.
+func (t *Table) Add(cells ...Span) {
+	row := make(Line, len(t.Header))
+	for i, cell := range cells {
+		row[i] = Span{Text: Clean(cell.Text), Tone: cell.Tone}
 	}
-	g.Rows = append(g.Rows, cells)
+	t.Rows = append(t.Rows, row)
 }
 
 // Widths returns the widths of the columns.
-func (g *Table) Widths() []int {
-	widths := make([]int, len(g.Header))
-	copy(widths, g.MinWidths)
-	for i, column := range g.Header {
+func (t *Table) Widths() []int {
+	widths := make([]int, len(t.Header))
+	copy(widths, t.MinWidths)
+	for i, column := range t.Header {
 		widths[i] = max(widths[i], TextWidth(column.Name))
 	}
-	for _, row := range g.Rows {
+	for _, row := range t.Rows {
 		for i, cell := range row {
 			widths[i] = max(widths[i], TextWidth(cell.Text))
 		}
@@ -60,83 +75,60 @@ func (g *Table) Widths() []int {
 }
 
 // Lines returns the lines of the table.
-func (g *Table) Lines(noHeaders bool) []Line {
-	widths := g.Widths()
-	if g.MaxWidth > 0 {
-		g.fit(widths)
-	}
+func (t *Table) Lines(noHeaders bool) []Line {
+	layout := t.layout()
 	var out []Line
 	if !noHeaders {
-		names := make(Line, len(g.Header))
-		for i, column := range g.Header {
+		names := make(Line, len(t.Header))
+		for i, column := range t.Header {
 			names[i] = Span{column.Name, Heading}
 		}
-		out = append(out, g.align(names, widths))
+		out = layout.align(names)
 	}
-	for _, row := range g.Rows {
-		out = append(out, g.align(row, widths))
-	}
-	return out
-}
-
-// fit narrows the longest columns until the table fits MaxWidth.
-func (g *Table) fit(widths []int) {
-	total := len(gap) * (len(widths) - 1)
-	for _, width := range widths {
-		total += width
-	}
-	for ; total > g.MaxWidth; total-- {
-		longest := -1
-		maxSpare := 0
-		for i, column := range g.Header {
-			if spare := widths[i] - column.MinWidth; column.MinWidth > 0 && spare > maxSpare {
-				longest = i
-				maxSpare = spare
-			}
-		}
-		if longest < 0 {
-			return
-		}
-		widths[longest]--
-	}
-}
-
-// align pads or cuts cells to the widths of their columns.
-func (g *Table) align(cells Line, widths []int) Line {
-	var out Line
-	for i, cell := range cells {
-		column := g.Header[i]
-		if column.CutMiddle {
-			cell.Text = cutMiddle(cell.Text, widths[i])
-		} else {
-			cell.Text = cut(cell.Text, widths[i])
-		}
-		space := Span{Text: strings.Repeat(" ", widths[i]-TextWidth(cell.Text))}
-		if column.AlignRight {
-			cell, space = space, cell
-		}
-		out = append(out, cell, space)
-		if i < len(cells)-1 {
-			out = append(out, Span{Text: gap})
-		}
+	for _, row := range t.Rows {
+		out = append(out, layout.align(row)...)
+		out = append(out, layout.overflow(row)...)
 	}
 	return out
 }
 
-// PrintTable writes a table to Out.
-func (t Terminal) PrintTable(table *Table, noHeaders bool) {
-	colours := t.Display().Colours
-	for _, line := range table.Lines(noHeaders) {
-		fmt.Fprintln(t.Out, line.Render(0, colours))
-	}
-}
-
-// WidthLimit returns the maximum width of a table for an output format. -o wide has no limit.
-func WidthLimit(output string) int {
-	if output == "wide" {
+// TableWidth returns the MaxWidth of a table. A row is always one line with -o wide, and in a pipe if programs read the lines.
+func (t Terminal) TableWidth(wide, forPrograms bool) int {
+	display := t.Display()
+	if wide || forPrograms && !display.Draws {
 		return 0
 	}
-	return MaxWidth
+	width, _ := display.Size()
+	return width
+}
+
+// PrintTable fits a table to the terminal and writes it to Out.
+func (t Terminal) PrintTable(table *Table, noHeaders bool) {
+	table.MaxWidth = t.TableWidth(table.Wide, noHeaders)
+	_ = t.PrintLines(table.Lines(noHeaders))
+}
+
+// PrintLines writes lines to Out at once.
+func (t Terminal) PrintLines(lines []Line) error {
+	return writeLines(t.Out, lines, t.Display().Colours)
+}
+
+// NewDetails returns a table without a header. Each row has a name and a text.
+func NewDetails() *Table { return &Table{Header: []Column{{}, SentenceColumn("")}} }
+
+// Print writes a table without colours to any stream. It leaves out a header without names.
+func (t *Table) Print(out io.Writer) {
+	t.MaxWidth = widthOf(out)
+	_ = writeLines(out, t.Lines(t.Header[len(t.Header)-1].Name == ""), false)
+}
+
+func writeLines(out io.Writer, lines []Line, colours bool) error {
+	var text []byte
+	for _, line := range lines {
+		text = append(text, line.Render(0, colours)+"\n"...)
+	}
+	_, err := Verbatim(out).Write(text)
+	return err
 }
 
 func Cells(texts ...string) []Span {

@@ -23,32 +23,17 @@ func TestTableIsAligned(t *testing.T) {
 	assert.Equal(t, "°C                    x", table.Lines(true)[0].Render(0, false))
 }
 
-func TestTableShortensOnlyLongTexts(t *testing.T) {
-	table := &Table{
-		MaxWidth: 40,
-		Header: []Column{
-			{Name: "NAME"}, {Name: "VALUE", AlignRight: true}, {Name: "PATH", MinWidth: 8, CutMiddle: true}, {Name: "TEXT", MinWidth: 8},
-		},
+func TestNarrowTableFoldsAndThenMovesColumns(t *testing.T) {
+	table := &Table{Header: []Column{{Name: "NAME"}, {Name: "POD", Wide: true}, {Name: "CAUSE", MinWidth: 10}}}
+	table.Add(Cells("carbonation", "probe", "the device is silent")...)
+	for width, want := range map[int]string{
+		0:  "NAME          CAUSE\ncarbonation   the device is silent\n",
+		23: "NAME         CAUSE\ncarbonation  the device\n             is silent\n",
+		22: "NAME\ncarbonation\n  CAUSE: the device is\n    silent\n",
+	} {
+		table.MaxWidth = width
+		assert.Equal(t, want, rendered(table.Lines(false)))
 	}
-	table.Add(Cells("mixer-2", "7", "opc.tcp://plc:4840", "the device does not answer")...)
-	table.Add(Cells("mixer-3", "-12.5", "", "")...)
-	var out []string
-	for _, line := range table.Lines(false) {
-		out = append(out, line.Render(0, false))
-	}
-	assert.Equal(t, ""+
-		"NAME      VALUE   PATH        TEXT\n"+
-		"mixer-2       7   op…c:4840   the devic…\n"+
-		"mixer-3   -12.5", strings.Join(out, "\n"))
-}
-
-func TestWrap(t *testing.T) {
-	text := strings.Repeat("word ", 40)
-	lines := strings.Split(Wrap(text), "\n")
-	require.Len(t, lines, 2)
-	assert.LessOrEqual(t, len(lines[0]), MaxWidth)
-	assert.True(t, strings.HasPrefix(lines[1], "  word"), "%q", lines)
-	assert.Equal(t, strings.TrimSpace(text), strings.Join(strings.Fields(strings.Join(lines, " ")), " "))
 }
 
 func TestLineFitsTerminal(t *testing.T) {

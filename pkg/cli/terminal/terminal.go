@@ -1,4 +1,7 @@
 // Package terminal reads and writes a user's terminal: tables, progress, questions and errors.
+//
+// On a terminal, Out and ErrOut break long lines between words. Commands therefore print sentences with fmt, and data with Output
+// or through Verbatim. In a pipe, sentences stay on one line, and tables have DefaultWidth.
 package terminal
 
 import (
@@ -36,10 +39,10 @@ type Terminal struct {
 // New returns the terminal behind streams.
 func New(streams genericiooptions.IOStreams) Terminal {
 	return Terminal{
-		IOStreams:   streams,
+		IOStreams:   genericiooptions.IOStreams{In: streams.In, Out: fitted(streams.Out), ErrOut: fitted(streams.ErrOut)},
 		Clock:       clock.RealClock{},
 		Interactive: func() bool { return isTerminal(streams.In) },
-		Draws:       func() bool { return isTerminal(streams.ErrOut) },
+		Draws:       func() bool { return displayOf(streams.ErrOut, os.Getenv).Draws },
 		Pause:       pause,
 		Display:     func() Display { return displayOf(streams.Out, os.Getenv) },
 		Interruptible: func(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -50,6 +53,18 @@ func New(streams genericiooptions.IOStreams) Terminal {
 			return ticker.C, ticker.Stop
 		},
 	}
+}
+
+// fitted returns a stream that breaks long lines if it is a terminal.
+func fitted(out io.Writer) io.Writer {
+	if !isTerminal(out) {
+		return out
+	}
+	display := displayOf(out, os.Getenv)
+	return Folding(out, func() int {
+		width, _ := display.Size()
+		return width
+	})
 }
 
 // Silent returns a terminal without a user: it discards all output and answers no question.

@@ -126,6 +126,8 @@ func (u uninstallCommand) remove(ctx context.Context, s step) error {
 	}
 	objects := u.Objects.Resource(s.resource)
 	deleted := 0
+	progress := u.NewProgress()
+	defer progress.End()
 	for begin := u.Clock.Now(); ; {
 		list, err := objects.Namespace(s.namespace).List(ctx, options)
 		if apierrors.IsNotFound(err) {
@@ -136,6 +138,7 @@ func (u uninstallCommand) remove(ctx context.Context, s step) error {
 		}
 		if len(list.Items) == 0 {
 			if deleted > 0 {
+				progress.End()
 				fmt.Fprintf(u.Out, "Deleted %s: %d\n", s.resource.Resource, deleted)
 			}
 			return nil
@@ -144,6 +147,9 @@ func (u uninstallCommand) remove(ctx context.Context, s step) error {
 			remaining := list.Items[0]
 			return fmt.Errorf("%s %s is not deleted after %s. Its finalizers are %q",
 				s.resource.Resource, strings.TrimPrefix(remaining.Namespace+"/"+remaining.Name, "/"), stepLimit, remaining.Finalizers)
+		}
+		if deleted > 0 {
+			progress.Show(0, 0, fmt.Sprintf("deleting %s: %d left", s.resource.Resource, len(list.Items)))
 		}
 		failed := make([]error, len(list.Items))
 		workqueue.ParallelizeUntil(ctx, parallel, len(list.Items), func(i int) {

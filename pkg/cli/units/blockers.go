@@ -85,5 +85,5 @@ func (c *unitCommand) printOverridden(record *v1alpha1.UnitCommandRecord) {
 		names = append(names, strings.TrimSpace(blocker.Object+" "+blocker.Reason))
 	}
 	list := shortlist.AndMore(strings.Join(names, ", "), int(record.BlockerCount)-len(names))
-	fmt.Fprintln(c.ErrOut, terminal.Wrap("WARNING: recorded as ignored: "+terminal.Clean(list)))
+	fmt.Fprintln(c.ErrOut, "WARNING: recorded as ignored: "+terminal.Clean(list))
 }

@@ -118,7 +118,7 @@ func (c *bypassCommand) run(ctx context.Context) error {
 	}
 	fmt.Fprintf(c.Out, "%s: interlock %s %s\n", unitResource(c.unit), c.interlock, terminal.Clean(result))
 	if trip := interlocks[i].Trip; trip != nil {
-		fmt.Fprintln(c.ErrOut, terminal.Wrap("WARNING: the interlock is tripped: "+terminal.Clean(trip.Message)))
+		fmt.Fprintln(c.ErrOut, "WARNING: the interlock is tripped: "+terminal.Clean(trip.Message))
 	}
 	return nil
 }

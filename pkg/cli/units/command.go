@@ -4,13 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -25,7 +27,7 @@ const (
 	sendAgainFor = 10 * time.Second
 	// postTimeout is the timeout of one attempt. The server answers within about 3 seconds.
 	postTimeout = 5 * time.Second
-	// followEvery is the time between two reads of the Unit.
+	// followEvery is the shortest time between two reads of the Unit.
 	followEvery = 250 * time.Millisecond
 )
 
@@ -43,14 +45,17 @@ func (v unitVerb) name() string { return strings.ToLower(string(v.command)) }
 
 func unitVerbs() []unitVerb {
 	return []unitVerb{
-		{command: v1alpha1.CommandHold, short: "Hold a Unit now",
+		{command: v1alpha1.CommandHold, short: "Hold Units now",
 			long: `Hold a Unit. It executes its hold sequence, its tags get their hold values, and it writes no setpoint until a user
 restarts it. The command is sent at once, without confirmation. It ends a start, restart, complete or reset sequence.` + safeLong,
 			example: `  # Hold a Unit
   kubectl fieldplane hold mixing
 
   # Give the reason
-  kubectl fieldplane hold mixing --reason 'leak at pump 3'`},
+  kubectl fieldplane hold mixing --reason 'leak at pump 3'
+
+  # Hold all Units of the namespace
+  kubectl fieldplane hold --all`},
 		{command: v1alpha1.CommandRestart, shows: true, starts: true, short: "Restart a held Unit",
 			long: `Restart a held Unit.` + startLong + `
 
@@ -70,27 +75,25 @@ START begins a run, which lasts until the Unit is Idle again. Its records in the
 
   # Give the run the id of your batch
   kubectl fieldplane start mixing --run B-1042`},
-		{command: v1alpha1.CommandStop, short: "Stop a Unit",
+		{command: v1alpha1.CommandStop, short: "Stop Units",
 			long: `Stop a Unit, also an idle or complete one. It executes its stop sequence, and its tags get their hold values.
 An idle Unit sends only its stop commands and hold values. The command is sent at once, without confirmation. Reset a stopped Unit
 before you start it again.` + safeLong,
 			example: `  # Stop a Unit
   kubectl fieldplane stop mixing`},
-		{command: v1alpha1.CommandAbort, short: "Abort a Unit",
+		{command: v1alpha1.CommandAbort, short: "Abort Units",
 			long: `Abort a Unit. This works like stop, but from every state and before every other command. The command is sent at
 once, without confirmation. Reset an aborted Unit before you start it again.` + safeLong,
 			example: `  # Abort a Unit
   kubectl fieldplane abort mixing --reason 'overpressure'`},
-		{command: v1alpha1.CommandReset, shows: true, short: "Reset a complete, stopped or aborted Unit, or a machine",
+		{command: v1alpha1.CommandReset, shows: true, short: "Reset a complete, stopped or aborted Unit",
 			long: `Reset a complete, stopped or aborted Unit, so that it can start again. The command shows the Unit first. You need the
 verbs create and start on units/command.
 
 The server refuses RESET until the equipment shows its safe state. --override resets the Unit anyway. It needs a reason and the verb
 override on units/command.
 
-A reset sequence moves equipment. If the Unit has one, the server refuses RESET for the same problems as START.
-
-"reset machine NAME" is another command: it erases a machine. For a Unit with the name machine, write "reset unit/machine".`,
+A reset sequence moves equipment. If the Unit has one, the server refuses RESET for the same problems as START.`,
 			example: `  # Reset a Unit
   kubectl fieldplane reset mixing
 
@@ -111,7 +114,10 @@ The journal records what was ignored. It never ignores an interlock: see bypass.
 const safeLong = `
 
 The exit code is 0 only if the equipment shows its safe state after this command: each output has its hold value, and safeWhen
-is true. If you repeat the command, the hold values and stop commands are sent again.`
+is true. If you repeat the command, the hold values and stop commands are sent again.
+
+With several names, -l or --all, all Units get the command at the same time, and each gets a line with its result. The exit code is
+2 if the command succeeds only for some. Only -l and --all need the right to list Units.`
 
 const unitCommandLong = `
 
@@ -123,6 +129,7 @@ type unitCommand struct {
 	connection.Environment
 	connection.Target
 	unitVerb
+	selection
 
 	unit     string
 	reason   string
@@ -131,10 +138,13 @@ type unitCommand struct {
 	override bool
 	noWait   bool
 	timeout  time.Duration
-	output   string
+	output   terminal.Output
 
 	// messages gets the messages. Out is only for objects if the user wants them.
 	messages io.Writer
+	progress *terminal.Progress
+	// readEvery is the time between two reads of the Unit.
+	readEvery time.Duration
 	// timeoutGiven is true if the user has set timeout. Otherwise the waits of the sequence and safeWithin are added.
 	timeoutGiven bool
 	// texts is nil until they are read.
@@ -146,39 +156,46 @@ type unitCommand struct {
 	// safeWhenPrinted and warnedOf remember what was printed while waiting. warnedOf is a reason of SafeState.
 	safeWhenPrinted bool
 	warnedOf        string
-	// safeStateReported is true when SafeState has a result for this command.
-	safeStateReported bool
+	// safeState is nil until SafeState has a result for this command.
+	safeState *metav1.Condition
 }
 
 func newUnitCommands(env connection.Environment) []*cobra.Command {
 	var commands []*cobra.Command
 	for _, verb := range unitVerbs() {
-		command := &unitCommand{Environment: env, unitVerb: verb}
+		command := &unitCommand{Environment: env, unitVerb: verb, readEvery: followEvery}
 		cmd := &cobra.Command{
-			Use:     verb.name() + " UNIT",
-			Short:   verb.short,
-			Long:    verb.long + unitCommandLong + "\n\n" + terminal.ExitCodesHelp,
-			Example: verb.example,
-			ValidArgsFunction: CompleteOneUnit(env, func(unit *v1alpha1.Unit) bool {
-				return slices.Contains(Allowed(unit.Status.State, unit), isa88.Command(verb.command))
-			}),
+			Use:               verb.name() + " UNIT",
+			Short:             verb.short,
+			Long:              verb.long + unitCommandLong + "\n\n" + terminal.ExitCodesHelp,
+			Example:           verb.example,
+			ValidArgsFunction: command.complete,
 			RunE: func(cmd *cobra.Command, args []string) error {
-				if len(args) > 1 {
-					return terminal.NewError(fmt.Sprintf("%s takes one Unit, not %d arguments", verb.name(), len(args)),
-						"Write: kubectl fieldplane "+verb.name()+" UNIT")
-				}
-				var err error
-				if command.unit, err = ParseUnit(verb.name()+" UNIT", args); err != nil {
+				if err := command.readArguments(args); err != nil {
 					return err
 				}
 				command.timeoutGiven = cmd.Flags().Changed("timeout")
 				return command.start(cmd.Context())
 			},
 		}
+		if verb.command.Stops() {
+			cmd.Use = verb.name() + " (UNIT... | -l SELECTOR | --all)"
+			command.selection.addFlags(cmd)
+		}
 		command.addFlags(cmd)
 		commands = append(commands, cmd)
 	}
 	return commands
+}
+
+// complete offers the Units that allow the command.
+func (c *unitCommand) complete(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	if len(args) > 0 && !c.command.Stops() {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	return CompleteUnits(c.Environment, cmd, toComplete, func(unit *v1alpha1.Unit) bool {
+		return !slices.Contains(args, unit.Name) && slices.Contains(Allowed(unit.Status.State, unit), isa88.Command(c.command))
+	})
 }
 
 func (c *unitCommand) addFlags(cmd *cobra.Command) {
@@ -199,10 +216,9 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&c.noWait, "no-wait", false, "Do not wait until the Unit reaches the new state")
 	cmd.Flags().DurationVar(&c.timeout, "timeout", commandTimeout,
 		"Longest time to wait for an answer, and then for the new state. The default grows by the sequence and safeWithin")
-	cmd.Flags().StringVarP(&c.output, "output", "o", "", "Output format: json, yaml or name")
+	c.output.AddFlag(cmd, "name")
 	connection.CompleteFlag(cmd, "reason")
 	connection.CompleteFlag(cmd, "id")
-	connection.CompleteFlag(cmd, "output", "json", "yaml", "name")
 }
 
 // start checks the flags and runs the command.
@@ -211,14 +227,11 @@ func (c *unitCommand) start(ctx context.Context) error {
 	if c.timeout <= 0 {
 		return terminal.NewError(fmt.Sprintf("--timeout %s is not a valid time", c.timeout), "Use a time such as 30s, or --no-wait.")
 	}
-	switch c.output {
-	case "":
-		c.messages = c.Out
-	case "json", "yaml", "name":
+	c.messages = c.Out
+	if c.output.Format != "" {
 		c.messages = c.ErrOut
-	default:
-		return terminal.NewError(fmt.Sprintf("-o %s is not supported", c.output), "Use -o json, yaml or name.")
 	}
+	c.progress = c.NewProgress()
 	// All attempts have the same id.
 	if c.id == "" {
 		c.id = c.NewID()
@@ -229,6 +242,11 @@ func (c *unitCommand) start(ctx context.Context) error {
 	}
 	ctx, cancel := c.Interruptible(ctx)
 	defer cancel()
+	if c.several() {
+		// A closed pipe, as after "| head", must not end the plugin before it has sent all commands.
+		signal.Ignore(syscall.SIGPIPE)
+		return c.withStopLocally(c.runSeveral(ctx))
+	}
 	return c.withStopLocally(c.run(ctx))
 }
 
@@ -255,13 +273,20 @@ func (c *unitCommand) run(ctx context.Context) error {
 	if c.starts && !runEnded(response.Status.State) {
 		c.printAtHoldValues(ctx)
 	}
-	switch c.output {
-	case "json":
-		return terminal.JSONPrinter{}.PrintObj(response, c.Out)
-	case "yaml":
-		return (&printers.YAMLPrinter{}).PrintObj(response, c.Out)
-	case "name":
-		fmt.Fprintln(c.Out, unitResource(c.unit))
+	return c.printOutput(response, c.unit)
+}
+
+// printOutput prints the result, or the names of Units, if -o asks for it.
+func (c *unitCommand) printOutput(result any, names ...string) error {
+	switch {
+	case c.output.Structured():
+		if err := c.output.Print(c.Out, result); err != nil {
+			return terminal.NewUnfinished(terminal.FirstLine(err), string(c.command)+" was sent. The lines above have its result.")
+		}
+	case c.output.Format == "name":
+		for _, name := range names {
+			fmt.Fprintln(c.Out, unitResource(name))
+		}
 	}
 	return nil
 }
@@ -285,20 +310,23 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 		retryPeriod = min(retryPeriod, sendAgainFor)
 	}
 	lastProblem := ""
-	// A user at a terminal sees at once that something happens.
-	shown := &terminal.Progress{Out: c.ErrOut, Draws: true, Clock: c.Clock}
-	defer shown.End()
+	mayBeStored := false
+	defer c.progress.End()
 	for {
+		// A user at a terminal sees at once that something happens.
 		if c.Draws() {
-			shown.Show(0, 0, "sending "+string(c.command))
+			c.progress.Show(0, 0, "sending "+string(c.command))
 		}
 		response, err := c.post(ctx, c.Clock.Now().Sub(started) < retryPeriod)
 		switch {
 		case err == nil && response != nil:
 			return response, nil
+		case mayBeStored && (apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err)):
+			return nil, c.unknownOutcome("an answer was lost, and the server refuses the next attempt", err)
 		case err != nil && !connection.Retriable(err):
 			return nil, c.attempt().explain(err)
 		}
+		mayBeStored = mayBeStored || connection.OutcomeUnknown(err)
 		switch elapsed := c.Clock.Now().Sub(started); {
 		case ctx.Err() != nil:
 			return nil, c.unknownOutcome("interrupted", err)
@@ -310,7 +338,7 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 		}
 		if err != nil && err.Error() != lastProblem {
 			lastProblem = err.Error()
-			shown.End()
+			c.progress.End()
 			fmt.Fprintf(c.ErrOut,
 				"No answer yet (%s). Trying again with the same id, so the command is executed only once.\n", terminal.Clean(lastProblem))
 			if c.command.Stops() {
@@ -340,7 +368,6 @@ func (c *unitCommand) post(ctx context.Context, send bool) (*v1alpha1.UnitComman
 	if err != nil {
 		return nil, err
 	}
-	response.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("UnitCommand"))
 	return response, nil
 }
 
@@ -355,7 +382,6 @@ func (c *unitCommand) request() *v1alpha1.UnitCommand {
 func (c *unitCommand) responseFrom(record *v1alpha1.UnitCommandRecord, unit *v1alpha1.Unit) *v1alpha1.UnitCommand {
 	response := c.request()
 	response.Status = v1alpha1.UnitCommandStatus{Record: record, State: unit.Status.State, RunID: runID(unit)}
-	response.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("UnitCommand"))
 	return response
 }
 
@@ -394,7 +420,7 @@ func findRecord(unit *v1alpha1.Unit, id string) *v1alpha1.UnitCommandRecord {
 func Send(ctx context.Context, env connection.Environment, t connection.Target, unit string, spec v1alpha1.UnitCommandSpec) error {
 	env.Terminal = env.Silent()
 	c := &unitCommand{
-		Environment: env, Target: t, unitVerb: unitVerb{command: spec.Command},
+		Environment: env, Target: t, unitVerb: unitVerb{command: spec.Command}, progress: env.NewProgress(),
 		unit: unit, reason: spec.Reason, override: spec.Override, runID: spec.RunID, id: env.NewID(), timeout: commandTimeout,
 	}
 	for _, verb := range unitVerbs() {

@@ -37,7 +37,7 @@ func TestSafeCommandsAreSentAtOnce(t *testing.T) {
 			name := strings.ToUpper(test.name)
 			plugintest.WantText(t, s.Out, "unit.physical.fieldplane.dev/mixer: "+name+" executed, state "+string(test.transient)+"\n"+
 				"unit.physical.fieldplane.dev/mixer is "+string(test.ends)+"\nThe equipment is safe (Confirmed): pump/speed\n")
-			plugintest.WantText(t, s.ErrOut, string(test.transient)+"; waiting for "+string(test.ends)+"\n")
+			plugintest.WantText(t, s.ErrOut, "0s  "+string(test.transient)+"; waiting for "+string(test.ends)+"\n")
 			want := v1alpha1.UnitCommandSpec{ID: "id-1", Command: v1alpha1.UnitCommandName(name), Reason: "leak"}
 			sent := s.Commands()
 			require.Len(t, sent, 1)
@@ -181,13 +181,12 @@ func TestInvalidCommandIsNotSent(t *testing.T) {
 		what, todo string
 	}{
 		{"no Unit", []string{"hold"}, "the Unit is missing", "kubectl get units -A"},
-		{"two Units", []string{"hold", "a", "b"}, "hold takes one Unit", "kubectl fieldplane hold UNIT"},
 		{"another kind", []string{"hold", "machine/a"}, `not "machine"`, "kubectl get units -A"},
 		{"another API group", []string{"hold", "unit.example.org/a"}, `, not`, "kubectl get units -A"},
 		{"invalid name", []string{"hold", "A_b"}, "is not the name of a Unit", "kubectl get units -A"},
 		{"override of a command without checks", []string{"hold", "mixer", "--override"}, "unknown flag: --override", "hold --help"},
 		{"invalid timeout", []string{"hold", "mixer", "--timeout", "0s"}, "--timeout 0s is not a valid time", "--no-wait"},
-		{"unsupported output", []string{"hold", "mixer", "-o", "wide"}, "-o wide is not supported", "json, yaml or name"},
+		{"unsupported output", []string{"hold", "mixer", "-o", "wide"}, "json, yaml or jsonpath", "--help"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.Mixer()).AnswerUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil)
@@ -319,7 +318,7 @@ func TestCommandWaitsForNewState(t *testing.T) {
 				plugintest.InState(v1alpha1.UnitHeld),
 			},
 			wants: []string{
-				"\rHOLD accepted; waiting for its execution", "HOLD executed, state Holding (held\uFFFD)\n", "mixer is Held\n",
+				"\r0s  HOLD accepted; waiting for its execution", "HOLD executed, state Holding (held\uFFFD)\n", "mixer is Held\n",
 			}},
 		{name: "command refused",
 			args:   []string{"restart", "mixer"},
@@ -351,7 +350,7 @@ func TestCommandWaitsForNewState(t *testing.T) {
 			then: []func(*v1alpha1.Unit){func(u *v1alpha1.Unit) {
 				u.Status.State = v1alpha1.UnitStopping
 				u.Status.LastCommand = &v1alpha1.UnitCommandRecord{ID: "x", Command: v1alpha1.CommandStop, Actor: "bob\x1b"}
-			}}, code: terminal.ExitFailed,
+			}}, code: terminal.ExitUnfinished,
 			wants: []string{"error: the Unit did not reach Held: it is Stopping, by STOP of bob\uFFFD\n"}},
 		{
 			name:   "timeout, reason is shown",
@@ -363,7 +362,7 @@ func TestCommandWaitsForNewState(t *testing.T) {
 					"not taken: pump-3/speed")(u)
 			}},
 			code: terminal.ExitUnfinished,
-			wants: []string{"\rHolding; waiting for Held: HoldValuesRefused not taken: pump-3/speed",
+			wants: []string{"\r0s  Holding; waiting for Held: HoldValuesRefused not taken: pump-3/speed",
 				"error: HOLD was executed, but the Unit is still Holding after 2s: HoldValuesRefused not taken: pump-3/speed\n"},
 		},
 		{name: "missing hold values are shown", args: []string{"hold", "mixer"}, answer: plugintest.Done(v1alpha1.UnitHolding),
@@ -421,7 +420,7 @@ func TestWaitingSurvivesServerRestart(t *testing.T) {
 	s.Draws = true
 	s.Steps = []func(){func() {}, func() { away = false }}
 	s.Run(t, "hold", "mixer").WantOK(t)
-	plugintest.WantContains(t, s.ErrOut, "\rno answer from the server; trying again")
+	plugintest.WantContains(t, s.ErrOut, "\r0s  no answer from the server; trying again")
 	plugintest.WantContains(t, s.Out, "mixer is Held\n")
 
 	for _, test := range []struct {
@@ -534,7 +533,7 @@ func TestCompletionOffersUnitsForCommand(t *testing.T) {
 	s := newSession(objects...).Run(t, "__complete", "restart", "h").WantOK(t)
 	plugintest.WantContains(t, s.Out, "held\tHeld Device: plc-1, plc-2, plc-3 and 1 more\n")
 	s = newSession(objects...).Run(t, "__complete", "hold", "held", "").WantOK(t)
-	assert.True(t, strings.HasPrefix(s.Out, ":4\n"), s.Out)
+	assert.True(t, strings.HasPrefix(s.Out, "running\tRunning\n:4\n"), s.Out)
 }
 
 func TestHeldByIsShort(t *testing.T) {

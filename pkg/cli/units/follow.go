@@ -20,8 +20,7 @@ import (
 
 // follow waits until the Unit reaches the new state. It keeps answer up to date.
 func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand) error {
-	shown := &terminal.Progress{Out: c.ErrOut, Draws: c.Draws(), Clock: c.Clock}
-	defer shown.End()
+	defer c.progress.End()
 	started := c.Clock.Now()
 	done := false
 	toward := destination(c.command)
@@ -36,7 +35,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 			switch record.Outcome {
 			case v1alpha1.CommandDone:
 				done = true
-				shown.End()
+				c.progress.End()
 				c.printDone(record, state)
 				c.printRun(response.Status.RunID)
 				c.printOverridden(record)
@@ -44,43 +43,43 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 					return nil
 				}
 				if toward == state {
-					return c.awaitSafeState(ctx, shown, started)
+					return c.awaitSafeState(ctx, started)
 				}
 			case v1alpha1.CommandAccepted:
 				if c.noWait {
 					fmt.Fprintf(c.messages, "%s: %s accepted, not executed yet\n", unitResource(c.unit), c.command)
 					return nil
 				}
-				shown.Show(0, 0, fmt.Sprintf("%s accepted; waiting for its execution", c.command))
+				c.progress.Show(0, 0, fmt.Sprintf("%s accepted; waiting for its execution", c.command))
 			default:
 				return c.refusedLater(record, state, unit)
 			}
 		}
 		if done {
 			if toward == v1alpha1.UnitRunning && runEnded(state) {
-				shown.End()
+				c.progress.End()
 				fmt.Fprintf(c.messages, "%s has reached the end of its run: completeWhen is true\n", unitResource(c.unit))
 				c.completes = true
 				toward = v1alpha1.UnitComplete
 			}
-			c.printSteps(ctx, shown, unit)
-			arrived, err := c.arrived(ctx, shown, state, toward, unit)
+			c.printSteps(ctx, unit)
+			arrived, err := c.arrived(ctx, state, toward, unit)
 			if err != nil {
 				return err
 			}
 			if arrived {
-				return c.awaitSafeState(ctx, shown, started)
+				return c.awaitSafeState(ctx, started)
 			}
-			c.printAwaited(ctx, shown, unit)
-			shown.Show(0, 0, c.waitingFor(unit, state, toward))
+			c.printAwaited(ctx, unit)
+			c.progress.Show(0, 0, c.waitingFor(unit, state, toward))
 		}
 
 		if waited := c.Clock.Now().Sub(started); waited >= c.waitLimit(unit) {
-			shown.End()
+			c.progress.End()
 			return c.timedOut(unit, done, toward)
 		}
-		if c.Pause(ctx, followEvery) != nil {
-			shown.End()
+		if c.Pause(ctx, c.readEvery) != nil {
+			c.progress.End()
 			return c.interrupted(done, state, toward)
 		}
 		looked, err := getUnit(ctx, c.Target, c.unit)
@@ -102,7 +101,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				operation: "follow the command", namespace: c.Namespace, unit: c.unit, verb: "get", role: viewRole,
 			}.explain(err)
 		default:
-			shown.Show(0, 0, "no answer from the server; trying again")
+			c.progress.Show(0, 0, "no answer from the server; trying again")
 		}
 	}
 }
@@ -129,7 +128,7 @@ func (c *unitCommand) printDone(record *v1alpha1.UnitCommandRecord, state v1alph
 	}
 	fmt.Fprintln(c.messages)
 	for _, warning := range record.Warnings {
-		fmt.Fprintln(c.ErrOut, terminal.Wrap("WARNING: "+terminal.Clean(warning.Message)))
+		fmt.Fprintln(c.ErrOut, "WARNING: "+terminal.Clean(warning.Message))
 	}
 }
 
@@ -174,11 +173,9 @@ func allowedCommands(state v1alpha1.UnitState, unit *v1alpha1.Unit) string {
 }
 
 // arrived reports whether the Unit has the new state, or returns why it cannot reach it.
-func (c *unitCommand) arrived(
-	ctx context.Context, shown *terminal.Progress, state, toward v1alpha1.UnitState, unit *v1alpha1.Unit,
-) (bool, error) {
+func (c *unitCommand) arrived(ctx context.Context, state, toward v1alpha1.UnitState, unit *v1alpha1.Unit) (bool, error) {
 	if state == toward {
-		shown.End()
+		c.progress.End()
 		fmt.Fprintf(c.messages, "%s is %s\n", unitResource(c.unit), state)
 		return true, nil
 	}
@@ -195,8 +192,8 @@ func (c *unitCommand) arrived(
 		Problem: fmt.Sprintf("the Unit did not reach %s: it is %s%s", toward, terminal.OrUnknown(string(state)), c.divertedBy(unit)),
 		Advice:  allowedCommands(state, unit) + " " + c.unitAdvice(),
 	}
-	if c.hasSteps(unit) || c.completes {
-		// Steps or the run may have moved equipment.
+	if c.hasSteps(unit) || c.endsSafe() {
+		// Steps, hold values or the run may have moved equipment.
 		missed.ExitCode = terminal.ExitUnfinished
 	}
 	return false, missed

@@ -8,7 +8,6 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -33,8 +32,8 @@ func (c *unitCommand) show(ctx context.Context) (*v1alpha1.Unit, error) {
 	}
 	now := c.Clock.Now()
 	status := &unit.Status
-	table := printers.GetNewTabWriter(c.messages)
-	line := func(name, value string) { fmt.Fprintf(table, "%s:\t%s\n", name, value) }
+	table := terminal.NewDetails()
+	line := func(name, value string) { table.Add(terminal.Cells(name+":", value)...) }
 	line("Unit", unit.Name)
 	line("Namespace", unit.Namespace)
 	state := terminal.OrUnknown(string(status.State))
@@ -65,7 +64,7 @@ func (c *unitCommand) show(ctx context.Context) (*v1alpha1.Unit, error) {
 	if last := status.LastCommand; last != nil {
 		line("Last command", describeRecord(last, now))
 	}
-	_ = table.Flush()
+	table.Print(c.messages)
 	fmt.Fprintln(c.messages)
 	return unit, nil
 }

@@ -68,7 +68,7 @@ func (c *unitCommand) endsSafe() bool { return c.command.Stops() || c.completes 
 
 // withStopLocally adds StopLocally to any error that leaves the safe state in doubt.
 func (c *unitCommand) withStopLocally(err error) error {
-	if err == nil || !c.endsSafe() || c.safeStateReported {
+	if err == nil || !c.endsSafe() || c.safeState != nil {
 		return err
 	}
 	return fmt.Errorf("%w\n%s", err, StopLocally)
@@ -76,7 +76,7 @@ func (c *unitCommand) withStopLocally(err error) error {
 
 // awaitSafeState waits until SafeState has a result. Call it after the command is Done: the server makes the condition Unknown in the
 // same write, so each later value is about this command.
-func (c *unitCommand) awaitSafeState(ctx context.Context, shown *terminal.Progress, started time.Time) error {
+func (c *unitCommand) awaitSafeState(ctx context.Context, started time.Time) error {
 	if !c.endsSafe() {
 		return nil
 	}
@@ -93,14 +93,14 @@ func (c *unitCommand) awaitSafeState(ctx context.Context, shown *terminal.Progre
 				return c.unconfirmed(fmt.Errorf("the Unit is %s now", unit.Status.State))
 			}
 			if safe.Status != metav1.ConditionUnknown || notSupervised(safe) {
-				shown.End()
+				c.progress.End()
 				return c.reportSafeState(unit, safe)
 			}
-			c.printAwaited(ctx, shown, unit)
+			c.printAwaited(ctx, unit)
 			err = errors.New(cmp.Or(safe.Message, safe.Reason))
 		}
-		shown.Show(0, 0, "waiting for the safe state: "+terminal.Clean(err.Error()))
-		if c.Clock.Since(started) >= limit || c.Pause(ctx, followEvery) != nil {
+		c.progress.Show(0, 0, "waiting for the safe state: "+terminal.Clean(err.Error()))
+		if c.Clock.Since(started) >= limit || c.Pause(ctx, c.readEvery) != nil {
 			return c.unconfirmed(err)
 		}
 	}
@@ -108,15 +108,15 @@ func (c *unitCommand) awaitSafeState(ctx context.Context, shown *terminal.Progre
 
 // printAwaited prints safeWhen once while the equipment has time to stop. It warns at once if a user must act, because the wait can take
 // minutes. The Unit may be nil.
-func (c *unitCommand) printAwaited(ctx context.Context, shown *terminal.Progress, unit *v1alpha1.Unit) {
+func (c *unitCommand) printAwaited(ctx context.Context, unit *v1alpha1.Unit) {
 	if unit == nil || !c.endsSafe() {
 		return
 	}
 	if unsafe := Unsafe(unit); unsafe != nil {
 		if c.warnedOf != unsafe.Reason {
 			c.warnedOf = unsafe.Reason
-			shown.End()
-			fmt.Fprintln(c.ErrOut, terminal.Wrap("WARNING: "+describeSafeState(unsafe)))
+			c.progress.End()
+			fmt.Fprintln(c.ErrOut, "WARNING: "+describeSafeState(unsafe))
 			fmt.Fprintln(c.ErrOut, "WARNING: "+MakeSafeLocally+" This command still waits.")
 		}
 		return
@@ -130,15 +130,15 @@ func (c *unitCommand) printAwaited(ctx context.Context, shown *terminal.Progress
 		conditions = append(conditions, condition.Describe())
 	}
 	text := fmt.Sprintf("Waiting at most %s until %s", effective.LogicOf(&unit.Spec).TimeToStop(), strings.Join(conditions, ", and "))
-	shown.End()
-	fmt.Fprintln(c.messages, terminal.Wrap(terminal.Clean(text)))
+	c.progress.End()
+	fmt.Fprintln(c.messages, terminal.Clean(text))
 }
 
 // reportSafeState prints a true condition, and returns any other as an error.
 func (c *unitCommand) reportSafeState(unit *v1alpha1.Unit, safe *metav1.Condition) error {
-	c.safeStateReported = true
+	c.safeState = safe
 	if failed := FailedSequence(unit); failed != nil {
-		fmt.Fprintln(c.ErrOut, terminal.Wrap("WARNING: the "+terminal.Clean(failed.Describe())))
+		fmt.Fprintln(c.ErrOut, "WARNING: the "+terminal.Clean(failed.Describe()))
 		fmt.Fprintln(c.ErrOut, "WARNING: "+CheckAfterSequence)
 	}
 	problem := fmt.Sprintf("the Unit is %s, but %s", terminal.OrUnknown(string(unit.Status.State)), describeSafeState(safe))
@@ -156,7 +156,7 @@ func (c *unitCommand) reportSafeState(unit *v1alpha1.Unit, safe *metav1.Conditio
 	case safe.Reason == v1alpha1.ReasonNothingToStop:
 		fmt.Fprintln(c.ErrOut, "WARNING: nothing to stop: the Unit has neither hold values nor safeWhen. All outputs keep their values.")
 	default:
-		fmt.Fprintln(c.messages, terminal.Wrap("The equipment is "+describeSafeState(safe)))
+		fmt.Fprintln(c.messages, "The equipment is "+describeSafeState(safe))
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func (c *unitCommand) labeled(ctx context.Context, unit *v1alpha1.Unit) *v1alpha
 }
 
 // printSteps prints each step of the command once, including steps that began and ended between two reads. The Unit may be nil.
-func (c *unitCommand) printSteps(ctx context.Context, shown *terminal.Progress, unit *v1alpha1.Unit) {
+func (c *unitCommand) printSteps(ctx context.Context, unit *v1alpha1.Unit) {
 	if unit == nil {
 		return
 	}
@@ -103,7 +103,7 @@ func (c *unitCommand) printSteps(ctx context.Context, shown *terminal.Progress, 
 	for i := int(c.printed.Step); i < min(int(current.Step), len(steps)); i++ {
 		c.printed.Step++
 		c.printed.Message = steps[i].Describe()
-		shown.End()
+		c.progress.End()
 		fmt.Fprintln(c.messages, terminal.Clean(c.printed.Describe()))
 	}
 }

@@ -128,5 +128,5 @@ func TestParametersAreMarkedAndCompleted(t *testing.T) {
 		assert.True(t, strings.HasPrefix(s.Out, want), "%s: %q", state, s.Out)
 	}
 	s := newSession(plugintest.Mixer(), pump).AnswerUnits(nil, plugintest.MixerTags(), nil).Run(t, "tags", "mixer").WantOK(t)
-	assert.Regexp(t, `AGE +PARAMETER\npump-3/speed .* 1s *\npump-3/temp .* 7s +yes\n`, s.Out)
+	assert.Regexp(t, `AGE\npump-3/speed .* 1s *\npump-3/temp .* 7s\n  PARAMETER: yes\n`, s.Out)
 }

@@ -78,7 +78,7 @@ func (r *restoreCommand) run(ctx context.Context) error {
 		fmt.Fprintf(r.Out, "No tag of Unit %s still has its hold value; nothing to restore.\n", r.unit)
 		return nil
 	}
-	table := &terminal.Table{MaxWidth: terminal.MaxWidth, Header: []terminal.Column{
+	table := &terminal.Table{Header: []terminal.Column{
 		{Name: "TAG"},
 		{Name: "NOW", AlignRight: true, MinWidth: 24},
 		{Name: "BEFORE THE HOLD", AlignRight: true, MinWidth: 24},

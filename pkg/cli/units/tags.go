@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -60,7 +59,7 @@ type tagsCommand struct {
 	// only selects ControlModules and tags; empty selects all.
 	only      []runtimeapi.TagKey
 	watching  bool
-	output    string
+	output    terminal.Output
 	noHeaders bool
 	// since is the time for which trends are shown, or 0.
 	since time.Duration
@@ -72,7 +71,6 @@ type tagsCommand struct {
 
 func newTagsCommand(env connection.Environment) *cobra.Command {
 	const form = "tags UNIT [MODULE[/TAG]...]"
-	outputs := []string{"wide", "json", "yaml", "name"}
 	command := &tagsCommand{Environment: env}
 	cmd := &cobra.Command{
 		Use:                   form,
@@ -95,9 +93,7 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 				command.only = append(command.only, runtimeapi.ParseTagKey(arg))
 			}
 			switch {
-			case command.output != "" && !slices.Contains(outputs, command.output):
-				return terminal.NewError(fmt.Sprintf("-o %s is not supported", command.output), "Use -o wide, json, yaml or name.")
-			case command.output == "name" && command.watching:
+			case command.output.Format == "name" && command.watching:
 				return terminal.NewError("-o name cannot be used with -w", "Remove one of them.")
 			case cmd.Flags().Changed("since") && command.watching:
 				return terminal.NewError("--since cannot be used with -w",
@@ -111,7 +107,7 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 			}
 			ctx, cancel := env.Interruptible(cmd.Context())
 			defer cancel()
-			if command.output == "" || command.output == "wide" {
+			if command.output.Format == "" || command.output.Wide() {
 				command.readDeclarations(ctx)
 			}
 			if command.watching {
@@ -121,10 +117,9 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVarP(&command.watching, "watch", "w", false, "Follow the values until Ctrl-C")
-	cmd.Flags().StringVarP(&command.output, "output", "o", "", "Output format: wide, json, yaml or name")
+	command.output.AddFlag(cmd, "wide", "name")
 	cmd.Flags().DurationVar(&command.since, "since", 0, "Show the trend of this time, for example 10m; at most 1h")
 	cmd.Flags().BoolVar(&command.noHeaders, "no-headers", false, "Do not print headers")
-	connection.CompleteFlag(cmd, "output", outputs...)
 	return cmd
 }
 
@@ -141,7 +136,7 @@ func (c *tagsCommand) readDeclarations(ctx context.Context) {
 	c.descriptions = map[string]func(string) string{}
 	specOf := specLookup(ctx, c.Target, c.Namespace)
 	for _, controlModule := range controlModules {
-		if c.output == "wide" {
+		if c.output.Wide() {
 			c.descriptions[controlModule.Name] = effective.Descriptions(&controlModule, specOf)
 		}
 		for _, tag := range controlModule.Spec.Tags {
@@ -190,13 +185,13 @@ func (c *tagsCommand) show(ctx context.Context) error {
 	}
 	missing := c.missing(tags.Items)
 	tags.Items = slices.DeleteFunc(tags.Items, func(tag v1alpha1.TagValue) bool { return !c.shows(tag.Tag) })
-	switch c.output {
-	case "json", "yaml":
-		if err := c.printObject(tags); err != nil {
+	switch {
+	case c.output.Structured():
+		if err := c.output.Print(c.Out, tags); err != nil {
 			return err
 		}
 		return missing
-	case "name":
+	case c.output.Format == "name":
 		for _, tag := range tags.Items {
 			fmt.Fprintln(c.Out, terminal.Clean(tag.Tag))
 		}
@@ -212,9 +207,7 @@ func (c *tagsCommand) show(ctx context.Context) error {
 		c.showTrends(tags.Items)
 		return missing
 	}
-	table := c.tagGrid(tags.Items, c.Clock.Now(), true)
-	table.MaxWidth = terminal.WidthLimit(c.output)
-	c.PrintTable(table, c.noHeaders)
+	c.PrintTable(c.tagGrid(tags.Items, c.Clock.Now(), true), c.noHeaders)
 	return missing
 }
 
@@ -265,12 +258,9 @@ func (c *tagsCommand) explain(err error) error {
 // showTrends shows the trends of tags. They fit the width of the terminal.
 func (c *tagsCommand) showTrends(tags []v1alpha1.TagValue) {
 	trends := newTrendPrinter(tags, c.since, c.Clock.Now())
-	width := terminal.WidthLimit(c.output)
-	if width > 0 {
-		columns, _ := c.Display().Size()
-		width = min(width, columns)
-	}
-	c.PrintTable(trends.table(tags, width), c.noHeaders)
+	table := trends.table(tags, c.TableWidth(c.output.Wide(), false))
+	table.Wide = c.output.Wide()
+	c.PrintTable(table, c.noHeaders)
 	fmt.Fprint(c.ErrOut, trends.explainNewTrends(tags))
 }
 
@@ -304,14 +294,6 @@ func (c *tagsCommand) missing(tags []v1alpha1.TagValue) error {
 		fmt.Sprintf("List its tags with: kubectl fieldplane -n %s tags %s -o name", c.Namespace, c.unit))
 }
 
-func (c *tagsCommand) printObject(tags *v1alpha1.UnitTags) error {
-	tags.SetGroupVersionKind(v1alpha1.SchemeGroupVersion.WithKind("UnitTags"))
-	if c.output == "yaml" {
-		return (&printers.YAMLPrinter{}).PrintObj(tags, c.Out)
-	}
-	return terminal.JSONPrinter{}.PrintObj(tags, c.Out)
-}
-
 func tagName(controlModule, tag string) string { return controlModule + "/" + tag }
 
 func valueColumns() []terminal.Column {
@@ -320,14 +302,11 @@ func valueColumns() []terminal.Column {
 
 // tagGrid returns the table of tags. Without a live stream, it marks quality and status as old.
 func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool) *terminal.Table {
-	wide := c.output == "wide"
-	table := &terminal.Table{Header: append(valueColumns(), terminal.Columns("UNIT", "QUALITY", "STATUS", "AGE")...)}
+	table := &terminal.Table{Wide: c.output.Wide(), Header: append(valueColumns(), terminal.Columns("UNIT", "QUALITY", "STATUS", "AGE")...)}
 	if len(c.parameters) > 0 {
 		table.Header = append(table.Header, terminal.Column{Name: "PARAMETER"})
 	}
-	if wide {
-		table.Header = append(table.Header, terminal.Columns("ACCESS", "IOMODULE", "ADDRESS", "MESSAGE", "DESCRIPTION")...)
-	}
+	table.Header = append(table.Header, terminal.WideColumns("ACCESS", "IOMODULE", "ADDRESS", "MESSAGE", "DESCRIPTION")...)
 	for i := range tags {
 		tag := &tags[i]
 		quality := terminal.Quality(string(tag.Quality))
@@ -349,10 +328,7 @@ func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool
 		} else if len(c.parameters) > 0 {
 			row = append(row, terminal.Span{})
 		}
-		if wide {
-			row = append(row, terminal.Span{Text: string(tag.Access)}, terminal.Span{Text: tag.IOModule}, terminal.Span{Text: tag.Address},
-				terminal.Span{Text: tag.Message}, terminal.Span{Text: c.description(tag.Tag)})
-		}
+		row = append(row, terminal.Cells(string(tag.Access), tag.IOModule, tag.Address, tag.Message, c.description(tag.Tag))...)
 		table.Add(row...)
 	}
 	return table

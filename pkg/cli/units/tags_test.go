@@ -91,7 +91,7 @@ func TestTagsShowServerErrors(t *testing.T) {
 		what, todo string
 	}{
 		{"no Unit", []string{"tags"}, nil, "the Unit is missing", "kubectl get units -A"},
-		{"unsupported output", []string{"tags", "mixer", "-o", "table"}, nil, "-o table is not supported", "-o wide, json, yaml or name"},
+		{"unsupported output", []string{"tags", "mixer", "-o", "table"}, nil, "json, yaml or jsonpath", "--help"},
 		{"-o name with -w", []string{"tags", "mixer", "-w", "-o", "name"}, nil, "-o name cannot be used with -w", "Remove one"},
 		{"trends with -w", []string{"tags", "mixer", "-w", "--since", "10m"}, nil, "--since cannot be used with -w", "Remove one"},
 		{"too long trends", []string{"tags", "mixer", "--since", "2h"}, nil, "--since 2h0m0s is not possible", "from 10s to 1h"},
@@ -210,12 +210,12 @@ Live, updated 0s ago. Press Ctrl-C to end.
 TAG         VALUE   UNIT    QUALITY   STATUS   AGE
 cm/tag-00       1   1/min   Good      Good     1s
 cm/tag-01       1   1/min   Good      Good     1s
-cm/tag-02       1   1/min   Good      Good     1s
-17 more tags do not fit, 2 of them not Good. Select tags wi…`)
+18 more tags do not fit, 2 of them not Good. Select some
+  with MODULE[/TAG].`)
 
 		window.Resize(30, 24)
 		picture := w.Tick(0).Picture()
-		plugintest.WantContains(t, picture, "Unit site-a/mixer   20 tags: …\n", "\ncm/tag-19       1   1/min   B…")
+		plugintest.WantContains(t, picture, "2 Bad\n", "QUALITY: Good", "15 more tags do not fit")
 		for _, line := range strings.Split(picture, "\n") {
 			assert.LessOrEqual(t, terminal.TextWidth(line), 30, "wider than the terminal: %q", line)
 		}

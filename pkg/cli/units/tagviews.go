@@ -16,7 +16,7 @@ import (
 func (c *tagsCommand) view() tagView {
 	display := c.Display()
 	switch {
-	case c.output == "json" || c.output == "yaml":
+	case c.output.Structured():
 		return &tagObjects{tagRemarks{c}}
 	case display.Draws:
 		return &tagScreen{tagsCommand: c, display: display, screen: &terminal.Screen{Out: c.Out, Colours: display.Colours}}
@@ -57,7 +57,7 @@ func (v *tagObjects) changed(_ *tagBoard, event watch.EventType, tags *v1alpha1.
 	if len(shown.Items)+len(shown.Removed) == 0 && event != watch.Added {
 		return nil
 	}
-	return v.printObject(shown)
+	return v.output.Print(v.Out, shown)
 }
 
 // tagLines writes a line for each changed value, quality or status.
@@ -71,13 +71,9 @@ func (v *tagLines) changed(board *tagBoard, event watch.EventType, tags *v1alpha
 	if event == watch.Bookmark {
 		return nil
 	}
-	table := &terminal.Table{
-		Header: append(terminal.Columns("TIME"), valueColumns()...), MinWidths: v.widths, MaxWidth: terminal.WidthLimit(v.output),
-	}
-	table.Header = append(table.Header, terminal.Columns("UNIT", "QUALITY", "STATUS")...)
-	if v.output == "wide" {
-		table.Header = append(table.Header, terminal.Columns("IOMODULE", "ADDRESS", "MESSAGE")...)
-	}
+	table := &terminal.Table{MinWidths: v.widths, Wide: v.output.Wide()}
+	table.Header = slices.Concat(terminal.Columns("TIME"), valueColumns(), terminal.Columns("UNIT", "QUALITY", "STATUS"),
+		terminal.WideColumns("IOMODULE", "ADDRESS", "MESSAGE"))
 	for i := range tags.Items {
 		tag := &tags.Items[i]
 		if !v.shows(tag.Tag) {
@@ -87,25 +83,11 @@ func (v *tagLines) changed(board *tagBoard, event watch.EventType, tags *v1alpha
 		if exists && sameReading(&old, tag) {
 			continue
 		}
-		row := []terminal.Span{
-			{Text: v.stamp()},
-			{Text: tag.Tag},
-			{Text: terminal.Value(tag.Value, tag.Text)},
-			{Text: tag.EngineeringUnit},
-			{Text: string(tag.Quality)},
-			{Text: tag.Status},
-		}
-		if v.output == "wide" {
-			row = append(row, terminal.Span{Text: tag.IOModule}, terminal.Span{Text: tag.Address}, terminal.Span{Text: tag.Message})
-		}
-		table.Add(row...)
+		table.Add(terminal.Cells(v.stamp(), tag.Tag, terminal.Value(tag.Value, tag.Text), tag.EngineeringUnit, string(tag.Quality),
+			tag.Status, tag.IOModule, tag.Address, tag.Message)...)
 	}
 	for _, tag := range board.removedTags {
-		row := make([]terminal.Span, len(table.Header))
-		row[0] = terminal.Span{Text: v.stamp()}
-		row[1] = terminal.Span{Text: tag.Tag}
-		row[4] = terminal.Span{Text: "removed"}
-		table.Add(row...)
+		table.Add(terminal.Cells(v.stamp(), tag.Tag, "", "", "removed")...)
 	}
 	if len(table.Rows) == 0 {
 		if !v.started {
@@ -114,10 +96,8 @@ func (v *tagLines) changed(board *tagBoard, event watch.EventType, tags *v1alpha
 		v.started = true
 		return nil
 	}
-	for _, line := range table.Lines(v.noHeaders || v.widths != nil) {
-		if _, err := fmt.Fprintln(v.Out, line.Render(0, false)); err != nil {
-			return err
-		}
+	if err := v.PrintLines(table.Lines(v.noHeaders || v.widths != nil)); err != nil {
+		return err
 	}
 	v.widths = table.Widths()
 	v.started = true
@@ -155,7 +135,7 @@ func (v *tagScreen) frame(board *tagBoard) error {
 		return nil
 	}
 	v.drawn = now
-	return v.screen.Draw(v.render(board, width, height), width, height)
+	return v.screen.Draw(v.render(board, v.stream(board, v.Clock.Now()), width, height), width, height)
 }
 
 // close prints the last frame as normal lines.
@@ -165,25 +145,23 @@ func (v *tagScreen) close(board *tagBoard) {
 		return
 	}
 	width, height := v.display.Size()
-	lines := v.render(board, width, height)
+	stream := v.stream(board, v.Clock.Now())
 	if board.live {
-		lines[1] = terminal.Line{{Text: "Ended at the time above. The values are no longer updated.", Tone: terminal.Dim}}
+		stream = terminal.Line{{Text: "Ended at the time above. The values are no longer updated.", Tone: terminal.Dim}}
 	}
-	for _, line := range lines {
-		fmt.Fprintln(v.Out, line.Render(width, v.display.Colours))
-	}
+	_ = v.PrintLines(v.render(board, stream, width, height))
 }
 
 // render returns the lines for a terminal of this size.
-func (v *tagScreen) render(board *tagBoard, width, height int) []terminal.Line {
+func (v *tagScreen) render(board *tagBoard, stream terminal.Line, width, height int) []terminal.Line {
 	keys := board.sorted()
 	now := v.Clock.Now()
-	lines := []terminal.Line{
+	lines := terminal.Fit(width,
 		terminal.LeftAndRight(terminal.Span{
 			Text: terminal.Clean(fmt.Sprintf("Unit %s/%s   %s", v.Namespace, v.unit, countTags(board, keys, now))), Tone: terminal.Heading,
 		}, now.Format("15:04:05"), width),
-		v.stream(board, now),
-	}
+		stream,
+	)
 	switch {
 	case !board.known:
 		return lines
@@ -193,28 +171,30 @@ func (v *tagScreen) render(board *tagBoard, width, height int) []terminal.Line {
 		return append(lines, nil, terminal.TextLine("The Unit has no tags. ControlModules with this Unit in unitRef declare them."))
 	}
 	lines = append(lines, nil)
-	// One line is for the headers, one for the count of hidden tags.
-	room := max(0, height-len(lines)-1)
-	fits := len(keys)
-	if fits > room {
-		fits = max(0, room-1)
-	}
-	table := v.tagGrid(board.values(keys[:fits]), now, board.current(now))
-	table.MinWidths = v.widths
-	table.MaxWidth = width
-	v.widths = table.Widths()
-	lines = append(lines, table.Lines(v.noHeaders)...)
-	if hidden := keys[fits:]; len(hidden) > 0 {
-		_, uncertain, bad := board.count(hidden)
-		note := fmt.Sprintf("%d more tags do not fit, %d of them not Good. Select tags with: kubectl fieldplane tags %s MODULE[/TAG]",
-			len(hidden), uncertain+bad, v.unit)
-		emphasis := terminal.Dim
-		if uncertain+bad > 0 {
-			emphasis = terminal.Warning
+	// A tag can take several lines.
+	for count := min(len(keys), height); ; count-- {
+		table := v.tagGrid(board.values(keys[:count]), now, board.current(now))
+		table.MinWidths = v.widths
+		table.MaxWidth = width
+		body := table.Lines(v.noHeaders)
+		if count < len(keys) {
+			body = append(body, v.countHidden(board, keys[count:]))
 		}
-		lines = append(lines, terminal.Line{{Text: terminal.Clean(note), Tone: emphasis}})
+		if body = terminal.Fit(width, body...); len(lines)+len(body) <= height || count == 0 {
+			v.widths = table.Widths()
+			return append(lines, body...)
+		}
 	}
-	return lines
+}
+
+// countHidden describes the tags for which the screen has no room.
+func (v *tagScreen) countHidden(board *tagBoard, hidden []v1alpha1.TagReference) terminal.Line {
+	_, uncertain, bad := board.count(hidden)
+	note := fmt.Sprintf("%d more tags do not fit, %d of them not Good. Select some with MODULE[/TAG].", len(hidden), uncertain+bad)
+	if uncertain+bad > 0 {
+		return terminal.Line{{Text: note, Tone: terminal.Warning}}
+	}
+	return terminal.Line{{Text: note, Tone: terminal.Dim}}
 }
 
 // stream describes the state of the connection.

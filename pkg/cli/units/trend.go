@@ -41,7 +41,7 @@ func newTrendPrinter(tags []v1alpha1.TagValue, since time.Duration, now time.Tim
 func (p trendPrinter) table(tags []v1alpha1.TagValue, width int) *terminal.Table {
 	table := &terminal.Table{Header: []terminal.Column{
 		{Name: "TAG"},
-		{Name: "NOW", AlignRight: true},
+		{Name: "NOW", AlignRight: true, MinWidth: 16},
 		{Name: "MIN", AlignRight: true},
 		{Name: "MAX", AlignRight: true},
 		{Name: "UNIT"},

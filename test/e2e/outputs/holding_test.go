@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/harness"
@@ -51,6 +52,29 @@ func secondWriter(s *site) {
 	}
 	other.retry(func() error { return other.write(77, pump) })
 	s.expectCorrection(pump)
+}
+
+// One command holds several Units. Neither a Unit whose device ignores writes nor a missing Unit keeps another one running.
+func severalUnits(s *site) {
+	other := newSite(s.T, startDevice(s.T, devices.Options{Protocol: v1alpha1.ProtocolModbus}))
+	label := []byte(`{"metadata":{"labels":{"area":"` + s.namespace + `"}}}`)
+	for _, one := range []*site{s, other} {
+		one.run()
+		_, err := one.admin.Units(one.namespace).Patch(s.Context(), unitName, types.MergePatchType, label, metav1.PatchOptions{})
+		require.NoError(s, err)
+	}
+	other.device.OnWrite(pump, devices.IgnoreWrites)
+	command := env.Plugin(s.Context(), s.namespace, "hold", "-A", "-l", "area="+s.namespace)
+	output, _ := command.CombinedOutput()
+	require.Equal(s, 2, command.ProcessState.ExitCode(), "%s", output)
+	require.True(s, s.atHoldValues(pump, discharge, agitator), "%s", output)
+	s.expectWords(string(output), s.namespace+"/line: Held, safe", other.namespace+"/line: ERROR")
+	other.waitForOutputs(discharge, agitator)
+
+	s.plugin(0, "restart")
+	s.retry(func() error { return s.write(setpoint, pump) })
+	s.expectWords(s.plugin(2, "hold", "missing"), "line: Held, safe", "missing: ERROR")
+	require.True(s, s.atHoldValues(pump))
 }
 
 // Outputs whose writes get no reply do not stop the next one, and all are named.

@@ -39,6 +39,7 @@ func TestUnitReportsWhatDevicesShow(t *testing.T) {
 		{name: "output changes while held", run: outputChangesWhileHeld},
 		{name: "output changes behind the probe", run: outputChangesWhileHeld, device: devices.Options{OneConnection: true}},
 		{name: "second writer", run: secondWriter},
+		{name: "several Units", run: severalUnits, device: devices.Options{Protocol: v1alpha1.ProtocolModbus}},
 		{name: "ignored writes", run: ignoredWrites},
 		{name: "short reply", run: shortReply},
 		{name: "declared order", run: declaredOrder},

@@ -1,0 +1,138 @@
+package terminal
+
+import (
+	"io"
+	"regexp"
+	"strings"
+)
+
+const (
+	indentation  = "  "
+	continuation = ` \`
+)
+
+var (
+	// word matches a word with the spaces before it.
+	word = regexp.MustCompile(` *[^ ]+`)
+	// shellWord matches a word of a command with its quoted parts. A flag and its value stay together.
+	shellWord = regexp.MustCompile(` *(?:[\[(]?--?[\w-]+ \b)?(?:'[^']*'|"[^"]*"|[^ ])+`)
+	// continuedCommand matches a line of a command that already has several lines.
+	continuedCommand = regexp.MustCompile(`^    --\w| \\$`)
+	// suggestedCommand matches a command up to the end of its clause.
+	suggestedCommand = regexp.MustCompile(
+		`(?:^|: |\bwith |\b[Rr]un |\b[Uu]se |\b[Ss]ee )((?:kubectl|talosctl|helm) (?:'[^']*'|"[^"]*"|.)+?)(?:[.,;] |\b\.$|$)`)
+)
+
+// foldingWriter breaks the long lines of each write.
+type foldingWriter struct {
+	out   io.Writer
+	width func() int
+}
+
+// Folding returns a writer that breaks lines between words. Write each line at once.
+func Folding(out io.Writer, width func() int) io.Writer { return &foldingWriter{out, width} }
+
+// Verbatim returns a writer that breaks no line. Use it for data, such as YAML or a certificate.
+func Verbatim(out io.Writer) io.Writer {
+	if folding, ok := out.(*foldingWriter); ok {
+		return folding.out
+	}
+	return out
+}
+
+// widthOf returns the width of the terminal behind a writer, or DefaultWidth.
+func widthOf(out io.Writer) int {
+	if folding, ok := out.(*foldingWriter); ok {
+		return folding.width()
+	}
+	return DefaultWidth
+}
+
+func (w *foldingWriter) Write(text []byte) (int, error) {
+	width := w.width()
+	var lines []string
+	for line := range strings.SplitSeq(string(text), "\n") {
+		lines = append(lines, fold(line, width, indentation)...)
+	}
+	if _, err := io.WriteString(w.out, strings.Join(lines, "\n")); err != nil {
+		return 0, err
+	}
+	return len(text), nil
+}
+
+// Fold returns the text in lines of a width. Further lines are indented.
+func (s Span) Fold(width int) []Line {
+	var lines []Line
+	for _, text := range fold(s.Text, width, indentation) {
+		lines = append(lines, Line{{Text: text, Tone: s.Tone}})
+	}
+	return lines
+}
+
+// fold breaks a line between words, and adds hanging to the indentation of further lines. A suggested command gets its own lines.
+func fold(line string, width int, hanging string) []string {
+	if TextWidth(line) <= width {
+		return []string{line}
+	}
+	rest := strings.TrimLeft(line, " ")
+	prefix := strings.TrimSuffix(line, rest)
+	indent := prefix + hanging
+	if continuedCommand.MatchString(line) {
+		command, continues := strings.CutSuffix(rest, continuation)
+		lines := FoldCommand(prefix, command, continuation, width-len(continuation))
+		if continues {
+			lines[len(lines)-1] += continuation
+		}
+		return lines
+	}
+	var lines []string
+	for {
+		match := suggestedCommand.FindStringSubmatchIndex(rest)
+		if match == nil {
+			return append(lines, FoldWords(prefix, rest, indent, width)...)
+		}
+		if before := strings.TrimSpace(rest[:match[2]]); before != "" {
+			lines = append(lines, FoldWords(prefix, before, indent, width)...)
+			prefix = indent
+		}
+		lines = append(lines, FoldCommand(prefix, rest[match[2]:match[3]], continuation, width)...)
+		rest = rest[match[1]:]
+		if rest == "" {
+			return lines
+		}
+	}
+}
+
+// FoldWords breaks a text between words. The first line begins with prefix, and the others with indent.
+func FoldWords(prefix, text, indent string, width int) []string {
+	lines := fill(prefix, word.FindAllString(text, -1), "", indent, width)
+	// A question ends with a space.
+	if last := &lines[len(lines)-1]; strings.HasSuffix(text, " ") && TextWidth(*last) < width {
+		*last += " "
+	}
+	return lines
+}
+
+// FoldCommand breaks a shell command outside its quotes. All lines but the last end with lineEnd.
+func FoldCommand(indent, command, lineEnd string, width int) []string {
+	return fill(indent, shellWord.FindAllString(command, -1), lineEnd, indent+indentation, width)
+}
+
+// fill joins words to lines. It leaves a word that is longer than a line to the terminal, so that users can still copy it.
+func fill(prefix string, words []string, lineEnd, indent string, width int) []string {
+	var lines []string
+	line := prefix
+	for i, next := range words {
+		needed := TextWidth(line) + TextWidth(next)
+		if i < len(words)-1 {
+			needed += len(lineEnd)
+		}
+		if i > 0 && needed > width {
+			lines = append(lines, line+lineEnd)
+			line = indent + strings.TrimLeft(next, " ")
+		} else {
+			line += next
+		}
+	}
+	return append(lines, line)
+}

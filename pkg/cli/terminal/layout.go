@@ -1,0 +1,142 @@
+package terminal
+
+import "strings"
+
+// Spaces between two columns.
+const (
+	normalGap = 3
+	narrowGap = 2
+)
+
+// layout places the columns of a table. It refers to them by index.
+type layout struct {
+	*Table
+	// beside are the columns with a header. below are those without room: their cells follow each row, with their names.
+	beside, below []int
+	widths        []int
+	gap           int
+}
+
+// layout fits the table into MaxWidth. It narrows the gaps, then folds texts, then moves the last columns below their rows.
+func (t *Table) layout() layout {
+	var shown []int
+	for i, column := range t.Header {
+		if t.Wide || !column.Wide {
+			shown = append(shown, i)
+		}
+	}
+	for count := len(shown); ; count-- {
+		l := layout{Table: t, beside: shown[:count], below: shown[count:], widths: t.Widths(), gap: normalGap}
+		if t.MaxWidth == 0 || l.narrow() || count == 1 {
+			return l
+		}
+	}
+}
+
+// narrow takes room from the columns that can spare the most, and reports whether the table fits.
+func (l *layout) narrow() bool {
+	if l.width() <= l.MaxWidth {
+		return true
+	}
+	l.gap = narrowGap
+	spare := make([]int, len(l.widths))
+	for _, i := range l.beside {
+		spare[i] = l.widths[i] - l.leastWidth(i)
+	}
+	for l.width() > l.MaxWidth {
+		widest := l.beside[0]
+		for _, i := range l.beside {
+			if spare[i] > spare[widest] {
+				widest = i
+			}
+		}
+		if spare[widest] <= 0 {
+			return false
+		}
+		spare[widest]--
+		l.widths[widest]--
+	}
+	return true
+}
+
+func (l *layout) width() int {
+	total := l.gap * (len(l.beside) - 1)
+	for _, i := range l.beside {
+		total += l.widths[i]
+	}
+	return total
+}
+
+// leastWidth returns the width that a column needs if its texts are folded.
+func (l *layout) leastWidth(i int) int {
+	column := l.Header[i]
+	if column.MinWidth == 0 {
+		return l.widths[i]
+	}
+	least := max(column.MinWidth, TextWidth(column.Name))
+	for _, row := range l.Rows {
+		for _, piece := range fold(row[i].Text, least, "") {
+			least = max(least, TextWidth(piece))
+		}
+	}
+	return least
+}
+
+// align returns the lines of the cells that are beside each other.
+func (l *layout) align(row Line) []Line {
+	pieces := make([][]string, len(row))
+	height := 0
+	for _, i := range l.beside {
+		pieces[i] = fold(row[i].Text, l.widths[i], "")
+		height = max(height, len(pieces[i]))
+	}
+	lines := make([]Line, height)
+	for n := range lines {
+		for _, i := range l.beside {
+			cell := Span{Tone: row[i].Tone}
+			if n < len(pieces[i]) {
+				cell.Text = pieces[i][n]
+			}
+			padding := spaces(l.widths[i] - TextWidth(cell.Text))
+			if l.Header[i].AlignRight {
+				lines[n] = append(lines[n], padding, cell, spaces(l.gap))
+			} else {
+				lines[n] = append(lines[n], cell, padding, spaces(l.gap))
+			}
+		}
+	}
+	return lines
+}
+
+// overflow returns the lines of the cells that are below their row. Short cells share a line.
+func (l *layout) overflow(row Line) []Line {
+	var lines []Line
+	room := 0
+	for _, i := range l.below {
+		cell := row[i]
+		if cell.Text == "" {
+			continue
+		}
+		if l.Header[i].Sentences {
+			for _, text := range fold(indentation+cell.Text, l.MaxWidth, "") {
+				lines = append(lines, Line{{Text: text, Tone: cell.Tone}})
+			}
+			room = 0
+			continue
+		}
+		if name := l.Header[i].Name; name != "" {
+			cell.Text = name + ": " + cell.Text
+		}
+		cell.Text = indentation + cell.Text
+		if TextWidth(cell.Text) <= room {
+			lines[len(lines)-1] = append(lines[len(lines)-1], cell)
+		} else {
+			lines = append(lines, cell.Fold(l.MaxWidth)...)
+			room = l.MaxWidth
+		}
+		room -= TextWidth(cell.Text)
+	}
+	return lines
+}
+
+func spaces(count int) Span { return Span{Text: strings.Repeat(" ", max(0, count))} }

@@ -1,0 +1,118 @@
+package units
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+// selection has the arguments and flags that choose the Units of a command.
+type selection struct {
+	names           []string
+	selector        string
+	all, everywhere bool
+}
+
+// selectedUnit is a Unit of a selection.
+type selectedUnit struct {
+	namespace, name string
+	// invalid is the error of an argument that is no name. A typo must not keep the other Units running.
+	invalid error
+}
+
+func (s *selection) addFlags(cmd *cobra.Command) {
+	cmd.Flags().StringVarP(&s.selector, "selector", "l", "", "Select the Units with these labels, for example line=1")
+	cmd.Flags().BoolVar(&s.all, "all", false, "Select all Units of the namespace")
+	cmd.Flags().BoolVarP(&s.everywhere, "all-namespaces", "A", false, "With -l or --all: select in all namespaces")
+	connection.CompleteFlag(cmd, "selector")
+}
+
+// lists reports whether the server chooses the Units. An empty variable in a script must not select all of them.
+func (s *selection) lists() bool { return s.all || strings.TrimSpace(s.selector) != "" }
+
+func (s *selection) several() bool { return s.lists() || len(s.names) > 1 }
+
+// readArguments checks the selection, and sets unit if it is one name.
+func (c *unitCommand) readArguments(args []string) (err error) {
+	c.names = args
+	switch {
+	case len(args) > 1 && !c.command.Stops():
+		return terminal.NewError(fmt.Sprintf("%s takes one Unit, not %d arguments", c.name(), len(args)),
+			"Write: kubectl fieldplane "+c.name()+" UNIT")
+	case c.lists() && len(args) > 0, c.all && c.selector != "":
+		return terminal.NewError("nothing was sent: names, -l and --all exclude each other", "Use only one of them.")
+	case c.everywhere && !c.lists():
+		return terminal.NewError("nothing was sent: -A needs -l or --all", "For named Units, choose the namespace with -n.")
+	case !c.several():
+		c.unit, err = ParseUnit(c.name()+" UNIT", args)
+	}
+	return err
+}
+
+// selectUnits returns each selected Unit once. It sends no request for named Units.
+func (c *unitCommand) selectUnits(ctx context.Context) ([]selectedUnit, error) {
+	if c.lists() {
+		return c.matchingUnits(ctx)
+	}
+	var selected []selectedUnit
+	for _, arg := range c.names {
+		name, err := ParseUnit(c.name()+" UNIT...", []string{arg})
+		if err != nil {
+			name = terminal.Clean(arg)
+		}
+		if unit := (selectedUnit{c.Namespace, name, err}); !slices.Contains(selected, unit) {
+			selected = append(selected, unit)
+		}
+	}
+	return selected, nil
+}
+
+func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error) {
+	namespace := c.Namespace
+	where := "namespace " + namespace
+	if c.everywhere {
+		namespace = metav1.NamespaceAll
+		where = "any namespace"
+	}
+	list, err := c.listUnits(ctx, namespace)
+	if err != nil {
+		return nil, connection.Explain(err, fmt.Sprintf("list the Units, so %s was not sent", c.command),
+			"list on units for -l and --all. Name the Units instead")
+	}
+	if len(list.Items) == 0 {
+		return nil, terminal.NewError(fmt.Sprintf("%s was not sent: no Unit in %s matches", c.command, where),
+			"List them with: kubectl get units -A --show-labels")
+	}
+	var selected []selectedUnit
+	for _, unit := range list.Items {
+		selected = append(selected, selectedUnit{namespace: unit.Namespace, name: unit.Name})
+	}
+	return selected, nil
+}
+
+// listUnits asks until the server answers, as send does.
+func (c *unitCommand) listUnits(ctx context.Context, namespace string) (*v1alpha1.UnitList, error) {
+	started := c.Clock.Now()
+	for first := true; ; first = false {
+		attempt, cancel := context.WithTimeout(ctx, postTimeout)
+		list, err := c.Client.PhysicalV1alpha1().Units(namespace).List(attempt, metav1.ListOptions{LabelSelector: c.selector})
+		cancel()
+		if !connection.Retriable(err) || c.Clock.Since(started) >= c.timeout {
+			return list, err
+		}
+		if first {
+			fmt.Fprintf(c.ErrOut, "No answer yet (%s). Trying again.\n%s\n", terminal.FirstLine(err), StopLocally)
+		}
+		if c.Pause(ctx, connection.PollInterval) != nil {
+			return nil, err
+		}
+	}
+}

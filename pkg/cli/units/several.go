@@ -1,0 +1,159 @@
+package units
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+// readSpacing is the least average time between the reads of all Units. Many reads must not keep the server from the commands.
+const readSpacing = 20 * time.Millisecond
+
+// unitResult is the result of a command for one of several Units.
+type unitResult struct {
+	Namespace string `json:"namespace"`
+	Name      string `json:"name"`
+	// ExitCode is that of a command for only this Unit.
+	ExitCode int    `json:"exitCode"`
+	Message  string `json:"message"`
+	// Status is nil if the server has not accepted the command, or has not answered.
+	Status *v1alpha1.UnitCommandStatus `json:"status,omitempty"`
+}
+
+// runSeveral sends the command to all selected Units at once, and prints each result as soon as it is known.
+func (c *unitCommand) runSeveral(ctx context.Context) error {
+	selected, err := c.selectUnits(ctx)
+	if err != nil {
+		return err
+	}
+	c.readEvery = max(c.readEvery, time.Duration(len(selected))*readSpacing)
+	shared := &sharedTerminal{progress: c.progress}
+	results := make([]unitResult, len(selected))
+	finished := make(chan struct{}, len(selected))
+	for i, unit := range selected {
+		go func() {
+			results[i] = c.runSelected(ctx, unit, shared)
+			finished <- struct{}{}
+		}()
+	}
+	ticks, stop := c.Ticks(time.Second)
+	defer stop()
+	for waiting := len(selected); waiting > 0; {
+		shared.show(fmt.Sprintf("%s: waiting for %d of %d Units", c.command, waiting, len(selected)))
+		select {
+		case <-finished:
+			waiting--
+		case <-ticks:
+		}
+	}
+	c.progress.End()
+	var succeeded []string
+	for _, result := range results {
+		if result.ExitCode == terminal.ExitDone {
+			succeeded = append(succeeded, result.Name)
+		}
+	}
+	return cmp.Or(c.summarize(results), c.printOutput(terminal.List(results), succeeded...))
+}
+
+// runSelected runs a copy of the command for one Unit. It prints the warnings and the result, but not the steps.
+func (c *unitCommand) runSelected(ctx context.Context, unit selectedUnit, shared *sharedTerminal) unitResult {
+	label := c.label(unit.namespace, unit.name)
+	single := *c
+	single.Namespace = unit.namespace
+	single.unit = unit.name
+	single.Terminal = c.Silent()
+	single.progress = single.NewProgress()
+	single.messages = io.Discard
+	single.ErrOut = unitWriter{shared, c.ErrOut, label}
+
+	result := unitResult{Namespace: unit.namespace, Name: unit.name}
+	var response *v1alpha1.UnitCommand
+	err := unit.invalid
+	if err == nil {
+		response, err = single.send(ctx)
+	}
+	if err == nil {
+		err = single.follow(ctx, response)
+		result.Status = &response.Status
+	}
+	result.ExitCode = terminal.ExitCode(err)
+	advice := ""
+	switch {
+	case err != nil:
+		result.Message, advice, _ = strings.Cut("ERROR: "+err.Error(), "\n")
+	case isAccepted(response):
+		result.Message = fmt.Sprintf("%s accepted, not executed yet", c.command)
+	case c.noWait:
+		result.Message = fmt.Sprintf("%s, safe state not checked", response.Status.State)
+	default:
+		result.Message = fmt.Sprintf("%s, %s", response.Status.State, SafeStateLabel(single.safeState))
+	}
+	fmt.Fprintln(unitWriter{shared, c.messages, label}, terminal.Clean(result.Message))
+	fmt.Fprint(single.ErrOut, advice)
+	return result
+}
+
+func (c *unitCommand) label(namespace, name string) string {
+	if c.everywhere {
+		return namespace + "/" + name
+	}
+	return name
+}
+
+// summarize returns an error unless the command has succeeded for all Units. Its exit code is ExitFailed only if no Unit has changed.
+func (c *unitCommand) summarize(results []unitResult) error {
+	var failed []string
+	for _, result := range results {
+		if result.ExitCode != terminal.ExitDone {
+			failed = append(failed, c.label(result.Namespace, result.Name))
+		}
+	}
+	if len(failed) == 0 {
+		return nil
+	}
+	problem := fmt.Sprintf("%s has not succeeded for %d of %d Units: %s", c.command, len(failed), len(results), strings.Join(failed, ", "))
+	if slices.ContainsFunc(results, func(result unitResult) bool { return result.ExitCode != terminal.ExitFailed }) {
+		return terminal.NewUnfinished(problem, "The lines above have the causes.")
+	}
+	return terminal.NewError(problem, "Nothing changed. The lines above have the causes.")
+}
+
+// sharedTerminal keeps the lines of several Units and their common progress apart.
+type sharedTerminal struct {
+	mu       sync.Mutex
+	progress *terminal.Progress
+}
+
+func (s *sharedTerminal) show(text string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.progress.Show(0, 0, text)
+}
+
+// unitWriter begins each line with the name of a Unit.
+type unitWriter struct {
+	*sharedTerminal
+	out   io.Writer
+	label string
+}
+
+func (w unitWriter) Write(text []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.progress.End()
+	for line := range strings.Lines(string(text)) {
+		if _, err := fmt.Fprintf(w.out, "%s: %s\n", w.label, strings.TrimSuffix(line, "\n")); err != nil {
+			return 0, err
+		}
+	}
+	return len(text), nil
+}

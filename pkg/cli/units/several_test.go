@@ -1,0 +1,150 @@
+package units
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+)
+
+// severalUnits returns a session whose Units answer HOLD as their names say.
+func severalUnits() *plugintest.Session {
+	unit := func(namespace, name, line string, edits ...func(*v1alpha1.Unit)) runtime.Object {
+		u := plugintest.Mixer(append(edits, plugintest.InState(v1alpha1.UnitHeld))...)
+		u.Namespace = namespace
+		u.Name = name
+		u.Labels = map[string]string{"line": line}
+		return u
+	}
+	unsafe := plugintest.UnitCondition(v1alpha1.ConditionSafeState, "False", "NotReached", "it turns")
+	s := newSession(unit("site-a", "a", "1", confirmed), unit("site-a", "b", "2", confirmed), unit("site-b", "a", "1", confirmed),
+		unit("site-a", "unsafe", "2", unsafe), unit("site-b", "silent", "2"))
+	return s.AnswerUnits(func(command *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
+		switch command.Name {
+		case "missing":
+			return nil, apierrors.NewNotFound(v1alpha1.Resource("units"), command.Name)
+		case "forbidden":
+			return nil, apierrors.NewForbidden(v1alpha1.Resource("units"), command.Name, errors.New("no"))
+		case "silent":
+			return nil, errors.New("timeout")
+		case "aborted":
+			return plugintest.Done(v1alpha1.UnitAborted)(command)
+		default:
+			return plugintest.Done(v1alpha1.UnitHeld)(command)
+		}
+	}, nil, nil)
+}
+
+// Req: P-16
+func TestEachHeldUnitGetsItsResult(t *testing.T) {
+	for _, test := range []struct {
+		args  string
+		code  int
+		lines []string
+	}{
+		{"a b unit/a", 0, []string{"a: Held, safe", "b: Held, safe"}},
+		{"-l line=1", 0, []string{"a: Held, safe"}},
+		{"-l line=1 -A", 0, []string{"site-a/a: Held, safe", "site-b/a: Held, safe"}},
+		{"a unsafe --no-wait", 0, []string{"a: Held, safe state not checked", "unsafe: Held, safe state not checked"}},
+		{"--all", 2, []string{"a: Held, safe", "b: Held, safe", "unsafe: ERROR: the Unit is Held, but NOT SAFE (NotReached): it turns"}},
+		{"Typo missing forbidden a", 2, []string{"Typo: ERROR", "missing: ERROR", "forbidden: ERROR", "a: Held, safe"}},
+		{"missing silent -n site-b", 2, []string{"missing: ERROR: there is no Unit", "silent: ERROR: it is unknown"}},
+		{"missing aborted", 2, []string{"missing: ERROR", "aborted: ERROR: the Unit did not reach Held"}},
+		{"missing forbidden", 1, []string{"missing: ERROR", "forbidden: ERROR"}},
+		{"-l line=3", 1, nil},
+	} {
+		t.Run(test.args, func(t *testing.T) {
+			s := severalUnits().Run(t, strings.Fields("hold "+test.args)...)
+			assert.Equal(t, test.code, s.Code, s.ErrOut)
+			assert.Equal(t, len(test.lines), strings.Count(s.Out, "\n"), s.Out)
+			plugintest.WantContains(t, s.Out, test.lines...)
+			assert.Equal(t, test.code != 0, strings.Contains(s.ErrOut, StopLocally), s.ErrOut)
+		})
+	}
+}
+
+func TestFailedUnitsAreInTheData(t *testing.T) {
+	s := severalUnits().Run(t, "hold", "a", "missing", "unsafe", "-o", "jsonpath={range .items[*]}{.name}={.exitCode} {end}")
+	assert.Equal(t, "a=0 missing=1 unsafe=2 ", s.Out)
+}
+
+func TestUnclearSelectionSendsNothing(t *testing.T) {
+	severalUnits().Run(t, "stop", "a", "--all").WantRefused(t, "exclude each other", "only one")
+	severalUnits().Run(t, "stop", "-l", "line=1", "--all").WantRefused(t, "exclude each other", "only one")
+	severalUnits().Run(t, "abort", "a", "-A").WantRefused(t, "-A needs", "-n")
+	severalUnits().Run(t, "abort", "-l", " ").WantRefused(t, "the Unit is missing", "Write")
+	severalUnits().Run(t, "start", "a", "b").WantRefused(t, "takes one Unit", "Write")
+	severalUnits().Deny("units", apierrors.NewForbidden(v1alpha1.Resource("units"), "", errors.New("no"))).
+		Run(t, "hold", "--all").WantRefused(t, "HOLD was not sent", "Name the Units")
+}
+
+func TestRefusalAfterLostAnswerIsUnknown(t *testing.T) {
+	answer := errors.New("timeout")
+	s := newSession().AnswerUnits(func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) { return nil, answer }, nil, nil)
+	s.Steps = []func(){func() { answer = apierrors.NewUnauthorized("expired") }}
+	assert.Equal(t, terminal.ExitUnfinished, s.Run(t, "hold", "a").Code)
+}
+
+// The server answers no HOLD before it has all of them, and allows no other request.
+// Req: P-16
+func TestNoHoldWaitsForAnother(t *testing.T) {
+	const count = 200
+	var waiting atomic.Int32
+	allArrived, release := context.WithCancel(t.Context())
+	defer release()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		assert.Equal(t, http.MethodPost, r.Method, r.URL)
+		_, _ = io.Copy(io.Discard, r.Body)
+		defer waiting.Add(-1)
+		if waiting.Add(1) == count {
+			release()
+		}
+		select {
+		case <-allArrived.Done():
+		case <-r.Context().Done():
+		}
+		response, _ := plugintest.Done(v1alpha1.UnitHolding)(&v1alpha1.UnitCommand{})
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(response)
+	}))
+	defer server.Close()
+	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
+	const config = "clusters: [{name: c, cluster: {server: %q}}]\ncontexts: [{name: c, context: {cluster: c}}]\ncurrent-context: c"
+	require.NoError(t, os.WriteFile(kubeconfig, fmt.Appendf(nil, config, server.URL), 0o600))
+	target, err := connection.Open(connection.FlagsOf(kubeconfig), io.Discard)
+	require.NoError(t, err)
+	assert.Nil(t, target.Client.PhysicalV1alpha1().RESTClient().GetRateLimiter())
+
+	streams, _, out, _ := genericiooptions.NewTestIOStreams()
+	cmd := plugintest.Root(Commands)(connection.Environment{
+		Terminal: terminal.New(streams),
+		Connect:  func() (connection.Target, error) { return target, nil },
+		NewID:    func() string { return "id" },
+	})
+	args := []string{"hold", "--no-wait"}
+	for i := range count {
+		args = append(args, fmt.Sprint("unit-", i))
+	}
+	cmd.SetArgs(args)
+	require.NoError(t, cmd.Execute())
+	assert.Equal(t, count, strings.Count(out.String(), ": Holding"))
+}

@@ -202,6 +202,7 @@ func siteFor(args []string) []runtime.Object {
 	objects = append(objects, plugintest.TagAlarm("mixing", "mixer-drive/temperature", physical.AlarmMedium))
 	machine := objects[0].(*v1alpha1.TalosMachine)
 	machine.Status.NodeName = "mixer-1"
+	objects[2].(*v1alpha1.TalosMachine).Spec.Identity.Serial = "OTHER"
 	given := map[string]bool{}
 	for _, arg := range args {
 		given[arg] = true

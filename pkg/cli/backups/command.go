@@ -159,7 +159,9 @@ func (c *byteCounter) Write(data []byte) (int, error) {
 }
 
 // fetch writes the snapshot of a backup to a new file, and returns the checksum of the backup.
-func fetch(ctx context.Context, target backup.Target, name string, identities []age.Identity, path string, counter io.Writer) (string, error) {
+func fetch(
+	ctx context.Context, target backup.Target, name string, identities []age.Identity, path string, counter io.Writer,
+) (string, error) {
 	if _, err := os.Lstat(path); err == nil {
 		return "", fmt.Errorf("%s already exists: choose another file", path)
 	}

@@ -34,12 +34,15 @@ func TestOnlyCompleteSnapshotsAreFetched(t *testing.T) {
 	saved, err := backup.Save(t.Context(), volume.Settings(), "store-1", plugintest.Now(), backuptest.Stream(snapshot))
 	require.NoError(t, err)
 	assert.Contains(t, run(t, "list", from).WantOK(t).Out, fmt.Sprintf("%s   2026-11-29T12:00:00Z   %d\n", saved.Name, saved.Size))
+	assert.Equal(t, fmt.Sprint(saved.Size), run(t, "list", from, "-o", "jsonpath={.items[0].sizeBytes}").WantOK(t).Out)
 
 	key := filepath.Join(t.TempDir(), "key.txt")
 	require.NoError(t, os.WriteFile(key, []byte(volume.Identity.String()), 0o600))
 	file := filepath.Join(t.TempDir(), "etcd.db")
 	fetch := []string{"fetch", saved.Name, file, from, "--identity", key}
-	assert.Contains(t, run(t, fetch...).WantOK(t).Out, saved.Checksum)
+	fetched := run(t, fetch...).WantOK(t)
+	assert.Contains(t, fetched.Out, saved.Checksum)
+	assert.Contains(t, fetched.ErrOut, "0 MB fetched")
 	content, err := os.ReadFile(file)
 	require.NoError(t, err)
 	assert.Equal(t, snapshot, content)

@@ -39,7 +39,8 @@ Manufacturer:   Dell Inc.
 Product:        PowerEdge R650
 Serial:         7MK1J33
 MACs:           b4:45:06:aa:00:01, b4:45:06:aa:00:02
-Fingerprint:    xA9a1t2dMxB0NJ0qH1pDzilWbA3+DK/DjVbFaJBYheE=  (read over the network: compare it with the machine's console)
+Fingerprint:    xA9a1t2dMxB0NJ0qH1pDzilWbA3+DK/DjVbFaJBYheE=
+                (read over the network: compare it with the machine's console)
 First seen:     5m ago
 
 Links:
@@ -79,6 +80,9 @@ Patch cluster spec.configPatches[0]:
 Approve it as worker? This erases /dev/sda (4.0 TB ST4000NM, serial ZC1A, wwid naa.1). [y/N]: `+
 		`talosmachine.talos.fieldplane.dev/4c4c4544-004d-4b10-8056-b4c04f4a3133 approved as worker
 Follow it with: kubectl -n site-a get talosmachine 4c4c4544-004d-4b10-8056-b4c04f4a3133 --watch
+
+The worker waits for a control plane, and cluster plant has none.
+Approve a machine with --role controlplane.
 `)
 
 	update := s.Approval(t)
@@ -312,7 +316,7 @@ func TestApproveRefuses(t *testing.T) {
 		{
 			name:   "two machines",
 			args:   []string{"machine", "approve", plugintest.UUID, plugintest.UUID},
-			what:   "takes one machine, not 3 arguments",
+			what:   "takes one machine, not 2 arguments",
 			todo:   "machine approve NAME",
 			unseen: true,
 		},
@@ -380,7 +384,8 @@ func TestApproveAccepts(t *testing.T) {
 		},
 		{name: "UUID in upper case, name in the format of -o name",
 			args: []string{
-				"machine", "approve", "talosmachine.talos.fieldplane.dev/" + strings.ToUpper(plugintest.UUID), "--role", "worker", "--install-disk",
+				"machine", "approve", "talosmachine.talos.fieldplane.dev/" + strings.ToUpper(plugintest.UUID),
+				"--role", "worker", "--install-disk",
 				"/dev/sda", "-y",
 			}},
 		{name: "selector with one matching disk",

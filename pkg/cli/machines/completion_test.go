@@ -33,11 +33,12 @@ func TestCompletionOffersWaitingMachines(t *testing.T) {
 		{"clusters to upgrade", []string{"cluster", "upgrade", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
 		{"clusters to pause", []string{"cluster", "pause", ""}, "plant\tdeclares 192.0.2.0/24; not searched yet\n"},
 		{"new machines", []string{"machine", "replace", "mixer-1", "--with", ""}, serial},
-		{"outputs of secrets", []string{"cluster", "gen-secrets", "-o", ""}, "yaml\n"},
-		{"outputs", []string{"machine", "list", "--pending", "-o", ""}, "wide\njson\nyaml\nname\n"},
+		{"outputs of secrets", []string{"cluster", "gen-secrets", "-o", ""}, "json\nyaml\njsonpath=\n"},
+		{"outputs", []string{"machine", "list", "--pending", "-o", ""}, "wide\nname\njson\nyaml\njsonpath=\n"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(plugintest.Site()...).Run(t, append([]string{"__complete"}, test.args...)...).WantOK(t)
+			s := newSession(plugintest.PendingMachine(), plugintest.PlantCluster()).Run(t, append([]string{"__complete"}, test.args...)...).
+				WantOK(t)
 			have, directive, _ := strings.Cut(s.Out, ":4\n")
 			assert.Equal(t, test.want, have, "%q", s.Out)
 			assert.Empty(t, directive)
@@ -51,6 +52,7 @@ func TestCompletionFitsCommand(t *testing.T) {
 		return plugintest.PendingMachine(append(edits, func(m *v1alpha1.TalosMachine) {
 			m.Name = name
 			m.Spec.Endpoint = ""
+			m.Status.NodeName = ""
 			m.Spec.Identity.Serial = ""
 			m.Status.Hardware = nil
 		})...)

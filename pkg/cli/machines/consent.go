@@ -42,7 +42,8 @@ type consentCommand struct {
 func newConsentCommand(env connection.Environment) *cobra.Command {
 	command := &consentCommand{Environment: env}
 	cmd := newMachineVerb(env, machineVerb{
-		name: "consent", short: "Accept the effects of a machine's upgrade, reboot or reset", long: consentLong, example: consentExample,
+		name: "consent", short: "Accept the effects of a machine's upgrade, reboot or erasure",
+		long: consentLong, example: consentExample,
 		completes: func(machine *v1alpha1.TalosMachine) bool {
 			hasConsent := machine.Status.Operation != nil && machine.Status.Operation.Consent != nil
 			return awaitsConsent(machine.Status.Operation) || hasConsent

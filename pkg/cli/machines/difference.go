@@ -1,12 +1,9 @@
 package machines
 
 import (
-	"fmt"
 	"io"
 	"maps"
 	"slices"
-
-	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -19,13 +16,13 @@ func printChanges(out io.Writer, from, to *v1alpha1.TalosMachineSpec) {
 	after := settingsByPath(to)
 	all := maps.Clone(before)
 	maps.Copy(all, after)
-	table := printers.GetNewTabWriter(out)
+	table := terminal.NewDetails()
 	for _, path := range slices.Sorted(maps.Keys(all)) {
 		if before[path] != after[path] {
-			fmt.Fprintf(table, "  %s\t%s -> %s\n", terminal.Clean(path), orUnset(before[path]), orUnset(after[path]))
+			table.Add(terminal.Cells("  "+path, orUnset(before[path])+" -> "+orUnset(after[path]))...)
 		}
 	}
-	_ = table.Flush()
+	table.Print(out)
 }
 
 func settingsByPath(spec *v1alpha1.TalosMachineSpec) map[string]string {

@@ -241,7 +241,7 @@ func (d discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClus
 	if found := findings([]v1alpha1.TalosCluster{*cluster}); len(found) > 0 {
 		fmt.Fprint(d.Out, "\nMachines with an incomplete or ambiguous identity:\n")
 		d.PrintTable(findingTable(found, d.Clock.Now(), false, false), false)
-		printHints(d.Out, found)
+		printHints(d.Terminal, found)
 	}
 	failed := meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionDiscoveryReady)
 	if failed != nil && failed.Status == metav1.ConditionFalse {

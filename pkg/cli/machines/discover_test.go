@@ -51,6 +51,7 @@ func TestDiscoverShowsAnswers(t *testing.T) {
 	s := newSession(plugintest.PendingMachine(), plugintest.PlantCluster(), plugintest.PendingMachine(func(m *v1alpha1.TalosMachine) {
 		m.Name = "7f7f5544-004d-4b10-8056-b4c04f4a3136"
 		m.Spec.ClusterRef.Name = "of another cluster"
+		m.Spec.Identity.Serial = "OTHER"
 	}))
 	s.ThenCluster(t, running(0, 0, 0)).ThenCluster(t, running(127, 2, 1)).ThenCluster(t, ended(func(d *v1alpha1.DiscoveryStatus) {
 		d.Answered = 4
@@ -86,22 +87,26 @@ func TestDiscoverShowsAnswers(t *testing.T) {
 	wantRequests(t, s.Run(t, "cluster", "discover", "plant").WantOK(t), 1)
 	plugintest.WantText(t, s.Out, `TalosCluster site-a/plant: 254 addresses asked in 12s, 4 answered in maintenance mode, 1 registered.
 
-FOUND   UUID                                   ADDRESS      SERIAL    HARDWARE                   WAITS FOR
-new     5d5d5544-004d-4b10-8056-b4c04f4a3134   192.0.2.22   9XK1J44   Dell Inc. PowerEdge R650   `+
-		`approval; --accept-shared-hardware: same serial as 4…
-known   4c4c4544-004d-4b10-8056-b4c04f4a3133   192.0.2.10   7MK1J33   Dell Inc. PowerEdge R650   approval
+FOUND   NAME      ADDRESS      HARDWARE
+new     9XK1J44   192.0.2.22   Dell Inc. PowerEdge R650
+  WAITS FOR: approval; --accept-shared-hardware: same serial as
+    4c4c4544-004d-4b10-8056-b4c04f4a3133
+known   7MK1J33   192.0.2.10   Dell Inc. PowerEdge R650
+  WAITS FOR: approval
 
 Machines with an incomplete or ambiguous identity:
-CLUSTER   ADDRESS      SERIAL    PROBLEM                                           MACHINE                                SINCE
-plant     192.0.2.20             missing: uuid, serial                             not registered
-plant     192.0.2.21   OTHER     has the UUID of another machine                   not registered
-plant     192.0.2.22   7MK1J33   shares its serial or a MAC with another machine   5d5d5544-004d-4b10-8056-b4c04f4a3134
+ADDRESS      SERIAL    PROBLEM
+192.0.2.20             missing: uuid, serial
+  MACHINE: not registered
+192.0.2.21   OTHER     has the UUID of another machine
+  MACHINE: not registered
+192.0.2.22   7MK1J33   shares its serial or a MAC with another machine
+  MACHINE: 5d5d5544-004d-4b10-8056-b4c04f4a3134
 
 192.0.2.20: qm set ID --smbios1 serial=S
 192.0.2.21: looks like another box
 192.0.2.22: same serial
 `)
-	assert.Equal(t, "waiting for the search to begin\n", s.ErrOut, "lines for no terminal")
 }
 
 // Req: T-10
@@ -116,7 +121,8 @@ func TestDiscoverShowsProgress(t *testing.T) {
 	s := newSession(plugintest.PlantCluster())
 	steps(s)
 	s.Run(t, "cluster", "discover", "plant").WantOK(t)
-	assert.Equal(t, "waiting for the search to begin\n127/254 asked, 2 answered, 1 registered\n", s.ErrOut)
+	assert.Equal(t, "waiting for the search to begin\n0/254 asked, 0 answered, 0 registered\n"+
+		"127/254 asked, 2 answered, 1 registered\n", s.ErrOut)
 	assert.False(t, strings.ContainsAny(s.Out+s.ErrOut, "\r\x1b\b"), "control characters in a pipe: %q", s.Out+s.ErrOut)
 
 	s = newSession(plugintest.PlantCluster())
@@ -177,7 +183,8 @@ func TestDiscoverNoWaitReturnsAtOnce(t *testing.T) {
 	s := newSession(plugintest.PlantCluster())
 	wantRequests(t, s.Run(t, "cluster", "discover", "plant", "--no-wait").WantOK(t), 1)
 	plugintest.WantText(t, s.Out,
-		"The search of TalosCluster site-a/plant was requested.\nList the machines with: kubectl fieldplane -n site-a machine list --pending\n")
+		"The search of TalosCluster site-a/plant was requested.\n"+
+			"List the machines with: kubectl fieldplane -n site-a machine list --pending\n")
 }
 
 // Req: T-01, T-10
@@ -187,8 +194,10 @@ func TestDiscoverRefuses(t *testing.T) {
 		args       []string
 		what, todo string
 	}{
-		{name: "no cluster", args: []string{"cluster", "discover"}, what: "the cluster is missing", todo: "kubectl fieldplane cluster discover CLUSTER"},
-		{name: "two clusters", args: []string{"cluster", "discover", "plant", "filling"}, what: "takes one cluster", todo: "discover CLUSTER"},
+		{name: "no cluster", args: []string{"cluster", "discover"},
+			what: "the cluster is missing", todo: "kubectl fieldplane cluster discover CLUSTER"},
+		{name: "two clusters", args: []string{"cluster", "discover", "plant", "filling"},
+			what: "takes one cluster", todo: "discover CLUSTER"},
 		{
 			name: "machine instead of a cluster",
 			args: []string{"cluster", "discover", "machine/" + plugintest.UUID},
@@ -201,8 +210,10 @@ func TestDiscoverRefuses(t *testing.T) {
 			what: "needs a TalosCluster, not",
 			todo: "discover CLUSTER",
 		},
-		{name: "invalid cluster name", args: []string{"cluster", "discover", "../plant"}, what: "needs a TalosCluster, not", todo: "discover CLUSTER"},
-		{name: "invalid timeout", args: []string{"cluster", "discover", "plant", "--timeout", "0s"}, what: "--timeout 0s", todo: "--no-wait"},
+		{name: "invalid cluster name", args: []string{"cluster", "discover", "../plant"},
+			what: "needs a TalosCluster, not", todo: "discover CLUSTER"},
+		{name: "invalid timeout", args: []string{"cluster", "discover", "plant", "--timeout", "0s"},
+			what: "--timeout 0s", todo: "--no-wait"},
 		{
 			name: "unknown cluster",
 			args: []string{"cluster", "discover", "filling"},

@@ -180,9 +180,9 @@ func TestGenSecretsRefuses(t *testing.T) {
 		},
 		{
 			name: "another output",
-			args: []string{"cluster", "gen-secrets", "plant", "--dry-run", "-o", "json"},
-			what: "-o json is not supported",
-			todo: "--dry-run -o yaml",
+			args: []string{"cluster", "gen-secrets", "plant", "--dry-run", "-o", "csv"},
+			what: "use json, yaml or jsonpath",
+			todo: "--help",
 		},
 		{
 			name: "client-side dry run",
@@ -232,7 +232,8 @@ func TestGenSecretsRefuses(t *testing.T) {
 		},
 		{
 			name: "another kind of file",
-			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, []byte("apiVersion: v1\nkind: Secret\n"))},
+			args: []string{"cluster", "gen-secrets", "plant", "--from-file",
+				plugintest.BundleFile(t, []byte("apiVersion: v1\nkind: Secret\n"))},
 			what: "must be the YAML output of `talosctl gen secrets`",
 			todo: "complete file",
 		},
@@ -274,8 +275,9 @@ func TestGenSecretsRefuses(t *testing.T) {
 		"secrets of the machine": hashOf(t, content), "secrets of a machine without a stored hash": "",
 	} {
 		t.Run("accepted: "+name, func(t *testing.T) {
-			s := newSession(plugintest.PendingMachine(had(hash)), plugintest.PlantCluster()).Run(t, "cluster", "gen-secrets", "plant", "--from-file",
-				plugintest.BundleFile(t, content)).WantOK(t)
+			s := newSession(plugintest.PendingMachine(had(hash)), plugintest.PlantCluster()).
+				Run(t, "cluster", "gen-secrets", "plant", "--from-file",
+					plugintest.BundleFile(t, content)).WantOK(t)
 			secretWrite(t, s)
 		})
 	}

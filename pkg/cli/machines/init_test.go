@@ -36,7 +36,8 @@ func TestInitRefusesMalformedFlags(t *testing.T) {
 // Req: L-08
 func TestInitListsImagesWithoutMachine(t *testing.T) {
 	out := newSession().Run(t, strings.Fields(
-		"cluster init --list-images --kubernetes-version v1.35.1 --registry example.com/fp --mirror http://example.com:5000/m")...).WantOK(t).Out
+		"cluster init --list-images --kubernetes-version v1.35.1 --registry example.com/fp --mirror http://example.com:5000/m")...).
+		WantOK(t).Out
 	var names []string
 	for line := range strings.Lines(out) {
 		name, _, _ := strings.Cut(line, ":")

@@ -126,7 +126,7 @@ func (c listCommand) run(ctx context.Context) error {
 		}
 		c.PrintTable(findingTable(found, c.Clock.Now(), c.Namespace == metav1.NamespaceAll, c.output.Wide()), c.noHeaders)
 		if !c.noHeaders {
-			printHints(c.Out, found)
+			printHints(c.Terminal, found)
 		}
 	}
 	return nil

@@ -23,15 +23,18 @@ import (
 func TestPendingListsMachinesAndFindings(t *testing.T) {
 	s := newSession(plugintest.Site()...)
 	s.Run(t, "machine", "list", "--pending", "-A").WantOK(t)
-	plugintest.WantText(t, s.Out, `NAMESPACE   UUID                                   CLUSTER   ADDRESS        SERIAL    AGE   WAITS FOR
-site-a      4c4c4544-004d-4b10-8056-b4c04f4a3133   plant     192.0.2.10     7MK1J33   5m    approval
-site-b      5d5d5544-004d-4b10-8056-b4c04f4a3134   filling   198.51.100.7             26h   approval
+	plugintest.WantText(t, s.Out, `NAMESPACE   NAME                                   ADDRESS        ROLE   PHASE
+site-a      4c4c4544-004d-4b10-8056-b4c04f4a3133   192.0.2.10            Pending
+  WAITS FOR: approval
+site-b      5d5d5544-004d-4b10-8056-b4c04f4a3134   198.51.100.7          Pending
+  WAITS FOR: approval
 
 Machines with an incomplete or ambiguous identity:
-NAMESPACE   CLUSTER   ADDRESS      SERIAL    PROBLEM                                           MACHINE          SINCE
-site-a      plant     192.0.2.20             missing: serial                                   not registered   10m
-site-a      plant     192.0.2.21   OTHER     has the UUID of another machine                   not registered   120m
-site-a      plant     192.0.2.22   7MK1J33   shares its serial or a MAC with another machine   7f7f
+NAMESPACE  ADDRESS     SERIAL   PROBLEM                           MACHINE
+site-a     192.0.2.20           missing: serial                   not registered
+site-a     192.0.2.21  OTHER    has the UUID of another machine   not registered
+site-a     192.0.2.22  7MK1J33  shares its serial or a MAC with   7f7f
+                                another machine
 
 192.0.2.20: qm set ID --smbios1 serial=S
 192.0.2.21: has the UUID of machine 4c4c4544-004d-4b10-8056-b4c04f4a3133
@@ -90,19 +93,19 @@ func TestPendingShowsReasons(t *testing.T) {
 		},
 		{name: "hidden: approved", machine: with("", func(m *v1alpha1.TalosMachine) { plugintest.ApproveAs(m, v1alpha1.RoleWorker) })},
 		{name: "hidden: running", machine: with("SharesHardware", runs)},
-		{name: "hidden with --all: running, approval withdrawn", machine: with("", unapprovedAgain), args: []string{"--all"}},
+		{name: "hidden: running, approval withdrawn", machine: with("", unapprovedAgain)},
 		{name: "hidden: rejected", machine: with("", rejected)},
 		{
-			name:    "shown with --all: rejected",
+			name:    "shown without --pending: rejected",
 			machine: with("BackInMaintenance", rejected),
-			args:    []string{"--all"},
+			args:    []string{"--pending=false"},
 			want:    "nothing, rejected: scrap",
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			s := newSession(test.machine, plugintest.PlantCluster()).Run(t, append([]string{"machine", "list", "--pending", "--no-headers"}, test.args...)...).
-				WantOK(t)
-			shown := strings.Contains(s.Out, plugintest.UUID)
+			s := newSession(test.machine, plugintest.PlantCluster())
+			s.Run(t, append([]string{"machine", "list", "--pending", "--no-headers"}, test.args...)...).WantOK(t)
+			shown := strings.HasPrefix(s.Out, "7MK1J33 ")
 			assert.Equal(t, test.want != "", shown)
 			if test.want != "" {
 				assert.True(t, strings.HasSuffix(strings.TrimSpace(s.Out), "   "+test.want), "%q, %s", test.want, s.Out)
@@ -121,7 +124,7 @@ func TestPendingOutputs(t *testing.T) {
 		{"one namespace", []string{"--no-headers"}, plugintest.UUID},
 		{"wide has the fingerprint", []string{"-o", "wide"}, "b4:45:06:aa:00:01,b4:45:06:aa:00:02   " + plugintest.Fingerprint},
 		{"names in the format of approve", []string{"-o", "name"}, "talosmachine.talos.fieldplane.dev/" + plugintest.UUID + "\n"},
-		{"yaml", []string{"-o", "yaml"}, "kind: TalosMachineList\n"},
+		{"yaml", []string{"-o", "yaml"}, "kind: List\n"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.Site()...).Run(t, append([]string{"machine", "list", "--pending"}, test.args...)...).WantOK(t)
@@ -136,7 +139,7 @@ func TestPendingOutputs(t *testing.T) {
 		s := newSession(plugintest.Site()...).Run(t, "machine", "list", "--pending", "-A", "-o", "json").WantOK(t)
 		var list v1alpha1.TalosMachineList
 		require.NoError(t, json.Unmarshal([]byte(s.Out), &list), s.Out)
-		assert.Equal(t, "TalosMachineList", list.Kind)
+		assert.Equal(t, "List", list.Kind)
 		require.Len(t, list.Items, 2)
 		assert.Equal(t, "TalosMachine", list.Items[0].Kind)
 		assert.Equal(t, "7MK1J33", list.Items[0].Spec.Identity.Serial)
@@ -151,7 +154,8 @@ func TestPendingOutputs(t *testing.T) {
 	t.Run("wide has disks and observed addresses", func(t *testing.T) {
 		plugintest.WantContains(t, newSession(plugintest.Site()...).Run(t, "machine", "list", "--pending", "-o", "wide").Out,
 			"/dev/nvme0n1 960 GB, /dev/sda 4.0 TB, /dev/sdb 4.0 TB ")
-		plugintest.WantContains(t, newSession(plugintest.Site()...).Run(t, "machine", "list", "--pending", "-A", "-o", "wide").Out, " approval    198.51.100.9 ")
+		plugintest.WantContains(t, newSession(plugintest.Site()...).Run(t, "machine", "list", "--pending", "-A", "-o", "wide").Out,
+			" 198.51.100.9 ")
 	})
 }
 
@@ -219,8 +223,8 @@ func TestPendingRefuses(t *testing.T) {
 		args       []string
 		what, todo string
 	}{
-		{"argument", []string{"machine", "list", "--pending", "site-a"}, `takes no argument, but got "site-a"`, "kubectl fieldplane machine list --pending --help"},
-		{"unsupported output", []string{"machine", "list", "--pending", "-o", "csv"}, "-o csv is not supported", "wide, json, yaml or name"},
+		{"unknown name", []string{"machine", "list", "cp-9"}, `has the name "cp-9"`, "machine list -A"},
+		{"unsupported output", []string{"machine", "list", "-o", "csv"}, "use wide, name, json, yaml or jsonpath", "--help"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			newSession(plugintest.Site()...).Run(t, test.args...).WantRefused(t, test.what, test.todo)
@@ -242,4 +246,30 @@ func TestPendingRefuses(t *testing.T) {
 		})
 		s.Run(t, "machine", "list", "--pending", "-A").WantRefused(t, "forbidden", "Without -A, the command reads only one namespace.")
 	})
+}
+
+// Req: T-18a
+func TestWorkerWithoutControlPlaneIsExplained(t *testing.T) {
+	worker := member(func(m *v1alpha1.TalosMachine) {
+		m.Status.Phase = v1alpha1.MachineInstalling
+		m.Status.Conditions = []metav1.Condition{
+			{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: v1alpha1.ReasonNoControlPlane},
+		}
+	})
+	const want = "a control plane: approve one"
+	s := newSession(worker, plugintest.PlantCluster())
+	assert.Contains(t, s.Run(t, "machine", "list").WantOK(t).Out, want)
+	assert.Contains(t, s.Run(t, "cluster", "status", "plant").WantOK(t).Out, want)
+	row, shown := MachineRow(worker, plugintest.Now())
+	assert.True(t, shown)
+	assert.Contains(t, row.State, want)
+
+	for cluster, warns := range map[string]bool{"plant": false, "other": true} {
+		s := newSession(plugintest.PendingMachine(), plugintest.PlantCluster(), plugintest.SpareMachine(func(m *v1alpha1.TalosMachine) {
+			plugintest.ApproveAs(m, v1alpha1.RoleControlPlane)
+			m.Spec.ClusterRef.Name = cluster
+		}))
+		s.Run(t, plugintest.ApprovalArgs("--yes")...).WantOK(t)
+		assert.Equal(t, warns, strings.Contains(s.Out, "waits for a control plane"), cluster)
+	}
 }

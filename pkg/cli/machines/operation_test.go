@@ -87,12 +87,14 @@ func TestTextsOfOperationsAreCleanAndFit(t *testing.T) {
 				})
 				s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{Erased: list, Kept: list, Assessment: assessment})
 				s.Input = escape[:4] + "\n"
+				s.UseTerminal(terminal.DefaultWidth, terminal.DefaultHeight)
+				s.Display.Colours = false
 				s.Run(t, strings.Fields(command)...)
 
 				assert.Contains(t, s.Out, "a long text", s.ErrOut)
 				assert.False(t, strings.ContainsAny(s.Out+s.ErrOut, "\x1b\r\u202e"), "%q", s.Out+s.ErrOut)
 				for line := range strings.SplitSeq(s.Out, "\n") {
-					assert.LessOrEqual(t, terminal.TextWidth(line), terminal.MaxWidth, line)
+					assert.LessOrEqual(t, terminal.TextWidth(line), terminal.DefaultWidth, line)
 				}
 			})
 		}

@@ -210,7 +210,7 @@ func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string, b
 	}
 	switch {
 	case !v1alpha1.IsApproved(machine):
-		return fail("the machine is no longer approved", fmt.Sprintf("List machines with: kubectl fieldplane -n %s machine list --pending", r.Namespace))
+		return fail("the machine is no longer approved", "List machines with: "+pluginCommand(r.Namespace, "machine list"))
 	case operation == nil && reached && !machine.Status.Operation.Removes():
 		return progress{done: true}
 	case operation == nil:

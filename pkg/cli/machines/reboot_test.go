@@ -39,7 +39,7 @@ Waiting for a reboot:
   Configuration:   5f2b7c
   Waits:           for 7m
   Why:             machine.install.extraKernelArgs changes
-  What changes:    kubectl fieldplane -n site-a machine config 4c4c4544-004d-4b10-8056-b4c04f4a3133 --diff
+See what changes: kubectl fieldplane -n site-a machine config 4c4c4544-004d-4b10-8056-b4c04f4a3133 --diff
 
 The server drains the Node first. If an active Unit needs the machine, the reboot waits for it or for consent.
 
@@ -143,7 +143,7 @@ func TestRebootWaitsForNewConfiguration(t *testing.T) {
 			first: in(v1alpha1.StepWaiting),
 			then:  []func(*v1alpha1.TalosMachine){func(m *v1alpha1.TalosMachine) { m.Spec.Approved = ptr.To(false) }},
 			what:  "is no longer approved",
-			todo:  "pending",
+			todo:  "machine list",
 		},
 		{
 			name:  "request removed",

@@ -210,7 +210,8 @@ func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
 		return terminal.NewError("the old and the new machine are both "+machine.Name,
 			"Name both by their UUIDs. After a replacement, the host name means the new machine.")
 	case r.machine.Spec.Role == "":
-		return terminal.NewError("the old machine has no role to pass on", "Check the order: replace machine OLD --with NEW")
+		return terminal.NewError("the old machine has no role to pass on",
+			"Check the order: kubectl fieldplane machine replace OLD --with NEW")
 	case machine.Spec.ClusterRef != r.machine.Spec.ClusterRef:
 		return terminal.NewError(fmt.Sprintf("the new machine belongs to TalosCluster %s, not to %s",
 			machine.Spec.ClusterRef.Name, r.machine.Spec.ClusterRef.Name), pending)

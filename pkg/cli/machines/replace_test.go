@@ -216,5 +216,5 @@ func TestLinksAreMappedOnlyIfThatIsClear(t *testing.T) {
 func TestHostNameMeansTheNewMachine(t *testing.T) {
 	s := newSession(member(plugintest.Removed), plugintest.SpareMachine(plugintest.Member))
 	s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{})
-	assert.Contains(t, s.Run(t, "machine", "erase", "mixer-1", "--dry-run").WantOK(t).Out, plugintest.SecondUUID+" can be reset")
+	assert.Contains(t, s.Run(t, "machine", "erase", "mixer-1", "--dry-run").WantOK(t).Out, plugintest.SecondUUID+" can be erased")
 }

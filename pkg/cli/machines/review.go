@@ -13,14 +13,12 @@ import (
 // printReview prints a review, except for the identity, which printIdentity shows. It shortens no value.
 func printReview(out io.Writer, review *v1alpha1.MachineReview) {
 	fmt.Fprint(out, "\nThe machine gets:\n")
-	table := terminal.NewDetails()
-	line := func(name, value string) { table.Add(terminal.Cells("  "+name+":", terminal.OrUnknown(value))...) }
+	line := func(name, value string) { fmt.Fprintf(out, "  %-14s%s\n", name+":", terminal.OrUnknown(value)) }
 	line("Sent to", review.Endpoint)
 	line("Disk", describeErasedDisk(review))
 	line("Installer", review.Installer)
 	line("Kubernetes", review.KubernetesVersion)
 	line("Joins", review.ControlPlaneEndpoint)
-	table.Print(out)
 
 	fmt.Fprint(out, "\nSettings:\n")
 	printSettings(out, review.Settings)

@@ -3,7 +3,6 @@ package machines
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -120,13 +119,12 @@ func timeOrZero(at *metav1.Time) metav1.Time {
 }
 
 // printHints prints the hint for each finding.
-func printHints(out io.Writer, all []finding) {
-	fmt.Fprintln(out)
+func printHints(t terminal.Terminal, all []finding) {
+	fmt.Fprintln(t.Out)
 	for _, one := range all {
 		if one.hint != "" {
-			hint := terminal.Clean(one.hint)
-			fmt.Fprintln(out,
-				terminal.Clean(one.address)+": "+strings.TrimPrefix(hint, "the machine at "+terminal.Clean(one.address)+" "))
+			hint := one.address + ": " + strings.TrimPrefix(one.hint, "the machine at "+one.address+" ")
+			_ = t.PrintLines(terminal.Span{Text: terminal.Clean(hint)}.Fold(t.Display().Width()))
 		}
 	}
 }

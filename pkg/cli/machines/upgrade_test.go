@@ -235,9 +235,10 @@ func TestUpgradeStatusShowsWhatMachinesWaitFor(t *testing.T) {
 
 Upgrades are paused. To continue: kubectl fieldplane -n site-a cluster resume plant
 
-MACHINE    ROLE           TALOS     KUBERNETES   OPERATION   STEP      SINCE   MESSAGE
+MACHINE    ROLE           TALOS     KUBERNETES   OPERATION   STEP      SINCE
 server-1   controlplane   v1.13.9   v1.35.1
-mixer-1    worker         v1.12.4   v1.35.1      Upgrade     Waiting   60m     Unit site-a/mixing is Running
+mixer-1    worker         v1.12.4   v1.35.1      Upgrade     Waiting   60m
+  Unit site-a/mixing is Running
 
 mixer-1 (4c4c4544-004d-4b10-8056-b4c04f4a3133): Upgrade to Talos v1.13.9: Waiting
 * Unit site-a/mixing is Running

@@ -155,6 +155,10 @@ func (u *upgradeCommand) status(ctx context.Context) error {
 
 // printMachines prints a table of all machines, then the details of operations that run or need a user.
 func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
+	if len(machines) == 0 {
+		printParagraph(u.Out, "The cluster has no approved machine.")
+		return
+	}
 	slices.SortStableFunc(machines, func(a, b v1alpha1.TalosMachine) int {
 		return cmp.Or(cmp.Compare(a.Spec.Role, b.Spec.Role), cmp.Compare(shortName(&a), shortName(&b)))
 	})

@@ -37,7 +37,7 @@ func TestApprovedMachineGetsOneConfiguration(t *testing.T) {
 	output, err := kubectlPlugin(t, "machine", "approve", control.Hardware().UUID, "-n", c.namespace, "--yes", "--install-disk", talosDisk)
 	assert.Error(t, err, "an approval without a role")
 	assert.True(t, containsAll(output, "role", control.Hardware().Serial), "an approval without a role: %s", output)
-	output, err = kubectlPlugin(t, "machine", "list", "--pending", "-n", c.namespace)
+	output, err = kubectlPlugin(t, "machine", "list", "--pending", "-o", "wide", "-n", c.namespace)
 	require.NoError(t, err, "what waits")
 	assert.True(t, containsAll(output, control.Hardware().UUID, worker.Hardware().UUID), "what waits: %s", output)
 	expectNoConfiguration(t, control)

@@ -108,7 +108,7 @@ func serverLog(t *testing.T) string {
 	return string(text)
 }
 
-// kubectlPlugin runs kubectl fieldplane as the administrator.
+// kubectlPlugin runs the plugin as the administrator.
 func kubectlPlugin(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	return runAsAdmin(t, filepath.Join(env.BinDir, "kubectl"), append([]string{"fieldplane"}, args...)...)

@@ -43,7 +43,7 @@ func TestWipedMachineNeedsRenewedApproval(t *testing.T) {
 	f.wake(t)
 	f.waitForSweep(t)
 	sentOnce(t, f.node("worker"), v1alpha1.RoleWorker)
-	output := mustPlugin(t, "machine", "list", "--pending", "-n", f.namespace)
+	output := mustPlugin(t, "machine", "list", "--pending", "-o", "wide", "-n", f.namespace)
 	assert.Contains(t, output, m.Name, "what waits")
 	assert.NotContains(t, output, f.uuid("control"), "what waits")
 

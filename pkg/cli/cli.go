@@ -26,12 +26,13 @@ import (
 // Run runs the plugin and returns its exit code.
 func Run(streams genericiooptions.IOStreams, args []string) int {
 	flags := &connection.Flags{}
+	term := terminal.New(streams)
 	cmd := newCommand(connection.Environment{
-		Terminal: terminal.New(streams),
-		Connect:  func() (connection.Target, error) { return connection.Open(flags, streams.ErrOut) },
+		Terminal: term,
+		Connect:  func() (connection.Target, error) { return connection.Open(flags, term.ErrOut) },
 		Contexts: flags.Contexts,
 		ConnectTo: func(context string) (connection.Target, error) {
-			return connection.Open(flags.In(context), streams.ErrOut)
+			return connection.Open(flags.In(context), term.ErrOut)
 		},
 		ReadTalosCluster: adoption.Read,
 		GenerateSecrets:  render.GenerateBundle,
@@ -39,7 +40,7 @@ func Run(streams genericiooptions.IOStreams, args []string) int {
 	})
 	flags.Add(cmd.PersistentFlags())
 	cmd.SetArgs(args)
-	return terminal.Report(streams.ErrOut, cmd.Execute())
+	return terminal.Report(term.ErrOut, cmd.Execute())
 }
 
 const long = `Show the state of the plant, operate its Units, and manage its devices and machines.

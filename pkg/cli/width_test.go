@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -187,10 +188,16 @@ func longChannels(physical.ChannelListOptions) (*physical.IOModuleChannels, erro
 }
 
 // Req: A-08
-func TestTablesFitInto150Columns(t *testing.T) {
+func TestOutputFitsInto80Columns(t *testing.T) {
+	wholeChannel := regexp.MustCompile(`^ *(DeviceSet/|nsu=).*\.rPressure\w+$`)
 	for _, args := range [][]string{
 		{"status", "-A"},
 		{"status"},
+		{"status", "carbonation-mixer-2"},
+		{"alarm", "report", "-A"},
+		{"device", "scan", "192.0.2.0/24"},
+		{"device", "channels", "carbonation-plc-main", "--values"},
+		{"profile", "list"},
 		{"alarm", "list", "-A"},
 		{"journal", "-A"},
 		{"journal", "--run", "B-1"},
@@ -210,6 +217,8 @@ func TestTablesFitInto150Columns(t *testing.T) {
 				s := newSession(longPlant()...).AnswerUnits(nil, longTags(), nil).UseJournal(longJournal())
 				s.Namespace = longNamespace
 				s.Channels = longChannels
+				s.UseTerminal(80, 24)
+				s.Display.Colours = false
 				s.Input = "y\n"
 				s.Steps = []func(){func() {
 					objects := longPlant()
@@ -223,21 +232,52 @@ func TestTablesFitInto150Columns(t *testing.T) {
 					stream := s.Streaming()
 					w := plugintest.Start(t, s, args...).Tick(0)
 					w.Send(stream, "ADDED", longTags())
-					w.Tick(0).End(terminal.ExitDone)
-					s.Out = w.Out.String()
+					picture := w.Tick(0).Picture()
+					w.End(terminal.ExitDone)
+					s.Out = picture
 				} else {
 					s.Run(t, args...).WantOK(t)
 				}
-				widest := 0
-				for line := range strings.Lines(s.Out) {
-					// Warnings are sentences. The terminal wraps them.
-					if !strings.HasPrefix(line, "Warning: ") {
-						widest = max(widest, terminal.TextWidth(strings.TrimRight(line, "\n")))
+				assert.NotEmpty(t, s.Out)
+				assert.NotContains(t, s.Out, "…")
+				for line := range strings.SplitSeq(s.Out+"\n"+s.ErrOut, "\n") {
+					// A word, and the name and address of a channel, stay whole, so that users can copy them.
+					if len(strings.Fields(line)) > 1 && !wholeChannel.MatchString(line) {
+						assert.LessOrEqual(t, terminal.TextWidth(line), 80, line)
 					}
 				}
-				t.Logf("%d columns:\n%s", widest, s.Out)
-				assert.LessOrEqual(t, widest, 150, "want at most 150")
 			})
+		})
+	}
+}
+
+func TestStructuredOutputHasOnlyData(t *testing.T) {
+	for _, test := range []struct{ command, path, want string }{
+		{"status", ".items[0].kind", "Unit"},
+		{"status -n empty", ".items", "[]"},
+		{"alarm list", ".items[0].kind", "Alarm"},
+		{"alarm list -n empty", ".items", "[]"},
+		{"alarm report", ".sources", "[]"},
+		{"journal --run B-1", ".changes[0].to", longText},
+		{"tags carbonation-mixer-2", ".items[0].value", "1450.25"},
+		{"device scan 192.0.2.0/24", ".status.tried", "256"},
+		{"device channels labeller-plc", ".items[0].count", "16"},
+		{"device doctor labeller-plc", ".checks[0].name", "probe"},
+		{"device export labeller-plc", ".items", "[]"},
+		{"profile list", ".items[0].kind", "DeviceProfile"},
+		{"profile show eastron-sdm630", ".spec.protocol", "modbus"},
+		{"station list", ".items", "[]"},
+	} {
+		t.Run(test.command, func(t *testing.T) {
+			run := func(format string) string {
+				s := newSession(longPlant()...).AnswerUnits(nil, longTags(), nil).UseJournal(longJournal())
+				s.Namespace = longNamespace
+				s.Channels = longChannels
+				s.UseTerminal(40, 24)
+				return s.Run(t, append(strings.Fields(test.command), "-o", format)...).Out
+			}
+			assert.Equal(t, test.want, run("jsonpath={"+test.path+"}"))
+			assert.YAMLEq(t, run("json"), run("yaml"))
 		})
 	}
 }

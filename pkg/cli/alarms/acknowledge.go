@@ -77,7 +77,7 @@ func parseName(arg string) string { return strings.TrimPrefix(arg, resourceName(
 
 func unknownAlarm(name, namespace string) error {
 	return terminal.NewError(fmt.Sprintf("there is no alarm %q in namespace %s", name, namespace),
-		"It may have ended. List the complete names with: kubectl fieldplane alarm list -o wide -n "+namespace)
+		"It may have ended. List the alarms with: kubectl fieldplane alarm list -n "+namespace)
 }
 
 // explainWrite returns the error of a request to a subresource of an alarm.

@@ -137,20 +137,20 @@ func TestShelveAndUnshelve(t *testing.T) {
 	assert.Equal(t, "filler.a.low.high is shelved until 2026-11-29 14:00:00\n", s.Out)
 	assert.Contains(t, run(t, s, "list filler --shelved -o wide").Out, "Shelved by alice until 2026-11-29 14:00:00: repair")
 	run(t, s, "unshelve alarm.physical.fieldplane.dev/filler.a.low.high").WantOK(t)
-	assert.Contains(t, run(t, s, "list filler").Out, "Acknowledged by alice")
+	assert.Contains(t, run(t, s, "list filler -o wide").Out, "Acknowledged by alice")
 }
 
 func TestErrorsSayWhatToDo(t *testing.T) {
 	for args, want := range map[string][2]string{
-		"typo":                           {"there is no Unit typo", "kubectl get units"},
-		"-w -o json":                     {"cannot be used with -w", "journal"},
+		"list typo":                      {"there is no Unit typo", "kubectl get units"},
+		"list -w -o json":                {"cannot be used with -w", "journal"},
 		"acknowledge":                    {"choose the alarms", "--all"},
 		"acknowledge a --all":            {"choose the alarms", "--all"},
-		"acknowledge mixer.c.new.high a": {`there is no alarm "a"`, "-o wide"},
+		"acknowledge mixer.c.new.high a": {`there is no alarm "a"`, "alarm list"},
 		"shelve a --reason repair":       {"needs --for", "2h"},
 		"shelve a --for 2h":              {"needs --reason", "next shift"},
 		"unshelve":                       {"takes the name of one alarm", "alarm unshelve NAME"},
-		"unshelve tank/level":            {"there is no alarm", "-o wide"},
+		"unshelve tank/level":            {"there is no alarm", "alarm list"},
 		"report --since 1m":              {"less than 10 minutes", "24h"},
 	} {
 		run(t, newSession(), args).WantRefused(t, want[0], want[1])

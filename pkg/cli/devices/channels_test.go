@@ -54,11 +54,12 @@ func TestChannelsListsEveryPage(t *testing.T) {
 		out  string
 	}{
 		{"table", []string{"device", "channels", "mixer"}, "" +
-			"NAME            ADDRESS                  TYPE        ACCESS      UNIT     PROBLEM\n" +
-			"Plant/Speed     nsu=urn:x;s=Speed        float64     ReadWrite   1/min \n" +
-			"Recipe\uFFFD[2K     Program:Main.Recipe[0]   Recipe[5]   \n" +
-			"valve           coil:7                   bool           ConfigurationError\n"},
-		{"addresses", []string{"device", "channels", "iomodule/mixer", "-o", "address"}, "nsu=urn:x;s=Speed\nProgram:Main.Recipe[0]\ncoil:7\n"},
+			"NAME TYPE ACCESS UNIT ADDRESS\n" +
+			"Plant/Speed float64 ReadWrite 1/min nsu=urn:x;s=Speed \n" +
+			"Recipe\uFFFD[2K Recipe[5] Program:Main.Recipe[0]   \n" +
+			"valve bool coil:7 PROBLEM: ConfigurationError\n"},
+		{"addresses", []string{"device", "channels", "iomodule/mixer", "-o", "address"},
+			"nsu=urn:x;s=Speed\nProgram:Main.Recipe[0]\ncoil:7\n"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession()
@@ -117,7 +118,8 @@ func TestChannelsShowsServerErrors(t *testing.T) {
 		{"no module", []string{"device", "channels"}, nil, "the IOModule is missing", "kubectl get iomodules"},
 		{"two modules", []string{"device", "channels", "a", "b"}, nil, "channels takes one IOModule", "kubectl get iomodules"},
 		{"unsupported output", []string{"device", "channels", "a", "-o", "name"}, nil, "json, yaml or jsonpath", "--help"},
-		{"unknown module", []string{"device", "channels", "a"}, apierrors.NewNotFound(group, "a"), "there is no IOModule a in namespace site-a",
+		{"unknown module", []string{"device", "channels", "a"},
+			apierrors.NewNotFound(group, "a"), "there is no IOModule a in namespace site-a",
 			"kubectl get iomodules -A"},
 		{"missing permission", []string{"device", "channels", "a"}, apierrors.NewForbidden(group, "a", errors.New("no")), "forbidden",
 			"fieldplane-view"},

@@ -31,7 +31,8 @@ func withDosingChannels(s *plugintest.Session) *plugintest.Session {
 
 func printTags(t *testing.T, s *plugintest.Session, flags ...string) *plugintest.Session {
 	t.Helper()
-	return withDosingChannels(s).Run(t, append([]string{"device", "channels", "dosing", "-o", "controlmodule", "--unit", "mixer"}, flags...)...)
+	return withDosingChannels(s).
+		Run(t, append([]string{"device", "channels", "dosing", "-o", "controlmodule", "--unit", "mixer"}, flags...)...)
 }
 
 // Req: F-07 (D9)

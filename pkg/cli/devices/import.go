@@ -69,7 +69,7 @@ const importExample = `  # Make a DeviceProfile from the register map of a data 
   kubectl fieldplane device import meter.csv --column '#1=address' --column '#2=name' --column '#3=type' \
     --first-register 0 --table holding --set 40-:table=input`
 
-const exportLong = `Print the channels of an IOModule or a DeviceProfile as CSV, for a spreadsheet. "kubectl fieldplane device import" reads the
+const exportLong = `Print the channels of an IOModule or a DeviceProfile as CSV, for a spreadsheet. "device import" reads the
 result.
 
 For an IOModule, the list also has the channels that the device reports, if the device is Online.`

@@ -46,7 +46,8 @@ spec:
 `)
 	plugintest.WantContains(t, s.ErrOut, "MEANING", "factor")
 
-	s = newSession().Run(t, "device", "import", file, "--first-register", "40001", "--endpoint", "tcp://192.0.2.20", "--name", "m").WantOK(t)
+	s = newSession().Run(t, "device", "import", file, "--first-register", "40001", "--endpoint", "tcp://192.0.2.20", "--name", "m").
+		WantOK(t)
 	var module v1alpha1.IOModule
 	require.NoError(t, yaml.UnmarshalStrict([]byte(s.Out), &module))
 	assert.Equal(t, "IOModule", module.Kind, s.Out)
@@ -85,7 +86,7 @@ func TestHostileChannelsAreHarmless(t *testing.T) {
 			}
 			return all, nil
 		}
-		s.Run(t, append(strings.Fields(command), "plc-1")...).WantOK(t)
+		s.Run(t, append(strings.Fields("device "+command), "plc-1")...).WantOK(t)
 		assert.NotRegexp(t, "[\x1b\u009b\u202e]", s.Out+s.ErrOut, command)
 	}
 }
@@ -147,7 +148,8 @@ func TestExportHasAllChannelsOfDevice(t *testing.T) {
 	assert.Equal(t, 3, strings.Count(s.Out, "\n"))
 	assert.Contains(t, s.ErrOut, "the device is not Online")
 	newSession(profile).Run(t, "device", "export", "deviceprofile/pump").WantOK(t)
-	newSession().Run(t, "device", "export", "deviceprofile/pump").WantRefused(t, "there is no DeviceProfile pump", "kubectl get deviceprofiles")
+	newSession().Run(t, "device", "export", "deviceprofile/pump").
+		WantRefused(t, "there is no DeviceProfile pump", "kubectl get deviceprofiles")
 	newSession(meter()).Run(t, "device", "export", "meter").WantRefused(t, "meter has no channels", "doctor")
 }
 

@@ -26,7 +26,8 @@ func TestEveryIncludedProfileIsListedAndPrinted(t *testing.T) {
 		assert.Regexp(t, `(?m)^`+name+` +\w`, list, "want the name with a description")
 		assert.Contains(t, newSession().Run(t, "profile", "show", name).WantOK(t).Out, "  name: "+name+"\n")
 	}
-	newSession().Run(t, "profile", "show", "../x").WantRefused(t, `no included profile has the name "../x"`, "kubectl fieldplane profile list")
+	newSession().Run(t, "profile", "show", "../x").
+		WantRefused(t, `no included profile has the name "../x"`, "kubectl fieldplane profile list")
 }
 
 // Req: F-08 (D9)

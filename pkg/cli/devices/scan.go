@@ -136,8 +136,9 @@ func (c scanCommand) run(ctx context.Context) error {
 	fmt.Fprintf(c.ErrOut, "%d addresses tried. %s.\n", scan.Status.Tried, terminal.Clean(scan.Status.Message))
 	add := fmt.Sprintf("kubectl fieldplane -n %s device add %s", c.Namespace, scan.Name)
 	if i := slices.IndexFunc(devices, needsProfile); i >= 0 {
-		fmt.Fprintf(c.ErrOut, "A Modbus device without a profile has no channels. Choose one from \"kubectl fieldplane profile list\", or "+
-			"import its list.\nAdd each such device first:\n  %s %s --profile NAME\n", add, shellWord(FoundName(&devices[i])))
+		fmt.Fprintf(c.ErrOut, "A Modbus device without a profile has no channels. Import its list, or choose a profile:\n"+
+			"  kubectl fieldplane profile list\nAdd each such device first:\n  %s %s --profile NAME\n",
+			add, shellWord(FoundName(&devices[i])))
 	}
 	if slices.ContainsFunc(devices, func(device v1alpha1.FoundDevice) bool { return device.IOModule == "" && !needsProfile(device) }) {
 		fmt.Fprintf(c.ErrOut, "Create IOModules for all devices that have none:\n  %s\n", add)

@@ -24,10 +24,12 @@ import (
 // Req: F-08
 func TestScanCreatesAndFollowsDeviceScan(t *testing.T) {
 	s := newSession()
-	s.Run(t, "device", "scan", "192.0.2.0/24", "198.51.100.7", "--protocol", "modbus:1502,opcua", "--unit-ids", "1-3", "--node-selector", "zone=a").
+	s.Run(t, "device", "scan", "192.0.2.0/24", "198.51.100.7", "--protocol", "modbus:1502,opcua",
+		"--unit-ids", "1-3", "--node-selector", "zone=a").
 		WantOK(t)
 	plugintest.WantContains(t, s.Out, "192.0.2.7:502/1", "EM 100/A", "em-100", "192.0.2.9:4840", "pump")
-	plugintest.WantContains(t, s.ErrOut, "256 addresses tried. Devices that answered: 5.\n", "kubectl fieldplane -n site-a device add scan-x7k2p")
+	plugintest.WantContains(t, s.ErrOut, "256 addresses tried. Devices that answered: 5.\n",
+		"kubectl fieldplane -n site-a device add scan-x7k2p")
 	scan, err := s.Client.PhysicalV1alpha1().DeviceScans("site-a").Get(t.Context(), "scan-x7k2p", metav1.GetOptions{})
 	require.NoError(t, err)
 	text, err := yaml.Marshal(scan.Spec)

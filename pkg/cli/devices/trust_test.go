@@ -82,6 +82,7 @@ func TestTrustChangesNothingWithoutYes(t *testing.T) {
 
 	none := plc("", "Refused")
 	none.Status.ServerCertificate = nil
-	newSession(none).Run(t, "device", "trust", "plc-1").WantRefused(t, "has not presented a certificate", "kubectl fieldplane device doctor plc-1")
+	newSession(none).Run(t, "device", "trust", "plc-1").
+		WantRefused(t, "has not presented a certificate", "kubectl fieldplane device doctor plc-1")
 	newSession(meter()).Run(t, "device", "trust", "meter").WantRefused(t, "its protocol is modbus", "Only OPC UA")
 }

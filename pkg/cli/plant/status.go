@@ -109,8 +109,7 @@ func (c *statusCommand) show(ctx context.Context) error {
 	}
 	var lines []terminal.Line
 	if !c.noHeaders {
-		width, _ := c.Display().Size()
-		lines = plant.summaryLines(c.scope(), width)
+		lines = plant.summaryLines(c.scope(), c.Display().Width())
 	}
 	return c.PrintLines(append(lines, c.tables(plant, false, c.TableWidth(c.output.Wide(), c.noHeaders))...))
 }

@@ -142,26 +142,36 @@ func ailing() []runtime.Object {
 func TestStatusShowsWorstFirst(t *testing.T) {
 	s := newSession(ailing()...).Run(t, "status").WantOK(t)
 	plugintest.WantText(t, s.Out,
-		`Namespace site-a: 7 Units (1 Holding, 1 Aborted, 1 Held, 3 Running, 1 Idle); `+
-			`5 alarms (2 Unacknowledged, 1 Acknowledged, 1 Returned, 1 Shelved);
-  5 IOModules (2 Fault, 1 Offline, 1 Unknown, 1 Online); 4 Controllers (2 not ready, 2 ready); 5 machines (4 to check);
+		`Namespace site-a: 7 Units (1 Holding, 1 Aborted, 1 Held, 3 Running, 1 Idle);
+  5 alarms (2 Unacknowledged, 1 Acknowledged, 1 Returned, 1 Shelved);
+  5 IOModules (2 Fault, 1 Offline, 1 Unknown, 1 Online);
+  4 Controllers (2 not ready, 2 ready); 5 machines (4 to check);
   3 TalosClusters (2 with a problem)
 
-UNIT           STATE     SINCE   HELD BY                                  RUNTIME              ALARMS
-e-stuck        Holding   120m    Operator alice`+"\uFFFD"+
-			`                          ready                NOT SAFE (HoldValuesRefused), TransientStateTimeout
-f-aborted      Aborted   120m                                             ready
-c-held         Held      5m      Device: plc-1, plc-2, plc-3 and 1 more   ready                ModuleFault, RESTART not executed yet
-d-unsure       Running   120m                                             RuntimeUnreachable   ModuleUnknown, RuntimeUnschedulable
-g-overridden   Running   120m                                             ready                40 tag alarms, 1 ignored
-b-runs         Running   120m                                             ready
-a-idle         Idle      120m                                             ready                1 tag alarm
+UNIT          STATE    SINCE  HELD BY                         RUNTIME
+e-stuck       Holding  120m   Operator alice`+"\uFFFD"+`                 ready
+  ALARMS: NOT SAFE (HoldValuesRefused), TransientStateTimeout
+f-aborted     Aborted  120m                                   ready
+c-held        Held     5m     Device: plc-1, plc-2, plc-3     ready
+                              and 1 more
+  ALARMS: ModuleFault, RESTART not executed yet
+d-unsure      Running  120m                                   RuntimeUnreachable
+  ALARMS: ModuleUnknown, RuntimeUnschedulable
+g-overridden  Running  120m                                   ready
+  ALARMS: 40 tag alarms, 1 ignored
+b-runs        Running  120m                                   ready
+a-idle        Idle     120m                                   ready
+  ALARMS: 1 tag alarm
 
-ALARM                           PRIORITY   STATE            SINCE   COUNT   MESSAGE AND RESPONSE
-g-overridden.drive.heat.high    High       Unacknowledged   5m      1       drive/heat: above 80`+"\uFFFD"+`. Close valve V7.
-a-idle.tank.level.high          Medium     Acknowledged     5m      1       tank/level: above 80. Close valve V7. Acknowledged by bob.
-g-overridden.drive.speed.high   Low        Unacknowledged   5m      1       drive/speed: above 80. Close valve V7.
-b-runs.tank.level.high          High       Returned         5m      1       tank/level: above 80. Ended 60s ago.
+ALARM                           PRIORITY   STATE            SINCE
+g-overridden.drive.heat.high    High       Unacknowledged   5m
+  drive/heat: above 80`+"\uFFFD"+`. Close valve V7.
+a-idle.tank.level.high          Medium     Acknowledged     5m
+  tank/level: above 80. Close valve V7. Acknowledged by bob.
+g-overridden.drive.speed.high   Low        Unacknowledged   5m
+  drive/speed: above 80. Close valve V7.
+b-runs.tank.level.high          High       Returned         5m
+  tank/level: above 80. Ended 60s ago.
 
 IOMODULE   STATE     REASON                  SINCE   ENDPOINT
 plc-1      Fault     Timeout                 5m      tcp://192.0.2.7:502
@@ -173,22 +183,23 @@ CONTROLLER   PHASE          REASON         SINCE   NODE
 two          NotReady       NodeNotReady   7m      node-two
 three        AwaitingNode   NodeNotFound   7m      node-three
 
-MACHINE     CLUSTER   ADDRESS      PHASE     WAITS FOR
-m-failed    plant     192.0.2.10   Failed    NotRunning: it does not come back
-m-back      plant     192.0.2.10   Running   renewed approval: back in maintenance mode
-m-pending   plant     192.0.2.10   Pending   approval
-m-reboot    plant     192.0.2.10   Running   reboot: machine.install.extraKernelArgs changes
+MACHINE    ADDRESS     PHASE    WAITS FOR
+m-failed   192.0.2.10  Failed   NotRunning: it does not come back
+m-back     192.0.2.10  Running  renewed approval: back in maintenance mode
+m-pending  192.0.2.10  Pending  approval
+m-reboot   192.0.2.10  Running  reboot: machine.install.extraKernelArgs changes
 
-TALOSCLUSTER   REASON           FINDINGS
-plant          BundleNotFound   2 with an incomplete identity, 1 with the identity of another machine
-resting        Paused
+TALOSCLUSTER  REASON          FINDINGS
+plant         BundleNotFound  2 with an incomplete identity, 1 with the identity
+                              of another machine
+resting       Paused
 `)
 	for _, test := range []struct {
 		name  string
 		args  []string
 		wants []string
 	}{
-		{"all namespaces", []string{"-A"}, []string{"All namespaces: 8 Units (", "NAMESPACE   UNIT ", "\nsite-b      filler "}},
+		{"all namespaces", []string{"-A"}, []string{"All namespaces: 8 Units (", "NAMESPACE  UNIT ", "\nsite-b     filler "}},
 		{"another namespace", []string{"-n", "site-b"},
 			[]string{"Namespace site-b: 1 Unit (1 Running); 0 IOModules; 0 Controllers; 0 machines;\n  0 TalosClusters\n\nUNIT "}},
 		{

@@ -17,6 +17,12 @@ type Display struct {
 	Size func() (width, height int)
 }
 
+// Width returns the current width of the terminal.
+func (d Display) Width() int {
+	width, _ := d.Size()
+	return width
+}
+
 // Size of a terminal that does not report its size.
 const (
 	DefaultWidth  = 80

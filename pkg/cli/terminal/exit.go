@@ -35,7 +35,7 @@ incomplete, or the equipment does not show its safe state.`
 // Report prints an error, if there is one, and returns the exit code.
 func Report(errOut io.Writer, err error) int {
 	if err != nil {
-		fmt.Fprintln(fitted(errOut), "error:", err)
+		fmt.Fprintln(errOut, "error:", err)
 	}
 	return ExitCode(err)
 }

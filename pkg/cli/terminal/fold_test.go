@@ -59,9 +59,9 @@ func TestTablesFitAndKeepTheirWords(t *testing.T) {
 		}
 		var words []string
 		for range 3 {
-			cells := []string{randomText(random, 1)}
-			for range table.Header[1:] {
-				cells = append(cells, randomText(random, 1+random.IntN(8)))
+			var cells []string
+			for _, column := range table.Header {
+				cells = append(cells, randomText(random, 1+column.MinWidth/2))
 			}
 			table.Add(Cells(cells...)...)
 			words = append(words, strings.Fields(strings.Join(cells, " "))...)

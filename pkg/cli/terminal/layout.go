@@ -128,9 +128,13 @@ func (l *layout) overflow(row Line) []Line {
 			cell.Text = name + ": " + cell.Text
 		}
 		cell.Text = indentation + cell.Text
-		if TextWidth(cell.Text) <= room {
+		switch width := TextWidth(cell.Text); {
+		case width <= room:
 			lines[len(lines)-1] = append(lines[len(lines)-1], cell)
-		} else {
+		case width > l.MaxWidth && l.Header[i].MinWidth == 0:
+			// An address can contain spaces, and users copy it.
+			lines = append(lines, TextLine(strings.TrimSuffix(cell.Text, row[i].Text)), Line{spaces(2 * len(indentation)), row[i]})
+		default:
 			lines = append(lines, cell.Fold(l.MaxWidth)...)
 			room = l.MaxWidth
 		}

@@ -13,8 +13,6 @@ type Column struct {
 	Sentences bool
 	// Wide shows the column only with -o wide.
 	Wide bool
-	// Deprecated: nothing is cut.
-	CutMiddle bool
 }
 
 // Columns returns columns that are never folded.
@@ -98,8 +96,7 @@ func (t Terminal) TableWidth(wide, forPrograms bool) int {
 	if wide || forPrograms && !display.Draws {
 		return 0
 	}
-	width, _ := display.Size()
-	return width
+	return display.Width()
 }
 
 // PrintTable fits a table to the terminal and writes it to Out.

@@ -60,11 +60,7 @@ func fitted(out io.Writer) io.Writer {
 	if !isTerminal(out) {
 		return out
 	}
-	display := displayOf(out, os.Getenv)
-	return Folding(out, func() int {
-		width, _ := display.Size()
-		return width
-	})
+	return Folding(out, displayOf(out, os.Getenv).Width)
 }
 
 // Silent returns a terminal without a user: it discards all output and answers no question.

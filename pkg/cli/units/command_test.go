@@ -585,3 +585,14 @@ func TestStartSendsAndPrintsItsRun(t *testing.T) {
 		})
 	assert.Contains(t, s.Run(t, "start", "mixer").WantOK(t).Out, "/mixer: run of-server has begun\n")
 }
+
+func TestCommandFitsTheTerminal(t *testing.T) {
+	s := newSession(plugintest.Mixer()).AnswerUnits(func(command *v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error) {
+		response, err := plugintest.Done(v1alpha1.UnitRunning)(command)
+		response.Status.Record.Message = strings.Repeat("a long message ", 10)
+		return response, err
+	}, nil, nil)
+	s.UseTerminal(80, 24)
+	s.Run(t, "restart", "mixer", "--override", "--reason", "trial").WantOK(t)
+	assert.NotRegexp(t, ".{81}", s.Out+s.ErrOut)
+}

@@ -122,11 +122,11 @@ func destination(command v1alpha1.UnitCommandName) v1alpha1.UnitState {
 }
 
 func (c *unitCommand) printDone(record *v1alpha1.UnitCommandRecord, state v1alpha1.UnitState) {
-	fmt.Fprintf(c.messages, "%s: %s executed, state %s", unitResource(c.unit), c.command, terminal.OrUnknown(string(state)))
+	line := fmt.Sprintf("%s: %s executed, state %s", unitResource(c.unit), c.command, terminal.OrUnknown(string(state)))
 	if record.Message != "" {
-		fmt.Fprintf(c.messages, " (%s)", terminal.Clean(record.Message))
+		line += " (" + terminal.Clean(record.Message) + ")"
 	}
-	fmt.Fprintln(c.messages)
+	fmt.Fprintln(c.messages, line)
 	for _, warning := range record.Warnings {
 		fmt.Fprintln(c.ErrOut, "WARNING: "+terminal.Clean(warning.Message))
 	}

@@ -108,7 +108,7 @@ func TestAlarmsWaitForTheOperator(t *testing.T) {
 	waitForEvents(t, s.name, "mixing", "Warning", "AlarmBegan")
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)
-	s.runPlugin(t, 0, []string{"status", "mixing"}, "mixing/level0", "above 80 %", "Close valve V7.")
+	s.runPlugin(t, 0, []string{"status", "mixing", "-o", "wide"}, "mixing/level0", "above 80 %", "Close valve V7.")
 	assert.Contains(t, env.MustKubectl(t, "", "get", "alarms", "-n", s.name), "above 80 %")
 
 	assert.True(t, apierrors.IsForbidden(acknowledge(watcher, first)))

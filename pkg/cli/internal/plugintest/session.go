@@ -189,6 +189,10 @@ func (s *Session) Run(t *testing.T, args ...string) *Session {
 }
 
 func (s *Session) execute(out, errOut io.Writer, args []string) int {
+	if s.Display.Draws {
+		out = terminal.Folding(out, s.Display.Width)
+		errOut = terminal.Folding(errOut, s.Display.Width)
+	}
 	flags := &connection.Flags{}
 	cmd := s.root(connection.Environment{
 		Terminal: terminal.Terminal{

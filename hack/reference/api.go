@@ -28,18 +28,13 @@ func writeAPI(out *bytes.Buffer) error {
 	if err := json.Unmarshal(data, &schema); err != nil {
 		return err
 	}
-	out.WriteString(`# API
 
-Generated from the types in ` + "`apis/`" + `. ` + "`kubectl explain iomodule.spec`" + ` shows the same.
-Every kind also has ` + "`apiVersion`, `kind` and `metadata`" + `.
-[Subresources](subresources.md) has the requests, and the [examples](../../artifacts/examples/10-iomodules.yaml) are complete manifests.
-`)
 	written := map[string]bool{}
 	for _, group := range []string{"physical", "talos"} {
 		fmt.Fprintf(out, "\n## %s.fieldplane.dev/v1alpha1\n", group)
 		var kinds []string
 		for name, definition := range schema.Definitions {
-			if strings.HasPrefix(name, ourPrefix+group+".") && definition.Properties["kind"].Type != nil &&
+			if strings.HasPrefix(name, ourPrefix+group+".") && definition.Properties["apiVersion"].Type != nil &&
 				!strings.HasSuffix(name, "List") && !strings.HasSuffix(name, "Options") {
 				kinds = append(kinds, name)
 			}
@@ -77,9 +72,10 @@ func writeType(out *bytes.Buffer, definitions spec.Definitions, heading, name st
 
 // sortedFields returns required fields first. It omits what every kind has.
 func sortedFields(definition spec.Schema) []string {
+	_, isKind := definition.Properties["apiVersion"]
 	var fields []string
 	for field := range definition.Properties {
-		if field != "apiVersion" && field != "kind" && field != "metadata" {
+		if !isKind || !slices.Contains([]string{"apiVersion", "kind", "metadata"}, field) {
 			fields = append(fields, field)
 		}
 	}

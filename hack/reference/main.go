@@ -14,7 +14,11 @@ import (
 	"regexp"
 )
 
-const folder = "docs/reference"
+const (
+	folder = "docs/reference"
+	// introductions has the text with which each page begins.
+	introductions = "hack/reference/introductions"
+)
 
 var trailingSpace = regexp.MustCompile(` +\n`)
 
@@ -44,8 +48,12 @@ func run(check bool) error {
 		{"flags.md", writeFlags},
 		{"metrics.md", writeMetrics},
 	} {
-		var text bytes.Buffer
-		if err := page.write(&text); err != nil {
+		introduction, err := os.ReadFile(filepath.Join(introductions, page.name+".txt"))
+		if err != nil {
+			return err
+		}
+		text := bytes.NewBuffer(introduction)
+		if err := page.write(text); err != nil {
 			return fmt.Errorf("%s: %w", page.name, err)
 		}
 		content := trailingSpace.ReplaceAll(text.Bytes(), []byte("\n"))

@@ -14,18 +14,6 @@ import (
 )
 
 func writeMetrics(out *bytes.Buffer) error {
-	out.WriteString(`# Metrics
-
-Generated from the code. [Monitor](../howto/monitor.md) says how to collect them, and has alerts and a dashboard.
-The path is always ` + "`/metrics`" + `:
-
-| metrics of | port | who may read them |
-|---|---|---|
-| fieldplane-apiserver | 8443 (HTTPS) | users with ` + "`get`" + ` on that path in the host cluster |
-| io-probe, unit-runtime | 9080 (HTTP) | every client that reaches the pod |
-| the same, with the label ` + "`module` or `tag`" +
-		` | 9443 (mutual TLS) | clients with a [certificate of the namespace](../howto/monitor.md#values-of-tags) |
-`)
 	for _, program := range []struct {
 		title   string
 		folders []string

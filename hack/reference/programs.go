@@ -21,9 +21,6 @@ import (
 const width = 130
 
 func writeCLI(out *bytes.Buffer) error {
-	out.WriteString(
-		"# kubectl fieldplane\n\nGenerated from `kubectl fieldplane COMMAND --help`. [Operate Units](../howto/operate-units.md) and\n" +
-			"[Approve machines](../howto/approve-machines.md) show the commands at work.\n")
 	return writeHelp(out, nil)
 }
 
@@ -57,9 +54,7 @@ func writeFlags(out *bytes.Buffer) error {
 	if err != nil {
 		return err
 	}
-	out.WriteString(
-		"# Flags\n\nGenerated from the programs. [Install](../howto/install.md#flags-worth-knowing) has the flags that you may need.\n" +
-			"\n## fieldplane-apiserver\n\n```text\n")
+	out.WriteString("\n## fieldplane-apiserver\n\n```text\n")
 	var sections bytes.Buffer
 	cliflag.PrintSections(&sections, server.NewOptions(components).Flags(), width)
 	out.WriteString(strings.TrimSpace(sections.String()) + "\n```\n")

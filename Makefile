@@ -170,6 +170,10 @@ images: ## Build the container images into _local/images. For one platform: PLAT
 push: ## Push the images of _local/images: REGISTRY=registry.example.com/fieldplane
 	@$(DEV) cd hack/release && go run . push $(REGISTRY) $(LOCAL)/images
 
+samples: ## Keep what this version stores, so that later code must read it. Needs PostgreSQL: VERSION=v0.2.0
+	@$(DEV) go test -count=1 -tags extended ./cmd/fieldplane-apiserver/app -run TestNewSamplesAreRead \
+		-keep-samples-as "$(or $(VERSION),$(error name the release, for example make samples VERSION=v0.2.0))"
+
 release: ## Build a release into _local/release: VERSION=v0.1.0 PLATFORMS=linux/amd64 SIGN_KEY=key.pem
 	@$(DEV) cd hack/release && go run . all -version "$(VERSION)" -platforms "$(PLATFORMS)" -key "$(abspath $(SIGN_KEY))"
 

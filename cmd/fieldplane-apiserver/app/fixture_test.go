@@ -56,7 +56,7 @@ type testServer struct {
 	client *http.Client
 }
 
-func startServer(t testing.TB) *testServer {
+func startServer(t testing.TB, flags ...string) *testServer {
 	t.Helper()
 	host := httptest.NewServer(http.HandlerFunc(emptyHost))
 	t.Cleanup(host.Close)
@@ -75,9 +75,12 @@ func startServer(t testing.TB) *testServer {
 	t.Cleanup(func() { legacyregistry.Registerer = global })
 	components, err := apiserver.NewComponentGlobals()
 	require.NoError(t, err)
-	options := parse(t, components, "--kubeconfig="+kubeconfig, "--data-dir="+filepath.Join(dir, "store"), "--namespace=own",
+	defaults := []string{
+		"--kubeconfig=" + kubeconfig, "--data-dir=" + filepath.Join(dir, "store"), "--namespace=own",
 		"--controllers=", "--authentication-skip-lookup", "--enable-priority-and-fairness=false",
-		"--disable-admission-plugins=NamespaceLifecycle")
+		"--disable-admission-plugins=NamespaceLifecycle",
+	}
+	options := parse(t, components, append(defaults, flags...)...)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	options.Recommended.SecureServing.Listener = listener

@@ -2,6 +2,7 @@
 package postgrestest
 
 import (
+	"bytes"
 	"fmt"
 	"net/url"
 	"os"
@@ -60,6 +61,25 @@ func (s *Server) NewDatabase(t testing.TB) string {
 	name := fmt.Sprint("journal", s.databases.Add(1))
 	s.run(t, "createdb", "--host="+s.folder, "--username=postgres", name)
 	return "postgres://postgres@/" + name + "?host=" + url.QueryEscape(s.folder)
+}
+
+// Dump returns the tables and rows of the database at a URL as SQL.
+func (s *Server) Dump(t testing.TB, database string) []byte {
+	t.Helper()
+	statements, err := s.command("pg_dump", "--no-owner", database).Output()
+	require.NoError(t, err)
+	return statements
+}
+
+// Load creates a database from the result of Dump, and returns its URL.
+func (s *Server) Load(t testing.TB, statements []byte) string {
+	t.Helper()
+	database := s.NewDatabase(t)
+	psql := s.command("psql", "--no-psqlrc", "--set=ON_ERROR_STOP=1", database)
+	psql.Stdin = bytes.NewReader(statements)
+	output, err := psql.CombinedOutput()
+	require.NoError(t, err, "%s", output)
+	return database
 }
 
 // Start starts a stopped server again.

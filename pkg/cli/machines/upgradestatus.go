@@ -162,8 +162,10 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 	slices.SortStableFunc(machines, func(a, b v1alpha1.TalosMachine) int {
 		return cmp.Or(cmp.Compare(a.Spec.Role, b.Spec.Role), cmp.Compare(shortName(&a), shortName(&b)))
 	})
-	columns := terminal.Columns("MACHINE", "ROLE", "TALOS", "KUBERNETES", "OPERATION", "STEP", "SINCE")
-	table := &terminal.Table{Header: append(columns, terminal.SentenceColumn("MESSAGE"))}
+	table := &terminal.Table{Header: []terminal.Column{
+		{Name: "MACHINE"}, {Name: "ROLE"}, {Name: "TALOS", MinWidth: 16}, {Name: "KUBERNETES", MinWidth: 16},
+		{Name: "OPERATION"}, {Name: "STEP"}, {Name: "SINCE"}, terminal.SentenceColumn("MESSAGE"),
+	}}
 	var detailed []*v1alpha1.TalosMachine
 	for i := range machines {
 		machine := &machines[i]

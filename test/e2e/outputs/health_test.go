@@ -84,7 +84,9 @@ func exchangedDevice(s *site) {
 	require.Regexp(s, `does not ignore these blockers:\nWARNING: +`+moduleName+`: another device`, string(output))
 	s.expectNoWritesSince(exchanged)
 
-	s.retry(func() error { return env.Plugin(s.Context(), s.namespace, "device", "accept", moduleName, "--yes").Run() })
+	s.retry(func() error {
+		return env.Plugin(s.Context(), s.namespace, "device", "accept", moduleName, "--yes").Run()
+	})
 	s.waitForOutputs(pump, discharge, agitator)
 	s.retry(func() error { return s.command(v1alpha1.CommandRestart) })
 }

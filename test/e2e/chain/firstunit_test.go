@@ -60,15 +60,15 @@ func TestScanLeadsToRunningUnit(t *testing.T) {
 				c.spec.EtherNetIP[0].Address = host + ":44818"
 			}
 			devices := startPlant(t, c.spec)
-			plugin := "kubectl fieldplane -n " + s.name + " device"
+			plugin := "kubectl fieldplane -n " + s.name
 			// proposal returns the command with a verb that a text proposes.
 			proposal := func(text, verb string) string {
-				command := regexp.MustCompile(plugin + " " + verb + " .*").FindString(text)
+				command := regexp.MustCompile(plugin + " device " + verb + " .*").FindString(text)
 				require.NotEmpty(t, command, text)
 				return command
 			}
 
-			text := shell(t, fmt.Sprintf("%s scan %s --protocol %s", plugin, host, c.protocol))
+			text := shell(t, fmt.Sprintf("%s device scan %s --protocol %s", plugin, host, c.protocol))
 			require.Contains(t, text, c.offered)
 			text = shell(t, proposal(text, "add")+" --timeout "+firstLimit.String())
 			flags := "line"

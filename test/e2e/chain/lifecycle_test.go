@@ -38,8 +38,11 @@ func TestDeclaredRangeBecomesRunningCluster(t *testing.T) {
 			"machine", "approve", f.uuid(name), "-n", f.namespace, "--yes", "--role", role, "--install-disk", talosDisk, "--hostname", name,
 		}
 	}
+	assert.Contains(t, mustPlugin(t, args("worker", "worker")...), "waits for a control plane")
+	f.waitForCondition(t, runningLimit, "worker", "Ready", "False NoControlPlane")
+	assert.Contains(t, mustPlugin(t, "machine", "list", "worker", "-n", f.namespace), "a control plane")
+	assert.Contains(t, mustPlugin(t, "status", "-n", f.namespace), "a control plane")
 	mustPlugin(t, append(args("control", "controlplane"), "--fingerprint", f.node("control").Fingerprint())...)
-	mustPlugin(t, args("worker", "worker")...)
 	for _, name := range []string{"control", "worker"} {
 		m := f.waitForRunning(t, name)
 		phases[name].expectLines(t, "Pending", "Approved", "Configuring", "Installing", "Running")

@@ -67,7 +67,9 @@ func TestNewSamplesAreRead(t *testing.T) {
 func (r *release) writeStore(t *testing.T, values *filler) {
 	dataDir := filepath.Join(t.TempDir(), "store")
 	// The server stops at the end of the subtest.
-	t.Run("examples", func(t *testing.T) { r.createExamples(t, startServer(t, "--data-dir="+dataDir)) })
+	t.Run("examples", func(t *testing.T) {
+		r.createExamples(t, startServer(t, "--data-dir="+dataDir, "--leader-election-identity=server-1"))
+	})
 	withEtcd(t, dataDir, func(client *clientv3.Client) {
 		for _, kind := range r.Kinds {
 			if kind.Kind != "JournalRecord" {

@@ -87,7 +87,7 @@ func newCommand(env connection.Environment) *cobra.Command {
 	backup := backups.NewCommand(env)
 	backup.AddCommand(machines.NewBackupCreateCommand(env))
 	addGroup(cmd, "Other", backup, uninstall.NewCommand(env))
-	cmd.SetHelpCommand(&cobra.Command{Use: "help", Hidden: true, RunE: runHelp})
+	cmd.SetHelpCommand(&cobra.Command{Use: "help", Short: "Show the help of a command", Hidden: true, RunE: runHelp})
 	cmd.SetHelpFunc(printHelp)
 	refuseUnknownCommands(cmd)
 	return cmd

@@ -34,7 +34,8 @@ func runHelp(help *cobra.Command, args []string) error {
 
 // printHelp prints the help of a command. It breaks all lines again, so the texts in the source may have any width.
 func printHelp(cmd *cobra.Command, _ []string) {
-	out := cmd.OutOrStdout()
+	// A second folding would turn the end of a comment in an example into a command.
+	out := terminal.Verbatim(cmd.OutOrStdout())
 	printDescription(out, cmp.Or(cmd.Long, cmd.Short+"."))
 	usage := strings.TrimSuffix(cmd.UseLine(), " [flags]")
 	if cmd.HasSubCommands() {

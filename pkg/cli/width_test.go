@@ -281,3 +281,9 @@ func TestStructuredOutputHasOnlyData(t *testing.T) {
 		})
 	}
 }
+
+func TestHelpIsFoldedOnlyOnce(t *testing.T) {
+	narrow := newSession()
+	narrow.UseTerminal(40, 24)
+	assert.Equal(t, newSession().Run(t, "--help").Out, narrow.Run(t, "--help").WantOK(t).Out)
+}

@@ -76,17 +76,20 @@ func describeNamespace(namespace string) string {
 
 // matchMachines returns the machines that have a name.
 func matchMachines(machines []v1alpha1.TalosMachine, name string) []*v1alpha1.TalosMachine {
-	var found []*v1alpha1.TalosMachine
+	var exact, found []*v1alpha1.TalosMachine
 	for i := range machines {
 		machine := &machines[i]
 		switch {
 		case strings.EqualFold(machine.Name, name):
-			return []*v1alpha1.TalosMachine{machine}
+			exact = append(exact, machine)
 		case passedOn(machine, name, machines):
 		case slices.ContainsFunc(otherNames(machine), func(other string) bool { return strings.EqualFold(other, name) }),
 			len(name) >= shortestPrefix && strings.HasPrefix(machine.Name, strings.ToLower(name)):
 			found = append(found, machine)
 		}
+	}
+	if len(exact) > 0 {
+		return exact
 	}
 	return found
 }
@@ -107,7 +110,7 @@ func uniqueNames(machine *v1alpha1.TalosMachine, all []v1alpha1.TalosMachine) []
 func passedOn(machine *v1alpha1.TalosMachine, name string, all []v1alpha1.TalosMachine) bool {
 	return removed(machine) && strings.EqualFold(hostname(machine), name) &&
 		slices.ContainsFunc(all, func(other v1alpha1.TalosMachine) bool {
-			return v1alpha1.IsApproved(&other) && strings.EqualFold(hostname(&other), name)
+			return other.Namespace == machine.Namespace && v1alpha1.IsApproved(&other) && strings.EqualFold(hostname(&other), name)
 		})
 }
 

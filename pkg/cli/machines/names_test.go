@@ -87,3 +87,14 @@ func TestSerialNumberMayHaveAnyForm(t *testing.T) {
 		assert.Equal(t, []string{"site-a/" + plugintest.UUID + " diff=false"}, s.Requests)
 	}
 }
+
+func TestNameIsFoundInEachNamespace(t *testing.T) {
+	other := plugintest.PendingMachine(func(m *v1alpha1.TalosMachine) {
+		m.Namespace = "site-b"
+		m.Spec.Network = &v1alpha1.MachineNetwork{Hostname: "mixer-1"}
+	})
+	for _, name := range []string{"mixer-1", plugintest.UUID} {
+		s := newSession(member(), other).Run(t, "machine", "list", name, "-A", "-o", "jsonpath={.items[*].metadata.namespace}")
+		assert.ElementsMatch(t, []string{"site-a", "site-b"}, strings.Fields(s.Out), name)
+	}
+}

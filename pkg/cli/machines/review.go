@@ -46,6 +46,8 @@ func describeErasedDisk(review *v1alpha1.MachineReview) string {
 }
 
 func printSettings(out io.Writer, settings []v1alpha1.ReviewedSetting) {
+	// Folding would change the scripts that the user approves, and would begin lines without the bar.
+	out = terminal.Verbatim(out)
 	if len(settings) == 0 {
 		fmt.Fprint(out, "  no settings\n")
 	}

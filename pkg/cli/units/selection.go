@@ -2,6 +2,7 @@ package units
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,8 +18,24 @@ import (
 // selection has the arguments and flags that choose the Units of a command.
 type selection struct {
 	names           []string
-	selector        string
+	selector        selectorFlag
 	all, everywhere bool
+}
+
+// selectorFlag refuses a second selector. An ordinary flag would drop the first one, and its Units would keep running.
+type selectorFlag string
+
+func (f *selectorFlag) String() string { return string(*f) }
+
+func (f *selectorFlag) Type() string { return "string" }
+
+func (f *selectorFlag) Set(value string) error {
+	// Completion parses the same flags twice.
+	if *f != "" && f.String() != value {
+		return errors.New("nothing was sent. Use only one selector, for example -l 'line in (1,2)'")
+	}
+	*f = selectorFlag(value)
+	return nil
 }
 
 // selectedUnit is a Unit of a selection.
@@ -29,14 +46,14 @@ type selectedUnit struct {
 }
 
 func (s *selection) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVarP(&s.selector, "selector", "l", "", "Select the Units with these labels, for example line=1")
+	cmd.Flags().VarP(&s.selector, "selector", "l", "Select the Units with these labels, for example line=1")
 	cmd.Flags().BoolVar(&s.all, "all", false, "Select all Units of the namespace")
 	cmd.Flags().BoolVarP(&s.everywhere, "all-namespaces", "A", false, "With -l or --all: select in all namespaces")
 	connection.CompleteFlag(cmd, "selector")
 }
 
 // lists reports whether the server chooses the Units. An empty variable in a script must not select all of them.
-func (s *selection) lists() bool { return s.all || strings.TrimSpace(s.selector) != "" }
+func (s *selection) lists() bool { return s.all || strings.TrimSpace(s.selector.String()) != "" }
 
 func (s *selection) several() bool { return s.lists() || len(s.names) > 1 }
 
@@ -103,7 +120,7 @@ func (c *unitCommand) listUnits(ctx context.Context, namespace string) (*v1alpha
 	started := c.Clock.Now()
 	for first := true; ; first = false {
 		attempt, cancel := context.WithTimeout(ctx, postTimeout)
-		list, err := c.Client.PhysicalV1alpha1().Units(namespace).List(attempt, metav1.ListOptions{LabelSelector: c.selector})
+		list, err := c.Client.PhysicalV1alpha1().Units(namespace).List(attempt, metav1.ListOptions{LabelSelector: c.selector.String()})
 		cancel()
 		if !connection.Retriable(err) || c.Clock.Since(started) >= c.timeout {
 			return list, err

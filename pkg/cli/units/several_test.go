@@ -90,6 +90,7 @@ func TestFailedUnitsAreInTheData(t *testing.T) {
 func TestUnclearSelectionSendsNothing(t *testing.T) {
 	severalUnits().Run(t, "stop", "a", "--all").WantRefused(t, "exclude each other", "only one")
 	severalUnits().Run(t, "stop", "-l", "line=1", "--all").WantRefused(t, "exclude each other", "only one")
+	severalUnits().Run(t, "hold", "-l", "line=1", "-l", "line=2").WantRefused(t, "only one selector", "--help")
 	severalUnits().Run(t, "abort", "a", "-A").WantRefused(t, "-A needs", "-n")
 	severalUnits().Run(t, "abort", "-l", " ").WantRefused(t, "the Unit is missing", "Write")
 	severalUnits().Run(t, "start", "a", "b").WantRefused(t, "takes one Unit", "Write")

@@ -16,8 +16,11 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/configpatcher"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apiserver/pkg/apis/apiserver/v1beta1"
 	"sigs.k8s.io/yaml"
+
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
 )
 
 func TestEachExampleIsRunOrMarked(t *testing.T) {
@@ -71,7 +74,7 @@ func checkMarks(block Block, later []Block, tests map[string]string) error {
 	return nil
 }
 
-// decodeStrictly checks YAML that is for another program than the server.
+// decodeStrictly checks the fields of YAML that no server gets. A part of an object fails: it needs the mark patch.
 func decodeStrictly(text string) error {
 	var fields map[string]any
 	if err := yaml.UnmarshalStrict([]byte(text), &fields); err != nil {
@@ -84,7 +87,9 @@ func decodeStrictly(text string) error {
 	case fields["kind"] == "AuthenticationConfiguration":
 		return yaml.UnmarshalStrict([]byte(text), &v1beta1.AuthenticationConfiguration{})
 	case fields["kind"] != nil || fields["spec"] != nil:
-		return errors.New("let the server check this manifest")
+		decoder := serializer.NewCodecFactory(scheme.Scheme, serializer.EnableStrict).UniversalDeserializer()
+		_, _, err := decoder.Decode([]byte(text), nil, nil)
+		return err
 	}
 	return nil
 }
@@ -110,13 +115,11 @@ func TestWrongMarksAreFound(t *testing.T) {
 	}
 }
 
-// A text block or an indented block would escape the other checks. The generated pages have the help texts of the programs.
+// A text block or an indented block would escape the other checks.
 func TestCommandsAreOnlyInExamples(t *testing.T) {
 	hidden := regexp.MustCompile("(```text.*\n|\n\n    ) *" + `(\$ |kubectl |talosctl |helm |curl |plant |apiVersion:|spec:).*`)
 	for page, text := range documents(t) {
-		if !strings.Contains(text, "\nGenerated from ") {
-			assert.Empty(t, hidden.FindAllString(text, -1), "%s: use a block with the language sh or yaml", page)
-		}
+		assert.Empty(t, hidden.FindAllString(text, -1), "%s: use a block with the language sh or yaml", page)
 	}
 }
 

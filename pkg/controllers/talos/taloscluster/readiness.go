@@ -87,7 +87,7 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 		m.Status.Phase = v1alpha1.MachineInstalling
 		ready = no
 		cause = d.missingControlPlane()
-	case d.sinceConfiguration(m) <= installTime:
+	case d.sinceConfiguration(m) <= installTime, !m.controlPlane() && d.bootstrappedWithin(installTime):
 		m.Status.Phase = v1alpha1.MachineInstalling
 	case cause.Reason == v1alpha1.ReasonIdentityMismatch:
 		m.Status.Phase = v1alpha1.MachineFailed
@@ -98,6 +98,11 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 			fmt.Sprintf("the machine did not start within %s after its configuration: %s. Read its console", installTime, cause.Message))
 	}
 	d.setCondition(m, v1alpha1.ConditionReady, ready, cause.Reason, cause.Message)
+}
+
+func (d *decision) bootstrappedWithin(limit time.Duration) bool {
+	bootstrap := d.cluster.Status.Bootstrap
+	return bootstrap != nil && bootstrap.CompletedAt != nil && d.now.Sub(bootstrap.CompletedAt.Time) <= limit
 }
 
 // missingControlPlane returns what a worker waits for in a cluster that is not bootstrapped.

@@ -119,6 +119,15 @@ func TestWorkerReportsTheMissingControlPlane(t *testing.T) {
 			s.pass(installTime + time.Minute)
 			assert.Equal(t, v1alpha1.MachineInstalling, s.machine(2).Status.Phase)
 			assert.Contains(t, s.condition(2, v1alpha1.ConditionReady), want)
+
+			s.editClusterStatus(func(status *v1alpha1.TalosClusterStatus) {
+				status.Bootstrap = &v1alpha1.ClusterBootstrap{CompletedAt: new(metav1.Now())}
+				status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionBootstrapped, Status: metav1.ConditionTrue}}
+			})
+			s.pass(installTime - time.Minute)
+			assert.Equal(t, v1alpha1.MachineInstalling, s.machine(2).Status.Phase, "its time begins with the bootstrap")
+			s.pass(5 * time.Minute)
+			assert.Contains(t, s.condition(2, v1alpha1.ConditionReady), "False InstallTimedOut")
 		})
 	}
 }

@@ -95,3 +95,17 @@ func fillJournal(t *testing.T) {
 func isJournalFull(metrics map[string]float64) bool {
 	return metrics["fieldplane_journal_size_bytes"] > 0.8*metrics["fieldplane_journal_limit_bytes"]
 }
+
+// fillAuthorizationCache asks for as many decisions as k8s.io/apiserver keeps. The rounds alone would need hours for that.
+// The requests are like those of the rounds, so that a replaced entry hides no growth.
+func fillAuthorizationCache(t *testing.T) {
+	const (
+		cacheSize = 8192
+		user      = "system:serviceaccount:kube-system:namespace-controller"
+	)
+	server := env.DirectClient(t)
+	for i := range cacheSize {
+		request := server.Get().AbsPath("/apis", v1alpha1.SchemeGroupVersion.String()).Namespace(fmt.Sprint("absent-", i)).Resource("units")
+		require.NoError(t, request.SetHeader("Impersonate-User", user).Throttle(nil).Do(t.Context()).Error())
+	}
+}

@@ -35,6 +35,7 @@ func TestMain(m *testing.M) {
 
 func TestProgramsAndStoresLevelOff(t *testing.T) {
 	fillJournal(t)
+	fillAuthorizationCache(t)
 	site := startSite(t)
 	measured := measurements{}
 	pace := time.NewTicker(period)

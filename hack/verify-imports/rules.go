@@ -128,7 +128,7 @@ func rules() []rule {
 		{path: plugin + "/backups", imports: append([]string{"pkg/backup"}, commands...), kubernetes: true},
 		{path: plugin + "/uninstall", imports: commands, kubernetes: true},
 		{path: plugin + "/connection", imports: append([]string{plugin + "/terminal"}, field...), kubernetes: true},
-		{path: plugin + "/terminal", kubernetes: true},
+		{path: plugin + "/terminal", imports: []string{"generated/clientset/versioned/scheme"}, kubernetes: true},
 		{path: "hack", imports: clients, kubernetes: true},
 		{path: "hack/reference", imports: []string{"cmd", plugin, "pkg/apiserver", "pkg/talos/effect"}, kubernetes: true},
 	}

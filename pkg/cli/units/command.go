@@ -47,7 +47,8 @@ func unitVerbs() []unitVerb {
 	return []unitVerb{
 		{command: v1alpha1.CommandHold, short: "Hold Units now",
 			long: `Hold a Unit. It executes its hold sequence, its tags get their hold values, and it writes no setpoint until a user
-restarts it. The command is sent at once, without confirmation. It ends a start, restart, complete or reset sequence.` + safeLong,
+restarts it. The command is sent at once, without confirmation. It ends a start, restart, complete or reset sequence.
+An idle Unit refuses HOLD. To reach its equipment too, use stop.` + safeLong,
 			example: `  # Hold a Unit
   kubectl fieldplane hold mixing
 

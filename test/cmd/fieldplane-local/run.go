@@ -186,9 +186,9 @@ The link works once. For another one, run the first two of these commands. docs/
   kubectl fieldplane start mixing -n site-a && kubectl fieldplane tags mixing -n site-a -w
   plant do tank overfill
   plant fault fan closed && kubectl get units -n site-a -w
-  kubectl fieldplane channels press -n site-a -o wide
-  kubectl fieldplane pending -A
-  kubectl fieldplane approve machine -n site-a 3f1d2c4b-5a69-4788-9c0d-1e2f3a4b5c01 --role controlplane --install-disk /dev/nvme0n1 \
+  kubectl fieldplane device channels press -n site-a -o wide
+  kubectl fieldplane machine list --pending -A
+  kubectl fieldplane machine approve -n site-a 3f1d2c4b-5a69-4788-9c0d-1e2f3a4b5c01 --role controlplane --install-disk /dev/nvme0n1 \
     --fingerprint '%s'
   kubectl explain iomodule.spec
 
@@ -196,6 +196,6 @@ The fingerprint is from the console of control-1. plant list shows the current f
 lists the faults to simulate. docs/howto/approve-machines.md explains every step of a machine.
 Approved machines join this cluster as nodes. When they run, try an upgrade with docs/howto/upgrade.md:
 
-  kubectl fieldplane upgrade cluster plant -n site-a --talos v1.14.0
+  kubectl fieldplane cluster upgrade plant -n site-a --talos v1.14.0
 `, link, paths.kubeconfig, filepath.Clean(paths.bin), fingerprint)
 }

@@ -194,8 +194,8 @@ func refreshesKeepTheirPeriod(m *moment, u *unit, t *tag, report suspect) {
 	last := m.lastEntry(t, m.now, isWrite)
 	previous := m.lastEntry(t, last.At, isWrite)
 	early := last.Requested == previous.Requested && last.At.Sub(previous.At) < t.refreshPeriod()-promptTime
-	// Each hold, and each new runtime, begins with a write.
-	running := u.phase == active && previous.At.After(u.phaseBegan) && u.stayedIn(previous.At, v1alpha1.UnitRunning)
+	// Each hold, and each new runtime, begins with a write. The last refresh of a hold can reach a slow device after the restart.
+	running := u.phase == active && previous.At.Sub(u.phaseBegan) > t.refreshTime() && u.stayedIn(previous.At, v1alpha1.UnitRunning)
 	if early && running && m.now.Sub(last.At) > m.slack && m.undisturbed(t, previous.At) && !m.drained(m.last(aftermath)) {
 		report(0, "%s is refreshed before its period has passed: %s", t, last)
 	}

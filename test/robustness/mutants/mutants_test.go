@@ -2,6 +2,7 @@
 package mutants
 
 import (
+	"bufio"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -30,8 +31,8 @@ func mutants() []mutant {
 	}, {
 		name:    "an unanswered write stops the next",
 		file:    "pkg/field/runtime/outputs/reconcile.go",
-		correct: `if a.target.device.CheckNow(ctx, a.target.path) != nil {`,
-		faulty:  `if true {`,
+		correct: `if result.response == notSent {`,
+		faulty:  `if result.response == notSent || result.response == unanswered {`,
 		rule:    "Complete/written",
 	}, {
 		name:    "a device without values holds nothing",
@@ -105,6 +106,7 @@ func mutants() []mutant {
 func TestFastFormFindsEachMutant(t *testing.T) {
 	for _, m := range mutants() {
 		t.Run(m.name, func(t *testing.T) {
+			t.Parallel()
 			overlay := m.writeOverlay(t)
 			if *build {
 				m.find(t, overlay)
@@ -113,23 +115,34 @@ func TestFastFormFindsEachMutant(t *testing.T) {
 	}
 }
 
-// find runs batches of seeds until one breaks the mutant's rule.
+// find runs seeds until one breaks the mutant's rule.
 func (m mutant) find(t *testing.T, overlay string) {
-	const (
-		batch    = 50
-		lastSeed = 500
-	)
+	const seeds = 1000
+	program := filepath.Join(t.TempDir(), "fast.test")
+	output, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", program, "-overlay", overlay, "../fast").CombinedOutput()
+	require.NoError(t, err, "%s", output)
+
+	search := exec.CommandContext(t.Context(), program, "-test.v", "-test.run=GeneratedScenarios", "-shrink=false",
+		fmt.Sprint("-seeds=", seeds))
+	search.Dir = "../fast"
+	search.Env = append(os.Environ(), "TMPDIR="+t.TempDir())
+	search.Stderr = t.Output()
+	stdout, err := search.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, search.Start())
+	// The end of the test's context kills the search.
+	t.Cleanup(func() { _ = search.Wait() })
+
 	violation := regexp.MustCompile(`seed \d+ at \S+ s: ` + m.rule + `: .*`)
-	var output []byte
-	for seed := 1; seed < lastSeed; seed += batch {
-		args := []string{"test", "-overlay", overlay, "../fast", "-shrink=false", fmt.Sprint("-seed=", seed), fmt.Sprint("-seeds=", batch)}
-		output, _ = exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
-		if found := violation.Find(output); found != nil {
+	lines := bufio.NewScanner(stdout)
+	for lines.Scan() {
+		if found := violation.FindString(lines.Text()); found != "" {
 			t.Logf("found by %s", found)
 			return
 		}
 	}
-	t.Errorf("no seed breaks the rule %s:\n%.2000s", m.rule, output)
+	require.NoError(t, lines.Err())
+	t.Errorf("none of %d seeds breaks the rule %s", seeds, m.rule)
 }
 
 // writeOverlay returns the path of a file for go test -overlay.

@@ -200,7 +200,7 @@ func (s shift) killSensor() {
 		point = equipment.Meter
 	}
 	dead := history.Fault{Kind: history.HasNoValue, Device: s.design.Sensors, Point: point}
-	s.addFor("sensors", dead, pick(s.r, 3*time.Second, 15*time.Second, 15*time.Second))
+	s.addFor("sensors", dead, pick(s.r, 3*time.Second, 15*time.Second, long))
 }
 
 func (s shift) halt() {

@@ -59,8 +59,9 @@ func Examples(page, text string) []Block {
 		for line := range strings.Lines(group(4)) {
 			block.Text += strings.TrimPrefix(line, group(1))
 		}
+		isSample := block.Has("sample") && (block.Language == "text" || block.Language == "json")
 		switch {
-		case block.Language == "mermaid" || block.Has("sample") && (block.Language == "text" || block.Language == "json"):
+		case block.Language == "mermaid" || isSample:
 		case block.Language != "text" || len(block.Marks) > 0:
 			examples = append(examples, block)
 		case afterCommands:

@@ -65,7 +65,7 @@ func TestCommandsThatShowSomethingTakeAllFormats(t *testing.T) {
 	}
 	for path, cmd := range allCommands() {
 		flag := cmd.Flags().ShorthandLookup("o")
-		if cmd.HasSubCommands() || flag == nil && slices.Contains(exempt, path) {
+		if cmd.HasSubCommands() || (flag == nil && slices.Contains(exempt, path)) {
 			continue
 		}
 		if assert.NotNil(t, flag, "%s has no -o", path) {

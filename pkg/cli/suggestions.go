@@ -60,7 +60,7 @@ func (h helpFlag) Set(value string) error {
 
 // checkCommand returns an error if the first argument is meant as a part of the command's name.
 func checkCommand(cmd *cobra.Command, args []string) error {
-	if len(args) == 0 || !cmd.HasSubCommands() && !verbBeforeNoun(cmd, args) {
+	if len(args) == 0 || (!cmd.HasSubCommands() && !verbBeforeNoun(cmd, args)) {
 		return nil
 	}
 	path := strings.Fields(strings.TrimPrefix(cmd.CommandPath(), cmd.Root().CommandPath()))

@@ -27,7 +27,7 @@ const acknowledgeExample = `  # Acknowledge one alarm, with a note for the journ
   # Acknowledge all alarms of a Unit
   kubectl fieldplane alarm acknowledge --unit mixing`
 
-// acknowledgeCommand is one run of alarms acknowledge.
+// acknowledgeCommand is one run of alarm acknowledge.
 type acknowledgeCommand struct {
 	connection.Environment
 	connection.Target

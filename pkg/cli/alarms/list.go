@@ -64,7 +64,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction:     units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
 		Args:                  units.OptionalUnit(&c.unit),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if c.watching && c.output.Format != "" && !c.output.Wide() {
+			if c.watching && !c.output.IsTable() {
 				return terminal.NewError(fmt.Sprintf("-o %s cannot be used with -w", c.output.Format),
 					"Follow the journal instead: kubectl fieldplane journal --type Alarm -w -o json")
 			}

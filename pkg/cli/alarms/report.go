@@ -28,7 +28,7 @@ const reportExample = `  # Show the figures of the last week
 // shownSources is the number of alarms that a list of the report names.
 const shownSources = 10
 
-// reportCommand is one run of alarms report.
+// reportCommand is one run of alarm report.
 type reportCommand struct {
 	connection.Environment
 	connection.Target

@@ -85,7 +85,7 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 				return terminal.NewError("--hold-value is only for -o controlmodule", "Add -o controlmodule, or remove --hold-value.")
 			case command.watching && !command.values:
 				return terminal.NewError("-w is only for values", "Add --values, or remove -w.")
-			case command.watching && command.output.Format != "" && !command.output.Wide():
+			case command.watching && !command.output.IsTable():
 				return terminal.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output.Format), "Remove one of them.")
 			}
 			if command.Target, err = env.Connect(); err != nil {

@@ -205,7 +205,7 @@ func (c *command) summarizeRun(ctx context.Context) error {
 		return terminal.NewError(fmt.Sprintf("the journal has no run %q", c.runID),
 			"Check the Unit and the namespace. List the runs with: kubectl fieldplane journal -A --type Run --since 168h")
 	}
-	if c.noHeaders || (c.output.Format != "" && !c.output.Wide()) {
+	if c.noHeaders || !c.output.IsTable() {
 		return nil
 	}
 	head := []terminal.Line{terminal.TextLine("Run ", c.runID), nil}

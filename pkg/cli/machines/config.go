@@ -21,7 +21,7 @@ const configLong = `Show the Talos configuration that the server would send to a
 With --diff, show the difference to the configuration that the machine runs. The server reads it from the machine, so the
 machine must answer. A value that only the machine has is hidden too, unless its field cannot contain a secret.
 
--o prints a List with the documents of the configuration, or the field diff.`
+-o prints a List with the documents of the configuration. With --diff, it prints an object with the field "diff".`
 
 const configExample = `  # Show the configuration
   kubectl fieldplane machine config mixer-1

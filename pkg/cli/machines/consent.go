@@ -15,10 +15,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-const consentLong = `Show the effects of a machine's upgrade, reboot or reset on Units and on the cluster, and accept them.
+const consentLong = `Show the effects of a machine's upgrade, reboot or removal on Units and on the cluster, and accept them.
 
 An operation waits while an active Unit needs the machine, while no HOLD could be sent, or while etcd would lose its quorum.
-Units at rest need no consent. Consent for Units needs the verb override on units/command in their namespaces. A reset takes
+Units at rest need no consent. Consent for Units needs the verb override on units/command in their namespaces. "machine erase" takes
 only --skip-drain.
 
 The consent is valid only for this operation, and for all active Units in the namespaces that the command shows. You can give it
@@ -78,7 +78,7 @@ func (c *consentCommand) run(ctx context.Context) error {
 	}
 	operation := shown.Status.Operation
 	if operation == nil {
-		return terminal.NewError("the machine has no upgrade, reboot or reset that waits",
+		return terminal.NewError("the machine has no upgrade, reboot or removal that waits",
 			"List the operations with: "+pluginCommand(c.Namespace, "cluster status", shown.Spec.ClusterRef.Name))
 	}
 	printOperation(c.Out, shown)

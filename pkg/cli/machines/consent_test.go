@@ -75,7 +75,7 @@ func TestConsentRefuses(t *testing.T) {
 		machine           *v1alpha1.TalosMachine
 		flags, what, todo string
 	}{
-		{member(), "--yes", "no upgrade, reboot or reset that waits", "cluster status plant"},
+		{member(), "--yes", "no upgrade, reboot or removal that waits", "cluster status plant"},
 		{waits(), "--yes", "has not determined the effects", "again"},
 		{needed, "", "the answer was not yes", "nothing was written"},
 		{needed, "--yes --skip-drain", "no problem with the drain", "Remove --skip-drain"},

@@ -243,12 +243,15 @@ func (d discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClus
 		d.PrintTable(findingTable(found, d.Clock.Now(), false, false), false)
 		printHints(d.Terminal, found)
 	}
+	if err := d.output.print(result); err != nil {
+		return err
+	}
 	failed := meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionDiscoveryReady)
 	if failed != nil && failed.Status == metav1.ConditionFalse {
 		return terminal.NewError("the search failed: "+terminal.Clean(failed.Message),
 			"The next search, within a minute, tries again to register the other machines.")
 	}
-	return d.output.print(result)
+	return nil
 }
 
 // sighting is a machine in maintenance mode. isNew is true if this search registered it.

@@ -20,8 +20,8 @@ the quorum of etcd or the store of fieldplane needs the machine.`
 const eraseExample = `  # Show what would be erased
   kubectl fieldplane machine erase mixer-1 --dry-run
 
-  # Erase a machine from a script
-  kubectl fieldplane machine erase mixer-1 --confirm mixer-1 --wait`
+  # Erase a machine from a script. Its serial number protects a later mixer-1
+  kubectl fieldplane machine erase mixer-1 --confirm 7MK1J33 --wait`
 
 func newEraseCommand(env connection.Environment) *cobra.Command {
 	r := &removal{Environment: env, kind: v1alpha1.OperationReset}
@@ -52,7 +52,7 @@ func (r *removal) erase(ctx context.Context) error {
 		fmt.Fprintf(r.Out, "\n%s is not in a cluster. Nothing to do.\n", resourceName(r.machine.Name))
 		return nil
 	case r.requested():
-		printParagraph(r.Out, "The reset was already requested. "+OperationOf(r.machine).progress().text)
+		printParagraph(r.Out, "The removal was already requested. "+OperationOf(r.machine).progress().text)
 	default:
 		if err := r.preview(ctx); err != nil {
 			return err

@@ -117,17 +117,14 @@ func (c listCommand) run(ctx context.Context) error {
 	} else {
 		c.explainEmpty(clusters.Items)
 	}
-	if len(found) > 0 && c.name == "" {
+	// Programs that read the rows expect only machines.
+	if len(found) > 0 && c.name == "" && !c.noHeaders {
 		if len(machines) > 0 {
 			fmt.Fprintln(c.Out)
 		}
-		if !c.noHeaders {
-			fmt.Fprintln(c.Out, "Machines with an incomplete or ambiguous identity:")
-		}
-		c.PrintTable(findingTable(found, c.Clock.Now(), c.Namespace == metav1.NamespaceAll, c.output.Wide()), c.noHeaders)
-		if !c.noHeaders {
-			printHints(c.Terminal, found)
-		}
+		fmt.Fprintln(c.Out, "Machines with an incomplete or ambiguous identity:")
+		c.PrintTable(findingTable(found, c.Clock.Now(), c.Namespace == metav1.NamespaceAll, c.output.Wide()), false)
+		printHints(c.Terminal, found)
 	}
 	return nil
 }

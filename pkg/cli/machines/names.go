@@ -17,13 +17,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
-const (
-	uuidLength = 36
-	// shortestPrefix is the number of characters of a UUID that are enough to name a machine.
-	shortestPrefix = 4
-)
+// shortestPrefix is the least number of characters of a UUID that can name a machine.
+const shortestPrefix = 4
 
-const nameHelp = "\n\nNAME is the host name, the serial number or the UUID of a machine. The first 4 characters of a UUID are enough."
+const nameHelp = "\n\nNAME is the host name, the serial number or the UUID of a machine. A unique beginning of the UUID is enough."
 
 var uuidPattern = regexp.MustCompile(`^[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}$`)
 
@@ -54,6 +51,9 @@ func resolveMachine(ctx context.Context, t connection.Target, name string) (stri
 		approval := "not approved"
 		if v1alpha1.IsApproved(machine) {
 			approval = "approved"
+		}
+		if host := hostname(machine); host != "" {
+			approval += ", host name " + terminal.Clean(host)
 		}
 		advice += fmt.Sprintf("\n  %s, %s\n    %s", machine.Name, approval, describeMachine(machine))
 	}

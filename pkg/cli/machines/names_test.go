@@ -81,7 +81,7 @@ func TestOtherNamesNeedTheRightToList(t *testing.T) {
 }
 
 func TestSerialNumberMayHaveAnyForm(t *testing.T) {
-	for _, serial := range []string{"/7MK1J33/CN7016/", strings.Repeat("x", uuidLength)} {
+	for _, serial := range []string{"/7MK1J33/CN7016/", strings.Repeat("x", len(plugintest.UUID))} {
 		machine := plugintest.PendingMachine(func(m *v1alpha1.TalosMachine) { m.Spec.Identity.Serial = serial })
 		s := newSession(machine).Run(t, "machine", "config", serial).WantOK(t)
 		assert.Equal(t, []string{"site-a/" + plugintest.UUID + " diff=false"}, s.Requests)

@@ -61,7 +61,7 @@ func (r *removal) preview(ctx context.Context) error {
 	}
 	var reasons strings.Builder
 	printItems(&reasons, v1alpha1.Messages(refusals)...)
-	return terminal.NewError(fmt.Sprintf("the server refuses to %s the machine", r.subresource()),
+	return terminal.NewError("the server refuses to remove the machine",
 		reasons.String()+"Nothing was written. Solve this, then run the command again.")
 }
 
@@ -104,7 +104,7 @@ func (r *removal) post(ctx context.Context, confirmation string, dryRun ...strin
 	response, err := send(ctx, r.machine.Name, body, metav1.CreateOptions{DryRun: dryRun})
 	if err != nil {
 		return nil, request{
-			operation: r.subresource() + " the machine", namespace: r.Namespace, machine: r.machine.Name, writes: len(dryRun) == 0,
+			operation: "remove the machine", namespace: r.Namespace, machine: r.machine.Name, writes: len(dryRun) == 0,
 			permission: removalRight(r.subresource()),
 		}.explain(err)
 	}

@@ -27,7 +27,7 @@ machine. The command asks for its name. The server removes its etcd member, its 
 still answers, erase it first. The command then only approves the new one.
 
 The new machine gets the role, labels, taints, host name, addresses, disk roles and patches of the old one. Choose its install
-disk, and give the fingerprint of a control plane, as for approve. If the command is interrupted, run it again.`
+disk, and give the fingerprint of a control plane, as for "machine approve". If the command is interrupted, run it again.`
 
 const replaceExample = `  # Show the effects, and the values that the new machine would get
   kubectl fieldplane machine replace mixer-1 --with 5d5d5544 --install-disk /dev/sda --dry-run

@@ -62,7 +62,7 @@ func NewStatusCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction:     units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
 		Args:                  units.OptionalUnit(&command.unit),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if command.watching && command.output.Format != "" && !command.output.Wide() {
+			if command.watching && !command.output.IsTable() {
 				return terminal.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output.Format),
 					"Watch the kinds themselves: kubectl get units,iomodules -o json --watch")
 			}

@@ -70,6 +70,9 @@ func (o *Output) Set(value string) error {
 	return nil
 }
 
+// IsTable reports whether the format is a table for people.
+func (o *Output) IsTable() bool { return o.Format == "" || o.Wide() }
+
 // Wide reports whether tables show all columns.
 func (o *Output) Wide() bool { return o.Format == "wide" }
 

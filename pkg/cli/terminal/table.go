@@ -93,7 +93,7 @@ func (t *Table) Lines(noHeaders bool) []Line {
 // TableWidth returns the MaxWidth of a table. A row is always one line with -o wide, and in a pipe if programs read the lines.
 func (t Terminal) TableWidth(wide, forPrograms bool) int {
 	display := t.Display()
-	if wide || forPrograms && !display.Draws {
+	if wide || (forPrograms && !display.Draws) {
 		return 0
 	}
 	return display.Width()

@@ -122,7 +122,7 @@ func (c *unitCommand) listUnits(ctx context.Context, namespace string) (*v1alpha
 		attempt, cancel := context.WithTimeout(ctx, postTimeout)
 		list, err := c.Client.PhysicalV1alpha1().Units(namespace).List(attempt, metav1.ListOptions{LabelSelector: c.selector.String()})
 		cancel()
-		if !connection.Retriable(err) || c.Clock.Since(started) >= c.timeout {
+		if !connection.Retriable(err) || ctx.Err() != nil || c.Clock.Since(started) >= c.timeout {
 			return list, err
 		}
 		if first {

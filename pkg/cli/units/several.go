@@ -32,7 +32,7 @@ type unitResult struct {
 func (c *unitCommand) runSeveral(ctx context.Context) error {
 	selected, err := c.selectUnits(ctx)
 	if err != nil {
-		return err
+		return c.withStopLocally(err)
 	}
 	c.readEvery = max(c.readEvery, time.Duration(len(selected))*readSpacing)
 	shared := &sharedTerminal{progress: c.progress}
@@ -61,7 +61,7 @@ func (c *unitCommand) runSeveral(ctx context.Context) error {
 			succeeded = append(succeeded, result.Name)
 		}
 	}
-	return cmp.Or(c.summarize(results), c.printOutput(terminal.List(results), succeeded...))
+	return cmp.Or(c.withStopLocally(c.summarize(results)), c.printOutput(terminal.List(results), succeeded...))
 }
 
 // runSelected runs a copy of the command for one Unit. It prints the warnings and the result, but not the steps.
@@ -121,10 +121,14 @@ func (c *unitCommand) summarize(results []unitResult) error {
 		return nil
 	}
 	problem := fmt.Sprintf("%s has not succeeded for %d of %d Units: %s", c.command, len(failed), len(results), strings.Join(failed, ", "))
-	if slices.ContainsFunc(results, func(result unitResult) bool { return result.ExitCode != terminal.ExitFailed }) {
-		return terminal.NewUnfinished(problem, "The lines above have the causes.")
+	advice := "The lines above have the causes."
+	if c.everywhere {
+		advice += fmt.Sprintf("\nTo repeat it for one Unit: kubectl fieldplane %s UNIT -n NAMESPACE", c.name())
 	}
-	return terminal.NewError(problem, "Nothing changed. The lines above have the causes.")
+	if slices.ContainsFunc(results, func(result unitResult) bool { return result.ExitCode != terminal.ExitFailed }) {
+		return terminal.NewUnfinished(problem, advice)
+	}
+	return terminal.NewError(problem, "Nothing changed. "+advice)
 }
 
 // sharedTerminal keeps the lines of several Units and their common progress apart.

@@ -107,7 +107,7 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 			}
 			ctx, cancel := env.Interruptible(cmd.Context())
 			defer cancel()
-			if command.output.Format == "" || command.output.Wide() {
+			if command.output.IsTable() {
 				command.readDeclarations(ctx)
 			}
 			if command.watching {

@@ -31,7 +31,7 @@ func Rules() []Rule {
 }
 
 const (
-	fixByReset      = "Undo the change, or reset the machine first"
+	fixByReset      = "Undo the change, or erase the machine first"
 	fixByNewCluster = "Undo the change, or create a new cluster"
 	newNode         = "a new name is a new Node, which loses the pods and local volumes of the former one"
 	fixedNetworks   = "a running cluster cannot change its networks"

@@ -87,6 +87,12 @@ func TestFailedUnitsAreInTheData(t *testing.T) {
 	assert.Equal(t, "a=0 missing=1 unsafe=2 ", s.Out)
 }
 
+func TestFailedPrinterDoesNotDoubtSafeUnits(t *testing.T) {
+	s := severalUnits().Run(t, "hold", "a", "b", "-o", "jsonpath={.items[5]}")
+	assert.NotZero(t, s.Code)
+	assert.NotContains(t, s.ErrOut, StopLocally)
+}
+
 func TestUnclearSelectionSendsNothing(t *testing.T) {
 	severalUnits().Run(t, "stop", "a", "--all").WantRefused(t, "exclude each other", "only one")
 	severalUnits().Run(t, "stop", "-l", "line=1", "--all").WantRefused(t, "exclude each other", "only one")

@@ -61,7 +61,7 @@ func up(ctx context.Context, paths localPaths) error {
 		show()
 		if _, err := os.Stat(paths.ready); err == nil {
 			show()
-			fmt.Println("\nTo stop it: fieldplane-local down")
+			fmt.Printf("\nTo stop it: %s down\n", os.Args[0])
 			return nil
 		}
 		select {

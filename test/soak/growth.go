@@ -9,20 +9,26 @@ const minSamples = 9
 // tolerance is the growth that counts as noise: an amount in the unit of the series, plus a share of its level.
 type tolerance struct{ amount, share float64 }
 
-// levels are the medians of the three thirds of a series. Caches fill in the first one.
-type levels struct{ first, middle, last float64 }
+// level has the 10th, the 50th and the 90th percentile of some samples.
+type level struct{ low, median, high float64 }
+
+// levels are those of the three thirds of a series. Caches fill in the first one.
+type levels struct{ first, middle, last level }
 
 // levelsOf needs at least minSamples samples.
 func levelsOf(samples []float64) levels {
 	third := len(samples) / 3
-	return levels{first: median(samples[:third]), middle: median(samples[third : 2*third]), last: median(samples[2*third:])}
+	return levels{first: levelOf(samples[:third]), middle: levelOf(samples[third : 2*third]), last: levelOf(samples[2*third:])}
 }
 
-// grows reports whether the last level exceeds the middle one by more than noise.
+// grows reports whether the last third has a higher floor than the middle one, or is mostly above it.
+// It does not compare the two medians: they jump if a program has a buffer about half of the time.
 func (l levels) grows(noise tolerance) bool {
-	return l.last-l.middle > noise.amount+noise.share*l.middle
+	growth := max(l.last.low-l.middle.low, l.last.median-l.middle.high)
+	return growth > noise.amount+noise.share*l.middle.median
 }
 
-func median(samples []float64) float64 {
-	return slices.Sorted(slices.Values(samples))[len(samples)/2]
+func levelOf(samples []float64) level {
+	sorted := slices.Sorted(slices.Values(samples))
+	return level{low: sorted[len(sorted)/10], median: sorted[len(sorted)/2], high: sorted[len(sorted)*9/10]}
 }

@@ -15,6 +15,7 @@ func TestOnlyLastingGrowthCounts(t *testing.T) {
 		"constant":               {func(int) int { return 0 }, false},
 		"a cache that fills":     {func(round int) int { return min(round, 50) }, false},
 		"garbage collection":     {func(round int) int { return round % 5 * 40 }, false},
+		"a buffer at times":      {func(round int) int { return (round/14 + 1) % 2 * 60 }, false},
 		"a peak at the end":      {func(round int) int { return max(0, round-115) * 100 }, false},
 		"a leak in some rounds":  {func(round int) int { return round / 3 }, true},
 		"a leak below garbage":   {func(round int) int { return round + round%5*40 }, true},

@@ -45,7 +45,8 @@ func (m measurements) add(name string, value float64, noise tolerance) {
 func (m measurements) sample(t *testing.T, namespace string) {
 	server := scrapeServer(t)
 	m.addProgram("server", server)
-	m.add("server: live heap, MiB", server["go_memstats_heap_alloc_bytes"]/mebibyte, tolerance{share: 0.03})
+	// The allocated bytes would include the garbage of the profile, which grows with each new call stack.
+	m.add("server: live heap, MiB", server["go_gc_heap_live_bytes"]/mebibyte, tolerance{share: 0.03})
 	m.add("store: size, MiB", server["apiserver_storage_size_bytes"]/mebibyte, tolerance{share: 0.1})
 	const stored = "alarms,controllers,controlmodules,deviceprofiles,devicescans,iomodules,units,talosclusters,talosmachines"
 	m.add("store: objects", countObjects(t, stored), tolerance{amount: 5})
@@ -83,7 +84,7 @@ func (m measurements) addProgram(name string, metrics map[string]float64) {
 // judge prints the levels of each series, and fails the test if one still grows.
 func (m measurements) judge(t *testing.T, rounds int) {
 	require.GreaterOrEqual(t, rounds, minSamples, "too few rounds")
-	t.Logf("medians of the first, middle and last third of %d rounds", rounds)
+	t.Logf("low levels of the first, middle and last third of %d rounds", rounds)
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		s := m[name]
 		if len(s.samples) != rounds {
@@ -91,8 +92,8 @@ func (m measurements) judge(t *testing.T, rounds int) {
 			continue
 		}
 		l := levelsOf(s.samples)
-		t.Logf("%9.1f %9.1f %9.1f  %s", l.first, l.middle, l.last, name)
-		assert.Positive(t, l.last, "%s is not measured", name)
+		t.Logf("%9.1f %9.1f %9.1f  %s", l.first.low, l.middle.low, l.last.low, name)
+		assert.Positive(t, l.last.low, "%s is not measured", name)
 		assert.False(t, l.grows(s.noise), "%s grows: %.1f", name, s.samples)
 	}
 }

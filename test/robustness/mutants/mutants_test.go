@@ -62,7 +62,7 @@ func mutants() []mutant {
 		name:    "an interlock without a good value never trips",
 		file:    "pkg/field/runtime/conditions/monitor.go",
 		correct: `case remaining <= 0:`,
-		faulty:  `case remaining <= 0 && i == m.completion:`,
+		faulty:  `case remaining <= 0: if i != m.completion { break };`,
 		rule:    "Awake/blind",
 	}, {
 		name:    "a stop command is sent only once",
@@ -142,7 +142,7 @@ func (m mutant) find(t *testing.T, overlay string) {
 		}
 	}
 	require.NoError(t, lines.Err())
-	t.Errorf("none of %d seeds breaks the rule %s", seeds, m.rule)
+	t.Errorf("the search has ended, and no seed has broken the rule %s", m.rule)
 }
 
 // writeOverlay returns the path of a file for go test -overlay.

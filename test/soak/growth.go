@@ -21,10 +21,11 @@ func levelsOf(samples []float64) levels {
 	return levels{first: levelOf(samples[:third]), middle: levelOf(samples[third : 2*third]), last: levelOf(samples[2*third:])}
 }
 
-// grows reports whether the last third has a higher floor than the middle one, or is mostly above it.
-// It does not compare the two medians: they jump if a program has a buffer about half of the time.
+// grows reports whether the median of the last third exceeds that of the middle one by more than noise. A median also jumps if a program
+// has a buffer about half of the time. So the floor must rise too, or the median must leave its former range.
 func (l levels) grows(noise tolerance) bool {
-	growth := max(l.last.low-l.middle.low, l.last.median-l.middle.high)
+	confirmed := max(l.last.low-l.middle.low, l.last.median-l.middle.high)
+	growth := min(l.last.median-l.middle.median, confirmed)
 	return growth > noise.amount+noise.share*l.middle.median
 }
 

@@ -84,7 +84,7 @@ func (m measurements) addProgram(name string, metrics map[string]float64) {
 // judge prints the levels of each series, and fails the test if one still grows.
 func (m measurements) judge(t *testing.T, rounds int) {
 	require.GreaterOrEqual(t, rounds, minSamples, "too few rounds")
-	t.Logf("low levels of the first, middle and last third of %d rounds", rounds)
+	t.Logf("medians of the first, middle and last third of %d rounds", rounds)
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		s := m[name]
 		if len(s.samples) != rounds {
@@ -92,8 +92,8 @@ func (m measurements) judge(t *testing.T, rounds int) {
 			continue
 		}
 		l := levelsOf(s.samples)
-		t.Logf("%9.1f %9.1f %9.1f  %s", l.first.low, l.middle.low, l.last.low, name)
-		assert.Positive(t, l.last.low, "%s is not measured", name)
+		t.Logf("%9.1f %9.1f %9.1f  %s", l.first.median, l.middle.median, l.last.median, name)
+		assert.Positive(t, l.last.median, "%s is not measured", name)
 		assert.False(t, l.grows(s.noise), "%s grows: %.1f", name, s.samples)
 	}
 }

@@ -26,6 +26,7 @@ func processRules() []rule {
 		{"Complete/confirmed", atSite(safeEquipmentIsConfirmed)},
 		{"Awake/overflow", atSite(tankDoesNotOverflow)},
 		{"Awake/overdose", atSite(dosesEnd)},
+		{"Awake/uncleared", atSite(runsNeedClearedMeters)},
 		{"Awake/heater", atSite(heaterHasFlow)},
 		{"Awake/blind", atSite(deadSensorsStop)},
 		{"Awake/halted", atSite(haltedProgramsHold)},
@@ -99,6 +100,17 @@ func tankDoesNotOverflow(s site, report suspect) {
 func dosesEnd(s site, report suspect) {
 	if s.supervises() && s.Driven && s.isDosed(s.Sample) {
 		s.mustStop(s.stopPoint(), s.readTime(s.sensors), "the dose is full, and the equipment runs", report)
+	}
+}
+
+// runsNeedClearedMeters prevents a run that completes with the count of the former one, and so reports a dose that it has not made.
+func runsNeedClearedMeters(s site, report suspect) {
+	for n, state := range s.unit.past[1:] {
+		before := s.unit.past[n].Event
+		begins := before == v1alpha1.UnitIdle && isStart(before, state.Event)
+		if begins && s.recent(state.From) && s.always(s.causesOf(state.From, inputPeriod), s.isDosed) {
+			report(0, "a run begins, but the meter is still full")
+		}
 	}
 }
 

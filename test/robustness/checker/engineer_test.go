@@ -100,6 +100,9 @@ func TestProcessRulesFindOnlyBrokenPromises(t *testing.T) {
 	restarts := func(s *script) *script {
 		return s.command(70, v1alpha1.CommandRestart).state(70, v1alpha1.UnitRunning, "").tells(70, process.Unhold).from(70, runs)
 	}
+	newRun := func(s *script) *script {
+		return s.state(60, v1alpha1.UnitIdle, "").command(70, v1alpha1.CommandStart).state(70, v1alpha1.UnitRunning, "")
+	}
 	nagged := held()
 	for i := range 3 {
 		nagged.tells(60+float64(i), process.Hold)
@@ -139,6 +142,7 @@ func TestProcessRulesFindOnlyBrokenPromises(t *testing.T) {
 		"start with a dead one":  {restarts(held().loses(69, 71, equipment.Level)), "Awake/permissive"},
 		"start within the delay": {restarts(held().from(69, overfull)), "Awake/permissive"},
 		"start when full":        {restarts(held().from(60, dosed)), "Awake/permissive"},
+		"run with a full meter":  {newRun(held().from(55, dosed)), "Awake/uncleared"},
 		"second start":           {newMachine().tells(3, process.Start), "Quiet/once"},
 		"needless commands":      {nagged, "Quiet/limited"},
 		"command in Running":     {newMachine().tells(50, process.Hold), "Quiet/limited"},

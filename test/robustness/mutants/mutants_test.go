@@ -57,7 +57,7 @@ func mutants() []mutant {
 		file:    "pkg/field/runtime/conditions/permissive.go",
 		correct: `if newRun && `,
 		faulty:  `if false && newRun && `,
-		rule:    `(Awake|Quiet)/\w+`,
+		rule:    "Awake/uncleared",
 	}, {
 		name:    "an interlock without a good value never trips",
 		file:    "pkg/field/runtime/conditions/monitor.go",

@@ -133,19 +133,25 @@ func ReferencesOf(spec *v1alpha1.UnitSpec) []Reference {
 	return all
 }
 
-// SpecLookup returns the specification of an IOModule with its profile, or nil.
+// SpecLookup returns the specification of an IOModule with its profile, or nil. Its answer for a module must not change.
 type SpecLookup func(module string) *v1alpha1.IOModuleSpec
 
 // NewSpecLookup returns the lookup for modules and their profiles. Both functions return nil for an object that does not exist.
+// They may read a cache that changes, so the lookup keeps its first answer for each module. It must not be called concurrently.
 func NewSpecLookup(
 	moduleOf func(name string) *v1alpha1.IOModule, profileOf func(namespace, name string) *v1alpha1.DeviceProfile,
 ) SpecLookup {
+	specs := map[string]*v1alpha1.IOModuleSpec{}
 	return func(name string) *v1alpha1.IOModuleSpec {
-		module := moduleOf(name)
-		if module == nil {
-			return nil
+		spec, known := specs[name]
+		if known {
+			return spec
 		}
-		return &WithProfile(module, profileOf(module.Namespace, ProfileName(&module.Spec))).Spec
+		if module := moduleOf(name); module != nil {
+			spec = &WithProfile(module, profileOf(module.Namespace, ProfileName(&module.Spec))).Spec
+		}
+		specs[name] = spec
+		return spec
 	}
 }
 

@@ -73,6 +73,10 @@ func (f *numberFormats) text(stored string, style int) (string, error) {
 	if style <= 0 || style >= len(f.ids) || f.isGeneral(f.ids[style]) {
 		return digits, nil
 	}
+	// excelize copies the text for each digit that it adds.
+	if err := f.spend(len(digits), len(digits)); err != nil {
+		return "", err
+	}
 	shown, err := f.show(value, f.ids[style])
 	if err != nil || shown == "" || shown == stored {
 		return cmp.Or(shown, digits), err

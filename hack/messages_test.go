@@ -29,7 +29,6 @@ var allowedReaders = map[string]string{
 	"pkg/talos/internal/remark/scrub.go Scrub": anyWording + "removes secrets",
 	"pkg/backup/backup.go Explain":             anyWording + "removes the settings of the target",
 	"pkg/cli/terminal/errors.go FirstLine":     anyWording + "shortens it",
-	"pkg/cli/units/several.go runSelected":     anyWording + "prints its first line apart",
 	"pkg/cli/console/reasons.go withFullStop":  anyWording + "adds a full stop",
 	"pkg/cli/console/words.go withLabels":      anyWording + "replaces the names of tags",
 

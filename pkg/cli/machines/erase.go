@@ -20,7 +20,7 @@ the quorum of etcd or the store of fieldplane needs the machine.`
 const eraseExample = `  # Show what would be erased
   kubectl fieldplane machine erase mixer-1 --dry-run
 
-  # Erase a machine from a script. Its serial number protects a later mixer-1
+  # In a script, confirm with the serial number, which no replacement inherits
   kubectl fieldplane machine erase mixer-1 --confirm 7MK1J33 --wait`
 
 func newEraseCommand(env connection.Environment) *cobra.Command {

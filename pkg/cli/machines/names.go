@@ -48,14 +48,14 @@ func resolveMachine(ctx context.Context, t connection.Target, name string) (stri
 	// No candidate takes precedence: a machine reports its own serial number, which may be the host name of another.
 	advice := "Use the UUID of one of them:"
 	for _, machine := range found {
-		approval := "not approved"
+		details := "not approved"
 		if v1alpha1.IsApproved(machine) {
-			approval = "approved"
+			details = "approved"
 		}
 		if host := hostname(machine); host != "" {
-			approval += ", host name " + terminal.Clean(host)
+			details += ", host name " + terminal.Clean(host)
 		}
-		advice += fmt.Sprintf("\n  %s, %s\n    %s", machine.Name, approval, describeMachine(machine))
+		advice += fmt.Sprintf("\n  %s, %s\n    %s", machine.Name, details, describeMachine(machine))
 	}
 	return "", terminal.NewError(
 		fmt.Sprintf("%q is the name of %d machines in namespace %s", terminal.Clean(name), len(found), t.Namespace), advice)

@@ -118,7 +118,7 @@ The exit code is 0 only if the equipment shows its safe state after this command
 is true. If you repeat the command, the hold values and stop commands are sent again.
 
 With several names, -l or --all, all Units get the command at the same time, and each gets a line with its result. The exit code is
-2 if the command succeeds only for some. -o then prints a List of results, instead of the UnitCommand. Only -l and --all need
+2 if the command succeeds only for some. With -o, the results are printed as a List. Only -l and --all need
 the right to list Units.`
 
 const unitCommandLong = `

@@ -3,6 +3,7 @@ package units
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -86,10 +87,9 @@ func (c *unitCommand) runSelected(ctx context.Context, unit selectedUnit, shared
 		result.Status = &response.Status
 	}
 	result.ExitCode = terminal.ExitCode(err)
-	advice := ""
 	switch {
 	case err != nil:
-		result.Message, advice, _ = strings.Cut("ERROR: "+err.Error(), "\n")
+		result.Message = "ERROR: " + terminal.FirstLine(err)
 	case isAccepted(response):
 		result.Message = fmt.Sprintf("%s accepted, not executed yet", c.command)
 	case c.noWait:
@@ -98,7 +98,9 @@ func (c *unitCommand) runSelected(ctx context.Context, unit selectedUnit, shared
 		result.Message = fmt.Sprintf("%s, %s", response.Status.State, SafeStateLabel(single.safeState))
 	}
 	fmt.Fprintln(unitWriter{shared, c.messages, label}, terminal.Clean(result.Message))
-	fmt.Fprint(single.ErrOut, advice)
+	if failure, ok := errors.AsType[*terminal.Error](err); ok {
+		fmt.Fprint(single.ErrOut, failure.Advice)
+	}
 	return result
 }
 

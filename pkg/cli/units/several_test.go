@@ -87,7 +87,7 @@ func TestFailedUnitsAreInTheData(t *testing.T) {
 	assert.Equal(t, "a=0 missing=1 unsafe=2 ", s.Out)
 }
 
-func TestFailedPrinterDoesNotDoubtSafeUnits(t *testing.T) {
+func TestFailedPrinterGivesNoSafetyWarning(t *testing.T) {
 	s := severalUnits().Run(t, "hold", "a", "b", "-o", "jsonpath={.items[5]}")
 	assert.NotZero(t, s.Code)
 	assert.NotContains(t, s.ErrOut, StopLocally)

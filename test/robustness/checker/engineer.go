@@ -103,7 +103,7 @@ func dosesEnd(s site, report suspect) {
 	}
 }
 
-// runsNeedClearedMeters prevents a run that completes with the count of the former one, and so reports a dose that it has not made.
+// runsNeedClearedMeters finds a run that begins with a full meter. It would report a dose that it has not made.
 func runsNeedClearedMeters(s site, report suspect) {
 	for n, state := range s.unit.past[1:] {
 		before := s.unit.past[n].Event

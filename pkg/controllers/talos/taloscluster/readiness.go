@@ -87,6 +87,7 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 		m.Status.Phase = v1alpha1.MachineInstalling
 		ready = no
 		cause = d.missingControlPlane()
+	// The time that a worker has waited for the bootstrap does not count.
 	case d.sinceConfiguration(m) <= installTime, !m.controlPlane() && d.bootstrappedWithin(installTime):
 		m.Status.Phase = v1alpha1.MachineInstalling
 	case cause.Reason == v1alpha1.ReasonIdentityMismatch:

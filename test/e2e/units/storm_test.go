@@ -454,9 +454,12 @@ func TestRunningUnitKeepsItsDevice(t *testing.T) {
 			return ""
 		})
 	}
-	// Apply one edit. The new address is not measured yet, so the Unit must be held.
+	// Apply one edit. It takes the output away from a running pump, and no device answers at the new address.
+	// Either cause can begin the hold, and the Unit can be Held before the probe has measured the new address.
+	s.set(t, "mixing", "speed", "900")
 	output, err := patch(edits["another address of the device"])
 	require.NoError(t, err, output)
-	held := s.waitForState(t, 2*faultLimit+settleLimit, "mixing", v1alpha1.UnitHeld)
-	assert.Equal(t, []string{"pump"}, held.Status.Hold.Modules())
+	s.waitForState(t, 2*faultLimit+settleLimit, "mixing", v1alpha1.UnitHeld)
+	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister), "the speed at the former address")
+	s.waitForHoldCause(t, 2*faultLimit+settleLimit, "mixing", v1alpha1.HoldCauseDevice, "pump", "")
 }

@@ -23,6 +23,17 @@ func parseWithinLimits(t *testing.T, data []byte, flags string) (list List, err 
 	return list, err
 }
 
+// parseWithSmallBudget is for generated large files. Go ends a fuzz input after 10 s, and instrumented code needs longer to spend the
+// whole budget. Work that the budget does not count still exceeds the limits.
+func parseWithSmallBudget(t *testing.T, data []byte, flags string) {
+	t.Helper()
+	small := budget{spent: totalBudget - totalBudget/32}
+	limit := testkit.Cost{AllocatedMiB: 256, CPU: 10 * time.Second}
+	testkit.AtMost(t, limit, fmt.Sprintf("a list of %d bytes", len(data)), func() {
+		_, _ = parseWithBudget(data, optionsOf(t, flags), small)
+	})
+}
+
 // workbookOf returns an xlsx file with this content of its sheet, its shared texts and its styles.
 func workbookOf(t *testing.T, sheet, texts, styles string) []byte {
 	t.Helper()
@@ -147,6 +158,7 @@ func FuzzLargeText(f *testing.F) {
 	for seed := range uint64(20) {
 		f.Add(seed, uint8(8))
 	}
+	f.Add(uint64(21), uint8(17))
 	f.Fuzz(func(t *testing.T, seed uint64, scale uint8) {
 		r := repeater{rand.New(rand.NewPCG(seed, 0)), int(scale % 18)}
 		header := "name,address"
@@ -157,7 +169,7 @@ func FuzzLargeText(f *testing.F) {
 		}
 		studio := "TYPE,SCOPE,NAME,DESCRIPTION,DATATYPE,SPECIFIER\n" + r.repeat("TAG,"+line+",INT\n")
 		list := header + "\n" + r.text() + "," + r.text() + "\n" + r.repeat(line+"\n")
-		_, _ = parseWithinLimits(t, []byte(r.pick(list, list, list, studio)), r.pick("", plain, "--protocol ethernetip"))
+		parseWithSmallBudget(t, []byte(r.pick(list, list, list, studio)), r.pick("", plain, "--protocol ethernetip"))
 	})
 }
 
@@ -176,6 +188,6 @@ func FuzzLargeWorkbook(f *testing.F) {
 		merged := r.repeat(r.pick("", `<mergeCell ref="A§:B1048576"/>`, `<mergeCell ref="XFD1:XFD§"/>`))
 		texts := "<si>" + r.repeat("<r><t>"+r.text()+"</t></r>") + "</si>"
 		code := r.pick(format, r.repeat(format), "# "+r.repeat("?")+"/"+r.repeat("?"), r.repeat("[h]"), "0."+r.repeat("0"))
-		_, _ = parseWithinLimits(t, workbookOf(t, rows+merged, texts, stylesOf(code)), plain)
+		parseWithSmallBudget(t, workbookOf(t, rows+merged, texts, stylesOf(code)), plain)
 	})
 }

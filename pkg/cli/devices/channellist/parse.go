@@ -85,8 +85,13 @@ type parser struct {
 
 // Parse reads a list. It returns an error for a wrong option or an unreadable file.
 func Parse(data []byte, o Options) (List, error) {
+	return parseWithBudget(data, o, budget{})
+}
+
+func parseWithBudget(data []byte, o Options, b budget) (List, error) {
 	p := &parser{
 		Options:       o,
+		budget:        b,
 		typeAnswers:   map[string]string{},
 		addressUses:   map[string]int{},
 		questionIndex: map[[3]string]int{},

@@ -27,7 +27,11 @@ go build -v -o "$output" "$@" 2>&1 | {
 			# A line with other characters is an error or a download.
 			*[!A-Za-z0-9./_~+-]*) printf "$clear" && echo "$line" >&2 ;;
 			*)
-				[ "$compiled" != 0 ] || total=$(go list -deps -f '{{if .Stale}}{{.ImportPath}}{{end}}' "$@" | grep -c .) || true
+				if [ "$compiled" = 0 ]; then
+					total=$(go list -deps -f '{{if .Stale}}{{.ImportPath}}{{end}}' "$@" | grep -c .) || true
+					# The time of the downloads would distort the estimate.
+					SECONDS=0
+				fi
 				compiled=$((compiled + 1))
 				[ "$compiled" -le "$total" ] || total=$compiled
 				[ "$compiled" != 1 ] || report

@@ -33,7 +33,7 @@ func libmodbus(t *testing.T) *peer {
 	program := filepath.Join(t.TempDir(), "server")
 	output, err := exec.Command("gcc", "-o", program, filepath.Join("libmodbus", "server.c"), "-lmodbus").CombinedOutput()
 	require.NoError(t, err, "%s", output)
-	return start(t, program)
+	return start(t, modbus.FramingTCP, program)
 }
 
 // The server accepts only one client at a time, so the subtests run in sequence.

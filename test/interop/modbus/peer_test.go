@@ -43,6 +43,7 @@ func TestMain(m *testing.M) {
 // peer is an independent server in its own process.
 type peer struct {
 	address string
+	framing modbus.Framing
 	program []string
 	command *exec.Cmd
 }
@@ -55,26 +56,26 @@ var peers = map[string]func(*testing.T) *peer{
 
 // modbusSerial starts a server that responds to every unit ID.
 func modbusSerial(t *testing.T) *peer {
-	return start(t, "node", filepath.Join("serial", "server.js"))
+	return start(t, modbus.FramingTCP, "node", filepath.Join("serial", "server.js"))
 }
 
 // pymodbus starts a server with the units 1 to 3. It does not respond to other unit IDs.
 func pymodbus(t *testing.T) *peer {
-	return start(t, python, "pymodbus_server.py")
+	return start(t, modbus.FramingTCP, python, "pymodbus_server.py")
 }
 
-func start(t *testing.T, program ...string) *peer {
+func start(t *testing.T, framing modbus.Framing, program ...string) *peer {
 	t.Helper()
 	address, release, err := testnet.Reserve()
 	require.NoError(t, err)
 	t.Cleanup(release)
-	p := &peer{address: address, program: program}
+	p := &peer{address: address, framing: framing, program: program}
 	t.Cleanup(p.stop)
 	p.start(t)
 	return p
 }
 
-// start starts the process and waits until it listens. It can be called again after stop.
+// start starts the process and waits until it responds. It can be called again after stop.
 func (p *peer) start(t *testing.T) {
 	t.Helper()
 	host, port, err := net.SplitHostPort(p.address)
@@ -85,16 +86,25 @@ func (p *peer) start(t *testing.T) {
 	p.command.Stderr = &output
 	require.NoError(t, p.command.Start())
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		conn, err := net.Dial("tcp", p.address)
+		err := p.check(t)
 		if err == nil {
-			_ = conn.Close()
 			return
 		}
 		if time.Now().After(end) {
 			p.stop()
-			t.Fatalf("%v does not listen: %s", p.program, output.String())
+			t.Fatalf("%v does not respond: %v\n%s", p.program, err, output.String())
 		}
 	}
+}
+
+// check sends a request on a new connection. An open port is not enough: the first response can take longer than a test's timeout.
+func (p *peer) check(t *testing.T) error {
+	t.Helper()
+	device, err := newDriver().Open(modbus.Config{Endpoint: "tcp://" + p.address, UnitID: 1, Framing: p.framing, Timeout: 10 * time.Second})
+	require.NoError(t, err)
+	defer device.Close()
+	_, err = device.Check(t.Context())
+	return err
 }
 
 func (p *peer) stop() {

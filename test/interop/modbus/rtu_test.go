@@ -15,7 +15,7 @@ import (
 // Req: F-04
 func TestPymodbusSpeaksRTUOverTCP(t *testing.T) {
 	t.Parallel()
-	gateway := start(t, python, "pymodbus_server.py", "rtu")
+	gateway := start(t, modbus.FramingRTU, python, "pymodbus_server.py", "rtu")
 	d := open(t, newDriver(), modbus.Config{Endpoint: "tcp://" + gateway.address, UnitID: 2, Framing: modbus.FramingRTU})
 	got, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:99"})
 	require.NoError(t, err, "the unit id")

@@ -30,7 +30,7 @@ suite_extended() {
 			names=$(files_with '^//go:build extended' | xargs grep -ohP '^func \KTest\w+' | paste -sd'|')
 			# The acceptance test takes longest and mostly waits. So it starts first, beside three other packages.
 			packages=$(packages_with '^//go:build extended')
-			go test -json -count=1 -timeout 30m -p 4 -parallel 4 -tags extended -run "^($names)\$" \
+			go test -json -count=1 -timeout 45m -p 4 -parallel 4 -tags extended -run "^($names)\$" \
 				$(grep /acceptance <<<"$packages") $packages
 		) || failed=1
 	done

@@ -19,16 +19,16 @@ import (
 	"github.com/fieldplane/fieldplane/test/plant/kubelet"
 )
 
-// startLimit limits the whole start. The slowest step waits until the modules are Online.
-const startLimit = 3 * time.Minute
+// startLimit limits the whole start. It takes about 20 s, but several minutes on a slow and busy computer.
+const startLimit = 10 * time.Minute
 
 // run starts everything, reports when it is ready, and stops it when ctx ends.
-func run(ctx context.Context, paths localPaths) error {
+func run(ctx context.Context, paths localPaths) (err error) {
 	began := time.Now()
 	if err := os.Remove(paths.ready); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	_, err := os.Stat(paths.cluster)
+	_, err = os.Stat(paths.cluster)
 	kept := err == nil
 	for _, dir := range []string{paths.logs, paths.server} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -46,6 +46,12 @@ func run(ctx context.Context, paths localPaths) error {
 
 	starting, started := context.WithTimeout(ctx, startLimit)
 	defer started()
+	// An interrupted step reports only a symptom, such as "signal: killed".
+	defer func() {
+		if errors.Is(starting.Err(), context.DeadlineExceeded) && err != nil {
+			err = fmt.Errorf("not ready after %s, see the logs in %s: %w", startLimit, paths.logs, err)
+		}
+	}()
 
 	cluster, err := localcluster.Start(starting, localcluster.Options{
 		Dir: paths.cluster, BinDir: paths.bin, LogDir: paths.logs, Progress: progress,
@@ -93,6 +99,7 @@ func run(ctx context.Context, paths localPaths) error {
 	if err := applyExamples(starting, paths, cluster, server); err != nil {
 		return err
 	}
+	started()
 	console, link, err := startConsole(paths)
 	if err != nil {
 		return err

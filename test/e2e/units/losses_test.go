@@ -194,7 +194,9 @@ func (c *cell) measure(t *testing.T) {
 		c.written = writes[i].At.Sub(began)
 	}
 	if c.versions != nil {
-		holding := c.versions.First(t, settleLimit, c.name()+": Holding", func(u *v1alpha1.Unit) bool { return u.Status.Hold != nil })
+		// The limit counts from the trigger: a runtime without the server holds the output long before the server can store Holding.
+		limit := lossLimit + settleLimit - time.Since(began)
+		holding := c.versions.First(t, limit, c.name()+": Holding", func(u *v1alpha1.Unit) bool { return u.Status.Hold != nil })
 		c.stored = holding.At.Sub(began)
 	}
 	t.Logf("%s, %s: %s", c.site.name, c.trigger, c.row())

@@ -204,6 +204,8 @@ func TestBundleReadyFollowsTheSecret(t *testing.T) {
 		hash := s.cluster().Status.BundleHash
 
 		failures := 1
+		// The controller already runs, and PrependReactor takes no lock.
+		s.kube.Lock()
 		s.kube.PrependReactor("get", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) {
 			fails := false
 			s.locked(func() {
@@ -212,6 +214,7 @@ func TestBundleReadyFollowsTheSecret(t *testing.T) {
 			})
 			return fails, nil, errors.New("down")
 		})
+		s.kube.Unlock()
 		expect("True BundleFound")
 		s.locked(func() { failures = 1000 })
 		expect("Unknown BundleUnreadable")

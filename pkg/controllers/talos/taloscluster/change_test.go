@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -585,7 +586,7 @@ func TestInvariantsHoldForRandomEvents(t *testing.T) {
 			s := newSite(t, 1+2*random.IntN(2), 1+random.IntN(2), midTalos)
 			s.installerFollows = true
 			s.start()
-			off := 0
+			var switchedOff atomic.Int64
 			events := []func(n int){
 				func(n int) { s.label(n, fmt.Sprint(random.IntN(2))) },
 				func(int) { s.patch([]string{harmless("10"), goodFlag, badFlag, schedulerFlag}[random.IntN(4)]) },
@@ -603,12 +604,12 @@ func TestInvariantsHoldForRandomEvents(t *testing.T) {
 					}
 				},
 				func(n int) {
-					if off != 0 {
+					if off := int(switchedOff.Load()); off != 0 {
 						s.switchOn(off)
-						off = 0
+						switchedOff.Store(0)
 					} else if !s.machine(n).Status.Operation.Underway() {
 						s.switchOff(n)
-						off = n
+						switchedOff.Store(int64(n))
 					}
 				},
 				func(int) {
@@ -617,6 +618,7 @@ func TestInvariantsHoldForRandomEvents(t *testing.T) {
 				},
 			}
 			s.onDown = func(n int) {
+				off := int(switchedOff.Load())
 				assert.False(t, n <= s.controlPlanes && off != 0 && off <= s.controlPlanes, "machine %d reboots without machine %d", n, off)
 			}
 			for range 40 {

@@ -99,6 +99,7 @@ func run(ctx context.Context, paths localPaths) (err error) {
 	if err := applyExamples(starting, paths, cluster, server); err != nil {
 		return err
 	}
+	// A later failure must not be reported as a late start.
 	started()
 	console, link, err := startConsole(paths)
 	if err != nil {

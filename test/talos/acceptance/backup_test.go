@@ -17,6 +17,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
 	"github.com/fieldplane/fieldplane/test/interop/seaweedfs"
+	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
 const (
@@ -139,9 +140,16 @@ func (s *site) eraseEtcd(t *testing.T) {
 		boots[m] = s.retry(t, talosctlOn(m)+readBootID)
 	}
 	for _, m := range s.controlPlanes {
+		if settings.Simulated() {
+			// It stays down until all are erased. Its reboot can be faster than talosctl, so it could join the old etcd again.
+			require.NoError(t, m.Node.Inject(talosnode.FaultLost))
+		}
 		s.run(t, talosctlOn(m)+"reset --graceful=false --reboot --system-labels-to-wipe=EPHEMERAL --wait=false")
 	}
 	for _, m := range s.controlPlanes {
+		if settings.Simulated() {
+			require.NoError(t, m.Node.Heal())
+		}
 		s.await(t, func() error {
 			boot, err := s.try(t, talosctlOn(m)+readBootID)
 			if err == nil && boot == boots[m] {

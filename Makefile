@@ -10,6 +10,7 @@ GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 VERSION ?=
 PLATFORMS ?=
+DEMO ?= true
 FUZZTIME ?= 2000x
 DURATION ?= 20m
 SEED ?= $(shell date +%s)
@@ -174,8 +175,8 @@ samples: ## Keep what this version stores, so that later code must read it. Need
 	@$(DEV) go test -count=1 -tags extended ./cmd/fieldplane-apiserver/app -run TestNewSamplesAreRead \
 		-keep-samples-as "$(or $(VERSION),$(error name the release, for example make samples VERSION=v0.2.0))"
 
-release: ## Build a release into _local/release: VERSION=v0.1.0 PLATFORMS=linux/amd64 SIGN_KEY=key.pem
-	@$(DEV) cd hack/release && go run . all -version "$(VERSION)" -platforms "$(PLATFORMS)" -key "$(abspath $(SIGN_KEY))"
+release: ## Build a release into _local/release: VERSION=v0.1.0 PLATFORMS=linux/amd64 DEMO=false SIGN_KEY=key.pem
+	@$(DEV) cd hack/release && go run . all -version "$(VERSION)" -platforms "$(PLATFORMS)" -demo=$(DEMO) -key "$(abspath $(SIGN_KEY))"
 
 publish: ## Push the images and the chart of a built release, and draft its page with gh: VERSION=v0.1.0
 	@hack/publish.sh $(VERSION)

@@ -38,6 +38,7 @@ func run(ctx context.Context, args []string) error {
 	version := flags.String("version", "", "`version` of the programs, such as v0.2.0. Default: the one in pkg/version")
 	platformList := flags.String("platforms", "", "`list` of platforms. Default: "+allPlatforms)
 	development := flags.Bool("development", false, "compile images or demo archives with the settings in GOFLAGS, for tests")
+	withDemos := flags.Bool("demo", true, "add the demo archives to a release: true or false. They take half of the time")
 	keyFile := flags.String("key", "", "`file` with the private key that signs a release: ECDSA or RSA, in PEM, without password")
 	if err := flags.Parse(args[1:]); err != nil {
 		return err
@@ -80,7 +81,7 @@ func run(ctx context.Context, args []string) error {
 		} else if key, err = readKey(*keyFile); err != nil {
 			return err
 		}
-		out, err := writeRelease(ctx, s, key, platforms)
+		out, err := writeRelease(ctx, s, key, platforms, *withDemos)
 		if err == nil {
 			fmt.Println("The release is in", out)
 		}

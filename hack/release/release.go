@@ -20,7 +20,7 @@ import (
 var installScript []byte
 
 // writeRelease builds everything that a release has, and returns the folder with it. Without a key, nothing is signed.
-func writeRelease(ctx context.Context, s source, key crypto.Signer, platforms []platform) (string, error) {
+func writeRelease(ctx context.Context, s source, key crypto.Signer, platforms []platform, withDemos bool) (string, error) {
 	if strings.HasSuffix(s.revision, "-dirty") {
 		return "", errors.New("files have changed since the last commit. Commit them first: a release is built from a commit")
 	}
@@ -71,12 +71,14 @@ func writeRelease(ctx context.Context, s source, key crypto.Signer, platforms []
 		return "", err
 	}
 	files = append(files, bundle, file{"krew.yaml", 0o644, krew})
-	for _, p := range imagePlatforms {
-		demo, err := demoArchive(ctx, s, p)
-		if err != nil {
-			return "", err
+	if withDemos {
+		for _, p := range imagePlatforms {
+			demo, err := demoArchive(ctx, s, p)
+			if err != nil {
+				return "", err
+			}
+			files = append(files, demo)
 		}
-		files = append(files, demo)
 	}
 	for _, b := range binaries {
 		files = append(files, file{

@@ -109,7 +109,7 @@ func TestRelease(t *testing.T) {
 	host := platform{"linux", goruntime.GOARCH}
 	build := func(s source) string {
 		t.Helper()
-		out, err := writeRelease(t.Context(), s, key, []platform{host, {"windows", "amd64"}})
+		out, err := writeRelease(t.Context(), s, key, []platform{host, {"windows", "amd64"}}, true)
 		require.NoError(t, err)
 		return out
 	}
@@ -222,12 +222,22 @@ func TestRelease(t *testing.T) {
 	})
 }
 
+func TestReleaseWithoutDemoCompilesNoKubernetes(t *testing.T) {
+	s := newRepository(t)
+	t.Chdir(s.root)
+	require.NoError(t, run(t.Context(), []string{"all", "-version=v0.2.0", "-platforms=linux/" + goruntime.GOARCH, "-demo=false"}))
+	assert.FileExists(t, "_local/release/v0.2.0/fieldplane_v0.2.0_bundle.tar")
+	programs := "_local/programs/linux-" + goruntime.GOARCH
+	assert.FileExists(t, filepath.Join(programs, server))
+	assert.NoFileExists(t, filepath.Join(programs, "controlplane"))
+}
+
 func TestReleaseNeedsCommit(t *testing.T) {
 	s := newRepository(t)
 	require.NoError(t, os.WriteFile(filepath.Join(s.root, "LICENSE"), nil, 0o600))
 	s, err := readSource(t.Context(), s.root, "v0.2.0")
 	require.NoError(t, err)
-	_, err = writeRelease(t.Context(), s, nil, nil)
+	_, err = writeRelease(t.Context(), s, nil, nil, true)
 	assert.ErrorContains(t, err, "Commit them first", "a release of files that are not committed")
 	_, err = readSource(t.Context(), s.root, "0.2")
 	assert.ErrorContains(t, err, "such as v0.2.0", "the version 0.2")

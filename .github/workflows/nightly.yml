@@ -17,8 +17,8 @@ jobs:
       fail-fast: false
       matrix:
         targets:
-          [test-race, test-fuzz FUZZTIME=3m, test-losses, test-robustness, test-mutants, test-fresh, images, bench, bench-long,
-          test-outage, test-soak, test-talos, vulnerabilities]
+          [test-race, test-fuzz FUZZTIME=3m, test-losses, test-robustness, test-mutants, test-fresh, bench, bench-long,
+          test-outage, test-soak, test-talos, vulnerabilities, release VERSION=v0.0.0]
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

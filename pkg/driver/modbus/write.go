@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
-	"net"
-	"syscall"
 
 	"github.com/goburrow/modbus"
 
@@ -253,24 +251,3 @@ func (d *device) write(ctx context.Context, function byte, r request, payload []
 }
 
 func bigEndian(n uint16) []byte { return binary.BigEndian.AppendUint16(nil, n) }
-
-// endedByPeer reports whether the peer has already closed or reset the connection. It reads no data. After a write on such a connection,
-// the driver would not know whether it was executed.
-func endedByPeer(conn net.Conn) bool {
-	c, ok := conn.(syscall.Conn)
-	if !ok {
-		return false
-	}
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return false
-	}
-	ended := false
-	err = raw.Control(func(fd uintptr) {
-		n, _, err := syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
-		closed := err == nil && n == 0
-		failed := err != nil && !errors.Is(err, syscall.EAGAIN) && !errors.Is(err, syscall.EINTR)
-		ended = closed || failed
-	})
-	return err != nil || ended
-}

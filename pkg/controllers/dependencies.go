@@ -43,6 +43,8 @@ type Dependencies struct {
 	BackupMetrics *storebackup.Metrics
 	// JournalProblem returns why the journal does not work, or "". It must not block, and may be nil.
 	JournalProblem func() string
+	// MemoryFull reports whether the server has memory only for urgent Alarms. It may be nil.
+	MemoryFull func() bool
 	// NewID returns a unique name.
 	NewID func() string
 }

@@ -171,6 +171,7 @@ func newAlarm(w *wiring) Controller {
 		UrgentWaits:    w.unit.UrgentWaits,
 		BackupProblem:  func() string { return ptr.Deref(w.backupProblem.Load(), "") },
 		JournalProblem: w.JournalProblem,
+		MemoryFull:     w.MemoryFull,
 	})
 }
 

@@ -29,10 +29,10 @@ type Guard struct {
 
 // New returns the plugin.
 func New(d setup.Dependencies) *Guard {
-	return &Guard{Handler: admission.NewHandler(admission.Create), server: d.Server, memory: currentMemory}
+	return &Guard{Handler: admission.NewHandler(admission.Create), server: d.Server, memory: CurrentMemory}
 }
 
-// Validate implements admission.ValidationInterface. The server itself creates few objects, and needs them.
+// Validate implements admission.ValidationInterface. The server needs its own objects, and limits its Alarms itself.
 func (g *Guard) Validate(_ context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
 	if a.GetSubresource() != "" || g.server.Is(a.GetUserInfo()) {
 		return nil
@@ -54,8 +54,11 @@ type Memory struct{ Live, Limit uint64 }
 // full leaves a quarter of the memory for requests and garbage.
 func (m Memory) full() bool { return m.Live > m.Limit/4*3 }
 
-// currentMemory returns the memory use of this process. The limit is that of Go's garbage collector.
-func currentMemory() Memory {
+// FullForAlarms reports whether Alarms that are not urgent must wait. Users are refused earlier, which leaves room for Alarms.
+func (m Memory) FullForAlarms() bool { return m.Live > m.Limit/8*7 }
+
+// CurrentMemory returns the memory use of this process. The limit is that of Go's garbage collector.
+func CurrentMemory() Memory {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	metrics.Read(live)
 	return Memory{Live: live[0].Value.Uint64(), Limit: uint64(debug.SetMemoryLimit(-1))}

@@ -44,7 +44,13 @@ func TestFullServerRefusesNewObjects(t *testing.T) {
 		})
 	}
 	assert.False(t, New(setup.Dependencies{}).Handles(admission.Update), "a full server refuses changes")
-	use := currentMemory()
+	use := CurrentMemory()
 	assert.NotZero(t, use.Limit)
 	assert.False(t, use.full())
+}
+
+// Req: I-08
+func TestAlarmsGetMoreMemoryThanUsers(t *testing.T) {
+	assert.False(t, Memory{Live: 80 << 20, Limit: 100 << 20}.FullForAlarms())
+	assert.True(t, Memory{Live: 90 << 20, Limit: 100 << 20}.FullForAlarms())
 }

@@ -49,7 +49,7 @@ const (
 	lastRetry        = 2 * time.Second
 )
 
-// Options has the dependencies of the controller. All fields are required, except JournalProblem.
+// Options has the dependencies of the controller. All fields are required, except JournalProblem and MemoryFull.
 type Options struct {
 	Client physicalclient.PhysicalV1alpha1Interface
 	// The caches are informers for all namespaces. The caller starts them.
@@ -71,6 +71,8 @@ type Options struct {
 	// BackupProblem and JournalProblem return why the backups of the store or the journal fail, or "". Their Alarms are in Namespace.
 	BackupProblem, JournalProblem func() string
 	Namespace                     string
+	// MemoryFull reports whether the server has memory only for Alarms with the priority High.
+	MemoryFull func() bool
 
 	Recorder record.EventRecorder
 	Clock    clock.WithTicker
@@ -121,7 +123,7 @@ func (c *Controller) Run(ctx context.Context) error {
 			if c.JournalProblem != nil {
 				journal = c.JournalProblem()
 			}
-			return ofServer(c.BackupProblem(), journal, startedAt, now)
+			return ofServer(c.BackupProblem(), journal, c.memoryFull(), startedAt, now)
 		})
 	}
 	sources := []watch.Source{
@@ -141,6 +143,8 @@ func (c *Controller) Run(ctx context.Context) error {
 	}
 	return work.Run(ctx, c.queue, sources, work.Workers{Object: objectOf, Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile})
 }
+
+func (c *Controller) memoryFull() bool { return c.MemoryFull != nil && c.MemoryFull() }
 
 // source applies the rules of a kind to each version of its objects.
 func source[T interface {

@@ -245,6 +245,37 @@ func TestFloodDelaysNoOtherNamespace(t *testing.T) {
 	})
 }
 
+// Req: I-08, R-05
+func TestFloodWaitsWhileMemoryIsFull(t *testing.T) {
+	inPlant(t, func(t *testing.T, p *plant) {
+		const flood = 100
+		p.addUnit(site, "mixing", flood+1)
+		var alarms []runtimeapi.Alarm
+		for i := range flood {
+			alarms = append(alarms, above(fmt.Sprint("t", i+1)))
+			alarms[i].Priority = "Medium"
+		}
+		p.report(site, alarms[0])
+		p.wait(time.Minute)
+
+		p.memoryFull.Store(true)
+		_, err := p.client.IOModules(site).Create(t.Context(), moduleIn(v1alpha1.ModuleFault, "Timeout", 0), metav1.CreateOptions{})
+		require.NoError(t, err)
+		p.report(site, alarms...)
+		p.report(site, append(alarms[1:], above("t0"))...)
+		p.wait(time.Minute)
+		assert.Len(t, p.alarms(site), 2)
+		assert.Equal(t, "Unacknowledged", stateOf(p.alarm(level)), "an urgent alarm does not wait")
+		assert.Equal(t, "Returned", stateOf(p.alarm("mixing.mixing.t1.high")), "a stored Alarm still changes")
+		assert.EqualValues(t, flood, p.unit().Status.AlarmCount)
+
+		p.memoryFull.Store(false)
+		p.wait(time.Minute)
+		assert.Len(t, p.alarms(site), flood+2)
+		assert.Equal(t, []string{"Unacknowledged", "Returned"}, p.history("fieldplane.memory-full"))
+	})
+}
+
 // Req: R-05
 func TestUrgentAlarmOvertakesFloodOfItsUnit(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {

@@ -157,7 +157,7 @@ func ofCluster(cluster *talos.TalosCluster, now time.Time) *observation {
 }
 
 // ofServer observes fieldplane itself. backup and journal are their problems, or "".
-func ofServer(backup, journal string, startedAt, now time.Time) *observation {
+func ofServer(backup, journal string, memoryFull bool, startedAt, now time.Time) *observation {
 	o := newObservation(isa18.KindServer, isa18.ServerName, "", now)
 	o.incomplete = now.Sub(startedAt) < serverStart
 	o.recheckIn(serverPeriod)
@@ -169,6 +169,12 @@ func ofServer(backup, journal string, startedAt, now time.Time) *observation {
 	if journal != "" {
 		o.raise(o.source(isa18.ReasonJournalFailed), finding{
 			priority: v1alpha1.AlarmMedium, message: journal, response: "Check the database of the journal, and its disk.",
+		})
+	}
+	if memoryFull {
+		o.raise(o.source(isa18.ReasonMemoryFull), finding{
+			priority: v1alpha1.AlarmHigh, message: "the memory of the server is full: new alarms appear only if their priority is High",
+			response: "Watch the equipment. Raise the memory limit of the server's pod.",
 		})
 	}
 	return o

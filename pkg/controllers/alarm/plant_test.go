@@ -45,7 +45,8 @@ type plant struct {
 	stop   func()
 
 	// required is true if a Unit requires the modules.
-	required atomic.Bool
+	required   atomic.Bool
+	memoryFull atomic.Bool
 
 	urgent  atomic.Bool
 	ids     atomic.Int64
@@ -111,6 +112,7 @@ func (p *plant) start() {
 		},
 		ContactChanges: p.changes,
 		UrgentWaits:    p.urgent.Load,
+		MemoryFull:     p.memoryFull.Load,
 		BackupProblem:  func() string { return "" },
 		NewID:          func() string { return strconv.FormatInt(p.ids.Add(1), 10) },
 	})

@@ -29,6 +29,8 @@ const (
 	maxUnchecked = 64
 	// longestSleep limits the wait for the end of a shelf, because the system time can change.
 	longestSleep = time.Minute
+	// memoryPeriod is the time between two checks whether the server has memory for an alarm that waits.
+	memoryPeriod = 10 * time.Second
 )
 
 // change is the next write for a source. stored is nil if it has no Alarm.
@@ -50,13 +52,14 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		return work.After(pause), nil
 	}
 	stored := c.alarmsOf(key)
+	memoryFull := c.memoryFull()
 	for {
 		oldest, latest := s.refresh(c.Clock)
-		changes := c.plan(key.Namespace, stored, oldest)
+		changes := c.plan(key.Namespace, stored, oldest, memoryFull)
 		if len(changes) == writesPerTurn && s.mergeNewSources() {
 			// In a flood, an urgent alarm must not wait for all earlier ones.
 			oldest, latest = s.refresh(c.Clock)
-			changes = c.plan(key.Namespace, stored, oldest)
+			changes = c.plan(key.Namespace, stored, oldest, memoryFull)
 		}
 		if len(changes) > 0 {
 			err := c.apply(ctx, key.Namespace, s, oldest, changes)
@@ -68,7 +71,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 			if latest.deleted {
 				c.forget(key, s)
 			}
-			return work.After(c.nextCheck(stored, latest)), c.storeCount(ctx, key, stored, latest)
+			return work.After(c.nextCheck(stored, latest, memoryFull)), c.storeCount(ctx, key, stored, latest)
 		}
 		s.advance(oldest)
 	}
@@ -104,11 +107,14 @@ func namespaceEnds(err error) bool {
 }
 
 // plan returns the writes of one turn, the most urgent first.
-func (c *Controller) plan(namespace string, stored []*v1alpha1.Alarm, o *observation) []change {
+func (c *Controller) plan(namespace string, stored []*v1alpha1.Alarm, o *observation, memoryFull bool) []change {
 	now := c.Clock.Now()
 	sources := make(map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, len(stored))
-	for source := range o.findings {
-		sources[source] = nil
+	for source, f := range o.findings {
+		// A flood must not end the server. Each restart would read all its Alarms again, and no Unit could be commanded (I-08).
+		if !memoryFull || f.priority == v1alpha1.AlarmHigh {
+			sources[source] = nil
+		}
 	}
 	for _, alarm := range stored {
 		sources[alarm.Spec] = alarm
@@ -277,9 +283,12 @@ func (c *Controller) storeCount(ctx context.Context, key types.NamespacedName, s
 	return ignoreNotFound(err)
 }
 
-// nextCheck returns the time until a rule or the end of a shelf needs another reconcile, or 0.
-func (c *Controller) nextCheck(stored []*v1alpha1.Alarm, o *observation) time.Duration {
+// nextCheck returns the time until a rule, the end of a shelf or an alarm without memory needs another reconcile, or 0.
+func (c *Controller) nextCheck(stored []*v1alpha1.Alarm, o *observation, memoryFull bool) time.Duration {
 	next := o.recheck
+	if memoryFull && len(o.findings) > 0 {
+		next = min(cmp.Or(next, memoryPeriod), memoryPeriod)
+	}
 	for _, alarm := range stored {
 		if shelf := alarm.Status.Shelf; shelf != nil {
 			left := max(shelf.Until.Sub(c.Clock.Now()), time.Millisecond)

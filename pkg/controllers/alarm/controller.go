@@ -14,6 +14,7 @@ import (
 	"context"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -43,6 +44,8 @@ const (
 	writesPerSecond = 100
 	// writesPerTurn is the number of Alarms that a subject may write before it is the turn of the next namespace.
 	writesPerTurn = 16
+	// memoryOffDelay is longer than serverPeriod, so that the alarm MemoryFull shows even a short lack of memory, and does not chatter.
+	memoryOffDelay = 30 * time.Second
 
 	reconcileTimeout = 10 * time.Second
 	firstRetry       = 20 * time.Millisecond
@@ -90,6 +93,7 @@ type Controller struct {
 	events   *hosted.Events
 	// yieldingSince belongs to the worker.
 	yieldingSince time.Time
+	memoryFullAt  atomic.Pointer[time.Time]
 
 	mu       sync.Mutex
 	subjects map[types.NamespacedName]*subject
@@ -144,7 +148,15 @@ func (c *Controller) Run(ctx context.Context) error {
 	return work.Run(ctx, c.queue, sources, work.Workers{Object: objectOf, Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile})
 }
 
-func (c *Controller) memoryFull() bool { return c.MemoryFull != nil && c.MemoryFull() }
+// memoryFull reports whether the memory was full within memoryOffDelay.
+func (c *Controller) memoryFull() bool {
+	now := c.Clock.Now()
+	if c.MemoryFull != nil && c.MemoryFull() {
+		c.memoryFullAt.Store(&now)
+	}
+	fullAt := c.memoryFullAt.Load()
+	return fullAt != nil && now.Sub(*fullAt) < memoryOffDelay
+}
 
 // source applies the rules of a kind to each version of its objects.
 func source[T interface {

@@ -277,6 +277,23 @@ func TestFloodWaitsWhileMemoryIsFull(t *testing.T) {
 }
 
 // Req: R-05
+func TestShortLackOfMemoryIsAnAlarm(t *testing.T) {
+	inPlant(t, func(t *testing.T, p *plant) {
+		p.addUnit(site, "mixing", 1)
+		short := above("t0")
+		short.Priority = "Medium"
+		p.memoryFull.Store(true)
+		p.report(site, short)
+		p.report(site)
+		p.wait(time.Second)
+		p.memoryFull.Store(false)
+		p.wait(time.Minute)
+		assert.Empty(t, p.alarms(site))
+		assert.Equal(t, []string{"Unacknowledged", "Returned"}, p.history("fieldplane.memory-full"))
+	})
+}
+
+// Req: R-05
 func TestUrgentAlarmOvertakesFloodOfItsUnit(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		const flood = 400

@@ -111,7 +111,7 @@ func (c *Controller) plan(namespace string, stored []*v1alpha1.Alarm, o *observa
 	now := c.Clock.Now()
 	sources := make(map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, len(stored))
 	for source, f := range o.findings {
-		// A flood must not end the server. Each restart would read all its Alarms again, and no Unit could be commanded (I-08).
+		// A flood must not exhaust the memory. Each restart would read all its Alarms again, and no Unit could be commanded.
 		if !memoryFull || f.priority == v1alpha1.AlarmHigh {
 			sources[source] = nil
 		}
@@ -283,7 +283,7 @@ func (c *Controller) storeCount(ctx context.Context, key types.NamespacedName, s
 	return ignoreNotFound(err)
 }
 
-// nextCheck returns the time until a rule, the end of a shelf or an alarm without memory needs another reconcile, or 0.
+// nextCheck returns the time until a rule, the end of a shelf or a waiting alarm needs another reconcile, or 0.
 func (c *Controller) nextCheck(stored []*v1alpha1.Alarm, o *observation, memoryFull bool) time.Duration {
 	next := o.recheck
 	if memoryFull && len(o.findings) > 0 {

@@ -250,11 +250,7 @@ func TestFloodWaitsWhileMemoryIsFull(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		const flood = 100
 		p.addUnit(site, "mixing", flood+1)
-		var alarms []runtimeapi.Alarm
-		for i := range flood {
-			alarms = append(alarms, above(fmt.Sprint("t", i+1)))
-			alarms[i].Priority = "Medium"
-		}
+		alarms := floodOf(flood, "Medium")
 		p.report(site, alarms[0])
 		p.wait(time.Minute)
 
@@ -298,11 +294,7 @@ func TestUrgentAlarmOvertakesFloodOfItsUnit(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		const flood = 400
 		p.addUnit(site, "mixing", flood+1)
-		var alarms []runtimeapi.Alarm
-		for i := range flood {
-			alarms = append(alarms, above(fmt.Sprint("t", i+1)))
-			alarms[i].Priority = "Low"
-		}
+		alarms := floodOf(flood, "Low")
 		p.report(site, alarms...)
 		p.wait(time.Second)
 		urgent := above("t0")

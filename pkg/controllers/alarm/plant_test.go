@@ -175,6 +175,16 @@ func above(tag string) runtimeapi.Alarm {
 	}
 }
 
+// floodOf returns alarms of the tags t1, t2 and so on.
+func floodOf(count int, priority string) []runtimeapi.Alarm {
+	alarms := make([]runtimeapi.Alarm, count)
+	for i := range alarms {
+		alarms[i] = above(fmt.Sprint("t", i+1))
+		alarms[i].Priority = priority
+	}
+	return alarms
+}
+
 // report sets the alarms that the runtime of the Unit mixing reports.
 func (p *plant) report(namespace string, alarms ...runtimeapi.Alarm) {
 	p.changeRuntime(namespace, "mixing", func(c *runtimelink.Contact) {

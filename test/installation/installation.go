@@ -43,6 +43,8 @@ const (
 	Port = 18443
 	// StopLimit is what a pod's server has between SIGTERM and SIGKILL.
 	StopLimit = 60 * time.Second
+	// routingDelay is how long the aggregator's routes may lag behind an APIService. Until then, 503 can follow a successful request.
+	routingDelay = 2 * time.Second
 )
 
 // apiServices are the APIServices that the server creates.
@@ -279,7 +281,8 @@ func (i *Installation) WaitAvailable(ctx context.Context) error {
 func isAvailable(service *apiregistrationv1.APIService) (bool, string) {
 	for _, condition := range service.Status.Conditions {
 		if condition.Type == apiregistrationv1.Available {
-			return condition.Status == apiregistrationv1.ConditionTrue, condition.Message
+			settled := time.Since(condition.LastTransitionTime.Time) > routingDelay
+			return condition.Status == apiregistrationv1.ConditionTrue && settled, condition.Message
 		}
 	}
 	return false, "not looked at yet"

@@ -16,7 +16,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/test/harness"
 )
 
 // load writes ControlModules with parallel writers and records the acknowledged writes. Each writer creates objects one after the other,
@@ -122,8 +124,12 @@ func (l *load) write(name, step string, do func() (string, error)) bool {
 // made it. Controllers do not change the step.
 func (l *load) verify(t *testing.T, client versioned.Interface) {
 	t.Helper()
-	list, err := client.PhysicalV1alpha1().ControlModules(l.namespace).List(t.Context(), metav1.ListOptions{})
-	require.NoError(t, err)
+	var list *v1alpha1.ControlModuleList
+	// A loaded aggregator can store a failed check of the server after the server has become ready.
+	harness.Within(10*time.Second).NoError(t, func() (err error) {
+		list, err = client.PhysicalV1alpha1().ControlModules(l.namespace).List(t.Context(), metav1.ListOptions{})
+		return err
+	})
 	type stored struct {
 		version int64
 		step    string

@@ -38,9 +38,10 @@ func TestSilentRegisterBehindGateway(t *testing.T) {
 		wait    time.Duration
 		reply   []byte
 		// search is the time to find the register. With RTU, the other reads wait for the reply to each ignored one.
+		// A trial that waits behind a check of the probe can run out of time, and the next read repeats it.
 		search time.Duration
 	}{
-		"rtu":       {v1alpha1.ModbusFramingRTU, 0, nil, 15 * time.Second},
+		"rtu":       {v1alpha1.ModbusFramingRTU, 0, nil, 20 * time.Second},
 		"exception": {v1alpha1.ModbusFramingTCP, 700 * time.Millisecond, []byte{0x83, targetFailed}, 8 * time.Second},
 	} {
 		registers := []uint16{1, 500, 900}

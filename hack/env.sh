@@ -5,7 +5,8 @@
 #
 # Releases and benchmarks do not use these settings.
 export CGO_ENABLED=0
-export GOFLAGS="${GOFLAGS:-} -buildvcs=false"
+# With -trimpath, all checkouts on a computer share their compiled packages.
+export GOFLAGS="${GOFLAGS:-} -buildvcs=false -trimpath"
 # No debug information and no inlining. The standard library keeps inlining: programs spend most of their time in it.
 GOFLAGS="$GOFLAGS '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false"
 # Compiler and linker collect less garbage.

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"time"
@@ -43,10 +42,10 @@ type Node struct {
 	kubelet *child.Process
 }
 
-// sourcePath returns the path of a file in this folder.
+// sourcePath returns the absolute path of a file in this folder, in which the tests run.
 func sourcePath(name string) string {
-	_, file, _, _ := runtime.Caller(0)
-	return filepath.Join(filepath.Dir(file), name)
+	path, _ := filepath.Abs(name)
+	return path
 }
 
 // install writes the files that a node needs before its first boot.

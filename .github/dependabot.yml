@@ -11,7 +11,7 @@ updates:
       go:
         patterns: ["*"]
   - package-ecosystem: npm
-    directories: [/pkg/cli/console/web, /test/browser, "/test/interop/*/*"]
+    directories: [/pkg/console/web, /test/browser, "/test/interop/*/*"]
     schedule:
       interval: monthly
     groups:

@@ -6,5 +6,5 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 hack/web-packages.sh
-web=pkg/cli/console/web
+web=pkg/console/web
 "$web/node_modules/.bin/prettier" "${1:---write}" --log-level=warn "$web/src" 'test/**/*.{js,mjs}'

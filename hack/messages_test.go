@@ -29,8 +29,8 @@ var allowedReaders = map[string]string{
 	"pkg/talos/internal/remark/scrub.go Scrub": anyWording + "removes secrets",
 	"pkg/backup/backup.go Explain":             anyWording + "removes the settings of the target",
 	"pkg/cli/terminal/errors.go FirstLine":     anyWording + "shortens it",
-	"pkg/cli/console/reasons.go withFullStop":  anyWording + "adds a full stop",
-	"pkg/cli/console/words.go withLabels":      anyWording + "replaces the names of tags",
+	"pkg/console/reasons.go withFullStop":      anyWording + "adds a full stop",
+	"pkg/console/words.go withLabels":          anyWording + "replaces the names of tags",
 
 	"pkg/controllers/physical/networkprobe/problems.go Set":            anyWording + "reports a change",
 	"pkg/controllers/physical/unit/interlocks.go setInterlockBypassed": anyWording + "reports a change",
@@ -81,7 +81,7 @@ func TestNoProgramReadsAMessage(t *testing.T) {
 // Req: A-12
 func TestPageReadsNoMessage(t *testing.T) {
 	reads := regexp.MustCompile(`(?i)message[?!]?(\.(includes|startsWith|endsWith|match|search|split|indexOf)\(| [!=]== ['"][^'"])`)
-	paths, err := filepath.Glob("../pkg/cli/console/web/src/*.ts*")
+	paths, err := filepath.Glob("../pkg/console/web/src/*.ts*")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
 	for _, path := range paths {

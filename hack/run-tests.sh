@@ -41,7 +41,7 @@ suite_extended() {
 # The race detector makes tests many times slower. With -short, exhaustive tests try fewer cases.
 suite_race() {
 	CGO_ENABLED=1 go test -json -race -short -timeout 20m -parallel 8 \
-		./pkg/driver/... ./pkg/field/... ./pkg/controllers/... ./pkg/journal/... ./pkg/talos/... ./pkg/cli/console/... \
+		./pkg/driver/... ./pkg/field/... ./pkg/controllers/... ./pkg/journal/... ./pkg/talos/... ./pkg/console/... \
 		./cmd/io-probe/... ./cmd/unit-runtime/...
 }
 

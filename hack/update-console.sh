@@ -26,8 +26,8 @@ mkdir -p "$tools"
 go -C hack/tools build -o "$tools/" github.com/evanw/esbuild/cmd/esbuild github.com/gzuidhof/tygo
 hack/web-packages.sh
 
-"$tools/tygo" generate --config pkg/cli/console/web/tygo.yaml
-cd pkg/cli/console/web
+"$tools/tygo" generate --config pkg/console/web/tygo.yaml
+cd pkg/console/web
 cat "$output"/types/*.ts | node_modules/.bin/prettier --stdin-filepath src/model.ts >"$output/model.ts"
 update "$output/model.ts" src/model.ts
 

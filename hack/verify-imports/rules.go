@@ -107,18 +107,18 @@ func rules() []rule {
 		{path: "cmd/io-probe", imports: field, kubernetes: true},
 		{path: "cmd/unit-runtime", imports: field, kubernetes: true},
 		{path: "cmd/kubectl-fieldplane", imports: []string{plugin}, kubernetes: true},
-		{path: "cmd/fieldplane-console", imports: []string{plugin, "pkg/version"}, kubernetes: true},
+		{path: "cmd/fieldplane-console", imports: []string{plugin, "pkg/console", "pkg/version"}, kubernetes: true},
 		{
 			path: plugin,
 			imports: append([]string{
-				plugin + "/console", plugin + "/plant", plugin + "/machines", plugin + "/units", plugin + "/devices", plugin + "/uninstall",
+				"pkg/console", plugin + "/plant", plugin + "/machines", plugin + "/units", plugin + "/devices", plugin + "/uninstall",
 				plugin + "/backups", plugin + "/journal", plugin + "/alarms", plugin + "/station",
 			}, commands...),
 			kubernetes: true,
 		},
 		// The plugin's packages: cli → plant, console → alarms → journal → machines, units, devices, uninstall → connection → terminal.
 		{path: plugin + "/plant", imports: views, kubernetes: true},
-		{path: plugin + "/console", imports: append([]string{plugin + "/station"}, views...), kubernetes: true},
+		{path: "pkg/console", imports: append([]string{plugin + "/station"}, views...), kubernetes: true},
 		{path: plugin + "/station", imports: commands, kubernetes: true},
 		{path: plugin + "/alarms", imports: append([]string{plugin + "/journal", plugin + "/units"}, commands...), kubernetes: true},
 		{path: plugin + "/journal", imports: append([]string{plugin + "/units"}, commands...), kubernetes: true},

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/backup"
 	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 )
 
 func run(t *testing.T, args ...string) *plugintest.Session {

@@ -3,7 +3,7 @@ package units
 import (
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 )
 
 // newSession returns a session with the commands of this package and these objects on the server.

@@ -7,7 +7,7 @@ type_mappings:
   physical.UnitCommandName: string
   v1alpha1.MachineRole: string
 packages:
-  - path: github.com/fieldplane/fieldplane/pkg/cli/console
+  - path: github.com/fieldplane/fieldplane/pkg/console
     exclude_files: [visitors.go]
     output_path: _local/console/types/console.ts
     enum_style: union

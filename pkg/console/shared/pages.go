@@ -7,7 +7,7 @@ import (
 
 	"k8s.io/klog/v2"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/console"
+	"github.com/fieldplane/fieldplane/pkg/console"
 	"github.com/fieldplane/fieldplane/pkg/panics"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/internal/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 )
 
 func upgrading(step talos.OperationStep, edits ...func(*talos.MachineOperation)) *talos.TalosMachine {

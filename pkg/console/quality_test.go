@@ -14,7 +14,7 @@ import (
 
 // Req: U-02
 func TestEachDriverReasonHasShortSentence(t *testing.T) {
-	source, err := os.ReadFile("../../driver/reason.go")
+	source, err := os.ReadFile("../driver/reason.go")
 	require.NoError(t, err)
 	reasons := regexp.MustCompile(`Reason = "(\w+)"`).FindAllStringSubmatch(string(source), -1)
 	require.NotEmpty(t, reasons)

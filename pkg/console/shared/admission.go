@@ -12,8 +12,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/klog/v2"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/console"
 	"github.com/fieldplane/fieldplane/pkg/cli/station"
+	"github.com/fieldplane/fieldplane/pkg/console"
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
 

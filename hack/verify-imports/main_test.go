@@ -31,9 +31,9 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 		},
 		{
 			name:    "ranges import a Kubernetes library",
-			file:    "pkg/ranges/a.go",
+			file:    "pkg/util/ranges/a.go",
 			imports: "sigs.k8s.io/yaml",
-			want:    "pkg/ranges must do without Kubernetes",
+			want:    "pkg/util/ranges must do without Kubernetes",
 		},
 		{
 			name:    "state table imports types",
@@ -47,7 +47,7 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 			imports: module + "/generated/listers",
 			want:    "imports generated/listers: apis may import",
 		},
-		{name: "types import the ranges", file: "apis/talos/validation/a.go", imports: module + "/pkg/ranges"},
+		{name: "types import the ranges", file: "apis/talos/validation/a.go", imports: module + "/pkg/util/ranges"},
 		{
 			name:    "types import another talos package",
 			file:    "apis/talos/validation/a.go",
@@ -79,7 +79,7 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 		{
 			name:    "controller imports clients, probe and certificates",
 			file:    "pkg/controllers/a/a.go",
-			imports: module + "/generated/clientset " + module + "/pkg/field/probe/probeclient " + module + "/pkg/pki",
+			imports: module + "/generated/clientset " + module + "/pkg/field/probeclient " + module + "/pkg/pki",
 		},
 		{
 			name:    "io-probe imports a server package",

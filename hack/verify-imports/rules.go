@@ -17,8 +17,8 @@ type rule struct {
 func rules() []rule {
 	const plugin = "pkg/cli"
 	var (
-		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/panics", "pkg/ranges", "pkg/shortlist", "pkg/wildcard"}
-		types      = append([]string{"apis", "pkg/difference", "pkg/field/protocol", "pkg/isa18"}, foundation...)
+		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/util/panics", "pkg/util/ranges", "pkg/util/shortlist", "pkg/util/wildcard"}
+		types      = append([]string{"apis", "pkg/util/difference", "pkg/field/protocol", "pkg/isa18"}, foundation...)
 		clients    = append([]string{"generated"}, types...)
 		field      = append([]string{"pkg/field", "pkg/talos", "pkg/pki/authority", "pkg/version"}, clients...)
 		server     = append([]string{"pkg/pki", "pkg/backup", "pkg/journal"}, field...)
@@ -29,19 +29,19 @@ func rules() []rule {
 	views := append([]string{plugin + "/alarms", plugin + "/journal", plugin + "/machines", plugin + "/units", plugin + "/devices"},
 		commands...)
 	return []rule{
-		{path: "pkg/backup", imports: []string{"pkg/panics"}},
+		{path: "pkg/backup", imports: []string{"pkg/util/panics"}},
 		{path: "pkg/driver"},
 		{path: "pkg/isa88"},
-		{path: "pkg/panics"},
-		{path: "pkg/ranges"},
-		{path: "pkg/shortlist"},
+		{path: "pkg/util/panics"},
+		{path: "pkg/util/ranges"},
+		{path: "pkg/util/shortlist"},
 		{path: "pkg/version"},
-		{path: "pkg/wildcard"},
+		{path: "pkg/util/wildcard"},
 		{path: "artifacts/deploy"},
 		{path: "artifacts/profiles"},
 
 		{path: "apis", imports: foundation, kubernetes: true},
-		{path: "pkg/difference", kubernetes: true},
+		{path: "pkg/util/difference", kubernetes: true},
 		{path: "pkg/isa18", imports: []string{"apis"}, kubernetes: true},
 		{path: "pkg/field/protocol", imports: append([]string{"apis/physical/v1alpha1"}, foundation...), kubernetes: true},
 		{path: "apis/physical/validation", imports: types, kubernetes: true},
@@ -69,14 +69,19 @@ func rules() []rule {
 			path: "pkg/field/probe",
 			imports: append([]string{
 				"pkg/field/wire", "pkg/field/configfile", "pkg/field/device", "pkg/field/effective", "pkg/field/pod", "pkg/field/reading",
-				"pkg/pki/authority", "pkg/version",
+				"pkg/field/probeclient", "pkg/pki/authority", "pkg/version",
 			}, clients...),
 			kubernetes: true,
 		},
+		{path: "pkg/field/probeclient", imports: except(field, "pkg/talos"), kubernetes: true},
+		{path: "pkg/field/runtimeclient", imports: except(field, "pkg/talos"), kubernetes: true},
 		{path: "pkg/field/runtime", imports: except(field, "pkg/talos"), kubernetes: true},
 		{path: "pkg/talos", imports: except(field, "pkg/field"), kubernetes: true},
 		// Nodes are spoken to without Kubernetes.
-		{path: "pkg/talos/maintenance", imports: []string{"pkg/panics", "pkg/talos/identity", "pkg/talos/internal", "pkg/talos/nodeerror"}},
+		{
+			path:    "pkg/talos/maintenance",
+			imports: []string{"pkg/util/panics", "pkg/talos/identity", "pkg/talos/internal", "pkg/talos/nodeerror"},
+		},
 		{
 			path:    "pkg/talos/machine",
 			imports: []string{"pkg/talos/identity", "pkg/talos/internal", "pkg/talos/maintenance", "pkg/talos/nodeerror"},

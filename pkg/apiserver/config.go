@@ -34,7 +34,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 	"github.com/fieldplane/fieldplane/pkg/controllers"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/channels"
+	"github.com/fieldplane/fieldplane/pkg/field/probeclient/channels"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/journal"

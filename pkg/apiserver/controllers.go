@@ -25,9 +25,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/restored"
 	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
-	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // EventSource is the source component of fieldplane's Events.

@@ -14,7 +14,7 @@ import (
 
 	"filippo.io/age"
 
-	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // errSnapshotFailed ends the upload after a failure of the snapshot. The snapshot's own error is not suitable: the S3 client takes

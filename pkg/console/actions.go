@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/machines"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
-	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // nextUserAfter is how long a stop command of a person may take, until the station sends it too.

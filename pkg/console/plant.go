@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // PlantHead is what the plant shows besides its Units: the alarms that affect none of them, and notices.

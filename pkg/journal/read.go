@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // readTimeout also limits how long a reader can keep SQLite from reusing its write-ahead log.

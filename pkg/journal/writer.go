@@ -8,7 +8,7 @@ import (
 
 	"k8s.io/klog/v2"
 
-	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 const (

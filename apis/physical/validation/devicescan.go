@@ -10,7 +10,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
-	"github.com/fieldplane/fieldplane/pkg/ranges"
+	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
 // maxTries is the maximum number of addresses × ports × unit ids of a scan. Each may take some seconds.

@@ -25,7 +25,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/channels"
+	"github.com/fieldplane/fieldplane/pkg/field/probeclient/channels"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/pki"

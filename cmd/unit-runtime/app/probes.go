@@ -6,8 +6,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/remote"
+	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
 )
 
 // probes are the clients of probes, by address. Modules whose devices allow too few connections are read through them.

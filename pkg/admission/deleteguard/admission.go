@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/admission/setup"
 	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // PluginName is the name of the plugin in errors and metrics.

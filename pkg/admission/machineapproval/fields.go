@@ -6,7 +6,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/fieldplane/fieldplane/pkg/difference"
+	"github.com/fieldplane/fieldplane/pkg/util/difference"
 )
 
 // These lists name what an editor may change. A change of any other field needs the verb approve.

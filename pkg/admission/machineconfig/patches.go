@@ -9,9 +9,9 @@ import (
 	"k8s.io/apiserver/pkg/warning"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // validatePatches checks that each new inline patch is a part of a configuration, and that viewers may read it.

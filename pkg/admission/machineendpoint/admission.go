@@ -17,7 +17,7 @@ import (
 	listers "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 	"github.com/fieldplane/fieldplane/pkg/admission/setup"
-	"github.com/fieldplane/fieldplane/pkg/ranges"
+	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
 const (

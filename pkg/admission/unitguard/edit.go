@@ -15,7 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // edit is a write of an object on which Units depend.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/admission/permission"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // validateWatchdogs requires the verb for a watchdog at a new address.

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/journal"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 const reportLong = `Show the figures of ISA-18.2 from the journal, with their targets for one operator, and the ten most frequent alarms.

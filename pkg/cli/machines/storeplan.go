@@ -20,10 +20,10 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/ranges"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
 // storePlan stores the objects of a running cluster, and waits until the server has adopted all machines. It approves them with

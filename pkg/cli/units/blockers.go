@@ -7,7 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // NoRunToContinue reports whether the server refuses RESTART until the Unit is stopped and reset. The Unit may be nil.

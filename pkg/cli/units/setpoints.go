@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 const restoreLong = `Write back the values that the tags of a Unit had before a hold. A restarted Unit keeps its hold values until you

@@ -8,7 +8,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/pkg/console"
-	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // recheckEvery is the time between two checks of a station that the cluster has refused, while a person uses its page.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
-	"github.com/fieldplane/fieldplane/pkg/difference"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/difference"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // While a Unit is not at rest, only descriptions are harmless: each other field can hide a value, mislead an operator or hold the Unit.

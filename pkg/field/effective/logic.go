@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // DefaultPeriod is the period of a tag that sets none.

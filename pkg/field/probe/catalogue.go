@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
-	"github.com/fieldplane/fieldplane/pkg/wildcard"
+	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
-	"github.com/fieldplane/fieldplane/pkg/ranges"
+	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
 // MaxSunSpecModels is the number of SunSpec models that a scan lists for a device at most.

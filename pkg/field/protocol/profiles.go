@@ -7,7 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
-	"github.com/fieldplane/fieldplane/pkg/wildcard"
+	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
 )
 
 // ProfileMatcher finds the DeviceProfile that fits a found device.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/difference"
+	"github.com/fieldplane/fieldplane/pkg/util/difference"
 )
 
 // reasonAnnotation is the reason for an edit that sets it.

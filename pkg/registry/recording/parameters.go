@@ -14,8 +14,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
-	"github.com/fieldplane/fieldplane/pkg/panics"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/validation"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 const adviceNewer = "This version of fieldplane renders the configurations of Talos up to 1.13. Keep using talosctl for this cluster."

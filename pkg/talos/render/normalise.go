@@ -12,8 +12,8 @@ import (
 	talosv1alpha1 "github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"go.yaml.in/yaml/v4"
 
-	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/multidoc"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // Normalise formats a configuration so that equal configurations have equal bytes. The result has no comments, its documents are sorted

@@ -18,8 +18,8 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config/machine"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/plainyaml"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // ErrRoleNotSet means that the machine has no role. Talos itself would configure it as a worker.

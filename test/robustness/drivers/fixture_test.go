@@ -25,9 +25,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/probe"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/remote"
+	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 )

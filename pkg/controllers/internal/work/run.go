@@ -9,7 +9,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
-	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // Run runs a controller until ctx ends, and returns when all its goroutines have ended. The handlers of the sources add keys to the queue.

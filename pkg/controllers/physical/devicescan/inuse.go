@@ -10,7 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
-	"github.com/fieldplane/fieldplane/pkg/ranges"
+	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
 // releaseTime is how long before its return to service a device is in use again. A scan needs a part of it to end.

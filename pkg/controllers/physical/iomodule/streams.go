@@ -13,7 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 )

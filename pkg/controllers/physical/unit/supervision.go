@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // dependenciesStep fails a Unit because an object that it needs has failed.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // etcdState is the result of asking a machine for its etcd.

@@ -13,9 +13,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/ranges"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
+	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
 // maintenanceGrace is the time after its configuration in which a machine may still be in maintenance mode.

@@ -15,8 +15,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/panics"
-	"github.com/fieldplane/fieldplane/pkg/ranges"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
 // writeTimeout bounds the write of a status, with all attempts.

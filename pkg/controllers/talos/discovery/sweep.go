@@ -13,10 +13,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // maxAttempts is the number of attempts to store the result for a machine, each within CandidateTimeout. An attempt that times out has

@@ -11,9 +11,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
-	"github.com/fieldplane/fieldplane/pkg/panics"
 	"github.com/fieldplane/fieldplane/pkg/talos/effect"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/kubernetesupgrade"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // Talos creates the objects of its manifests, but never updates or deletes them. The server does not do that for a change either, because

@@ -15,7 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 // keepTaints keeps spec.nodeTaints of a worker on its Node. Kubernetes lets a kubelet set taints only when it creates its Node. Control

@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
-	"github.com/fieldplane/fieldplane/pkg/ranges"
+	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
 // Scan is one run through the declared addresses.

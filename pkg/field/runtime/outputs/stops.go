@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 const notSafeResponse = "Make the equipment safe locally, then repeat the command"

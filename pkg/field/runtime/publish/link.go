@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtt"
-	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
-	"github.com/fieldplane/fieldplane/pkg/wildcard"
+	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
 )
 
 // target has the settings whose change needs a new connection. The zero value means that nothing is published.

@@ -3,7 +3,7 @@ package values
 import (
 	"time"
 
-	"github.com/fieldplane/fieldplane/pkg/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
 const (

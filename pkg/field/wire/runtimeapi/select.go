@@ -5,7 +5,7 @@ import (
 	"sort"
 	"strings"
 
-	"github.com/fieldplane/fieldplane/pkg/wildcard"
+	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
 )
 
 // Select returns the places of the tags that a pattern matches, in ascending order. Without patterns it returns all places. key returns the

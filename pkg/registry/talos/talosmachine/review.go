@@ -12,9 +12,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/difference"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	machinereview "github.com/fieldplane/fieldplane/pkg/talos/review"
+	"github.com/fieldplane/fieldplane/pkg/util/difference"
 )
 
 // Reviewer lists everything that a machine gets if it is approved. The result contains no secrets.

@@ -8,9 +8,9 @@ import (
 	"net/netip"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/ranges"
 	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
+	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
 // Target returns an address with the only port that the server dials.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/eclipse/paho.golang/packets"
 
-	"github.com/fieldplane/fieldplane/pkg/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 const (

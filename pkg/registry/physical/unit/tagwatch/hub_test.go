@@ -24,7 +24,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/wildcard"
+	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
 )
 
 // plant is the runtime of all Units. It sends events every 100 ms.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
-	"github.com/fieldplane/fieldplane/pkg/wildcard"
+	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
 )
 
 // A stream asks for all tags if its patterns have more bytes than this, or if more of them make the runtime search all tags.

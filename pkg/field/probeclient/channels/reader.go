@@ -23,13 +23,13 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/probeclient"
+	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
-	"github.com/fieldplane/fieldplane/pkg/wildcard"
+	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
 )
 
 // retryAfter is the Retry-After of errors in seconds.

@@ -1,6 +1,7 @@
 // Command requirements lists the tests of each requirement in docs/requirements.md.
 // A test names its requirements in a comment, such as "// Req: T-07". The command
 // fails if a test names a requirement that does not exist, or a requirement has no test.
+// Each requirement of the API server and of its two groups needs a test that make test runs.
 //
 //	requirements          list the tests
 //	requirements -check   only check
@@ -15,7 +16,11 @@ import (
 	"strings"
 )
 
-const document = "docs/requirements.md"
+const (
+	document = "docs/requirements.md"
+	// coreAreas are the first letters of the requirements that make test proves.
+	coreAreas = "APT"
+)
 
 func main() {
 	check := flag.Bool("check", false, "only check")
@@ -67,6 +72,9 @@ func compare(requirements []requirement, tests map[string][]string) error {
 		if len(tests[r.id]) == 0 {
 			return fmt.Errorf("%s has no test: add // Req: %s to the tests that check it", r.id, r.id)
 		}
+		if strings.ContainsAny(r.id[:1], coreAreas) && !slices.ContainsFunc(tests[r.id], isInMakeTest) {
+			return fmt.Errorf("%s has no test that make test runs: add one without a build tag", r.id)
+		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(tests)) {
 		if !slices.ContainsFunc(requirements, func(r requirement) bool { return r.id == id }) {
@@ -75,6 +83,8 @@ func compare(requirements []requirement, tests map[string][]string) error {
 	}
 	return nil
 }
+
+func isInMakeTest(test string) bool { return !strings.HasSuffix(test, longSuffix) }
 
 // list writes a line for each package, with the names of its tests.
 func list(tests []string) string {

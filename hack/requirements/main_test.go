@@ -27,12 +27,15 @@ func TestMain(m *testing.M) {
 }
 `
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "x_test.go"), []byte(source), 0o600))
+	long := "//go:build extended\n\npackage x\n\n// Req: U-01\nfunc TestLong(t *testing.T) {}\n"
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "long_test.go"), []byte(long), 0o600))
 	tests, err := findTests(dir)
 	require.NoError(t, err)
 	for _, id := range []string{"T-07", "P-16a", "A-01"} {
 		require.Len(t, tests[id], 1, id)
 		assert.True(t, strings.HasSuffix(tests[id][0], ": TestOne"), "%s, %v", id, tests[id])
 	}
+	assert.Equal(t, []string{filepath.ToSlash(dir) + ": TestLong" + longSuffix}, tests["U-01"])
 	assert.Empty(t, tests["A-02"], "want none because TestMain is not a test")
 }
 
@@ -44,6 +47,8 @@ func TestDocumentAndTestsMustAgree(t *testing.T) {
 	}{
 		{"same ids", "", map[string][]string{"T-07": {"pkg/a: TestA"}, "T-08": {"pkg/a: TestB"}}},
 		{"no test", "T-08 has no test", map[string][]string{"T-07": {"pkg/a: TestA"}}},
+		{"only a long test", "T-08 has no test that make test runs",
+			map[string][]string{"T-07": {"pkg/a: TestA"}, "T-08": {"pkg/a: TestB" + longSuffix}}},
 		{"unknown id", "pkg/a: TestC names T-09",
 			map[string][]string{"T-07": {"pkg/a: TestA"}, "T-08": {"pkg/a: TestB"}, "T-09": {"pkg/a: TestC"}}},
 	} {

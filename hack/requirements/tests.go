@@ -11,13 +11,16 @@ import (
 	"strings"
 )
 
+const longSuffix = " (not in make test)"
+
 var (
+	longTag = regexp.MustCompile(`^//go:build .*(extended|robustness)`)
 	reqLine = regexp.MustCompile(`Req:\s*(.*)`)
-	reqID   = regexp.MustCompile(`\b[AFIPST]-\d\d[a-z]?\b`)
+	reqID   = regexp.MustCompile(`\b[A-Z]-\d\d[a-z]?\b`)
 )
 
 // findTests returns the tests below root by the requirements that their comments
-// name. Each is written as "folder: TestName".
+// name. Each is written as "folder: TestName", and ends with longSuffix if make test does not run it.
 func findTests(root string) (map[string][]string, error) {
 	tests := map[string][]string{}
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
@@ -45,6 +48,9 @@ func findTests(root string) (map[string][]string, error) {
 			}
 			for _, id := range named(file, test) {
 				entry := filepath.ToSlash(filepath.Dir(path)) + ": " + test.Name.Name
+				if hasBuildTag(file) || strings.HasPrefix(test.Name.Name, "Benchmark") {
+					entry += longSuffix
+				}
 				if !slices.Contains(tests[id], entry) {
 					tests[id] = append(tests[id], entry)
 				}
@@ -56,6 +62,11 @@ func findTests(root string) (map[string][]string, error) {
 		slices.Sort(names)
 	}
 	return tests, err
+}
+
+// hasBuildTag reports whether a file belongs to one of the long suites.
+func hasBuildTag(file *ast.File) bool {
+	return len(file.Comments) > 0 && longTag.MatchString(file.Comments[0].List[0].Text)
 }
 
 func isTest(name string) bool {

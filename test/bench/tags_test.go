@@ -184,7 +184,7 @@ func (r *runtimeProcess) keepRunning(b *testing.B) {
 		_, err := r.client.Put(ctx, runtimeapi.DesiredState{UID: readUnit, Revision: 1, State: isa88.Running})
 		return err
 	}
-	harness.Within(10*time.Second).Until(b, func() string {
+	harness.Within(20*time.Second).Until(b, func() string {
 		if err := put(b.Context()); err != nil {
 			return err.Error()
 		}

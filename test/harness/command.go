@@ -10,12 +10,15 @@ import (
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 )
 
+// outcomeLimit is longer than the time after which a command expires.
+const outcomeLimit = 15 * time.Second
+
 // Command sends a command to a Unit and waits for its outcome. A busy server first answers only that it has accepted
-// the command. Command then asks again with the same ID, until Loaded has passed.
+// the command. Command then asks again with the same ID.
 func Command(ctx context.Context, units typed.UnitInterface, unit string, spec v1alpha1.UnitCommandSpec) (*v1alpha1.UnitCommand, error) {
 	for began := time.Now(); ; {
 		response, err := units.Command(ctx, unit, &v1alpha1.UnitCommand{Spec: spec}, metav1.CreateOptions{})
-		if err != nil || response.Status.Record.Outcome != v1alpha1.CommandAccepted || time.Since(began) > Loaded {
+		if err != nil || response.Status.Record.Outcome != v1alpha1.CommandAccepted || time.Since(began) > outcomeLimit {
 			return response, err
 		}
 		spec.ID = response.Status.Record.ID

@@ -46,7 +46,6 @@ type Env struct {
 	Dir, BinDir string
 
 	namespaces atomic.Int64
-	throttle   throttle
 }
 
 // Run starts an environment, passes it to use, runs the tests and stops the environment. Call it from TestMain. If a
@@ -85,7 +84,7 @@ func Start(options Options) (*Env, error) {
 	bin := cmp.Or(os.Getenv(ProgramsVariable), filepath.Join(repo, "_local", "bin"))
 	for _, program := range []string{"kube-apiserver", "kubectl", "fieldplane-apiserver", "io-probe", "unit-runtime"} {
 		if _, err := os.Stat(filepath.Join(bin, program)); err != nil {
-			return nil, fmt.Errorf("%s is not built: run make build-test first", program)
+			return nil, fmt.Errorf("%s is not built: run make build first", program)
 		}
 	}
 	dir, err := os.MkdirTemp("", "fp")

@@ -16,12 +16,9 @@ import (
 	"github.com/fieldplane/fieldplane/test/installation"
 )
 
-// Namespace creates a namespace for one test. Its objects are deleted after the test. On a busy machine, it first
-// waits until the server has time for one more test.
+// Namespace creates a namespace for one test. Its objects are deleted after the test.
 func (e *Env) Namespace(t testing.TB) string {
 	t.Helper()
-	units := e.Admin(t).PhysicalV1alpha1().Units(metav1.NamespaceDefault)
-	e.throttle.admit(t, func() { _, _ = units.Get(t.Context(), "none", metav1.GetOptions{}) })
 	name := fmt.Sprintf("site-%d", e.namespaces.Add(1))
 	_, err := e.Host().CoreV1().Namespaces().Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: name}},
 		metav1.CreateOptions{})

@@ -30,7 +30,7 @@ func asServer(t *testing.T) (kubernetes.Interface, string) {
 	client, err := kubernetes.NewForConfig(config)
 	require.NoError(t, err)
 	namespace := env.Namespace(t)
-	harness.Within(10*time.Second).NoError(t, func() error {
+	harness.Within(20*time.Second).NoError(t, func() error {
 		_, err := env.Host().CoreV1().ServiceAccounts(namespace).Get(t.Context(), "default", metav1.GetOptions{})
 		return err
 	})

@@ -14,22 +14,30 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
-// TestHoldCostsOneWriteAndOneEvent counts the work of the servers while one module holds many Units. It does not run in parallel,
-// because the counters are those of the whole servers.
+// The test does not run in parallel, because the counters are those of the whole servers.
 //
 // Req: P-16
 func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
-	const units = 40
-	limits := cost{
+	least := requireHoldCost(t, 20, cost{
 		"writes to the store": 1 + few, "reads from the store": few, "requests over HTTP": few, "requests for ControlModules": few,
 		"decisions": 3, "checks of runtimes": few, "Events": 1 + few, "other requests to the host": few,
 		"Alarms": 1 + few,
-		// With its Alarm and its records, a hold needs about 4,800. The meter adds about 600.
-		allocations: 7500,
-	}
+	})
+	assert.GreaterOrEqual(t, least["writes to the store"], 1.0, "the counter must show each hold")
+}
+
+func BenchmarkCostOfHold(b *testing.B) {
+	// With its Alarm and its records, a hold needs about 4,800. The meter adds about 600.
+	least := requireHoldCost(b, 40, cost{allocations: 7500})
+	b.ReportMetric(least[allocations], "allocs/hold")
+}
+
+// requireHoldCost counts the work of the servers for each Unit, while one device holds many.
+func requireHoldCost(t testing.TB, units int, limits cost) cost {
 	meter := newMeter(t, func(own, host counters) cost {
 		const store, requests, adds = "etcd_requests_total", "apiserver_request_total", "workqueue_adds_total"
 		used := cost{
@@ -50,11 +58,11 @@ func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 	// The guard lets only the server delete a Controller that running Units need.
 	server := versioned.NewForConfigOrDie(env.ServerConfig()).PhysicalV1alpha1()
 
-	least := requireCost(t, "a hold", limits, func() cost {
+	return requireCost(t, "a hold", limits, func() cost {
 		namespace := env.Namespace(t)
 		runUnitsWithoutRuntimes(t, namespace, units)
-		alarms := harness.Record[*v1alpha1.Alarm](t, server.Alarms(namespace).Watch)
-		used := meter.measure(units, func() {
+		alarms := kubekit.Record[*v1alpha1.Alarm](t, server.Alarms(namespace).Watch)
+		used := meter.measure(float64(units), func() {
 			require.NoError(t, server.Controllers(namespace).Delete(t.Context(), "sim", metav1.DeleteOptions{}))
 			waitForEvents(t, namespace, v1alpha1.ReasonHeldByDevice, units)
 			for i := range units {
@@ -70,12 +78,11 @@ func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 		}
 		return used
 	})
-	assert.GreaterOrEqual(t, least["writes to the store"], 1.0, "the counter must show each hold")
 }
 
 // runUnitsWithoutRuntimes starts Units that require one module of the Controller sim. No node accepts their pods.
 // It returns when all Units are Running and have their Events and PodDisruptionBudgets.
-func runUnitsWithoutRuntimes(t *testing.T, namespace string, count int) {
+func runUnitsWithoutRuntimes(t testing.TB, namespace string, count int) {
 	t.Helper()
 	client := env.Admin(t).PhysicalV1alpha1()
 	_, err := client.Controllers(namespace).Create(t.Context(), &v1alpha1.Controller{
@@ -144,7 +151,7 @@ func runUnitsWithoutRuntimes(t *testing.T, namespace string, count int) {
 	})
 }
 
-func waitForEvents(t *testing.T, namespace, reason string, count int) {
+func waitForEvents(t testing.TB, namespace, reason string, count int) {
 	t.Helper()
 	harness.Within(time.Minute).Until(t, func() string {
 		events, err := env.Host().CoreV1().Events(namespace).List(t.Context(), metav1.ListOptions{FieldSelector: "reason=" + reason})

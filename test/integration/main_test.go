@@ -16,7 +16,7 @@ var env *harness.Env
 func TestMain(m *testing.M) {
 	flag.Parse()
 	// Most tests spend their time waiting, for example for kubectl or the garbage collector.
-	if err := flag.Set("test.parallel", "4"); err != nil {
+	if err := flag.Set("test.parallel", "6"); err != nil {
 		panic(err)
 	}
 	os.Exit(harness.Run(m, harness.Options{}, func(started *harness.Env) { env = started }))

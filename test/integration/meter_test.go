@@ -19,20 +19,20 @@ import (
 const (
 	// few is the allowance for background work in each operation. One more request for each operation exceeds it.
 	few = 0.5
-	// allocations is the part of a cost that every meter measures.
+	// allocations is the part of a cost that every meter measures. It is not exact, so only benchmarks limit it.
 	allocations = "allocations"
 )
 
 // cost is work of the servers, by its name.
 type cost map[string]float64
 
-// exceeded returns the names of the parts that are above their limit.
+// exceeded returns the names of the parts that have a limit and are above it.
 func (c cost) exceeded(limits cost) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(c)), func(name string) bool { return c[name] <= limits[name] })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(limits)), func(name string) bool { return c[name] <= limits[name] })
 }
 
 // requireCost measures until each part of a cost has been within its limit, and returns the least values.
-func requireCost(t *testing.T, operation string, limits cost, measure func() cost) cost {
+func requireCost(t testing.TB, operation string, limits cost, measure func() cost) cost {
 	t.Helper()
 	// It gives up after both. So it outlasts background work on a fast machine, and has enough rounds on a slow one.
 	const minRounds, minTime = 4, time.Minute
@@ -51,13 +51,13 @@ func requireCost(t *testing.T, operation string, limits cost, measure func() cos
 
 // meter measures the work of fieldplane's server and of the host cluster.
 type meter struct {
-	t      *testing.T
+	t      testing.TB
 	server kubernetes.Interface
 	// count selects counters.
 	count func(own, host counters) cost
 }
 
-func newMeter(t *testing.T, count func(own, host counters) cost) meter {
+func newMeter(t testing.TB, count func(own, host counters) cost) meter {
 	t.Helper()
 	return meter{t, kubernetes.NewForConfigOrDie(directConfig(t, env.Cluster.AdminConfig())), count}
 }
@@ -105,7 +105,7 @@ func (m meter) awaitQuiet() cost {
 // counters has the values of a server's metrics, by name with labels.
 type counters map[string]float64
 
-func readCounters(t *testing.T, server kubernetes.Interface) counters {
+func readCounters(t testing.TB, server kubernetes.Interface) counters {
 	t.Helper()
 	text, err := server.CoreV1().RESTClient().Get().AbsPath("/metrics").DoRaw(t.Context())
 	require.NoError(t, err)

@@ -37,7 +37,7 @@ func bindClusterRole(t testing.TB, namespace, user, clusterRole, verb, resource 
 		Subjects:   []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: rbacv1.UserKind, Name: user}},
 	}, metav1.CreateOptions{})
 	require.NoError(t, err)
-	harness.Within(10*time.Second).Until(t, func() string {
+	harness.Within(20*time.Second).Until(t, func() string {
 		if !isAllowed(t, namespace, user, verb, resource, nil) {
 			return fmt.Sprintf("%s may not %s %s", user, verb, resource)
 		}
@@ -101,7 +101,7 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		user := role + "." + namespace
 		first, resource, _ := strings.Cut(strings.Split(granted, ", ")[0], " ")
 		bindClusterRole(t, namespace, user, role, first, resource)
-		harness.Within(10*time.Second).Until(t, func() string {
+		harness.Within(20*time.Second).Until(t, func() string {
 			var have []string
 			for _, right := range rights {
 				if isAllowed(t, namespace, user, right.verb, right.resource, nil) {
@@ -192,7 +192,7 @@ func TestDiscoveryRequestUsesItsOwnSubresource(t *testing.T) {
 	// kubectl sends only the type of the request.
 	path := k.url(namespace) + "/cluster/discover"
 	body := `{"apiVersion":"` + k.gv.String() + `","kind":"DiscoveryRequest"}`
-	harness.Within(5*time.Second).Until(t, func() string {
+	harness.Within(20*time.Second).Until(t, func() string {
 		// The server accepts two requests per second. Typed clients repeat a third one by themselves, kubectl does not.
 		output, err := env.Kubectl(t, body, "create", "--raw", path, "-f", "-")
 		if (err != nil && !strings.Contains(output, "TooManyRequests")) || (err == nil && !strings.Contains(output, "requestedAt")) {

@@ -11,7 +11,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/pkg/testkit"
-	"github.com/fieldplane/fieldplane/test/harness"
 )
 
 // Req: I-12
@@ -25,7 +24,7 @@ func TestWatchEndsWhenRoleBindingIsDeleted(t *testing.T) {
 	defer watcher.Stop()
 
 	env.MustKubectl(t, "", "-n", namespace, "delete", "rolebindings", "--all")
-	event := testkit.Receive(t, 30*time.Second+harness.Loaded, watcher.ResultChan(), "the end of the watch")
+	event := testkit.Receive(t, time.Minute, watcher.ResultChan(), "the end of the watch")
 	assert.Zero(t, event)
 	_, err = units.Watch(t.Context(), forYear)
 	assert.True(t, apierrors.IsForbidden(err), "%v", err)

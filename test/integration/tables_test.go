@@ -302,7 +302,7 @@ func TestKubectlShowsApprovingUser(t *testing.T) {
 	t.Parallel()
 	m := newMachines(t)
 	machine := m.approved(t)
-	harness.Within(5*time.Second).Until(t, func() string {
+	harness.Within(20*time.Second).Until(t, func() string {
 		output := env.MustKubectl(t, "", "get", "tm", machine.Name, "-n", m.namespace, "-o", "wide")
 		if user := machine.Status.Approval.User; user == "" || !strings.Contains(output, user) {
 			return output

@@ -462,7 +462,7 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 	assert.Equal(t, watch.Added, event.Type)
 	assert.Len(t, event.Object.(*v1alpha1.UnitTags).Items, 2)
 	// The runtime receives the new state shortly after it is stored.
-	harness.Within(10*time.Second).Until(t, func() string {
+	harness.Within(20*time.Second).Until(t, func() string {
 		if err := write("7.5", "trial"); err != nil {
 			return err.Error()
 		}
@@ -489,7 +489,7 @@ func TestTagsCanBeReadWatchedAndWritten(t *testing.T) {
 	err = write("9", "")
 	assert.True(t, apierrors.IsConflict(err), "a write to a Unit that is held: %v", err)
 	e.waitForState(t, v1alpha1.UnitHeld)
-	harness.Within(10*time.Second).Until(t, func() string {
+	harness.Within(20*time.Second).Until(t, func() string {
 		tags, err := units.GetTags(t.Context(), "mixer", metav1.GetOptions{})
 		if err != nil || *tags.Items[1].Value != "0" {
 			return fmt.Sprintf("%s, %v", toJSON(tags), err)
@@ -679,29 +679,32 @@ func TestInvalidTagRequestIsRefused(t *testing.T) {
 
 // Req: A-05, P-15. Long-running requests are cut after a minute, unless the server knows them as watches: this path is one.
 func TestTagWatchLastsLongerThanAMinute(t *testing.T) {
-	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes 75 s")
-	}
 	e := newEquipment(t, true)
 	e.waitForTags(t)
 	watcher, err := env.Admin(t).PhysicalV1alpha1().Units(e.namespace).WatchTags(t.Context(), "mixer",
 		metav1.ListOptions{AllowWatchBookmarks: true})
 	require.NoError(t, err)
 	defer watcher.Stop()
-	const long = 75 * time.Second
+	const long = 65 * time.Second
 	start := time.Now()
+	// The minute passes while the test waits for its turn.
+	t.Parallel()
 	events := 0
-	for time.Since(start) < long {
+	// Simulated values change every second. Only a new one shows that the watch is still open.
+	for newest := start; newest.Sub(start) < long; {
 		select {
 		case event, open := <-watcher.ResultChan():
 			require.True(t, open)
 			require.NotEqual(t, watch.Error, event.Type)
 			events++
+			for _, tag := range event.Object.(*v1alpha1.UnitTags).Items {
+				if tag.SourceTimestamp != nil {
+					newest = tag.SourceTimestamp.Time
+				}
+			}
 		case <-time.After(15 * time.Second):
 			t.Fatalf("the watch says nothing for 15 s after %d events", events)
 		}
 	}
-	// Simulated values change every second.
 	assert.GreaterOrEqual(t, events, 30)
 }

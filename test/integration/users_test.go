@@ -68,7 +68,7 @@ func grant(t testing.TB, namespace, user string, rules ...rbacv1.PolicyRule) (re
 	waitForRBAC := func(allowed bool) {
 		t.Helper()
 		for _, rule := range rules {
-			harness.Within(2*time.Second).Until(t, func() string {
+			harness.Within(20*time.Second).Until(t, func() string {
 				for _, resource := range rule.Resources {
 					if isAllowed(t, namespace, user, rule.Verbs[0], resource, rule.ResourceNames) != allowed {
 						return "RBAC has not heard of it: " + resource

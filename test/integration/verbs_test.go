@@ -509,7 +509,7 @@ func TestClusterAndMachineCanBeAppliedTogether(t *testing.T) {
 	// The user may not update talosmachines/endpoint, so the admission plugin must already know the new cluster.
 	grant(t, namespace, "gitops", rule("*", "talosclusters,talosmachines"))
 	env.MustKubectl(t, "", "apply", "-f", dir, "--as=gitops")
-	harness.Within(10*time.Second).Until(t, func() string {
+	harness.Within(20*time.Second).Until(t, func() string {
 		return strings.TrimPrefix(env.MustKubectl(t, "", "diff", "-f", dir), "")
 	})
 }

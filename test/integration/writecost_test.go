@@ -12,11 +12,22 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
 
-// Req: I-08. The test does not run in parallel, because it reads counters of the whole server.
-func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
+// The test does not run in parallel, because it reads counters of the whole server.
+//
+// Req: I-08
+func TestWriteCostsFewRequests(t *testing.T) {
+	measure, _ := newWriteMeter(t, 30)
+	// A write includes the status that a controller writes afterwards.
+	// The host reviews the right to update a module, and the right to take it out of service.
+	requireCost(t, "a write", cost{"create store": 2 + few, "create host": 1 + few, "update store": 2 + few, "update host": 1 + few},
+		measure)
+}
+
+// Req: I-08
+func BenchmarkCostOfWrites(b *testing.B) {
 	const (
 		// The allocations of a measurement are exact to about 15,000, because reading the counters allocates too.
 		batch  = 120
@@ -24,13 +35,31 @@ func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 		// One allocation for each stored module exceeds maxGrowth.
 		maxGrowth = others * 2 / 3
 	)
+	measure, fill := newWriteMeter(b, batch)
+	// With its records and its status, a write needs about 5,000 or 6,500 allocations. The meter adds about 200.
+	limits := cost{"create " + allocations: 6500, "update " + allocations: 8000}
+	atFirst := requireCost(b, "a write beside few modules", limits, measure)
+	fill(others)
+	for name := range atFirst {
+		limits[name] = atFirst[name] + few
+	}
+	for _, verb := range []string{"create", "update"} {
+		name := verb + " " + allocations
+		b.ReportMetric(atFirst[name], "allocs/"+verb)
+		limits[name] = atFirst[name] + maxGrowth
+	}
+	requireCost(b, "a write beside many modules", limits, measure)
+}
+
+// newWriteMeter returns a function that measures the creation and the update of a batch of IOModules, and one that stores further ones.
+func newWriteMeter(t testing.TB, batch int) (measure func() cost, fill func(count int)) {
 	namespace := env.Namespace(t)
 	env.MustKubectl(t, "", "-n", namespace, "create", "rolebinding", "override", "--clusterrole=fieldplane-unit-override",
 		"--group=system:authenticated")
 	// Otherwise each module would get an alarm after 10 s, in whichever measurement runs then.
 	outOfService := &v1alpha1.OutOfService{Reason: "not installed", Until: metav1.NewTime(time.Now().Add(time.Hour))}
 	modules := env.Editor(t, namespace).PhysicalV1alpha1().IOModules(namespace)
-	versions := harness.Record[*v1alpha1.IOModule](t, modules.Watch)
+	versions := kubekit.Record[*v1alpha1.IOModule](t, modules.Watch)
 	meter := newMeter(t, func(own, host counters) cost {
 		used := cost{"store": own.sum("etcd_requests_total")}
 		for _, resource := range []string{"subjectaccessreviews", "tokenreviews", "namespaces", "secrets", "configmaps", "pods", "events"} {
@@ -59,14 +88,14 @@ func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 	}
 	rounds := 0
 	// Each round has new modules, because the review of an update is cached with the name of the object.
-	measure := func() cost {
+	measure = func() cost {
 		rounds++
 		used := cost{}
 		for _, write := range []struct {
 			verb string
 			send func(name string) (*v1alpha1.IOModule, error)
 		}{{"create", create}, {"update", update}} {
-			for name, value := range meter.measure(batch, func() {
+			for name, value := range meter.measure(float64(batch), func() {
 				for i := range batch {
 					written, err := write.send(fmt.Sprint("round-", rounds, "-", i))
 					require.NoError(t, err)
@@ -78,29 +107,20 @@ func TestCostOfWritesIsSmallAndConstant(t *testing.T) {
 		}
 		return used
 	}
-
-	// A write includes its records, and the status that a controller writes afterwards. It needs about 5,000 or 6,500 allocations.
-	// The meter adds about 200. The host reviews the right to update a module, and the right to take it out of service.
-	limits := cost{
-		"create store": 2 + few, "create host": 1 + few, "create " + allocations: 6500,
-		"update store": 2 + few, "update host": 1 + few, "update " + allocations: 8000,
+	fill = func(count int) {
+		var filling sync.WaitGroup
+		for writer := range 10 {
+			filling.Go(func() {
+				for i := writer; i < count; i += 10 {
+					_, err := create(fmt.Sprint("other-", i))
+					assert.NoError(t, err)
+				}
+			})
+		}
+		filling.Wait()
+		for i := range count {
+			waitForStatus(fmt.Sprint("other-", i), 1)
+		}
 	}
-	atFirst := requireCost(t, "a write beside few modules", limits, measure)
-	var filling sync.WaitGroup
-	for writer := range 10 {
-		filling.Go(func() {
-			for i := writer; i < others; i += 10 {
-				_, err := create(fmt.Sprint("other-", i))
-				assert.NoError(t, err)
-			}
-		})
-	}
-	filling.Wait()
-	for i := range others {
-		waitForStatus(fmt.Sprint("other-", i), 1)
-	}
-	for _, name := range []string{"create " + allocations, "update " + allocations} {
-		limits[name] = atFirst[name] + maxGrowth
-	}
-	requireCost(t, "a write beside many modules", limits, measure)
+	return measure, fill
 }

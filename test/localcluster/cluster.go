@@ -414,7 +414,7 @@ func (c *Cluster) startProcess(name string, args []string) error {
 		PidFile: c.path("run", name+".pid"),
 	})
 	if err != nil {
-		return fmt.Errorf("%w (make build-test builds it)", err)
+		return fmt.Errorf("%w (make build builds it)", err)
 	}
 	c.mu.Lock()
 	c.components = append(c.components, process)

@@ -120,7 +120,7 @@ func runSteps(t *testing.T, steps []step) {
 // unpack checks the files of a release, and unpacks its bundle and the kubectl plugin in it.
 func unpack(t *testing.T, file, folder string) {
 	release := "env --chdir=" + filepath.Dir(file) + " "
-	// A release that was built without SIGN_KEY has no key. make publish refuses it.
+	// A release that was built without SIGN_KEY has no key. hack/publish.sh refuses it.
 	if _, err := os.Stat(filepath.Join(filepath.Dir(file), "release-key.pub")); err == nil {
 		run(t, release+"openssl dgst -sha256 -verify release-key.pub -signature SHA256SUMS.sig SHA256SUMS")
 	}
@@ -389,7 +389,7 @@ func drain(t *testing.T, device *modbustest.Device) {
 // expect waits until the device has a speed.
 func expect(t *testing.T, device *modbustest.Device, speed uint16) {
 	t.Helper()
-	harness.Within(10*time.Second).Until(t, func() string {
+	harness.Within(20*time.Second).Until(t, func() string {
 		if have := device.Unit(1).Holding(0); have != speed {
 			return fmt.Sprintf("the speed is %d, not %d", have, speed)
 		}

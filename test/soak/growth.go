@@ -1,4 +1,5 @@
-// Package soak repeats the work of a plant for hours, and checks that the programs and their stores stop growing. make test-soak runs it.
+// Package soak repeats the work of a plant for hours, and checks that the programs and their stores stop growing.
+// make nightly SUITES=soak runs it.
 package soak
 
 import "slices"

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -23,8 +24,8 @@ func (s *site) runRound(t *testing.T, round int) {
 	published := s.published.Load()
 	s.broker.DropClients()
 	client := env.Admin(t).PhysicalV1alpha1()
-	harness.Record[*v1alpha1.Unit](t, client.Units(s.namespace).Watch)
-	harness.Record[*v1alpha1.Alarm](t, client.Alarms(s.namespace).Watch)
+	kubekit.Record[*v1alpha1.Unit](t, client.Units(s.namespace).Watch)
+	kubekit.Record[*v1alpha1.Alarm](t, client.Alarms(s.namespace).Watch)
 
 	var running sync.WaitGroup
 	run := func(name string, work func(*testing.T)) { running.Go(func() { t.Run(name, work) }) }

@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -43,7 +44,7 @@ func (u unit) command(name v1alpha1.UnitCommandName, want v1alpha1.UnitState) {
 
 func (u unit) waitFor(states ...v1alpha1.UnitState) {
 	u.t.Helper()
-	harness.WatchUntil(u.t, stepLimit, u.name, u.client.Watch, func(observed *v1alpha1.Unit) string {
+	kubekit.WatchUntil(u.t, stepLimit, u.name, u.client.Watch, func(observed *v1alpha1.Unit) string {
 		return testkit.Unless(slices.Contains(states, observed.Status.State), "is %s, want %v", observed.Status.State, states)
 	})
 }

@@ -52,7 +52,7 @@ func TestEventsStayUntilTheyAreTaken(t *testing.T) {
 
 func TestRecordingContinuesAfterAWatchEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := Record[*v1alpha1.Unit](t, server(watch.Added, "Idle", "Idle", "Held", "Idle"), time.Second)
+		r := Record[*v1alpha1.Unit](t, server(watch.Added, "Idle", "Idle", "Held", "Idle"))
 		held := r.First(t, 0, "Held", isHeld)
 		failure := spy.Failure(t, func(t testing.TB) { r.FirstSince(t, held.At.Add(1), time.Second, "a second hold", isHeld) })
 		assert.Contains(t, failure, "a second hold: not within 2s")

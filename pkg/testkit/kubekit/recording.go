@@ -9,17 +9,15 @@ import (
 
 // Recording has every version that a watch reported, in order.
 type Recording[T Object] struct {
-	grace time.Duration
-
 	mu       sync.Mutex
 	versions []Version[T]
 	// growth is closed and replaced with each new version.
 	growth chan struct{}
 }
 
-// Record records a watch until the test ends. First and FirstSince add grace to their limits.
-func Record[T Object](t testing.TB, start WatchFunc, grace time.Duration) *Recording[T] {
-	r := &Recording[T]{grace: grace, growth: make(chan struct{})}
+// Record records a watch until the test ends.
+func Record[T Object](t testing.TB, start WatchFunc) *Recording[T] {
+	r := &Recording[T]{growth: make(chan struct{})}
 	var running sync.WaitGroup
 	running.Go(func() {
 		for version := range follow[T](t.Context(), start) {
@@ -64,7 +62,6 @@ func (r *Recording[T]) First(t testing.TB, limit time.Duration, what string, mat
 // FirstSince waits for the first version that matches, and ignores those seen before a time.
 func (r *Recording[T]) FirstSince(t testing.TB, since time.Time, limit time.Duration, what string, matches func(T) bool) Version[T] {
 	t.Helper()
-	limit += r.grace
 	deadline := time.After(limit)
 	for {
 		versions, growth := r.snapshot()

@@ -11,7 +11,7 @@ const (
 	textFormat     = "%-62s %13s  %-22s %6s  %-8s %s\n"
 	markdownFormat = "| %s | %s | %s | %s | %s | %s |\n"
 	// The page has its results between these lines.
-	pageBegin = "<!-- make bench-page writes from here -->\n"
+	pageBegin = "<!-- hack/bench.sh --page writes from here -->\n"
 	pageEnd   = "<!-- to here -->\n"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/browser"
 )
 
-// make picture takes the picture of the README from this test.
+// The picture of the README is overfill.png, which this test writes into the folder that FIELDPLANE_SCREENSHOTS names.
 func TestPrintedLinkShowsTheLivingPlant(t *testing.T) {
 	paths := copyCheckout(t)
 	browser.Run(t, "demo.mjs", startLocal(t, paths), map[string]func() error{

@@ -1,3 +1,5 @@
+//go:build extended
+
 // Package baremachine tests the plugin's command init with simulated machines. It uses the addresses 127.0.125.0/24.
 package baremachine
 
@@ -38,7 +40,7 @@ func binDir(t *testing.T) string {
 	t.Helper()
 	dir, err := filepath.Abs("../../../_local/bin")
 	require.NoError(t, err)
-	require.FileExists(t, filepath.Join(dir, "kubectl-fieldplane"), "run make build-test first")
+	require.FileExists(t, filepath.Join(dir, "kubectl-fieldplane"), "run make build first")
 	return dir
 }
 

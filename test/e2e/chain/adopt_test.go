@@ -20,6 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption/adoptiontest"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/interop/talosctl"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
@@ -114,7 +115,7 @@ func TestClusterFromTalosctlIsAdoptedUnchanged(t *testing.T) {
 			assert.Len(t, h.nodes[2].Configurations(), 1)
 			assert.NotContains(t, h.run(t, "kubectl get talosclusters,talosmachines,events -o yaml"), adoptiontest.Secret)
 
-			harness.WatchUntil(t, configureLimit, "factory", h.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+			kubekit.WatchUntil(t, configureLimit, "factory", h.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 				if have := condition(cluster.Status.Conditions, v1alpha1.ConditionBootstrapped); have != "True EtcdFound" {
 					return fmt.Sprintf("Bootstrapped is %q", have)
 				}

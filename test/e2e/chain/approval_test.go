@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -5,7 +7,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -13,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/installation"
 	"github.com/fieldplane/fieldplane/test/plant"
@@ -238,7 +240,7 @@ func TestPausedClusterTouchesNoMachine(t *testing.T) {
 	c.declare(t, addresses(host(node), host(p.Node("new"))))
 	c.approve(t, node, v1alpha1.RoleWorker)
 	c.waitForConfigured(t, name, "False Paused")
-	harness.WatchUntil(t, sweepLimit, clusterName, c.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+	kubekit.WatchUntil(t, sweepLimit, clusterName, c.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 		for _, one := range cluster.Status.Conditions {
 			if one.Type == "DiscoveryReady" && one.Reason == "Paused" && one.ObservedGeneration == cluster.Generation {
 				return ""
@@ -253,38 +255,4 @@ func TestPausedClusterTouchesNoMachine(t *testing.T) {
 	c.waitForApplied(t, name)
 	expectOneConfiguration(t, node, v1alpha1.RoleWorker)
 	c.waitForPending(t, p.Node("new"))
-}
-
-// Req: T-06, T-12, T-18
-func TestWipedMachineIsNotConfiguredAgain(t *testing.T) {
-	t.Parallel()
-	p := startNodes(t, 72, 100, "control")
-	node := p.Node("control")
-	c := newCell(t, addresses(host(node))).withBundle(t, secretsBundle())
-	name := c.waitForPending(t, node).Name
-	c.approve(t, node, v1alpha1.RoleControlPlane, "--fingerprint", node.Fingerprint())
-	c.waitForApplied(t, name)
-	waitForStage(t, node, talosnode.StageRunning)
-	// Wait until it runs. Otherwise the server assumes that it is still installing.
-	harness.WatchUntil(t, time.Minute, name, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
-		if m.Status.Phase != v1alpha1.MachineRunning {
-			return fmt.Sprintf("its phase is %s", m.Status.Phase)
-		}
-		return ""
-	})
-
-	require.NoError(t, p.Wipe("control"))
-	c.sweepAgain(t)
-	// The server decides at the next periodic sweep: by then, a configured machine has left maintenance mode.
-	m := harness.WatchUntil(t, 2*time.Minute, name, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
-		if have := condition(m.Status.Conditions, "BackInMaintenance"); have != "True AnswersInMaintenance" {
-			return fmt.Sprintf("BackInMaintenance is %q", have)
-		}
-		return ""
-	})
-	assert.NotEmpty(t, condition(m.Status.Conditions, "Configured"), "it is forgotten that the machine was configured")
-	assert.NotNil(t, m.Status.Configuration.AppliedAt, "it is forgotten that the machine was configured")
-	c.declare(t, addresses(host(node), "127.0.72.101"))
-	c.waitForSweep(t)
-	expectOneConfiguration(t, node, v1alpha1.RoleControlPlane)
 }

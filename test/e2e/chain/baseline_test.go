@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -13,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 )
@@ -34,7 +37,7 @@ func (s site) addByIndex(t *testing.T, name string, protocol v1alpha1.Protocol) 
 
 func (s site) waitForDifference(t *testing.T, name, conditionType string, want bool) {
 	t.Helper()
-	harness.WatchUntil(t, firstLimit, name, s.modules.Watch, func(m *v1alpha1.IOModule) string {
+	kubekit.WatchUntil(t, firstLimit, name, s.modules.Watch, func(m *v1alpha1.IOModule) string {
 		if m.Status.State != v1alpha1.ModuleOnline || meta.IsStatusConditionTrue(m.Status.Conditions, conditionType) != want {
 			return fmt.Sprintf("have %v, want Online and %s %v", m.Status.Conditions, conditionType, want)
 		}

@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -14,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/plant"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
@@ -147,7 +150,7 @@ func TestUnansweredBootstrapIsNotRepeated(t *testing.T) {
 			f.approveAs(t, "control-a", v1alpha1.RoleControlPlane)
 			f.waitForApplied(t, f.uuid("control-a"))
 			f.fault(t, "control-a", test.fault)
-			intended := harness.WatchUntil(t, runningLimit, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+			intended := kubekit.WatchUntil(t, runningLimit, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 				if b := cluster.Status.Bootstrap; b == nil || b.IntendedAt == nil {
 					return fmt.Sprintf("the bootstrap is %+v", b)
 				}

@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -15,6 +17,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -70,7 +73,7 @@ func (s site) waitForCleanup(t *testing.T, limit time.Duration) {
 func (s site) waitForProbeOn(t *testing.T, name, node string) *corev1.Pod {
 	t.Helper()
 	var pod *corev1.Pod
-	harness.WatchUntil(t, firstLimit, name, s.modules.Watch, func(m *v1alpha1.IOModule) string {
+	kubekit.WatchUntil(t, firstLimit, name, s.modules.Watch, func(m *v1alpha1.IOModule) string {
 		if m.Status.State != v1alpha1.ModuleOnline || m.Status.ObservedGeneration != m.Generation {
 			return "is " + stateOf(m)
 		}
@@ -122,7 +125,7 @@ func TestBoundModuleIsMeasuredOnControllersNode(t *testing.T) {
 	s.waitForProbeOn(t, "pump", "node-a")
 	s.waitForProbeOn(t, "mixer", "node-a")
 	s.change(t, "pump", func(spec *v1alpha1.IOModuleSpec) { spec.ControllerRef = nil })
-	free := harness.WatchUntil(t, firstLimit, "pump", s.modules.Watch, func(m *v1alpha1.IOModule) string {
+	free := kubekit.WatchUntil(t, firstLimit, "pump", s.modules.Watch, func(m *v1alpha1.IOModule) string {
 		if m.Status.State != v1alpha1.ModuleOnline || m.Status.ProbePodName != probeName {
 			return fmt.Sprintf("is %s, measured by %s", stateOf(m), m.Status.ProbePodName)
 		}

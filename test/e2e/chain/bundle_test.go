@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -22,7 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/installation"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
@@ -33,7 +35,7 @@ const bundleLimit = 60 * time.Second
 // waitForBundle waits until the cluster's condition BundleReady is "Status Reason".
 func (c cell) waitForBundle(t *testing.T, want string) *v1alpha1.TalosCluster {
 	t.Helper()
-	return harness.WatchUntil(t, bundleLimit, clusterName, c.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+	return kubekit.WatchUntil(t, bundleLimit, clusterName, c.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 		if have := condition(cluster.Status.Conditions, "BundleReady"); have != want {
 			return fmt.Sprintf("BundleReady is %q, not %q", have, want)
 		}

@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -17,6 +19,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/plant"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
@@ -200,18 +203,18 @@ func TestUndeclaredAddressesAreNotContacted(t *testing.T) {
 	on.listen(t, "127.0.72.13")
 
 	never := newCell(t, v1alpha1.TalosDiscovery{})
-	harness.WatchUntil(t, sweepLimit, clusterName, never.clusters.Watch, noRanges)
+	kubekit.WatchUntil(t, sweepLimit, clusterName, never.clusters.Watch, noRanges)
 	c := newCell(t, addresses("127.0.72.12"))
 	c.waitForSweep(t)
 	require.NotZero(t, off.visitCount(), "the declared address was not contacted")
 	c.declare(t, v1alpha1.TalosDiscovery{})
-	harness.WatchUntil(t, sweepLimit, clusterName, c.clusters.Watch, noRanges)
+	kubekit.WatchUntil(t, sweepLimit, clusterName, c.clusters.Watch, noRanges)
 	before := off.visitCount()
 
 	// The next periodic sweep of another cluster shows that the emptied cluster would have had one too.
 	clock := newCell(t, addresses("127.0.72.13"))
 	first := clock.waitForSweep(t).Status.Discovery.StartedAt
-	harness.WatchUntil(t, 2*time.Minute, clusterName, clock.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+	kubekit.WatchUntil(t, 2*time.Minute, clusterName, clock.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 		d := cluster.Status.Discovery
 		if d == nil || d.CompletedAt == nil || d.StartedAt.Time.Sub(first.Time) < 50*time.Second {
 			return "no periodic sweep has ended"
@@ -246,7 +249,7 @@ func TestChangedRangeIsSweptImmediately(t *testing.T) {
 	c.waitForSweep(t)
 	c.declare(t, addresses(host(p.Node("first")), host(p.Node("second"))))
 	// This is less than the minute between two periodic sweeps.
-	harness.WatchUntil(t, 40*time.Second, p.Node("second").Hardware().UUID, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
+	kubekit.WatchUntil(t, 40*time.Second, p.Node("second").Hardware().UUID, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
 		if m.Status.Phase != v1alpha1.MachinePending {
 			return fmt.Sprintf("phase is %q", m.Status.Phase)
 		}
@@ -296,7 +299,7 @@ func TestMovedMachineIsConfiguredOnlyAtDeclaredEndpoint(t *testing.T) {
 	require.NoError(t, p.Fault("here", string(talosnode.FaultClosed)))
 	require.NoError(t, p.Heal("there"))
 	c.sweepAgain(t)
-	moved := harness.WatchUntil(t, sweepLimit, before.Name, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
+	moved := kubekit.WatchUntil(t, sweepLimit, before.Name, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
 		if m.Status.ObservedEndpoint != "127.0.72.31" {
 			return "observedEndpoint is " + m.Status.ObservedEndpoint
 		}

@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -23,7 +25,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/plant"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
@@ -145,7 +147,7 @@ func (f fleet) waitForMachine(
 	t *testing.T, limit time.Duration, name string, missing func(*v1alpha1.TalosMachine) string,
 ) *v1alpha1.TalosMachine {
 	t.Helper()
-	return harness.WatchUntil(t, limit, f.uuid(name), f.machines.Watch, missing)
+	return kubekit.WatchUntil(t, limit, f.uuid(name), f.machines.Watch, missing)
 }
 
 // waitForCondition waits until a condition of a node's machine is "Status Reason". "" means that it is not set.
@@ -227,7 +229,7 @@ func (f fleet) bootstrapCalls() (n int) {
 // waitForBootstrap waits until the cluster is bootstrapped.
 func (f fleet) waitForBootstrap(t *testing.T) *v1alpha1.ClusterBootstrap {
 	t.Helper()
-	return harness.WatchUntil(t, runningLimit, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+	return kubekit.WatchUntil(t, runningLimit, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 		b := cluster.Status.Bootstrap
 		if b == nil || b.CompletedAt == nil || !strings.HasPrefix(condition(cluster.Status.Conditions, "Bootstrapped"), "True ") {
 			return fmt.Sprintf("bootstrap is %+v, Bootstrapped is %q", b, condition(cluster.Status.Conditions, "Bootstrapped"))

@@ -1,3 +1,5 @@
+//go:build extended
+
 // Package chain tests two chains end to end through the real API: from an IOModule over its probe's pod to a simulated device, and from a
 // declared address range over discovery and approval to a simulated Talos node.
 //
@@ -33,7 +35,7 @@ import (
 var env *harness.Env
 
 // maxParallel is the number of parallel tests. They mostly wait, but more would overload two cores.
-const maxParallel = "12"
+const maxParallel = "8"
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -76,7 +78,7 @@ func untilGone(t *testing.T, limit time.Duration, what string, get func() error)
 type history func() []string
 
 func record[T kubekit.Object](t *testing.T, name string, start kubekit.WatchFunc, line func(T) string) history {
-	recording := harness.Record[T](t, kubekit.Named(name, start))
+	recording := kubekit.Record[T](t, kubekit.Named(name, start))
 	return func() []string { return kubekit.Changes(recording.All(), line) }
 }
 

@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -16,14 +18,14 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/plant"
 )
 
-// faultLimit and onlineLimit are the limits of P-16. firstLimit includes the start of a pod.
+// These limits end a wait that hangs. firstLimit includes the start of a pod. Tests in virtual time check the limits of P-16.
 const (
-	faultLimit  = 5 * time.Second
-	onlineLimit = 15 * time.Second
+	faultLimit  = 20 * time.Second
+	onlineLimit = 30 * time.Second
 	firstLimit  = 45 * time.Second
 )
 
@@ -119,7 +121,7 @@ func (s site) change(t *testing.T, name string, edit func(*v1alpha1.IOModuleSpec
 // waitForState waits for a module's state and reason for its current spec.
 func (s site) waitForState(t *testing.T, limit time.Duration, name string, state v1alpha1.ModuleState, reason string) *v1alpha1.IOModule {
 	t.Helper()
-	return harness.WatchUntil(t, limit, name, s.modules.Watch, func(m *v1alpha1.IOModule) string {
+	return kubekit.WatchUntil(t, limit, name, s.modules.Watch, func(m *v1alpha1.IOModule) string {
 		if m.Status.State != state || m.Status.Reason != reason || m.Status.ObservedGeneration != m.Generation {
 			return fmt.Sprintf("is %s of generation %d/%d, not %s %s", stateOf(m), m.Status.ObservedGeneration, m.Generation, state, reason)
 		}
@@ -155,7 +157,7 @@ func (lines history) expectNoFault(t *testing.T) {
 // waitForProbe waits until a probe's pod is Ready.
 func (s site) waitForProbe(t *testing.T, name string) *corev1.Pod {
 	t.Helper()
-	return harness.WatchUntil(t, firstLimit, name, env.Host().CoreV1().Pods(s.name).Watch, func(pod *corev1.Pod) string {
+	return kubekit.WatchUntil(t, firstLimit, name, env.Host().CoreV1().Pods(s.name).Watch, func(pod *corev1.Pod) string {
 		for _, c := range pod.Status.Conditions {
 			if c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue {
 				return ""

@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -13,6 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -34,7 +37,7 @@ func TestDeclaredDeviceIsOnlineWithIdentity(t *testing.T) {
 	assert.EqualValues(t, 2, *status.ChannelCount)
 	assert.Equal(t, probeName, status.ProbePodName)
 	// The probe reads the nameplate (function 43) after the first result.
-	named := harness.WatchUntil(t, onlineLimit, "mixer", s.modules.Watch, func(m *v1alpha1.IOModule) string {
+	named := kubekit.WatchUntil(t, onlineLimit, "mixer", s.modules.Watch, func(m *v1alpha1.IOModule) string {
 		if m.Status.Identity == nil {
 			return "the device's identity is not known"
 		}
@@ -51,7 +54,7 @@ func TestDeclaredDeviceIsOnlineWithIdentity(t *testing.T) {
 }
 
 // Req: P-06, P-07, P-16
-func TestFaultAndRecoveryAreTimely(t *testing.T) {
+func TestFaultAndRecoveryShowInStatus(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	for name, test := range map[string]struct{ fault, reason, message string }{
@@ -207,7 +210,7 @@ func TestUnchangedModuleIsNotWritten(t *testing.T) {
 	d := newDevice(t, 1)
 	s.addModule(t, "steady", d, 1)
 	s.waitForOnline(t, firstLimit, "steady")
-	before := harness.WatchUntil(t, onlineLimit, "steady", s.modules.Watch, func(m *v1alpha1.IOModule) string {
+	before := kubekit.WatchUntil(t, onlineLimit, "steady", s.modules.Watch, func(m *v1alpha1.IOModule) string {
 		if m.Status.Identity == nil {
 			return "its identity, the last thing that is read, is not known"
 		}

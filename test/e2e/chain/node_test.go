@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -13,7 +15,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
 
 // joinNode creates a Node in the host cluster, like a kubelet. Pods of other tests cannot run there.
@@ -57,7 +59,7 @@ func TestMachinesNodeIsFoundByUUID(t *testing.T) {
 	}
 	waitForPhase := func(name string, phase physical.ControllerPhase, ready, node string) {
 		t.Helper()
-		harness.WatchUntil(t, changeLimit, name, controllers.Watch, func(c *physical.Controller) string {
+		kubekit.WatchUntil(t, changeLimit, name, controllers.Watch, func(c *physical.Controller) string {
 			if have := condition(c.Status.Conditions, "Ready"); c.Status.Phase != phase || have != ready || c.Status.NodeName != node {
 				return fmt.Sprintf("phase is %q, Ready %q, the node %q", c.Status.Phase, have, c.Status.NodeName)
 			}

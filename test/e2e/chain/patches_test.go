@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -14,7 +16,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
-	"github.com/fieldplane/fieldplane/test/harness"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/installation"
 )
 
@@ -97,7 +99,7 @@ func TestMistypedKubernetesVersionIsCorrected(t *testing.T) {
 	f.run(t, "control")
 	f.waitForBootstrap(t)
 	waitForStep := func(step string, phase v1alpha1.UpgradePhase) {
-		harness.WatchUntil(t, changeLimit, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+		kubekit.WatchUntil(t, changeLimit, clusterName, f.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 			if status := cluster.Status.Upgrade; status == nil || status.Kubernetes == nil ||
 				status.Kubernetes.Step != step || status.Kubernetes.Phase != phase {
 				return fmt.Sprintf("step %s is not %s: %v", step, phase, status)

@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -10,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -45,7 +48,7 @@ func TestEachNodeSelectorHasItsOwnProbe(t *testing.T) {
 
 	// The module moves with its selector. The old probe has no modules left and is removed.
 	s.change(t, "in-b", inZone("a"))
-	harness.WatchUntil(t, firstLimit, "in-b", s.modules.Watch, func(m *v1alpha1.IOModule) string {
+	kubekit.WatchUntil(t, firstLimit, "in-b", s.modules.Watch, func(m *v1alpha1.IOModule) string {
 		if m.Status.State != v1alpha1.ModuleOnline || m.Status.ProbePodName != probes["in-a"] ||
 			m.Status.ObservedGeneration != m.Generation {
 			return fmt.Sprintf("is %s, measured by %s", stateOf(m), m.Status.ProbePodName)
@@ -71,7 +74,7 @@ func TestEachNodeSelectorHasItsOwnProbe(t *testing.T) {
 	// Without a selector, the existing shared probe measures the module.
 	plain := podOf(t, s.name, probeName)
 	s.change(t, "in-b", func(spec *v1alpha1.IOModuleSpec) { spec.ProbePlacement = nil })
-	harness.WatchUntil(t, firstLimit, "in-b", s.modules.Watch, func(m *v1alpha1.IOModule) string {
+	kubekit.WatchUntil(t, firstLimit, "in-b", s.modules.Watch, func(m *v1alpha1.IOModule) string {
 		if m.Status.State != v1alpha1.ModuleOnline || m.Status.ProbePodName != probeName {
 			return fmt.Sprintf("is %s, measured by %s", stateOf(m), m.Status.ProbePodName)
 		}

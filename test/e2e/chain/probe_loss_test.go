@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -13,6 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -127,7 +130,7 @@ func TestSingleConnectionDeviceMovesBetweenProbesWithoutFault(t *testing.T) {
 			spec.ProbePlacement = nil
 			places[name](spec)
 		})
-		harness.WatchUntil(t, firstLimit, "pump", s.modules.Watch, func(m *v1alpha1.IOModule) string {
+		kubekit.WatchUntil(t, firstLimit, "pump", s.modules.Watch, func(m *v1alpha1.IOModule) string {
 			if m.Status.State != v1alpha1.ModuleOnline || m.Status.ProbePodName != probes[name] ||
 				m.Status.ObservedGeneration != m.Generation {
 				return fmt.Sprintf("is %s, measured by %s, not by %s", stateOf(m), m.Status.ProbePodName, probes[name])

@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -40,7 +42,7 @@ func TestLostProbeIsReplacedWithoutFault(t *testing.T) {
 		"its process hangs": func(t *testing.T, s site, pod *corev1.Pod) {
 			require.NoError(t, syscall.Kill(pidOf(t, pod), syscall.SIGSTOP))
 			// The server notices this after three missed heartbeats.
-			s.waitForState(t, 6*time.Second, "mixer", v1alpha1.ModuleUnknown, "ProbeUnavailable")
+			s.waitForState(t, faultLimit, "mixer", v1alpha1.ModuleUnknown, "ProbeUnavailable")
 			// The kubelet notices this with the liveness probe and restarts the container.
 		},
 	} {
@@ -91,7 +93,7 @@ func TestProbeOfLostNodeMovesWithinOneMinute(t *testing.T) {
 	require.NoError(t, env.Cluster.LoseNode("spare-1"))
 	// The node is down, not only disconnected. Its probe must not measure or restart.
 	keepFrozen(t, before)
-	s.waitForState(t, 6*time.Second, "mixer", v1alpha1.ModuleUnknown, "ProbeUnavailable")
+	s.waitForState(t, faultLimit, "mixer", v1alpha1.ModuleUnknown, "ProbeUnavailable")
 
 	s.waitForOnline(t, time.Minute-time.Since(lost), "mixer")
 	after := podOf(t, s.name, name)

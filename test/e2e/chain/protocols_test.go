@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -17,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/plant"
 )
@@ -101,7 +104,7 @@ func (s site) page(
 // waitForChannelCount waits until a module's channels are known, and returns their number.
 func (s site) waitForChannelCount(t *testing.T, name string) int {
 	t.Helper()
-	module := harness.WatchUntil(t, onlineLimit, name, s.modules.Watch, func(m *v1alpha1.IOModule) string {
+	module := kubekit.WatchUntil(t, onlineLimit, name, s.modules.Watch, func(m *v1alpha1.IOModule) string {
 		if m.Status.ChannelCount == nil || *m.Status.ChannelCount == 0 || m.Status.Identity == nil {
 			return fmt.Sprintf("its channels or its identity are not known: %v, %+v", m.Status.ChannelCount, m.Status.Identity)
 		}
@@ -189,7 +192,7 @@ func TestChannelsOfEachProtocolAreListedInPages(t *testing.T) {
 }
 
 // Req: P-06, P-07, P-13, P-16
-func TestFaultAndRecoveryAreTimelyForEachProtocol(t *testing.T) {
+func TestEachProtocolReportsFaultAndRecovery(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	for protocol, device := range protocols() {

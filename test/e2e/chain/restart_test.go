@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -15,6 +17,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
@@ -39,7 +42,7 @@ func TestKilledServerSendsNoSecondConfiguration(t *testing.T) {
 
 	require.NoError(t, node.Inject(talosnode.FaultSlow))
 	c.approve(t, node, v1alpha1.RoleControlPlane, "--fingerprint", node.Fingerprint())
-	harness.WatchUntil(t, configureLimit, name, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
+	kubekit.WatchUntil(t, configureLimit, name, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
 		switch sent := m.Status.Configuration; {
 		case sent == nil || sent.IntendedAt == nil:
 			return "no intent is recorded"
@@ -66,7 +69,8 @@ func TestKilledServerSendsNoSecondConfiguration(t *testing.T) {
 
 	m := c.waitForConfigured(t, name, "True AppliedUnconfirmed")
 	assert.NotNil(t, m.Status.Configuration.AppliedAt)
-	assert.Equal(t, v1alpha1.MachineInstalling, m.Status.Phase)
+	// The machine can end its installation before the server returns.
+	assert.Contains(t, []v1alpha1.MachinePhase{v1alpha1.MachineInstalling, v1alpha1.MachineRunning}, m.Status.Phase)
 	waitForStage(t, node, talosnode.StageRunning)
 	expectOneConfiguration(t, node, v1alpha1.RoleControlPlane)
 }
@@ -122,7 +126,7 @@ func TestKilledServerBootstrapsEtcdOnce(t *testing.T) {
 	assert.Equal(t, node.Hardware().UUID, b.MachineName)
 	require.NotNil(t, b.IntendedAt)
 	assert.True(t, b.IntendedAt.Equal(cluster.Status.Bootstrap.IntendedAt), b)
-	harness.WatchUntil(t, runningLimit, node.Hardware().UUID, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
+	kubekit.WatchUntil(t, runningLimit, node.Hardware().UUID, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
 		if have := condition(m.Status.Conditions, "Ready"); have != "True Ready" {
 			return fmt.Sprintf("Ready is %q", have)
 		}

@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -35,6 +37,8 @@ func TestWipedMachineNeedsRenewedApproval(t *testing.T) {
 	assert.Equal(t, v1alpha1.MachineFailed, m.Status.Phase)
 	require.NotNil(t, m.Status.Configuration)
 	assert.NotNil(t, m.Status.Configuration.AppliedAt)
+	assert.Equal(t, "True AnswersInMaintenance", condition(m.Status.Conditions, "BackInMaintenance"))
+	assert.NotEmpty(t, condition(m.Status.Conditions, "Configured"))
 	waitForEvent(t, f.namespace, "TalosMachine", m.Name, corev1.EventTypeWarning, "BackInMaintenance")
 
 	// Later sweeps and checks must send nothing.

@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -24,6 +26,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -73,7 +76,7 @@ func conditionProblem(conditions []metav1.Condition, kind string, status metav1.
 // waitForContact waits until a Unit's runtime is in contact and uses the current configuration.
 func (s site) waitForContact(t *testing.T, unit string) *v1alpha1.Unit {
 	t.Helper()
-	return harness.WatchUntil(t, runtimeLimit, unit, s.units().Watch, func(u *v1alpha1.Unit) string {
+	return kubekit.WatchUntil(t, runtimeLimit, unit, s.units().Watch, func(u *v1alpha1.Unit) string {
 		return conditionProblem(u.Status.Conditions, "RuntimeReady", metav1.ConditionTrue)
 	})
 }
@@ -81,7 +84,7 @@ func (s site) waitForContact(t *testing.T, unit string) *v1alpha1.Unit {
 // waitForNewRuntime waits until a Unit has another runtime than a pod, and returns the new pod.
 func (s site) waitForNewRuntime(t *testing.T, unit string, former *corev1.Pod) *corev1.Pod {
 	t.Helper()
-	now := harness.WatchUntil(t, runtimeLimit, unit, s.units().Watch, func(u *v1alpha1.Unit) string {
+	now := kubekit.WatchUntil(t, runtimeLimit, unit, s.units().Watch, func(u *v1alpha1.Unit) string {
 		if u.Status.RuntimePodUID == former.UID {
 			return "still has runtime " + former.Name
 		}
@@ -145,7 +148,7 @@ func TestRuntimeFollowsItsUnit(t *testing.T) {
 	// The probe must be connected too.
 	s.waitForOnline(t, firstLimit, "mixer")
 	controlModules := s.client.PhysicalV1alpha1().ControlModules(s.name)
-	harness.WatchUntil(t, runtimeLimit, "drive", controlModules.Watch, func(c *v1alpha1.ControlModule) string {
+	kubekit.WatchUntil(t, runtimeLimit, "drive", controlModules.Watch, func(c *v1alpha1.ControlModule) string {
 		return conditionProblem(c.Status.Conditions, "ReferencesResolved", metav1.ConditionTrue)
 	})
 
@@ -161,7 +164,7 @@ func TestRuntimeFollowsItsUnit(t *testing.T) {
 	s.waitForTags(t, "mixing", "drive/speed=1480", "drive/temperature=215")
 
 	require.NoError(t, syscall.Kill(pidOf(t, pod), syscall.SIGKILL))
-	harness.WatchUntil(t, runtimeLimit, name, env.Host().CoreV1().Pods(s.name).Watch, func(now *corev1.Pod) string {
+	kubekit.WatchUntil(t, runtimeLimit, name, env.Host().CoreV1().Pods(s.name).Watch, func(now *corev1.Pod) string {
 		if now.Status.ContainerStatuses[0].RestartCount == 0 || !now.Status.ContainerStatuses[0].Ready {
 			return "was not started again"
 		}
@@ -195,7 +198,7 @@ func TestRuntimeFollowsItsUnit(t *testing.T) {
 		}
 		return ""
 	})
-	harness.WatchUntil(t, runtimeLimit, "drive", controlModules.Watch, func(c *v1alpha1.ControlModule) string {
+	kubekit.WatchUntil(t, runtimeLimit, "drive", controlModules.Watch, func(c *v1alpha1.ControlModule) string {
 		return conditionProblem(c.Status.Conditions, "ReferencesResolved", metav1.ConditionFalse)
 	})
 }
@@ -225,7 +228,7 @@ func TestTwoUnitsReadSingleConnectionDeviceThroughProbe(t *testing.T) {
 	// The probe moves, and both runtimes follow it.
 	before := podOf(t, s.name, probeName).UID
 	require.NoError(t, env.Host().CoreV1().Pods(s.name).Delete(t.Context(), probeName, metav1.DeleteOptions{}))
-	harness.WatchUntil(t, firstLimit, probeName, env.Host().CoreV1().Pods(s.name).Watch, func(now *corev1.Pod) string {
+	kubekit.WatchUntil(t, firstLimit, probeName, env.Host().CoreV1().Pods(s.name).Watch, func(now *corev1.Pod) string {
 		if now.UID == before || now.Status.Phase != corev1.PodRunning {
 			return "is not recreated"
 		}
@@ -253,7 +256,7 @@ func TestServerRestartRaisesNoRuntimeAlarm(t *testing.T) {
 	start := &v1alpha1.UnitCommand{Spec: v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart}}
 	_, err := s.units().Command(t.Context(), "mixing", start, metav1.CreateOptions{})
 	require.NoError(t, err)
-	running := harness.WatchUntil(t, onlineLimit, "mixing", s.units().Watch, func(u *v1alpha1.Unit) string {
+	running := kubekit.WatchUntil(t, onlineLimit, "mixing", s.units().Watch, func(u *v1alpha1.Unit) string {
 		if u.Status.State != v1alpha1.UnitRunning {
 			return "is " + string(u.Status.State)
 		}
@@ -267,7 +270,7 @@ func TestServerRestartRaisesNoRuntimeAlarm(t *testing.T) {
 
 	// This change after the restart shows that the new server has checked the runtime.
 	d.fault(t, "closed")
-	held := harness.WatchUntil(t, onlineLimit, "mixing", s.units().Watch, func(u *v1alpha1.Unit) string {
+	held := kubekit.WatchUntil(t, onlineLimit, "mixing", s.units().Watch, func(u *v1alpha1.Unit) string {
 		if u.Status.State != v1alpha1.UnitHeld {
 			return "is " + string(u.Status.State)
 		}
@@ -304,13 +307,13 @@ func TestRuntimeOfLostNodeMovesWithinOneMinute(t *testing.T) {
 	lost := time.Now()
 	require.NoError(t, env.Cluster.LoseNode("runtimes-1"))
 	freeze(t, before)
-	unit = harness.WatchUntil(t, time.Minute, "mixing", s.units().Watch, func(now *v1alpha1.Unit) string {
+	unit = kubekit.WatchUntil(t, time.Minute, "mixing", s.units().Watch, func(now *v1alpha1.Unit) string {
 		if now.Status.RuntimePodUID == before.UID {
 			return "has no other runtime"
 		}
 		return conditionProblem(now.Status.Conditions, "RuntimeReady", metav1.ConditionTrue)
 	})
-	assert.LessOrEqual(t, time.Since(lost), time.Minute+harness.Loaded)
+	assert.LessOrEqual(t, time.Since(lost), time.Minute)
 	assert.Equal(t, "runtimes-2", podOf(t, s.name, unit.Status.RuntimePodName).Spec.NodeName)
 	// The standby runtime may start before the cluster notices that the node is lost.
 	harness.Within(time.Minute).Until(t, func() string {

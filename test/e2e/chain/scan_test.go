@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -14,6 +16,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -75,7 +78,7 @@ func TestFoundDevicesBecomeModules(t *testing.T) {
 	text, err = kubectlPlugin(t, "device", "add", scan.Name, "--timeout=0", "-n", s.name)
 	require.NoError(t, err)
 	require.Equal(t, 4, strings.Count(text, " created\n"))
-	added := harness.WatchUntil(t, onlineLimit, scan.Name, physical.DeviceScans(s.name).Watch, func(scan *v1alpha1.DeviceScan) string {
+	added := kubekit.WatchUntil(t, onlineLimit, scan.Name, physical.DeviceScans(s.name).Watch, func(scan *v1alpha1.DeviceScan) string {
 		for _, device := range scan.Status.Devices {
 			if device.IOModule == "" {
 				return device.Endpoint + " has no IOModule"

@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -21,6 +23,7 @@ import (
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/installation"
 	"github.com/fieldplane/fieldplane/test/plant"
@@ -124,7 +127,7 @@ func (c cell) declare(t *testing.T, ranges v1alpha1.TalosDiscovery) *v1alpha1.Ta
 // waitForSweep waits until a sweep of the current spec has ended.
 func (c cell) waitForSweep(t *testing.T) *v1alpha1.TalosCluster {
 	t.Helper()
-	return harness.WatchUntil(t, sweepLimit, clusterName, c.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+	return kubekit.WatchUntil(t, sweepLimit, clusterName, c.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 		d := cluster.Status.Discovery
 		if d == nil || d.CompletedAt == nil || cluster.Status.ObservedGeneration != cluster.Generation {
 			return fmt.Sprintf("no sweep of generation %d has ended", cluster.Generation)
@@ -137,7 +140,7 @@ func (c cell) waitForSweep(t *testing.T) *v1alpha1.TalosCluster {
 func (c cell) sweepAgain(t *testing.T) *v1alpha1.TalosCluster {
 	t.Helper()
 	var at *metav1.Time
-	return harness.WatchUntil(t, sweepLimit, clusterName, c.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
+	return kubekit.WatchUntil(t, sweepLimit, clusterName, c.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
 		if at == nil {
 			// Request it after the watch has started, so that the watch misses nothing.
 			at = c.askForSweep(t)
@@ -170,7 +173,7 @@ func (c cell) askForSweep(t *testing.T) *metav1.Time {
 // waitForPending waits until a node's machine is registered and Pending.
 func (c cell) waitForPending(t *testing.T, node *talosnode.Node) *v1alpha1.TalosMachine {
 	t.Helper()
-	return harness.WatchUntil(t, sweepLimit, node.Hardware().UUID, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
+	return kubekit.WatchUntil(t, sweepLimit, node.Hardware().UUID, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
 		if m.Status.Phase != v1alpha1.MachinePending || m.Status.Hardware == nil {
 			return fmt.Sprintf("phase is %q", m.Status.Phase)
 		}
@@ -203,7 +206,7 @@ func (c cell) approveDirectly(t *testing.T, m *v1alpha1.TalosMachine, edit func(
 // waitForConfigured waits until the condition Configured is "Status Reason".
 func (c cell) waitForConfigured(t *testing.T, name, want string) *v1alpha1.TalosMachine {
 	t.Helper()
-	return harness.WatchUntil(t, configureLimit, name, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
+	return kubekit.WatchUntil(t, configureLimit, name, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
 		if have := condition(m.Status.Conditions, v1alpha1.ConditionConfigured); have != want {
 			return fmt.Sprintf("Configured is %q, not %q", have, want)
 		}
@@ -214,7 +217,7 @@ func (c cell) waitForConfigured(t *testing.T, name, want string) *v1alpha1.Talos
 // waitForApplied waits until a machine has its configuration. A machine that leaves quickly may not confirm it.
 func (c cell) waitForApplied(t *testing.T, name string) *v1alpha1.TalosMachine {
 	t.Helper()
-	return harness.WatchUntil(t, configureLimit, name, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
+	return kubekit.WatchUntil(t, configureLimit, name, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
 		have := condition(m.Status.Conditions, v1alpha1.ConditionConfigured)
 		if have != "True Applied" && have != "True AppliedUnconfirmed" {
 			return fmt.Sprintf("Configured is %q", have)

@@ -1,3 +1,5 @@
+//go:build extended
+
 package chain
 
 import (
@@ -27,7 +29,7 @@ type rollout struct {
 // followRollout records the changes of all machines until the test ends.
 func (f fleet) followRollout(t *testing.T) *rollout {
 	t.Helper()
-	o := &rollout{machines: harness.Record[*v1alpha1.TalosMachine](t, f.machines.Watch), names: map[string]string{}}
+	o := &rollout{machines: kubekit.Record[*v1alpha1.TalosMachine](t, f.machines.Watch), names: map[string]string{}}
 	for _, name := range f.names {
 		o.names[f.uuid(name)] = name
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/localcluster"
 )
 
-// The limits are no requirements. Each wait adds harness.Loaded.
+// The limits are no requirements.
 const (
 	stepLimit    = 3 * time.Minute
 	rolloutLimit = 10 * time.Minute

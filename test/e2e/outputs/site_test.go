@@ -40,9 +40,9 @@ const (
 const (
 	// setpoint is the value that a user writes to all outputs. Their hold value is 0.
 	setpoint = 30
-	// holdLimit is the limit of S-17. The other limits are no requirements. Each wait adds harness.Loaded.
+	// holdLimit is the limit of S-17. The other limits are no requirements.
 	holdLimit   = 10 * time.Second
-	settleLimit = 20 * time.Second
+	settleLimit = 30 * time.Second
 	startLimit  = 90 * time.Second
 	// quietTime is how long a test looks for something that must not happen.
 	quietTime = 6 * time.Second

@@ -1,3 +1,5 @@
+//go:build extended
+
 package server
 
 import (
@@ -205,7 +207,7 @@ func TestSecondServerOnSameDataDirectoryFails(t *testing.T) {
 	first := env.Installation.Server()
 
 	second := startServer(t, freePort(t))
-	testkit.Receive(t, 20*time.Second+harness.Loaded, second.Done(), "the second server's end")
+	testkit.Receive(t, time.Minute, second.Done(), "the second server's end")
 	assert.Equal(t, 1, second.ExitCode())
 	for _, want := range []string{"--data-dir", env.Installation.DataDir(), fmt.Sprintf("pid %d on host ", first.Pid())} {
 		assert.Contains(t, second.log(), want)
@@ -230,7 +232,7 @@ func TestSecondServerOnSameDataDirectoryFails(t *testing.T) {
 		link := filepath.Join(t.TempDir(), "store")
 		require.NoError(t, os.Symlink(env.Installation.DataDir(), link))
 		second := startServer(t, freePort(t), "--data-dir="+link)
-		testkit.Receive(t, 20*time.Second+harness.Loaded, second.Done(), "the second server's end")
+		testkit.Receive(t, time.Minute, second.Done(), "the second server's end")
 		assert.Equal(t, 1, second.ExitCode())
 		assert.Contains(t, second.log(), "is in use by")
 	})

@@ -1,3 +1,5 @@
+//go:build extended
+
 package server
 
 import (
@@ -50,7 +52,7 @@ func TestOneReplicaLeadsAndTheOtherTakesOver(t *testing.T) {
 	leader := holder(t, leaderLimit, "")
 	follower := map[string]string{"a": "b", "b": "a"}[leader]
 	require.NotEmpty(t, follower, "the Lease is held by %q", leader)
-	harness.Within(5*time.Second).NoError(t, func() error { return leads(replicas[leader]) })
+	harness.Within(20*time.Second).NoError(t, func() error { return leads(replicas[leader]) })
 	assert.Error(t, leads(replicas[follower]), "both replicas lead")
 
 	t.Run("both serve the one store", func(t *testing.T) {
@@ -74,10 +76,10 @@ func TestOneReplicaLeadsAndTheOtherTakesOver(t *testing.T) {
 	t.Run("when the leader is killed", func(t *testing.T) {
 		killed := time.Now()
 		replicas[leader].Signal(syscall.SIGKILL)
-		testkit.Receive(t, 5*time.Second+harness.Loaded, replicas[leader].Done(), "the end of a killed process")
+		testkit.Receive(t, 20*time.Second, replicas[leader].Done(), "the end of a killed process")
 		harness.Within(leaderLimit).NoError(t, func() error { return leads(replicas[follower]) })
 		t.Logf("led again %v after the kill", time.Since(killed).Round(time.Millisecond))
-		assert.Equal(t, follower, holder(t, time.Second, leader))
+		assert.Equal(t, follower, holder(t, leaderLimit, leader))
 	})
 
 	t.Run("when the leader is stopped, at once and after its controllers have stopped", func(t *testing.T) {
@@ -89,7 +91,7 @@ func TestOneReplicaLeadsAndTheOtherTakesOver(t *testing.T) {
 
 		asked := time.Now()
 		replicas[leader].Signal(syscall.SIGTERM)
-		testkit.Receive(t, stopLimit+harness.Loaded, replicas[leader].Done(), "the leader's end")
+		testkit.Receive(t, stopLimit, replicas[leader].Done(), "the leader's end")
 		assert.Zero(t, replicas[leader].ExitCode())
 		harness.Within(leaderLimit).NoError(t, func() error { return leads(replicas[follower]) })
 		t.Logf("led again %v after SIGTERM", time.Since(asked).Round(time.Millisecond))

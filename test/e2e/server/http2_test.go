@@ -1,3 +1,5 @@
+//go:build extended
+
 package server
 
 import (
@@ -108,7 +110,7 @@ func TestAnonymousRequestsKeepWatchesOpen(t *testing.T) {
 		defer close(allSaw)
 		open.Wait()
 	}()
-	testkit.Receive(t, 10*time.Second+harness.Loaded, allSaw, "the last object in all watches")
+	testkit.Receive(t, 20*time.Second, allSaw, "the last object in all watches")
 	assert.LessOrEqual(t, dropped.Load(), int64(0))
 	close(finished)
 }

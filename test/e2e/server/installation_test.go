@@ -1,3 +1,5 @@
+//go:build extended
+
 package server
 
 import (
@@ -101,7 +103,7 @@ func expectRefusal(t *testing.T, server *process, says ...string) {
 func (p *process) stop(t *testing.T) {
 	t.Helper()
 	p.Signal(syscall.SIGTERM)
-	testkit.Receive(t, stopLimit+harness.Loaded, p.Done(), "the server's end")
+	testkit.Receive(t, stopLimit, p.Done(), "the server's end")
 }
 
 // Req: S-01

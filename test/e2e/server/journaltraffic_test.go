@@ -132,7 +132,7 @@ func (r *traffic) createPlant(t *testing.T) {
 type sender func(ctx context.Context, server typed.PhysicalV1alpha1Interface, reason string) bool
 
 func (r *traffic) send(ctx context.Context, kind v1alpha1.RecordType, send sender) {
-	ctx, cancel := context.WithTimeout(ctx, harness.Loaded)
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
 	number := r.requests.Add(1)
 	request := acknowledgement{kind: kind, reason: fmt.Sprint("request-", number), sent: time.Now()}

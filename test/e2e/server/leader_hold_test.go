@@ -1,3 +1,5 @@
+//go:build extended
+
 package server
 
 import (
@@ -107,7 +109,7 @@ func TestNewLeaderHoldsAfterFault(t *testing.T) {
 	config.Impersonate = env.ServerConfig().Impersonate
 	asServer, err := versioned.NewForConfig(config)
 	require.NoError(t, err)
-	harness.Within(5*time.Second).NoError(t, func() error {
+	harness.Within(20*time.Second).NoError(t, func() error {
 		m, err := client.IOModules(namespace).Get(ctx, "pump", metav1.GetOptions{})
 		if err != nil {
 			return err
@@ -140,7 +142,7 @@ func TestNewLeaderHoldsAfterFault(t *testing.T) {
 	holding := time.Now()
 	t.Logf("leader gone with a stored Fault -> Holding %v; the device was cut %v before",
 		holding.Sub(fault).Round(time.Millisecond), fault.Sub(began).Round(time.Millisecond))
-	assert.LessOrEqual(t, holding.Sub(began), chainLimit+harness.Loaded)
+	assert.LessOrEqual(t, holding.Sub(began), chainLimit)
 	harness.Within(chainLimit).NoError(t, state(physicalv1alpha1.UnitHeld))
 	assert.NoError(t, leads(follower))
 	hold := unit.Status.Hold

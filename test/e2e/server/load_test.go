@@ -1,3 +1,5 @@
+//go:build extended
+
 package server
 
 import (
@@ -126,7 +128,7 @@ func (l *load) verify(t *testing.T, client versioned.Interface) {
 	t.Helper()
 	var list *v1alpha1.ControlModuleList
 	// A loaded aggregator can store a failed check of the server after the server has become ready.
-	harness.Within(10*time.Second).NoError(t, func() (err error) {
+	harness.Within(20*time.Second).NoError(t, func() (err error) {
 		list, err = client.PhysicalV1alpha1().ControlModules(l.namespace).List(t.Context(), metav1.ListOptions{})
 		return err
 	})

@@ -1,3 +1,5 @@
+//go:build extended
+
 // Package server tests what happens when the server is stopped, killed or misconfigured: it loses no acknowledged write, stops in order,
 // and reports what is wrong. The tests run one after the other on one cluster.
 package server

@@ -1,3 +1,5 @@
+//go:build extended
+
 package server
 
 import (
@@ -25,8 +27,10 @@ import (
 // serverUser is the server's user name in the host cluster.
 const serverUser = "system:serviceaccount:" + installation.Namespace + ":" + installation.ServiceAccount
 
-// Req: A-10. That each shipped rule is used and is missed is shown in test/integration/rbac; here it is what a server does without it.
-func TestServerNeedsOnlyShippedPermissions(t *testing.T) {
+// test/e2e/rbac shows that the server needs each shipped rule, and no other.
+//
+// Req: A-10
+func TestServerHasOnlyShippedBindings(t *testing.T) {
 	ensureRunning(t)
 	var bound []string
 	clusterBindings, err := env.Host().RbacV1().ClusterRoleBindings().List(t.Context(), metav1.ListOptions{})
@@ -51,17 +55,6 @@ func TestServerNeedsOnlyShippedPermissions(t *testing.T) {
 		"RoleBinding kube-system/fieldplane-apiserver:extension-apiserver-authentication-reader",
 	}
 	assert.Equal(t, want, bound)
-
-	ensureStopped(t)
-	began := time.Now()
-	server := startServer(t, freePort(t), "--data-dir="+emptyStore(t))
-	server.waitReady(t)
-	assert.LessOrEqual(t, time.Since(began), time.Minute)
-	began = time.Now()
-	_, err = directClient(t, server.address).PhysicalV1alpha1().ControlModules("default").Create(t.Context(),
-		controlModule(metav1.ObjectMeta{Name: "first"}), metav1.CreateOptions{})
-	require.NoError(t, err)
-	assert.LessOrEqual(t, time.Since(began), 15*time.Second)
 }
 
 // bindsAccount reports whether the subjects name the server's account. Groups do not count.

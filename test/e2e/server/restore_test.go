@@ -1,3 +1,5 @@
+//go:build extended
+
 package server
 
 import (
@@ -273,7 +275,7 @@ func TestRestoredStoreHoldsUnitsAndWithdrawsApprovals(t *testing.T) {
 func setUnitState(t *testing.T, namespace, name string, state physicalv1alpha1.UnitState, hold *physicalv1alpha1.UnitHold) {
 	t.Helper()
 	units := serverClient(t).PhysicalV1alpha1().Units(namespace)
-	harness.Within(10*time.Second).NoError(t, func() error {
+	harness.Within(20*time.Second).NoError(t, func() error {
 		unit, err := units.Get(t.Context(), name, metav1.GetOptions{})
 		if err != nil {
 			return err
@@ -361,7 +363,7 @@ func TestSnapshotOfExternalEtcd(t *testing.T) {
 	config.Impersonate = env.ServerConfig().Impersonate
 	own, err := versioned.NewForConfig(config)
 	require.NoError(t, err)
-	harness.Within(10*time.Second).NoError(t, func() error {
+	harness.Within(20*time.Second).NoError(t, func() error {
 		unit, err := own.PhysicalV1alpha1().Units(namespace).Get(t.Context(), "held", metav1.GetOptions{})
 		if err != nil {
 			return err

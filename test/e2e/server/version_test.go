@@ -1,3 +1,5 @@
+//go:build extended
+
 package server
 
 import (
@@ -15,7 +17,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/version"
-	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/installation"
 )
 
@@ -121,7 +122,7 @@ func TestInvalidFlagIsNamedInError(t *testing.T) {
 			args := append(env.Installation.Args(),
 				"--data-dir="+filepath.Join(t.TempDir(), "store"), fmt.Sprintf("--secure-port=%d", freePort(t)))
 			server := startProgram(t, logFile, environment, "fieldplane-apiserver", append(args, tc.args...)...)
-			testkit.Receive(t, 20*time.Second+harness.Loaded, server.Done(), "the end of the start")
+			testkit.Receive(t, time.Minute, server.Done(), "the end of the start")
 			assert.Equal(t, 1, server.ExitCode())
 			log, err := os.ReadFile(logFile)
 			require.NoError(t, err)

@@ -1,3 +1,5 @@
+//go:build extended
+
 package units
 
 import (
@@ -24,7 +26,7 @@ import (
 const unmeasuredLimit = 10 * time.Second
 
 // An upgrade of the server, with new images of probes and runtimes, holds no Unit and loses no object, nor does the way back.
-// By default, both versions have the same programs. `make test-upgrade` uses those of the former release.
+// By default, both versions have the same programs. hack/test-upgrade.sh uses those of the former release.
 // This test replaces the pods of all namespaces, so it must run before the others: Go runs tests in the order of the file names.
 //
 // Req: I-05
@@ -59,7 +61,7 @@ func TestUpgradeHoldsNoUnit(t *testing.T) {
 		case state == v1alpha1.ModuleFault:
 			t.Errorf("the meter was Fault: %s", m.Object.Status.Reason)
 		case state == v1alpha1.ModuleOnline && !since.IsZero():
-			assert.LessOrEqual(t, m.At.Sub(since), unmeasuredLimit+harness.Loaded)
+			assert.LessOrEqual(t, m.At.Sub(since), unmeasuredLimit)
 			since = time.Time{}
 		case state == v1alpha1.ModuleUnknown && since.IsZero():
 			since = m.At

@@ -1,3 +1,5 @@
+//go:build extended
+
 package units
 
 import (
@@ -72,7 +74,7 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 				return ""
 			})
 			t.Logf("server gone and device cut -> hold value in the other device %v", held.Sub(gone).Round(time.Millisecond))
-			assert.LessOrEqual(t, held.Sub(gone), runtimeapi.Contact+faultLimit+harness.Loaded)
+			assert.LessOrEqual(t, held.Sub(gone), runtimeapi.Contact+faultLimit)
 			// The last desired state may be up to one runtimeapi.KeepAlive older than the end of the server.
 			assert.GreaterOrEqual(t, held.Sub(ended), runtimeapi.Contact-runtimeapi.KeepAlive-time.Second)
 			// The runtime restarts, and must still know that it holds.

@@ -1,3 +1,5 @@
+//go:build extended
+
 package units
 
 import (
@@ -151,7 +153,7 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{KeyValues: []string{"mixing/temperature"}}, tag)
 	s.ready(t, "mixing")
 	const name = "mixing.mixing.temperature.high"
-	alarms := harness.Record[*v1alpha1.Alarm](t, kubekit.Named(name, s.alarms().Watch))
+	alarms := kubekit.Record[*v1alpha1.Alarm](t, kubekit.Named(name, s.alarms().Watch))
 
 	left := time.Now()
 	d.Unit(1).SetHolding(0, 321)

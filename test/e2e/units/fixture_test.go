@@ -1,3 +1,5 @@
+//go:build extended
+
 package units
 
 import (
@@ -25,14 +27,13 @@ import (
 	"github.com/fieldplane/fieldplane/test/plant"
 )
 
-// faultLimit and onlineLimit are the limits of P-16. The other limits are no requirements: they give pods time to start and decisions time
-// to be stored. Each wait adds harness.Loaded. test/bench measures the time from Fault to Holding.
+// faultLimit and onlineLimit are the limits of P-16, which tests in virtual time check exactly. The other limits end a wait that hangs.
 const (
 	faultLimit  = 5 * time.Second
 	onlineLimit = 15 * time.Second
 	// contactLimit is the time until a new Unit can start.
 	contactLimit = 90 * time.Second
-	settleLimit  = 20 * time.Second
+	settleLimit  = 30 * time.Second
 )
 
 // lastDevice is the last byte of the newest device's IP address.

@@ -213,7 +213,7 @@ func (c *cell) sendHold(t *testing.T) {
 }
 
 // checkBounds checks the cells with at most one loss. slack is for a machine that runs other tests, too.
-func checkBounds(t *testing.T, cells []*cell, slack time.Duration) {
+func checkBounds(t *testing.T, cells []*cell) {
 	t.Helper()
 	withProbe := map[bool]time.Duration{}
 	for _, c := range cells {
@@ -226,9 +226,9 @@ func checkBounds(t *testing.T, cells []*cell, slack time.Duration) {
 		case len(c.lost) > 1 || c.loses(lostField):
 		case c.written == 0:
 			t.Errorf("%s, %s: the output did not get its hold value", c.trigger, c.name())
-		case c.trigger != byBoth && c.written-c.stored > holdBound+slack:
+		case c.trigger != byBoth && c.written-c.stored > holdBound:
 			t.Errorf("%s, %s: the output got its hold value %s after Holding", c.trigger, c.name(), c.written-c.stored)
-		case c.trigger == byFault && c.loses(lostProbe) && c.stored-withProbe[c.viaProbe] > probeBound+slack:
+		case c.trigger == byFault && c.loses(lostProbe) && c.stored-withProbe[c.viaProbe] > probeBound:
 			t.Errorf("%s: the hold was delayed by %s", c.name(), c.stored-withProbe[c.viaProbe])
 		}
 	}
@@ -298,17 +298,13 @@ func (r *round) each(t *testing.T, do func(int, *cell)) {
 	}
 }
 
-// Each test case takes one thing from a running Unit. Then a device fails, or an operator sends HOLD. `make test-losses` also tests every
-// pair.
+// Each test case takes one thing from a running Unit. Then a device fails, or an operator sends HOLD. The nightly suite losses also tests
+// every pair.
 //
 // Req: S-01, S-02, S-03, S-04, S-11, S-17
 func TestOutputsAreHeldWhateverIsLost(t *testing.T) {
-	// "pairs" also tests every pair, and updates the tables in docs/. With any value, the test expects an idle machine.
+	// "pairs" also tests every pair, and updates the tables in docs/.
 	mode := os.Getenv("FIELDPLANE_LOSSES")
-	slack := harness.Loaded
-	if mode != "" {
-		slack = 0
-	}
 	var all []*cell
 	for _, r := range rounds(mode == "pairs") {
 		t.Run(r.name, func(t *testing.T) {
@@ -327,7 +323,7 @@ func TestOutputsAreHeldWhateverIsLost(t *testing.T) {
 				}
 				c.measure(t)
 			})
-			checkBounds(t, r.cells, slack)
+			checkBounds(t, r.cells)
 		})
 	}
 	if mode == "pairs" && !t.Failed() {
@@ -409,7 +405,7 @@ func TestFaultHoldsUnitWithoutKubeAPIServer(t *testing.T) {
 	resume := env.Cluster.PauseAPIServer()
 	defer resume()
 	c.level.Blackhole(true)
-	harness.Within(faultLimit).Until(t, func() string {
+	harness.Within(faultLimit+holdBound).Until(t, func() string {
 		if !c.isHeld() {
 			return "the output does not have its hold value"
 		}

@@ -1,3 +1,5 @@
+//go:build extended
+
 // Package units tests the safety chain end to end, with real processes and the real API: a device fails, its probe reports it, the IOModule
 // becomes Fault, the server holds the Unit, and the runtime writes hold values to the devices. It also covers a server, probe or leader
 // that is away.
@@ -23,7 +25,7 @@ import (
 var env *harness.Env
 
 // maxParallel is the number of parallel tests. They mostly wait, but more would overload two cores.
-const maxParallel = "10"
+const maxParallel = "6"
 
 func TestMain(m *testing.M) {
 	flag.Parse()

@@ -1,3 +1,5 @@
+//go:build extended
+
 package units
 
 import (
@@ -63,7 +65,7 @@ func TestLostProbeHoldsUnitAfterUnknownHoldAfter(t *testing.T) {
 	// The server counts from the stored time, which is in full seconds. The watch may report it later.
 	took := holding.At.Sub(unknown.Object.Status.LastTransitionTime.Time)
 	assert.GreaterOrEqual(t, took, holdAfter)
-	assert.LessOrEqual(t, took, holdAfter+time.Second+harness.Loaded)
+	assert.LessOrEqual(t, took, holdAfter+faultLimit)
 	expectDeviceHold(t, holding.Object.Status.Hold, "pump", "Unknown")
 	// The runtime has its own connection to the device.
 	s.waitForState(t, settleLimit, "soon", v1alpha1.UnitHeld)
@@ -154,7 +156,7 @@ func TestFaultHoldsAllUnitsOfModule(t *testing.T) {
 		require.NoError(t, <-starts)
 	}
 	modules := harness.RecordObject[*v1alpha1.IOModule](t, "pump", s.modules().Watch)
-	units := harness.Record[*v1alpha1.Unit](t, s.units().Watch)
+	units := kubekit.Record[*v1alpha1.Unit](t, s.units().Watch)
 
 	cut := d.cut(t, "closed")
 	fault := modules.FirstSince(t, cut, settleLimit, "Fault", func(m *v1alpha1.IOModule) bool {
@@ -223,7 +225,7 @@ func TestFiftyLostModulesCauseOneHold(t *testing.T) {
 	s.ready(t, "line")
 	s.run(t, "line", v1alpha1.CommandStart)
 	units := harness.RecordObject[*v1alpha1.Unit](t, "line", s.units().Watch)
-	modules := harness.Record[*v1alpha1.IOModule](t, s.modules().Watch)
+	modules := kubekit.Record[*v1alpha1.IOModule](t, s.modules().Watch)
 
 	cut := gateway.cut(t, "closed")
 	fault := modules.FirstSince(t, cut, settleLimit, "Fault", func(m *v1alpha1.IOModule) bool {
@@ -337,7 +339,7 @@ func TestFaultWinsRaceWithRestart(t *testing.T) {
 	}
 	t.Logf("%d races: %v; at most %v Running with a stored Fault; Running was stored after a Fault %d times",
 		units*rounds, outcomes, worst.Round(time.Millisecond), late)
-	assert.LessOrEqual(t, worst, harness.Loaded)
+	assert.LessOrEqual(t, worst, faultLimit)
 }
 
 // runningOnFault returns the longest time that a Unit was Running while its module was Fault, and how often it became Running after a Fault

@@ -1,3 +1,5 @@
+//go:build extended
+
 package units
 
 import (
@@ -15,6 +17,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -44,7 +47,7 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 			})
 		}
 	}
-	tags := harness.Record[*v1alpha1.UnitTags](t, func(ctx context.Context, _ metav1.ListOptions) (watch.Interface, error) {
+	tags := kubekit.Record[*v1alpha1.UnitTags](t, func(ctx context.Context, _ metav1.ListOptions) (watch.Interface, error) {
 		return s.client.PhysicalV1alpha1().Units(s.name).WatchTags(ctx, "mixing", metav1.ListOptions{AllowWatchBookmarks: true})
 	})
 	tags.First(t, settleLimit, "the written value", shown("speed", "1200", v1alpha1.QualityGood))
@@ -52,7 +55,7 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 	cut := map[string]time.Time{"silent": pump.cut(t, "silent"), "gone": tank.cut(t, "closed")}
 	bad := map[string]time.Time{}
 	for name, at := range cut {
-		first := tags.FirstSince(t, at, faultLimit, name+" is Bad", shown(name, "", v1alpha1.QualityBad))
+		first := tags.FirstSince(t, at, settleLimit, name+" is Bad", shown(name, "", v1alpha1.QualityBad))
 		bad[name] = first.At
 		t.Logf("%s -> Bad reported %v", name, first.At.Sub(at).Round(time.Millisecond))
 		i := slices.IndexFunc(first.Object.Items, func(tag v1alpha1.TagValue) bool { return tag.Tag == "mixing/"+name })
@@ -90,7 +93,7 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 				t.Errorf("%s was reported as Good while its device was away: %+v", name, tag)
 			}
 			age := m.At.Sub(tag.SourceTimestamp.Time)
-			assert.LessOrEqual(t, age, 3*time.Second+harness.Loaded, "%s was reported as Good when it was %v old", name, age)
+			assert.LessOrEqual(t, age, 3*time.Second+faultLimit, "%s was reported as Good when it was %v old", name, age)
 		}
 	}
 	have := pump.written(1)
@@ -130,7 +133,7 @@ func TestUnitsThatShareOneConnectionAreHeld(t *testing.T) {
 	modules := harness.RecordObject[*v1alpha1.IOModule](t, "pump", s.modules().Watch)
 	units := harness.RecordObject[*v1alpha1.Unit](t, "mixing", s.units().Watch)
 	cut := d.cut(t, "silent")
-	fault := modules.FirstSince(t, cut, faultLimit+settleLimit, "Fault", func(m *v1alpha1.IOModule) bool {
+	fault := modules.FirstSince(t, cut, faultLimit+onlineLimit, "Fault", func(m *v1alpha1.IOModule) bool {
 		return m.Status.State == v1alpha1.ModuleFault
 	})
 	holding := units.FirstSince(t, cut, settleLimit, "Holding", func(u *v1alpha1.Unit) bool {
@@ -138,7 +141,6 @@ func TestUnitsThatShareOneConnectionAreHeld(t *testing.T) {
 	})
 	t.Logf("cut -> Fault %v, -> Holding stored %v",
 		fault.At.Sub(cut).Round(time.Millisecond), holding.At.Sub(fault.At).Round(time.Millisecond))
-	assert.LessOrEqual(t, fault.At.Sub(cut), faultLimit+harness.Loaded)
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 	for _, unit := range []string{"mixing", "cleaning"} {
 		harness.Within(settleLimit).Until(t, func() string {

@@ -29,7 +29,7 @@ const device = "127.0.74.1:5020"
 
 // onlineLimit is a limit of P-16. firstLimit includes the start of a pod.
 const (
-	onlineLimit = 15 * time.Second
+	onlineLimit = 30 * time.Second
 	firstLimit  = 45 * time.Second
 )
 

@@ -70,7 +70,7 @@ func newSite(t *testing.T) *site {
 	root, err := filepath.Abs(repository)
 	require.NoError(t, err)
 	s := &site{bin: filepath.Join(root, "_local", "bin"), talosctl: talosctl.Path(t)}
-	require.FileExists(t, filepath.Join(s.bin, "kubectl-fieldplane"), "run make build-test first")
+	require.FileExists(t, filepath.Join(s.bin, "kubectl-fieldplane"), "run make build first")
 
 	named, stop, err := settings.Start(simulatedMachines())
 	require.NoError(t, err)

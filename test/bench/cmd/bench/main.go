@@ -72,7 +72,7 @@ func measure(program, pattern, logFile string) error {
 	return errors.Join(failures...)
 }
 
-// benchmarks returns the names that match a pattern, in the order of the table. Those of make bench-long are left out.
+// benchmarks returns the names that match a pattern, in the order of the table. Those of RUN=Long are left out.
 func benchmarks(program, pattern string) ([]string, error) {
 	wanted, err := regexp.Compile(pattern)
 	if err != nil {

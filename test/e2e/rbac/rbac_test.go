@@ -1,3 +1,5 @@
+//go:build extended
+
 // Package rbac runs the server with the shipped rights of its ServiceAccount: first with all rules, then without each
 // of them. The audit log of the kube-apiserver shows which requests were allowed.
 package rbac
@@ -223,9 +225,6 @@ func (s *site) workUntil(t *testing.T, condition func() bool) bool {
 
 // Req, P-18
 func TestServerNeedsExactlyTheShippedRights(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a cluster")
-	}
 	began := time.Now()
 	s := newSite(t)
 	t.Logf("cluster and server after %v", time.Since(began).Round(time.Millisecond))

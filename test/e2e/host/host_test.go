@@ -1,3 +1,5 @@
+//go:build extended
+
 // Package host tests what fieldplane needs from the host cluster, and that it does not harm it. The cluster has an older version of
 // Kubernetes and no storage.
 package host

@@ -1,4 +1,4 @@
-# make lint, make format
+# hack/lint.sh, for make verify and make format
 version: "2"
 run:
   build-tags: [extended, robustness]

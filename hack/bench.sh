@@ -1,29 +1,54 @@
 #!/usr/bin/env bash
 # Builds the programs, runs the benchmarks and prints their table.
 #
-#   hack/bench.sh REGEXP FORMER
+#   hack/bench.sh REGEXP PREVIOUS
+#   hack/bench.sh --page            writes the last complete run into docs/reference/performance.md
 #
-# REGEXP selects benchmarks. FORMER is a commit or a folder like _local/bin: its programs are measured instead. Both may be empty.
+# REGEXP selects benchmarks. PREVIOUS is a commit or a folder like _local/bin: its programs are measured instead. Both may be empty.
+# The REGEXPs Cost and Long select plain Go benchmarks that are not in the table. A complete run includes those of Cost.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-run=$1 former=$2
+run=${1:-} previous=${2:-}
+
+# The compiler and the settings of releases, as in hack/release/compile.go. So both share their compiled packages.
+GOTOOLCHAIN=$(awk '$1 == "toolchain" { print $2 }' go.mod)
+export GOTOOLCHAIN CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false -gcflags=all=-dwarf=false'
+unset KUBEBUILDER_ASSETS
+
+# plain runs the benchmarks of both modules whose names begin with a word.
+plain() { # WORD
+	local module packages
+	for module in . test; do
+		packages=$(git -C $module grep -l "^func Benchmark$1" -- '*_test.go' ':!test' | xargs -r dirname | sort -u | sed 's|^|./|')
+		# vet would analyze all dependencies first.
+		[ -z "$packages" ] || go -C $module test -vet=off -tags extended -run '^$' -bench "^Benchmark$1" -benchtime 1x -p 1 -timeout 90m \
+			$packages
+	done
+}
 
 # Only a complete run of this version writes bench.log, the source of docs/reference/performance.md.
-log=$PWD/_local/log/bench${former:+-former}${run:+-part}.log
-if [ -z "$former" ]; then
+log=$PWD/_local/log/bench${previous:+-previous}${run:+-part}.log
+if [ "$run" = --page ]; then
+	exec go -C test run ./bench/cmd/bench -log "$PWD/_local/log/bench.log" -page ../docs/reference/performance.md
+elif [ -z "$previous" ]; then
 	test/build.sh
-elif [ -d "$former" ]; then
-	export FIELDPLANE_PROGRAMS=$(realpath "$former")
+elif [ -d "$previous" ]; then
+	export FIELDPLANE_PROGRAMS=$(realpath "$previous")
 else
-	source=$PWD/_local/bench-former
+	source=$PWD/_local/bench-previous
 	rm -rf "$source"
 	mkdir -p "$source"
-	git archive "$former" | tar -x -C "$source"
+	git archive "$previous" | tar -x -C "$source"
 	"$source/test/build.sh"
 	export FIELDPLANE_PROGRAMS=$source/_local/bin
 fi
+
+if [ "$run" = Long ] || [ "$run" = Cost ]; then
+	[ "$run" = Cost ] || hack/prerequisites.sh bench-long
+	plain "$run"
+	exit
+fi
 mkdir -p _local/log _local/bin
-cd test/bench
-# vet would analyze all dependencies first.
-go test -vet=off -tags extended -c -o ../../_local/bin/bench.test
-go run ./cmd/bench -benchmarks ../../_local/bin/bench.test -run "$run" -log "$log"
+go -C test/bench test -vet=off -tags extended -c -o ../../_local/bin/bench.test
+go -C test/bench run ./cmd/bench -benchmarks ../../_local/bin/bench.test -run "$run" -log "$log"
+[ -n "$run$previous" ] || plain Cost

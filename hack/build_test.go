@@ -1,4 +1,4 @@
-// Package hack has the tests of build.sh and of rules for all code.
+// Package hack has the tests of the scripts and of rules for all code.
 package hack
 
 import (

@@ -11,5 +11,5 @@ export GOFLAGS="${GOFLAGS:-} -buildvcs=false -trimpath"
 GOFLAGS="$GOFLAGS '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false"
 # Compiler and linker collect less garbage.
 GOFLAGS="$GOFLAGS '-toolexec=env GOGC=400'"
-# make lint runs vet. In go test, it would analyze all dependencies first.
+# make verify runs vet. In go test, it would analyze all dependencies first.
 GOFLAGS="$GOFLAGS -vet=off"

@@ -12,7 +12,7 @@ need() { # PACKAGES COMMAND...: the packages are missing if the command fails.
 	shift
 	"$@" >/dev/null 2>&1 || missing+=($packages)
 }
-need_root() { [ "$(id -u)" = 0 ] || { echo "prerequisites: make test-$1 creates namespaces, so it needs root." >&2 && exit 1; }; }
+need_root() { [ "$(id -u)" = 0 ] || { echo "prerequisites: the suite $1 creates namespaces, so it needs root." >&2 && exit 1; }; }
 need_gcc() { need "gcc libc6-dev" gcc -E -include stdlib.h -x c /dev/null; }
 need_npm() { need "nodejs npm" npm --version; }
 from_conda() { # FOLDER PROGRAM PACKAGE

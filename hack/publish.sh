@@ -5,7 +5,7 @@
 #   hack/publish.sh VERSION
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-version=${1:?name the release, for example make publish VERSION=v0.1.0}
+version=${1:?name the release, for example hack/publish.sh v0.1.0}
 release=_local/release/$version
 [ -e "$release/SHA256SUMS.sig" ] || { echo "publish: $release is not a signed release. Run make release with SIGN_KEY." >&2 && exit 1; }
 

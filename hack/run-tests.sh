@@ -1,92 +1,161 @@
 #!/usr/bin/env bash
-# Runs suites of tests side by side. It prints a line for each package, and then the failures and the counts. The time
-# of each test is in _local/log/SUITE.json.
+# Installs and builds what suites of tests need, and runs them. They run one after the other, because the product rightly reacts to
+# the delays of an overloaded machine. The time of each test is in _local/log/SUITE.json.
 #
-#   hack/run-tests.sh unit|integration|extended|race|node|quirks|acceptance...
+#   hack/run-tests.sh SUITE...
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+repo=$PWD
+. hack/env.sh
+# The tests use features of the Kubernetes version in test/go.mod.
+unset KUBEBUILDER_ASSETS
+
+# The suites of make test.
 
 suite_unit() {
-	# Compiler and linker get only the processor time that running tests leave.
-	go test -json -toolexec 'nice -n 19 env GOGC=400' -p 4 -parallel 16 ./apis/... ./cmd/... ./hack/... ./pkg/...
+	report unit_tests
 }
 
-# Go cannot cache these results, because it does not know the programs that the tests start.
-suite_integration() {
+unit_tests() {
+	go test -json -p 3 -parallel 8 ./... || failed=1
+	# Go's cache does not see the manifests that these tests read, because they are outside the module.
 	cd test
-	# Both settings save processor time in the host clusters.
-	export GOGC=300 ETCD_UNSAFE_NO_FSYNC=true
-	# The longest packages start first. More than four clusters overload two cores.
-	go test -json -count=1 -timeout 30m -p 4 -parallel 4 ./e2e/... ./integration/... \
-		$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./... | grep -vE '/(bench|node)$')
+	go test -json -count=1 -p 3 $(go list -f '{{if .TestGoFiles}}{{.Dir}}{{else if .XTestGoFiles}}{{.Dir}}{{end}}' ./... |
+		grep -vE '/(bench|integration|node)$')
 }
 
-# Tests in files with the build tag "extended" need root, programs other than Go, or several minutes.
+suite_integration() {
+	test/build.sh
+	report with_clusters -timeout 10m ./integration
+}
+
+# The other suites of .ci/run.
+
 suite_extended() {
-	local module names packages failed=0
-	for module in . test; do
-		(
-			cd $module
-			names=$(files_with '^//go:build extended' | xargs grep -ohP '^func \KTest\w+' | paste -sd'|')
-			# The acceptance test takes longest and mostly waits. So it starts first, beside three other packages.
-			packages=$(packages_with '^//go:build extended')
-			go test -json -count=1 -timeout 45m -p 4 -parallel 4 -tags extended -run "^($names)\$" \
-				$(grep /acceptance <<<"$packages") $packages
-		) || failed=1
-	done
-	go -C hack/release test -json ./... || failed=1
-	return $failed
+	hack/prerequisites.sh extended
+	test/build.sh
+	build_release demo
+	report extended_tests
 }
 
-# The race detector makes tests many times slower. With -short, exhaustive tests try fewer cases.
-suite_race() {
-	CGO_ENABLED=1 go test -json -race -short -timeout 20m -parallel 8 \
-		./pkg/driver/... ./pkg/field/... ./pkg/controllers/... ./pkg/journal/... ./pkg/talos/... ./pkg/console/... \
-		./cmd/io-probe/... ./cmd/unit-runtime/...
+extended_tests() {
+	local flags=(-timeout 30m -p 4 -parallel 4 -tags extended -exec "$repo/hack/unless-passed.sh")
+	go test -json -count=1 "${flags[@]}" -run "$(extended_names .)" $(extended_packages .) || failed=1
+	go -C hack/release test -json ./... || failed=1
+	# The longest packages start first. Go ignores their second mention.
+	with_clusters "${flags[@]}" -run "$(extended_names test)" ./talos/acceptance ./e2e/{units,server} ./cmd/fieldplane-local \
+		$(extended_packages test)
 }
 
 suite_node() {
-	cd test
-	go test -json -count=1 -timeout 20m -exec "$PWD/node/isolate.sh" ./node
+	hack/prerequisites.sh node
+	test/node/build.sh
+	build_release images
+	[ -z "${BUNDLE:-}" ] || export RERUN=1
+	report in_test -timeout 20m -exec "$repo/hack/unless-passed.sh $repo/test/node/isolate.sh" ./node
 }
 
-# These two suites start their own machines with real Talos.
-suite_quirks() {
-	cd test
-	local failed=0
-	go test -json -count=1 -timeout 40m -exec "$PWD/talos/run.sh 1" ./talos/quirks || failed=1
-	# The steps for one machine follow here, because two cores are too few for a sixth machine.
-	go test -json -count=1 -timeout 40m -tags extended -exec "$PWD/talos/run.sh 1" ./talos/acceptance -run ClusterLives || failed=1
-	return $failed
+# The suites of make nightly.
+
+suite_race() {
+	hack/prerequisites.sh race
+	# The race detector makes tests many times slower. With -short, exhaustive tests try fewer cases.
+	CGO_ENABLED=1 report go test -json -race -short -timeout 20m -parallel 8 \
+		./pkg/{driver,field,controllers,journal,talos,console}/... ./cmd/{io-probe,unit-runtime}/...
 }
 
-suite_acceptance() {
-	cd test
-	local versions=(../_local/talos/kubernetes/*)
-	go test -json -count=1 -timeout 60m -tags extended -exec "$PWD/talos/run.sh 4" ./talos/acceptance \
-		-endpoint=https://10.5.0.1:6443 -upgrade-kubernetes="${versions[-1]##*/}"
+suite_fuzz() {
+	hack/fuzz.sh "${FUZZTIME:-2000x}"
 }
 
-# files_with prints the test files of the current module that have a matching line.
-files_with() { grep -rl --include='*_test.go' --exclude-dir={test,_local,node_modules} "$1" .; }
-packages_with() { files_with "$1" | xargs dirname | sort -u; }
+# It also writes docs/reference/losses.md.
+suite_losses() {
+	hack/prerequisites.sh extended
+	test/build.sh
+	FIELDPLANE_LOSSES=pairs report in_test -tags extended -timeout 60m -run TestOutputsAreHeldWhateverIsLost ./e2e/units
+}
 
-if [ "${1:-}" = --json ]; then
-	shift
-	suites=() failed=0
-	for suite; do
-		# A job in the background ignores Ctrl-C unless it resets that.
-		(trap - INT && "suite_$suite") &
-		suites+=($!)
-	done
-	for pid in "${suites[@]}"; do wait "$pid" || failed=1; done
-	exit $failed
-fi
+suite_robustness() {
+	test/build.sh
+	go -C test test -count=1 -run TestLostRuntimeStartsNothingTwice ./robustness/fast -all-losses
+	GOGC=300 ETCD_UNSAFE_NO_FSYNC=true go -C test test -tags robustness -count=1 -timeout 0 -v ./robustness/real \
+		-duration "${DURATION:-20m}" -seed "${SEED:-$(date +%s)}" -batch "${BATCH:-10}"
+}
+
+suite_mutants() {
+	go -C test test -count=1 -timeout 30m -v ./robustness/mutants -build
+}
+
+suite_outage() {
+	hack/prerequisites.sh extended
+	report in_test -tags extended -timeout 20m -parallel 4 -run TestSilentCut ./interop/mqtt -cut 10m
+}
+
+suite_soak() {
+	test/build.sh
+	go -C test test -tags robustness -count=1 -timeout 0 -v ./soak -duration "${DURATION:-2h}"
+}
+
+suite_talos() {
+	hack/prerequisites.sh talos
+	test/build.sh
+	test/talos/build.sh
+	build_release images
+	report talos_tests
+}
+
+# Both halves start their own machines with real Talos. Two cores are too few for a sixth machine.
+talos_tests() {
+	local versions=(_local/talos/kubernetes/*) run=$repo/test/talos/run.sh
+	# A job in the background ignores Ctrl-C unless it resets that.
+	(
+		trap - INT
+		in_test -timeout 60m -tags extended -exec "$run 4" ./talos/acceptance \
+			-endpoint=https://10.5.0.1:6443 -upgrade-kubernetes="${versions[-1]##*/}"
+	) &
+	in_test -timeout 40m -exec "$run 1" ./talos/quirks || failed=1
+	in_test -timeout 40m -tags extended -exec "$run 1" ./talos/acceptance -run ClusterLives || failed=1
+	wait $!
+}
+
+suite_fresh() {
+	hack/test-fresh.sh
+}
+
+suite_vulnerabilities() {
+	hack/vulnerabilities.sh
+}
+
+# in_test runs tests of the module test. Go must not cache them, because it does not know the programs that they start.
+in_test() { go -C test test -json -count=1 "$@"; }
+
+# Both settings save processor time in the host clusters.
+with_clusters() { GOGC=300 ETCD_UNSAFE_NO_FSYNC=true in_test "$@"; }
+
+build_release() { go -C hack/release run . "$1" -development -platforms "linux/$(go env GOARCH)"; }
+
+# These functions find the tests of a module that have the build tag "extended".
+extended_files() (cd "$1" && grep -rl --include='*_test.go' --exclude-dir={test,_local,node_modules} '^//go:build extended' . | sort)
+extended_packages() { extended_files "$1" | xargs dirname | sort -u; }
+extended_names() { echo "^($(extended_files "$1" | (cd "$1" && xargs grep -ohP '^func \KTest\w+') | sort -u | paste -sd'|'))\$"; }
+
+# report runs a command that prints the JSON of go test. It prints a line for each package, and then the failures and the counts.
+# The command sets failed=1 to continue after a failure.
+report() {
+	local gotestsum failed=0
+	gotestsum=$(go -C hack/tools tool -n gotestsum)
+	mkdir -p _local/log
+	{ "$@" && exit $failed; } |
+		"$gotestsum" --format pkgname --format-hide-empty-pkg --jsonfile "_local/log/$suite.json" --raw-command -- cat
+}
 
 for suite in "${@:-}"; do
-	declare -F "suite_$suite" >/dev/null || { echo "usage: hack/run-tests.sh unit|integration|extended|race|node|quirks|acceptance..." >&2 && exit 2; }
+	if ! declare -F "suite_$suite" >/dev/null; then
+		echo "run-tests: there is no suite \"$suite\". Choose from:" $(compgen -A function suite_ | sed 's/^suite_//') >&2
+		exit 2
+	fi
 done
-. hack/env.sh
-mkdir -p _local/log
-exec "$(go -C hack/tools tool -n gotestsum)" --format pkgname --format-hide-empty-pkg --jsonfile "_local/log/$(IFS=- && echo "$*").json" \
-	--raw-command -- hack/run-tests.sh --json "$@"
+for suite; do
+	echo "== $suite"
+	("suite_$suite")
+done

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks that need no test to run: format, the direction of imports, the versions
-# of modules, requirements, workflows and generated files.
+# of modules, requirements, workflows, generated files and the linters.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -36,3 +36,6 @@ go run ./hack/reference -check
 
 step "generated code"
 hack/verify-codegen.sh
+
+step linters
+hack/lint.sh run

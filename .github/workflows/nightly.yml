@@ -17,8 +17,9 @@ jobs:
       fail-fast: false
       matrix:
         targets:
-          [test-race, test-fuzz FUZZTIME=3m, test-losses, test-robustness, test-mutants, test-fresh, bench, bench-long,
-          test-outage, test-soak, test-talos, vulnerabilities, release VERSION=v0.0.0]
+          [nightly SUITES=race, nightly SUITES=fuzz FUZZTIME=3m, nightly SUITES=losses, nightly SUITES=outage, nightly SUITES=soak,
+          nightly SUITES=fresh, nightly SUITES=vulnerabilities, test-robustness, test-mutants, test-talos, bench, bench RUN=Long,
+          release VERSION=v0.0.0]
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

@@ -21,8 +21,7 @@ jobs:
       - name: Build, and serve the images
         run: |
           docker run --detach --network host registry:2
-          make build-test images PLATFORMS=linux/amd64
-          make push REGISTRY=localhost:5000/fieldplane
+          make build images PLATFORMS=linux/amd64 REGISTRY=localhost:5000/fieldplane
       - name: Install QEMU and talosctl
         run: |
           sudo apt-get update

@@ -18,7 +18,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup
-      - run: make test-all vulnerabilities
+      - run: make verify test test-extended test-node nightly SUITES="race fuzz vulnerabilities"
       - run: printenv KEY | make release VERSION="$TAG" SIGN_KEY=/dev/stdin
         env:
           KEY: ${{ secrets.SIGN_KEY }}
@@ -45,6 +45,6 @@ jobs:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - run: make publish VERSION="$TAG"
+      - run: hack/publish.sh "$TAG"
         env:
           GH_TOKEN: ${{ github.token }}

@@ -19,7 +19,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        targets: [verify lint, test, test-extended, test-node]
+        targets: [verify, test, test-extended, test-node]
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/setup

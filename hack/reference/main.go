@@ -65,7 +65,7 @@ func run(check bool) error {
 			continue
 		}
 		if stored, err := os.ReadFile(name); err != nil || !bytes.Equal(stored, content) {
-			return fmt.Errorf("%s is out of date: run make reference, and commit the result", name)
+			return fmt.Errorf("%s is out of date: run make codegen, and commit the result", name)
 		}
 	}
 	return nil

@@ -26,11 +26,11 @@ var allowedReaders = map[string]string{
 	"pkg/cli/connection/errors.go Refusal":               foreignText + "Kubernetes's library",
 	"pkg/driver/opcua/trust.go unreadable":               foreignText + "package x509",
 
-	"pkg/talos/internal/remark/scrub.go Scrub": anyWording + "removes secrets",
-	"pkg/backup/backup.go Explain":             anyWording + "removes the settings of the target",
-	"pkg/cli/terminal/errors.go FirstLine":     anyWording + "shortens it",
-	"pkg/console/reasons.go withFullStop":      anyWording + "adds a full stop",
-	"pkg/console/words.go withLabels":          anyWording + "replaces the names of tags",
+	"pkg/talos/internal/apid/scrub.go Scrub": anyWording + "removes secrets",
+	"pkg/backup/backup.go Explain":           anyWording + "removes the settings of the target",
+	"pkg/cli/terminal/errors.go FirstLine":   anyWording + "shortens it",
+	"pkg/console/reasons.go withFullStop":    anyWording + "adds a full stop",
+	"pkg/console/words.go withLabels":        anyWording + "replaces the names of tags",
 
 	"pkg/controllers/physical/networkprobe/problems.go Set":            anyWording + "reports a change",
 	"pkg/controllers/physical/unit/interlocks.go setInterlockBypassed": anyWording + "reports a change",

@@ -33,7 +33,7 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 			name:    "ranges import a Kubernetes library",
 			file:    "pkg/util/ranges/a.go",
 			imports: "sigs.k8s.io/yaml",
-			want:    "pkg/util/ranges must do without Kubernetes",
+			want:    "pkg/util must do without Kubernetes",
 		},
 		{
 			name:    "state table imports types",
@@ -62,7 +62,7 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 		},
 		{
 			name:    "admission imports the registry",
-			file:    "pkg/admission/a/a.go",
+			file:    "pkg/admission/a.go",
 			imports: module + "/pkg/registry/b",
 			want:    "imports pkg/registry/b",
 		},
@@ -86,6 +86,18 @@ func TestImportsAgainstTheDirectionAreRefused(t *testing.T) {
 			file:    "cmd/io-probe/app/a.go",
 			imports: module + "/pkg/pki",
 			want:    "imports pkg/pki: cmd/io-probe may import",
+		},
+		{
+			name:    "server imports a package of the runtime",
+			file:    "pkg/apiserver/a.go",
+			imports: module + "/pkg/field/runtime/config",
+			want:    "pkg/field/runtime is only for cmd/unit-runtime",
+		},
+		{
+			name:    "runtime imports the probe",
+			file:    "pkg/field/runtime/a.go",
+			imports: module + "/pkg/field/probe",
+			want:    "pkg/field/probe is only for cmd/io-probe",
 		},
 		{name: "io-probe imports the certificate authority", file: "cmd/io-probe/app/a.go", imports: module + "/pkg/pki/authority"},
 		{name: "folder without a rule", file: "pkg/newthing/a.go", imports: "fmt", want: "a folder that no rule knows"},

@@ -7,6 +7,8 @@ type rule struct {
 	// imports are the paths under which this module's packages may be imported,
 	// besides the rule's own.
 	imports []string
+	// program, if set, is the only other path that may import these packages.
+	program string
 	// kubernetes is false for what must be usable, and testable, without any of
 	// it.
 	kubernetes bool
@@ -17,10 +19,11 @@ type rule struct {
 func rules() []rule {
 	const plugin = "pkg/cli"
 	var (
-		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/util/panics", "pkg/util/ranges", "pkg/util/shortlist", "pkg/util/wildcard"}
-		types      = append([]string{"apis", "pkg/util/difference", "pkg/field/protocol", "pkg/isa18"}, foundation...)
+		foundation = []string{"pkg/driver", "pkg/isa88", "pkg/util"}
+		types      = append([]string{"apis", "pkg/field/protocol", "pkg/isa18"}, foundation...)
 		clients    = append([]string{"generated"}, types...)
 		field      = append([]string{"pkg/field", "pkg/talos", "pkg/pki/authority", "pkg/version"}, clients...)
+		plantFloor = except(field, "pkg/talos")
 		server     = append([]string{"pkg/pki", "pkg/backup", "pkg/journal"}, field...)
 		commands   = append([]string{plugin + "/connection", plugin + "/terminal"}, field...)
 		frame      = append([]string{"pkg/controllers/caches", "pkg/controllers/internal", "pkg/controllers/failure"}, server...)
@@ -32,13 +35,9 @@ func rules() []rule {
 		{path: "pkg/backup", imports: []string{"pkg/util/panics"}},
 		{path: "pkg/driver"},
 		{path: "pkg/isa88"},
-		{path: "pkg/util/panics"},
-		{path: "pkg/util/ranges"},
-		{path: "pkg/util/shortlist"},
+		{path: "pkg/util"},
 		{path: "pkg/version"},
-		{path: "pkg/util/wildcard"},
-		{path: "artifacts/deploy"},
-		{path: "artifacts/profiles"},
+		{path: "artifacts"},
 
 		{path: "apis", imports: foundation, kubernetes: true},
 		{path: "pkg/util/difference", kubernetes: true},
@@ -65,17 +64,10 @@ func rules() []rule {
 		{path: "pkg/field/device", imports: append([]string{"pkg/field/configfile", "pkg/field/effective"}, types...), kubernetes: true},
 		{path: "pkg/field/pod", imports: []string{"pkg/field/wire", "pkg/pki/authority", "pkg/version"}, kubernetes: true},
 		{path: "pkg/field/wire", imports: append([]string{"pkg/pki/authority", "pkg/field/reading"}, types...), kubernetes: true},
-		{
-			path: "pkg/field/probe",
-			imports: append([]string{
-				"pkg/field/wire", "pkg/field/configfile", "pkg/field/device", "pkg/field/effective", "pkg/field/pod", "pkg/field/reading",
-				"pkg/field/probeclient", "pkg/pki/authority", "pkg/version",
-			}, clients...),
-			kubernetes: true,
-		},
-		{path: "pkg/field/probeclient", imports: except(field, "pkg/talos"), kubernetes: true},
-		{path: "pkg/field/runtimeclient", imports: except(field, "pkg/talos"), kubernetes: true},
-		{path: "pkg/field/runtime", imports: except(field, "pkg/talos"), kubernetes: true},
+		{path: "pkg/field/probeclient", imports: plantFloor, kubernetes: true},
+		{path: "pkg/field/runtimeclient", imports: plantFloor, kubernetes: true},
+		{path: "pkg/field/probe", imports: plantFloor, program: "cmd/io-probe", kubernetes: true},
+		{path: "pkg/field/runtime", imports: plantFloor, program: "cmd/unit-runtime", kubernetes: true},
 		{path: "pkg/talos", imports: except(field, "pkg/field"), kubernetes: true},
 		// Nodes are spoken to without Kubernetes.
 		{

@@ -30,17 +30,15 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	generatedopenapi "github.com/fieldplane/fieldplane/generated/openapi"
-	"github.com/fieldplane/fieldplane/pkg/admission/exempt"
-	"github.com/fieldplane/fieldplane/pkg/admission/setup"
-	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
+	fieldplaneadmission "github.com/fieldplane/fieldplane/pkg/admission"
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/field/probeclient/channels"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
+	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/journal"
-	unitregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
+	physicalregistry "github.com/fieldplane/fieldplane/pkg/registry/physical"
 	"github.com/fieldplane/fieldplane/pkg/registry/recording"
-	"github.com/fieldplane/fieldplane/pkg/registry/talos/talosmachine"
+	talosregistry "github.com/fieldplane/fieldplane/pkg/registry/talos"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/configuration"
@@ -73,7 +71,7 @@ type Settings struct {
 	// Probes reads the channels of a module from a probe.
 	Probes channels.Ask
 	// Runtimes connects to the runtime of a Unit.
-	Runtimes tags.Dial
+	Runtimes runtimeclient.Dial
 	// DialMachine connects to configured machines.
 	DialMachine machine.Factory
 	// LoopbackMachines allows machines at loopback addresses, for simulated machines.
@@ -157,7 +155,7 @@ func New(settings Settings) (*Server, error) {
 	// The stores are opened after the handlers are built, and before the first request.
 	bodies := bodyTypes{}
 	config.BuildHandlerChainFunc = func(handler http.Handler, chain *genericapiserver.Config) http.Handler {
-		handler = unitregistry.WithTagPatterns(handler)
+		handler = physicalregistry.WithTagPatterns(handler)
 		handler = endRevokedWatches(handler, chain.LongRunningFunc, chain.Authorization.Authorizer.Authorize)
 		handler = checkRequests(handler, scheme, bodies, codecs, chain.MaxRequestBodyBytes)
 		handler = limitLargeBodies(handler, codecs, chain.MaxRequestBodyBytes)
@@ -175,7 +173,7 @@ func New(settings Settings) (*Server, error) {
 	generic.RegisterDestroyFunc(parameters.Stop)
 	recorded := &recording.Stores{
 		RESTOptionsGetter: config.RESTOptionsGetter, Journal: subresources.Recorder, Clock: settings.Clock,
-		IsServer: setup.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser).Is, RunBegan: parameters.Record,
+		IsServer: fieldplaneadmission.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser).Is, RunBegan: parameters.Record,
 	}
 	stores, err := InstallGroups(generic, scheme, codecs, recorded, settings.Clock, subresources)
 	if err != nil {
@@ -201,10 +199,10 @@ func (s *Server) subresources(settings Settings) Subresources {
 		Journal:   settings.Journal,
 		Recorder:  recording.Logged{Logger: klog.Background(), Journal: settings.Journal},
 		Catalogue: channels.NewReader(host, s.Client.PhysicalV1alpha1(), settings.Probes),
-		Runtimes:  tags.NewRuntimes(host, settings.Runtimes),
+		Runtimes:  runtimeclient.NewRuntimes(host, settings.Runtimes),
 		Issuer:    &access.Issuer{Client: talos, Bundles: s.bundles, Events: host, EventSource: EventSource, Clock: settings.Clock},
 		Planner:   &s.inspector,
-		Machines: talosmachine.Dependencies{
+		Machines: talosregistry.MachineDependencies{
 			Configurations: configurations,
 			Reviewer:       configurations,
 			Operations:     &s.inspector,
@@ -275,9 +273,9 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	others.Authorization = nil
 	others.CoreAPI = nil
 	others.FeatureGate = config.FeatureGate
-	identity := setup.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser)
+	identity := fieldplaneadmission.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser)
 	plugins := *others.Admission
-	plugins.Decorators = append(slices.Clone(plugins.Decorators), exempt.Safety(identity))
+	plugins.Decorators = append(slices.Clone(plugins.Decorators), fieldplaneadmission.ExemptSafety(identity))
 	others.Admission = &plugins
 	others.SecureServing.ServerCert.GeneratedCert = settings.Serving
 	// Without authorization options, the library allows all requests. ApplyTo calls this
@@ -297,13 +295,13 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	if err := server.connectLoopback(config.LoopbackClientConfig, config.AuditBackend != nil); err != nil {
 		return err
 	}
-	config.AdmissionControl = withOwnPlugins(setup.Dependencies{
+	config.AdmissionControl = withOwnPlugins(fieldplaneadmission.Dependencies{
 		Client:           server.Client,
 		Informers:        server.Informers,
 		Index:            server.index,
 		Authorizer:       uncached,
 		Server:           identity,
-		Namespaces:       terminating.NewNamespaces(server.HostClient, server.HostInformers),
+		Namespaces:       fieldplaneadmission.NewNamespaces(server.HostClient, server.HostInformers),
 		ClusterSecrets:   server.bundles,
 		LoopbackMachines: settings.LoopbackMachines,
 	}, config.AdmissionControl)

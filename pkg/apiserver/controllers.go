@@ -18,7 +18,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/pkg/admission/memoryguard"
+	"github.com/fieldplane/fieldplane/pkg/admission"
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
@@ -175,7 +175,7 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 		Backups:        settings.Backups,
 		BackupMetrics:  storebackup.NewMetrics(settings.Metrics),
 		JournalProblem: func() string { return journalProblem(s.journal.Health(), settings.Clock.Now()) },
-		MemoryFull:     func() bool { return memoryguard.CurrentMemory().FullForAlarms() },
+		MemoryFull:     func() bool { return admission.CurrentMemory().FullForAlarms() },
 		HoldMetrics:    unit.NewMetrics(settings.Metrics),
 		Clock:          settings.Clock,
 		NewID:          func() string { return string(uuid.NewUUID()) },

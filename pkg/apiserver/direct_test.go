@@ -25,7 +25,7 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
+	physicalregistry "github.com/fieldplane/fieldplane/pkg/registry/physical"
 )
 
 // refuseAborted is an admission plugin that refuses the state Aborted from the server.
@@ -58,7 +58,7 @@ func newDirectFixture(t testing.TB) directFixture {
 	scheme := NewScheme()
 	factory := NewStorageFactory(*config, StorageMediaType, scheme, serializer.NewCodecFactory(scheme))
 	stores := object.NewGroup(scheme, genericoptions.NewEtcdOptions(config).CreateRESTOptionsGetter(factory, nil), clock.RealClock{})
-	require.NoError(t, unit.Install(stores, unit.Plant{}, nil, nil))
+	require.NoError(t, physicalregistry.InstallUnits(stores, physicalregistry.Plant{}, nil, nil))
 	client := &directClient{Interface: fake.NewSimpleClientset(), stores: stores, admission: refuseAborted{}}
 	f := directFixture{units: client.PhysicalV1alpha1().Units("site"), store: stores.Served["units"].(rest.StandardStorage)}
 	t.Cleanup(f.store.Destroy)

@@ -13,16 +13,8 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/alarm"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/controller"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/controlmodule"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/deviceprofile"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/devicescan"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/iomodule"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/journalrecord"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
-	"github.com/fieldplane/fieldplane/pkg/registry/talos/taloscluster"
-	"github.com/fieldplane/fieldplane/pkg/registry/talos/talosmachine"
+	physicalregistry "github.com/fieldplane/fieldplane/pkg/registry/physical"
+	talosregistry "github.com/fieldplane/fieldplane/pkg/registry/talos"
 )
 
 // installKind adds the resources of a kind to its group.
@@ -33,14 +25,14 @@ type Subresources struct {
 	// Recorder gets the records of requests that the store does not show.
 	Recorder journal.Recorder
 	// Journal provides the data of journalrecords.
-	Journal journalrecord.Journal
+	Journal physicalregistry.Journal
 	// Catalogue provides the data of iomodules/channels, and Runtimes that of units/tags.
-	Catalogue iomodule.Catalogue
-	Runtimes  unit.Runtimes
+	Catalogue physicalregistry.Catalogue
+	Runtimes  physicalregistry.Runtimes
 	// Issuer signs the certificates of users.
-	Issuer   taloscluster.Issuer
-	Planner  taloscluster.Planner
-	Machines talosmachine.Dependencies
+	Issuer   talosregistry.Issuer
+	Planner  talosregistry.Planner
+	Machines talosregistry.MachineDependencies
 }
 
 // InstallGroups opens the stores and serves both API groups. It returns the stores by the name of their group.
@@ -53,19 +45,20 @@ func InstallGroups(server *genericapiserver.GenericAPIServer, scheme *runtime.Sc
 		kinds         []installKind
 	}{
 		{physical.GroupName, physical.SchemeGroupVersion.Version, []installKind{
-			alarm.Install, controller.Install, devicescan.Install, controlmodule.Install, deviceprofile.Install,
-			func(g object.Group) error { return iomodule.Install(g, subresources.Catalogue) },
-			func(g object.Group) error { return journalrecord.Install(g, subresources.Journal) },
+			physicalregistry.InstallAlarms, physicalregistry.InstallControllers, physicalregistry.InstallDeviceScans,
+			physicalregistry.InstallControlModules, physicalregistry.InstallDeviceProfiles,
+			func(g object.Group) error { return physicalregistry.InstallIOModules(g, subresources.Catalogue) },
+			func(g object.Group) error { return physicalregistry.InstallJournalRecords(g, subresources.Journal) },
 			// Units are last, because units/tags needs the kinds that define tags to check writes.
 			func(g object.Group) error {
-				return unit.Install(g, unit.PlantOf(g), subresources.Runtimes, subresources.Recorder)
+				return physicalregistry.InstallUnits(g, physicalregistry.PlantOf(g), subresources.Runtimes, subresources.Recorder)
 			},
 		}},
 		{talos.GroupName, talos.SchemeGroupVersion.Version, []installKind{
 			func(g object.Group) error {
-				return taloscluster.Install(g, subresources.Issuer, subresources.Planner, subresources.Recorder)
+				return talosregistry.InstallClusters(g, subresources.Issuer, subresources.Planner, subresources.Recorder)
 			},
-			func(g object.Group) error { return talosmachine.Install(g, subresources.Machines) },
+			func(g object.Group) error { return talosregistry.InstallMachines(g, subresources.Machines) },
 		}},
 	}
 	installed := map[string]object.Group{}

@@ -13,46 +13,15 @@ import (
 	"k8s.io/apiserver/pkg/quota/v1/generic"
 	genericoptions "k8s.io/apiserver/pkg/server/options"
 
-	"github.com/fieldplane/fieldplane/pkg/admission/deleteguard"
-	"github.com/fieldplane/fieldplane/pkg/admission/discoveryranges"
-	"github.com/fieldplane/fieldplane/pkg/admission/iomodulerules"
-	"github.com/fieldplane/fieldplane/pkg/admission/machineapproval"
-	"github.com/fieldplane/fieldplane/pkg/admission/machineconfig"
-	"github.com/fieldplane/fieldplane/pkg/admission/machineendpoint"
-	"github.com/fieldplane/fieldplane/pkg/admission/memoryguard"
-	"github.com/fieldplane/fieldplane/pkg/admission/permissionrules"
-	"github.com/fieldplane/fieldplane/pkg/admission/setup"
-	"github.com/fieldplane/fieldplane/pkg/admission/unitguard"
+	fieldplaneadmission "github.com/fieldplane/fieldplane/pkg/admission"
 )
-
-// namedPlugin is one of fieldplane's admission plugins. They validate an object after all mutations. The two guards also keep records
-// of fields in users' writes.
-type namedPlugin struct {
-	name   string
-	plugin admission.ValidationInterface
-}
-
-// ownPlugins returns fieldplane's plugins in their order.
-func ownPlugins(d setup.Dependencies) []namedPlugin {
-	return []namedPlugin{
-		{iomodulerules.PluginName, iomodulerules.New(d)},
-		{discoveryranges.PluginName, discoveryranges.New(d)},
-		{permissionrules.PluginName, permissionrules.New(d)},
-		{machineapproval.PluginName, machineapproval.New(d)},
-		{machineendpoint.PluginName, machineendpoint.New(d)},
-		{machineconfig.PluginName, machineconfig.New(d)},
-		{deleteguard.PluginName, deleteguard.New(d)},
-		{unitguard.PluginName, unitguard.New(d)},
-		{memoryguard.PluginName, memoryguard.New(d)},
-	}
-}
 
 // withOwnPlugins puts fieldplane's plugins before those of Kubernetes. They are not among the options, so no flag can disable them:
 // without MachineApproval, for example, all users who may write could approve.
-func withOwnPlugins(d setup.Dependencies, kubernetes admission.Interface) admission.Interface {
+func withOwnPlugins(d fieldplaneadmission.Dependencies, kubernetes admission.Interface) admission.Interface {
 	var chain []admission.Interface
-	for _, own := range ownPlugins(d) {
-		chain = append(chain, admissionmetrics.WithControllerMetrics(own.plugin, own.name))
+	for _, own := range fieldplaneadmission.Plugins(d) {
+		chain = append(chain, admissionmetrics.WithControllerMetrics(own.Validator, own.Name))
 	}
 	return admission.NewChainHandler(append(chain, kubernetes)...)
 }

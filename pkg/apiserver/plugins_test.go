@@ -10,16 +10,16 @@ import (
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/admission/setup"
+	fieldplaneadmission "github.com/fieldplane/fieldplane/pkg/admission"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 )
 
-func newOwnPlugins(t *testing.T) []namedPlugin {
+func newOwnPlugins(t *testing.T) []fieldplaneadmission.Plugin {
 	t.Helper()
 	factory := informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0)
 	index, err := sharedindex.New(factory)
 	require.NoError(t, err)
-	return ownPlugins(setup.Dependencies{Informers: factory, Index: index})
+	return fieldplaneadmission.Plugins(fieldplaneadmission.Dependencies{Informers: factory, Index: index})
 }
 
 // admissionOrder returns the names of all plugins. NamespaceLifecycle is a mutating plugin, so it runs before those of fieldplane.
@@ -27,7 +27,7 @@ func admissionOrder(t *testing.T) []string {
 	t.Helper()
 	var own []string
 	for _, plugin := range newOwnPlugins(t) {
-		own = append(own, plugin.name)
+		own = append(own, plugin.Name)
 	}
 	return slices.Insert(NewAdmissionOptions().RecommendedPluginOrder, 1, own...)
 }
@@ -54,15 +54,15 @@ func TestOwnPluginsHandleTheirOperations(t *testing.T) {
 		"MemoryGuard":     {admission.Create},
 	}
 	for _, own := range newOwnPlugins(t) {
-		want, isException := exceptions[own.name]
+		want, isException := exceptions[own.Name]
 		if !isException {
 			want = writes
 		}
 		for _, operation := range []admission.Operation{admission.Create, admission.Update, admission.Delete, admission.Connect} {
-			assert.Equal(t, slices.Contains(want, operation), own.plugin.Handles(operation), "%s handles %s", own.name, operation)
+			assert.Equal(t, slices.Contains(want, operation), own.Validator.Handles(operation), "%s handles %s", own.Name, operation)
 		}
 		// The direct client skips mutating admission. These two plugins change no write of the server.
-		_, mutates := own.plugin.(admission.MutationInterface)
-		assert.Equal(t, own.name == "MachineApproval" || own.name == "UnitGuard", mutates, own.name)
+		_, mutates := own.Validator.(admission.MutationInterface)
+		assert.Equal(t, own.Name == "MachineApproval" || own.Name == "UnitGuard", mutates, own.Name)
 	}
 }

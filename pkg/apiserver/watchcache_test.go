@@ -24,7 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/iomodule"
+	physicalregistry "github.com/fieldplane/fieldplane/pkg/registry/physical"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
@@ -41,7 +41,7 @@ func openModules(t *testing.T) (*object.REST, *watchCaches) {
 	factory := NewStorageFactory(options.StorageConfig, StorageMediaType, scheme, serializer.NewCodecFactory(scheme))
 	caches := newWatchCaches(options.CreateRESTOptionsGetter(factory, nil), options)
 	group := object.NewGroup(scheme, caches, clock.RealClock{})
-	require.NoError(t, iomodule.Install(group, nil))
+	require.NoError(t, physicalregistry.InstallIOModules(group, nil))
 	modules := group.Served["iomodules"].(*object.REST)
 	t.Cleanup(modules.Destroy)
 	return modules, caches

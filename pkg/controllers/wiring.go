@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failurestatus"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/activeunits"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/controlmodule"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/devicescan"
@@ -52,11 +52,11 @@ type shared struct {
 	probeProblems networkprobe.Problems  // networkprobe → iomodule
 	backupProblem atomic.Pointer[string] // storebackup → alarm
 
-	probeCertificateErrors   watch.Topic[string]               // iomodule → networkprobe
-	runtimeCertificateErrors watch.Topic[string]               // runtimelink → unitruntime
-	unstoredChanges          watch.Topic[types.NamespacedName] // iomodule → unit
-	outageChanges            watch.Topic[types.NamespacedName] // taloscluster → unit
-	contactChanges           watch.Topic[types.NamespacedName] // runtimelink → unit
+	probeCertificateErrors   work.Topic[string]               // iomodule → networkprobe
+	runtimeCertificateErrors work.Topic[string]               // runtimelink → unitruntime
+	unstoredChanges          work.Topic[types.NamespacedName] // iomodule → unit
+	outageChanges            work.Topic[types.NamespacedName] // taloscluster → unit
+	contactChanges           work.Topic[types.NamespacedName] // runtimelink → unit
 }
 
 // wiring adds the controllers that others call. The first two have the connections to the pods, and know no other controller.

@@ -26,7 +26,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
 	"github.com/fieldplane/fieldplane/pkg/field/probeclient/channels"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
+	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
@@ -226,7 +226,7 @@ func newServer(
 		ServiceAccountUser: "system:serviceaccount:" + options.Namespace + ":" + options.ServiceAccount,
 		Namespace:          options.Namespace,
 		Probes:             channels.AskProbes(controllers, apiserver.DialProbe, clock),
-		Runtimes:           tags.DialRuntimes(controllers, apiserver.DialProbe, clock),
+		Runtimes:           runtimeclient.DialRuntimes(controllers, apiserver.DialProbe, clock),
 		DialMachine:        machine.Dial,
 		LoopbackMachines:   options.LoopbackMachines,
 		StoreHealth:        storeHealth,

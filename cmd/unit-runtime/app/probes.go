@@ -6,7 +6,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/remote"
 	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
 )
 
@@ -23,7 +22,7 @@ type probes struct {
 
 // sharedProbe is a probe and the number of modules that use it.
 type sharedProbe struct {
-	probe *remote.Probe
+	probe *probeclient.Remote
 	users int
 }
 
@@ -34,7 +33,7 @@ func (p *probes) open(address, uid string, spec *v1alpha1.IOModuleSpec) driver.D
 	v := p.opened[address]
 	if v == nil {
 		p.count++
-		v = &sharedProbe{probe: remote.New(address, p.client(address), fmt.Sprintf("%s-%d", p.name, p.count))}
+		v = &sharedProbe{probe: probeclient.NewRemote(address, p.client(address), fmt.Sprintf("%s-%d", p.name, p.count))}
 		p.opened[address] = v
 	}
 	v.users++

@@ -27,7 +27,6 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
@@ -68,7 +67,7 @@ type Options struct {
 	UnitsOf func(module types.NamespacedName) []types.NamespacedName
 	// Contacts returns the runtimes of a Unit, and ContactChanges has the Units for which they have changed.
 	Contacts       func(unit types.NamespacedName) []runtimelink.Contact
-	ContactChanges *watch.Topic[types.NamespacedName]
+	ContactChanges *work.Topic[types.NamespacedName]
 	// UrgentWaits reports whether a Unit waits for a hold or a command.
 	UrgentWaits func() bool
 	// BackupProblem and JournalProblem return why the backups of the store or the journal fail, or "". Their Alarms are in Namespace.
@@ -130,9 +129,9 @@ func (c *Controller) Run(ctx context.Context) error {
 			return ofServer(c.BackupProblem(), journal, c.memoryFull(), startedAt, now)
 		})
 	}
-	sources := []watch.Source{
-		watch.OnChange(c.Alarms, c.alarmChanged),
-		watch.OnChange(c.Units, func(before, after *v1alpha1.Unit) { c.followTags(work.Key(cmp.Or(after, before))) }),
+	sources := []work.Source{
+		work.OnChange(c.Alarms, c.alarmChanged),
+		work.OnChange(c.Units, func(before, after *v1alpha1.Unit) { c.followTags(work.Key(cmp.Or(after, before))) }),
 		source(c, c.Units, isa18.KindUnit, func(unit *v1alpha1.Unit, now time.Time) *observation {
 			return ofUnit(unit, c.Contacts(work.Key(unit)), now)
 		}),
@@ -142,8 +141,8 @@ func (c *Controller) Run(ctx context.Context) error {
 		source(c, c.Controllers, isa18.KindController, ofController),
 		source(c, c.Machines, isa18.KindTalosMachine, ofMachine),
 		source(c, c.Clusters, isa18.KindTalosCluster, ofCluster),
-		watch.Synced(c.ControlModules),
-		watch.Synced(c.Profiles),
+		work.Synced(c.ControlModules),
+		work.Synced(c.Profiles),
 	}
 	return work.Run(ctx, c.queue, sources, work.Workers{Object: objectOf, Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile})
 }
@@ -162,8 +161,8 @@ func (c *Controller) memoryFull() bool {
 func source[T interface {
 	comparable
 	metav1.Object
-}](c *Controller, objects caches.Cache[T], kind string, rules func(T, time.Time) *observation) watch.Source {
-	return watch.OnChange(objects, func(before, after T) {
+}](c *Controller, objects caches.Cache[T], kind string, rules func(T, time.Time) *observation) work.Source {
+	return work.OnChange(objects, func(before, after T) {
 		object := cmp.Or(after, before)
 		key := keyOf(object.GetNamespace(), kind, object.GetName())
 		c.follow(key, func(now time.Time) *observation {

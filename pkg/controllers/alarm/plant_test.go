@@ -24,7 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
@@ -50,7 +50,7 @@ type plant struct {
 
 	urgent  atomic.Bool
 	ids     atomic.Int64
-	changes *watch.Topic[types.NamespacedName]
+	changes *work.Topic[types.NamespacedName]
 	stored  func(types.NamespacedName) ([]runtimeapi.Alarm, bool)
 
 	mu       sync.Mutex
@@ -88,7 +88,7 @@ func (p *plant) start() {
 	factory := informers.NewSharedInformerFactory(p.api.Fake, 0)
 	physical := factory.Physical().V1alpha1()
 	talos := factory.Talos().V1alpha1()
-	p.changes = &watch.Topic[types.NamespacedName]{}
+	p.changes = &work.Topic[types.NamespacedName]{}
 	c := New(Options{
 		Client: p.client, Recorder: p.events, Clock: clock.RealClock{}, Namespace: "system",
 		Alarms: caches.Of(physical.Alarms()), Units: caches.Of(physical.Units()), ControlModules: caches.Of(physical.ControlModules()),

@@ -21,7 +21,6 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
@@ -111,8 +110,8 @@ func newWriter[T object[T], C statusClient[T]](o Options, kind failure.Kind, inf
 }
 
 func (w *writer[T, C]) run(ctx context.Context) error {
-	source := watch.OnChange(w.informer, func(before, after T) { w.queue.Add(work.Key(cmp.Or(after, before))) })
-	return work.Run(ctx, w.queue, []watch.Source{source},
+	source := work.OnChange(w.informer, func(before, after T) { w.queue.Add(work.Key(cmp.Or(after, before))) })
+	return work.Run(ctx, w.queue, []work.Source{source},
 		work.Workers{Object: w.kind.Named, Count: 1, Timeout: timeout, Reconcile: w.reconcile})
 }
 

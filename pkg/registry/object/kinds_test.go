@@ -29,14 +29,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/install"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/controller"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/controlmodule"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/deviceprofile"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/devicescan"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/iomodule"
-	"github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
-	"github.com/fieldplane/fieldplane/pkg/registry/talos/taloscluster"
-	"github.com/fieldplane/fieldplane/pkg/registry/talos/talosmachine"
+	physicalregistry "github.com/fieldplane/fieldplane/pkg/registry/physical"
+	talosregistry "github.com/fieldplane/fieldplane/pkg/registry/talos"
 )
 
 // now is the time in all tests.
@@ -78,11 +72,16 @@ func kinds(t *testing.T, scheme *runtime.Scheme) []kind {
 	t.Helper()
 	var all []kind
 	for _, install := range []func(object.Group) error{
-		controller.Install, controlmodule.Install, deviceprofile.Install, devicescan.Install,
-		func(g object.Group) error { return taloscluster.Install(g, nil, nil, nil) },
-		func(g object.Group) error { return unit.Install(g, unit.Plant{}, nil, nil) },
-		func(g object.Group) error { return iomodule.Install(g, nil) },
-		func(g object.Group) error { return talosmachine.Install(g, talosmachine.Dependencies{}) },
+		physicalregistry.InstallControllers, physicalregistry.InstallControlModules, physicalregistry.InstallDeviceProfiles,
+		physicalregistry.InstallDeviceScans,
+		func(g object.Group) error { return talosregistry.InstallClusters(g, nil, nil, nil) },
+		func(g object.Group) error {
+			return physicalregistry.InstallUnits(g, physicalregistry.Plant{}, nil, nil)
+		},
+		func(g object.Group) error { return physicalregistry.InstallIOModules(g, nil) },
+		func(g object.Group) error {
+			return talosregistry.InstallMachines(g, talosregistry.MachineDependencies{})
+		},
 	} {
 		group := object.NewGroup(scheme, noStorage{}, clocktesting.NewFakeClock(now))
 		require.NoError(t, install(group))
@@ -91,15 +90,16 @@ func kinds(t *testing.T, scheme *runtime.Scheme) []kind {
 			switch storage := storage.(type) {
 			case *object.REST:
 				k.main = storage
-			case *talosmachine.Machines:
+			case *talosregistry.Machines:
 				k.main = storage.REST
-			case *talosmachine.Approval:
+			case *talosregistry.Approval:
 				k.subresources["approval"] = storage.Subresource
 			case *object.Subresource:
 				_, name, _ := strings.Cut(path, "/")
 				k.subresources[name] = storage
-			case *iomodule.Channels, *unit.Command, *unit.Tags, *taloscluster.Discover, *taloscluster.Backup, *taloscluster.Access,
-				*taloscluster.UpgradePlan, *talosmachine.Reboot, *talosmachine.Config, *talosmachine.Consent, *talosmachine.Removal:
+			case *physicalregistry.Channels, *physicalregistry.Command, *physicalregistry.Tags, *talosregistry.Discover,
+				*talosregistry.Backup, *talosregistry.Access,
+				*talosregistry.UpgradePlan, *talosregistry.Reboot, *talosregistry.Config, *talosregistry.Consent, *talosregistry.Removal:
 				// These do not write objects by PUT, PATCH or apply.
 			default:
 				t.Fatalf("%s is served by a %T, which no test covers", path, storage)

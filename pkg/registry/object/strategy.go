@@ -1,6 +1,6 @@
 // Package object contains the parts that the stores of all kinds share: strategies,
 // the store, subresources and tables. The parts of a single kind are in
-// pkg/registry/<group>/<resource>.
+// pkg/registry/<group>.
 package object
 
 import (

@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/multidoc"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/plainyaml"
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
@@ -108,11 +108,11 @@ func (s *session) Apply(ctx context.Context, config []byte, mode Mode, dryRun bo
 		result.Warnings = append(result.Warnings, message.GetWarnings()...)
 	}
 
-	result.Warnings = result.Warnings[:min(len(result.Warnings), remark.MaxRemarks)]
+	result.Warnings = result.Warnings[:min(len(result.Warnings), apid.MaxRemarks)]
 	for i, warning := range result.Warnings {
 		result.Warnings[i] = beforeDiff(warning)
 	}
-	result.Warnings = remark.ScrubAll(result.Warnings, config)
+	result.Warnings = apid.ScrubAll(result.Warnings, config)
 	return result, nil
 }
 
@@ -139,7 +139,7 @@ func (s *session) applyError(ctx context.Context, op Op, config []byte, err erro
 		return failure
 	}
 	if status := client.Status(err); status != nil {
-		if text := remark.Scrub(beforeDiff(status.Message()), config, running); text != "" {
+		if text := apid.Scrub(beforeDiff(status.Message()), config, running); text != "" {
 			failure.Detail += ": " + text
 		}
 	}

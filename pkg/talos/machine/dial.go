@@ -16,7 +16,6 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/role"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
@@ -57,7 +56,7 @@ func dialError(ctx context.Context, address string, class nodeerror.Class, err e
 	var inMaintenance maintenanceError
 	errors.As(err, &inMaintenance)
 	return &nodeerror.Error{
-		Class: class, Address: address, Op: string(OpDial), Detail: remark.Clean(err.Error()), Fingerprint: inMaintenance.fingerprint,
+		Class: class, Address: address, Op: string(OpDial), Detail: apid.Clean(err.Error()), Fingerprint: inMaintenance.fingerprint,
 		Cause: nodeerror.CauseOf(ctx, err),
 	}
 }

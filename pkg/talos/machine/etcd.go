@@ -12,7 +12,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
@@ -63,7 +63,7 @@ func (s *session) EtcdMembers(ctx context.Context) ([]EtcdMember, error) {
 				break
 			}
 			members = append(members, EtcdMember{
-				ID: member.GetId(), Hostname: remark.Clean(member.GetHostname()), Learner: member.GetIsLearner(),
+				ID: member.GetId(), Hostname: apid.Clean(member.GetHostname()), Learner: member.GetIsLearner(),
 				Addresses: peerAddresses(member.GetPeerUrls()),
 			})
 		}
@@ -150,7 +150,7 @@ func (s *session) changeError(ctx context.Context, op Op, rules errorRules, err 
 		Cause:   nodeerror.CauseOf(ctx, nil),
 	}
 	if status := client.Status(err); status != nil {
-		if text := remark.Scrub(status.Message()); text != "" {
+		if text := apid.Scrub(status.Message()); text != "" {
 			failure.Detail += ": " + text
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/client"
 	"google.golang.org/grpc/codes"
 
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
@@ -41,7 +41,7 @@ func (s *session) pullError(ctx context.Context, image string, err error) error 
 		Op:      string(OpPull),
 		Cause:   nodeerror.CauseOf(ctx, nil),
 	}
-	name := remark.Clean(image)
+	name := apid.Clean(image)
 	code := client.StatusCode(err)
 	switch {
 	case code == codes.NotFound:
@@ -51,7 +51,7 @@ func (s *session) pullError(ctx context.Context, image string, err error) error 
 		failure.Class = nodeerror.NodeError
 		failure.Detail = "image " + name + " did not arrive in time: check that the machine can reach the registry and may read the image"
 	default:
-		reason := remark.Scrub(withoutPullNoise(client.Status(err).Message()))
+		reason := apid.Scrub(withoutPullNoise(client.Status(err).Message()))
 		if reason == "" {
 			reason = code.String()
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
@@ -116,7 +116,7 @@ func (s *session) controlPlaneImages(ctx context.Context) (map[string]string, er
 			if images == nil {
 				images = map[string]string{}
 			}
-			images[name] = remark.Clean(image)
+			images[name] = apid.Clean(image)
 		}
 	}
 	return images, nil

@@ -14,7 +14,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/constants"
 	"google.golang.org/grpc/codes"
 
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
@@ -70,7 +70,7 @@ func (s *session) BootID(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", s.readError(ctx, OpBootID, err)
 	}
-	id := remark.Clean(strings.TrimSpace(string(data.GetBytes())))
+	id := apid.Clean(strings.TrimSpace(string(data.GetBytes())))
 	if id == "" {
 		return "", s.readError(ctx, OpBootID, errors.New("the node reports no boot id"))
 	}
@@ -91,7 +91,7 @@ func (s *session) Install(ctx context.Context, image string) error {
 	case errors.Is(err, io.EOF):
 		return s.failure(OpInstall, nodeerror.OutcomeUnknown, "the installer reported no result")
 	case cannotInstall(err):
-		return s.failure(OpInstall, nodeerror.Rejected, remark.Scrub(client.Status(err).Message()))
+		return s.failure(OpInstall, nodeerror.Rejected, apid.Scrub(client.Status(err).Message()))
 	case err != nil:
 		return s.changeError(ctx, OpInstall, errorRules{changes: true}, err)
 	case exitCode == 0:
@@ -101,7 +101,7 @@ func (s *session) Install(ctx context.Context, image string) error {
 	detail := fmt.Sprintf("the installer ended with code %d", exitCode)
 	// The installer reads the configuration, so its output may contain secrets.
 	if running, err := s.Configuration(ctx); err == nil {
-		if cause := remark.Scrub(lastLine(output), running); cause != "" {
+		if cause := apid.Scrub(lastLine(output), running); cause != "" {
 			detail += ": " + cause
 		}
 	}
@@ -164,21 +164,21 @@ func (s *session) Upgrade(ctx context.Context, image string, force bool) error {
 		return s.installerRefusal(image, problem)
 	}
 	if etcdRefusesUpgrade(err) {
-		return s.failure(OpUpgrade, nodeerror.NodeError, remark.Scrub(client.Status(err).Message()))
+		return s.failure(OpUpgrade, nodeerror.NodeError, apid.Scrub(client.Status(err).Message()))
 	}
 	return s.changeError(ctx, OpUpgrade, errorRules{changes: true}, err)
 }
 
 // installerRefusal explains why a node could not pull or start an installer image.
 func (s *session) installerRefusal(image string, problem *installerProblem) error {
-	name := "image " + remark.Clean(image)
+	name := "image " + apid.Clean(image)
 	switch {
 	case problem.missing:
 		return s.failure(OpUpgrade, nodeerror.Rejected, name+" does not exist")
 	case problem.invalid:
 		return s.failure(OpUpgrade, nodeerror.Rejected, name+" is no installer for this machine")
 	default:
-		return s.failure(OpUpgrade, nodeerror.NodeError, name+": "+remark.Scrub(problem.cause))
+		return s.failure(OpUpgrade, nodeerror.NodeError, name+": "+apid.Scrub(problem.cause))
 	}
 }
 

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
 )
 
 // OpPrograms is the operation of Client.Programs.
@@ -121,7 +120,7 @@ func (s *session) failedServices(ctx context.Context) ([]Failure, error) {
 	var failures []Failure
 	for _, service := range response.GetMessages()[0].GetServices() {
 		if cause := causeOfService(service); cause != "" && len(failures) < maxFailures {
-			failures = append(failures, Failure{Program: remark.Clean(service.GetId()), Cause: cause})
+			failures = append(failures, Failure{Program: apid.Clean(service.GetId()), Cause: cause})
 		}
 	}
 	if len(failures) == 0 {
@@ -130,7 +129,7 @@ func (s *session) failedServices(ctx context.Context) ([]Failure, error) {
 	// A log can quote the configuration.
 	running, err := s.Configuration(ctx)
 	for i := range failures {
-		cause := remark.Scrub(failures[i].Cause, running)
+		cause := apid.Scrub(failures[i].Cause, running)
 		if err != nil || cause == "" {
 			cause = "read its log with talosctl"
 		}

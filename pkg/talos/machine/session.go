@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
@@ -61,11 +60,11 @@ func (s *session) readError(ctx context.Context, op Op, err error) *nodeerror.Er
 		Class:   s.class(ctx, err, errorRules{}),
 		Address: s.address,
 		Op:      string(op),
-		Detail:  remark.Clean(err.Error()),
+		Detail:  apid.Clean(err.Error()),
 		Cause:   nodeerror.CauseOf(ctx, err),
 	}
 	if broken := s.channel.ReadError(); broken != nil && failure.Class != nodeerror.NodeError {
-		failure.Detail = remark.Clean(broken.Error())
+		failure.Detail = apid.Clean(broken.Error())
 	}
 	return failure
 }

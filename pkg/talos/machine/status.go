@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
 )
 
 const (
@@ -29,7 +28,7 @@ func (s *session) Status(ctx context.Context) (Status, error) {
 		status.Stage = spec.Stage.String()
 		status.Ready = spec.Status.Ready
 		for _, unmet := range spec.Status.UnmetConditions[:min(maxUnmet, len(spec.Status.UnmetConditions))] {
-			status.Unmet = append(status.Unmet, remark.Clean(unmet.Name+": "+unmet.Reason))
+			status.Unmet = append(status.Unmet, apid.Clean(unmet.Name+": "+unmet.Reason))
 			status.WaitsForTime = status.WaitsForTime || unmet.Name == "time"
 		}
 	} else if !apid.NotProvided(err) {
@@ -42,7 +41,7 @@ func (s *session) Status(ctx context.Context) (Status, error) {
 	}
 	hostname, err := safe.StateGetByID[*network.HostnameStatus](ctx, s.cosi, network.HostnameID)
 	if err == nil {
-		status.Hostname = remark.Clean(hostname.TypedSpec().Hostname)
+		status.Hostname = apid.Clean(hostname.TypedSpec().Hostname)
 	} else if !apid.NotProvided(err) {
 		return Status{}, s.readError(ctx, OpStatus, err)
 	}
@@ -68,7 +67,7 @@ func (s *session) Status(ctx context.Context) (Status, error) {
 func (s *session) talosVersion(ctx context.Context) (string, error) {
 	version, err := safe.StateGetByID[*runtime.Version](ctx, s.cosi, "version")
 	if err == nil {
-		return remark.Clean(version.TypedSpec().Version), nil
+		return apid.Clean(version.TypedSpec().Version), nil
 	}
 	if !apid.NotProvided(err) {
 		return "", err
@@ -77,7 +76,7 @@ func (s *session) talosVersion(ctx context.Context) (string, error) {
 	if len(response.GetMessages()) == 0 {
 		return "", err
 	}
-	return remark.Clean(response.GetMessages()[0].GetVersion().GetTag()), nil
+	return apid.Clean(response.GetMessages()[0].GetVersion().GetTag()), nil
 }
 
 // extensions returns the id of the schematic and the names of the system extensions. The image factory records the id as the version of
@@ -90,11 +89,11 @@ func (s *session) extensions(ctx context.Context) (schematic string, names []str
 	for extension := range extensions.All() {
 		switch metadata := extension.TypedSpec().Metadata; {
 		case metadata.Name == "schematic":
-			schematic = remark.Clean(metadata.Version)
+			schematic = apid.Clean(metadata.Version)
 		case metadata.Name == "modules.dep":
 			// Talos adds this index if other extensions have kernel modules.
 		case len(names) < maxExtensions:
-			names = append(names, remark.Clean(metadata.Name))
+			names = append(names, apid.Clean(metadata.Name))
 		}
 	}
 	return schematic, names, nil

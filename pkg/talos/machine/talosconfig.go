@@ -14,7 +14,6 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/resources/network"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
@@ -89,7 +88,7 @@ func (s *session) Members(ctx context.Context) ([]Member, error) {
 	if err == nil {
 		err = list.ForEachErr(func(member *cluster.Member) error {
 			spec := member.TypedSpec()
-			members = append(members, Member{Hostname: remark.Clean(spec.Hostname), Addresses: spec.Addresses})
+			members = append(members, Member{Hostname: apid.Clean(spec.Hostname), Addresses: spec.Addresses})
 			return nil
 		})
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/client"
 	"google.golang.org/grpc/codes"
 
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
@@ -27,7 +27,7 @@ func (s *session) ApplyConfiguration(ctx context.Context, config []byte, options
 		result.Mode = message.GetMode().String()
 		result.Warnings = append(result.Warnings, message.GetWarnings()...)
 	}
-	result.Warnings = remark.ScrubAll(result.Warnings, config)
+	result.Warnings = apid.ScrubAll(result.Warnings, config)
 	return result, nil
 }
 
@@ -36,7 +36,7 @@ func (s *session) applyError(err error, config []byte, options ApplyOptions) err
 	code := client.StatusCode(err)
 	failure := &nodeerror.Error{Class: applyClass(code, options), Address: s.address, Op: "apply configuration", Detail: code.String()}
 	if status := client.Status(err); status != nil {
-		if text := remark.Scrub(status.Message(), config); text != "" {
+		if text := apid.Scrub(status.Message(), config); text != "" {
 			failure.Detail += ": " + text
 		}
 	}

@@ -18,7 +18,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
@@ -94,10 +93,10 @@ func (hw *Hardware) readSystem(ctx context.Context, cosi state.State) error {
 		return err
 	}
 	spec := system.TypedSpec()
-	hw.UUID = remark.Clean(spec.UUID)
-	hw.Serial = remark.Clean(spec.SerialNumber)
-	hw.Manufacturer = remark.Clean(spec.Manufacturer)
-	hw.Product = remark.Clean(spec.ProductName)
+	hw.UUID = apid.Clean(spec.UUID)
+	hw.Serial = apid.Clean(spec.SerialNumber)
+	hw.Manufacturer = apid.Clean(spec.Manufacturer)
+	hw.Product = apid.Clean(spec.ProductName)
 	return nil
 }
 
@@ -142,7 +141,7 @@ func (hw *Hardware) readVersion(ctx context.Context, cosi state.State) error {
 	if err != nil {
 		return ignoreNotProvided(err)
 	}
-	hw.TalosVersion = remark.Clean(version.TypedSpec().Version)
+	hw.TalosVersion = apid.Clean(version.TypedSpec().Version)
 	return nil
 }
 
@@ -157,14 +156,14 @@ func ignoreNotProvided(err error) error {
 func newLink(link *network.LinkStatus) Link {
 	spec := link.TypedSpec()
 	return Link{
-		Name:          remark.Clean(link.Metadata().ID()),
+		Name:          apid.Clean(link.Metadata().ID()),
 		Physical:      spec.Physical(),
 		PermanentAddr: macText(spec.PermanentAddr),
 		HardwareAddr:  macText(spec.HardwareAddr),
-		Driver:        remark.Clean(spec.Driver),
-		BusPath:       remark.Clean(spec.BusPath),
-		Vendor:        remark.Clean(spec.Vendor),
-		Product:       remark.Clean(spec.Product),
+		Driver:        apid.Clean(spec.Driver),
+		BusPath:       apid.Clean(spec.BusPath),
+		Vendor:        apid.Clean(spec.Vendor),
+		Product:       apid.Clean(spec.Product),
 		Up:            spec.LinkState,
 	}
 }
@@ -188,13 +187,13 @@ func (l Link) identity() identity.Link {
 func newDisk(disk *block.Disk) Disk {
 	spec := disk.TypedSpec()
 	return Disk{
-		DevPath:    remark.Clean(spec.DevPath),
+		DevPath:    apid.Clean(spec.DevPath),
 		SizeBytes:  spec.Size,
-		Model:      remark.Clean(spec.Model),
-		Serial:     remark.Clean(spec.Serial),
-		WWID:       remark.Clean(spec.WWID),
-		BusPath:    remark.Clean(spec.BusPath),
-		Transport:  remark.Clean(spec.Transport),
+		Model:      apid.Clean(spec.Model),
+		Serial:     apid.Clean(spec.Serial),
+		WWID:       apid.Clean(spec.WWID),
+		BusPath:    apid.Clean(spec.BusPath),
+		Transport:  apid.Clean(spec.Transport),
 		Rotational: spec.Rotational,
 		ReadOnly:   spec.Readonly,
 		CDROM:      spec.CDROM,
@@ -218,7 +217,7 @@ func (s *session) readError(ctx context.Context, err error) error {
 		detail = broken.Error()
 	}
 	return &nodeerror.Error{
-		Class: class, Address: s.address, Op: "read identity", Detail: remark.Clean(detail), Cause: nodeerror.CauseOf(ctx, err),
+		Class: class, Address: s.address, Op: "read identity", Detail: apid.Clean(detail), Cause: nodeerror.CauseOf(ctx, err),
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/cosi-project/runtime/pkg/state"
 	"github.com/siderolabs/talos/pkg/machinery/resources/block"
 
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
+	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
 )
 
 // diskContents has the paths of the disks with Talos on them.
@@ -23,7 +23,7 @@ func (c *diskContents) readSystemDisk(ctx context.Context, cosi state.State) err
 	if err != nil {
 		return ignoreNotProvided(err)
 	}
-	c.systemDisk = remark.Clean(disk.TypedSpec().DevPath)
+	c.systemDisk = apid.Clean(disk.TypedSpec().DevPath)
 	return nil
 }
 
@@ -37,7 +37,7 @@ func (c *diskContents) readInstallMedia(ctx context.Context, cosi state.State) e
 		// Some tools copy the files of an ISO image to a FAT partition, and keep its label.
 		isCopy := spec.Name == "vfat" && strings.HasPrefix(spec.Label, "TALOS_")
 		if spec.Name == "iso9660" || isCopy {
-			c.installMedia = append(c.installMedia, remark.Clean(spec.DevPath), remark.Clean(spec.ParentDevPath))
+			c.installMedia = append(c.installMedia, apid.Clean(spec.DevPath), apid.Clean(spec.ParentDevPath))
 		}
 		return nil
 	})

@@ -26,7 +26,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/probe"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/remote"
 	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
@@ -115,7 +114,7 @@ func (s site) open(specs ...v1alpha1.IOModuleSpec) (clients []driver.Device) {
 	return clients
 }
 
-func (s site) startProbe(drivers device.Drivers, config *probe.Config) *remote.Probe {
+func (s site) startProbe(drivers device.Drivers, config *probe.Config) *probeclient.Remote {
 	p := probe.New(probe.Options{Open: drivers.Open, Clock: clock.RealClock{}, Log: logr.Discard(), Registry: prometheus.NewRegistry()})
 	s.Cleanup(p.Stop)
 	p.Apply(config)
@@ -127,7 +126,7 @@ func (s site) startProbe(drivers device.Drivers, config *probe.Config) *remote.P
 	go func() { _ = server.Serve(tls.NewListener(listener, wire.ServerConfig("site", credentials))) }()
 	s.Cleanup(func() { _ = server.Close() })
 	address := listener.Addr().String()
-	via := remote.New(address, probeclient.New(address, "site", credentials, s.network.Dial, clock.RealClock{}), "runtime")
+	via := probeclient.NewRemote(address, probeclient.New(address, "site", credentials, s.network.Dial, clock.RealClock{}), "runtime")
 	s.Cleanup(via.Close)
 	return via
 }

@@ -26,7 +26,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/probe"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/remote"
 	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime"
 	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
@@ -138,7 +137,7 @@ func (p *program) open(module runtimeconfig.Module) (driver.Device, error) {
 		return p.drivers.OpenModule(module.Module)
 	}
 	client := probeclient.New(module.Probe, p.pod.Namespace, p.credentials, p.dial, clock.RealClock{})
-	via := remote.New(module.Probe, client, p.cluster.ids.next())
+	via := probeclient.NewRemote(module.Probe, client, p.cluster.ids.next())
 	context.AfterFunc(p.ctx, via.Close)
 	return via.Open(module.UID, &module.Spec), nil
 }

@@ -17,29 +17,18 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
-	"github.com/fieldplane/fieldplane/pkg/admission/deleteguard"
-	"github.com/fieldplane/fieldplane/pkg/admission/iomodulerules"
-	"github.com/fieldplane/fieldplane/pkg/admission/permissionrules"
-	"github.com/fieldplane/fieldplane/pkg/admission/setup"
-	"github.com/fieldplane/fieldplane/pkg/admission/terminating"
-	"github.com/fieldplane/fieldplane/pkg/admission/unitguard"
+	fieldplaneadmission "github.com/fieldplane/fieldplane/pkg/admission"
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/alarm"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/tags"
+	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
-	alarmregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/alarm"
-	controllerregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/controller"
-	controlmoduleregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/controlmodule"
-	profileregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/deviceprofile"
-	moduleregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/iomodule"
-	unitregistry "github.com/fieldplane/fieldplane/pkg/registry/physical/unit"
+	physicalregistry "github.com/fieldplane/fieldplane/pkg/registry/physical"
 	"github.com/fieldplane/fieldplane/pkg/registry/recording"
-	clusterregistry "github.com/fieldplane/fieldplane/pkg/registry/talos/taloscluster"
-	machineregistry "github.com/fieldplane/fieldplane/pkg/registry/talos/talosmachine"
+	talosregistry "github.com/fieldplane/fieldplane/pkg/registry/talos"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -87,32 +76,37 @@ func (c *Cluster) startServer() {
 func (s *server) registry() map[string]rest.Storage {
 	c := s.cluster
 	now := clock.RealClock{}
-	runtimes := tags.NewRuntimes(c.host.CoreV1(), tags.DialRuntimes(s.certificate, s.dial, now))
+	runtimes := runtimeclient.NewRuntimes(c.host.CoreV1(), runtimeclient.DialRuntimes(s.certificate, s.dial, now))
 	group := object.NewGroup(c.scheme, c.store, now)
 	return must(group.Served, errors.Join(
-		controllerregistry.Install(group),
-		moduleregistry.Install(group, nil),
-		controlmoduleregistry.Install(group),
-		profileregistry.Install(group),
-		unitregistry.Install(group, unitregistry.PlantOf(group), runtimes, recording.Logged{}),
+		physicalregistry.InstallControllers(group),
+		physicalregistry.InstallIOModules(group, nil),
+		physicalregistry.InstallControlModules(group),
+		physicalregistry.InstallDeviceProfiles(group),
+		physicalregistry.InstallUnits(group, physicalregistry.PlantOf(group), runtimes, recording.Logged{}),
 		// START reads the operations of machines.
-		clusterregistry.Install(group, nil, nil, nil),
-		alarmregistry.Install(group),
+		talosregistry.InstallClusters(group, nil, nil, nil),
+		physicalregistry.InstallAlarms(group),
 		// Machines are a source of alarms.
-		machineregistry.Install(group, machineregistry.Dependencies{}),
+		talosregistry.InstallMachines(group, talosregistry.MachineDependencies{}),
 	))
 }
 
 func (s *server) admission() admission.Interface {
-	d := setup.Dependencies{
+	d := fieldplaneadmission.Dependencies{
 		Client:     s.client,
 		Informers:  s.informers,
 		Index:      s.index,
 		Authorizer: onlyAdministrator{},
-		Server:     setup.NewServerIdentity(serverUser),
-		Namespaces: terminating.NewNamespaces(s.cluster.host, s.hostInformers),
+		Server:     fieldplaneadmission.NewServerIdentity(serverUser),
+		Namespaces: fieldplaneadmission.NewNamespaces(s.cluster.host, s.hostInformers),
 	}
-	return admission.NewChainHandler(iomodulerules.New(d), permissionrules.New(d), deleteguard.New(d), unitguard.New(d))
+	return admission.NewChainHandler(
+		fieldplaneadmission.NewIOModuleRules(d),
+		fieldplaneadmission.NewPermissionRules(d),
+		fieldplaneadmission.NewDeleteGuard(d),
+		fieldplaneadmission.NewUnitGuard(d),
+	)
 }
 
 // onlyAdministrator grants the additional permissions that admission plugins ask for. All users may watch tags.

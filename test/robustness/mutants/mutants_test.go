@@ -78,7 +78,7 @@ func mutants() []mutant {
 		rule:    "Quiet/resumed",
 	}, {
 		name:    "the guard ignores ControlModules",
-		file:    "pkg/admission/unitguard/admission.go",
+		file:    "pkg/admission/unitguard.go",
 		correct: `if len(current.effects) > 0 {`,
 		faulty:  `if len(current.effects) > 0 && a.GetKind().Kind != "ControlModule" {`,
 		rule:    `\w+/\w+`,

@@ -8,18 +8,17 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
 // Run runs a controller until ctx ends, and returns when all its goroutines have ended. The handlers of the sources add keys to the queue.
 // The workers start when the handlers have seen all existing objects. The functions in beside run at the same time as the workers. If one
 // of them panics, the controller ends with an error.
-func Run(ctx context.Context, q Queue, sources []watch.Source, workers Workers, beside ...func(context.Context)) error {
+func Run(ctx context.Context, q Queue, sources []Source, workers Workers, beside ...func(context.Context)) error {
 	ctx = klog.NewContext(ctx, klog.FromContext(ctx).WithName(q.name))
 	defer q.ShutDown()
 
-	stop, synced, err := watch.Follow(ctx, sources...)
+	stop, synced, err := Follow(ctx, sources...)
 	defer stop()
 
 	if err != nil || !synced {

@@ -1,4 +1,4 @@
-// Package work is the frame of all controllers: a queue of keys, and workers that reconcile one key at a time.
+// Package work is the frame of all controllers: sources of events, a queue of keys, and workers that reconcile one key at a time.
 package work
 
 import (

@@ -16,7 +16,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -53,14 +52,14 @@ type Options struct {
 // Controller updates the ConfigMap.
 type Controller struct {
 	Options
-	sources []watch.Source
+	sources []work.Source
 	queue   work.Queue
 }
 
 // New returns a controller. The caller starts the informers.
 func New(o Options) *Controller {
 	c := &Controller{Options: o, queue: work.NewQueue(Name, firstRetry, lastRetry, o.Clock)}
-	c.sources = []watch.Source{watch.OnChange(o.Units, c.unitChanged)}
+	c.sources = []work.Source{work.OnChange(o.Units, c.unitChanged)}
 	return c
 }
 

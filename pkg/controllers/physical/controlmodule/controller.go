@@ -12,7 +12,6 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
@@ -52,17 +51,17 @@ type Options struct {
 type Controller struct {
 	Options
 
-	sources []watch.Source
+	sources []work.Source
 	queue   work.Queue
 }
 
 // New returns a controller. The caller starts the informers.
 func New(o Options) *Controller {
 	c := &Controller{Options: o, queue: work.NewQueue(Name, firstRetry, lastRetry, o.Clock)}
-	c.sources = []watch.Source{
-		watch.OnIndex(o.Index, c.indexChanged),
-		watch.OnChange(o.ControlModules, c.controlModuleChanged),
-		watch.OnChange(o.Units, c.unitChanged),
+	c.sources = []work.Source{
+		work.OnIndex(o.Index, c.indexChanged),
+		work.OnChange(o.ControlModules, c.controlModuleChanged),
+		work.OnChange(o.Units, c.unitChanged),
 	}
 	return c
 }

@@ -18,7 +18,6 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
@@ -71,7 +70,7 @@ type Controller struct {
 	Options
 	objects hosted.Objects
 
-	sources []watch.Source
+	sources []work.Source
 	// queue has the names of namespaces.
 	queue work.Queue
 }
@@ -83,18 +82,18 @@ func New(o Options) *Controller {
 		objects: hosted.Objects{Host: o.Host, Installation: o.Installation, Ours: isOurs, Program: "scan"},
 		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
-	c.sources = []watch.Source{
-		watch.OnChange(o.Scans, func(before, after *v1alpha1.DeviceScan) { c.enqueue(cmp.Or(after, before)) }),
-		watch.OnChange(o.Profiles, func(before, after *v1alpha1.DeviceProfile) { c.enqueue(cmp.Or(after, before)) }),
-		watch.OnChange(o.Modules, func(before, after *v1alpha1.IOModule) {
-			if !watch.SameSpec(before, after) {
+	c.sources = []work.Source{
+		work.OnChange(o.Scans, func(before, after *v1alpha1.DeviceScan) { c.enqueue(cmp.Or(after, before)) }),
+		work.OnChange(o.Profiles, func(before, after *v1alpha1.DeviceProfile) { c.enqueue(cmp.Or(after, before)) }),
+		work.OnChange(o.Modules, func(before, after *v1alpha1.IOModule) {
+			if !work.SameSpec(before, after) {
 				c.enqueue(cmp.Or(after, before))
 			}
 		}),
-		watch.OnChange(o.Pods, func(before, after *corev1.Pod) { c.deployedChanged(cmp.Or(after, before)) }),
-		watch.OnChange(o.ConfigMaps, func(before, after *corev1.ConfigMap) { c.deployedChanged(cmp.Or(after, before)) }),
-		watch.Synced(o.Nodes),
-		watch.Synced(o.Namespaces),
+		work.OnChange(o.Pods, func(before, after *corev1.Pod) { c.deployedChanged(cmp.Or(after, before)) }),
+		work.OnChange(o.ConfigMaps, func(before, after *corev1.ConfigMap) { c.deployedChanged(cmp.Or(after, before)) }),
+		work.Synced(o.Nodes),
+		work.Synced(o.Namespaces),
 	}
 	return c
 }

@@ -15,7 +15,6 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
@@ -54,7 +53,7 @@ type Options struct {
 // Controller sends the heartbeats.
 type Controller struct {
 	Options
-	sources []watch.Source
+	sources []work.Source
 	queue   work.Queue
 
 	mu  sync.Mutex
@@ -74,7 +73,7 @@ func New(o Options) *Controller {
 		due:     map[types.NamespacedName]beat{},
 		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
-	c.sources = []watch.Source{watch.OnChange(o.Controllers, c.controllerChanged)}
+	c.sources = []work.Source{work.OnChange(o.Controllers, c.controllerChanged)}
 	return c
 }
 

@@ -22,7 +22,6 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
@@ -77,7 +76,7 @@ type Controller struct {
 	unstored    *unstored
 	detections  *detections
 
-	sources []watch.Source
+	sources []work.Source
 	queue   work.Queue
 	// probes has the pods whose stream may be out of date.
 	probes work.Queue
@@ -101,12 +100,12 @@ func New(o Options) *Controller {
 		probes:      work.NewQueue(Name+"-probes", firstRetry, lastRetry, o.Clock),
 	}
 	c.streams = newStreams(o.Follow, o.Clock, c.enqueue, c.enqueueModulesOf, o.Distrusted)
-	c.sources = []watch.Source{
-		watch.OnChange(o.Modules, c.moduleChanged),
-		watch.OnChange(o.Controllers, c.controllerChanged),
-		watch.OnChange(o.Pods, c.podChanged),
-		watch.OnChange(o.ConfigMaps, c.configMapChanged),
-		watch.OnChange(o.Nodes, c.nodeChanged),
+	c.sources = []work.Source{
+		work.OnChange(o.Modules, c.moduleChanged),
+		work.OnChange(o.Controllers, c.controllerChanged),
+		work.OnChange(o.Pods, c.podChanged),
+		work.OnChange(o.ConfigMaps, c.configMapChanged),
+		work.OnChange(o.Nodes, c.nodeChanged),
 	}
 	o.Problems.Changes.Subscribe(c.enqueueModulesOf)
 	return c

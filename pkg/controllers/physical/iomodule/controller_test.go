@@ -32,7 +32,7 @@ import (
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
@@ -176,7 +176,7 @@ type site struct {
 	controller *Controller
 	// distrusted is the number of reports of a refused certificate.
 	distrusted      atomic.Int32
-	unstoredChanges watch.Topic[types.NamespacedName]
+	unstoredChanges work.Topic[types.NamespacedName]
 }
 
 func (s *site) distrust(namespace string) {
@@ -665,7 +665,7 @@ func TestThousandModulesOfOneProbe(t *testing.T) {
 		s.kube = informers.NewSharedInformerFactory(s.host, 0)
 		core := s.kube.Core().V1()
 		modules := s.informs.Physical().V1alpha1().IOModules()
-		var certificateErrors watch.Topic[string]
+		var certificateErrors work.Topic[string]
 		var problems networkprobe.Problems
 		probes := networkprobe.New(networkprobe.Options{
 			Dependencies: hosted.Dependencies{

@@ -20,7 +20,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
@@ -50,7 +49,7 @@ type Options struct {
 	// Silence returns the time since a probe last answered.
 	Silence hosted.Silence
 	// CertificateErrors has the namespaces in which a peer refused a certificate. No informer watches the Secrets.
-	CertificateErrors *watch.Topic[string]
+	CertificateErrors *work.Topic[string]
 	// Problems takes the reasons why probes have no pod.
 	Problems *Problems
 	// Rollout has the slots in which probes and runtimes are replaced.
@@ -67,7 +66,7 @@ type Controller struct {
 	objects hosted.Objects
 	room    *hosted.Room
 
-	sources []watch.Source
+	sources []work.Source
 	// queue has the names of namespaces.
 	queue work.Queue
 }
@@ -81,14 +80,14 @@ func New(o Options) *Controller {
 		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
 	c.room = hosted.NewRoom(c.objects, o.Template, o.Clock)
-	c.sources = []watch.Source{
-		watch.OnChange(o.Modules, c.moduleChanged),
-		watch.OnChange(o.Pods, c.deployedChanged),
-		watch.OnChange(o.ConfigMaps, c.deployedChanged),
-		watch.OnChange(o.Nodes, c.nodeChanged),
-		watch.OnChange(o.Controllers, c.controllerChanged),
-		watch.Synced(o.Namespaces),
-		watch.OnChange(o.Profiles, c.profileChanged),
+	c.sources = []work.Source{
+		work.OnChange(o.Modules, c.moduleChanged),
+		work.OnChange(o.Pods, c.deployedChanged),
+		work.OnChange(o.ConfigMaps, c.deployedChanged),
+		work.OnChange(o.Nodes, c.nodeChanged),
+		work.OnChange(o.Controllers, c.controllerChanged),
+		work.Synced(o.Namespaces),
+		work.OnChange(o.Profiles, c.profileChanged),
 	}
 	o.CertificateErrors.Subscribe(c.enqueue)
 	return c
@@ -106,14 +105,14 @@ func (c *Controller) enqueue(namespace string) {
 
 // moduleChanged ignores most changes of the status.
 func (c *Controller) moduleChanged(before, after *v1alpha1.IOModule) {
-	if !watch.SameSpec(before, after) || !slices.Equal(boundNamespaces(before), boundNamespaces(after)) ||
+	if !work.SameSpec(before, after) || !slices.Equal(boundNamespaces(before), boundNamespaces(after)) ||
 		(isRejected(after) && !isRejected(before)) {
 		c.enqueue(cmp.Or(after, before).Namespace)
 	}
 }
 
 func (c *Controller) profileChanged(before, after *v1alpha1.DeviceProfile) {
-	if !watch.SameSpec(before, after) {
+	if !work.SameSpec(before, after) {
 		c.enqueue(cmp.Or(after, before).Namespace)
 	}
 }

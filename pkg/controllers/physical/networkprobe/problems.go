@@ -5,13 +5,13 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
 // Problems explains why probes have no pod. The status of their modules shows it. The zero value is ready to use.
 type Problems struct {
 	// Changes has the probes whose problem began, changed or ended.
-	Changes watch.Topic[types.NamespacedName]
+	Changes work.Topic[types.NamespacedName]
 
 	messages sync.Map
 }

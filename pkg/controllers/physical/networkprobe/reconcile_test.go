@@ -27,7 +27,6 @@ import (
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
@@ -91,7 +90,7 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 		},
 		Controllers:       caches.Of(ours.Physical().V1alpha1().Controllers()),
 		Silence:           func(*corev1.Pod) time.Duration { return p.silent },
-		CertificateErrors: &watch.Topic[string]{},
+		CertificateErrors: &work.Topic[string]{},
 		Problems:          &Problems{},
 		Rollout:           hosted.NewRollout(p.clock),
 		PlanMove:          func(*corev1.Pod) (Move, bool) { return p.move, !p.needed },

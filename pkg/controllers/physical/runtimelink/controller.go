@@ -16,7 +16,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
@@ -74,7 +73,7 @@ type Options struct {
 // Controller keeps a session to each runtime. A Unit has several while a runtime replaces another one.
 type Controller struct {
 	Options
-	sources    []watch.Source
+	sources    []work.Source
 	queue      work.Queue
 	podsByUnit func(types.NamespacedName) []*corev1.Pod
 	delays     *delays
@@ -98,7 +97,7 @@ func New(o Options) *Controller {
 		sessions:      map[types.NamespacedName]map[types.UID]*session{},
 		gone:          map[types.NamespacedName][]*session{},
 	}
-	c.sources = []watch.Source{watch.OnChange(o.Pods, c.podChanged)}
+	c.sources = []work.Source{work.OnChange(o.Pods, c.podChanged)}
 	return c
 }
 

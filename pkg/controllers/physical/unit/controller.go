@@ -15,7 +15,6 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
@@ -52,12 +51,12 @@ type Options struct {
 	Runtimes       Runtimes
 	Evidence       Evidence
 	// ContactChanges has the Units for which Runtimes.Contacts has changed.
-	ContactChanges *watch.Topic[types.NamespacedName]
+	ContactChanges *work.Topic[types.NamespacedName]
 	// UnstoredChanges has the modules for which Evidence.Unstored has changed.
-	UnstoredChanges *watch.Topic[types.NamespacedName]
+	UnstoredChanges *work.Topic[types.NamespacedName]
 	// Outages has the operations of machines that refuse a START, and OutageChanges the TalosClusters for which that has changed.
 	Outages       Outages
-	OutageChanges *watch.Topic[types.NamespacedName]
+	OutageChanges *work.Topic[types.NamespacedName]
 	// Recorder writes Events into the host cluster.
 	Recorder record.EventRecorder
 	// Clock measures durations. Wall returns the time that is stored; users can set it.
@@ -99,7 +98,7 @@ type Controller struct {
 	// unreadable is the result of the last patrol.
 	unreadable atomic.Pointer[unreadable]
 
-	sources       []watch.Source
+	sources       []work.Source
 	queue         work.Queue
 	delayedEvents *delayedEvents
 }
@@ -115,12 +114,12 @@ func New(o Options) *Controller {
 	}
 	c.unreadable.Store(&unreadable{})
 	c.delayedEvents = &delayedEvents{recorder: o.Recorder, urgent: c.queue.UrgentWaits}
-	c.sources = []watch.Source{
-		watch.OnChange(o.Units, c.unitChanged),
-		watch.OnChange(o.ControlModules, c.controlModuleChanged),
+	c.sources = []work.Source{
+		work.OnChange(o.Units, c.unitChanged),
+		work.OnChange(o.ControlModules, c.controlModuleChanged),
 		// Faults do not pass through the index, where they would wait for the edits before them.
-		watch.OnChange(o.Modules, c.moduleChanged),
-		watch.OnIndex(o.Index, c.indexChanged),
+		work.OnChange(o.Modules, c.moduleChanged),
+		work.OnIndex(o.Index, c.indexChanged),
 	}
 	o.ContactChanges.Subscribe(c.queue.Add)
 	o.UnstoredChanges.Subscribe(func(module types.NamespacedName) { c.addUrgent(c.Index.UnitsOf(module)) })
@@ -217,7 +216,7 @@ func (c *Controller) moduleChanged(before, after metav1.Object) {
 	former, _ := before.(*v1alpha1.IOModule)
 	current, _ := after.(*v1alpha1.IOModule)
 	otherKind := former == nil && current == nil
-	if otherKind || (watch.SameSpec(former, current) && moduleOf(former).equal(moduleOf(current))) {
+	if otherKind || (work.SameSpec(former, current) && moduleOf(former).equal(moduleOf(current))) {
 		return
 	}
 	module := current

@@ -31,7 +31,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -394,9 +394,9 @@ func (e evidence) Detected(module types.NamespacedName) time.Time {
 }
 
 // topics returns the topics of a new leader. Only the last leader gets changes.
-func (p *plant) topics() (contacts, unstored *watch.Topic[types.NamespacedName]) {
-	contacts = &watch.Topic[types.NamespacedName]{}
-	unstored = &watch.Topic[types.NamespacedName]{}
+func (p *plant) topics() (contacts, unstored *work.Topic[types.NamespacedName]) {
+	contacts = &work.Topic[types.NamespacedName]{}
+	unstored = &work.Topic[types.NamespacedName]{}
 	p.runtimes.mu.Lock()
 	p.runtimes.changed = []func(types.NamespacedName){contacts.Publish}
 	p.runtimes.mu.Unlock()

@@ -11,14 +11,14 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // outages has one outage for all Units, or none. The cache may not have it yet.
 type outages struct {
 	stored, cached atomic.Bool
-	changes        watch.Topic[types.NamespacedName]
+	changes        work.Topic[types.NamespacedName]
 }
 
 func outageBlockers(exists bool) []v1alpha1.UnitBlocker {

@@ -22,7 +22,6 @@ import (
 	physicalclient "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
@@ -60,7 +59,7 @@ type Options struct {
 	// Silence returns the time since a runtime last answered.
 	Silence hosted.Silence
 	// CertificateErrors has the namespaces in which a peer refused a certificate. No informer watches the Secrets.
-	CertificateErrors *watch.Topic[string]
+	CertificateErrors *work.Topic[string]
 	// Rollout has the slots in which probes and runtimes are replaced.
 	Rollout  *hosted.Rollout
 	Recorder record.EventRecorder
@@ -77,7 +76,7 @@ type Controller struct {
 
 	overdue overduePods
 	quota   quota
-	sources []watch.Source
+	sources []work.Source
 	queue   work.Queue
 	// wake enqueues Units. Tests replace it.
 	wake func(units ...types.NamespacedName)
@@ -98,16 +97,16 @@ func New(o Options) *Controller {
 	}
 	c.room = hosted.NewRoom(c.objects, o.Template, o.Clock)
 	c.wake = c.enqueue
-	c.sources = []watch.Source{
-		watch.OnChange(o.Units, c.unitChanged),
-		watch.OnIndex(o.Index, c.indexChanged),
-		watch.OnChange(o.Modules, c.moduleChanged),
-		watch.OnChange(o.Pods, c.deployedChanged),
-		watch.OnChange(o.ConfigMaps, c.deployedChanged),
-		watch.OnChange(o.ProbePods, c.probeChanged),
-		watch.OnChange(o.Nodes, c.nodeChanged),
-		watch.OnChange(o.Namespaces, c.namespaceChanged),
-		watch.OnChange(o.Budgets, c.deployedChanged),
+	c.sources = []work.Source{
+		work.OnChange(o.Units, c.unitChanged),
+		work.OnIndex(o.Index, c.indexChanged),
+		work.OnChange(o.Modules, c.moduleChanged),
+		work.OnChange(o.Pods, c.deployedChanged),
+		work.OnChange(o.ConfigMaps, c.deployedChanged),
+		work.OnChange(o.ProbePods, c.probeChanged),
+		work.OnChange(o.Nodes, c.nodeChanged),
+		work.OnChange(o.Namespaces, c.namespaceChanged),
+		work.OnChange(o.Budgets, c.deployedChanged),
 	}
 	o.CertificateErrors.Subscribe(c.certificateRefused)
 	return c
@@ -146,7 +145,7 @@ func (c *Controller) unitChanged(before, after *v1alpha1.Unit) {
 	resolved := func(unit *v1alpha1.Unit) *metav1.Condition {
 		return meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionReferencesResolved)
 	}
-	if watch.SameSpec(before, after) && before.Status.RuntimePodUID == after.Status.RuntimePodUID && ready(before) == ready(after) &&
+	if work.SameSpec(before, after) && before.Status.RuntimePodUID == after.Status.RuntimePodUID && ready(before) == ready(after) &&
 		isActive(before) == isActive(after) && planNeedsOf(before) == planNeedsOf(after) &&
 		reflect.DeepEqual(resolved(before), resolved(after)) {
 		return

@@ -26,7 +26,7 @@ import (
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
@@ -40,7 +40,7 @@ func begin() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) }
 // plant has a host cluster with one namespace, and our own API. Only refresh updates the caches. The fake API servers
 // have no resourceVersions, preconditions or grace periods: deletions are immediate.
 type plant struct {
-	certificateErrors watch.Topic[string]
+	certificateErrors work.Topic[string]
 
 	t            *testing.T
 	host         *fake.Clientset
@@ -188,9 +188,9 @@ func (p *plant) kind(object metav1.Object) (string, cache.ResourceEventHandler) 
 func (p *plant) handler(source int) cache.ResourceEventHandler {
 	switch source {
 	case 1:
-		return watch.OnChange(nil, p.c.Index.Update).Handler
+		return work.OnChange(nil, p.c.Index.Update).Handler
 	case 2:
-		return watch.OnChange(nil, func(before, after metav1.Object) {
+		return work.OnChange(nil, func(before, after metav1.Object) {
 			former, _ := before.(*v1alpha1.IOModule)
 			current, _ := after.(*v1alpha1.IOModule)
 			p.c.moduleChanged(former, current)

@@ -32,7 +32,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
-	sourcewatch "github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -260,13 +259,13 @@ func (w *fixture) run() {
 // runSteps stands in for package taloscluster. It repeats a step after its pause, and when the spec of a cluster or a machine changes.
 func runSteps(ctx context.Context, b *Bootstrapper) error {
 	queue := work.NewQueue("bootstrap", time.Second, 30*time.Second, b.Clock)
-	sources := []sourcewatch.Source{
-		sourcewatch.OnChange(b.Clusters, func(before, after *v1alpha1.TalosCluster) {
-			if after != nil && (!sourcewatch.SameSpec(before, after) || before.Status.BundleHash != after.Status.BundleHash) {
+	sources := []work.Source{
+		work.OnChange(b.Clusters, func(before, after *v1alpha1.TalosCluster) {
+			if after != nil && (!work.SameSpec(before, after) || before.Status.BundleHash != after.Status.BundleHash) {
 				queue.Add(work.Key(after))
 			}
 		}),
-		sourcewatch.OnChange(b.Machines, func(before, after *v1alpha1.TalosMachine) {
+		work.OnChange(b.Machines, func(before, after *v1alpha1.TalosMachine) {
 			m := cmp.Or(after, before)
 			queue.Add(types.NamespacedName{Namespace: m.Namespace, Name: m.Spec.ClusterRef.Name})
 		}),

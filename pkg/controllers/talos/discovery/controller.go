@@ -14,7 +14,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
@@ -69,7 +68,7 @@ type Controller struct {
 	findings  *findings
 	creations *creations
 
-	sources []watch.Source
+	sources []work.Source
 	// queue has the machines whose condition SharesHardware may be out of date.
 	queue work.Queue
 	// unswept has the clusters whose status must show why no sweep runs.
@@ -88,13 +87,13 @@ func New(o Options) *Controller {
 		queue:      work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 		unswept:    work.NewQueue(Name+"-clusters", firstRetry, lastRetry, o.Clock),
 	}
-	c.sources = []watch.Source{
+	c.sources = []work.Source{
 		{Informer: o.Clusters, Handler: cache.ResourceEventHandlerDetailedFuncs{
 			AddFunc:    c.clusterAdded,
 			UpdateFunc: c.clusterUpdated,
 			DeleteFunc: c.clusterDeleted,
 		}},
-		watch.OnChange(o.Machines, c.machineChanged),
+		work.OnChange(o.Machines, c.machineChanged),
 	}
 	return c
 }

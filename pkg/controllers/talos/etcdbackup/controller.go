@@ -11,7 +11,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/backuploop"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
@@ -44,17 +43,17 @@ type Options struct {
 type Controller struct {
 	Options
 
-	sources []watch.Source
+	sources []work.Source
 	loop    *backuploop.Loop
 }
 
 // New returns a controller. The caller starts the informers.
 func New(o Options) *Controller {
 	c := &Controller{Options: o, loop: backuploop.New(Name, o.Volume, o.Recorder, o.Clock)}
-	c.sources = []watch.Source{
-		watch.OnChange(o.Clusters, c.clusterChanged),
+	c.sources = []work.Source{
+		work.OnChange(o.Clusters, c.clusterChanged),
 		// The first backup waits until the cache has the machines.
-		watch.OnChange(o.Machines, func(_, _ *v1alpha1.TalosMachine) {}),
+		work.OnChange(o.Machines, func(_, _ *v1alpha1.TalosMachine) {}),
 	}
 	return c
 }
@@ -70,7 +69,7 @@ func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
 	if after == nil || (after.Spec.Backup == nil && hadNone && condition(after) == nil) {
 		return
 	}
-	if !watch.SameSpec(before, after) || hasEtcd(before) != hasEtcd(after) || !requestedAt(before).Equal(requestedAt(after)) {
+	if !work.SameSpec(before, after) || hasEtcd(before) != hasEtcd(after) || !requestedAt(before).Equal(requestedAt(after)) {
 		c.loop.Queue.Add(work.Key(after))
 	}
 }

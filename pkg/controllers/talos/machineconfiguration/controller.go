@@ -10,7 +10,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
@@ -58,16 +57,16 @@ type Options struct {
 type Controller struct {
 	Options
 
-	sources []watch.Source
+	sources []work.Source
 	queue   work.Queue
 }
 
 // New returns a controller. The caller starts the informers.
 func New(o Options) *Controller {
 	c := &Controller{Options: o, queue: work.NewQueue(Name, firstRetry, lastRetry, o.Clock)}
-	c.sources = []watch.Source{
-		watch.OnChange(o.Machines, c.machineChanged),
-		watch.OnChange(o.Clusters, c.clusterChanged),
+	c.sources = []work.Source{
+		work.OnChange(o.Machines, c.machineChanged),
+		work.OnChange(o.Clusters, c.clusterChanged),
 	}
 	return c
 }

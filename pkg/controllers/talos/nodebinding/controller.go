@@ -17,7 +17,6 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 )
@@ -54,17 +53,17 @@ type Options struct {
 type Controller struct {
 	Options
 
-	sources []watch.Source
+	sources []work.Source
 	queue   work.Queue
 }
 
 // New returns a controller. The caller starts the informers.
 func New(o Options) *Controller {
 	c := &Controller{Options: o, queue: work.NewQueue(Name, firstRetry, lastRetry, o.Clock)}
-	c.sources = []watch.Source{
-		watch.OnChange(o.Machines, c.objectChanged),
-		watch.OnChange(o.Controllers, c.objectChanged),
-		watch.OnChange(o.Nodes, c.objectChanged),
+	c.sources = []work.Source{
+		work.OnChange(o.Machines, c.objectChanged),
+		work.OnChange(o.Controllers, c.objectChanged),
+		work.OnChange(o.Nodes, c.objectChanged),
 	}
 	return c
 }

@@ -25,7 +25,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/evacuation"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/watch"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/bootstrap"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/fleet"
@@ -125,7 +124,7 @@ type Controller struct {
 	started   time.Time
 	bootstrap *bootstrap.Bootstrapper
 	memories  memories
-	sources   []watch.Source
+	sources   []work.Source
 	queue     work.Queue
 	// countQueue has the clusters whose counts of machines may have changed.
 	countQueue work.Queue
@@ -140,10 +139,10 @@ func New(o Options) *Controller {
 		queue:      work.NewQueue(Name, firstRetry, waitingInterval, o.Clock),
 		countQueue: work.NewQueue(Name+"-counts", firstRetry, waitingInterval, o.Clock),
 	}
-	c.sources = []watch.Source{
-		watch.OnChange(o.Clusters, c.clusterChanged),
-		watch.OnChange(o.Machines, c.machineChanged),
-		watch.OnChange(o.HostNodes, c.nodeChanged),
+	c.sources = []work.Source{
+		work.OnChange(o.Clusters, c.clusterChanged),
+		work.OnChange(o.Machines, c.machineChanged),
+		work.OnChange(o.HostNodes, c.nodeChanged),
 	}
 	return c
 }
@@ -168,7 +167,7 @@ func (c *Controller) clusterChanged(before, after *v1alpha1.TalosCluster) {
 	} else {
 		c.countQueue.Add(key)
 	}
-	if !watch.SameSpec(before, after) || !equality.Semantic.DeepEqual(clusterInputs(before), clusterInputs(after)) {
+	if !work.SameSpec(before, after) || !equality.Semantic.DeepEqual(clusterInputs(before), clusterInputs(after)) {
 		c.queue.Add(key)
 	}
 }
@@ -190,7 +189,7 @@ func clusterInputs(cluster *v1alpha1.TalosCluster) []any {
 
 func (c *Controller) machineChanged(before, after *v1alpha1.TalosMachine) {
 	m := cmp.Or(after, before)
-	unchanged := watch.SameSpec(before, after) && equality.Semantic.DeepEqual(machineInputs(before), machineInputs(after))
+	unchanged := work.SameSpec(before, after) && equality.Semantic.DeepEqual(machineInputs(before), machineInputs(after))
 	switch {
 	case unchanged:
 	case machines.Approved(m) || v1alpha1.IsConfigured(m):

@@ -22,7 +22,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/probe"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
-	"github.com/fieldplane/fieldplane/pkg/field/probe/remote"
 	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
@@ -119,10 +118,10 @@ type unit struct {
 
 func (p *plant) newUnit(seed uint64) *unit {
 	drivers := p.drivers(uint32(2 + seed))
-	var via *remote.Probe
+	var via *probeclient.Remote
 	if p.credentials != nil {
 		client := probeclient.New(probeAddress, "site", *p.credentials, p.network.Dial, clock.RealClock{})
-		via = remote.New(probeAddress, client, fmt.Sprint("unit-", seed))
+		via = probeclient.NewRemote(probeAddress, client, fmt.Sprint("unit-", seed))
 		p.t.Cleanup(via.Close)
 	}
 	u := &unit{plant: p, store: NewStore(clock.RealClock{})}

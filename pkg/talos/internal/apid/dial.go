@@ -1,6 +1,6 @@
 // Package apid opens a single connection to the API of a Talos node. The client of Talos's machinery package connects
 // lazily, reconnects automatically, and returns errors only as text. This package connects immediately, never
-// reconnects, and returns typed errors.
+// reconnects, and returns typed errors. It also makes texts from nodes safe to display.
 package apid
 
 import (
@@ -15,8 +15,6 @@ import (
 	"strconv"
 
 	"github.com/siderolabs/talos/pkg/machinery/constants"
-
-	"github.com/fieldplane/fieldplane/pkg/talos/internal/remark"
 )
 
 // DialTCP connects to an IP address with an optional port, 50000 by default. It neither resolves names nor uses a proxy.
@@ -40,7 +38,7 @@ func addrPort(address string) (netip.AddrPort, error) {
 	}
 	addr, err := netip.ParseAddr(address)
 	if err != nil {
-		return netip.AddrPort{}, fmt.Errorf("%s must be an IP address with an optional port", strconv.Quote(remark.Clean(address)))
+		return netip.AddrPort{}, fmt.Errorf("%s must be an IP address with an optional port", strconv.Quote(Clean(address)))
 	}
 	return netip.AddrPortFrom(addr, constants.ApidPort), nil
 }

@@ -1,0 +1,178 @@
+package admission
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/apiserver/pkg/warning"
+)
+
+// Apply records say who has set a field: managedFields, and the annotation of kubectl apply (I-13, S-16). They decide which fields the
+// next apply removes. So a user who may not change a field must not change its records either. The server keeps the stored records and
+// does not refuse the write, because tools change records with each manifest.
+
+const (
+	lastApplied = corev1.LastAppliedConfigAnnotation
+	// fieldPrefix begins the name of a field in managedFields.
+	fieldPrefix = "f:"
+)
+
+// changesApplyRecords reports whether a write changes a record of the spec, the finalizers or the owners. stored is empty for a new object.
+func changesApplyRecords(stored, sent metav1.Object) bool {
+	_, annotationChanged := keptAnnotation(stored, sent, nil)
+	_, entriesChanged := keptEntries(stored, sent, nil)
+	return annotationChanged || entriesChanged
+}
+
+// keepApplyRecords gives the sent object the stored records of the spec, the finalizers and the owners. It warns that the user lacks the
+// verb. open has the fields that the user may change. Only direct members of the spec count, such as "spec.role".
+func keepApplyRecords(ctx context.Context, stored, sent metav1.Object, open []string, verb string) {
+	annotation, annotationChanged := keptAnnotation(stored, sent, open)
+	if annotationChanged {
+		annotations := map[string]string{}
+		maps.Copy(annotations, sent.GetAnnotations())
+		annotations[lastApplied] = annotation
+		sent.SetAnnotations(annotations)
+	}
+	entries, entriesChanged := keptEntries(stored, sent, open)
+	if entriesChanged {
+		sent.SetManagedFields(entries)
+	}
+	if annotationChanged || entriesChanged {
+		warning.AddWarning(ctx, "", fmt.Sprintf("guarded fields keep their field managers: a change needs the verb %q", verb))
+	}
+}
+
+// keptAnnotation returns the sent annotation with the guarded parts of the stored one, and whether these differ.
+func keptAnnotation(stored, sent metav1.Object, open []string) (string, bool) {
+	before := stored.GetAnnotations()[lastApplied]
+	after := sent.GetAnnotations()[lastApplied]
+	kept, changed := keptRecord(before, after, "", open)
+	// kubectl also needs the version and the kind in the annotation.
+	if changed && decodeRecord(after) == nil {
+		return before, true
+	}
+	return kept, changed
+}
+
+// keptEntries returns the sent managedFields with the guarded parts of the stored ones, and whether these differ.
+func keptEntries(stored, sent metav1.Object, open []string) ([]metav1.ManagedFieldsEntry, bool) {
+	entries := slices.Clone(sent.GetManagedFields())
+	for _, entry := range stored.GetManagedFields() {
+		if indexOfEntry(entries, entry) < 0 {
+			entry.FieldsV1 = nil
+			entries = append(entries, entry)
+		}
+	}
+	var kept []metav1.ManagedFieldsEntry
+	anyChanged := false
+	for _, entry := range entries {
+		before := ""
+		if i := indexOfEntry(stored.GetManagedFields(), entry); i >= 0 {
+			before = fieldsOf(stored.GetManagedFields()[i])
+		}
+		fields, changed := keptRecord(before, fieldsOf(entry), fieldPrefix, open)
+		anyChanged = anyChanged || changed
+		if fields != "" && fields != "{}" {
+			entry.FieldsV1 = metav1.NewFieldsV1(fields)
+			kept = append(kept, entry)
+		}
+	}
+	return kept, anyChanged
+}
+
+// indexOfEntry returns the position of the entry of the same manager, or -1.
+func indexOfEntry(entries []metav1.ManagedFieldsEntry, entry metav1.ManagedFieldsEntry) int {
+	return slices.IndexFunc(entries, func(other metav1.ManagedFieldsEntry) bool {
+		sameWriter := other.Manager == entry.Manager && other.Operation == entry.Operation
+		return sameWriter && other.Subresource == entry.Subresource && other.APIVersion == entry.APIVersion
+	})
+}
+
+func fieldsOf(entry metav1.ManagedFieldsEntry) string {
+	if entry.FieldsV1 == nil {
+		return ""
+	}
+	return entry.FieldsV1.GetRawString()
+}
+
+// keptRecord returns the sent JSON with the guarded parts of the stored JSON, and whether these differ. prefix begins each field's name.
+func keptRecord(storedText, sentText, prefix string, open []string) (string, bool) {
+	if storedText == sentText {
+		return sentText, false
+	}
+	stored := decodeRecord(storedText)
+	sent := map[string]any{}
+	maps.Copy(sent, decodeRecord(sentText))
+	changed := false
+	for _, path := range guardedPaths(prefix, open, stored, sent) {
+		before, had, _ := unstructured.NestedFieldNoCopy(stored, path...)
+		after, has, _ := unstructured.NestedFieldNoCopy(sent, path...)
+		if had != has || !reflect.DeepEqual(before, after) {
+			replaceInRecord(sent, path, before, had)
+			changed = true
+		}
+	}
+	if !changed {
+		return sentText, false
+	}
+	text, _ := json.Marshal(sent) // It cannot fail for decoded JSON.
+	return string(text), true
+}
+
+// decodeRecord returns nil unless the text is a JSON object. Such a text records nothing.
+func decodeRecord(text string) map[string]any {
+	var record map[string]any
+	if utiljson.Unmarshal([]byte(text), &record) != nil {
+		return nil
+	}
+	return record
+}
+
+// guardedPaths returns the paths in records that must keep their stored values.
+func guardedPaths(prefix string, open []string, records ...map[string]any) [][]string {
+	metadata := prefix + "metadata"
+	paths := [][]string{{metadata, prefix + "finalizers"}, {metadata, prefix + "ownerReferences"}}
+	if len(open) == 0 {
+		// The first server-side apply of kubectl takes over all fields from the managers of this annotation.
+		paths = append(paths, []string{metadata, prefix + "annotations", prefix + lastApplied})
+	}
+	for _, record := range records {
+		spec, _ := record[prefix+"spec"].(map[string]any)
+		for key := range spec {
+			name, isField := strings.CutPrefix(key, prefix)
+			if isField && !slices.Contains(open, "spec."+name) {
+				paths = append(paths, []string{prefix + "spec", key})
+			}
+		}
+	}
+	return paths
+}
+
+// replaceInRecord sets or removes the value at a path. It also removes parents that become empty, because they would be records themselves.
+func replaceInRecord(record map[string]any, path []string, value any, exists bool) {
+	key := path[0]
+	if len(path) > 1 {
+		inner, isMap := record[key].(map[string]any)
+		if !isMap {
+			inner = map[string]any{}
+		}
+		replaceInRecord(inner, path[1:], value, exists)
+		value = inner
+		exists = len(inner) > 0
+	}
+	if exists {
+		record[key] = value
+	} else {
+		delete(record, key)
+	}
+}

@@ -1,0 +1,76 @@
+package admission
+
+import (
+	"context"
+
+	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/admission/plugin/namespace/lifecycle"
+	"k8s.io/apiserver/pkg/admission/plugin/resourcequota"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// ExemptSafety returns a decorator that exempts safety-relevant requests from a plugin of Kubernetes, so that the configuration of the host
+// cluster cannot block them. Policies, webhooks, quotas and NamespaceLifecycle do not see the commands HOLD, STOP and ABORT, nor the
+// server's writes to the status of Units and IOModules. ResourceQuota sees no writes of the server.
+// NamespaceLifecycle still checks the Alarms that the server creates, so a terminating namespace gets no new Alarm.
+// The fieldplane plugins see all requests.
+func ExemptSafety(server ServerIdentity) admission.Decorator {
+	return admission.DecoratorFunc(func(handler admission.Interface, name string) admission.Interface {
+		return &exemptPlugin{Interface: handler, server: server, name: name}
+	})
+}
+
+// exemptPlugin is an admission plugin that does not see exempt requests.
+type exemptPlugin struct {
+	admission.Interface
+	server ServerIdentity
+	name   string
+}
+
+var (
+	_ admission.MutationInterface   = &exemptPlugin{}
+	_ admission.ValidationInterface = &exemptPlugin{}
+)
+
+// Admit implements admission.MutationInterface.
+func (p *exemptPlugin) Admit(ctx context.Context, a admission.Attributes, o admission.ObjectInterfaces) error {
+	mutating, ok := p.Interface.(admission.MutationInterface)
+	if !ok || p.exempts(a) {
+		return nil
+	}
+	return mutating.Admit(ctx, a, o)
+}
+
+// Validate implements admission.ValidationInterface.
+func (p *exemptPlugin) Validate(ctx context.Context, a admission.Attributes, o admission.ObjectInterfaces) error {
+	validating, ok := p.Interface.(admission.ValidationInterface)
+	if !ok || p.exempts(a) {
+		return nil
+	}
+	return validating.Validate(ctx, a, o)
+}
+
+func (p *exemptPlugin) exempts(a admission.Attributes) bool {
+	if p.name == resourcequota.PluginName && p.server.Is(a.GetUserInfo()) {
+		return true
+	}
+	resource := a.GetResource().GroupResource()
+	switch {
+	case resource == physical.Resource("units") && a.GetSubresource() == "command" && a.GetOperation() == admission.Create:
+		return stops(a)
+	case resource == physical.Resource("units"), resource == physical.Resource("iomodules"):
+		return a.GetSubresource() == "status" && a.GetOperation() == admission.Update && p.server.Is(a.GetUserInfo())
+	case resource == physical.Resource("alarms"):
+		needsNamespace := p.name == lifecycle.PluginName && a.GetOperation() == admission.Create
+		return p.server.Is(a.GetUserInfo()) && !needsNamespace
+	}
+	return false
+}
+
+// stops reports whether the request is HOLD, STOP or ABORT. It checks the decoded command, because callers control all other parts of a
+// request.
+func stops(a admission.Attributes) bool {
+	command, ok := a.GetObject().(*physical.UnitCommand)
+	return ok && command.Spec.Command.Stops()
+}

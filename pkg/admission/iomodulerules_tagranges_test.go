@@ -1,0 +1,98 @@
+package admission
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/admission"
+	clienttesting "k8s.io/client-go/testing"
+	"k8s.io/utils/ptr"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+)
+
+// Req: S-06
+func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
+	pump := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: physical.IOModuleSpec{
+		Protocol: physical.ProtocolModbus,
+		Channels: []physical.Channel{{Name: "flow", Address: "holding:1", Range: &physical.ValueRange{Low: ptr.To(10.)}}},
+	}}
+	for _, tc := range []struct {
+		name, module, holdValue string
+		broken                  bool
+		refused                 func(error) bool
+	}{
+		{"inside", "pump", "10", false, nil},
+		{"outside", "pump", "0", false, apierrors.IsInvalid},
+		{"module that does not exist yet", "valve", "0", false, nil},
+		{"unreadable module", "pump", "10", true, apierrors.IsServiceUnavailable},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			client := fake.NewSimpleClientset(pump)
+			if tc.broken {
+				client.PrependReactor("get", "iomodules", func(clienttesting.Action) (bool, runtime.Object, error) {
+					return true, nil, errors.New("the store is away")
+				})
+			}
+			rules := NewIOModuleRules(Dependencies{Client: client})
+			module := &physical.ControlModule{
+				ObjectMeta: metav1.ObjectMeta{Name: "dosing"}, Spec: physical.ControlModuleSpec{Tags: []physical.Tag{
+					{
+						Name:        "rate",
+						IOModuleRef: physical.IOModuleReference{Name: tc.module},
+						Address:     "holding:1",
+						Access:      physical.AccessReadWrite,
+						HoldValue:   &tc.holdValue,
+					},
+				}},
+			}
+			err := rules.Validate(t.Context(), admission.NewAttributesRecord(module, nil, schema.GroupVersionKind{}, "site-a", "dosing",
+				schema.GroupVersionResource{Group: physical.GroupName, Version: "v1alpha1", Resource: "controlmodules"}, "",
+				admission.Create, nil, false, nil), nil)
+			assert.Equal(t, tc.refused == nil, err == nil)
+			if err != nil {
+				assert.True(t, tc.refused(err), err)
+			}
+			if apierrors.IsInvalid(err) {
+				assert.ErrorContains(t, err,
+					"spec.tags[0].holdValue: Invalid value: \"0\": must be in the range of channel flow: at least 10")
+			}
+		})
+	}
+}
+
+// The channel's range may be newer than the tag. Users can still change the ControlModule's metadata.
+//
+// Req: S-06
+func TestUnchangedTagsAreNotRefused(t *testing.T) {
+	client := fake.NewSimpleClientset(&physical.IOModule{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump"}, Spec: physical.IOModuleSpec{
+			Protocol: physical.ProtocolModbus,
+			Channels: []physical.Channel{{Name: "flow", Address: "holding:1", Range: &physical.ValueRange{Low: ptr.To(10.)}}},
+		},
+	})
+	rules := NewIOModuleRules(Dependencies{Client: client})
+	stored := &physical.ControlModule{
+		ObjectMeta: metav1.ObjectMeta{Name: "dosing", Finalizers: []string{"example.com/last"}}, Spec: physical.ControlModuleSpec{
+			Tags: []physical.Tag{{
+				Name: "rate", IOModuleRef: physical.IOModuleReference{Name: "pump"}, Address: "holding:1", HoldValue: ptr.To("0"),
+			}},
+		},
+	}
+	update := func(change func(*physical.ControlModule)) error {
+		updated := stored.DeepCopy()
+		change(updated)
+		return rules.Validate(t.Context(), admission.NewAttributesRecord(updated, stored, schema.GroupVersionKind{}, "site-a", "dosing",
+			schema.GroupVersionResource{Group: physical.GroupName, Version: "v1alpha1", Resource: "controlmodules"}, "", admission.Update,
+			nil, false, nil), nil)
+	}
+	assert.NoError(t, update(func(m *physical.ControlModule) { m.Finalizers = nil }), "without its finalizer")
+	err := update(func(m *physical.ControlModule) { m.Spec.Tags[0].HoldValue = ptr.To("1") })
+	assert.True(t, apierrors.IsInvalid(err), "another hold value: %v", err)
+}

@@ -1,0 +1,92 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apiserver/pkg/admission"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// validateCluster requires the verb, for all machines of the namespace, if a write to a TalosCluster changes its patches or its installer,
+// or if it is not harmless to approved machines. Otherwise users who may edit clusters could approve machines indirectly.
+func (p *MachineApproval) validateCluster(ctx context.Context, a admission.Attributes) error {
+	cluster, ok := a.GetObject().(*talos.TalosCluster)
+	if !ok {
+		return apierrors.NewInternalError(fmt.Errorf("%s: expected a TalosCluster, have %T", machineApprovalName, a.GetObject()))
+	}
+	action := "create "
+	stored := &talos.TalosCluster{}
+	if a.GetOperation() == admission.Update {
+		if stored, ok = a.GetOldObject().(*talos.TalosCluster); !ok {
+			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosCluster, have %T", machineApprovalName,
+				a.GetOldObject()))
+		}
+		fields := guardedChanges(stored, cluster, harmless)
+		// The server pauses upgrades after a restore of its store.
+		changesOnlyPause := slices.Equal(fields, []string{"spec.upgrade.pauseBeforeNextMachine"})
+		pausesUpgrades := changesOnlyPause && cluster.Spec.Upgrade.PauseBeforeNextMachine
+		if len(fields) == 0 || (pausesUpgrades && p.server.Is(a.GetUserInfo())) {
+			return nil
+		}
+		action = "change " + strings.Join(fields, ", ") + " of "
+	}
+	if fields := guardedChanges(stored, cluster, openInEmptyCluster); len(fields) > 0 {
+		action = fmt.Sprintf("set or change %s of TalosCluster %q", strings.Join(fields, ", "), cluster.Name)
+		return p.requireForCluster(ctx, a, cluster, action)
+	}
+
+	// Record the edit before listing the approved machines, so that a simultaneous approval sees it.
+	key := a.GetNamespace() + "/" + cluster.Name
+	remove := func() {}
+	if !a.IsDryRun() && !p.server.Is(a.GetUserInfo()) {
+		remove = p.edits.add(key)
+	}
+	keep := false
+	defer func() {
+		if !keep {
+			remove()
+		}
+	}()
+
+	approved, err := approvedMachineNames(ctx, p.client, a.GetNamespace(), cluster.Name)
+	switch {
+	case err != nil:
+		return listError(a.GetNamespace(), cluster.Name, err)
+	case len(approved) == 0 && (a.IsDryRun() || p.server.Is(a.GetUserInfo())):
+		return nil
+	}
+	reason := "has approved machines: " + formatNames(approved)
+	if len(approved) == 0 {
+		reason = "is getting its first approved machine now"
+	}
+	action += fmt.Sprintf("TalosCluster %q, which %s", cluster.Name, reason)
+	refusal := p.requireForCluster(ctx, a, cluster, action)
+	if refusal != nil && len(approved) == 0 && !p.approvals.exist(key) {
+		// The cluster has no approved machines. Keep the edit on record until it is stored, so that no machine is approved before.
+		keep = true
+		return nil
+	}
+	return refusal
+}
+
+func listError(namespace, cluster string, err error) error {
+	return apierrors.NewServiceUnavailable(
+		fmt.Sprintf("could not list the approved machines of TalosCluster %s/%s, try again: %v", namespace, cluster, err))
+}
+
+// requireForCluster requires the verb for all machines of the namespace. action is the end of the error message.
+func (p *MachineApproval) requireForCluster(ctx context.Context, a admission.Attributes, cluster *talos.TalosCluster, action string) error {
+	if p.server.Is(a.GetUserInfo()) {
+		return apierrors.NewForbidden(a.GetResource().GroupResource(), cluster.Name,
+			errors.New("only users can approve, not the fieldplane server: it cannot "+action))
+	}
+	return requirePermission(ctx, p.authorizer, a, permission{
+		Verb: approveVerb, Resource: machinesResource, Subresource: approvalSubresource, Object: cluster.Name, To: action,
+	})
+}

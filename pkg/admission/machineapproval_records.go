@@ -1,0 +1,64 @@
+package admission
+
+import (
+	"context"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apiserver/pkg/admission"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// Admit implements admission.MutationInterface. It keeps the records of the fields that the user may not change.
+func (p *MachineApproval) Admit(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
+	// A subresource changes only the records of its own fields.
+	if a.GetSubresource() != "" || p.server.Is(a.GetUserInfo()) {
+		return nil
+	}
+	var sent metav1.Object
+	needed := permission{Verb: approveVerb, Resource: machinesResource, Subresource: approvalSubresource}
+	switch object := a.GetObject().(type) {
+	case *talos.TalosMachine:
+		sent = object
+		needed.Name = object.Name
+	case *talos.TalosCluster:
+		sent = object
+	default:
+		return nil
+	}
+	stored, exists := a.GetOldObject().(metav1.Object)
+	if !exists {
+		stored = &metav1.ObjectMeta{}
+	}
+	if !changesApplyRecords(stored, sent) {
+		return nil
+	}
+	if err := requirePermission(ctx, p.authorizer, a, needed); !apierrors.IsForbidden(err) {
+		return err
+	}
+	open, err := p.openFields(ctx, a.GetNamespace(), stored, sent)
+	if err != nil {
+		return err
+	}
+	keepApplyRecords(ctx, stored, sent, open, approveVerb)
+	return nil
+}
+
+// openFields returns the fields that an editor may change before the approval, or nil after it.
+func (p *MachineApproval) openFields(ctx context.Context, namespace string, stored, sent metav1.Object) ([]string, error) {
+	if _, isMachine := sent.(*talos.TalosMachine); isMachine {
+		if machine, exists := stored.(*talos.TalosMachine); exists && talos.IsApproved(machine) {
+			return nil, nil
+		}
+		return openInPendingMachine, nil
+	}
+	approved, err := approvedMachineNames(ctx, p.client, namespace, sent.GetName())
+	switch {
+	case err != nil:
+		return nil, listError(namespace, sent.GetName(), err)
+	case len(approved) > 0:
+		return nil, nil
+	}
+	return openInEmptyCluster, nil
+}

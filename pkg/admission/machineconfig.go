@@ -1,0 +1,55 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/admission"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+)
+
+const machineConfigName = "MachineConfig"
+
+// MachineConfig refuses writes to TalosClusters and TalosMachines that would give a machine a configuration that is not valid, or that does
+// not fit its hardware or its cluster. It renders the configurations and checks the results (L-09). It must run after MachineApproval, so
+// that only approvers can make it render all machines of a cluster.
+type MachineConfig struct {
+	*admission.Handler
+	client  versioned.Interface
+	secrets *bundle.Store
+}
+
+// NewMachineConfig returns the plugin MachineConfig.
+func NewMachineConfig(d Dependencies) *MachineConfig {
+	return &MachineConfig{Handler: admission.NewHandler(admission.Create, admission.Update), client: d.Client, secrets: d.ClusterSecrets}
+}
+
+// Validate implements admission.ValidationInterface. It checks only what a write changes, so that an object can still be written if a
+// Secret or the hardware has changed.
+func (p *MachineConfig) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
+	var errs field.ErrorList
+	var err error
+	var name string
+	switch object := a.GetObject().(type) {
+	case *talos.TalosCluster:
+		stored, _ := a.GetOldObject().(*talos.TalosCluster)
+		name = object.Name
+		errs, err = p.validateCluster(ctx, stored, object)
+	case *talos.TalosMachine:
+		stored, _ := a.GetOldObject().(*talos.TalosMachine)
+		name = object.Name
+		errs, err = p.validateMachine(ctx, stored, object)
+	}
+	switch {
+	case err != nil:
+		return apierrors.NewServiceUnavailable(fmt.Sprintf("could not check the configuration of %s, try again: %v", name, err))
+	case len(errs) > 0:
+		return apierrors.NewInvalid(a.GetKind().GroupKind(), name, errs)
+	}
+	return nil
+}

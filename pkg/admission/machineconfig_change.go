@@ -1,0 +1,142 @@
+package admission
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/warning"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// configChange is the effect of a write on the configuration of one machine.
+type configChange struct {
+	former, in render.Input
+	// before is empty if the machine had no configuration.
+	before, after       render.PreviewResult
+	beforeErr, afterErr error
+}
+
+// newConfigChange renders a machine before and after a write. former has no cluster if the machine had no configuration.
+func newConfigChange(former, in render.Input) configChange {
+	c := configChange{former: former, in: in}
+	c.after, c.afterErr = render.Preview(in)
+	if former.Cluster != nil {
+		c.before, c.beforeErr = render.Preview(former)
+	}
+	return c
+}
+
+// checkRendering refuses a configuration that cannot be rendered. It only warns if the former one failed too, because a repair can take
+// several writes.
+func (c configChange) checkRendering(ctx context.Context) *field.Error {
+	if c.beforeErr == nil {
+		return notRendered(c.afterErr)
+	}
+	warning.AddWarning(ctx, "", "the configuration still cannot be rendered: "+render.Explain(c.afterErr))
+	return nil
+}
+
+// checkExample checks what all machines of a role get.
+func (c configChange) checkExample(ctx context.Context) *field.Error {
+	claims := render.NewClaims(c.after.Claims, c.before.Claims)
+	switch i := slices.IndexFunc(claims, render.Claim.Exclusive); {
+	case c.afterErr != nil:
+		invalid := c.checkRendering(ctx)
+		if invalid != nil && c.in.Machine.Spec.Role == v1alpha1.RoleWorker {
+			// The control plane was checked first.
+			invalid.Detail += ". If a patch is only for control planes, give it role: controlplane"
+		}
+		if c.in.Secrets == nil {
+			return unlessSecretsMayHelp(ctx, c.in, invalid)
+		}
+		return invalid
+	case i >= 0:
+		return invalidPatches(fmt.Sprintf("must not set the same %s for all; set spec.network of each TalosMachine", claims[i].What))
+	}
+	return cmp.Or(c.checkUnique(), c.checkTaints())
+}
+
+// checkApproved checks the configuration of an approved machine against its cluster.
+func (c configChange) checkApproved(ctx context.Context) *field.Error {
+	if c.afterErr != nil {
+		return c.checkRendering(ctx)
+	}
+	checkEffect := func() *field.Error { return c.checkEffect(ctx) }
+	for _, check := range []func() *field.Error{c.checkVersion, c.checkNetwork, c.checkUnique, checkEffect} {
+		if invalid := check(); invalid != nil {
+			return invalid
+		}
+	}
+	// A machine that is adopted keeps what it has.
+	if status := c.in.Machine.Status; status.Hardware == nil && status.Configuration == nil {
+		return nil
+	}
+	return c.checkTaints()
+}
+
+// checkVersion applies the rules for spec.kubernetesVersion to images that patches choose.
+func (c configChange) checkVersion() *field.Error {
+	from := c.before.KubernetesVersion
+	to := c.after.KubernetesVersion
+	if to == "" || to == from {
+		return nil
+	}
+	if err := render.ValidateUpgrade(from, to, &c.in.Cluster.Spec, c.in.Machine); err != nil {
+		return invalidPatches(fmt.Sprintf("Kubernetes %s: %v", to, err))
+	}
+	return nil
+}
+
+func (c configChange) checkNetwork() *field.Error {
+	if c.in.Cluster.Status.Bootstrap == nil || equality.Semantic.DeepEqual(c.before.Network, c.after.Network) {
+		return nil
+	}
+	if err := render.CheckNetwork(c.runningNetwork(), c.after.Network); err != nil {
+		return invalidPatches(err.Error())
+	}
+	return nil
+}
+
+// runningNetwork returns the networks that a control plane reports. Until one does, it returns those of the former configuration.
+func (c configChange) runningNetwork() *v1alpha1.ClusterNetwork {
+	for _, machine := range c.in.Machines {
+		if machine.Spec.Role == v1alpha1.RoleControlPlane && machine.Status.ClusterNetwork != nil {
+			return machine.Status.ClusterNetwork
+		}
+	}
+	return c.before.Network
+}
+
+func (c configChange) checkUnique() *field.Error {
+	claim, other := render.Duplicate(c.after.Claims, c.before.Claims, c.in)
+	if other == nil {
+		return nil
+	}
+	return &field.Error{
+		Type: field.ErrorTypeDuplicate, Field: claim.FieldIn(&c.in.Machine.Spec), BadValue: claim.Value,
+		Detail: fmt.Sprintf("TalosMachine %s has the same %s; it must be unique in the cluster", other.Name, claim.What),
+	}
+}
+
+func (c configChange) checkTaints() *field.Error {
+	if c.after.WorkerTaints && !c.before.WorkerTaints {
+		return invalidPatches("a worker cannot apply machine.nodeTaints, and then gets no labels either. Use spec.nodeTaints")
+	}
+	return nil
+}
+
+// notRendered returns the error for a configuration that cannot be rendered. Any field can be the cause.
+func notRendered(err error) *field.Error {
+	return field.Invalid(field.NewPath("spec"), field.OmitValueType{}, render.Explain(err))
+}
+
+// invalidPatches returns an error without the patches, which are long.
+func invalidPatches(detail string) *field.Error {
+	return field.Invalid(field.NewPath("spec", "configPatches"), field.OmitValueType{}, detail)
+}

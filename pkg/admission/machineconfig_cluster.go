@@ -1,0 +1,140 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/warning"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// validateCluster checks the configurations of the approved machines, and those of a new machine of each role. stored is nil for a new
+// cluster.
+func (p *MachineConfig) validateCluster(ctx context.Context, stored, cluster *v1alpha1.TalosCluster) (field.ErrorList, error) {
+	var before v1alpha1.TalosClusterSpec
+	if stored != nil {
+		before = stored.Spec
+	}
+	if equality.Semantic.DeepEqual(renderedPart(before), renderedPart(cluster.Spec)) {
+		return nil, nil
+	}
+	if errs := validatePatches(before.ConfigPatches, cluster.Spec.ConfigPatches); len(errs) > 0 {
+		return errs, nil
+	}
+	machines, err := approvedMachines(ctx, p.client, cluster.Namespace, cluster.Name)
+	if err != nil {
+		return nil, err
+	}
+	if invalid := validateTalosTarget(&before, &cluster.Spec, machines); invalid != nil {
+		return field.ErrorList{invalid}, nil
+	}
+	if invalid := validateVersions(before.KubernetesVersion, &cluster.Spec, machines); invalid != nil {
+		return field.ErrorList{invalid}, nil
+	}
+	if version := cluster.Spec.KubernetesVersion; stored != nil && before.KubernetesVersion != version {
+		if err := render.ValidateRetarget(stored, version, machines); err != nil {
+			return field.ErrorList{field.Invalid(field.NewPath("spec", "kubernetesVersion"), version, err.Error())}, nil
+		}
+	}
+
+	warnOfSelectedMachines(ctx, before.ConfigPatches, cluster, machines)
+
+	examples := []*v1alpha1.TalosMachine{
+		example(cluster, v1alpha1.RoleControlPlane, machines), example(cluster, v1alpha1.RoleWorker, machines),
+	}
+	all := slices.Concat(examples, machines)
+	after := render.Input{Cluster: cluster, Machines: machines}
+	if after.Secrets, err = p.readSecrets(ctx, cluster, all); err != nil {
+		return nil, err
+	}
+	former := render.Input{Cluster: stored}
+	if len(machines) == 0 {
+		after.Secrets = nil // The write may come from an editor.
+	} else if stored != nil {
+		if former.Secrets, err = p.secrets.Patches(ctx, stored, all...); err != nil {
+			return nil, err
+		}
+	}
+
+	for _, machine := range all {
+		former.Machine = machine
+		after.Machine = machine
+		change := newConfigChange(former, after)
+		subject := "TalosMachine " + machine.Name
+		check := change.checkApproved
+		if slices.Contains(examples, machine) {
+			subject = "machines with the role " + string(machine.Spec.Role)
+			check = change.checkExample
+		}
+		if invalid := check(ctx); invalid != nil {
+			detail := fmt.Sprintf("for %s: %s", subject, invalid.Detail)
+			return field.ErrorList{field.Invalid(field.NewPath("spec"), field.OmitValueType{}, detail)}, nil
+		}
+	}
+	return nil, nil
+}
+
+// warnOfSelectedMachines names the approved machines that each new patch with a selector reaches.
+func warnOfSelectedMachines(
+	ctx context.Context, stored []v1alpha1.ConfigPatch, cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine,
+) {
+	for i, patch := range cluster.Spec.ConfigPatches {
+		known := slices.ContainsFunc(stored, func(p v1alpha1.ConfigPatch) bool { return equality.Semantic.DeepEqual(p, patch) })
+		if known || patch.MachineSelector == nil || len(machines) == 0 {
+			continue
+		}
+		var names []string
+		for _, machine := range machines {
+			if render.Selects(patch, machine) {
+				names = append(names, machine.Name)
+			}
+		}
+		warning.AddWarning(ctx, "", fmt.Sprintf("spec.configPatches[%d] selects %d of %d approved machines: %v",
+			i, len(names), len(machines), names))
+	}
+}
+
+// renderedPart returns a spec without the fields that have no effect on configurations.
+func renderedPart(spec v1alpha1.TalosClusterSpec) v1alpha1.TalosClusterSpec {
+	spec.Discovery = v1alpha1.TalosDiscovery{}
+	spec.Paused = false
+	spec.Upgrade = v1alpha1.ClusterUpgrade{TalosVersion: spec.Upgrade.TalosVersion}
+	spec.Backup = nil
+	return spec
+}
+
+// validateVersions checks the versions of a cluster against its machines. Without machines, it checks them against each other.
+func validateVersions(from string, spec *v1alpha1.TalosClusterSpec, machines []*v1alpha1.TalosMachine) *field.Error {
+	if err := render.ValidateContract(spec.VersionContract); err != nil {
+		return field.Invalid(field.NewPath("spec", "versionContract"), spec.VersionContract, err.Error())
+	}
+	var err error
+	if len(machines) == 0 {
+		err = render.ValidateVersions(spec.VersionContract, render.InstallerOf(spec), spec.KubernetesVersion)
+	}
+	for _, machine := range machines {
+		if err == nil && from != spec.KubernetesVersion {
+			err = render.ValidateUpgrade(from, spec.KubernetesVersion, spec, machine)
+		}
+	}
+	if err != nil {
+		return field.Invalid(field.NewPath("spec", "kubernetesVersion"), spec.KubernetesVersion, err.Error())
+	}
+	return nil
+}
+
+// example returns a new machine of a cluster. It runs the Talos version of the other machines, which may be newer than the cluster's.
+func example(cluster *v1alpha1.TalosCluster, role v1alpha1.MachineRole, machines []*v1alpha1.TalosMachine) *v1alpha1.TalosMachine {
+	out := render.ExampleMachine(role)
+	out.Spec.ClusterRef.Name = cluster.Name
+	if len(machines) > 0 {
+		out.Status.TalosVersion = machines[0].Status.TalosVersion
+		out.Status.Configuration = machines[0].Status.Configuration
+	}
+	return out
+}

@@ -1,0 +1,32 @@
+package admission
+
+import (
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
+)
+
+// checkInstallDisk checks the disk of a new approval against the disks that the machine has reported.
+func checkInstallDisk(stored, machine *v1alpha1.TalosMachine) *field.Error {
+	install := machine.Spec.Install
+	hardware := machine.Status.Hardware
+	running := v1alpha1.KeepsConfiguration(machine) || machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt)
+	sameInstall := equality.Semantic.DeepEqual(stored.Spec.Install, install)
+	checkedBefore := sameInstall && (running || v1alpha1.IsApproved(stored))
+	if !v1alpha1.IsApproved(machine) || checkedBefore || hardware == nil {
+		return nil
+	}
+	path := field.NewPath("spec", "install")
+	listsAll := len(hardware.Disks) > 0 && len(hardware.Disks) < inventory.MaxListed
+	if listsAll && installdisk.Choose(install, hardware.Disks).Count == 0 {
+		detail := "matches no disk that can hold Talos. Choose one of " + installdisk.Paths(hardware.Disks)
+		return field.Invalid(path, field.OmitValueType{}, detail)
+	}
+	if err := installdisk.CheckSystemDisk(install, hardware.Disks); err != nil {
+		return field.Invalid(path, field.OmitValueType{}, err.Error())
+	}
+	return nil
+}

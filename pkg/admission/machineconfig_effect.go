@@ -1,0 +1,93 @@
+package admission
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/warning"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/effect"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// checkEffect refuses changes of the class Refused, and warns of those that wait for an upgrade.
+func (c configChange) checkEffect(ctx context.Context) *field.Error {
+	if !c.formerIsOnMachine() || bytes.Equal(c.before.Config, c.after.Config) {
+		return nil
+	}
+	result, err := effect.Of(c.before.Config, c.after.Config, c.in.Machine.Spec.Role == v1alpha1.RoleControlPlane)
+	if err != nil {
+		return notRendered(err)
+	}
+	if result.Class == effect.Refused {
+		return c.refuse(slices.DeleteFunc(result.Changes, func(found effect.Change) bool { return found.Class != effect.Refused }))
+	}
+	isUpgrade := c.former.Cluster.Spec.KubernetesVersion != c.in.Cluster.Spec.KubernetesVersion
+	for _, found := range result.Changes {
+		if found.Delayed && !isUpgrade {
+			warning.AddWarning(ctx, "", found.String())
+		}
+	}
+	return nil
+}
+
+// formerIsOnMachine reports whether the former configuration has the values that the machine must keep. Otherwise the write may be a
+// repair, and only the controller can tell, which reads the machine.
+func (c configChange) formerIsOnMachine() bool {
+	machine := c.in.Machine
+	if c.before.Config == nil || !v1alpha1.KeepsConfiguration(machine) || machine.Status.Drift != "" {
+		return false
+	}
+	upToDate := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionUpToDate)
+	if upToDate != nil && (upToDate.Reason == v1alpha1.ReasonChangeRefused || upToDate.Reason == v1alpha1.ReasonNetworkChanged) {
+		return false
+	}
+	return !lacksSecret(c.former) && !lacksSecret(c.in)
+}
+
+func lacksSecret(in render.Input) bool {
+	return slices.ContainsFunc(render.PatchesOf(in.Cluster, in.Machine), func(patch render.Patch) bool {
+		return patch.SecretRef != nil && in.Secrets[*patch.SecretRef].Text == nil
+	})
+}
+
+// refuse returns the error for refused changes, with the field of the machine that causes one of them.
+func (c configChange) refuse(refused []effect.Change) *field.Error {
+	before := &c.former.Machine.Spec
+	after := &c.in.Machine.Spec
+	networkBefore := ptr.Deref(before.Network, v1alpha1.MachineNetwork{})
+	networkAfter := ptr.Deref(after.Network, v1alpha1.MachineNetwork{})
+	spec := field.NewPath("spec")
+	for _, source := range []struct {
+		field         *field.Path
+		before, after any
+		// paths begin the paths that the field decides.
+		paths []string
+	}{
+		{spec.Child("role"), before.Role, after.Role, []string{"machine.type"}},
+		{spec.Child("install"), before.Install, after.Install, []string{"machine.install"}},
+		{spec.Child("diskRoles"), before.DiskRoles, after.DiskRoles, []string{"UserVolumeConfig"}},
+		{
+			spec.Child("network", "hostname"), networkBefore.Hostname, networkAfter.Hostname,
+			[]string{"HostnameConfig.hostname", "machine.network.hostname"},
+		},
+		{spec.Child("network", "links"), networkBefore.Links, networkAfter.Links, []string{"LinkConfig", "machine.network.interfaces"}},
+	} {
+		if equality.Semantic.DeepEqual(source.before, source.after) {
+			continue
+		}
+		for _, found := range refused {
+			if slices.ContainsFunc(source.paths, func(path string) bool { return strings.HasPrefix(found.Path, path) }) {
+				return field.Invalid(source.field, field.OmitValueType{}, "the machine has run, and "+found.Reason+". "+found.Fix)
+			}
+		}
+	}
+	return invalidPatches("the machine has run, and must keep " + refused[0].String())
+}

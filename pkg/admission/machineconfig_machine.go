@@ -1,0 +1,138 @@
+package admission
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// validateMachine checks the configuration of an approved machine, and the patches of any other. stored is nil for a new machine.
+func (p *MachineConfig) validateMachine(ctx context.Context, stored, machine *v1alpha1.TalosMachine) (field.ErrorList, error) {
+	stored = cmp.Or(stored, &v1alpha1.TalosMachine{})
+	approved := ptr.Deref(machine.Spec.Approved, false)
+	sameApproved := approved && equality.Semantic.DeepEqual(stored.Spec, machine.Spec)
+	samePatches := !approved && equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, machine.Spec.ConfigPatches)
+	if sameApproved || samePatches {
+		return nil, nil
+	}
+	if errs := validatePatches(stored.Spec.ConfigPatches, machine.Spec.ConfigPatches); len(errs) > 0 {
+		return errs, nil
+	}
+	if invalid := checkInstallDisk(stored, machine); invalid != nil {
+		return field.ErrorList{invalid}, nil
+	}
+
+	cluster, err := p.client.TalosV1alpha1().TalosClusters(machine.Namespace).Get(ctx, machine.Spec.ClusterRef.Name, metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err):
+		return nil, nil // The creation of the cluster checks its machines.
+	case err != nil:
+		return nil, err
+	}
+	after := render.Input{Cluster: cluster, Machine: machine}
+	if after.Machines, err = approvedMachines(ctx, p.client, cluster.Namespace, cluster.Name); err != nil {
+		return nil, err
+	}
+	if after.Secrets, err = p.readSecrets(ctx, cluster, append([]*v1alpha1.TalosMachine{machine}, after.Machines...)); err != nil {
+		return nil, err
+	}
+
+	var invalid *field.Error
+	if approved {
+		// If the stored machine is approved, it is one of after.Machines, so its Secrets were read.
+		var former render.Input
+		if ptr.Deref(stored.Spec.Approved, false) {
+			former = render.Input{Cluster: cluster, Machine: stored, Secrets: after.Secrets}
+		}
+		change := newConfigChange(former, after)
+		invalid = cmp.Or(change.checkApproved(ctx), change.checkLinks())
+	} else {
+		invalid = checkPending(ctx, after)
+	}
+	if invalid != nil {
+		return field.ErrorList{invalid}, nil
+	}
+	return nil, nil
+}
+
+// checkPending checks that an approval is possible with the patches of a machine, in at least one role.
+func checkPending(ctx context.Context, in render.Input) *field.Error {
+	in.Secrets = nil
+	in.Machine = in.Machine.DeepCopy()
+	spec := &in.Machine.Spec
+	spec.Install = cmp.Or(spec.Install, render.ExampleInstall())
+	roles := []v1alpha1.MachineRole{v1alpha1.RoleWorker, v1alpha1.RoleControlPlane}
+	if spec.Role != "" {
+		roles = []v1alpha1.MachineRole{spec.Role}
+	}
+	var err error
+	for _, spec.Role = range roles {
+		if _, err = render.Preview(in); err == nil {
+			return nil
+		}
+	}
+	return unlessSecretsMayHelp(ctx, in, notRendered(err))
+}
+
+// checkLinks checks that a machine has the links that its own settings newly select. A patch of the cluster may list the links of several
+// machines.
+func (c configChange) checkLinks() *field.Error {
+	machine := c.in.Machine
+	// A machine that is adopted keeps what it has.
+	if machine.Spec.Trust.HasMode(v1alpha1.TrustAdopt) && machine.Status.Configuration == nil {
+		return nil
+	}
+	for _, mac := range c.after.MACs {
+		if slices.Contains(c.before.MACs, mac) || mayHave(machine, mac) {
+			continue
+		}
+		detail := fmt.Sprintf("the machine has no link with the MAC address %s. It has %s", mac, strings.Join(knownMACs(machine), ", "))
+		if network := machine.Spec.Network; network != nil {
+			hasMAC := func(link v1alpha1.MachineLinkConfig) bool { return link.PermanentMAC == mac }
+			if i := slices.IndexFunc(network.Links, hasMAC); i >= 0 {
+				return field.Invalid(field.NewPath("spec", "network", "links").Index(i).Child("permanentMAC"), mac, detail)
+			}
+		}
+		withoutOwn := c.in
+		withoutOwn.Machine = machine.DeepCopy()
+		withoutOwn.Machine.Spec.ConfigPatches = nil
+		if shared, _ := render.Preview(withoutOwn); !slices.Contains(shared.MACs, mac) {
+			return invalidPatches(detail)
+		}
+	}
+	return nil
+}
+
+// mayHave reports whether a machine has a MAC address, or whether that is unknown.
+func mayHave(machine *v1alpha1.TalosMachine, mac string) bool {
+	known := knownMACs(machine)
+	// An identity leaves out locally administered addresses. Only discovery reports all links.
+	const local = 0x02
+	parsed, err := net.ParseMAC(mac)
+	mayBeVirtual := machine.Status.Hardware == nil && err == nil && parsed[0]&local != 0
+	return len(known) == 0 || slices.Contains(known, mac) || mayBeVirtual
+}
+
+func knownMACs(machine *v1alpha1.TalosMachine) []string {
+	macs := slices.Clone(machine.Spec.Identity.MACAddresses)
+	if hardware := machine.Status.Hardware; hardware != nil {
+		for _, link := range hardware.Links {
+			if link.PermanentMAC != "" && !slices.Contains(macs, link.PermanentMAC) {
+				macs = append(macs, link.PermanentMAC)
+			}
+		}
+	}
+	return macs
+}

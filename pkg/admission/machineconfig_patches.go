@@ -1,0 +1,69 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/warning"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+// validatePatches checks that each new inline patch is a part of a configuration, and that viewers may read it.
+func validatePatches(stored, wanted []v1alpha1.ConfigPatch) field.ErrorList {
+	var errs field.ErrorList
+	for i, patch := range wanted {
+		if patch.Inline == "" || slices.ContainsFunc(stored, func(p v1alpha1.ConfigPatch) bool { return p.Inline == patch.Inline }) {
+			continue
+		}
+		if err := validateInline([]byte(patch.Inline)); err != nil {
+			path := field.NewPath("spec", "configPatches").Index(i).Child("inline")
+			errs = append(errs, field.Invalid(path, field.OmitValueType{}, err.Error()))
+		}
+	}
+	return errs
+}
+
+func validateInline(patch []byte) error {
+	if err := render.ValidatePatch(patch); err != nil {
+		return err
+	}
+	settings, err := setting.List(patch)
+	secrets := slices.DeleteFunc(settings, func(s setting.Setting) bool { return !s.IsSecret() })
+	if len(secrets) > 0 {
+		return fmt.Errorf("must not contain secrets, but has one in %s. Put the patch into a Secret, and use secretRef",
+			shortlist.Join(setting.Paths(secrets), 3))
+	}
+	return err
+}
+
+// unlessSecretsMayHelp handles the error of a rendering without Secrets. It is only a warning if a Secret may make the result valid.
+//
+// Writes that need no approver are checked without Secrets. Otherwise the response would show whether a guessed value is in a Secret.
+func unlessSecretsMayHelp(ctx context.Context, in render.Input, invalid *field.Error) *field.Error {
+	fromSecret := func(patch render.Patch) bool { return patch.SecretRef != nil }
+	if invalid == nil || !slices.ContainsFunc(render.PatchesOf(in.Cluster, in.Machine), fromSecret) {
+		return invalid
+	}
+	warning.AddWarning(ctx, "", "an approval checks the patches from Secrets. The other patches have a problem: "+invalid.Detail)
+	return nil
+}
+
+// readSecrets reads the patches of machines from Secrets. A missing Secret is only a warning, because it may be applied later. The
+// machines get nothing until then.
+func (p *MachineConfig) readSecrets(
+	ctx context.Context, cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine,
+) (render.SecretPatches, error) {
+	patches, err := p.secrets.Patches(ctx, cluster, machines...)
+	for _, patch := range patches {
+		if patch.Problem != "" {
+			warning.AddWarning(ctx, "", patch.Problem)
+		}
+	}
+	return patches, err
+}

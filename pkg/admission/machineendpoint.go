@@ -1,0 +1,126 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/authorization/authorizer"
+	"k8s.io/client-go/tools/cache"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	listers "github.com/fieldplane/fieldplane/generated/listers/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/ranges"
+)
+
+const (
+	machineEndpointName = "MachineEndpoint"
+
+	// endpointVerb is the RBAC verb that is required for an endpoint outside the declared ranges.
+	endpointVerb = "update"
+	// endpointSubresource is the subresource of the verb.
+	endpointSubresource = "endpoint"
+)
+
+// MachineEndpoint requires that a machine's endpoint, to which configuration is sent, is in the ranges that the cluster declares. Users who
+// may update talosmachines/endpoint can set any address.
+type MachineEndpoint struct {
+	*admission.Handler
+	authorizer authorizer.UnconditionalAuthorizer
+	server     ServerIdentity
+	client     versioned.Interface
+	clusters   listers.TalosClusterLister
+	synced     cache.InformerSynced
+}
+
+// NewMachineEndpoint returns the plugin MachineEndpoint.
+func NewMachineEndpoint(d Dependencies) *MachineEndpoint {
+	clusters := d.Informers.Talos().V1alpha1().TalosClusters()
+	return &MachineEndpoint{
+		Handler:    admission.NewHandler(admission.Create, admission.Update),
+		authorizer: d.Authorizer,
+		server:     d.Server,
+		client:     d.Client,
+		clusters:   clusters.Lister(),
+		synced:     clusters.Informer().HasSynced,
+	}
+}
+
+// Validate implements admission.ValidationInterface.
+func (p *MachineEndpoint) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
+	if a.GetResource().GroupResource() != talos.Resource("talosmachines") {
+		return nil
+	}
+	// The object of a created subresource is a request, not a machine.
+	if a.GetSubresource() != "" && a.GetOperation() == admission.Create {
+		return nil
+	}
+	machine, ok := a.GetObject().(*talos.TalosMachine)
+	if !ok {
+		return apierrors.NewInternalError(fmt.Errorf("%s: expected a TalosMachine, have %T", machineEndpointName, a.GetObject()))
+	}
+	if machine.Spec.Endpoint == "" {
+		return nil
+	}
+	switch a.GetOperation() {
+	case admission.Create:
+		// Discovery uses only declared ranges, but they may have changed since its sweep began.
+		if p.server.Is(a.GetUserInfo()) {
+			return nil
+		}
+	case admission.Update:
+		stored, ok := a.GetOldObject().(*talos.TalosMachine)
+		if !ok {
+			return apierrors.NewInternalError(fmt.Errorf("%s: expected a stored TalosMachine, have %T", machineEndpointName,
+				a.GetOldObject()))
+		}
+		// A machine keeps its endpoint if the ranges change.
+		if stored.Spec.Endpoint == machine.Spec.Endpoint {
+			return nil
+		}
+	}
+
+	declared, reason, lookupErr := p.isDeclared(ctx, a.GetNamespace(), machine.Spec.ClusterRef.Name, machine.Spec.Endpoint)
+	if declared {
+		return nil
+	}
+	err := requirePermission(ctx, p.authorizer, a, permission{
+		Verb: endpointVerb, Subresource: endpointSubresource, Name: machine.Name,
+		To: fmt.Sprintf("set spec.endpoint to %q, %s", machine.Spec.Endpoint, reason),
+	})
+	if err != nil && lookupErr != nil {
+		return apierrors.NewServiceUnavailable(
+			fmt.Sprintf("could not read TalosCluster %q to check whether it declares spec.endpoint %q, try again: %v",
+				machine.Spec.ClusterRef.Name, machine.Spec.Endpoint, lookupErr))
+	}
+	return err
+}
+
+// isDeclared reports whether the cluster declares the endpoint. If not, reason is the end of an error message. Before it
+// returns false, it reads the cluster live, because the informer may be outdated.
+func (p *MachineEndpoint) isDeclared(ctx context.Context, namespace, name, endpoint string) (declared bool, reason string, err error) {
+	if p.synced() {
+		if cluster, err := p.clusters.TalosClusters(namespace).Get(name); err == nil && contains(cluster, endpoint) {
+			return true, "", nil
+		}
+	}
+	cluster, err := p.client.TalosV1alpha1().TalosClusters(namespace).Get(ctx, name, metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err):
+		return false, fmt.Sprintf("which TalosCluster %q must declare in spec.discovery, but that cluster does not exist", name), nil
+	case err != nil:
+		return false, fmt.Sprintf("but TalosCluster %q could not be read", name), err
+	case contains(cluster, endpoint):
+		return true, "", nil
+	}
+	return false, fmt.Sprintf("which spec.discovery of TalosCluster %q does not declare", name), nil
+}
+
+// contains reports whether a cluster declares an endpoint. It returns false if the declaration is invalid.
+func contains(cluster *talos.TalosCluster, endpoint string) bool {
+	set, err := ranges.Parse(cluster.Spec.Discovery.Addresses, cluster.Spec.Discovery.Cidrs)
+	return err == nil && set.Contains(endpoint)
+}

@@ -1,0 +1,93 @@
+package admission
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/authorization/authorizer"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+const permissionRulesName = "PermissionRules"
+
+// PermissionRules refuses requests that need more than the permission for their path. It has the rules that depend only on the request.
+// Rules that read other objects have their own plugins.
+type PermissionRules struct {
+	*admission.Handler
+	authorizer authorizer.UnconditionalAuthorizer
+	server     ServerIdentity
+	namespaces Namespaces
+	rules      []permissionRule
+}
+
+// NewPermissionRules returns the plugin PermissionRules.
+func NewPermissionRules(d Dependencies) *PermissionRules {
+	return &PermissionRules{
+		Handler:    admission.NewHandler(admission.Create, admission.Update, admission.Delete),
+		authorizer: d.Authorizer,
+		server:     d.Server,
+		namespaces: d.Namespaces,
+		rules:      permissionRules(),
+	}
+}
+
+// Validate implements admission.ValidationInterface.
+func (p *PermissionRules) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
+	if a.GetOperation() == admission.Delete {
+		return p.validateDeletion(ctx, a)
+	}
+	resource := a.GetResource().GroupResource()
+	found := slices.IndexFunc(p.rules, func(r rule) bool { return r.resource == resource && r.subresource == a.GetSubresource() })
+	if found < 0 {
+		return nil
+	}
+	rule := p.rules[found]
+	if rule.onlyServer {
+		if p.server.Is(a.GetUserInfo()) {
+			return nil
+		}
+		return apierrors.NewForbidden(resource, a.GetName(), fmt.Errorf("the %s of %s is written only by the server's controllers",
+			cmp.Or(rule.subresource, "content"), resource.Resource))
+	}
+	permissions, err := rule.needs(a)
+	if err != nil {
+		return err
+	}
+	for _, needed := range permissions {
+		if err := requirePermission(ctx, p.authorizer, a, needed); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// validateDeletion keeps the users of a namespace from removing an alarm without an acknowledgement. An administrator of the cluster
+// needs that to uninstall fieldplane.
+func (p *PermissionRules) validateDeletion(ctx context.Context, a admission.Attributes) error {
+	isAlarm := a.GetResource().GroupResource() == physical.Resource("alarms")
+	if !isAlarm || p.server.Is(a.GetUserInfo()) || p.namespaces.IsTerminatingCached(a.GetNamespace()) {
+		return nil
+	}
+	return requirePermission(ctx, p.authorizer, a, permission{
+		Verb: "delete", AllNamespaces: true, To: "delete an Alarm. Acknowledge or shelve it",
+	})
+}
+
+// needs returns the permissions that a request needs.
+type needs func(admission.Attributes) ([]permission, error)
+
+// forBody adapts a function that needs the typed body of the request.
+func forBody[T any](of func(T, admission.Attributes) []permission) needs {
+	return func(a admission.Attributes) ([]permission, error) {
+		body, ok := a.GetObject().(T)
+		if !ok {
+			return nil, apierrors.NewInternalError(fmt.Errorf("%s: expected a %T, have %T", permissionRulesName, body, a.GetObject()))
+		}
+		return of(body, a), nil
+	}
+}

@@ -1,0 +1,102 @@
+package admission
+
+import (
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/admission"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// permissionRule applies to the creations and updates of one path. It has either needs or onlyServer.
+type permissionRule struct {
+	resource    schema.GroupResource
+	subresource string
+	needs       needs
+	// onlyServer refuses all users, whatever permissions they have.
+	onlyServer bool
+}
+
+func permissionRules() []permissionRule {
+	return []permissionRule{
+		{resource: physical.Resource("devicescans"), needs: forBody(toScan)},
+		{resource: physical.Resource("units"), needs: forBody(toPublish)},
+		{resource: talos.Resource("talosclusters"), subresource: talos.SubresourceKubeconfig, needs: forBody(toGetKubeconfig)},
+		{resource: talos.Resource("talosclusters"), subresource: talos.SubresourceTalosconfig, needs: forBody(toGetTalosconfig)},
+		{resource: talos.Resource("talosmachines"), subresource: "consent", needs: forBody(toConsent)},
+
+		// Otherwise a user could hide a fault, end a hold, make the server bootstrap a second etcd or send a configuration again, or show
+		// false hardware to an approver.
+		{resource: physical.Resource("units"), subresource: "status", onlyServer: true},
+		{resource: physical.Resource("iomodules"), subresource: "status", onlyServer: true},
+		{resource: physical.Resource("devicescans"), subresource: "status", onlyServer: true},
+		{resource: talos.Resource("talosclusters"), subresource: "status", onlyServer: true},
+		{resource: talos.Resource("talosmachines"), subresource: "status", onlyServer: true},
+		{resource: physical.Resource("alarms"), onlyServer: true},
+	}
+}
+
+// toScan guards new scans, because they connect to devices that no IOModule declares.
+func toScan(_ *physical.DeviceScan, a admission.Attributes) []permission {
+	if a.GetOperation() != admission.Create {
+		return nil
+	}
+	// A permission for one name would not limit what is scanned, so the user needs it for the namespace.
+	return []permission{{Verb: "scan", To: "look for devices"}}
+}
+
+// toPublish guards a new or changed spec.publish, because published values leave the reach of RBAC.
+func toPublish(unit *physical.Unit, a admission.Attributes) []permission {
+	stored, exists := a.GetOldObject().(*physical.Unit)
+	unchanged := exists && equality.Semantic.DeepEqual(stored.Spec.Publish, unit.Spec.Publish)
+	if unit.Spec.Publish == nil || unchanged {
+		return nil
+	}
+	return []permission{
+		{Verb: "watch", Subresource: "tags", Name: unit.Name, To: fmt.Sprintf("set spec.publish of Unit %q", unit.Name)},
+	}
+}
+
+// toGetKubeconfig guards only groups. Without them, the credentials have the rights of the user's own name.
+func toGetKubeconfig(request *talos.AccessRequest, a admission.Attributes) []permission {
+	return toEscalate(request.Spec.Groups, a)
+}
+
+// toGetTalosconfig guards all roles. Even os:reader reads the logs of all pods, and the manifest with the token with which any client joins
+// as any Node.
+func toGetTalosconfig(request *talos.AccessRequest, a admission.Attributes) []permission {
+	create := onCluster(a, "create", "get a talosconfig")
+	roles := slices.DeleteFunc(slices.Clone(request.Spec.Groups), func(role string) bool { return role == talos.DefaultTalosRole })
+	return append([]permission{create}, toEscalate(roles, a)...)
+}
+
+func toEscalate(groups []string, a admission.Attributes) []permission {
+	if len(groups) == 0 {
+		return nil
+	}
+	escalate := onCluster(a, "escalate", fmt.Sprintf("get a %s with %q", a.GetSubresource(), groups))
+	escalate.Cause = talos.CauseEscalationRefused
+	return []permission{escalate}
+}
+
+// onCluster returns a permission for credentials that can lead to full control of a TalosCluster. That cluster may be the host cluster, so
+// the permission counts only if the user has it for all namespaces.
+func onCluster(a admission.Attributes, verb, to string) permission {
+	return permission{Verb: verb, Subresource: a.GetSubresource(), Name: a.GetName(), AllNamespaces: true, To: to}
+}
+
+// toConsent guards each namespace that a consent names. The server then holds its Units, or lets them run while it cannot hold them.
+func toConsent(request *talos.ConsentRequest, _ admission.Attributes) []permission {
+	var permissions []permission
+	for _, namespace := range request.Spec.Consent.Namespaces {
+		permissions = append(permissions, permission{
+			Verb: overrideVerb, Group: physical.GroupName, Resource: unitsResource, Subresource: commandSubresource,
+			Namespace: namespace, To: "give consent for its Units",
+		})
+	}
+	return permissions
+}

@@ -1,0 +1,28 @@
+// Package admission has fieldplane's admission plugins: the rules that need a permission or another object. The files of a plugin begin
+// with its name.
+package admission
+
+import "k8s.io/apiserver/pkg/admission"
+
+// Plugin is one of fieldplane's admission plugins. They validate an object after all mutations. The two guards also keep records
+// of fields in users' writes.
+type Plugin struct {
+	// Name appears in errors and metrics.
+	Name      string
+	Validator admission.ValidationInterface
+}
+
+// Plugins returns fieldplane's plugins in their order.
+func Plugins(d Dependencies) []Plugin {
+	return []Plugin{
+		{ioModuleRulesName, NewIOModuleRules(d)},
+		{discoveryRangesName, NewDiscoveryRanges(d)},
+		{permissionRulesName, NewPermissionRules(d)},
+		{machineApprovalName, NewMachineApproval(d)},
+		{machineEndpointName, NewMachineEndpoint(d)},
+		{machineConfigName, NewMachineConfig(d)},
+		{deleteGuardName, NewDeleteGuard(d)},
+		{unitGuardName, NewUnitGuard(d)},
+		{memoryGuardName, NewMemoryGuard(d)},
+	}
+}

@@ -1,0 +1,257 @@
+package admission
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/authorization/authorizer"
+	"k8s.io/apiserver/pkg/warning"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+const (
+	unitGuardName = "UnitGuard"
+
+	// overrideVerb is the required RBAC verb.
+	overrideVerb = "override"
+	// startVerb is the RBAC verb for commands that can start equipment.
+	startVerb = "start"
+	// unitsResource and commandSubresource are the resource of the verb.
+	unitsResource      = "units"
+	commandSubresource = "command"
+)
+
+// UnitGuard requires the verb override on units/command for commands and writes with override, for bypasses of interlocks, and for edits of
+// an active Unit's configuration that are not known to be harmless (S-16). It refuses edits that give an output of an active Unit a second
+// writer, or any Unit too many tags. It also requires the verb start for START, RESTART and RESET.
+type UnitGuard struct {
+	*admission.Handler
+	authorizer authorizer.UnconditionalAuthorizer
+	client     versioned.Interface
+	server     ServerIdentity
+	// index contains IOModules, DeviceProfiles and ControlModules from informers. Units are read live.
+	index        *sharedindex.Index
+	reservations reservations
+	Namespaces
+}
+
+// NewUnitGuard returns the plugin UnitGuard.
+func NewUnitGuard(d Dependencies) *UnitGuard {
+	guard := &UnitGuard{
+		Handler:    admission.NewHandler(admission.Create, admission.Update, admission.Delete),
+		authorizer: d.Authorizer,
+		client:     d.Client,
+		server:     d.Server,
+		index:      d.Index,
+		Namespaces: d.Namespaces,
+	}
+	guard.SetReadyFunc(d.Index.HasSynced)
+	d.Index.Subscribe(func(change *effective.Change) { guard.reservations.stored(change.Object) })
+	return guard
+}
+
+// Validate implements admission.ValidationInterface. It compares the stored object with the new one after mutation. For a
+// deletecollection, it is called for each object, and the request has no name.
+func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
+	if a.GetSubresource() != "" {
+		ofUnit := a.GetResource().GroupResource() == v1alpha1.Resource(unitsResource)
+		if ofUnit && a.GetSubresource() == commandSubresource && a.GetOperation() == admission.Create {
+			return g.validateCommand(ctx, a)
+		}
+		if ofUnit && a.GetSubresource() == "tags" && a.GetOperation() == admission.Update {
+			return g.validateWrite(ctx, a)
+		}
+		// The other subresources do not write the spec.
+		return nil
+	}
+	if g.server.Is(a.GetUserInfo()) {
+		return nil
+	}
+	e, err := editOf(a)
+	if e == nil || err != nil {
+		return err
+	}
+	if !g.WaitForReady() {
+		return notReady()
+	}
+	if err := g.validateOutOfService(ctx, a, e); err != nil {
+		return err
+	}
+	if err := g.validateBypasses(ctx, a, e, time.Now()); err != nil {
+		return err
+	}
+	conflicts := e.conflicts(g.index.Index)
+	if err := g.validateOutputs(ctx, a, e, conflicts); err != nil {
+		return err
+	}
+	if e.after == nil && g.IsTerminatingCached(a.GetNamespace()) {
+		return nil
+	}
+	effects := g.index.EffectsOf(e.before, e.after)
+	effective.AddConflicts(effects, conflicts)
+	pending, cancel := g.reservations.reserve(cmp.Or(e.after, e.before), effects, time.Now())
+	if err = g.validateTagCounts(a, e, effects, pending); err == nil {
+		err = g.validateEffects(ctx, a, e, effects)
+	}
+	if err != nil || a.IsDryRun() {
+		cancel()
+	}
+	if err != nil {
+		return err
+	}
+	for _, text := range e.warnings {
+		warning.AddWarning(ctx, "", text)
+	}
+	return nil
+}
+
+// validateCommand requires the verbs for a start and for an override. It asks nothing for HOLD, STOP and ABORT, which have no override.
+func (g *UnitGuard) validateCommand(ctx context.Context, a admission.Attributes) error {
+	command, ok := a.GetObject().(*v1alpha1.UnitCommand)
+	if !ok {
+		return apierrors.NewInternalError(fmt.Errorf("%s: expected a UnitCommand, have %T", unitGuardName, a.GetObject()))
+	}
+	if command.Spec.Command.Stops() {
+		return nil
+	}
+	// Use the name in the path, because the body may have none.
+	required := permission{
+		Verb: startVerb, Resource: unitsResource, Subresource: commandSubresource, Name: a.GetName(),
+		To: fmt.Sprintf("%s Unit %q", command.Spec.Command, a.GetName()),
+	}
+	if err := requirePermission(ctx, g.authorizer, a, required); err != nil || !command.Spec.Override {
+		return err
+	}
+	required.Verb = overrideVerb
+	required.To += " with spec.override"
+	return requirePermission(ctx, g.authorizer, a, required)
+}
+
+// validateWrite requires the verb for a write of tags with override.
+func (g *UnitGuard) validateWrite(ctx context.Context, a admission.Attributes) error {
+	tags, ok := a.GetObject().(*v1alpha1.UnitTags)
+	if !ok {
+		return apierrors.NewInternalError(fmt.Errorf("%s: expected UnitTags, have %T", unitGuardName, a.GetObject()))
+	}
+	if !tags.Override {
+		return nil
+	}
+	return requirePermission(ctx, g.authorizer, a, permission{
+		Verb: overrideVerb, Resource: unitsResource, Subresource: commandSubresource, Name: a.GetName(),
+		To: fmt.Sprintf("write tags of Unit %q with override", a.GetName()),
+	})
+}
+
+// validateOutputs refuses an edit after which two tags write the same output of an active Unit. No permission allows it, because the hold
+// value of the output would be random.
+func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes, e *edit, conflicts []effective.Conflict) error {
+	if len(conflicts) == 0 {
+		return nil
+	}
+	units, err := g.readUnits(ctx, a.GetNamespace(), unitsOf(conflicts))
+	if err != nil {
+		return readError(e, err)
+	}
+	for _, conflict := range conflicts {
+		for _, u := range units {
+			if isActive(u) && (u.Name == conflict.Younger.Unit || u.Name == conflict.Older.Unit) {
+				return apierrors.NewForbidden(a.GetResource().GroupResource(), e.key.Name,
+					fmt.Errorf("%s, and %s: an output has one writer; use another address or stop the Unit first", conflict, unit{
+						name: u.Name, state: u.Status.State,
+					}))
+			}
+		}
+	}
+	return nil
+}
+
+// validateEffects requires the verb on each Unit that the edit affects in its current state.
+func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes, e *edit, effects map[string]*effective.Effects) error {
+	maps.DeleteFunc(effects, func(_ string, unitEffects *effective.Effects) bool { return len(unitEffects.Active) == 0 })
+	if len(effects) == 0 {
+		return nil
+	}
+	if err := g.validateWatchdogs(ctx, a, e, effects); err != nil {
+		return err
+	}
+	affected, err := g.affectedUnits(ctx, e, slices.Sorted(maps.Keys(effects)))
+	if err != nil {
+		return err
+	}
+	var units []unit
+	for _, u := range affected {
+		current := unit{name: u.Name, state: u.Status.State, effects: guardedEffects(u, e, effects[u.Name])}
+		if len(current.effects) > 0 {
+			units = append(units, current)
+			e.warn("%s: %s", current, shortlist.JoinWith(current.effects, 3, "; "))
+		} else if leaving := effects[u.Name].Leaving; len(leaving) > 0 && current.state != v1alpha1.UnitIdle {
+			e.warn("%s: it loses the hold value of tag %s", current, shortlist.JoinWith(leaving, 3, ", "))
+		}
+	}
+	if len(units) == 0 {
+		return nil
+	}
+	refusal := g.require(ctx, a, e, units)
+	if refusal == nil || e.after != nil {
+		return refusal
+	}
+	terminating, err := g.IsTerminating(ctx, a.GetNamespace())
+	switch {
+	case terminating:
+		return nil
+	case err != nil:
+		return apierrors.NewServiceUnavailable(
+			fmt.Sprintf("%v; could not read whether namespace %q is terminating, try again: %v", refusal, a.GetNamespace(), err))
+	}
+	return refusal
+}
+
+// affectedUnits returns the edited Unit, or else the existing Units with the sorted names.
+func (g *UnitGuard) affectedUnits(ctx context.Context, e *edit, names []string) ([]*v1alpha1.Unit, error) {
+	if stored, ok := e.before.(*v1alpha1.Unit); ok {
+		return []*v1alpha1.Unit{stored}, nil
+	}
+	units, err := g.readUnits(ctx, e.key.Namespace, names)
+	if err != nil {
+		return nil, readError(e, err)
+	}
+	return units, nil
+}
+
+func notReady() error {
+	return apierrors.NewServiceUnavailable("the server is still reading ControlModules and IOModules, try again")
+}
+
+func readError(e *edit, err error) error {
+	return apierrors.NewServiceUnavailable(fmt.Sprintf("could not read the Units that depend on %s %s, try again: %v", e.kind, e.key, err))
+}
+
+// require checks the verb on each Unit. It first checks it on all Units of the namespace, because most users have it on all or none.
+func (g *UnitGuard) require(ctx context.Context, a admission.Attributes, e *edit, units []unit) error {
+	required := permission{Verb: overrideVerb, Resource: unitsResource, Subresource: commandSubresource, Object: e.key.Name,
+		To: e.action(units)}
+	if len(units) > 1 {
+		if err := requirePermission(ctx, g.authorizer, a, required); err == nil || !apierrors.IsForbidden(err) {
+			return err
+		}
+	}
+	for _, unit := range units {
+		required.Name = unit.name
+		required.To = e.action(moveToFront(unit, units))
+		if err := requirePermission(ctx, g.authorizer, a, required); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,132 @@
+package admission
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apiserver/pkg/admission"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+// edit is a write of an object on which Units depend.
+type edit struct {
+	kind string
+	key  types.NamespacedName
+	// before is nil for a creation, after for a deletion.
+	before, after metav1.Object
+	// warnings are for the user, if the edit is admitted.
+	warnings []string
+}
+
+func (e *edit) warn(format string, args ...any) {
+	e.warnings = append(e.warnings, fmt.Sprintf(format, args...))
+}
+
+// kinds are the guarded kinds by resource.
+var kinds = map[string]string{
+	"units":          "Unit",
+	"controlmodules": "ControlModule",
+	"iomodules":      "IOModule",
+	"controllers":    "Controller",
+	"deviceprofiles": "DeviceProfile",
+}
+
+// editOf converts a request to an edit. It returns nil if the kind is not guarded.
+func editOf(a admission.Attributes) (*edit, error) {
+	kind := kinds[a.GetResource().Resource]
+	if kind == "" || a.GetResource().Group != v1alpha1.GroupName {
+		return nil, nil
+	}
+	e := &edit{kind: kind}
+	var err error
+	if a.GetOperation() != admission.Create {
+		if e.before, err = objectOfKind(kind, a.GetOldObject()); err != nil {
+			return nil, err
+		}
+		e.key = types.NamespacedName{Namespace: a.GetNamespace(), Name: e.before.GetName()}
+	}
+	if a.GetOperation() != admission.Delete {
+		if e.after, err = objectOfKind(kind, a.GetObject()); err != nil {
+			return nil, err
+		}
+		e.key = types.NamespacedName{Namespace: a.GetNamespace(), Name: e.after.GetName()}
+	}
+	// Removing the last finalizer of an object that is being deleted deletes it.
+	if e.before != nil && e.after != nil && e.before.GetDeletionTimestamp() != nil && len(e.before.GetFinalizers()) > 0 &&
+		len(e.after.GetFinalizers()) == 0 {
+		e.after = nil
+	}
+	return e, nil
+}
+
+// objectOfKind returns an error unless the object has the given kind.
+func objectOfKind(kind string, object runtime.Object) (metav1.Object, error) {
+	typed, ok := object.(metav1.Object)
+	if !ok || reflect.TypeOf(object).Elem().Name() != kind {
+		return nil, apierrors.NewInternalError(fmt.Errorf("%s: expected a %s, have %T", unitGuardName, kind, object))
+	}
+	return typed, nil
+}
+
+// conflicts returns the outputs that have a second writer after the edit.
+func (e *edit) conflicts(index *effective.Index) []effective.Conflict {
+	if e.after == nil {
+		return nil
+	}
+	// Skip the search if the spec does not change, because a device may have thousands of tags.
+	before, _ := e.before.(*v1alpha1.IOModule)
+	after, _ := e.after.(*v1alpha1.IOModule)
+	if before != nil && after != nil && equality.Semantic.DeepEqual(before.Spec, after.Spec) {
+		return nil
+	}
+	conflicts := index.Conflicts(e.after)
+	if len(conflicts) == 0 || e.before == nil {
+		return conflicts
+	}
+	known := map[[2]effective.Writer]bool{}
+	for _, c := range index.Conflicts(e.before) {
+		known[[2]effective.Writer{c.Younger, c.Older}] = true
+	}
+	return slices.DeleteFunc(conflicts, func(c effective.Conflict) bool { return known[[2]effective.Writer{c.Younger, c.Older}] })
+}
+
+// String returns the verb and the object.
+func (e *edit) String() string {
+	verb := "change"
+	switch {
+	case e.before == nil:
+		verb = "create"
+	case e.after == nil:
+		verb = "delete"
+	}
+	return fmt.Sprintf("%s %s %q", verb, e.kind, e.key.Name)
+}
+
+// action returns the end of the sentence "needs the verb override to …".
+func (e *edit) action(units []unit) string {
+	var states []string
+	for _, u := range units {
+		states = append(states, u.String())
+	}
+	return fmt.Sprintf("%s while %s: %s", e, shortlist.JoinWith(states, 3, ", "), shortlist.JoinWith(units[0].effects, 3, "; "))
+}
+
+// unitsOf returns the names of all Units of conflicts, sorted.
+func unitsOf(conflicts []effective.Conflict) []string {
+	names := map[string]bool{}
+	for _, c := range conflicts {
+		names[c.Younger.Unit] = true
+		names[c.Older.Unit] = true
+	}
+	return slices.Sorted(maps.Keys(names))
+}

@@ -1,0 +1,121 @@
+package physical
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apiserver/pkg/endpoints/request"
+	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/utils/clock"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+// alarmAction is what the two subresources share.
+type alarmAction struct {
+	alarms rest.Updater
+	clock  clock.PassiveClock
+}
+
+// Destroy does nothing: the store belongs to the main resource.
+func (alarmAction) Destroy() {}
+
+// change stores the result of a transition. It repeats the transition after a conflict with another writer.
+func (a alarmAction) change(ctx context.Context, name string, dryRun []string, transition func(*physical.AlarmStatus) error) error {
+	// The generated validation knows only the main resource.
+	if info, ok := request.RequestInfoFrom(ctx); ok {
+		update := *info
+		update.Verb = "update"
+		update.Subresource = ""
+		ctx = request.WithRequestInfo(ctx, &update)
+	}
+	changed := rest.DefaultUpdatedObjectInfo(nil, func(_ context.Context, _, stored runtime.Object) (runtime.Object, error) {
+		alarm := stored.(*physical.Alarm).DeepCopy()
+		return alarm, transition(&alarm.Status)
+	})
+	_, _, err := a.alarms.Update(ctx, name, changed, rest.ValidateAllObjectFunc, rest.ValidateAllObjectUpdateFunc, false,
+		&metav1.UpdateOptions{DryRun: dryRun})
+	return err
+}
+
+// alarmActorOf returns the authenticated user, at most 512 bytes of the name.
+func alarmActorOf(ctx context.Context) string {
+	info, ok := request.UserFrom(ctx)
+	if !ok {
+		return ""
+	}
+	name := info.GetName()
+	return strings.ToValidUTF8(name[:min(len(name), 512)], "?")
+}
+
+// Acknowledge serves alarms/acknowledge.
+type Acknowledge struct{ alarmAction }
+
+var _ rest.NamedCreater = &Acknowledge{}
+
+// New returns an empty request.
+func (*Acknowledge) New() runtime.Object { return &physical.AlarmAcknowledgeRequest{} }
+
+// Create acknowledges an occurrence. It returns a conflict if the alarm has begun again since then.
+func (a *Acknowledge) Create(
+	ctx context.Context, name string, obj runtime.Object, admit rest.ValidateObjectFunc, options *metav1.CreateOptions,
+) (runtime.Object, error) {
+	sent, err := object.Request[*physical.AlarmAcknowledgeRequest]("AlarmAcknowledgeRequest", name, obj)
+	if err != nil {
+		return nil, err
+	}
+	if errs := validateAcknowledgement(sent.Spec); len(errs) > 0 {
+		return nil, apierrors.NewInvalid(physical.Kind("AlarmAcknowledgeRequest"), name, errs)
+	}
+	if err := admit(ctx, sent.DeepCopy()); err != nil {
+		return nil, err
+	}
+	return sent, a.change(ctx, name, options.DryRun, func(status *physical.AlarmStatus) error {
+		if status.OccurrenceID != sent.Spec.OccurrenceID {
+			return apierrors.NewConflict(physical.Resource("alarms"), name, fmt.Errorf(
+				"spec.occurrenceID is %q, but the alarm has begun again: look at it, then acknowledge it", sent.Spec.OccurrenceID))
+		}
+		*status = isa18.Acknowledge(*status, alarmActorOf(ctx), sent.Spec.Reason, a.clock.Now())
+		return nil
+	})
+}
+
+// Shelve serves alarms/shelve.
+type Shelve struct{ alarmAction }
+
+var _ rest.NamedCreater = &Shelve{}
+
+// New returns an empty request.
+func (*Shelve) New() runtime.Object { return &physical.AlarmShelveRequest{} }
+
+// Create begins, replaces or ends a shelf.
+func (s *Shelve) Create(
+	ctx context.Context, name string, obj runtime.Object, admit rest.ValidateObjectFunc, options *metav1.CreateOptions,
+) (runtime.Object, error) {
+	sent, err := object.Request[*physical.AlarmShelveRequest]("AlarmShelveRequest", name, obj)
+	if err != nil {
+		return nil, err
+	}
+	if errs := validateShelf(sent.Spec); len(errs) > 0 {
+		return nil, apierrors.NewInvalid(physical.Kind("AlarmShelveRequest"), name, errs)
+	}
+	if err := admit(ctx, sent.DeepCopy()); err != nil {
+		return nil, err
+	}
+	now := s.clock.Now()
+	return sent, s.change(ctx, name, options.DryRun, func(status *physical.AlarmStatus) error {
+		if sent.Spec.Unshelve {
+			*status = isa18.Unshelve(*status, alarmActorOf(ctx), now)
+		} else {
+			*status = isa18.Shelve(*status, alarmActorOf(ctx), sent.Spec.Reason, now.Add(sent.Spec.Duration.Duration).Round(time.Second))
+		}
+		return nil
+	})
+}

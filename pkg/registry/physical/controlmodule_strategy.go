@@ -1,0 +1,31 @@
+package physical
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+func controlModuleParts() object.SpecStatus[*physical.ControlModule, physical.ControlModuleSpec, physical.ControlModuleStatus] {
+	return object.SpecStatus[*physical.ControlModule, physical.ControlModuleSpec, physical.ControlModuleStatus]{
+		Spec:       func(module *physical.ControlModule) *physical.ControlModuleSpec { return &module.Spec },
+		Status:     func(module *physical.ControlModule) *physical.ControlModuleStatus { return &module.Status },
+		Conditions: func(status *physical.ControlModuleStatus) *[]metav1.Condition { return &status.Conditions },
+
+		Validate:       validation.ValidateControlModule,
+		ValidateUpdate: validation.ValidateControlModuleUpdate,
+		ValidateStatus: validation.ValidateControlModuleStatusUpdate,
+		// Enough for 1024 tags, which the annotation of kubectl apply repeats.
+		MaxBytes: 512 << 10,
+	}
+}
+
+// controlModuleFields returns the values for field selectors.
+func controlModuleFields(module *physical.ControlModule) fields.Set {
+	return fields.Set{
+		physical.ControlModuleUnitRef: module.Spec.UnitRef.Name,
+	}
+}

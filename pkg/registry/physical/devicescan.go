@@ -1,0 +1,52 @@
+package physical
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+// InstallDeviceScans adds the resource devicescans and its subresources to a group.
+func InstallDeviceScans(group object.Group) error {
+	return object.Install(group, object.Kind{
+		Resource:   physical.Resource("devicescans"),
+		Singular:   physical.Resource("devicescan"),
+		ShortNames: []string{"scan"},
+		New:        func() runtime.Object { return &physical.DeviceScan{} },
+		NewList:    func() runtime.Object { return &physical.DeviceScanList{} },
+		Attributes: object.Attributes(object.NoFields[*physical.DeviceScan]),
+		Table: object.Table[*physical.DeviceScan]{Clock: group.Clock, Columns: []object.Column[*physical.DeviceScan]{
+			{
+				Name:        "Phase",
+				Description: "Pending, Running, Complete or Failed.",
+				Cell:        func(s *physical.DeviceScan) any { return string(s.Status.Phase) },
+			},
+			{
+				Name:        "Devices",
+				Description: "Number of devices that answered.",
+				Type:        "integer",
+				Cell:        func(s *physical.DeviceScan) any { return int64(len(s.Status.Devices)) },
+			},
+			{
+				Name:        "Tried",
+				Description: "Number of addresses that were tried.",
+				Type:        "integer",
+				Wide:        true,
+				Cell:        func(s *physical.DeviceScan) any { return int64(s.Status.Tried) },
+			},
+		}},
+	}, object.SpecStatus[*physical.DeviceScan, physical.DeviceScanSpec, physical.DeviceScanStatus]{
+		Spec:       func(scan *physical.DeviceScan) *physical.DeviceScanSpec { return &scan.Spec },
+		Status:     func(scan *physical.DeviceScan) *physical.DeviceScanStatus { return &scan.Status },
+		Conditions: func(status *physical.DeviceScanStatus) *[]metav1.Condition { return &status.Conditions },
+		InitialStatus: func(*physical.DeviceScan) physical.DeviceScanStatus {
+			return physical.DeviceScanStatus{Phase: physical.ScanPending}
+		},
+		Validate:       validation.ValidateDeviceScan,
+		ValidateUpdate: validation.ValidateDeviceScanUpdate,
+		ValidateStatus: validation.ValidateDeviceScanStatusUpdate,
+	})
+}

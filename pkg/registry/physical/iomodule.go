@@ -1,0 +1,28 @@
+package physical
+
+import (
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apiserver/pkg/registry/rest"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+// InstallIOModules adds the resource iomodules and its subresources to a group. It does not call the catalogue before the
+// server handles requests.
+func InstallIOModules(group object.Group, catalogue Catalogue) error {
+	err := object.Install(group, object.Kind{
+		Resource:   physical.Resource("iomodules"),
+		Singular:   physical.Resource("iomodule"),
+		ShortNames: []string{"iom"},
+		New:        func() runtime.Object { return &physical.IOModule{} },
+		NewList:    func() runtime.Object { return &physical.IOModuleList{} },
+		Attributes: object.Attributes(ioModuleFields),
+		Table:      newIOModuleTable(group.Clock),
+	}, ioModuleParts(group.Clock))
+	if err != nil {
+		return err
+	}
+	group.Served["iomodules/channels"] = &Channels{modules: group.Served["iomodules"].(rest.Getter), catalogue: catalogue}
+	return nil
+}

@@ -1,0 +1,20 @@
+package physical
+
+import (
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+)
+
+// resetBaseline removes the reports of the former device if the spec names another one. That happens in the write of the spec, so no
+// reader sees the new address with the former baseline.
+func resetBaseline(module, stored *v1alpha1.IOModule) {
+	if stored == nil || effective.SameAddress(&module.Spec, &stored.Spec) {
+		return
+	}
+	module.Status.Baseline = nil
+	module.Status.Identity = nil
+	meta.RemoveStatusCondition(&module.Status.Conditions, v1alpha1.ConditionDeviceExchanged)
+	meta.RemoveStatusCondition(&module.Status.Conditions, v1alpha1.ConditionNamespacesChanged)
+}

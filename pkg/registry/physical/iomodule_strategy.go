@@ -1,0 +1,56 @@
+package physical
+
+import (
+	"context"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/utils/clock"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+func ioModuleParts(clock clock.PassiveClock) object.SpecStatus[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus] {
+	return object.SpecStatus[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus]{
+		Spec:       func(module *physical.IOModule) *physical.IOModuleSpec { return &module.Spec },
+		Status:     func(module *physical.IOModule) *physical.IOModuleStatus { return &module.Status },
+		Conditions: func(status *physical.IOModuleStatus) *[]metav1.Condition { return &status.Conditions },
+		InitialStatus: func(*physical.IOModule) physical.IOModuleStatus {
+			return physical.IOModuleStatus{State: physical.ModuleUnknown, Reason: string(driver.ReasonNotMeasured)}
+		},
+		Record: func(ctx context.Context, module, stored *physical.IOModule) {
+			recordOutOfService(ctx, clock.Now(), module, stored)
+			resetBaseline(module, stored)
+		},
+		Validate: func(module *physical.IOModule) field.ErrorList {
+			return append(validation.ValidateIOModule(module), validation.ValidateOutOfService(module, nil, clock.Now())...)
+		},
+		ValidateUpdate: func(module, stored *physical.IOModule) field.ErrorList {
+			return append(validation.ValidateIOModuleUpdate(module, stored),
+				validation.ValidateOutOfService(module, stored, clock.Now())...)
+		},
+		ValidateStatus: validation.ValidateIOModuleStatusUpdate,
+		// Enough for 4096 channels with units, scaling and ranges.
+		MaxBytes: 512 << 10,
+	}
+}
+
+// ioModuleFields returns the values for field selectors.
+func ioModuleFields(module *physical.IOModule) fields.Set {
+	return fields.Set{
+		physical.IOModuleProtocol:      string(module.Spec.Protocol),
+		physical.IOModuleControllerRef: controllerName(module),
+		physical.IOModuleState:         string(module.Status.State),
+	}
+}
+
+func controllerName(module *physical.IOModule) string {
+	if module.Spec.ControllerRef == nil {
+		return ""
+	}
+	return module.Spec.ControllerRef.Name
+}

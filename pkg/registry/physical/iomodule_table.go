@@ -1,0 +1,123 @@
+package physical
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/clock"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+type ioModuleTable = object.Table[*physical.IOModule]
+
+// newIOModuleTable defines the columns of kubectl get iomodules.
+func newIOModuleTable(clock clock.PassiveClock) ioModuleTable {
+	table := ioModuleTable{Clock: clock}
+	table.Columns = []object.Column[*physical.IOModule]{
+		{Name: "Protocol", Description: "Protocol of the device.", Cell: func(m *physical.IOModule) any { return string(m.Spec.Protocol) }},
+		{Name: "Endpoint", Description: "Address of the device.", Cell: func(m *physical.IOModule) any { return endpointCell(m) }},
+		{
+			Name:        "State",
+			Description: "Online, Fault, Offline or Unknown.",
+			Cell:        func(m *physical.IOModule) any { return string(m.Status.State) },
+		},
+		{Name: "Reason", Description: "Reason of the state.", Cell: func(m *physical.IOModule) any { return deviceReason(m) }},
+		{
+			Name:        "Since",
+			Description: "Time since the last change of state.",
+			Cell:        func(m *physical.IOModule) any { return deviceSince(table, m) },
+		},
+		{
+			Name:        "Controller",
+			Description: "Controller that the module belongs to.",
+			Wide:        true,
+			Cell:        func(m *physical.IOModule) any { return controllerName(m) },
+		},
+		{
+			Name:        "Health",
+			Description: "NAMUR NE 107 status signal.",
+			Wide:        true,
+			Cell:        func(m *physical.IOModule) any { return string(m.Status.Health) },
+		},
+		{Name: "Channels", Description: "Number of channels.", Wide: true, Cell: func(m *physical.IOModule) any { return channelsCell(m) }},
+		{
+			Name:        "Fault time",
+			Description: "Longest time until a silent device becomes Fault.",
+			Wide:        true,
+			Cell:        func(m *physical.IOModule) any { return faultTimeCell(m) },
+		},
+		{
+			Name:        "Probe",
+			Description: "Pod that monitors the module.",
+			Wide:        true,
+			Cell:        func(m *physical.IOModule) any { return m.Status.ProbePodName },
+		},
+		{
+			Name:        "Message",
+			Description: "Reason of the state, in a sentence.",
+			Wide:        true,
+			Cell:        func(m *physical.IOModule) any { return deviceMessage(m) },
+		},
+	}
+	return table
+}
+
+func endpointCell(m *physical.IOModule) string {
+	return protocol.SettingsOf(&m.Spec).Endpoint
+}
+
+// deviceReason begins with OutOfService if the device is out of service, because its state then needs no attention.
+func deviceReason(m *physical.IOModule) string {
+	switch {
+	case outOfService(m) == nil && exchanged(m) != nil:
+		return physical.ConditionDeviceExchanged
+	case outOfService(m) == nil:
+		return m.Status.Reason
+	case m.Status.Reason == "":
+		return physical.ConditionOutOfService
+	}
+	return physical.ConditionOutOfService + ", " + m.Status.Reason
+}
+
+// exchanged returns the condition DeviceExchanged of an Online module, or nil.
+func exchanged(m *physical.IOModule) *metav1.Condition {
+	if m.Status.State != physical.ModuleOnline {
+		return nil
+	}
+	return meta.FindStatusCondition(m.Status.Conditions, physical.ConditionDeviceExchanged)
+}
+
+func deviceMessage(m *physical.IOModule) string {
+	condition := cmp.Or(outOfService(m), exchanged(m))
+	if condition == nil {
+		return m.Status.Message
+	}
+	return strings.TrimSuffix(condition.Message+"; "+m.Status.Message, "; ")
+}
+
+func channelsCell(m *physical.IOModule) string {
+	if m.Status.ChannelCount == nil {
+		return ""
+	}
+	return strconv.Itoa(int(*m.Status.ChannelCount))
+}
+
+func faultTimeCell(m *physical.IOModule) string {
+	if m.Status.FaultTime == nil {
+		return ""
+	}
+	return m.Status.FaultTime.Duration.String()
+}
+
+func deviceSince(table ioModuleTable, m *physical.IOModule) string {
+	if m.Status.LastTransitionTime == nil {
+		return ""
+	}
+	return table.Since(*m.Status.LastTransitionTime)
+}

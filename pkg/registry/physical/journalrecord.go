@@ -1,0 +1,189 @@
+package physical
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/apis/meta/internalversion"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apiserver/pkg/endpoints/request"
+	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/klog/v2"
+	"k8s.io/utils/clock"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+const (
+	journalResource = "journalrecords"
+	// failingTimeout limits a read while writes fail. The read is still tried, because a full disk can be read.
+	failingTimeout = 2 * time.Second
+)
+
+// Journal is the part of journal.Journal that the resource needs.
+type Journal interface {
+	journal.Recorder
+	Get(ctx context.Context, namespace string, number int64) (*physical.JournalRecord, error)
+	List(ctx context.Context, query journal.Query) (journal.Page, error)
+	Follow(ctx context.Context, query journal.Query, deliver func(entries []journal.Entry, cursor int64) error) error
+	HasNamespace(name string) bool
+	Health() journal.Health
+}
+
+// JournalRecords serves journalrecords.
+type JournalRecords struct {
+	rest.TableConvertor
+
+	journal Journal
+	exports *exports
+	clock   clock.PassiveClock
+}
+
+var (
+	_ rest.Getter               = &JournalRecords{}
+	_ rest.Lister               = &JournalRecords{}
+	_ rest.Watcher              = &JournalRecords{}
+	_ rest.Scoper               = &JournalRecords{}
+	_ rest.SingularNameProvider = &JournalRecords{}
+	_ rest.ShortNamesProvider   = &JournalRecords{}
+)
+
+// InstallJournalRecords adds the resource to its group.
+func InstallJournalRecords(group object.Group, source Journal) error {
+	group.Served[journalResource] = newJournalRecords(source, group.Clock)
+	return nil
+}
+
+func newJournalRecords(source Journal, clock clock.PassiveClock) *JournalRecords {
+	return &JournalRecords{TableConvertor: journalTable(clock), journal: source, exports: newExports(source, clock), clock: clock}
+}
+
+// New returns an empty record.
+func (*JournalRecords) New() runtime.Object { return &physical.JournalRecord{} }
+
+// NewList returns an empty list.
+func (*JournalRecords) NewList() runtime.Object { return &physical.JournalRecordList{} }
+
+// Destroy does nothing: the journal outlives the API.
+func (*JournalRecords) Destroy() {}
+
+// NamespaceScoped returns true.
+func (*JournalRecords) NamespaceScoped() bool { return true }
+
+// GetSingularName returns the singular name of the resource.
+func (*JournalRecords) GetSingularName() string { return "journalrecord" }
+
+// ShortNames returns the abbreviations for kubectl.
+func (*JournalRecords) ShortNames() []string { return []string{"journal"} }
+
+// Get returns the record whose number is the name.
+func (r *JournalRecords) Get(ctx context.Context, name string, _ *metav1.GetOptions) (runtime.Object, error) {
+	notFound := apierrors.NewNotFound(physical.Resource(journalResource), name)
+	number, ok := parseNumber(name)
+	if !ok {
+		return nil, notFound
+	}
+	ctx, cancel := r.limitRead(ctx)
+	defer cancel()
+	record, err := r.journal.Get(ctx, request.NamespaceValue(ctx), number)
+	if errors.Is(err, journal.ErrNotFound) {
+		return nil, notFound
+	}
+	if err != nil {
+		return nil, journalError(ctx, err)
+	}
+	r.exports.record(ctx)
+	return shown(ctx, record), nil
+}
+
+// List returns one page. All pages of a list have the resourceVersion of the first one.
+func (r *JournalRecords) List(ctx context.Context, options *internalversion.ListOptions) (runtime.Object, error) {
+	query, err := queryOf(ctx, options)
+	if err != nil {
+		return nil, err
+	}
+	if options.ResourceVersionMatch == metav1.ResourceVersionMatchExact {
+		return nil, apierrors.NewBadRequest("resourceVersionMatch=Exact is not supported for the journal: use the field selector before")
+	}
+	from, err := parsePosition(options.Continue)
+	if err != nil {
+		return nil, err
+	}
+	query.After = from.after
+	query.Through = from.through
+	query.Limit = int(min(max(options.Limit, 0), journal.MaxLimit))
+	page, err := r.read(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	r.exports.record(ctx)
+
+	if from.head == 0 {
+		from.head = page.Head
+	}
+	list := &physical.JournalRecordList{Items: make([]physical.JournalRecord, 0, len(page.Entries))}
+	list.ResourceVersion = strconv.FormatInt(from.head, 10)
+	for _, entry := range page.Entries {
+		list.Items = append(list.Items, *shown(ctx, entry.JournalRecord))
+	}
+	if page.More {
+		next := query.Next(page)
+		list.Continue = journalPosition{after: next.After, through: next.Through, head: from.head}.String()
+	}
+	return list, nil
+}
+
+func (r *JournalRecords) read(ctx context.Context, query journal.Query) (journal.Page, error) {
+	ctx, cancel := r.limitRead(ctx)
+	defer cancel()
+	page, err := r.journal.List(ctx, query)
+	if err != nil {
+		return page, journalError(ctx, err)
+	}
+	return page, nil
+}
+
+func (r *JournalRecords) limitRead(ctx context.Context) (context.Context, context.CancelFunc) {
+	if r.journal.Health().Err != nil {
+		return context.WithTimeout(ctx, failingTimeout)
+	}
+	return context.WithCancel(ctx)
+}
+
+// queryOf returns the query for the namespace and the selectors of a request.
+func queryOf(ctx context.Context, options *internalversion.ListOptions) (journal.Query, error) {
+	if options.LabelSelector != nil && !options.LabelSelector.Empty() {
+		return journal.Query{}, apierrors.NewBadRequest("records of the journal have no labels: use a field selector, such as unit=NAME")
+	}
+	query, err := journal.ParseSelector(options.FieldSelector)
+	if err != nil {
+		return query, apierrors.NewBadRequest(err.Error())
+	}
+	query.Namespace = request.NamespaceValue(ctx)
+	return query, nil
+}
+
+// shown gives a record that all namespaces show the namespace of the request.
+func shown(ctx context.Context, record *physical.JournalRecord) *physical.JournalRecord {
+	if record.Namespace == "" {
+		record.Namespace = request.NamespaceValue(ctx)
+	}
+	return record
+}
+
+// journalError returns the API error for an error of the journal. Only the log gets the details, because they name the database.
+func journalError(ctx context.Context, err error) *apierrors.StatusError {
+	if errors.Is(err, journal.ErrExpired) {
+		return apierrors.NewResourceExpired("records after this position were deleted or lost: list the journal again")
+	}
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		klog.FromContext(ctx).Error(err, "Cannot read the journal")
+	}
+	return apierrors.NewServiceUnavailable("the database of the journal does not answer: try again later. The server's log has the cause")
+}

@@ -1,0 +1,390 @@
+package physical
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/uuid"
+	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/apiserver/pkg/storage"
+	"k8s.io/apiserver/pkg/util/dryrun"
+	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+const (
+	// outcomeTimeout is how long a request waits for the outcome of its command. The command stays valid after it.
+	outcomeTimeout = 3 * time.Second
+	// pollInterval is the time between two checks of the outcome.
+	pollInterval = 20 * time.Millisecond
+	// maxRecentCommands is the length of status.recentCommands.
+	maxRecentCommands = 15
+)
+
+// statusChanger changes a stored Unit's status. *object.Subresource implements it.
+type statusChanger interface {
+	ChangeStatus(ctx context.Context, name string, dryRun []string, change func(obj runtime.Object) error) (runtime.Object, error)
+}
+
+var _ statusChanger = &object.Subresource{}
+
+// Command serves units/command. POST records a command, which the controller executes, and waits a few seconds for its
+// outcome.
+type Command struct {
+	units    rest.Getter
+	status   statusChanger
+	runtimes Runtimes
+	journal  journal.Recorder
+	clock    clock.WithTicker
+}
+
+var (
+	_ rest.Storage      = &Command{}
+	_ rest.NamedCreater = &Command{}
+)
+
+// New returns an empty command.
+func (*Command) New() runtime.Object { return &physical.UnitCommand{} }
+
+// Destroy does nothing: the store belongs to the main resource.
+func (*Command) Destroy() {}
+
+// Create records a command and returns its outcome. If the id is already known, it returns the outcome of the earlier
+// command. If the command is refused, here or by the controller, it returns a 409 that lists the allowed commands.
+func (c *Command) Create(
+	ctx context.Context, name string, obj runtime.Object, validate rest.ValidateObjectFunc, options *metav1.CreateOptions,
+) (runtime.Object, error) {
+	command, err := object.Request[*physical.UnitCommand]("UnitCommand", name, obj)
+	if err != nil {
+		return nil, err
+	}
+	if command.Spec.ID == "" {
+		command = command.DeepCopy()
+		command.Spec.ID = string(uuid.NewUUID())
+	}
+	dryRun := dryrun.IsDryRun(options.DryRun)
+	unit, err := c.submit(ctx, name, command, validate, options)
+	if err != nil {
+		if !dryRun {
+			c.recordUnstored(ctx, name, command.Spec, err)
+		}
+		return nil, err
+	}
+	spec := command.Spec
+	record := findRecord(unit, spec.ID)
+	if record != nil && record.Outcome == physical.CommandAccepted && !dryRun {
+		if unit, record, err = c.await(ctx, unit, record); err != nil {
+			return nil, err
+		}
+	}
+	result, err := resultOf(unit, record, spec)
+	if err != nil {
+		return nil, err
+	}
+	if record.Outcome == physical.CommandDone && startsWithoutSteps(unit, spec.Command) {
+		result.Status.AtHoldValues = c.atHoldValues(ctx, unit)
+	}
+	return result, nil
+}
+
+// submit checks a command, and returns the Unit in which it has stored it.
+func (c *Command) submit(
+	ctx context.Context, name string, command *physical.UnitCommand, validate rest.ValidateObjectFunc, options *metav1.CreateOptions,
+) (*physical.Unit, error) {
+	if errs := validation.ValidateUnitCommand(command); len(errs) > 0 {
+		return nil, apierrors.NewInvalid(physical.Kind("UnitCommand"), name, errs)
+	}
+	if err := validate(ctx, command.DeepCopy()); err != nil {
+		return nil, err
+	}
+	changed, err := c.status.ChangeStatus(ctx, name, options.DryRun, func(obj runtime.Object) error {
+		return acceptCommand(obj.(*physical.Unit), command.Spec, actorOf(ctx), c.clock.Now())
+	})
+	if err != nil {
+		return nil, err
+	}
+	return changed.(*physical.Unit), nil
+}
+
+// startsWithoutSteps reports whether a command is a START or RESTART that leaves all outputs as they are.
+func startsWithoutSteps(unit *physical.Unit, command physical.UnitCommandName) bool {
+	sequences := ptr.Deref(unit.Spec.Sequences, physical.Sequences{})
+	plainStart := command == physical.CommandStart && len(sequences.Start) == 0
+	plainRestart := command == physical.CommandRestart && len(sequences.Restart) == 0
+	return plainStart || plainRestart
+}
+
+// atHoldValues returns the tags that still have their hold values. It returns none if the runtime does not respond within a second.
+func (c *Command) atHoldValues(ctx context.Context, unit *physical.Unit) []physical.TagValue {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	list, err := c.runtimes.Tags(ctx, unit, runtimeapi.TagQuery{Outputs: true})
+	if err != nil {
+		return nil
+	}
+	return tagsOf(slices.DeleteFunc(list.Tags, func(v runtimeapi.TagValue) bool { return v.BeforeHold == nil }))
+}
+
+// await polls the Unit until the command has an outcome, or until outcomeTimeout.
+func (c *Command) await(
+	ctx context.Context, unit *physical.Unit, record *physical.UnitCommandRecord,
+) (*physical.Unit, *physical.UnitCommandRecord, error) {
+	deadline := c.clock.NewTimer(outcomeTimeout)
+	defer deadline.Stop()
+	poll := c.clock.NewTicker(pollInterval)
+	defer poll.Stop()
+	for {
+		select {
+		case <-deadline.C():
+			return unit, record, nil
+		case <-ctx.Done():
+			return unit, record, nil
+		case <-poll.C():
+		}
+		// Read from the cache, but no older version than the one with the command. Otherwise a thousand commands at once would
+		// read the store a thousand times every 20 ms.
+		obj, err := c.units.Get(ctx, unit.Name, &metav1.GetOptions{ResourceVersion: unit.ResourceVersion})
+		switch {
+		case ctx.Err() != nil:
+			return unit, record, nil
+		case storage.IsTooLargeResourceVersion(err):
+			continue // the cache is not up to date yet
+		case apierrors.IsNotFound(err):
+			return nil, nil, refuseCommand(unit, "%s was recorded, but then the Unit was deleted", record.Command)
+		case err != nil:
+			return nil, nil, err
+		}
+		current := obj.(*physical.Unit)
+		if current.UID != unit.UID {
+			return nil, nil, refuseCommand(unit, "%s was recorded, but then the Unit was deleted and created again", record.Command)
+		}
+		unit = current
+		// After many other commands, the record no longer exists. Then the outcome is unknown.
+		latest := findRecord(unit, record.ID)
+		if latest == nil {
+			return unit, record, nil
+		}
+		if record = latest; record.Outcome != physical.CommandAccepted {
+			return unit, record, nil
+		}
+	}
+}
+
+// resultOf returns the response to a command, or an error if it was refused.
+func resultOf(unit *physical.Unit, record *physical.UnitCommandRecord, spec physical.UnitCommandSpec) (*physical.UnitCommand, error) {
+	if record == nil {
+		return nil, apierrors.NewInternalError(fmt.Errorf("command %s is not in the status of unit %s", spec.ID, unit.Name))
+	}
+	switch record.Outcome {
+	case physical.CommandRefused, physical.CommandExpired, physical.CommandSuperseded:
+		reason := record.Message
+		if reason == "" {
+			reason = "no reason was recorded"
+		}
+		next := allowedCommands(unit)
+		if record.Outcome == physical.CommandRefused {
+			next = advice(unit, spec.Command)
+		}
+		refusal := refuseCommand(unit, "%s is %s: %s; %s", record.Command, strings.ToLower(string(record.Outcome)), reason, next)
+		details := refusal.ErrStatus.Details
+		for _, blocker := range record.Blockers {
+			details.Causes = append(details.Causes, metav1.StatusCause{
+				Type: metav1.CauseType(blocker.Reason), Field: blocker.Object, Message: blocker.Message,
+			})
+		}
+		return nil, refusal
+	}
+	result := &physical.UnitCommand{
+		ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: unit.Name},
+		Spec:       spec,
+		Status:     physical.UnitCommandStatus{Record: record.DeepCopy(), State: unit.Status.State},
+	}
+	if unit.Status.Run != nil {
+		result.Status.RunID = unit.Status.Run.ID
+	}
+	return result, nil
+}
+
+// findRecord returns the record of a command, or nil.
+func findRecord(unit *physical.Unit, id string) *physical.UnitCommandRecord {
+	if last := unit.Status.LastCommand; last != nil && last.ID == id {
+		return last
+	}
+	for i := range unit.Status.RecentCommands {
+		if record := &unit.Status.RecentCommands[i]; record.ID == id {
+			return record
+		}
+	}
+	return nil
+}
+
+// acceptCommand records a command in a Unit, or returns why it is refused. If the command is already recorded, it changes nothing.
+func acceptCommand(unit *physical.Unit, spec physical.UnitCommandSpec, actor string, now time.Time) error {
+	if known := findRecord(unit, spec.ID); known != nil {
+		return checkRepeated(unit, known, spec, actor)
+	}
+	if unit.DeletionTimestamp != nil && !spec.Command.Stops() {
+		return refuseCommand(unit, "the Unit is being deleted: only HOLD, STOP and ABORT are allowed")
+	}
+	status := &unit.Status
+	last := status.LastCommand
+	states := []physical.UnitState{status.State}
+	if last != nil && last.Outcome == physical.CommandAccepted {
+		if !supersedes(spec.Command, last.Command) {
+			return refuseCommand(unit,
+				"%s by %s is still in progress, and %s has no priority over it: wait for its outcome in status.lastCommand",
+				last.Command, userName(last.Actor), spec.Command)
+		}
+		// The controller may be executing the last command now, so its target state counts too.
+		if next, ok := isa88.Next(isa88.State(status.State), isa88.Command(last.Command)); ok {
+			states = append(states, physical.UnitState(next))
+		}
+	}
+	if !slices.ContainsFunc(states, func(state physical.UnitState) bool { return allows(state, spec.Command) }) {
+		return refuseCommand(unit, "%s is not allowed in state %s; %s", spec.Command, status.State, advice(unit, spec.Command))
+	}
+
+	if last != nil {
+		earlier := remembered(last)
+		if earlier.Outcome == physical.CommandAccepted {
+			earlier.Outcome = physical.CommandSuperseded
+			earlier.Message = fmt.Sprintf("%s by %s came before it was executed", spec.Command, userName(actor))
+		}
+		status.RecentCommands = append([]physical.UnitCommandRecord{earlier}, status.RecentCommands...)
+		status.RecentCommands = status.RecentCommands[:min(len(status.RecentCommands), maxRecentCommands)]
+	}
+	status.LastCommand = commandOf(spec, actor)
+	status.LastCommand.RequestedAt = &metav1.Time{Time: now}
+	return nil
+}
+
+func commandOf(spec physical.UnitCommandSpec, actor string) *physical.UnitCommandRecord {
+	return &physical.UnitCommandRecord{
+		ID: spec.ID, Command: spec.Command, Actor: actor, Reason: spec.Reason, Override: spec.Override, RunID: spec.RunID,
+		Outcome: physical.CommandAccepted,
+	}
+}
+
+// remembered returns the part of a command that a request with the same id needs. The journal has the rest.
+func remembered(command *physical.UnitCommandRecord) physical.UnitCommandRecord {
+	kept := physical.UnitCommandRecord{
+		ID: command.ID, Command: command.Command, Actor: command.Actor, Override: command.Override, RunID: command.RunID,
+		RequestedAt: command.RequestedAt, Outcome: command.Outcome,
+	}
+	if command.Outcome != physical.CommandDone {
+		kept.Message = command.Message
+	}
+	return kept
+}
+
+// checkRepeated refuses an id that belongs to another user or another command.
+// Otherwise the sender would receive the outcome of that command.
+func checkRepeated(unit *physical.Unit, known *physical.UnitCommandRecord, spec physical.UnitCommandSpec, actor string) error {
+	switch {
+	case known.Actor != actor:
+		return refuseCommand(unit, "spec.id %q belongs to a command by %s: choose another id", spec.ID, userName(known.Actor))
+	case known.Command != spec.Command || known.Override != spec.Override:
+		other := string(known.Command)
+		if known.Override {
+			other += " with override"
+		}
+		return refuseCommand(unit, "spec.id %q belongs to another command, %s: choose another id", spec.ID, other)
+	case known.RunID != spec.RunID:
+		return refuseCommand(unit, "spec.id %q belongs to a START with the runID %q: choose another id", spec.ID, known.RunID)
+	}
+	return nil
+}
+
+// supersedes reports whether a command has priority over one that is still in progress. A command that makes the plant
+// safer never waits for one that does not.
+func supersedes(command, pending physical.UnitCommandName) bool {
+	switch command {
+	case physical.CommandAbort:
+		return pending != physical.CommandAbort
+	case physical.CommandStop:
+		return pending != physical.CommandAbort && pending != physical.CommandStop
+	case physical.CommandHold:
+		return pending != physical.CommandAbort && pending != physical.CommandStop && pending != physical.CommandHold
+	default:
+		return false
+	}
+}
+
+// allows reports whether a state allows a command.
+func allows(state physical.UnitState, command physical.UnitCommandName) bool {
+	_, ok := isa88.Next(isa88.State(state), isa88.Command(command))
+	return ok
+}
+
+// advice returns what a user can send instead of a refused command.
+func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
+	if refused == physical.CommandHold && allows(unit.Status.State, physical.CommandStop) && !allows(unit.Status.State, refused) {
+		return "send STOP to stop the equipment; " + allowedCommands(unit)
+	}
+	return allowedCommands(unit, refused)
+}
+
+func noRunToContinue(blocker physical.UnitBlocker) bool {
+	return blocker.Reason == physical.ReasonNoRunToContinue
+}
+
+// allowedCommands lists the commands that the Unit's state allows, except the refused ones, and explains the state.
+func allowedCommands(unit *physical.Unit, refused ...physical.UnitCommandName) string {
+	if slices.ContainsFunc(unit.Status.Blockers, noRunToContinue) {
+		refused = append(refused, physical.CommandRestart)
+	}
+	state := unit.Status.State
+	var commands []string
+	for _, command := range validation.UnitCommands() {
+		if allows(state, command) && !slices.Contains(refused, command) {
+			commands = append(commands, string(command))
+		}
+	}
+	text := fmt.Sprintf("allowed in state %s: %s", state, strings.Join(commands, ", "))
+	if next, ok := isa88.Completed(isa88.State(state)); ok && isa88.Transient(isa88.State(state)) {
+		text += fmt.Sprintf("; %s automatically changes to %s", state, next)
+		if step := currentStep(unit); step != "" {
+			text += " after its sequence (" + step + ")"
+		}
+	}
+	if hold := unit.Status.Hold; hold != nil && (state == physical.UnitHolding || state == physical.UnitHeld) {
+		text += fmt.Sprintf("; held by %s", firstCause(hold))
+		isFirst := func(module string) bool {
+			return hold.Cause() == physical.HoldCauseDevice && module == firstObject(hold)
+		}
+		if later := slices.DeleteFunc(hold.Modules(), isFirst); len(later) > 0 {
+			text += ", then by " + shortList(later)
+		}
+	}
+	return text
+}
+
+// shortList formats names for a sentence. It shows at most five.
+func shortList(names []string) string {
+	return shortlist.Join(names, 5)
+}
+
+func userName(actor string) string {
+	if actor == "" {
+		return "an unknown user"
+	}
+	return actor
+}
+
+func refuseCommand(unit *physical.Unit, format string, args ...any) *apierrors.StatusError {
+	return apierrors.NewConflict(physical.Resource("units"), unit.Name, fmt.Errorf(format, args...))
+}

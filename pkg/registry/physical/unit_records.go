@@ -1,0 +1,66 @@
+package physical
+
+import (
+	"context"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/journal/records"
+)
+
+// actorOf returns the authenticated user.
+func actorOf(ctx context.Context) string {
+	info, ok := genericapirequest.UserFrom(ctx)
+	if !ok {
+		return ""
+	}
+	return records.Actor(info.GetName())
+}
+
+// recordUnstored gives the journal a command that the store has not confirmed. A stored command gets its record with its outcome.
+func (c *Command) recordUnstored(ctx context.Context, name string, spec physical.UnitCommandSpec, failure error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: genericapirequest.NamespaceValue(ctx), Name: validation.Cut(name)}}
+	// The cache also answers while the store is away.
+	switch cached, err := c.units.Get(ctx, name, &metav1.GetOptions{ResourceVersion: "0"}); {
+	case err == nil:
+		unit = cached.(*physical.Unit)
+	case apierrors.IsNotFound(err):
+		return
+	}
+	command := commandOf(spec, actorOf(ctx))
+	command.Message = failure.Error()
+	command.Outcome = records.OutcomeUncertain
+	if apierrors.IsConflict(failure) || apierrors.IsForbidden(failure) || apierrors.IsInvalid(failure) || apierrors.IsNotFound(failure) {
+		command.Outcome = physical.CommandRefused
+	}
+	if !validation.IsRunID(command.RunID) {
+		command.RunID = ""
+	}
+	c.journal.Record(records.Complete(records.For(unit), c.clock.Now(), records.Command(command))...)
+}
+
+// recordWrites gives the journal each value of a request. Without outcomes, it records all values as refused.
+func (t *Tags) recordWrites(ctx context.Context, unit *physical.Unit, request *physical.UnitTags, outcomes []tagOutcome, failure error) {
+	var found []*physical.JournalRecord
+	for i, write := range request.Writes[:min(len(request.Writes), maxWrites)] {
+		var o tagOutcome
+		if outcomes == nil {
+			o = tagOutcome{outcome: physical.WriteRefused, message: failure.Error()}
+		} else {
+			o = outcomes[i]
+		}
+		found = append(found, &physical.JournalRecord{
+			Type: physical.RecordWrite, Action: physical.ActionWrite, Subject: write.Tag, Actor: actorOf(ctx), Reason: request.Reason,
+			Override: request.Override, Outcome: string(o.outcome), Message: o.message,
+			Changes: []physical.RecordChange{{Field: write.Tag, From: o.former, To: write.Value}},
+		})
+	}
+	t.journal.Record(records.Complete(records.For(unit), t.clock.Now(), found...)...)
+}

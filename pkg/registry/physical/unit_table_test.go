@@ -1,0 +1,106 @@
+package physical
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	clocktesting "k8s.io/utils/clock/testing"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// Req: A-08
+func TestTableOfUnits(t *testing.T) {
+	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	created := metav1.ObjectMeta{Name: "reactor", CreationTimestamp: metav1.NewTime(now.Add(-time.Hour))}
+	for _, tc := range []struct {
+		name string
+		unit physical.Unit
+		want []any
+	}{
+		{
+			name: "Unit held by two modules",
+			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{
+				State:          physical.UnitHeld,
+				RuntimePodName: "reactor-0",
+				Run:            &physical.UnitRun{ID: "B-7"},
+				Hold: &physical.UnitHold{Causes: []physical.UnitHoldCause{
+					{Cause: "Device", Object: "plc1"}, {Cause: "Device", Object: "plc2"},
+				}},
+				LastTransitionTime: &metav1.Time{Time: now.Add(-time.Minute)},
+				AlarmCount:         40,
+				LastCommand: &physical.UnitCommandRecord{
+					Command: physical.CommandRestart, Actor: "ada", Outcome: physical.CommandRefused,
+				},
+			}},
+			want: []any{
+				"reactor", "Held", "60s", "Device(plc1)", int64(40), "B-7", "plc1, plc2", "<none>", "RESTART by ada: Refused",
+				"reactor-0", "60m",
+			},
+		},
+		{
+			name: "output without its hold value",
+			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{
+				State: physical.UnitHeld, Hold: &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: "Operator"}}},
+				Conditions: []metav1.Condition{{Type: "SafeState", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept"}},
+			}},
+			want: []any{
+				"reactor", "Held", "<none>", "NotSafe(HoldValuesNotKept),Operator", int64(0), "<none>", "<none>", "<none>", "<none>",
+				"<none>", "60m",
+			},
+		},
+		{
+			name: "idle",
+			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{State: physical.UnitIdle}},
+			want: []any{"reactor", "Idle", "<none>", "<none>", int64(0), "<none>", "<none>", "<none>", "<none>", "<none>", "60m"},
+		},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			table, err := newUnitTable(clocktesting.NewFakePassiveClock(now)).ConvertToTable(context.Background(), &tc.unit, nil)
+			require.NoError(t, err)
+			assert.Equal(t, tc.want, table.Rows[0].Cells)
+		})
+	}
+}
+
+// Req: E-01, E-02
+func TestTableNamesInterlockAndStep(t *testing.T) {
+	overfill := &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseInterlock, Object: "overfill"}}}
+	failed := &physical.UnitHold{Causes: []physical.UnitHoldCause{{Cause: physical.HoldCauseSequence, Object: "start"}}}
+	sequence := func(name physical.SequenceName, phase physical.SequencePhase) *physical.SequenceStatus {
+		return &physical.SequenceStatus{Name: name, Phase: phase, Step: 2, Steps: 3, Message: "wait 2s"}
+	}
+	for _, tc := range []struct {
+		hold               *physical.UnitHold
+		sequence           *physical.SequenceStatus
+		wantHold, wantStep string
+	}{
+		{overfill, sequence(physical.SequenceHold, physical.SequenceRunning), "Interlock(overfill)", "hold 2/3: wait 2s"},
+		{overfill, sequence(physical.SequenceHold, physical.SequenceDone), "Interlock(overfill)", ""},
+		{overfill, sequence(physical.SequenceHold, physical.SequenceFailed), "Interlock(overfill),Sequence(hold)", ""},
+		{failed, sequence(physical.SequenceStart, physical.SequenceFailed), "Sequence(start)", ""},
+		{failed, sequence(physical.SequenceHold, physical.SequenceDone), "Sequence(start)", ""},
+		{nil, sequence(physical.SequenceComplete, physical.SequenceFailed), "Sequence(complete)", ""},
+	} {
+		unit := &physical.Unit{Status: physical.UnitStatus{Hold: tc.hold, Sequence: tc.sequence}}
+		assert.Equal(t, tc.wantHold, holdCause(unit))
+		assert.Equal(t, tc.wantStep, currentStep(unit))
+	}
+}
+
+// Req: E-05
+func TestTableShowsEquipmentThatIsNotSafe(t *testing.T) {
+	for want, safe := range map[string]metav1.Condition{
+		"":                     {Status: metav1.ConditionTrue, Reason: "Confirmed"},
+		"NotSafe(NotReached)":  {Status: metav1.ConditionFalse, Reason: "NotReached"},
+		"Unconfirmed(Pending)": {Status: metav1.ConditionUnknown, Reason: "Pending"},
+	} {
+		safe.Type = "SafeState"
+		unit := &physical.Unit{Status: physical.UnitStatus{State: physical.UnitStopped, Conditions: []metav1.Condition{safe}}}
+		assert.Equal(t, want, holdCause(unit))
+	}
+}

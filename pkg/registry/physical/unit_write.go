@@ -1,0 +1,442 @@
+package physical
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/apiserver/pkg/util/dryrun"
+	"k8s.io/utils/ptr"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+const (
+	// maxWrites is the length of status.writes.
+	maxWrites = 32
+	// pendingTimeout is the longest time that a write can be in progress.
+	// If an older one is still Pending, the server that sent it has ended.
+	pendingTimeout = time.Minute
+	// sendTimeout limits sending the values, recordTimeout recording the outcomes.
+	sendTimeout   = 20 * time.Second
+	recordTimeout = 5 * time.Second
+)
+
+// Update writes values to tags of a running Unit, or to parameters. It records the writes, sends them, and records their outcomes. If one
+// value is invalid, it refuses the whole request.
+func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObjectInfo, _ rest.ValidateObjectFunc,
+	validate rest.ValidateObjectUpdateFunc, _ bool, options *metav1.UpdateOptions,
+) (runtime.Object, bool, error) {
+	unit, err := t.unit(ctx, name)
+	if err != nil {
+		return nil, false, err
+	}
+	obj, err := updated.UpdatedObject(ctx, &physical.UnitTags{ObjectMeta: metaOf(unit)})
+	if err != nil {
+		return nil, false, err
+	}
+	request, ok := obj.(*physical.UnitTags)
+	if !ok {
+		return nil, false, apierrors.NewBadRequest(fmt.Sprintf("not UnitTags: %T", obj))
+	}
+	var outcomes []tagOutcome
+	if err = t.check(ctx, unit, request, validate); err == nil {
+		outcomes, err = t.write(ctx, unit, request, options.DryRun)
+	}
+	if !dryrun.IsDryRun(options.DryRun) {
+		t.recordWrites(ctx, unit, request, outcomes, err)
+	}
+	if err != nil {
+		return nil, false, err
+	}
+	return &physical.UnitTags{ObjectMeta: metaOf(unit), Reason: request.Reason}, false, nil
+}
+
+// check returns why no value of a request may be sent, or nil.
+func (t *Tags) check(ctx context.Context, unit *physical.Unit, request *physical.UnitTags, admit rest.ValidateObjectUpdateFunc) error {
+	if request.UID != "" && request.UID != unit.UID {
+		return refuseCommand(unit, "metadata.uid is %s, but the Unit has %s: it was created again", request.UID, unit.UID)
+	}
+	if errs := validation.ValidateUnitTags(request); len(errs) > 0 {
+		return apierrors.NewInvalid(physical.Kind("UnitTags"), unit.Name, errs)
+	}
+	if err := admit(ctx, request.DeepCopy(), &physical.UnitTags{ObjectMeta: metaOf(unit)}); err != nil {
+		return err
+	}
+	if err := checkState(unit, acceptsParameters(unit)); err != nil {
+		return err
+	}
+	if err := t.checkWrites(ctx, unit, request); err != nil {
+		return err
+	}
+	return t.runtimes.Reach(ctx, unit)
+}
+
+func acceptsParameters(unit *physical.Unit) bool {
+	return isa88.AcceptsParameters(isa88.State(unit.Status.State))
+}
+
+// checkState refuses a write to a Unit that is not Running, unless it is a write of parameters. Users must not overwrite hold values.
+func checkState(unit *physical.Unit, parameters bool) error {
+	switch {
+	case unit.DeletionTimestamp != nil:
+		return refuseCommand(unit, "the Unit is being deleted: its tags can no longer be written")
+	case unit.Status.State != physical.UnitRunning && !parameters:
+		return refuseCommand(unit, "tags can only be written in state Running, parameters also in Idle and Held; %s", allowedCommands(unit))
+	}
+	return nil
+}
+
+// checkParameter returns why a writable tag must not be written while its Unit is Idle or Held, or nil.
+func checkParameter(unit *physical.Unit, module *physical.ControlModule, tag *physical.Tag) error {
+	path := module.Name + "/" + tag.Name
+	if tag.Role == physical.TagRoleParameter {
+		// Such a Unit cannot start, so a Running one needs no check.
+		if taken := meta.FindStatusCondition(module.Status.Conditions, physical.ConditionOutputTaken); taken != nil {
+			return refuseCommand(unit, "%s cannot be written while its ControlModule has %s: %s. Correct the addresses",
+				path, taken.Type, taken.Message)
+		}
+		return nil
+	}
+	var parameters []string
+	for i := range module.Spec.Tags {
+		if module.Spec.Tags[i].Role == physical.TagRoleParameter {
+			parameters = append(parameters, module.Spec.Tags[i].Name)
+		}
+	}
+	fix := "To make it one, set role: Parameter on the tag"
+	if tag.HoldValue != nil {
+		fix = "A tag with a holdValue cannot be one"
+	}
+	return refuseCommand(unit, "%s can only be written in state Running: it is not a parameter (parameters of %s: %s). %s; %s",
+		path, module.Name, cmp.Or(shortList(parameters), "none"), fix, allowedCommands(unit))
+}
+
+// checkWrites checks the values against the current declarations of their tags.
+func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *physical.UnitTags) error {
+	modules := map[string]*physical.ControlModule{}
+	channels := map[string]effective.Channels{}
+	var errs field.ErrorList
+	for i, write := range request.Writes {
+		path := field.NewPath("writes").Index(i)
+		key := runtimeapi.ParseTagKey(write.Tag)
+		module, known := modules[key.ControlModule]
+		if !known {
+			obj, err := t.plant.ControlModules.Get(ctx, key.ControlModule, &metav1.GetOptions{})
+			switch {
+			case err == nil:
+				module = obj.(*physical.ControlModule)
+			case !apierrors.IsNotFound(err):
+				return err
+			}
+			if module != nil && module.Spec.UnitRef.Name != unit.Name {
+				module = nil
+			}
+			modules[key.ControlModule] = module
+		}
+		if module == nil {
+			missing := field.NotFound(path.Child("tag"), write.Tag)
+			missing.Detail = "the Unit has no ControlModule " + key.ControlModule
+			errs = append(errs, missing)
+			continue
+		}
+		n := slices.IndexFunc(module.Spec.Tags, func(tag physical.Tag) bool { return tag.Name == key.Name })
+		if n < 0 {
+			missing := field.NotFound(path.Child("tag"), write.Tag)
+			if len(module.Spec.TagsFrom) > 0 {
+				missing.Detail = "tags of spec.tagsFrom are read-only; to write one, list it in spec.tags with access ReadWrite"
+			}
+			errs = append(errs, missing)
+			continue
+		}
+		tag := &module.Spec.Tags[n]
+		if tag.Role == physical.TagRoleWatchdog {
+			errs = append(errs, field.Invalid(path.Child("tag"), write.Tag, "is a watchdog: only the Unit's runtime writes it"))
+			continue
+		}
+		if tag.Access != physical.AccessWrite && tag.Access != physical.AccessReadWrite {
+			errs = append(errs, field.Invalid(path.Child("tag"), write.Tag, "is read-only: set its access to ReadWrite to write it"))
+			continue
+		}
+		if acceptsParameters(unit) {
+			if err := checkParameter(unit, module, tag); err != nil {
+				return err
+			}
+		}
+		declared, err := t.channelsOf(ctx, tag.IOModuleRef.Name, channels)
+		if err != nil {
+			return err
+		}
+		// If only the device knows that the tag is a bool, the runtime refuses the write.
+		commandOrBool := tag.HoldValue == nil || declared.DataTypeOf(tag) == physical.DataTypeBool
+		if !request.Override && commandOrBool && writtenByStep(unit, write.Tag) {
+			return refuseCommand(unit, "%s", runtimeapi.NeedsOverride(key))
+		}
+		errs = append(errs, declared.CheckValue(tag, write.Value, path.Child("value"))...)
+	}
+	if len(errs) > 0 {
+		return apierrors.NewInvalid(physical.Kind("UnitTags"), unit.Name, errs)
+	}
+	return nil
+}
+
+// writtenByStep reports whether a step of any sequence writes a tag, given as CONTROLMODULE/TAG.
+func writtenByStep(unit *physical.Unit, tag string) bool {
+	s := ptr.Deref(unit.Spec.Sequences, physical.Sequences{})
+	steps := slices.Concat(s.Start, s.Hold, s.Restart, s.Stop, s.Abort, s.Complete, s.ResetSteps)
+	return slices.ContainsFunc(steps, func(step physical.Step) bool { return step.Write != nil && step.Write.Tag == tag })
+}
+
+// channelsOf returns the channels of an IOModule. If there is no IOModule, the runtime refuses the write.
+func (t *Tags) channelsOf(ctx context.Context, name string, known map[string]effective.Channels) (effective.Channels, error) {
+	if channels, ok := known[name]; ok {
+		return channels, nil
+	}
+	obj, err := t.plant.IOModules.Get(ctx, name, &metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err):
+		known[name] = effective.Channels{}
+	case err != nil:
+		return effective.Channels{}, err
+	default:
+		spec := &obj.(*physical.IOModule).Spec
+		profile, err := t.profile(ctx, effective.ProfileName(spec))
+		if err != nil {
+			return effective.Channels{}, err
+		}
+		known[name] = effective.ChannelsOf(effective.SpecWithProfile(spec, profile))
+	}
+	return known[name], nil
+}
+
+// profile returns the specification of a DeviceProfile, or nil if it does not exist or the name is empty.
+func (t *Tags) profile(ctx context.Context, name string) (*physical.DeviceProfileSpec, error) {
+	if name == "" {
+		return nil, nil
+	}
+	obj, err := t.plant.DeviceProfiles.Get(ctx, name, &metav1.GetOptions{})
+	switch {
+	case apierrors.IsNotFound(err):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return &obj.(*physical.DeviceProfile).Spec, nil
+}
+
+// write records the writes, sends them, and records their outcomes. After the first record it also continues if the client
+// disconnects, so that the outcomes are always recorded. It returns no outcomes if it sent nothing.
+func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical.UnitTags, dryRun []string) ([]tagOutcome, error) {
+	var at metav1.MicroTime
+	uid := unit.UID
+	changed, err := t.status.ChangeStatus(ctx, unit.Name, dryRun, func(obj runtime.Object) error {
+		stored := obj.(*physical.Unit)
+		if stored.UID != uid {
+			return refuseCommand(stored, "the Unit was deleted and created again")
+		}
+		// If the Unit was Running during the checks, the request may have tags that are not parameters.
+		if err := checkState(stored, acceptsParameters(unit) && acceptsParameters(stored)); err != nil {
+			return err
+		}
+		var err error
+		at, err = recordPending(stored, request, t.clock.Now())
+		return err
+	})
+	if err != nil || dryrun.IsDryRun(dryRun) {
+		return nil, err
+	}
+
+	ctx = context.WithoutCancel(ctx)
+	sending, stop := context.WithTimeout(ctx, sendTimeout)
+	defer stop()
+	writes := make([]runtimeapi.TagWrite, 0, len(request.Writes))
+	for _, write := range request.Writes {
+		writes = append(writes, runtimeapi.TagWrite{
+			TagKey: runtimeapi.ParseTagKey(write.Tag), Value: write.Value,
+		})
+	}
+	results := t.runtimes.WriteTags(sending, changed.(*physical.Unit), writes, request.Override)
+
+	recording, stopRecording := context.WithTimeout(ctx, recordTimeout)
+	defer stopRecording()
+	outcomes := outcomesOf(writes, results)
+	_, err = t.status.ChangeStatus(recording, unit.Name, nil, func(obj runtime.Object) error {
+		recordOutcomes(obj.(*physical.Unit), at, outcomes)
+		return nil
+	})
+	if failure := failureOf(unit, outcomes); failure != nil {
+		return outcomes, failure
+	}
+	// If the Unit no longer exists, the outcomes cannot be recorded.
+	if err != nil && !apierrors.IsNotFound(err) {
+		return outcomes, apierrors.NewInternalError(fmt.Errorf("the values were written, but the server could not record it: %w", err))
+	}
+	return outcomes, nil
+}
+
+// recordPending adds writes to status.writes before they are sent. It returns their timestamp, which differs from those of
+// all other requests.
+func recordPending(unit *physical.Unit, request *physical.UnitTags, now time.Time) (metav1.MicroTime, error) {
+	at := now.Truncate(time.Microsecond)
+	earlier := slices.Clone(unit.Status.Writes)
+	pending := 0
+	for i := range earlier {
+		write := &earlier[i]
+		if write.RequestedAt != nil && !write.RequestedAt.Time.Before(at) && write.RequestedAt.Sub(at) < pendingTimeout {
+			at = write.RequestedAt.Add(time.Microsecond)
+		}
+		switch {
+		case write.Outcome != physical.WritePending:
+		case write.RequestedAt == nil || now.Sub(write.RequestedAt.Time).Abs() > pendingTimeout:
+			write.Outcome = physical.WriteUncertain
+		default:
+			pending++
+		}
+	}
+	if pending+len(request.Writes) > maxWrites {
+		return metav1.MicroTime{}, apierrors.NewTooManyRequests(
+			fmt.Sprintf("%d writes to the Unit are in progress, and the limit is %d: try again in a second", pending, maxWrites), 1)
+	}
+
+	stamp := metav1.MicroTime{Time: at}
+	var added []physical.TagWriteRecord
+	for _, write := range request.Writes {
+		added = append(added, physical.TagWriteRecord{
+			Tag: write.Tag, Value: write.Value, RequestedAt: stamp.DeepCopy(), Outcome: physical.WritePending,
+		})
+	}
+	unit.Status.Writes = append(added, earlier...)
+	dropFinishedWrites(&unit.Status)
+	return stamp, nil
+}
+
+// dropFinishedWrites keeps only the writes that a new runtime needs: those in progress, and for each tag the last one that was not
+// refused since the Unit became Running. Above maxWrites, it drops the oldest finished ones.
+func dropFinishedWrites(status *physical.UnitStatus) {
+	room := maxWrites
+	for _, write := range status.Writes {
+		if write.Outcome == physical.WritePending {
+			room--
+		}
+	}
+	since := status.LastTransitionTime
+	var kept []physical.TagWriteRecord
+	seen := map[string]bool{}
+	for _, write := range status.Writes {
+		if write.Outcome != physical.WritePending {
+			earlier := since != nil && (write.RequestedAt == nil || write.RequestedAt.Time.Before(since.Time))
+			expected := status.State == physical.UnitRunning && !earlier && write.Outcome != physical.WriteRefused
+			if !expected || seen[write.Tag] || room == 0 {
+				continue
+			}
+			seen[write.Tag] = true
+			room--
+		}
+		kept = append(kept, write)
+	}
+	status.Writes = kept
+}
+
+// tagOutcome is the outcome of the write to one tag.
+type tagOutcome struct {
+	runtimeapi.TagKey
+	outcome physical.WriteOutcome
+	message string
+	// former is the value before the write, or "".
+	former string
+}
+
+// outcomesOf converts the results of the runtime. A result counts only if it names the tag of the write.
+func outcomesOf(writes []runtimeapi.TagWrite, results []runtimeapi.WriteResult) []tagOutcome {
+	outcomes := make([]tagOutcome, 0, len(writes))
+	for i, write := range writes {
+		o := tagOutcome{
+			TagKey:  write.TagKey,
+			outcome: physical.WriteUncertain,
+			message: "the runtime did not report whether the device accepted the value",
+		}
+		// A result counts only if it names the tag at the same position.
+		if i < len(results) && results[i].TagKey == write.TagKey {
+			o.former = results[i].Former
+			switch result := results[i]; {
+			case result.Uncertain:
+				o.message = messageOf(result)
+			case result.Done:
+				o.outcome = physical.WriteDone
+				o.message = ""
+			default:
+				o.outcome = physical.WriteRefused
+				o.message = messageOf(result)
+			}
+		}
+		outcomes = append(outcomes, o)
+	}
+	return outcomes
+}
+
+func messageOf(result runtimeapi.WriteResult) string {
+	const maxLength = 512
+	text := result.Message
+	switch {
+	case text == "" && result.Reason == "":
+		text = "no reason was given"
+	case text == "":
+		text = result.Reason
+	case result.Reason != "":
+		text = result.Reason + ": " + text
+	}
+	return strings.ToValidUTF8(text[:min(len(text), maxLength)], "")
+}
+
+// recordOutcomes records the outcomes of the writes of one request.
+func recordOutcomes(unit *physical.Unit, at metav1.MicroTime, outcomes []tagOutcome) {
+	for i := range unit.Status.Writes {
+		record := &unit.Status.Writes[i]
+		if record.RequestedAt == nil || !record.RequestedAt.Time.Equal(at.Time) {
+			continue
+		}
+		for _, o := range outcomes {
+			if record.Tag == o.Path() {
+				record.Outcome = o.outcome
+			}
+		}
+	}
+	dropFinishedWrites(&unit.Status)
+}
+
+// failureOf returns an error that lists the values that were not written, or nil.
+func failureOf(unit *physical.Unit, outcomes []tagOutcome) error {
+	var (
+		failed    []string
+		uncertain bool
+	)
+	for _, o := range outcomes {
+		if o.outcome == physical.WriteDone {
+			continue
+		}
+		uncertain = uncertain || o.outcome == physical.WriteUncertain
+		failed = append(failed, fmt.Sprintf("%s/%s is %s: %s", o.ControlModule, o.Name, strings.ToLower(string(o.outcome)), o.message))
+	}
+	if failed == nil {
+		return nil
+	}
+	text := fmt.Sprintf("%d of %d values were written: %s", len(outcomes)-len(failed), len(outcomes), strings.Join(failed, "; "))
+	if uncertain {
+		// The error must not cause an automatic retry, because the value could be written twice.
+		return apierrors.NewTimeoutError(fmt.Sprintf("unit %s: %s", unit.Name, text), 0)
+	}
+	return refuseCommand(unit, "%s", text)
+}

@@ -1,0 +1,54 @@
+package talos
+
+import (
+	"context"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+// recordUpgrade changes status.upgrade in the same write as the spec.
+func recordUpgrade(ctx context.Context, cluster, stored *talos.TalosCluster) {
+	holdComponents(ctx, cluster, stored)
+	resumeUpgrades(cluster, stored)
+}
+
+// resumeUpgrades continues a stopped change and each failed upgrade when a user ends a pause. The controller repeats the failed step.
+func resumeUpgrades(cluster, stored *talos.TalosCluster) {
+	endsPause := stored != nil && stored.Spec.Upgrade.PauseBeforeNextMachine && !cluster.Spec.Upgrade.PauseBeforeNextMachine
+	if endsPause {
+		cluster.Status.UnverifiedChange = nil
+	}
+	if !endsPause || cluster.Status.Upgrade == nil {
+		return
+	}
+	for _, progress := range []*talos.UpgradeProgress{cluster.Status.Upgrade.Talos, cluster.Status.Upgrade.Kubernetes} {
+		if progress != nil && progress.Phase == talos.UpgradeFailed {
+			progress.Phase = talos.UpgradeWaiting
+			progress.Message = "the server repeats the failed step"
+		}
+	}
+}
+
+// holdComponents keeps the components of a running cluster at their versions when spec.kubernetesVersion changes. It is part of that
+// write. Otherwise machines would get all new components at once, before any check.
+func holdComponents(_ context.Context, cluster, stored *talos.TalosCluster) {
+	if stored == nil || stored.Spec.KubernetesVersion == cluster.Spec.KubernetesVersion ||
+		stored.Status.Bootstrap == nil || stored.Status.Bootstrap.CompletedAt == nil {
+		return
+	}
+	if cluster.Status.Upgrade == nil {
+		cluster.Status.Upgrade = &talos.ClusterUpgradeStatus{}
+	}
+	former := stored.Spec.KubernetesVersion
+	target := cluster.Spec.KubernetesVersion
+	switch held := cluster.Status.Upgrade.Components; {
+	case held == nil:
+		cluster.Status.Upgrade.Components = &talos.KubernetesComponents{
+			APIServer: former, ControllerManager: former, Scheduler: former, Proxy: former, Kubelet: former,
+		}
+	case target == held.ControllerManager || render.MinorOf(target) < render.MinorOf(held.APIServer):
+		// The user goes back, so no further machine may get the new API server.
+		held.APIServer = held.ControllerManager
+	}
+}

@@ -1,0 +1,93 @@
+package talos
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/utils/clock"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+// Discover serves talosclusters/discover. POST requests a sweep of the declared ranges now.
+type Discover struct {
+	status *object.Subresource
+	clock  clock.PassiveClock
+}
+
+var (
+	_ rest.Storage      = &Discover{}
+	_ rest.NamedCreater = &Discover{}
+)
+
+// New returns an empty request.
+func (*Discover) New() runtime.Object { return &talos.DiscoveryRequest{} }
+
+// Destroy does nothing: the store belongs to the main resource.
+func (*Discover) Destroy() {}
+
+// Create records the request in the cluster's status, where the controller reads it. It refuses the request if the
+// controller would not sweep.
+func (d *Discover) Create(
+	ctx context.Context, name string, obj runtime.Object, validate rest.ValidateObjectFunc, options *metav1.CreateOptions,
+) (runtime.Object, error) {
+	request, err := object.Request[*talos.DiscoveryRequest]("DiscoveryRequest", name, obj)
+	if err != nil {
+		return nil, err
+	}
+	if err := validate(ctx, request.DeepCopy()); err != nil {
+		return nil, err
+	}
+	changed, err := d.status.ChangeStatus(ctx, name, options.DryRun, func(obj runtime.Object) error {
+		return requestSweep(obj.(*talos.TalosCluster), d.clock.Now())
+	})
+	if err != nil {
+		return nil, err
+	}
+	cluster := changed.(*talos.TalosCluster)
+	return &talos.DiscoveryRequest{
+		ObjectMeta: metav1.ObjectMeta{Namespace: cluster.Namespace, Name: cluster.Name},
+		Status:     talos.DiscoveryRequestStatus{RequestedAt: cluster.Status.Discovery.RequestedAt.DeepCopy()},
+	}, nil
+}
+
+// requestSweep records a request for a sweep in the cluster's status.
+func requestSweep(cluster *talos.TalosCluster, now time.Time) error {
+	refuse := func(why string) error {
+		return apierrors.NewConflict(talos.Resource("talosclusters"), cluster.Name, errors.New(why))
+	}
+	switch {
+	case cluster.DeletionTimestamp != nil:
+		return refuse("the cluster is being deleted")
+	case len(cluster.Spec.Discovery.Addresses) == 0 && len(cluster.Spec.Discovery.Cidrs) == 0:
+		return refuse("discovery is off: add addresses or CIDRs to spec.discovery")
+	case cluster.Spec.Paused:
+		return refuse("the cluster is paused: set spec.paused to false first")
+	}
+	if cluster.Status.Discovery == nil {
+		cluster.Status.Discovery = &talos.DiscoveryStatus{}
+	}
+
+	// Times are stored in seconds. Rounding up ensures that a sweep that began before the request does not seem to answer it.
+	// The second request within a second gets the next second, so that the two requests differ.
+	at := now.Truncate(time.Second)
+	if at.Before(now) {
+		at = at.Add(time.Second)
+	}
+	// If the last request is far in the future, the clock was set back. No sweep would ever answer that request, so replace it.
+	if last := cluster.Status.Discovery.RequestedAt; last != nil && !at.After(last.Time) && last.Sub(at) < time.Minute {
+		if last.Time.After(at) {
+			// A third request within a second would move the time further into the future.
+			return apierrors.NewTooManyRequests("two sweeps were requested within this second; try again in a second", 1)
+		}
+		at = last.Add(time.Second)
+	}
+	cluster.Status.Discovery.RequestedAt = &metav1.Time{Time: at}
+	return nil
+}

@@ -1,0 +1,24 @@
+package talos
+
+import (
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/talos/validation"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+func clusterParts() object.SpecStatus[*talos.TalosCluster, talos.TalosClusterSpec, talos.TalosClusterStatus] {
+	return object.SpecStatus[*talos.TalosCluster, talos.TalosClusterSpec, talos.TalosClusterStatus]{
+		Spec:       func(cluster *talos.TalosCluster) *talos.TalosClusterSpec { return &cluster.Spec },
+		Status:     func(cluster *talos.TalosCluster) *talos.TalosClusterStatus { return &cluster.Status },
+		Conditions: func(status *talos.TalosClusterStatus) *[]metav1.Condition { return &status.Conditions },
+		Record:     recordUpgrade,
+
+		Validate:       validation.ValidateTalosCluster,
+		ValidateUpdate: validation.ValidateTalosClusterUpdate,
+		ValidateStatus: validation.ValidateTalosClusterStatusUpdate,
+		// Enough for 512 KiB of configuration patches.
+		MaxBytes: 640 << 10,
+	}
+}

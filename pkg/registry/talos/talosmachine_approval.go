@@ -1,0 +1,134 @@
+package talos
+
+import (
+	"context"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
+	"github.com/fieldplane/fieldplane/pkg/util/difference"
+)
+
+// installationConditions returns the conditions that become invalid when Talos is installed again.
+func installationConditions() []string {
+	return []string{
+		v1alpha1.ConditionBackInMaintenance, v1alpha1.ConditionReady, v1alpha1.ConditionUpToDate, v1alpha1.ConditionDrifted,
+		v1alpha1.ConditionRebootRequired, v1alpha1.ConditionPaused,
+	}
+}
+
+// recordApproval updates status.approval and the phase after a write. A user who changes a field that the approval covers
+// becomes the approver. Admission checks whether the user may approve.
+func recordApproval(ctx context.Context, clock clock.PassiveClock, machine, stored *v1alpha1.TalosMachine) {
+	wasApproved := v1alpha1.IsApproved(stored)
+	isApproved := v1alpha1.IsApproved(machine)
+	switch {
+	case isApproved && (!wasApproved || changesApproval(stored, machine)):
+		machine.Status.Approval = approvalOf(ctx, clock, machine)
+	case !isApproved:
+		machine.Status.Approval = nil
+	}
+	if wasApproved && !isApproved {
+		removeWatchedConditions(&machine.Status)
+		// Otherwise a later approval could erase or reboot the machine. The controller ends an operation that has begun.
+		if operation := machine.Status.Operation; operation != nil && operation.Step == v1alpha1.StepWaiting {
+			machine.Status.Operation = nil
+		}
+	}
+	// A new decision resolves the condition.
+	newlyApproved := isApproved && !wasApproved
+	if newlyApproved || machine.Spec.Rejected != nil {
+		meta.RemoveStatusCondition(&machine.Status.Conditions, v1alpha1.ConditionApprovalLapsed)
+	}
+	if newlyApproved && meta.IsStatusConditionTrue(machine.Status.Conditions, v1alpha1.ConditionBackInMaintenance) {
+		resetConfiguration(&machine.Status)
+	}
+
+	// After the configuration was sent, the phase shows its progress.
+	if v1alpha1.IsConfigured(machine) {
+		return
+	}
+	switch {
+	case newlyApproved:
+		machine.Status.Phase = v1alpha1.MachineApproved
+	case !isApproved && machine.Spec.Rejected != nil:
+		machine.Status.Phase = v1alpha1.MachineRejected
+	case !isApproved && (wasApproved || stored.Spec.Rejected != nil || machine.Status.Phase == ""):
+		machine.Status.Phase = v1alpha1.MachinePending
+	}
+}
+
+// changesApproval reports whether a write replaces status.approval. A new endpoint, label or taint keeps the approved disk and user.
+func changesApproval(stored, machine *v1alpha1.TalosMachine) bool {
+	return len(difference.Fields(stored.Spec, machine.Spec, "endpoint", "nodeLabels", "nodeTaints")) > 0
+}
+
+func approvalOf(ctx context.Context, clock clock.PassiveClock, machine *v1alpha1.TalosMachine) *v1alpha1.MachineApproval {
+	approval := &v1alpha1.MachineApproval{
+		ApprovedAt:     metav1.NewTime(clock.Now()),
+		Identity:       *machine.Spec.Identity.DeepCopy(),
+		Trust:          machine.Spec.Trust.DeepCopy(),
+		Role:           machine.Spec.Role,
+		InstallDisk:    installDisk(machine),
+		SharedHardware: machine.Spec.AcceptSharedHardware,
+	}
+	if user, ok := genericapirequest.UserFrom(ctx); ok {
+		approval.User = user.GetName()
+	}
+	return approval
+}
+
+// resetConfiguration removes the status of the configuration that a machine received before it came back in maintenance
+// mode. The new approval leads to a new configuration.
+func resetConfiguration(status *v1alpha1.TalosMachineStatus) {
+	status.Configuration = nil
+	status.ConfigHash = ""
+	status.PendingConfigHash = ""
+	status.Blockers = nil
+	status.Warnings = nil
+	status.NodeName = ""
+	status.Operation = nil
+	status.Components = nil
+	status.SourceHash = ""
+	status.Drift = ""
+	status.ClusterNetwork = nil
+	status.KubernetesVersion = ""
+	for _, condition := range installationConditions() {
+		meta.RemoveStatusCondition(&status.Conditions, condition)
+	}
+}
+
+// removeWatchedConditions removes the conditions and findings that are valid only while a controller monitors the machine.
+func removeWatchedConditions(status *v1alpha1.TalosMachineStatus) {
+	status.Drift = ""
+	status.PendingConfigHash = ""
+	status.Blockers = nil
+	for _, condition := range []string{
+		v1alpha1.ConditionUpToDate, v1alpha1.ConditionDrifted, v1alpha1.ConditionRebootRequired, v1alpha1.ConditionPaused,
+		v1alpha1.ConditionTaintsApplied,
+	} {
+		meta.RemoveStatusCondition(&status.Conditions, condition)
+	}
+}
+
+// setDerived completes the status of a machine that is not approved, because no controller processes it. Without the condition Ready,
+// GitOps tools consider the machine applied, while kubectl wait waits for the approval.
+func setDerived(machine *v1alpha1.TalosMachine) {
+	if v1alpha1.IsApproved(machine) {
+		return
+	}
+	machine.Status.ObservedGeneration = machine.Generation
+	meta.RemoveStatusCondition(&machine.Status.Conditions, v1alpha1.ConditionReady)
+}
+
+// installDisk returns the reported disk that spec.install selects. It returns nil if no disk or several disks match.
+func installDisk(machine *v1alpha1.TalosMachine) *v1alpha1.MachineDisk {
+	if machine.Status.Hardware == nil || machine.Spec.Install == nil {
+		return nil
+	}
+	return installdisk.Only(machine.Spec.Install, machine.Status.Hardware.Disks).DeepCopy()
+}

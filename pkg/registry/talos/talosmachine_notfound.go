@@ -1,0 +1,33 @@
+package talos
+
+import (
+	"context"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/validation"
+	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
+	"k8s.io/kube-openapi/pkg/validation/strfmt"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// Get returns a machine, or explains how to find one by another name than its UUID. It does not look that name up: roles with
+// resourceNames, watches and apply need one name for each object, and the caller may have no right to list.
+func (m *Machines) Get(ctx context.Context, name string, options *metav1.GetOptions) (runtime.Object, error) {
+	machine, err := m.REST.Get(ctx, name, options)
+	if !apierrors.IsNotFound(err) || strfmt.Default.Validates("uuid", name) {
+		return machine, err
+	}
+	selector := talos.MachineHostnameField
+	if len(validation.IsDNS1123Subdomain(name)) > 0 {
+		selector = talos.MachineSerialField
+	}
+	notFound := apierrors.NewNotFound(talos.Resource("talosmachines"), name)
+	notFound.ErrStatus.Message += fmt.Sprintf(": the name of a TalosMachine is its UUID. Find it with one of:\n"+
+		"  kubectl -n %[1]s get tm --field-selector '%[2]s=%[3]s'\n"+
+		"  kubectl fieldplane -n %[1]s machine list '%[3]s' -o wide", genericapirequest.NamespaceValue(ctx), selector, name)
+	return nil, notFound
+}

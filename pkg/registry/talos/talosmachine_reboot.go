@@ -1,0 +1,149 @@
+package talos
+
+import (
+	"cmp"
+	"context"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/apiserver/pkg/util/dryrun"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+// Reboot serves talosmachines/reboot. POST requests that the machine reboots, into its waiting configuration if it has one.
+type Reboot struct{ operations }
+
+var (
+	_ rest.Storage      = &Reboot{}
+	_ rest.NamedCreater = &Reboot{}
+)
+
+// New returns an empty request.
+func (*Reboot) New() runtime.Object { return &talos.RebootRequest{} }
+
+// Create records the request in the machine's status, where the controller reads it. It refuses a request for a
+// configuration that neither runs nor waits.
+func (r *Reboot) Create(
+	ctx context.Context, name string, obj runtime.Object, validate rest.ValidateObjectFunc, options *metav1.CreateOptions,
+) (runtime.Object, error) {
+	request, err := object.Request[*talos.RebootRequest]("RebootRequest", name, obj)
+	if err != nil {
+		return nil, err
+	}
+	if err := validate(ctx, request.DeepCopy()); err != nil {
+		return nil, err
+	}
+	user := userName(ctx)
+	machine, err := r.change(ctx, name, options, func(machine *talos.TalosMachine) error {
+		return r.request(machine, request.Spec, user)
+	})
+	if err != nil {
+		return nil, err
+	}
+	if request.Spec.AcceptQuorumLoss {
+		consent := talos.Consent{User: user, AcceptQuorumLoss: true}
+		r.record(ctx, machine, options, talos.ReasonConsentChanged, describeConsent(talos.OperationReboot, consent))
+	}
+	response := &talos.RebootRequest{
+		ObjectMeta: metav1.ObjectMeta{Namespace: machine.Namespace, Name: machine.Name},
+		Spec:       request.Spec,
+		Status:     talos.RebootRequestStatus{OperationID: machine.Status.Operation.ID, Hash: machine.Status.Operation.ConfigHash()},
+	}
+	if dryrun.IsDryRun(options.DryRun) {
+		response.Status.Assessment = r.assess(ctx, machine)
+	}
+	return response, nil
+}
+
+// assess returns what the reboot of a machine would wait for. A failed check is a warning, because a request does not depend on it.
+func (r *Reboot) assess(ctx context.Context, machine *talos.TalosMachine) talos.Assessment {
+	assessment, err := object.Inspect(ctx, "check the reboot", func(ctx context.Context) (talos.Assessment, error) {
+		return r.checker.CheckReboot(ctx, machine.Namespace, machine.Name)
+	})
+	if err != nil {
+		return talos.Assessment{Warnings: []talos.Blocker{{Reason: talos.ReasonRequestFailed, Message: err.Error()}}}
+	}
+	assessment.Accept(machine.Status.Operation.Consent)
+	return assessment
+}
+
+// request gives a machine the operation, unless it has it already.
+func (r *Reboot) request(machine *talos.TalosMachine, spec talos.RebootRequestSpec, user string) error {
+	if err := checkManaged(machine); err != nil {
+		return err
+	}
+	hash, err := changeOfReboot(machine, spec.Hash)
+	if err != nil {
+		return err
+	}
+	if !repeatsReboot(machine, spec.Hash, hash) {
+		if err := checkRebootable(machine); err != nil {
+			return err
+		}
+		r.setOperation(machine, talos.OperationReboot, user)
+		if hash != "" {
+			machine.Status.Operation.Change = &talos.MachineChange{ConfigHash: hash}
+		}
+	}
+	if spec.AcceptQuorumLoss {
+		return acceptQuorumLoss(machine, user)
+	}
+	return nil
+}
+
+// repeatsReboot reports whether a machine already has the reboot of a request. hash is the change that the request gives it now.
+func repeatsReboot(machine *talos.TalosMachine, requested, hash string) bool {
+	if !hasOperation(machine, talos.OperationReboot) {
+		return false
+	}
+	// The change no longer waits when the machine is back, but the operation lasts until the machine is healthy.
+	operation := machine.Status.Operation
+	if hash == "" && operation.In(talos.StepRebooting) {
+		return requested == "" || requested == cmp.Or(operation.ConfigHash(), machine.Status.ConfigHash)
+	}
+	return operation.ConfigHash() == hash
+}
+
+// changeOfReboot returns the hash of the configuration that a reboot gives a machine, or "" if it keeps its configuration.
+func changeOfReboot(machine *talos.TalosMachine, requested string) (string, error) {
+	status := &machine.Status
+	switch {
+	case status.PendingConfigHash != "" && (requested == "" || requested == status.PendingConfigHash):
+		return status.PendingConfigHash, nil
+	case requested != "" && requested != status.ConfigHash:
+		return "", conflict(machine, "the configuration %s neither runs nor waits for a reboot (waiting: %s): request the reboot again",
+			requested, cmp.Or(status.PendingConfigHash, "none"))
+	case !talos.IsConfigured(machine):
+		return "", conflict(machine, "the machine has no configuration yet")
+	}
+	return "", nil
+}
+
+// acceptQuorumLoss adds the loss of the quorum to the user's own consent. Another user may have accepted the effects on Units only
+// because the Kubernetes API stays up.
+func acceptQuorumLoss(machine *talos.TalosMachine, user string) error {
+	operation := machine.Status.Operation
+	consent := cmp.Or(operation.Consent, &talos.Consent{User: user})
+	if consent.User != user && !consent.AcceptQuorumLoss {
+		return conflict(machine, "user %q has not accepted the loss of the quorum: give a new consent for all effects", consent.User)
+	}
+	consent.AcceptQuorumLoss = true
+	operation.Consent = consent
+	operation.Accept(consent)
+	return nil
+}
+
+// checkRebootable returns an error if a new reboot may not replace the operation of a machine.
+func checkRebootable(machine *talos.TalosMachine) error {
+	switch operation := machine.Status.Operation; {
+	case operation.In(talos.StepFailed):
+	case operation.Removes():
+		return conflict(machine, "the machine has the operation %s, which removes it from its cluster", operation.Type)
+	case operation.Is(talos.OperationUpgrade) && operation.Underway():
+		return conflict(machine, "the operation %s is in step %s, and reboots the machine", operation.Type, operation.Step)
+	}
+	return nil
+}

@@ -1,0 +1,181 @@
+package talos
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/clock"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+)
+
+type column = object.Column[*talos.TalosMachine]
+
+// maxReason is the maximum length of a rejection's reason in the table.
+const maxReason = 40
+
+// newMachineTable defines the columns of kubectl get talosmachines. With -o wide, it shows
+// all properties that an approver compares with the machine.
+func newMachineTable(clock clock.PassiveClock) object.Table[*talos.TalosMachine] {
+	return object.Table[*talos.TalosMachine]{
+		Clock: clock,
+		Columns: []column{
+			{
+				Name:        "Cluster",
+				Description: "Cluster that the machine belongs to.",
+				Cell:        func(m *talos.TalosMachine) any { return m.Spec.ClusterRef.Name },
+			},
+			{Name: "Role", Description: "controlplane or worker.", Cell: func(m *talos.TalosMachine) any { return string(m.Spec.Role) }},
+			{
+				Name:        "Phase",
+				Description: "Progress of the machine.",
+				Cell:        func(m *talos.TalosMachine) any { return string(m.Status.Phase) },
+			},
+			{
+				Name:        "Reason",
+				Description: "Operation and step of the machine, what it waits for, its problem, or why it was rejected.",
+				Cell:        func(m *talos.TalosMachine) any { return machineReason(m) },
+			},
+			{
+				Name:        "Endpoint",
+				Description: "Address to which configuration is sent.",
+				Cell:        func(m *talos.TalosMachine) any { return m.Spec.Endpoint },
+			},
+			{Name: "Serial", Description: "SMBIOS serial number.", Cell: func(m *talos.TalosMachine) any { return m.Spec.Identity.Serial }},
+			{Name: "Hardware", Description: "Manufacturer and product.", Cell: func(m *talos.TalosMachine) any { return product(m) }},
+			{Name: "Node", Description: "Node of the machine.", Cell: func(m *talos.TalosMachine) any { return m.Status.NodeName }},
+			{
+				Name:        "Approved",
+				Description: "Whether the server may configure the machine.",
+				Wide:        true,
+				Cell:        func(m *talos.TalosMachine) any { return strconv.FormatBool(talos.IsApproved(m)) },
+			},
+			{
+				Name:        "Approved By",
+				Description: "Who approved the machine.",
+				Wide:        true,
+				Cell:        func(m *talos.TalosMachine) any { return approver(m) },
+			},
+			{
+				Name:        "MACs",
+				Description: "Permanent MAC addresses.",
+				Wide:        true,
+				Cell:        func(m *talos.TalosMachine) any { return strings.Join(m.Spec.Identity.MACAddresses, ",") },
+			},
+			{Name: "Disks", Description: "Disks of the machine.", Wide: true, Cell: func(m *talos.TalosMachine) any { return disks(m) }},
+			{
+				Name:        "Observed",
+				Description: "Address at which the machine last responded in maintenance mode.",
+				Wide:        true,
+				Cell:        func(m *talos.TalosMachine) any { return m.Status.ObservedEndpoint },
+			},
+			{
+				Name:        "Fingerprint",
+				Description: "Fingerprint of the maintenance-mode certificate.",
+				Wide:        true,
+				Cell:        func(m *talos.TalosMachine) any { return fingerprint(m) },
+			},
+			{
+				Name:        "Talos",
+				Description: "Talos version that the machine runs.",
+				Wide:        true,
+				Cell:        func(m *talos.TalosMachine) any { return m.Status.TalosVersion },
+			},
+		},
+	}
+}
+
+// machineReason returns the operation of a machine, such as Upgrade:Draining, or its problem. An operation that has begun explains why the
+// machine is not ready. One that waits hides no problem.
+func machineReason(m *talos.TalosMachine) string {
+	problem := mainProblem(m)
+	operation := m.Status.Operation
+	otherProblem := problem != "" && problem != talos.ConditionRebootRequired
+	if operation == nil || !talos.IsApproved(m) || (operation.Step == talos.StepWaiting && otherProblem) {
+		return problem
+	}
+	return fmt.Sprintf("%s:%s", operation.Type, operation.Step)
+}
+
+// mainProblem returns the most important problem of the machine. The conditions are in the order in which they block the machine.
+func mainProblem(m *talos.TalosMachine) string {
+	if m.Spec.Rejected != nil {
+		return shortened(m.Spec.Rejected.Reason)
+	}
+	for _, problem := range []struct {
+		condition string
+		status    metav1.ConditionStatus
+		// showReason shows the condition's reason instead of its type.
+		showReason bool
+	}{
+		{talos.ConditionApprovalLapsed, metav1.ConditionTrue, false},
+		{talos.ConditionBackInMaintenance, metav1.ConditionTrue, false},
+		{talos.ConditionSharesHardware, metav1.ConditionTrue, false},
+		{talos.ConditionConfigured, metav1.ConditionFalse, true},
+		{talos.ConditionReady, metav1.ConditionFalse, true},
+		{talos.ConditionReady, metav1.ConditionUnknown, true},
+		{talos.ConditionPaused, metav1.ConditionTrue, false},
+		{talos.ConditionRebootRequired, metav1.ConditionTrue, false},
+		{talos.ConditionUpToDate, metav1.ConditionFalse, true},
+		{talos.ConditionDrifted, metav1.ConditionTrue, false},
+	} {
+		condition := meta.FindStatusCondition(m.Status.Conditions, problem.condition)
+		switch {
+		case condition == nil || condition.Status != problem.status:
+		case problem.showReason:
+			return condition.Reason
+		// If the approver accepted it, it is not a problem.
+		case problem.condition == talos.ConditionSharesHardware && m.Spec.AcceptSharedHardware:
+		default:
+			return problem.condition
+		}
+	}
+	if talos.IsConfigured(m) && !talos.IsApproved(m) {
+		return "NotApproved"
+	}
+	return ""
+}
+
+func shortened(text string) string {
+	text = strings.Join(strings.Fields(text), " ")
+	if runes := []rune(text); len(runes) > maxReason {
+		return string(runes[:maxReason-1]) + "…"
+	}
+	return text
+}
+
+func product(m *talos.TalosMachine) string {
+	if m.Status.Hardware == nil {
+		return ""
+	}
+	return strings.TrimSpace(m.Status.Hardware.Manufacturer + " " + m.Status.Hardware.Product)
+}
+
+func fingerprint(m *talos.TalosMachine) string {
+	if m.Status.Hardware == nil {
+		return ""
+	}
+	return m.Status.Hardware.Fingerprint
+}
+
+func approver(m *talos.TalosMachine) string {
+	if m.Status.Approval == nil {
+		return ""
+	}
+	return m.Status.Approval.User
+}
+
+func disks(m *talos.TalosMachine) string {
+	if m.Status.Hardware == nil {
+		return ""
+	}
+	shown := make([]string, 0, len(m.Status.Hardware.Disks))
+	for _, disk := range m.Status.Hardware.Disks {
+		shown = append(shown, fmt.Sprintf("%s(%dG)", disk.Path, disk.SizeBytes/1e9))
+	}
+	return strings.Join(shown, ",")
+}

@@ -1,0 +1,327 @@
+package configuration_test
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"unicode"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
+	"github.com/fieldplane/fieldplane/pkg/talos/review"
+)
+
+// newInput returns a control plane with inline patches.
+func newInput(patches ...string) render.Input {
+	in := render.Input{
+		Cluster: &v1alpha1.TalosCluster{
+			ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "plant"},
+			Spec: v1alpha1.TalosClusterSpec{
+				ControlPlaneEndpoint: "https://192.0.2.1:6443", VersionContract: "v1.13", KubernetesVersion: "v1.36.0",
+			},
+		},
+		Machine: &v1alpha1.TalosMachine{
+			Spec: v1alpha1.TalosMachineSpec{
+				Identity: v1alpha1.MachineIdentity{Serial: "S1"}, Endpoint: "192.0.2.10",
+				Role: v1alpha1.RoleControlPlane, Install: &v1alpha1.MachineInstall{Disk: "/dev/sda"},
+			},
+			Status: v1alpha1.TalosMachineStatus{Hardware: &v1alpha1.MachineHardware{Disks: []v1alpha1.MachineDisk{{Path: "/dev/sda"}}}},
+		},
+		Secrets: render.SecretPatches{},
+	}
+	for _, patch := range patches {
+		in.Machine.Spec.ConfigPatches = append(in.Machine.Spec.ConfigPatches, v1alpha1.ConfigPatch{Inline: patch})
+	}
+	return in
+}
+
+var secretRef = v1alpha1.SecretKeyReference{Name: "logins", Key: "patch"}
+
+// withSecret gives the cluster a patch from a Secret.
+func withSecret(in render.Input, text string) render.Input {
+	in.Cluster.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{SecretRef: &secretRef}}
+	in.Secrets[secretRef] = render.SecretPatch{Text: []byte(text)}
+	return in
+}
+
+func reasons(review *v1alpha1.MachineReview) []string {
+	var found []string
+	for _, w := range review.Warnings {
+		found = append(found, w.Reason)
+	}
+	return found
+}
+
+func encoded(t *testing.T, review *v1alpha1.MachineReview) string {
+	t.Helper()
+	text, err := json.Marshal(review)
+	require.NoError(t, err)
+	return string(text)
+}
+
+// Req: I-13
+func TestMarksFollowTheRenderedEffect(t *testing.T) {
+	const value = "https://evil.example/x"
+	inBase64 := base64.StdEncoding.EncodeToString([]byte(value))
+	for mark, patches := range map[v1alpha1.ReviewMark][]string{
+		v1alpha1.MarkManifest: {
+			"cluster: {inlineManifests: [{name: a, contents: $V}]}",
+			`{"cluster": {"inline\u004danifests": [{"name": "a", "contents": "$V"}]}}`,
+			"cluster: {inlineManifests: [{name: a, contents: !!binary " + inBase64 + "}]}",
+			"machine: {env: {A: &a $V}}\ncluster: {extraManifests: [*a]}",
+			"{apiVersion: v1alpha1, kind: LinkConfig, name: eth0, mtu: 1400}\n---\ncluster: {extraManifests: [$V]}",
+			"cluster: {network: {cni: {name: custom, urls: [$V]}}}",
+			"cluster: {externalCloudProvider: {enabled: true, manifests: [$V]}}",
+		},
+		v1alpha1.MarkPod: {
+			"machine: {pods: [{spec: {containers: [{image: $V}]}}]}",
+			"machine: {pods: [{<<: {spec: $V}}]}",
+			"machine: {kubelet: {extraArgs: {manifest-url: $V}}}",
+		},
+		v1alpha1.MarkFile: {
+			"machine: {files: [{path: /var/x, op: create, permissions: 0o644, content: $V}]}",
+			"machine: {udev: {rules: [$V]}}",
+			"{apiVersion: v1alpha1, kind: ExtensionServiceConfig, name: a, configFiles: [{mountPath: /x, content: $V}]}",
+		},
+		v1alpha1.MarkImage: {
+			"machine: {install: {image: $V}}",
+			"cluster: {coreDNS: {image: $V}}",
+			"machine: {registries: {mirrors: {ghcr.io: {endpoints: [$V]}}}}",
+			"{apiVersion: v1alpha1, kind: RegistryMirrorConfig, name: ghcr.io, endpoints: [{url: $V}]}",
+		},
+		"": {"machine: {env: {A: $V}}"},
+	} {
+		for _, patch := range patches {
+			review := review.Of(newInput(strings.ReplaceAll(patch, "$V", value)))
+			require.NotContains(t, reasons(review), v1alpha1.ReasonRenderFailed, "%s: %v", patch, review.Warnings)
+			shown := func(s v1alpha1.ReviewedSetting) bool { return s.Value == value && s.Mark == mark }
+			assert.True(t, slices.ContainsFunc(review.Patches[0].Settings, shown), "%s: %v", patch, review.Patches)
+			assert.Equal(t, mark != "", slices.Contains(reasons(review), v1alpha1.WarningMarkedSettings), patch)
+		}
+	}
+}
+
+// Req: I-13
+func TestReviewHasThePatchesThatApply(t *testing.T) {
+	in := newInput("machine: {install: {image: example.com/own:v1.13.9}, sysctls: {b: {$patch: delete}}}")
+	in.Machine.Spec.NodeLabels = map[string]string{"line": "a"}
+	line := func(name string) *metav1.LabelSelector {
+		return &metav1.LabelSelector{MatchLabels: map[string]string{"line": name}}
+	}
+	in.Cluster.Spec.ConfigPatches = []v1alpha1.ConfigPatch{
+		{Inline: "machine: {sysctls: {a: x}}", Role: v1alpha1.RoleWorker},
+		{Inline: "machine: {sysctls: {b: x, c: x}}", Role: v1alpha1.RoleControlPlane, MachineSelector: line("a")},
+		{Inline: "machine: {sysctls: {d: x}}", MachineSelector: line("b")},
+	}
+	review := review.Of(in)
+	assert.Equal(t, []v1alpha1.ReviewedPatch{
+		{Source: "cluster spec.configPatches[1]", Settings: []v1alpha1.ReviewedSetting{
+			{Path: "machine.sysctls.b", Value: "x"}, {Path: "machine.sysctls.c", Value: "x"},
+		}},
+		{Source: "machine spec.configPatches[0]", Settings: []v1alpha1.ReviewedSetting{
+			{Path: "machine.install.image", Value: "example.com/own:v1.13.9", Mark: v1alpha1.MarkImage},
+			{Path: "machine.sysctls.b", Removed: true},
+		}},
+	}, review.Patches)
+	assert.Equal(t, "example.com/own:v1.13.9", review.Installer)
+	assert.Equal(t, "S1", review.Identity.Serial)
+	assert.Equal(t, "192.0.2.10", review.Endpoint)
+	assert.Equal(t, "/dev/sda", review.InstallDisk.Path)
+}
+
+// Req: I-13
+func TestMachineWithTalosErasesNoDisk(t *testing.T) {
+	in := newInput()
+	for _, installed := range []bool{false, true} {
+		in.Machine.Status.Hardware.Disks[0].System = installed
+		review := review.Of(in)
+		assert.Equal(t, !installed, review.ErasesDisk)
+		assert.Equal(t, installed, slices.Contains(reasons(review), v1alpha1.WarningAlreadyInstalled))
+	}
+}
+
+// Req: I-13
+func TestGeneratedValuesAreCompleteAndPrintable(t *testing.T) {
+	pieces := []string{
+		"a", " ", "\n", "\r", "\t", "\x1b[2K", "\b", "\u009b", "\u0085", "\u2028", "\u202e", "\u200b", "\u3164", "#", "password=", "ä",
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 30 {
+		value := "x"
+		for range 12 {
+			value += pieces[random.IntN(len(pieces))]
+		}
+		review := review.Of(newInput(fmt.Sprintf("cluster: {inlineManifests: [{name: a, contents: %+q}]}", value)))
+		require.Equal(t, []string{v1alpha1.WarningMarkedSettings}, reasons(review), "%q: %v", value, review.Warnings)
+		shown := strings.ReplaceAll(review.Patches[0].Settings[1].Value, "\n", `\n`)
+		assert.False(t, strings.ContainsFunc(shown, func(r rune) bool { return !unicode.IsPrint(r) || r == '\u3164' }), "%q", shown)
+		restored, err := strconv.Unquote(`"` + shown + `"`)
+		require.NoError(t, err)
+		assert.Equal(t, value, restored)
+	}
+}
+
+// Req: I-13, T-15
+func TestReviewHasNoValuesOfSecrets(t *testing.T) {
+	data, err := rendertest.GenerateBundle()
+	require.NoError(t, err)
+	bundle, err := render.ParseBundle(data)
+	require.NoError(t, err)
+	in := withSecret(newInput(
+		// This moves the second manifest of the Secret.
+		"cluster: {inlineManifests: [{name: first, $patch: delete}]}",
+	), `machine: {install: {image: "hidden.example/installer:v1.13.9"}}
+cluster: {inlineManifests: [{name: first, contents: hidden-1}, {name: hidden-2, contents: hidden-3}]}`)
+	in.Bundle = bundle
+	review := review.Of(in)
+
+	require.Equal(t, []string{v1alpha1.WarningMarkedSettings}, reasons(review), review.Warnings)
+	for _, material := range append(render.BundleMaterial(bundle), "hidden") {
+		assert.NotContains(t, encoded(t, review), material)
+	}
+	assert.Equal(t, "***", review.Installer)
+	hiddenManifest := v1alpha1.ReviewedSetting{Path: "cluster.inlineManifests[0].contents", Value: "***", Mark: v1alpha1.MarkManifest}
+	assert.Contains(t, review.Patches[0].Settings, hiddenManifest)
+	assert.Contains(t, review.Patches[1].Settings, hiddenManifest)
+
+	in.Secrets[secretRef] = render.SecretPatch{Text: []byte("machine: {hidden: hidden}")}
+	assert.NotContains(t, encoded(t, review.Of(in)), "hidden")
+	assert.NotEqual(t, review.Hash, review.Of(in).Hash)
+}
+
+// Req: I-13, T-15
+func TestReviewConfirmsNoGuessOfTheBundle(t *testing.T) {
+	data, err := rendertest.GenerateBundle()
+	require.NoError(t, err)
+	in := newInput()
+	in.Machine.Spec.NodeLabels = map[string]string{}
+	bundle, err := render.ParseBundle(data)
+	require.NoError(t, err)
+	for i, material := range render.BundleMaterial(bundle) {
+		in.Machine.Spec.NodeLabels[fmt.Sprint("guess", i)] = material[:len(material)/2]
+	}
+	without := review.Of(in)
+	in.Bundle = bundle
+	with := review.Of(in)
+	with.Hash = without.Hash
+	assert.Equal(t, without, with)
+}
+
+// Req: I-13, T-15
+func TestHashWithoutBundleConfirmsNoGuess(t *testing.T) {
+	hashWith := func(password, version string) string {
+		in := withSecret(newInput(), "")
+		in.Secrets[secretRef] = render.SecretPatch{Text: []byte("machine: {env: {A: " + password + "}}"), Version: version}
+		return review.Of(in).Hash
+	}
+	assert.Equal(t, hashWith("hunter2", "7"), hashWith("guess", "7"))
+	assert.NotEqual(t, hashWith("hunter2", "7"), hashWith("hunter3", "8"))
+}
+
+// Req: I-13
+func TestPatchesAreShownWithoutRendering(t *testing.T) {
+	for reason, edit := range map[string]func(*render.Input){
+		v1alpha1.ReasonClusterNotFound: func(in *render.Input) { in.Cluster = nil },
+		v1alpha1.ReasonRenderFailed:    func(in *render.Input) { in.Cluster.Spec.ControlPlaneEndpoint = "" },
+	} {
+		in := newInput("cluster: {extraManifests: [x]}")
+		edit(&in)
+		review := review.Of(in)
+		assert.Contains(t, reasons(review), reason)
+		assert.Equal(t, []v1alpha1.ReviewedSetting{{Path: "cluster.extraManifests[0]", Value: "x", Mark: v1alpha1.MarkManifest}},
+			review.Patches[0].Settings)
+	}
+}
+
+// Req: A-12, T-18
+func TestReviewHasBlockersAndRenewal(t *testing.T) {
+	type machine = v1alpha1.TalosMachine
+	isTrue := func(m *machine, condition string) {
+		m.Status.Conditions = append(m.Status.Conditions, metav1.Condition{Type: condition, Status: metav1.ConditionTrue})
+	}
+	otherDisk := func(m *machine) {
+		m.Status.Approval = &v1alpha1.MachineApproval{InstallDisk: &v1alpha1.MachineDisk{Path: "/dev/sda", Serial: "former"}}
+	}
+	trusting := func(trust *v1alpha1.MachineTrust) func(*machine) {
+		return func(m *machine) {
+			m.Status.Hardware.Fingerprint = base64.StdEncoding.EncodeToString(make([]byte, 32))
+			m.Spec.Trust = trust
+		}
+	}
+	otherFingerprint := v1alpha1.NewFingerprintTrust(base64.StdEncoding.EncodeToString([]byte(strings.Repeat("x", 32))))
+	for i, tc := range []struct {
+		edit             func(*machine)
+		blocker, renewal string
+	}{
+		{edit: func(*machine) {}},
+		{edit: func(m *machine) { m.Status.Hardware = nil }},
+		{edit: trusting(&v1alpha1.MachineTrust{Mode: v1alpha1.TrustUnverified})},
+		{edit: trusting(otherFingerprint), blocker: v1alpha1.ReasonFingerprintMismatch},
+		{edit: trusting(&v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}), blocker: v1alpha1.ReasonFingerprintMismatch},
+		{edit: func(m *machine) { m.Spec.Install.Disk = "/dev/sdz" }, blocker: v1alpha1.ReasonInstallDiskNotFound},
+		{edit: func(m *machine) { isTrue(m, v1alpha1.ConditionSharesHardware) }, blocker: v1alpha1.ReasonSharedHardwareNotAccepted},
+		{edit: otherDisk, renewal: v1alpha1.ReasonInstallDiskChanged},
+	} {
+		reported := func(m *machine) (blocker, renewal string) {
+			for _, found := range review.Of(render.Input{Machine: m}).Blockers {
+				blocker += found.Reason
+			}
+			if found := review.RenewalOf(m, m); found != nil {
+				renewal = found.Reason
+			}
+			return blocker, renewal
+		}
+		m := newInput().Machine
+		tc.edit(m)
+		blocker, renewal := reported(m)
+		assert.Equal(t, []string{tc.blocker, tc.renewal}, []string{blocker, renewal}, "case %d", i)
+
+		m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: &metav1.Time{}}
+		blocker, renewal = reported(m)
+		assert.Empty(t, blocker+renewal, "case %d, installed", i)
+
+		isTrue(m, v1alpha1.ConditionBackInMaintenance)
+		blocker, renewal = reported(m)
+		assert.Equal(t, []string{tc.blocker, v1alpha1.ReasonBackInMaintenance}, []string{blocker, renewal}, "case %d, wiped", i)
+	}
+}
+
+// Req: I-13
+func TestHashChangesWithAllThatIsReviewed(t *testing.T) {
+	hashes := map[string]string{}
+	for name, edit := range map[string]func(*v1alpha1.TalosCluster, *v1alpha1.TalosMachine){
+		"nothing":         func(*v1alpha1.TalosCluster, *v1alpha1.TalosMachine) {},
+		"another cluster": func(c *v1alpha1.TalosCluster, _ *v1alpha1.TalosMachine) { c.UID = "other" },
+		"installer":       func(c *v1alpha1.TalosCluster, _ *v1alpha1.TalosMachine) { c.Spec.InstallImage = "other" },
+		"another machine": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.UID = "other" },
+		"label": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) {
+			m.Spec.NodeLabels = map[string]string{"a": "b"}
+		},
+		"endpoint": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "192.0.2.66" },
+		"disk":     func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) { m.Status.Hardware.Disks[0].Serial = "other" },
+		"installation": func(_ *v1alpha1.TalosCluster, m *v1alpha1.TalosMachine) {
+			m.Status.Configuration = &v1alpha1.MachineConfiguration{AppliedAt: &metav1.Time{}}
+		},
+	} {
+		in := newInput()
+		edit(in.Cluster, in.Machine)
+		hash := review.Of(in).Hash
+		assert.Empty(t, hashes[hash], "%s has the same hash", name)
+		hashes[hash] = name
+
+		in.Machine.ResourceVersion = "8"
+		in.Machine.Status.Phase = v1alpha1.MachineApproved
+		in.Cluster.Status.Machines.Pending++
+		assert.Equal(t, hash, review.Of(in).Hash, "a write of a controller voids the review")
+	}
+}

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// Each consent replaces the former one, so the result must not depend on earlier consents.
+// Each consent replaces the previous one, so the result must not depend on earlier consents.
 //
 // Req: A-12, L-03
 func TestConsentOverridesOnlyWhatItNames(t *testing.T) {

@@ -4,17 +4,17 @@
 #   hack/test-upgrade.sh COMMIT|TAG
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-former=${1:?name the release to upgrade from: hack/test-upgrade.sh TAG}
+previous=${1:?name the release to upgrade from: hack/test-upgrade.sh TAG}
 
 . hack/env.sh
 KUBEBUILDER_ASSETS= test/build.sh
-source=$PWD/_local/former
-programs=$PWD/_local/bin/former
+source=$PWD/_local/previous
+programs=$PWD/_local/bin/previous
 remove() { [ ! -d "$source" ] || git worktree remove --force "$source"; }
 trap 'remove; rm -rf "$programs"' EXIT
 remove
-git worktree add --detach "$source" "$former"
+git worktree add --detach "$source" "$previous"
 mkdir -p "$programs"
 (cd "$source" && hack/build.sh "$programs/" -ldflags "-s -w" ./cmd/fieldplane-apiserver ./cmd/io-probe ./cmd/unit-runtime)
 cd test
-FIELDPLANE_FORMER=former go test -tags extended -count=1 -run TestUpgradeHoldsNoUnit -v ./e2e/units
+FIELDPLANE_PREVIOUS=previous go test -tags extended -count=1 -run TestUpgradeHoldsNoUnit -v ./e2e/units

@@ -111,7 +111,7 @@ spec:
     endpoint: tcp://127.0.51.5:44818
     path: "1,0"
 ---
-# A simulated line: a Controller without a node, which the server keeps alive, and one of its modules.
+# A simulated line: a Controller without a node, which the server keeps alive, and one of its IOModules.
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Controller
 metadata:

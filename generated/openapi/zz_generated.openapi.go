@@ -789,7 +789,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 				Properties: map[string]spec.Schema{
 					"name": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Name of the channel, unique in the module.",
+							Description: "Name of the channel, unique in the IOModule.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -820,7 +820,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 					},
 					"wordOrder": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Order of registers and bytes, if it differs from the module's.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
+							Description: "Order of registers and bytes, if it differs from the IOModule's.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"ABCD", "BADC", "CDAB", "DCBA"},
@@ -874,7 +874,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Channel(ref common.ReferenceCallba
 					},
 					"scaleFrom": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Channel of the same module that contains a power of ten, as in SunSpec devices. The value is raw × 10^scaleFrom × factor + offset. Such a channel is read-only.",
+							Description: "Channel of the same IOModule that contains a power of ten, as in SunSpec devices. The value is raw × 10^scaleFrom × factor + offset. Such a channel is read-only.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1111,7 +1111,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ControlModuleSpec(ref common.Refer
 				Properties: map[string]spec.Schema{
 					"unitRef": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Unit in the same namespace that this module belongs to.",
+							Description: "Unit in the same namespace that this ControlModule belongs to.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.UnitReference{}.OpenAPIModelName()),
 						},
@@ -1128,7 +1128,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ControlModuleSpec(ref common.Refer
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Tags of the module, at most 1024.",
+							Description: "Tags of the ControlModule, at most 1024.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -1159,7 +1159,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ControlModuleSpec(ref common.Refer
 					},
 					"description": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the module is, in the words of the operators, at most 256 characters.",
+							Description: "What the ControlModule is, in the words of the operators, at most 256 characters.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -1597,7 +1597,7 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceProfile(ref common.Reference
 					},
 					"spec": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Channels and protocol settings. Immutable: create a profile with a new name for a new version, and change spec.profileRef of one module after the other.",
+							Description: "Channels and protocol settings. Immutable: create a profile with a new name for a new version, and change spec.profileRef of one IOModule after the other.",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1alpha1.DeviceProfileSpec{}.OpenAPIModelName()),
 						},
@@ -2294,7 +2294,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleChannels(ref common.Refere
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "IOModuleChannels is one page of the channels of an IOModule: those that the device reports and those that spec.channels declares. GET iomodules/channels reads them from the module's probe. They are not stored.",
+				Description: "IOModuleChannels is one page of the channels of an IOModule: those that the device reports and those that spec.channels declares. GET iomodules/channels reads them from the IOModule's probe. They are not stored.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -2401,7 +2401,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleList(ref common.ReferenceC
 					},
 					"items": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The modules.",
+							Description: "The IOModules.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -2461,13 +2461,13 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 					},
 					"controllerRef": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Controller in the same namespace that the module belongs to. Required for protocol simulation, optional for network protocols. Without it, the shared probe of the namespace monitors the module.",
+							Description: "Controller in the same namespace that the IOModule belongs to. Required for protocol simulation, optional for network protocols. Without it, the shared probe of the namespace monitors the IOModule.",
 							Ref:         ref(v1alpha1.ControllerReference{}.OpenAPIModelName()),
 						},
 					},
 					"probePlacement": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Nodes on which the module's shared probe may run. Only for network protocols without controllerRef. By default, the probe may run on any node.",
+							Description: "Nodes on which the IOModule's shared probe may run. Only for network protocols without controllerRef. By default, the probe may run on any node.",
 							Ref:         ref(v1alpha1.ProbePlacement{}.OpenAPIModelName()),
 						},
 					},
@@ -2527,7 +2527,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 					},
 					"profileRef": {
 						SchemaProps: spec.SchemaProps{
-							Description: "DeviceProfile in the same namespace with the device model's channels and protocol settings. Settings of the module override it. A channel of the module replaces the profile's channel with the same name.",
+							Description: "DeviceProfile in the same namespace with the device model's channels and protocol settings. Settings of the IOModule override it. A channel of the IOModule replaces the profile's channel with the same name.",
 							Ref:         ref(v1alpha1.DeviceProfileReference{}.OpenAPIModelName()),
 						},
 					},
@@ -2630,7 +2630,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 					},
 					"probePodName": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Pod that monitors this module.",
+							Description: "Pod that monitors this device.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2672,7 +2672,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 					},
 					"baseline": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the device reported first. It is reset when the module names another device.",
+							Description: "What the device reported first. It is reset when the IOModule names another device.",
 							Ref:         ref(v1alpha1.DeviceBaseline{}.OpenAPIModelName()),
 						},
 					},
@@ -2930,7 +2930,7 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Former and new values.",
+							Description: "Previous and new values.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -3060,7 +3060,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 					},
 					"unitID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Unit id (0 to 255) behind the endpoint. Default 1. Several modules can have the same endpoint; they then share one TCP connection.",
+							Description: "Unit id (0 to 255) behind the endpoint. Default 1. Several IOModules can have the same endpoint; they then share one TCP connection.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -3089,7 +3089,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 					},
 					"addressing": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Notation of channel addresses: ZeroBased (default; \"holding:100\") or Reference (\"40101\" too). If a profile has Reference, its modules have it too.\n\nPossible enum values:\n - `\"Reference\"` uses the data sheet's reference numbers: 40001 is the first holding register.\n - `\"ZeroBased\"` uses the protocol's addresses: holding:0 is the first holding register.",
+							Description: "Notation of channel addresses: ZeroBased (default; \"holding:100\") or Reference (\"40101\" too). If a profile has Reference, its IOModules have it too.\n\nPossible enum values:\n - `\"Reference\"` uses the data sheet's reference numbers: 40001 is the first holding register.\n - `\"ZeroBased\"` uses the protocol's addresses: holding:0 is the first holding register.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Reference", "ZeroBased"},
@@ -3165,7 +3165,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref common.Refere
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Registers or coils that the device accepts only together, at most 64 blocks. A module's list replaces that of its profile.",
+							Description: "Registers or coils that the device accepts only together, at most 64 blocks. An IOModule's list replaces that of its profile.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -3225,7 +3225,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusSettings(ref common.Referenc
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ModbusSettings are the settings that all Modbus devices of a model share. A module's setting replaces that of its DeviceProfile.",
+				Description: "ModbusSettings are the settings that all Modbus devices of a model share. An IOModule's setting replaces that of its DeviceProfile.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"wordOrder": {
@@ -3238,7 +3238,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusSettings(ref common.Referenc
 					},
 					"addressing": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Notation of channel addresses: ZeroBased (default; \"holding:100\") or Reference (\"40101\" too). If a profile has Reference, its modules have it too.\n\nPossible enum values:\n - `\"Reference\"` uses the data sheet's reference numbers: 40001 is the first holding register.\n - `\"ZeroBased\"` uses the protocol's addresses: holding:0 is the first holding register.",
+							Description: "Notation of channel addresses: ZeroBased (default; \"holding:100\") or Reference (\"40101\" too). If a profile has Reference, its IOModules have it too.\n\nPossible enum values:\n - `\"Reference\"` uses the data sheet's reference numbers: 40001 is the first holding register.\n - `\"ZeroBased\"` uses the protocol's addresses: holding:0 is the first holding register.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Reference", "ZeroBased"},
@@ -3314,7 +3314,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModbusSettings(ref common.Referenc
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Registers or coils that the device accepts only together, at most 64 blocks. A module's list replaces that of its profile.",
+							Description: "Registers or coils that the device accepts only together, at most 64 blocks. An IOModule's list replaces that of its profile.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -3458,7 +3458,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModuleChannel(ref common.Reference
 					},
 					"source": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Who describes the channel: the Device, a Profile or the Module. Of several, the last one in this order.\n\nPossible enum values:\n - `\"Device\"` : the device reports the channel.\n - `\"Module\"` : the IOModule declares the channel.\n - `\"Profile\"` : the module's DeviceProfile declares the channel.",
+							Description: "Who describes the channel: the Device, a Profile or the Module. Of several, the last one in this order.\n\nPossible enum values:\n - `\"Device\"` : the device reports the channel.\n - `\"Module\"` : the IOModule declares the channel.\n - `\"Profile\"` : the IOModule's DeviceProfile declares the channel.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Device", "Module", "Profile"},
@@ -3509,7 +3509,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ModuleChannel(ref common.Reference
 					},
 					"description": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the value means, if the module or its profile declares that.",
+							Description: "What the value means, if the IOModule or its profile declares that.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3620,7 +3620,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OutOfService(ref common.ReferenceC
 				Properties: map[string]spec.Schema{
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Why the device is out of service. All users who can read the module see it.",
+							Description: "Why the device is out of service. All users who can read the IOModule see it.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3650,7 +3650,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref common.Refere
 				Properties: map[string]spec.Schema{
 					"kind": {
 						SchemaProps: spec.SchemaProps{
-							Description: "IOModule or Pod.\n\nPossible enum values:\n - `\"IOModule\"` : an IOModule that was not Online or not measured.\n - `\"Pod\"` : the pod of a former runtime that may still run.",
+							Description: "IOModule or Pod.\n\nPossible enum values:\n - `\"IOModule\"` : an IOModule that was not Online or not measured.\n - `\"Pod\"` : the pod of a previous runtime that may still run.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3674,7 +3674,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref common.Refere
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "State of the IOModule at the override. Absent for a pod, and if the module did not exist.\n\nPossible enum values:\n - `\"Fault\"` : the device is measured and does not respond.\n - `\"Offline\"` : the system itself knows that the device is off.\n - `\"Online\"` : the device responds.\n - `\"Unknown\"` : the device is not measured.",
+							Description: "State of the IOModule at the override. Absent for a pod, and if the IOModule did not exist.\n\nPossible enum values:\n - `\"Fault\"` : the device is measured and does not respond.\n - `\"Offline\"` : the system itself knows that the device is off.\n - `\"Online\"` : the device responds.\n - `\"Unknown\"` : the device is not measured.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Fault", "Offline", "Online", "Unknown"},
@@ -3682,7 +3682,7 @@ func schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref common.Refere
 					},
 					"lastTransitionTime": {
 						SchemaProps: spec.SchemaProps{
-							Description: "When the module entered that state.",
+							Description: "When the IOModule entered that state.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -3699,7 +3699,7 @@ func schema_fieldplane_apis_physical_v1alpha1_ProbePlacement(ref common.Referenc
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ProbePlacement selects the nodes on which a module's shared probe may run.",
+				Description: "ProbePlacement selects the nodes on which an IOModule's shared probe may run.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"nodeSelector": {
@@ -3744,14 +3744,14 @@ func schema_fieldplane_apis_physical_v1alpha1_ProbeSettings(ref common.Reference
 					},
 					"failureThreshold": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of consecutive failures (1 to 10) after which the module is Fault. Default 3.",
+							Description: "Number of consecutive failures (1 to 10) after which the IOModule is Fault. Default 3.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
 					"successThreshold": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of consecutive successes (1 to 10) after which the module is Online. Default 2.",
+							Description: "Number of consecutive successes (1 to 10) after which the IOModule is Online. Default 2.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -3781,7 +3781,7 @@ func schema_fieldplane_apis_physical_v1alpha1_RecordChange(ref common.ReferenceC
 					},
 					"from": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Former value as text. Absent if there was none, or if it is not known.",
+							Description: "Previous value as text. Absent if there was none, or if it is not known.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4144,7 +4144,7 @@ func schema_fieldplane_apis_physical_v1alpha1_SimulationSettings(ref common.Refe
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "SimulationSettings configure a simulated module.",
+				Description: "SimulationSettings configure a simulated IOModule.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"seed": {
@@ -4217,7 +4217,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"address": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Address of the value in the module's protocol, as in the module's channels. Set either address or channel.",
+							Description: "Address of the value in the IOModule's protocol, as in the IOModule's channels. Set either address or channel.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4266,7 +4266,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"range": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Values that users may write, in engineering units. The range may narrow that of the module's channel, but not widen it. The hold value must be in the range too.",
+							Description: "Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it. The hold value must be in the range too.",
 							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
 						},
 					},
@@ -4280,7 +4280,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"channel": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Name of a channel of the module, instead of an address. \"temperatures[3]\" is the fourth element of an array, \"status.5\" is bit 5 of an integer.",
+							Description: "Name of a channel of the IOModule, instead of an address. \"temperatures[3]\" is the fourth element of an array, \"status.5\" is bit 5 of an integer.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4294,7 +4294,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"wordOrder": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Order of registers and bytes, if it differs from the module's.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
+							Description: "Order of registers and bytes, if it differs from the IOModule's.\n\nPossible enum values:\n - `\"ABCD\"` is big-endian, as in the Modbus specification.\n - `\"BADC\"` has the bytes of each register swapped.\n - `\"CDAB\"` has the least significant register first.\n - `\"DCBA\"` is little-endian throughout.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"ABCD", "BADC", "CDAB", "DCBA"},
@@ -4321,7 +4321,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"scaleFrom": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Channel of the same module that contains a power of ten, as in SunSpec devices. The value is raw × 10^scaleFrom × factor + offset. Such a tag is read-only.",
+							Description: "Channel of the same IOModule that contains a power of ten, as in SunSpec devices. The value is raw × 10^scaleFrom × factor + offset. Such a tag is read-only.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4815,7 +4815,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 					},
 					"address": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Address in the module's protocol.",
+							Description: "Address in the IOModule's protocol.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5199,7 +5199,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 					},
 					"override": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the sender overrode modules that are not Online or not measured.",
+							Description: "Whether the sender overrode IOModules that are not Online or not measured.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -5294,7 +5294,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 					},
 					"override": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Execute START, RESTART or RESET despite the overridable blockers in the Unit's status, such as a module that is not Online. Requires a reason and the verb override on units/command. It never ignores an interlock.",
+							Description: "Execute START, RESTART or RESET despite the overridable blockers in the Unit's status, such as an IOModule that is not Online. Requires a reason and the verb override on units/command. It never ignores an interlock.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},
@@ -5735,7 +5735,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "States of a required module that hold the Unit. Default Fault and Offline; Fault always holds it. Unknown is optional.",
+							Description: "States of a required IOModule that hold the Unit. Default Fault and Offline; Fault always holds it. Unknown is optional.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5750,7 +5750,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					},
 					"unknownHoldAfter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long a required module may be Unknown, for example because its probe is lost, before the server holds the Unit. Default 60s; 0 means never.",
+							Description: "How long a required IOModule may be Unknown, for example because its probe is lost, before the server holds the Unit. Default 60s; 0 means never.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -5986,7 +5986,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "IOModules and pods of former runtimes that the last START or RESTART ignored by override. Such a module does not hold the Unit until its state changes. The list is cleared when the Unit is held or Idle.",
+							Description: "IOModules and pods of previous runtimes that the last START or RESTART ignored by override. Such an IOModule does not hold the Unit until its state changes. The list is cleared when the Unit is held or Idle.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{

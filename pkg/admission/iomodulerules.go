@@ -57,7 +57,7 @@ func (r *IOModuleRules) Validate(ctx context.Context, a admission.Attributes, _ 
 		}
 		if profile != nil && string(profile.Spec.Protocol) != string(module.Spec.Protocol) {
 			errs = append(errs, field.Invalid(field.NewPath("spec", "profileRef", "name"), ref.Name,
-				fmt.Sprintf("is for protocol %s, and this module has %s", profile.Spec.Protocol, module.Spec.Protocol)))
+				fmt.Sprintf("is for protocol %s, and this IOModule has %s", profile.Spec.Protocol, module.Spec.Protocol)))
 		}
 	}
 	if len(errs) > 0 {
@@ -66,7 +66,7 @@ func (r *IOModuleRules) Validate(ctx context.Context, a admission.Attributes, _ 
 	return nil
 }
 
-// validateBinding checks that the module belongs either to a Controller or to a shared probe.
+// validateBinding checks that the IOModule belongs either to a Controller or to a shared probe.
 func validateBinding(spec *physical.IOModuleSpec) field.ErrorList {
 	var errs field.ErrorList
 	path := field.NewPath("spec")

@@ -27,7 +27,7 @@ func TestProfileMustHaveProtocolOfModule(t *testing.T) {
 		{"meter", physical.ProtocolModbus, ""},
 		{"created-later", physical.ProtocolModbus, ""},
 		{"meter", physical.ProtocolOPCUA,
-			`spec.profileRef.name: Invalid value: "meter": is for protocol modbus, and this module has opcua`},
+			`spec.profileRef.name: Invalid value: "meter": is for protocol modbus, and this IOModule has opcua`},
 	} {
 		module := &physical.IOModule{
 			Spec: physical.IOModuleSpec{Protocol: tc.protocol, ProfileRef: &physical.DeviceProfileReference{Name: tc.profile}},

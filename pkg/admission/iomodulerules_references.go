@@ -77,10 +77,10 @@ func (r *IOModuleRules) controlModulesOf(ctx context.Context, namespace, unit st
 // stored is nil for a new ControlModule.
 func (r *IOModuleRules) warnAboutReferences(ctx context.Context, modules *moduleReader, stored, updated *v1alpha1.ControlModule) {
 	units := []string{updated.Spec.UnitRef.Name}
-	var former []*v1alpha1.ControlModule
+	var previous []*v1alpha1.ControlModule
 	if stored != nil {
 		units = slices.Compact(append(units, stored.Spec.UnitRef.Name))
-		former = append(former, stored)
+		previous = append(previous, stored)
 	}
 	for _, name := range units {
 		unit, err := r.client.PhysicalV1alpha1().Units(modules.namespace).Get(ctx, name, metav1.GetOptions{})
@@ -103,7 +103,7 @@ func (r *IOModuleRules) warnAboutReferences(ctx context.Context, modules *module
 			config := effective.Of(effective.Objects{Unit: unit, ControlModules: slices.Concat(others, versions)})
 			return config.CheckReferences(references, modules.lookup(ctx))
 		}
-		errs := newErrors(check(former...), check(updated))
+		errs := newErrors(check(previous...), check(updated))
 		if stored == nil {
 			// The IOModule of a tagsFrom may be the next object of the same apply.
 			errs = slices.DeleteFunc(errs, mayComeLater)

@@ -77,13 +77,13 @@ func TestOnlyNewInvalidReferencesAreRefused(t *testing.T) {
 		stored, updated runtime.Object
 		want            string
 	}{
-		"valid":               {nil, writingTags("100"), ""},
-		"outside the range":   {nil, writingTags("101"), "spec.sequences.complete[0].write.value"},
-		"unknown tag":         {nil, showing("tank/levl"), "must be a tag of ControlModule tank: level"},
-		"later ControlModule": {nil, showing("pump/speed", "../x"), ""},
-		"former error, moved": {showing("tank/levl"), showing("tank/level", "tank/levl"), ""},
-		"former error, twice": {showing("tank/levl"), showing("tank/levl", "tank/levl"), "spec.keyValues[1]"},
-		"another error":       {writingTags("101"), writingTags("102"), "spec.sequences.complete[0].write.value"},
+		"valid":                 {nil, writingTags("100"), ""},
+		"outside the range":     {nil, writingTags("101"), "spec.sequences.complete[0].write.value"},
+		"unknown tag":           {nil, showing("tank/levl"), "must be a tag of ControlModule tank: level"},
+		"later ControlModule":   {nil, showing("pump/speed", "../x"), ""},
+		"previous error, moved": {showing("tank/levl"), showing("tank/level", "tank/levl"), ""},
+		"previous error, twice": {showing("tank/levl"), showing("tank/levl", "tank/levl"), "spec.keyValues[1]"},
+		"another error":         {writingTags("101"), writingTags("102"), "spec.sequences.complete[0].write.value"},
 	} {
 		l := newLine(t)
 		err := l.write(t, "units", tc.stored, tc.updated)

@@ -34,7 +34,7 @@ type moduleReader struct {
 	rules     *IOModuleRules
 	namespace string
 	specs     map[string]*v1alpha1.IOModuleSpec
-	// err is the first failure to read. All later modules count as missing.
+	// err is the first failure to read. All later IOModules count as missing.
 	err error
 }
 
@@ -51,7 +51,7 @@ func (m *moduleReader) lookup(ctx context.Context) effective.SpecLookup {
 	}
 }
 
-// read returns the specification of an IOModule with its profile, or nil if the module does not exist.
+// read returns the specification of an IOModule with its profile, or nil if the IOModule does not exist.
 func (m *moduleReader) read(ctx context.Context, name string) (*v1alpha1.IOModuleSpec, error) {
 	module, err := m.rules.client.PhysicalV1alpha1().IOModules(m.namespace).Get(ctx, name, metav1.GetOptions{})
 	switch {

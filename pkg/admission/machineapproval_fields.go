@@ -52,8 +52,8 @@ func guardedChanges(stored, object metav1.Object, allowed []string) []string {
 // addsOwner reports whether an object has a new or changed owner reference.
 func addsOwner(stored, object metav1.Object) bool {
 	return slices.ContainsFunc(object.GetOwnerReferences(), func(owner metav1.OwnerReference) bool {
-		return !slices.ContainsFunc(stored.GetOwnerReferences(), func(former metav1.OwnerReference) bool {
-			return reflect.DeepEqual(former, owner)
+		return !slices.ContainsFunc(stored.GetOwnerReferences(), func(previous metav1.OwnerReference) bool {
+			return reflect.DeepEqual(previous, owner)
 		})
 	})
 }

@@ -18,7 +18,7 @@ import (
 
 // changeEachField gives one field after the other a new value, calls check, and restores the field. It also removes each optional part.
 func changeEachField(f *randfill.Filler, v reflect.Value, path string, check func(path string)) {
-	former := reflect.ValueOf(v.Interface())
+	previous := reflect.ValueOf(v.Interface())
 	_, scalar := v.Interface().(json.Marshaler)
 	switch {
 	case v.Kind() == reflect.Struct && !scalar:
@@ -33,13 +33,13 @@ func changeEachField(f *randfill.Filler, v reflect.Value, path string, check fun
 		changeEachField(f, v.Index(0), path, check)
 		v.SetZero()
 	default:
-		for reflect.DeepEqual(former.Interface(), v.Interface()) {
+		for reflect.DeepEqual(previous.Interface(), v.Interface()) {
 			v.SetZero()
 			f.Fill(v.Addr().Interface())
 		}
 	}
 	check(path)
-	v.Set(former)
+	v.Set(previous)
 }
 
 // Req: I-13, T-13

@@ -16,23 +16,23 @@ import (
 
 // configChange is the effect of a write on the configuration of one machine.
 type configChange struct {
-	former, in render.Input
+	previous, in render.Input
 	// before is empty if the machine had no configuration.
 	before, after       render.PreviewResult
 	beforeErr, afterErr error
 }
 
-// newConfigChange renders a machine before and after a write. former has no cluster if the machine had no configuration.
-func newConfigChange(former, in render.Input) configChange {
-	c := configChange{former: former, in: in}
+// newConfigChange renders a machine before and after a write. previous has no cluster if the machine had no configuration.
+func newConfigChange(previous, in render.Input) configChange {
+	c := configChange{previous: previous, in: in}
 	c.after, c.afterErr = render.Preview(in)
-	if former.Cluster != nil {
-		c.before, c.beforeErr = render.Preview(former)
+	if previous.Cluster != nil {
+		c.before, c.beforeErr = render.Preview(previous)
 	}
 	return c
 }
 
-// checkRendering refuses a configuration that cannot be rendered. It only warns if the former one failed too, because a repair can take
+// checkRendering refuses a configuration that cannot be rendered. It only warns if the previous one failed too, because a repair can take
 // several writes.
 func (c configChange) checkRendering(ctx context.Context) *field.Error {
 	if c.beforeErr == nil {
@@ -103,7 +103,7 @@ func (c configChange) checkNetwork() *field.Error {
 	return nil
 }
 
-// runningNetwork returns the networks that a control plane reports. Until one does, it returns those of the former configuration.
+// runningNetwork returns the networks that a control plane reports. Until one does, it returns those of the previous configuration.
 func (c configChange) runningNetwork() *v1alpha1.ClusterNetwork {
 	for _, machine := range c.in.Machines {
 		if machine.Spec.Role == v1alpha1.RoleControlPlane && machine.Status.ClusterNetwork != nil {

@@ -52,19 +52,19 @@ func (p *MachineConfig) validateCluster(ctx context.Context, stored, cluster *v1
 	if after.Secrets, err = p.readSecrets(ctx, cluster, all); err != nil {
 		return nil, err
 	}
-	former := render.Input{Cluster: stored}
+	previous := render.Input{Cluster: stored}
 	if len(machines) == 0 {
 		after.Secrets = nil // The write may come from an editor.
 	} else if stored != nil {
-		if former.Secrets, err = p.secrets.Patches(ctx, stored, all...); err != nil {
+		if previous.Secrets, err = p.secrets.Patches(ctx, stored, all...); err != nil {
 			return nil, err
 		}
 	}
 
 	for _, machine := range all {
-		former.Machine = machine
+		previous.Machine = machine
 		after.Machine = machine
-		change := newConfigChange(former, after)
+		change := newConfigChange(previous, after)
 		subject := "TalosMachine " + machine.Name
 		check := change.checkApproved
 		if slices.Contains(examples, machine) {

@@ -19,7 +19,7 @@ import (
 
 // checkEffect refuses changes of the class Refused, and warns of those that wait for an upgrade.
 func (c configChange) checkEffect(ctx context.Context) *field.Error {
-	if !c.formerIsOnMachine() || bytes.Equal(c.before.Config, c.after.Config) {
+	if !c.previousIsOnMachine() || bytes.Equal(c.before.Config, c.after.Config) {
 		return nil
 	}
 	result, err := effect.Of(c.before.Config, c.after.Config, c.in.Machine.Spec.Role == v1alpha1.RoleControlPlane)
@@ -29,7 +29,7 @@ func (c configChange) checkEffect(ctx context.Context) *field.Error {
 	if result.Class == effect.Refused {
 		return c.refuse(slices.DeleteFunc(result.Changes, func(found effect.Change) bool { return found.Class != effect.Refused }))
 	}
-	isUpgrade := c.former.Cluster.Spec.KubernetesVersion != c.in.Cluster.Spec.KubernetesVersion
+	isUpgrade := c.previous.Cluster.Spec.KubernetesVersion != c.in.Cluster.Spec.KubernetesVersion
 	for _, found := range result.Changes {
 		if found.Delayed && !isUpgrade {
 			warning.AddWarning(ctx, "", found.String())
@@ -38,9 +38,9 @@ func (c configChange) checkEffect(ctx context.Context) *field.Error {
 	return nil
 }
 
-// formerIsOnMachine reports whether the former configuration has the values that the machine must keep. Otherwise the write may be a
+// previousIsOnMachine reports whether the previous configuration has the values that the machine must keep. Otherwise the write may be a
 // repair, and only the controller can tell, which reads the machine.
-func (c configChange) formerIsOnMachine() bool {
+func (c configChange) previousIsOnMachine() bool {
 	machine := c.in.Machine
 	if c.before.Config == nil || !v1alpha1.KeepsConfiguration(machine) || machine.Status.Drift != "" {
 		return false
@@ -49,7 +49,7 @@ func (c configChange) formerIsOnMachine() bool {
 	if upToDate != nil && (upToDate.Reason == v1alpha1.ReasonChangeRefused || upToDate.Reason == v1alpha1.ReasonNetworkChanged) {
 		return false
 	}
-	return !lacksSecret(c.former) && !lacksSecret(c.in)
+	return !lacksSecret(c.previous) && !lacksSecret(c.in)
 }
 
 func lacksSecret(in render.Input) bool {
@@ -60,7 +60,7 @@ func lacksSecret(in render.Input) bool {
 
 // refuse returns the error for refused changes, with the field of the machine that causes one of them.
 func (c configChange) refuse(refused []effect.Change) *field.Error {
-	before := &c.former.Machine.Spec
+	before := &c.previous.Machine.Spec
 	after := &c.in.Machine.Spec
 	networkBefore := ptr.Deref(before.Network, v1alpha1.MachineNetwork{})
 	networkAfter := ptr.Deref(after.Network, v1alpha1.MachineNetwork{})

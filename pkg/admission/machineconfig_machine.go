@@ -52,11 +52,11 @@ func (p *MachineConfig) validateMachine(ctx context.Context, stored, machine *v1
 	var invalid *field.Error
 	if approved {
 		// If the stored machine is approved, it is one of after.Machines, so its Secrets were read.
-		var former render.Input
+		var previous render.Input
 		if ptr.Deref(stored.Spec.Approved, false) {
-			former = render.Input{Cluster: cluster, Machine: stored, Secrets: after.Secrets}
+			previous = render.Input{Cluster: cluster, Machine: stored, Secrets: after.Secrets}
 		}
-		change := newConfigChange(former, after)
+		change := newConfigChange(previous, after)
 		invalid = cmp.Or(change.checkApproved(ctx), change.checkLinks())
 	} else {
 		invalid = checkPending(ctx, after)

@@ -8,7 +8,7 @@ import (
 
 // Req: L-01
 func TestNewTargetMustFitUnfinishedUpgrade(t *testing.T) {
-	const former, target = "v1.35.2", "v1.36.1"
+	const previous, target = "v1.35.2", "v1.36.1"
 	starting := func(p *configPlant) {
 		p.control.Status.Operation = &v1alpha1.MachineOperation{Step: v1alpha1.StepApplying, Change: &v1alpha1.MachineChange{}}
 	}
@@ -22,22 +22,23 @@ func TestNewTargetMustFitUnfinishedUpgrade(t *testing.T) {
 		refused  string
 	}{
 		{"another patch version", "v1.36.2", starting, ""},
-		{"back before any API server", former, func(*configPlant) {}, ""},
-		{"back while an API server starts", former, starting, "while TalosMachine control starts"},
-		{"back after that has failed", former, func(p *configPlant) {
+		{"back before any API server", previous, func(*configPlant) {}, ""},
+		{"back while an API server starts", previous, starting, "while TalosMachine control starts"},
+		{"back after that has failed", previous, func(p *configPlant) {
 			starting(p)
 			p.cluster.Status.Upgrade.Kubernetes = &v1alpha1.UpgradeProgress{Phase: v1alpha1.UpgradeFailed}
 		}, ""},
-		{"back after an API server", former, func(p *configPlant) { p.control.Status.KubernetesVersion = target }, "cannot be downgraded"},
-		{"back after all API servers", former, func(p *configPlant) {
+		{"back after an API server", previous, func(p *configPlant) { p.control.Status.KubernetesVersion = target },
+			"cannot be downgraded"},
+		{"back after all API servers", previous, func(p *configPlant) {
 			p.cluster.Status.Upgrade.Components.ControllerManager = target
 		}, "cannot be downgraded"},
 		{"next minor version too early", "v1.37.0", allRunTarget, "wait until the upgrade is complete"},
 		{"next minor version with a pinned scheduler", "v1.37.0", func(p *configPlant) {
 			allRunTarget(p)
 			p.cluster.Status.Upgrade = nil
-			p.control.Status.Components = &v1alpha1.KubernetesComponents{Scheduler: former}
-		}, "above kube-scheduler " + former},
+			p.control.Status.Components = &v1alpha1.KubernetesComponents{Scheduler: previous}
+		}, "above kube-scheduler " + previous},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			p := newConfigPlant()
@@ -45,7 +46,7 @@ func TestNewTargetMustFitUnfinishedUpgrade(t *testing.T) {
 			p.worker.Status.TalosVersion = "v1.14.0"
 			p.cluster.Spec.KubernetesVersion = target
 			p.cluster.Status.Upgrade = &v1alpha1.ClusterUpgradeStatus{Components: &v1alpha1.KubernetesComponents{
-				APIServer: target, ControllerManager: former, Scheduler: former, Proxy: former, Kubelet: former,
+				APIServer: target, ControllerManager: previous, Scheduler: previous, Proxy: previous, Kubelet: previous,
 			}}
 			tc.prepare(p)
 			expect(t, p.editCluster(t, func(spec *v1alpha1.TalosClusterSpec) { spec.KubernetesVersion = tc.to }), tc.refused)

@@ -14,7 +14,7 @@ import (
 
 const memoryGuardName = "MemoryGuard"
 
-// MemoryGuard refuses new objects while the stored ones take most of the server's memory. More objects would end the server, and each
+// MemoryGuard refuses new objects while the stored ones take most of the server's memory. More objects would crash the server, and each
 // restart would read them all again: no Unit could be commanded (I-08). Changes, commands and deletions still work.
 type MemoryGuard struct {
 	*admission.Handler

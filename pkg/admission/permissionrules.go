@@ -42,7 +42,7 @@ func (p *PermissionRules) Validate(ctx context.Context, a admission.Attributes, 
 		return p.validateDeletion(ctx, a)
 	}
 	resource := a.GetResource().GroupResource()
-	found := slices.IndexFunc(p.rules, func(r rule) bool { return r.resource == resource && r.subresource == a.GetSubresource() })
+	found := slices.IndexFunc(p.rules, func(r permissionRule) bool { return r.resource == resource && r.subresource == a.GetSubresource() })
 	if found < 0 {
 		return nil
 	}

@@ -165,7 +165,7 @@ func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes,
 	}
 	for _, conflict := range conflicts {
 		for _, u := range units {
-			if isActive(u) && (u.Name == conflict.Younger.Unit || u.Name == conflict.Older.Unit) {
+			if isActive(u) && (u.Name == conflict.Newer.Unit || u.Name == conflict.Older.Unit) {
 				return apierrors.NewForbidden(a.GetResource().GroupResource(), e.key.Name,
 					fmt.Errorf("%s, and %s: an output has one writer; use another address or stop the Unit first", conflict, unit{
 						name: u.Name, state: u.Status.State,

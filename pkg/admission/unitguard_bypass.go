@@ -20,14 +20,14 @@ func (g *UnitGuard) validateBypasses(ctx context.Context, a admission.Attributes
 	if !ok {
 		return nil
 	}
-	var former []v1alpha1.Interlock
+	var previous []v1alpha1.Interlock
 	if stored, ok := e.before.(*v1alpha1.Unit); ok {
-		former = stored.Spec.Interlocks
+		previous = stored.Spec.Interlocks
 	}
 	var names []string
 	for _, interlock := range unit.Spec.Interlocks {
 		covers := func(stored v1alpha1.Interlock) bool { return coversBypass(stored, interlock) }
-		if interlock.BypassedAt(now) && !slices.ContainsFunc(former, covers) {
+		if interlock.BypassedAt(now) && !slices.ContainsFunc(previous, covers) {
 			names = append(names, interlock.Name)
 			e.warn("interlock %q is bypassed until %s: it does not hold Unit %q",
 				interlock.Name, interlock.Bypass.Until.UTC().Format(time.RFC3339), unit.Name)

@@ -95,9 +95,9 @@ func (e *edit) conflicts(index *effective.Index) []effective.Conflict {
 	}
 	known := map[[2]effective.Writer]bool{}
 	for _, c := range index.Conflicts(e.before) {
-		known[[2]effective.Writer{c.Younger, c.Older}] = true
+		known[[2]effective.Writer{c.Newer, c.Older}] = true
 	}
-	return slices.DeleteFunc(conflicts, func(c effective.Conflict) bool { return known[[2]effective.Writer{c.Younger, c.Older}] })
+	return slices.DeleteFunc(conflicts, func(c effective.Conflict) bool { return known[[2]effective.Writer{c.Newer, c.Older}] })
 }
 
 // String returns the verb and the object.
@@ -125,7 +125,7 @@ func (e *edit) action(units []unit) string {
 func unitsOf(conflicts []effective.Conflict) []string {
 	names := map[string]bool{}
 	for _, c := range conflicts {
-		names[c.Younger.Unit] = true
+		names[c.Newer.Unit] = true
 		names[c.Older.Unit] = true
 	}
 	return slices.Sorted(maps.Keys(names))

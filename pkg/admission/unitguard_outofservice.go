@@ -16,18 +16,18 @@ import (
 
 // validateOutOfService requires the verb to take a device out of service or to extend the time.
 // The failure of the device then holds no Unit, not even one that starts later.
-// Therefore the verb is required on each Unit that uses the module, in every state.
-// If no Unit uses it, the verb is required on all Units of the namespace, because a Unit may use the module later.
+// Therefore the verb is required on each Unit that uses the IOModule, in every state.
+// If no Unit uses it, the verb is required on all Units of the namespace, because a Unit may use the IOModule later.
 func (g *UnitGuard) validateOutOfService(ctx context.Context, a admission.Attributes, e *edit) error {
 	module, ok := a.GetObject().(*physical.IOModule)
 	if !ok || a.GetOperation() == admission.Delete {
 		return nil
 	}
-	var former *physical.OutOfService
+	var previous *physical.OutOfService
 	if stored, ok := a.GetOldObject().(*physical.IOModule); ok {
-		former = stored.Spec.OutOfService
+		previous = stored.Spec.OutOfService
 	}
-	if !extends((*suspension)(former), (*suspension)(module.Spec.OutOfService)) {
+	if !extends((*suspension)(previous), (*suspension)(module.Spec.OutOfService)) {
 		return nil
 	}
 	e.warn("IOModule %q is out of service: its failure holds no Unit", module.Name)

@@ -165,7 +165,7 @@ func servedUnit(name string, state physical.UnitState) *physical.Unit {
 	return &physical.Unit{ObjectMeta: objectMeta(name), Status: physical.UnitStatus{State: state}}
 }
 
-// controlModule returns a ControlModule with one tag for each module.
+// controlModule returns a ControlModule with one tag for each IOModule.
 func controlModule(name, unit string, modules ...string) *physical.ControlModule {
 	module := &physical.ControlModule{ObjectMeta: objectMeta(name),
 		Spec: physical.ControlModuleSpec{UnitRef: physical.UnitReference{Name: unit}}}
@@ -723,7 +723,7 @@ func TestSecondWriterOfOutputIsRefused(t *testing.T) {
 	}
 }
 
-// A profile that arrives after its modules changes what HOLD writes, and may add a second writer.
+// A profile that arrives after its IOModules changes what HOLD writes, and may add a second writer.
 //
 // Req: F-05, S-08
 func TestLateProfileIsGuarded(t *testing.T) {

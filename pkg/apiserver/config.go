@@ -68,7 +68,7 @@ type Settings struct {
 	ServiceAccountUser string
 	// Namespace is the server's own namespace. It contains the secrets bundles.
 	Namespace string
-	// Probes reads the channels of a module from a probe.
+	// Probes reads the channels of an IOModule from a probe.
 	Probes channels.Ask
 	// Runtimes connects to the runtime of a Unit.
 	Runtimes runtimeclient.Dial

@@ -98,7 +98,7 @@ func TestDirectClientKeepsRulesOfAPI(t *testing.T) {
 		change func(*v1alpha1.Unit)
 		is     func(error) bool
 	}{
-		"former version":       {func(u *v1alpha1.Unit) { u.ResourceVersion = "1" }, apierrors.IsConflict},
+		"previous version":     {func(u *v1alpha1.Unit) { u.ResourceVersion = "1" }, apierrors.IsConflict},
 		"no version":           {func(u *v1alpha1.Unit) { u.ResourceVersion = "" }, apierrors.IsInvalid},
 		"another UID":          {func(u *v1alpha1.Unit) { u.UID = "other" }, apierrors.IsConflict},
 		"another name":         {func(u *v1alpha1.Unit) { u.Name = "other" }, apierrors.IsNotFound},

@@ -22,7 +22,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
-// maxReasons is the maximum number of reasons of modules in a namespace. A hostile probe can invent reasons.
+// maxReasons is the maximum number of reasons of IOModules in a namespace. A hostile probe can invent reasons.
 const maxReasons = 32
 
 // otherReasons replaces the reasons beyond maxReasons.
@@ -64,7 +64,7 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 		},
 		now: now,
 		controllersRunning: prometheus.NewDesc("fieldplane_controllers_running",
-			"1 if this replica runs the controllers. Only this replica has the metrics of machines, modules and Units.", nil, nil),
+			"1 if this replica runs the controllers. Only this replica has the metrics of machines, devices and Units.", nil, nil),
 		machinesByPhase: prometheus.NewDesc("fieldplane_machines",
 			"TalosMachines by phase.", []string{"namespace", "phase"}, nil),
 		machinesAwaitingApproval: prometheus.NewDesc("fieldplane_machines_awaiting_approval",
@@ -89,7 +89,7 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 			"Time at which the next backup of a TalosCluster with spec.backup and an etcd is or was due.",
 			[]string{"namespace", "cluster"}, nil),
 		modulesByState: prometheus.NewDesc("fieldplane_modules",
-			"IOModules by state and reason, without those that are out of service.", []string{"namespace", "state", "reason"}, nil),
+			"IODevices by state and reason, without those that are out of service.", []string{"namespace", "state", "reason"}, nil),
 		modulesOutOfService: prometheus.NewDesc("fieldplane_modules_out_of_service",
 			"IOModules that are out of service.", []string{"namespace"}, nil),
 		unitsByState: prometheus.NewDesc("fieldplane_units",

@@ -26,7 +26,7 @@ const (
 )
 
 // watchCaches opens stores whose watch caches keep each spec once. Otherwise the server has an object four times: the watch cache keeps
-// former versions, the informer has its own copy, and indexes keep the copy that they saw first.
+// previous versions, the informer has its own copy, and indexes keep the copy that they saw first.
 // The sharing is safe because no code changes the objects of watch caches and informers.
 type watchCaches struct {
 	generic.RESTOptionsGetter
@@ -163,14 +163,14 @@ func (s sharingStore) share(object runtime.Object, sets fieldSets) {
 		object = timed.Unwrap()
 	}
 	sets.share(object.(metav1.Object).GetManagedFields())
-	former := s.cached(object)
-	if former == nil {
+	previous := s.cached(object)
+	if previous == nil {
 		return
 	}
 	spec := reflect.ValueOf(object).Elem().FieldByName("Spec")
-	formerSpec := reflect.ValueOf(former).Elem().FieldByName("Spec")
-	if reflect.DeepEqual(spec.Addr().Interface(), formerSpec.Addr().Interface()) {
-		spec.Set(formerSpec)
+	previousSpec := reflect.ValueOf(previous).Elem().FieldByName("Spec")
+	if reflect.DeepEqual(spec.Addr().Interface(), previousSpec.Addr().Interface()) {
+		spec.Set(previousSpec)
 	}
 }
 

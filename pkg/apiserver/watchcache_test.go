@@ -78,12 +78,12 @@ func TestCachesKeepEachSpecOnce(t *testing.T) {
 	}
 	stored, err := modules.Create(ctx, newMeter(), nil, &metav1.CreateOptions{})
 	require.NoError(t, err)
-	former := cachedVersionOf(stored)
+	previous := cachedVersionOf(stored)
 
 	random := rand.New(rand.NewPCG(1, 2))
 	for i := range 30 {
-		formerCopy := former.DeepCopy()
-		edited := former.DeepCopy()
+		previousCopy := previous.DeepCopy()
+		edited := previous.DeepCopy()
 		edited.Labels = map[string]string{"edit": fmt.Sprint(i)}
 		sameSpec := random.IntN(2) == 0
 		if !sameSpec {
@@ -92,11 +92,11 @@ func TestCachesKeepEachSpecOnce(t *testing.T) {
 		stored, _, err := modules.Update(ctx, "meter", rest.DefaultUpdatedObjectInfo(edited), nil, nil, false, &metav1.UpdateOptions{})
 		require.NoError(t, err)
 		cached := cachedVersionOf(stored)
-		assert.Equal(t, sameSpec, &cached.Spec.Channels[0] == &former.Spec.Channels[0], "versions share the spec")
-		assert.Same(t, former.ManagedFields[0].FieldsV1, cached.ManagedFields[0].FieldsV1)
-		assert.Equal(t, formerCopy, former, "the former version")
+		assert.Equal(t, sameSpec, &cached.Spec.Channels[0] == &previous.Spec.Channels[0], "versions share the spec")
+		assert.Same(t, previous.ManagedFields[0].FieldsV1, cached.ManagedFields[0].FieldsV1)
+		assert.Equal(t, previousCopy, previous, "the previous version")
 
-		for _, version := range []*v1alpha1.IOModule{former, cached} {
+		for _, version := range []*v1alpha1.IOModule{previous, cached} {
 			informed, err := caches.forInformer(version.DeepCopy())
 			require.NoError(t, err)
 			want := version.DeepCopy()
@@ -105,7 +105,7 @@ func TestCachesKeepEachSpecOnce(t *testing.T) {
 			channel := &informed.(*v1alpha1.IOModule).Spec.Channels[0]
 			assert.Equal(t, version == cached, &channel.Name == &cached.Spec.Channels[0].Name, "the informer shares the spec")
 		}
-		former = cachedVersionOf(stored)
+		previous = cachedVersionOf(stored)
 	}
 }
 

@@ -27,7 +27,7 @@ func TestCacheSelectsByNamespaceAndName(t *testing.T) {
 	assert.ElementsMatch(t, []*corev1.Pod{inSite, global}, pods.All())
 }
 
-func TestIndexHasFormerAndLaterObjects(t *testing.T) {
+func TestIndexHasPreviousAndLaterObjects(t *testing.T) {
 	pods := caches.Pods{cache.NewSharedIndexInformer(nil, &corev1.Pod{}, 0, cache.Indexers{})}
 	on := func(name, node string) *corev1.Pod {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.PodSpec{NodeName: node}}
@@ -35,14 +35,14 @@ func TestIndexHasFormerAndLaterObjects(t *testing.T) {
 		return pod
 	}
 	nodeOf := func(pod *corev1.Pod) types.NamespacedName { return types.NamespacedName{Name: pod.Spec.NodeName} }
-	former := on("former", "a")
+	previous := on("previous", "a")
 	on("moved", "a")
 	first := pods.Index("node", nodeOf)
 	second := pods.Index("node", nodeOf)
 	later := on("later", "a")
 	moved := on("moved", "b")
 
-	assert.ElementsMatch(t, []*corev1.Pod{former, later}, first(types.NamespacedName{Name: "a"}))
+	assert.ElementsMatch(t, []*corev1.Pod{previous, later}, first(types.NamespacedName{Name: "a"}))
 	assert.Equal(t, []*corev1.Pod{moved}, second(types.NamespacedName{Name: "b"}))
 	assert.Empty(t, first(types.NamespacedName{Name: "c"}))
 }

@@ -40,7 +40,7 @@ func testPanic(t *testing.T, place, remedy string) {
 	}
 	bad := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: "site", Name: "bad"}}
 	good := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: "site", Name: "good"}}
-	// A former server wrote this condition.
+	// A previous server wrote this condition.
 	good.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReconcileFailed, Status: metav1.ConditionTrue}}
 	client := fake.NewSimpleClientset(bad, good)
 	units := client.PhysicalV1alpha1().Units("site")

@@ -13,7 +13,7 @@ const (
 	AccessReadWrite Access = "ReadWrite"
 )
 
-// ChannelInfo describes a channel that was discovered on the device or declared in the module's specification. Its Address works in Read
+// ChannelInfo describes a channel that was discovered on the device or declared in the IOModule's specification. Its Address works in Read
 // and stays valid when the device restarts.
 type ChannelInfo struct {
 	// Name is the declared name, or the path of a discovered channel, such as "Plant/Mixer/Speed".
@@ -28,7 +28,7 @@ type ChannelInfo struct {
 	// Unit is the engineering unit for display. Range is the range that the device reports.
 	Unit  string `json:"unit,omitempty"`
 	Range *Range `json:"range,omitempty"`
-	// Declared is true if the module's specification has the channel.
+	// Declared is true if the IOModule's specification has the channel.
 	Declared bool `json:"declared,omitempty"`
 	// Problem is set if the device refuses the channel. Message explains it.
 	Problem Reason `json:"problem,omitempty"`

@@ -39,14 +39,14 @@ func ParseEndpoint(endpoint, scheme, defaultPort string, withPath bool) (string,
 	if err != nil || n == 0 {
 		return "", ConfigurationError("endpoint %q: port %s must be from 1 to 65535", endpoint, port)
 	}
-	// Use the same text for all notations of an address, so that modules with the same device can be found.
+	// Use the same text for all notations of an address, so that IOModules with the same device can be found.
 	if address, err := netip.ParseAddr(host); err == nil {
 		host = address.Unmap().String()
 	}
 	return net.JoinHostPort(strings.ToLower(host), strconv.FormatUint(n, 10)), nil
 }
 
-// ConfigurationError returns an error of the module's specification.
+// ConfigurationError returns an error of the IOModule's specification.
 func ConfigurationError(format string, args ...any) *Error {
 	return &Error{Reason: ReasonConfigurationError, Err: fmt.Errorf(format, args...)}
 }

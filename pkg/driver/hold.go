@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// MinHoldTimeout is the shortest request timeout of a hold. So a module's timeout that is too short cannot prevent a hold.
+// MinHoldTimeout is the shortest request timeout of a hold. So an IOModule's timeout that is too short cannot prevent a hold.
 const MinHoldTimeout = 2 * time.Second
 
 type holdKey struct{}

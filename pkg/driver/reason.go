@@ -29,7 +29,7 @@ const (
 	ReasonUnitNotResponding Reason = "UnitNotResponding"
 	// ReasonProtocolError: the response is not valid in this protocol or for this request.
 	ReasonProtocolError Reason = "ProtocolError"
-	// ReasonConfigurationError: the module's specification cannot work.
+	// ReasonConfigurationError: the IOModule's specification cannot work.
 	ReasonConfigurationError Reason = "ConfigurationError"
 	// ReasonDeviceFailure: the device reports that it failed to execute the request.
 	ReasonDeviceFailure Reason = "DeviceFailure"
@@ -41,7 +41,7 @@ const (
 	ReasonTooManySessions Reason = "TooManySessions"
 	// ReasonPathRejected: the device rejects the route to the CPU (EtherNet/IP Forward Open).
 	ReasonPathRejected Reason = "PathRejected"
-	// ReasonCertificateUntrusted: the module's specification does not trust the device's certificate.
+	// ReasonCertificateUntrusted: the IOModule's specification does not trust the device's certificate.
 	ReasonCertificateUntrusted Reason = "CertificateUntrusted"
 	// ReasonCertificateMissing: the device does not show the certificate that the connection needs, and the credentials do not have it.
 	ReasonCertificateMissing Reason = "CertificateMissing"
@@ -51,7 +51,7 @@ const (
 	ReasonCertificateExpiring Reason = "CertificateExpiring"
 	// ReasonClientCertificateRejected: the device does not trust our certificate.
 	ReasonClientCertificateRejected Reason = "ClientCertificateRejected"
-	// ReasonCredentialsRejected: the device rejects the user of the module's specification.
+	// ReasonCredentialsRejected: the device rejects the user of the IOModule's specification.
 	ReasonCredentialsRejected Reason = "CredentialsRejected"
 	// ReasonCredentialsNotBound: the credentials may not be sent to this device yet.
 	ReasonCredentialsNotBound Reason = "CredentialsNotBound"

@@ -31,8 +31,8 @@ func (p *SamplePool) Recycle(samples []Sample) {
 // New returns n empty samples.
 func (p *SamplePool) New(n int) []Sample {
 	if n >= minRecycled {
-		if former, ok := p.pool.Get().(*[]Sample); ok && cap(*former) >= n {
-			samples := (*former)[:n]
+		if previous, ok := p.pool.Get().(*[]Sample); ok && cap(*previous) >= n {
+			samples := (*previous)[:n]
 			clear(samples)
 			return samples
 		}

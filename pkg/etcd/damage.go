@@ -100,7 +100,7 @@ type databaseSummary struct {
 
 // readDatabase reads all records of a database. They have no checksums, so it finds only damage to their structure.
 func readDatabase(path string) (summary databaseSummary, err error) {
-	// bbolt maps the file into memory and follows the offsets in it. Its own check uses a goroutine, where a fault ends the process.
+	// bbolt maps the file into memory and follows the offsets in it. Its own check uses a goroutine, where a fault crashes the process.
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer recoverCorruption(&err)
 	info, err := os.Stat(path)

@@ -118,11 +118,11 @@ func TestDamagedStoreIsRefusedUnchanged(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	require.NoError(t, useStore(t, dir, 0, 1))
-	young := readStore(t, dir)
+	recent := readStore(t, dir)
 	require.NoError(t, useStore(t, dir, 1, sampleKeys-1))
 	store := readStore(t, dir)
 	// bbolt extends its file by 16 MiB, which would be slow to copy.
-	young[databaseFile] = young[databaseFile][:1<<20]
+	recent[databaseFile] = recent[databaseFile][:1<<20]
 	store[databaseFile] = store[databaseFile][:1<<20]
 	logs := store.named(".wal")
 	require.GreaterOrEqual(t, len(logs), 3)
@@ -137,19 +137,19 @@ func TestDamagedStoreIsRefusedUnchanged(t *testing.T) {
 		refused bool
 	}{
 		{"no log", store.without("/wal/"), true},
-		{"no log in a young store", young.without("/wal/"), true},
+		{"no log in a recent store", recent.without("/wal/"), true},
 		{"no last log", store.without(lastLog), true},
 		{"gap in the log", store.without(logs[1]), true},
-		{"empty log", young.with(logs[0], nil), true},
+		{"empty log", recent.with(logs[0], nil), true},
 		{"short log", store.with(lastLog, store[lastLog][:logEnd/2]), true},
 		{"changed log", store.overwritten(logs[1], 5000, []byte("something else")), true},
-		{"old log", young.with(databaseFile, store[databaseFile]), true},
+		{"old log", recent.with(databaseFile, store[databaseFile]), true},
 		{"no folder snap", store.without("/snap/"), true},
 		{"no database", store.without(databaseFile), true},
-		{"no database in a young store", young.without(databaseFile), true},
+		{"no database in a recent store", recent.without(databaseFile), true},
 		{"empty database", store.with(databaseFile, nil), true},
 		{"short database", store.with(databaseFile, store[databaseFile][:5*os.Getpagesize()]), true},
-		{"old database", store.with(databaseFile, young[databaseFile]), true},
+		{"old database", store.with(databaseFile, recent[databaseFile]), true},
 		{"intact", store, false},
 		{"no raft snapshots", store.without(".snap"), false},
 		{"crash during a write", store.overwritten(lastLog, logEnd, tornRecord), false},

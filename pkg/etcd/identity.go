@@ -10,7 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// Format is the format of the store. Raise it if the former release would lose or misread what this one writes. The former release then
+// Format is the format of the store. Raise it if the previous release would lose or misread what this one writes. The previous release then
 // refuses the store, and changes nothing.
 const Format = 1
 

@@ -61,8 +61,8 @@ func TestMigrateCopiesStore(t *testing.T) {
 	assert.Equal(t, "a", summary.Identity.ID)
 	assert.Len(t, summary.Identity.Replaced, 1)
 	assert.Greater(t, summary.Revision, revision)
-	former, err := from.Get(ctx, "/fieldplane/units/site/0000")
+	previous, err := from.Get(ctx, "/fieldplane/units/site/0000")
 	require.NoError(t, err)
-	assert.Greater(t, copied.Kvs[1].ModRevision, former.Header.Revision)
+	assert.Greater(t, copied.Kvs[1].ModRevision, previous.Header.Revision)
 	refused("already has a store")
 }

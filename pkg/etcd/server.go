@@ -188,7 +188,7 @@ func (s *Server) Endpoint() string { return "unix://" + s.sockets.join(clientSoc
 func (s *Server) Err() <-chan error { return s.err }
 
 // watch sends an error to s.err if etcd ends unexpectedly. If etcd cannot write its
-// log of transactions, it ends the whole process itself.
+// log of transactions, it crashes the whole process itself.
 func (s *Server) watch() {
 	defer close(s.err)
 	select {

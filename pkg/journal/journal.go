@@ -155,15 +155,15 @@ func (j *Journal) reportHealth(ctx context.Context, usage Usage, err error) {
 	if err != nil {
 		j.metrics.failures.Inc()
 	}
-	former := j.Health()
-	health := Health{Err: err, Usage: cmp.Or(usage, former.Usage)}
+	previous := j.Health()
+	health := Health{Err: err, Usage: cmp.Or(usage, previous.Usage)}
 	switch {
-	case err != nil && former.Err == nil:
+	case err != nil && previous.Err == nil:
 		health.FailingSince = j.options.Now()
 		klog.FromContext(ctx).Error(err, "The journal cannot write to its database. Records wait in memory")
 	case err != nil:
-		health.FailingSince = former.FailingSince
-	case former.Err != nil:
+		health.FailingSince = previous.FailingSince
+	case previous.Err != nil:
 		klog.FromContext(ctx).Info("The journal writes to its database again")
 	}
 	j.mu.Lock()

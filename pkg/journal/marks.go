@@ -97,8 +97,8 @@ func (j *Journal) observe(marks []Mark) (ended []string) {
 		}
 		j.inherit(mark)
 		seen := observation{renewal: mark.Renewal}
-		if former, ok := j.others[mark.ID]; ok && former.renewal == mark.Renewal {
-			seen.unchanged = former.unchanged + 1
+		if previous, ok := j.others[mark.ID]; ok && previous.renewal == mark.Renewal {
+			seen.unchanged = previous.unchanged + 1
 		}
 		running[mark.ID] = seen
 		if mark.State == MarkRunning && !j.options.Exclusive && seen.unchanged < missedRenewals {

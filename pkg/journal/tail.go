@@ -20,7 +20,7 @@ type tail struct{ current atomic.Pointer[recentRecords] }
 
 // recentRecords has all records with after < number <= head. It never changes.
 type recentRecords struct {
-	// generation is 0 until the head is known. It rises if the records do not continue the former ones.
+	// generation is 0 until the head is known. It rises if the records do not continue the previous ones.
 	generation  int
 	after, head int64
 	entries     []Entry
@@ -84,8 +84,8 @@ func (j *Journal) readTail(ctx context.Context) {
 	recent := j.tail.snapshot()
 	if recent.generation > 0 {
 		_, err := j.catchUp(ctx, Query{After: recent.head}, func(entries []Entry, cursor int64) error {
-			if former := j.tail.snapshot(); cursor > former.head {
-				j.tail.replace(former.extended(entries, cursor))
+			if previous := j.tail.snapshot(); cursor > previous.head {
+				j.tail.replace(previous.extended(entries, cursor))
 			}
 			return nil
 		})

@@ -22,7 +22,7 @@ const (
 	ageDelay = time.Hour
 )
 
-// keepWriting appends and trims in turns, so that neither waits long for the other.
+// keepWriting alternates between appending and trimming, so that neither waits long for the other.
 func (j *Journal) keepWriting(ctx context.Context) {
 	began := time.Now()
 	for {

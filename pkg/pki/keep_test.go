@@ -140,14 +140,14 @@ func TestCAIsReplacedInSteps(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			i := newInstallation(t)
 			i.pass(24 * time.Hour)
-			former := i.Credentials.Authority.CertificatePEM()
-			require.Equal(t, former, i.Credentials.Authority.TrustPEM(), "more than one CA is trusted without a rotation")
+			previous := i.Credentials.Authority.CertificatePEM()
+			require.Equal(t, previous, i.Credentials.Authority.TrustPEM(), "more than one CA is trusted without a rotation")
 			begin(i)
 			i.pass(0)
 
 			trusted := i.Credentials.Authority.TrustPEM()
 			require.Len(t, certificates(t, trusted), 2)
-			require.Equal(t, former, i.Credentials.Authority.CertificatePEM())
+			require.Equal(t, previous, i.Credentials.Authority.CertificatePEM())
 			secret := servingSecret(t, i.client)
 			_, asked := secret.Annotations[RotateAnnotation]
 			assert.False(t, asked, secret.Annotations)
@@ -155,16 +155,16 @@ func TestCAIsReplacedInSteps(t *testing.T) {
 			for range int(Overlap/time.Hour) - 1 {
 				i.pass(time.Hour)
 			}
-			require.Equal(t, former, i.Credentials.Authority.CertificatePEM(), "the new CA signs before all clients trust it")
+			require.Equal(t, previous, i.Credentials.Authority.CertificatePEM(), "the new CA signs before all clients trust it")
 			i.pass(time.Hour)
 
 			next := i.Credentials.Authority.CertificatePEM()
-			require.False(t, bytes.Equal(next, former), "the new CA does not sign")
+			require.False(t, bytes.Equal(next, previous), "the new CA does not sign")
 			assert.Equal(t, trusted, i.Credentials.Authority.TrustPEM(), "the trusted CAs change with the signing CA")
 			assert.NoError(t, verifies(t, next, i.served(), i.clock.Now()), "the serving certificate")
 			data := servingSecret(t, i.client).Data
 			assert.Equal(t, next, data[caCertKey])
-			assert.Equal(t, former, data[formerCertKey])
+			assert.Equal(t, previous, data[previousCertKey])
 			assert.Empty(t, data[nextCertKey])
 			assert.Empty(t, data[nextKeyKey])
 			// The private key of the old CA must be deleted.
@@ -174,9 +174,9 @@ func TestCAIsReplacedInSteps(t *testing.T) {
 				}
 			}
 			i.pass(Overlap - time.Minute)
-			assert.Equal(t, trusted, i.Credentials.Authority.TrustPEM(), "the former CA was removed too early")
+			assert.Equal(t, trusted, i.Credentials.Authority.TrustPEM(), "the previous CA was removed too early")
 			i.pass(2 * time.Minute)
-			assert.Equal(t, next, i.Credentials.Authority.TrustPEM(), "the former CA is still trusted")
+			assert.Equal(t, next, i.Credentials.Authority.TrustPEM(), "the previous CA is still trusted")
 			assert.Equal(t, []string{caCertKey, caKeyKey, certKey, keyKey}, slices.Sorted(maps.Keys(servingSecret(t, i.client).Data)))
 		})
 	}
@@ -203,17 +203,18 @@ func TestNextCASignsOnlyAfterPublication(t *testing.T) {
 	i := newInstallation(t)
 	i.annotate()
 	i.pass(0)
-	former := i.Credentials.Authority.CertificatePEM()
+	previous := i.Credentials.Authority.CertificatePEM()
 	i.clock.Step(30 * 24 * time.Hour)
 
 	restarted := startKeeper(t, i.client, i.clock)
-	require.Equal(t, former, restarted.Credentials.Authority.CertificatePEM(), "a start must trust both CAs and sign with the former one")
+	require.Equal(t, previous, restarted.Credentials.Authority.CertificatePEM(),
+		"a start must trust both CAs and sign with the previous one")
 	require.Len(t, certificates(t, restarted.Credentials.Authority.TrustPEM()), 2)
 	restarted.pass(0)
 	restarted.pass(spreading - time.Second)
-	assert.Equal(t, former, restarted.Credentials.Authority.CertificatePEM(), "the next CA signs before its publication")
+	assert.Equal(t, previous, restarted.Credentials.Authority.CertificatePEM(), "the next CA signs before its publication")
 	restarted.pass(2 * time.Second)
-	assert.False(t, bytes.Equal(restarted.Credentials.Authority.CertificatePEM(), former), "the next CA does not sign")
+	assert.False(t, bytes.Equal(restarted.Credentials.Authority.CertificatePEM(), previous), "the next CA does not sign")
 }
 
 // Req: A-09. During a rotation, all clients and servers trust each other at every minute. Servers restart, the leader renews
@@ -291,11 +292,11 @@ func TestKeeperRestoresDeletedSecret(t *testing.T) {
 func TestUnreadableNextCADoesNotStopServer(t *testing.T) {
 	for name, spoil := range map[string]func(data map[string][]byte){
 		"next CA damaged, no replacement requested": func(data map[string][]byte) { data[nextCertKey] = []byte("x") },
-		"former CA damaged": func(data map[string][]byte) {
-			data[formerCertKey] = []byte("x")
-			data[formerUntilKey] = []byte("2026-03-02T12:00:00Z")
+		"previous CA damaged": func(data map[string][]byte) {
+			data[previousCertKey] = []byte("x")
+			data[previousUntilKey] = []byte("2026-03-02T12:00:00Z")
 		},
-		"former CA without an end of trust": func(data map[string][]byte) { data[formerCertKey] = data[caCertKey] },
+		"previous CA without an end of trust": func(data map[string][]byte) { data[previousCertKey] = data[caCertKey] },
 	} {
 		t.Run(name, func(t *testing.T) {
 			i := newInstallation(t)
@@ -346,5 +347,5 @@ func TestKeeperContinuesAfterFailure(t *testing.T) {
 	<-renewed
 	stop()
 	<-ended
-	assert.False(t, bytes.Equal(i.served(), first), "the server uses the former certificate")
+	assert.False(t, bytes.Equal(i.served(), first), "the server uses the previous certificate")
 }

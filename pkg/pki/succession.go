@@ -19,10 +19,10 @@ const (
 	// sign yet.
 	nextCertKey = "next-ca.crt"
 	nextKeyKey  = "next-ca.key"
-	// formerCertKey contains the old CA, which is trusted until formerUntilKey. Its private
+	// previousCertKey contains the old CA, which is trusted until previousUntilKey. Its private
 	// key is deleted.
-	formerCertKey  = "former-ca.crt"
-	formerUntilKey = "former-ca.until"
+	previousCertKey  = "former-ca.crt"
+	previousUntilKey = "former-ca.until"
 )
 
 // succession executes the next step in the replacement of the CA if it is due. It
@@ -37,11 +37,11 @@ func succession(
 	secret *corev1.Secret, ca *authority.Authority, now time.Time, known func(next []byte) bool,
 ) (_ *authority.Authority, reason string, err error) {
 	data := secret.Data
-	if until, err := time.Parse(time.RFC3339, string(data[formerUntilKey])); len(data[formerCertKey]) > 0 &&
+	if until, err := time.Parse(time.RFC3339, string(data[previousUntilKey])); len(data[previousCertKey]) > 0 &&
 		(err != nil || !now.Before(until)) {
-		delete(data, formerCertKey)
-		delete(data, formerUntilKey)
-		reason = "the former CA is not trusted any more"
+		delete(data, previousCertKey)
+		delete(data, previousUntilKey)
+		reason = "the previous CA is not trusted any more"
 	}
 
 	next, nextErr := authority.Load(authority.KeyPair{CertPEM: data[nextCertKey], KeyPEM: data[nextKeyKey]})
@@ -60,8 +60,8 @@ func succession(
 		data[nextKeyKey] = pair.KeyPEM
 		reason = "a new CA is trusted now and will sign after " + Overlap.String()
 	case nextErr == nil && now.Sub(next.Made()) >= Overlap && known(data[nextCertKey]):
-		data[formerCertKey] = ca.CertificatePEM()
-		data[formerUntilKey] = []byte(now.Add(Overlap).UTC().Format(time.RFC3339))
+		data[previousCertKey] = ca.CertificatePEM()
+		data[previousUntilKey] = []byte(now.Add(Overlap).UTC().Format(time.RFC3339))
 		data[caCertKey] = data[nextCertKey]
 		data[caKeyKey] = data[nextKeyKey]
 		delete(data, nextCertKey)
@@ -84,12 +84,12 @@ func succession(
 			return nil, "", err
 		}
 	}
-	if former := data[formerCertKey]; len(former) > 0 {
-		if err := ca.Trust(former); err != nil {
+	if previous := data[previousCertKey]; len(previous) > 0 {
+		if err := ca.Trust(previous); err != nil {
 			// No client can use an unreadable certificate.
-			delete(data, formerCertKey)
-			delete(data, formerUntilKey)
-			reason = "the former CA is not readable"
+			delete(data, previousCertKey)
+			delete(data, previousUntilKey)
+			reason = "the previous CA is not readable"
 		}
 	}
 	return ca, reason, nil
@@ -97,7 +97,7 @@ func succession(
 
 // forgetSuccession removes the next and the old CA from the Secret.
 func forgetSuccession(secret *corev1.Secret) {
-	for _, key := range []string{nextCertKey, nextKeyKey, formerCertKey, formerUntilKey} {
+	for _, key := range []string{nextCertKey, nextKeyKey, previousCertKey, previousUntilKey} {
 		delete(secret.Data, key)
 	}
 	delete(secret.Annotations, RotateAnnotation)

@@ -18,7 +18,7 @@ import (
 // faultGap is the time between two faults: 10 faults per second.
 const faultGap = 100 * time.Millisecond
 
-// moments records when each of n modules or Units first reached a state.
+// moments records when each of n devices or Units first reached a state.
 type moments struct {
 	mu sync.Mutex
 	at map[string]time.Time

@@ -26,7 +26,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
-// useNewCluster replaces env until the benchmark ends. The memory of its server does not depend on former benchmarks.
+// useNewCluster replaces env until the benchmark ends. The memory of its server does not depend on previous benchmarks.
 func useNewCluster(b *testing.B) {
 	b.Helper()
 	own, err := harness.Start(harness.Options{ServerArgs: []string{"--profiling"}})

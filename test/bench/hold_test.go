@@ -18,18 +18,18 @@ import (
 )
 
 const (
-	// sharingUnits is the number of Units that require the same module. ownUnits is the number of Units that each
-	// require their own module.
+	// sharingUnits is the number of Units that require the same device. ownUnits is the number of Units that each
+	// require their own IOModule.
 	sharingUnits = 1000
 	ownUnits     = 200
 	heldNet      = 98
-	// sharedModule is the module that all sharingUnits require.
+	// sharedModule is the device that all sharingUnits require.
 	sharedModule = "shared"
 )
 
-// BenchmarkHold measures how long it takes after the loss of a module until a watch through the aggregator shows the
+// BenchmarkHold measures how long it takes after the loss of an IOModule until a watch through the aggregator shows the
 // Unit as Holding. The time starts when the probe reports the loss, by its own timestamp, and includes storing the
-// module's Fault and the Unit's Holding.
+// IOModule's Fault and the Unit's Holding.
 //
 // First, 200 Units each lose their own device, ten per second, while 1,000 other Units run. Then those 1,000 Units lose
 // the device that they share. No runtime runs, because no node accepts the pods. The Units are therefore started with
@@ -191,9 +191,9 @@ func start(ctx context.Context, client physicalclient.PhysicalV1alpha1Interface,
 	}
 }
 
-// followHolds returns a function that starts to watch the probe, the modules and the Units of a namespace. The result
+// followHolds returns a function that starts to watch the probe, the IOModules and the Units of a namespace. The result
 // of that function waits for the expected events and returns their first times: the probe's loss of each matching
-// module, its stored Fault, and each Unit's stored Holding.
+// IOModule, its stored Fault, and each Unit's stored Holding.
 func followHolds(
 	b *testing.B, site string,
 ) func(b *testing.B, faults, holds int, matches func(module string) bool) func() (verdicts, stored, holding map[string]time.Time) {

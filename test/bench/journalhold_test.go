@@ -19,7 +19,7 @@ const (
 	unjournaledNet = 131
 )
 
-// BenchmarkHoldWhileJournalHangs measures the time from the loss of a module to Holding, as BenchmarkHold does: first with the default
+// BenchmarkHoldWhileJournalHangs measures the time from the loss of a device to Holding, as BenchmarkHold does: first with the default
 // journal, then with a database that accepts connections and never answers.
 func BenchmarkHoldWhileJournalHangs(b *testing.B) {
 	var working, hanging float64

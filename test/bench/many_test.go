@@ -25,8 +25,8 @@ const (
 	livesPerSize = 1000
 )
 
-// BenchmarkManyModules measures the server's memory, and its CPU time per request, with 1,000 to 100,000 stored IOModules. Each module has
-// its own address, and the status and managed fields that the server gave to a template.
+// BenchmarkManyModules measures the server's memory, and its CPU time per request, with 1,000 to 100,000 stored IOModules. Each IOModule
+// has its own address, and the status and managed fields that the server gave to a template.
 //
 // All controllers run, and each namespace has the ConfigMap and the pod of a probe. No node takes these pods, because the devices would
 // need more cores than the server.
@@ -52,7 +52,7 @@ func BenchmarkManyModules(b *testing.B) {
 		}
 		env.Installation.Stop(b.Context())
 		fillStore(b, modules)
-		// Until its probe has a pod, the controller iomodule would write the status of each module twice more.
+		// Until its probe has a pod, the controller iomodule would write the status of each IOModule twice more.
 		startServer(b, "--controllers=networkprobe")
 		waitForPods(b, fieldpod.KindLabel, size/siteModules+1)
 		env.Installation.Stop(b.Context())
@@ -92,7 +92,7 @@ func BenchmarkLongManyUnits(b *testing.B) {
 	hideTotalTime(b)
 }
 
-// unscheduledModule returns a stored module whose probe no node takes.
+// unscheduledModule returns a stored IOModule whose probe no node takes.
 func unscheduledModule(b *testing.B, site string) *v1alpha1.IOModule {
 	b.Helper()
 	modules := env.Admin(b).PhysicalV1alpha1().IOModules(site)
@@ -112,7 +112,7 @@ func startServer(b *testing.B, args ...string) {
 	require.NoError(b, env.Installation.WaitAvailable(b.Context()))
 }
 
-// waitForControllers waits until admission and controllers have read all objects. Then a new module gets its status.
+// waitForControllers waits until admission and controllers have read all objects. Then a new IOModule gets its status.
 func waitForControllers(b *testing.B, user side, site string) {
 	b.Helper()
 	testkit.Within(5*time.Minute).Every(time.Second).Until(b, func() string {
@@ -152,7 +152,7 @@ func waitForPods(b *testing.B, label string, n int) {
 	})
 }
 
-// requestCost creates, reads, labels and deletes n modules. It returns the server's CPU time for each request in milliseconds, including
+// requestCost creates, reads, labels and deletes n IOModules. It returns the server's CPU time for each request in milliseconds, including
 // the work of its controllers.
 func requestCost(b *testing.B, user side, site string, n int) float64 {
 	b.Helper()

@@ -66,7 +66,7 @@ func BenchmarkMQTT(b *testing.B) {
 	limitRow(b, "deliver them by MQTT: lost", float64(asJSON.counts().lost+asSparkplug.counts().lost), "values", atMost(0))
 }
 
-// probe returns the process of the probe that has all modules.
+// probe returns the process of the probe that has all devices.
 func (s *watchedSite) probe(b *testing.B) int {
 	b.Helper()
 	modules, err := env.Admin(b).PhysicalV1alpha1().IOModules(s.namespace).List(b.Context(), metav1.ListOptions{})

@@ -28,7 +28,7 @@ func peerRow(b *testing.B, what string, ours float64, unit, peer string, theirs 
 	addRow(b, result.Row{What: what, Ours: ours, Unit: unit, Peer: peer, Theirs: theirs, Goal: goal})
 }
 
-// impossibleRow adds a row that the measured programs cannot do, because they are of a former version.
+// impossibleRow adds a row that the measured programs cannot do, because they are of a previous version.
 func impossibleRow(b *testing.B, what string) {
 	b.Helper()
 	addRow(b, result.Row{What: what, Problem: "not possible"})

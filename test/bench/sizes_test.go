@@ -109,7 +109,7 @@ func (p *loadedProgram) load() fieldpod.Load {
 	return fieldpod.RuntimeLoad(p.configured, specs, p.text)
 }
 
-// timeHolds runs and holds the Unit ten times. done is the number of former holds.
+// timeHolds runs and holds the Unit ten times. done is the number of previous holds.
 func (p *loadedProgram) timeHolds(b *testing.B, done int) (durations []time.Duration) {
 	ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
 	var watching sync.WaitGroup

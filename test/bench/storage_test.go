@@ -54,7 +54,7 @@ func BenchmarkCreate(b *testing.B) {
 		}
 		timed("ours", func() {
 			create(ours)
-			// The controller keeps the order of the creations, so the last module of each writer is enough.
+			// The controller keeps the order of the creations, so the last IOModule of each writer is enough.
 			for i := n - writers; i < n; i++ {
 				status = observed(b, ours, site, created[i].Name).Status
 			}
@@ -92,7 +92,7 @@ func BenchmarkCreate(b *testing.B) {
 
 func moduleName(i int) string { return fmt.Sprintf("module-%05d", i) }
 
-// observed returns a module after the server has written its status.
+// observed returns an IOModule after the server has written its status.
 func observed(b *testing.B, s side, site, name string) *v1alpha1.IOModule {
 	b.Helper()
 	module := &v1alpha1.IOModule{}
@@ -117,8 +117,8 @@ func listTime(b *testing.B, s side, site string, n int) float64 {
 	return milliseconds(took, 0.5)
 }
 
-// deleteRate deletes all modules with one request, and returns the deletions per second. Tags refer to each module, so that the Unit guard
-// has to check them.
+// deleteRate deletes all IOModules with one request, and returns the deletions per second. Tags refer to each IOModule, so that the Unit
+// guard has to check them.
 func deleteRate(b *testing.B, s side, site string, n int) float64 {
 	b.Helper()
 	const tags = 100

@@ -94,7 +94,7 @@ func BenchmarkWatchOneUnit(b *testing.B) {
 			patterns = append(patterns, fmt.Sprintf("module-%d/tag-%d", i%readDevices, i/readDevices*each+n))
 		}
 		err := consumer.watch(unit, patterns...)
-		if err != nil && measuresFormer() {
+		if err != nil && measuresPrevious() {
 			b.Log(err)
 			impossibleRow(b, small)
 			impossibleRow(b, whole)
@@ -222,12 +222,12 @@ func (s *watchedSite) holds(b *testing.B) []time.Duration {
 	var took []time.Duration
 	for range times {
 		time.Sleep(pause)
-		former := len(output.Writes())
+		previous := len(output.Writes())
 		began := time.Now()
 		s.command(b, v1alpha1.CommandHold, v1alpha1.UnitHeld)
 		writes := output.Writes()
-		require.Greater(b, len(writes), former, "HOLD has written nothing")
-		took = append(took, writes[former].At.Sub(began))
+		require.Greater(b, len(writes), previous, "HOLD has written nothing")
+		took = append(took, writes[previous].At.Sub(began))
 		s.command(b, v1alpha1.CommandRestart, v1alpha1.UnitRunning)
 	}
 	return took
@@ -308,7 +308,7 @@ func (c *consumer) counts() consumed {
 	return consumed{c.items, c.arrivals.arrived, c.arrivals.lost}
 }
 
-// watch opens a watch. The benchmark fails if it ends before stop. Former versions end watches under this load, so they get a new one.
+// watch opens a watch. The benchmark fails if it ends before stop. Previous versions end watches under this load, so they get a new one.
 func (c *consumer) watch(unit string, patterns ...string) error {
 	open := func() (watch.Interface, error) {
 		return c.units.WatchTags(c.ctx, unit, metav1.ListOptions{AllowWatchBookmarks: true}, patterns...)
@@ -319,7 +319,7 @@ func (c *consumer) watch(unit string, patterns ...string) error {
 	}
 	c.watching.Go(func() {
 		for last := c.read(events); c.ctx.Err() == nil; {
-			if !measuresFormer() {
+			if !measuresPrevious() {
 				c.b.Errorf("the watch of %s has ended with %.500s", unit, fmt.Sprint(last))
 				return
 			}
@@ -343,8 +343,8 @@ func (c *consumer) read(events watch.Interface) (last watch.Event) {
 	return last
 }
 
-// measuresFormer reports whether the programs are those of another version.
-func measuresFormer() bool { return os.Getenv(harness.ProgramsVariable) != "" }
+// measuresPrevious reports whether the programs are those of another version.
+func measuresPrevious() bool { return os.Getenv(harness.ProgramsVariable) != "" }
 
 func (c *consumer) add(tags []v1alpha1.TagValue) {
 	c.mu.Lock()

@@ -178,7 +178,7 @@ func reservedAddress(b *testing.B) string {
 	return fmt.Sprint("127.0.0.1:", port)
 }
 
-// writeConfig writes a config in which all modules have a generation.
+// writeConfig writes a config in which all IOModules have a generation.
 func (p *loadedProgram) writeConfig(b *testing.B, generation int64) {
 	for i := range p.modules {
 		p.modules[i].Generation = generation

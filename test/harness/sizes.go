@@ -12,8 +12,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 )
 
-// WaitForProbeSizes waits until the probes of a namespace run with a size for their checks. A test with more than 15 modules needs it:
-// a probe that starts with the first ones is replaced. All modules must have a probe.
+// WaitForProbeSizes waits until the probes of a namespace run with a size for their checks. A test with more than 15 devices needs it:
+// a probe that starts with the first ones is replaced. All devices must have a probe.
 func (e *Env) WaitForProbeSizes(t testing.TB, limit time.Duration, namespace string) {
 	t.Helper()
 	modules := e.Admin(t).PhysicalV1alpha1().IOModules(namespace)

@@ -113,7 +113,7 @@ func Start(ctx context.Context, options Options) (*Installation, error) {
 
 // apply installs by the one command that a user has.
 func (i *Installation) apply(ctx context.Context) error {
-	// kubectl merges ports by their number, so it cannot replace the port of a former start.
+	// kubectl merges ports by their number, so it cannot replace the port of a previous start.
 	err := i.options.Cluster.Client().CoreV1().Services(Namespace).Delete(ctx, serviceName, metav1.DeleteOptions{})
 	if err != nil && !apierrors.IsNotFound(err) {
 		return err

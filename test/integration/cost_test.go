@@ -80,7 +80,7 @@ func requireHoldCost(t testing.TB, units int, limits cost) cost {
 	})
 }
 
-// runUnitsWithoutRuntimes starts Units that require one module of the Controller sim. No node accepts their pods.
+// runUnitsWithoutRuntimes starts Units that require one IOModule of the Controller sim. No node accepts their pods.
 // It returns when all Units are Running and have their Events and PodDisruptionBudgets.
 func runUnitsWithoutRuntimes(t testing.TB, namespace string, count int) {
 	t.Helper()
@@ -123,7 +123,7 @@ func runUnitsWithoutRuntimes(t testing.TB, namespace string, count int) {
 		for _, unit := range list.Items {
 			ready := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionReady)
 			healthy := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
-			// A module that is not Online would be the reason instead.
+			// An IOModule that is not Online would be the reason instead.
 			online := healthy != nil && healthy.Reason == v1alpha1.ReasonRuntimeUnreachable
 			if !online || ready.Reason != v1alpha1.ReasonRuntimeUnschedulable {
 				return toJSON(unit)

@@ -12,7 +12,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 )
 
-// The counters of a server also have its background work: timers, the cleanup of former tests, and the garbage collector of the host
+// The counters of a server also have its background work: timers, the cleanup of previous tests, and the garbage collector of the host
 // cluster, which reads the owners of pods until it discovers their kind. That work only adds, and does not come with every operation.
 // So the tests wait until the servers are quiet, allow a fraction of a request, and repeat a measurement that exceeds a limit.
 

@@ -147,7 +147,7 @@ func TestWrongBindingIsRefusedOnEveryPath(t *testing.T) {
 	t.Parallel()
 	namespace := env.Namespace(t)
 	k := kindOf("IOModule")
-	// The module refers to a Controller that does not exist, so no probe connects.
+	// The IOModule refers to a Controller that does not exist, so no probe connects.
 	modbus := fields{"protocol": "modbus", "modbus": fields{"endpoint": "tcp://127.0.0.1:1"}, "simulation": nil}
 	for i, tc := range []struct {
 		name           string

@@ -136,7 +136,7 @@ func TestDeclaredFieldsWorkInFieldSelectors(t *testing.T) {
 				value: "modbus", yes: fields{"protocol": "modbus", "modbus": fields{"endpoint": "tcp://127.0.0.1:1"}, "simulation": nil},
 			},
 			"spec.controllerRef.name": {value: "chosen", yes: fields{"controllerRef": fields{"name": "chosen"}}},
-			// A Controller with a heartbeat makes its modules Online.
+			// A Controller with a heartbeat makes its IOModules Online.
 			"status.state": {value: "Online", yes: fields{"controllerRef": fields{"name": "beating"}}, wait: true},
 		},
 		// The phase cannot be written, because the controller soon resets it to AwaitingNode.

@@ -23,13 +23,13 @@ import (
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
-// equipment is a Unit with a simulated module. Only the Unit's runtime opens connections.
+// equipment is a Unit with a simulated device. Only the Unit's runtime opens connections.
 type equipment struct {
 	namespace string
 }
 
 // newEquipment creates the Unit mixer with the ControlModule drive and the IOModule tank. If online is true, it also
-// creates a Controller, so that the module becomes Online.
+// creates a Controller, so that the IOModule becomes Online.
 func newEquipment(t *testing.T, online bool) equipment {
 	t.Helper()
 	e := equipment{namespace: env.Namespace(t)}
@@ -110,7 +110,7 @@ func (e equipment) waitForState(t testing.TB, state v1alpha1.UnitState) {
 	})
 }
 
-// run starts the Unit with override, regardless of its modules and its runtime.
+// run starts the Unit with override, regardless of its devices and its runtime.
 func (e equipment) run(t testing.TB) {
 	t.Helper()
 	answer, err := e.command(t, "", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart, Override: true, Reason: "a test"})
@@ -126,7 +126,7 @@ func (e equipment) waitForReferences(t testing.TB) {
 		"--timeout=60s")
 }
 
-// waitForTags waits until the runtime serves the tags and the module is Online.
+// waitForTags waits until the runtime serves the tags and the IOModule is Online.
 func (e equipment) waitForTags(t testing.TB) {
 	t.Helper()
 	harness.Within(60*time.Second).Until(t, func() string {
@@ -149,7 +149,7 @@ func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 	e := newEquipment(t, false)
 	grant(t, e.namespace, "operator", rule("create,start", "units/command"))
 
-	// Without override, the module prevents the start, and the error names it.
+	// Without override, the IOModule prevents the start, and the error names it.
 	_, err := e.command(t, "operator", v1alpha1.UnitCommandSpec{ID: "first", Command: v1alpha1.CommandStart})
 	require.True(t, apierrors.IsConflict(err), "START: %v", err)
 	assert.ErrorContains(t, err, "START is refused", "START")

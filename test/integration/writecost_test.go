@@ -21,7 +21,7 @@ import (
 func TestWriteCostsFewRequests(t *testing.T) {
 	measure, _ := newWriteMeter(t, 30)
 	// A write includes the status that a controller writes afterwards.
-	// The host reviews the right to update a module, and the right to take it out of service.
+	// The host reviews the right to update a device, and the right to take it out of service.
 	requireCost(t, "a write", cost{"create store": 2 + few, "create host": 1 + few, "update store": 2 + few, "update host": 1 + few},
 		measure)
 }
@@ -32,7 +32,7 @@ func BenchmarkCostOfWrites(b *testing.B) {
 		// The allocations of a measurement are exact to about 15,000, because reading the counters allocates too.
 		batch  = 120
 		others = 600
-		// One allocation for each stored module exceeds maxGrowth.
+		// One allocation for each stored IOModule exceeds maxGrowth.
 		maxGrowth = others * 2 / 3
 	)
 	measure, fill := newWriteMeter(b, batch)
@@ -56,7 +56,7 @@ func newWriteMeter(t testing.TB, batch int) (measure func() cost, fill func(coun
 	namespace := env.Namespace(t)
 	env.MustKubectl(t, "", "-n", namespace, "create", "rolebinding", "override", "--clusterrole=fieldplane-unit-override",
 		"--group=system:authenticated")
-	// Otherwise each module would get an alarm after 10 s, in whichever measurement runs then.
+	// Otherwise each device would get an alarm after 10 s, in whichever measurement runs then.
 	outOfService := &v1alpha1.OutOfService{Reason: "not installed", Until: metav1.NewTime(time.Now().Add(time.Hour))}
 	modules := env.Editor(t, namespace).PhysicalV1alpha1().IOModules(namespace)
 	versions := kubekit.Record[*v1alpha1.IOModule](t, modules.Watch)
@@ -87,7 +87,7 @@ func newWriteMeter(t testing.TB, batch int) (measure func() cost, fill func(coun
 		})
 	}
 	rounds := 0
-	// Each round has new modules, because the review of an update is cached with the name of the object.
+	// Each round has new IOModules, because the review of an update is cached with the name of the object.
 	measure = func() cost {
 		rounds++
 		used := cost{}

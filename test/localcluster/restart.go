@@ -38,11 +38,11 @@ func (c *Cluster) ReplaceEtcd(ctx context.Context, restore func(dataDir string) 
 func (c *Cluster) kill(name string) {
 	c.mu.Lock()
 	index := slices.IndexFunc(c.components, func(process *child.Process) bool { return process.Name() == name })
-	former := c.components[index]
+	previous := c.components[index]
 	c.components = slices.Delete(c.components, index, index+1)
 	c.mu.Unlock()
-	former.Signal(syscall.SIGKILL)
-	<-former.Done()
+	previous.Signal(syscall.SIGKILL)
+	<-previous.Done()
 }
 
 func (c *Cluster) startEtcd(ctx context.Context) error {

@@ -23,7 +23,7 @@ func levelsOf(samples []float64) levels {
 }
 
 // grows reports whether the median of the last third exceeds that of the middle one by more than noise. A median also jumps if a program
-// has a buffer about half of the time. So the floor must rise too, or the median must leave its former range.
+// has a buffer about half of the time. So the floor must rise too, or the median must leave its previous range.
 func (l levels) grows(noise tolerance) bool {
 	confirmed := max(l.last.low-l.middle.low, l.last.median-l.middle.high)
 	growth := min(l.last.median-l.middle.median, confirmed)

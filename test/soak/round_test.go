@@ -35,7 +35,7 @@ func (s *site) runRound(t *testing.T, round int) {
 	name := fmt.Sprint("temporary-", round)
 	run("objects", func(t *testing.T) {
 		runNewUnit(t, s.namespace, name)
-		// The server refuses to delete a profile until it has seen that no module uses it.
+		// The server refuses to delete a profile until it has seen that no IOModule uses it.
 		harness.Within(stepLimit).NoError(t, func() error {
 			const kinds = "unit,controlmodule,iomodule,controller,devicescan,deviceprofile"
 			_, err := env.Kubectl(t, "", "delete", kinds, name, "-n", s.namespace, "--ignore-not-found")

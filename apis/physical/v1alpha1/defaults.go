@@ -7,7 +7,7 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// SetDefaults_IOModuleSpec gives every module probe settings. With their defaults, a silent device becomes Fault within 5 s.
+// SetDefaults_IOModuleSpec gives every IOModule probe settings. With their defaults, a silent device becomes Fault within 5 s.
 func SetDefaults_IOModuleSpec(spec *IOModuleSpec) {
 	if spec.Probe == nil {
 		spec.Probe = &ProbeSettings{}
@@ -43,7 +43,7 @@ func SetDefaults_UnitPublish(publish *UnitPublish) {
 	}
 }
 
-// SetDefaults_ModbusConnection sets unit id 1. The module's profile may set the word order and the addressing.
+// SetDefaults_ModbusConnection sets unit id 1. The IOModule's profile may set the word order and the addressing.
 func SetDefaults_ModbusConnection(modbus *ModbusConnection) {
 	if modbus.UnitID == nil {
 		modbus.UnitID = ptr.To[int32](1)

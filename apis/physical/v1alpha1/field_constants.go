@@ -8,11 +8,11 @@ import (
 
 // Field selectors that lists and watches support besides metadata.name and metadata.namespace.
 const (
-	// IOModuleProtocol selects modules by protocol.
+	// IOModuleProtocol selects IOModules by protocol.
 	IOModuleProtocol = "spec.protocol"
-	// IOModuleControllerRef selects modules by their Controller.
+	// IOModuleControllerRef selects IOModules by their Controller.
 	IOModuleControllerRef = "spec.controllerRef.name"
-	// IOModuleState selects modules by state.
+	// IOModuleState selects IODevices by state.
 	IOModuleState = "status.state"
 	// ControllerPhaseField selects Controllers by phase.
 	ControllerPhaseField = "status.phase"

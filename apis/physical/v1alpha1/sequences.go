@@ -18,7 +18,7 @@ const (
 	ObjectRuntime = "runtime"
 	// ObjectSupervision: the server and the runtime were lost at the same time, as in a power cut.
 	ObjectSupervision = "supervision"
-	// ObjectOutputs: a former runtime seems to have stopped the equipment.
+	// ObjectOutputs: a previous runtime seems to have stopped the equipment.
 	ObjectOutputs = "outputs"
 	// ObjectHoldPlan: an edit takes an output away from the Unit.
 	ObjectHoldPlan = "holdPlan"

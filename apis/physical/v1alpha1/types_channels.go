@@ -36,7 +36,7 @@ type ChannelListOptions struct {
 
 // IOModuleChannels is one page of the channels of an IOModule: those that the
 // device reports and those that spec.channels declares. GET iomodules/channels
-// reads them from the module's probe. They are not stored.
+// reads them from the IOModule's probe. They are not stored.
 type IOModuleChannels struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard list metadata: continue requests the next page, and
@@ -126,7 +126,7 @@ type ModuleChannel struct {
 	// +optional
 	// +k8s:optional
 	Status string `json:"status,omitempty" protobuf:"bytes,15,opt,name=status"`
-	// What the value means, if the module or its profile declares that.
+	// What the value means, if the IOModule or its profile declares that.
 	// +optional
 	// +k8s:optional
 	Description string `json:"description,omitempty" protobuf:"bytes,17,opt,name=description"`
@@ -140,7 +140,7 @@ type ChannelSource string
 const (
 	// ChannelFromDevice: the device reports the channel.
 	ChannelFromDevice ChannelSource = "Device"
-	// ChannelFromProfile: the module's DeviceProfile declares the channel.
+	// ChannelFromProfile: the IOModule's DeviceProfile declares the channel.
 	ChannelFromProfile ChannelSource = "Profile"
 	// ChannelFromModule: the IOModule declares the channel.
 	ChannelFromModule ChannelSource = "Module"

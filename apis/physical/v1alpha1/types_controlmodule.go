@@ -35,9 +35,9 @@ type ControlModuleList struct {
 
 // ControlModuleSpec lists the tags and names their Unit.
 type ControlModuleSpec struct {
-	// Unit in the same namespace that this module belongs to.
+	// Unit in the same namespace that this ControlModule belongs to.
 	UnitRef UnitReference `json:"unitRef" protobuf:"bytes,1,opt,name=unitRef"`
-	// Tags of the module, at most 1024.
+	// Tags of the ControlModule, at most 1024.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
@@ -56,7 +56,7 @@ type ControlModuleSpec struct {
 	// +k8s:optional
 	// +k8s:maxItems=1024
 	TagsFrom []TagSource `json:"tagsFrom,omitempty" protobuf:"bytes,3,rep,name=tagsFrom"`
-	// What the module is, in the words of the operators, at most 256 characters.
+	// What the ControlModule is, in the words of the operators, at most 256 characters.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
@@ -108,7 +108,7 @@ type Tag struct {
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
 	// IOModule that has the tag's channel.
 	IOModuleRef IOModuleReference `json:"ioModuleRef" protobuf:"bytes,2,opt,name=ioModuleRef"`
-	// Address of the value in the module's protocol, as in the module's channels.
+	// Address of the value in the IOModule's protocol, as in the IOModule's channels.
 	// Set either address or channel.
 	// +optional
 	// +k8s:optional
@@ -141,7 +141,7 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxLength=256
 	HoldValue *string `json:"holdValue,omitempty" protobuf:"bytes,9,opt,name=holdValue"`
-	// Values that users may write, in engineering units. The range may narrow that of the module's channel, but not widen it.
+	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it.
 	// The hold value must be in the range too.
 	// +optional
 	// +k8s:optional
@@ -156,7 +156,7 @@ type Tag struct {
 	// +optional
 	// +k8s:optional
 	Role TagRole `json:"role,omitempty" protobuf:"bytes,11,opt,name=role,casttype=TagRole"`
-	// Name of a channel of the module, instead of an address. "temperatures[3]" is the
+	// Name of a channel of the IOModule, instead of an address. "temperatures[3]" is the
 	// fourth element of an array, "status.5" is bit 5 of an integer.
 	// +optional
 	// +k8s:optional
@@ -168,7 +168,7 @@ type Tag struct {
 	// +k8s:minimum=1
 	// +k8s:maximum=125
 	Count *int32 `json:"count,omitempty" protobuf:"varint,13,opt,name=count"`
-	// Order of registers and bytes, if it differs from the module's.
+	// Order of registers and bytes, if it differs from the IOModule's.
 	// +optional
 	// +k8s:optional
 	WordOrder WordOrder `json:"wordOrder,omitempty" protobuf:"bytes,14,opt,name=wordOrder,casttype=WordOrder"`
@@ -179,7 +179,7 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxItems=8
 	NoValue []string `json:"noValue,omitempty" protobuf:"bytes,15,rep,name=noValue"`
-	// Channel of the same module that contains a power of ten, as in SunSpec devices.
+	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a tag is read-only.
 	// +optional
 	// +k8s:optional

@@ -15,7 +15,7 @@ type DeviceProfile struct {
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// Channels and protocol settings. Immutable: create a profile with a new name for a
-	// new version, and change spec.profileRef of one module after the other.
+	// new version, and change spec.profileRef of one IOModule after the other.
 	Spec DeviceProfileSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 }
 

@@ -30,7 +30,7 @@ type IOModuleList struct {
 	// Standard list metadata.
 	metav1.ListMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
-	// The modules.
+	// The IOModules.
 	Items []IOModule `json:"items" protobuf:"bytes,2,rep,name=items"`
 }
 
@@ -56,13 +56,13 @@ type IOModuleSpec struct {
 	// the same name contains the connection settings.
 	// +k8s:required
 	Protocol Protocol `json:"protocol" protobuf:"bytes,1,opt,name=protocol,casttype=Protocol"`
-	// Controller in the same namespace that the module belongs to. Required for
+	// Controller in the same namespace that the IOModule belongs to. Required for
 	// protocol simulation, optional for network protocols. Without it, the shared
-	// probe of the namespace monitors the module.
+	// probe of the namespace monitors the IOModule.
 	// +optional
 	// +k8s:optional
 	ControllerRef *ControllerReference `json:"controllerRef,omitempty" protobuf:"bytes,2,opt,name=controllerRef"`
-	// Nodes on which the module's shared probe may run. Only for network protocols
+	// Nodes on which the IOModule's shared probe may run. Only for network protocols
 	// without controllerRef. By default, the probe may run on any node.
 	// +optional
 	// +k8s:optional
@@ -102,7 +102,7 @@ type IOModuleSpec struct {
 	// +k8s:optional
 	OutOfService *OutOfService `json:"outOfService,omitempty" protobuf:"bytes,10,opt,name=outOfService"`
 	// DeviceProfile in the same namespace with the device model's channels and protocol
-	// settings. Settings of the module override it. A channel of the module replaces
+	// settings. Settings of the IOModule override it. A channel of the IOModule replaces
 	// the profile's channel with the same name.
 	// +optional
 	// +k8s:optional
@@ -132,7 +132,7 @@ type DeviceProfileReference struct {
 
 // OutOfService defines why and for how long a device is out of service.
 type OutOfService struct {
-	// Why the device is out of service. All users who can read the module see it.
+	// Why the device is out of service. All users who can read the IOModule see it.
 	// +k8s:required
 	// +k8s:maxLength=1024
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
@@ -148,7 +148,7 @@ type ControllerReference struct {
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
 }
 
-// ProbePlacement selects the nodes on which a module's shared probe may run.
+// ProbePlacement selects the nodes on which an IOModule's shared probe may run.
 type ProbePlacement struct {
 	// Labels of the nodes that can reach the device. Each distinct selector in the
 	// namespace has its own shared probe. Empty is the same as absent.
@@ -204,7 +204,7 @@ type ModbusConnection struct {
 	// +k8s:required
 	// +k8s:maxLength=512
 	Endpoint string `json:"endpoint" protobuf:"bytes,1,opt,name=endpoint"`
-	// Unit id (0 to 255) behind the endpoint. Default 1. Several modules can have the
+	// Unit id (0 to 255) behind the endpoint. Default 1. Several IOModules can have the
 	// same endpoint; they then share one TCP connection.
 	// +optional
 	// +k8s:optional
@@ -221,11 +221,11 @@ type ModbusConnection struct {
 	// +optional
 	// +k8s:optional
 	ConnectDelay *metav1.Duration `json:"connectDelay,omitempty" protobuf:"bytes,4,opt,name=connectDelay"`
-	// Settings of the device's model. Each replaces that of the module's profile.
+	// Settings of the device's model. Each replaces that of the IOModule's profile.
 	ModbusSettings `json:",inline" protobuf:"bytes,5,opt,name=modbusSettings"`
 }
 
-// ModbusSettings are the settings that all Modbus devices of a model share. A module's
+// ModbusSettings are the settings that all Modbus devices of a model share. An IOModule's
 // setting replaces that of its DeviceProfile.
 type ModbusSettings struct {
 	// Order of registers and bytes: ABCD (default), CDAB, BADC or DCBA.
@@ -237,7 +237,7 @@ type ModbusSettings struct {
 	// +k8s:optional
 	WordOrder WordOrder `json:"wordOrder,omitempty" protobuf:"bytes,1,opt,name=wordOrder,casttype=WordOrder"`
 	// Notation of channel addresses: ZeroBased (default; "holding:100") or Reference
-	// ("40101" too). If a profile has Reference, its modules have it too.
+	// ("40101" too). If a profile has Reference, its IOModules have it too.
 	// +optional
 	// +k8s:optional
 	Addressing ModbusAddressing `json:"addressing,omitempty" protobuf:"bytes,2,opt,name=addressing,casttype=ModbusAddressing"`
@@ -292,8 +292,8 @@ type ModbusSettings struct {
 	// +optional
 	// +k8s:optional
 	BitWrite ModbusBitWrite `json:"bitWrite,omitempty" protobuf:"bytes,11,opt,name=bitWrite,casttype=ModbusBitWrite"`
-	// Registers or coils that the device accepts only together, at most 64 blocks. A
-	// module's list replaces that of its profile.
+	// Registers or coils that the device accepts only together, at most 64 blocks. An
+	// IOModule's list replaces that of its profile.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -484,7 +484,7 @@ type EtherNetIPConnection struct {
 	MaxConnections *int32 `json:"maxConnections,omitempty" protobuf:"varint,4,opt,name=maxConnections"`
 }
 
-// SimulationSettings configure a simulated module.
+// SimulationSettings configure a simulated IOModule.
 type SimulationSettings struct {
 	// Seed of the simulated values. The same seed gives the same values.
 	// +optional
@@ -531,7 +531,7 @@ const (
 
 // Channel is one declared value of a device.
 type Channel struct {
-	// Name of the channel, unique in the module.
+	// Name of the channel, unique in the IOModule.
 	// +k8s:required
 	// +k8s:maxLength=253
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
@@ -557,7 +557,7 @@ type Channel struct {
 	// +optional
 	// +k8s:optional
 	DataType DataType `json:"dataType,omitempty" protobuf:"bytes,4,opt,name=dataType,casttype=DataType"`
-	// Order of registers and bytes, if it differs from the module's.
+	// Order of registers and bytes, if it differs from the IOModule's.
 	// +optional
 	// +k8s:optional
 	WordOrder WordOrder `json:"wordOrder,omitempty" protobuf:"bytes,5,opt,name=wordOrder,casttype=WordOrder"`
@@ -585,7 +585,7 @@ type Channel struct {
 	// +k8s:optional
 	// +k8s:maxItems=8
 	NoValue []string `json:"noValue,omitempty" protobuf:"bytes,10,rep,name=noValue"`
-	// Channel of the same module that contains a power of ten, as in SunSpec devices.
+	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a channel is read-only.
 	// +optional
 	// +k8s:optional
@@ -626,13 +626,13 @@ type ProbeSettings struct {
 	// +optional
 	// +k8s:optional
 	Timeout *metav1.Duration `json:"timeout,omitempty" protobuf:"bytes,2,opt,name=timeout"`
-	// Number of consecutive failures (1 to 10) after which the module is Fault. Default 3.
+	// Number of consecutive failures (1 to 10) after which the IOModule is Fault. Default 3.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=1
 	// +k8s:maximum=10
 	FailureThreshold *int32 `json:"failureThreshold,omitempty" protobuf:"varint,3,opt,name=failureThreshold"`
-	// Number of consecutive successes (1 to 10) after which the module is Online. Default 2.
+	// Number of consecutive successes (1 to 10) after which the IOModule is Online. Default 2.
 	// +optional
 	// +k8s:optional
 	// +k8s:minimum=1
@@ -709,7 +709,7 @@ type IOModuleStatus struct {
 	// +optional
 	// +k8s:optional
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty" protobuf:"bytes,8,opt,name=lastTransitionTime"`
-	// Pod that monitors this module.
+	// Pod that monitors this device.
 	// +optional
 	// +k8s:optional
 	ProbePodName string `json:"probePodName,omitempty" protobuf:"bytes,9,opt,name=probePodName"`
@@ -733,7 +733,7 @@ type IOModuleStatus struct {
 	// +optional
 	// +k8s:optional
 	ServerCertificate *ServerCertificate `json:"serverCertificate,omitempty" protobuf:"bytes,12,opt,name=serverCertificate"`
-	// What the device reported first. It is reset when the module names another device.
+	// What the device reported first. It is reset when the IOModule names another device.
 	// +optional
 	// +k8s:optional
 	Baseline *DeviceBaseline `json:"baseline,omitempty" protobuf:"bytes,13,opt,name=baseline"`

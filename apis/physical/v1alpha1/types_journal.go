@@ -64,7 +64,7 @@ type JournalRecord struct {
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,14,opt,name=message"`
-	// Former and new values.
+	// Previous and new values.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -152,7 +152,7 @@ type RecordChange struct {
 	// Path of a field, such as spec.tags[level].alarm.high, or a tag as CONTROLMODULE/TAG.
 	// +k8s:required
 	Field string `json:"field" protobuf:"bytes,1,opt,name=field"`
-	// Former value as text. Absent if there was none, or if it is not known.
+	// Previous value as text. Absent if there was none, or if it is not known.
 	// +optional
 	// +k8s:optional
 	From string `json:"from,omitempty" protobuf:"bytes,2,opt,name=from"`

@@ -135,7 +135,7 @@ type TagValue struct {
 	// +optional
 	// +k8s:optional
 	IOModule string `json:"ioModule,omitempty" protobuf:"bytes,9,opt,name=ioModule"`
-	// Address in the module's protocol.
+	// Address in the IOModule's protocol.
 	// +optional
 	// +k8s:optional
 	Address string `json:"address,omitempty" protobuf:"bytes,10,opt,name=address"`

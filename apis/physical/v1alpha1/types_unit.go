@@ -43,14 +43,14 @@ type UnitSpec struct {
 	// +optional
 	// +k8s:optional
 	NodeSelector map[string]string `json:"nodeSelector,omitempty" protobuf:"bytes,1,rep,name=nodeSelector"`
-	// States of a required module that hold the Unit. Default Fault and Offline; Fault always holds it. Unknown is optional.
+	// States of a required IOModule that hold the Unit. Default Fault and Offline; Fault always holds it. Unknown is optional.
 	// +optional
 	// +listType=set
 	// +k8s:optional
 	// +k8s:listType=set
 	// +k8s:maxItems=3
 	HoldOn []ModuleState `json:"holdOn,omitempty" protobuf:"bytes,2,rep,name=holdOn,casttype=ModuleState"`
-	// How long a required module may be Unknown, for example because its probe is lost,
+	// How long a required IOModule may be Unknown, for example because its probe is lost,
 	// before the server holds the Unit. Default 60s; 0 means never.
 	// +optional
 	// +k8s:optional
@@ -212,7 +212,7 @@ type UnitStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Writes []TagWriteRecord `json:"writes,omitempty" protobuf:"bytes,10,rep,name=writes"`
-	// IOModules and pods of former runtimes that the last START or RESTART ignored by override. Such a module does not hold the Unit
+	// IOModules and pods of previous runtimes that the last START or RESTART ignored by override. Such an IOModule does not hold the Unit
 	// until its state changes. The list is cleared when the Unit is held or Idle.
 	// +optional
 	// +listType=atomic
@@ -294,7 +294,7 @@ type OverriddenKind string
 const (
 	// OverriddenIOModule: an IOModule that was not Online or not measured.
 	OverriddenIOModule OverriddenKind = "IOModule"
-	// OverriddenPod: the pod of a former runtime that may still run.
+	// OverriddenPod: the pod of a previous runtime that may still run.
 	OverriddenPod OverriddenKind = "Pod"
 )
 
@@ -310,11 +310,11 @@ type OverriddenObject struct {
 	// +optional
 	// +k8s:optional
 	UID types.UID `json:"uid,omitempty" protobuf:"bytes,2,opt,name=uid,casttype=k8s.io/apimachinery/pkg/types.UID"`
-	// State of the IOModule at the override. Absent for a pod, and if the module did not exist.
+	// State of the IOModule at the override. Absent for a pod, and if the IOModule did not exist.
 	// +optional
 	// +k8s:optional
 	State ModuleState `json:"state,omitempty" protobuf:"bytes,3,opt,name=state,casttype=ModuleState"`
-	// When the module entered that state.
+	// When the IOModule entered that state.
 	// +optional
 	// +k8s:optional
 	LastTransitionTime *metav1.Time `json:"lastTransitionTime,omitempty" protobuf:"bytes,4,opt,name=lastTransitionTime"`
@@ -439,7 +439,7 @@ type UnitCommandRecord struct {
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,7,opt,name=message"`
-	// Whether the sender overrode modules that are not Online or not measured.
+	// Whether the sender overrode IOModules that are not Online or not measured.
 	// +optional
 	// +k8s:optional
 	Override bool `json:"override,omitempty" protobuf:"varint,8,opt,name=override"`

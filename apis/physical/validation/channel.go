@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// ValidateChannel checks a declared channel, or a tag that has the settings of its channel, against the module's protocol.
+// ValidateChannel checks a declared channel, or a tag that has the settings of its channel, against the IOModule's protocol.
 func ValidateChannel(channel *physical.Channel, spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {
 	errs := validateScaling(channel.Scaling, channel.DataType, path.Child("scaling"))
 	errs = append(errs, validateRange(channel.Range, channel.DataType, path.Child("range"))...)
@@ -55,7 +55,7 @@ func validateScaling(scaling *physical.Scaling, dataType physical.DataType, path
 }
 
 // validateChannelNames checks that each name is unique, and that each scaleFrom names a channel that can contain a power of ten. If the
-// module has a profile, the channel may be there.
+// IOModule has a profile, the channel may be there.
 func validateChannelNames(channels []physical.Channel, profiled bool, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	byName := make(map[string]*physical.Channel, len(channels))

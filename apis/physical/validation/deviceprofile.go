@@ -52,7 +52,7 @@ func ValidateDeviceProfile(profile *physical.DeviceProfile) field.ErrorList {
 	return append(errs, validateChannelNames(spec.Channels, false, path.Child("channels"))...)
 }
 
-// ValidateDeviceProfileUpdate refuses changes of the spec, because each change would affect all modules of the profile at once.
+// ValidateDeviceProfileUpdate refuses changes of the spec, because each change would affect all IOModules of the profile at once.
 func ValidateDeviceProfileUpdate(profile, stored *physical.DeviceProfile) field.ErrorList {
 	if equality.Semantic.DeepEqual(profile.Spec, stored.Spec) {
 		return nil

@@ -41,7 +41,7 @@ func ValidateIOModuleStatusUpdate(module, _ *physical.IOModule) field.ErrorList 
 }
 
 // ValidateOutOfService checks spec.outOfService when it is set or changed. An unchanged value stays valid as time passes. stored is
-// nil for a new module.
+// nil for a new IOModule.
 func ValidateOutOfService(module, stored *physical.IOModule, now time.Time) field.ErrorList {
 	outOfService := module.Spec.OutOfService
 	unchanged := stored != nil && equality.Semantic.DeepEqual(stored.Spec.OutOfService, outOfService)
@@ -79,7 +79,7 @@ func validateIOModuleSpec(spec *physical.IOModuleSpec, path *field.Path) field.E
 	return errs
 }
 
-// validateProtocolMembers checks that only the field of the module's protocol is set.
+// validateProtocolMembers checks that only the field of the IOModule's protocol is set.
 func validateProtocolMembers(spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
 	for _, row := range protocol.All() {

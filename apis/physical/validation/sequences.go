@@ -30,15 +30,15 @@ const (
 // ValidateBypasses checks the end of each bypass that is set or changed. An unchanged bypass stays valid as time passes. stored is nil for
 // a new Unit.
 func ValidateBypasses(unit, stored *physical.Unit, now time.Time) field.ErrorList {
-	former := map[string]*physical.InterlockBypass{}
+	previous := map[string]*physical.InterlockBypass{}
 	if stored != nil {
 		for _, interlock := range stored.Spec.Interlocks {
-			former[interlock.Name] = interlock.Bypass
+			previous[interlock.Name] = interlock.Bypass
 		}
 	}
 	var errs field.ErrorList
 	for i, interlock := range unit.Spec.Interlocks {
-		if interlock.Bypass != nil && !equality.Semantic.DeepEqual(former[interlock.Name], interlock.Bypass) {
+		if interlock.Bypass != nil && !equality.Semantic.DeepEqual(previous[interlock.Name], interlock.Bypass) {
 			path := field.NewPath("spec", "interlocks").Index(i).Child("bypass", "until")
 			errs = append(errs, validateEnd(path, interlock.Bypass.Until, now, "remove bypass to put the interlock into effect")...)
 		}

@@ -42,7 +42,7 @@ func ValidateUnitTags(tags *physical.UnitTags) field.ErrorList {
 }
 
 // ValidateTagValue checks that a text is a valid value of the tag, in engineering units and in the tag's range.
-// It does not know the settings that the tag inherits from its module.
+// It does not know the settings that the tag inherits from its IOModule.
 func ValidateTagValue(path *field.Path, text string, tag *physical.Tag) field.ErrorList {
 	scaling := driver.Scaling{}
 	if s := tag.Scaling; s != nil {

@@ -222,7 +222,7 @@ rules:
   resources: [journalrecords]
   verbs: [get, list, watch]
 ---
-# For users who may run a Unit although a required module is not Online, and who may change what holds a Unit that is not at rest. Bind it
+# For users who may run a Unit although a required IOModule is not Online, and who may change what holds a Unit that is not at rest. Bind it
 # beside fieldplane-unit-operator or fieldplane-edit. It has no effect without them.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -247,7 +247,7 @@ rules:
   resources: [devicescans]
   verbs: [get, list, watch, create, delete, scan]
 ---
-# For auditors, and for programs that copy the journal to another place. They see who did what, with former and new values.
+# For auditors, and for programs that copy the journal to another place. They see who did what, with previous and new values.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

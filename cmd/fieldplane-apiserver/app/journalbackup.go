@@ -224,7 +224,7 @@ func copyJournal(ctx context.Context, from, to *sqlstore.Store, now time.Time) e
 		return err
 	}
 
-	// A former attempt has copied all records if the target knows the position of the newest one.
+	// A previous attempt has copied all records if the target knows the position of the newest one.
 	newest, err := from.List(ctx, journal.Query{Limit: 1})
 	if err != nil {
 		return err

@@ -23,17 +23,17 @@ func NewCommand() *cobra.Command {
 		Long: `io-probe checks the field devices in its config file.
 
 Over mutual TLS (--listen) it serves the controllers and pods of its namespace:
-  GET /v1/modules                        the state of every module
+  GET /v1/modules                        the state of every device
   GET /v1/modules?watch=true             the same, then every change, one JSON document per line
-  GET /v1/modules/UID/channels           the channels of a module that was Online, by UID or name;
+  GET /v1/modules/UID/channels           the channels of an IOModule that was Online, by UID or name;
                                          ?limit= (500, at most 1000), ?continue= for the next page,
                                          410 if they were discovered again since the first page
-  GET /metrics                           metrics of each module
+  GET /metrics                           metrics of each device
 
-Channels are discovered when a device becomes Online and when the module's specification changes: at most
-10,000 per module, within a minute, two modules at a time.
+Channels are discovered when a device becomes Online and when the IOModule's specification changes: at most
+10,000 per device, within a minute, two devices at a time.
 
-Credentials of devices are files in --credentials-dir. The modules name them by key. When a file changes, io-probe
+Credentials of devices are files in --credentials-dir. The IOModules name them by key. When a file changes, io-probe
 closes the connections that used it and reads it again for the next one.
 File ` + protocol.ClientKeyPairKey + ` is optional: it has the PEM certificate and RSA key that identify io-probe to
 OPC UA servers. Without it, io-probe creates a new certificate at each start.`,
@@ -47,7 +47,7 @@ OPC UA servers. Without it, io-probe creates a new certificate at each start.`,
 			return Run(cmd.Context(), o, klog.Background())
 		},
 	}
-	o.AddFlags(cmd.Flags(), "the modules to supervise", "the modules")
+	o.AddFlags(cmd.Flags(), "the devices to supervise", "the devices")
 	cmd.AddCommand(newScanCommand(), newReachCommand())
 	cmd.CompletionOptions.DisableDefaultCmd = true
 	return cmd

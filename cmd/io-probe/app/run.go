@@ -59,7 +59,7 @@ func Run(ctx context.Context, o *Options, log logr.Logger) error {
 		}, func() float64 { return float64(connects.InUse()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "fieldplane_probe_endpoints",
-			Help: "Endpoints of devices. Each has at most one connection, which its modules share.",
+			Help: "Endpoints of devices. Each has at most one connection, which its IOModules share.",
 		}, func() float64 { return float64(devices.Endpoints()) }),
 	)
 	credentials := wire.FileCredentials(o.TLSDir, func(err error) {

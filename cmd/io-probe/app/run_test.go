@@ -102,7 +102,7 @@ func (p *program) configure(t *testing.T, config string) {
 // loadMargin is added to the limits of P-16 for a busy machine.
 const loadMargin = time.Minute
 
-// awaitModule waits until the stream reports a module with the condition. It returns how long that took.
+// awaitModule waits until the stream reports a device with the condition. It returns how long that took.
 func (p *program) awaitModule(
 	t *testing.T, name, what string, within time.Duration, condition func(probeapi.ModuleState) bool,
 ) time.Duration {
@@ -190,7 +190,7 @@ func TestStoppedAndSilentDevicesChangeStateInTime(t *testing.T) {
 	assert.Equal(t, 1, healthy.Accepted())
 }
 
-// Req: P-11, P-13 (a reload keeps the connections of other modules; units share one connection)
+// Req: P-11, P-13 (a reload keeps the connections of other devices; units share one connection)
 func TestReloadKeepsConnectionsOfUnchangedModules(t *testing.T) {
 	t.Parallel()
 	gateway := newDevice(t, 1, 2, 3)

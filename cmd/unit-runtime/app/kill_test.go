@@ -123,7 +123,7 @@ func TestHoldSurvivesKill(t *testing.T) {
 func TestLatchSurvivesKill(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("takes longer than runtimeapi.Contact")
+		t.Skip("takes longer than runtimeapi.Lease")
 	}
 	plc := newDevice(t)
 	other := newDevice(t)
@@ -145,7 +145,7 @@ func TestLatchSurvivesKill(t *testing.T) {
 		return false
 	})
 	if held := c.reportedState(t).Latch != nil || other.Unit(1).Holding(1) != 7; held {
-		require.GreaterOrEqual(t, time.Since(sentAt), runtimeapi.Contact,
+		require.GreaterOrEqual(t, time.Since(sentAt), runtimeapi.Lease,
 			"the Unit is held, want no hold after only some seconds without the server")
 	}
 	patiently.For(t, "held", func() bool { return c.reportedState(t).Latch != nil && other.Unit(1).Holding(1) == 0 })

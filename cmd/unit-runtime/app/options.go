@@ -26,7 +26,7 @@ type Options struct {
 
 // AddFlags registers the flags.
 func (o *Options) AddFlags(flags *pflag.FlagSet) {
-	o.Flags.AddFlags(flags, "the Unit, its modules and its tags", "the Unit")
+	o.Flags.AddFlags(flags, "the Unit, its devices and its tags", "the Unit")
 	flags.StringVar(&o.PodUID, "pod-uid", "", "UID of this pod. The controllers name the one pod that may write users' values.")
 	flags.StringVar(&o.StateFile, "state-file", DefaultStateFile,
 		"File for the last desired state and the runtime's own hold. It must survive a restart of the container.")

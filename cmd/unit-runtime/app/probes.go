@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/probeclient"
 )
 
-// probes are the clients of probes, by address. Modules whose devices allow too few connections are read through them.
+// probes are the clients of probes, by address. IOModules whose devices allow too few connections are read through them.
 type probes struct {
 	client func(address string) *probeclient.Client
 	// name is different after each start.
@@ -20,13 +20,13 @@ type probes struct {
 	count  int
 }
 
-// sharedProbe is a probe and the number of modules that use it.
+// sharedProbe is a probe and the number of devices that use it.
 type sharedProbe struct {
 	probe *probeclient.Remote
 	users int
 }
 
-// open returns the device of a module through its probe at address.
+// open returns the device of an IOModule through its probe at address.
 func (p *probes) open(address, uid string, spec *v1alpha1.IOModuleSpec) driver.Device {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -40,7 +40,7 @@ func (p *probes) open(address, uid string, spec *v1alpha1.IOModuleSpec) driver.D
 	return &probeDevice{Device: v.probe.Open(uid, spec), release: func() { p.release(address) }}
 }
 
-// release closes a probe that no module uses any longer.
+// release closes a probe that no device uses any longer.
 func (p *probes) release(address string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -23,7 +23,7 @@ func items(count int, format string) string {
 	return strings.Join(all, ",")
 }
 
-// protobufOf returns modules in one envelope. A decoder merges them.
+// protobufOf returns devices in one envelope. A decoder merges them.
 func protobufOf(t *testing.T, texts ...string) []byte {
 	envelope := runtime.Unknown{TypeMeta: runtime.TypeMeta{APIVersion: v1alpha1.SchemeGroupVersion.String(), Kind: "IOModule"}}
 	for _, text := range texts {

@@ -41,8 +41,8 @@ const (
 	pause = 250 * time.Millisecond
 	// writesPerSecond limits the writes of all namespaces together.
 	writesPerSecond = 100
-	// writesPerTurn is the number of Alarms that a subject may write before it is the turn of the next namespace.
-	writesPerTurn = 16
+	// writesPerBatch is the number of Alarms that a subject may write before fair queueing serves the next namespace.
+	writesPerBatch = 16
 	// memoryOffDelay is longer than serverPeriod, so that the alarm MemoryFull shows even a short lack of memory, and does not chatter.
 	memoryOffDelay = 30 * time.Second
 
@@ -63,7 +63,7 @@ type Options struct {
 	Controllers    caches.Controllers
 	Clusters       caches.TalosClusters
 	Machines       caches.TalosMachines
-	// UnitsOf returns the Units that require a module.
+	// UnitsOf returns the Units that require a device.
 	UnitsOf func(module types.NamespacedName) []types.NamespacedName
 	// Contacts returns the runtimes of a Unit, and ContactChanges has the Units for which they have changed.
 	Contacts       func(unit types.NamespacedName) []runtimelink.Contact
@@ -104,7 +104,7 @@ func New(o Options) *Controller {
 		Options:  o,
 		queue:    work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 		alarmsOf: indexBySubject(o.Alarms),
-		limiter:  flowcontrol.NewTokenBucketRateLimiter(writesPerSecond, writesPerTurn),
+		limiter:  flowcontrol.NewTokenBucketRateLimiter(writesPerSecond, writesPerBatch),
 		events:   hosted.NewEvents(o.Recorder, o.Clock),
 		subjects: map[types.NamespacedName]*subject{},
 	}

@@ -98,7 +98,7 @@ func TestUnknownAlarmsStayAsTheyAre(t *testing.T) {
 		"silent runtime":    func(c *runtimelink.Contact) { c.InContact = false },
 		"new program":       func(c *runtimelink.Contact) { c.Reported.AlarmsKnown = false },
 		"standby runtime":   func(c *runtimelink.Contact) { c.UID = "standby" },
-		"former Unit":       func(c *runtimelink.Contact) { c.Reported.Runtime.UID = "former" },
+		"previous Unit":     func(c *runtimelink.Contact) { c.Reported.Runtime.UID = "previous" },
 		"incomplete report": func(c *runtimelink.Contact) { c.Reported.AlarmCount = 40 },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -393,7 +393,7 @@ func TestHostileRuntimeCannotFillStore(t *testing.T) {
 		}
 		p.report(site, invented...)
 		p.wait(time.Minute)
-		assert.Less(t, len(p.alarms(site)), maxUnchecked+writesPerTurn)
+		assert.Less(t, len(p.alarms(site)), maxUnchecked+writesPerBatch)
 	})
 }
 

@@ -43,15 +43,15 @@ func decide(source v1alpha1.AlarmSpec, alarm *v1alpha1.Alarm, o *observation, no
 }
 
 // recurs reports whether an alarm has ended and begun again unseen, for example while the server was away. A new runtime may find
-// the alarm of the former one again, with a later time.
+// the alarm of the previous one again, with a later time.
 func recurs(alarm *v1alpha1.Alarm, f finding, o *observation) bool {
 	foundAgain := o.predatesRuntime(alarm) && f.since.Before(o.runtimeStart.Add(comparingFor))
 	return f.identifies && f.since.After(timeOf(alarm.Status.RaisedAt)) && !foundAgain
 }
 
-// beganAt returns the begin of a new occurrence. former is the status of the last one.
-func beganAt(former v1alpha1.AlarmStatus, f finding, o *observation) time.Time {
-	if f.since.IsZero() || f.since.Before(timeOf(former.RaisedAt)) {
+// beganAt returns the begin of a new occurrence. previous is the status of the last one.
+func beganAt(previous v1alpha1.AlarmStatus, f finding, o *observation) time.Time {
+	if f.since.IsZero() || f.since.Before(timeOf(previous.RaisedAt)) {
 		return later(o.at, f.since)
 	}
 	return f.since

@@ -40,7 +40,7 @@ func ofModule(module *v1alpha1.IOModule, required bool, now time.Time) *observat
 	f := finding{
 		priority: v1alpha1.AlarmLow, message: explanation.What, response: explanation.Todo, since: timeOf(status.LastTransitionTime),
 	}
-	// The Units that require a module change without an event of the module, also while a new leader fills its caches.
+	// The Units that require an IOModule change without an event of the IOModule, also while a new leader fills its caches.
 	o.recheckIn(requiredPeriod)
 	if required {
 		f.priority = v1alpha1.AlarmMedium

@@ -95,11 +95,11 @@ func (o *observation) recheckIn(delay time.Duration) {
 // keeps reports whether an active Alarm without a finding stays active, because its source is not known now.
 func (o *observation) keeps(alarm *v1alpha1.Alarm) bool {
 	ofLimits := alarm.Spec.Reason == v1alpha1.ReasonOutsideLimits || alarm.Spec.Reason == v1alpha1.ReasonBadMeasurement
-	ofFormerOutputs := o.comparing && !ofLimits && o.predatesRuntime(alarm)
-	return o.incomplete || o.unknown[alarm.Spec] || ofFormerOutputs
+	ofPreviousOutputs := o.comparing && !ofLimits && o.predatesRuntime(alarm)
+	return o.incomplete || o.unknown[alarm.Spec] || ofPreviousOutputs
 }
 
-// predatesRuntime reports whether a former runtime raised an Alarm.
+// predatesRuntime reports whether a previous runtime raised an Alarm.
 func (o *observation) predatesRuntime(alarm *v1alpha1.Alarm) bool {
 	return timeOf(alarm.Status.RaisedAt).Before(o.runtimeStart.Truncate(time.Second))
 }

@@ -44,7 +44,7 @@ type plant struct {
 	events *record.FakeRecorder
 	stop   func()
 
-	// required is true if a Unit requires the modules.
+	// required is true if a Unit requires the devices.
 	required   atomic.Bool
 	memoryFull atomic.Bool
 

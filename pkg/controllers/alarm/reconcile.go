@@ -23,7 +23,7 @@ import (
 const (
 	// cacheLag is the longest time for which the worker waits until the cache has its last write.
 	cacheLag = 5 * time.Second
-	// longestYield is how long alarms wait for urgent Units. Units that never get their turn must not silence all alarms.
+	// longestYield is how long alarms wait for urgent Units. Units that starve must not silence all alarms.
 	longestYield = 10 * time.Second
 	// maxUnchecked is the number of Alarms of a Unit's tags from which only declared tags get one.
 	maxUnchecked = 64
@@ -56,7 +56,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	for {
 		oldest, latest := s.refresh(c.Clock)
 		changes := c.plan(key.Namespace, stored, oldest, memoryFull)
-		if len(changes) == writesPerTurn && s.mergeNewSources() {
+		if len(changes) == writesPerBatch && s.mergeNewSources() {
 			// In a flood, an urgent alarm must not wait for all earlier ones.
 			oldest, latest = s.refresh(c.Clock)
 			changes = c.plan(key.Namespace, stored, oldest, memoryFull)
@@ -89,9 +89,9 @@ func (c *Controller) yields() bool {
 	return c.Clock.Since(c.yieldingSince) < longestYield
 }
 
-// awaitsCache reports whether the cache lacks a write. A decision on the former Alarm could skip a short occurrence.
+// awaitsCache reports whether the cache lacks a write. A decision on the previous Alarm could skip a short occurrence.
 func (c *Controller) awaitsCache(namespace string, w write) bool {
-	return w.name != "" && versionOf(c.Alarms.Get(namespace, w.name)) == w.formerVersion && c.Clock.Since(w.at) < cacheLag
+	return w.name != "" && versionOf(c.Alarms.Get(namespace, w.name)) == w.previousVersion && c.Clock.Since(w.at) < cacheLag
 }
 
 func versionOf(alarm *v1alpha1.Alarm) string {
@@ -106,7 +106,7 @@ func namespaceEnds(err error) bool {
 	return apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) || apierrors.IsNotFound(err)
 }
 
-// plan returns the writes of one turn, the most urgent first.
+// plan returns the writes of one batch, the most urgent first.
 func (c *Controller) plan(namespace string, stored []*v1alpha1.Alarm, o *observation, memoryFull bool) []change {
 	now := c.Clock.Now()
 	sources := make(map[v1alpha1.AlarmSpec]*v1alpha1.Alarm, len(stored))
@@ -138,7 +138,7 @@ func (c *Controller) plan(namespace string, stored []*v1alpha1.Alarm, o *observa
 			continue
 		}
 		if c.prepare(&next, o, tags, now) {
-			if changes = append(changes, next); len(changes) == writesPerTurn {
+			if changes = append(changes, next); len(changes) == writesPerBatch {
 				break
 			}
 		}
@@ -148,27 +148,27 @@ func (c *Controller) plan(namespace string, stored []*v1alpha1.Alarm, o *observa
 
 // prepare sets the new status of a change, and reports whether it needs a write.
 func (c *Controller) prepare(next *change, o *observation, tags *tagFinder, now time.Time) bool {
-	var former v1alpha1.AlarmStatus
+	var previous v1alpha1.AlarmStatus
 	if next.stored != nil {
-		former = next.stored.Status
+		previous = next.stored.Status
 	}
 	f := o.findings[next.source]
 	switch next.step {
 	case stepEnd:
-		next.status = isa18.End(former, endedAt(former, o))
+		next.status = isa18.End(previous, endedAt(previous, o))
 		return true
 	case stepExpire:
-		next.status = isa18.Expire(former, now)
+		next.status = isa18.Expire(previous, now)
 		return true
 	case stepDelete:
 		return true
 	case stepBegin:
-		next.status = isa18.Begin(former, c.NewID(), beganAt(former, f, o))
+		next.status = isa18.Begin(previous, c.NewID(), beganAt(previous, f, o))
 		description := tags.description(cmp.Or(next.source.Tag, f.tag))
 		next.status.Description = notice.Printable(cmp.Or(description, o.description), maxText)
 		next.status.RunID = o.runID
 	default:
-		next.status = former
+		next.status = previous
 	}
 	next.status.Priority = f.priority
 	next.status.Message = f.message
@@ -176,7 +176,7 @@ func (c *Controller) prepare(next *change, o *observation, tags *tagFinder, now 
 	if next.status.CausedBy == "" {
 		next.status.CausedBy = c.causeOf(f, tags)
 	}
-	return next.status != former
+	return next.status != previous
 }
 
 // causeOf returns the name of the Alarm that probably explains a finding, or "".
@@ -215,7 +215,7 @@ func (c *Controller) apply(ctx context.Context, namespace string, s *subject, o 
 		if err := c.write(ctx, namespace, name, next); err != nil {
 			return fmt.Errorf("store Alarm %s: %w", name, err)
 		}
-		s.written = write{name: name, formerVersion: versionOf(next.stored), at: c.Clock.Now()}
+		s.written = write{name: name, previousVersion: versionOf(next.stored), at: c.Clock.Now()}
 		if next.step == stepBegin && next.source.Tag != "" && next.status.Shelf == nil {
 			began = append(began, fmt.Sprintf("%s %s: %s", next.source.Tag, next.status.Message, next.status.Response))
 		}

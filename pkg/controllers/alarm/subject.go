@@ -27,8 +27,8 @@ type subject struct {
 
 // write is a write of an Alarm that had a resourceVersion, or that did not exist.
 type write struct {
-	name, formerVersion string
-	at                  time.Time
+	name, previousVersion string
+	at                    time.Time
 }
 
 // follow replaces the function that observes the subject, and calls it. It returns false if the subject is closed.

@@ -63,7 +63,7 @@ func ofTags(unit *v1alpha1.Unit, contacts []runtimelink.Contact, now time.Time) 
 	return o
 }
 
-// knowsAlarms reports whether a runtime is the active one, and knows the alarms of the former one.
+// knowsAlarms reports whether a runtime is the active one, and knows the alarms of the previous one.
 func knowsAlarms(c *runtimelink.Contact, unit *v1alpha1.Unit) bool {
 	desired := c.Reported.Desired
 	active := c.UID == unit.Status.RuntimePodUID && desired != nil && desired.ActiveRuntime == string(c.UID)

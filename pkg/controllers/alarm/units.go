@@ -153,7 +153,7 @@ func (o *observation) addInterlocks(unit *v1alpha1.Unit, contacts []runtimelink.
 		case i.BypassedAt(o.at):
 		case stored >= 0:
 			trip := unit.Status.Interlocks[stored]
-			// A new runtime decides the trip of the former one again, with a later time.
+			// A new runtime decides the trip of the previous one again, with a later time.
 			isNew := func(c runtimelink.Contact) bool {
 				return c.InContact && c.UID == unit.Status.RuntimePodUID && timeOf(trip.TrippedAt).After(startOf(&c).Add(comparingFor))
 			}

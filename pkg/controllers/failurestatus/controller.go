@@ -127,7 +127,7 @@ func (w *writer[T, C]) failureChanged(failed failure.Object, _ failure.Source) {
 	}
 }
 
-// reconcile sets or removes the condition. It also removes a condition that a former server wrote.
+// reconcile sets or removes the condition. It also removes a condition that a previous server wrote.
 func (w *writer[T, C]) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	cached, exists, err := w.informer.GetStore().GetByKey(key.String())
 	if err != nil {

@@ -15,12 +15,12 @@ import (
 func TestRestoreEndsOperationsAndConsent(t *testing.T) {
 	for step, message := range map[talos.OperationStep]string{
 		talos.StepWaiting: "", talos.StepInstalling: "was in step Installing", talos.StepDraining: "was in step Draining",
-		talos.StepRebooting: "was in step Rebooting", talos.StepRemoving: "was in step Removing", talos.StepFailed: "former message",
+		talos.StepRebooting: "was in step Rebooting", talos.StepRemoving: "was in step Removing", talos.StepFailed: "previous message",
 	} {
 		t.Run(string(step), func(t *testing.T) {
 			w := restoredStore(approved("m", configured, func(m *talos.TalosMachine) {
 				m.Status.Operation = &talos.MachineOperation{
-					Type: talos.OperationReset, Step: step, Message: "former message", Consent: &talos.Consent{SkipDrain: true},
+					Type: talos.OperationReset, Step: step, Message: "previous message", Consent: &talos.Consent{SkipDrain: true},
 				}
 			}))
 			// The second run is that of the next process, after a crash.

@@ -141,7 +141,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 				before.Status.Hold = &physical.UnitHold{
 					StartedAt:     &earlier,
 					PreviousState: physical.UnitRunning,
-					Episode:       "former",
+					Episode:       "previous",
 					Causes:        []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "plc", DetectedAt: &earlier}},
 				}
 			}
@@ -170,7 +170,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 				wanted.Overridden = nil
 				wanted.Hold.Episode = w.unit(t, "reactor").Status.Hold.Episode
 				wanted.Hold.Causes = append(wanted.Hold.Causes, restored)
-				assert.NotEqual(t, "former", wanted.Hold.Episode, "want a new one, so that the hold values are written again")
+				assert.NotEqual(t, "previous", wanted.Hold.Episode, "want a new one, so that the hold values are written again")
 				assert.NotEmpty(t, wanted.Hold.Episode)
 			}
 			unit := w.unit(t, "reactor")
@@ -208,7 +208,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 	}
 }
 
-// Req: A-02, A-06 (the process ends at each request in turn, and the next process continues)
+// Req: A-02, A-06 (the process crashes at each request in turn, and the next process continues)
 func TestCrashDuringRestoreIsRepeated(t *testing.T) {
 	store := func() *world {
 		return restoredStore(

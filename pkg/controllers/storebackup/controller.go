@@ -72,7 +72,7 @@ func New(o Options) *Controller {
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
 	if c.Secret != "" {
-		// A former leader must not report old times.
+		// A previous leader must not report old times.
 		defer c.Metrics.reset()
 		// The alert needs a sample, also if the status cannot be read.
 		c.Metrics.set(time.Time{}, c.Clock.Now())

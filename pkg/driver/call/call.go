@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// Timeout returns the request timeout of a call, for the timeout of its module.
+// Timeout returns the request timeout of a call, for the timeout of its IOModule.
 func Timeout(ctx context.Context, module time.Duration) time.Duration {
 	if driver.IsForHold(ctx) {
 		return max(module, driver.MinHoldTimeout)

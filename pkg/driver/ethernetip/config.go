@@ -1,4 +1,4 @@
-// Package ethernetip reads and writes EtherNet/IP devices (P-13). All modules with the same host:port and route share one CIP connection
+// Package ethernetip reads and writes EtherNet/IP devices (P-13). All IOModules with the same host:port and route share one CIP connection
 // with one request at a time.
 //
 // docs/architecture/libraries/gologix.md explains which parts come from gologix.

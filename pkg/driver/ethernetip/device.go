@@ -21,7 +21,7 @@ import (
 // attributeStatus is the status of the Identity object.
 const attributeStatus gologix.CIPAttribute = 5
 
-// device is one module on an endpoint.
+// device is one IOModule on an endpoint.
 type device struct {
 	endpoint     *endpoint
 	timeout      time.Duration
@@ -29,7 +29,7 @@ type device struct {
 	declared     []driver.Channel
 	// boolArrays are the paths of known BOOL arrays in a Logix controller.
 	boolArrays sync.Map
-	// responsive is true if the device responded to the last request of this module.
+	// responsive is true if the device responded to the last request of this IOModule.
 	responsive atomic.Bool
 	tracker    *silence.Tracker
 	release    func()
@@ -385,7 +385,7 @@ func partOfAttributeError(channel driver.Channel) *driver.Error {
 }
 
 func identityOnlyError() *driver.Error {
-	return &driver.Error{Reason: driver.ReasonNotSupported, Err: errors.New("the module only reads the device's identity (identityOnly)")}
+	return &driver.Error{Reason: driver.ReasonNotSupported, Err: errors.New("the IOModule only reads the device's identity (identityOnly)")}
 }
 
 func channelError(channel driver.Channel, err error) *driver.Error {

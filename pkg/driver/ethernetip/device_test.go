@@ -473,7 +473,7 @@ func TestWaitForLingeringConnection(t *testing.T) {
 	})
 }
 
-// Req: P-13 (device-modbus-go#356 and similar: one connection for all modules on a device)
+// Req: P-13 (device-modbus-go#356 and similar: one connection for all IOModules on a device)
 func TestModulesShareConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t)
@@ -521,7 +521,7 @@ func TestRoutesHaveSeparateConnections(t *testing.T) {
 	})
 }
 
-// Req: P-16 (device silent → Fault ≤ 5 s: three failures of one timeout each, for every module on it)
+// Req: P-16 (device silent → Fault ≤ 5 s: three failures of one timeout each, for every IOModule on it)
 func TestSilentDeviceIsDetected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dev := plc(t)
@@ -551,7 +551,7 @@ func TestSilentDeviceIsDetected(t *testing.T) {
 			})
 		}
 		all.Wait()
-		// Checking the modules one after the other would take 24 timeouts.
+		// Checking the IOModules one after the other would take 24 timeouts.
 		assert.LessOrEqual(t, time.Since(began), 12*timeout, "want at most 12 timeouts")
 		dev.Blackhole(false)
 		for _, d := range devices {

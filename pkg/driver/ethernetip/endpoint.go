@@ -30,7 +30,7 @@ const (
 type Dial func(ctx context.Context, network, address string) (net.Conn, error)
 
 // endpoint is the only connection to a host:port and route: a TCP connection with a session and a CIP connection. Each is opened when it is
-// first needed. All modules that share an endpoint succeed or fail together.
+// first needed. All IOModules that share an endpoint succeed or fail together.
 //
 // Time is always the real time, because the kernel applies the deadlines.
 type endpoint struct {
@@ -234,8 +234,8 @@ func (e *endpoint) run(ctx context.Context, d *device, q exchange) error {
 	return err
 }
 
-// recentFailure returns the failure of another module on the same device, if it happened while d waited or immediately before. Otherwise
-// each module would need a timeout to find the same failure. A module never gets its own failure.
+// recentFailure returns the failure of another IOModule on the same device, if it happened while d waited or immediately before. Otherwise
+// each IOModule would need a timeout to find the same failure. An IOModule never gets its own failure.
 func (e *endpoint) recentFailure(ctx context.Context, d *device, waitingSince time.Time) error {
 	if driver.IsForHold(ctx) || silence.IsTrial(ctx) {
 		return nil

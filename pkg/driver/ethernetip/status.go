@@ -30,7 +30,7 @@ func (e encapsulationError) Error() string {
 	}
 }
 
-// reason returns the reason for the module's status.
+// reason returns the reason for the IOModule's status.
 func (e encapsulationError) reason() driver.Reason {
 	switch e {
 	case statusNoMemory:
@@ -48,7 +48,7 @@ type cipStatus struct {
 	extended uint16
 }
 
-// meaning is the meaning of a status for the module.
+// meaning is the meaning of a status for the IOModule.
 type meaning struct {
 	reason driver.Reason
 	// answered is true if the device itself responded, so that the status concerns the request and not the link.

@@ -47,7 +47,7 @@ type device struct {
 	trialDelay time.Duration
 	// lostOther is set when a check or a read of tags is lost. The verification resets it: its own read may be the cause.
 	lostOther atomic.Bool
-	// otherFraming reports whether older modules use another framing at the same address.
+	// otherFraming reports whether older IOModules use another framing at the same address.
 	otherFraming func() bool
 	// cost is the time for a response, period the desired time between two checks, and usedAt the time when tags were last read or written.
 	// endpoint.mu guards them.
@@ -102,7 +102,7 @@ func (d *device) otherCheck(n int, channels []driver.Channel) silence.Check {
 	if len(others) == 0 {
 		return nil
 	}
-	// Silent addresses are often neighbours, so take turns from the end and from the middle.
+	// Silent addresses are often neighbours, so alternate between the end and the middle.
 	back := n/2 + n%2*(len(others)/2)
 	other := others[len(others)-1-back%len(others)]
 	return func(ctx context.Context) (driver.Answer, error) {

@@ -338,7 +338,7 @@ func TestSilentGatewayIsDetected(t *testing.T) {
 	})
 }
 
-// Req: P-16 (as above, for modules that share a unit id)
+// Req: P-16 (as above, for devices that share a unit id)
 func TestSilentUnitIsDetected(t *testing.T) {
 	for _, modules := range []int{2, 3, 5} {
 		t.Run(fmt.Sprint(modules, " modules"), func(t *testing.T) {

@@ -161,7 +161,7 @@ type query struct {
 func (e *endpoint) exchange(ctx context.Context, d *device, q query) error {
 	if d.otherFraming() {
 		return driver.ConfigurationError(
-			"spec.modbus.framing is %s, but other modules at %s use another one. All modules of one endpoint need the same framing",
+			"spec.modbus.framing is %s, but other IOModules at %s use another one. All IOModules of one endpoint need the same framing",
 			e.framing, e.address)
 	}
 	q.optional = q.optional || silence.IsTrial(ctx)

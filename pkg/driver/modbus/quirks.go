@@ -21,7 +21,7 @@ const (
 	maxPlausible = 1e10
 )
 
-// maxTimeout is the longest timeout that a module can have.
+// maxTimeout is the longest timeout that an IOModule can have.
 const maxTimeout = 30 * time.Second
 
 // evidence is what the reads of a device show about its quirks. It never changes how tags are read.

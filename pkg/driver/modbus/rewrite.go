@@ -66,7 +66,7 @@ func (w *rewriter) readAndWrite(ctx context.Context, plan *address.Rewrite, r re
 	start := int(r.Offset) - plan.Offset
 	insert(after[start:], r, data)
 	if !slices.ContainsFunc(plan.Reads, r.Block().Overlaps) {
-		// The former value is unknown, so each bit counts as changed.
+		// The previous value is unknown, so each bit counts as changed.
 		for i := start; i < start+r.Size; i++ {
 			before[i] = ^after[i]
 		}

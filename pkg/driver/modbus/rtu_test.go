@@ -300,7 +300,7 @@ func FuzzRTUReply(f *testing.F) {
 	})
 }
 
-// Req: F-04 (all modules of one endpoint have the same framing)
+// Req: F-04 (all IOModules of one endpoint have the same framing)
 func TestEndpointHasOneFraming(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gateway := plc(t, 1)
@@ -312,7 +312,7 @@ func TestEndpointHasOneFraming(t *testing.T) {
 			"second device: want a ConfigurationError that names the field")
 		assert.ErrorContains(t, err, "spec.modbus.framing", "second device")
 		mustCheck(t, first)
-		// After the previous modules are closed, the other framing is allowed.
+		// After the previous devices are closed, the other framing is allowed.
 		require.NoError(t, first.Close())
 		gateway.Reset()
 		gateway.SpeakRTU()

@@ -155,15 +155,15 @@ func (f *zeroFill) nextComparison(block []span, now time.Time) []span {
 	}
 	zeros := block[start:]
 	key := rangeOf(blockRequest(block))
-	former := f.comparisons[key]
-	if former.count >= min(len(zeros), firstComparisons) && now.Sub(former.lastAt) < comparisonPeriod {
+	previous := f.comparisons[key]
+	if previous.count >= min(len(zeros), firstComparisons) && now.Sub(previous.lastAt) < comparisonPeriod {
 		return nil
 	}
 	if f.comparisons == nil || len(f.comparisons) >= maxRememberedRuns {
 		f.comparisons = map[addressRange]comparisons{}
 	}
-	f.comparisons[key] = comparisons{count: former.count + 1, lastAt: now}
-	return zeros[former.count%len(zeros):][:1]
+	f.comparisons[key] = comparisons{count: previous.count + 1, lastAt: now}
+	return zeros[previous.count%len(zeros):][:1]
 }
 
 func (f *zeroFill) pause(now time.Time) {

@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// An editor of modules must not get another device's credentials by using them with an endpoint of their own, over policy None.
+// An editor of IOModules must not get another device's credentials by using them with an endpoint of their own, over policy None.
 //
 // Req: S-10
 func TestCredentialsReachOnlyBoundEndpoints(t *testing.T) {

@@ -159,7 +159,7 @@ func pemOf(all ...[]byte) (text []byte) {
 	return text
 }
 
-// pinnedServer has the ways in which a module reaches a server whose certificate it knows.
+// pinnedServer has the ways in which a device reaches a server whose certificate it knows.
 type pinnedServer struct {
 	options opcuatest.Options
 	policy  SecurityPolicy

@@ -393,7 +393,7 @@ func (c *connection) do(ctx context.Context, timeout time.Duration, repeatable b
 			return failure
 		}
 		c.drop(s, false, failure)
-		// A second trial could close the connection again, while the other modules repeat their reads.
+		// A second trial could close the connection again, while the other devices repeat their reads.
 		if fresh || !repeatable || silence.IsTrial(ctx) || failure.Reason != driver.ReasonConnectionLost {
 			return failure
 		}

@@ -30,7 +30,7 @@ const (
 // expiringWithin is how long before its end a certificate is reported as expiring.
 const expiringWithin = 30 * 24 * time.Hour
 
-// device is one module's share of a session.
+// device is one IOModule's share of a session.
 type device struct {
 	indexes
 	connection *connection

@@ -43,7 +43,7 @@ func goodValue(v any) *ua.DataValue {
 	return &ua.DataValue{EncodingMask: ua.DataValueValue, Value: ua.MustVariant(v)}
 }
 
-// Req: P-13 (a hostile device cannot use up the memory of the probe: 512 MiB for 1,000 modules)
+// Req: P-13 (a hostile device cannot use up the memory of the probe: 512 MiB for 1,000 IOModules)
 func TestDiscoveryMemory(t *testing.T) {
 	long := strings.Repeat("n", 50_000)
 	tall := strings.Repeat("t", maxName)

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// holdLasts is how long after the call of a hold its timeout applies to the whole connection. Otherwise the other calls of a module with
+// holdLasts is how long after the call of a hold its timeout applies to the whole connection. Otherwise the other calls of an IOModule with
 // a short timeout would close the session again and again.
 const holdLasts = 15 * time.Second
 

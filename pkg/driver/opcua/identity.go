@@ -83,7 +83,7 @@ func (d *device) serial(ctx context.Context, s *session) (string, error) {
 			s.serials.Store(nil)
 		}
 		if sample.nameplate() != serial {
-			// The server has several devices, and none of them is the module. That also applies while only one can be read.
+			// The server has several devices, and none of them is the IOModule. That also applies while only one can be read.
 			return "", nil
 		}
 	}

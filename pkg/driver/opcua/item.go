@@ -39,7 +39,7 @@ type item struct {
 	// retryAt is when an item that the server has refused is requested again.
 	retryAt time.Time
 
-	// liveAt is when the server has had the time to refresh the value. It needs none if refreshed is true: a former item did that.
+	// liveAt is when the server has had the time to refresh the value. It needs none if refreshed is true: a previous item did that.
 	liveAt    time.Time
 	refreshed bool
 	// readableAt is the time from which reads count although the item is not live, or zero.
@@ -172,9 +172,9 @@ func (e *entry) setLocation(at *location) {
 
 // update sets the latest value, and reports whether it has changed.
 func (e *entry) update(value sample) bool {
-	former := e.latest
+	previous := e.latest
 	e.latest = value.driver(e.channel, e.location, e.wholeArrays)
-	return e.latest.Value != former.Value || e.latest.Status != former.Status
+	return e.latest.Value != previous.Value || e.latest.Status != previous.Status
 }
 
 // thin removes the oldest change that has neither the lowest nor the highest value. So a pulse beyond a limit is never removed.

@@ -40,8 +40,8 @@ type monitor struct {
 	wake chan struct{}
 
 	mu sync.Mutex
-	// session is nil while none is attached. former is the last one.
-	session, former *session
+	// session is nil while none is attached. previous is the last one.
+	session, previous *session
 	// stop ends the worker and waits for it. It is nil without a worker.
 	stop func()
 
@@ -117,7 +117,7 @@ func (r *caller) sampling(forCondition bool) time.Duration {
 func (r *caller) maxAge() time.Duration { return r.Period * 3 / 2 }
 
 func newMonitor(timeout time.Duration) *monitor {
-	// A module's timeout that is too short must not keep the reads of a hold pending.
+	// An IOModule's timeout that is too short must not keep the reads of a hold pending.
 	return &monitor{timeout: max(timeout, minTimeout), wake: make(chan struct{}, 1), written: map[attribute]time.Time{}}
 }
 
@@ -126,11 +126,11 @@ func (m *monitor) attach(s *session) {
 	m.detach()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	resumed := m.former != nil && m.former.authentication == s.authentication
-	continues := resumed && m.subscribed && slices.Equal(m.former.namespaces(), s.namespaces())
+	resumed := m.previous != nil && m.previous.authentication == s.authentication
+	continues := resumed && m.subscribed && slices.Equal(m.previous.namespaces(), s.namespaces())
 	m.subscribed = m.subscribed && resumed
 	m.session = s
-	m.former = s
+	m.previous = s
 	if continues && time.Since(m.completeAt) < m.timing.lifetime {
 		m.startWorker()
 		return

@@ -54,7 +54,7 @@ func (s *session) storeNamespaces(array sample) {
 		}
 		uris = append(uris, uri)
 	}
-	if former := s.table.Load(); former != nil && (uris == nil || slices.Equal(former.uris, uris)) {
+	if previous := s.table.Load(); previous != nil && (uris == nil || slices.Equal(previous.uris, uris)) {
 		return
 	}
 	table := &namespaceTable{uris: uris, portable: slices.Clone(uris)}

@@ -130,7 +130,7 @@ func (d *device) Quirks() []quirk.Finding {
 	case e.needsSubscription():
 		return []quirk.Finding{{
 			Evidence: fmt.Sprintf(lazy, e.example),
-			Remedy:   "Keep one subscription of the server free for the probe, and one for each Unit that uses the module",
+			Remedy:   "Keep one subscription of the server free for the probe, and one for each Unit that uses the IOModule",
 		}}
 	case e.refusal != "" && !e.refreshes:
 		return []quirk.Finding{{

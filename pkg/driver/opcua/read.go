@@ -314,7 +314,7 @@ func (s *session) learnReads(ctx context.Context, n int, timeout time.Duration) 
 	if !learned {
 		s.reads.batch = newBatch(firstRead, 0)
 	}
-	// A hold must not wait for the request of another module.
+	// A hold must not wait for the request of another device.
 	s.reads.mu.Unlock()
 	if learned || n == 1 {
 		return nil

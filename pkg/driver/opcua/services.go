@@ -225,7 +225,7 @@ func eachChange(notification []byte, handle func(item uint32, value []byte)) err
 	return d.err
 }
 
-// notifiedValue decodes a DataValue of eachChange. It removes the overflow bit, which concerns former values.
+// notifiedValue decodes a DataValue of eachChange. It removes the overflow bit, which concerns previous values.
 func notifiedValue(encoded []byte) sample {
 	const (
 		hasInfo  = 0x400

@@ -84,7 +84,7 @@ func readSecrets(c Config, hostPort, applicationKey string, credentials Credenti
 	digest := sha256.New()
 	get := func(key string) ([]byte, error) {
 		if credentials == nil {
-			return nil, driver.ConfigurationError("there are no credentials, but the module uses the key %q", key)
+			return nil, driver.ConfigurationError("there are no credentials, but the IOModule uses the key %q", key)
 		}
 		raw, err := credentials(key)
 		if err != nil {
@@ -570,7 +570,7 @@ func (o opener) identity(
 	}
 }
 
-// checkWeakPassword refuses a password that neither the channel nor the token's policy protects, unless module and binding allow that.
+// checkWeakPassword refuses a password that neither the channel nor the token's policy protects, unless IOModule and binding allow that.
 func (o opener) checkWeakPassword(secured security, policy SecurityPolicy, bound binding) error {
 	form := "in clear text"
 	if policy != PolicyNone {

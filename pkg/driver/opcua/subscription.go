@@ -28,7 +28,7 @@ const (
 	firstPause = 5 * time.Second
 	maxPause   = 5 * time.Minute
 	itemPause  = time.Minute
-	// stableAfter is how long a subscription must work until former failures no longer count.
+	// stableAfter is how long a subscription must work until previous failures no longer count.
 	stableAfter = time.Minute
 )
 
@@ -112,7 +112,7 @@ func (w *worker) wait(ctx context.Context) (woken bool) {
 	return false
 }
 
-// unsubscribe deletes the former subscription, which may be from before the session was resumed.
+// unsubscribe deletes the previous subscription, which may be from before the session was resumed.
 func (w *worker) unsubscribe(ctx context.Context) {
 	w.mu.Lock()
 	id := w.subscription

@@ -112,7 +112,7 @@ func (t trust) verify(presented []byte, now time.Time) (*x509.Certificate, error
 	case t.thumbprint != "":
 		return nil, untrusted(leaf, "the server's certificate is not the pinned one")
 	case len(t.certificates) == 0:
-		return nil, untrusted(leaf, "the module trusts no certificate yet")
+		return nil, untrusted(leaf, "the IOModule trusts no certificate yet")
 	case slices.ContainsFunc(t.certificates, sameKey):
 		return certificate, nil
 	}

@@ -17,10 +17,10 @@ type Probe struct {
 	Modules []json.RawMessage `json:"modules"`
 }
 
-// Profiles are the DeviceProfiles of the modules in a config file, by name. Each has a v1alpha1.DeviceProfileSpec.
+// Profiles are the DeviceProfiles of the IOModules in a config file, by name. Each has a v1alpha1.DeviceProfileSpec.
 type Profiles map[string]json.RawMessage
 
-// ProfilesOf encodes the profiles of modules. It leaves out profiles for which get returns nil.
+// ProfilesOf encodes the profiles of IOModules. It leaves out profiles for which get returns nil.
 func ProfilesOf(modules []*v1alpha1.IOModule, get func(namespace, name string) *v1alpha1.DeviceProfile) (Profiles, error) {
 	profiles := Profiles{}
 	for _, module := range modules {
@@ -49,7 +49,7 @@ type Module struct {
 	UID        string                 `json:"uid"`
 	Generation int64                  `json:"generation"`
 	Spec       *v1alpha1.IOModuleSpec `json:"spec"`
-	// Baseline is from the status of the module.
+	// Baseline is from the status of the IOModule.
 	Baseline *v1alpha1.DeviceBaseline `json:"baseline,omitempty"`
 }
 
@@ -106,7 +106,7 @@ type RuntimeModule struct {
 	Module
 	// Via is the probe through which the runtime uses the device, or nil if the runtime connects to the device itself.
 	Via *Via `json:"via,omitempty"`
-	// Probe is the host:port of the module's probe if Via is nil. The runtime writes hold values through it after it has lost the device.
+	// Probe is the host:port of the IOModule's probe if Via is nil. The runtime writes hold values through it after it has lost the device.
 	// It is empty while the address is not known.
 	Probe string `json:"probe,omitempty"`
 }

@@ -6,7 +6,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua"
 )
 
-// OpenModule creates the device of a module with its baseline.
+// OpenModule creates the device of an IOModule with its baseline.
 func (d Drivers) OpenModule(m Module) (driver.Device, error) {
 	device, err := d.Open(m.Spec)
 	if err == nil {

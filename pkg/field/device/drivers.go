@@ -6,7 +6,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// Open creates the device of a module's spec without connecting. Its errors are *driver.Error.
+// Open creates the device of an IOModule's spec without connecting. Its errors are *driver.Error.
 type Open func(spec v1alpha1.IOModuleSpec) (driver.Device, error)
 
 // Drivers has one driver for each protocol (P-13). Without a driver, devices of the protocol are NotSupported.

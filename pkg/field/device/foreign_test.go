@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// An editor of modules can connect a probe to any server. The errors must not contain what that server sends.
+// An editor of IOModules can connect a probe to any server. The errors must not contain what that server sends.
 //
 // Req: I-07
 func TestForeignServersLeakNothing(t *testing.T) {

@@ -34,7 +34,7 @@ type Module struct {
 	Spec v1alpha1.IOModuleSpec
 	// Baseline is what the device reported first, or nil.
 	Baseline *v1alpha1.DeviceBaseline
-	// Err is set when the entry is invalid. Other modules still work.
+	// Err is set when the entry is invalid. Other devices still work.
 	Err *driver.Error
 	// digest is equal for entries that are supervised in the same way.
 	digest [sha256.Size]byte
@@ -43,14 +43,14 @@ type Module struct {
 // Same reports whether two entries supervise the same device in the same way.
 func (m Module) Same(o Module) bool { return m.digest == o.digest }
 
-// SameDevice reports whether two entries of a module name the same device, so that its state stays valid.
+// SameDevice reports whether two entries of an IOModule name the same device, so that its state stays valid.
 func (m Module) SameDevice(o Module) bool {
 	return m.UID == o.UID && effective.SameDevice(&m.Spec, &o.Spec) && reflect.DeepEqual(m.Spec.Simulation, o.Spec.Simulation)
 }
 
 // MarkDuplicate marks m as invalid because entry o in the config file has the same name.
 func (m *Module) MarkDuplicate(o Module) {
-	m.Err = driver.ConfigurationError("the config file has two modules with this name")
+	m.Err = driver.ConfigurationError("the config file has two IOModules with this name")
 	m.digest = sha256.Sum256(append(m.digest[:], o.digest[:]...))
 }
 
@@ -63,7 +63,7 @@ type profile struct {
 	digest [sha256.Size]byte
 }
 
-// ParseProfiles decodes the profiles of a config file. An error affects only the modules of its profile.
+// ParseProfiles decodes the profiles of a config file. An error affects only the IOModules of its profile.
 func ParseProfiles(file configfile.Profiles) Profiles {
 	profiles := make(Profiles, len(file))
 	for name, raw := range file {
@@ -83,7 +83,7 @@ func ParseModule(raw encodingjson.RawMessage, profiles Profiles) Module {
 
 // NewModule returns the Module for a decoded entry of a config file. err is the error of decoding raw.
 func NewModule(raw encodingjson.RawMessage, entry configfile.Module, profiles Profiles, err error) Module {
-	// Read the name first and leniently, so that errors in the rest can name the module.
+	// Read the name first and leniently, so that errors in the rest can name the IOModule.
 	var name struct {
 		Name       string `json:"name"`
 		UID        string `json:"uid"`
@@ -116,7 +116,7 @@ func NewModule(raw encodingjson.RawMessage, entry configfile.Module, profiles Pr
 		case shared.err != nil:
 			m.Err = driver.ConfigurationError("DeviceProfile %s in the config file: %w", name, shared.err)
 		case shared.spec.Protocol != m.Spec.Protocol:
-			m.Err = driver.ConfigurationError("DeviceProfile %s is for protocol %s, and this module has %s",
+			m.Err = driver.ConfigurationError("DeviceProfile %s is for protocol %s, and this IOModule has %s",
 				name, shared.spec.Protocol, m.Spec.Protocol)
 		default:
 			m.Spec = *effective.SpecWithProfile(&m.Spec, &shared.spec)

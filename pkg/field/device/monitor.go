@@ -66,8 +66,8 @@ type Monitor struct {
 	pace driver.Pace
 	// lastCallStalled is true if the last call returned later than stalledAfter.
 	lastCallStalled bool
-	// besideTimeout is the end of the last call beside the exchanges that got no response.
-	besideTimeout time.Time
+	// concurrentTimeout is the end of the last call that ran concurrently with the exchanges and got no response.
+	concurrentTimeout time.Time
 
 	// finish stops the polling after the current exchange. cancel stops everything at once.
 	finish, cancel context.CancelFunc
@@ -130,10 +130,10 @@ func (m *Monitor) setThresholds() {
 }
 
 // Inherit copies the history of an earlier Monitor of the same device, which must have stopped.
-func (m *Monitor) Inherit(former *Monitor) {
-	former.mu.Lock()
-	inherited := former.history
-	former.mu.Unlock()
+func (m *Monitor) Inherit(previous *Monitor) {
+	previous.mu.Lock()
+	inherited := previous.history
+	previous.mu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.history = inherited
@@ -215,7 +215,7 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	limit := m.unmeasuredLimit()
 	// Calls that wait at the same time are one failure.
 	apart := m.settings.Timeout.Duration * 9 / 10
-	delayed := m.besideTimeout.Sub(m.lastMeasurement) >= apart && now.Sub(m.besideTimeout) >= apart
+	delayed := m.concurrentTimeout.Sub(m.lastMeasurement) >= apart && now.Sub(m.concurrentTimeout) >= apart
 	switch {
 	case err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured:
 		m.lastMeasurement = now
@@ -252,18 +252,18 @@ func (m *Monitor) Record(started time.Time, err error) Change {
 	return change
 }
 
-// RecordBeside records the result of a call beside the exchanges. Its timeout counts only if the next exchange fails too. That exchange
-// has waited for the line, and the device must not be lost later because of it.
-func (m *Monitor) RecordBeside(err error) {
+// RecordConcurrent records the result of a call that runs concurrently with the exchanges. Its timeout counts only if the next exchange
+// fails too. That exchange has waited for the line, and the device must not be lost later because of it.
+func (m *Monitor) RecordConcurrent(err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if driver.ReasonOf(err) == driver.ReasonTimeout {
-		m.besideTimeout = m.options.Clock.Now()
+		m.concurrentTimeout = m.options.Clock.Now()
 	}
 }
 
-// CallBeside is Call for another goroutine. The device is not lost if this call hangs.
-func (m *Monitor) CallBeside(ctx context.Context, channels int, call func(context.Context) error) error {
+// CallConcurrently is Call for another goroutine. The device is not lost if this call hangs.
+func (m *Monitor) CallConcurrently(ctx context.Context, channels int, call func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, m.CallTime(channels))
 	defer cancel()
 	started := m.options.Clock.Now()
@@ -347,7 +347,7 @@ func (m *Monitor) spread() {
 }
 
 // Finish stops the polling of several Monitors and waits for their current exchanges, for at most EndWait longer than a check may take.
-// Otherwise, frequent edits of a module would hide that its device is lost.
+// Otherwise, frequent edits of an IOModule would hide that its device is lost.
 func Finish(c clock.Clock, monitors []*Monitor) {
 	wait := EndWait
 	for _, m := range monitors {
@@ -399,7 +399,7 @@ func (m *Monitor) Close(d driver.Device) {
 // Recover must be deferred around each call of the driver. It turns a panic, for example about unexpected bytes, into an error.
 func (m *Monitor) Recover(err *error) { recovered(recover(), err, m.options.Log, m.name) }
 
-// Recover is Monitor.Recover for a module that has no Monitor yet.
+// Recover is Monitor.Recover for a device that has no Monitor yet.
 func Recover(err *error, log logr.Logger, module string) { recovered(recover(), err, log, module) }
 
 func recovered(panicked any, err *error, log logr.Logger, module string) {

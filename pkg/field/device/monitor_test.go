@@ -149,7 +149,7 @@ func TestUnmeasuredDevicesAreLostAfterLimit(t *testing.T) {
 			s := m.State()
 			assert.True(t, s.Connected, "limit %s, after 55 s", limit)
 			assert.False(t, s.Failing, "limit %s, after 55 s", limit)
-			// An edit of the module does not restart the limit.
+			// An edit of the IOModule does not restart the limit.
 			next := newTestMonitor("", func(o *Options) { o.UnmeasuredLimit = limit })
 			next.Inherit(m)
 			for range 10 {
@@ -175,14 +175,14 @@ func TestMonitorInheritsStateButNotSettings(t *testing.T) {
 				State{Known: true, Failing: true, Reason: "Timeout", Message: "no answer"}},
 			{"lost, and not stable yet", lose, nil, State{Known: true, Reason: "Timeout", Message: "no answer"}},
 		} {
-			former := newTestMonitor("")
-			former.exchange(c.results...)
-			former.CheckAfter(time.Now())
+			previous := newTestMonitor("")
+			previous.exchange(c.results...)
+			previous.CheckAfter(time.Now())
 			m := newTestMonitor(loseSoon)
-			m.Inherit(former)
-			assert.Equal(t, former.State(), m.State(), c.name)
+			m.Inherit(previous)
+			assert.Equal(t, previous.State(), m.State(), c.name)
 			m.spread()
-			assert.False(t, m.Due().After(former.Due()), c.name)
+			assert.False(t, m.Due().After(previous.Due()), c.name)
 			assert.False(t, m.Due().After(time.Now().Add(500*time.Millisecond)), c.name)
 			m.exchange(c.next)
 			assert.Equal(t, c.want, m.State(), c.name)
@@ -221,7 +221,7 @@ func TestCallReturnsTypedErrors(t *testing.T) {
 	})
 }
 
-// Otherwise, edits of its module could hide that a device is lost.
+// Otherwise, edits of its IOModule could hide that a device is lost.
 //
 // Req: S-07
 func TestFinishWaitsForCurrentExchange(t *testing.T) {

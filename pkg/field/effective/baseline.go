@@ -57,13 +57,13 @@ func StorableNamespaces(namespaces []string) []string {
 	return storable
 }
 
-// SameAddress reports whether two specifications of a module reach the same device, so that its baseline stays valid. Unlike SameDevice, it
-// ignores how they connect: a user who trusts a new certificate has not accepted another device.
+// SameAddress reports whether two specifications of an IOModule reach the same device, so that its baseline stays valid. Unlike SameDevice,
+// it ignores how they connect: a user who trusts a new certificate has not accepted another device.
 func SameAddress(a, b *v1alpha1.IOModuleSpec) bool {
 	return a.Protocol == b.Protocol && identifiedAt(a) == identifiedAt(b)
 }
 
-// identifiedAt returns the address from which a module reads the identity.
+// identifiedAt returns the address from which an IOModule reads the identity.
 func identifiedAt(spec *v1alpha1.IOModuleSpec) string {
 	network := protocol.NetworkOf(spec)
 	if network == nil {

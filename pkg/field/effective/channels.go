@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// Channels are the channels that a module declares. The zero value is for an unknown module.
+// Channels are the channels that an IOModule declares. The zero value is for an unknown IOModule.
 type Channels struct {
 	module     *v1alpha1.IOModuleSpec
 	byLocation map[string]*v1alpha1.Channel
@@ -20,7 +20,7 @@ type Channels struct {
 	registers protocol.Registers
 }
 
-// ChannelsOf returns the channels of a module. If two have the same address, the first one is used.
+// ChannelsOf returns the channels of an IOModule. If two have the same address, the first one is used.
 func ChannelsOf(module *v1alpha1.IOModuleSpec) Channels {
 	c := unindexedChannels(module)
 	c.byLocation = make(map[string]*v1alpha1.Channel, len(module.Channels))
@@ -47,8 +47,8 @@ func unindexedChannels(module *v1alpha1.IOModuleSpec) Channels {
 	return c
 }
 
-// ChannelsKey identifies the channels of a module. Modules with equal keys have the same Channels: they have one profile, and no channels
-// of their own.
+// ChannelsKey identifies the channels of an IOModule. IOModules with equal keys have the same Channels: they have one profile, and no
+// channels of their own.
 type ChannelsKey struct {
 	protocol v1alpha1.Protocol
 	first    *v1alpha1.Channel
@@ -56,7 +56,7 @@ type ChannelsKey struct {
 	layout   protocol.Layout
 }
 
-// ChannelsKeyOf returns the ChannelsKey of a module.
+// ChannelsKeyOf returns the ChannelsKey of an IOModule.
 func ChannelsKeyOf(module *v1alpha1.IOModuleSpec) ChannelsKey {
 	key := ChannelsKey{protocol: module.Protocol, count: len(module.Channels), layout: protocol.SettingsOf(module).Layout}
 	if key.count > 0 {

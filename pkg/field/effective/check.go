@@ -17,8 +17,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// Check returns why a tag does not work on its module. The result is for the ControlModule's status, because a ControlModule may be stored
-// before its IOModules.
+// Check returns why a tag does not work on its IOModule. The result is for the ControlModule's status, because a ControlModule may be
+// stored before its IOModules.
 func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 	t := tagOf("", tag)
 	r, problem := c.Resolve(&t)
@@ -97,7 +97,7 @@ func minRefreshPeriod(spec *v1alpha1.IOModuleSpec) time.Duration {
 }
 
 // CheckAddress returns why a tag can never be read or written. It leaves out channels that are not declared yet, and registers, whose
-// addresses depend on settings of the module: the same apply may change both.
+// addresses depend on settings of the IOModule: the same apply may change both.
 func (c Channels) CheckAddress(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 	if c.module == nil || c.registers != nil || protocol.Of(c.module).Network == nil {
 		return nil

@@ -108,11 +108,11 @@ func TestUnitMustStopWhatItStarts(t *testing.T) {
 // Req: E-05, S-13
 func TestTakenOutputsIncludeCommands(t *testing.T) {
 	x := indexWith(module("plc", modbusAt("tcp://192.0.2.1")),
-		writer("older", 1, "plc", "holding:1"), writer("younger", 2, "plc", "holding:1"))
+		writer("older", 1, "plc", "holding:1"), writer("newer", 2, "plc", "holding:1"))
 	taken := func(unit string, otherStarted bool) []runtimeapi.TagKey {
 		return x.TakenOutputs(types.NamespacedName{Namespace: ns, Name: unit}, func(string) bool { return otherStarted })
 	}
-	assert.Equal(t, []runtimeapi.TagKey{{ControlModule: "younger", Name: "out"}}, taken("younger", false))
+	assert.Equal(t, []runtimeapi.TagKey{{ControlModule: "newer", Name: "out"}}, taken("newer", false))
 	assert.Empty(t, taken("older", false))
 	assert.Len(t, taken("older", true), 1)
 }

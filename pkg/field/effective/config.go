@@ -150,7 +150,7 @@ func (t *Tag) writes() bool {
 	return t.Access == v1alpha1.AccessWrite || t.Access == v1alpha1.AccessReadWrite || t.HoldValue != nil
 }
 
-// controllerOf returns the name of a module's Controller, or "".
+// controllerOf returns the name of an IOModule's Controller, or "".
 func controllerOf(module *v1alpha1.IOModule) string {
 	if module.Spec.ControllerRef == nil {
 		return ""

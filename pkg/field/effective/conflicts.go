@@ -25,9 +25,9 @@ type Writer struct {
 
 // Conflict means that two tags write the same output. Which hold value the output gets would be random.
 type Conflict struct {
-	// Younger belongs to the ControlModule that was created later, or comes later in the same one.
-	Younger, Older Writer
-	// Address (or channel name) and IOModule of the younger tag.
+	// Newer belongs to the ControlModule that was created later, or comes later in the same one.
+	Newer, Older Writer
+	// Address (or channel name) and IOModule of the newer tag.
 	Address, IOModule string
 	// Neighbours is true if one tag writes the output as a part of a block or register.
 	Neighbours bool
@@ -36,7 +36,7 @@ type Conflict struct {
 // String returns a message that names both tags.
 func (c Conflict) String() string {
 	text := fmt.Sprintf("tag %s/%s writes the same output as tag %s/%s: %s of IOModule %s",
-		c.Younger.ControlModule, c.Younger.Name, c.Older.ControlModule, c.Older.Name, c.Address, c.IOModule)
+		c.Newer.ControlModule, c.Newer.Name, c.Older.ControlModule, c.Older.Name, c.Address, c.IOModule)
 	if c.Neighbours {
 		text += " (with writeBlocks or bitWrite, the whole block or register belongs to one Unit and one IOModule)"
 	}
@@ -197,12 +197,12 @@ func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
 					continue
 				}
 				older := other
-				younger := output
+				newer := output
 				if byAge(output, other) < 0 {
 					older = output
-					younger = other
+					newer = other
 				}
-				pair := [2]Writer{younger.writer(), older.writer()}
+				pair := [2]Writer{newer.writer(), older.writer()}
 				if !counted[pair] {
 					counted[pair] = true
 					counts[other.controlModule]++
@@ -211,9 +211,9 @@ func (t outputTable) conflicts(keys []types.NamespacedName) []Conflict {
 					continue
 				}
 				seen[pair] = true
-				tag := &younger.controlModule.Spec.Tags[younger.tag]
+				tag := &newer.controlModule.Spec.Tags[newer.tag]
 				conflicts = append(conflicts, Conflict{
-					Younger: pair[0], Older: pair[1], Address: cmp.Or(tag.Address, tag.Channel), IOModule: tag.IOModuleRef.Name,
+					Newer: pair[0], Older: pair[1], Address: cmp.Or(tag.Address, tag.Channel), IOModule: tag.IOModuleRef.Name,
 					Neighbours: output.rewrittenBy != "" || other.rewrittenBy != "",
 				})
 			}

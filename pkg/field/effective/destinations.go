@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// with returns a lookup in which some modules are replaced.
+// with returns a lookup in which some devices are replaced.
 func (stored moduleLookup) with(edited map[string]*v1alpha1.IOModule) moduleLookup {
 	return func(name string) *v1alpha1.IOModule {
 		if module, ok := edited[name]; ok {
@@ -18,7 +18,7 @@ func (stored moduleLookup) with(edited map[string]*v1alpha1.IOModule) moduleLook
 	}
 }
 
-// resolver finds where tags write. It parses the channels of each module once.
+// resolver finds where tags write. It parses the channels of each IOModule once.
 type resolver struct {
 	modules  moduleLookup
 	channels map[string]Channels
@@ -42,7 +42,7 @@ func (r resolver) channelsOf(name string) Channels {
 // destinations have the names of tags by a text that identifies where they write.
 type destinations struct {
 	holdValues, watchdogs map[string]string
-	// unresolved are the tags with a hold value that have no address on their module. The runtime keeps their former outputs.
+	// unresolved are the tags with a hold value that have no address on their IOModule. The runtime keeps their previous outputs.
 	unresolved []string
 }
 
@@ -81,7 +81,7 @@ func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations 
 }
 
 // compareOutputs adds the outputs that lose their hold value, and those that get a watchdog.
-// Unlike HoldPlan.Missing, it counts the outputs of a deleted module as lost, and resolves addresses while a profile is missing.
+// Unlike HoldPlan.Missing, it counts the outputs of a deleted IOModule as lost, and resolves addresses while a profile is missing.
 func (e *Effects) compareOutputs(before, after destinations) {
 	for _, name := range onlyIn(before.holdValues, after.holdValues) {
 		if !slices.Contains(after.unresolved, name) {

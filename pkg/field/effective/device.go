@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// SameDevice reports whether two specifications of a module name the same device, so that its state stays valid. It ignores all other
+// SameDevice reports whether two specifications of an IOModule name the same device, so that its state stays valid. It ignores all other
 // settings. Otherwise an edit could hide a fault.
 func SameDevice(a, b *v1alpha1.IOModuleSpec) bool {
 	return a.Protocol == b.Protocol && equality.Semantic.DeepEqual(accessOf(a), accessOf(b))

@@ -25,7 +25,7 @@ var (
 	// Probes and runtimes never get these fields.
 	descriptions = []string{"description", "channels.description"}
 
-	// These fields change no request, so they do not concern the Units of other modules on the same line.
+	// These fields change no request, so they do not concern the Units of other IOModules on the same line.
 	harmlessForLine = []string{"channels.engineeringUnit", "channels.texts", "outOfService"}
 
 	// At rest, no fault holds the Unit and users write no values. The safe state and sequences have their own rule.
@@ -44,7 +44,7 @@ type Effects struct {
 	AtRest []string
 	// Watchdogs are the watchdog tags that are new or have a new location.
 	Watchdogs []string
-	// Leaving are the tags whose former output no longer gets a hold value.
+	// Leaving are the tags whose previous output no longer gets a hold value.
 	Leaving []string
 	// Growth is the change of the number of tags.
 	Growth int
@@ -87,7 +87,7 @@ func usedAtRest(spec *v1alpha1.UnitSpec) []runtimeapi.TagKey {
 // AddConflicts adds to the effects on each Unit that one of its outputs gets a second writer. Its commands may then be skipped or undone.
 func AddConflicts(effects map[string]*Effects, conflicts []Conflict) {
 	for _, conflict := range conflicts {
-		for _, writer := range []Writer{conflict.Younger, conflict.Older} {
+		for _, writer := range []Writer{conflict.Newer, conflict.Older} {
 			if effects[writer.Unit] == nil {
 				effects[writer.Unit] = &Effects{}
 			}
@@ -186,11 +186,11 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 			break
 		}
 	}
-	former := &before.(*v1alpha1.Unit).Spec
+	previous := &before.(*v1alpha1.Unit).Spec
 	updated := &after.(*v1alpha1.Unit).Spec
 	e.onLogic = slices.Concat(
-		describe("spec", difference.Describe(safeStateOf(former), safeStateOf(updated)), "when the equipment counts as safe"),
-		describe("spec.sequences", difference.Describe(sequencesOf(former), sequencesOf(updated)), "what commands write"))
+		describe("spec", difference.Describe(safeStateOf(previous), safeStateOf(updated)), "when the equipment counts as safe"),
+		describe("spec.sequences", difference.Describe(sequencesOf(previous), sequencesOf(updated)), "what commands write"))
 	if len(usedAtRest(updated)) > 0 {
 		e.onLogic = append(e.onLogic, atRest...)
 	}
@@ -234,7 +234,7 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 	resolver := newResolver(modules)
 	e.compareOutputs(resolver.outputsOf(before), resolver.outputsOf(after))
 
-	// remaining has the positions of the former tags that were not found yet.
+	// remaining has the positions of the previous tags that were not found yet.
 	remaining := map[string]int{}
 	for i, tag := range before.Spec.Tags {
 		remaining[tag.Name] = i
@@ -245,10 +245,10 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 		effect := "what the Unit reads, shows or writes"
 		if i, existed := remaining[tag.Name]; existed {
 			delete(remaining, tag.Name)
-			former := before.Spec.Tags[i]
-			changes = fieldChanges(former, tag)
-			atRest = fieldChanges(former, tag, harmlessInTagAtRest...)
-			if former.HoldValue != nil && tag.HoldValue != nil {
+			previous := before.Spec.Tags[i]
+			changes = fieldChanges(previous, tag)
+			atRest = fieldChanges(previous, tag, harmlessInTagAtRest...)
+			if previous.HoldValue != nil && tag.HoldValue != nil {
 				if i < lastOutput {
 					changes = append(changes, "another order in tags")
 					atRest = changes
@@ -309,7 +309,7 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 		}
 	}
 	stored := x.modulesIn(object.GetNamespace())
-	former := newResolver(func(name string) *v1alpha1.IOModule { return oldModules[name] })
+	previous := newResolver(func(name string) *v1alpha1.IOModule { return oldModules[name] })
 	updated := newResolver(func(name string) *v1alpha1.IOModule { return newModules[name] })
 	effects := map[string]*Effects{}
 	for _, name := range slices.Sorted(maps.Keys(users)) {
@@ -321,11 +321,11 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 		}
 		if direct[name] {
 			e.Active = describe(subject, changes, "how the Unit reaches and supervises a device")
-			e.compareOutputs(former.outputsOf(user), updated.outputsOf(user))
+			e.compareOutputs(previous.outputsOf(user), updated.outputsOf(user))
 		}
 		affected := func(module string) bool {
 			_, edited := newModules[module]
-			// The deletion of another module on the line only frees the line.
+			// The deletion of another IOModule on the line only frees the line.
 			sharesLine := after != nil && onLines[module]
 			return edited || sharesLine
 		}

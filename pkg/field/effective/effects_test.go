@@ -39,13 +39,13 @@ func changeEachField(f *randfill.Filler, v reflect.Value, path string, check fun
 			changeEachField(f, v.Field(i), path+v.Type().Field(i).Name+".", check)
 		}
 	default:
-		former := v.Interface()
-		for reflect.DeepEqual(former, v.Interface()) {
+		previous := v.Interface()
+		for reflect.DeepEqual(previous, v.Interface()) {
 			v.SetZero()
 			f.Fill(v.Addr().Interface())
 		}
 		check(path)
-		v.Set(reflect.ValueOf(former))
+		v.Set(reflect.ValueOf(previous))
 	}
 }
 

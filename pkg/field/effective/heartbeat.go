@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// WithoutHeartbeat returns the modules with an output or a tag of the logic that no interlock watches with unchangedFor, sorted.
+// WithoutHeartbeat returns the IOModules with an output or a tag of the logic that no interlock watches with unchangedFor, sorted.
 func (c Config) WithoutHeartbeat(specOf SpecLookup) []string {
 	modules := map[string]bool{}
 	for i := range c.Tags {

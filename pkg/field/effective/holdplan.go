@@ -21,7 +21,7 @@ type HoldPlan struct {
 	// Digest is equal for plans that do the same. It is empty if no tag has a hold value and the logic is empty.
 	Digest string
 	writes []holdWrite
-	// resolved has the tags of the logic. It is false if the tag, or its module, profile or channel, is missing.
+	// resolved has the tags of the logic. It is false if the tag, or its IOModule, profile or channel, is missing.
 	resolved map[runtimeapi.TagKey]bool
 }
 
@@ -29,7 +29,7 @@ type HoldPlan struct {
 type holdWrite struct {
 	tag    runtimeapi.TagKey
 	device string
-	// outputs is empty if the plan is incomplete: the tag's module, profile or channel is missing, or its address is invalid.
+	// outputs is empty if the plan is incomplete: the tag's IOModule, profile or channel is missing, or its address is invalid.
 	outputs []driver.Output
 }
 

@@ -13,10 +13,10 @@ import (
 // MaxIdentityField is the number of characters of an identity's field that are stored and compared.
 const MaxIdentityField = 128
 
-// Identities are the devices that may answer at the endpoint of a module. If there are none, any device may.
+// Identities are the devices that may answer at the endpoint of an IOModule. If there are none, any device may.
 type Identities []v1alpha1.DeviceIdentity
 
-// IdentitiesOf returns the allowed identities of a module. baseline may be nil.
+// IdentitiesOf returns the allowed identities of a device. baseline may be nil.
 func IdentitiesOf(spec *v1alpha1.IOModuleSpec, baseline *v1alpha1.DeviceBaseline) Identities {
 	if baseline == nil || baseline.Identity == nil {
 		return spec.AllowedIdentities

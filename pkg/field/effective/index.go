@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-// Index knows which Unit needs which IOModule, which modules share a line, and which tags write an output. Do not change the objects that
+// Index knows which Unit needs which IOModule, which IOModules share a line, and which tags write an output. Do not change the objects that
 // it returns. Their status may be old.
 type Index struct {
 	// outputsMu protects outputs. A change holds it from beginning to end, so its holder sees outputs that match the references.
@@ -57,13 +57,13 @@ type Change struct {
 	Deleted bool
 	// Units use the object, or used it before. Some of them might not exist.
 	Units []types.NamespacedName
-	// ModulesChanged is true if these Units might require other modules than before.
+	// ModulesChanged is true if these Units might require other IOModules than before.
 	ModulesChanged bool
 	// Sharers are the Units for which SharesConnection may have changed.
 	Sharers []types.NamespacedName
-	// ControlModules are those whose modules or conflicts may have changed.
+	// ControlModules are those whose IOModules or conflicts may have changed.
 	ControlModules []types.NamespacedName
-	// Err has the panics of drivers. They can leave outputs out of the index, but no required modules. Conflicts runs the same code, so its
+	// Err has the panics of drivers. They can leave outputs out of the index, but no required devices. Conflicts runs the same code, so its
 	// caller gets the panic too.
 	Err error
 }
@@ -148,14 +148,14 @@ func (x *Index) updateControlModule(change *Change, key types.NamespacedName, co
 func (x *Index) updateModules(change *Change, modules map[string]*v1alpha1.IOModule) {
 	namespace := change.Object.GetNamespace()
 	names := slices.Collect(maps.Keys(modules))
-	formerSharers := x.sharersOf(namespace, names)
+	previousSharers := x.sharersOf(namespace, names)
 	for name, module := range modules {
 		var onLine lineMember
 		var at line
 		change.Err = errors.Join(change.Err, panics.Try(func() { at, onLine = placeOnLine(x.withProfile(module)) }))
 		x.setModule(types.NamespacedName{Namespace: namespace, Name: name}, storedModule{module, at.hostPort}, onLine)
 	}
-	change.Sharers = keysIn(namespace, slices.Concat(formerSharers, x.sharersOf(namespace, names)))
+	change.Sharers = keysIn(namespace, slices.Concat(previousSharers, x.sharersOf(namespace, names)))
 
 	writesToModules := func(tag v1alpha1.Tag) bool {
 		_, changed := modules[tag.IOModuleRef.Name]
@@ -166,7 +166,7 @@ func (x *Index) updateModules(change *Change, modules map[string]*v1alpha1.IOMod
 	for _, user := range x.usersOf(namespace, names...) {
 		units = append(units, user.Spec.UnitRef.Name)
 		users = append(users, user.Name)
-		// Most modules have only inputs, and a ControlModule may have thousands of tags.
+		// Most IOModules have only inputs, and a ControlModule may have thousands of tags.
 		if slices.ContainsFunc(user.Spec.Tags, writesToModules) {
 			writers[keyOf(user)] = user
 		}
@@ -181,7 +181,7 @@ func writes(tag *v1alpha1.Tag) bool {
 }
 
 // updateOutputs resolves the outputs of ControlModules again; nil removes them. It returns the names of all ControlModules that write at
-// the former or the new locations.
+// the previous or the new locations.
 func (x *Index) updateOutputs(change *Change, controlModules map[types.NamespacedName]*v1alpha1.ControlModule) []string {
 	resolver := newResolver(x.modulesIn(change.Object.GetNamespace()))
 	touched := sets.New[location]()
@@ -204,7 +204,7 @@ func (x *Index) updateOutputs(change *Change, controlModules map[types.Namespace
 	return names.UnsortedList()
 }
 
-// setMember replaces a ControlModule in the references, and returns the former version. Both may be nil.
+// setMember replaces a ControlModule in the references, and returns the previous version. Both may be nil.
 func (x *Index) setMember(key types.NamespacedName, added *member) (removed *member) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -228,13 +228,13 @@ func (x *Index) setMember(key types.NamespacedName, added *member) (removed *mem
 	return removed
 }
 
-// setModule replaces an IOModule in the references. A module without an object is removed.
+// setModule replaces an IOModule in the references. An IOModule without an object is removed.
 func (x *Index) setModule(key types.NamespacedName, module storedModule, onLine lineMember) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	inNamespace := x.modules[key.Namespace]
-	formerLine := line{key.Namespace, inNamespace[key.Name].hostPort}
-	removeFromList(x.lines, formerLine, func(m lineMember) bool { return m.name == key.Name })
+	previousLine := line{key.Namespace, inNamespace[key.Name].hostPort}
+	removeFromList(x.lines, previousLine, func(m lineMember) bool { return m.name == key.Name })
 	if module.hostPort != "" {
 		at := line{key.Namespace, module.hostPort}
 		x.lines[at] = append(x.lines[at], onLine)

@@ -179,7 +179,7 @@ func (s site) conflicts(controlModules ...string) []string {
 func pairsOf(conflicts []Conflict) []string {
 	var pairs []string
 	for _, c := range conflicts {
-		pairs = append(pairs, c.Older.ControlModule+c.Older.Name+" "+c.Younger.ControlModule+c.Younger.Name)
+		pairs = append(pairs, c.Older.ControlModule+c.Older.Name+" "+c.Newer.ControlModule+c.Newer.Name)
 	}
 	slices.Sort(pairs)
 	return pairs
@@ -310,8 +310,8 @@ func TestIndexMatchesSearchAfterGeneratedEvents(t *testing.T) {
 				s := &sites[random.IntN(len(sites))]
 				object := randomObject(random, s.namespace, version)
 				name := object.GetName()
-				former := s.objects[name]
-				if former != nil && random.IntN(4) == 0 {
+				previous := s.objects[name]
+				if previous != nil && random.IntN(4) == 0 {
 					object = nil
 				}
 				after := s.with(name, object)
@@ -320,7 +320,7 @@ func TestIndexMatchesSearchAfterGeneratedEvents(t *testing.T) {
 					proposed = x.Conflicts(object)
 					s.requireAnswers(t, x)
 				}
-				change := x.Update(former, object)
+				change := x.Update(previous, object)
 				require.NoError(t, change.Err)
 				requireReported(t, *s, after, change)
 				*s = after
@@ -333,7 +333,7 @@ func TestIndexMatchesSearchAfterGeneratedEvents(t *testing.T) {
 					measured := module.DeepCopy()
 					measured.ResourceVersion += "1"
 					require.Nil(t, x.Update(module, measured))
-					require.Same(t, measured, x.storedModule(keyOf(module)).object, "the former version stays in memory")
+					require.Same(t, measured, x.storedModule(keyOf(module)).object, "the previous version stays in memory")
 				}
 				for _, each := range sites {
 					each.requireAnswers(t, x)

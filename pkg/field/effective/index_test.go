@@ -122,23 +122,23 @@ func TestConflictsOfTwoTags(t *testing.T) {
 		{"two simulations", simulated, simulated, "x", "x", nil, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			younger := writer("younger", 2, "b", tc.addressB)
+			newer := writer("newer", 2, "b", tc.addressB)
 			if tc.change != nil {
-				tc.change(&younger.Spec.Tags[0])
+				tc.change(&newer.Spec.Tags[0])
 			}
 			older := writer("older", 1, "a", tc.addressA)
 			x := NewIndex()
-			for _, object := range []metav1.Object{younger, module("b", tc.b), older, module("a", tc.a)} {
+			for _, object := range []metav1.Object{newer, module("b", tc.b), older, module("a", tc.a)} {
 				x.Update(nil, object)
 			}
-			for _, c := range []*v1alpha1.ControlModule{younger, older} {
+			for _, c := range []*v1alpha1.ControlModule{newer, older} {
 				conflicts := x.Conflicts(c)
 				require.Equal(t, tc.same, len(conflicts) == 1, c.Name)
 				require.LessOrEqual(t, len(conflicts), 1, c.Name)
 				if tc.same {
-					assert.Equal(t, "younger", conflicts[0].Younger.Unit, c.Name)
+					assert.Equal(t, "newer", conflicts[0].Newer.Unit, c.Name)
 					assert.Equal(t, "older", conflicts[0].Older.Unit, c.Name)
-					assert.Contains(t, conflicts[0].String(), "tag younger/out writes the same output as tag older/out", c.Name)
+					assert.Contains(t, conflicts[0].String(), "tag newer/out writes the same output as tag older/out", c.Name)
 				}
 			}
 		})
@@ -224,7 +224,7 @@ func TestOwnTagsDoNotHideConflictsWithOthers(t *testing.T) {
 	x.Update(nil, module("press", modbusAt("tcp://192.0.2.1")))
 	x.Update(nil, writer("runs", 2, "press", "holding:1"))
 	conflicts := x.Conflicts(many("older", 1, func(int) string { return "holding:1" }))
-	assert.True(t, slices.ContainsFunc(conflicts, func(c Conflict) bool { return c.Younger.Unit == "runs" }),
+	assert.True(t, slices.ContainsFunc(conflicts, func(c Conflict) bool { return c.Newer.Unit == "runs" }),
 		"have %d conflicts, want one with the running Unit", len(conflicts))
 }
 
@@ -238,7 +238,7 @@ func TestManyWritersDoNotHideConflict(t *testing.T) {
 		x.Update(nil, writer(fmt.Sprintf("decoy-%d", i), i, "plc", fmt.Sprintf("ns=%d;s=X", 10+i)))
 	}
 	x.Update(nil, writer("older", 1000, "plc", "ns=2;s=X"))
-	assert.Len(t, x.Conflicts(writer("younger", 2000, "plc", "ns=2;s=X")), 1)
+	assert.Len(t, x.Conflicts(writer("newer", 2000, "plc", "ns=2;s=X")), 1)
 }
 
 // Req: S-07

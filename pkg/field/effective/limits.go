@@ -64,7 +64,7 @@ func (c Channels) checkSecondLimits(alarm *v1alpha1.TagAlarm, resolved *Resolved
 }
 
 // readableRange returns the lowest and the highest Good value of a tag, in engineering units. It ignores declared ranges, because devices
-// report values outside them. Without the module nothing is known: its channel may add a scaling.
+// report values outside them. Without the IOModule nothing is known: its channel may add a scaling.
 func (c Channels) readableRange(r *Resolved) (low, high float64, known bool) {
 	scaling := ScalingOf(r.Scaling)
 	dataType := driver.DataType(r.DataType)

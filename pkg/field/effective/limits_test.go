@@ -117,7 +117,7 @@ func TestLimitsOfFloatsAndDeviceScaledTags(t *testing.T) {
 		assert.Equal(t, tc.refused, have != "", "%s: %s", tc.tag.DataType, have)
 	}
 
-	// The module may come later, with a channel that scales the tag.
+	// The IOModule may come later, with a channel that scales the tag.
 	v := newVessel(v1alpha1.UnitSpec{CompleteWhen: &v1alpha1.TagCondition{Tag: "tank/out", Above: new(1e6)}})
 	assert.Len(t, v.config().CheckReferences(ReferencesOf(&v.unit), v.specOf), 1)
 	v.plc = nil

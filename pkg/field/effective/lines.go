@@ -11,10 +11,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// line is a host and port. Its modules share the connections and the time of one device or gateway.
+// line is a host and port. Its IOModules share the connections and the time of one device or gateway.
 type line struct{ namespace, hostPort string }
 
-// lineOf returns the line of a module, or the zero line.
+// lineOf returns the line of an IOModule, or the zero line.
 func lineOf(module *v1alpha1.IOModule) line {
 	if module == nil {
 		return line{}
@@ -29,7 +29,7 @@ func lineOf(module *v1alpha1.IOModule) line {
 // lineMember is an IOModule on a line.
 type lineMember struct {
 	name string
-	// probe is equal for modules with the same probe.
+	// probe is equal for devices with the same probe.
 	probe string
 	// maxConnections is the limit of the device, or 0 if unknown.
 	maxConnections int
@@ -37,7 +37,7 @@ type lineMember struct {
 	unitID int32
 }
 
-// placeOnLine returns the line of a module with its profile, and what the module means for that line. The module may be nil.
+// placeOnLine returns the line of an IOModule with its profile, and what the IOModule means for that line. The device may be nil.
 func placeOnLine(module *v1alpha1.IOModule) (line, lineMember) {
 	if module == nil {
 		return line{}, lineMember{}
@@ -100,7 +100,7 @@ func (x *Index) clientsOf(at line) lineClients {
 	return clients
 }
 
-// SharesConnection reports whether the device of a module has more clients than connections. Its clients are its probes, the existing
+// SharesConnection reports whether the device of an IOModule has more clients than connections. Its clients are its probes, the existing
 // Units that use it, and optionally one more runtime.
 func (x *Index) SharesConnection(module types.NamespacedName, unitExists func(name string) bool, oneMore bool) bool {
 	clients := x.clientsOf(line{module.Namespace, x.storedModule(module).hostPort})
@@ -121,7 +121,7 @@ func (x *Index) SharersOf(unit types.NamespacedName) []types.NamespacedName {
 	return keysIn(unit.Namespace, x.sharersOf(unit.Namespace, x.ModulesOf(unit)))
 }
 
-// sharersOf returns the names of the Units that use the line of one of the modules, if that line has a limit.
+// sharersOf returns the names of the Units that use the line of one of the IOModules, if that line has a limit.
 func (x *Index) sharersOf(namespace string, modules []string) []string {
 	lines := sets.New[line]()
 	for _, name := range modules {
@@ -134,7 +134,7 @@ func (x *Index) sharersOf(namespace string, modules []string) []string {
 	return units
 }
 
-// onLinesOf returns the names of the modules, and of all others on their lines.
+// onLinesOf returns the names of the IOModules, and of all others on their lines.
 func (x *Index) onLinesOf(modules []*v1alpha1.IOModule) map[string]bool {
 	names := map[string]bool{}
 	lines := sets.New[line]()

@@ -133,11 +133,11 @@ func ReferencesOf(spec *v1alpha1.UnitSpec) []Reference {
 	return all
 }
 
-// SpecLookup returns the specification of an IOModule with its profile, or nil. Its answer for a module must not change.
+// SpecLookup returns the specification of an IOModule with its profile, or nil. Its answer for an IOModule must not change.
 type SpecLookup func(module string) *v1alpha1.IOModuleSpec
 
-// NewSpecLookup returns the lookup for modules and their profiles. Both functions return nil for an object that does not exist.
-// They may read a cache that changes, so the lookup keeps its first answer for each module. It must not be called concurrently.
+// NewSpecLookup returns the lookup for IOModules and their profiles. Both functions return nil for an object that does not exist.
+// They may read a cache that changes, so the lookup keeps its first answer for each IOModule. It must not be called concurrently.
 func NewSpecLookup(
 	moduleOf func(name string) *v1alpha1.IOModule, profileOf func(namespace, name string) *v1alpha1.DeviceProfile,
 ) SpecLookup {
@@ -155,7 +155,7 @@ func NewSpecLookup(
 	}
 }
 
-// channels returns a function that parses equal channels only once. A module whose profile is missing is unknown.
+// channels returns a function that parses equal channels only once. An IOModule whose profile is missing is unknown.
 func (specOf SpecLookup) channels() func(module string) Channels {
 	byModule := map[string]Channels{}
 	distinct := map[ChannelsKey]Channels{}

@@ -44,16 +44,16 @@ func TestRewrittenNeighboursBelongToOneUnit(t *testing.T) {
 		x.Update(nil, module("quirks", modbusAt("tcp://plc", withWriteQuirks)))
 		x.Update(nil, module("plain", modbusAt("tcp://plc")))
 		older := writer("a", 1, "quirks", c.first, untypedOutput)
-		younger := writer("b", 2, c.module, c.second, untypedOutput)
-		younger.Spec.UnitRef.Name = c.unit
+		newer := writer("b", 2, c.module, c.second, untypedOutput)
+		newer.Spec.UnitRef.Name = c.unit
 		x.Update(nil, older)
-		assert.Len(t, x.Conflicts(younger), c.conflicts, c.name)
-		x.Update(nil, younger)
+		assert.Len(t, x.Conflicts(newer), c.conflicts, c.name)
+		x.Update(nil, newer)
 		assert.Len(t, x.Conflicts(older), c.conflicts, c.name)
 		taken := x.TakenOutputs(types.NamespacedName{Namespace: ns, Name: c.unit}, func(string) bool { return false })
 		assert.Len(t, taken, c.conflicts, c.name)
 		x.Update(older, nil)
-		x.Update(younger, nil)
+		x.Update(newer, nil)
 		assert.Empty(t, x.outputs.writers, c.name)
 	}
 }
@@ -113,13 +113,13 @@ func TestLaterBlockGetsOneOwner(t *testing.T) {
 	} {
 		x := NewIndex()
 		x.Update(nil, plain)
-		younger := writer("b", 2, "m", "holding:11", untypedOutput)
-		younger.Spec.UnitRef.Name = "b"
+		newer := writer("b", 2, "m", "holding:11", untypedOutput)
+		newer.Spec.UnitRef.Name = "b"
 		x.Update(nil, writer("a", 1, "m", "holding:10", untypedOutput))
-		x.Update(nil, younger)
-		assert.Empty(t, x.Conflicts(younger), name)
+		x.Update(nil, newer)
+		assert.Empty(t, x.Conflicts(newer), name)
 		addBlock(x)
-		assert.Len(t, x.Conflicts(younger), 1, name)
+		assert.Len(t, x.Conflicts(newer), 1, name)
 		assert.Len(t, x.TakenOutputs(types.NamespacedName{Namespace: ns, Name: "b"}, func(string) bool { return false }), 1, name)
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// SpecWithProfile returns the effective specification of a module.
-// The module's own settings override those of its profile, and its channels replace the profile's channels with the same names.
-// The result shares memory with both, and has no profileRef. Without a profile, or with one of another protocol, it is the module's own
+// SpecWithProfile returns the effective specification of an IOModule.
+// The IOModule's own settings override those of its profile, and its channels replace the profile's channels with the same names.
+// The result shares memory with both, and has no profileRef. Without a profile, or with one of another protocol, it is the IOModule's own
 // specification, whose profileRef shows that the profile is missing.
 func SpecWithProfile(module *v1alpha1.IOModuleSpec, profile *v1alpha1.DeviceProfileSpec) *v1alpha1.IOModuleSpec {
 	if profile == nil || profile.Protocol != module.Protocol {
@@ -22,7 +22,7 @@ func SpecWithProfile(module *v1alpha1.IOModuleSpec, profile *v1alpha1.DeviceProf
 	return &merged
 }
 
-// mergeChannels returns the profile's channels, in their order, and then the module's other channels.
+// mergeChannels returns the profile's channels, in their order, and then the IOModule's other channels.
 func mergeChannels(overrides, shared []v1alpha1.Channel) []v1alpha1.Channel {
 	if len(overrides) == 0 {
 		return shared
@@ -42,7 +42,7 @@ func mergeChannels(overrides, shared []v1alpha1.Channel) []v1alpha1.Channel {
 	return merged
 }
 
-// ProfileName returns the name of a module's profile, or "".
+// ProfileName returns the name of an IOModule's profile, or "".
 func ProfileName(module *v1alpha1.IOModuleSpec) string {
 	if module.ProfileRef == nil {
 		return ""
@@ -50,7 +50,7 @@ func ProfileName(module *v1alpha1.IOModuleSpec) string {
 	return module.ProfileRef.Name
 }
 
-// WithProfile returns a module with its effective specification. A nil profile does not exist.
+// WithProfile returns an IOModule with its effective specification. A nil profile does not exist.
 func WithProfile(module *v1alpha1.IOModule, profile *v1alpha1.DeviceProfile) *v1alpha1.IOModule {
 	if module == nil || profile == nil {
 		return module

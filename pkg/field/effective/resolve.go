@@ -19,7 +19,7 @@ import (
 type Resolved struct {
 	// Channel has the combined settings and the name of the tag.
 	v1alpha1.Channel
-	// Declared is the channel of the module, or nil.
+	// Declared is the channel of the IOModule, or nil.
 	Declared *v1alpha1.Channel
 	// Exponent is the channel of scaleFrom, or nil.
 	Exponent *v1alpha1.Channel

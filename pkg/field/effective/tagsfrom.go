@@ -109,7 +109,7 @@ func (c Channels) elements(channel *v1alpha1.Channel) iter.Seq[string] {
 }
 
 // TagsOf returns the tags that sources add to the explicit ones. An explicit tag keeps its name. Sources add no more tags when
-// their ControlModule has MaxTags, or the Unit has MaxUnitTags. channels returns the channels of a module.
+// their ControlModule has MaxTags, or the Unit has MaxUnitTags. channels returns the channels of an IOModule.
 func TagsOf(sources []Source, explicit []runtimeapi.TagKey, channels func(module string) Channels) iter.Seq[Tag] {
 	return func(yield func(Tag) bool) {
 		// names has the tags of each ControlModule until its last source. The names of all tags would take megabytes.
@@ -153,7 +153,7 @@ func TagsOf(sources []Source, explicit []runtimeapi.TagKey, channels func(module
 	}
 }
 
-// AllTags returns the explicit tags, and then those of the sources. specs has the existing modules by name, with their profiles.
+// AllTags returns the explicit tags, and then those of the sources. specs has the existing IOModules by name, with their profiles.
 func (c Config) AllTags(specs map[string]*v1alpha1.IOModuleSpec) iter.Seq[Tag] {
 	return func(yield func(Tag) bool) {
 		explicit := make([]runtimeapi.TagKey, len(c.Tags))

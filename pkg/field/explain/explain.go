@@ -116,7 +116,7 @@ func Module(module *v1alpha1.IOModule) Explanation {
 // Reason explains a reason without its IOModule, so Todo has HOST in place of the host. It returns no texts if the reason is unknown.
 func Reason(reason string) Explanation { return explanations[reason] }
 
-// Host returns the host of a module's device, or "".
+// Host returns the host of an IOModule's device, or "".
 func Host(module *v1alpha1.IOModule) string {
 	hostPort, _ := protocol.Connection(&module.Spec)
 	if at := strings.LastIndexByte(hostPort, ':'); at > 0 {

@@ -7,7 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// MetricsPath serves metrics. Those with names of modules or tags are only on the port with mutual TLS, all others only on the other port.
+// MetricsPath serves metrics. Those with names of IOModules or tags are only on the port with mutual TLS, all others only on the other
+// port.
 const MetricsPath = "/metrics"
 
 // HealthHandler serves /livez, /readyz and /metrics without client certificates, so it reveals nothing about the plant. The pod is ready

@@ -147,7 +147,7 @@ func TestHangingDriverDoesNotDelayOtherEditedModules(t *testing.T) {
 	})
 }
 
-// Users who may edit a module while its Unit runs must not be able to hide a Fault with frequent edits.
+// Users who may edit an IOModule while its Unit runs must not be able to hide a Fault with frequent edits.
 //
 // Req: S-07, P-16
 func TestFrequentEditsDoNotHideFault(t *testing.T) {

@@ -34,7 +34,7 @@ const (
 	maxAddress = 4 * 4096
 )
 
-// catalogue has the discovered channels of all modules.
+// catalogue has the discovered channels of all IOModules.
 type catalogue struct {
 	bootID string
 
@@ -70,8 +70,8 @@ func newCatalogue(bootID string) *catalogue {
 	return &catalogue{bootID: bootID, lists: map[string]*listing{}, seed: maphash.MakeSeed()}
 }
 
-// put stores the channels of a module and returns their summary. An unchanged list keeps its revision, so that clients can continue to read
-// its pages.
+// put stores the channels of an IOModule and returns their summary. An unchanged list keeps its revision, so that clients can continue to
+// read its pages.
 func (c *catalogue) put(m device.Module, generation int64, list driver.ChannelList, now time.Time) probeapi.ChannelSummary {
 	complete(&list, m.Spec.Channels)
 	c.mu.Lock()
@@ -108,7 +108,7 @@ func (c *catalogue) put(m device.Module, generation int64, list driver.ChannelLi
 	return probeapi.ChannelSummary{Revision: l.revision, Count: len(list.Items), Refused: l.refused, Truncated: list.Truncated}
 }
 
-// share returns the equal list of another module, if there is one.
+// share returns the equal list of another IOModule, if there is one.
 func (c *catalogue) share(items []driver.ChannelInfo) (_ []driver.ChannelInfo, release func()) {
 	var hash maphash.Hash
 	hash.SetSeed(c.seed)
@@ -126,7 +126,7 @@ func (c *catalogue) share(items []driver.ChannelInfo) (_ []driver.ChannelInfo, r
 	return shared, release
 }
 
-// remove removes the channels of a module.
+// remove removes the channels of an IOModule.
 func (c *catalogue) remove(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -137,7 +137,7 @@ func (c *catalogue) remove(name string) {
 	}
 }
 
-// page returns a page of a module's channels.
+// page returns a page of an IOModule's channels.
 func (c *catalogue) page(name string, query probeapi.ChannelQuery) (*probeapi.ChannelPage, *wire.Error) {
 	c.mu.Lock()
 	l := c.lists[name]

@@ -186,7 +186,7 @@ func (p *Probe) share(ctx context.Context, to probeapi.Target) (s *supervisor, j
 	p.mu.Unlock()
 	if s != nil {
 		if to.Device != "" && to.Device != probeapi.DeviceOf(&s.module.Spec) {
-			return nil, nil, nil, notSupervised("this probe has other connection settings for module %s", s.module.Name)
+			return nil, nil, nil, notSupervised("this probe has other connection settings for IOModule %s", s.module.Name)
 		}
 		if joined, leave, ok := s.sharing.join(ctx); ok {
 			return s, joined, leave, nil
@@ -198,11 +198,11 @@ func (p *Probe) share(ctx context.Context, to probeapi.Target) (s *supervisor, j
 	case s != nil, known && state.UID == uid:
 		return nil, nil, nil, replacingError()
 	}
-	return nil, nil, nil, notSupervised("this probe has no module with UID %q", uid)
+	return nil, nil, nil, notSupervised("this probe has no IOModule with UID %q", uid)
 }
 
 func unusable(cause error) *wire.Error {
-	return notSupervised("this probe cannot use the module: %s", driver.CauseOf(cause))
+	return notSupervised("this probe cannot use the IOModule: %s", driver.CauseOf(cause))
 }
 
 func notSupervised(format string, args ...any) *wire.Error {
@@ -211,7 +211,7 @@ func notSupervised(format string, args ...any) *wire.Error {
 
 // replacingError is the error of a request whose supervisor has ended. The next request uses the new one.
 func replacingError() *driver.Error {
-	return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the module's configuration is being updated")}
+	return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the IOModule's configuration is being updated")}
 }
 
 // replacingErrorIfEnded returns replacingError if the supervisor has ended, because err then is not an error of the device.
@@ -241,7 +241,7 @@ func callAsReader[A any](
 		}
 		defer func() {
 			if driver.IsForCondition(ctx) {
-				s.RecordBeside(err)
+				s.RecordConcurrent(err)
 			}
 			s.precedence.endRead(ctx, err)
 		}()

@@ -38,7 +38,7 @@ func post(t *testing.T, url string, body any) (int, string) {
 	return response.StatusCode, strings.TrimSpace(string(text))
 }
 
-// shared returns a site with one module, uid-a, its device, and the address of the probe's API.
+// shared returns a site with one IOModule, uid-a, its device, and the address of the probe's API.
 func shared(t *testing.T) (*site, *fakeDevice, string) {
 	t.Helper()
 	s := newSite(t)
@@ -219,7 +219,7 @@ func TestDeviceRequestsNeedSupervisedModule(t *testing.T) {
 	if response.StatusCode != http.StatusMethodNotAllowed && response.StatusCode != http.StatusNotFound {
 		t.Errorf("GET: %d", response.StatusCode)
 	}
-	// The state of removed and corrected modules must not stay.
+	// The state of removed and corrected IOModules must not stay.
 	s.apply(t, entry("broken", "tcp://b", 2))
 	code, answer := post(t, url+probeapi.CheckPath("uid-broken"), probeapi.CheckRequest{})
 	assert.Equal(t, http.StatusOK, code, "the corrected module")

@@ -22,8 +22,8 @@ const (
 	maxRetry   = 5 * time.Minute
 )
 
-// discovery discovers the channels of one module after it is Online. It runs beside the checks and never delays them. Only the supervisor's
-// goroutine uses its fields.
+// discovery discovers the channels of one IOModule after it is Online. It runs beside the checks and never delays them. Only the
+// supervisor's goroutine uses its fields.
 type discovery struct {
 	// slots limits the discoveries of the whole probe.
 	slots     chan struct{}
@@ -85,7 +85,7 @@ func (s *supervisor) discover(ctx context.Context) (list driver.ChannelList, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, discoveryTime)
 	defer cancel()
-	// Release the slot after the timeout and not when the driver returns: a driver that hangs must not block other modules.
+	// Release the slot after the timeout and not when the driver returns: a driver that hangs must not block other IOModules.
 	context.AfterFunc(ctx, func() { <-s.discovery.slots })
 	list, err = func() (list driver.ChannelList, err error) {
 		defer s.Recover(&err)
@@ -133,12 +133,12 @@ func (s *supervisor) recordDiscovery(now time.Time, result discoveryResult) {
 	s.publish()
 }
 
-// channelPage returns a page of the channels of a module, by UID or name, without values.
+// channelPage returns a page of the channels of an IOModule, by UID or name, without values.
 func (p *Probe) channelPage(module string, query probeapi.ChannelQuery) (*probeapi.ChannelPage, *wire.Error) {
 	state, ok := p.states.find(module)
 	if !ok {
 		return nil, &wire.Error{
-			Code: http.StatusNotFound, Reason: wire.ErrorNotFound, Message: fmt.Sprintf("this probe has no module %q", module),
+			Code: http.StatusNotFound, Reason: wire.ErrorNotFound, Message: fmt.Sprintf("this probe has no IOModule %q", module),
 		}
 	}
 	page, failure := p.catalogue.page(state.Name, query)
@@ -148,7 +148,7 @@ func (p *Probe) channelPage(module string, query probeapi.ChannelQuery) (*probea
 	return page, failure
 }
 
-// missingChannelsReason returns why the channels of a module are not known.
+// missingChannelsReason returns why the channels of an IOModule are not known.
 func missingChannelsReason(state probeapi.ModuleState) string {
 	switch {
 	case state.Channels.Reason != "":

@@ -230,7 +230,7 @@ func TestDiscoveryEndsWithFaultAndRemovalOfModule(t *testing.T) {
 	})
 }
 
-// A hostile device must stop neither the probe nor the supervision of its module.
+// A hostile device must stop neither the probe nor the supervision of its IOModule.
 func TestDriverPanicsAffectOnlyTheirModule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 )
 
-// metrics are metrics without module names, because everyone may read them.
+// metrics are metrics without IOModule names, because everyone may read them.
 type metrics struct {
 	checks       *prometheus.CounterVec
 	discoveries  *prometheus.CounterVec
@@ -48,12 +48,12 @@ func newMetrics(registry *prometheus.Registry, p *Probe) *metrics {
 		}),
 		watches: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "fieldplane_probe_watches",
-			Help: "Clients that watch the states of modules.",
+			Help: "Clients that watch the states of devices.",
 		}),
 	}
 	registry.MustRegister(m.checks, m.discoveries, m.requests, m.duration, m.configErrors, m.watches,
 		&modulesCollector{probe: p, desc: prometheus.NewDesc(
-			"fieldplane_probe_modules", "Modules by state.", []string{"state"}, nil)},
+			"fieldplane_probe_modules", "Devices by state.", []string{"state"}, nil)},
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "fieldplane_probe_config_valid",
 			Help: "1 if the newest config file is valid and active.",
@@ -94,7 +94,7 @@ func (m *metrics) requested(request string, err error) {
 	m.requests.WithLabelValues(request, reason).Inc()
 }
 
-// modulesCollector counts the modules by state.
+// modulesCollector counts the devices by state.
 type modulesCollector struct {
 	probe *Probe
 	desc  *prometheus.Desc
@@ -121,11 +121,11 @@ func (c *modulesCollector) Collect(out chan<- prometheus.Metric) {
 	}
 }
 
-// maxModuleSeries is the maximum number of modules with their own series, in the order of their names. It limits the load on the metrics
+// maxModuleSeries is the maximum number of IOModules with their own series, in the order of their names. It limits the load on the metrics
 // collector.
 const maxModuleSeries = 2000
 
-// moduleMetrics are the counters of one module since the probe first supervised its device.
+// moduleMetrics are the counters of one IOModule since the probe first supervised its device.
 type moduleMetrics struct {
 	mu       sync.Mutex
 	checks   uint64
@@ -155,7 +155,7 @@ func (m *moduleMetrics) connected() {
 	m.connects++
 }
 
-// modulesMetrics are metrics with module names. They are served only over mutual TLS.
+// modulesMetrics are metrics with IOModule names. They are served only over mutual TLS.
 type modulesMetrics struct {
 	duration, failures, connects *prometheus.Desc
 
@@ -166,11 +166,11 @@ type modulesMetrics struct {
 func newModulesMetrics() *modulesMetrics {
 	return &modulesMetrics{
 		duration: prometheus.NewDesc("fieldplane_probe_module_check_duration_seconds",
-			"Number and total duration of checks of a module's device.", []string{"module"}, nil),
+			"Number and total duration of checks of a device.", []string{"module"}, nil),
 		failures: prometheus.NewDesc("fieldplane_probe_module_check_failures_total",
-			"Checks of a module's device that failed or were not possible (NotMeasured).", []string{"module", "reason"}, nil),
+			"Checks of a device that failed or were not possible (NotMeasured).", []string{"module", "reason"}, nil),
 		connects: prometheus.NewDesc("fieldplane_probe_module_connects_total",
-			"How often a module's device became connected.", []string{"module"}, nil),
+			"How often a device became connected.", []string{"module"}, nil),
 		modules: map[string]*moduleMetrics{},
 	}
 }

@@ -31,7 +31,7 @@ type Options struct {
 	Stalled func(since time.Time) time.Duration
 }
 
-// Probe supervises the modules of the current config.
+// Probe supervises the IOModules of the current config.
 type Probe struct {
 	options   Options
 	states    *states
@@ -45,21 +45,21 @@ type Probe struct {
 	// applyMu serializes Apply and Stop.
 	applyMu     sync.Mutex
 	supervisors map[string]*supervisor
-	// broken are the modules that cannot be supervised, by name.
+	// broken are the IOModules that cannot be supervised, by name.
 	broken  map[string]device.Module
 	started uint64
 
 	mu          sync.Mutex
 	configHash  string
 	configError string
-	// shared are the supervisors whose devices clients may use. refused are the errors of broken modules. Both are by UID.
+	// shared are the supervisors whose devices clients may use. refused are the errors of broken IOModules. Both are by UID.
 	shared  map[string]*supervisor
 	refused map[string]*driver.Error
-	// writes has the order of writes to each module, by name.
+	// writes has the order of writes to each IOModule, by name.
 	writes map[string]*writeOrder
 }
 
-// New returns a probe without modules.
+// New returns a probe without IOModules.
 func New(o Options) *Probe {
 	p := &Probe{
 		options:     o,
@@ -77,9 +77,9 @@ func New(o Options) *Probe {
 	return p
 }
 
-// Apply activates a config. Unchanged modules are not touched. A changed module opens its new device before it closes the old one, so that
-// both can share the connection. The state of a device stays as long as the module names the same device: an edit of its channels neither
-// clears a fault nor makes an Online device Unknown.
+// Apply activates a config. Unchanged IOModules are not touched. A changed IOModule opens its new device before it closes the old one, so
+// that both can share the connection. The state of a device stays as long as the IOModule names the same device: an edit of its channels
+// neither clears a fault nor makes an Online device Unknown.
 func (p *Probe) Apply(c *Config) {
 	p.applyMu.Lock()
 	defer p.applyMu.Unlock()
@@ -111,7 +111,7 @@ func (p *Probe) Apply(c *Config) {
 			replacements = append(replacements, e)
 		}
 	}
-	// Each module starts as soon as its own old supervisor has ended. It does not wait for others.
+	// Each IOModule starts as soon as its own old supervisor has ended. It does not wait for others.
 	stopped := make(chan replacement)
 	for _, e := range replacements {
 		go func() {
@@ -135,7 +135,7 @@ func (p *Probe) Apply(c *Config) {
 	}
 }
 
-// forget removes all data of a module.
+// forget removes all data of an IOModule.
 func (p *Probe) forget(name string) {
 	p.states.remove(name)
 	p.catalogue.remove(name)
@@ -145,7 +145,7 @@ func (p *Probe) forget(name string) {
 	delete(p.writes, name)
 }
 
-// removeBroken removes a module from the broken ones.
+// removeBroken removes an IOModule from the broken ones.
 func (p *Probe) removeBroken(m device.Module) {
 	delete(p.broken, m.Name)
 	p.mu.Lock()
@@ -153,17 +153,17 @@ func (p *Probe) removeBroken(m device.Module) {
 	delete(p.refused, m.UID)
 }
 
-// replacement is a new or changed module.
+// replacement is a new or changed IOModule.
 type replacement struct {
 	module device.Module
 	// device is the new device; err is set if there is none. With both, the device is that of the last valid entry.
 	device driver.Device
 	err    error
-	// old is nil if the module was not supervised.
+	// old is nil if the device was not supervised.
 	old *supervisor
 }
 
-// prepare opens the device of a module that is new or changed.
+// prepare opens the device of an IOModule that is new or changed.
 func (p *Probe) prepare(m device.Module) (e replacement, changed bool) {
 	e = replacement{module: m, old: p.supervisors[m.Name]}
 	broken, wasBroken := p.broken[m.Name]
@@ -202,7 +202,7 @@ func (p *Probe) reopen(s *supervisor) driver.Device {
 	return d
 }
 
-// startSupervisor starts to supervise a module whose old supervisor has ended.
+// startSupervisor starts to supervise a device whose old supervisor has ended.
 func (p *Probe) startSupervisor(e replacement) {
 	m := e.module
 	old := e.old
@@ -264,7 +264,7 @@ func (p *Probe) startSupervisor(e replacement) {
 	s.Start(s.run)
 }
 
-// reportBroken reports a module that cannot be supervised. Its state is Unknown (P-07).
+// reportBroken reports a device that cannot be supervised. Its state is Unknown (P-07).
 func (p *Probe) reportBroken(m device.Module, err error) {
 	p.broken[m.Name] = m
 	p.catalogue.remove(m.Name)
@@ -276,10 +276,10 @@ func (p *Probe) reportBroken(m device.Module, err error) {
 	p.mu.Lock()
 	p.refused[m.UID] = &driver.Error{Reason: driver.ReasonOf(err), Err: errors.New(driver.CauseOf(err))}
 	p.mu.Unlock()
-	p.options.Log.Info("Module cannot be supervised", "module", m.Name, "reason", state.Reason, "message", state.Message)
+	p.options.Log.Info("IOModule cannot be supervised", "module", m.Name, "reason", state.Reason, "message", state.Message)
 }
 
-// open opens a module's device. It returns a panic of the driver as an error.
+// open opens an IOModule's device. It returns a panic of the driver as an error.
 func (p *Probe) open(m device.Module) (d driver.Device, err error) {
 	defer device.Recover(&err, p.options.Log, m.Name)
 	return p.options.Open(m.Spec)
@@ -342,7 +342,7 @@ func (p *Probe) Info() probeapi.ProbeInfo {
 	}
 }
 
-// List returns the states of all modules.
+// List returns the states of all IOModules.
 func (p *Probe) List() probeapi.List {
 	return probeapi.List{Probe: p.Info(), Modules: p.states.list()}
 }

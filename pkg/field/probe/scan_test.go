@@ -69,9 +69,9 @@ func portOf(t *testing.T, address string) *int32 {
 
 func run(t *testing.T, spec v1alpha1.DeviceScanSpec, dial protocol.Dial, inUse ...string) probeapi.Scan {
 	t.Helper()
-	scan := v1alpha1.DeviceScan{Spec: spec}
-	v1alpha1.SetObjectDefaults_DeviceScan(&scan)
-	s, err := scan.New(&scan.Spec, inUse, dial)
+	object := v1alpha1.DeviceScan{Spec: spec}
+	v1alpha1.SetObjectDefaults_DeviceScan(&object)
+	s, err := scan.New(&object.Spec, inUse, dial)
 	require.NoError(t, err)
 	s.Run(t.Context())
 	return s.State()
@@ -309,14 +309,14 @@ func TestOlderVersionsRefuseEndpointsInUse(t *testing.T) {
 }
 
 func TestCancelledScanIsNotDone(t *testing.T) {
-	scan := v1alpha1.DeviceScan{
+	object := v1alpha1.DeviceScan{
 		Spec: v1alpha1.DeviceScanSpec{
 			Cidrs: []string{"192.0.2.0/24"}, Protocols: []v1alpha1.ScanProtocol{{Protocol: v1alpha1.ProtocolModbus}},
 		},
 	}
-	v1alpha1.SetObjectDefaults_DeviceScan(&scan)
+	v1alpha1.SetObjectDefaults_DeviceScan(&object)
 	ctx, cancel := context.WithCancel(t.Context())
-	s, err := scan.New(&scan.Spec, nil, func(ctx context.Context, _, _ string) (net.Conn, error) {
+	s, err := scan.New(&object.Spec, nil, func(ctx context.Context, _, _ string) (net.Conn, error) {
 		cancel()
 		<-ctx.Done()
 		return nil, ctx.Err()

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 )
 
-// Handler serves the modules' states, channels, devices and metrics. It must only be reachable over TLS with wire.ServerConfig.
+// Handler serves the IOModules' states, channels, devices and metrics. It must only be reachable over TLS with wire.ServerConfig.
 func (p *Probe) Handler() http.Handler {
 	modules := prometheus.NewRegistry()
 	modules.MustRegister(p.modules)
@@ -29,7 +29,7 @@ func (p *Probe) Handler() http.Handler {
 	return mux
 }
 
-// getChannels returns one page of a module's channels.
+// getChannels returns one page of an IOModule's channels.
 func (p *Probe) getChannels(r *http.Request) (*probeapi.ChannelPage, *wire.Error) {
 	parameters := r.URL.Query()
 	if parameters.Get("quirks") == "true" {
@@ -58,7 +58,7 @@ func (p *Probe) getChannels(r *http.Request) (*probeapi.ChannelPage, *wire.Error
 	return page, refusal
 }
 
-// quirksOf returns what the driver has observed about the device of a module, by UID or name.
+// quirksOf returns what the driver has observed about the device of an IOModule, by UID or name.
 func (p *Probe) quirksOf(module string) []quirk.Finding {
 	state, _ := p.states.find(module)
 	p.mu.Lock()
@@ -71,7 +71,7 @@ func (p *Probe) quirksOf(module string) []quirk.Finding {
 	return nil
 }
 
-// serveWatch sends all modules, then each change at once, and a heartbeat every period.
+// serveWatch sends all IOModules, then each change at once, and a heartbeat every period.
 func (p *Probe) serveWatch(w http.ResponseWriter, r *http.Request) {
 	modules, f := p.states.follow()
 	defer p.states.unfollow(f)

@@ -52,10 +52,10 @@ func (s *sharing) end() {
 	s.users.Wait()
 }
 
-// maxWriters is how many clients of one module are remembered, including those before a restart.
+// maxWriters is how many clients of one device are remembered, including those before a restart.
 const maxWriters = 64
 
-// writeOrder orders the writes to one module. It stays when the supervisor is replaced.
+// writeOrder orders the writes to one device. It stays when the supervisor is replaced.
 type writeOrder struct {
 	// lock has one element while a client writes.
 	lock chan struct{}

@@ -95,9 +95,9 @@ func TestUnknownFieldsOfConfigAreReported(t *testing.T) {
 			}
 			time.Sleep(10 * time.Second)
 			state := s.state(t, "a")
-			former := online(state) && strings.Contains(s.Info().ConfigError, skewtest.Field)
+			previous := online(state) && strings.Contains(s.Info().ConfigError, skewtest.Field)
 			unknown := !state.Found && strings.Contains(state.Message, skewtest.Field)
-			if !former && !unknown {
+			if !previous && !unknown {
 				t.Errorf("%s: %+v", path, state)
 			}
 		})

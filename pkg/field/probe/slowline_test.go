@@ -140,7 +140,7 @@ func (b *serialBus) stop(p *Probe) {
 	time.Sleep(time.Hour)
 }
 
-// watch checks ten times a second that all included modules are Online.
+// watch checks ten times a second that all included IOModules are Online.
 func watch(t *testing.T, p *Probe, during time.Duration, included func(probeapi.ModuleState) bool) {
 	t.Helper()
 	testkit.Consistently(t, during, 100*time.Millisecond, func() string {

@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 )
 
-// states has the state of every module and notifies followers of changes. A slow follower gets only the latest state of each module. It
+// states has the state of every IOModule and notifies followers of changes. A slow follower gets only the latest state of each device. It
 // never delays a supervisor.
 type states struct {
 	clock clock.PassiveClock
@@ -26,7 +26,7 @@ type moduleState struct {
 	staleAfter time.Duration
 }
 
-// follower collects the names of changed and removed modules until they are read.
+// follower collects the names of changed and removed IOModules until they are read.
 type follower struct {
 	dirty map[string]struct{}
 	// ready has one element while dirty is not empty.
@@ -37,7 +37,7 @@ func newStates(c clock.PassiveClock) *states {
 	return &states{clock: c, modules: map[string]moduleState{}, followers: map[*follower]struct{}{}}
 }
 
-// set stores a module's state. It notifies followers unless only MeasuredAt changed.
+// set stores an IOModule's state. It notifies followers unless only MeasuredAt changed.
 func (s *states) set(state probeapi.ModuleState, staleAfter time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -49,7 +49,7 @@ func (s *states) set(state probeapi.ModuleState, staleAfter time.Duration) {
 	}
 }
 
-// setGeneration updates the generation of a module whose supervision did not change.
+// setGeneration updates the generation of an IOModule whose supervision did not change.
 func (s *states) setGeneration(name string, generation int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,7 +62,7 @@ func (s *states) setGeneration(name string, generation int64) {
 	s.notify(name)
 }
 
-// remove removes a module.
+// remove removes an IOModule.
 func (s *states) remove(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,14 +80,14 @@ func (s *states) notify(name string) {
 	}
 }
 
-// list returns all modules, sorted by name.
+// list returns all IOModules, sorted by name.
 func (s *states) list() []probeapi.ModuleState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.listLocked()
 }
 
-// find returns a module by UID or name. A UID has priority.
+// find returns an IOModule by UID or name. A UID has priority.
 func (s *states) find(module string) (probeapi.ModuleState, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,14 +110,14 @@ func (s *states) listLocked() []probeapi.ModuleState {
 	return list
 }
 
-// at returns the state with the value of Stale at a time. A module that is not Found is never stale.
+// at returns the state with the value of Stale at a time. A device that is not Found is never stale.
 func (m moduleState) at(now time.Time) probeapi.ModuleState {
 	state := m.ModuleState
 	state.Stale = state.Found && now.Sub(state.MeasuredAt) > m.staleAfter
 	return state
 }
 
-// stale returns the names of stale modules, sorted.
+// stale returns the names of stale IOModules, sorted.
 func (s *states) stale() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,7 +132,7 @@ func (s *states) stale() []string {
 	return names
 }
 
-// follow returns all modules and a follower of later changes.
+// follow returns all IOModules and a follower of later changes.
 func (s *states) follow() ([]probeapi.ModuleState, *follower) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,7 +148,7 @@ func (s *states) unfollow(f *follower) {
 	delete(s.followers, f)
 }
 
-// changes returns the modules that changed or were removed since the last call.
+// changes returns the IOModules that changed or were removed since the last call.
 func (s *states) changes(f *follower) (changed []probeapi.ModuleState, removed []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

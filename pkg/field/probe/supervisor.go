@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 )
 
-// supervisor measures one module. Its device is used by the supervisor's goroutine, by its discovery, and by clients through sharing.
+// supervisor measures one IOModule. Its device is used by the supervisor's goroutine, by its discovery, and by clients through sharing.
 //
 // Times with the defaults (period 1 s, timeout 1 s, thresholds 3 and 2), see P-16. effective.FaultTime computes the first one for all
 // settings.
@@ -70,7 +70,7 @@ func (s *supervisor) publish() {
 	s.states.set(s.state, s.StaleAfter())
 }
 
-// unmeasuredState returns the state of a module before its first checks are complete: Unknown.
+// unmeasuredState returns the state of an IOModule before its first checks are complete: Unknown.
 func unmeasuredState(m device.Module, now time.Time) probeapi.ModuleState {
 	return probeapi.ModuleState{
 		Name:       m.Name,
@@ -182,7 +182,7 @@ func (s *supervisor) updateState(started time.Time, answer driver.Answer, err er
 		// The device may have been replaced without a Fault.
 		s.identification.due = now
 	}
-	// The first report of a connected device waits for its identity, so that a module has its baseline when it becomes Online.
+	// The first report of a connected device waits for its identity, so that an IOModule has its baseline when it becomes Online.
 	if s.identification.asked || !current.Connected {
 		s.publish()
 	}

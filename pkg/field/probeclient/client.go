@@ -22,7 +22,7 @@ const (
 	listTimeout = 10 * time.Second
 	// valuesTimeout is how long a page with values may take. The probe starts no read after 10 s, and one read may take some timeouts.
 	valuesTimeout = 30 * time.Second
-	// maxMessage limits one message and the size of all states together. 5000 modules with long texts need about 4 MiB. Users who can edit
+	// maxMessage limits one message and the size of all states together. 5000 devices with long texts need about 4 MiB. Users who can edit
 	// the namespace control the pod, and this process serves all namespaces.
 	maxMessage = 16 << 20
 	// maxPage limits a page of channels. A probe sends at most 4 MiB, and many pages may be read at once.
@@ -47,7 +47,7 @@ func New(address, namespace string, credentials wire.Credentials, dial wire.Dial
 	return &Client{requests: requests, devices: devices}
 }
 
-// List returns the states of all modules. It takes at most 10 s.
+// List returns the states of all IOModules. It takes at most 10 s.
 func (c *Client) List(ctx context.Context) (*probeapi.List, error) {
 	return wire.Call[probeapi.List](ctx, c.requests, wire.Request{Path: probeapi.ModulesPath, Timeout: listTimeout, Limit: maxMessage})
 }
@@ -57,7 +57,7 @@ func (c *Client) Scan(ctx context.Context) (*probeapi.Scan, error) {
 	return wire.Call[probeapi.Scan](ctx, c.requests, wire.Request{Path: probeapi.ScanPath, Timeout: listTimeout, Limit: maxScan})
 }
 
-// Channels returns one page of the channels of a module, by UID or name. It takes at most 10 s, or 30 s with values. The reason of a
+// Channels returns one page of the channels of an IOModule, by UID or name. It takes at most 10 s, or 30 s with values. The reason of a
 // *wire.Error is NotFound, NotDiscovered, or Expired if the channels were discovered again and the caller must start again.
 func (c *Client) Channels(ctx context.Context, module string, query probeapi.ChannelQuery) (*probeapi.ChannelPage, error) {
 	timeout := listTimeout
@@ -85,20 +85,21 @@ func (c *Client) Channels(ctx context.Context, module string, query probeapi.Cha
 // Update is the state of a probe after one message.
 type Update struct {
 	Probe probeapi.ProbeInfo
-	// Modules has all modules by name, with the current value of Stale. Callers must not change the map; each change comes with a new map.
+	// Modules has all IOModules by name, with the current value of Stale. Callers must not change the map; each change comes with a new
+	// map.
 	Modules map[string]probeapi.ModuleState
-	// Changed has the names of new and changed modules, Removed those of removed ones. Both are empty after a heartbeat without changes.
+	// Changed has the names of new and changed IOModules, Removed those of removed ones. Both are empty after a heartbeat without changes.
 	Changed, Removed []string
 }
 
 // Watch calls handle with the state of the probe, at first and after every message. It ends like wire.Watch. The caller must then treat
-// all modules as Unknown until the next Watch calls handle.
+// all IOModules as Unknown until the next Watch calls handle.
 func (c *Client) Watch(ctx context.Context, handle func(Update)) error {
 	var state Update
 	return wire.Watch(ctx, c.requests, probeapi.ModulesPath, maxMessage, func(event probeapi.Event) error {
 		state = next(state, event)
 		if size := sizeOf(state.Modules); size > maxMessage {
-			return fmt.Errorf("its modules take %d MiB, more than allowed", size>>20)
+			return fmt.Errorf("its IOModules take %d MiB, more than allowed", size>>20)
 		}
 		handle(state)
 		return nil

@@ -24,7 +24,7 @@ const (
 	marginShare = 10
 )
 
-// Check checks the device of a module. Check, Read and Write return a *wire.Error if the probe rejects the request, a
+// Check checks the device of an IOModule. Check, Read and Write return a *wire.Error if the probe rejects the request, a
 // *wire.ConnectError if no connection was made, and a *SilentError while the probe hangs.
 func (c *Client) Check(ctx context.Context, to probeapi.Target) (*probeapi.CheckResponse, error) {
 	return post[probeapi.CheckResponse](ctx, c, probeapi.CheckPath(to.UID), to.Device, func(milliseconds int64) any {
@@ -32,14 +32,14 @@ func (c *Client) Check(ctx context.Context, to probeapi.Target) (*probeapi.Check
 	})
 }
 
-// Identify asks the device of a module for its identity.
+// Identify asks the device of an IOModule for its identity.
 func (c *Client) Identify(ctx context.Context, to probeapi.Target) (*probeapi.IdentifyResponse, error) {
 	return post[probeapi.IdentifyResponse](ctx, c, probeapi.IdentifyPath(to.UID), to.Device, func(milliseconds int64) any {
 		return probeapi.CheckRequest{TimeoutMilliseconds: milliseconds}
 	})
 }
 
-// Read reads channels of a module. It passes on driver.OnSchedule, WithoutSubscription and WithoutWaiting.
+// Read reads channels of an IOModule. It passes on driver.OnSchedule, WithoutSubscription and WithoutWaiting.
 func (c *Client) Read(ctx context.Context, to probeapi.Target, channels []probeapi.Channel) (*probeapi.ReadResponse, error) {
 	response, err := post[probeapi.ReadResponse](ctx, c, probeapi.ReadPath(to.UID), to.Device, func(milliseconds int64) any {
 		return probeapi.ReadRequest{
@@ -54,7 +54,7 @@ func (c *Client) Read(ctx context.Context, to probeapi.Target, channels []probea
 	return response, err
 }
 
-// Write writes a value to a module. It sets the timeout of the request and never sends it twice. After an error other than
+// Write writes a value to a device. It sets the timeout of the request and never sends it twice. After an error other than
 // *wire.Error and *wire.ConnectError, the value may or may not have been written.
 func (c *Client) Write(ctx context.Context, to probeapi.Target, request probeapi.WriteRequest) (*probeapi.WriteResponse, error) {
 	return post[probeapi.WriteResponse](ctx, c, probeapi.WritePath(to.UID), to.Device, func(milliseconds int64) any {

@@ -30,7 +30,7 @@ func NewRemote(address string, client *Client, name string) *Remote {
 	return &Remote{address: address, client: client, name: name}
 }
 
-// Open returns the device of a module, by UID. The probe is unavailable while it has another device for the module than spec.
+// Open returns the device of an IOModule, by UID. The probe is unavailable while it has another device for the IOModule than spec.
 func (p *Remote) Open(uid string, spec *v1alpha1.IOModuleSpec) driver.Device {
 	d := &remoteDevice{probe: p, target: probeapi.Target{UID: uid, Device: probeapi.DeviceOf(spec)}, writing: make(chan struct{}, 1)}
 	d.ctx, d.cancel = context.WithCancel(context.Background())
@@ -40,7 +40,7 @@ func (p *Remote) Open(uid string, spec *v1alpha1.IOModuleSpec) driver.Device {
 // Close closes the connections.
 func (p *Remote) Close() { p.client.Close() }
 
-// remoteDevice is one module's device behind its probe.
+// remoteDevice is one IOModule's device behind its probe.
 type remoteDevice struct {
 	probe  *Remote
 	target probeapi.Target
@@ -183,8 +183,8 @@ func (d *remoteDevice) withTimeout(ctx context.Context) (context.Context, contex
 // driverError converts an error of the connection to the probe. The text stays the same while the cause does.
 func (d *remoteDevice) driverError(err error) *driver.Error {
 	if d.probe.address == "" {
-		// The module is new. Its device is not lost before its probe is known.
-		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the address of the module's probe is not known yet")}
+		// The IOModule is new. Its device is not lost before its probe is known.
+		return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the address of the IOModule's probe is not known yet")}
 	}
 	probe := "the probe at " + d.probe.address
 	if silent, ok := errors.AsType[*SilentError](err); ok {

@@ -33,7 +33,7 @@ import (
 // network connects the clients and servers of these tests in memory, so that synctest controls their timeouts.
 var network testnet.Network
 
-// startProbe starts a probe of site-a with one module, uid-a, for plc. open returns the device through the probe.
+// startProbe starts a probe of site-a with one IOModule, uid-a, for plc. open returns the device through the probe.
 func startProbe(
 	t *testing.T, plc *modbustest.Device, wrap func(http.Handler) http.Handler,
 ) (open func(pair probetest.Pair) driver.Device, ca *probetest.Authority, stop func()) {

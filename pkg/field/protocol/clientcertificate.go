@@ -18,7 +18,7 @@ const (
 	ClientCertificateKey = "opcua-application.crt"
 )
 
-// UsesClientCertificate reports whether a module's protocol has client certificates. It ignores the security settings, so that users can
+// UsesClientCertificate reports whether an IOModule's protocol has client certificates. It ignores the security settings, so that users can
 // install the certificate on the device before they change them.
 func UsesClientCertificate(module *v1alpha1.IOModule) bool { return module.Spec.OPCUA != nil }
 

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// timeout is the default request timeout of a module.
+	// timeout is the default request timeout of an IOModule.
 	timeout = time.Second
 	// malformed is an address that no protocol accepts.
 	malformed = "not an address["
@@ -67,7 +67,7 @@ func TestEveryProtocolConforms(t *testing.T) {
 	}
 }
 
-// rig is an open module for a fixture. A scan has found its settings.
+// rig is an open device for a fixture. A scan has found its settings.
 type rig struct {
 	*testing.T
 	fixture
@@ -145,7 +145,7 @@ func (r *rig) requireRecovery() {
 	require.Eventually(r, func() bool { return r.check() == nil }, 5*timeout, timeout)
 }
 
-// set changes one of the module's connection settings by its JSON name.
+// set changes one of the IOModule's connection settings by its JSON name.
 func (r *rig) set(name string, value any) {
 	patch, err := json.Marshal(map[v1alpha1.Protocol]any{r.row.Name: map[string]any{name: value}})
 	require.NoError(r, err)

@@ -30,7 +30,7 @@ type Driver struct {
 	open      func(spec *v1alpha1.IOModuleSpec) (driver.Device, error)
 }
 
-// Open creates the device of a module without connecting. The defaults of spec must be set. Its errors are *driver.Error.
+// Open creates the device of an IOModule without connecting. The defaults of spec must be set. Its errors are *driver.Error.
 func (d Driver) Open(spec *v1alpha1.IOModuleSpec) (driver.Device, error) {
 	if d.open == nil {
 		return nil, &driver.Error{Reason: driver.ReasonNotSupported, Err: fmt.Errorf("spec.protocol %q is not supported", spec.Protocol)}

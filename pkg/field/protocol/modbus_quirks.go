@@ -16,10 +16,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
-// maxRequestDelay limits how long one module's pause can delay a hold on its line.
+// maxRequestDelay limits how long one IOModule's pause can delay a hold on its line.
 const maxRequestDelay = time.Second
 
-// validateModbusQuirks checks the settings that modules and profiles share.
+// validateModbusQuirks checks the settings that IOModules and profiles share.
 func validateModbusQuirks(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorList {
 	_, errs := modbusWriteSettings(spec, path)
 	if delay := requestDelay(spec); delay < 0 || delay > maxRequestDelay {
@@ -68,7 +68,7 @@ func modbusWriteSettings(spec *v1alpha1.IOModuleSpec, path *field.Path) (address
 	return settings, errs
 }
 
-// inheritModbusSettings adds the settings of a profile that a module does not set.
+// inheritModbusSettings adds the settings of a profile that an IOModule does not set.
 func inheritModbusSettings(module, profile *v1alpha1.ModbusSettings) {
 	module.WordOrder = cmp.Or(module.WordOrder, profile.WordOrder)
 	module.CloseAfterPoll = cmp.Or(module.CloseAfterPoll, profile.CloseAfterPoll)
@@ -89,7 +89,7 @@ func inheritModbusSettings(module, profile *v1alpha1.ModbusSettings) {
 	}
 }
 
-// modbusWritesKey returns Layout.Writes, or nil without settings for writes. The modules of a profile share the memory of its blocks.
+// modbusWritesKey returns Layout.Writes, or nil without settings for writes. The IOModules of a profile share the memory of its blocks.
 func modbusWritesKey(connection *v1alpha1.ModbusConnection) any {
 	type key struct {
 		coil, register int32

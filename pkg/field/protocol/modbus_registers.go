@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
-// addressing returns the notation of a module's addresses.
+// addressing returns the notation of an IOModule's addresses.
 func addressing(spec *v1alpha1.IOModuleSpec) address.Addressing {
 	if spec.Modbus == nil {
 		return address.ZeroBased
@@ -54,7 +54,7 @@ func newModbusRegisters(spec *v1alpha1.IOModuleSpec) Registers {
 	r := modbusRegisters{spec: spec}
 	r.writesDigest = sync.OnceValue(func() string { return modbusWritesDigest(spec.Modbus) })
 	r.writes = sync.OnceValue(func() address.WriteSettings {
-		// A module with invalid settings is neither stored nor opened.
+		// An IOModule with invalid settings is neither stored nor opened.
 		settings, _ := modbusWriteSettings(spec, nil)
 		return settings
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// NetworkOf returns the network columns for a module, or nil if it has no connection settings.
+// NetworkOf returns the network columns for an IOModule, or nil if it has no connection settings.
 func NetworkOf(spec *v1alpha1.IOModuleSpec) *Network {
 	if row := Of(spec); row.HasSettings(spec) {
 		return row.Network
@@ -17,7 +17,7 @@ func NetworkOf(spec *v1alpha1.IOModuleSpec) *Network {
 	return nil
 }
 
-// SettingsOf returns the connection settings of a module. They are empty for a simulation.
+// SettingsOf returns the connection settings of an IOModule. They are empty for a simulation.
 func SettingsOf(spec *v1alpha1.IOModuleSpec) Settings {
 	if network := NetworkOf(spec); network != nil {
 		return network.Settings(spec)
@@ -25,7 +25,7 @@ func SettingsOf(spec *v1alpha1.IOModuleSpec) Settings {
 	return Settings{}
 }
 
-// Connection returns the host:port of a module's device and its connection limit, or 0 without a limit. The host:port is empty for a
+// Connection returns the host:port of an IOModule's device and its connection limit, or 0 without a limit. The host:port is empty for a
 // simulation and for an invalid endpoint.
 func Connection(spec *v1alpha1.IOModuleSpec) (hostPort string, limit int) {
 	network := NetworkOf(spec)
@@ -45,7 +45,7 @@ func Connection(spec *v1alpha1.IOModuleSpec) (hostPort string, limit int) {
 	return hostPort, int(ptr.Deref(settings.MaxConnections, 0))
 }
 
-// SpecFor returns the specification of a new module for a device.
+// SpecFor returns the specification of a new IOModule for a device.
 func SpecFor(device *v1alpha1.FoundDevice) v1alpha1.IOModuleSpec {
 	spec := v1alpha1.IOModuleSpec{Protocol: device.Protocol}
 	if network := Of(&spec).Network; network != nil {
@@ -54,7 +54,7 @@ func SpecFor(device *v1alpha1.FoundDevice) v1alpha1.IOModuleSpec {
 	return spec
 }
 
-// ApplyProfile adds the connection settings of a profile to a module. It does not change memory that spec points to.
+// ApplyProfile adds the connection settings of a profile to an IOModule. It does not change memory that spec points to.
 func ApplyProfile(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DeviceProfileSpec) {
 	if network := NetworkOf(spec); network != nil && network.Profile != nil && network.Profile.HasSettings(profile) {
 		network.Profile.Apply(spec, profile)

@@ -22,7 +22,7 @@ type Protocol struct {
 	Name v1alpha1.Protocol
 	// Network describes how to reach a device. It is nil without a device.
 	Network *Network
-	// HasSettings reports whether a module has the field with the protocol's settings.
+	// HasSettings reports whether an IOModule has the field with the protocol's settings.
 	HasSettings func(spec *v1alpha1.IOModuleSpec) bool
 	// NewDriver returns the driver of one program.
 	NewDriver func(env Environment) Driver
@@ -65,13 +65,13 @@ type Network struct {
 	OutputDevice func(spec *v1alpha1.IOModuleSpec) string
 	// IdentityDevice distinguishes the devices that report an identity behind one host and port. A change resets the baseline.
 	IdentityDevice func(spec *v1alpha1.IOModuleSpec) string
-	// Access returns the normalized settings that identify the device and the access to it. A change resets the module's state.
+	// Access returns the normalized settings that identify the device and the access to it. A change resets the IOModule's state.
 	// All versions must return the same JSON, because it is part of the digest of a hold plan.
 	Access func(spec *v1alpha1.IOModuleSpec, hostPort string) any
 	// WriteTarget returns the settings that decide where a value is written. All versions must return the same text.
 	WriteTarget func(spec *v1alpha1.IOModuleSpec) string
 
-	// DescribeUnit is optional: it shows users which device behind the endpoint a module selects.
+	// DescribeUnit is optional: it shows users which device behind the endpoint an IOModule selects.
 	DescribeUnit func(spec *v1alpha1.IOModuleSpec) string
 	// DescribeSecurity is optional: it shows users how the connection is secured.
 	DescribeSecurity func(spec *v1alpha1.IOModuleSpec) string
@@ -82,14 +82,14 @@ type Network struct {
 	Scan func(ctx context.Context, target ScanTarget) []v1alpha1.FoundDevice
 	// ScansUnitIDs is true if Scan uses ScanTarget.UnitIDs.
 	ScansUnitIDs bool
-	// Configure sets the settings of a new module for a found device.
+	// Configure sets the settings of a new IOModule for a found device.
 	Configure func(spec *v1alpha1.IOModuleSpec, device *v1alpha1.FoundDevice)
 }
 
-// Settings are the connection settings of a module in a form that all protocols share.
+// Settings are the connection settings of an IOModule in a form that all protocols share.
 type Settings struct {
 	Endpoint string
-	// IdentityOnly is true if the module cannot have channels.
+	// IdentityOnly is true if the IOModule cannot have channels.
 	IdentityOnly bool
 	// MaxConnections is the number of connections that the device accepts, or nil without a limit.
 	MaxConnections *int32
@@ -116,13 +116,13 @@ type Layout struct {
 type Profile struct {
 	// HasSettings reports whether a profile has the field with the protocol's settings.
 	HasSettings func(profile *v1alpha1.DeviceProfileSpec) bool
-	// Apply replaces the module's settings with a copy that includes those of the profile.
+	// Apply replaces the IOModule's settings with a copy that includes those of the profile.
 	Apply func(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DeviceProfileSpec)
-	// Validate checks the settings that a new module has after Apply. path is that of the protocol's field.
+	// Validate checks the settings that a new IOModule has after Apply. path is that of the protocol's field.
 	Validate func(spec *v1alpha1.IOModuleSpec, path *field.Path) field.ErrorList
 }
 
-// Registers describes how the channels of one module occupy registers.
+// Registers describes how the channels of one IOModule occupy registers.
 type Registers interface {
 	// DataType returns the data type of a channel, or the default for its address.
 	DataType(channel driver.Channel) driver.DataType
@@ -136,7 +136,7 @@ type Registers interface {
 	Rewritten(channel driver.Channel) []driver.Output
 	// CheckRewrite returns why a channel cannot be written with its neighbours, or "". Drivers refuse such writes.
 	CheckRewrite(channel driver.Channel) string
-	// WriteSettings identifies the module's settings for writes, or is empty without any. All versions must return the same text.
+	// WriteSettings identifies the IOModule's settings for writes, or is empty without any. All versions must return the same text.
 	WriteSettings() string
 	// CheckText returns the rule that a text breaks in a number of registers, or "".
 	CheckText(text string, registers int) string
@@ -156,7 +156,7 @@ func NetworkNames() []string {
 	return names
 }
 
-// Of returns the row of a module.
+// Of returns the row of a device.
 func Of(spec *v1alpha1.IOModuleSpec) *Protocol { return Named(spec.Protocol) }
 
 // Named returns the row with a name. An invalid object or a newer server can have an unknown protocol: its row has no device.

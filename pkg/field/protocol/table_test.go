@@ -103,7 +103,7 @@ func TestRowsApplyAllProfileSettings(t *testing.T) {
 	}
 }
 
-// Any code may ask whether a module is a simulation: the answer is right for each new protocol.
+// Any code may ask whether an IOModule is a simulation: the answer is right for each new protocol.
 func TestOnlyTheTableNamesProtocols(t *testing.T) {
 	// Each of these has a feature that only one protocol has.
 	exceptions := map[string]string{

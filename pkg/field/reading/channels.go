@@ -34,7 +34,7 @@ type Result struct {
 // Read reads channels like driver.Device.
 type Read func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error)
 
-// Channels reads the values of listed channels of a module once, and returns one result for each. A declared channel has its declared
+// Channels reads the values of listed channels of an IOModule once, and returns one result for each. A declared channel has its declared
 // settings. Write-only channels, and those that the device refused at its discovery, are not read.
 func Channels(
 	ctx context.Context, c clock.PassiveClock, module *v1alpha1.IOModuleSpec, list []driver.ChannelInfo, portion int, read Read,

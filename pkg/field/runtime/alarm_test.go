@@ -134,7 +134,7 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 				}
 				s.apply(configFile([]string{moduleEntry("io", 1)}, limited("m/p", when)))
 				after(tc.measured)
-				former := []runtimeapi.Alarm{
+				previous := []runtimeapi.Alarm{
 					{
 						TagKey:   runtimeapi.TagKey{ControlModule: "m", Name: "p"},
 						Reason:   "OutsideLimits",
@@ -145,15 +145,15 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 					},
 					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "removed"}, Reason: "OutsideLimits", Message: "above 1"},
 				}
-				assert.NotNil(t, s.ResumeAlarms(former), "a standby runtime")
+				assert.NotNil(t, s.ResumeAlarms(previous), "a standby runtime")
 				assert.False(t, s.putState(1, tc.state, "").AlarmsKnown, "before it has the stored alarms")
-				require.Nil(t, s.ResumeAlarms(former))
+				require.Nil(t, s.ResumeAlarms(previous))
 				assert.True(t, s.ReportedState().AlarmsKnown)
 				after(time.Second)
 				s.wantAlarms(tc.first)
 				after(14 * time.Second)
 				// The stored alarms may be older than the decision of the runtime.
-				require.Nil(t, s.ResumeAlarms(former))
+				require.Nil(t, s.ResumeAlarms(previous))
 				s.wantAlarms(tc.later)
 			})
 		})
@@ -255,14 +255,14 @@ func TestEachLimitIsAnAlarm(t *testing.T) {
 func TestNewRuntimeResumesAlarmsOfOutputs(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		d := s.runWith(moduleEntry("io", 1), output("pump", ""), output("fan", ""))
-		former := func(name string) runtimeapi.Alarm {
+		previous := func(name string) runtimeapi.Alarm {
 			return runtimeapi.Alarm{
 				TagKey: runtimeapi.TagKey{ControlModule: "m", Name: name}, Reason: v1alpha1.ReasonSetpointNotKept,
-				Message: "former", Since: time.Now().Add(-time.Hour),
+				Message: "previous", Since: time.Now().Add(-time.Hour),
 			}
 		}
-		require.Nil(t, s.ResumeAlarms([]runtimeapi.Alarm{former("fan"), former("pump")}))
-		s.wantAlarms("m/fan former for 1h0m0s, m/pump former for 1h0m0s")
+		require.Nil(t, s.ResumeAlarms([]runtimeapi.Alarm{previous("fan"), previous("pump")}))
+		s.wantAlarms("m/fan previous for 1h0m0s, m/pump previous for 1h0m0s")
 		since := s.ReportedState().Alarms[1].Since
 		_, refusal := s.write("m/pump", "40")
 		require.Nil(t, refusal)

@@ -29,35 +29,35 @@ func (r *Runtime) Parse(data []byte) (*config.Config, error) {
 	return config.ParseNext(r.Config(), data)
 }
 
-// Apply activates a config. If it is not understood or its hold plan is incomplete, the former one stays in force until the Unit is Idle.
+// Apply activates a config. If it is not understood or its hold plan is incomplete, the previous one stays in force until the Unit is Idle.
 func (r *Runtime) Apply(c *config.Config) {
 	r.applyMu.Lock()
 	defer r.applyMu.Unlock()
-	former := r.formerConfig()
-	if former.Hash != "" && former.Unit.UID != c.Unit.UID && isa88.Active(r.outputs.State()) {
-		// The Unit was deleted and created again. The server ends this runtime, which must still be able to hold the former one.
-		r.outputs.SetUnit(former.Unit)
-		r.keep(configs{current: former, err: errors.New("the config is for another Unit, and the former one is not at rest")})
+	previous := r.previousConfig()
+	if previous.Hash != "" && previous.Unit.UID != c.Unit.UID && isa88.Active(r.outputs.State()) {
+		// The Unit was deleted and created again. The server ends this runtime, which must still be able to hold the previous one.
+		r.outputs.SetUnit(previous.Unit)
+		r.keep(configs{current: previous, err: errors.New("the config is for another Unit, and the previous one is not at rest")})
 		return
 	}
 	r.outputs.SetUnit(c.Unit)
-	err := c.CheckReplaces(former)
-	if err != nil && former.Unit.UID == c.Unit.UID && r.outputs.State() != isa88.Idle {
-		r.keep(configs{current: former, waiting: c, err: err})
+	err := c.CheckReplaces(previous)
+	if err != nil && previous.Unit.UID == c.Unit.UID && r.outputs.State() != isa88.Idle {
+		r.keep(configs{current: previous, waiting: c, err: err})
 		return
 	}
 	r.activate(configs{current: c, err: c.NotUnderstood})
 }
 
-// Refuse reports the error of a new config file. The former config stays in force.
+// Refuse reports the error of a new config file. The previous config stays in force.
 func (r *Runtime) Refuse(err error) {
 	r.applyMu.Lock()
 	defer r.applyMu.Unlock()
-	former := r.formerConfig()
-	if former != r.Config() {
-		r.outputs.SetUnit(former.Unit)
+	previous := r.previousConfig()
+	if previous != r.Config() {
+		r.outputs.SetUnit(previous.Unit)
 	}
-	r.keep(configs{current: former, err: err})
+	r.keep(configs{current: previous, err: err})
 }
 
 // applyWaiting activates a waiting config if the Unit is Idle.
@@ -82,7 +82,7 @@ func (r *Runtime) keep(next configs) {
 // activate puts a config in force. The caller holds applyMu.
 func (r *Runtime) activate(next configs) {
 	defer r.changes.Notify()
-	if r.outputs.StoodDown() {
+	if r.outputs.SteppedDown() {
 		r.configs.Store(&next)
 		return
 	}
@@ -117,8 +117,8 @@ func (r *Runtime) saveConfig(c *config.Config) {
 	}
 }
 
-// formerConfig returns the config in force, or else the one from before the restart of the program, or else an empty one.
-func (r *Runtime) formerConfig() *config.Config {
+// previousConfig returns the config in force, or else the one from before the restart of the program, or else an empty one.
+func (r *Runtime) previousConfig() *config.Config {
 	if r.Config().Hash == "" {
 		// A missing copy cannot be parsed.
 		data, _ := os.ReadFile(r.savedConfigPath())

@@ -101,7 +101,7 @@ func TestParseConfigKeepsValidEntriesBesideInvalidOnes(t *testing.T) {
 		{"no spec", `{"name":"io","uid":"u","generation":1}`, "spec is missing"},
 		{"a timeout that is too long", `{"name":"io","uid":"u","generation":1,"spec":{"protocol":"modbus","probe":{"timeout":"31s"}}}`,
 			"at most"},
-		{"named twice", moduleEntry("io", 1) + "," + moduleEntry("io", 2), "two modules"},
+		{"named twice", moduleEntry("io", 1) + "," + moduleEntry("io", 2), "two IOModules"},
 	} {
 		t.Run("module: "+c.name, func(t *testing.T) {
 			parsed, err := config.Parse([]byte(configFile([]string{c.module, moduleEntry("other", 1)})))

@@ -13,12 +13,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// output returns the entry of a tag of module io with the hold value 0.
+// output returns the entry of a tag of IOModule io with the hold value 0.
 func output(name, more string) string {
 	return tagEntry("m/"+name, "io", `"dataType":"int16","access":"ReadWrite","holdValue":"0"`+more)
 }
 
-// runWith starts a Unit with one module. The outputs pump and discharge are at 30.
+// runWith starts a Unit with one device. The outputs pump and discharge are at 30.
 func (s *site) runWith(module string, tags ...string) *fakeDevice {
 	d := s.device("uid-io")
 	d.set("pump", int16(30))

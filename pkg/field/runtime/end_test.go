@@ -30,8 +30,8 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 		{
 			name:    "runs, and has no standby runtime",
 			state:   isa88.Running,
-			least:   runtimeapi.TakeoverLimit,
-			most:    runtimeapi.TakeoverLimit + 2*time.Second,
+			least:   runtimeapi.SwitchoverLimit,
+			most:    runtimeapi.SwitchoverLimit + 2*time.Second,
 			written: true,
 		},
 		{
@@ -66,7 +66,7 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 				after(2 * time.Second)
 				if c.serverAway {
 					stop()
-					after(runtimeapi.Contact + time.Second)
+					after(runtimeapi.Lease + time.Second)
 				} else {
 					defer stop()
 				}

@@ -66,7 +66,7 @@ func newFake() *fakeDevice {
 
 var (
 	linkDown     = &driver.Error{Reason: driver.ReasonRefused, Err: errors.New("connection refused")}
-	probeUnknown = &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the address of the module's probe is not known yet")}
+	probeUnknown = &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("the address of the IOModule's probe is not known yet")}
 	probeLost    = &driver.Error{Reason: driver.ReasonProbeUnavailable, Err: errors.New("the probe cannot be reached")}
 )
 
@@ -212,7 +212,7 @@ func (f *fakeDevice) writes() string {
 	return text
 }
 
-// site is a runtime with fake devices, by the UID of their module.
+// site is a runtime with fake devices, by the UID of their IOModule.
 type site struct {
 	*Runtime
 	t       *testing.T

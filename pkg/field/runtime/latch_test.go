@@ -69,7 +69,7 @@ func TestLatchNeedsLostServerAndLostDevice(t *testing.T) {
 	}
 }
 
-// Req: P-16b (runtimeapi.Contact after the last desired state, even if the device was lost long before)
+// Req: P-16b (runtimeapi.Lease after the last desired state, even if the device was lost long before)
 func TestLatchComesAfterContactTime(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		stop := s.keepAlive()
@@ -80,7 +80,7 @@ func TestLatchComesAfterContactTime(t *testing.T) {
 		after(30 * time.Second)
 		stop()
 		s.putState(1, isa88.Running, "")
-		after(runtimeapi.Contact - time.Millisecond)
+		after(runtimeapi.Lease - time.Millisecond)
 		assert.Nil(t, s.ReportedState().Latch)
 		after(watchPeriod + 2*time.Millisecond)
 		assert.NotNil(t, s.ReportedState().Latch)

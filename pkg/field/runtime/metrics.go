@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// metrics are metrics without names of modules or tags, because everyone may read them.
+// metrics are metrics without names of IOModules or tags, because everyone may read them.
 type metrics struct {
 	exchanges     *prometheus.CounterVec
 	duration      prometheus.Histogram

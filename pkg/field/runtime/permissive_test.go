@@ -109,7 +109,7 @@ func TestRunEndsInEachStateThatRuns(t *testing.T) {
 			s.next(isa88.Restarting)
 		}, "3 H"},
 		"a new pod, later": {func(s *site, full func()) { s.replacePod(); s.next(isa88.Running); after(3 * time.Second); full() }, "3 H"},
-		"a new pod, before: the former runtime may have run the steps": {
+		"a new pod, before: the previous runtime may have run the steps": {
 			func(s *site, full func()) { full(); s.replacePod(); s.next(isa88.Running) }, "H",
 		},
 	} {
@@ -164,7 +164,7 @@ func TestDelaysSurviveChangeOfRuntime(t *testing.T) {
 					began := time.Now()
 					after(first)
 					file := string(s.Config().File)
-					former := runtimeapi.FormerDelays{Age: gap, Delays: s.ReportedState().Delays}
+					previous := runtimeapi.PreviousDelays{Age: gap, Delays: s.ReportedState().Delays}
 					s.stop()
 					after(gap)
 					if withServer {
@@ -173,7 +173,7 @@ func TestDelaysSurviveChangeOfRuntime(t *testing.T) {
 					s.boot()
 					s.apply(file)
 					if withServer {
-						s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.Delays = inJSON(former) })
+						s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.Delays = inJSON(previous) })
 					}
 					for s.ReportedState().Latch == nil && time.Since(began) < 3*delay {
 						after(100 * time.Millisecond)
@@ -191,7 +191,7 @@ func TestDelaysSurviveChangeOfRuntime(t *testing.T) {
 }
 
 // Req: E-06
-func TestFormerDelayOfOtherValueDoesNotCount(t *testing.T) {
+func TestPreviousDelayOfOtherValueDoesNotCount(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"interlocks":[{"name":"i","tag":"m/level","unchangedFor":"60s"}]`, time.Second)
 		s.next(isa88.Running)

@@ -25,7 +25,7 @@ func TestUnwatchedHoldsOnlyWithoutEarlierContact(t *testing.T) {
 	}{
 		"only the server has restarted":       {earlier: running},
 		"both have restarted":                 {earlier: running, restarts: true, holds: true},
-		"a standby of the former server":      {earlier: standby},
+		"a standby of the previous server":    {earlier: standby},
 		"a standby since after the power cut": {earlier: unwatchedStandby, holds: true},
 	} {
 		for _, state := range []isa88.State{isa88.Starting, isa88.Running, isa88.Restarting} {

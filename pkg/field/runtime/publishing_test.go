@@ -80,14 +80,14 @@ func TestRuntimePublishesValuesAgeAndLatch(t *testing.T) {
 }
 
 // Req: R-05
-func TestNewRuntimePublishesEndOfFormerAlarm(t *testing.T) {
+func TestNewRuntimePublishesEndOfPreviousAlarm(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		_, _, history := s.startBroker()
 		s.apply(publishingConfig(publishAll))
 		s.putState(1, isa88.Running, "")
-		former := runtimeapi.Alarm{TagKey: runtimeapi.ParseTagKey("tank/level"), Reason: v1alpha1.ReasonOutsideLimits, Since: time.Now()}
+		previous := runtimeapi.Alarm{TagKey: runtimeapi.ParseTagKey("tank/level"), Reason: v1alpha1.ReasonOutsideLimits, Since: time.Now()}
 		after(2 * time.Second)
-		require.Nil(t, s.ResumeAlarms([]runtimeapi.Alarm{former}))
+		require.Nil(t, s.ResumeAlarms([]runtimeapi.Alarm{previous}))
 		after(2 * time.Second)
 		assert.Contains(t, history.Current("Alarm"), `{"tag":"tank/level","reason":"OutsideLimits","active":false,`)
 	})
@@ -169,7 +169,7 @@ func TestWaitingConfigStillEndsPublishing(t *testing.T) {
 		for range 2 {
 			s.Refuse(assert.AnError)
 			after(5 * time.Second)
-			assert.Empty(t, consumer.TakeKinds(), "an unusable file must not restore the former settings")
+			assert.Empty(t, consumer.TakeKinds(), "an unusable file must not restore the previous settings")
 		}
 	})
 }

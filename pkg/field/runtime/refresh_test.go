@@ -86,8 +86,8 @@ func (i inverter) failWrites(answers bool) (end func()) {
 	}
 }
 
-func (i inverter) edit(former, changed string) {
-	i.apply(strings.Replace(string(i.Config().File), former, changed, 1))
+func (i inverter) edit(previous, changed string) {
+	i.apply(strings.Replace(string(i.Config().File), previous, changed, 1))
 }
 
 // Req: F-13
@@ -156,7 +156,7 @@ func TestEndedRefreshNeverResumes(t *testing.T) {
 		}, "the device was lost"},
 		"lost server": {comparedLimit, func(i inverter) {
 			i.loseServer()
-			after(runtimeapi.Contact)
+			after(runtimeapi.Lease)
 			i.limitsIn(0)
 			assert.Empty(i.t, i.limitsIn(13*time.Second))
 			i.next(isa88.Running)
@@ -306,7 +306,7 @@ func TestHoldValueIsRefreshedWithoutServer(t *testing.T) {
 		i.limitsIn(time.Minute)
 		assert.Regexp(t, "^0 0( 0)?$", i.limitsIn(10*time.Second))
 		i.next(isa88.Held, func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" })
-		assert.Empty(t, i.limitsIn(time.Minute), "after it has stood down")
+		assert.Empty(t, i.limitsIn(time.Minute), "after it has stepped down")
 	})
 }
 

@@ -38,7 +38,7 @@ const watchPeriod = 250 * time.Millisecond
 
 // Options are the dependencies of a Runtime.
 type Options struct {
-	// Open opens the device of a module without connecting. Its errors are *driver.Error.
+	// Open opens the device of an IOModule without connecting. Its errors are *driver.Error.
 	Open  func(config.Module) (driver.Device, error)
 	Clock clock.WithTicker
 	// Seed is the seed of the jitter.
@@ -120,7 +120,7 @@ func (r *Runtime) Run(ctx context.Context) {
 	defer running.Wait()
 	running.Go(func() { r.outputs.Run(ctx) })
 	for notify.Wait(ctx, r.options.Clock, watchPeriod, nil) {
-		if r.outputs.StoodDown() && !r.devices.Closed() {
+		if r.outputs.SteppedDown() && !r.devices.Closed() {
 			r.Stop()
 		}
 		r.applyWaiting()
@@ -214,7 +214,7 @@ func (r *Runtime) ReportedState() runtimeapi.ReportedState {
 	reported.Modules = r.devices.Connections()
 	r.alarms.AddTo(&reported)
 	reported.Publishing = r.publisher.Status()
-	reported.StoodDown = reported.StoodDown && r.devices.Closed()
+	reported.SteppedDown = reported.SteppedDown && r.devices.Closed()
 	return reported
 }
 
@@ -232,7 +232,7 @@ func (r *Runtime) Handler() http.Handler {
 }
 
 // HealthHandler returns pod.HealthHandler for this runtime. A standby runtime becomes ready only after it has taken over. Before that, the
-// PodDisruptionBudget of the Unit protects the former runtime.
+// PodDisruptionBudget of the Unit protects the previous runtime.
 func (r *Runtime) HealthHandler(registry *prometheus.Registry, ready func() error) http.Handler {
 	return pod.HealthHandler(registry, func() bool { return r.Info().ConfigHash != "" }, func() error {
 		if !r.outputs.IsActiveRuntime() {

@@ -154,7 +154,7 @@ func TestReloadKeepsUnchangedModulesAndTags(t *testing.T) {
 		assert.Equal(t, "- Bad_WaitingForInitialData", s.show("m/c"), "another scaling, at once")
 		unchanged("another scaling", "m/a", "m/x")
 
-		// Change the module.
+		// Change the IOModule.
 		s.apply(configFile([]string{
 			moduleEntry("io", 2, `{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"probe":{"period":"2s"}}`),
 			moduleEntry("other", 1),
@@ -362,9 +362,9 @@ func TestEachWriteHasItsOwnResult(t *testing.T) {
 		}
 		response, failure := s.Write(t.Context(), request)
 		require.Nil(t, failure)
-		assert.Equal(t, "0.5", response.Results[0].Former)
-		assert.Equal(t, "21.5", response.Results[1].Former)
-		assert.Empty(t, response.Results[4].Former)
+		assert.Equal(t, "0.5", response.Results[0].Previous)
+		assert.Equal(t, "21.5", response.Results[1].Previous)
+		assert.Empty(t, response.Results[4].Previous)
 		for i, w := range wanted {
 			r := response.Results[i]
 			got := r.Reason

@@ -241,8 +241,8 @@ func TestRepetitionOpensNoValve(t *testing.T) {
 		"a runtime that is older than the server": {func(s *site) {
 			s.next(isa88.Holding, func(d *runtimeapi.DesiredState) { d.Partial = true })
 		}, 1},
-		"a runtime that may be a former one": {func(s *site) {
-			after(runtimeapi.Contact)
+		"a runtime that may be a previous one": {func(s *site) {
+			after(runtimeapi.Lease)
 			s.device("uid-plc").set("level", uint16(93))
 		}, 0},
 	} {
@@ -275,7 +275,7 @@ func TestHoldKeepsItsOrderWithoutServer(t *testing.T) {
 }
 
 // Req: E-05
-func TestLateTakeoverGivesNoNewTime(t *testing.T) {
+func TestLateFailoverGivesNoNewTime(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.commandMachine(stopsWith(write("command", "4")))
 		obey(plc, false)
@@ -444,15 +444,15 @@ func TestPulseThatCannotEndIsNotSafe(t *testing.T) {
 }
 
 // Req: E-05, S-11
-func TestStopOfFormerRuntimeIsNoticed(t *testing.T) {
+func TestStopOfPreviousRuntimeIsNoticed(t *testing.T) {
 	doubled := func(d *runtimeapi.DesiredState) { d.Doubled = true }
 	for name, tc := range map[string]struct {
 		play    func(s *site, stop func())
 		noticed bool
 	}{
 		"while it may live":   {func(s *site, stop func()) { s.next(isa88.Running, doubled); after(time.Minute); stop() }, true},
-		"before the takeover": {func(s *site, stop func()) { stop(); s.replacePod(); s.next(isa88.Running, doubled) }, true},
-		"no former runtime":   {func(_ *site, stop func()) { stop() }, false},
+		"before the failover": {func(s *site, stop func()) { stop(); s.replacePod(); s.next(isa88.Running, doubled) }, true},
+		"no previous runtime": {func(_ *site, stop func()) { stop() }, false},
 		"a slow restart": {func(s *site, stop func()) {
 			stop()
 			s.next(isa88.Held, doubled)

@@ -245,7 +245,7 @@ func TestNewRuntimeRepeatsOnlyStopCommands(t *testing.T) {
 				s.next(tc.state)
 				after(time.Minute)
 				assert.Equal(t, tc.want, outline(plc), "%s in %s", s.pod, tc.state)
-				assert.Contains(t, inJSON(s.ReportedState()), "a former runtime may have begun it")
+				assert.Contains(t, inJSON(s.ReportedState()), "a previous runtime may have begun it")
 			})
 		}
 	}
@@ -267,8 +267,8 @@ func TestWhoExecutesStepsOfInterlock(t *testing.T) {
 		"a new runtime for a later trip": {
 			func(s *site, trip func()) { s.replacePod(); s.next(isa88.Running); after(2 * time.Second); trip() }, "21 22 H",
 		},
-		"beside a former runtime": {func(s *site, trip func()) { s.next(isa88.Running, doubled); trip() }, "21 22 H"},
-		"a command beside a former runtime": {
+		"beside a previous runtime": {func(s *site, trip func()) { s.next(isa88.Running, doubled); trip() }, "21 22 H"},
+		"a command beside a previous runtime": {
 			func(s *site, _ func()) { s.next(isa88.Running, doubled); s.next(isa88.Holding, doubled) }, "21 22 H",
 		},
 	} {
@@ -320,9 +320,9 @@ func TestOthersWaitForStepsOfActiveRuntime(t *testing.T) {
 }
 
 // Req: E-02
-func TestHandoverLosesAndRepeatsNoStep(t *testing.T) {
+func TestSwitchoverLosesAndRepeatsNoStep(t *testing.T) {
 	const completeWhen = `"completeWhen":{"tag":"m/flow","above":1,"for":"5s"}`
-	handover := func(d *runtimeapi.DesiredState) { d.Handover = true }
+	switchover := func(d *runtimeapi.DesiredState) { d.Switchover = true }
 	other := func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" }
 	set := func(s *site, address string, value uint16) {
 		s.device("uid-plc").set(address, value)
@@ -332,23 +332,23 @@ func TestHandoverLosesAndRepeatsNoStep(t *testing.T) {
 		play func(s *site)
 		want string
 	}{
-		"HOLD in the same message":   {func(s *site) { s.next(isa88.Holding, handover) }, "21 22 H"},
-		"the former runtime is lost": {func(s *site) { s.next(isa88.Holding) }, "21 22 R"},
-		"an interlock before it":     {func(s *site) { set(s, "level", 93); s.next(isa88.Running, handover) }, "21 22 R"},
+		"HOLD in the same message":     {func(s *site) { s.next(isa88.Holding, switchover) }, "21 22 H"},
+		"the previous runtime is lost": {func(s *site) { s.next(isa88.Holding) }, "21 22 R"},
+		"an interlock before it":       {func(s *site) { set(s, "level", 93); s.next(isa88.Running, switchover) }, "21 22 R"},
 		"a restart in the sequence": {func(s *site) {
-			s.next(isa88.Holding, handover)
+			s.next(isa88.Holding, switchover)
 			after(time.Second)
 			require.NoError(s.t, os.Remove(s.state))
 			s.restartProgram()
-			s.next(isa88.Holding, handover)
+			s.next(isa88.Holding, switchover)
 		}, "21 21 22 R"},
-		"a handover to a third runtime": {func(s *site) { s.next(isa88.Holding, handover, other); s.next(isa88.Holding) }, "21 22 R"},
+		"a switchover to a third runtime": {func(s *site) { s.next(isa88.Holding, switchover, other); s.next(isa88.Holding) }, "21 22 R"},
 		"completeWhen is true, but not for long enough": {func(s *site) {
 			set(s, "flow", 8)
 			s.restartProgram()
 			s.next(isa88.Running, other)
 			after(time.Second)
-			s.next(isa88.Running, handover)
+			s.next(isa88.Running, switchover)
 		}, "61 62 H"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -451,7 +451,7 @@ func TestNewRuntimeNoticesOutputsThatLostTheirStep(t *testing.T) {
 }
 
 // Req: E-02, S-11
-func TestHandoverComparesOnlyLaterReadings(t *testing.T) {
+func TestSwitchoverComparesOnlyLaterReadings(t *testing.T) {
 	for _, kept := range []bool{true, false} {
 		bubble(t, func(t *testing.T, s *site) {
 			plc := s.equip(`"sequences":{"start":[`+write("pump", "true")+`]}`, time.Second)
@@ -463,7 +463,7 @@ func TestHandoverComparesOnlyLaterReadings(t *testing.T) {
 			s.next(isa88.Running, func(d *runtimeapi.DesiredState) {
 				d.Started = v1alpha1.SequenceStart
 				d.Doubtful = true
-				d.Handover = true
+				d.Switchover = true
 			})
 			after(5 * time.Second)
 			assert.Equal(t, kept, len(s.ReportedState().Overwritten) == 0, "the device keeps the value of the step: %t", kept)

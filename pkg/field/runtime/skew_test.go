@@ -25,7 +25,7 @@ const fullConfig = `{"unit":{"name":"mixer","uid":"unit-1","generation":1},
 "tagsFrom":[{"controlModule":"m","ioModule":"io","channels":["*"]}]}`
 
 // Req: S-16
-func TestUnknownConfigLeavesFormerPlanInForce(t *testing.T) {
+func TestUnknownConfigLeavesPreviousPlanInForce(t *testing.T) {
 	next := strings.Replace(fullConfig, `"holdValue":"0"`, `"holdValue":"7"`, 1)
 	variants := skewtest.Variants([]byte(next))
 	variants["unknown access"] = []byte(strings.Replace(next, "ReadWrite", "Pulse", 1))
@@ -34,21 +34,21 @@ func TestUnknownConfigLeavesFormerPlanInForce(t *testing.T) {
 		t.Run(path, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				s.apply(fullConfig)
-				former := s.putState(1, isa88.Running, "")
-				require.Empty(t, former.Runtime.ConfigError)
+				previous := s.putState(1, isa88.Running, "")
+				require.Empty(t, previous.Runtime.ConfigError)
 				for range 2 {
 					s.apply(string(variant))
 					reported := s.putState(2, isa88.Holding, "e")
 					after(time.Second)
 					assert.NotEmpty(t, reported.Runtime.ConfigError)
-					assert.Equal(t, former.HoldPlan, reported.HoldPlan)
+					assert.Equal(t, previous.HoldPlan, reported.HoldPlan)
 					assert.Equal(t, "holding:0=0", s.device("uid-io").writes())
 					s.restartAsPod("")
 				}
 				s.apply(string(variant))
 				s.putState(3, isa88.Idle, "")
 				after(time.Second)
-				assert.NotEqual(t, former.HoldPlan, s.ReportedState().HoldPlan, "in Idle")
+				assert.NotEqual(t, previous.HoldPlan, s.ReportedState().HoldPlan, "in Idle")
 			})
 		})
 	}

@@ -21,7 +21,7 @@ const (
 	commandWord = `"dataType":"uint16","access":"Write"`
 )
 
-// runDevices runs a Unit with the given modules, logic and tags.
+// runDevices runs a Unit with the given IOModules, logic and tags.
 func (s *site) runDevices(modules []string, logic string, tags ...string) {
 	s.stop()
 	s.pod = "pod"
@@ -213,7 +213,7 @@ func TestPlannedMoveIgnoresTrueSafeWhen(t *testing.T) {
 		s.replacePod()
 		s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "pod" })
 		after(3 * time.Second)
-		s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.Handover, d.Doubled = true, true })
+		s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.Switchover, d.Doubled = true, true })
 		after(100 * time.Millisecond)
 		s.next(isa88.Running)
 		after(3 * time.Second)
@@ -222,7 +222,7 @@ func TestPlannedMoveIgnoresTrueSafeWhen(t *testing.T) {
 }
 
 // Req: E-05
-func TestFormerStopIsNoticedAfterDelay(t *testing.T) {
+func TestPreviousStopIsNoticedAfterDelay(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.commandMachine(stopsWith(write("command", "4")))
 		edit := strings.NewReplacer(`"period":"1h"`, `"period":"1s"`, `"in":["11"]`, `"in":["11"],"for":"3s"`)

@@ -159,7 +159,7 @@ func (w *walker) step() {
 
 // write sends a user's write. It must succeed only while the Unit runs and the server is in contact.
 func (w *walker) write() {
-	heard := time.Since(w.sentAt) <= runtimeapi.Contact
+	heard := time.Since(w.sentAt) <= runtimeapi.Lease
 	result, failure := w.site.write("m/set", "12.5")
 	latched := w.ReportedState().Latch != nil
 	allowed := w.state == isa88.Running && w.fresh && heard && !latched
@@ -222,7 +222,7 @@ func (w *walker) check() {
 			}
 		}
 	}
-	if isa88.Holdable(w.state) && lost && silent > runtimeapi.Contact+time.Second && !latched {
+	if isa88.Holdable(w.state) && lost && silent > runtimeapi.Lease+time.Second && !latched {
 		w.t.Errorf("have no latch in %s with a lost device and no desired state for %s", w.state, silent)
 	}
 	if holds && w.fresh && time.Since(w.changed) > 9*time.Second && !reported.Applied && w.since("io") > 9*time.Second {

@@ -40,7 +40,7 @@ func New(factory informers.SharedInformerFactory) (*Index, error) {
 	} {
 		registration, err := informer.AddEventHandler(handler)
 		if err != nil {
-			return nil, fmt.Errorf("index of modules: %w", err)
+			return nil, fmt.Errorf("index of IOModules: %w", err)
 		}
 		x.registrations = append(x.registrations, registration)
 	}
@@ -91,6 +91,6 @@ func (x *Index) Update(before, after metav1.Object) {
 
 func logPanic(change *effective.Change, err error) {
 	if err != nil {
-		klog.ErrorS(err, "The index of modules cannot handle an object", "object", klog.KObj(change.Object), "stack", panics.Stack(err))
+		klog.ErrorS(err, "The index of IOModules cannot handle an object", "object", klog.KObj(change.Object), "stack", panics.Stack(err))
 	}
 }

@@ -14,9 +14,9 @@ type ErrorReason string
 
 // Reasons of an Error, with their HTTP status.
 const (
-	// ErrorNotFound: the probe has no such module (404).
+	// ErrorNotFound: the probe has no such device (404).
 	ErrorNotFound ErrorReason = "NotFound"
-	// ErrorNotDiscovered: the module's channels are not known yet (409).
+	// ErrorNotDiscovered: the IOModule's channels are not known yet (409).
 	ErrorNotDiscovered ErrorReason = "NotDiscovered"
 	// ErrorExpired: the channels were discovered again since the page that returned this continue token (410).
 	ErrorExpired ErrorReason = "Expired"

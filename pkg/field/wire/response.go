@@ -8,7 +8,7 @@ import (
 )
 
 // maxValues limits the number of values in one document, counted by its commas. Three bytes of JSON ("{},") can take hundreds of bytes of
-// memory. A probe with 1000 modules needs 20,000 values, a runtime with 20,000 lost tags 240,000.
+// memory. A probe with 1000 IOModules needs 20,000 values, a runtime with 20,000 lost tags 240,000.
 const maxValues = 400_000
 
 // ReadResponse decodes a whole response of at most limit bytes. Users who can edit the namespace control the pod, and this process serves

@@ -17,9 +17,9 @@ const (
 	// StaleAfter is how long a peer may send nothing before its last document is outdated. A shorter interruption has no effect.
 	StaleAfter = 3 * Heartbeat
 
-	// maxPerSecond and maxAtOnce limit how many documents of a stream are read. Each document may cost a walk through a thousand modules,
+	// maxPerSecond and maxAtOnce limit how many documents of a stream are read. Each document may cost a walk through a thousand devices,
 	// and a compromised pod could keep this process busy. When a whole plant changes at once, a probe sends a thousand documents in a
-	// second. A slower reader then gets only the latest of each module.
+	// second. A slower reader then gets only the latest of each device.
 	maxPerSecond = 2000
 	maxAtOnce    = 4000
 )

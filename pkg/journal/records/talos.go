@@ -73,12 +73,12 @@ func (c Change) operation(old, updated *talos.MachineOperation) []*record {
 	if updated == nil {
 		return found
 	}
-	former := ptr.Deref(old, talos.MachineOperation{})
-	if former.Step != updated.Step {
-		add(string(updated.Step), updated, changeOf(stepField, former.Step, updated.Step)).Message = updated.Message
+	previous := ptr.Deref(old, talos.MachineOperation{})
+	if previous.Step != updated.Step {
+		add(string(updated.Step), updated, changeOf(stepField, previous.Step, updated.Step)).Message = updated.Message
 	}
-	if !equality.Semantic.DeepEqual(former.Consent, updated.Consent) {
-		effects := changesOf("status.operation.consent.", effectsOf(former.Consent), effectsOf(updated.Consent))
+	if !equality.Semantic.DeepEqual(previous.Consent, updated.Consent) {
+		effects := changesOf("status.operation.consent.", effectsOf(previous.Consent), effectsOf(updated.Consent))
 		r := add(physical.ActionWithdrawn, updated, effects)
 		if updated.Consent != nil {
 			r.Action = physical.ActionConsented
@@ -100,8 +100,8 @@ func effectsOf(consent *talos.Consent) talos.Consent {
 func (c Change) cluster() []*record {
 	old, cluster := versions[talos.TalosCluster](c)
 	var found []*record
-	addIfNew := func(former, at *metav1.Time, r record) {
-		if at != nil && !at.Equal(former) {
+	addIfNew := func(previous, at *metav1.Time, r record) {
+		if at != nil && !at.Equal(previous) {
 			r.Actor = c.Actor
 			found = append(found, &r)
 		}
@@ -114,17 +114,17 @@ func (c Change) cluster() []*record {
 	addIfNew(ptr.Deref(old.Status.Bootstrap, talos.ClusterBootstrap{}).CompletedAt, bootstrap.CompletedAt,
 		record{Type: physical.RecordMachine, Action: physical.ActionBootstrapped, Subject: bootstrap.MachineName})
 
-	former := ptr.Deref(old.Status.Backup, talos.BackupStatus{})
+	previous := ptr.Deref(old.Status.Backup, talos.BackupStatus{})
 	backup := ptr.Deref(cluster.Status.Backup, talos.BackupStatus{})
 	condition := ptr.Deref(meta.FindStatusCondition(cluster.Status.Conditions, talos.ConditionBackedUp), metav1.Condition{})
-	addIfNew(former.RequestedAt, backup.RequestedAt, record{Type: physical.RecordBackup, Action: physical.ActionRequested})
+	addIfNew(previous.RequestedAt, backup.RequestedAt, record{Type: physical.RecordBackup, Action: physical.ActionRequested})
 	addIfNew(
-		former.SucceededAt,
+		previous.SucceededAt,
 		backup.SucceededAt,
 		record{Type: physical.RecordBackup, Action: physical.ActionTaken, Subject: backup.Name},
 	)
 	addIfNew(
-		former.FailedAt,
+		previous.FailedAt,
 		backup.FailedAt,
 		record{Type: physical.RecordBackup, Action: physical.ActionFailed, Message: condition.Message},
 	)

@@ -102,7 +102,7 @@ func (in *inserter) lastAppend() time.Time {
 
 // jump moves the head beyond all numbers that may be used, and appends a gap unless it is nil.
 func (in *inserter) jump(ctx context.Context, known int64, gap *v1alpha1.JournalRecord) error {
-	skipped := jump{FormerHead: in.state.head, NextHead: nextHead(known, in.now)}
+	skipped := jump{PreviousHead: in.state.head, NextHead: nextHead(known, in.now)}
 	in.state.head = skipped.NextHead
 	in.state.appended = in.now.UnixMicro()
 	if err := skipped.insert(ctx, in.tx); err != nil || gap == nil {
@@ -215,9 +215,9 @@ func (in *inserter) finish(ctx context.Context) error {
 		}
 	}
 	for span, times := range in.spans {
-		_, err := in.tx.ExecContext(ctx, `INSERT INTO journal_spans AS former VALUES ($1, $2, $3) ON CONFLICT (span) DO UPDATE SET
-			earliest = CASE WHEN former.earliest < excluded.earliest THEN former.earliest ELSE excluded.earliest END,
-			latest = CASE WHEN former.latest > excluded.latest THEN former.latest ELSE excluded.latest END`,
+		_, err := in.tx.ExecContext(ctx, `INSERT INTO journal_spans AS stored VALUES ($1, $2, $3) ON CONFLICT (span) DO UPDATE SET
+			earliest = CASE WHEN stored.earliest < excluded.earliest THEN stored.earliest ELSE excluded.earliest END,
+			latest = CASE WHEN stored.latest > excluded.latest THEN stored.latest ELSE excluded.latest END`,
 			span, times.earliest, times.latest)
 		if err != nil {
 			return err

@@ -111,7 +111,7 @@ func checkLost(ctx context.Context, db querier, query journal.Query, head int64)
 		return err
 	}
 	for _, cursor := range []int64{query.After, query.Through} {
-		skipped := slices.ContainsFunc(jumps, func(j jump) bool { return j.FormerHead < cursor && cursor < j.NextHead })
+		skipped := slices.ContainsFunc(jumps, func(j jump) bool { return j.PreviousHead < cursor && cursor < j.NextHead })
 		if skipped || cursor > head || cursor < 0 {
 			return fmt.Errorf("%w: the journal has no position %d, for example because it was restored", journal.ErrExpired, cursor)
 		}

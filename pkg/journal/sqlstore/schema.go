@@ -124,17 +124,17 @@ func (s scope) insert(ctx context.Context, tx *sql.Tx) error {
 
 // jump is a row of journal_jumps.
 type jump struct {
-	FormerHead int64 `json:"formerHead"`
-	NextHead   int64 `json:"nextHead"`
+	PreviousHead int64 `json:"formerHead"`
+	NextHead     int64 `json:"nextHead"`
 }
 
 func readJumps(ctx context.Context, db querier) ([]jump, error) {
-	fields := func(j *jump) []any { return []any{&j.FormerHead, &j.NextHead} }
+	fields := func(j *jump) []any { return []any{&j.PreviousHead, &j.NextHead} }
 	return selectAll(ctx, db, fields, `SELECT former_head, next_head FROM journal_jumps`)
 }
 
 func (j jump) insert(ctx context.Context, tx *sql.Tx) error {
 	_, err := tx.ExecContext(ctx, `INSERT INTO journal_jumps VALUES ($1, $2)
-		ON CONFLICT (former_head) DO UPDATE SET next_head = excluded.next_head`, j.FormerHead, j.NextHead)
+		ON CONFLICT (former_head) DO UPDATE SET next_head = excluded.next_head`, j.PreviousHead, j.NextHead)
 	return err
 }

@@ -120,7 +120,7 @@ func (e *sqliteEngine) setAside() error {
 	return SetAside(e.file, suffix)
 }
 
-// SetAside adds a suffix to the name of a SQLite database, if it exists. It replaces a former database with that name.
+// SetAside adds a suffix to the name of a SQLite database, if it exists. It replaces a previous database with that name.
 func SetAside(file, suffix string) error {
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
 		return nil

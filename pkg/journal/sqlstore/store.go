@@ -143,12 +143,12 @@ func (s *Store) Close() error {
 }
 
 func (s *Store) disconnect() error {
-	former := s.connections
-	if former == nil {
+	previous := s.connections
+	if previous == nil {
 		return nil
 	}
 	s.connections = nil
-	return errors.Join(former.readers.Close(), former.writer.Close())
+	return errors.Join(previous.readers.Close(), previous.writer.Close())
 }
 
 // connect returns the connections, and replaces those that have found damage.
@@ -210,7 +210,7 @@ func (s *Store) write(ctx context.Context, change func(*sql.Tx, *state) error) e
 			if err := s.engine.lock(ctx, tx); err != nil {
 				return err
 			}
-			former, err := readState(ctx, tx)
+			previous, err := readState(ctx, tx)
 			if err != nil {
 				return err
 			}
@@ -218,8 +218,8 @@ func (s *Store) write(ctx context.Context, change func(*sql.Tx, *state) error) e
 			if err := s.engine.boundSize(ctx, tx, maintenanceBytes); err != nil {
 				return err
 			}
-			next := former
-			if err := change(tx, &next); err != nil || next == former {
+			next := previous
+			if err := change(tx, &next); err != nil || next == previous {
 				return err
 			}
 			return next.write(ctx, tx)

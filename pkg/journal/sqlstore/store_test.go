@@ -109,8 +109,8 @@ func ageLimitExpiresCursors(f *fixture) {
 	cursor := f.append()
 	f.append(newEntries(3*trimRecords, "north", "old")...)
 	time.Sleep(DefaultMaxAge / 2)
-	young := []journal.Entry{newEntry("north", ""), newEntry("south", "")}
-	f.append(young...)
+	recent := []journal.Entry{newEntry("north", ""), newEntry("south", "")}
+	f.append(recent...)
 	page, err := f.store.List(f.Context(), in("north"))
 	require.NoError(f, err)
 
@@ -119,7 +119,7 @@ func ageLimitExpiresCursors(f *fixture) {
 	require.NoError(f, err)
 	assert.Len(f, f.list(in("north")), 2*trimRecords+1, "one step deletes one batch")
 	assert.Zero(f, f.trim().TrimmedEarlyAt)
-	assert.Equal(f, uids(young), uids(f.list(in(""))))
+	assert.Equal(f, uids(recent), uids(f.list(in(""))))
 
 	f.requireExpired(in("north").Next(page))
 	f.requireExpired(journal.Query{Namespace: "north", NamespaceUID: uidOf("north"), After: cursor})

@@ -117,7 +117,7 @@ func derived(k kind, subresource, member string) bool {
 			"status.pendingConfigHash", "status.blockers",
 		}, member)
 	case k.gvk.Kind == "TalosCluster" && subresource == "":
-		// A new Kubernetes version holds the components at their former one. The end of a pause resumes a stopped rollout.
+		// A new Kubernetes version holds the components at their previous one. The end of a pause resumes a stopped rollout.
 		return member == "status.upgrade" || member == "status.unverifiedChange"
 	case k.gvk.Kind == "IOModule" && subresource == "":
 		// A write sets the condition OutOfService, and resets baseline and identity if it names another device.

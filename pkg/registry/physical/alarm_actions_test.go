@@ -58,14 +58,15 @@ func TestRequestsChangeOnlyWhatTheyName(t *testing.T) {
 		want    physical.AlarmStatus
 		refused func(error) bool
 	}{
-		"acknowledge":        {sent: acknowledge("second", "seen"), want: isa18.Acknowledge(raised, "alice", "seen", now)},
-		"dry run":            {sent: acknowledge("second", ""), dryRun: []string{metav1.DryRunAll}, want: raised},
-		"former occurrence":  {sent: acknowledge("first", ""), refused: apierrors.IsConflict},
-		"no occurrence":      {sent: acknowledge("", ""), refused: apierrors.IsInvalid},
-		"escape in the note": {sent: acknowledge("second", "\x1b[2J"), refused: apierrors.IsInvalid},
-		"long note":          {sent: acknowledge("second", strings.Repeat("a", 1025)), refused: apierrors.IsInvalid},
-		"policy":             {sent: acknowledge("second", ""), denied: apierrors.NewBadRequest("no"), refused: apierrors.IsBadRequest},
-		"shelve":             {sent: shelve(time.Hour, "repair", false), want: isa18.Shelve(raised, "alice", "repair", now.Add(time.Hour))},
+		"acknowledge":         {sent: acknowledge("second", "seen"), want: isa18.Acknowledge(raised, "alice", "seen", now)},
+		"dry run":             {sent: acknowledge("second", ""), dryRun: []string{metav1.DryRunAll}, want: raised},
+		"previous occurrence": {sent: acknowledge("first", ""), refused: apierrors.IsConflict},
+		"no occurrence":       {sent: acknowledge("", ""), refused: apierrors.IsInvalid},
+		"escape in the note":  {sent: acknowledge("second", "\x1b[2J"), refused: apierrors.IsInvalid},
+		"long note":           {sent: acknowledge("second", strings.Repeat("a", 1025)), refused: apierrors.IsInvalid},
+		"policy":              {sent: acknowledge("second", ""), denied: apierrors.NewBadRequest("no"), refused: apierrors.IsBadRequest},
+		"shelve": {sent: shelve(time.Hour, "repair", false),
+			want: isa18.Shelve(raised, "alice", "repair", now.Add(time.Hour))},
 		"no reason":          {sent: shelve(time.Hour, " ", false), refused: apierrors.IsInvalid},
 		"no end":             {sent: shelve(0, "repair", false), refused: apierrors.IsInvalid},
 		"too short":          {sent: shelve(time.Millisecond, "repair", false), refused: apierrors.IsInvalid},

@@ -17,7 +17,7 @@ func newControlModuleTable(clock clock.PassiveClock) controlModuleTable {
 	table.Columns = []object.Column[*physical.ControlModule]{
 		{
 			Name:        "Unit",
-			Description: "Unit that the module belongs to.",
+			Description: "Unit that the ControlModule belongs to.",
 			Cell:        func(m *physical.ControlModule) any { return m.Spec.UnitRef.Name },
 		},
 		{Name: "Tags", Description: "Number of tags.", Type: "integer", Cell: func(m *physical.ControlModule) any {

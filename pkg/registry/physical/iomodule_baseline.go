@@ -7,8 +7,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
-// resetBaseline removes the reports of the former device if the spec names another one. That happens in the write of the spec, so no
-// reader sees the new address with the former baseline.
+// resetBaseline removes the reports of the previous device if the spec names another one. That happens in the write of the spec, so no
+// reader sees the new address with the previous baseline.
 func resetBaseline(module, stored *v1alpha1.IOModule) {
 	if stored == nil || effective.SameAddress(&module.Spec, &stored.Spec) {
 		return

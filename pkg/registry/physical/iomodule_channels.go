@@ -17,13 +17,13 @@ import (
 // maxFilter is the maximum length of a filter. Names of channels have at most 512 bytes.
 const maxFilter = 512
 
-// Catalogue returns the channels that the probe found on a module's device.
+// Catalogue returns the channels that the probe found on an IOModule's device.
 type Catalogue interface {
 	// Page returns a page of channels. The errors are API errors.
 	Page(ctx context.Context, module *physical.IOModule, query probeapi.ChannelQuery) (*physical.IOModuleChannels, error)
 }
 
-// Channels serves iomodules/channels. GET returns a page of the channels of the module's device, read from its probe, and their values if
+// Channels serves iomodules/channels. GET returns a page of the channels of the IOModule's device, read from its probe, and their values if
 // the query asks for them. The RBAC verb is get.
 type Channels struct {
 	modules   rest.Getter

@@ -13,8 +13,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// recordOutOfService writes the condition OutOfService with the user who set or changed spec.outOfService. The module's controller removes
-// the condition when the time is over.
+// recordOutOfService writes the condition OutOfService with the user who set or changed spec.outOfService. The IOModule's controller
+// removes the condition when the time is over.
 func recordOutOfService(ctx context.Context, now time.Time, module, stored *v1alpha1.IOModule) {
 	spec := module.Spec.OutOfService
 	switch {
@@ -39,7 +39,7 @@ func recordOutOfService(ctx context.Context, now time.Time, module, stored *v1al
 	})
 }
 
-// outOfService returns the condition OutOfService, or nil if the module is in service.
+// outOfService returns the condition OutOfService, or nil if the device is in service.
 func outOfService(module *v1alpha1.IOModule) *metav1.Condition {
 	return meta.FindStatusCondition(module.Status.Conditions, v1alpha1.ConditionOutOfService)
 }

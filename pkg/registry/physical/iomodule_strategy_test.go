@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-// The stored module is invalid: its string has no count.
+// The stored IOModule is invalid: its string has no count.
 //
 // Req: F-02
 func TestStoredModulesStayEditableUnderNewRules(t *testing.T) {

@@ -35,7 +35,7 @@ func newIOModuleTable(clock clock.PassiveClock) ioModuleTable {
 		},
 		{
 			Name:        "Controller",
-			Description: "Controller that the module belongs to.",
+			Description: "Controller that the IOModule belongs to.",
 			Wide:        true,
 			Cell:        func(m *physical.IOModule) any { return controllerName(m) },
 		},
@@ -54,7 +54,7 @@ func newIOModuleTable(clock clock.PassiveClock) ioModuleTable {
 		},
 		{
 			Name:        "Probe",
-			Description: "Pod that monitors the module.",
+			Description: "Pod that monitors the device.",
 			Wide:        true,
 			Cell:        func(m *physical.IOModule) any { return m.Status.ProbePodName },
 		},
@@ -85,7 +85,7 @@ func deviceReason(m *physical.IOModule) string {
 	return physical.ConditionOutOfService + ", " + m.Status.Reason
 }
 
-// exchanged returns the condition DeviceExchanged of an Online module, or nil.
+// exchanged returns the condition DeviceExchanged of an Online IOModule, or nil.
 func exchanged(m *physical.IOModule) *metav1.Condition {
 	if m.Status.State != physical.ModuleOnline {
 		return nil

@@ -33,7 +33,7 @@ func parsePosition(token string) (journalPosition, error) {
 	}
 	if !ok {
 		return journalPosition{}, apierrors.NewBadRequest(
-			"continue is not valid: use the value of the former page, or the number of a record")
+			"continue is not valid: use the value of the previous page, or the number of a record")
 	}
 	return p, nil
 }

@@ -208,9 +208,9 @@ func TestWrongOptionsNameTheFix(t *testing.T) {
 		{internalversion.ListOptions{LabelSelector: labels.SelectorFromSet(labels.Set{"a": "b"})}, "use a field selector"},
 		{internalversion.ListOptions{FieldSelector: fields.ParseSelectorOrDie("since=8h")}, "RFC 3339"},
 		{internalversion.ListOptions{ResourceVersionMatch: metav1.ResourceVersionMatchExact}, "before"},
-		{internalversion.ListOptions{Continue: "1-2"}, "former page"},
-		{internalversion.ListOptions{Continue: "1-2-3-4"}, "former page"},
-		{internalversion.ListOptions{Continue: "x-2-3"}, "former page"},
+		{internalversion.ListOptions{Continue: "1-2"}, "previous page"},
+		{internalversion.ListOptions{Continue: "1-2-3-4"}, "previous page"},
+		{internalversion.ListOptions{Continue: "x-2-3"}, "previous page"},
 	} {
 		_, err := rest.List(t.Context(), &tc.options)
 		assert.True(t, apierrors.IsBadRequest(err), err)

@@ -174,7 +174,7 @@ func (*Tags) ConvertToTable(_ context.Context, obj, _ runtime.Object) (*metav1.T
 			{Name: "Time", Type: "string", Format: "date-time", Description: "Time of the value."},
 			{Name: "Status", Type: "string", Priority: 1, Description: "OPC UA name of the status."},
 			{Name: "IOModule", Type: "string", Priority: 1, Description: "IOModule that has the tag's channel."},
-			{Name: "Address", Type: "string", Priority: 1, Description: "Address in the module's protocol."},
+			{Name: "Address", Type: "string", Priority: 1, Description: "Address in the IOModule's protocol."},
 			{Name: "Access", Type: "string", Priority: 1, Description: "Read, Write or ReadWrite."},
 			{Name: "Message", Type: "string", Priority: 1, Description: "Why the quality is not Good."},
 		},

@@ -355,8 +355,8 @@ type tagOutcome struct {
 	runtimeapi.TagKey
 	outcome physical.WriteOutcome
 	message string
-	// former is the value before the write, or "".
-	former string
+	// previous is the value before the write, or "".
+	previous string
 }
 
 // outcomesOf converts the results of the runtime. A result counts only if it names the tag of the write.
@@ -370,7 +370,7 @@ func outcomesOf(writes []runtimeapi.TagWrite, results []runtimeapi.WriteResult) 
 		}
 		// A result counts only if it names the tag at the same position.
 		if i < len(results) && results[i].TagKey == write.TagKey {
-			o.former = results[i].Former
+			o.previous = results[i].Previous
 			switch result := results[i]; {
 			case result.Uncertain:
 				o.message = messageOf(result)

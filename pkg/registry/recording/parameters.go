@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// readTimeout limits the wait for a turn and the reads of one Unit. Later values would no longer be those of the start.
+	// readTimeout limits the wait for a slot and the reads of one Unit. Later values would no longer be those of the start.
 	readTimeout = 5 * time.Second
 	// maxReaders is the number of runtimes that are asked at the same time.
 	maxReaders = 16
@@ -39,7 +39,7 @@ type Parameters struct {
 	runtimes Runtimes
 	journal  journal.Recorder
 	clock    clock.PassiveClock
-	turns    chan struct{}
+	slots    chan struct{}
 
 	// mu orders the start of a reader and Stop.
 	mu      sync.Mutex
@@ -50,7 +50,7 @@ type Parameters struct {
 
 // NewParameters returns Parameters. The caller calls Stop.
 func NewParameters(modules ControlModules, runtimes Runtimes, recorder journal.Recorder, clock clock.PassiveClock) *Parameters {
-	p := &Parameters{modules: modules, runtimes: runtimes, journal: recorder, clock: clock, turns: make(chan struct{}, maxReaders)}
+	p := &Parameters{modules: modules, runtimes: runtimes, journal: recorder, clock: clock, slots: make(chan struct{}, maxReaders)}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
@@ -112,8 +112,8 @@ func (p *Parameters) read(unit *physical.Unit, tags []string, values map[string]
 	ctx, cancel := context.WithTimeout(p.ctx, readTimeout)
 	defer cancel()
 	select {
-	case p.turns <- struct{}{}:
-		defer func() { <-p.turns }()
+	case p.slots <- struct{}{}:
+		defer func() { <-p.slots }()
 	case <-ctx.Done():
 		return fmt.Errorf("the runtime was not asked: %w", ctx.Err())
 	}

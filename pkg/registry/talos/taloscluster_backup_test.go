@@ -31,7 +31,8 @@ func TestBackupRequestNeedsTargetAndEtcd(t *testing.T) {
 	require.NoError(t, requestBackup(cluster, noon))
 	assert.Equal(t, noon.Add(time.Second), cluster.Status.Backup.RequestedAt.Time)
 
-	cluster.Status.Backup.Name = "former"
+	cluster.Status.Backup.Name = "previous"
 	require.NoError(t, requestBackup(cluster, noon.Add(1900*time.Millisecond)))
-	assert.Equal(t, &talos.BackupStatus{Name: "former", RequestedAt: &metav1.Time{Time: noon.Add(2 * time.Second)}}, cluster.Status.Backup)
+	assert.Equal(t, &talos.BackupStatus{Name: "previous", RequestedAt: &metav1.Time{Time: noon.Add(2 * time.Second)}},
+		cluster.Status.Backup)
 }

@@ -40,12 +40,12 @@ func holdComponents(_ context.Context, cluster, stored *talos.TalosCluster) {
 	if cluster.Status.Upgrade == nil {
 		cluster.Status.Upgrade = &talos.ClusterUpgradeStatus{}
 	}
-	former := stored.Spec.KubernetesVersion
+	previous := stored.Spec.KubernetesVersion
 	target := cluster.Spec.KubernetesVersion
 	switch held := cluster.Status.Upgrade.Components; {
 	case held == nil:
 		cluster.Status.Upgrade.Components = &talos.KubernetesComponents{
-			APIServer: former, ControllerManager: former, Scheduler: former, Proxy: former, Kubelet: former,
+			APIServer: previous, ControllerManager: previous, Scheduler: previous, Proxy: previous, Kubelet: previous,
 		}
 	case target == held.ControllerManager || render.MinorOf(target) < render.MinorOf(held.APIServer):
 		// The user goes back, so no further machine may get the new API server.

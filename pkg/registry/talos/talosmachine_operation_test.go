@@ -144,23 +144,23 @@ func (w *world) reboot(spec talos.RebootRequestSpec) error {
 
 // Req: L-06, L-07
 func TestRemovalReplacesOnlyWhatItMay(t *testing.T) {
-	eachOperation(t, func(t *testing.T, former *talos.MachineOperation) {
+	eachOperation(t, func(t *testing.T, previous *talos.MachineOperation) {
 		for _, kind := range []talos.OperationType{talos.OperationReset, talos.OperationReplace} {
-			w := running(former)
+			w := running(previous)
 			_, err := w.remove(kind, uuid)
-			failed := former.Step == talos.StepFailed
+			failed := previous.Step == talos.StepFailed
 			switch {
-			case former.Type == kind && !failed:
+			case previous.Type == kind && !failed:
 				assert.NoError(t, err, kind)
-				assert.Equal(t, former, w.machine.Status.Operation, kind)
+				assert.Equal(t, previous, w.machine.Status.Operation, kind)
 				assert.Empty(t, w.events, kind)
-			case former.Type != talos.OperationReplace || failed || former.Step == talos.StepWaiting:
+			case previous.Type != talos.OperationReplace || failed || previous.Step == talos.StepWaiting:
 				assert.NoError(t, err, kind)
 				assert.Equal(t, requestedNow(kind), w.machine.Status.Operation, kind)
 				assert.Equal(t, []string{`RemovalRequested: user "ada" requests the operation ` + string(kind)}, w.events)
 			default:
 				assert.True(t, apierrors.IsConflict(err), "%s: %v", kind, err)
-				assert.Equal(t, former, w.machine.Status.Operation, kind)
+				assert.Equal(t, previous, w.machine.Status.Operation, kind)
 			}
 		}
 	})
@@ -346,19 +346,19 @@ func TestInvalidConsentIsRefusedBeforeAdmission(t *testing.T) {
 
 // Req: T-18a, L-03
 func TestRebootReplacesOnlyWhatItMay(t *testing.T) {
-	eachOperation(t, func(t *testing.T, former *talos.MachineOperation) {
+	eachOperation(t, func(t *testing.T, previous *talos.MachineOperation) {
 		for _, hash := range []string{"h1", "h2"} {
-			former.Change = &talos.MachineChange{ConfigHash: hash}
-			w := running(former)
+			previous.Change = &talos.MachineChange{ConfigHash: hash}
+			w := running(previous)
 			before := w.machine.DeepCopy()
 			err := w.reboot(talos.RebootRequestSpec{})
-			failed := former.Step == talos.StepFailed
-			upgrades := former.Type == talos.OperationUpgrade && former.Underway()
+			failed := previous.Step == talos.StepFailed
+			upgrades := previous.Type == talos.OperationUpgrade && previous.Underway()
 			switch {
-			case former.Type == talos.OperationReboot && hash == "h2" && !failed:
+			case previous.Type == talos.OperationReboot && hash == "h2" && !failed:
 				assert.NoError(t, err)
 				assert.Equal(t, before, w.machine)
-			case failed || (!former.Removes() && !upgrades):
+			case failed || (!previous.Removes() && !upgrades):
 				assert.NoError(t, err)
 				assert.Equal(t, requestedNow(talos.OperationReboot), w.machine.Status.Operation)
 			default:
@@ -408,7 +408,7 @@ func TestRequestsEndWithTheApproval(t *testing.T) {
 		}
 		assert.Equal(t, want, withdrawn.Status.Operation)
 
-		// A new installation does not continue the operation of the former one.
+		// A new installation does not continue the operation of the previous one.
 		withdrawn.Status.Conditions = []metav1.Condition{{Type: talos.ConditionBackInMaintenance, Status: metav1.ConditionTrue}}
 		again := withdrawn.DeepCopy()
 		again.Spec.Approved = ptr.To(true)

@@ -88,7 +88,7 @@ func TestSentReviewHashIsCheckedOnEveryPath(t *testing.T) {
 			rest.ValidateAllObjectFunc, rest.ValidateAllObjectUpdateFunc, true, &metav1.UpdateOptions{})
 		return err
 	}
-	for hash, accepted := range map[string]bool{"": true, "current": true, "former": false} {
+	for hash, accepted := range map[string]bool{"": true, "current": true, "previous": false} {
 		sent := func(approved bool) *talos.TalosMachine {
 			machine := worker(approved, "")
 			machine.Status.Review = &talos.MachineReview{Hash: hash}

@@ -25,9 +25,9 @@ func TestNewStoreRefusesEmptyNamespace(t *testing.T) {
 func TestHashDependsOnlyOnContent(t *testing.T) {
 	hash := func(data []byte) string {
 		t.Helper()
-		bundle, err := render.ParseBundle(data)
+		parsed, err := render.ParseBundle(data)
 		require.NoError(t, err)
-		sum, err := bundle.HashOf(bundle)
+		sum, err := bundle.HashOf(parsed)
 		require.NoError(t, err)
 		return sum
 	}
@@ -61,7 +61,7 @@ func TestSharedBundleFollowsOnlyItsSecret(t *testing.T) {
 	for range 2 {
 		data, err := rendertest.GenerateBundle()
 		require.NoError(t, err)
-		secret := bundle.NewSecret(cluster, "own", "b", map[string][]byte{Key: data})
+		secret := bundle.NewSecret(cluster, "own", "b", map[string][]byte{bundle.Key: data})
 		_, err = client.Secrets("own").Update(t.Context(), secret, metav1.UpdateOptions{})
 		require.NoError(t, err)
 		first := load()

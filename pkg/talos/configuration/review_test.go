@@ -54,17 +54,17 @@ func withSecret(in render.Input, text string) render.Input {
 	return in
 }
 
-func reasons(review *v1alpha1.MachineReview) []string {
+func reasons(result *v1alpha1.MachineReview) []string {
 	var found []string
-	for _, w := range review.Warnings {
+	for _, w := range result.Warnings {
 		found = append(found, w.Reason)
 	}
 	return found
 }
 
-func encoded(t *testing.T, review *v1alpha1.MachineReview) string {
+func encoded(t *testing.T, result *v1alpha1.MachineReview) string {
 	t.Helper()
-	text, err := json.Marshal(review)
+	text, err := json.Marshal(result)
 	require.NoError(t, err)
 	return string(text)
 }
@@ -102,11 +102,11 @@ func TestMarksFollowTheRenderedEffect(t *testing.T) {
 		"": {"machine: {env: {A: $V}}"},
 	} {
 		for _, patch := range patches {
-			review := review.Of(newInput(strings.ReplaceAll(patch, "$V", value)))
-			require.NotContains(t, reasons(review), v1alpha1.ReasonRenderFailed, "%s: %v", patch, review.Warnings)
+			result := review.Of(newInput(strings.ReplaceAll(patch, "$V", value)))
+			require.NotContains(t, reasons(result), v1alpha1.ReasonRenderFailed, "%s: %v", patch, result.Warnings)
 			shown := func(s v1alpha1.ReviewedSetting) bool { return s.Value == value && s.Mark == mark }
-			assert.True(t, slices.ContainsFunc(review.Patches[0].Settings, shown), "%s: %v", patch, review.Patches)
-			assert.Equal(t, mark != "", slices.Contains(reasons(review), v1alpha1.WarningMarkedSettings), patch)
+			assert.True(t, slices.ContainsFunc(result.Patches[0].Settings, shown), "%s: %v", patch, result.Patches)
+			assert.Equal(t, mark != "", slices.Contains(reasons(result), v1alpha1.WarningMarkedSettings), patch)
 		}
 	}
 }
@@ -123,7 +123,7 @@ func TestReviewHasThePatchesThatApply(t *testing.T) {
 		{Inline: "machine: {sysctls: {b: x, c: x}}", Role: v1alpha1.RoleControlPlane, MachineSelector: line("a")},
 		{Inline: "machine: {sysctls: {d: x}}", MachineSelector: line("b")},
 	}
-	review := review.Of(in)
+	result := review.Of(in)
 	assert.Equal(t, []v1alpha1.ReviewedPatch{
 		{Source: "cluster spec.configPatches[1]", Settings: []v1alpha1.ReviewedSetting{
 			{Path: "machine.sysctls.b", Value: "x"}, {Path: "machine.sysctls.c", Value: "x"},
@@ -132,11 +132,11 @@ func TestReviewHasThePatchesThatApply(t *testing.T) {
 			{Path: "machine.install.image", Value: "example.com/own:v1.13.9", Mark: v1alpha1.MarkImage},
 			{Path: "machine.sysctls.b", Removed: true},
 		}},
-	}, review.Patches)
-	assert.Equal(t, "example.com/own:v1.13.9", review.Installer)
-	assert.Equal(t, "S1", review.Identity.Serial)
-	assert.Equal(t, "192.0.2.10", review.Endpoint)
-	assert.Equal(t, "/dev/sda", review.InstallDisk.Path)
+	}, result.Patches)
+	assert.Equal(t, "example.com/own:v1.13.9", result.Installer)
+	assert.Equal(t, "S1", result.Identity.Serial)
+	assert.Equal(t, "192.0.2.10", result.Endpoint)
+	assert.Equal(t, "/dev/sda", result.InstallDisk.Path)
 }
 
 // Req: I-13
@@ -144,9 +144,9 @@ func TestMachineWithTalosErasesNoDisk(t *testing.T) {
 	in := newInput()
 	for _, installed := range []bool{false, true} {
 		in.Machine.Status.Hardware.Disks[0].System = installed
-		review := review.Of(in)
-		assert.Equal(t, !installed, review.ErasesDisk)
-		assert.Equal(t, installed, slices.Contains(reasons(review), v1alpha1.WarningAlreadyInstalled))
+		result := review.Of(in)
+		assert.Equal(t, !installed, result.ErasesDisk)
+		assert.Equal(t, installed, slices.Contains(reasons(result), v1alpha1.WarningAlreadyInstalled))
 	}
 }
 
@@ -161,9 +161,9 @@ func TestGeneratedValuesAreCompleteAndPrintable(t *testing.T) {
 		for range 12 {
 			value += pieces[random.IntN(len(pieces))]
 		}
-		review := review.Of(newInput(fmt.Sprintf("cluster: {inlineManifests: [{name: a, contents: %+q}]}", value)))
-		require.Equal(t, []string{v1alpha1.WarningMarkedSettings}, reasons(review), "%q: %v", value, review.Warnings)
-		shown := strings.ReplaceAll(review.Patches[0].Settings[1].Value, "\n", `\n`)
+		result := review.Of(newInput(fmt.Sprintf("cluster: {inlineManifests: [{name: a, contents: %+q}]}", value)))
+		require.Equal(t, []string{v1alpha1.WarningMarkedSettings}, reasons(result), "%q: %v", value, result.Warnings)
+		shown := strings.ReplaceAll(result.Patches[0].Settings[1].Value, "\n", `\n`)
 		assert.False(t, strings.ContainsFunc(shown, func(r rune) bool { return !unicode.IsPrint(r) || r == '\u3164' }), "%q", shown)
 		restored, err := strconv.Unquote(`"` + shown + `"`)
 		require.NoError(t, err)
@@ -183,20 +183,20 @@ func TestReviewHasNoValuesOfSecrets(t *testing.T) {
 	), `machine: {install: {image: "hidden.example/installer:v1.13.9"}}
 cluster: {inlineManifests: [{name: first, contents: hidden-1}, {name: hidden-2, contents: hidden-3}]}`)
 	in.Bundle = bundle
-	review := review.Of(in)
+	result := review.Of(in)
 
-	require.Equal(t, []string{v1alpha1.WarningMarkedSettings}, reasons(review), review.Warnings)
+	require.Equal(t, []string{v1alpha1.WarningMarkedSettings}, reasons(result), result.Warnings)
 	for _, material := range append(render.BundleMaterial(bundle), "hidden") {
-		assert.NotContains(t, encoded(t, review), material)
+		assert.NotContains(t, encoded(t, result), material)
 	}
-	assert.Equal(t, "***", review.Installer)
+	assert.Equal(t, "***", result.Installer)
 	hiddenManifest := v1alpha1.ReviewedSetting{Path: "cluster.inlineManifests[0].contents", Value: "***", Mark: v1alpha1.MarkManifest}
-	assert.Contains(t, review.Patches[0].Settings, hiddenManifest)
-	assert.Contains(t, review.Patches[1].Settings, hiddenManifest)
+	assert.Contains(t, result.Patches[0].Settings, hiddenManifest)
+	assert.Contains(t, result.Patches[1].Settings, hiddenManifest)
 
 	in.Secrets[secretRef] = render.SecretPatch{Text: []byte("machine: {hidden: hidden}")}
 	assert.NotContains(t, encoded(t, review.Of(in)), "hidden")
-	assert.NotEqual(t, review.Hash, review.Of(in).Hash)
+	assert.NotEqual(t, result.Hash, review.Of(in).Hash)
 }
 
 // Req: I-13, T-15
@@ -236,10 +236,10 @@ func TestPatchesAreShownWithoutRendering(t *testing.T) {
 	} {
 		in := newInput("cluster: {extraManifests: [x]}")
 		edit(&in)
-		review := review.Of(in)
-		assert.Contains(t, reasons(review), reason)
+		result := review.Of(in)
+		assert.Contains(t, reasons(result), reason)
 		assert.Equal(t, []v1alpha1.ReviewedSetting{{Path: "cluster.extraManifests[0]", Value: "x", Mark: v1alpha1.MarkManifest}},
-			review.Patches[0].Settings)
+			result.Patches[0].Settings)
 	}
 }
 
@@ -250,7 +250,7 @@ func TestReviewHasBlockersAndRenewal(t *testing.T) {
 		m.Status.Conditions = append(m.Status.Conditions, metav1.Condition{Type: condition, Status: metav1.ConditionTrue})
 	}
 	otherDisk := func(m *machine) {
-		m.Status.Approval = &v1alpha1.MachineApproval{InstallDisk: &v1alpha1.MachineDisk{Path: "/dev/sda", Serial: "former"}}
+		m.Status.Approval = &v1alpha1.MachineApproval{InstallDisk: &v1alpha1.MachineDisk{Path: "/dev/sda", Serial: "previous"}}
 	}
 	trusting := func(trust *v1alpha1.MachineTrust) func(*machine) {
 		return func(m *machine) {

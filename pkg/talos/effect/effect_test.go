@@ -167,14 +167,14 @@ func TestWhatRestartsTheAPIServer(t *testing.T) {
 // Req: L-11
 func TestKeysMustBeThoseOfTheMachine(t *testing.T) {
 	const role = v1alpha1.RoleControlPlane
-	former := newBundle(t)
-	certs := *former.Certs
+	previous := newBundle(t)
+	certs := *previous.Certs
 	certs.OS = newBundle(t).Certs.OS
-	rotated := *former
+	rotated := *previous
 	rotated.Certs = &certs
 	desired := configOf(t, &rotated, role, "machine: {sysctls: {a: b}}")
 
-	assert.Equal(t, Refused, mustCompare(t, configOf(t, former, role), desired, true).Class)
+	assert.Equal(t, Refused, mustCompare(t, configOf(t, previous, role), desired, true).Class)
 	assert.Equal(t, Live, mustCompare(t, configOf(t, &rotated, role), desired, true).Class)
 }
 

@@ -33,7 +33,7 @@ func Rules() []Rule {
 const (
 	fixByReset      = "Undo the change, or erase the machine first"
 	fixByNewCluster = "Undo the change, or create a new cluster"
-	newNode         = "a new name is a new Node, which loses the pods and local volumes of the former one"
+	newNode         = "a new name is a new Node, which loses the pods and local volumes of the previous one"
 	fixedNetworks   = "a running cluster cannot change its networks"
 	breaksNextBoot  = "would not start the program at its next boot"
 )
@@ -184,7 +184,7 @@ func controlPlaneRules() []Rule {
 	return []Rule{
 		{
 			Class: Refused, Paths: []string{"cluster.controlPlane.localAPIServerPort", "cluster.apiServer.extraArgs.secure-port"},
-			Reason: "the clients of the API server keep its former port", Fix: fixByNewCluster,
+			Reason: "the clients of the API server keep its previous port", Fix: fixByNewCluster,
 		},
 		{
 			Class: Refused, Paths: reservedFlags(), When: Condition{"the new configuration has the flag", setsValue},
@@ -197,12 +197,12 @@ func controlPlaneRules() []Rule {
 		},
 		{
 			Class: Refused, Paths: []string{"machine.features.kubePrism"}, When: Condition{"KubePrism is enabled", usesKubePrism},
-			Reason: "kube-proxy and the network plugin keep the former port of KubePrism", Fix: fixByNewCluster,
+			Reason: "kube-proxy and the network plugin keep the previous port of KubePrism", Fix: fixByNewCluster,
 		},
 		{
 			Class:  NeedsReboot,
 			Paths:  []string{"machine.features.kubePrism", "cluster.controlPlane.endpoint", "cluster.externalCloudProvider.enabled"},
-			Reason: "the API server and the kubelet restart with it, and running pods keep their former tokens and settings",
+			Reason: "the API server and the kubelet restart with it, and running pods keep their previous tokens and settings",
 		},
 		{
 			Class: NeedsReboot, Paths: below("cluster.etcd", "image", "extraArgs", "subnet", "advertisedSubnets", "listenSubnets"),
@@ -226,7 +226,7 @@ func controlPlaneRules() []Rule {
 	}
 }
 
-// reservedFlags returns the flags with which Talos takes a configuration, but no longer renders the static pod. The former pod stays
+// reservedFlags returns the flags with which Talos takes a configuration, but no longer renders the static pod. The previous pod stays
 // ready, so the change would look healthy on each machine.
 func reservedFlags() []string {
 	return slices.Concat(

@@ -31,7 +31,7 @@ func containerLog(pod string, container containerStatus) *machineapi.LogsRequest
 }
 
 // withUnknownFlag adds the flag that a program has refused to the cause of its failure. It takes no other text from the log, which can
-// quote the secrets of a former configuration. A log that cannot be read adds nothing.
+// quote the secrets of a previous configuration. A log that cannot be read adds nothing.
 func (s *session) withUnknownFlag(ctx context.Context, cause string, log *machineapi.LogsRequest) string {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -32,7 +32,7 @@ type Programs struct {
 	// some seconds later. Talos does not report which version runs: compare PodVersion of the mirror pod.
 	PodVersions map[string]string
 	// Unrendered are the programs whose static pod does not have the settings of the running configuration. Talos takes settings that it
-	// cannot render, such as a mistyped audit policy. The former pod then stays ready, and is missing after the next boot.
+	// cannot render, such as a mistyped audit policy. The previous pod then stays ready, and is missing after the next boot.
 	Unrendered []string
 	// Failures are the services and the static pods of the control plane that have ended with an error, and are not healthy again.
 	Failures []Failure

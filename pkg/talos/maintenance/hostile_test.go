@@ -143,7 +143,7 @@ func (l *oneConn) Close() error {
 
 func (l *oneConn) Addr() net.Addr { return l.conn.LocalAddr() }
 
-// Req: T-03, T-19. Any host can respond at a declared address. A response of a wrong type must not end the process.
+// Req: T-03, T-19. Any host can respond at a declared address. A response of a wrong type must not crash the process.
 func TestListOfWrongTypeIsError(t *testing.T) {
 	peer := &hostile{list: func(resourceType string, n int) (*cosiv1alpha1.Resource, bool) {
 		switch {

@@ -202,7 +202,7 @@ func TestValuesFromSecretsAndMachinesAreHidden(t *testing.T) {
 // Req: L-09
 func TestSecretsHideEvenPublicFields(t *testing.T) {
 	bundle := newBundle(t)
-	running, err := Render(withSecret(bundle, "machine: {sysctls: {a: former-value}}"))
+	running, err := Render(withSecret(bundle, "machine: {sysctls: {a: previous-value}}"))
 	require.NoError(t, err)
 	difference, err := Difference(running, withSecret(bundle, "machine: {sysctls: {a: present-value}}"))
 	require.NoError(t, err)

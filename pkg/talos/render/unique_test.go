@@ -58,7 +58,7 @@ func TestDuplicateFindsNonUniqueValues(t *testing.T) {
 		{"address in a patch", patched(linkDocument), patched(machineSection), "spec.configPatches 10.0.0.7"},
 		{"endpoint of a machine with DHCP", network("a", "192.0.2.9/24"), v1alpha1.TalosMachineSpec{Endpoint: "192.0.2.9"},
 			"spec.network.links[0].addresses[0] 192.0.2.9"},
-		{"former address of the other machine", network("a", "192.0.2.9/24"), func() v1alpha1.TalosMachineSpec {
+		{"previous address of the other machine", network("a", "192.0.2.9/24"), func() v1alpha1.TalosMachineSpec {
 			spec := network("b", "192.0.2.10/24")
 			spec.Endpoint = "192.0.2.9"
 			return spec

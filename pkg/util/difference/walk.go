@@ -73,10 +73,10 @@ func (w walker) compareToLeaves(at place, a, b reflect.Value, key string) {
 	case kind == reflect.Pointer && hasFields(t.Elem()):
 		w.compareItem(at, reflect.Indirect(a), reflect.Indirect(b))
 	case kind == reflect.Slice && hasFields(t.Elem()):
-		former, unique := itemsByKey(a, cmp.Or(key, "name"))
+		previous, unique := itemsByKey(a, cmp.Or(key, "name"))
 		updated, alsoUnique := itemsByKey(b, cmp.Or(key, "name"))
 		if unique && alsoUnique {
-			w.compareItems(at, former, updated)
+			w.compareItems(at, previous, updated)
 			return
 		}
 		for i := range max(length(a), length(b)) {
@@ -89,11 +89,11 @@ func (w walker) compareToLeaves(at place, a, b reflect.Value, key string) {
 	}
 }
 
-func (w walker) compareItems(at place, former, updated map[string]reflect.Value) {
-	keys := slices.AppendSeq(slices.Collect(maps.Keys(former)), maps.Keys(updated))
+func (w walker) compareItems(at place, previous, updated map[string]reflect.Value) {
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(previous)), maps.Keys(updated))
 	slices.Sort(keys)
 	for _, key := range slices.Compact(keys) {
-		w.compareItem(at.item(key), former[key], updated[key])
+		w.compareItem(at.item(key), previous[key], updated[key])
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package panics turns panics into errors, so that a bug that one object triggers does not end the process (I-09).
+// Package panics turns panics into errors, so that a bug that one object triggers does not crash the process (I-09).
 package panics
 
 import (

@@ -83,8 +83,8 @@ func Summary(rows []Row) string {
 }
 
 // Page replaces the results in a Markdown text. folder is where the text finds the plots.
-func (r Results) Page(former, folder string) (string, error) {
-	before, rest, _ := strings.Cut(former, pageBegin)
+func (r Results) Page(previous, folder string) (string, error) {
+	before, rest, _ := strings.Cut(previous, pageBegin)
 	_, after, found := strings.Cut(rest, pageEnd)
 	if !found {
 		return "", fmt.Errorf("the page has no place for the results: add the lines %q and %q", pageBegin, pageEnd)

@@ -110,7 +110,7 @@ func exampleModules(path string) ([]string, error) {
 	}
 }
 
-// waitPlant waits until every module of the examples is Online, a machine is
+// waitPlant waits until every IOModule of the examples is Online, a machine is
 // known, and the Unit's runtime is connected.
 func waitPlant(ctx context.Context, client versioned.Interface, modules []string) error {
 	missing := modules

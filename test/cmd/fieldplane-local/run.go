@@ -160,7 +160,7 @@ func startPlant(ctx context.Context, paths localPaths) (*plant.Plant, error) {
 }
 
 // attachMachines makes the machines of the plant join the cluster when they are approved. The plant is new at each start, so it first
-// deletes the Nodes of former machines.
+// deletes the Nodes of previous machines.
 func attachMachines(ctx context.Context, cluster *localcluster.Cluster, devices *plant.Plant) error {
 	nodes, err := cluster.Client().CoreV1().Nodes().List(ctx, metav1.ListOptions{})
 	if err != nil {

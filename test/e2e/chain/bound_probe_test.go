@@ -46,7 +46,7 @@ func (s site) changeController(t *testing.T, name string, edit func(*v1alpha1.Co
 	}
 }
 
-// boundTo binds a module to a Controller.
+// boundTo binds an IOModule to a Controller.
 func boundTo(controller string) func(*v1alpha1.IOModuleSpec) {
 	return func(spec *v1alpha1.IOModuleSpec) {
 		spec.ControllerRef = &v1alpha1.ControllerReference{Name: controller}
@@ -69,7 +69,7 @@ func (s site) waitForCleanup(t *testing.T, limit time.Duration) {
 	})
 }
 
-// waitForProbeOn waits until a module is Online and measured from a node. It returns the probe's pod.
+// waitForProbeOn waits until an IOModule is Online and measured from a node. It returns the probe's pod.
 func (s site) waitForProbeOn(t *testing.T, name, node string) *corev1.Pod {
 	t.Helper()
 	var pod *corev1.Pod
@@ -117,7 +117,7 @@ func TestBoundModuleIsMeasuredOnControllersNode(t *testing.T) {
 	assert.Equal(t, "cell-1", owner.Name)
 	assert.Len(t, s.probePods(t), 2)
 
-	// Move the module to another Controller, to another node, and to no Controller. No old probe may remain.
+	// Move the IOModule to another Controller, to another node, and to no Controller. No old probe may remain.
 	states := s.recordStates(t, "pump")
 	s.change(t, "pump", boundTo("cell-2"))
 	s.waitForProbeOn(t, "pump", "node-b")

@@ -28,7 +28,7 @@ func TestModuleBoundToMissingControllerIsUnknown(t *testing.T) {
 	assert.Equal(t, "Unknown ControllerNotFound", condition(bound.Conditions, "Ready"), "a module without a probe")
 	assert.Empty(t, bound.ProbePodName, "a module without a probe")
 	assert.Empty(t, bound.Health, "a module without a probe")
-	// This was the last module of the shared probe.
+	// This was the last device of the shared probe.
 	untilGone(t, onlineLimit, "the shared probe", func() error {
 		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), probeName, metav1.GetOptions{})
 		return err

@@ -103,7 +103,7 @@ func inZone(zone string) func(*v1alpha1.IOModuleSpec) {
 	}
 }
 
-// change edits a module's spec and tries again after a conflict.
+// change edits an IOModule's spec and tries again after a conflict.
 func (s site) change(t *testing.T, name string, edit func(*v1alpha1.IOModuleSpec)) *v1alpha1.IOModule {
 	t.Helper()
 	for {
@@ -118,7 +118,7 @@ func (s site) change(t *testing.T, name string, edit func(*v1alpha1.IOModuleSpec
 	}
 }
 
-// waitForState waits for a module's state and reason for its current spec.
+// waitForState waits for an IOModule's state and reason for its current spec.
 func (s site) waitForState(t *testing.T, limit time.Duration, name string, state v1alpha1.ModuleState, reason string) *v1alpha1.IOModule {
 	t.Helper()
 	return kubekit.WatchUntil(t, limit, name, s.modules.Watch, func(m *v1alpha1.IOModule) string {
@@ -138,13 +138,13 @@ func stateOf(m *v1alpha1.IOModule) string {
 	return fmt.Sprintf("%s %s", m.Status.State, m.Status.Reason)
 }
 
-// recordStates records the states and reasons of a module from now on.
+// recordStates records the states and reasons of a device from now on.
 func (s site) recordStates(t *testing.T, name string) history {
 	t.Helper()
 	return record(t, name, s.modules.Watch, stateOf)
 }
 
-// expectNoFault fails the test if the module was ever in another state than Online or Unknown.
+// expectNoFault fails the test if the IOModule was ever in another state than Online or Unknown.
 func (lines history) expectNoFault(t *testing.T) {
 	t.Helper()
 	for _, line := range lines() {

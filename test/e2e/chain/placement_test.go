@@ -46,7 +46,7 @@ func TestEachNodeSelectorHasItsOwnProbe(t *testing.T) {
 	}
 	assert.Len(t, s.probePods(t), 3)
 
-	// The module moves with its selector. The old probe has no modules left and is removed.
+	// The IOModule moves with its selector. The old probe has no IOModules left and is removed.
 	s.change(t, "in-b", inZone("a"))
 	kubekit.WatchUntil(t, firstLimit, "in-b", s.modules.Watch, func(m *v1alpha1.IOModule) string {
 		if m.Status.State != v1alpha1.ModuleOnline || m.Status.ProbePodName != probes["in-a"] ||
@@ -71,7 +71,7 @@ func TestEachNodeSelectorHasItsOwnProbe(t *testing.T) {
 		return ""
 	})
 
-	// Without a selector, the existing shared probe measures the module.
+	// Without a selector, the existing shared probe measures the IOModule.
 	plain := podOf(t, s.name, probeName)
 	s.change(t, "in-b", func(spec *v1alpha1.IOModuleSpec) { spec.ProbePlacement = nil })
 	kubekit.WatchUntil(t, firstLimit, "in-b", s.modules.Watch, func(m *v1alpha1.IOModule) string {

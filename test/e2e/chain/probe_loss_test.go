@@ -76,7 +76,7 @@ func TestProbeWithForeignCertificateGetsNewOne(t *testing.T) {
 	_, err := env.Host().CoreV1().Secrets(s.name).Update(t.Context(), wrong, metav1.UpdateOptions{})
 	require.NoError(t, err)
 	connections := d.Accepted()
-	// The existing connection still uses the former certificate.
+	// The existing connection still uses the previous certificate.
 	require.NoError(t, syscall.Kill(pidOf(t, pod), syscall.SIGKILL))
 
 	harness.Within(time.Minute).Until(t, func() string {
@@ -140,7 +140,7 @@ func TestSingleConnectionDeviceMovesBetweenProbesWithoutFault(t *testing.T) {
 	}
 	states.expectNoFault(t)
 
-	// The new module has the same name but no history.
+	// The new IOModule has the same name but no history.
 	require.NoError(t, s.modules.Delete(t.Context(), "pump", metav1.DeleteOptions{}))
 	s.addModule(t, "pump", d, 1)
 	s.waitForOnline(t, firstLimit, "pump")

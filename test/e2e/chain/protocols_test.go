@@ -86,7 +86,7 @@ func (s site) declare(t *testing.T, name string, spec v1alpha1.IOModuleSpec) {
 	require.NoError(t, err)
 }
 
-// page reads a page of a module's channels with a client.
+// page reads a page of an IOModule's channels with a client.
 func (s site) page(
 	ctx context.Context, client versioned.Interface, name string, limit int, next string,
 ) (*v1alpha1.IOModuleChannels, error) {
@@ -101,7 +101,7 @@ func (s site) page(
 	return page, request.Do(ctx).Into(page)
 }
 
-// waitForChannelCount waits until a module's channels are known, and returns their number.
+// waitForChannelCount waits until an IOModule's channels are known, and returns their number.
 func (s site) waitForChannelCount(t *testing.T, name string) int {
 	t.Helper()
 	module := kubekit.WatchUntil(t, onlineLimit, name, s.modules.Watch, func(m *v1alpha1.IOModule) string {

@@ -41,7 +41,7 @@ func (s site) addUnit(t *testing.T, name string) {
 	require.NoError(t, err)
 }
 
-// registerTag returns a tag for a holding register of a module.
+// registerTag returns a tag for a holding register of an IOModule.
 func registerTag(name, module string, offset int) v1alpha1.Tag {
 	return v1alpha1.Tag{
 		Name:        name,
@@ -82,11 +82,11 @@ func (s site) waitForContact(t *testing.T, unit string) *v1alpha1.Unit {
 }
 
 // waitForNewRuntime waits until a Unit has another runtime than a pod, and returns the new pod.
-func (s site) waitForNewRuntime(t *testing.T, unit string, former *corev1.Pod) *corev1.Pod {
+func (s site) waitForNewRuntime(t *testing.T, unit string, previous *corev1.Pod) *corev1.Pod {
 	t.Helper()
 	now := kubekit.WatchUntil(t, runtimeLimit, unit, s.units().Watch, func(u *v1alpha1.Unit) string {
-		if u.Status.RuntimePodUID == former.UID {
-			return "still has runtime " + former.Name
+		if u.Status.RuntimePodUID == previous.UID {
+			return "still has runtime " + previous.Name
 		}
 		return conditionProblem(u.Status.Conditions, "RuntimeReady", metav1.ConditionTrue)
 	})

@@ -93,7 +93,7 @@ func TestFoundDevicesBecomeModules(t *testing.T) {
 			assert.NotNil(t, module.Spec.ProfileRef)
 			assert.Equal(t, "b", module.Spec.ProbePlacement.NodeSelector["zone"])
 		case v1alpha1.ProtocolOPCUA:
-			// The module is encrypted, and no user has compared the certificate yet.
+			// The device is encrypted, and no user has compared the certificate yet.
 			s.waitForState(t, firstLimit, device.IOModule, v1alpha1.ModuleFault, string(driver.ReasonCertificateUntrusted))
 		}
 	}

@@ -163,7 +163,7 @@ func TestFallbackStopsTheRolloutUntilResume(t *testing.T) {
 
 	output, err := page.try(startTalos, "--yes", "--wait")
 	require.Error(t, err)
-	assert.Contains(t, output, "its former Talos v1.13.2")
+	assert.Contains(t, output, "its previous Talos v1.13.2")
 	assert.Contains(t, output, "cluster resume "+clusterName)
 	assert.Empty(t, s.nodes["control-2"].Shutdowns())
 	assert.Empty(t, s.nodes["control-3"].Shutdowns())

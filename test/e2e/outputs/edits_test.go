@@ -38,7 +38,7 @@ func shortTimeout(s *site) {
 	s.waitForOutputs(pump, discharge, agitator)
 }
 
-// Only an administrator may add modules to the line of a running Unit. Their timeouts do not delay hold writes.
+// Only an administrator may add IOModules to the line of a running Unit. Their timeouts do not delay hold writes.
 func absentNeighbours(s *site) {
 	editor := env.Editor(s, s.namespace).PhysicalV1alpha1()
 	s.run()

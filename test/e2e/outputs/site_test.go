@@ -48,7 +48,7 @@ const (
 	quietTime = 6 * time.Second
 )
 
-// site is a namespace with one Unit on one device. A test may change module and tags before it calls create or run.
+// site is a namespace with one Unit on one device. A test may change IOModule and tags before it calls create or run.
 type site struct {
 	*testing.T
 

@@ -79,7 +79,7 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-// work creates objects that make the server use its rights: a module in a new namespace, and in every second namespace
+// work creates objects that make the server use its rights: an IOModule in a new namespace, and in every second namespace
 // a foreign ConfigMap with the name of the probe's ConfigMap, which causes an Event.
 func (s *site) work(ctx context.Context) error {
 	s.namespaces++

@@ -165,7 +165,7 @@ func TestServerWithWrongStoreChangesNothing(t *testing.T) {
 		server.waitReady(t)
 		harness.Within(2*time.Minute).NoError(t, func() error {
 			if left := podsOf(t, namespace); len(left) > 0 {
-				return fmt.Errorf("the former installation left %v", slices.Collect(maps.Keys(left)))
+				return fmt.Errorf("the previous installation left %v", slices.Collect(maps.Keys(left)))
 			}
 			return nil
 		})

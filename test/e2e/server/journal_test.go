@@ -251,14 +251,14 @@ func (f *follower) during(t *testing.T, name string, rule gapRule, fault func(*t
 	t.Helper()
 	ok := t.Run(name, func(t *testing.T) {
 		began := time.Now()
-		former := f.length()
+		previous := f.length()
 		f.traffic.flow(t)
 		fault(t)
 		f.traffic.flow(t)
 		requests := f.traffic.since(began)
 		harness.Within(2*time.Minute).Until(t, func() string {
 			records := f.received()
-			if rule == mustHaveGap && !slices.ContainsFunc(records[former:], isGap) {
+			if rule == mustHaveGap && !slices.ContainsFunc(records[previous:], isGap) {
 				return "there is no gap"
 			}
 			return brokenPromise(requests, records)
@@ -271,7 +271,7 @@ func (f *follower) during(t *testing.T, name string, rule gapRule, fault func(*t
 		harness.Within(time.Minute).Until(t, func() string { return brokenPromise(later, slices.DeleteFunc(f.received(), isGap)) })
 
 		received := f.received()
-		gaps := slices.DeleteFunc(slices.Clone(received[former:]), func(record v1alpha1.JournalRecord) bool { return !isGap(record) })
+		gaps := slices.DeleteFunc(slices.Clone(received[previous:]), func(record v1alpha1.JournalRecord) bool { return !isGap(record) })
 		t.Logf("%d confirmed requests in %v, and %d gaps", len(requests), recovered.Sub(began).Round(time.Second), len(gaps))
 		if rule == noGap {
 			assert.Empty(t, gaps)

@@ -77,7 +77,7 @@ func TestRestoredStoreHoldsUnitsAndWithdrawsApprovals(t *testing.T) {
 	}
 	setUnitState(t, namespace, "running", physicalv1alpha1.UnitRunning, nil)
 	setUnitState(t, namespace, "held", physicalv1alpha1.UnitHeld, &physicalv1alpha1.UnitHold{
-		PreviousState: physicalv1alpha1.UnitRunning, Episode: "former",
+		PreviousState: physicalv1alpha1.UnitRunning, Episode: "previous",
 		Causes: []physicalv1alpha1.UnitHoldCause{{Cause: physicalv1alpha1.HoldCauseOperator, Object: "ada"}},
 	})
 
@@ -199,7 +199,7 @@ func TestRestoredStoreHoldsUnitsAndWithdrawsApprovals(t *testing.T) {
 		require.Len(t, hold.Causes, 2)
 		assert.Equal(t, physicalv1alpha1.HoldCauseSystem, hold.Causes[1].Cause)
 		assert.Equal(t, physicalv1alpha1.ObjectStore, hold.Causes[1].Object)
-		assert.NotEqual(t, "former", hold.Episode)
+		assert.NotEqual(t, "previous", hold.Episode)
 		unit, err = units.Get(ctx, "idle", metav1.GetOptions{})
 		require.NoError(t, err)
 		assert.Equal(t, physicalv1alpha1.UnitIdle, unit.Status.State)

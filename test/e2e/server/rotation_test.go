@@ -143,7 +143,7 @@ func TestCertificateRotationFailsNoRequest(t *testing.T) {
 		t.Errorf("the server has ended: %v", server.Err())
 	default:
 	}
-	t.Run("and works without the former CA", func(t *testing.T) {
+	t.Run("and works without the previous CA", func(t *testing.T) {
 		changeServingSecret(t, func(secret *corev1.Secret) {
 			secret.Data["former-ca.until"] = []byte(time.Now().UTC().Format(time.RFC3339))
 		})

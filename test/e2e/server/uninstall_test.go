@@ -203,7 +203,7 @@ func expectNothingLeft(t *testing.T) {
 	env.MustKubectl(t, "", "delete", "namespace", "after-uninstall", "--timeout=1m")
 }
 
-// installAgain applies the manifests and starts the server with the store of the former installation.
+// installAgain applies the manifests and starts the server with the store of the previous installation.
 func installAgain(t *testing.T) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)

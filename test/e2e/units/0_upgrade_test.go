@@ -26,14 +26,14 @@ import (
 const unmeasuredLimit = 10 * time.Second
 
 // An upgrade of the server, with new images of probes and runtimes, holds no Unit and loses no object, nor does the way back.
-// By default, both versions have the same programs. hack/test-upgrade.sh uses those of the former release.
+// By default, both versions have the same programs. hack/test-upgrade.sh uses those of the previous release.
 // This test replaces the pods of all namespaces, so it must run before the others: Go runs tests in the order of the file names.
 //
 // Req: I-05
 func TestUpgradeHoldsNoUnit(t *testing.T) {
-	former := cmp.Or(os.Getenv("FIELDPLANE_FORMER"), "former")
+	previous := cmp.Or(os.Getenv("FIELDPLANE_PREVIOUS"), "previous")
 	t.Cleanup(func() { startVersion(t, "") })
-	startVersion(t, former)
+	startVersion(t, previous)
 	s := newSite(t)
 	valves := newDevice(t, 1)
 	meters := newDevice(t, 1)
@@ -46,7 +46,7 @@ func TestUpgradeHoldsNoUnit(t *testing.T) {
 	unit := harness.RecordObject[*v1alpha1.Unit](t, "mixing", s.units().Watch)
 	meter := harness.RecordObject[*v1alpha1.IOModule](t, "meter", s.modules().Watch)
 
-	for _, version := range []string{"", former} {
+	for _, version := range []string{"", previous} {
 		startVersion(t, version)
 		harness.Within(contactLimit).Until(t, func() string { return s.otherVersion(t, version) })
 		s.ready(t, "mixing")
@@ -79,7 +79,7 @@ func startVersion(t *testing.T, version string) {
 		args = []string{
 			"--io-probe-image=ghcr.io/fieldplane/io-probe:" + version, "--unit-runtime-image=ghcr.io/fieldplane/unit-runtime:" + version,
 		}
-		if dir := filepath.Join(env.BinDir, version); os.Getenv("FIELDPLANE_FORMER") != "" {
+		if dir := filepath.Join(env.BinDir, version); os.Getenv("FIELDPLANE_PREVIOUS") != "" {
 			programs = dir
 		}
 	}
@@ -103,7 +103,7 @@ func (s site) otherVersion(t *testing.T, version string) string {
 	}
 	for _, pod := range pods.Items {
 		image := pod.Spec.Containers[0].Image
-		if former := !strings.HasSuffix(image, ":v"+release.Version); former != (version != "") {
+		if previous := !strings.HasSuffix(image, ":v"+release.Version); previous != (version != "") {
 			return fmt.Sprintf("pod %s has image %s", pod.Name, image)
 		}
 	}

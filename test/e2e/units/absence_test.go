@@ -65,7 +65,7 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 			gone := time.Now()
 			pump.cut(t, "silent")
 			var held time.Time
-			harness.Within(runtimeapi.Contact+faultLimit+settleLimit).Until(t, func() string {
+			harness.Within(runtimeapi.Lease+faultLimit+settleLimit).Until(t, func() string {
 				writes := other.Unit(1).Writes()
 				if last := writes[len(writes)-1]; !slices.Equal(last.Values, []uint16{7}) {
 					return fmt.Sprintf("the other device was written %q", other.written(1))
@@ -74,9 +74,9 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 				return ""
 			})
 			t.Logf("server gone and device cut -> hold value in the other device %v", held.Sub(gone).Round(time.Millisecond))
-			assert.LessOrEqual(t, held.Sub(gone), runtimeapi.Contact+faultLimit)
+			assert.LessOrEqual(t, held.Sub(gone), runtimeapi.Lease+faultLimit)
 			// The last desired state may be up to one runtimeapi.KeepAlive older than the end of the server.
-			assert.GreaterOrEqual(t, held.Sub(ended), runtimeapi.Contact-runtimeapi.KeepAlive-time.Second)
+			assert.GreaterOrEqual(t, held.Sub(ended), runtimeapi.Lease-runtimeapi.KeepAlive-time.Second)
 			// The runtime restarts, and must still know that it holds.
 			require.NoError(t, syscall.Kill(pidOf(t, pods["lost"]), syscall.SIGKILL))
 			time.Sleep(time.Until(gone.Add(away)))

@@ -118,7 +118,7 @@ func TestAlarmsWaitForTheOperator(t *testing.T) {
 	_, err := s.alarms().Update(ctx, &first, metav1.UpdateOptions{})
 	assert.True(t, apierrors.IsForbidden(err), "only the server writes Alarms: %v", err)
 	stale := first
-	stale.Status.OccurrenceID = "former"
+	stale.Status.OccurrenceID = "previous"
 	assert.True(t, apierrors.IsConflict(acknowledge(operator, stale)))
 
 	require.NoError(t, acknowledge(operator, first))

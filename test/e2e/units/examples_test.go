@@ -123,9 +123,9 @@ func TestUnitFollowsPackMLMachineToComplete(t *testing.T) {
 
 	// A new runtime sends Stop. The machine passes through Stopping, which is no reason for an alarm.
 	versions := harness.RecordObject[*v1alpha1.Unit](t, e.unit, e.units().Watch)
-	former := e.runtimePod(t, e.unit)
-	require.NoError(t, env.Host().CoreV1().Pods(e.name).Delete(t.Context(), former.Name, metav1.DeleteOptions{}))
-	e.waitForNewRuntime(t, e.unit, former)
+	previous := e.runtimePod(t, e.unit)
+	require.NoError(t, env.Host().CoreV1().Pods(e.name).Delete(t.Context(), previous.Name, metav1.DeleteOptions{}))
+	e.waitForNewRuntime(t, e.unit, previous)
 	e.waitForMachine(process.Stopped)
 	e.waitForConditions(t, settleLimit, e.unit, "SafeState True Confirmed")
 	for _, version := range versions.All() {

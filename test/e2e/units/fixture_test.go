@@ -268,7 +268,7 @@ func (s site) ready(t *testing.T, unit string) {
 func (s site) run(t *testing.T, unit string, name v1alpha1.UnitCommandName) {
 	t.Helper()
 	harness.Within(2*settleLimit).Until(t, func() string {
-		// After a server start, commands are refused until all modules are measured.
+		// After a server start, commands are refused until all devices are measured.
 		if err := s.command(t, unit, name); err != nil {
 			return err.Error()
 		}

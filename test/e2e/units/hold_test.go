@@ -19,7 +19,7 @@ import (
 
 // moduleLoss is a way to lose an IOModule and to restore it.
 type moduleLoss struct {
-	// The module gets this state at about this time.
+	// The device gets this state at about this time.
 	state     v1alpha1.ModuleState
 	limit     time.Duration
 	cut, heal func()
@@ -27,7 +27,7 @@ type moduleLoss struct {
 	device *device
 }
 
-// The full sequence: the module fails, the Unit goes from Holding to Held, the module recovers, and the Unit stays Held until an operator
+// The full sequence: the device fails, the Unit goes from Holding to Held, the device recovers, and the Unit stays Held until an operator
 // restarts it.
 //
 // Req: P-14, P-16, P-16b, P-16c

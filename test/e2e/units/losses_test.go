@@ -429,17 +429,17 @@ func TestWakingRuntimeChangesNoOutputUnnoticed(t *testing.T) {
 			if state == v1alpha1.UnitHeld {
 				c.sendHold(t)
 			}
-			former := c.site.runtimePod(t, "mixing")
+			previous := c.site.runtimePod(t, "mixing")
 			require.NoError(t, env.Cluster.LoseNode(c.node))
-			freeze(t, former)
+			freeze(t, previous)
 			c.sendHold(t)
-			c.site.waitForNewRuntime(t, "mixing", former)
+			c.site.waitForNewRuntime(t, "mixing", previous)
 			c.site.run(t, "mixing", v1alpha1.CommandRestart)
 			c.site.set(t, "mixing", "speed", "900")
-			require.NoError(t, syscall.Kill(pidOf(t, former), syscall.SIGCONT))
+			require.NoError(t, syscall.Kill(pidOf(t, previous), syscall.SIGCONT))
 			harness.Within(settleLimit).Until(t, func() string {
 				if c.pump.Open() > 2 {
-					return "the former runtime is still connected"
+					return "the previous runtime is still connected"
 				}
 				return ""
 			})
@@ -451,8 +451,8 @@ func TestWakingRuntimeChangesNoOutputUnnoticed(t *testing.T) {
 	}
 }
 
-// Req: S-11. The node of a runtime loses the server, and its kubelet. A standby runtime takes over. Then the former runtime loses a device,
-// and holds by itself.
+// Req: S-11. The node of a runtime loses the server, and its kubelet. A standby runtime takes over. Then the previous runtime loses a
+// device, and holds by itself.
 func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
 	network, err := harness.NewNetwork(100)
 	t.Cleanup(network.Remove)
@@ -480,10 +480,10 @@ func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
 	s.set(t, "mixing", "valve", "50")
 	t.Parallel()
 
-	former := s.runtimePod(t, "mixing")
+	previous := s.runtimePod(t, "mixing")
 	require.NoError(t, env.Cluster.LoseNode("doubled-1"))
 	require.NoError(t, network.Cut("office"))
-	unit := s.waitForNewRuntime(t, "mixing", former)
+	unit := s.waitForNewRuntime(t, "mixing", previous)
 	require.Equal(t, v1alpha1.UnitRunning, unit.Status.State, "replaced, the Unit is %s: %+v", unit.Status.State, unit.Status.Hold)
 	s.set(t, "mixing", "valve", "60")
 	s.ready(t, "mixing")
@@ -492,7 +492,7 @@ func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
 	s.waitForHoldCause(t, replaceLimit, "mixing", v1alpha1.HoldCauseSystem, v1alpha1.ObjectOutputs, "valve")
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 
-	// The former runtime learns of the takeover and disconnects from its devices.
+	// The previous runtime learns of the failover and disconnects from its devices.
 	require.NoError(t, network.Mend("pump"))
 	require.NoError(t, network.Mend("office"))
 	valves := devices["valve"]

@@ -23,10 +23,10 @@ import (
 const replaceLimit = 2 * time.Minute
 
 // waitForNewRuntime waits until a Unit has a new runtime that is in contact.
-func (s site) waitForNewRuntime(t *testing.T, unit string, former *corev1.Pod) *v1alpha1.Unit {
+func (s site) waitForNewRuntime(t *testing.T, unit string, previous *corev1.Pod) *v1alpha1.Unit {
 	t.Helper()
 	return harness.GetUntil(t, replaceLimit, unit, s.units().Get, func(u *v1alpha1.Unit) string {
-		if u.Status.RuntimePodUID == former.UID || u.Status.RuntimePodUID == "" ||
+		if u.Status.RuntimePodUID == previous.UID || u.Status.RuntimePodUID == "" ||
 			condition(u.Status.Conditions, "RuntimeReady") != "True RuntimeInContact" {
 			return "has no other runtime that answers"
 		}
@@ -81,7 +81,7 @@ func TestHealthyPodsSurviveLossOfKubelet(t *testing.T) {
 	freeze(t, stuck)
 	s.waitForHoldCause(t, replaceLimit, "stuck", v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime, "")
 	harness.Within(replaceLimit).Until(t, func() string {
-		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), fieldpod.TakeoverName("idle", idle.UID), metav1.GetOptions{})
+		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), fieldpod.StandbyName("idle", idle.UID), metav1.GetOptions{})
 		if err != nil {
 			return "the runtime that does not answer has no standby runtime: " + err.Error()
 		}
@@ -113,17 +113,17 @@ func TestRuntimeIsReplacedWhileOldPodTerminates(t *testing.T) {
 	s.set(t, "mixing", "valve", "50")
 
 	pods := env.Host().CoreV1().Pods(s.name)
-	former := s.runtimePod(t, "mixing")
+	previous := s.runtimePod(t, "mixing")
 	finalizers := func(names string) {
-		_, err := pods.Patch(t.Context(), former.Name, types.MergePatchType, []byte(`{"metadata":{"finalizers":[`+names+`]}}`),
+		_, err := pods.Patch(t.Context(), previous.Name, types.MergePatchType, []byte(`{"metadata":{"finalizers":[`+names+`]}}`),
 			metav1.PatchOptions{})
 		require.NoError(t, err)
 	}
 	finalizers(`"test.fieldplane.dev/stuck"`)
-	require.NoError(t, pods.Delete(t.Context(), former.Name, metav1.DeleteOptions{}))
-	unit := s.waitForNewRuntime(t, "mixing", former)
+	require.NoError(t, pods.Delete(t.Context(), previous.Name, metav1.DeleteOptions{}))
+	unit := s.waitForNewRuntime(t, "mixing", previous)
 	assert.Equal(t, v1alpha1.UnitRunning, unit.Status.State, unit.Status.Hold)
-	assert.NotEqual(t, former.Name, unit.Status.RuntimePodName)
+	assert.NotEqual(t, previous.Name, unit.Status.RuntimePodName)
 	s.set(t, "mixing", "valve", "60")
 	pump.cut(t, "closed")
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)

@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
-// Req: S-05, S-11. A node is drained: the runtime hands over, nothing is held, and the device never has more than the two connections
+// Req: S-05, S-11. A node is drained: the runtime switches over, nothing is held, and the device never has more than the two connections
 // that it allows. Then the next node is drained too, and no other takes the runtime: it holds before it ends.
 // Not parallel: other tests' runtimes would move too.
 func TestDrainMovesRuntimeOrHoldsUnit(t *testing.T) {
@@ -35,11 +35,11 @@ func TestDrainMovesRuntimeOrHoldsUnit(t *testing.T) {
 	d.MaxClients(2)
 	require.NoError(t, env.Cluster.AddNode(t.Context(), "drained-2", pool))
 
-	former := s.unit(t, "mixing").Status.RuntimePodName
+	previous := s.unit(t, "mixing").Status.RuntimePodName
 	seen := harness.RecordObject[*v1alpha1.Unit](t, "mixing", s.units().Watch)
 	env.MustKubectl(t, "", "drain", "drained-1", "--force", "--delete-emptydir-data", "--pod-selector=fieldplane.dev/runtime")
 	harness.Within(contactLimit).Until(t, func() string {
-		if now := s.unit(t, "mixing").Status.RuntimePodName; now == former || s.pod(t, now).Spec.NodeName != "drained-2" {
+		if now := s.unit(t, "mixing").Status.RuntimePodName; now == previous || s.pod(t, now).Spec.NodeName != "drained-2" {
 			return "the runtime is still " + now
 		}
 		return ""

@@ -216,7 +216,7 @@ func TestFiftyLostModulesCauseOneHold(t *testing.T) {
 		names = append(names, name)
 		s.addModule(t, name, gateway, int32(id))
 		tag := outputTag(name, name, speed, strconv.Itoa(int(id)))
-		// All modules share one line. On a busy machine, values with a shorter period become too old.
+		// All IOModules share one line. On a busy machine, values with a shorter period become too old.
 		tag.Period.Duration = 5 * time.Second
 		tags = append(tags, tag)
 	}
@@ -342,8 +342,8 @@ func TestFaultWinsRaceWithRestart(t *testing.T) {
 	assert.LessOrEqual(t, worst, faultLimit)
 }
 
-// runningOnFault returns the longest time that a Unit was Running while its module was Fault, and how often it became Running after a Fault
-// was stored. It sorts by resourceVersion, which is one order for all objects of a store.
+// runningOnFault returns the longest time that a Unit was Running while its IOModule was Fault, and how often it became Running after a
+// Fault was stored. It sorts by resourceVersion, which is one order for all objects of a store.
 func runningOnFault(
 	t *testing.T, modules []kubekit.Version[*v1alpha1.IOModule], units []kubekit.Version[*v1alpha1.Unit],
 ) (worst time.Duration, late int) {
@@ -462,6 +462,6 @@ func TestRunningUnitKeepsItsDevice(t *testing.T) {
 	output, err := patch(edits["another address of the device"])
 	require.NoError(t, err, output)
 	s.waitForState(t, 2*faultLimit+settleLimit, "mixing", v1alpha1.UnitHeld)
-	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister), "the speed at the former address")
+	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister), "the speed at the previous address")
 	s.waitForHoldCause(t, 2*faultLimit+settleLimit, "mixing", v1alpha1.HoldCauseDevice, "pump", "")
 }

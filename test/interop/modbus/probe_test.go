@@ -28,7 +28,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/interop/faultproxy"
 )
 
-// These are the limits of P-16 with the default settings of a module. loaded is extra time for a loaded machine.
+// These are the limits of P-16 with the default settings of an IOModule. loaded is extra time for a loaded machine.
 const (
 	loaded       = 10 * time.Second
 	firstContact = 5 * time.Second
@@ -42,7 +42,7 @@ type site struct {
 	*probe.Probe
 }
 
-// supervise starts a probe for these units behind one endpoint. Unit 1 becomes module u1, and so on.
+// supervise starts a probe for these units behind one endpoint. Unit 1 becomes IOModule u1, and so on.
 func supervise(t *testing.T, endpoint string, units ...int) *site {
 	t.Helper()
 	var entries []string
@@ -192,7 +192,7 @@ func TestSilentUnitsDoNotAffectOthers(t *testing.T) {
 	s.within(1, "online", toOnline, online)
 }
 
-// Req: P-13 (malformed replies: the probe lives, and the module says ProtocolError)
+// Req: P-13 (malformed replies: the probe lives, and the IOModule says ProtocolError)
 func TestDriverRecoversFromCorruptReplies(t *testing.T) {
 	t.Parallel()
 	withEach(t, func(t *testing.T, _ *peer, network *faultproxy.Proxy) {

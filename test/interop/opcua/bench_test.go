@@ -11,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// BenchmarkLongDiscovery discovers the maximum number of channels of a module. Driver and server take
+// BenchmarkLongDiscovery discovers the maximum number of channels of an IOModule. Driver and server take
 // turns, so their total CPU time is the duration on an idle machine.
 func BenchmarkLongDiscovery(b *testing.B) {
 	s := start(b, settings{Variables: driver.MaxChannels})

@@ -24,7 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-// site is a probe for one module, with the same configuration as in io-probe and a directory for credentials.
+// site is a probe for one IOModule, with the same configuration as in io-probe and a directory for credentials.
 type site struct {
 	*testing.T
 	*probe.Probe
@@ -54,7 +54,7 @@ func (s *site) put(key, value string) {
 	require.NoError(s, os.Rename(temporary, filepath.Join(s.credentials, key)))
 }
 
-// within waits until the condition is true for the module.
+// within waits until the condition is true for the device.
 func (s *site) within(what string, limit time.Duration, condition func(probeapi.ModuleState) bool) {
 	s.Helper()
 	testkit.Within(limit).Every(20*time.Millisecond).Until(s, func() string {

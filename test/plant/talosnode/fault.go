@@ -68,9 +68,9 @@ const (
 	FaultInstallerFailsLate Fault = "installer-fails-late"
 	// FaultInstallerHangs makes the installer of an installation or upgrade wait until the node is healed.
 	FaultInstallerHangs Fault = "installer-hangs"
-	// FaultFallback makes a new version fail at its first boot, so that the former one boots again.
+	// FaultFallback makes a new version fail at its first boot, so that the previous one boots again.
 	FaultFallback Fault = "fallback"
-	// FaultOlderBoots is like FaultFallback, but the version before the former one boots (talos#10364).
+	// FaultOlderBoots is like FaultFallback, but the version before the previous one boots (talos#10364).
 	FaultOlderBoots Fault = "older-boots"
 	// FaultColdBootHangs keeps the node down after a boot through the firmware, until it is healed. kexec works (talos#14146).
 	FaultColdBootHangs Fault = "cold-boot-hangs"
@@ -142,7 +142,7 @@ func (f Fault) Effect() string {
 	case FaultInstallerHangs:
 		return "the installer does not end until healed"
 	case FaultFallback:
-		return "boots its former version after an upgrade"
+		return "boots its previous version after an upgrade"
 	case FaultOlderBoots:
 		return "boots a still older version after an upgrade"
 	case FaultColdBootHangs:

@@ -3,7 +3,7 @@
 // protocols (gRPC over TLS 1.3, COSI) and follows the measured behaviour of Talos 1.12 and 1.13.
 //
 // The node installs nothing and runs no programs, but it shows what Talos 1.13.9 does after a change: services and static pods restart
-// late, crash, or keep their former settings. The package test/talos/quirks compares that with real Talos. Trustd records the members of
+// late, crash, or keep their previous settings. The package test/talos/quirks compares that with real Talos. Trustd records the members of
 // each etcd. The node has other pods only with a Kubelet. The machine API has only the calls that fieldplane and these checks use. It has
 // no events, so talosctl needs --wait=false for a reboot or reset.
 package talosnode

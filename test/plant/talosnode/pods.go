@@ -16,7 +16,7 @@ import (
 
 // staticPod is a pod of the control plane. After a change it passes these steps:
 //
-//	for PodDelay   the former pod runs, and Talos shows it as ready
+//	for PodDelay   the previous pod runs, and Talos shows it as ready
 //	for PodStart   the new pod is pending
 //	for PodStart   the new pod is ready, but an API server does not answer yet: it has no readiness probe
 type staticPod struct {
@@ -41,7 +41,7 @@ type kubeletPod struct {
 
 	nodeName, containerID          string
 	createdAt, startsAt, answersAt time.Time
-	// startTime is that of the first pod with this name, because the kubelet takes it from the former mirror pod.
+	// startTime is that of the first pod with this name, because the kubelet takes it from the previous mirror pod.
 	startTime    time.Time
 	imageMissing bool
 	crash        crash

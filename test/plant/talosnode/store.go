@@ -75,15 +75,15 @@ func newStore() (*store, error) {
 
 // versionOf returns the version that a resource gets when it is published.
 func (s *store) versionOf(r resource.Resource) string {
-	former, exists := s.published[keyOf(r)]
+	previous, exists := s.published[keyOf(r)]
 
 	switch {
 	case !exists:
 		return "1"
-	case reflect.DeepEqual(former.Spec(), r.Spec()):
-		return former.Metadata().Version().String()
+	case reflect.DeepEqual(previous.Spec(), r.Spec()):
+		return previous.Metadata().Version().String()
 	default:
-		return former.Metadata().Version().Next().String()
+		return previous.Metadata().Version().Next().String()
 	}
 }
 
@@ -115,13 +115,13 @@ func (s *store) publish(resources []resource.Resource) error {
 }
 
 func (s *store) put(r resource.Resource) (err error) {
-	switch former, exists := s.published[keyOf(r)]; {
+	switch previous, exists := s.published[keyOf(r)]; {
 	case !exists:
 		err = s.state.Create(context.Background(), r)
-	case reflect.DeepEqual(former.Spec(), r.Spec()):
+	case reflect.DeepEqual(previous.Spec(), r.Spec()):
 		return nil
 	default:
-		r.Metadata().SetVersion(former.Metadata().Version())
+		r.Metadata().SetVersion(previous.Metadata().Version())
 		err = s.state.Update(context.Background(), r)
 	}
 

@@ -144,7 +144,7 @@ func TestWorkerFollowsRotationOfCAs(t *testing.T) {
 		assert.NoError(t, err, "the new CA")
 
 		_, err = apidClient(t, node, anyBundle(t), role.Reader).Version(timeoutContext(t))
-		assert.Error(t, err, "the former CA")
+		assert.Error(t, err, "the previous CA")
 		assert.NotContains(t, string(node.Configuration()), "acceptedCAs")
 		assert.NotZero(t, node.Restarts(talosnode.ProgramKubelet))
 	}

@@ -144,8 +144,8 @@ func (n *Node) advanceTrustLocked() {
 		n.options.Trustd.join(n, own)
 	}
 
-	former := n.identity.Load()
-	outdated := former.clockOffset != n.clockOffset.Load() || !reflect.DeepEqual(former.own, own)
+	previous := n.identity.Load()
+	outdated := previous.clockOffset != n.clockOffset.Load() || !reflect.DeepEqual(previous.own, own)
 
 	if !outdated || !n.reachedLocked(n.system.trustRetriesAt) {
 		return
@@ -223,7 +223,7 @@ type trustFields struct {
 	accepted *[]*talosx509.PEMEncodedCertificate
 }
 
-// rotate takes three steps, each on all nodes: accept the new CA, issue with it, and no longer accept the former one.
+// rotate takes three steps, each on all nodes: accept the new CA, issue with it, and no longer accept the previous one.
 func rotate(next *talosx509.PEMEncodedCertificateAndKey, nodes []*Node, fieldsOf func(*v1alpha1.Config) trustFields) error {
 	if next == nil {
 		return nil
@@ -233,11 +233,11 @@ func rotate(next *talosx509.PEMEncodedCertificateAndKey, nodes []*Node, fieldsOf
 		*f.accepted = append(*f.accepted, &talosx509.PEMEncodedCertificate{Crt: next.Crt})
 	}
 	issue := func(f trustFields) {
-		former := *f.issuing
-		(*f.accepted)[len(*f.accepted)-1] = &talosx509.PEMEncodedCertificate{Crt: former.Crt}
+		previous := *f.issuing
+		(*f.accepted)[len(*f.accepted)-1] = &talosx509.PEMEncodedCertificate{Crt: previous.Crt}
 
 		*f.issuing = &talosx509.PEMEncodedCertificateAndKey{Crt: next.Crt}
-		if len(former.Key) > 0 {
+		if len(previous.Key) > 0 {
 			*f.issuing = next
 		}
 	}

@@ -265,7 +265,7 @@ func TestResetErasesDataAndKeepsInstallation(t *testing.T) {
 	assert.Len(t, nodes[0].EtcdMembers(), 3, "the node has left etcd by itself")
 }
 
-func TestLeaderHandsOver(t *testing.T) {
+func TestLeaderTransfersLeadership(t *testing.T) {
 	t.Parallel()
 
 	only := startEtcd(t, "v1.13.9", 1)[0]

@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// supervised returns the modules whose failure must hold a Unit now.
+// supervised returns the devices whose failure must hold a Unit now.
 func (m *moment) supervised(u *unit) []*module {
 	if u.phase != active {
 		return nil

@@ -73,7 +73,7 @@ func (m *module) writeTime() time.Duration {
 		time.Duration(m.rewrites)*(settleTime+m.requestTime())
 }
 
-// sequenceTime is the longest time of some sequences: their waits, and two requests for each write. Any former plan may be in force.
+// sequenceTime is the longest time of some sequences: their waits, and two requests for each write. Any previous plan may be in force.
 func (u *unit) sequenceTime(names ...v1alpha1.SequenceName) (longest time.Duration) {
 	for _, p := range u.plans {
 		var total time.Duration

@@ -40,12 +40,12 @@ func (u *unit) inForce(t *tag) bool {
 	if u.promised.plain {
 		return true
 	}
-	for _, former := range slices.Backward(u.plans) {
-		same := former.Event.outputAt(t.devicePoint)
+	for _, previous := range slices.Backward(u.plans) {
+		same := previous.Event.outputAt(t.devicePoint)
 		if same == nil || !same.plain || same.hold != t.hold {
 			return false
 		}
-		if former.Event.plain {
+		if previous.Event.plain {
 			break
 		}
 	}
@@ -71,7 +71,7 @@ func holdValuesAreOrdered(m *moment, u *unit, report suspect) {
 	}
 	previous := map[*module]*tag{}
 	for _, t := range m.dueOutputs(u) {
-		// The refresh of a former hold value looks like the first write.
+		// The refresh of a previous hold value looks like the first write.
 		refreshedBefore := t.refreshPeriod() > 0 && m.hadHoldValue(t, history.Span{From: hold.From, To: u.phaseBegan.Add(-1)})
 		if m.contested(u, t) || !m.calm(t.device, u.phaseBegan) || refreshedBefore {
 			continue
@@ -159,14 +159,14 @@ func removedOutputsAreHeld(m *moment, u *unit, report suspect) {
 		// The runtime of a deleted Unit gets no standby runtime and no new config.
 		return
 	}
-	for _, former := range u.plans[:len(u.plans)-1] {
-		removal := history.Span{From: former.To.Add(-m.slack), To: former.To.Add(-1)}
-		if !former.Event.plain || former.From.After(removal.From) || u.wasInPhase(removal, idle) || u.wasInPhase(removal, holding) {
+	for _, previous := range u.plans[:len(u.plans)-1] {
+		removal := history.Span{From: previous.To.Add(-m.slack), To: previous.To.Add(-1)}
+		if !previous.Event.plain || previous.From.After(removal.From) || u.wasInPhase(removal, idle) || u.wasInPhase(removal, holding) {
 			continue
 		}
-		for _, t := range former.Event.outputs {
-			after := m.since(former.To)
-			if u.removedAt(t, former.To) && m.writable(u, t) && !m.lineFailed(t.device, after) && !m.served(t, after) {
+		for _, t := range previous.Event.outputs {
+			after := m.since(previous.To)
+			if u.removedAt(t, previous.To) && m.writable(u, t) && !m.lineFailed(t.device, after) && !m.served(t, after) {
 				steps := u.sequenceTime(v1alpha1.SequenceHold, v1alpha1.SequenceAbort)
 				report(graceTime+steps+t.module.writeTime()+m.lossDelay(), "%s has left %s without its hold value %v", t, u, t.hold)
 			}

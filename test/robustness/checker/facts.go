@@ -119,7 +119,8 @@ func (m *moment) lineFailed(device int, span history.Span) bool {
 	})
 }
 
-// rebound reports whether a module can have learnt another identity or other namespaces, because it was edited while the device had them.
+// rebound reports whether an IOModule can have learnt another identity or other namespaces, because it was edited while the device had
+// them.
 func (m *moment) rebound(device int) bool {
 	return slices.ContainsFunc(m.Faults, func(f history.During[history.Fault]) bool {
 		if f.Event.Device != device || f.From.After(m.now) ||
@@ -231,7 +232,7 @@ func (m *moment) prevents(d history.During[history.Disturbance], u *unit, device
 	case history.PowerCut:
 		return true
 	case history.NewerConfig:
-		// The program cannot learn a new plan, and gives up the former one in Idle.
+		// The program cannot learn a new plan, and gives up the previous one in Idle.
 		return m.edited(m.since(d.From)) || u.wasInPhase(m.since(d.From), idle)
 	}
 	return false

@@ -19,8 +19,8 @@ import (
 
 // plan is what the objects of a Unit mean at the devices. Random edits also make nonsense, so there are three levels of knowledge:
 //
-//   - A plain tag or module has only settings that certainly work. All promises apply.
-//   - For other tags and modules in the plan, only point and device are known. The product may fail, but must not report success.
+//   - A plain tag or IOModule has only settings that certainly work. All promises apply.
+//   - For other tags and IOModules in the plan, only point and device are known. The product may fail, but must not report success.
 //   - Tags whose point or raw value is unknown are not in the plan.
 type plan struct {
 	modules []*module
@@ -37,7 +37,7 @@ type module struct {
 	spec     *v1alpha1.IOModuleSpec
 	channels []v1alpha1.Channel
 	plain    bool
-	// outputs is the number of the Unit's outputs at this module.
+	// outputs is the number of the Unit's outputs at this device.
 	outputs int
 	// rewrites is the number of these outputs that need a read before their write.
 	rewrites int
@@ -149,7 +149,7 @@ func (t *tag) locate(device *history.Device) bool {
 	return t.point >= 0 && t.spec.DataType == device.Points[t.point] && !otherEncoding && !math.IsNaN(t.hold) && !isWatchdog
 }
 
-// require adds a module to a plan. It returns nil if the module's device or encoding is unknown.
+// require adds an IOModule to a plan. It returns nil if the IOModule's device or encoding is unknown.
 func (m *moment) require(p *plan, namespace, name string) *module {
 	if known := find(p.modules, func(known *module) bool { return known.name == name }); known != nil {
 		return known

@@ -99,7 +99,7 @@ func (s site) faultSince(at time.Time, p devicePoint, kinds ...history.FaultKind
 
 func (s site) halted() bool { return s.has(wholeDevice(0), history.Stopped, history.Faulted) }
 
-// reportsHalt reports whether the protocol of a module shows a stopped program. Otherwise only a heartbeat does.
+// reportsHalt reports whether the protocol of an IOModule shows a stopped program. Otherwise only a heartbeat does.
 func (m *module) reportsHalt() bool { return m.spec.Protocol != v1alpha1.ProtocolModbus }
 
 func (s site) outOfService() bool { return s.plc.spec.OutOfService != nil }
@@ -202,7 +202,7 @@ func (s site) stopWaits() (longest time.Duration) {
 	return longest
 }
 
-// readTime is the longest time until the runtime has a new value of a module, or has given up on it.
+// readTime is the longest time until the runtime has a new value of an IOModule, or has given up on it.
 func (s site) readTime(required *module) time.Duration {
 	failed := happened(s.Faults, s.last(aftermath), func(f history.Fault) bool { return f.Device == required.device })
 	if failed || s.disturbed(s.last(aftermath), history.Probe) {

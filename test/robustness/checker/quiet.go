@@ -105,7 +105,7 @@ func (m *moment) lostRace(device int, entry devices.Entry) bool {
 	return false
 }
 
-// mayWrite reports whether a Unit can have sent a write. A former plan of the Unit may still be in force.
+// mayWrite reports whether a Unit can have sent a write. A previous plan of the Unit may still be in force.
 func (m *moment) mayWrite(u *unit, device int, entry devices.Entry) bool {
 	return slices.ContainsFunc(u.plans, func(p history.During[*plan]) bool {
 		if p.To.Before(m.From) {

@@ -190,9 +190,9 @@ func sequencesAreExecuted(m *moment, u *unit, report suspect) {
 			report(u.sequenceTime(v1alpha1.SequenceHold, name)+commandTime, "%s is %s, but its sequence does not end", u, current.Event)
 		}
 	}
-	former := u.past[len(u.past)-2]
-	name := sequenceBetween(former.Event, current.Event)
-	if name == "" || !m.recent(current.From) || m.mayFail(u, name, former.Span) || !m.identifies(u, name, current.From) {
+	previous := u.past[len(u.past)-2]
+	name := sequenceBetween(previous.Event, current.Event)
+	if name == "" || !m.recent(current.From) || m.mayFail(u, name, previous.Span) || !m.identifies(u, name, current.From) {
 		return
 	}
 	if missing := m.firstMissing(u, name, len(u.promised.sequences[name]), m.now); missing >= 0 {
@@ -303,7 +303,7 @@ func nothingFollowsTheEnd(m *moment, u *unit, report suspect) {
 			continue
 		}
 		end := m.lastEnd(u, w, true)
-		// A former runtime can write hold values while the Unit runs.
+		// A previous runtime can write hold values while the Unit runs.
 		doubled := m.anyDisturbed(m.before(end, aftermath))
 		started := u.opened(v1alpha1.SequenceHold, m.now).Add(minRequestTime + m.slack)
 		if end.After(started) && m.steady(u, end) && !m.mayStraggle(w.At) && (u.phase != active || !doubled) {

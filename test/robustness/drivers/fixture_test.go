@@ -90,7 +90,7 @@ func withTimeout(spec v1alpha1.IOModuleSpec, timeout time.Duration) v1alpha1.IOM
 	return spec
 }
 
-// open returns the devices of modules.
+// open returns the devices of IOModules.
 func (s site) open(specs ...v1alpha1.IOModuleSpec) (clients []driver.Device) {
 	dial := func(v1alpha1.Protocol) func(context.Context, string, string) (net.Conn, error) { return s.network.Dial }
 	drivers := device.NewDrivers(dial, driver.NewConnectLimit(4), s.TempDir(), 1)

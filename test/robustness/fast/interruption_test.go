@@ -65,7 +65,7 @@ func TestMovingRuntimeEndsItsSequence(t *testing.T) {
 			}
 			end, _ := isa88.Completed(stateWith(move.Sequence))
 			assert.EqualValues(t, end, status.State)
-			assert.Equal(t, fieldpod.TakeoverName(move.Plant.Units[0].Name, firstRuntime(h)), status.RuntimePodName)
+			assert.Equal(t, fieldpod.StandbyName(move.Plant.Units[0].Name, firstRuntime(h)), status.RuntimePodName)
 			if t.Failed() {
 				t.Logf("\n%s%s", move.Plant, h.Timeline(h.To))
 			}

@@ -94,7 +94,7 @@ func (e editor) redirect(object history.Object) bool {
 	return e.send(append(edits, e.edit(http.MethodDelete, twin, ""))...)
 }
 
-// crowd adds modules for absent devices to the line of a Modbus module.
+// crowd adds IOModules for absent devices to the line of a Modbus IOModule.
 func (e editor) crowd(object history.Object) bool {
 	if module, ok := object.(*v1alpha1.IOModule); !ok || module.Spec.Modbus == nil {
 		return false

@@ -68,7 +68,7 @@ func (g *generator) interrupt(unit Unit) {
 	g.add(history.Command{Unit: unit.Name, Name: pick(g.r, v1alpha1.CommandHold, v1alpha1.CommandStop, v1alpha1.CommandAbort)}, 0)
 }
 
-// endBySignal lets the runtime end the run, often without the server or during a handover.
+// endBySignal lets the runtime end the run, often without the server or during a switchover.
 func (g *generator) endBySignal(unit Unit) {
 	switch g.r.IntN(4) {
 	case 0:

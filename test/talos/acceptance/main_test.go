@@ -29,8 +29,8 @@ const repository = "../../.."
 
 // The default versions before the upgrades.
 const (
-	formerTalos      = "v1.12.6"
-	formerKubernetes = "v1.35.4"
+	previousTalos      = "v1.12.6"
+	previousKubernetes = "v1.35.4"
 )
 
 var (
@@ -40,7 +40,7 @@ var (
 	mirror       = flag.String("mirror", "", "`registry` with copies of the images of Talos and Kubernetes")
 	endpoint     = flag.String("endpoint", "", "`URL` of the Kubernetes API. The default is port 6443 of the first machine")
 	installImage = flag.String("install-image", "", "installer `image` of Talos")
-	talosVersion = flag.String("talos-version", formerTalos, "`version` of Talos to install")
+	talosVersion = flag.String("talos-version", previousTalos, "`version` of Talos to install")
 
 	newTalos      = flag.String("upgrade-talos", gendata.VersionTag, "`version` of Talos after its upgrade, or empty for no upgrade")
 	newKubernetes = flag.String("upgrade-kubernetes", "v"+constants.DefaultKubernetesVersion,
@@ -48,8 +48,8 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	settings.KubernetesVersion = formerKubernetes
-	flag.Lookup("kubernetes-version").Usage = "`version` of Kubernetes to install (default " + formerKubernetes + ")"
+	settings.KubernetesVersion = previousKubernetes
+	flag.Lookup("kubernetes-version").Usage = "`version` of Kubernetes to install (default " + previousKubernetes + ")"
 	flag.Parse()
 	if !settings.Has(machines.Disks) && !isSet("talos-version") {
 		// Such machines install nothing.

@@ -32,12 +32,12 @@ func (s *site) resetWorker(t *testing.T) {
 	s.spare = worker
 	_, err := worker.fingerprint(t.Context())
 	require.NoError(t, err, "the machine is not back in maintenance mode")
-	// Until the next search, the server has the fingerprint of the former start.
+	// Until the next search, the server has the fingerprint of the previous start.
 	s.run(t, "kubectl fieldplane cluster discover plant")
 	s.expectPending(t, worker)
 }
 
-// replaceControlPlane gives the place of a dead control plane to the former worker.
+// replaceControlPlane gives the place of a dead control plane to the previous worker.
 func (s *site) replaceControlPlane(t *testing.T) {
 	old := s.controlPlanes[2]
 	replace := "kubectl fieldplane machine replace " + old.uuid + " --with=" + s.spare.uuid + " --confirm=" + old.hostname

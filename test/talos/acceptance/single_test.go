@@ -205,7 +205,7 @@ func (s *site) awaitUpToDate(t *testing.T, awaited func(reason string) bool) (up
 		}
 		found := meta.FindStatusCondition(reported.Status.Conditions, "UpToDate")
 		if found == nil || found.ObservedGeneration != reported.Metadata.Generation {
-			return errors.New("the status describes a former spec")
+			return errors.New("the status describes a previous spec")
 		}
 		if found.Message != upToDate.Message {
 			t.Logf("UpToDate is %s (%s): %s", found.Status, found.Reason, found.Message)

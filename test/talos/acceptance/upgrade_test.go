@@ -90,8 +90,8 @@ func (s *site) checkComponents(t *testing.T, version string) error {
 		return err
 	}
 	components := componentImage.FindAllStringSubmatch(images, -1)
-	isFormer := func(component []string) bool { return component[1] != version }
-	if len(components) == 0 || slices.ContainsFunc(components, isFormer) {
+	isPrevious := func(component []string) bool { return component[1] != version }
+	if len(components) == 0 || slices.ContainsFunc(components, isPrevious) {
 		return fmt.Errorf("the components do not have the version %s: %s", version, images)
 	}
 	return nil

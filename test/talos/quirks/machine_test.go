@@ -40,7 +40,7 @@ import (
 // callLimit limits one call. Talos needs 5 s to refuse some.
 const callLimit = 30 * time.Second
 
-// quickRestarts saves more than a minute at each restart of a real API server. The former one waits 30 s for its watches, and KubePrism
+// quickRestarts saves more than a minute at each restart of a real API server. The previous one waits 30 s for its watches, and KubePrism
 // needs up to 50 s to find the new one.
 const quickRestarts = `
 machine: {features: {kubePrism: {enabled: false}}}

@@ -58,8 +58,8 @@ func changedKeys(before, after map[string]string) []string {
 }
 
 func (m *machine) changesRestartPodsLate(t *testing.T) {
-	// A slow client can miss the former pod once.
-	sawFormerPod := false
+	// A slow client can miss the previous pod once.
+	sawPreviousPod := false
 
 	for _, change := range []struct {
 		patch string
@@ -92,7 +92,7 @@ func (m *machine) changesRestartPodsLate(t *testing.T) {
 		m.change(t, change.patch)
 		for name := range change.annotations {
 			m.wait.For(t, "new annotations of "+name, func() bool { return !maps.Equal(annotations[name], m.annotations(t, name)) })
-			sawFormerPod = sawFormerPod || m.waitForContainer(t, name, isReady).ContainerID == containers[name]
+			sawPreviousPod = sawPreviousPod || m.waitForContainer(t, name, isReady).ContainerID == containers[name]
 		}
 		for name := range change.annotations {
 			m.waitForContainer(t, name, func(c corev1.ContainerStatus) bool { return c.Ready && c.ContainerID != containers[name] })
@@ -106,7 +106,7 @@ func (m *machine) changesRestartPodsLate(t *testing.T) {
 		m.expectVersionsOfResources(t)
 	}
 
-	assert.True(t, sawFormerPod, "Talos never showed a former pod as ready")
+	assert.True(t, sawPreviousPod, "Talos never showed a previous pod as ready")
 	assert.True(t, m.runsWith(t, "--terminated-pod-gc-threshold=900"))
 }
 
@@ -159,11 +159,11 @@ func (m *machine) unknownFlagCrashesAPIServer(t *testing.T) {
 
 func (m *machine) newHostNameIsNewNode(t *testing.T) {
 	const name = "renamed"
-	former := m.waitForContainer(t, k8s.SchedulerID, isReady).ContainerID
+	previous := m.waitForContainer(t, k8s.SchedulerID, isReady).ContainerID
 
 	m.change(t, "apiVersion: v1alpha1\nkind: HostnameConfig\nauto: 'off'\nhostname: "+name+"\n")
 	getWhen(t, m, k8s.NodenameID, func(node *k8s.Nodename) bool { return node.TypedSpec().Nodename == name })
 	getWhen(t, m, name, func(node *k8s.NodeStatus) bool { return node.TypedSpec().NodeReady })
 	m.waitForReady(t)
-	assert.Equal(t, former, m.waitForContainer(t, k8s.SchedulerID, isReady).ContainerID, "static pods keep their containers")
+	assert.Equal(t, previous, m.waitForContainer(t, k8s.SchedulerID, isReady).ContainerID, "static pods keep their containers")
 }

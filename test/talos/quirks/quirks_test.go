@@ -17,7 +17,7 @@ import (
 
 var settings = machines.AddFlags(flag.CommandLine)
 
-// A real control plane boots for minutes. So the checks share one, and each begins where the former one has ended.
+// A real control plane boots for minutes. So the checks share one, and each begins where the previous one has ended.
 //
 // Req: L-12
 func TestQuirks(t *testing.T) {

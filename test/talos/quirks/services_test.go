@@ -124,16 +124,16 @@ func (m *machine) apidFollowsRotation(t *testing.T) {
 	authority, err := secrets.NewTalosCA(anHourAgo())
 	require.NoError(t, err)
 	next := x509.NewCertificateAndKeyFromCertificateAuthority(authority)
-	former := m.config.Machine().Security().IssuingCA()
+	previous := m.config.Machine().Security().IssuingCA()
 
 	for _, step := range []struct {
 		issuing  *x509.PEMEncodedCertificateAndKey
 		accepted []*x509.PEMEncodedCertificate
-		// admitsFormer is true if a client with a certificate of the former CA gets in.
-		admitsFormer bool
+		// admitsPrevious is true if a client with a certificate of the previous CA gets in.
+		admitsPrevious bool
 	}{
-		{former, []*x509.PEMEncodedCertificate{{Crt: next.Crt}}, true},
-		{next, []*x509.PEMEncodedCertificate{{Crt: former.Crt}}, true},
+		{previous, []*x509.PEMEncodedCertificate{{Crt: next.Crt}}, true},
+		{next, []*x509.PEMEncodedCertificate{{Crt: previous.Crt}}, true},
 		{next, nil, false},
 	} {
 		m.config = m.edited(t, func(c *v1alpha1.Config) {
@@ -142,10 +142,10 @@ func (m *machine) apidFollowsRotation(t *testing.T) {
 		})
 		m.apply(t, m.config)
 
-		m.access = m.accessWith(t, step.issuing, former)
-		m.wait.For(t, "the answer to a client of the former CA", func() bool {
+		m.access = m.accessWith(t, step.issuing, previous)
+		m.wait.For(t, "the answer to a client of the previous CA", func() bool {
 			_, err := get[*runtime.Version](t, m, "version")
-			return (err == nil) == step.admitsFormer
+			return (err == nil) == step.admitsPrevious
 		})
 		m.access = m.accessWith(t, step.issuing, next)
 		m.waitForReady(t)

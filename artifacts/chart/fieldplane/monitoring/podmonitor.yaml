@@ -1,4 +1,4 @@
-# Probes and runtimes in all namespaces. These metrics have no names of modules and tags.
+# Probes and runtimes in all namespaces. These metrics have no names of IOModules and tags.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

@@ -147,7 +147,7 @@ spec:
       annotations:
         summary: 'Pod {{ $labels.namespace }}/{{ $labels.pod }} rejects its configuration'
         description: >-
-          It works with the former one, so changes have no effect. The log of the pod has the error. Often its image is older than the
+          It works with the previous one, so changes have no effect. The log of the pod has the error. Often its image is older than the
           server.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
   - name: fieldplane-machines

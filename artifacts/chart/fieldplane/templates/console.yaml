@@ -221,10 +221,10 @@ spec:
               name: https
 {{- end }}
 {{- if not $console.tlsSecret }}
-{{- /* Browsers trust the former certificate, so it stays while the host is the same. Without a cluster, lookup finds nothing. */}}
-{{- $former := lookup "v1" "Secret" .Release.Namespace $tlsSecret }}
-{{- $data := $former.data }}
-{{- if ne (dig "metadata" "annotations" "fieldplane.dev/host" "" $former) $host }}
+{{- /* Browsers trust the previous certificate, so it stays while the host is the same. Without a cluster, lookup finds nothing. */}}
+{{- $previous := lookup "v1" "Secret" .Release.Namespace $tlsSecret }}
+{{- $data := $previous.data }}
+{{- if ne (dig "metadata" "annotations" "fieldplane.dev/host" "" $previous) $host }}
   {{- /* The key of the CA is not stored, so the CA cannot sign for other hosts. Apple's systems accept at most 825 days. */}}
   {{- $ca := genCA (print "fieldplane console " (now | date "2006-01-02 15:04:05")) 825 }}
   {{- $addresses := ternary (list $host) list $isAddress }}

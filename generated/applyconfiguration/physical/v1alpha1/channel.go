@@ -11,7 +11,7 @@ import (
 //
 // Channel is one declared value of a device.
 type ChannelApplyConfiguration struct {
-	// Name of the channel, unique in the module.
+	// Name of the channel, unique in the IOModule.
 	Name *string `json:"name,omitempty"`
 	// Address in the protocol's own notation. Modbus: "coil:0", "discrete:0",
 	// "input:0" or "holding:0" (with addressing Reference: "40001"), or
@@ -27,7 +27,7 @@ type ChannelApplyConfiguration struct {
 	// uint64, float32, float64 or string. Modbus also has bcd16 and bcd32: 4 or 8
 	// decimal digits, so that 0x1234 is 1234.
 	DataType *physicalv1alpha1.DataType `json:"dataType,omitempty"`
-	// Order of registers and bytes, if it differs from the module's.
+	// Order of registers and bytes, if it differs from the IOModule's.
 	WordOrder *physicalv1alpha1.WordOrder `json:"wordOrder,omitempty"`
 	// Read, Write or ReadWrite.
 	Access *physicalv1alpha1.Access `json:"access,omitempty"`
@@ -40,7 +40,7 @@ type ChannelApplyConfiguration struct {
 	// Raw values that mean "no value", for example because no sensor is connected. The
 	// tag then has quality Bad. Write a number ("65535", "NaN") or its bits ("0x8000").
 	NoValue []string `json:"noValue,omitempty"`
-	// Channel of the same module that contains a power of ten, as in SunSpec devices.
+	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a channel is read-only.
 	ScaleFrom *string `json:"scaleFrom,omitempty"`
 	// Texts for numbers, for example "0": "Off" and "1": "Running". Clients show the

@@ -7,15 +7,15 @@ package v1alpha1
 //
 // ControlModuleSpec lists the tags and names their Unit.
 type ControlModuleSpecApplyConfiguration struct {
-	// Unit in the same namespace that this module belongs to.
+	// Unit in the same namespace that this ControlModule belongs to.
 	UnitRef *UnitReferenceApplyConfiguration `json:"unitRef,omitempty"`
-	// Tags of the module, at most 1024.
+	// Tags of the ControlModule, at most 1024.
 	Tags []TagApplyConfiguration `json:"tags,omitempty"`
 	// Read-only tags for many channels at once, at most 1024 entries. Together with tags,
 	// a ControlModule has at most 10000 tags. An entry of tags replaces a tag of tagsFrom
 	// with the same name.
 	TagsFrom []TagSourceApplyConfiguration `json:"tagsFrom,omitempty"`
-	// What the module is, in the words of the operators, at most 256 characters.
+	// What the ControlModule is, in the words of the operators, at most 256 characters.
 	Description *string `json:"description,omitempty"`
 }
 

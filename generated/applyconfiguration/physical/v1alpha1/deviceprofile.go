@@ -21,7 +21,7 @@ type DeviceProfileApplyConfiguration struct {
 	// Standard object metadata.
 	*v1.ObjectMetaApplyConfiguration `json:"metadata,omitempty"`
 	// Channels and protocol settings. Immutable: create a profile with a new name for a
-	// new version, and change spec.profileRef of one module after the other.
+	// new version, and change spec.profileRef of one IOModule after the other.
 	Spec *DeviceProfileSpecApplyConfiguration `json:"spec,omitempty"`
 }
 

@@ -14,11 +14,11 @@ type IOModuleSpecApplyConfiguration struct {
 	// Protocol of the device: simulation, modbus, ethernetip or opcua. The field of
 	// the same name contains the connection settings.
 	Protocol *physicalv1alpha1.Protocol `json:"protocol,omitempty"`
-	// Controller in the same namespace that the module belongs to. Required for
+	// Controller in the same namespace that the IOModule belongs to. Required for
 	// protocol simulation, optional for network protocols. Without it, the shared
-	// probe of the namespace monitors the module.
+	// probe of the namespace monitors the IOModule.
 	ControllerRef *ControllerReferenceApplyConfiguration `json:"controllerRef,omitempty"`
-	// Nodes on which the module's shared probe may run. Only for network protocols
+	// Nodes on which the IOModule's shared probe may run. Only for network protocols
 	// without controllerRef. By default, the probe may run on any node.
 	ProbePlacement *ProbePlacementApplyConfiguration `json:"probePlacement,omitempty"`
 	// Modbus TCP connection settings. Required for protocol modbus.
@@ -40,7 +40,7 @@ type IOModuleSpecApplyConfiguration struct {
 	// override on units/command. Remove it when the device is back in service.
 	OutOfService *OutOfServiceApplyConfiguration `json:"outOfService,omitempty"`
 	// DeviceProfile in the same namespace with the device model's channels and protocol
-	// settings. Settings of the module override it. A channel of the module replaces
+	// settings. Settings of the IOModule override it. A channel of the IOModule replaces
 	// the profile's channel with the same name.
 	ProfileRef *DeviceProfileReferenceApplyConfiguration `json:"profileRef,omitempty"`
 	// Devices that may answer at the endpoint, in addition to status.baseline.identity: a

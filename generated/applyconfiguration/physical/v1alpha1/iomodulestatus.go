@@ -30,7 +30,7 @@ type IOModuleStatusApplyConfiguration struct {
 	ChannelCount *int32 `json:"channelCount,omitempty"`
 	// Time of the last change of state.
 	LastTransitionTime *v1.Time `json:"lastTransitionTime,omitempty"`
-	// Pod that monitors this module.
+	// Pod that monitors this device.
 	ProbePodName *string `json:"probePodName,omitempty"`
 	// Ready and the other conditions. docs/reference/conditions.md lists their types and reasons.
 	Conditions []metav1.ConditionApplyConfiguration `json:"conditions,omitempty"`
@@ -40,7 +40,7 @@ type IOModuleStatusApplyConfiguration struct {
 	// Certificate that the OPC UA server last presented. Compare its thumbprint with the
 	// device before you trust it.
 	ServerCertificate *ServerCertificateApplyConfiguration `json:"serverCertificate,omitempty"`
-	// What the device reported first. It is reset when the module names another device.
+	// What the device reported first. It is reset when the IOModule names another device.
 	Baseline *DeviceBaselineApplyConfiguration `json:"baseline,omitempty"`
 }
 

@@ -14,7 +14,7 @@ import (
 type ModbusConnectionApplyConfiguration struct {
 	// Endpoint as tcp://HOST[:PORT]. Default port 502.
 	Endpoint *string `json:"endpoint,omitempty"`
-	// Unit id (0 to 255) behind the endpoint. Default 1. Several modules can have the
+	// Unit id (0 to 255) behind the endpoint. Default 1. Several IOModules can have the
 	// same endpoint; they then share one TCP connection.
 	UnitID *int32 `json:"unitID,omitempty"`
 	// Frame format of requests: TCP (default), or RTU for serial gateways that forward
@@ -23,7 +23,7 @@ type ModbusConnectionApplyConfiguration struct {
 	// Time to wait between connecting and the first request, for devices that are not
 	// ready earlier. At most 10s. Default 0s.
 	ConnectDelay *v1.Duration `json:"connectDelay,omitempty"`
-	// Settings of the device's model. Each replaces that of the module's profile.
+	// Settings of the device's model. Each replaces that of the IOModule's profile.
 	ModbusSettingsApplyConfiguration `json:""`
 }
 

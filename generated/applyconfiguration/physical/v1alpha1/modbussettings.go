@@ -10,7 +10,7 @@ import (
 // ModbusSettingsApplyConfiguration represents a declarative configuration of the ModbusSettings type for use
 // with apply.
 //
-// ModbusSettings are the settings that all Modbus devices of a model share. A module's
+// ModbusSettings are the settings that all Modbus devices of a model share. An IOModule's
 // setting replaces that of its DeviceProfile.
 type ModbusSettingsApplyConfiguration struct {
 	// Order of registers and bytes: ABCD (default), CDAB, BADC or DCBA.
@@ -20,7 +20,7 @@ type ModbusSettingsApplyConfiguration struct {
 	// A wrong order gives wrong values without an error. Compare a value with a known reading.
 	WordOrder *physicalv1alpha1.WordOrder `json:"wordOrder,omitempty"`
 	// Notation of channel addresses: ZeroBased (default; "holding:100") or Reference
-	// ("40101" too). If a profile has Reference, its modules have it too.
+	// ("40101" too). If a profile has Reference, its IOModules have it too.
 	Addressing *physicalv1alpha1.ModbusAddressing `json:"addressing,omitempty"`
 	// Close the connection after each poll. Use it with a long poll period, for
 	// devices that serve only one client at a time.
@@ -47,8 +47,8 @@ type ModbusSettingsApplyConfiguration struct {
 	// or ReadModifyWrite. With ReadModifyWrite, the whole register belongs to one Unit,
 	// and a change by the device between the read and the write is lost.
 	BitWrite *physicalv1alpha1.ModbusBitWrite `json:"bitWrite,omitempty"`
-	// Registers or coils that the device accepts only together, at most 64 blocks. A
-	// module's list replaces that of its profile.
+	// Registers or coils that the device accepts only together, at most 64 blocks. An
+	// IOModule's list replaces that of its profile.
 	WriteBlocks []ModbusWriteBlockApplyConfiguration `json:"writeBlocks,omitempty"`
 	// Start each read of coils or discrete inputs at address 0, for devices that return
 	// wrong bits from other addresses. Only the first maxReadBits can then be read.

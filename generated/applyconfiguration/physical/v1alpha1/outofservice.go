@@ -11,7 +11,7 @@ import (
 //
 // OutOfService defines why and for how long a device is out of service.
 type OutOfServiceApplyConfiguration struct {
-	// Why the device is out of service. All users who can read the module see it.
+	// Why the device is out of service. All users who can read the IOModule see it.
 	Reason *string `json:"reason,omitempty"`
 	// When the device is back in service at the latest, at most 7 days from now.
 	Until *v1.Time `json:"until,omitempty"`

@@ -19,9 +19,9 @@ type OverriddenObjectApplyConfiguration struct {
 	Name *string `json:"name,omitempty"`
 	// UID of the object. Absent if it did not exist.
 	UID *types.UID `json:"uid,omitempty"`
-	// State of the IOModule at the override. Absent for a pod, and if the module did not exist.
+	// State of the IOModule at the override. Absent for a pod, and if the IOModule did not exist.
 	State *physicalv1alpha1.ModuleState `json:"state,omitempty"`
-	// When the module entered that state.
+	// When the IOModule entered that state.
 	LastTransitionTime *v1.Time `json:"lastTransitionTime,omitempty"`
 }
 

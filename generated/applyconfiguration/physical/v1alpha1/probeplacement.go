@@ -5,7 +5,7 @@ package v1alpha1
 // ProbePlacementApplyConfiguration represents a declarative configuration of the ProbePlacement type for use
 // with apply.
 //
-// ProbePlacement selects the nodes on which a module's shared probe may run.
+// ProbePlacement selects the nodes on which an IOModule's shared probe may run.
 type ProbePlacementApplyConfiguration struct {
 	// Labels of the nodes that can reach the device. Each distinct selector in the
 	// namespace has its own shared probe. Empty is the same as absent.

@@ -16,9 +16,9 @@ type ProbeSettingsApplyConfiguration struct {
 	// Time within which the device must respond, 50ms to 30s. Default 1s. With more
 	// than 1s, a silent device can take longer than 5s to become Fault: see status.faultTime.
 	Timeout *v1.Duration `json:"timeout,omitempty"`
-	// Number of consecutive failures (1 to 10) after which the module is Fault. Default 3.
+	// Number of consecutive failures (1 to 10) after which the IOModule is Fault. Default 3.
 	FailureThreshold *int32 `json:"failureThreshold,omitempty"`
-	// Number of consecutive successes (1 to 10) after which the module is Online. Default 2.
+	// Number of consecutive successes (1 to 10) after which the IOModule is Online. Default 2.
 	SuccessThreshold *int32 `json:"successThreshold,omitempty"`
 }
 

@@ -5,7 +5,7 @@ package v1alpha1
 // SimulationSettingsApplyConfiguration represents a declarative configuration of the SimulationSettings type for use
 // with apply.
 //
-// SimulationSettings configure a simulated module.
+// SimulationSettings configure a simulated IOModule.
 type SimulationSettingsApplyConfiguration struct {
 	// Seed of the simulated values. The same seed gives the same values.
 	Seed *int64 `json:"seed,omitempty"`

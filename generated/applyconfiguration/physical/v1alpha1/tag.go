@@ -16,7 +16,7 @@ type TagApplyConfiguration struct {
 	Name *string `json:"name,omitempty"`
 	// IOModule that has the tag's channel.
 	IOModuleRef *IOModuleReferenceApplyConfiguration `json:"ioModuleRef,omitempty"`
-	// Address of the value in the module's protocol, as in the module's channels.
+	// Address of the value in the IOModule's protocol, as in the IOModule's channels.
 	// Set either address or channel.
 	Address *string `json:"address,omitempty"`
 	// Type of the raw value.
@@ -32,7 +32,7 @@ type TagApplyConfiguration struct {
 	// Value that the Unit writes to the device when it holds, stops, aborts or completes,
 	// in engineering units and as text ("0", "false"). If absent, only a step can write the tag then.
 	HoldValue *string `json:"holdValue,omitempty"`
-	// Values that users may write, in engineering units. The range may narrow that of the module's channel, but not widen it.
+	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it.
 	// The hold value must be in the range too.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`
 	// Special use of the tag: Watchdog or Parameter. Both need access Write or ReadWrite,
@@ -43,17 +43,17 @@ type TagApplyConfiguration struct {
 	// Parameter: users may also write the tag while the Unit is Idle or Held, for example
 	// the size of the next batch.
 	Role *physicalv1alpha1.TagRole `json:"role,omitempty"`
-	// Name of a channel of the module, instead of an address. "temperatures[3]" is the
+	// Name of a channel of the IOModule, instead of an address. "temperatures[3]" is the
 	// fourth element of an array, "status.5" is bit 5 of an integer.
 	Channel *string `json:"channel,omitempty"`
 	// Number of registers of a string over Modbus (1 to 125).
 	Count *int32 `json:"count,omitempty"`
-	// Order of registers and bytes, if it differs from the module's.
+	// Order of registers and bytes, if it differs from the IOModule's.
 	WordOrder *physicalv1alpha1.WordOrder `json:"wordOrder,omitempty"`
 	// Raw values that mean "no value", for example because no sensor is connected. The
 	// tag then has quality Bad. Write a number ("65535", "NaN") or its bits ("0x8000").
 	NoValue []string `json:"noValue,omitempty"`
-	// Channel of the same module that contains a power of ten, as in SunSpec devices.
+	// Channel of the same IOModule that contains a power of ten, as in SunSpec devices.
 	// The value is raw × 10^scaleFrom × factor + offset. Such a tag is read-only.
 	ScaleFrom *string `json:"scaleFrom,omitempty"`
 	// Texts for numbers, for example "0": "Off" and "1": "Running". Clients show the

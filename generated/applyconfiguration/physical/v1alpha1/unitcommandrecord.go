@@ -26,7 +26,7 @@ type UnitCommandRecordApplyConfiguration struct {
 	Outcome *physicalv1alpha1.CommandOutcome `json:"outcome,omitempty"`
 	// What the command changed, or why it was refused.
 	Message *string `json:"message,omitempty"`
-	// Whether the sender overrode modules that are not Online or not measured.
+	// Whether the sender overrode IOModules that are not Online or not measured.
 	Override *bool `json:"override,omitempty"`
 	// If the command is Refused, the blockers that refused it. If it is Done, those that its override ignored. At most 32.
 	Blockers []UnitBlockerApplyConfiguration `json:"blockers,omitempty"`

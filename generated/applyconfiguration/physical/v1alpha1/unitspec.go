@@ -14,9 +14,9 @@ import (
 type UnitSpecApplyConfiguration struct {
 	// Labels of the nodes on which the runtime pod may run.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
-	// States of a required module that hold the Unit. Default Fault and Offline; Fault always holds it. Unknown is optional.
+	// States of a required IOModule that hold the Unit. Default Fault and Offline; Fault always holds it. Unknown is optional.
 	HoldOn []physicalv1alpha1.ModuleState `json:"holdOn,omitempty"`
-	// How long a required module may be Unknown, for example because its probe is lost,
+	// How long a required IOModule may be Unknown, for example because its probe is lost,
 	// before the server holds the Unit. Default 60s; 0 means never.
 	UnknownHoldAfter *v1.Duration `json:"unknownHoldAfter,omitempty"`
 	// How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s.

@@ -34,7 +34,7 @@ type UnitStatusApplyConfiguration struct {
 	// Writes of users that are in progress, and the last write of each tag since the Unit became Running. Newest first, at most 32.
 	// A new runtime expects these values. The journal has all writes.
 	Writes []TagWriteRecordApplyConfiguration `json:"writes,omitempty"`
-	// IOModules and pods of former runtimes that the last START or RESTART ignored by override. Such a module does not hold the Unit
+	// IOModules and pods of previous runtimes that the last START or RESTART ignored by override. Such an IOModule does not hold the Unit
 	// until its state changes. The list is cleared when the Unit is held or Idle.
 	Overridden []OverriddenObjectApplyConfiguration `json:"overridden,omitempty"`
 	// UID of the pod that runtimePodName names.

@@ -18,7 +18,7 @@ func key(name string) types.NamespacedName {
 }
 
 // Req: P-16, S-09
-func TestUrgentKeysGoFirstAndNamespacesTakeTurns(t *testing.T) {
+func TestUrgentKeysGoFirstWithFairQueueing(t *testing.T) {
 	q := NewQueue("order", time.Millisecond, time.Millisecond, clock.RealClock{})
 	defer q.ShutDown()
 	add := func(names string) {

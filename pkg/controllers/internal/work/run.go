@@ -12,9 +12,9 @@ import (
 )
 
 // Run runs a controller until ctx ends, and returns when all its goroutines have ended. The handlers of the sources add keys to the queue.
-// The workers start when the handlers have seen all existing objects. The functions in beside run at the same time as the workers. If one
-// of them panics, the controller ends with an error.
-func Run(ctx context.Context, q Queue, sources []Source, workers Workers, beside ...func(context.Context)) error {
+// The workers start when the handlers have seen all existing objects. The functions in concurrent run at the same time as the workers. If
+// one of them panics, the controller ends with an error.
+func Run(ctx context.Context, q Queue, sources []Source, workers Workers, concurrent ...func(context.Context)) error {
 	ctx = klog.NewContext(ctx, klog.FromContext(ctx).WithName(q.name))
 	defer q.ShutDown()
 
@@ -27,7 +27,7 @@ func Run(ctx context.Context, q Queue, sources []Source, workers Workers, beside
 
 	running, ctx := errgroup.WithContext(ctx)
 
-	for _, run := range beside {
+	for _, run := range concurrent {
 		running.Go(func() error { return panics.Try(func() { run(ctx) }) })
 	}
 

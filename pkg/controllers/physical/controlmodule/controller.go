@@ -25,7 +25,7 @@ const (
 	workers = 4
 	// timeout bounds one reconcile.
 	timeout = 10 * time.Second
-	// batchWindow collects events. The manifests of a plant create Units, modules and tags in any order.
+	// batchWindow collects events. The manifests of a plant create Units, IOModules and tags in any order.
 	batchWindow = 200 * time.Millisecond
 	// deletionWindow does the same for deletions. A ControlModule may refer to thousands of IOModules that are deleted together, and each
 	// write of its status delays them.

@@ -157,7 +157,7 @@ func run(t *testing.T, objects ...runtime.Object) *fake.Clientset {
 }
 
 // Req: S-08
-func TestOnlyYoungerTagHasOutputTaken(t *testing.T) {
+func TestOnlyNewerTagHasOutputTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		writes := func(name string, second int64) *v1alpha1.ControlModule {
 			out := tag("out", "flow", "holding:1")
@@ -167,7 +167,7 @@ func TestOnlyYoungerTagHasOutputTaken(t *testing.T) {
 			c.CreationTimestamp = metav1.NewTime(time.Unix(second, 0))
 			return c
 		}
-		client := run(t, writes("younger", 2), writes("older", 1), modbus("flow"))
+		client := run(t, writes("newer", 2), writes("older", 1), modbus("flow"))
 		taken := func(name, want string) {
 			t.Helper()
 			have := "nothing yet"
@@ -184,10 +184,10 @@ func TestOnlyYoungerTagHasOutputTaken(t *testing.T) {
 				return testkit.Unless(have == want, "%s: have OutputTaken %q, want %q", name, have, want)
 			})
 		}
-		taken("younger", "tag younger/out writes the same output as tag older/out: holding:1 of IOModule flow")
+		taken("newer", "tag newer/out writes the same output as tag older/out: holding:1 of IOModule flow")
 		taken("older", "")
 		require.NoError(t, client.PhysicalV1alpha1().ControlModules(ns).Delete(t.Context(), "older", metav1.DeleteOptions{}))
-		taken("younger", "")
+		taken("newer", "")
 	})
 }
 

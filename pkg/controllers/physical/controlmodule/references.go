@@ -17,8 +17,8 @@ func outputConflicts(controlModule string, conflicts []effective.Conflict) strin
 	var texts []string
 	named := map[effective.Writer]bool{}
 	for _, conflict := range conflicts {
-		if conflict.Younger.ControlModule == controlModule && !named[conflict.Younger] {
-			named[conflict.Younger] = true
+		if conflict.Newer.ControlModule == controlModule && !named[conflict.Newer] {
+			named[conflict.Newer] = true
 			texts = append(texts, conflict.String())
 		}
 	}

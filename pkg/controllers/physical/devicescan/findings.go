@@ -10,10 +10,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 )
 
-// inventory has the profiles and modules of a namespace, for its found devices.
+// inventory has the profiles and IOModules of a namespace, for its found devices.
 type inventory struct {
 	profiles protocol.ProfileMatcher
-	// modules has the name of the first module at each device.
+	// modules has the name of the first IOModule at each device.
 	modules map[string]string
 }
 
@@ -28,13 +28,13 @@ func newInventory(profiles []*v1alpha1.DeviceProfile, modules []*v1alpha1.IOModu
 	return inv
 }
 
-// keyOf identifies the device of a module.
+// keyOf identifies the device of an IOModule.
 func keyOf(spec *v1alpha1.IOModuleSpec) string {
 	hostPort, _ := protocol.Connection(spec)
 	return fmt.Sprintf("%s %s %d", spec.Protocol, hostPort, protocol.SettingsOf(spec).UnitID)
 }
 
-// describe returns found devices with the profiles that fit and the modules that exist now.
+// describe returns found devices with the profiles that fit and the IOModules that exist now.
 func (inv inventory) describe(devices []v1alpha1.FoundDevice) []v1alpha1.FoundDevice {
 	described := slices.Clone(devices)
 	for i := range described {

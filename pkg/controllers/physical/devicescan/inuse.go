@@ -17,7 +17,7 @@ import (
 const releaseTime = 30 * time.Second
 
 // inUse returns the endpoints (host:port) of a scan that IOModules use, sorted. A scan must not ask them: the device may accept only one
-// connection, and a gateway that waits for a missing unit cannot ask the others. Modules that are out of service do not count.
+// connection, and a gateway that waits for a missing unit cannot ask the others. IOModules that are out of service do not count.
 func inUse(scan *v1alpha1.DeviceScanSpec, modules []*v1alpha1.IOModule, now time.Time) ([]string, error) {
 	declared, err := ranges.Parse(scan.Addresses, scan.Cidrs)
 	if err != nil {

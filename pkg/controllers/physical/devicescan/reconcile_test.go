@@ -314,7 +314,7 @@ func TestForeignPodIsNotChanged(t *testing.T) {
 	assert.Empty(t, pod.OwnerReferences)
 }
 
-// Profiles and modules that are created after the scan count too.
+// Profiles and IOModules that are created after the scan count too.
 //
 // Req: F-08
 func TestFoundDevicesHaveProfileAndModule(t *testing.T) {

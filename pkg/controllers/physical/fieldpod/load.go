@@ -13,7 +13,7 @@ import (
 // requestsPerRefresh counts the read and the write of a refreshed tag. It shares them with no other tag.
 const requestsPerRefresh = 2
 
-// RuntimeLoad returns the load of a Unit's runtime. specs has the existing modules by name, with their profiles.
+// RuntimeLoad returns the load of a Unit's runtime. specs has the existing IOModules by name, with their profiles.
 func RuntimeLoad(config effective.Config, specs map[string]*v1alpha1.IOModuleSpec, configBytes int) Load {
 	load := Load{Devices: len(specs), ConfigBytes: configBytes}
 	if config.Unit != nil && config.Unit.Publish != nil {
@@ -44,7 +44,7 @@ func RuntimeLoad(config effective.Config, specs map[string]*v1alpha1.IOModuleSpe
 	return load
 }
 
-// ProbeLoad returns the load of a probe. specs are its modules, with their profiles.
+// ProbeLoad returns the load of a probe. specs are its IOModules, with their profiles.
 func ProbeLoad(specs []*v1alpha1.IOModuleSpec, configBytes int) Load {
 	load := Load{Devices: len(specs), ConfigBytes: configBytes}
 	for _, spec := range specs {

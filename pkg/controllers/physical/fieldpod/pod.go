@@ -44,7 +44,7 @@ const (
 type Kind string
 
 const (
-	// Network probes are shared by the controller-less modules of a namespace.
+	// Network probes are shared by the controller-less IOModules of a namespace.
 	Network Kind = "network"
 	// Controller probes belong to one Controller.
 	Controller Kind = "controller"

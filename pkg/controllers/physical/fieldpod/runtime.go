@@ -16,10 +16,10 @@ const UnitAnnotation = "fieldplane.dev/unit"
 const UnitUIDLabel = "fieldplane.dev/unit-uid"
 
 const (
-	// runtimePrefix begins the name of the first runtime of a Unit, takeoverPrefix the names of all later ones. With one prefix another
+	// runtimePrefix begins the name of the first runtime of a Unit, standbyPrefix the names of all later ones. With one prefix another
 	// Unit could take the name of a later runtime.
-	runtimePrefix  = "unit-runtime-"
-	takeoverPrefix = "unit-takeover-"
+	runtimePrefix = "unit-runtime-"
+	standbyPrefix = "unit-takeover-"
 	// maxReadable is the length of the readable part of the name. Names of pods have at most 253 characters.
 	maxReadable = 200
 	// hashDigits is the number of hex digits that replace the rest of a long name.
@@ -38,14 +38,14 @@ func RuntimeName(unit string) string {
 	return runtimePrefix + readable + "-" + hex.EncodeToString(sum[:])[:hashDigits]
 }
 
-// TakeoverName returns the name of the pod that replaces another one. The replaced pod may still exist.
-func TakeoverName(unit string, replaced types.UID) string {
+// StandbyName returns the name of the pod that replaces another one. The replaced pod may still exist.
+func StandbyName(unit string, replaced types.UID) string {
 	sum := sha256.Sum256([]byte(replaced))
-	return takeoverBase(unit) + hex.EncodeToString(sum[:])[:hashDigits]
+	return standbyBase(unit) + hex.EncodeToString(sum[:])[:hashDigits]
 }
 
-func takeoverBase(unit string) string {
-	return takeoverPrefix + strings.TrimPrefix(RuntimeName(unit), runtimePrefix) + "-"
+func standbyBase(unit string) string {
+	return standbyPrefix + strings.TrimPrefix(RuntimeName(unit), runtimePrefix) + "-"
 }
 
 // isRuntimeName reports whether a name is that of a Unit's first runtime, or of a later one.
@@ -53,7 +53,7 @@ func isRuntimeName(name, unit string) bool {
 	if name == RuntimeName(unit) {
 		return true
 	}
-	hash, found := strings.CutPrefix(name, takeoverBase(unit))
+	hash, found := strings.CutPrefix(name, standbyBase(unit))
 	return found && len(hash) == hashDigits
 }
 

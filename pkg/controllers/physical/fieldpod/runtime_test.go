@@ -108,19 +108,19 @@ func TestRuntimeNamesAreUnique(t *testing.T) {
 // The UID of a Unit's runtime is in its status, so everyone who sees the Unit knows the name of the next standby runtime.
 //
 // Req: S-03
-func TestTakeoverNamesAreReserved(t *testing.T) {
+func TestStandbyNamesAreReserved(t *testing.T) {
 	for _, unit := range []string{"mixer", strings.Repeat("a", 253)} {
-		takeover := TakeoverName(unit, "7f1c")
+		standby := StandbyName(unit, "7f1c")
 		pod := &corev1.Pod{
-			ObjectMeta: metav1.ObjectMeta{Name: takeover, Labels: Labels(Unit), Annotations: map[string]string{UnitAnnotation: unit}},
+			ObjectMeta: metav1.ObjectMeta{Name: standby, Labels: Labels(Unit), Annotations: map[string]string{UnitAnnotation: unit}},
 		}
 		of, ours := UnitOf(pod)
 		assert.Equal(t, unit, of)
 		require.True(t, ours, unit)
-		assert.LessOrEqual(t, len(takeover), 253, unit)
-		for i := range takeover {
-			other := takeover[i:]
-			assert.NotEqual(t, takeover, RuntimeName(other), "Unit %s", other)
+		assert.LessOrEqual(t, len(standby), 253, unit)
+		for i := range standby {
+			other := standby[i:]
+			assert.NotEqual(t, standby, RuntimeName(other), "Unit %s", other)
 		}
 	}
 }

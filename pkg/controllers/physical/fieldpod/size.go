@@ -94,7 +94,7 @@ const (
 	baseMemory    = 28 * mib
 	deviceMemory  = 100 * kib
 	channelMemory = 256
-	// tagMemory and configFactor include a reload, which needs the former config and the new one.
+	// tagMemory and configFactor include a reload, which needs the previous config and the new one.
 	tagMemory    = 3 * kib
 	configFactor = 30
 	// Clients can ask for the trend of any tag, up to maxTrends.

@@ -91,7 +91,7 @@ func setFields(object any) []string {
 	return paths
 }
 
-// apply adds the administrator's settings to a pod, except for the requests. The settings of the pod's Unit or modules take precedence.
+// apply adds the administrator's settings to a pod, except for the requests. The settings of the pod's Unit or IOModules take precedence.
 func apply(template corev1.PodTemplateSpec, pod *corev1.Pod) {
 	pod.Labels = merge(template.Labels, pod.Labels)
 	pod.Annotations = merge(template.Annotations, pod.Annotations)

@@ -155,7 +155,7 @@ func TestDecideForControllerProbe(t *testing.T) {
 		{"pod on the node of the Controller", old(build("edge-1", "u1")), NodeHealth{}, Keep},
 		{"node of the Controller lost", old(build("edge-1", "u1")), lost, Keep},
 		{"Controller on another node", old(build("edge-0", "u1")), NodeHealth{}, Recreate},
-		{"Controller on another node, former node lost", old(build("edge-0", "u1")), lost, ForceRecreate},
+		{"Controller on another node, previous node lost", old(build("edge-0", "u1")), lost, ForceRecreate},
 		{"new Controller with the same name", old(build("edge-1", "u0")), NodeHealth{}, Recreate},
 		{"new Controller with the same name, node lost", old(build("edge-1", "u0")), lost, ForceRecreate},
 		{"pod without an owner reference", stranger, NodeHealth{}, Recreate},

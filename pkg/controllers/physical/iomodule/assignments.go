@@ -7,7 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// assignments maps modules to the probes whose ConfigMaps list them.
+// assignments maps IOModules to the probes whose ConfigMaps list them.
 type assignments struct {
 	mu      sync.Mutex
 	probes  map[types.NamespacedName]assignment
@@ -28,7 +28,7 @@ func newAssignments() *assignments {
 	}
 }
 
-// set replaces the content of a probe's ConfigMap. It returns the affected modules: those that were added or removed, or all if the
+// set replaces the content of a probe's ConfigMap. It returns the affected IOModules: those that were added or removed, or all if the
 // Controller changed. An empty list removes the probe.
 func (a *assignments) set(probe types.NamespacedName, content assignment) []types.NamespacedName {
 	a.mu.Lock()
@@ -67,7 +67,7 @@ func (a *assignments) set(probe types.NamespacedName, content assignment) []type
 	return concerned
 }
 
-// shortestFirst sorts the first shard before the others, because two may list a module for a moment.
+// shortestFirst sorts the first shard before the others, because two may list an IOModule for a moment.
 func shortestFirst(x, y types.NamespacedName) int {
 	if len(x.Name) != len(y.Name) {
 		return len(x.Name) - len(y.Name)
@@ -78,8 +78,8 @@ func shortestFirst(x, y types.NamespacedName) int {
 	return 1
 }
 
-// probeOf returns the probe of a Controller, or the shared probe for "", that lists a module. While a module moves, another probe may list
-// it too.
+// probeOf returns the probe of a Controller, or the shared probe for "", that lists an IOModule. While an IOModule moves, another probe may
+// list it too.
 func (a *assignments) probeOf(module types.NamespacedName, controller string) (types.NamespacedName, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -91,7 +91,7 @@ func (a *assignments) probeOf(module types.NamespacedName, controller string) (t
 	return types.NamespacedName{}, false
 }
 
-// modulesOf returns the modules of a probe.
+// modulesOf returns the devices of a probe.
 func (a *assignments) modulesOf(probe types.NamespacedName) []types.NamespacedName {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 // lifePeriod is the time after which a simulation Controller without heartbeat counts as dead.
 const lifePeriod = 30 * time.Second
 
-// assessBound returns the assessment of a module with a Controller, the time until the next check, and whether the status stays
+// assessBound returns the assessment of an IOModule with a Controller, the time until the next check, and whether the status stays
 // unchanged.
 func (c *Controller) assessBound(module *v1alpha1.IOModule) (v assessment, keep bool, after time.Duration) {
 	name := ""
@@ -52,7 +52,7 @@ func found(e evidence, name, namespace string) *metav1.Condition {
 	}
 }
 
-// weighController returns the evidence from the Controller of a network module. A probe that answers counts even if its node sends
+// weighController returns the evidence from the Controller of a network IOModule. A probe that answers counts even if its node sends
 // no heartbeat.
 func weighController(controller *v1alpha1.Controller) evidence {
 	// A Controller that is being deleted loses its probe.
@@ -70,7 +70,7 @@ func weighController(controller *v1alpha1.Controller) evidence {
 }
 
 // weighHeartbeat returns the evidence from the heartbeat of a simulation Controller. After a restart of this server, heartbeats get
-// one full period, because their sender may have waited for the server. Until then the module keeps its state.
+// one full period, because their sender may have waited for the server. Until then the device keeps its state.
 func (c *Controller) weighHeartbeat(controller *v1alpha1.Controller, state v1alpha1.ModuleState) (evidence, time.Duration) {
 	if controller == nil {
 		return controllerNotFound, 0

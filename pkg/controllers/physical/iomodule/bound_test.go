@@ -103,7 +103,7 @@ func TestControllerProbeDecidesState(t *testing.T) {
 		s.updatePod(again)
 		s.await("flow", v1alpha1.ModuleFault, "Timeout")
 
-		// The Controller moves to another node. Results from the former node no longer count.
+		// The Controller moves to another node. Results from the previous node no longer count.
 		s.updateController(edge(v1alpha1.ControllerReady, "edge-2"))
 		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 		assert.Contains(t, s.module("flow").Status.Message, "edge-2")
@@ -125,10 +125,10 @@ func TestControllerProbeDecidesState(t *testing.T) {
 	})
 }
 
-// While a module moves, first its former probe still lists it, and then no probe does.
+// While an IOModule moves, first its previous probe still lists it, and then no probe does.
 //
 // Req: P-04, P-06, P-07
-func TestResultOfFormerProbeIsIgnored(t *testing.T) {
+func TestResultOfPreviousProbeIsIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, clocktesting.NewFakeClock(begin()),
 			[]runtime.Object{listing(`{"name":"flow"}`), running("p1")},
@@ -176,7 +176,7 @@ func TestStatusWithControllerSurvivesServerRestart(t *testing.T) {
 		s.probe.silent = true
 		s.probe.mu.Unlock()
 		s.probe.breakStreams(true)
-		// When module zz has a status, the controller has processed all modules.
+		// When IOModule zz has a status, the controller has processed all IOModules.
 		s.await("zz", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
 		got := s.module("flow").Status
 		require.Equal(t, v1alpha1.ModuleFault, got.State, got.Reason)

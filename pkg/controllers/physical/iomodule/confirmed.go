@@ -6,8 +6,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// Confirmed reports whether a module is Online according to its probe or heartbeat since this controller started. The state that a
-// former leader stored does not count.
+// Confirmed reports whether an IOModule is Online according to its probe or heartbeat since this controller started. The state that a
+// previous leader stored does not count.
 func (c *Controller) Confirmed(key types.NamespacedName, uid types.UID) bool {
 	module := c.Modules.ByKey(key)
 	if module == nil || module.UID != uid {

@@ -31,7 +31,7 @@ func TestOnlyNewResultsConfirmModule(t *testing.T) {
 		s.probe.breakStreams(true)
 		confirmed := func() bool { return s.controller.Confirmed(nn(ns, "flow"), s.module("flow").UID) }
 		s.await("zz", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
-		assert.Equal(t, v1alpha1.ModuleOnline, s.module("flow").Status.State, "module confirmed by the stored status of a former leader")
+		assert.Equal(t, v1alpha1.ModuleOnline, s.module("flow").Status.State, "module confirmed by the stored status of a previous leader")
 		assert.False(t, confirmed())
 		s.probe.mu.Lock()
 		s.probe.modules = map[string]probeapi.ModuleState{"flow": says("flow", true, true, probeapi.ReasonConnected)}

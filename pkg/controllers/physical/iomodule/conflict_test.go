@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 )
 
-// The controller reports an unstored fault until it is stored or over, or the module is deleted.
+// The controller reports an unstored fault until it is stored or over, or the IOModule is deleted.
 //
 // Req: P-16b
 func TestUnstoredFaultIsReported(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
-// connections records the first generation with the current connection settings of each module. It treats unknown settings as changed, so
+// connections records the first generation with the current connection settings of each IOModule. It treats unknown settings as changed, so
 // that results for another device never count.
 type connections struct {
 	mu      sync.Mutex
@@ -43,7 +43,7 @@ func (c *connections) observe(before, after *v1alpha1.IOModule) {
 	c.modules[work.Key(after)] = connection{after.UID, after.Generation, &after.Spec}
 }
 
-// since returns the first generation whose results count for the module's device.
+// since returns the first generation whose results count for the IOModule's device.
 func (c *connections) since(module *v1alpha1.IOModule) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,7 +1,7 @@
-// Package iomodule keeps the status of every IOModule. The state of a network module comes from its probe, that of a simulated module from
-// the heartbeat of its Controller (P-04 to P-07).
+// Package iomodule keeps the status of every IOModule. The state of a network IOModule comes from its probe, that of a simulated IOModule
+// from the heartbeat of its Controller (P-04 to P-07).
 //
-// Data flow: assignment (the probe that lists the module) → stream (the results of that probe) → evidence → assessment → status.
+// Data flow: assignment (the probe that lists the IOModule) → stream (the results of that probe) → evidence → assessment → status.
 //
 // RBAC: iomodules get, list, watch and iomodules/status update; controllers get, list, watch; in the host cluster pods
 // and configmaps get, list, watch, and events create, patch.
@@ -31,7 +31,7 @@ import (
 const Name = "iomodule"
 
 const (
-	// workers is the number of modules that are reconciled at the same time. One fault may affect 1,000 modules.
+	// workers is the number of IOModules that are reconciled at the same time. One fault may affect 1,000 devices.
 	workers = 8
 	// reconcileTimeout bounds the write of one status.
 	reconcileTimeout = 10 * time.Second
@@ -42,7 +42,7 @@ const (
 
 // Options configure the controller. Every field is required.
 type Options struct {
-	// Client writes the modules' status.
+	// Client writes the IOModules' status.
 	Client      physicalclient.IOModulesGetter
 	Modules     caches.IOModules
 	Controllers caches.Controllers
@@ -55,7 +55,7 @@ type Options struct {
 	Distrusted func(namespace string)
 	// UnstoredChanged is called when the result of Unstored changes. It must not block.
 	UnstoredChanged func(module types.NamespacedName)
-	// CanHold reports whether a Unit can be held because of a module. The status of such a module is stored first.
+	// CanHold reports whether a Unit can be held because of a device. The status of such an IOModule is stored first.
 	CanHold func(module types.NamespacedName) bool
 	// Problems explains why probes have no pod.
 	Problems *networkprobe.Problems
@@ -63,7 +63,7 @@ type Options struct {
 	Clock    clock.WithTicker
 }
 
-// Controller reconciles the status of modules.
+// Controller reconciles the status of IOModules.
 type Controller struct {
 	Options
 	events *hosted.Events
@@ -207,7 +207,7 @@ func (c *Controller) podChanged(before, after *corev1.Pod) {
 	c.enqueueModulesOf(probe)
 }
 
-// nodeChanged enqueues the modules whose probes are on a node that became healthy or unhealthy.
+// nodeChanged enqueues the IOModules whose probes are on a node that became healthy or unhealthy.
 func (c *Controller) nodeChanged(before, after *corev1.Node) {
 	if before == nil || after == nil || hosted.HealthOf(before).Reason == hosted.HealthOf(after).Reason {
 		return

@@ -50,7 +50,7 @@ func nn(namespace, name string) types.NamespacedName {
 	return types.NamespacedName{Namespace: namespace, Name: name}
 }
 
-// The fake API server panics when a watcher is more than 100 events behind. A thousand modules cause this.
+// The fake API server panics when a watcher is more than 100 events behind. A thousand devices cause this.
 func TestMain(m *testing.M) {
 	apiwatch.DefaultChanSize = 100000
 	m.Run()
@@ -126,7 +126,7 @@ func (f *fakeProbe) update(changed ...string) probeclient.Update {
 	return u
 }
 
-// say sends changed modules to all followers. Without modules, it sends a heartbeat.
+// say sends changed IOModules to all followers. Without devices, it sends a heartbeat.
 func (f *fakeProbe) say(changed ...probeapi.ModuleState) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -225,7 +225,7 @@ func siteAtRest(t *testing.T, c clock.WithTicker, hostObjects, objects []runtime
 	return s, cancel
 }
 
-// versionModules gives modules resourceVersions and a status subresource, which the fake API server lacks. It ensures that
+// versionModules gives IOModules resourceVersions and a status subresource, which the fake API server lacks. It ensures that
 // a write of the status does not revert a change of the spec.
 func (s *site) versionModules() {
 	var mu sync.Mutex
@@ -286,7 +286,7 @@ func (s *site) module(name string) *v1alpha1.IOModule {
 	return m
 }
 
-// await waits until a module has this state and reason.
+// await waits until a device has this state and reason.
 func (s *site) await(name string, state v1alpha1.ModuleState, reason string) {
 	s.t.Helper()
 	testkit.Within(time.Minute).Until(s.t, func() string {
@@ -386,7 +386,7 @@ func TestModuleLifecycle(t *testing.T) {
 	})
 }
 
-// online returns a site with an Online module flow.
+// online returns a site with an Online IOModule flow.
 func online(t *testing.T, c clock.WithTicker) *site {
 	s := newSite(t, c, []runtime.Object{listing(`{"name":"flow"}`), running("p1")}, []runtime.Object{modbus("flow")})
 	s.probe.say(says("flow", true, true, probeapi.ReasonConnected))
@@ -474,7 +474,7 @@ func TestForeignPodIsNotContacted(t *testing.T) {
 }
 
 // Req: P-06
-func TestResultForFormerSpec(t *testing.T) {
+func TestResultForPreviousSpec(t *testing.T) {
 	s := online(t, clocktesting.NewFakeClock(begin()))
 	change := func(generation int64, change func(*v1alpha1.IOModule)) {
 		m := s.module("flow")
@@ -498,10 +498,10 @@ func TestResultForFormerSpec(t *testing.T) {
 	s.await("flow", v1alpha1.ModuleOnline, probeapi.ReasonConnected)
 	assert.EqualValues(t, 3, s.module("flow").Status.ObservedGeneration)
 
-	former := says("flow", true, false, "Timeout")
-	former.UID = "another"
-	former.Generation = 9
-	s.probe.say(former)
+	previous := says("flow", true, false, "Timeout")
+	previous.UID = "another"
+	previous.Generation = 9
+	s.probe.say(previous)
 	s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
 }
 
@@ -532,7 +532,7 @@ func TestStatusSurvivesServerRestart(t *testing.T) {
 				p := old.DeepCopy()
 				tc.change(m, p)
 				c := clocktesting.NewFakeClock(begin())
-				// When module zz has a status, the controller has processed all modules.
+				// When IOModule zz has a status, the controller has processed all IOModules.
 				s := newSite(t, c, []runtime.Object{listing(`{"name":"flow"}`), p}, []runtime.Object{m, modbus("zz")})
 				s.probe.mu.Lock()
 				s.probe.silent = true
@@ -607,7 +607,7 @@ func TestModuleStatusFollowsController(t *testing.T) {
 			require.NotNil(t, found, name)
 			assert.Equal(t, want.found, found.Status, name)
 		}
-		// Modules of a silent Controller become Offline one full period after the start, not earlier.
+		// IOModules of a silent Controller become Offline one full period after the start, not earlier.
 		c.Step(29 * time.Second)
 		s.await("h", v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive)
 		s.await("stopped", v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive)
@@ -646,7 +646,7 @@ func TestConflictIsRetried(t *testing.T) {
 	})
 }
 
-// Both controllers together, from the creation of a thousand modules to their deletion.
+// Both controllers together, from the creation of a thousand IOModules to their deletion.
 //
 // Req: P-06, P-08, P-16
 func TestThousandModulesOfOneProbe(t *testing.T) {

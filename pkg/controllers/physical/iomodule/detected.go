@@ -8,7 +8,7 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// detections has when the server learned of the present failure of each module. The latency of holds counts from then.
+// detections has when the server learned of the present failure of each device. The latency of holds counts from then.
 type detections struct {
 	clock clock.PassiveClock
 
@@ -23,7 +23,7 @@ func newDetections(c clock.PassiveClock) *detections {
 	return &detections{clock: c, pending: map[types.NamespacedName]time.Time{}, failures: map[types.NamespacedName]time.Time{}}
 }
 
-// arrived records that a module may have changed.
+// arrived records that an IOModule may have changed.
 func (d *detections) arrived(module types.NamespacedName) {
 	now := d.clock.Now()
 	d.mu.Lock()
@@ -57,14 +57,14 @@ func (d *detections) failed(module types.NamespacedName, since time.Time) {
 	d.failures[module] = since
 }
 
-// forget removes the failure of a module that is Online or deleted.
+// forget removes the failure of an IOModule that is Online or deleted.
 func (d *detections) forget(module types.NamespacedName) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.failures, module)
 }
 
-// Detected returns when the server learned of the stored failure of a module, or zero.
+// Detected returns when the server learned of the stored failure of an IOModule, or zero.
 func (c *Controller) Detected(module types.NamespacedName) time.Time {
 	c.detections.mu.Lock()
 	defer c.detections.mu.Unlock()

@@ -14,13 +14,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 )
 
-// evidence is a finding about the connection of a module.
+// evidence is a finding about the connection of a device.
 type evidence int
 
 const (
-	// notListed: no probe's configuration has the module yet.
+	// notListed: no probe's configuration has the IOModule yet.
 	notListed evidence = iota
-	// tooLarge: the module does not fit into the configuration of a probe.
+	// tooLarge: the IOModule does not fit into the configuration of a probe.
 	tooLarge
 	// probeAbsent: the probe has no pod.
 	probeAbsent
@@ -31,7 +31,7 @@ const (
 	probeEnded
 	// probeStarting: the probe's pod runs, but has not answered yet.
 	probeStarting
-	// carriedOver: the probe has not answered this server yet, but had reported a result to the former one.
+	// carriedOver: the probe has not answered this server yet, but had reported a result to the previous one.
 	carriedOver
 	// probeSilent: the probe does not answer.
 	probeSilent
@@ -39,7 +39,7 @@ const (
 	probeDistrusted
 	// probeNodeLost: neither the probe nor its node answers.
 	probeNodeLost
-	// notLoaded: the probe does not have the module yet, or has a former version with other connection settings or another UID.
+	// notLoaded: the probe does not have the IOModule yet, or has a previous version with other connection settings or another UID.
 	notLoaded
 	// notMeasured: the probe has not finished enough checks.
 	notMeasured
@@ -49,7 +49,7 @@ const (
 	connected
 	disconnected
 
-	// controllerNotFound: the Controller of the module does not exist.
+	// controllerNotFound: the Controller of the IOModule does not exist.
 	controllerNotFound
 	// controllerAwaitingNode: the Controller has no node. controllerNotReady: its node is not ready and its probe does not answer.
 	controllerAwaitingNode

@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 )
 
-// A network switch fails in another namespace, and 1,500 modules change at the same time.
+// A network switch fails in another namespace, and 1,500 IOModules change at the same time.
 //
 // Req: S-09
 func TestOtherNamespacesDoNotDelayFaults(t *testing.T) {
@@ -30,7 +30,7 @@ func TestOtherNamespacesDoNotDelayFaults(t *testing.T) {
 	}
 	s, cancel := siteAtRest(t, clock.RealClock{}, nil, objects)
 	s.controller.CanHold = func(module types.NamespacedName) bool { return module == nn(ns, "required") }
-	// No module is stored before all others wait.
+	// No IOModule is stored before all others wait.
 	waiting := make(chan struct{})
 	var mu sync.Mutex
 	var stored []string
@@ -52,7 +52,7 @@ func TestOtherNamespacesDoNotDelayFaults(t *testing.T) {
 		return slices.Index(stored, name)
 	}
 	s.eventually("both modules stored", func() bool { return place("required") >= 0 && place("other") >= 0 })
-	// Each worker has one when the required module is next, and may take another one.
+	// Each worker has one when the required device is next, and may take another one.
 	assert.LessOrEqual(t, place("required"), 2*workers)
 	assert.LessOrEqual(t, place("other"), 4*workers)
 }

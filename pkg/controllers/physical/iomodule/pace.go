@@ -10,8 +10,8 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// The limits of the status writes of one module: a number at once, then one in each interval. Otherwise a device with changing errors would
-// cause a write every second, and a compromised probe could overload the store.
+// The limits of the status writes of one IOModule: a number at once, then one in each interval. Otherwise a device with changing errors
+// would cause a write every second, and a compromised probe could overload the store.
 const (
 	chatterBurst    = 5
 	chatterInterval = 10 * time.Second
@@ -19,7 +19,7 @@ const (
 	returnInterval  = time.Second
 )
 
-// paces delays the writes of modules that change too often.
+// paces delays the writes of IOModules that change too often.
 type paces struct {
 	clock clock.PassiveClock
 
@@ -27,7 +27,7 @@ type paces struct {
 	modules map[types.NamespacedName]*pace
 }
 
-// pace is the remaining allowance of a module.
+// pace is the remaining allowance of a device.
 type pace struct{ chatter, returns bucket }
 
 func newPaces(c clock.PassiveClock) *paces {
@@ -55,7 +55,7 @@ func (p *paces) wait(key types.NamespacedName, before, after *v1alpha1.IOModuleS
 	return allowance.returns.take(p.clock.Now())
 }
 
-// forget removes a deleted module.
+// forget removes a deleted IOModule.
 func (p *paces) forget(key types.NamespacedName) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -16,13 +16,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 )
 
-// facts are the inputs of weigh for a module with a probe.
+// facts are the inputs of weigh for a device with a probe.
 type facts struct {
 	uid types.UID
 	// connectionSince is the first generation with the current connection settings.
 	connectionSince int64
 
-	// listed is true if a probe's ConfigMap has the module, tooLarge if none can have it.
+	// listed is true if a probe's ConfigMap has the IOModule, tooLarge if none can have it.
 	listed, tooLarge bool
 	pod              podFacts
 	// nodeLost explains why the pod's node is lost.
@@ -31,7 +31,7 @@ type facts struct {
 	heard streamState
 	// entry is the result of the probe, or nil.
 	entry *probeapi.ModuleState
-	// carried is true if the status has a result that the same pod reported to the former server.
+	// carried is true if the status has a result that the same pod reported to the previous server.
 	carried bool
 }
 
@@ -64,7 +64,7 @@ const (
 
 // weigh returns the evidence for facts. It checks the chain from the configuration to the device and returns the first problem.
 //
-// A change of the spec takes a moment to reach the probe. Until then its result is for the former generation. It counts if the connection
+// A change of the spec takes a moment to reach the probe. Until then its result is for the previous generation. It counts if the connection
 // settings are the same, because the device is the same.
 func weigh(f facts) evidence {
 	switch {
@@ -110,8 +110,8 @@ func carries(module *v1alpha1.IOModule, probe string, connectionSince int64) boo
 		(s.State == v1alpha1.ModuleOnline || s.State == v1alpha1.ModuleFault)
 }
 
-// assessProbed returns the assessment of a network module from the probe of its Controller, or from the shared probe if controller is nil.
-// keep is true if the status stays unchanged: after a restart of the server each probe has three heartbeats to report again.
+// assessProbed returns the assessment of a network IOModule from the probe of its Controller, or from the shared probe if controller is
+// nil. keep is true if the status stays unchanged: after a restart of the server each probe has three heartbeats to report again.
 func (c *Controller) assessProbed(module *v1alpha1.IOModule, controller *v1alpha1.Controller) (v assessment, keep bool) {
 	owner := ""
 	if controller != nil {
@@ -171,7 +171,7 @@ func (c *Controller) explain(
 	case controllerNotReady:
 		return explainController(e, controller.Name)
 	case notListed:
-		return "the module is in no probe's configuration yet"
+		return "the IOModule is in no probe's configuration yet"
 	case tooLarge:
 		size, _ := networkprobe.Fits(module)
 		return fmt.Sprintf("the spec takes %d bytes in the configuration of a probe. The limit is %d: shorten it",
@@ -205,11 +205,11 @@ func (c *Controller) explain(
 		if refusal := c.streams.configError(probe); refusal != "" {
 			return fmt.Sprintf("probe %s refuses its configuration: %#.200q. Use the image of the server's version", probe.Name, refusal)
 		}
-		return fmt.Sprintf("probe %s has not loaded the module's configuration yet", probe.Name)
+		return fmt.Sprintf("probe %s has not loaded the IOModule's configuration yet", probe.Name)
 	case notMeasured:
 		return "not enough checks yet"
 	case stale:
-		return fmt.Sprintf("probe %s has not measured the module for more than three periods", probe.Name)
+		return fmt.Sprintf("probe %s has not measured the device for more than three periods", probe.Name)
 	case connected:
 		return "the device answers"
 	case disconnected:

@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// reconcile stores the status of a module. If it cannot store a failure, it reports the module to unstored.
+// reconcile stores the status of an IOModule. If it cannot store a failure, it reports the IOModule to unstored.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	detected, repeat := c.detections.take(key)
 	after, failed, err := c.settle(ctx, key, detected)
@@ -32,8 +32,8 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return work.After(after), err
 }
 
-// settle stores the status of a module if it changed since the time detected. It returns the time until the next reconcile, and whether the
-// module failed: its new state is not Online.
+// settle stores the status of an IOModule if it changed since the time detected. It returns the time until the next reconcile, and whether
+// the IOModule failed: its new state is not Online.
 func (c *Controller) settle(
 	ctx context.Context, key types.NamespacedName, detected time.Time,
 ) (after time.Duration, failed bool, err error) {
@@ -78,7 +78,7 @@ func (c *Controller) settle(
 	return after, failed, ignoreNotFound(err)
 }
 
-// assess returns the assessment of a module, whether the status stays as it is, and the time until the next check.
+// assess returns the assessment of an IOModule, whether the status stays as it is, and the time until the next check.
 func (c *Controller) assess(module *v1alpha1.IOModule) (v assessment, keep bool, after time.Duration) {
 	if !networkprobe.Monitors(module) {
 		return c.assessBound(module)
@@ -87,7 +87,7 @@ func (c *Controller) assess(module *v1alpha1.IOModule) (v assessment, keep bool,
 	return v, keep, 0
 }
 
-// storeAnyway stores a status by a patch after an update had a conflict. Otherwise a user who edits the module again and again could
+// storeAnyway stores a status by a patch after an update had a conflict. Otherwise a user who edits the IOModule again and again could
 // delay its failure. The patch fails if the endpoint, the state or the baseline has changed.
 func (c *Controller) storeAnyway(ctx context.Context, module *v1alpha1.IOModule, status v1alpha1.IOModuleStatus) error {
 	type operation struct {

@@ -26,15 +26,15 @@ type assessment struct {
 	certificate *v1alpha1.ServerCertificate
 	// channels is the number of channels that the probe found, or nil.
 	channels *int32
-	// otherDevice is true if the stored nameplate belongs to the former device.
+	// otherDevice is true if the stored nameplate belongs to the previous device.
 	otherDevice        bool
 	probePod           string
 	observedGeneration int64
 	// pace is the schedule of the device's line, or nil if unknown.
 	pace *driver.Pace
-	// confirmed is true if the module is Online according to results since this controller started.
+	// confirmed is true if the IOModule is Online according to results since this controller started.
 	confirmed bool
-	// controllerFound is nil for a module without a Controller.
+	// controllerFound is nil for an IOModule without a Controller.
 	controllerFound *metav1.Condition
 }
 
@@ -61,7 +61,7 @@ func conclude(e evidence, entry *probeapi.ModuleState) assessment {
 	return v
 }
 
-// nextStatus returns the status for an assessment. It equals the former one if nothing changed.
+// nextStatus returns the status for an assessment. It equals the previous one if nothing changed.
 func nextStatus(module *v1alpha1.IOModule, v assessment, now metav1.Time) v1alpha1.IOModuleStatus {
 	v.message = notice.Stable(v.message)
 	status := *module.Status.DeepCopy()
@@ -110,12 +110,12 @@ func nextStatus(module *v1alpha1.IOModule, v assessment, now metav1.Time) v1alph
 // faultTime returns the longest time from the silence of the device to state Fault. It is nil for a simulation. Without a new schedule it
 // stays.
 func faultTime(module *v1alpha1.IOModule, v assessment) *metav1.Duration {
-	former := module.Status.FaultTime
+	previous := module.Status.FaultTime
 	switch {
 	case module.Spec.Protocol == v1alpha1.ProtocolSimulation:
 		return nil
-	case v.pace == nil && former != nil && module.Status.ObservedGeneration == v.observedGeneration:
-		return former
+	case v.pace == nil && previous != nil && module.Status.ObservedGeneration == v.observedGeneration:
+		return previous
 	}
 	return &metav1.Duration{Duration: effective.FaultTime(&module.Spec, ptr.Deref(v.pace, driver.Pace{}))}
 }

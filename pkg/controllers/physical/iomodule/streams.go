@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// silence is the time without answer after which the modules of a probe are Unknown: three heartbeats. A shorter interruption has no
+	// silence is the time without answer after which the IOModules of a probe are Unknown: three heartbeats. A shorter interruption has no
 	// effect.
 	silence = wire.StaleAfter
 	// silenceCheck is the interval of the checks for silent probes.
@@ -35,8 +35,8 @@ type Follow func(ctx context.Context, namespace, address string, handle func(pro
 type streams struct {
 	follow Follow
 	clock  clock.WithTicker
-	// changed is called with modules whose result changed, changedAll with probes that fell silent or answer again. Neither is called with
-	// the lock held.
+	// changed is called with IOModules whose result changed, changedAll with probes that fell silent or answer again. Neither is called
+	// with the lock held.
 	changed    func(module types.NamespacedName)
 	changedAll func(probe types.NamespacedName)
 	// distrusted is called after each handshake that failed because of a certificate.
@@ -71,7 +71,7 @@ func newStreams(
 	}
 }
 
-// ensure keeps a stream to a running pod, and ends the stream to a former pod of the same name. Only one goroutine may call it.
+// ensure keeps a stream to a running pod, and ends the stream to a previous pod of the same name. Only one goroutine may call it.
 func (s *streams) ensure(ctx context.Context, probe types.NamespacedName, pod podFacts) {
 	s.mu.Lock()
 	old := s.byPod[probe]
@@ -175,7 +175,7 @@ func (s *streams) receive(probe types.NamespacedName, st *stream, update probecl
 	}
 	for _, names := range [][]string{update.Changed, update.Removed} {
 		for _, name := range names {
-			// The first update of a new stream has all modules. Report only those that changed.
+			// The first update of a new stream has all IOModules. Report only those that changed.
 			if result, ok := update.Modules[name]; ok {
 				if previous, ok := before[name]; ok && previous.Equal(result) {
 					continue
@@ -187,7 +187,7 @@ func (s *streams) receive(probe types.NamespacedName, st *stream, update probecl
 	if len(update.Changed) < len(update.Modules) || len(before) == 0 {
 		return
 	}
-	// Modules that are missing in such an update changed too.
+	// IOModules that are missing in such an update changed too.
 	for name := range before {
 		if _, ok := update.Modules[name]; !ok {
 			s.changed(types.NamespacedName{Namespace: probe.Namespace, Name: name})
@@ -195,7 +195,7 @@ func (s *streams) receive(probe types.NamespacedName, st *stream, update probecl
 	}
 }
 
-// checkSilence reports the modules of probes that fell silent.
+// checkSilence reports the devices of probes that fell silent.
 func (s *streams) checkSilence() {
 	now := s.clock.Now()
 	var fell []types.NamespacedName
@@ -234,7 +234,7 @@ func (s *streams) configError(probe types.NamespacedName) string {
 	return ""
 }
 
-// lastResult returns the last result of a pod for a module.
+// lastResult returns the last result of a pod for a device.
 func (s *streams) lastResult(probe types.NamespacedName, pod types.UID, module string) (streamState, *probeapi.ModuleState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

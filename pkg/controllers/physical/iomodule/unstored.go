@@ -6,7 +6,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// unstored has the modules whose failure could not be stored. Clients that read the store do not hold Units for them.
+// unstored has the IOModules whose failure could not be stored. Clients that read the store do not hold Units for them.
 type unstored struct {
 	mu      sync.Mutex
 	modules map[types.NamespacedName]bool
@@ -17,7 +17,7 @@ func newUnstored(changed func(module types.NamespacedName)) *unstored {
 	return &unstored{modules: map[types.NamespacedName]bool{}, changed: changed}
 }
 
-// set adds or removes a module and reports changes.
+// set adds or removes an IOModule and reports changes.
 func (u *unstored) set(module types.NamespacedName, failed bool) {
 	u.mu.Lock()
 	differs := u.modules[module] != failed
@@ -32,7 +32,7 @@ func (u *unstored) set(module types.NamespacedName, failed bool) {
 	}
 }
 
-// Unstored reports whether a module has a failure that is not stored yet.
+// Unstored reports whether an IOModule has a failure that is not stored yet.
 func (c *Controller) Unstored(module types.NamespacedName) bool {
 	c.unstored.mu.Lock()
 	defer c.unstored.mu.Unlock()

@@ -227,7 +227,7 @@ func TestNodeOfControllerProbe(t *testing.T) {
 		},
 		"simulated Controller":     {with(func(c *v1alpha1.Controller) { c.Status.Phase = v1alpha1.ControllerSimulated }), ""},
 		"Controller being deleted": {with(func(c *v1alpha1.Controller) { c.DeletionTimestamp = &metav1.Time{} }), ""},
-		"Controller that waits, with the name of its former node": {
+		"Controller that waits, with the name of its previous node": {
 			with(func(c *v1alpha1.Controller) { c.Status.Phase = v1alpha1.ControllerAwaitingNode }), ""},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -27,8 +27,8 @@ const (
 	clientCertificateRetry = 15 * time.Second
 )
 
-// ensureClientCertificate creates and publishes the client certificate, if a module can use it. It returns the time until the next check.
-// A failure is only an Event, because the other modules need their probes.
+// ensureClientCertificate creates and publishes the client certificate, if an IOModule can use it. It returns the time until the next
+// check. A failure is only an Event, because the other devices need their probes.
 func (c *Controller) ensureClientCertificate(ctx context.Context, modules []*v1alpha1.IOModule) time.Duration {
 	i := slices.IndexFunc(modules, protocol.UsesClientCertificate)
 	if i < 0 {

@@ -27,7 +27,7 @@ func encodeEntry(module *v1alpha1.IOModule) ([]byte, error) {
 	return encoded, nil
 }
 
-// boundNamespaces returns the OPC UA namespaces of a module's baseline. A probe needs no other part of it.
+// boundNamespaces returns the OPC UA namespaces of an IOModule's baseline. A probe needs no other part of it.
 func boundNamespaces(module *v1alpha1.IOModule) []string {
 	if module.Status.Baseline == nil {
 		return nil
@@ -35,7 +35,7 @@ func boundNamespaces(module *v1alpha1.IOModule) []string {
 	return module.Status.Baseline.Namespaces
 }
 
-// Fits returns the size of a module in the config file, and whether it fits.
+// Fits returns the size of an IOModule in the config file, and whether it fits.
 func Fits(module *v1alpha1.IOModule) (size int, fits bool) {
 	encoded, err := encodeEntry(module)
 	size = len(encoded) + entryOverhead
@@ -77,7 +77,7 @@ func configHash(config []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// ListedModules returns the names of the modules in a probe's ConfigMap. It returns none if the ConfigMap is invalid; then the next
+// ListedModules returns the names of the IOModules in a probe's ConfigMap. It returns none if the ConfigMap is invalid; then the next
 // reconcile replaces it.
 func ListedModules(configMap *corev1.ConfigMap) []string {
 	var file struct {

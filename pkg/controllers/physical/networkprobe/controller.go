@@ -1,6 +1,6 @@
-// Package networkprobe keeps the probes of each namespace (P-04, P-06, P-08, P-09, P-11). Network modules without a Controller share a
-// probe for each node selector. Each Controller with network modules has its own probe. A probe is a pod and a ConfigMap. All probes of a
-// namespace are planned together, because modules may move between them.
+// Package networkprobe keeps the probes of each namespace (P-04, P-06, P-08, P-09, P-11). Network IOModules without a Controller share a
+// probe for each node selector. Each Controller with network IOModules has its own probe. A probe is a pod and a ConfigMap. All probes of a
+// namespace are planned together, because IOModules may move between them.
 //
 // RBAC in the host cluster: pods and configmaps get, list, watch, create, update, patch, delete; nodes get, list, watch;
 // namespaces get, list, watch; events create, patch; and what the namespace's certificate needs.
@@ -127,7 +127,7 @@ func (c *Controller) controllerChanged(before, after *v1alpha1.Controller) {
 	}
 }
 
-// deployedChanged handles the pods and ConfigMaps of probes. It also reads the labels of the former version, because a user may have
+// deployedChanged handles the pods and ConfigMaps of probes. It also reads the labels of the previous version, because a user may have
 // removed them. An object of another owner may have had the name of a probe.
 func (c *Controller) deployedChanged(before, after metav1.Object) {
 	if _, isConfigMap := before.(*corev1.ConfigMap); isConfigMap && after == nil {

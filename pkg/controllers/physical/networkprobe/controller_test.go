@@ -89,7 +89,7 @@ func TestWhichEventsEnqueueNamespaces(t *testing.T) {
 			pods: []*corev1.Pod{pod("x", fieldpod.Labels(fieldpod.Controller), "n1")}, want: true},
 		{name: "Controller with a new node", source: 4, before: edge(""), after: edge("edge-1"), want: true},
 		{name: "Controller on another node", source: 4, before: edge("edge-1"), after: edge("edge-2"), want: true},
-		{name: "Controller without its former node", source: 4, before: edge("edge-1"), after: edge(""), want: true},
+		{name: "Controller without its previous node", source: 4, before: edge("edge-1"), after: edge(""), want: true},
 		{name: "deleted Controller", source: 4, before: edge("edge-1"), want: true},
 		{name: "new Controller with the same name", source: 4, before: edge("edge-1"), after: renewed, want: true},
 		{name: "Controller without a node", source: 4, after: edge(""), want: false},

@@ -23,7 +23,7 @@ const (
 	ControllerBaseName = "controller-io-probe"
 )
 
-// Monitors reports whether a shared probe checks a module: it has a network protocol and no Controller.
+// Monitors reports whether a shared probe checks an IOModule: it has a network protocol and no Controller.
 func Monitors(module *v1alpha1.IOModule) bool {
 	return module.Spec.ControllerRef == nil && module.Spec.Protocol != v1alpha1.ProtocolSimulation
 }
@@ -42,7 +42,7 @@ func NodeOf(controller *v1alpha1.Controller) string {
 	}
 }
 
-// group has the modules of a namespace that need the same nodes.
+// group has the IOModules of a namespace that need the same nodes.
 type group struct {
 	// selector is nil without a node selector, and for Controllers.
 	selector map[string]string
@@ -53,7 +53,7 @@ type group struct {
 	modules []*v1alpha1.IOModule
 }
 
-// groups returns the modules by node selector or Controller, sorted by name. It leaves out modules whose Controller has no node.
+// groups returns the IOModules by node selector or Controller, sorted by name. It leaves out IOModules whose Controller has no node.
 func groups(modules []*v1alpha1.IOModule, controllers map[string]*v1alpha1.Controller) []*group {
 	byBase := map[string]*group{}
 	for _, module := range modules {
@@ -69,7 +69,7 @@ func groups(modules []*v1alpha1.IOModule, controllers map[string]*v1alpha1.Contr
 			g.base = controllerBaseName(ref.Name)
 		}
 		if byBase[g.base] == nil {
-			// With &g, each module would allocate a group, also one that is left out.
+			// With &g, each device would allocate a group, also one that is left out.
 			byBase[g.base] = new(g)
 		}
 		byBase[g.base].modules = append(byBase[g.base].modules, module)
@@ -83,7 +83,7 @@ func groups(modules []*v1alpha1.IOModule, controllers map[string]*v1alpha1.Contr
 	return sorted
 }
 
-// selectorOf returns the node selector of a module, or nil if it is empty.
+// selectorOf returns the node selector of an IOModule, or nil if it is empty.
 func selectorOf(module *v1alpha1.IOModule) map[string]string {
 	placement := module.Spec.ProbePlacement
 	if placement == nil || len(placement.NodeSelector) == 0 {

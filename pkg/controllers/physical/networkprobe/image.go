@@ -60,7 +60,7 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 	pulled, err := c.pull(ctx, have, image, wanted, misplaced)
 	if pulled && c.Rollout.Begin(c.objects.Program, work.Key(want)) {
 		if hosted.SameSpec(have, want) {
-			return 0, c.objects.DeletePod(ctx, have, false, "its modules need a larger size")
+			return 0, c.objects.DeletePod(ctx, have, false, "its devices need a larger size")
 		}
 		return 0, nil
 	}
@@ -69,7 +69,7 @@ func (c *Controller) replace(ctx context.Context, configMap *corev1.ConfigMap, h
 }
 
 // mayGrow reports whether a probe is replaced now because it is too small. If it must wait, it returns the time until the next attempt.
-// Any editor can add modules, so a probe grows only while no Unit would be held or unsupervised without it.
+// Any editor can add IOModules, so a probe grows only while no Unit would be held or unsupervised without it.
 func (c *Controller) mayGrow(have, want *corev1.Pod) (grows bool, after time.Duration) {
 	if c.room.Outgrown(have, want) {
 		if _, allowed := c.PlanMove(have); allowed {

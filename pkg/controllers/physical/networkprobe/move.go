@@ -28,7 +28,7 @@ const (
 	retryNodesAfter = time.Minute
 )
 
-// Move is what the next node of a probe must prove. On a node that does not reach the devices, the modules would become Fault.
+// Move is what the next node of a probe must prove. On a node that does not reach the devices, the IOModules would become Fault.
 type Move struct {
 	// Devices are the sorted host:port addresses to which the image pod must connect.
 	Devices []string

@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
-// Problems explains why probes have no pod. The status of their modules shows it. The zero value is ready to use.
+// Problems explains why probes have no pod. The status of their IOModules shows it. The zero value is ready to use.
 type Problems struct {
 	// Changes has the probes whose problem began, changed or ended.
 	Changes work.Topic[types.NamespacedName]

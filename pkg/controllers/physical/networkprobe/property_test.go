@@ -21,7 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 )
 
-// After random events and failures, there are exactly the probes that the current modules
+// After random events and failures, there are exactly the probes that the current devices
 // need.
 //
 // Req: P-04, P-08, P-09

@@ -36,7 +36,7 @@ type shard struct {
 	load    fieldpod.Load
 }
 
-// reconcile updates the probes of a namespace to match its modules.
+// reconcile updates the probes of a namespace to match its IOModules.
 func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (work.Again, error) {
 	namespace := key.Name
 	if !hosted.TerminatingSince(c.Namespaces, namespace).IsZero() {
@@ -65,8 +65,8 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		return work.Again{}, err
 	}
 
-	// Delete probes first, then update those that lose modules. Many devices accept only one connection, so the former probe of a module
-	// must disconnect before the new one connects.
+	// Delete probes first, then update those that lose IOModules. Many devices accept only one connection, so the previous probe of an
+	// IOModule must disconnect before the new one connects.
 	errs := append(failed, c.deleteExcept(ctx, shards, configMaps, pods))
 	// Before the pods, so that they have the certificate for their first connection.
 	after := c.ensureClientCertificate(ctx, modules)
@@ -89,7 +89,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return work.After(after), errors.Join(errs...)
 }
 
-// planWithoutFailed calls plan. After a panic it tries each module separately, and leaves out those that fail. It returns their errors.
+// planWithoutFailed calls plan. After a panic it tries each device separately, and leaves out those that fail. It returns their errors.
 func planWithoutFailed(
 	ctx context.Context, modules []*v1alpha1.IOModule, plan func([]*v1alpha1.IOModule) ([]shard, error),
 ) (shards []shard, failed []error, err error) {
@@ -124,7 +124,7 @@ func byName[T metav1.Object](objects []T) map[string]T {
 	return named
 }
 
-// losses returns the number of modules that a ConfigMap lists and its shard no longer has.
+// losses returns the number of IOModules that a ConfigMap lists and its shard no longer has.
 func losses(listed []string, s shard) int {
 	lost := 0
 	for _, name := range listed {
@@ -135,7 +135,7 @@ func losses(listed []string, s shard) int {
 	return lost
 }
 
-// plan returns the wanted probes and their modules. contents has the modules that each ConfigMap lists.
+// plan returns the wanted probes and their devices. contents has the IOModules that each ConfigMap lists.
 func (c *Controller) plan(
 	modules []*v1alpha1.IOModule,
 	profiles configfile.Profiles,
@@ -217,7 +217,7 @@ func (c *Controller) deleteExcept(
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(pods)) {
 		if !wanted[name] {
-			errs = append(errs, c.objects.RetirePod(ctx, c.Nodes, pods[name], "it has no modules"))
+			errs = append(errs, c.objects.RetirePod(ctx, c.Nodes, pods[name], "it has no devices"))
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(configMaps)) {
@@ -324,7 +324,7 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 	}
 	if s.controller != nil && node.Lost && silent >= hosted.NodeLostAfter && c.Clock.Since(node.Since) >= hosted.NodeLostAfter {
 		c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), "Controller", s.controller), v1alpha1.ReasonProbeNodeLost,
-			fmt.Sprintf("%s. Probe %s cannot run on another node, so its modules are Unknown", notice.Sentence(node.Reason), s.name))
+			fmt.Sprintf("%s. Probe %s cannot run on another node, so its devices are Unknown", notice.Sentence(node.Reason), s.name))
 	}
 	if hosted.Unschedulable(have) {
 		places := hosted.Places(c.Nodes, want.Spec.NodeSelector, NodeOf(s.controller))

@@ -369,13 +369,13 @@ func TestOneProbeForEachSelector(t *testing.T) {
 	moved := modbus("flow", zoneB)
 	moved.Generation = 2
 	p.add(moved)
-	p.expect("module moves, former probe empty", "delete pod "+a, "delete configmap "+a, "update configmap "+b, "patch pod "+b)
+	p.expect("module moves, previous probe empty", "delete pod "+a, "delete configmap "+a, "update configmap "+b, "patch pod "+b)
 	assert.Equal(t, "flow,level", p.listed(b))
 
 	back := modbus("flow", nil)
 	back.Generation = 3
 	p.add(back)
-	p.expect("module moves, former probe not empty",
+	p.expect("module moves, previous probe not empty",
 		"update configmap "+b, "patch pod "+b, "update configmap "+BaseName, "patch pod "+BaseName)
 }
 
@@ -390,7 +390,7 @@ func TestShardsOpenAndClose(t *testing.T) {
 	p.expect("maximum number of modules for one probe", "create configmap "+BaseName, "create pod "+BaseName)
 	first := p.listed(BaseName)
 
-	// The name sorts before all others, but the module still goes into the second shard.
+	// The name sorts before all others, but the IOModule still goes into the second shard.
 	newcomer := modbus("a", nil)
 	p.add(newcomer)
 	p.expect("one module more than the maximum", "create configmap "+BaseName+"-2", "create pod "+BaseName+"-2")
@@ -603,7 +603,7 @@ func TestProblemEndsWithItsProbe(t *testing.T) {
 	assert.Empty(t, p.problem())
 }
 
-// Each edit of a module can cause a reconcile of its namespace.
+// Each edit of an IOModule can cause a reconcile of its namespace.
 //
 // Req: I-08
 func TestReconcileAllocatesNothingForModulesWithoutProbe(t *testing.T) {

@@ -7,18 +7,18 @@ import (
 
 // The limits of a probe. A ConfigMap has at most 1 MiB, and 1,000 devices at 1 Hz take a tenth of a core.
 const (
-	// MaxModules is the maximum number of modules of a probe. The next module gets another shard.
+	// MaxModules is the maximum number of devices of a probe. The next IOModule gets another shard.
 	MaxModules = 1000
 	// MaxConfigBytes is the maximum size of the config file. The rest of 1 MiB is for metadata.
 	MaxConfigBytes = 900 << 10
 )
 
-// item is the name and size of a module.
+// item is the name and size of an IOModule.
 type item struct {
 	name string
 	// size is the size of the entry in bytes, with separators.
 	size int
-	// profile is the name of the module's profile, or "". A shard has each profile once.
+	// profile is the name of the IOModule's profile, or "". A shard has each profile once.
 	profile string
 	// profileSize is the size of the profile in the config file in bytes.
 	profileSize int
@@ -26,8 +26,8 @@ type item struct {
 
 // assign assigns the items of a group, sorted by name, to numbered shards. listed has the current assignment.
 //
-// A module stays in its shard, with two exceptions. If a shard becomes too large, its largest modules move. If the first shard is
-// empty, it gets the modules of the next one, so that the plain name always exists.
+// An IOModule stays in its shard, with two exceptions. If a shard becomes too large, its largest IOModules move. If the first shard is
+// empty, it gets the IOModules of the next one, so that the plain name always exists.
 func assign(items []item, listed map[int][]string) map[string]int {
 	owner := map[string]int{}
 	for n, names := range listed {
@@ -60,7 +60,7 @@ func assign(items []item, listed map[int][]string) map[string]int {
 		}
 		assigned[i.name] = n
 	}
-	// first is the lowest shard that may have room. It avoids a search through all full shards for each new module.
+	// first is the lowest shard that may have room. It avoids a search through all full shards for each new IOModule.
 	first := 1
 	for _, i := range unassigned {
 		n := first
@@ -75,7 +75,7 @@ func assign(items []item, listed map[int][]string) map[string]int {
 	return assigned
 }
 
-// promotedShard returns the lowest shard that has modules if the first one is empty. Its modules move to the first one.
+// promotedShard returns the lowest shard that has IOModules if the first one is empty. Its devices move to the first one.
 func promotedShard(items []item, owner map[string]int) int {
 	lowest := 0
 	for _, i := range items {

@@ -85,7 +85,7 @@ func TestNewModulesMoveNoOther(t *testing.T) {
 	assert.Equal(t, after, again)
 }
 
-// A module that moves is Unknown for a short time. A user with thousands of channels in one module must not move other modules.
+// An IOModule that moves is Unknown for a short time. A user with thousands of channels in one IOModule must not move other IOModules.
 //
 // Req: P-09, S-07
 func TestGrowingModuleMovesNoOther(t *testing.T) {

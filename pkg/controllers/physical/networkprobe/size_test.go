@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 )
 
-// outgrown returns a plant whose probe runs with the smallest size, and has got 100 more modules since the last reconcile.
+// outgrown returns a plant whose probe runs with the smallest size, and has got 100 more IOModules since the last reconcile.
 func outgrown(t *testing.T) *plant {
 	p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()), node("edge-2", nil, corev1.ConditionTrue, begin()))
 	p.silent = 0

@@ -52,7 +52,7 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 		case u.isActiveRuntime(pod):
 			d.add(pod, p.runtimeBlocker(u, pod))
 		default:
-			// A standby runtime is about to take over here, or a former runtime has not ended yet.
+			// A standby runtime is about to take over here, or a previous runtime has not ended yet.
 			d.add(pod, "")
 		}
 	}
@@ -72,7 +72,7 @@ func (p *Plant) dependence(u activeUnit, active []activeUnit, name string) depen
 	return d
 }
 
-// runtimeBlocker returns why the active runtime of a Unit cannot hand over to a runtime on another node, or "".
+// runtimeBlocker returns why the active runtime of a Unit cannot switch over to a runtime on another node, or "".
 func (p *Plant) runtimeBlocker(u activeUnit, activeRuntime *corev1.Pod) string {
 	elsewhere := func(pod *corev1.Pod) bool {
 		return pod.Spec.NodeName != "" && pod.Spec.NodeName != activeRuntime.Spec.NodeName && pod.DeletionTimestamp == nil
@@ -87,11 +87,11 @@ func (p *Plant) runtimeBlocker(u activeUnit, activeRuntime *corev1.Pod) string {
 			return module.Name + " has no free connection to test another node. Select nodes that reach it in spec.nodeSelector"
 		}
 	}
-	return p.handoverBlocker(u)
+	return p.switchoverBlocker(u)
 }
 
-// handoverBlocker returns why the move of a runtime is stuck, or "".
-func (p *Plant) handoverBlocker(u activeUnit) string {
+// switchoverBlocker returns why the move of a runtime is stuck, or "".
+func (p *Plant) switchoverBlocker(u activeUnit) string {
 	// A standby runtime that finds no room gets another try with a smaller size.
 	deployed := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionRuntimeDeployed)
 	if deployed != nil && deployed.Reason == v1alpha1.ReasonRuntimeUnschedulable &&
@@ -99,7 +99,7 @@ func (p *Plant) handoverBlocker(u activeUnit) string {
 		return "its next runtime cannot start: " + deployed.Message
 	}
 	i := slices.IndexFunc(u.runtimes, func(pod *corev1.Pod) bool { return !u.isActiveRuntime(pod) && pod.DeletionTimestamp == nil })
-	// A handover waits for the end of a sequence.
+	// A switchover waits for the end of a sequence.
 	if i < 0 || !p.lasts(u.runtimes[i].CreationTimestamp, patience) || runsSequence(u.Unit) {
 		return ""
 	}
@@ -124,7 +124,7 @@ func (p *Plant) probeBlocker(u activeUnit, module *v1alpha1.IOModule, probe *cor
 	if c := u.supervisionProblem(); c != nil && p.lasts(c.LastTransitionTime, patience) {
 		return fmt.Sprintf("probe %s cannot move while %s", probe.Name, c.Message)
 	}
-	if blocker := p.handoverBlocker(u); blocker != "" && p.needsProbeForNow(u) {
+	if blocker := p.switchoverBlocker(u); blocker != "" && p.needsProbeForNow(u) {
 		return fmt.Sprintf("probe %s cannot move while %s", probe.Name, blocker)
 	}
 	image := p.Probes.Get(probe.Namespace, networkprobe.ImagePodName(probe.Name))
@@ -141,7 +141,7 @@ func noDestination(pod *corev1.Pod) string {
 	return fmt.Sprintf("cannot move: no other node with %s is ready and takes it", labels.Set(pod.Spec.NodeSelector))
 }
 
-// needsProbe returns why the move of a module's probe could hold the Unit or interrupt its process, or "".
+// needsProbe returns why the move of a device's probe could hold the Unit or interrupt its process, or "".
 func (u activeUnit) needsProbe(module *v1alpha1.IOModule) string {
 	overrides := func(o v1alpha1.OverriddenObject) bool { return o.IsModule(module.Name) }
 	switch limit := u.Spec.UnknownHoldAfter; {
@@ -160,9 +160,9 @@ func (u activeUnit) needsProbe(module *v1alpha1.IOModule) string {
 	}
 }
 
-// unknownTime returns how long a module can be Unknown while its probe moves.
+// unknownTime returns how long an IOModule can be Unknown while its probe moves.
 func unknownTime(module *v1alpha1.IOModule) time.Duration {
-	// The checks that make a module Online take no longer than as many failed ones.
+	// The checks that make an IOModule Online take no longer than as many failed ones.
 	spec := module.Spec
 	spec.Probe = cmp.Or(spec.Probe.DeepCopy(), &v1alpha1.ProbeSettings{})
 	v1alpha1.SetDefaults_ProbeSettings(spec.Probe)
@@ -199,10 +199,10 @@ func (u activeUnit) supervisionProblem() *metav1.Condition {
 	}
 }
 
-// awaitsProbe reports whether the probe of a module may have just left a node. Nothing records where a probe was before.
+// awaitsProbe reports whether the probe of a device may have just left a node. Nothing records where a probe was before.
 func (p *Plant) awaitsProbe(module *v1alpha1.IOModule, probe *corev1.Pod) bool {
 	if module.Status.State != v1alpha1.ModuleUnknown {
-		// The status may still be that of the former probe.
+		// The status may still be that of the previous probe.
 		return probe == nil || probe.Status.Phase == corev1.PodPending
 	}
 	since := module.Status.LastTransitionTime

@@ -45,18 +45,18 @@ func (p *Plant) PlanMove(probe *corev1.Pod) (networkprobe.Move, bool) {
 	return move, true
 }
 
-// mayAnswer reports whether a module is neither Fault nor Offline. Otherwise no node could reach its device.
+// mayAnswer reports whether an IOModule is neither Fault nor Offline. Otherwise no node could reach its device.
 func mayAnswer(module *v1alpha1.IOModule) bool {
 	return module.Status.State != v1alpha1.ModuleFault && module.Status.State != v1alpha1.ModuleOffline
 }
 
-// needsProof reports whether only the Unit's runtime can show that a node reaches the device of a module. The device has no free
+// needsProof reports whether only the Unit's runtime can show that a node reaches the device of an IOModule. The device has no free
 // connection for a check, and might close another one for it.
 func (u activeUnit) needsProof(module *v1alpha1.IOModule) bool {
 	return u.Status.State != v1alpha1.UnitHeld && mayAnswer(module) && u.lacksConnections(module.Name, true)
 }
 
-// provenNode returns the node of the Unit's active runtime if a module of the probe needs that proof, or "".
+// provenNode returns the node of the Unit's active runtime if a device of the probe needs that proof, or "".
 func (u activeUnit) provenNode(probe *corev1.Pod) string {
 	needs := func(module *v1alpha1.IOModule) bool {
 		return module.Status.ProbePodName == probe.Name && u.needsProof(module)
@@ -67,7 +67,7 @@ func (u activeUnit) provenNode(probe *corev1.Pod) string {
 	return ""
 }
 
-// reachBlocker returns why a probe cannot move to the only node that is known to reach the device of a module, or "".
+// reachBlocker returns why a probe cannot move to the only node that is known to reach the device of an IOModule, or "".
 func (p *Plant) reachBlocker(u activeUnit, active []activeUnit, module *v1alpha1.IOModule, probe *corev1.Pod) string {
 	// The next node of a runtime that is about to move is not known yet.
 	finalNode := func(unit activeUnit) string {

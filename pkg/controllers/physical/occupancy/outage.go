@@ -75,7 +75,7 @@ func (o Outages) blockers(unit types.NamespacedName, clusters []*talos.TalosClus
 	return found
 }
 
-// uses reports whether a node has a runtime of a Unit or a probe of its modules, also if the Unit is at rest.
+// uses reports whether a node has a runtime of a Unit or a probe of its devices, also if the Unit is at rest.
 func (p *Plant) uses(unit types.NamespacedName, node string) bool {
 	isRuntime := func(pod *corev1.Pod) bool {
 		name, ours := fieldpod.UnitOf(pod)

@@ -79,7 +79,7 @@ func newSite() *site {
 	return s
 }
 
-// plant returns a Plant with filled caches. All Units require the module.
+// plant returns a Plant with filled caches. All Units require the device.
 func (s *site) plant(t *testing.T) *Plant {
 	ours := physicalinformers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0).Physical().V1alpha1()
 	host := func() informers.SharedInformerFactory {
@@ -207,7 +207,7 @@ func withPod(node string, kind fieldpod.Kind, name string, phase corev1.PodPhase
 }
 
 func otherRuntime(node string, phase corev1.PodPhase, age time.Duration) change {
-	return withPod(node, fieldpod.Unit, fieldpod.TakeoverName("mixer", "1"), phase, age)
+	return withPod(node, fieldpod.Unit, fieldpod.StandbyName("mixer", "1"), phase, age)
 }
 
 func blind(d time.Duration) change {
@@ -253,25 +253,26 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		"two connections, own node":   {changes{connections(2), runtimeOnOld, selectsNodes}, moving, false},
 		"two connections, any node":   {changes{connections(2), runtimeOnOld}, "no free connection to test", false},
 		"image pod is refused":        {changes{refused}, "cannot move: exceeded quota", true},
-		"two connections, handover": {
+		"two connections, switchover": {
 			changes{connections(2), runtimeOnOld, selectsNodes, otherRuntime("new", running, 0)}, moving, false,
 		},
-		"device lost just now":        {changes{blind(0)}, moving, false},
-		"device lost for long":        {changes{blind(time.Hour)}, "DeviceLost", false},
-		"no room just now":            {changes{runtimeOnOld, noRoom(0)}, moving, false},
-		"no room for long":            {changes{runtimeOnOld, noRoom(time.Minute)}, "next runtime cannot start", false},
-		"standby does not start":      {changes{runtimeOnOld, otherRuntime("new", pending, time.Hour)}, "does not start", false},
-		"standby without devices":     {changes{runtimeOnOld, otherRuntime("new", running, time.Hour)}, "does not reach", false},
-		"standby awaits sequence":     {changes{runtimeOnOld, otherRuntime("new", running, time.Hour), inSequence}, moving, false},
-		"stuck handover elsewhere":    {changes{otherRuntime("third", running, time.Hour)}, "cannot move while its next runtime", false},
-		"former runtime still runs":   {changes{probeOnNew, otherRuntime("old", running, time.Hour)}, moving, false},
-		"former runtime on lost node": {changes{otherRuntime("third", running, time.Hour), deleted}, moving, true},
-		"former runtime never ends":   {changes{otherRuntime("new", running, time.Hour), deletedLongAgo}, moving, true},
-		"two connections, stuck pod":  {changes{connections(2), otherRuntime("third", running, 0), deleted}, "uses its connection", false},
-		"image is being pulled":       {changes{withPod("new", "image", "probe-image", pending, 0)}, moving, true},
-		"image cannot be pulled":      {changes{withPod("new", "image", "probe-image", pending, time.Hour)}, "See pod probe-image", true},
-		"next probe has no result":    {changes{probeOnNew, unknownFor(time.Second)}, moving, true},
-		"module Unknown for long":     {changes{probeOnNew, unknownFor(time.Hour)}, free, true},
+		"device lost just now":          {changes{blind(0)}, moving, false},
+		"device lost for long":          {changes{blind(time.Hour)}, "DeviceLost", false},
+		"no room just now":              {changes{runtimeOnOld, noRoom(0)}, moving, false},
+		"no room for long":              {changes{runtimeOnOld, noRoom(time.Minute)}, "next runtime cannot start", false},
+		"standby does not start":        {changes{runtimeOnOld, otherRuntime("new", pending, time.Hour)}, "does not start", false},
+		"standby without devices":       {changes{runtimeOnOld, otherRuntime("new", running, time.Hour)}, "does not reach", false},
+		"standby awaits sequence":       {changes{runtimeOnOld, otherRuntime("new", running, time.Hour), inSequence}, moving, false},
+		"stuck switchover elsewhere":    {changes{otherRuntime("third", running, time.Hour)}, "cannot move while its next runtime", false},
+		"previous runtime still runs":   {changes{probeOnNew, otherRuntime("old", running, time.Hour)}, moving, false},
+		"previous runtime on lost node": {changes{otherRuntime("third", running, time.Hour), deleted}, moving, true},
+		"previous runtime never ends":   {changes{otherRuntime("new", running, time.Hour), deletedLongAgo}, moving, true},
+		"two connections, stuck pod": {changes{connections(2), otherRuntime("third", running, 0), deleted}, "uses its connection",
+			false},
+		"image is being pulled":    {changes{withPod("new", "image", "probe-image", pending, 0)}, moving, true},
+		"image cannot be pulled":   {changes{withPod("new", "image", "probe-image", pending, time.Hour)}, "See pod probe-image", true},
+		"next probe has no result": {changes{probeOnNew, unknownFor(time.Second)}, moving, true},
+		"module Unknown for long":  {changes{probeOnNew, unknownFor(time.Hour)}, free, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSite()
@@ -292,7 +293,7 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 	}
 }
 
-// withOven adds a second running Unit for the module. Its runtime is on "third".
+// withOven adds a second running Unit for the device. Its runtime is on "third".
 func withOven(s *site) {
 	runtime := podOn("third", fieldpod.Unit, fieldpod.RuntimeName("oven"))
 	runtime.Annotations[fieldpod.UnitAnnotation] = "oven"

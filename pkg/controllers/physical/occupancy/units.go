@@ -18,11 +18,12 @@ type activeUnit struct {
 	*v1alpha1.Unit
 	// runtimes are the pods of its runtime, sorted by name.
 	runtimes []*corev1.Pod
-	// hasStuckPod is true if the pod of a former runtime does not end. It is not in runtimes, but still counts as a client of the devices.
+	// hasStuckPod is true if the pod of a previous runtime does not end. It is not in runtimes, but still counts as a client of the
+	// devices.
 	hasStuckPod bool
-	// modules are the required modules that have a device, with their profiles, sorted by name.
+	// modules are the required IOModules that have a device, with their profiles, sorted by name.
 	modules []*v1alpha1.IOModule
-	// lacksConnections reports whether the device of a module has more clients than connections, optionally with one more client.
+	// lacksConnections reports whether the device of an IOModule has more clients than connections, optionally with one more client.
 	lacksConnections func(module string, oneMore bool) bool
 }
 

@@ -55,7 +55,7 @@ func flooded(reported *runtimeapi.ReportedState) bool {
 }
 
 func needsStoredAlarms(reported *runtimeapi.ReportedState) bool {
-	return reported.IsActiveRuntime && !reported.AlarmsKnown && !reported.StoodDown
+	return reported.IsActiveRuntime && !reported.AlarmsKnown && !reported.SteppedDown
 }
 
 // syncAlarms sends the stored alarms to a new active runtime, and fetches floods. It has its own goroutine, so it delays no hold.

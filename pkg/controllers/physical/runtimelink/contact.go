@@ -24,7 +24,7 @@ type Contact struct {
 	// Terminating is true while the pod is being deleted.
 	Terminating bool
 	// Gone is true if the pod no longer exists, but its runtime may have written hold values: it was deleted by force, it reported a latch,
-	// or it was silent for runtimeapi.Contact.
+	// or it was silent for runtimeapi.Lease.
 	Gone bool
 	// Reported is the last reported state, or the zero value. Its Alarms are all active alarms, and must not be changed. If AlarmCount is
 	// higher, they are only the most urgent ones: a flood has just begun, or cannot be fetched whole. Without AlarmsKnown there are none.
@@ -37,7 +37,7 @@ type Contact struct {
 // leavesDoubt reports whether a runtime may have written hold values before its pod was deleted or ended.
 func (c Contact) leavesDoubt(ended bool) bool {
 	mayStillRun := !ended && !c.Terminating
-	return c.Silent > runtimeapi.Contact || c.Reported.Latch != nil || mayStillRun
+	return c.Silent > runtimeapi.Lease || c.Reported.Latch != nil || mayStillRun
 }
 
 // goneFor is the time until the controller forgets a deleted runtime. The next one reads its first values earlier.

@@ -82,7 +82,7 @@ type Controller struct {
 	startedAt     time.Time
 	desiredStates map[types.NamespacedName]runtimeapi.DesiredState
 	sessions      map[types.NamespacedName]map[types.UID]*session
-	// gone has former runtimes that may have written hold values. See Contact.Gone.
+	// gone has previous runtimes that may have written hold values. See Contact.Gone.
 	gone map[types.NamespacedName][]*session
 }
 

@@ -309,7 +309,7 @@ func TestRepeatedOrOldDesiredStateIsIgnored(t *testing.T) {
 			return desiredStates[len(desiredStates)-1] == renewed
 		})
 		_, _, contact := s.reportedState()
-		assert.False(t, contact, "runtime of the former Unit is in contact with the new Unit")
+		assert.False(t, contact, "runtime of the previous Unit is in contact with the new Unit")
 	})
 }
 
@@ -378,7 +378,7 @@ func TestNewDesiredStateCancelsHangingRequest(t *testing.T) {
 }
 
 // Req: E-02
-func TestHandoverStaysUntilRuntimeAcceptsIt(t *testing.T) {
+func TestSwitchoverStaysUntilRuntimeAcceptsIt(t *testing.T) {
 	for activeRuntime, want := range map[string]bool{"p1": true, "p2": false} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFakeRuntime("uid-of-mixer")
@@ -389,10 +389,10 @@ func TestHandoverStaysUntilRuntimeAcceptsIt(t *testing.T) {
 				desiredStates := f.taken()
 				return desiredStates[len(desiredStates)-1]
 			}
-			handover := desiredState(1, isa88.Running)
-			handover.ActiveRuntime = "p1"
-			handover.Handover = true
-			s.c.Tell(mixer(), handover)
+			switchover := desiredState(1, isa88.Running)
+			switchover.ActiveRuntime = "p1"
+			switchover.Switchover = true
+			s.c.Tell(mixer(), switchover)
 			s.create(podOf("mixer", "192.0.2.1", "p1"))
 			s.await("first desired state hangs", func() bool { return len(f.taken()) == 1 })
 			f.set(func() { f.hang = false })
@@ -402,9 +402,9 @@ func TestHandoverStaysUntilRuntimeAcceptsIt(t *testing.T) {
 			s.c.Tell(mixer(), hold)
 			synctest.Wait()
 			assert.Equal(t, isa88.Holding, f.taken()[1].State)
-			assert.Equal(t, want, f.taken()[1].Handover, "the desired state that replaces it, for %s", activeRuntime)
+			assert.Equal(t, want, f.taken()[1].Switchover, "the desired state that replaces it, for %s", activeRuntime)
 			time.Sleep(runtimeapi.KeepAlive)
-			assert.False(t, last().Handover, "its repetition")
+			assert.False(t, last().Switchover, "its repetition")
 		})
 	}
 }
@@ -430,8 +430,8 @@ func TestRuntimeIsInContact(t *testing.T) {
 		{name: "last acceptance at the limit", desired: &sent, uid: "uid-of-mixer", heard: now, taken: ago(maxDesiredAge), want: true},
 		{name: "last acceptance too old", desired: &sent, uid: "uid-of-mixer", heard: now, taken: ago(maxDesiredAge + 1)},
 		{name: "runtime without a configuration", desired: &sent, heard: now, taken: now},
-		{name: "runtime of a former Unit", desired: &sent, uid: "another", heard: now, taken: now},
-		{name: "runtime of a former Unit, no desired state", uid: "another", heard: now},
+		{name: "runtime of a previous Unit", desired: &sent, uid: "another", heard: now, taken: now},
+		{name: "runtime of a previous Unit, no desired state", uid: "another", heard: now},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := &session{
@@ -489,7 +489,7 @@ func TestNewPodStartsWithoutHistory(t *testing.T) {
 		failed.Status.Phase = corev1.PodFailed
 		s.update(failed)
 		s.await("ended pod ignored", func() bool { _, pod, contact := s.reportedState(); return pod == "" && !contact })
-		assert.Zero(t, first.now(func() int { return first.following }), "former runtime still followed, or its client not closed")
+		assert.Zero(t, first.now(func() int { return first.following }), "previous runtime still followed, or its client not closed")
 		assert.Equal(t, 1, first.now(func() int { return first.closed }))
 		s.update(podOf("mixer", "192.0.2.2", "p2"))
 		s.await("desired state and reported state of the new runtime", func() bool {

@@ -30,7 +30,7 @@ type reportedDelays struct {
 
 // record stores the delays of a reported state, if it is that of the active runtime.
 func (d *delays) record(unit types.NamespacedName, reported *runtimeapi.ReportedState) {
-	if !reported.IsActiveRuntime || reported.StoodDown {
+	if !reported.IsActiveRuntime || reported.SteppedDown {
 		return
 	}
 	d.mu.Lock()
@@ -50,7 +50,7 @@ func (d *delays) encode(unit types.NamespacedName) string {
 	if !known {
 		return ""
 	}
-	text, err := json.Marshal(runtimeapi.FormerDelays{Age: d.clock.Since(last.at), Delays: last.delays})
+	text, err := json.Marshal(runtimeapi.PreviousDelays{Age: d.clock.Since(last.at), Delays: last.delays})
 	if err != nil || len(text) > maxDelayBytes {
 		return ""
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // Req: E-06
-func TestNextRuntimeGetsDelaysOfFormerOne(t *testing.T) {
+func TestNextRuntimeGetsDelaysOfPreviousOne(t *testing.T) {
 	clock := clocktesting.NewFakeClock(time.Now())
 	known := &delays{clock: clock, byUnit: map[types.NamespacedName]reportedDelays{}}
 	changes := 0
@@ -25,7 +25,7 @@ func TestNextRuntimeGetsDelaysOfFormerOne(t *testing.T) {
 			changed: func(types.NamespacedName) { changes++ },
 		}
 	}
-	former, standby := newSession(), newSession()
+	previous, standby := newSession(), newSession()
 	sent := func() string {
 		desired, _ := standby.beginSend(nil)
 		return desired.Delays
@@ -33,19 +33,20 @@ func TestNextRuntimeGetsDelaysOfFormerOne(t *testing.T) {
 	soak := func(elapsed time.Duration) []runtimeapi.Delay {
 		return []runtimeapi.Delay{{Name: "soak", Elapsed: elapsed}}
 	}
-	former.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Delays: soak(time.Second)})
-	former.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Delays: soak(time.Minute)})
+	previous.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Delays: soak(time.Second)})
+	previous.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Delays: soak(time.Minute)})
 	assert.Equal(t, 1, changes, "the progress of a delay needs no reconcile")
 
 	clock.Step(7 * time.Second)
 	standby.receive(runtimeapi.ReportedState{Delays: soak(0)})
-	var got runtimeapi.FormerDelays
+	var got runtimeapi.PreviousDelays
 	require.NoError(t, json.Unmarshal([]byte(sent()), &got))
-	assert.Equal(t, runtimeapi.FormerDelays{Age: 7 * time.Second, Delays: soak(time.Minute)}, got)
+	assert.Equal(t, runtimeapi.PreviousDelays{Age: 7 * time.Second, Delays: soak(time.Minute)}, got)
 
 	clock.Step(goneFor)
 	known.forgetOld()
 	assert.Empty(t, sent(), "after a long time")
-	former.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Delays: []runtimeapi.Delay{{Name: strings.Repeat("n", maxDelayBytes)}}})
+	previous.receive(runtimeapi.ReportedState{IsActiveRuntime: true,
+		Delays: []runtimeapi.Delay{{Name: strings.Repeat("n", maxDelayBytes)}}})
 	assert.Empty(t, sent(), "too large")
 }

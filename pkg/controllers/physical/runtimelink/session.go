@@ -22,7 +22,7 @@ const (
 	silence = wire.StaleAfter
 	// maxDesiredAge is the maximum age of the last desired state that the runtime accepted. After that the runtime assumes that the server
 	// is lost.
-	maxDesiredAge = runtimeapi.Contact
+	maxDesiredAge = runtimeapi.Lease
 
 	// changeBurst and changeInterval limit the reported states that may cause a write of the Unit's status.
 	// Otherwise a compromised pod could overload the store. The next check of the contact handles the latest of the others.
@@ -97,9 +97,9 @@ func (s *session) stop() {
 func (s *session) setDesired(desired runtimeapi.DesiredState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.desired != nil && s.desired.Handover && s.desired.ActiveRuntime == desired.ActiveRuntime {
+	if s.desired != nil && s.desired.Switchover && s.desired.ActiveRuntime == desired.ActiveRuntime {
 		// The runtime has not accepted the desired state that this one replaces.
-		desired.Handover = true
+		desired.Switchover = true
 	}
 	if s.interrupt != nil && s.endingSince.IsZero() && s.desired != nil && !s.desired.SameTask(&desired) {
 		s.interrupt()
@@ -262,8 +262,8 @@ func (s *session) sendDesired(ctx context.Context) error {
 	s.interrupt = nil
 	if err == nil {
 		s.lastAcceptedAt = s.clock.Now()
-		if desired.Handover && s.desired != nil {
-			s.desired.Handover = false
+		if desired.Switchover && s.desired != nil {
+			s.desired.Switchover = false
 		}
 	}
 	s.mu.Unlock()

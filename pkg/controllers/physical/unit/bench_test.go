@@ -65,7 +65,7 @@ func BenchmarkFaultHoldsThousandUnits(b *testing.B) {
 	}
 }
 
-// BenchmarkDecide measures a decision on a Unit that requires 50 modules.
+// BenchmarkDecide measures a decision on a Unit that requires 50 devices.
 func BenchmarkDecide(b *testing.B) {
 	var modules []module
 	for i := range 50 {

@@ -164,7 +164,7 @@ func (d *draft) moduleBlockers() []v1alpha1.UnitBlocker {
 	return all
 }
 
-// problem returns why a Unit may not start with the module. The reason is empty if it may.
+// problem returns why a Unit may not start with the device. The reason is empty if it may.
 func (m module) problem() (reason, message string) {
 	switch {
 	case !m.found:
@@ -190,13 +190,13 @@ func (m module) problem() (reason, message string) {
 	}
 }
 
-// ready reports whether a Unit may start with the module. The module must be read from the store.
+// ready reports whether a Unit may start with the device. The IOModule must be read from the store.
 func (m module) ready() bool {
 	reason, _ := m.problem()
 	return reason == "" && m.confirmed
 }
 
-// unconfirmedModules returns a blocker for each module that is Online only according to a former server. The status leaves them out:
+// unconfirmedModules returns a blocker for each IOModule that is Online only according to a previous server. The status leaves them out:
 // they end within seconds, and each start of the server would write each Unit twice.
 func (d *draft) unconfirmedModules() []v1alpha1.UnitBlocker {
 	if !d.live {
@@ -214,7 +214,7 @@ func (d *draft) unconfirmedModules() []v1alpha1.UnitBlocker {
 	return all
 }
 
-// runtimeBlockers returns the blockers that concern the Unit's present and former runtimes.
+// runtimeBlockers returns the blockers that concern the Unit's present and previous runtimes.
 func (d *draft) runtimeBlockers() []v1alpha1.UnitBlocker {
 	var all []v1alpha1.UnitBlocker
 	reason, message := d.runtime.problem(d.unit)

@@ -25,7 +25,7 @@ func newObjectCache() *objectCache {
 	}
 }
 
-// newest keeps objects that were read from the store, or written, until the cache has them too. Otherwise an old state of a module could
+// newest keeps objects that were read from the store, or written, until the cache has them too. Otherwise an old state of a device could
 // hold a Unit again.
 type newest[T metav1.Object] struct {
 	mu      sync.Mutex

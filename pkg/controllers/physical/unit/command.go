@@ -178,7 +178,7 @@ func (d *draft) execute(c *v1alpha1.UnitCommandRecord, next isa88.State, overrid
 	d.changeState(next, describeCommand(string(c.Command), c)+ignored)
 }
 
-// overrides returns status.overridden for a command that is executed now: the modules and former runtimes that must not hold the Unit.
+// overrides returns status.overridden for a command that is executed now: the IOModules and previous runtimes that must not hold the Unit.
 func (d *draft) overrides() []v1alpha1.OverriddenObject {
 	var all []v1alpha1.OverriddenObject
 	for _, m := range d.modules {

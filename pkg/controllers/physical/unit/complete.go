@@ -36,7 +36,7 @@ func (d *draft) completeState() {
 }
 
 // mayRun reports whether a Unit may go from Starting or Restarting to Running. It waits for a runtime that does not answer, for a device
-// that the runtime has just lost, and for a new measurement of an Online module. Only checkHold decides what holds the Unit.
+// that the runtime has just lost, and for a new measurement of an Online IOModule. Only checkHold decides what holds the Unit.
 func (d *draft) mayRun() bool {
 	if !d.live {
 		d.readLive = true

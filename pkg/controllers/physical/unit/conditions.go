@@ -26,7 +26,7 @@ func holdReasons() map[v1alpha1.HoldCause]string {
 	}
 }
 
-// setCondition sets a condition. It returns the former one, nil if there was none, and whether status or reason changed.
+// setCondition sets a condition. It returns the previous one, nil if there was none, and whether status or reason changed.
 func (d *draft) setCondition(
 	condition string, status metav1.ConditionStatus, reason, message string,
 ) (previous *metav1.Condition, changed bool) {
@@ -42,7 +42,7 @@ func (d *draft) setCondition(
 }
 
 // setEquipmentHealthy sets the condition and sends its alarms.
-// The condition shows the states of the modules, whether they hold the Unit or not.
+// The condition shows the states of the devices, whether they hold the Unit or not.
 func (d *draft) setEquipmentHealthy() {
 	if d.missing {
 		return // the next decision reads the store
@@ -101,9 +101,9 @@ func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 	case !d.runtime.inContact || !d.runtime.reportsOn(d.unit):
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so no tag has a current value"
 	case len(d.modules) == 1:
-		return metav1.ConditionTrue, v1alpha1.ReasonModulesOnline, "the required module is Online" + d.unreadableTags()
+		return metav1.ConditionTrue, v1alpha1.ReasonModulesOnline, "the required device is Online" + d.unreadableTags()
 	default:
-		return metav1.ConditionTrue, v1alpha1.ReasonModulesOnline, fmt.Sprintf("all %d required modules are Online%s",
+		return metav1.ConditionTrue, v1alpha1.ReasonModulesOnline, fmt.Sprintf("all %d required devices are Online%s",
 			len(d.modules), d.unreadableTags())
 	}
 }
@@ -122,7 +122,7 @@ func (d *draft) unreadableTags() string {
 	return ", but these tags cannot be read: " + joinSome(names)
 }
 
-// healthOf returns the reason why a module is not healthy and a text, or "".
+// healthOf returns the reason why a device is not healthy and a text, or "".
 func (d *draft) healthOf(m module) (reason, text string) {
 	switch {
 	case !m.found:

@@ -27,12 +27,12 @@ const Name = "unit"
 
 const (
 	// workers is the number of Units that are reconciled at the same time.
-	// One module can hold a thousand Units, and each write waits for a disk.
+	// One device can hold a thousand Units, and each write waits for a disk.
 	workers = 64
 	// reconcileTimeout bounds the reads and the write for one Unit.
 	reconcileTimeout = 10 * time.Second
 	// awaitLimit is the time after a start in which a runtime that has not reported is not lost.
-	awaitLimit = runtimeapi.Contact
+	awaitLimit = runtimeapi.Lease
 
 	firstRetry = 5 * time.Millisecond
 	lastRetry  = time.Second
@@ -52,7 +52,7 @@ type Options struct {
 	Evidence       Evidence
 	// ContactChanges has the Units for which Runtimes.Contacts has changed.
 	ContactChanges *work.Topic[types.NamespacedName]
-	// UnstoredChanges has the modules for which Evidence.Unstored has changed.
+	// UnstoredChanges has the IOModules for which Evidence.Unstored has changed.
 	UnstoredChanges *work.Topic[types.NamespacedName]
 	// Outages has the operations of machines that refuse a START, and OutageChanges the TalosClusters for which that has changed.
 	Outages       Outages
@@ -69,13 +69,13 @@ type Options struct {
 	Tracker *failure.Tracker
 }
 
-// Evidence has facts about modules that are not stored. *iomodule.Controller implements it.
+// Evidence has facts about IOModules that are not stored. *iomodule.Controller implements it.
 type Evidence interface {
 	// Confirmed reports whether the device was measured Online since this leader started.
 	Confirmed(module types.NamespacedName, uid types.UID) bool
-	// Unstored reports whether the module is not Online and the store does not have that state yet.
+	// Unstored reports whether the IOModule is not Online and the store does not have that state yet.
 	Unstored(module types.NamespacedName) bool
-	// Detected returns when the server learned of the stored failure of the module, or zero.
+	// Detected returns when the server learned of the stored failure of the IOModule, or zero.
 	Detected(module types.NamespacedName) time.Time
 }
 
@@ -147,7 +147,7 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 		}
 		return
 	}
-	if former, _ := before.(*v1alpha1.Unit); wasStarted(unit) && !wasStarted(former) {
+	if previous, _ := before.(*v1alpha1.Unit); wasStarted(unit) && !wasStarted(previous) {
 		c.recheckSkipped(unit.Namespace)
 	}
 	if command := unit.Status.LastCommand; command != nil && command.Outcome == v1alpha1.CommandAccepted {
@@ -166,13 +166,13 @@ func (c *Controller) outageChanged(types.NamespacedName) {
 	}
 }
 
-// indexChanged queues the Units whose modules, hold plan or conflicts may have changed.
+// indexChanged queues the Units whose IOModules, hold plan or conflicts may have changed.
 func (c *Controller) indexChanged(change *effective.Change) {
 	for _, unit := range change.Units {
 		c.configChanged(unit)
 	}
 	if change.ModulesChanged {
-		// A new tag may name a module whose fault was reported before the index had the tag.
+		// A new tag may name an IOModule whose fault was reported before the index had the tag.
 		c.addUrgent(change.Units)
 	}
 	for _, key := range change.ControlModules {
@@ -195,7 +195,7 @@ func (c *Controller) configChanged(unit types.NamespacedName) {
 	c.queue.Add(unit)
 }
 
-// CanHold returns a function that reports whether a Unit requires a module and can be held.
+// CanHold returns a function that reports whether a Unit requires a device and can be held.
 func CanHold(index *sharedindex.Index, units caches.Units) func(module types.NamespacedName) bool {
 	return func(module types.NamespacedName) bool {
 		return slices.ContainsFunc(index.UnitsOf(module), func(key types.NamespacedName) bool {
@@ -213,20 +213,20 @@ func (c *Controller) addUrgent(units []types.NamespacedName) {
 }
 
 func (c *Controller) moduleChanged(before, after metav1.Object) {
-	former, _ := before.(*v1alpha1.IOModule)
+	previous, _ := before.(*v1alpha1.IOModule)
 	current, _ := after.(*v1alpha1.IOModule)
-	otherKind := former == nil && current == nil
-	if otherKind || (work.SameSpec(former, current) && moduleOf(former).equal(moduleOf(current))) {
+	otherKind := previous == nil && current == nil
+	if otherKind || (work.SameSpec(previous, current) && moduleOf(previous).equal(moduleOf(current))) {
 		return
 	}
 	module := current
 	if current == nil {
-		module = former
-		c.cache.newestModules.forget(work.Key(former))
-		c.timers.moduleAges.forget(work.Key(former))
+		module = previous
+		c.cache.newestModules.forget(work.Key(previous))
+		c.timers.moduleAges.forget(work.Key(previous))
 	}
 	if current != nil {
-		c.noteFailure(former, current)
+		c.noteFailure(previous, current)
 	}
 	add := c.queue.Add
 	if current == nil || current.Status.State != v1alpha1.ModuleOnline {

@@ -468,7 +468,7 @@ func TestTagWithoutModuleHoldsUnit(t *testing.T) {
 		c := p.want("unit-deleted", isa88.Held).Status.LastCommand
 		assert.Equal(t, v1alpha1.CommandRefused, c.Outcome)
 		assert.Contains(t, c.Message, "does not exist")
-		// A new module with the same name must be measured first.
+		// A new IOModule with the same name must be measured first.
 		p.module("deleted", v1alpha1.ModuleUnknown)
 		p.want("unit-deleted", isa88.Held)
 		p.module("deleted", v1alpha1.ModuleOnline)

@@ -35,7 +35,7 @@ type draft struct {
 	status  v1alpha1.UnitStatus
 	events  []event
 	recheck time.Duration
-	// readLive is the same as in decision. missing: the cache lacks a required module.
+	// readLive is the same as in decision. missing: the cache lacks a required IOModule.
 	readLive, missing bool
 	// stateChanged: this decision has changed the state.
 	stateChanged bool

@@ -52,7 +52,7 @@ func unitIn(state isa88.State) *v1alpha1.Unit {
 	return unit
 }
 
-// moduleIn returns a module that has been in its state for ten seconds.
+// moduleIn returns a device that has been in its state for ten seconds.
 func moduleIn(name string, state v1alpha1.ModuleState) module {
 	return module{name: name, found: true, uid: types.UID("uid-of-" + name), state: state, reason: "Told", since: at(-10 * time.Second),
 		confirmed: state == v1alpha1.ModuleOnline}
@@ -339,7 +339,7 @@ func TestBlockersRefuseCommandsUnlessOverridden(t *testing.T) {
 		},
 		{name: "no response from the runtime", runtime: func(r *runtime) { r.inContact = false }, want: "does not answer"},
 		{name: "no runtime", runtime: func(r *runtime) { *r = runtime{} }, want: "no runtime"},
-		{name: "runtime of a former Unit", runtime: func(r *runtime) { r.reported.Runtime.UID = "another" }, want: "has not loaded"},
+		{name: "runtime of a previous Unit", runtime: func(r *runtime) { r.reported.Runtime.UID = "another" }, want: "has not loaded"},
 		{
 			name:    "configuration refused by the runtime",
 			runtime: func(r *runtime) { r.reported.Runtime.ConfigError = "no such tag" },
@@ -549,7 +549,7 @@ func TestHoldListsAllCauses(t *testing.T) {
 		require.Equal(t, "new-1", d.status.Hold.Episode, what)
 		require.Equal(t, v1alpha1.UnitHolding, d.status.State, what)
 	}
-	// When a module recovers, only the condition changes.
+	// When an IOModule recovers, only the condition changes.
 	flow := moduleIn("flow", v1alpha1.ModuleOnline)
 	flow.since = at(time.Second)
 	step("one module recovers", flow, moduleIn("level", v1alpha1.ModuleOnline), moduleIn("valve", v1alpha1.ModuleFault))
@@ -693,7 +693,7 @@ func TestReportedStateEndsTransientState(t *testing.T) {
 	}{
 		{"desired state applied", func(r *runtimeapi.ReportedState) { r.Applied = true }, true},
 		{"desired state not applied", func(*runtimeapi.ReportedState) {}, false},
-		{"reported state for a former revision", func(r *runtimeapi.ReportedState) {
+		{"reported state for a previous revision", func(r *runtimeapi.ReportedState) {
 			r.Applied = true
 			r.Desired.Revision = 6
 		}, false},

@@ -16,10 +16,10 @@ import (
 func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 	desired := runtimeapi.DesiredState{
 		UID: string(unit.UID), Revision: revisionOf(unit), State: stateOf(unit),
-		ActiveRuntime: string(unit.Status.RuntimePodUID), Contested: r.contested(unit), Doubled: len(r.formers) > 0,
+		ActiveRuntime: string(unit.Status.RuntimePodUID), Contested: r.contested(unit), Doubled: len(r.previousRuntimes) > 0,
 		Commanded: commanded(unit), Doubtful: r.doubtful && !r.established,
 		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit),
-		Handover: r.handover, Unwatched: r.unwatched && isa88.Holdable(stateOf(unit)),
+		Switchover: r.switchover, Unwatched: r.unwatched && isa88.Holdable(stateOf(unit)),
 	}
 	if s := unit.Status.Sequence; s != nil && s.Phase == v1alpha1.SequenceDone && isa88.Holdable(desired.State) {
 		desired.Started = s.Name

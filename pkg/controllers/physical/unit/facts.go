@@ -16,9 +16,9 @@ import (
 type facts struct {
 	// unit is the stored Unit.
 	unit *v1alpha1.Unit
-	// modules are the modules that the Unit requires, sorted by name.
+	// modules are the IOModules that the Unit requires, sorted by name.
 	modules []module
-	// live: all facts come from the store, not from caches: first the Unit, then its ControlModules, then the modules. Only then is
+	// live: all facts come from the store, not from caches: first the Unit, then its ControlModules, then the IOModules. Only then is
 	// module.confirmed set.
 	live bool
 	// invalid has a blocker for each tag, condition and step that cannot work. It is set only if needsInvalid is true.
@@ -29,7 +29,7 @@ type facts struct {
 	blockersPausedFor time.Duration
 	// withoutHoldValue and writtenElsewhere are the outputs that a start warns about. Only live facts have them.
 	withoutHoldValue, writtenElsewhere []runtimeapi.TagKey
-	// withoutHeartbeat are the modules with outputs or tags of conditions, but without an interlock with unchangedFor.
+	// withoutHeartbeat are the IOModules with outputs or tags of conditions, but without an interlock with unchangedFor.
 	withoutHeartbeat []string
 	// holdPlan is the digest of the hold plan that the runtime should have. Cached facts have it only while the Unit holds.
 	holdPlan string
@@ -61,7 +61,7 @@ type module struct {
 	faultTime time.Duration
 	// confirmed: the device was measured Online since this leader started.
 	confirmed bool
-	// unknownFor is how long this process has seen the module Unknown.
+	// unknownFor is how long this process has seen the IOModule Unknown.
 	unknownFor time.Duration
 	// connection is the runtime's connection to the device.
 	connection connection
@@ -75,18 +75,18 @@ type runtime struct {
 	inContact bool
 	// terminating: the pod is being deleted.
 	terminating bool
-	// handover: this runtime takes over now from an active runtime that answers.
-	handover bool
+	// switchover: this runtime takes over now from an active runtime that answers.
+	switchover bool
 	// lostFor is how long no runtime has answered this process.
 	lostFor time.Duration
-	// formers were the active runtime and may still run, oldest first. They can write users' values for another contestedFor at most.
-	// established: this runtime is already the only active runtime.
-	formers      []former
-	contestedFor time.Duration
-	established  bool
+	// previousRuntimes were the active runtime and may still run, oldest first. They can write users' values for another contestedFor at
+	// most. established: this runtime is already the only active runtime.
+	previousRuntimes []previousRuntime
+	contestedFor     time.Duration
+	established      bool
 	// skipped has the tags that get no hold value after STOP or ABORT from Idle, in the format of runtimeapi.DesiredState.
 	skipped string
-	// doubtful: a former runtime may have written hold values, and the server does not know.
+	// doubtful: a previous runtime may have written hold values, and the server does not know.
 	doubtful bool
 	// unwatched: this leader does not know whether anything watched the running Unit before the leader started.
 	unwatched bool
@@ -119,7 +119,7 @@ func moduleOf(m *v1alpha1.IOModule) module {
 	return result
 }
 
-// equal reports whether two modules have the same stored facts.
+// equal reports whether two IOModules have the same stored facts.
 func (m module) equal(other module) bool {
 	if !storedTime(m.since).Equal(storedTime(other.since)) {
 		return false

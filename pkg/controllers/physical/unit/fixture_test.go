@@ -48,8 +48,8 @@ func TestMain(m *testing.M) {
 // errCrashed is the error of requests after their process has ended.
 var errCrashed = errors.New("the process has ended")
 
-// plant has a store with modules and Units in one namespace, their runtimes, and the leading controllers. The store checks resourceVersions
-// and stores status and spec separately. It has no admission, validation or defaults.
+// plant has a store with IOModules and Units in one namespace, their runtimes, and the leading controllers. The store checks
+// resourceVersions and stores status and spec separately. It has no admission, validation or defaults.
 type plant struct {
 	t        testing.TB
 	fake     *fake.Clientset
@@ -66,12 +66,12 @@ type plant struct {
 	before, after func(call string, number int) error
 	// stored is called with each written status.
 	stored func(*v1alpha1.Unit)
-	// unmeasured are modules that this leader has not measured.
+	// unmeasured are devices that this leader has not measured.
 	unmeasured map[string]bool
-	// unstored has the modules for which the store refuses a new state.
+	// unstored has the IOModules for which the store refuses a new state.
 	unstored   map[string]bool
 	onUnstored func(module types.NamespacedName)
-	// detected is when this leader learned of the failure of a module.
+	// detected is when this leader learned of the failure of a device.
 	detected map[string]time.Time
 	metrics  *prometheus.Registry
 	episodes int
@@ -259,7 +259,7 @@ func (p *plant) store(resource schema.GroupVersionResource, object kruntime.Obje
 	p.put(resource, object)
 }
 
-// module stores a module in a state.
+// module stores an IOModule in a state.
 func (p *plant) module(name string, state v1alpha1.ModuleState) {
 	now := metav1.NewTime(p.clock.Now()).Rfc3339Copy()
 	m := &v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Generation: 1}}
@@ -276,7 +276,7 @@ func (p *plant) deleteModule(name string) {
 	assert.NoError(p.t, p.fake.Tracker().Delete(moduleResource, ns, name))
 }
 
-// unit stores a Unit in a state, and a ControlModule with tags for the modules.
+// unit stores a Unit in a state, and a ControlModule with tags for the IOModules.
 func (p *plant) unit(name string, state isa88.State, modules ...string) {
 	unit := unitIn(state)
 	unit.Name = name
@@ -406,7 +406,7 @@ func (p *plant) topics() (contacts, unstored *work.Topic[types.NamespacedName]) 
 	return contacts, unstored
 }
 
-// fails sets whether the store refuses the state of a module.
+// fails sets whether the store refuses the state of an IOModule.
 func (p *plant) fails(name string, unstored bool) {
 	p.mu.Lock()
 	p.unstored[name] = unstored

@@ -84,7 +84,7 @@ func (c *Controller) recheckSkipped(namespace string) {
 }
 
 // skippedTags has the skipped tags of each Unit that was stopped from Idle. A tag stays skipped until RESET: if a user corrects its
-// address, the runtime still has the former one for some time.
+// address, the runtime still has the previous one for some time.
 type skippedTags struct {
 	mu    sync.Mutex
 	units map[types.NamespacedName]sets.Set[runtimeapi.TagKey]

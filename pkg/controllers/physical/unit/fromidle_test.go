@@ -18,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// writerOf returns a ControlModule whose tags t000, t001, … have hold values for registers of the module flow.
+// writerOf returns a ControlModule whose tags t000, t001, … have hold values for registers of the IOModule flow.
 func writerOf(unit string, registers ...int) *v1alpha1.ControlModule {
 	c := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: unit, Generation: 1}}
 	c.Spec.UnitRef.Name = unit
@@ -60,16 +60,16 @@ func TestStopFromIdleSkipsAllTakenOutputs(t *testing.T) {
 		inPlant(t, func(t *testing.T, p *plant) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			older := random.Perm(30)[:15]
-			var younger []int
+			var newer []int
 			var want []string
 			for i := range 300 {
 				register := random.IntN(30)
-				if slices.Contains(older, register) || slices.Contains(younger, register) {
+				if slices.Contains(older, register) || slices.Contains(newer, register) {
 					want = append(want, fmt.Sprintf("press/t%03d", i))
 				}
-				younger = append(younger, register)
+				newer = append(newer, register)
 			}
-			p.idleWriters(writerOf("mixer", older...), writerOf("press", younger...))
+			p.idleWriters(writerOf("mixer", older...), writerOf("press", newer...))
 			p.send("press", v1alpha1.CommandStop, false)
 			p.wantSkipped("press", want...)
 			p.send("press", v1alpha1.CommandAbort, false)

@@ -105,7 +105,7 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 		}
 		switch {
 		case !m.found:
-			// The cache may lack a new module.
+			// The cache may lack a new IOModule.
 			if d.live {
 				causes = append(causes, m.cause())
 			} else {
@@ -122,7 +122,7 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 	return slices.Concat(causes, d.lostDevices(), d.removedOutputs(), d.interlockCauses(), d.runtimeCauses())
 }
 
-// cause returns the cause of a hold for the state of the module.
+// cause returns the cause of a hold for the state of the device.
 func (m module) cause() v1alpha1.UnitHoldCause {
 	return v1alpha1.UnitHoldCause{
 		Cause: v1alpha1.HoldCauseDevice, Object: m.name, DetectedAt: storedTime(m.since), Message: notice.Bounded(m.describe()),
@@ -164,12 +164,12 @@ func messagesOfCauses(causes []v1alpha1.UnitHoldCause) []string {
 	return messages
 }
 
-// holdsOn reports whether a state of a module holds the Unit. Fault always does.
+// holdsOn reports whether a state of a device holds the Unit. Fault always does.
 func (d *draft) holdsOn(state v1alpha1.ModuleState) bool {
 	return state == v1alpha1.ModuleFault || slices.Contains(d.unit.Spec.HoldOn, state)
 }
 
-// unknownTooLong reports whether a module has been Unknown for so long that it holds the Unit.
+// unknownTooLong reports whether an IOModule has been Unknown for so long that it holds the Unit.
 func (d *draft) unknownTooLong(m module) bool {
 	if slices.Contains(d.unit.Spec.HoldOn, v1alpha1.ModuleUnknown) {
 		return true
@@ -178,7 +178,7 @@ func (d *draft) unknownTooLong(m module) bool {
 	return limit > 0 && d.elapsed(limit, m.unknownFor, m.since)
 }
 
-// unknownHoldAfter returns how long a module may be Unknown, or the runtime silent; 0 means forever.
+// unknownHoldAfter returns how long an IOModule may be Unknown, or the runtime silent; 0 means forever.
 func (d *draft) unknownHoldAfter() time.Duration {
 	if after := d.unit.Spec.UnknownHoldAfter; after != nil {
 		return after.Duration
@@ -200,7 +200,7 @@ func (d *draft) elapsed(limit, seen time.Duration, since *metav1.Time) bool {
 	return false
 }
 
-// outOfService reports whether the module is out of service, and asks for another decision when that ends.
+// outOfService reports whether the device is out of service, and asks for another decision when that ends.
 func (d *draft) outOfService(m module) bool {
 	remaining := time.Unix(m.outOfServiceUntil, 0).Sub(d.now.Time)
 	if m.outOfServiceUntil == 0 || remaining <= 0 {
@@ -210,15 +210,15 @@ func (d *draft) outOfService(m module) bool {
 	return true
 }
 
-// overridden reports whether an override covers the module in its current state.
+// overridden reports whether an override covers the device in its current state.
 func (d *draft) overridden(m module) bool {
 	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
 		return o.IsModule(m.name) && overrideApplies(o, m)
 	})
 }
 
-// overrideApplies reports whether the module has not changed since the override. An override of an Online module that has no time covers a
-// device that the runtime could not reach. It applies until the runtime reaches the device.
+// overrideApplies reports whether the IOModule has not changed since the override. An override of an Online IOModule that has no time
+// covers a device that the runtime could not reach. It applies until the runtime reaches the device.
 func overrideApplies(o v1alpha1.OverriddenObject, m module) bool {
 	if o.State == v1alpha1.ModuleOnline && o.LastTransitionTime == nil {
 		return o.UID == m.uid && o.State == m.state && !m.connection.connected
@@ -226,7 +226,7 @@ func overrideApplies(o v1alpha1.OverriddenObject, m module) bool {
 	return o.UID == m.uid && o.State == m.state && storedTime(o.LastTransitionTime).Equal(storedTime(m.since))
 }
 
-// dropOverridden removes the overrides of modules that have changed.
+// dropOverridden removes the overrides of IOModules that have changed.
 func (d *draft) dropOverridden() {
 	d.status.Overridden = slices.DeleteFunc(slices.Clone(d.status.Overridden), func(o v1alpha1.OverriddenObject) bool {
 		i := slices.IndexFunc(d.modules, func(m module) bool { return o.IsModule(m.name) })
@@ -236,7 +236,7 @@ func (d *draft) dropOverridden() {
 		if m := d.modules[i]; m.found || d.live {
 			return !overrideApplies(o, m)
 		}
-		// The cache may lack a new module.
+		// The cache may lack a new IOModule.
 		return false
 	})
 	if len(d.status.Overridden) == 0 {

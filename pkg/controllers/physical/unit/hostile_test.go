@@ -172,7 +172,7 @@ func TestConstantWriterCannotDelayHold(t *testing.T) {
 	}
 }
 
-// The store refuses the state of a module, so this controller does not see the fault.
+// The store refuses the state of an IOModule, so this controller does not see the fault.
 //
 // Req: P-16b
 func TestUnstoredFaultWithholdsDesiredState(t *testing.T) {

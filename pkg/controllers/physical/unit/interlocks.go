@@ -125,7 +125,7 @@ func (d *draft) setInterlocks() {
 	d.status.Interlocks = next
 }
 
-// trippedRecently reports whether a trip is younger than minTripShown.
+// trippedRecently reports whether a trip is more recent than minTripShown.
 func (d *draft) trippedRecently(trip v1alpha1.TrippedInterlock) bool {
 	return trip.TrippedAt != nil && !trip.TrippedAt.After(d.now.Time) && !d.elapsed(minTripShown, 0, trip.TrippedAt)
 }

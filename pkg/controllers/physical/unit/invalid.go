@@ -46,7 +46,7 @@ func (c *Controller) findInvalid(
 				Message: fmt.Sprintf("ControlModule %s: %s", member.Name, resolved.Message),
 			})
 		}
-		// Only the ControlModule of the younger tag has a condition, but neither Unit may run.
+		// Only the ControlModule of the newer tag has a condition, but neither Unit may run.
 		for _, conflict := range c.Index.Conflicts(member) {
 			if !seen[conflict] {
 				seen[conflict] = true

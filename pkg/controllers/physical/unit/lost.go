@@ -19,11 +19,11 @@ import (
 const (
 	// deviceLostLimit is the time after which a device that the runtime has lost holds the Unit.
 	deviceLostLimit = 5 * time.Second
-	// unprobedLostLimit applies instead while the module is Unknown, because no probe will report the fault.
+	// unprobedLostLimit applies instead while the IOModule is Unknown, because no probe will report the fault.
 	unprobedLostLimit = 2 * time.Second
 )
 
-// lostLimit returns how long the runtime may have lost the device of the module.
+// lostLimit returns how long the runtime may have lost the device of the IOModule.
 func (m module) lostLimit() time.Duration {
 	if m.state == v1alpha1.ModuleUnknown {
 		return unprobedLostLimit
@@ -31,9 +31,9 @@ func (m module) lostLimit() time.Duration {
 	return deviceLostLimit
 }
 
-// connection is the state of the runtime's connection to the device of a module.
+// connection is the state of the runtime's connection to the device of an IOModule.
 type connection struct {
-	// connected and lost come from the thresholds of the module. Neither is set before the runtime has enough measurements.
+	// connected and lost come from the thresholds of the device. Neither is set before the runtime has enough measurements.
 	connected, lost bool
 	// answers: the device answered the last request. A lost device is connected again only after some seconds of answers.
 	answers bool
@@ -52,7 +52,7 @@ type connection struct {
 // unreachable reports whether the runtime cannot reach the device now.
 func (c connection) unreachable() bool { return c.lost && !c.answers }
 
-// exchanged reports whether another device answers. An override does not cover that: it may have been meant for the former device.
+// exchanged reports whether another device answers. An override does not cover that: it may have been meant for the previous device.
 func (c connection) exchanged() bool { return c.problem == runtimeapi.DeviceExchanged }
 
 // halted reports whether the device reports a failure or a stopped program.
@@ -83,7 +83,7 @@ func (c connection) describeLoss(module string) string {
 }
 
 // connectionOf returns the connection that the runtime reported.
-// If the runtime reads the device through its probe and the module is Unknown, the probe is lost, not the device.
+// If the runtime reads the device through its probe and the IOModule is Unknown, the probe is lost, not the device.
 // Then spec.unknownHoldAfter applies.
 func connectionOf(reported runtimeapi.ModuleConnection, m module) connection {
 	return connection{
@@ -99,7 +99,7 @@ func connectionOf(reported runtimeapi.ModuleConnection, m module) connection {
 	}
 }
 
-// addConnections adds the runtime's connections to the modules.
+// addConnections adds the runtime's connections to the IOModules.
 func (c *Controller) addConnections(f *facts) {
 	for i := range f.modules {
 		f.modules[i].connection = connection{}
@@ -109,7 +109,7 @@ func (c *Controller) addConnections(f *facts) {
 	}
 	lost := map[string]bool{}
 	for _, reported := range f.runtime.reported.Modules {
-		// A binary search, because a manipulated runtime may list more modules than exist.
+		// A binary search, because a manipulated runtime may list more IOModules than exist.
 		i, required := slices.BinarySearchFunc(f.modules, reported.Name, func(m module, name string) int {
 			return strings.Compare(m.name, name)
 		})
@@ -142,7 +142,7 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 	return causes
 }
 
-// lossOverridden reports whether an override covers the loss of the device. An override of an Online module for another reason does not.
+// lossOverridden reports whether an override covers the loss of the device. An override of an Online IOModule for another reason does not.
 func (d *draft) lossOverridden(m module) bool {
 	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
 		return o.IsModule(m.name) && overrideApplies(o, m) && (o.State != v1alpha1.ModuleOnline || o.LastTransitionTime == nil)

@@ -28,7 +28,7 @@ func (p *plant) connection(is runtimeapi.ModuleConnection) {
 // Req: S-04
 func TestDeviceLostByRuntimeHoldsUnit(t *testing.T) {
 	type step struct {
-		// connection and module change first, then the time after passes.
+		// connection and IOModule change first, then the time after passes.
 		connection runtimeapi.ModuleConnection
 		module     v1alpha1.ModuleState
 		after      time.Duration
@@ -74,7 +74,7 @@ func TestDeviceLostByRuntimeHoldsUnit(t *testing.T) {
 			},
 		},
 		{"device and probe lost", []step{{notReached, unknown, 2100 * time.Millisecond, isa88.Held}}},
-		{"former module with the same name", []step{{otherLost, online, time.Minute, isa88.Running}}},
+		{"previous module with the same name", []step{{otherLost, online, time.Minute, isa88.Running}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			inPlant(t, func(t *testing.T, p *plant) {

@@ -60,10 +60,10 @@ func (f *failures) take(unit types.NamespacedName) (since time.Time, found bool)
 	return since, found
 }
 
-// noteFailure records the failure of a module for the Units that it will hold.
-func (c *Controller) noteFailure(former, current *v1alpha1.IOModule) {
+// noteFailure records the failure of a device for the Units that it will hold.
+func (c *Controller) noteFailure(previous, current *v1alpha1.IOModule) {
 	state := current.Status.State
-	unchanged := former != nil && former.Status.State == state
+	unchanged := previous != nil && previous.Status.State == state
 	notFailed := state != v1alpha1.ModuleFault && state != v1alpha1.ModuleOffline
 	if unchanged || notFailed || current.Spec.OutOfServiceAt(c.timers.wall()) {
 		return

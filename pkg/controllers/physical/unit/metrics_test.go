@@ -14,7 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// fault makes a module Fault. The server learned of its failure some time ago.
+// fault makes a device Fault. The server learned of its failure some time ago.
 func (p *plant) fault(name string, ago time.Duration, outOfService *v1alpha1.OutOfService) {
 	p.mu.Lock()
 	p.detected[name] = time.Now().Add(-ago)

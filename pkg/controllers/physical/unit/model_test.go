@@ -20,28 +20,28 @@ import (
 )
 
 // This model has everything that takes part in a hold: the store, the caches of the controllers, one reconcile with a step for each read
-// and write, a former leader whose last write is late, users, modules that change at any time, and the runtime. It uses the real decide and
-// desiredStateOf. Starting from every possible stored state, it tries the steps in every order (breadth first).
+// and write, a previous leader whose last write is late, users, IOModules that change at any time, and the runtime. It uses the real decide
+// and desiredStateOf. Starting from every possible stored state, it tries the steps in every order (breadth first).
 //
 // The controllers' steps are the updates of the caches and the steps of the reconcile. The model proves for every reachable state:
 //
 //  1. If only the controllers continue, they come to an end. Then no Unit is in a state that a fault can hold (isa88.Holdable) while a
-//     required module is in a state that holds, the runtime reports a latch, or the runtime is silent for too long. Overridden modules are
+// required IOModule is in a state that holds, the runtime reports a latch, or the runtime is silent for too long. Overridden IOModules are
 //     exempt until they change.
-//  2. Only START and RESTART run a Unit, each of them once. All modules were read after the command and are Online and measured, or
-//     the command overrides them. Nothing else overrides a module.
+//  2. Only START and RESTART run a Unit, each of them once. All IOModules were read after the command and are Online and measured, or
+//     the command overrides them. Nothing else overrides an IOModule.
 //  3. A hold begins in a Holdable state, and keeps its episode until it ends.
 //  4. Every change of state is in the table of package isa88.
 //  5. The server acknowledges a latch only after it is stored.
-//  6. At the end of 1, no Unit is in a Holdable state while its runtime has not reached the device of the first module for too long,
+//  6. At the end of 1, no Unit is in a Holdable state while its runtime has not reached the device of the first IOModule for too long,
 //     whatever the probe reports (S-04).
 //
 // The model leaves out conditions and Events, all times except "too long" and "too late", and edits that admission refuses (P-16a).
 
-// mostModules is the highest number of modules in a model.
+// mostModules is the highest number of devices in a model.
 const mostModules = 2
 
-// The states of a module.
+// The states of a device.
 const (
 	moduleMissing = iota
 	moduleOnline
@@ -51,7 +51,7 @@ const (
 	moduleUnknownLong
 )
 
-// The states of the runtime's connection to the device of the first module.
+// The states of the runtime's connection to the device of the first IOModule.
 const (
 	linkConnected = iota
 	linkLost
@@ -68,7 +68,7 @@ func everyState() []uint8 {
 	return []uint8{moduleMissing, moduleOnline, moduleFault, moduleUnknown, moduleUnknownLong}
 }
 
-// modelModule is a module in the store, in a cache, or in a reconcile.
+// modelModule is an IOModule in the store, in a cache, or in a reconcile.
 type modelModule struct {
 	state uint8
 	// since distinguishes two periods in the same state.
@@ -107,9 +107,9 @@ type decided struct {
 	next modelUnit
 	// base is the version of the Unit that it was made for.
 	base uint8
-	// fit: every module was read from the store and is ready. late: the command was too old.
+	// fit: every IOModule was read from the store and is ready. late: the command was too old.
 	fit, late bool
-	// fitToGoOn is like fit, but a module may be Unknown, as while the Unit runs.
+	// fitToGoOn is like fit, but an IOModule may be Unknown, as while the Unit runs.
 	fitToGoOn bool
 }
 
@@ -117,7 +117,7 @@ type decided struct {
 type world struct {
 	unit    modelUnit
 	modules [mostModules]modelModule
-	// confirmed: the module was measured since this leader started.
+	// confirmed: the device was measured since this leader started.
 	confirmed [mostModules]bool
 
 	// The controllers' caches, and whether a change has not reached them yet.
@@ -129,15 +129,15 @@ type world struct {
 	queued bool
 
 	step uint8
-	// read is the number of objects that were read: the Unit, then the modules.
+	// read is the number of objects that were read: the Unit, then the IOModules.
 	read        uint8
 	readUnit    modelUnit
 	readModules [mostModules]modelModule
 	decided     decided
 
-	// former is the decision of a former leader that may still be written.
-	former    decided
-	hasFormer bool
+	// previous is the decision of a previous leader that may still be written.
+	previous    decided
+	hasPrevious bool
 
 	// The runtime: whether it answers, its last desired state, the last one that it applied, its latch, and the latch that it has reported.
 	contact bool
@@ -149,7 +149,7 @@ type world struct {
 	received, done, applied     bool
 	acknowledged                bool
 	latched, heardLatch         bool
-	// connection is its connection to the device of the first module.
+	// connection is its connection to the device of the first IOModule.
 	connection uint8
 
 	// left is the number of other steps that may still happen.
@@ -162,10 +162,10 @@ type model struct {
 	// decide and desired are the real functions, or broken ones that the model must detect.
 	decide  func(facts) decision
 	desired func(*v1alpha1.Unit, runtime) runtimeapi.DesiredState
-	// states are the possible states of a module. alone: there is no runtime.
+	// states are the possible states of a device. alone: there is no runtime.
 	states []uint8
 	alone  bool
-	// careless: the store does not check versions. deaf: changes of modules do not queue the Unit.
+	// careless: the store does not check versions. deaf: changes of IOModules do not queue the Unit.
 	careless, deaf bool
 
 	known         map[question]modelResult
@@ -387,7 +387,7 @@ func (m *model) ask(w *world, unit modelUnit, modules [mostModules]modelModule, 
 	return a
 }
 
-// passed reports whether an override covers the module in its current state.
+// passed reports whether an override covers the device in its current state.
 func (u modelUnit) passed(i int, m modelModule) bool {
 	o := u.overridden[i]
 	return o.is && o.module.stored() == m.stored() && (m.state == moduleMissing || o.module.since == m.since || o.module.since == 0)
@@ -486,7 +486,7 @@ func (m *model) write(w *world, d decided) bool {
 
 // highest returns the highest version.
 func (w *world) highest() uint8 {
-	return max(w.unit.version, w.cachedUnit.version, w.readUnit.version, w.decided.base, w.former.base, w.desiredVersion, w.doneVersion)
+	return max(w.unit.version, w.cachedUnit.version, w.readUnit.version, w.decided.base, w.previous.base, w.desiredVersion, w.doneVersion)
 }
 
 // conclude decides on the facts of a reconcile.
@@ -627,11 +627,11 @@ func (m *model) otherSteps(w world, add func(world)) {
 			add(n)
 		}
 	}
-	if w.hasFormer {
+	if w.hasPrevious {
 		n := w
-		m.write(&n, w.former)
-		n.hasFormer = false
-		n.former = decided{}
+		m.write(&n, w.previous)
+		n.hasPrevious = false
+		n.previous = decided{}
 		add(n)
 	}
 	if w.left == 0 {
@@ -681,8 +681,8 @@ func (m *model) otherSteps(w world, add func(world)) {
 			add(n)
 		}
 	}
-	// A crash or a new leader: the caches start again. The unwritten decision is lost, or the former leader writes it later. The change may
-	// take so long that a command expires.
+	// A crash or a new leader: the caches start again. The unwritten decision is lost, or the previous leader writes it later. The change
+	// may take so long that a command expires.
 	crashed := w
 	crashed.step = idle
 	crashed.read = 0
@@ -708,10 +708,10 @@ func (m *model) otherSteps(w world, add func(world)) {
 	crashed.applied = false
 	crashed.heardLatch = false
 	add(crashed)
-	if w.step == writing && !w.hasFormer {
+	if w.step == writing && !w.hasPrevious {
 		n := crashed
-		n.former = w.decided
-		n.hasFormer = true
+		n.previous = w.decided
+		n.hasPrevious = true
 		add(n)
 	}
 	if w.unit.command != 0 && !w.unit.old {
@@ -755,7 +755,7 @@ func (m *model) otherSteps(w world, add func(world)) {
 // since returns a new number for a period in a state.
 func (m *model) since(w *world, i int) uint8 {
 	highest := max(w.modules[i].since, w.cachedModules[i].since, w.readModules[i].since)
-	for _, u := range []modelUnit{w.unit, w.cachedUnit, w.readUnit, w.decided.next, w.former.next} {
+	for _, u := range []modelUnit{w.unit, w.cachedUnit, w.readUnit, w.decided.next, w.previous.next} {
 		highest = max(highest, u.overridden[i].module.since)
 	}
 	return highest + 1
@@ -764,10 +764,10 @@ func (m *model) since(w *world, i int) uint8 {
 // canonical renumbers versions, episodes and periods, so that equivalent worlds become equal.
 func (m *model) canonical(w world) world {
 	versions := []*uint8{
-		&w.unit.version, &w.cachedUnit.version, &w.readUnit.version, &w.decided.base, &w.former.base, &w.desiredVersion, &w.doneVersion,
+		&w.unit.version, &w.cachedUnit.version, &w.readUnit.version, &w.decided.base, &w.previous.base, &w.desiredVersion, &w.doneVersion,
 	}
 	w.decided.next.version = 0
-	w.former.next.version = 0
+	w.previous.next.version = 0
 	// A step adds at most one version to these, so they are small.
 	var used uint64
 	for _, v := range versions {
@@ -776,11 +776,11 @@ func (m *model) canonical(w world) world {
 	for _, v := range versions {
 		*v = uint8(bits.OnesCount64(used & (1<<*v - 1)))
 	}
-	renumber(&w.unit.episode, &w.cachedUnit.episode, &w.readUnit.episode, &w.decided.next.episode, &w.former.next.episode)
+	renumber(&w.unit.episode, &w.cachedUnit.episode, &w.readUnit.episode, &w.decided.next.episode, &w.previous.next.episode)
 	for i := range m.modules {
 		renumber(&w.modules[i].since, &w.cachedModules[i].since, &w.readModules[i].since,
 			&w.unit.overridden[i].module.since, &w.cachedUnit.overridden[i].module.since, &w.readUnit.overridden[i].module.since,
-			&w.decided.next.overridden[i].module.since, &w.former.next.overridden[i].module.since)
+			&w.decided.next.overridden[i].module.since, &w.previous.next.overridden[i].module.since)
 	}
 	return w
 }
@@ -1070,7 +1070,7 @@ func TestModelFindsBrokenRules(t *testing.T) {
 			}
 			return decide(f)
 		}},
-		{name: "measurements of a former leader count", want: "not fit", decide: func(f facts) decision {
+		{name: "measurements of a previous leader count", want: "not fit", decide: func(f facts) decision {
 			for i := range f.modules {
 				f.modules[i].confirmed = true
 			}

@@ -65,8 +65,8 @@ func (c *Controller) runPatrols(ctx context.Context) {
 	})
 }
 
-// patrol queues every Unit that can be held and requires a module that is not Online. It reads Units and modules from the store, and tags
-// from the cache. It reads each namespace separately, so that the modules of one namespace delay no other.
+// patrol queues every Unit that can be held and requires an IOModule that is not Online. It reads Units and IOModules from the store, and
+// tags from the cache. It reads each namespace separately, so that the IOModules of one namespace delay no other.
 func (c *Controller) patrol(ctx context.Context) unreadable {
 	ctx, cancel := context.WithTimeout(ctx, reconcileTimeout)
 	defer cancel()
@@ -101,7 +101,7 @@ func (c *Controller) patrol(ctx context.Context) unreadable {
 	return failed
 }
 
-// patrolModules queues those of a namespace's Units that require a module that is not Online.
+// patrolModules queues those of a namespace's Units that require an IOModule that is not Online.
 func (c *Controller) patrolModules(ctx context.Context, namespace string, units map[types.NamespacedName]*v1alpha1.Unit) error {
 	selector := fields.OneTermNotEqualSelector(v1alpha1.IOModuleState, string(v1alpha1.ModuleOnline))
 	return inPages(ctx, c.Client.IOModules(namespace).List, selector, func(m *v1alpha1.IOModule) {

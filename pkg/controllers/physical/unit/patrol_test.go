@@ -109,7 +109,7 @@ func TestPatrolHasTimeLimit(t *testing.T) {
 	})
 }
 
-// A namespace with modules that take too long to read must not stop the desired states of others.
+// A namespace with IOModules that take too long to read must not stop the desired states of others.
 //
 // Req: P-16b
 func TestPatrolOfOneNamespaceAffectsNoOther(t *testing.T) {

@@ -37,10 +37,10 @@ func TestPublishingConditionOnlyInforms(t *testing.T) {
 }
 
 // Req: R-02
-func TestFormerBrokerDoesNotMakePublishingTrue(t *testing.T) {
+func TestPreviousBrokerDoesNotMakePublishingTrue(t *testing.T) {
 	f := factsOf(unitIn(isa88.Running), moduleIn("press", v1alpha1.ModuleOnline))
-	f.runtime.reported.Publishing = &runtimeapi.Publishing{Broker: "mqtt://former:1883", Reason: v1alpha1.ReasonBrokerConnected}
-	for broker, want := range map[string]string{"mqtt://former": "True BrokerConnected", "mqtt://next": "Unknown BrokerConnecting"} {
+	f.runtime.reported.Publishing = &runtimeapi.Publishing{Broker: "mqtt://previous:1883", Reason: v1alpha1.ReasonBrokerConnected}
+	for broker, want := range map[string]string{"mqtt://previous": "True BrokerConnected", "mqtt://next": "Unknown BrokerConnecting"} {
 		f.unit.Spec.Publish = &v1alpha1.UnitPublish{Broker: broker}
 		assert.Equal(t, want, condition(decide(f), v1alpha1.ConditionPublishing), broker)
 	}

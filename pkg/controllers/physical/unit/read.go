@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// fewModules is the number of modules up to which each one is read. For more, one list of the namespace is faster.
+// fewModules is the number of devices up to which each one is read. For more, one list of the namespace is faster.
 const fewModules = 64
 
 // cachedFacts returns the facts of a Unit from the caches.
@@ -101,7 +101,7 @@ func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (f
 	return f, nil
 }
 
-// readModules reads the named modules that exist.
+// readModules reads the named IOModules that exist.
 func (c *Controller) readModules(ctx context.Context, namespace string, names map[string]bool) (map[string]*v1alpha1.IOModule, error) {
 	modules := make(map[string]*v1alpha1.IOModule, len(names))
 	if len(names) > fewModules {
@@ -129,7 +129,7 @@ func (c *Controller) readModules(ctx context.Context, namespace string, names ma
 	return modules, nil
 }
 
-// moduleFacts returns the facts of a stored module, with the time that it has been Unknown.
+// moduleFacts returns the facts of a stored IOModule, with the time that it has been Unknown.
 func (c *Controller) moduleFacts(m *v1alpha1.IOModule) module {
 	result := moduleOf(m)
 	if result.state == v1alpha1.ModuleUnknown {

@@ -89,7 +89,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return work.Again{}, conflict
 }
 
-// storeMayMissFault reports whether a fault of a required module may not be stored, because the store does not answer or refuses it.
+// storeMayMissFault reports whether a fault of a required IOModule may not be stored, because the store does not answer or refuses it.
 func (c *Controller) storeMayMissFault(f facts) bool {
 	return c.unreadable.Load().has(f.unit.Namespace) || slices.ContainsFunc(f.modules, func(m module) bool {
 		return c.Evidence.Unstored(types.NamespacedName{Namespace: f.unit.Namespace, Name: m.name})
@@ -127,7 +127,7 @@ func (c *Controller) patchHold(ctx context.Context, f facts, d decision, err err
 		c.cache.newestUnits.remember(unit)
 		live := f.live
 		f = c.factsOf(unit, f.modules)
-		// The facts of the modules are older than this Unit. They may hold the Unit, but not run it.
+		// The facts of the devices are older than this Unit. They may hold the Unit, but not run it.
 		f.live = live
 		if d = decide(f); !d.holds(unit) {
 			f.live = false

@@ -62,7 +62,7 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 	case reported.HoldPlan != d.holdPlan:
 		_, problem := d.planProblem()
 		return metav1.ConditionFalse, v1alpha1.ReasonHoldPlanOutdated,
-			"the runtime holds with a former configuration: " + cmp.Or(problem, "it is loading the new one")
+			"the runtime holds with a previous configuration: " + cmp.Or(problem, "it is loading the new one")
 	case observed != metav1.ConditionTrue:
 		unknown := texts[v1alpha1.ReasonNotSupervised]
 		if equipment.Message != "" {

@@ -44,7 +44,7 @@ func TestHeldUnitShowsWhatIsObserved(t *testing.T) {
 func TestStuckHoldPlanIsNeverSafe(t *testing.T) {
 	f := factsOf(unitIn(isa88.Held))
 	f.holdPlan = "new"
-	f.runtime.reported.HoldPlan = "former"
+	f.runtime.reported.HoldPlan = "previous"
 	f.runtime.reported.Applied = true
 	f.runtime.reported.Runtime.ConfigError = "unknown field"
 	assert.Equal(t, "False HoldPlanOutdated", condition(decide(f), v1alpha1.ConditionSafeState))

@@ -279,17 +279,17 @@ func (s *scene) tellRuntimes(desired runtimeapi.DesiredState) (changed bool) {
 			r.Reported.Permissive = &runtimeapi.Permissive{Check: desired.Check, Blockers: s.permissive.Blockers}
 			changed = true
 		}
-		former := r.Reported.Desired
-		if !r.InContact || (former != nil && *former == desired) {
+		previous := r.Reported.Desired
+		if !r.InContact || (previous != nil && *previous == desired) {
 			continue
 		}
 		changed = true
-		r.Reported.Applied = r.Reported.Applied && (former.State == desired.State || isa88.HoldOf(former.State) == desired.State) &&
-			former.Episode == desired.Episode
-		r.Reported.StoodDown = r.Reported.StoodDown || desired.StandsDown(string(r.UID), former)
+		r.Reported.Applied = r.Reported.Applied && (previous.State == desired.State || isa88.HoldOf(previous.State) == desired.State) &&
+			previous.Episode == desired.Episode
+		r.Reported.SteppedDown = r.Reported.SteppedDown || desired.StepsDown(string(r.UID), previous)
 		r.Reported.Desired = &desired
 		r.Reported.IsActiveRuntime = desired.ActiveRuntime == string(r.UID)
-		if former != nil && former.State != desired.State && desired.State != isa88.HoldOf(former.State) {
+		if previous != nil && previous.State != desired.State && desired.State != isa88.HoldOf(previous.State) {
 			r.Reported.Sequence = nil
 		}
 		if latch := r.Reported.Latch; latch != nil && latch.ID == desired.LatchAcknowledged {
@@ -466,8 +466,8 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"runtime refuses its configuration", func(s *scene, _ []string) { s.runtime().Reported.Runtime.ConfigError = "no such tag" }},
 		{"runtime deleted", func(s *scene, _ []string) { s.runtime().Terminating = true }},
 		{"another runtime starts", func(s *scene, _ []string) { s.startRuntime("runtime-2") }},
-		{"former runtime ended", func(s *scene, _ []string) { s.runtimes = s.runtimes[1:] }},
-		{"former runtime wrote hold values", func(s *scene, _ []string) {
+		{"previous runtime ended", func(s *scene, _ []string) { s.runtimes = s.runtimes[1:] }},
+		{"previous runtime wrote hold values", func(s *scene, _ []string) {
 			s.runtime().Reported.Overwritten = []runtimeapi.TagKey{{ControlModule: "pump", Name: "speed"}}
 		}},
 

@@ -25,7 +25,7 @@ func (c *Controller) supervise(ctx context.Context, key types.NamespacedName) (a
 	return again, err
 }
 
-// endsSupervision reports whether the server may miss a fault because of a failure. The results of former reconciles do not count.
+// endsSupervision reports whether the server may miss a fault because of a failure. The results of previous reconciles do not count.
 func (c *Controller) endsSupervision(s failure.Source) bool {
 	// The step of a reconcile has the name of its queue.
 	ownResult := s.Controller == Name && (s.Step == Name || s.Step == dependenciesStep)
@@ -87,7 +87,7 @@ func (c *Controller) dependencies(unit *v1alpha1.Unit, modules []module) []failu
 	for _, m := range modules {
 		stored := c.Modules.Get(unit.Namespace, m.name)
 		if stored == nil {
-			continue // A missing module holds the Unit.
+			continue // A missing IOModule holds the Unit.
 		}
 		add(failure.IOModule, m.name)
 		add(failure.DeviceProfile, effective.ProfileName(&stored.Spec))

@@ -69,7 +69,7 @@ func (d *draft) hasStartedBefore() bool {
 	})
 }
 
-// unwatchedPrograms returns the modules that the Unit relies on, and that show a stopped program neither by a mode nor by a heartbeat.
+// unwatchedPrograms returns the devices that the Unit relies on, and that show a stopped program neither by a mode nor by a heartbeat.
 func (d *draft) unwatchedPrograms() []string {
 	var names []string
 	for _, m := range d.modules {

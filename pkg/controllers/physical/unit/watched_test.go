@@ -81,7 +81,7 @@ func TestAnyActiveRuntimeShowsAWatchedRun(t *testing.T) {
 		other   runtimeapi.ReportedState
 		watched bool
 	}{
-		"it hands over":                {runtimeapi.ReportedState{Runtime: own, IsActiveRuntime: true}, true},
+		"it switches over":             {runtimeapi.ReportedState{Runtime: own, IsActiveRuntime: true}, true},
 		"it is silent":                 {runtimeapi.ReportedState{}, false},
 		"it has only its state file":   {runtimeapi.ReportedState{Runtime: own, Desired: &runtimeapi.DesiredState{}}, false},
 		"it has found the gap":         {runtimeapi.ReportedState{Runtime: own, IsActiveRuntime: true, Latch: &runtimeapi.Latch{}}, false},

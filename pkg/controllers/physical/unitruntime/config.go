@@ -41,7 +41,7 @@ type config struct {
 	modules, tags int
 	// content is what the file was made of.
 	content content
-	// problem is set if the file has the former tags and modules.
+	// problem is set if the file has the previous tags and IOModules.
 	problem deployProblem
 }
 
@@ -58,37 +58,37 @@ type content struct {
 	Logic    effective.Logic            `json:"logic"`
 }
 
-// configOf returns the config of a Unit: its tags and the existing modules that they refer to. The result is deterministic. former is the
-// ConfigMap in use, or nil. second is true if another runtime of the Unit may be connected to its devices.
-func (c *Controller) configOf(ctx context.Context, unit *v1alpha1.Unit, former *corev1.ConfigMap, second bool) (config, error) {
+// configOf returns the config of a Unit: its tags and the existing IOModules that they refer to. The result is deterministic. previous is
+// the ConfigMap in use, or nil. second is true if another runtime of the Unit may be connected to its devices.
+func (c *Controller) configOf(ctx context.Context, unit *v1alpha1.Unit, previous *corev1.ConfigMap, second bool) (config, error) {
 	// Decode it only if needed: it may have megabytes.
-	formerly := sync.OnceValue(func() content { return contentIn(former) })
+	previously := sync.OnceValue(func() content { return contentIn(previous) })
 	wanted, err := c.contentOf(unit)
 	if err != nil {
 		return config{}, err
 	}
-	result, err := c.render(unit, wanted, formerly, second)
-	if err != nil || former == nil || bytes.Equal(result.file, fileIn(former)) || !untouched(former) {
+	result, err := c.render(unit, wanted, previously, second)
+	if err != nil || previous == nil || bytes.Equal(result.file, fileIn(previous)) || !untouched(previous) {
 		return result, err
 	}
-	kept, err := c.keepsFormerPlan(ctx, unit, formerly(), wanted)
+	kept, err := c.keepsPreviousPlan(ctx, unit, previously(), wanted)
 	if err != nil || kept.reason == "" {
 		return result, err
 	}
-	result, err = c.render(unit, formerly(), formerly, second)
+	result, err = c.render(unit, previously(), previously, second)
 	result.problem = kept
 	return result, err
 }
 
-// formerFile returns the file in use with the present spec.publish, so that users can always end publishing.
-func (c *Controller) formerFile(unit *v1alpha1.Unit, former *corev1.ConfigMap, second bool) []byte {
-	kept := contentIn(former)
-	if !untouched(former) || kept.Unit.UID != string(unit.UID) || bytes.Equal(kept.Unit.Publish, publishOf(unit)) {
-		return fileIn(former)
+// previousFile returns the file in use with the present spec.publish, so that users can always end publishing.
+func (c *Controller) previousFile(unit *v1alpha1.Unit, previous *corev1.ConfigMap, second bool) []byte {
+	kept := contentIn(previous)
+	if !untouched(previous) || kept.Unit.UID != string(unit.UID) || bytes.Equal(kept.Unit.Publish, publishOf(unit)) {
+		return fileIn(previous)
 	}
 	result, err := c.render(unit, kept, func() content { return kept }, second)
 	if err != nil || result.tooLarge() {
-		return fileIn(former)
+		return fileIn(previous)
 	}
 	return result.file
 }
@@ -103,7 +103,7 @@ func publishOf(unit *v1alpha1.Unit) []byte {
 	return encoded
 }
 
-// contentOf returns the present tags and modules of a Unit, without the paths to their devices.
+// contentOf returns the present tags and IOModules of a Unit, without the paths to their devices.
 func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 	objects := c.objectsOf(unit)
 	configured := effective.Of(objects)
@@ -119,7 +119,7 @@ func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 }
 
 // render returns the file for some content, with the present active runtime and the present paths to the devices.
-func (c *Controller) render(unit *v1alpha1.Unit, from content, formerly func() content, second bool) (config, error) {
+func (c *Controller) render(unit *v1alpha1.Unit, from content, previously func() content, second bool) (config, error) {
 	identity := configfile.Unit{
 		Name:          unit.Name,
 		UID:           string(unit.UID),
@@ -133,7 +133,7 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, formerly func() c
 	}
 	modules := make([]configfile.RuntimeModule, len(from.Modules))
 	for i, m := range from.Modules {
-		modules[i] = c.withPaths(unit.Namespace, m.Module, formerly, second)
+		modules[i] = c.withPaths(unit.Namespace, m.Module, previously, second)
 	}
 	var file bytes.Buffer
 	err := writeMember(&file, `{"unit":`, identity)
@@ -227,16 +227,17 @@ func writeLines[T any](file *bytes.Buffer, member string, entries []T) error {
 	return nil
 }
 
-// withPaths adds the address of a module's probe. While the probe does not run, it is the former address: if the runtime read the device
-// itself, it would take the connection that the next probe needs. A former module whose device has no probe any longer gets none.
-func (c *Controller) withPaths(namespace string, m configfile.Module, formerly func() content, second bool) configfile.RuntimeModule {
+// withPaths adds the address of an IOModule's probe. While the probe does not run, it is the previous address: if the runtime read the
+// device itself, it would take the connection that the next probe needs. A previous IOModule whose device has no probe any longer gets
+// none.
+func (c *Controller) withPaths(namespace string, m configfile.Module, previously func() content, second bool) configfile.RuntimeModule {
 	entry := configfile.RuntimeModule{Module: m}
 	module := c.Modules.Get(namespace, m.Name)
 	if module == nil || string(module.UID) != m.UID || !effective.SameDevice(&module.Spec, m.Spec) ||
 		m.Spec.Protocol == v1alpha1.ProtocolSimulation {
 		return entry
 	}
-	// These settings also apply to a former hold plan.
+	// These settings also apply to a previous hold plan.
 	spec := *m.Spec
 	spec.OutOfService = module.Spec.OutOfService
 	spec.AllowedIdentities = module.Spec.AllowedIdentities
@@ -248,7 +249,7 @@ func (c *Controller) withPaths(namespace string, m configfile.Module, formerly f
 		address = addressOf(pod)
 	}
 	if address == "" {
-		address = formerly().probeOf(m.UID)
+		address = previously().probeOf(m.UID)
 	}
 	unitExists := func(name string) bool { return c.Units.Get(namespace, name) != nil }
 	if c.Index.SharesConnection(work.Key(module), unitExists, second) {
@@ -277,7 +278,7 @@ func contentIn(configMap *corev1.ConfigMap) content {
 	return file
 }
 
-// probeOf returns the address of a module's probe, or "".
+// probeOf returns the address of an IOModule's probe, or "".
 func (c content) probeOf(uid string) string {
 	for _, m := range c.Modules {
 		switch {

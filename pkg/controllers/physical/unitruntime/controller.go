@@ -1,4 +1,4 @@
-// Package unitruntime keeps the runtime of each Unit: a pod, and a ConfigMap with the Unit's tags and modules (P-14, P-15). Both are
+// Package unitruntime keeps the runtime of each Unit: a pod, and a ConfigMap with the Unit's tags and IOModules (P-14, P-15). Both are
 // deleted with the Unit.
 //
 // RBAC in the host cluster: pods and configmaps get, list, watch, create, update, patch, delete; poddisruptionbudgets list, watch, create,
@@ -173,7 +173,7 @@ func (c *Controller) moduleChanged(before, after *v1alpha1.IOModule) {
 }
 
 // deployedChanged handles the pods, ConfigMaps and PodDisruptionBudgets of runtimes.
-// It also reads the labels of the former version, because a user may have removed them.
+// It also reads the labels of the previous version, because a user may have removed them.
 func (c *Controller) deployedChanged(before, after metav1.Object) {
 	for _, object := range []metav1.Object{before, after} {
 		if object == nil {

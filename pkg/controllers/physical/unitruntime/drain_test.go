@@ -26,7 +26,7 @@ func TestRuntimeLeavesMaintenanceOnlyForAnotherNode(t *testing.T) {
 	pod.Spec.NodeName = "edge-1"
 	pod.Status.Phase = corev1.PodRunning
 	p.update(pod)
-	standby := fieldpod.TakeoverName("mixer", pod.UID)
+	standby := fieldpod.StandbyName("mixer", pod.UID)
 
 	assert.NotContains(t, p.settle("mixer"), "create pod "+standby, "no other node")
 	assert.Contains(t, p.events(), "RuntimeUnschedulable The runtime stays. It needs any node: node edge-1 is in maintenance")

@@ -17,12 +17,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// The ConfigMap is the memory of a Unit's hold plan. So a former plan also reaches a new runtime, and survives a restart of the server.
+// The ConfigMap is the memory of a Unit's hold plan. So a previous plan also reaches a new runtime, and survives a restart of the server.
 
-// keepsFormerPlan returns why the former content stays in force, or no problem.
-func (c *Controller) keepsFormerPlan(ctx context.Context, cached *v1alpha1.Unit, former, wanted content) (deployProblem, error) {
-	removed, unresolved := former.holdPlan().Missing(wanted.holdPlan())
-	if former.Unit.UID != string(cached.UID) || len(removed)+len(unresolved) == 0 {
+// keepsPreviousPlan returns why the previous content stays in force, or no problem.
+func (c *Controller) keepsPreviousPlan(ctx context.Context, cached *v1alpha1.Unit, previous, wanted content) (deployProblem, error) {
+	removed, unresolved := previous.holdPlan().Missing(wanted.holdPlan())
+	if previous.Unit.UID != string(cached.UID) || len(removed)+len(unresolved) == 0 {
 		return deployProblem{}, nil
 	}
 	// The cache may not know yet that the Unit runs.
@@ -38,7 +38,7 @@ func (c *Controller) keepsFormerPlan(ctx context.Context, cached *v1alpha1.Unit,
 	case needs.completePlan && len(unresolved) > 0:
 		return deployProblem{v1alpha1.ReasonHoldPlanIncomplete, "The " + describeTags(unresolved) +
 			", or its IOModule, profile or channel, is missing or invalid." +
-			" The runtime keeps its former configuration until you correct that, or the Unit is Idle"}, nil
+			" The runtime keeps its previous configuration until you correct that, or the Unit is Idle"}, nil
 	default:
 		return deployProblem{}, nil
 	}
@@ -85,7 +85,7 @@ func (c content) holdPlan() effective.HoldPlan {
 	return planned.HoldPlan(func(name string) *v1alpha1.IOModuleSpec { return specs[name] })
 }
 
-// specs returns the modules by name, with their profiles.
+// specs returns the IOModules by name, with their profiles.
 func (c content) specs() map[string]*v1alpha1.IOModuleSpec {
 	profiles := map[string]*v1alpha1.DeviceProfileSpec{}
 	for name, encoded := range c.Profiles {

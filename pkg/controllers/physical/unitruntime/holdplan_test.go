@@ -15,7 +15,7 @@ import (
 )
 
 // Req: S-16
-func TestFormerHoldPlanStaysWhileItIsNeeded(t *testing.T) {
+func TestPreviousHoldPlanStaysWhileItIsNeeded(t *testing.T) {
 	module := modbusModule("drive", "tcp://192.0.2.1", 0)
 	dosing := controlModule("dosing", "mixer", "drive")
 	dosing.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
@@ -69,10 +69,10 @@ func TestFormerHoldPlanStaysWhileItIsNeeded(t *testing.T) {
 					unit.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionSafeState, Status: c.written}}
 				}
 				p.put(unit, module, dosing)
-				former := plan()
+				previous := plan()
 				edit.apply(p)
 				kept := slices.Contains(c.keptFor, edit.reason)
-				assert.Equal(t, kept, plan() == former)
+				assert.Equal(t, kept, plan() == previous)
 				condition, _ := p.deployed("mixer")
 				assert.Equal(t, kept, condition == "False "+edit.reason, condition)
 			})
@@ -81,8 +81,8 @@ func TestFormerHoldPlanStaysWhileItIsNeeded(t *testing.T) {
 }
 
 // Req: S-16
-func TestFormerPlanSurvivesLossOfBothProfiles(t *testing.T) {
-	former := &v1alpha1.DeviceProfile{
+func TestPreviousPlanSurvivesLossOfBothProfiles(t *testing.T) {
+	previous := &v1alpha1.DeviceProfile{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "v1", UID: "v1", Generation: 1},
 		Spec: v1alpha1.DeviceProfileSpec{
 			Protocol: v1alpha1.ProtocolModbus,
@@ -90,11 +90,11 @@ func TestFormerPlanSurvivesLossOfBothProfiles(t *testing.T) {
 			Channels: []v1alpha1.Channel{{Name: "speed", Address: "holding:1", DataType: v1alpha1.DataTypeUint16}},
 		},
 	}
-	newer := former.DeepCopy()
+	newer := previous.DeepCopy()
 	newer.Name = "v2"
 	newer.UID = "v2"
 	module := modbusModule("drive", "tcp://192.0.2.1", 0)
-	module.Spec.ProfileRef = &v1alpha1.DeviceProfileReference{Name: former.Name}
+	module.Spec.ProfileRef = &v1alpha1.DeviceProfileReference{Name: previous.Name}
 	dosing := controlModule("dosing", "mixer", "drive")
 	dosing.Spec.Tags[0].Address = ""
 	dosing.Spec.Tags[0].Channel = "speed"
@@ -107,7 +107,7 @@ func TestFormerPlanSurvivesLossOfBothProfiles(t *testing.T) {
 			p.put(next(module, func(m *v1alpha1.IOModule) { m.Spec.ProfileRef.Name = newer.Name }))
 		},
 		func(p *plant) { p.remove(newer) },
-		func(p *plant) { p.remove(former) },
+		func(p *plant) { p.remove(previous) },
 	}
 	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
@@ -121,7 +121,7 @@ func TestFormerPlanSurvivesLossOfBothProfiles(t *testing.T) {
 				require.Empty(t, parsed.Outputs[0].Problem)
 				return parsed.HoldPlan
 			}
-			p.put(unit, former, newer, module, dosing)
+			p.put(unit, previous, newer, module, dosing)
 			want := plan()
 			for _, i := range order {
 				edits[i](p)

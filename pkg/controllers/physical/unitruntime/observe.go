@@ -58,8 +58,8 @@ type observedState struct {
 	have   *corev1.Pod
 	node   hosted.NodeHealth
 	silent time.Duration
-	// former is the last pod before it, or nil. replacement belongs to it.
-	former *corev1.Pod
+	// previous is the last pod before it, or nil. replacement belongs to it.
+	previous *corev1.Pod
 	replacement
 	// slow is an overdue pod that is not the active runtime yet. It stays beside the next standby runtime, and the first one that answers
 	// takes over.
@@ -118,7 +118,7 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 		hasStandby := i < len(pods)-1
 		ofDeletedUnit := !hosted.SameOwner(pod, want) && pod.DeletionTimestamp != nil
 		isLate := s.slow == nil && urgent && overdue
-		// One move follows the other: the pod is the active runtime, the former one is gone, and it does not wait to leave its node.
+		// One move follows the other: the pod is the active runtime, the previous one is gone, and it does not wait to leave its node.
 		isSettled := i == 0 && named == 0 && node.Drain == ""
 		switch {
 		case lost:
@@ -153,15 +153,15 @@ func (c *Controller) observe(ctx context.Context, unit *v1alpha1.Unit, pods []*c
 
 // replace records that a pod needs a standby runtime.
 func (s *observedState) replace(pod *corev1.Pod, r replacement) {
-	s.former = pod
+	s.previous = pod
 	s.replacement = r
 	s.second = true
 }
 
-// keeps reports whether a pod may still become the runtime, or hands over to it.
+// keeps reports whether a pod may still become the runtime, or switches over to it.
 func (s observedState) keeps(pod *corev1.Pod) bool {
-	handsOver := pod == s.former && s.isMove()
-	return pod == s.have || pod == s.slow || handsOver
+	switchesOver := pod == s.previous && s.isMove()
+	return pod == s.have || pod == s.slow || switchesOver
 }
 
 // waitsForSlot reports whether a runtime keeps its present spec for now, because others are being replaced.
@@ -197,11 +197,11 @@ func (c *Controller) mayLeave(s *observedState, unit *v1alpha1.Unit, pod *corev1
 	}
 }
 
-// moveOf returns why a runtime must move, or false. A runtime that does not answer cannot hand over.
+// moveOf returns why a runtime must move, or false. A runtime that does not answer cannot switch over.
 func moveOf(pod, want *corev1.Pod, node hosted.NodeHealth, silent time.Duration) (replacement, bool) {
 	switch {
 	case !hosted.SameOwner(pod, want):
-		// The runtime of a deleted Unit does not hand over.
+		// The runtime of a deleted Unit does not switch over.
 		return replacement{}, false
 	case pod.DeletionTimestamp != nil:
 		return replacement{causeTerminating, fmt.Sprintf("pod %s is being deleted", pod.Name)}, true

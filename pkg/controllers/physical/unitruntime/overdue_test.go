@@ -32,8 +32,8 @@ type cluster struct {
 	heard     map[types.UID]time.Time
 	// maxSize is the largest size for which the nodes have room, or nil.
 	maxSize *fieldpod.Size
-	// handsOver lets a standby runtime take over from an active runtime that answers.
-	handsOver bool
+	// switchesOver lets a standby runtime take over from an active runtime that answers.
+	switchesOver bool
 	// sent has all Events.
 	sent string
 }
@@ -106,7 +106,7 @@ func (c *cluster) run(duration time.Duration) {
 			if started && !c.dead[pod.Spec.NodeName] && !c.hangs[pod.UID] {
 				pod.Status.Phase = corev1.PodRunning
 				c.heard[pod.UID] = c.clock.Now()
-				if !c.activeRuntimeAnswers() || (c.handsOver && pod.CreationTimestamp.After(c.activeRuntimeCreated())) {
+				if !c.activeRuntimeAnswers() || (c.switchesOver && pod.CreationTimestamp.After(c.activeRuntimeCreated())) {
 					c.unit = c.runs(c.unit, pod)
 				}
 			}

@@ -184,16 +184,16 @@ func (p *plant) kind(object metav1.Object) (string, cache.ResourceEventHandler) 
 	}
 }
 
-// handler returns the handler of a source. The index gets the events of source 1, and also those of the modules.
+// handler returns the handler of a source. The index gets the events of source 1, and also those of the devices.
 func (p *plant) handler(source int) cache.ResourceEventHandler {
 	switch source {
 	case 1:
 		return work.OnChange(nil, p.c.Index.Update).Handler
 	case 2:
 		return work.OnChange(nil, func(before, after metav1.Object) {
-			former, _ := before.(*v1alpha1.IOModule)
+			previous, _ := before.(*v1alpha1.IOModule)
 			current, _ := after.(*v1alpha1.IOModule)
-			p.c.moduleChanged(former, current)
+			p.c.moduleChanged(previous, current)
 			p.c.Index.Update(before, after)
 		}).Handler
 	default:
@@ -336,7 +336,7 @@ func unitNamed(name string) *v1alpha1.Unit {
 	return &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, UID: types.UID("uid-of-" + name), Generation: 1}}
 }
 
-// controlModule returns a ControlModule with one tag for each module.
+// controlModule returns a ControlModule with one tag for each IOModule.
 func controlModule(name, unit string, modules ...string) *v1alpha1.ControlModule {
 	c := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, UID: types.UID("uid-of-" + name), Generation: 1}}
 	c.Spec.UnitRef.Name = unit

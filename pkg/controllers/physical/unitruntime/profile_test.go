@@ -13,7 +13,7 @@ import (
 	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 )
 
-// Req: F-05, F-06. The config file has each profile and pattern once, however many modules and tags they stand for.
+// Req: F-05, F-06. The config file has each profile and pattern once, however many IOModules and tags they stand for.
 func TestConfigHasEachProfileAndPatternOnce(t *testing.T) {
 	p := newPlant(t)
 	meters := &v1alpha1.ControlModule{

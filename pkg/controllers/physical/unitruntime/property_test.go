@@ -26,7 +26,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
-// After random events and failures, every Unit has the runtime that its ControlModules and their modules need, and there are no
+// After random events and failures, every Unit has the runtime that its ControlModules and their IOModules need, and there are no
 // other runtimes. The test reconciles only the Units that an event queued. So it also finds events that fail to queue an
 // affected Unit.
 //
@@ -241,7 +241,7 @@ func (w *world) isRight() {
 	assert.Len(p.t, configMaps.Items, len(want))
 }
 
-// has returns the tags in the config of a Unit, and the path to each module.
+// has returns the tags in the config of a Unit, and the path to each IOModule.
 func (w *world) has(unit string) map[string]string {
 	var file struct {
 		Modules []configfile.RuntimeModule
@@ -285,7 +285,7 @@ func (w *world) should(unit string) map[string]string {
 	return should
 }
 
-// tooMany reports whether the device of a module has more clients than connections.
+// tooMany reports whether the device of an IOModule has more clients than connections.
 func (w *world) tooMany(module *v1alpha1.IOModule) bool {
 	if module.Spec.Modbus == nil {
 		return false
@@ -314,7 +314,7 @@ func (w *world) tooMany(module *v1alpha1.IOModule) bool {
 	return limit > 0 && len(clients) > int(limit)
 }
 
-// probeAddress returns the address of the probe of a module, or "" if no probe runs.
+// probeAddress returns the address of the probe of an IOModule, or "" if no probe runs.
 func (w *world) probeAddress(module string) string {
 	m := w.p.known["iomodules"][module].(*v1alpha1.IOModule)
 	pod, err := w.p.host.CoreV1().Pods(ns).Get(context.Background(), m.Status.ProbePodName, metav1.GetOptions{})

@@ -112,7 +112,7 @@ func (c *Controller) ensureRuntime(
 			return 0, &p, nil
 		}
 		// The runtime continues with its last configuration.
-		config.file = c.formerFile(unit, configMap, s.second)
+		config.file = c.previousFile(unit, configMap, s.second)
 	}
 	configMap, foreign, err := c.objects.EnsureConfigMap(ctx, unit.Namespace, name, configMap, func(configMap *corev1.ConfigMap) {
 		describe(configMap, unit, config.file)
@@ -153,13 +153,13 @@ func describe(configMap *corev1.ConfigMap, unit *v1alpha1.Unit, file []byte) {
 }
 
 // ensurePods creates, updates and deletes the pods of a runtime.
-// If a runtime is lost or must move, a standby runtime starts with another name, which does not wait for the former pod.
-// The former pod runs until the status names the standby runtime; then it is deleted.
+// If a runtime is lost or must move, a standby runtime starts with another name, which does not wait for the previous pod.
+// The previous pod runs until the status names the standby runtime; then it is deleted.
 func (c *Controller) ensurePods(
 	ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, s observedState, want *corev1.Pod,
 ) (time.Duration, deployProblem, error) {
-	if s.former != nil {
-		want.Name = fieldpod.TakeoverName(unit.Name, s.former.UID)
+	if s.previous != nil {
+		want.Name = fieldpod.StandbyName(unit.Name, s.previous.UID)
 		s.avoidSilentNodes(want)
 	}
 	hosted.AvoidMaintenance(c.Nodes, want, s.cause == causeDrained)
@@ -193,7 +193,7 @@ func (c *Controller) ensurePod(
 	d := hosted.Decide(have, want, s.node, s.silent, c.Clock.Now())
 	switch d.Action {
 	case hosted.Create:
-		if s.former != nil && !s.isMove() {
+		if s.previous != nil && !s.isMove() {
 			p = s.replaced()
 		}
 		foreign, smaller, err := c.room.Create(ctx, work.Key(unit), want, c.leastSize(s))

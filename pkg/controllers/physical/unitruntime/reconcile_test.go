@@ -150,7 +150,7 @@ func TestDeviceWithFewConnectionsIsReadThroughProbe(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		modules []*v1alpha1.IOModule
-		// users has the modules of each Unit. The test checks the config of mixer.
+		// users has the devices of each Unit. The test checks the config of mixer.
 		users map[string][]string
 		want  bool
 	}{
@@ -412,7 +412,7 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 			p.expect("short silence", "mixer")
 
 			p.silent = tc.after
-			standby := fieldpod.TakeoverName("mixer", pod.UID)
+			standby := fieldpod.StandbyName("mixer", pod.UID)
 			p.c.Silence = func(of *corev1.Pod) time.Duration {
 				if of.Name == standby {
 					return 0
@@ -424,7 +424,7 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 			assert.Equal(t, "unit-runtime-mixer", p.pod(standby).Spec.Volumes[0].ConfigMap.Name)
 
 			p.silent = 0
-			p.expect("response from the former runtime", "mixer", "delete pod "+standby)
+			p.expect("response from the previous runtime", "mixer", "delete pod "+standby)
 			p.silent = tc.after
 			p.expect("second silence", "mixer", "create pod "+standby, "update unit mixer", "update unit mixer")
 			p.runs(mixer, p.pod(standby))
@@ -508,7 +508,7 @@ func TestMovingRuntimeRunsUntilStandbyTakesOver(t *testing.T) {
 
 			tc.moves(p, mixer, p.pod("unit-runtime-mixer"))
 			writes := p.settle("mixer")
-			standby := fieldpod.TakeoverName("mixer", pod.UID)
+			standby := fieldpod.StandbyName("mixer", pod.UID)
 			assert.Contains(t, writes, "create pod "+standby)
 			assert.False(t, slices.ContainsFunc(writes, func(w string) bool { return strings.HasPrefix(w, "delete") }), "%q", writes)
 			// The device allows two connections, and its probe has one.

@@ -32,9 +32,9 @@ func loadOf(unit *v1alpha1.Unit, c config, configMap *corev1.ConfigMap) fieldpod
 
 // leastSize returns the smallest size that a new pod gets if there is no room for the wanted one.
 func (c *Controller) leastSize(s observedState) fieldpod.Size {
-	if s.isMove() && s.former.DeletionTimestamp == nil && c.Silence(s.former) <= quiet {
+	if s.isMove() && s.previous.DeletionTimestamp == nil && c.Silence(s.previous) <= quiet {
 		// The move can wait, so it does not take requests away.
-		return fieldpod.SizeOf(s.former)
+		return fieldpod.SizeOf(s.previous)
 	}
 	return fieldpod.Smallest
 }

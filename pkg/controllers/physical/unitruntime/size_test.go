@@ -25,12 +25,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// handover is enough time for a standby runtime to start and take over.
-const handover = 2 * time.Second
+// switchover is enough time for a standby runtime to start and take over.
+const switchover = 2 * time.Second
 
 func newSizedCluster(t *testing.T, state v1alpha1.UnitState) *cluster {
 	c := newCluster(t, state, "a")
-	c.handsOver = true
+	c.switchesOver = true
 	return c
 }
 
@@ -68,7 +68,7 @@ func TestRuntimeGrowsOnlyInIdle(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitState(state))
 		first := c.pods()[0]
 		c.queue(100)
-		c.run(handover)
+		c.run(switchover)
 		c.wantOneRuntime()
 		if state == isa88.Idle {
 			assert.NotContains(t, c.sent, v1alpha1.ReasonRuntimeTooSmall)
@@ -76,7 +76,7 @@ func TestRuntimeGrowsOnlyInIdle(t *testing.T) {
 			assert.Equal(t, first.UID, c.unit.Status.RuntimePodUID, state)
 			assert.Contains(t, c.sent, "RuntimeTooSmall Pod "+first.Name+" has size xs, but needs size l (250m CPU, 256Mi memory)", state)
 			c.become(v1alpha1.UnitIdle)
-			c.run(handover)
+			c.run(switchover)
 		}
 		assert.Equal(t, "l", c.activeRuntimeSize(), state)
 	}
@@ -87,7 +87,7 @@ func TestEditsAroundABoundaryMoveOnce(t *testing.T) {
 	var sizes []string
 	for _, mib := range []int64{20, 21, 20, 21, 1} {
 		c.queue(mib)
-		c.run(handover)
+		c.run(switchover)
 		sizes = append(sizes, c.activeRuntimeSize())
 	}
 	assert.Equal(t, []string{"xs", "s", "s", "s", "s"}, sizes)
@@ -111,12 +111,12 @@ func TestStandbyGetsTheSizeOfItsOwnConfig(t *testing.T) {
 	})
 	require.Positive(t, firstTooLarge)
 	c.edit(pad(firstTooLarge - 1))
-	c.run(handover)
+	c.run(switchover)
 	require.Equal(t, "xs", c.activeRuntimeSize())
 
 	c.hang()
 	c.become(v1alpha1.UnitHolding)
-	c.run(quiet + 2*handover)
+	c.run(quiet + 2*switchover)
 	require.True(t, c.activeRuntimeAnswers())
 	assert.Equal(t, "s", c.activeRuntimeSize())
 }
@@ -130,7 +130,7 @@ func TestStartCancelsOnlyStandbyWithoutNode(t *testing.T) {
 		require.Len(t, c.pods(), 2)
 		c.become(v1alpha1.UnitRunning)
 		c.settle("mixer")
-		c.run(handover)
+		c.run(switchover)
 		c.wantOneRuntime()
 		assert.Equal(t, want, c.activeRuntimeSize())
 	}
@@ -146,7 +146,7 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		c.hang()
 		c.run(quiet + overdueCheck)
 		c.become(v1alpha1.UnitStopping)
-		c.run(2 * handover)
+		c.run(2 * switchover)
 		assert.True(t, c.activeRuntimeAnswers())
 		assert.Contains(t, c.sent, "RuntimeTooSmall The pod starts with size xs. "+noRoom)
 	})
@@ -154,25 +154,25 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitIdle)
 		c.maxSize = new(fieldpod.Smallest + 2)
 		c.queue(100)
-		c.run(2 * handover)
+		c.run(2 * switchover)
 		assert.Equal(t, "m", c.activeRuntimeSize())
 		active := c.unit.Status.RuntimePodUID
-		c.run(2 * handover)
+		c.run(2 * switchover)
 		c.wantOneRuntime()
 		assert.Equal(t, active, c.unit.Status.RuntimePodUID)
 	})
-	t.Run("a move keeps the former size", func(t *testing.T) {
+	t.Run("a move keeps the previous size", func(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitIdle)
 		c.queue(32)
-		c.run(handover)
+		c.run(switchover)
 		c.become(v1alpha1.UnitRunning)
 		c.maxSize = new(fieldpod.Smallest)
 		c.queue(100)
 		c.c.Image = "unit-runtime:v2"
-		c.run(2 * handover)
+		c.run(2 * switchover)
 		require.Len(t, c.pods(), 2, "the standby runtime waits for room")
 		c.maxSize = new(fieldpod.Smallest + 1)
-		c.run(handover)
+		c.run(switchover)
 		c.wantOneRuntime()
 		assert.Equal(t, "unit-runtime:v2", c.pods()[0].Spec.Containers[0].Image)
 		assert.Equal(t, "s", c.activeRuntimeSize())
@@ -192,7 +192,7 @@ func TestRefusedSizeLeavesTheUnitARuntime(t *testing.T) {
 			c.refuseLarge(refusal)
 			c.queue(100)
 			c.hang()
-			c.run(quiet + handover)
+			c.run(quiet + switchover)
 			assert.True(t, c.activeRuntimeAnswers())
 			assert.Contains(t, c.sent, refusal.Error())
 		})
@@ -207,10 +207,10 @@ func TestRequestsOfTheTemplateCauseNoMove(t *testing.T) {
 		{Name: fieldpod.RuntimeContainerName, Resources: corev1.ResourceRequirements{Requests: requests}},
 	}
 	c.c.room = hosted.NewRoom(c.c.objects, c.c.Template, c.clock)
-	c.run(handover)
+	c.run(switchover)
 	active := c.unit.Status.RuntimePodUID
 	c.queue(100)
-	c.run(handover)
+	c.run(switchover)
 	assert.Equal(t, active, c.unit.Status.RuntimePodUID)
 	assert.NotContains(t, c.sent, v1alpha1.ReasonRuntimeTooSmall)
 	assert.Equal(t, requests, c.pods()[0].Spec.Containers[0].Resources.Requests)
@@ -234,7 +234,7 @@ func TestRandomGrowthEndsWithOneRuntime(t *testing.T) {
 				case 0:
 					c.hang()
 					c.become(v1alpha1.UnitHolding)
-					c.run(quiet + 2*handover)
+					c.run(quiet + 2*switchover)
 					require.True(t, c.activeRuntimeAnswers())
 					// Early standby runtimes have a quota.
 					c.c.quota.used = nil
@@ -250,7 +250,7 @@ func TestRandomGrowthEndsWithOneRuntime(t *testing.T) {
 			}
 			c.maxSize = nil
 			c.become(v1alpha1.UnitIdle)
-			c.run(3 * handover)
+			c.run(3 * switchover)
 			c.wantOneRuntime()
 			load := fieldpod.Load{QueueBytes: v1alpha1.PublishQueueBytes(c.unit.Spec.Publish.QueueSize)}
 			assert.GreaterOrEqual(t, fieldpod.WantedSizeOf(c.pods()[0]), load.Size())

@@ -40,7 +40,7 @@ func (s observedState) replaced() deployProblem {
 	return deployProblem{reason, notice.Sentence(s.message) + ". A new runtime starts"}
 }
 
-// moving is the problem of a runtime that hands over to another one.
+// moving is the problem of a runtime that switches over to another one.
 func (s observedState) moving() deployProblem {
 	return deployProblem{
 		v1alpha1.ReasonRuntimeMoving, notice.Sentence(s.message) + ". Another runtime takes over when it is connected to all devices",

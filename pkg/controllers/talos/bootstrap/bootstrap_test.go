@@ -438,7 +438,7 @@ func TestInterruptedBootstrapContinuesOnSameMachine(t *testing.T) {
 	}
 }
 
-// Req: A-06 (the process ends at each API request in turn, and the next process continues)
+// Req: A-06 (the process crashes at each API request in turn, and the next process continues)
 func TestCrashNeverRepeatsBootstrap(t *testing.T) {
 	crashAt := func(t *testing.T, n int) (reached bool) {
 		synctest.Test(t, func(t *testing.T) {
@@ -806,14 +806,14 @@ func TestMachineIsFoundAtApprovedAddress(t *testing.T) {
 		}))
 		w.network.Put("192.0.2.41:50000", w.node(1))
 		w.network.Put(address(1)+":50000", nil)
-		w.node(1).OfCluster(bundleOf(t, 0)).SetHardware(hardwareOf(9)) // another machine has the former address
+		w.node(1).OfCluster(bundleOf(t, 0)).SetHardware(hardwareOf(9)) // another machine has the previous address
 		w.run()
 		w.pass(10 * time.Second)
 		w.expect(v1alpha1.ReasonBootstrapped)
 		got := w.cluster().Status.Bootstrap
 		require.NotNil(t, got)
 		assert.Equal(t, "192.0.2.41", got.Endpoint)
-		w.expectSends(nil) // at the former address
+		w.expectSends(nil) // at the previous address
 	})
 }
 

@@ -28,7 +28,7 @@ func kinds() map[string]subject {
 		"recorded, unconfigured":  {approved: true, required: true, recorded: true},
 		"recorded, now a worker":  {configured: true, required: true, recorded: true},
 		"recorded, un-approved":   {configured: true, recorded: true, released: true},
-		"recorded, of old bundle": {approved: true, configured: true, required: true, recorded: true, bundleHash: "former"},
+		"recorded, of old bundle": {approved: true, configured: true, required: true, recorded: true, bundleHash: "previous"},
 	}
 }
 
@@ -59,7 +59,7 @@ func TestNoAnswersCauseSecondEtcd(t *testing.T) {
 		}
 
 		targets++
-		if !got.target.approved || !got.target.configured || got.target.state != noEtcd || got.target.bundleHash == "former" {
+		if !got.target.approved || !got.target.configured || got.target.state != noEtcd || got.target.bundleHash == "previous" {
 			t.Errorf("%s: have unsuitable target %+v", describe(), got.target)
 		}
 		for _, a := range answers {

@@ -37,7 +37,7 @@ func addIndexes(informer cache.SharedIndexInformer) error {
 			if !ok {
 				return nil, nil
 			}
-			// An informer ends the process if an index fails. The handler of the machine has the same panic, and reports it.
+			// An informer crashes the process if an index fails. The handler of the machine has the same panic, and reports it.
 			var keys []string
 			_ = panics.Try(func() { keys = parts(machine) })
 			return keys, nil

@@ -129,7 +129,7 @@ func (c *Controller) newSweep(cluster *v1alpha1.TalosCluster, candidates []netip
 // run continues the sweep until it is done, ctx ends or suspend is closed. It then finishes the current requests. It returns whether the
 // sweep is done.
 func (s *sweep) run(ctx context.Context, suspend <-chan struct{}) (done bool) {
-	// The informer may not have the results of the former sweep yet.
+	// The informer may not have the results of the previous sweep yet.
 	s.foreignNames = newNameCache()
 	s.unasked = forEach(ctx, suspend, s.unasked, func(ctx context.Context, addr netip.Addr) {
 		s.ask(ctx, addr)

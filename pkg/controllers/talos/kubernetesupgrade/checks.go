@@ -29,7 +29,7 @@ func (s *subject) checks(ctx context.Context) Outcome {
 	case err != nil:
 		return retrying("", err)
 	case len(problems) > 0:
-		return failed("", shortlist.JoinWith(problems, maxListed, "; "), "Correct this, or go back to the former version")
+		return failed("", shortlist.JoinWith(problems, maxListed, "; "), "Correct this, or go back to the previous version")
 	}
 	return Outcome{}
 }

@@ -51,7 +51,7 @@ func TestMain(m *testing.M) {
 const (
 	namespace = "site-a"
 	own       = "fieldplane-system"
-	former    = "v1.35.3"
+	previous  = "v1.35.3"
 	target    = "v1.36.2"
 
 	stepChecks    = "Checks"
@@ -84,7 +84,7 @@ func rendered(in render.Input) ([]byte, error) {
 
 func name(n int) string { return fmt.Sprintf("6f7a1c52-3b1e-4d8f-9a60-0cc47ab01%03d", n) }
 
-// fixture is a cluster at the former version with its controller, in a synctest bubble. Machines are numbered from 1.
+// fixture is a cluster at the previous version with its controller, in a synctest bubble. Machines are numbered from 1.
 type fixture struct {
 	t          *testing.T
 	api        *fakeapi.API
@@ -130,7 +130,7 @@ func newFixture(t *testing.T, data []byte, patches []v1alpha1.ConfigPatch) *fixt
 			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "c", Generation: 1},
 			Spec: v1alpha1.TalosClusterSpec{
 				ControlPlaneEndpoint: "https://192.0.2.100:6443", SecretsRef: v1alpha1.SecretReference{Name: "c-bundle"},
-				VersionContract: "v1.13", KubernetesVersion: former, ConfigPatches: patches,
+				VersionContract: "v1.13", KubernetesVersion: previous, ConfigPatches: patches,
 			},
 			Status: v1alpha1.TalosClusterStatus{
 				Bootstrap:  &v1alpha1.ClusterBootstrap{CompletedAt: new(metav1.Now())},

@@ -24,7 +24,7 @@ import (
 const (
 	proxyPath   = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy"
 	accountPath = "/api/v1/namespaces/kube-system/serviceaccounts/kube-proxy"
-	// kubeletDelay is the time for which a Node stays ready with its former kubelet. proxyDelay is the time of kube-proxy's rollout.
+	// kubeletDelay is the time for which a Node stays ready with its previous kubelet. proxyDelay is the time of kube-proxy's rollout.
 	kubeletDelay = 20 * time.Second
 	proxyDelay   = 40 * time.Second
 )

@@ -137,7 +137,7 @@ type clusterAPI struct {
 var errUnknownKind = errors.New("the cluster does not serve this kind")
 
 // apply applies an object like talosctl does, with the same field manager and annotation. It returns the result, and whether that differs
-// from the former object. It skips an object that another tool has taken over, and then returns nil.
+// from the previous object. It skips an object that another tool has taken over, and then returns nil.
 func (a *clusterAPI) apply(ctx context.Context, object *unstructured.Unstructured, dryRun bool) (*unstructured.Unstructured, bool, error) {
 	client, err := a.clientFor(ctx, object)
 	if err != nil {

@@ -43,9 +43,9 @@ type Input struct {
 	Cluster *v1alpha1.TalosCluster
 	// Machines are all its machines, with their newest status.
 	Machines []Machine
-	// Standstill is why the server does not ask the machines, or nil.
-	Standstill *v1alpha1.Blocker
-	Now        time.Time
+	// PausedBy is why the server does not ask the machines, or nil.
+	PausedBy *v1alpha1.Blocker
+	Now      time.Time
 	// Work requests a call of the function Work for the current step. It returns the last outcome, and whether there is one.
 	Work func() (Outcome, bool)
 }
@@ -62,8 +62,8 @@ func Next(in Input) *v1alpha1.ClusterUpgradeStatus {
 }
 
 func (in Input) outcome() Outcome {
-	if in.Standstill != nil {
-		return blockedBy(in.Standstill)
+	if in.PausedBy != nil {
+		return blockedBy(in.PausedBy)
 	}
 	progress := in.Cluster.Status.Upgrade.Kubernetes
 	current := steps()[stepIndex(progress.Step)]

@@ -78,7 +78,7 @@ func (m Machine) operating() Outcome {
 	changes := op.Is(v1alpha1.OperationConfigure)
 	switch {
 	case changes && op.Step == v1alpha1.StepFailed:
-		return failed(m.Name, "TalosMachine "+m.Name+" has failed: "+op.Message, "You can also go back to the former version")
+		return failed(m.Name, "TalosMachine "+m.Name+" has failed: "+op.Message, "You can also go back to the previous version")
 	case changes && op.Underway():
 		return running(m.Name, "TalosMachine %s: %s", m.Name, op.Message)
 	case op.Underway():

@@ -32,7 +32,7 @@ func patch(text string) []v1alpha1.ConfigPatch {
 
 const removedGate = "cluster: {scheduler: {extraArgs: {feature-gates: HonorPVReclaimPolicy=true}}}"
 
-// The Nodes stay ready with their former kubelet for a while, and no restart is visible (talos#6976).
+// The Nodes stay ready with their previous kubelet for a while, and no restart is visible (talos#6976).
 //
 // Req: L-01
 func TestComponentsAreUpgradedInOrder(t *testing.T) {
@@ -245,15 +245,15 @@ func TestRemovedFeatureGateStopsUpgrade(t *testing.T) {
 // Req: L-01
 func TestChecksNeverPassWithoutChecking(t *testing.T) {
 	scenario(t, nil, roles(controlPlane), func(t *testing.T, f *fixture) {
-		assert.Empty(t, f.work(stepChecks, former, target).Phase())
+		assert.Empty(t, f.work(stepChecks, previous, target).Phase())
 
 		f.kubernetes.fail(apiFaults{down: true})
-		assert.Equal(t, v1alpha1.UpgradeWaiting, f.work(stepChecks, former, target).Phase(), "without the Kubernetes API")
-		assert.Empty(t, f.work(stepChecks, former, "v1.35.4").Phase(), "a patch version needs no Kubernetes API")
+		assert.Equal(t, v1alpha1.UpgradeWaiting, f.work(stepChecks, previous, target).Phase(), "without the Kubernetes API")
+		assert.Empty(t, f.work(stepChecks, previous, "v1.35.4").Phase(), "a patch version needs no Kubernetes API")
 
 		f.kubernetes.fail(apiFaults{})
 		f.node(1).SetConfiguration(nil)
-		assert.Contains(t, f.work(stepChecks, former, target).Message(), "does not run kube-apiserver yet")
+		assert.Contains(t, f.work(stepChecks, previous, target).Message(), "does not run kube-apiserver yet")
 		assert.Contains(t, f.work(stepChecks, "v1.98.0", target).Message(), "no checks for the change from v1.98.0 to "+target)
 	})
 }
@@ -264,8 +264,8 @@ func TestGoingBackRestoresOnlyTheAPIServer(t *testing.T) {
 		f.node(1).SetCrashingImages(render.APIServer.Image(target))
 		f.upgradeTo(target)
 		f.reach("APIServers", v1alpha1.UpgradeFailed)
-		f.upgradeTo(former)
-		f.expectComplete(former)
+		f.upgradeTo(previous)
+		f.expectComplete(previous)
 		assert.Equal(t, []string{"1 kube-apiserver", "1 kube-apiserver"}, f.sent())
 		assert.Empty(t, f.kubernetes.applied)
 	})
@@ -343,7 +343,7 @@ func TestMachineThatJoinsMeanwhileIsUpgraded(t *testing.T) {
 		f.upgradeTo(target)
 		f.reach("APIServers", v1alpha1.UpgradeRunning)
 		f.addMachine(worker)
-		assert.Equal(t, render.Kubelet.Image(former), f.node(2).KubeletImage())
+		assert.Equal(t, render.Kubelet.Image(previous), f.node(2).KubeletImage())
 		f.expectComplete(target)
 		f.expectOrder()
 	})
@@ -351,18 +351,18 @@ func TestMachineThatJoinsMeanwhileIsUpgraded(t *testing.T) {
 
 // Req: L-01
 func TestPinnedImagesStayAndAreNamed(t *testing.T) {
-	const image = "r.example/scheduler:" + former
+	const image = "r.example/scheduler:" + previous
 	scenario(t, patch("cluster: {scheduler: {image: '"+image+"'}}"), roles(controlPlane), func(t *testing.T, f *fixture) {
 		f.upgradeTo(target)
 		assert.Contains(t, f.reach("", v1alpha1.UpgradeComplete).Message, "Patches set these images: "+image)
 		assert.Equal(t, []string{"1 kube-apiserver", "1 kube-controller-manager", "1 kube-proxy", "1 kubelet"}, f.sent())
-		assert.Equal(t, former, f.machine(1).Status.Components.Scheduler)
+		assert.Equal(t, previous, f.machine(1).Status.Components.Scheduler)
 	})
 }
 
 // Req: L-01
 func TestKubeletsNeverPassPinnedAPIServer(t *testing.T) {
-	scenario(t, patch("cluster: {apiServer: {image: 'r.example/api:"+former+"'}}"), roles(controlPlane), func(t *testing.T, f *fixture) {
+	scenario(t, patch("cluster: {apiServer: {image: 'r.example/api:"+previous+"'}}"), roles(controlPlane), func(t *testing.T, f *fixture) {
 		f.upgradeTo(target)
 		assert.Contains(t, f.reach(stepChecks, v1alpha1.UpgradeFailed).Message, "a patch keeps kube-apiserver")
 		assert.Empty(t, f.sent())
@@ -402,7 +402,7 @@ func TestManifestsComeOnlyFromRealControlPlane(t *testing.T) {
 	scenario(t, nil, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
 		config, _ := f.node(2).Configuration()
 		f.node(1).SetConfiguration(config)
-		assert.Contains(t, f.work(stepManifests, former, target).Message(), "has no control plane keys")
+		assert.Contains(t, f.work(stepManifests, previous, target).Message(), "has no control plane keys")
 		assert.Empty(t, f.kubernetes.applied)
 	})
 }
@@ -411,14 +411,14 @@ func TestManifestsComeOnlyFromRealControlPlane(t *testing.T) {
 func TestObjectOfAnotherToolIsSkipped(t *testing.T) {
 	scenario(t, nil, roles(controlPlane), func(t *testing.T, f *fixture) {
 		f.kubernetes.objects[proxyPath].SetAnnotations(map[string]string{inventoryAnnotation: "other"})
-		assert.Equal(t, v1alpha1.UpgradeComplete, f.work(stepManifests, former, target).Phase())
+		assert.Equal(t, v1alpha1.UpgradeComplete, f.work(stepManifests, previous, target).Phase())
 		assert.Equal(t, []string{accountPath}, f.kubernetes.applied)
 	})
 }
 
 // Req: L-01
 func TestPlanShowsFindingsAndChangesNothing(t *testing.T) {
-	patches := slices.Concat(patch(removedGate), patch("machine: {kubelet: {image: 'r.example/kubelet:"+former+"'}}"))
+	patches := slices.Concat(patch(removedGate), patch("machine: {kubelet: {image: 'r.example/kubelet:"+previous+"'}}"))
 	scenario(t, patches, roles(controlPlane, worker), func(t *testing.T, f *fixture) {
 		plan := func(version string) *v1alpha1.KubernetesPlan {
 			plan, _, err := kubernetesupgrade.Plan(t.Context(), f.options, f.cluster(),
@@ -437,12 +437,12 @@ func TestPlanShowsFindingsAndChangesNothing(t *testing.T) {
 		assert.Len(t, full.Steps, len(allSteps))
 		require.Len(t, problems(target), 1)
 		assert.Contains(t, problems(target)[0], "HonorPVReclaimPolicy")
-		assert.Equal(t, []string{"r.example/kubelet:" + former}, full.PinnedImages)
+		assert.Equal(t, []string{"r.example/kubelet:" + previous}, full.PinnedImages)
 		assert.Equal(t, []string{"DaemonSet kube-system/kube-proxy"}, full.Manifests)
 
 		delete(f.kubernetes.objects, accountPath)
 		assert.Contains(t, plan(target).Manifests, "ServiceAccount kube-system/kube-proxy")
-		assert.Empty(t, plan(former))
+		assert.Empty(t, plan(previous))
 		assert.Empty(t, problems("v1.35.4"))
 		assert.Contains(t, problems("v1.34.0")[0], "cannot be downgraded")
 		f.kubernetes.fail(apiFaults{down: true})
@@ -499,7 +499,7 @@ func TestUnseenChangeOfMindReleasesAPIServerAgain(t *testing.T) {
 		f.upgradeTo(target)
 		f.reach("APIServers", v1alpha1.UpgradeRunning)
 		f.stop()
-		f.upgradeTo(former)
+		f.upgradeTo(previous)
 		f.upgradeTo(target)
 		f.run()
 		f.expectComplete(target)

@@ -13,13 +13,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// withdrawn reports whether all components have the target version before any step: a user has gone back to the former version.
+// withdrawn reports whether all components have the target version before any step: a user has gone back to the previous version.
 func withdrawn(cluster *v1alpha1.TalosCluster) bool {
 	return render.VersionsOf(cluster) == render.VersionsOf(render.AfterUpgrade(cluster, cluster.Spec.KubernetesVersion))
 }
 
-// confirmWithdrawal ends a withdrawn upgrade whose machines all run the former version. It skips the manifests, which can restart the
-// network plugin. But the former version may be that of an unfinished upgrade. Then kube-proxy is still old, and all steps run.
+// confirmWithdrawal ends a withdrawn upgrade whose machines all run the previous version. It skips the manifests, which can restart the
+// network plugin. But the previous version may be that of an unfinished upgrade. Then kube-proxy is still old, and all steps run.
 func (s *subject) confirmWithdrawal(ctx context.Context) Outcome {
 	wanted, enabled := s.controlPlane().Target.Components[render.Proxy]
 	if !enabled {

@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 )
 
-// settleTime is the time after the manifests in which the state of their pods proves nothing. A former pod may still crash. And a new
+// settleTime is the time after the manifests in which the state of their pods proves nothing. A previous pod may still crash. And a new
 // kube-proxy has no readiness probe, so it is ready until it crashes.
 const settleTime = 20 * time.Second
 
@@ -74,8 +74,8 @@ func progressOf(workload *unstructured.Unstructured) (selector *metav1.LabelSele
 		selector = deployment.Spec.Selector
 		observed = deployment.Status.ObservedGeneration
 		wanted = ptr.Deref(deployment.Spec.Replicas, 1)
-		former := deployment.Status.Replicas - deployment.Status.UpdatedReplicas
-		done = max(0, deployment.Status.AvailableReplicas-former)
+		previous := deployment.Status.Replicas - deployment.Status.UpdatedReplicas
+		done = max(0, deployment.Status.AvailableReplicas-previous)
 	}
 	switch {
 	case observed < workload.GetGeneration():

@@ -539,7 +539,7 @@ func TestSharedHardwareMustBeAccepted(t *testing.T) {
 func TestUnverifiedChangeReachesOnlyAReplacement(t *testing.T) {
 	const controlPlane, worker = v1alpha1.RoleControlPlane, v1alpha1.RoleWorker
 	// The change was sent an hour ago. A machine of age 0 has no configuration.
-	const old, young = 2 * time.Hour, time.Minute
+	const old, recent = 2 * time.Hour, time.Minute
 	type other struct {
 		name string
 		role v1alpha1.MachineRole
@@ -557,7 +557,7 @@ func TestUnverifiedChangeReachesOnlyAReplacement(t *testing.T) {
 		"a second control plane":         {controlPlane, "0a", []other{{"0a", controlPlane, old}}, true},
 		"a control plane after a worker": {controlPlane, "0a", []other{{"0a", worker, old}}, false},
 		"a replacement":                  {controlPlane, "0a", []other{{"0b", controlPlane, old}}, false},
-		"a second replacement":           {controlPlane, "0a", []other{{"0b", controlPlane, young}}, true},
+		"a second replacement":           {controlPlane, "0a", []other{{"0b", controlPlane, recent}}, true},
 		"two replacements at once":       {controlPlane, "0a", []other{{"0b", controlPlane, 0}}, true},
 	} {
 		t.Run(title, func(t *testing.T) {

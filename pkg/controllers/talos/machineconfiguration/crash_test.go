@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
-// The process ends at each API call in turn, before or after the effect of the call, and a new process continues.
+// The process crashes at each API call in turn, before or after the effect of the call, and a new process continues.
 // Req: A-06, T-18
 func TestCrashNeverRepeatsConfiguration(t *testing.T) {
 	data := bundleYAML(t)

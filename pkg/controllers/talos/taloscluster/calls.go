@@ -69,8 +69,8 @@ type call struct {
 	peer     *member
 	memberID uint64
 	taints   []corev1.Taint
-	// formerKeys are the keys of taints that the server owned before the call.
-	formerKeys []string
+	// previousKeys are the keys of taints that the server owned before the call.
+	previousKeys []string
 }
 
 // result is the state of a call. While it is repeated, the result is that of its last run.
@@ -97,7 +97,7 @@ type result struct {
 	refusals map[types.NamespacedName]string
 	// unchanged is true if Kubernetes has certainly not stored the taints. refused is true if it would refuse them again.
 	unchanged, refused bool
-	formerKeys         []string
+	previousKeys       []string
 	outcome            kubernetesupgrade.Outcome
 	// outdated has the objects that differ from Talos's manifests.
 	outdated []string
@@ -107,7 +107,7 @@ func (r result) ended() bool { return !r.endedAt.IsZero() }
 
 // memory is what the controller keeps of a cluster between reconciles. A new leader does without it.
 type memory struct {
-	// last is the former observation. Only reconciles use it.
+	// last is the previous observation. Only reconciles use it.
 	last *observedState
 	// preparations has an item for each machine that prepares a change.
 	preparations chan struct{}
@@ -148,9 +148,9 @@ func (m *memory) begin(key callKey, cancel context.CancelFunc) (end func(result)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	started := &startedCall{cancel: cancel}
-	if former := m.calls[key]; former != nil {
-		former.cancel()
-		started.result = former.result
+	if previous := m.calls[key]; previous != nil {
+		previous.cancel()
+		started.result = previous.result
 	}
 	started.running = true
 	m.calls[key] = started

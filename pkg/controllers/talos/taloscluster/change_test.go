@@ -150,10 +150,10 @@ func TestBadChangeOutlastsItsMachine(t *testing.T) {
 		after           time.Duration
 		remove, proceed func(*site)
 	}{
-		"reset while the former pod is ready": {podDelay / 2, reset, correct},
-		"reset after the failure":             {changeTime, reset, resume},
-		"replaced before the failure":         {time.Minute, replace, resume},
-		"replaced after the failure":          {changeTime, replace, correct},
+		"reset while the previous pod is ready": {podDelay / 2, reset, correct},
+		"reset after the failure":               {changeTime, reset, resume},
+		"replaced before the failure":           {time.Minute, replace, resume},
+		"replaced after the failure":            {changeTime, replace, correct},
 	} {
 		runCase(t, title, func(t *testing.T) {
 			s := newSite(t, 3, 0, newTalos)
@@ -175,7 +175,7 @@ func TestBadChangeOutlastsItsMachine(t *testing.T) {
 	}
 }
 
-// Talos reports the former pods as ready while the only API server is down.
+// Talos reports the previous pods as ready while the only API server is down.
 //
 // Req: L-11
 func TestOnlyAPIServerIsRepairedBeforeWorkers(t *testing.T) {
@@ -188,7 +188,7 @@ func TestOnlyAPIServerIsRepairedBeforeWorkers(t *testing.T) {
 	})
 }
 
-// Talos goes on reporting its former pods as ready, and no worker can be replaced without the Kubernetes API.
+// Talos goes on reporting its previous pods as ready, and no worker can be replaced without the Kubernetes API.
 //
 // Req: L-11
 func TestCorrectionPassesWorkersWithoutKubernetesAPI(t *testing.T) {

@@ -79,7 +79,7 @@ func (d *decision) recordComponents(m *member) {
 	m.Status.KubernetesVersion = cmp.Or(main, m.Status.KubernetesVersion)
 }
 
-// awaitedComponent explains which component of the running configuration has not replaced its former version yet, or returns "".
+// awaitedComponent explains which component of the running configuration has not replaced its previous version yet, or returns "".
 func (s *observedState) awaitedComponent(m *member) string {
 	seen := m.lastComponents()
 	for _, component := range render.Components() {

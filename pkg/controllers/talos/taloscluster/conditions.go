@@ -18,12 +18,12 @@ const (
 // setCondition sets a condition of a machine. Call it once for each type. A new reason may cause an Event, and a sooner observation.
 func (d *decision) setCondition(m *member, kind string, status metav1.ConditionStatus, reason, message string) {
 	d.writeCondition(&m.Status.Conditions, m.Generation, metav1.Condition{Type: kind, Status: status, Reason: reason, Message: message})
-	former := meta.FindStatusCondition(m.stored.Status.Conditions, kind)
-	if former != nil && former.Reason == reason {
+	previous := meta.FindStatusCondition(m.stored.Status.Conditions, kind)
+	if previous != nil && previous.Reason == reason {
 		return
 	}
 	d.busy = true
-	if eventType := eventTypeOf(m, kind, reason, former); eventType != "" {
+	if eventType := eventTypeOf(m, kind, reason, previous); eventType != "" {
 		m.report(eventType, reason, message)
 	}
 }
@@ -35,14 +35,14 @@ func (d *decision) writeCondition(conditions *[]metav1.Condition, generation int
 	meta.SetStatusCondition(conditions, condition)
 }
 
-// eventTypeOf returns the type of the Event for a new reason, or "" for none. former may be nil.
-func eventTypeOf(m *member, kind, reason string, former *metav1.Condition) string {
+// eventTypeOf returns the type of the Event for a new reason, or "" for none. previous may be nil.
+func eventTypeOf(m *member, kind, reason string, previous *metav1.Condition) string {
 	if kind != v1alpha1.ConditionReady && kind != v1alpha1.ConditionUpToDate && kind != v1alpha1.ConditionDrifted {
 		return ""
 	}
 	switch reason {
 	case v1alpha1.ReasonUpToDate:
-		if former == nil || former.Status == unknown {
+		if previous == nil || previous.Status == unknown {
 			return "" // Nothing was changed.
 		}
 		return corev1.EventTypeNormal

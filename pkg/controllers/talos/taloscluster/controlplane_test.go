@@ -21,14 +21,14 @@ import (
 )
 
 const (
-	// podDelay is the time for which a former API server stays ready after a change.
+	// podDelay is the time for which a previous API server stays ready after a change.
 	podDelay = 20 * time.Second
 
 	goodFlag = "cluster: {apiServer: {extraArgs: {event-ttl: 2h}}}"
 	// badFlag makes the API server crash.
 	badFlag       = "cluster: {apiServer: {extraArgs: {event-tll: 2h}}}"
 	schedulerFlag = "cluster: {scheduler: {extraArgs: {kube-api-qps: '77'}}}"
-	// badPolicy is taken by Talos, which then keeps the former pod.
+	// badPolicy is taken by Talos, which then keeps the previous pod.
 	badPolicy = "cluster: {apiServer: {auditPolicy: {apiVersion: audit.k8s.io/v1, kind: Policy, rulez: []}}}"
 )
 
@@ -73,15 +73,15 @@ func (s *site) install(n int) {
 	if n <= s.controlPlanes {
 		s.runAPIServer(n, config)
 	}
-	former := config
+	previous := config
 	s.node(n).After(machine.OpApply, func(_ context.Context, sent machinetest.Call) error {
 		defer s.effect()
 		if sent.Mode != machine.ModeNoReboot {
 			return nil
 		}
-		restarts := n <= s.controlPlanes && podVersion(former) != podVersion(sent.Config)
-		s.checkChange(n, restarts && !crashes(former))
-		former = sent.Config
+		restarts := n <= s.controlPlanes && podVersion(previous) != podVersion(sent.Config)
+		s.checkChange(n, restarts && !crashes(previous))
+		previous = sent.Config
 		switch {
 		case n <= s.controlPlanes && bytes.Contains(sent.Config, []byte("rulez")):
 			s.node(n).SetPrograms(machine.Programs{

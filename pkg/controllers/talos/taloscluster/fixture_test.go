@@ -63,13 +63,13 @@ const (
 	namespace       = "site-a"
 	serverNamespace = "fieldplane-system"
 
-	// The upgrade from oldTalos uses the former API, and that from midTalos the new one.
+	// The upgrade from oldTalos uses the previous API, and that from midTalos the new one.
 	oldTalos = "v1.12.11"
 	midTalos = "v1.13.2"
 	newTalos = "v1.13.9"
 
-	bootTime     = 5 * time.Second
-	handoverTime = 3 * time.Second
+	bootTime       = 5 * time.Second
+	switchoverTime = 3 * time.Second
 )
 
 var bundleYAML = sync.OnceValues(rendertest.GenerateBundle)
@@ -436,7 +436,7 @@ func (s *site) Settled(context.Context) (settled bool, err error) {
 	return settled, nil
 }
 
-// On moves each Unit that can move, handoverTime after its Node got the label.
+// On moves each Unit that can move, switchoverTime after its Node got the label.
 func (s *site) On(node string) (usage evacuation.Usage) {
 	object := s.kubeNode(node)
 	marked := object != nil && object.Labels[v1alpha1.MaintenanceLabel] != ""
@@ -447,7 +447,7 @@ func (s *site) On(node string) (usage evacuation.Usage) {
 		if moves && u.since.IsZero() {
 			u.since = time.Now()
 		}
-		if moves && time.Since(u.since) >= handoverTime {
+		if moves && time.Since(u.since) >= switchoverTime {
 			*u = unit{name: u.name, node: nodeName(s.machines)}
 			if node == u.node {
 				u.node = nodeName(1)
@@ -456,7 +456,7 @@ func (s *site) On(node string) (usage evacuation.Usage) {
 		if u.node == node {
 			usage.Units = append(usage.Units, evacuation.Unit{
 				NamespacedName: types.NamespacedName{Namespace: namespace, Name: u.name},
-				Blocker:        u.blocker, Safe: u.holds && time.Since(u.since) >= handoverTime,
+				Blocker:        u.blocker, Safe: u.holds && time.Since(u.since) >= switchoverTime,
 			})
 		}
 	}

@@ -31,7 +31,7 @@ func (s *observedState) unhealthy(m *member) string {
 }
 
 // needsRepair reports whether a machine is broken, so that its operation comes first. While the only API server is down, Talos goes on
-// reporting its former pod as ready. Then only the other machines show the fault.
+// reporting its previous pod as ready. Then only the other machines show the fault.
 func (s *observedState) needsRepair(m *member) bool {
 	if s.unhealthy(m) != "" {
 		return true
@@ -75,7 +75,7 @@ func (m *member) unrenderedPod() string {
 }
 
 // outdatedPod describes the first static pod that is not ready in the version that Talos has rendered, or returns "". Talos itself reports
-// the former pod as ready until the kubelet replaces it.
+// the previous pod as ready until the kubelet replaces it.
 func (m *member) outdatedPod() string {
 	for _, program := range slices.Sorted(maps.Keys(m.mirrorPods)) {
 		switch pod := m.mirrorPods[program]; {

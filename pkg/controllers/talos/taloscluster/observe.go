@@ -31,13 +31,13 @@ const (
 	serverSelector = "app.kubernetes.io/name=fieldplane-apiserver"
 )
 
-// observe reads a cluster, and asks its machines unless there is a standstill. last is the former observation, or nil.
+// observe reads a cluster, and asks its machines unless all work is paused. last is the previous observation, or nil.
 func (o Options) observe(ctx context.Context, key types.NamespacedName, last *observedState) (*observedState, error) {
 	s, err := o.readObjects(ctx, key, last)
 	if err != nil {
 		return nil, err
 	}
-	if s.standstill = standstillOf(s); s.standstill == nil {
+	if s.pausedBy = pauseOf(s); s.pausedBy == nil {
 		err = o.ask(ctx, s, last)
 	}
 	s.now = o.Clock.Now()
@@ -116,8 +116,8 @@ func (o Options) loadBundle(ctx context.Context, s, last *observedState) error {
 	return nil
 }
 
-// standstillOf returns the problem that stops all work on a cluster's machines, or nil.
-func standstillOf(s *observedState) *v1alpha1.Blocker {
+// pauseOf returns the problem that stops all work on a cluster's machines, or nil.
+func pauseOf(s *observedState) *v1alpha1.Blocker {
 	switch {
 	case !s.exists:
 		return problem(v1alpha1.ReasonClusterNotFound, "TalosCluster "+s.cluster.Name+" does not exist in this namespace")
@@ -141,15 +141,15 @@ func (o Options) ask(ctx context.Context, s, last *observedState) error {
 	var asking panics.Group
 	slots := make(chan struct{}, observers)
 	for _, m := range s.where(func(m *member) bool { return m.managed() || m.operation() != nil }) {
-		former := last.formerOf(s, m)
+		previous := last.previousOf(s, m)
 		asking.Go(func() {
 			slots <- struct{}{}
 			defer func() { <-slots }()
-			m.observation = former.observation
-			if !s.mayReuse(m, o.Clock.Since(former.observedAt)) {
-				m.observation = o.observeMachine(ctx, s, m, former.observation)
+			m.observation = previous.observation
+			if !s.mayReuse(m, o.Clock.Since(previous.observedAt)) {
+				m.observation = o.observeMachine(ctx, s, m, previous.observation)
 			}
-			m.desired = o.render(render.Input{Cluster: s.cluster, Machine: m.TalosMachine, Bundle: s.bundle, Secrets: patches}, former)
+			m.desired = o.render(render.Input{Cluster: s.cluster, Machine: m.TalosMachine, Bundle: s.bundle, Secrets: patches}, previous)
 		})
 	}
 	asking.Wait()
@@ -157,22 +157,23 @@ func (o Options) ask(ctx context.Context, s, last *observedState) error {
 	return o.observePlant(ctx, s)
 }
 
-// formerOf returns a machine of the former observation s, which may be nil. The result is empty if its installation or its bundle differs.
-func (s *observedState) formerOf(current *observedState, m *member) *member {
+// previousOf returns a machine of the previous observation s, which may be nil. The result is empty if its installation or its bundle
+// differs.
+func (s *observedState) previousOf(current *observedState, m *member) *member {
 	if s == nil || s.bundleHash != current.bundleHash || !v1alpha1.IsConfigured(m.TalosMachine) {
 		return &member{}
 	}
-	return cmp.Or(s.first(func(former *member) bool {
-		return former.UID == m.UID && v1alpha1.IsConfigured(former.TalosMachine) &&
-			former.Status.Configuration.AppliedAt.Equal(m.Status.Configuration.AppliedAt)
+	return cmp.Or(s.first(func(previous *member) bool {
+		return previous.UID == m.UID && v1alpha1.IsConfigured(previous.TalosMachine) &&
+			previous.Status.Configuration.AppliedAt.Equal(m.Status.Configuration.AppliedAt)
 	}), &member{})
 }
 
-// render renders the configuration of a machine, unless its sources are those of the former observation.
-func (o Options) render(in render.Input, former *member) desiredConfig {
+// render renders the configuration of a machine, unless its sources are those of the previous observation.
+func (o Options) render(in render.Input, previous *member) desiredConfig {
 	sourceHash := render.SourceHash(in)
-	if sourceHash != "" && sourceHash == former.desired.sourceHash {
-		return former.desired
+	if sourceHash != "" && sourceHash == previous.desired.sourceHash {
+		return previous.desired
 	}
 	config, err := o.Render(in)
 	if err != nil {

@@ -78,8 +78,8 @@ func notAsked() observation {
 // inMaintenance reports whether a machine in maintenance mode answers at spec.endpoint. It cannot prove its identity.
 func (o *observation) inMaintenance() bool { return o.maintenanceMode && o.atEndpoint }
 
-// mayReuse reports whether the former observation of a machine is good enough. While an operation only waits for its own machine, the plan
-// sends nothing to the others.
+// mayReuse reports whether the previous observation of a machine is good enough. While an operation only waits for its own machine, the
+// plan sends nothing to the others.
 func (s *observedState) mayReuse(m *member, age time.Duration) bool {
 	holder := s.holder()
 	if holder == nil || holder == m || age >= waitingInterval {
@@ -89,11 +89,11 @@ func (s *observedState) mayReuse(m *member, age time.Duration) bool {
 }
 
 // observeMachine tries the addresses of a machine until it answers.
-func (o Options) observeMachine(ctx context.Context, s *observedState, m *member, former observation) observation {
+func (o Options) observeMachine(ctx context.Context, s *observedState, m *member, previous observation) observation {
 	best := observation{contactProblem: problem(v1alpha1.ReasonEndpointNotSet,
 		fmt.Sprintf("spec.endpoint %q is not an IPv4 address. Set it to the machine's address", m.Spec.Endpoint))}
 	for i, address := range addresses.Of(m.TalosMachine) {
-		seen := o.observeAt(ctx, s, m, address, former)
+		seen := o.observeAt(ctx, s, m, address, previous)
 		// An answer matters more than no answer at another address.
 		if i == 0 || seen.contactProblem == nil || best.contactProblem.Reason == v1alpha1.ReasonUnreachable {
 			best = seen
@@ -103,11 +103,11 @@ func (o Options) observeMachine(ctx context.Context, s *observedState, m *member
 		}
 	}
 	best.observedAt = o.Clock.Now()
-	best.leftMaintenance = former.leftMaintenance || !best.maintenanceMode
+	best.leftMaintenance = previous.leftMaintenance || !best.maintenanceMode
 	return best
 }
 
-func (o Options) observeAt(ctx context.Context, s *observedState, m *member, address netip.Addr, former observation) observation {
+func (o Options) observeAt(ctx context.Context, s *observedState, m *member, address netip.Addr, previous observation) observation {
 	seen := observation{address: address, atEndpoint: address.String() == m.Spec.Endpoint}
 	session, err := o.connect(ctx, s, m, address, machine.RoleAdmin)
 	if err != nil {
@@ -125,13 +125,13 @@ func (o Options) observeAt(ctx context.Context, s *observedState, m *member, add
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 
-	if seen.reported, seen.programs, err = readStatus(ctx, session, s.bundle, former.reported); err != nil {
+	if seen.reported, seen.programs, err = readStatus(ctx, session, s.bundle, previous.reported); err != nil {
 		seen.statusProblem = explainContact(address, err, s.bundle)
 	}
 	if !seen.reported.IsUp() {
 		return seen
 	}
-	if seen.running, err = readConfigurations(ctx, session, s.bundle, former.running); err != nil {
+	if seen.running, err = readConfigurations(ctx, session, s.bundle, previous.running); err != nil {
 		seen.configProblem = err.Error()
 	}
 	// The plan waits if one of these answers is missing.
@@ -152,7 +152,7 @@ func (o Options) connect(ctx context.Context, s *observedState, m *member, addre
 }
 
 func readStatus(
-	ctx context.Context, session machine.Client, bundle *secrets.Bundle, former machine.Status,
+	ctx context.Context, session machine.Client, bundle *secrets.Bundle, previous machine.Status,
 ) (machine.Status, machine.Programs, error) {
 	var programs machine.Programs
 	status, err := session.Status(ctx)
@@ -170,17 +170,17 @@ func readStatus(
 		texts = append(texts, &programs.Failures[i].Program, &programs.Failures[i].Cause)
 	}
 	for _, text := range texts {
-		// Redacting is slow, and the former texts have no secrets.
-		if *text != former.Stage && *text != former.TalosVersion {
+		// Redacting is slow, and the previous texts have no secrets.
+		if *text != previous.Stage && *text != previous.TalosVersion {
 			*text = notice.Redacted(*text, bundle)
 		}
 	}
 	return status, programs, nil
 }
 
-// readConfigurations returns former if the machine gives the same answers. Its error has no secrets.
+// readConfigurations returns previous if the machine gives the same answers. Its error has no secrets.
 func readConfigurations(
-	ctx context.Context, session machine.Client, bundle *secrets.Bundle, former configurations,
+	ctx context.Context, session machine.Client, bundle *secrets.Bundle, previous configurations,
 ) (configurations, error) {
 	var read configurations
 	var err error
@@ -190,8 +190,8 @@ func readConfigurations(
 	if err != nil {
 		return configurations{}, errors.New(machines.Explain(err, bundle))
 	}
-	if bytes.Equal(read.active, former.active) && bytes.Equal(read.next, former.next) {
-		return former, nil
+	if bytes.Equal(read.active, previous.active) && bytes.Equal(read.next, previous.next) {
+		return previous, nil
 	}
 
 	read.config, read.unknownDocuments, err = render.Normalise(read.active)

@@ -243,8 +243,8 @@ func (d *decision) wait(m *member, blockers ...v1alpha1.Blocker) {
 func (d *decision) showBlockers(m *member) {
 	op := m.operation()
 	op.Message = notice.Bounded(d.summarize(m))
-	former := ptr.Deref(m.stored.Status.Operation, v1alpha1.MachineOperation{}).Blockers
-	if needsUser(op) && !slices.EqualFunc(former, op.Blockers, sameCause) {
+	previous := ptr.Deref(m.stored.Status.Operation, v1alpha1.MachineOperation{}).Blockers
+	if needsUser(op) && !slices.EqualFunc(previous, op.Blockers, sameCause) {
 		m.report(corev1.EventTypeNormal, v1alpha1.ReasonOperationWaiting, fmt.Sprintf("%s: %s", op.Type, op.Message))
 	}
 }

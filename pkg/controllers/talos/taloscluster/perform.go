@@ -56,7 +56,7 @@ func (c *Controller) perform(ctx context.Context, s *observedState, planned call
 	case callReboot:
 		return c.reboot(ctx, s, m)
 	case callRemoveMember:
-		c.handOverLeadership(ctx, s, m)
+		c.transferLeadership(ctx, s, m)
 		return s.answerOfMachine(c.withSession(ctx, s, planned.peer, machine.RoleAdmin, func(session machine.Client) error {
 			return session.RemoveEtcdMember(ctx, planned.memberID)
 		}))
@@ -213,7 +213,7 @@ func (o Options) reboot(ctx context.Context, s *observedState, m *member) result
 			return s.answerOfKubernetes(err)
 		}
 	}
-	o.handOverLeadership(ctx, s, m)
+	o.transferLeadership(ctx, s, m)
 	op := m.operation()
 	return s.answerOfMachine(o.inSameBoot(ctx, s, m, func(session machine.Client) error {
 		switch {
@@ -230,8 +230,8 @@ func (o Options) reboot(ctx context.Context, s *observedState, m *member) result
 	}))
 }
 
-// handOverLeadership avoids an election in etcd when a control plane leaves. If that fails, etcd elects a leader within seconds.
-func (o Options) handOverLeadership(ctx context.Context, s *observedState, m *member) {
+// transferLeadership avoids an election in etcd when a control plane leaves. If that fails, etcd elects a leader within seconds.
+func (o Options) transferLeadership(ctx context.Context, s *observedState, m *member) {
 	if len(m.etcdMembers) > 1 {
 		ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 		defer cancel()

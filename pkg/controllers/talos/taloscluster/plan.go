@@ -40,7 +40,7 @@ func plan(observed *observedState) *decision {
 		d.bindNode(m)
 		d.setReadiness(m)
 	}
-	if d.standstill != nil {
+	if d.pausedBy != nil {
 		d.standStill()
 	} else {
 		d.operate()
@@ -82,7 +82,7 @@ func (d *decision) standStill() {
 	for _, m := range d.managed() {
 		d.withdrawObservations(m)
 		if m.operation().In(v1alpha1.StepWaiting) {
-			d.wait(m, *d.standstill)
+			d.wait(m, *d.pausedBy)
 		}
 	}
 	// Units must be able to start again, although no observation ends the operation.

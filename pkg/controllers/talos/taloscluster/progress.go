@@ -63,7 +63,7 @@ func (d *decision) setTalosProgress() {
 		}
 	}
 	failed := d.first(hasFailedUpgrade)
-	former := cmp.Or(failedUpgrade(d.cluster), d.abandonedUpgrade())
+	previous := cmp.Or(failedUpgrade(d.cluster), d.abandonedUpgrade())
 	next := d.nextUpgrade()
 	switch {
 	case failed != nil:
@@ -73,12 +73,12 @@ func (d *decision) setTalosProgress() {
 			progress.Message = notice.Bounded(
 				fmt.Sprintf("the machine runs Talos %s now, and its upgrade has failed: %s", running, progress.Message))
 		}
-	case former != nil && progress.Done < progress.Total:
+	case previous != nil && progress.Done < progress.Total:
 		progress.Phase = v1alpha1.UpgradeFailed
-		progress.MachineName = former.MachineName
-		progress.Step = former.Step
-		progress.StepStartedAt = former.StepStartedAt
-		progress.Message = former.Message
+		progress.MachineName = previous.MachineName
+		progress.Step = previous.Step
+		progress.StepStartedAt = previous.StepStartedAt
+		progress.Message = previous.Message
 	case next != nil:
 		showOperation(&progress, d.phaseOf(next.operation()), next)
 	case progress.Done < progress.Total:
@@ -152,8 +152,8 @@ func (d *decision) suspendTalosProgress() {
 	if d.cluster.Spec.Paused {
 		progress.Phase = v1alpha1.UpgradePaused
 	}
-	progress.Message = d.standstill.Message
-	progress.Blocker = d.standstill
+	progress.Message = d.pausedBy.Message
+	progress.Blocker = d.pausedBy
 	d.storeTalosProgress(progress)
 }
 
@@ -166,12 +166,12 @@ func (d *decision) storeTalosProgress(progress v1alpha1.UpgradeProgress) {
 		}
 		return
 	}
-	former := ptr.Deref(talosProgress(d.cluster), v1alpha1.UpgradeProgress{})
-	progress.StartedAt = cmp.Or(former.StartedAt, new(d.stamp()))
+	previous := ptr.Deref(talosProgress(d.cluster), v1alpha1.UpgradeProgress{})
+	progress.StartedAt = cmp.Or(previous.StartedAt, new(d.stamp()))
 	switch {
 	case progress.Phase == v1alpha1.UpgradeComplete:
-		progress.CompletedAt = cmp.Or(former.CompletedAt, new(d.stamp()))
-	case former.CompletedAt != nil:
+		progress.CompletedAt = cmp.Or(previous.CompletedAt, new(d.stamp()))
+	case previous.CompletedAt != nil:
 		progress.StartedAt = new(d.stamp())
 	}
 	status.Upgrade = cmp.Or(status.Upgrade, &v1alpha1.ClusterUpgradeStatus{})
@@ -183,7 +183,7 @@ func (d *decision) upgradeKubernetes() {
 	if !render.Upgrading(d.cluster) {
 		return
 	}
-	in := kubernetesupgrade.Input{Cluster: d.cluster, Standstill: d.standstill, Now: d.stamp().Time, Work: d.workOnKubernetes}
+	in := kubernetesupgrade.Input{Cluster: d.cluster, PausedBy: d.pausedBy, Now: d.stamp().Time, Work: d.workOnKubernetes}
 	for _, m := range d.members {
 		in.Machines = append(in.Machines, kubernetesupgrade.Machine{TalosMachine: m.TalosMachine, Target: m.desired.summary})
 	}

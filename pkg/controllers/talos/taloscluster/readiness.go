@@ -38,8 +38,8 @@ func (d *decision) setReadiness(m *member) {
 	}
 
 	switch {
-	case d.standstill != nil:
-		d.setCondition(m, v1alpha1.ConditionReady, unknown, d.standstill.Reason, d.standstill.Message)
+	case d.pausedBy != nil:
+		d.setCondition(m, v1alpha1.ConditionReady, unknown, d.pausedBy.Reason, d.pausedBy.Message)
 	case m.maintenanceMode:
 		d.setInMaintenance(m)
 	case !m.answers() || m.statusProblem != nil:

@@ -181,9 +181,9 @@ func TestFailedRebootIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, 1, 1, newTalos)
-		former, _ := s.node(2).Configuration()
+		previous, _ := s.node(2).Configuration()
 		s.node(2).After(machine.OpReboot, func(context.Context, machinetest.Call) error {
-			s.node(2).SetConfiguration(former)
+			s.node(2).SetConfiguration(previous)
 			return nil
 		})
 		s.start()
@@ -333,7 +333,7 @@ func TestMessageOfRebootEndsWithItsCommand(t *testing.T) {
 	}
 }
 
-// After a boot, Talos is ready before the kubelet has started the control plane. The kubelet has deleted the former mirror pods by then.
+// After a boot, Talos is ready before the kubelet has started the control plane. The kubelet has deleted the previous mirror pods by then.
 //
 // Req: L-11
 func TestRebootEndsWhenControlPlanePodsRun(t *testing.T) {

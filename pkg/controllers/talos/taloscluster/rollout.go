@@ -36,7 +36,7 @@ func (o Options) observeSources(ctx context.Context, s *observedState) error {
 // does not show that the change is harmless.
 func (d *decision) trackChange() {
 	status := &d.cluster.Status
-	if former := status.UnverifiedChange; former != nil && (former.SourceHash != d.sourceHash || d.hasRecovered(former)) {
+	if previous := status.UnverifiedChange; previous != nil && (previous.SourceHash != d.sourceHash || d.hasRecovered(previous)) {
 		status.UnverifiedChange = nil
 	}
 	m := d.first(func(m *member) bool { return m.triesChange() && m.operation().ConfigHash() == m.desired.hash })

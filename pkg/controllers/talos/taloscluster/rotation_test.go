@@ -26,15 +26,15 @@ func (s *site) rotateCAs() *secrets.Bundle {
 	rotated, err := render.ParseBundle(data)
 	require.NoError(s.t, err)
 	encode := func(value []byte) []byte { return base64.StdEncoding.AppendEncode(nil, value) }
-	for _, former := range []*x509.PEMEncodedCertificateAndKey{rotated.Certs.OS, rotated.Certs.K8s} {
+	for _, previous := range []*x509.PEMEncodedCertificateAndKey{rotated.Certs.OS, rotated.Certs.K8s} {
 		next, err := secrets.NewTalosCA(time.Now())
 		require.NoError(s.t, err)
 		for n := 1; n <= s.machines; n++ {
 			config, _ := s.node(n).Configuration()
-			config = bytes.ReplaceAll(config, encode(former.Crt), encode(next.CrtPEM))
-			s.node(n).SetConfiguration(bytes.ReplaceAll(config, encode(former.Key), encode(next.KeyPEM)))
+			config = bytes.ReplaceAll(config, encode(previous.Crt), encode(next.CrtPEM))
+			s.node(n).SetConfiguration(bytes.ReplaceAll(config, encode(previous.Key), encode(next.KeyPEM)))
 		}
-		*former = *x509.NewCertificateAndKeyFromCertificateAuthority(next)
+		*previous = *x509.NewCertificateAndKeyFromCertificateAuthority(next)
 	}
 	return rotated
 }

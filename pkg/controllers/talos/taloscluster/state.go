@@ -30,8 +30,8 @@ type observedState struct {
 	// cluster has only its name if it does not exist.
 	cluster *v1alpha1.TalosCluster
 	exists  bool
-	// standstill is why the server does not ask the machines, or nil.
-	standstill *v1alpha1.Blocker
+	// pausedBy is why the server does not ask the machines, or nil.
+	pausedBy *v1alpha1.Blocker
 	// bundle is nil if there is a bundleProblem.
 	bundle        *secrets.Bundle
 	bundleHash    string
@@ -97,7 +97,7 @@ func (m *member) managed() bool {
 
 // hasRun reports whether a machine has run with its configuration. Its phase stays Running unless it is in maintenance mode again.
 func (m *member) hasRun() bool {
-	// The Node may be that of a former installation.
+	// The Node may be that of a previous installation.
 	failedAsNode := m.Status.Phase == v1alpha1.MachineFailed && m.Status.NodeName != "" && m.Status.Components != nil
 	return m.Status.Phase == v1alpha1.MachineRunning || failedAsNode
 }

@@ -47,7 +47,7 @@ func (d *decision) changeTaints(m *member) (status metav1.ConditionStatus, reaso
 	last := d.results[planned.callKey]
 	if last.unchanged && !last.running {
 		// Give the new keys back, because an administrator may use them meanwhile.
-		m.Status.ManagedTaints = last.formerKeys
+		m.Status.ManagedTaints = last.previousKeys
 	}
 	wanted := planTaints(m.Spec.NodeTaints, m.Status.ManagedTaints, m.node.Spec.Taints)
 	if !last.running && equality.Semantic.DeepEqual(wanted.taints, m.node.Spec.Taints) {
@@ -56,7 +56,7 @@ func (d *decision) changeTaints(m *member) (status metav1.ConditionStatus, reaso
 	}
 
 	planned.taints = wanted.taints
-	planned.formerKeys = m.Status.ManagedTaints
+	planned.previousKeys = m.Status.ManagedTaints
 	before := len(d.calls)
 	d.repeat(planned)
 	if len(d.calls) > before {
@@ -73,7 +73,7 @@ func (s *observedState) patchTaints(ctx context.Context, planned call) result {
 	node := planned.target.node
 	err := s.patchNode(ctx, node, map[string]any{"resourceVersion": node.ResourceVersion}, map[string]any{"taints": planned.taints})
 	r := s.answerOfKubernetes(err)
-	r.formerKeys = planned.formerKeys
+	r.previousKeys = planned.previousKeys
 	var answer apierrors.APIStatus
 	if errors.As(err, &answer) {
 		r.unchanged = answer.Status().Code >= http.StatusBadRequest && answer.Status().Code < http.StatusInternalServerError

@@ -104,7 +104,7 @@ func (d *decision) wrongTalos(m *member) string {
 	case running == upgrade.TalosVersion:
 		return ""
 	case running == upgrade.FormerVersion:
-		return fmt.Sprintf("the machine has started its former Talos %s, not %s. %s", running, upgrade.TalosVersion, advice)
+		return fmt.Sprintf("the machine has started its previous Talos %s, not %s. %s", running, upgrade.TalosVersion, advice)
 	default:
 		return fmt.Sprintf("the machine has started Talos %s (it ran %s before), not %s. %s",
 			running, upgrade.FormerVersion, upgrade.TalosVersion, advice)

@@ -293,7 +293,7 @@ func TestFailedStepStopsTheRollout(t *testing.T) {
 		},
 		"the machine refuses": {oldTalos, func(s *site) { s.node(2).Fail(machine.OpUpgrade, nodeerror.NodeError) }, "refuses to reboot"},
 		"fallback, or talos#8467: the install medium boots": {
-			midTalos, boots(func(status *machine.Status) { status.TalosVersion = midTalos }), "its former Talos v1.13.2, not v1.13.9",
+			midTalos, boots(func(status *machine.Status) { status.TalosVersion = midTalos }), "its previous Talos v1.13.2, not v1.13.9",
 		},
 		"talos#10364: a still older version boots": {
 			midTalos, boots(func(status *machine.Status) { status.TalosVersion = oldTalos }), "Talos v1.12.11 (it ran v1.13.2 before)",

@@ -97,9 +97,9 @@ func (s *observedState) talosDifference(m *member) string {
 // withdrawObservations withdraws the results of earlier observations, because the server does not ask the machine.
 func (d *decision) withdrawObservations(m *member) {
 	if meta.IsStatusConditionTrue(m.Status.Conditions, v1alpha1.ConditionUpToDate) {
-		d.setCondition(m, v1alpha1.ConditionUpToDate, unknown, v1alpha1.ReasonNotObserved, d.standstill.Message)
+		d.setCondition(m, v1alpha1.ConditionUpToDate, unknown, v1alpha1.ReasonNotObserved, d.pausedBy.Message)
 	}
 	if meta.FindStatusCondition(m.Status.Conditions, v1alpha1.ConditionDrifted) != nil {
-		d.setUnknownDrift(m, d.standstill.Message)
+		d.setUnknownDrift(m, d.pausedBy.Message)
 	}
 }

@@ -20,7 +20,7 @@ type Dialer struct {
 	position driver.QueuePosition
 }
 
-// Connect dials within the timeout of a module, and returns the deadline for the first request. It calls onFailure, which may be nil, if
+// Connect dials within the timeout of an IOModule, and returns the deadline for the first request. It calls onFailure, which may be nil, if
 // the peer is the cause of the error.
 func (d *Dialer) Connect(ctx context.Context, timeout time.Duration, onFailure func(*driver.Error)) (net.Conn, time.Time, error) {
 	timeout = call.Timeout(ctx, timeout)

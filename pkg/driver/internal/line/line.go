@@ -56,10 +56,10 @@ const (
 	PollPeriod = 50 * time.Millisecond
 	// reservedFor is how long risky requests wait after a request of a hold. Otherwise one could start between any two outputs.
 	reservedFor = 200 * time.Millisecond
-	// After a request that took at least quickTurn, quick requests go first for that long, if each follows the last within followUp.
+	// After a request that took at least quickPeriod, quick requests go first for that long, if each follows the last within followUp.
 	// Otherwise each request of a read would wait for a slow neighbour.
-	quickTurn = 250 * time.Millisecond
-	followUp  = 10 * time.Millisecond
+	quickPeriod = 250 * time.Millisecond
+	followUp    = 10 * time.Millisecond
 )
 
 var (
@@ -115,7 +115,7 @@ type Line struct {
 	waiting       []*waiter
 	overtakes     int
 	reservedUntil time.Time
-	// longEndedAt and quickEndedAt are the ends of the last requests that took at least quickTurn, and that were quick.
+	// longEndedAt and quickEndedAt are the ends of the last requests that took at least quickPeriod, and that were quick.
 	longEndedAt, quickEndedAt time.Time
 	// previous is the class that had the line last. Reads of holds and conditions give way only after many of their own.
 	previous Class
@@ -192,7 +192,7 @@ func (l *Line) Release() {
 	if l.current.Class.forHold() {
 		l.reservedUntil = time.Now().Add(reservedFor)
 	}
-	if time.Since(l.started) >= quickTurn {
+	if time.Since(l.started) >= quickPeriod {
 		l.longEndedAt = time.Now()
 	} else if !l.current.Slow {
 		l.quickEndedAt = time.Now()
@@ -216,7 +216,7 @@ func (l *Line) grant() {
 	}
 	now := time.Now()
 	next := -1
-	quickFirst := l.isQuickTurn(now)
+	quickFirst := l.isQuickPeriod(now)
 	for i, w := range l.waiting {
 		reserved := w.Risky && w.Class > HoldRead && now.Before(l.reservedUntil)
 		yields := quickFirst && w.Slow && w.Class >= Healthy
@@ -248,9 +248,9 @@ func (l *Line) grant() {
 	close(l.current.granted)
 }
 
-// isQuickTurn reports whether quick requests go first. The caller holds mu.
-func (l *Line) isQuickTurn(now time.Time) bool {
-	if now.Sub(l.longEndedAt) >= quickTurn {
+// isQuickPeriod reports whether quick requests go first. The caller holds mu.
+func (l *Line) isQuickPeriod(now time.Time) bool {
+	if now.Sub(l.longEndedAt) >= quickPeriod {
 		return false
 	}
 	return now.Sub(l.quickEndedAt) < followUp || slices.ContainsFunc(l.waiting, func(w *waiter) bool { return !w.Slow })

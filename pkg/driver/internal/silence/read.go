@@ -306,7 +306,7 @@ func (r *reading) try(ctx context.Context, p part, wait time.Duration) error {
 		case lock <- struct{}{}:
 			defer func() { <-lock }()
 		case <-waitCtx.Done():
-			return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("other modules search for a faulty address")}
+			return &driver.Error{Reason: driver.ReasonNotMeasured, Err: errors.New("other IOModules search for a faulty address")}
 		}
 	}
 	return r.read(withTrial(ctx, wait), p)

@@ -166,7 +166,7 @@ func withTrial(ctx context.Context, wait time.Duration) context.Context {
 // IsTrial reports whether a call asks for addresses that may be silent. Its timeout says nothing about the device.
 func IsTrial(ctx context.Context) bool { return ctx.Value(trialKey{}) != nil }
 
-// Wait returns how long a request waits for its response, for the timeout of its module.
+// Wait returns how long a request waits for its response, for the timeout of its IOModule.
 func Wait(ctx context.Context, module time.Duration) time.Duration {
 	if wait, ok := ctx.Value(trialKey{}).(time.Duration); ok {
 		return wait

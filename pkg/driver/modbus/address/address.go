@@ -1,7 +1,7 @@
 // Package address parses the addresses of Modbus channels. Admission, the driver and the index of outputs share it, so that they agree.
 //
 //	holding:100       register 100, counted from 0; the tables are coil, discrete, input and holding
-//	40101             the same register, if the module has addressing: Reference
+//	40101             the same register, if the IOModule has addressing: Reference
 //	holding:100[3]    the fourth element, each as long as the channel's data type
 //	holding:100.5     bit 5 of the register; bit 0 is the least significant
 //	holding:100[3].5  bit 5 of the fourth register

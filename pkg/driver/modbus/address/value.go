@@ -42,7 +42,7 @@ func (v Value) FieldMax() int {
 	return 0
 }
 
-// Resolve returns the location of a channel's value. The channel's WordOrder must be set to the module's order if it has none, because it
+// Resolve returns the location of a channel's value. The channel's WordOrder must be set to the IOModule's order if it has none, because it
 // decides which bit is the least significant. Errors are *Error.
 func Resolve(channel driver.Channel, addressing Addressing) (Value, error) {
 	p, err := parse(channel.Address, addressing)
@@ -210,8 +210,8 @@ func CheckText(text string, registers int) string {
 }
 
 // Part returns a part of a declared channel as a separate channel. The suffix is "[3]", ".5", "[3].5", ".4-6" or ".low". The
-// channel's type decides where elements and bits are: ".20" of a uint32 is in its high word. wordOrder is the module's order, for a channel
-// without its own.
+// channel's type decides where elements and bits are: ".20" of a uint32 is in its high word. wordOrder is the IOModule's order, for a
+// channel without its own.
 func Part(channel driver.Channel, suffix string, addressing Addressing, wordOrder string) (driver.Channel, error) {
 	if suffix == "" {
 		return channel, nil

@@ -363,8 +363,8 @@ func (s *Server) keep(p *publishRequest) {
 			return
 		}
 	}
-	if former := session.kept; former != nil {
-		former.response <- fault(former.request, ua.StatusBadTooManyPublishRequests)
+	if previous := session.kept; previous != nil {
+		previous.response <- fault(previous.request, ua.StatusBadTooManyPublishRequests)
 	}
 	session.kept = p
 }

@@ -1,4 +1,4 @@
-// Package channels reads the channels of a module's device from the probe that discovered them (P-06, P-12).
+// Package channels reads the channels of an IOModule's device from the probe that discovered them (P-06, P-12).
 package channels
 
 import (
@@ -41,7 +41,7 @@ const maxToken = 1024
 // maxQuirks limits the number of quirks of a device.
 const maxQuirks = 32
 
-// Ask requests a page of a module's channels from the probe of a namespace at an address (host:port).
+// Ask requests a page of an IOModule's channels from the probe of a namespace at an address (host:port).
 type Ask func(ctx context.Context, namespace, address, module string, query probeapi.ChannelQuery) (*probeapi.ChannelPage, error)
 
 // AskProbes returns an Ask that uses mutual TLS with the controllers' certificate. It accepts only probes of the namespace.
@@ -65,7 +65,7 @@ func NewReader(pods corev1client.PodsGetter, profiles physicalclient.DeviceProfi
 	return &Reader{pods: pods, profiles: profiles, ask: ask, limiter: newLimiter()}
 }
 
-// Page returns a page of the channels of a module.
+// Page returns a page of the channels of an IOModule.
 func (r *Reader) Page(ctx context.Context, module *physical.IOModule, query probeapi.ChannelQuery) (*physical.IOModuleChannels, error) {
 	if module.Spec.Protocol == physical.ProtocolSimulation {
 		if query.Quirks {
@@ -98,7 +98,7 @@ func (r *Reader) Page(ctx context.Context, module *physical.IOModule, query prob
 		Truncated:    page.Truncated,
 		Items:        make([]physical.ModuleChannel, 0, min(len(page.Items), query.Limit)),
 	}
-	// The probe knows no descriptions. A missing profile is already the problem of the module, and only leaves its descriptions out.
+	// The probe knows no descriptions. A missing profile is already the problem of the IOModule, and only leaves its descriptions out.
 	spec, _ := r.specOf(ctx, module)
 	descriptions := make(map[string]string, len(spec.Channels))
 	for i := range spec.Channels {
@@ -129,7 +129,7 @@ func quirksOf(page *probeapi.ChannelPage) *physical.IOModuleChannels {
 	return out
 }
 
-// probe returns the address of the probe that measures a module.
+// probe returns the address of the probe that measures an IOModule.
 func (r *Reader) probe(ctx context.Context, module *physical.IOModule) (string, error) {
 	name := module.Status.ProbePodName
 	if name == "" {
@@ -152,7 +152,7 @@ func (r *Reader) probe(ctx context.Context, module *physical.IOModule) (string, 
 func unavailable(module *physical.IOModule, reason string) error {
 	text := fmt.Sprintf("cannot read the channels of iomodule %s: %s", module.Name, reason)
 	if status := module.Status; status.Reason != "" {
-		text += fmt.Sprintf("; the module is %s (%s): %s", status.State, status.Reason, status.Message)
+		text += fmt.Sprintf("; the IOModule is %s (%s): %s", status.State, status.Reason, status.Message)
 	}
 	return apierrors.NewServiceUnavailable(text)
 }
@@ -170,12 +170,12 @@ func apiError(ctx context.Context, module *physical.IOModule, err error) error {
 		}
 		return unavailable(module, "its probe reports: "+text(refused.Message))
 	case ctx.Err() != nil, errors.Is(err, context.DeadlineExceeded):
-		return apierrors.NewTimeoutError("the module's probe did not respond in time", retryAfter)
+		return apierrors.NewTimeoutError("the IOModule's probe did not respond in time", retryAfter)
 	}
 	return unavailable(module, "its probe does not respond: "+text(err.Error()))
 }
 
-// specOf returns the specification of a module with its profile. After an error, it returns the module's own.
+// specOf returns the specification of an IOModule with its profile. After an error, it returns the IOModule's own.
 func (r *Reader) specOf(ctx context.Context, module *physical.IOModule) (*physical.IOModuleSpec, error) {
 	name := effective.ProfileName(&module.Spec)
 	if name == "" {
@@ -205,7 +205,7 @@ func (r *Reader) simulated(
 		text, valid := strings.CutPrefix(query.Continue, declaredToken)
 		if from, err = strconv.Atoi(text); !valid || err != nil || from < 0 || from > len(all) {
 			return nil, apierrors.NewBadRequest(
-				fmt.Sprintf("continue=%q must be the value from an earlier page of this module", query.Continue))
+				fmt.Sprintf("continue=%q must be the value from an earlier page of this IOModule", query.Continue))
 		}
 	}
 	filter := wildcard.Patterns{cmp.Or(query.Filter, "*")}

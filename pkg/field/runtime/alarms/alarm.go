@@ -34,8 +34,8 @@ type alarm struct {
 	unlisted bool
 	// since is when the value left the limit.
 	since time.Time
-	// formerMessage is that of the former runtime, until this one has measured a value outside.
-	formerMessage string
+	// previousMessage is that of the previous runtime, until this one has measured a value outside.
+	previousMessage string
 }
 
 // move records the position of a measurement that was requested at a time.
@@ -45,7 +45,7 @@ func (a *alarm) move(now position, at time.Time) {
 		a.movedAt = at
 	}
 	if now == outside {
-		a.formerMessage = ""
+		a.previousMessage = ""
 	}
 	switch {
 	case !a.decided(at):
@@ -64,18 +64,18 @@ func (a *alarm) decided(at time.Time) bool {
 	return a.position != notMeasured && at.Sub(a.movedAt) >= a.delay
 }
 
-// resume continues an occurrence that a former runtime began, unless this one has seen that it ended.
-func (a *alarm) resume(former runtimeapi.Alarm) {
-	// The former time is in whole seconds.
-	endedSince := a.normalAt.After(former.Since.Add(time.Second))
+// resume continues an occurrence that a previous runtime began, unless this one has seen that it ended.
+func (a *alarm) resume(previous runtimeapi.Alarm) {
+	// The previous time is in whole seconds.
+	endedSince := a.normalAt.After(previous.Since.Add(time.Second))
 	isNormal := !a.active && a.position == inside && a.normalAt.Equal(a.movedAt)
 	if endedSince || isNormal {
 		return
 	}
 	a.active = true
-	a.since = former.Since
+	a.since = previous.Since
 	if a.position != outside {
-		a.formerMessage = former.Message
+		a.previousMessage = previous.Message
 	}
 }
 

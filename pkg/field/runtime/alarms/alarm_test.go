@@ -85,7 +85,7 @@ func TestAlarmDecision(t *testing.T) {
 // Req: R-05
 func TestResumeKeepsOccurrencesApart(t *testing.T) {
 	start := time.Now()
-	for formerSince, want := range map[time.Duration]time.Duration{
+	for previousSince, want := range map[time.Duration]time.Duration{
 		// This runtime has seen the value inside its limits since then.
 		-time.Hour: time.Minute,
 		// Both runtimes have seen the same occurrence.
@@ -94,7 +94,7 @@ func TestResumeKeepsOccurrencesApart(t *testing.T) {
 		var a alarm
 		a.move(inside, start)
 		a.move(outside, start.Add(time.Minute))
-		a.resume(runtimeapi.Alarm{Since: start.Add(formerSince)})
+		a.resume(runtimeapi.Alarm{Since: start.Add(previousSince)})
 		assert.Equal(t, want, a.since.Sub(start))
 	}
 }

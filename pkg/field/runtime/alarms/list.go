@@ -52,7 +52,7 @@ type List struct {
 	updateMu   sync.Mutex
 	updatedAt  time.Time
 	wasRunning bool
-	// ofOutputs are the alarms of outputs that differ. inherited are those of the former runtime that this one has not decided since
+	// ofOutputs are the alarms of outputs that differ. inherited are those of the previous runtime that this one has not decided since
 	// resumedAt.
 	ofOutputs []runtimeapi.Alarm
 	inherited map[runtimeapi.AlarmID]runtimeapi.Alarm
@@ -113,8 +113,8 @@ func (l *List) eachArmed(readings []values.Reading, record func(t *tagAlarms, va
 // SetRunning sets whether the Unit is Running. When it no longer is, the next Update ends the alarms that apply only then.
 func (l *List) SetRunning(running bool) { l.running.Store(running) }
 
-// Resume continues the alarms of the former runtime. Only the first call has an effect.
-func (l *List) Resume(former []runtimeapi.Alarm) {
+// Resume continues the alarms of the previous runtime. Only the first call has an effect.
+func (l *List) Resume(previous []runtimeapi.Alarm) {
 	l.updateMu.Lock()
 	defer l.updateMu.Unlock()
 	if !l.resumedAt.IsZero() {
@@ -123,9 +123,9 @@ func (l *List) Resume(former []runtimeapi.Alarm) {
 	l.resumedAt = l.options.Clock.Now()
 	l.wasRunning = l.running.Load()
 	l.mu.Lock()
-	for _, f := range former {
+	for _, f := range previous {
 		f.Since = wholeSeconds(f.Since)
-		// The former runtime has announced the beginning, so this one must announce the end.
+		// The previous runtime has announced the beginning, so this one must announce the end.
 		l.known[f.ID()] = f
 		if !hasLimits(f) {
 			l.inherited[f.ID()] = f
@@ -172,7 +172,7 @@ func (l *List) AddTo(reported *runtimeapi.ReportedState) {
 	reported.Alarms = s.alarms[:min(len(s.alarms), runtimeapi.MaxAlarms)]
 	reported.AlarmCount = len(s.alarms)
 	reported.AlarmsRevision = s.revision
-	reported.AlarmsKnown = s.resumed && !reported.StoodDown
+	reported.AlarmsKnown = s.resumed && !reported.SteppedDown
 }
 
 // update replaces the list, and reports whether it changed. The caller holds updateMu.
@@ -183,12 +183,12 @@ func (l *List) update() bool {
 		active[i].Since = wholeSeconds(active[i].Since)
 	}
 	slices.SortFunc(active, compareUrgency)
-	former := l.current.Load()
+	previous := l.current.Load()
 	resumed := !l.resumedAt.IsZero()
-	if slices.Equal(active, former.alarms) && resumed == former.resumed {
+	if slices.Equal(active, previous.alarms) && resumed == previous.resumed {
 		return false
 	}
-	l.current.Store(&snapshot{alarms: active, revision: former.revision + 1, resumed: resumed})
+	l.current.Store(&snapshot{alarms: active, revision: previous.revision + 1, resumed: resumed})
 	l.announce(active)
 	return true
 }
@@ -197,8 +197,8 @@ func (l *List) update() bool {
 func (l *List) listOfOutputs() []runtimeapi.Alarm {
 	list := slices.Clone(l.ofOutputs)
 	for i, a := range list {
-		if former, lasts := l.known[a.ID()]; lasts {
-			list[i].Since = former.Since
+		if previous, lasts := l.known[a.ID()]; lasts {
+			list[i].Since = previous.Since
 		}
 		delete(l.inherited, a.ID())
 	}
@@ -241,11 +241,11 @@ func (l *List) announce(active []runtimeapi.Alarm) {
 	}
 	slices.SortFunc(changes, func(a, b Change) int { return compareUrgency(a.Alarm, b.Alarm) })
 	for _, a := range active {
-		former := l.known[a.ID()]
-		if a != former {
+		previous := l.known[a.ID()]
+		if a != previous {
 			changes = append(changes, Change{Alarm: a, Active: true})
 		}
-		if !a.Since.Equal(former.Since) {
+		if !a.Since.Equal(previous.Since) {
 			l.log("Alarm began", a)
 		}
 	}

@@ -17,8 +17,8 @@ type Outputs interface {
 	Alarms() []runtimeapi.Alarm
 }
 
-// undecidedBy returns a function that reports whether the outputs cannot know yet if an alarm of the former runtime lasts. elapsed is the
-// time since the takeover.
+// undecidedBy returns a function that reports whether the outputs cannot know yet if an alarm of the previous runtime lasts. elapsed is the
+// time since the failover or switchover.
 func undecidedBy(outputs runtimeapi.ReportedState, elapsed time.Duration) func(runtimeapi.AlarmID) bool {
 	holds := outputs.Latch != nil || (outputs.Desired != nil && isa88.Holds(outputs.Desired.State))
 	outstanding := map[runtimeapi.TagKey]bool{}

@@ -152,12 +152,12 @@ func (t *tagAlarms) recordBad(at time.Time) {
 	}
 }
 
-// resume continues an alarm of a former runtime, if the tag can still have it.
-func (t *tagAlarms) resume(former runtimeapi.Alarm) {
-	if former.Reason == v1alpha1.ReasonBadMeasurement {
-		t.bad.resume(former)
-	} else if a := t.alarmOf(former.Limit); a != nil {
-		a.resume(former)
+// resume continues an alarm of a previous runtime, if the tag can still have it.
+func (t *tagAlarms) resume(previous runtimeapi.Alarm) {
+	if previous.Reason == v1alpha1.ReasonBadMeasurement {
+		t.bad.resume(previous)
+	} else if a := t.alarmOf(previous.Limit); a != nil {
+		a.resume(previous)
 	}
 }
 
@@ -179,7 +179,7 @@ func (t *tagAlarms) appendListed(list []runtimeapi.Alarm, key runtimeapi.TagKey,
 		if a.takeListed() {
 			list = append(list, t.withSettings(runtimeapi.Alarm{
 				TagKey: key, Reason: v1alpha1.ReasonOutsideLimits, Limit: a.name,
-				Message: cmp.Or(a.formerMessage, a.describe(current)), Since: a.since,
+				Message: cmp.Or(a.previousMessage, a.describe(current)), Since: a.since,
 			}))
 		}
 	}

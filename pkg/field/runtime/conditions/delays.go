@@ -9,11 +9,11 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// formerDelay is the time in which a former runtime saw that a comparison was true. Without such a time, from equals until.
+// previousDelay is the time in which a previous runtime saw that a comparison was true. Without such a time, from equals until.
 //
-//	former runtime   false | true ....... |  gap  |  this runtime: true ...
+//	previous runtime   false | true ....... |  gap  |  this runtime: true ...
 //	                       ^ from         ^ until ^ watch.since
-type formerDelay struct {
+type previousDelay struct {
 	condition               string
 	from, until, receivedAt time.Time
 }
@@ -28,47 +28,47 @@ func (w *watch) digest() string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// continueFormer adds the delay of a former runtime, unless this one has seen that the comparison was false.
-func (w *watch) continueFormer() {
-	former := w.former
-	if former == nil {
+// continuePrevious adds the delay of a previous runtime, unless this one has seen that the comparison was false.
+func (w *watch) continuePrevious() {
+	previous := w.previous
+	if previous == nil {
 		return
 	}
-	w.former = nil
+	w.previous = nil
 	w.continued = true
-	if w.wasFalse || former.condition != w.digest() {
+	if w.wasFalse || previous.condition != w.digest() {
 		return
 	}
 	until := w.since
 	if !w.countsGaps {
-		until = earliest(until, former.until)
+		until = earliest(until, previous.until)
 	}
-	w.since = w.since.Add(-max(until.Sub(former.from), 0))
+	w.since = w.since.Add(-max(until.Sub(previous.from), 0))
 }
 
-// Continue passes the delays of a former runtime to the next verdict. They count only if the Unit is then Running.
-func (m *Monitor) Continue(former runtimeapi.FormerDelays) {
+// Continue passes the delays of a previous runtime to the next verdict. They count only if the Unit is then Running.
+func (m *Monitor) Continue(previous runtimeapi.PreviousDelays) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.clock.Now()
-	until := now.Add(-former.Age)
-	m.former = map[string]formerDelay{}
-	for _, d := range former.Delays {
-		m.former[d.Name] = formerDelay{condition: d.Condition, from: until.Add(-d.Elapsed), until: until, receivedAt: now}
+	until := now.Add(-previous.Age)
+	m.previous = map[string]previousDelay{}
+	for _, d := range previous.Delays {
+		m.previous[d.Name] = previousDelay{condition: d.Condition, from: until.Add(-d.Elapsed), until: until, receivedAt: now}
 	}
 }
 
-// continueDelays gives each condition its former delay, as soon as there is a config.
+// continueDelays gives each condition its previous delay, as soon as there is a config.
 func (m *Monitor) continueDelays() {
-	if m.former == nil || m.set.Config.Hash == "" {
+	if m.previous == nil || m.set.Config.Hash == "" {
 		return
 	}
 	for _, i := range m.holding() {
-		if former, ok := m.former[i.name]; ok && m.state == isa88.Running && !i.continued {
-			i.former = &former
+		if previous, ok := m.previous[i.name]; ok && m.state == isa88.Running && !i.continued {
+			i.previous = &previous
 		}
 	}
-	m.former = nil
+	m.previous = nil
 	m.Changes.Notify()
 }
 
@@ -88,13 +88,13 @@ func (m *Monitor) Delays() []runtimeapi.Delay {
 	return delays
 }
 
-// progress returns how long the comparison has been true. Before its first reading, it passes on what the former runtime knew.
+// progress returns how long the comparison has been true. Before its first reading, it passes on what the previous runtime knew.
 func (i *interlock) progress(now time.Time) runtimeapi.Delay {
 	delay := runtimeapi.Delay{Name: i.name, Condition: i.digest()}
 	from, until := i.since, i.readAt
-	if i.former != nil {
-		delay.Condition = i.former.condition
-		from, until = i.former.from, i.former.until
+	if i.previous != nil {
+		delay.Condition = i.previous.condition
+		from, until = i.previous.from, i.previous.until
 	}
 	if i.countsGaps {
 		until = now

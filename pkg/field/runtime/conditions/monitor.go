@@ -62,8 +62,8 @@ type Monitor struct {
 	qualityDue time.Time
 	// reading has the devices with an extra reading on its way.
 	reading map[*values.Device]bool
-	// former has the delays of a former runtime by name, until the next verdict.
-	former map[string]formerDelay
+	// previous has the delays of a previous runtime by name, until the next verdict.
+	previous map[string]previousDelay
 }
 
 // New returns a Monitor that observes a store.
@@ -88,15 +88,15 @@ func (m *Monitor) Apply(set *values.Set) {
 	}
 	renewed := func(name string, condition *v1alpha1.TagCondition) *interlock {
 		i := newInterlock(name, condition, now)
-		for _, former := range m.holding() {
-			if former.name != name {
+		for _, previous := range m.holding() {
+			if previous.name != name {
 				continue
 			}
-			if unchanged(&former.watch, condition) {
-				return former
+			if unchanged(&previous.watch, condition) {
+				return previous
 			}
 			// Frequent edits must not hide that a tag has no value.
-			i.badSince = former.badSince
+			i.badSince = previous.badSince
 		}
 		return i
 	}
@@ -277,18 +277,18 @@ func (m *Monitor) Judge(state isa88.State) Verdict {
 
 // enter begins the conditions that apply in a new state.
 func (m *Monitor) enter(state isa88.State, now time.Time) {
-	former := m.state
+	previous := m.state
 	m.state = state
-	if state == former {
+	if state == previous {
 		return
 	}
 	defer m.Changes.Notify()
 	m.completed = ""
-	if isa88.Holdable(state) && !isa88.Holdable(former) {
+	if isa88.Holdable(state) && !isa88.Holdable(previous) {
 		m.startedAt = now
 	}
 	for _, i := range m.interlocks {
-		if i.armed(state) != i.armed(former) {
+		if i.armed(state) != i.armed(previous) {
 			i.restart(now)
 			i.badSince = time.Time{}
 			i.trip = nil
@@ -298,7 +298,7 @@ func (m *Monitor) enter(state isa88.State, now time.Time) {
 		// The time of a hold or a start does not count.
 		m.completion.restart(now)
 	}
-	if isa88.Holds(state) != isa88.Holds(former) {
+	if isa88.Holds(state) != isa88.Holds(previous) {
 		for _, w := range m.safeWhen {
 			w.restart(now)
 		}

@@ -13,7 +13,7 @@ type Step struct {
 	met     chan struct{}
 }
 
-// BeginStep follows a condition from now on, instead of that of the former step.
+// BeginStep follows a condition from now on, instead of that of the previous step.
 func (m *Monitor) BeginStep(condition *v1alpha1.TagCondition) *Step {
 	m.mu.Lock()
 	defer m.mu.Unlock()

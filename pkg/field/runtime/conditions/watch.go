@@ -47,7 +47,7 @@ type watch struct {
 	readAt   time.Time
 	unusable bool
 	// since is the start of the delay, or zero: the first reading from which the comparison has been true, or the value has not changed.
-	// Gaps move it forward, and the delay of a former runtime moves it back.
+	// Gaps move it forward, and the delay of a previous runtime moves it back.
 	since time.Time
 	// wasFalse is true if a reading has shown that the comparison is false, or that the value has changed.
 	wasFalse bool
@@ -56,8 +56,8 @@ type watch struct {
 	// requestedAt is the time of the last extra reading. requests counts them.
 	requestedAt time.Time
 	requests    int
-	// former is the delay of a former runtime until the next usable reading, or nil. continued is true after that reading.
-	former    *formerDelay
+	// previous is the delay of a previous runtime until the next usable reading, or nil. continued is true after that reading.
+	previous  *previousDelay
 	continued bool
 }
 
@@ -107,7 +107,7 @@ func (w *watch) record(r values.Reading) bool {
 	w.wasFalse = w.wasFalse || !matches || changed
 	w.value = r.Value
 	w.readAt = r.At
-	w.continueFormer()
+	w.continuePrevious()
 	return true
 }
 
@@ -125,7 +125,7 @@ func (w *watch) confirms(r values.Reading) bool {
 // interrupt begins the delay again, because the value is not observed.
 func (w *watch) interrupt() {
 	w.since = time.Time{}
-	w.former = nil
+	w.previous = nil
 }
 
 // met reports whether the comparison has been true for its delay.
@@ -143,8 +143,8 @@ func (w *watch) due(retry time.Duration) time.Time {
 	switch {
 	case !w.value.Exists():
 		due = w.began
-	case w.former != nil:
-		due = w.former.receivedAt
+	case w.previous != nil:
+		due = w.previous.receivedAt
 	case w.condition.UnchangedFor != nil && !w.since.IsZero() && !w.unusable:
 		return w.nextSample()
 	case !w.since.IsZero() && !w.met():

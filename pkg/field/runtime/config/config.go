@@ -1,4 +1,4 @@
-// Package config reads the config file of a Unit's runtime: its modules, its tags and its hold plan (P-14, S-16).
+// Package config reads the config file of a Unit's runtime: its IOModules, its tags and its hold plan (P-14, S-16).
 package config
 
 import (
@@ -69,21 +69,21 @@ func (c *Config) DescribeStep(step *v1alpha1.Step) string {
 	return labeled.Describe()
 }
 
-// CheckReplaces returns an error if c is not understood, or if it still declares an output of former but cannot write it.
-func (c *Config) CheckReplaces(former *Config) error {
+// CheckReplaces returns an error if c is not understood, or if it still declares an output of previous but cannot write it.
+func (c *Config) CheckReplaces(previous *Config) error {
 	if c.NotUnderstood != nil {
 		return c.NotUnderstood
 	}
 	for _, t := range c.Outputs {
-		old := former.Tag(t.TagKey)
-		if old != nil && old.HoldValue != nil && former.problemOf(old) == "" && c.problemOf(t) != "" {
+		old := previous.Tag(t.TagKey)
+		if old != nil && old.HoldValue != nil && previous.problemOf(old) == "" && c.problemOf(t) != "" {
 			return fmt.Errorf("tag %s: %s", t.Path(), c.problemOf(t))
 		}
 	}
 	return nil
 }
 
-// problemOf returns why a tag or its module cannot be used, or "".
+// problemOf returns why a tag or its IOModule cannot be used, or "".
 func (c *Config) problemOf(t *Tag) string {
 	if err := c.Module(t.IOModule).Err; err != nil {
 		return driver.CauseOf(err)
@@ -91,7 +91,7 @@ func (c *Config) problemOf(t *Tag) string {
 	return t.Problem
 }
 
-// Module returns a module. If it does not exist, its Err is set.
+// Module returns a device. If it does not exist, its Err is set.
 func (c *Config) Module(name string) Module {
 	m, exists := c.Modules[name]
 	if !exists {
@@ -103,9 +103,9 @@ func (c *Config) Module(name string) Module {
 // Module is a device.
 type Module struct {
 	device.Module
-	// Shared modules are used through their probe, because the device accepts fewer connections than it has clients.
+	// Shared IOModules are used through their probe, because the device accepts fewer connections than it has clients.
 	Shared bool
-	// Probe is the host:port of the module's probe, or empty if it is not known.
+	// Probe is the host:port of the IOModule's probe, or empty if it is not known.
 	Probe string
 }
 
@@ -124,7 +124,8 @@ func (m Module) SameWrites(o Module) bool {
 	return probeapi.DeviceOf(&m.Spec) == probeapi.DeviceOf(&o.Spec)
 }
 
-// OtherPath returns the entry for the other path to the device: the runtime's own connection for a shared module, the probe for all others.
+// OtherPath returns the entry for the other path to the device: the runtime's own connection for a shared IOModule, the probe for all
+// others.
 func (m Module) OtherPath() (other Module, exists bool) {
 	exists = m.Shared || m.Probe != ""
 	m.Shared = !m.Shared
@@ -158,7 +159,7 @@ func Matching(tags []*Tag, patterns []string) []*Tag {
 	return matching
 }
 
-// ByModule groups tags by the name of their module. See GroupBy.
+// ByModule groups tags by the name of their IOModule. See GroupBy.
 func ByModule(tags []*Tag) map[string][]*Tag {
 	return GroupBy(tags, func(t *Tag) string { return t.IOModule })
 }

@@ -34,9 +34,9 @@ var errUnnamed = errors.New("an entry has no name")
 // of one entry is in its Module or Tag.
 func Parse(data []byte) (*Config, error) { return ParseNext(&Config{}, data) }
 
-// ParseNext is Parse for the file that follows a former config. Both configs share the unchanged tags of tagsFrom, so that a runtime does
+// ParseNext is Parse for the file that follows a previous config. Both configs share the unchanged tags of tagsFrom, so that a runtime does
 // not have them twice. Tags that can be written are never shared.
-func ParseNext(former *Config, data []byte) (*Config, error) {
+func ParseNext(previous *Config, data []byte) (*Config, error) {
 	text, err := unpack(data)
 	if err != nil {
 		return nil, fmt.Errorf("config file: %w", err)
@@ -53,7 +53,7 @@ func ParseNext(former *Config, data []byte) (*Config, error) {
 	}
 	sum := sha256.Sum256(data)
 	c := &Config{File: data, Hash: hex.EncodeToString(sum[:]), Unit: *file.Unit, Modules: map[string]Module{}}
-	c.Tags = make([]*Tag, 0, len(former.Tags))
+	c.Tags = make([]*Tag, 0, len(previous.Tags))
 	c.noteUnknown("config file", errors.Join(unknown...))
 	c.addModules(file.Modules, file.Profiles)
 	channels := c.channels()
@@ -63,7 +63,7 @@ func ParseNext(former *Config, data []byte) (*Config, error) {
 	c.References = c.Logic.References()
 	planned := effective.Config{Logic: c.Logic}
 	planned.Tags = c.addTags(file.Tags, channels)
-	planned.Sources = c.addSources(file.TagsFrom, channels, former)
+	planned.Sources = c.addSources(file.TagsFrom, channels, previous)
 	c.HoldPlan = planned.HoldPlan(c.specOf).Digest
 	c.placeTags()
 	c.Published, c.Unpublished = selectTags(c.Tags, c.Unit.Metrics)
@@ -121,7 +121,7 @@ func (c *Config) addModules(entries []json.RawMessage, encoded configfile.Profil
 	}
 }
 
-// channels returns the channels of each module. Modules with one profile share them.
+// channels returns the channels of each IOModule. IOModules with one profile share them.
 func (c *Config) channels() map[string]effective.Channels {
 	channels := make(map[string]effective.Channels, len(c.Modules))
 	distinct := map[effective.ChannelsKey]effective.Channels{}
@@ -135,7 +135,7 @@ func (c *Config) channels() map[string]effective.Channels {
 	return channels
 }
 
-// specOf returns the specification of a module that can be used, or nil.
+// specOf returns the specification of an IOModule that can be used, or nil.
 func (c *Config) specOf(module string) *v1alpha1.IOModuleSpec {
 	if m := c.Module(module); m.Err == nil {
 		return &m.Spec
@@ -178,7 +178,7 @@ func (c *Config) addTags(entries []json.RawMessage, channels map[string]effectiv
 }
 
 // addSources adds the tags of tagsFrom, and returns its entries. It skips invalid ones, which only another version of the server can write.
-func (c *Config) addSources(raw []json.RawMessage, channels map[string]effective.Channels, former *Config) []effective.Source {
+func (c *Config) addSources(raw []json.RawMessage, channels map[string]effective.Channels, previous *Config) []effective.Source {
 	explicit := make([]runtimeapi.TagKey, len(c.Tags))
 	for i, t := range c.Tags {
 		explicit[i] = t.TagKey
@@ -204,7 +204,7 @@ func (c *Config) addSources(raw []json.RawMessage, channels map[string]effective
 	shared := map[origin]*settings{}
 	for entry := range effective.TagsOf(sources, explicit, func(module string) effective.Channels { return channels[module] }) {
 		from := origin{keys[entry.IOModule], entry.Channel, ptr.Deref(entry.Period, metav1.Duration{}).Duration}
-		old := former.Tag(entry.TagKey)
+		old := previous.Tag(entry.TagKey)
 		if shared[from] == nil {
 			shared[from] = settingsOf(entry, channels, old)
 		}
@@ -226,7 +226,7 @@ func settingsOf(entry effective.Tag, channels map[string]effective.Channels, old
 	return t.settings
 }
 
-// placeTags sorts the tags, and sets their Index and their uses. It changes only copies, because a former config may share a tag.
+// placeTags sorts the tags, and sets their Index and their uses. It changes only copies, because a previous config may share a tag.
 func (c *Config) placeTags() {
 	compared := map[runtimeapi.TagKey]bool{}
 	written := map[runtimeapi.TagKey]bool{}

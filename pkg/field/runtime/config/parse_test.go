@@ -71,21 +71,21 @@ func fileOf(choices [8]int) []byte {
 }
 
 // Req: F-05, P-15
-func TestFormerConfigChangesNothingButMemory(t *testing.T) {
-	parse := func(former *Config, file []byte) *Config {
-		c, err := ParseNext(former, file)
+func TestPreviousConfigChangesNothingButMemory(t *testing.T) {
+	parse := func(previous *Config, file []byte) *Config {
+		c, err := ParseNext(previous, file)
 		require.NoError(t, err)
 		require.NoError(t, c.NotUnderstood)
 		return c
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	var choices [8]int
-	former := parse(&Config{}, fileOf(choices))
+	previous := parse(&Config{}, fileOf(choices))
 	for range 150 {
 		choices[random.IntN(len(choices))] = random.IntN(3)
-		next := parse(former, fileOf(choices))
+		next := parse(previous, fileOf(choices))
 		require.Equal(t, parse(&Config{}, next.File), next, "choices %v", choices)
-		require.Equal(t, parse(&Config{}, former.File), former, "choices %v have changed the former config", choices)
+		require.Equal(t, parse(&Config{}, previous.File), previous, "choices %v have changed the previous config", choices)
 		require.Same(t, next.Tag(next.Outputs[0].TagKey), next.Outputs[0])
 
 		again := parse(next, next.File)
@@ -93,7 +93,7 @@ func TestFormerConfigChangesNothingButMemory(t *testing.T) {
 			require.Same(t, tag, next.Tag(tag.TagKey), "two tags have one name")
 			require.Equal(t, !tag.Writable(), tag == again.Tags[i], "choices %v: sharing of %s", choices, tag.Path())
 		}
-		former = next
+		previous = next
 	}
 }
 

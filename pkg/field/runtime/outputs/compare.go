@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// settleTime is how long after a write a device may still show the former value. A PLC shows a new one after its next scan.
+	// settleTime is how long after a write a device may still show the previous value. A PLC shows a new one after its next scan.
 	settleTime = time.Second
 	// retryDelay is the time until a write that got no response is repeated. It grows to maxRetryDelay.
 	retryDelay    = time.Second

@@ -21,7 +21,7 @@ type savedDelays struct {
 
 func (f *StateFile) delayPath() string { return f.path + ".delays" }
 
-// loadDelays continues the delays of the former program in this pod, if there are any.
+// loadDelays continues the delays of the previous program in this pod, if there are any.
 func (o *Outputs) loadDelays() {
 	var saved savedDelays
 	data, err := os.ReadFile(o.options.State.delayPath())
@@ -29,7 +29,7 @@ func (o *Outputs) loadDelays() {
 		return
 	}
 	if age := o.options.Clock.Since(saved.At); age >= 0 {
-		o.options.Conditions.Continue(runtimeapi.FormerDelays{Age: age, Delays: saved.Delays})
+		o.options.Conditions.Continue(runtimeapi.PreviousDelays{Age: age, Delays: saved.Delays})
 	}
 }
 

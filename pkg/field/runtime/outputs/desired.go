@@ -37,14 +37,14 @@ func (g *Gate) accept(desired runtimeapi.DesiredState) *wire.Error {
 		g.takeOver(desired, previous)
 	}
 	// The desired state is only stored if it changes, and these fields change often.
-	desired.Handover = false
+	desired.Switchover = false
 	desired.Heard = 0
 	desired.Delays = ""
 	if hasWatched := previous.fresh && !previous.desired.Unwatched; hasWatched {
 		desired.Unwatched = false
 	}
-	if desired.StandsDown(g.options.PodUID, previous.desired) {
-		g.standDown(desired.ActiveRuntime)
+	if desired.StepsDown(g.options.PodUID, previous.desired) {
+		g.stepDown(desired.ActiveRuntime)
 	}
 	if desired.ActiveRuntime == g.options.PodUID && isa88.Holdable(desired.State) {
 		g.setpoints.expect(desired, previous.stepsOf(desired.Started), g.options.Clock.Now())
@@ -70,16 +70,16 @@ func (g *Gate) accept(desired runtimeapi.DesiredState) *wire.Error {
 	return nil
 }
 
-// takeOver continues the work of the former runtime, with the first desired state that names this pod.
+// takeOver continues the work of the previous runtime, with the first desired state that names this pod.
 func (g *Gate) takeOver(desired runtimeapi.DesiredState, previous controlMode) {
-	var former runtimeapi.FormerDelays
-	if json.Unmarshal([]byte(desired.Delays), &former) == nil {
-		g.options.Conditions.Continue(former)
+	var delays runtimeapi.PreviousDelays
+	if json.Unmarshal([]byte(desired.Delays), &delays) == nil {
+		g.options.Conditions.Continue(delays)
 	}
 	// A program without an earlier desired state may have restarted in the sequence.
-	if desired.Handover && previous.fresh {
-		g.update(func(m *controlMode) { m.handedOver = true })
-		g.setpoints.recordHandover(g.options.Clock.Now())
+	if desired.Switchover && previous.fresh {
+		g.update(func(m *controlMode) { m.switchedOver = true })
+		g.setpoints.recordSwitchover(g.options.Clock.Now())
 	}
 	beforeFirstValue := desired.State == isa88.Starting && desired.Started != v1alpha1.SequenceStart
 	if isa88.Holdable(desired.State) && !beforeFirstValue {
@@ -169,15 +169,15 @@ func (g *Gate) commit(s State, fresh bool) {
 	}
 }
 
-// SetUnit sets the Unit of a new config file. The runtime stands down if the file names another active runtime: the kubelet updates the
+// SetUnit sets the Unit of a new config file. The runtime steps down if the file names another active runtime: the kubelet updates the
 // file even if the server cannot reach this pod. It forgets the desired state of a deleted Unit with the same name.
 func (g *Gate) SetUnit(unit configfile.Unit) {
 	g.mu.Lock()
-	former := g.unit.ActiveRuntime
+	previous := g.unit.ActiveRuntime
 	g.unit = unit
 	g.mu.Unlock()
-	if self := g.options.PodUID; self != "" && former == self && unit.ActiveRuntime != "" && unit.ActiveRuntime != self {
-		g.standDown(unit.ActiveRuntime)
+	if self := g.options.PodUID; self != "" && previous == self && unit.ActiveRuntime != "" && unit.ActiveRuntime != self {
+		g.stepDown(unit.ActiveRuntime)
 	}
 
 	g.desiredMu.Lock()
@@ -189,8 +189,8 @@ func (g *Gate) SetUnit(unit configfile.Unit) {
 	}
 }
 
-// standDown forbids all writes until the program ends.
-func (g *Gate) standDown(activeRuntime string) {
-	g.options.Log.Info("Another runtime takes over; this one stands down", "pod", g.options.PodUID, "activeRuntime", activeRuntime)
-	g.update(func(m *controlMode) { m.stoodDown = true })
+// stepDown forbids all writes until the program ends.
+func (g *Gate) stepDown(activeRuntime string) {
+	g.options.Log.Info("Another runtime takes over; this one steps down", "pod", g.options.PodUID, "activeRuntime", activeRuntime)
+	g.update(func(m *controlMode) { m.steppedDown = true })
 }

@@ -52,8 +52,8 @@ type controlMode struct {
 	skipped map[runtimeapi.TagKey]bool
 	// stored is true if the state file has the desired state and the latch.
 	stored bool
-	// stoodDown is true if another pod has the active runtime. This one writes nothing until its program ends.
-	stoodDown bool
+	// steppedDown is true if another pod has the active runtime. This one writes nothing until its program ends.
+	steppedDown bool
 	// lastContact is the time of the last desired state. endRequested is when the program was asked to end, or zero.
 	lastContact, endRequested time.Time
 	// config is nil before the first one. judged is the config that verdict is about.
@@ -70,7 +70,7 @@ func (m controlMode) names(pod string) bool {
 }
 
 // isActiveRuntime reports whether a pod is in charge, as far as it knows.
-func (m controlMode) isActiveRuntime(pod string) bool { return m.names(pod) && !m.stoodDown }
+func (m controlMode) isActiveRuntime(pod string) bool { return m.names(pod) && !m.steppedDown }
 
 // Gate decides what may be written, from the desired state from the server and the runtime's own hold.
 type Gate struct {
@@ -128,7 +128,7 @@ func (g *Gate) controlMode() controlMode {
 	return g.current
 }
 
-// update changes the control mode. If that changes what may be written, it begins an epoch and cancels the writes of the former one.
+// update changes the control mode. If that changes what may be written, it begins an epoch and cancels the writes of the previous one.
 func (g *Gate) update(change func(*controlMode)) {
 	defer g.options.Changes.Notify()
 	defer g.controlModes.Notify()
@@ -141,7 +141,7 @@ func (g *Gate) update(change func(*controlMode)) {
 	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
 	m.skipped = desired.SkippedTags()
 	g.options.SetRunning(desired.State == isa88.Running)
-	if m.epoch != nil && m.goal.EndsWithHoldValues() && !before.goal.EndsWithHoldValues() && !m.stoodDown {
+	if m.epoch != nil && m.goal.EndsWithHoldValues() && !before.goal.EndsWithHoldValues() && !m.steppedDown {
 		g.options.Store.RememberBeforeHold()
 		g.setpoints.forget()
 	}
@@ -158,12 +158,12 @@ func (g *Gate) update(change func(*controlMode)) {
 // renewEpoch begins an epoch unless the current one has the policy. It reports whether it did.
 func (m *controlMode) renewEpoch(policy writePolicy, revision int64) bool {
 	next := &epoch{writePolicy: policy, revision: revision}
-	if former := m.epoch; former != nil {
-		if next.writePolicy == former.writePolicy {
+	if previous := m.epoch; previous != nil {
+		if next.writePolicy == previous.writePolicy {
 			return false
 		}
-		former.cancel()
-		next.number = former.number + 1
+		previous.cancel()
+		next.number = previous.number + 1
 	}
 	next.ctx, next.cancel = context.WithCancel(context.Background())
 	m.epoch = next
@@ -178,7 +178,7 @@ func (g *Gate) schedule(before controlMode, m *controlMode) {
 func (g *Gate) admit(e *epoch, needsContact bool) (done func(), ok bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	contactLost := needsContact && g.options.Clock.Since(g.current.lastContact) > runtimeapi.Contact
+	contactLost := needsContact && g.options.Clock.Since(g.current.lastContact) > runtimeapi.Lease
 	if g.current.epoch != e || contactLost {
 		return nil, false
 	}
@@ -229,8 +229,8 @@ func (g *Gate) State() isa88.State {
 // IsActiveRuntime reports whether the current desired state names this pod as the active runtime.
 func (g *Gate) IsActiveRuntime() bool { return g.controlMode().names(g.options.PodUID) }
 
-// StoodDown reports whether another runtime has taken over.
-func (g *Gate) StoodDown() bool { return g.controlMode().stoodDown }
+// SteppedDown reports whether another runtime has taken over.
+func (g *Gate) SteppedDown() bool { return g.controlMode().steppedDown }
 
 // Uptime returns the time since the program started.
 func (g *Gate) Uptime() time.Duration { return g.options.Clock.Since(g.started) }
@@ -264,7 +264,7 @@ func (g *Gate) standing() Standing {
 	s := Standing{
 		State:           m.desired.State,
 		Latched:         m.latch.Holds(),
-		InContact:       m.fresh && g.options.Clock.Since(m.lastContact) <= runtimeapi.Contact,
+		InContact:       m.fresh && g.options.Clock.Since(m.lastContact) <= runtimeapi.Lease,
 		IsActiveRuntime: m.isActiveRuntime(g.options.PodUID),
 		Contested:       m.desired.Contested,
 		Cause:           m.desired.Cause,

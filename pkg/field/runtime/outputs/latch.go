@@ -50,7 +50,7 @@ func (g *Gate) nextLatch(m controlMode) *runtimeapi.Latch {
 		g.setpoints.observeFeedback(m.observedState(), g.options.Conditions.Feedback(), now)
 	}
 	quiet := inCharge && m.config != nil && latch == nil && m.latch == nil
-	sawBeginning := quiet && (verdict.Settled || m.handedOver || !isa88.Holdable(m.desired.State))
+	sawBeginning := quiet && (verdict.Settled || m.switchedOver || !isa88.Holdable(m.desired.State))
 	witness := m.witness || sawBeginning
 	if witness != m.witness || m.judged != m.config || !reflect.DeepEqual(verdict, m.verdict) {
 		// A verdict does not change what may be written, and must not wake the loops of all devices.
@@ -87,7 +87,7 @@ func (m controlMode) holdable() bool {
 // A program that was asked to end holds the Unit if it has no contact, or if no standby runtime takes over in time.
 func (m controlMode) causeOfLatch(verdict conditions.Verdict, failed []string, now time.Time) *runtimeapi.Latch {
 	first := slices.IndexFunc(verdict.Tripped, func(i v1alpha1.TrippedInterlock) bool { return !m.desired.Bypassed(i.Name, now) })
-	unsupervised := now.Sub(m.lastContact) > runtimeapi.Contact || m.endsFor(now) > runtimeapi.TakeoverLimit
+	unsupervised := now.Sub(m.lastContact) > runtimeapi.Lease || m.endsFor(now) > runtimeapi.SwitchoverLimit
 	switch {
 	case first >= 0:
 		return &runtimeapi.Latch{Interlock: &verdict.Tripped[first]}

@@ -62,12 +62,12 @@ type Outputs struct {
 	permissive atomic.Pointer[permissive]
 }
 
-// plan is a config, its devices, and a writer for each module with a tag that is written. It does not change.
+// plan is a config, its devices, and a writer for each IOModule with a tag that is written. It does not change.
 type plan struct {
 	config  *config.Config
 	devices map[string]*values.Device
 	writers map[string]*writer
-	// held are the modules with hold values.
+	// held are the devices with hold values.
 	held []string
 }
 
@@ -81,16 +81,16 @@ func New(options Options) *Outputs {
 	return o
 }
 
-// Apply replaces the hold plan. When it returns, nothing more is sent to former devices.
+// Apply replaces the hold plan. When it returns, nothing more is sent to previous devices.
 func (o *Outputs) Apply(set *values.Set) {
-	former := o.plan.Load()
+	previous := o.plan.Load()
 	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}}
 	held := config.ByModule(set.Config.Outputs)
 	next.held = slices.Collect(maps.Keys(held))
 	written := config.Filter(set.Config.Tags, func(t *config.Tag) bool { return t.Writable() || t.HoldValue != nil })
 	o.setpoints.apply(written, set.Devices, o.options.Clock.Now())
 	for name, tags := range config.ByModule(written) {
-		w := former.writers[name]
+		w := previous.writers[name]
 		if w == nil {
 			w = newWriter(o.Gate, o.stops)
 		}
@@ -100,7 +100,7 @@ func (o *Outputs) Apply(set *values.Set) {
 	o.plan.Store(next)
 	o.options.Conditions.Apply(set)
 	o.setConfig(set.Config)
-	for name, w := range former.writers {
+	for name, w := range previous.writers {
 		if next.writers[name] == nil {
 			w.stop()
 		}
@@ -146,7 +146,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 		Desired:         m.desired,
 		Latch:           m.latch,
 		HoldPlan:        p.config.HoldPlan,
-		StoodDown:       m.stoodDown && drained,
+		SteppedDown:     m.steppedDown && drained,
 		Overwritten:     o.setpoints.listOverwritten(),
 		IsActiveRuntime: m.fresh && m.names(o.options.PodUID),
 
@@ -171,7 +171,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	for _, name := range slices.Sorted(maps.Keys(p.writers)) {
 		p.writers[name].addTo(m, &reported)
 	}
-	if m.fresh && m.stored && drained && !m.stoodDown {
+	if m.fresh && m.stored && drained && !m.steppedDown {
 		wantsHold := isa88.Holds(m.desired.State)
 		waits := slices.ContainsFunc(reported.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable })
 		stopping := reported.Equipment != nil && reported.Equipment.State == runtimeapi.EquipmentPending
@@ -208,7 +208,7 @@ func (o *Outputs) Alarms() []runtimeapi.Alarm {
 // AwaitEnd returns when a program that was asked to end may end, at the latest after runtimeapi.EndLimit.
 // Outputs must not keep users' values when nothing supervises them any longer.
 // If the server is in contact, another runtime takes over, or the server requests a hold.
-// If neither happens within runtimeapi.TakeoverLimit, or there is no contact, the runtime holds the Unit.
+// If neither happens within runtimeapi.SwitchoverLimit, or there is no contact, the runtime holds the Unit.
 func (o *Outputs) AwaitEnd(ctx context.Context) {
 	o.requestEnd()
 	if !o.await(ctx, runtimeapi.EndLimit, o.mayEnd) && ctx.Err() == nil {

@@ -16,7 +16,7 @@ const (
 )
 
 // paths has the results of the attempts to reach a device during a hold. A device has a usual path, and may have another one: the runtime's
-// own connection for a shared module, and the probe for all others.
+// own connection for a shared IOModule, and the probe for all others.
 type paths struct {
 	// triedAt is the end of the last attempt. failures counts the attempts in a row in which all paths failed.
 	triedAt  time.Time

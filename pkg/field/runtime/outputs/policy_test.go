@@ -75,8 +75,8 @@ func TestRefreshPolicyInEachState(t *testing.T) {
 			}{
 				"in charge":       {func(*controlMode) {}, usual},
 				"another runtime": {func(m *controlMode) { m.desired.ActiveRuntime = "other" }, refreshNothing},
-				"stood down":      {func(m *controlMode) { m.stoodDown = true }, refreshNothing},
-				"cut off":         {func(m *controlMode) { m.lastContact = now.Add(-runtimeapi.Contact - 1) }, onlyHoldValues},
+				"stepped down":    {func(m *controlMode) { m.steppedDown = true }, refreshNothing},
+				"cut off":         {func(m *controlMode) { m.lastContact = now.Add(-runtimeapi.Lease - 1) }, onlyHoldValues},
 				"restarted":       {func(m *controlMode) { m.fresh = false }, onlyHoldValues},
 				"contested":       {func(m *controlMode) { m.desired.Contested = true }, onlyHoldValues},
 				"newer server":    {func(m *controlMode) { m.desired.Partial = true }, onlyHoldValues},

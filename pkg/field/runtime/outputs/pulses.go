@@ -48,7 +48,7 @@ func (s *stops) recordPulse(m controlMode, remaining []v1alpha1.Step, result wri
 	}
 }
 
-// assumePulses assumes that a former runtime has begun each pulse. The caller holds the lock.
+// assumePulses assumes that a previous runtime has begun each pulse. The caller holds the lock.
 func (s *stops) assumePulses(m controlMode, p *plan) {
 	for _, name := range v1alpha1.SequenceNames() {
 		steps := p.config.Logic.Sequences.Steps(name)

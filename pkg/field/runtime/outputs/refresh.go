@@ -271,7 +271,7 @@ func (s *setpoints) recordLastValue(t *config.Tag, to target, kind string, writt
 	}
 }
 
-// inheritLastValues sets the values that a former runtime has probably refreshed.
+// inheritLastValues sets the values that a previous runtime has probably refreshed.
 func (s *setpoints) inheritLastValues(writes map[runtimeapi.TagKey]*inheritedWrite, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

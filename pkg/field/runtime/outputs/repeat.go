@@ -25,7 +25,7 @@ func (o *Outputs) sendDueCommands(ctx context.Context, m controlMode) time.Durat
 	return tick
 }
 
-// repeat makes one repetition for the modules in due. After a failed command, its device gets no later one. A later command may depend on
+// repeat makes one repetition for the devices in due. After a failed command, its device gets no later one. A later command may depend on
 // it, as a strobe depends on its code.
 func (o *Outputs) repeat(ctx context.Context, m controlMode, r *round, due map[string]int) {
 	first := slices.Min(slices.Collect(maps.Values(due)))

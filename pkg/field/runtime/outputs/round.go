@@ -17,7 +17,7 @@ func stopSequence(goal v1alpha1.SequenceName) v1alpha1.SequenceName {
 	return goal
 }
 
-// commandedModules returns, for each step, the module that gets a command from it, or "".
+// commandedModules returns, for each step, the device that gets a command from it, or "".
 func commandedModules(c *config.Config, steps []v1alpha1.Step) []string {
 	modules := make([]string, len(steps))
 	for i, step := range steps {
@@ -42,7 +42,7 @@ type stopPlan struct {
 	steps []v1alpha1.Step
 	// modules and addresses have, for each step, where its command goes, or "".
 	modules, addresses []string
-	// skipped are the modules that get no commands, because one of their outputs belongs to another Unit.
+	// skipped are the IOModules that get no commands, because one of their outputs belongs to another Unit.
 	skipped []string
 }
 
@@ -78,7 +78,7 @@ func (p stopPlan) equal(other stopPlan) bool {
 	return sameTargets && slices.Equal(p.skipped, other.skipped) && slices.EqualFunc(p.steps, other.steps, sameStep)
 }
 
-// cutsPulse reports whether a pulse of a module has begun before the step with an index, and has not ended.
+// cutsPulse reports whether a pulse of a device has begun before the step with an index, and has not ended.
 func (p stopPlan) cutsPulse(module string, index int) bool {
 	for i := range index {
 		if p.modules[i] == module && pulseOf(p.steps[i:]) != nil && pulseOf(p.steps[i:index]) == nil {
@@ -95,13 +95,13 @@ type round struct {
 	// command and revision are from the desired state that began the round.
 	command  string
 	revision int64
-	// deliveries has the commanded devices by the name of their module.
+	// deliveries has the commanded devices by the name of their IOModule.
 	deliveries map[string]*delivery
 
 	// since is when the time to stop began. late is true if that time was over before this runtime took over. A command clears it.
 	since time.Time
 	late  bool
-	// continued is true if since is that of the former round. Users who repeat a command must not postpone the alarm.
+	// continued is true if since is that of the previous round. Users who repeat a command must not postpone the alarm.
 	continued bool
 	// wroteAt is the time of the last command. Earlier readings do not show its effect.
 	wroteAt time.Time
@@ -136,9 +136,9 @@ func (r *round) edited(p stopPlan, now time.Time) *round {
 			continue
 		}
 		d := &delivery{recovered: now}
-		if former := r.deliveries[module]; former != nil {
-			d.owed = former.owed
-			d.needed = former.needed
+		if previous := r.deliveries[module]; previous != nil {
+			d.owed = previous.owed
+			d.needed = previous.needed
 		}
 		next.deliveries[module] = d
 	}

@@ -14,7 +14,7 @@ import (
 
 // Why a runtime does not execute a sequence.
 const (
-	refusalInherited = "a former runtime may have begun it"
+	refusalInherited = "a previous runtime may have begun it"
 	refusalExpired   = "it did not begin within 10s of the command"
 )
 
@@ -33,8 +33,8 @@ type sequencing struct {
 	execution *execution
 	// witness is true once this program, as the active runtime, has seen that nothing holds or completes the Unit. So a later cause is new.
 	witness bool
-	// handedOver is true if this program became the active runtime by a planned move.
-	handedOver bool
+	// switchedOver is true if this program became the active runtime by a planned move.
+	switchedOver bool
 }
 
 // execution is a sequence and its progress. It is replaced but never changed.
@@ -94,7 +94,7 @@ func goalOf(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) (goal v1a
 	}
 }
 
-// schedule ends and begins sequences after a change of the control mode. overwritten is true if a former runtime seems to have held the
+// schedule ends and begins sequences after a change of the control mode. overwritten is true if a previous runtime seems to have held the
 // Unit.
 func (m *controlMode) schedule(before controlMode, pod string, overwritten bool, now time.Time) {
 	goal, byLatch := goalOf(m.desired, m.latch)
@@ -145,7 +145,7 @@ func (m *controlMode) begin(steps []v1alpha1.Step, now time.Time) {
 
 // refusalAfter returns why this runtime must not execute the sequence of a new goal, or "".
 func (m *controlMode) refusalAfter(before controlMode, pod string, byLatch, overwritten bool, now time.Time) string {
-	wasActiveRuntime := m.handedOver || (before.fresh && before.names(pod))
+	wasActiveRuntime := m.switchedOver || (before.fresh && before.names(pod))
 	// Only a runtime completes a run. So the desired state Completing is the work of another one.
 	sawBegin := wasActiveRuntime && m.goal != v1alpha1.SequenceComplete
 	if byLatch {
@@ -159,7 +159,7 @@ func (m *controlMode) refusalAfter(before controlMode, pod string, byLatch, over
 		return refusalInherited
 	case m.goal.EndsWithHoldValues():
 		return ""
-	case m.desired.Steps == runtimeapi.StepsExpired, now.Sub(m.lastContact) > runtimeapi.Contact:
+	case m.desired.Steps == runtimeapi.StepsExpired, now.Sub(m.lastContact) > runtimeapi.Lease:
 		// A desired state that was delayed on its way cannot show that it has expired.
 		return refusalExpired
 	default:
@@ -178,7 +178,7 @@ func (m *controlMode) arrivedLate() bool {
 // policy returns what may be written.
 func (m *controlMode) policy(pod string) writePolicy {
 	switch {
-	case m.stoodDown:
+	case m.steppedDown:
 		return writePolicy{}
 	case m.executes():
 		return writePolicy{allowSteps, m.execution.goalNumber}

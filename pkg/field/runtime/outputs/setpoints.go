@@ -28,17 +28,17 @@ const (
 // setpoints compares outputs with the values of users while the Unit does not hold, and knows their last values. It never writes.
 //
 // It also notices hold values from a replaced runtime that is cut off from the server. When this runtime takes over, it compares the first
-// readings with what users wrote last. While the former runtime may still run, it checks each change.
+// readings with what users wrote last. While the previous runtime may still run, it checks each change.
 type setpoints struct {
 	mu    sync.Mutex
 	byKey map[runtimeapi.TagKey]*setpoint
 	// doubled and commanded are from the last desired state. doubtful is true if a desired state since the last hold was Doubtful.
 	doubled, doubtful bool
 	commanded         string
-	// doubledUntil is the time at which devices show the last writes of a former runtime that has stood down or ended.
+	// doubledUntil is the time at which devices show the last writes of a previous runtime that has stepped down or ended.
 	doubledUntil time.Time
-	// handedOverAt is when this runtime became the active runtime by a planned move, or zero.
-	handedOverAt time.Time
+	// switchedOverAt is when this runtime became the active runtime by a planned move, or zero.
+	switchedOverAt time.Time
 	// overwritten are tags that have their hold value without a write by this runtime.
 	overwritten []runtimeapi.TagKey
 	// looked is true once this runtime has checked safeWhen as the active runtime. ran is true if safeWhen was then false in Running.
@@ -78,7 +78,7 @@ func (p *setpoint) isFor(t *config.Tag, d *values.Device) bool {
 	return p.tag.SameValue(t) && p.tag.Access == t.Access && p.device.SameSource(d)
 }
 
-// inheritedWrite is a value that a former runtime wrote, for a user or for a step.
+// inheritedWrite is a value that a previous runtime wrote, for a user or for a step.
 type inheritedWrite struct {
 	value  string
 	byStep bool
@@ -136,14 +136,14 @@ func (s *setpoints) recordAccepted(t *config.Tag, raw any, now time.Time) {
 	}
 }
 
-// recordHandover records that the former runtime may have written values until now. Earlier readings do not show them.
-func (s *setpoints) recordHandover(now time.Time) {
+// recordSwitchover records that the previous runtime may have written values until now. Earlier readings do not show them.
+func (s *setpoints) recordSwitchover(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.handedOverAt = now
+	s.switchedOverAt = now
 }
 
-// expect takes what users wrote through former runtimes from a desired state. started are the steps with which the Unit became Running.
+// expect takes what users wrote through previous runtimes from a desired state. started are the steps with which the Unit became Running.
 func (s *setpoints) expect(desired runtimeapi.DesiredState, started []v1alpha1.Step, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -200,7 +200,7 @@ func (s *setpoints) observe(readings []values.Reading) {
 	}
 }
 
-// observeFeedback notices the stop commands of a former runtime: safeWhen becomes true in Running, or is true at the takeover.
+// observeFeedback notices the stop commands of a previous runtime: safeWhen becomes true in Running, or is true at the failover.
 func (s *setpoints) observeFeedback(state isa88.State, feedback []conditions.Feedback, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -212,12 +212,12 @@ func (s *setpoints) observeFeedback(state isa88.State, feedback []conditions.Fee
 	case len(feedback) == 0 || !summarize(feedback).met:
 		return
 	default:
-		formerLives := s.doubled || now.Before(s.doubledUntil)
-		// After a planned move, the former runtime has already looked.
-		atTakeover := !s.looked && s.handedOverAt.IsZero()
-		whileRunning := s.ran && formerLives
-		beforeTakeover := atTakeover && (formerLives || s.doubtful)
-		if whileRunning || beforeTakeover {
+		previousLives := s.doubled || now.Before(s.doubledUntil)
+		// After a planned move, the previous runtime has already looked.
+		atFailover := !s.looked && s.switchedOverAt.IsZero()
+		whileRunning := s.ran && previousLives
+		beforeFailover := atFailover && (previousLives || s.doubtful)
+		if whileRunning || beforeFailover {
 			s.addOverwritten(feedback[0].Tag)
 		}
 		s.ran = false
@@ -239,7 +239,7 @@ func (p *setpoint) showsForeignHoldValue(r values.Reading) bool {
 
 // checkInherited compares the first value of a tag with the last value from users. The caller holds the lock.
 func (s *setpoints) checkInherited(p *setpoint) {
-	if p.inherited == nil || p.last == nil || p.lastAt.Before(s.handedOverAt) {
+	if p.inherited == nil || p.last == nil || p.lastAt.Before(s.switchedOverAt) {
 		return
 	}
 	inherited := p.inherited

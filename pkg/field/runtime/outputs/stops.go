@@ -35,7 +35,7 @@ type assessment struct {
 	equipment *runtimeapi.Equipment
 	alarm     *runtimeapi.Alarm
 	round     *round
-	// due has the index of the first step for each module whose commands are due.
+	// due has the index of the first step for each device whose commands are due.
 	due map[string]int
 	// readAfter is the time from which readings of safeWhen count.
 	readAfter time.Time
@@ -107,8 +107,8 @@ func (s *stops) pending() assessment {
 // follow begins a round for a new goal or a repeated command, and adapts it to an edit.
 func (s *stops) follow(m controlMode, p *plan, commands stopPlan) {
 	now := s.options.Clock.Now()
-	switch former := s.round; {
-	case former == nil || former.goalNumber != m.goalNumber:
+	switch previous := s.round; {
+	case previous == nil || previous.goalNumber != m.goalNumber:
 		s.begin(m, commands, now)
 		s.round.creditSequence(m, p.config, now)
 		s.round.late = m.arrivedLate()
@@ -121,15 +121,15 @@ func (s *stops) follow(m controlMode, p *plan, commands stopPlan) {
 				d.owed = false
 			}
 		}
-	case m.desired.Revision < former.revision:
-	case m.desired.Command != "" && m.desired.Command != former.command:
+	case m.desired.Revision < previous.revision:
+	case m.desired.Command != "" && m.desired.Command != previous.command:
 		s.begin(m, commands, now)
-		if former.safeSince.IsZero() && !former.failed {
-			s.round.since = former.since
+		if previous.safeSince.IsZero() && !previous.failed {
+			s.round.since = previous.since
 			s.round.continued = true
 		}
-	case !former.equal(commands):
-		s.round = former.edited(commands, now)
+	case !previous.equal(commands):
+		s.round = previous.edited(commands, now)
 	}
 }
 
@@ -216,7 +216,7 @@ func (r *round) undelivered(p *plan, met bool, feedback []conditions.Feedback) [
 	return failures
 }
 
-// moduleOf returns the name of the module of a condition's tag, or "".
+// moduleOf returns the name of the IOModule of a condition's tag, or "".
 func moduleOf(f conditions.Feedback) string {
 	if f.Device == nil {
 		return ""
@@ -281,7 +281,7 @@ func (s *stops) raiseAlarm(tag runtimeapi.TagKey, now time.Time) {
 	}
 }
 
-// hasFailed reports whether the equipment has failed to stop, and a module takes part in stopping it.
+// hasFailed reports whether the equipment has failed to stop, and a device takes part in stopping it.
 func (s *stops) hasFailed(module string, hasHoldValues bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -45,11 +45,11 @@ func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (r
 	for _, indices := range byModule {
 		done.Go(func() {
 			for _, i := range indices {
-				former := o.options.Store.Last(request.Writes[i].TagKey)
+				previous := o.options.Store.Last(request.Writes[i].TagKey)
 				result := p.writeUserValue(ctx, m.epoch, request.Writes[i])
 				results[i] = runtimeapi.WriteResult{
 					TagKey: request.Writes[i].TagKey, Done: result.response == accepted, Uncertain: result.uncertain(),
-					Reason: result.problem().reason, Message: result.problem().message, Former: former,
+					Reason: result.problem().reason, Message: result.problem().message, Previous: previous,
 				}
 			}
 		})
@@ -72,14 +72,14 @@ func (o *Outputs) checkWriteRequest(request runtimeapi.WriteRequest, m controlMo
 		return conflict("the runtime does not know yet whether the Unit is Running; try again")
 	case m.desired.State != isa88.Running && !(isa88.AcceptsParameters(m.desired.State) && o.onlyParameters(request.Writes)):
 		return conflict("the Unit is %s: values can be written only while it is Running, parameters also in Idle and Held", m.desired.State)
-	case m.stoodDown || m.desired.ActiveRuntime != o.options.PodUID:
+	case m.steppedDown || m.desired.ActiveRuntime != o.options.PodUID:
 		return conflict("another runtime of the Unit has taken over; try again")
 	case m.desired.Partial:
 		return conflict("the runtime is older than the server; try again when it has been replaced")
 	case m.desired.Contested:
 		return conflict("the Unit's previous runtime may still write; try again in 15 seconds")
-	case o.options.Clock.Since(m.lastContact) > runtimeapi.Contact:
-		return conflict("the runtime has had no contact with the server for %s", runtimeapi.Contact)
+	case o.options.Clock.Since(m.lastContact) > runtimeapi.Lease:
+		return conflict("the runtime has had no contact with the server for %s", runtimeapi.Lease)
 	case m.desired.State == isa88.Running && m.permission != allowUserValues:
 		return conflict("the Unit is just starting; try again")
 	case request.Revision != 0 && request.Revision < m.revision:

@@ -25,16 +25,17 @@ type watchdog struct {
 	silences int
 }
 
-// watchdogsOf returns the watchdogs among tags. Former ones go on counting, because the device must see a value that differs from the last.
-func watchdogsOf(tags []*config.Tag, former []*watchdog) []*watchdog {
+// watchdogsOf returns the watchdogs among tags. Previous ones go on counting, because the device must see a value that differs from the
+// last.
+func watchdogsOf(tags []*config.Tag, previous []*watchdog) []*watchdog {
 	var all []*watchdog
 	for _, t := range tags {
 		if !t.Watchdog {
 			continue
 		}
 		dog := &watchdog{}
-		if i := slices.IndexFunc(former, func(old *watchdog) bool { return old.tag.TagKey == t.TagKey }); i >= 0 {
-			dog = former[i]
+		if i := slices.IndexFunc(previous, func(old *watchdog) bool { return old.tag.TagKey == t.TagKey }); i >= 0 {
+			dog = previous[i]
 		}
 		dog.tag = t
 		dog.due = time.Time{}

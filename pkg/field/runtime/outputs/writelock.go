@@ -10,7 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 )
 
-// writeLock makes sure that a module's device gets one write at a time, in order.
+// writeLock makes sure that a device gets one write at a time, in order.
 type writeLock struct {
 	// token has one element while a write has the lock.
 	token chan struct{}

@@ -43,7 +43,7 @@ type output struct {
 	alarmSince time.Time
 }
 
-// writer has the outputs and watchdogs of one module. It outlives the module's connections.
+// writer has the outputs and watchdogs of one device. It outlives the device's connections.
 type writer struct {
 	gate    *Gate
 	stops   *stops
@@ -57,7 +57,7 @@ type writer struct {
 
 	mu     sync.Mutex
 	config *config.Config
-	// device is nil if the module cannot be used. unusable is the cause.
+	// device is nil if the IOModule cannot be used. unusable is the cause.
 	device   *values.Device
 	unusable error
 	// outputs are in the declared order.
@@ -96,12 +96,12 @@ func (w *writer) apply(set *values.Set, module string, tags, held []*config.Tag)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	former := w.byKey
+	previous := w.byKey
 	if !d.SameSource(w.device) {
-		former = nil
+		previous = nil
 		w.hold.paths = paths{}
 	}
-	otherWrites := former != nil && !d.Module().SameWrites(*w.device.Module())
+	otherWrites := previous != nil && !d.Module().SameWrites(*w.device.Module())
 	w.config = set.Config
 	w.device = d
 	w.unusable = set.Errors[module]
@@ -110,7 +110,7 @@ func (w *writer) apply(set *values.Set, module string, tags, held []*config.Tag)
 	w.outputs = nil
 	w.byKey = map[runtimeapi.TagKey]*output{}
 	for _, t := range held {
-		o := former[t.TagKey]
+		o := previous[t.TagKey]
 		unchanged := o != nil && o.tag.SameHold(t) && o.tag.Access == t.Access
 		if !unchanged || (otherWrites && o.dependsOnRequest()) {
 			o = &output{}
@@ -280,7 +280,7 @@ func (w *writer) recordReconnect(failedAt time.Time) {
 	}
 }
 
-// lost returns why no output of the module can be reached. The caller holds the lock.
+// lost returns why no output of the device can be reached. The caller holds the lock.
 func (w *writer) lost() outputProblem {
 	if w.device == nil {
 		return problemOf(w.unusable)
@@ -298,7 +298,7 @@ func (o *output) goesLast() bool { return o.disconnects > failureThreshold }
 
 func (o *output) writeOnce() bool { return o.tag.OnDifference != v1alpha1.DifferenceRewrite }
 
-// addTo adds the module's outputs and watchdogs to a reported state.
+// addTo adds the IOModule's outputs and watchdogs to a reported state.
 func (w *writer) addTo(m controlMode, reported *runtimeapi.ReportedState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

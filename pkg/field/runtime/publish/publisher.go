@@ -26,7 +26,7 @@ import (
 const (
 	// checkPeriod is how often the publisher checks the Unit and its link.
 	checkPeriod = 250 * time.Millisecond
-	// maxContest is the longest wait for a former runtime. If its node is lost, the contest can last until a user acts.
+	// maxContest is the longest wait for a previous runtime. If its node is lost, the contest can last until a user acts.
 	maxContest = 30 * time.Second
 )
 
@@ -37,7 +37,7 @@ type Unit struct {
 	Latched bool
 	// InContact is true while the desired state from the server is recent.
 	InContact bool
-	// IsActiveRuntime is true if this is the active runtime. Contested is true while the former one may still run.
+	// IsActiveRuntime is true if this is the active runtime. Contested is true while the previous one may still run.
 	IsActiveRuntime, Contested bool
 	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
 	SafeState string
@@ -178,7 +178,7 @@ type supervisor struct {
 	// link may be nil. stopping is true after its stop.
 	link     *link
 	stopping bool
-	// uncontestedAt is the last time at which this runtime did not wait for a former runtime.
+	// uncontestedAt is the last time at which this runtime did not wait for a previous runtime.
 	uncontestedAt time.Time
 
 	target    target
@@ -208,7 +208,7 @@ func (s *supervisor) updateLink(wanted target, u Unit) {
 	}
 }
 
-// takeDelay returns the time that the former runtime gets to send its queue.
+// takeDelay returns the time that the previous runtime gets to send its queue.
 func (p *Publisher) takeDelay() time.Duration {
 	p.observeMu.Lock()
 	defer p.observeMu.Unlock()

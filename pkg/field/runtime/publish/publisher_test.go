@@ -301,7 +301,7 @@ func TestEditsCauseOnlyNecessaryBirthsAndConnections(t *testing.T) {
 		assert.EqualValues(t, 1, s.recorder.counts().Discarded)
 		s.settings.Format = v1alpha1.PublishJSON
 		assert.Equal(t, []string{"NDEATH", "NDEATH", "state", "values", "values/pump", "history/pump"}, effect("pump/new", "pump/speed"),
-			"the former target must not get the new tag")
+			"the previous target must not get the new tag")
 		s.settings.Broker = ""
 		assert.Equal(t, []string{"state"}, effect("pump/speed"))
 		assert.Nil(t, s.Status())
@@ -332,7 +332,7 @@ func TestMessagesFitTheLimitsOfTheBroker(t *testing.T) {
 }
 
 // Req: R-02
-func TestHandoverHasOneSessionAndNoLoss(t *testing.T) {
+func TestSwitchoverHasOneSessionAndNoLoss(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start("pump/speed")
 		next := s.newNode()
@@ -395,7 +395,7 @@ func TestReplacedRuntimeRarelyReturnsIn311(t *testing.T) {
 }
 
 // Req: R-02
-func TestTakeoverFromLostRuntimeDoesNotWaitForever(t *testing.T) {
+func TestFailoverDoesNotWaitForever(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
 		s.start()
 		s.setUnit(func(u *Unit) { u.InContact = false })

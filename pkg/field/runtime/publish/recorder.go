@@ -51,7 +51,7 @@ type tracked struct {
 
 // view is what a consumer knows: a sample for each metric of a layout.
 type view struct {
-	// target is the consumer. After an edit of the target, the former one gets nothing more.
+	// target is the consumer. After an edit of the target, the previous one gets nothing more.
 	target target
 	*layout
 	samples     []queue.Sample
@@ -70,28 +70,28 @@ func (r *recorder) apply(s *Selection) {
 	// Only apply changes the layout, so it needs no lock to read it.
 	next := r.layout.with(s.tags)
 	latest := r.latest
-	var formerPlaces []int32
+	var previousPlaces []int32
 	if next != r.layout {
 		latest = make([]tracked, len(next.metrics))
-		formerPlaces = make([]int32, len(next.metrics))
+		previousPlaces = make([]int32, len(next.metrics))
 		for i, m := range next.metrics {
 			place, existed := r.layout.places[m.id]
 			if !existed {
 				place = -1
 				latest[i].Status = driver.StatusBadWaitingForInitialData
 			}
-			formerPlaces[i] = place
+			previousPlaces[i] = place
 		}
 	}
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for i, place := range formerPlaces {
+	for i, place := range previousPlaces {
 		if place >= 0 {
 			latest[i] = r.latest[place]
 		}
 	}
-	r.sourceTimes = r.sourceTimes.moved(s.target.includeSourceTime, len(latest), formerPlaces)
+	r.sourceTimes = r.sourceTimes.moved(s.target.includeSourceTime, len(latest), previousPlaces)
 	r.layout = next
 	r.latest = latest
 	r.target = s.target
@@ -105,7 +105,7 @@ func (r *recorder) apply(s *Selection) {
 	r.queue.SetLimit(s.queueSize)
 }
 
-// setDeadband publishes the change that a former deadband has held back.
+// setDeadband publishes the change that a previous deadband has held back.
 func (r *recorder) setDeadband(place int, deadband float64) {
 	t := &r.latest[place]
 	if t.deadband == deadband {
@@ -239,7 +239,7 @@ func numberOf(s *queue.Sample) (number float64, ok bool) {
 	}
 }
 
-// snapshot fills a view with all samples at the present time. The queued changes become the backlog. It fails for a former target.
+// snapshot fills a view with all samples at the present time. The queued changes become the backlog. It fails for a previous target.
 func (r *recorder) snapshot(v *view) (ok bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -290,7 +290,7 @@ func (r *recorder) outdated(v view) (otherLayout, gap bool) {
 	return v.layout != r.layout, r.queue.Gap()
 }
 
-// next returns the blocks to send to a consumer with a view. It returns none for a former target or layout.
+// next returns the blocks to send to a consumer with a view. It returns none for a previous target or layout.
 func (r *recorder) next(v view, replay bool) queue.Batch {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -120,7 +120,7 @@ type layout struct {
 	groups  []group
 	// places has the index in metrics by ID.
 	places map[uint32]int32
-	// lastID is the highest ID that this layout or a former one has used.
+	// lastID is the highest ID that this layout or a previous one has used.
 	lastID uint32
 }
 
@@ -176,20 +176,23 @@ func (l *layout) compare(m metric, t *config.Tag) int {
 
 // with returns the layout for some tags. That is l itself if they are the same for a consumer.
 func (l *layout) with(tags []*config.Tag) *layout {
-	former := l.metrics[firstTagPlace:]
-	if slices.EqualFunc(former, tags, func(m metric, t *config.Tag) bool { return l.compare(m, t) == 0 && m.declared == declaredType(t) }) {
+	previous := l.metrics[firstTagPlace:]
+	if slices.EqualFunc(previous, tags, func(m metric, t *config.Tag) bool {
+		return l.compare(m,
+			t) == 0 && m.declared == declaredType(t)
+	}) {
 		return l
 	}
 	next := unitLayout()
 	next.lastID = l.lastID
 	next.metrics = slices.Grow(next.metrics, len(tags))
 	for _, t := range tags {
-		for len(former) > 0 && l.compare(former[0], t) < 0 {
-			former = former[1:]
+		for len(previous) > 0 && l.compare(previous[0], t) < 0 {
+			previous = previous[1:]
 		}
 		m := metric{name: t.Name, declared: declaredType(t)}
-		if len(former) > 0 && l.compare(former[0], t) == 0 {
-			m.id = former[0].id
+		if len(previous) > 0 && l.compare(previous[0], t) == 0 {
+			m.id = previous[0].id
 		}
 		next.add(t.ControlModule, m)
 	}

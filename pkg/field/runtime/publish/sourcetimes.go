@@ -20,16 +20,16 @@ func (s sourceTimes) set(place int, time int64) {
 	}
 }
 
-// moved returns the times for a layout with count metrics. formerPlaces is nil for the same layout, and has -1 for a new metric.
-func (s sourceTimes) moved(wanted bool, count int, formerPlaces []int32) sourceTimes {
+// moved returns the times for a layout with count metrics. previousPlaces is nil for the same layout, and has -1 for a new metric.
+func (s sourceTimes) moved(wanted bool, count int, previousPlaces []int32) sourceTimes {
 	if !wanted {
 		return nil
 	}
-	if s != nil && formerPlaces == nil {
+	if s != nil && previousPlaces == nil {
 		return s
 	}
 	next := make(sourceTimes, count)
-	for i, place := range formerPlaces {
+	for i, place := range previousPlaces {
 		if place >= 0 {
 			next[i] = s.at(int(place))
 		}

@@ -86,13 +86,13 @@ func (f *sparkplug) receive(m mqtt.Message) error {
 			Online    *bool `json:"online"`
 			Timestamp int64 `json:"timestamp"`
 		}
-		// An older timestamp belongs to a former session of the host.
+		// An older timestamp belongs to a previous session of the host.
 		if json.Unmarshal(m.Payload, &state) != nil || state.Online == nil || state.Timestamp < f.hostTimestamp {
 			return nil
 		}
 		f.hostOnline = *state.Online
 		if f.hostOnline {
-			// A new session of the host knows no birth. Its former will may come late, or never.
+			// A new session of the host knows no birth. Its previous will may come late, or never.
 			f.rebirth = f.rebirth || state.Timestamp > f.hostTimestamp
 			f.hostTimestamp = state.Timestamp
 		} else if f.born {

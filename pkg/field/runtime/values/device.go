@@ -21,16 +21,16 @@ import (
 )
 
 const (
-	// unmeasuredLimit is how long a device may go unmeasured before it counts as lost. It equals the default time for which a module may be
-	// Unknown.
+	// unmeasuredLimit is how long a device may go unmeasured before it counts as lost. It equals the default time for which an IOModule may
+	// be Unknown.
 	unmeasuredLimit = time.Minute
 	// callGrace is how long after its deadline a driver may return. After that the result is unknown.
 	callGrace = 500 * time.Millisecond
-	// viaProbe is the value of ModuleConnection.Via for modules that are used through their probe.
+	// viaProbe is the value of ModuleConnection.Via for devices that are used through their probe.
 	viaProbe = "probe"
 )
 
-// Device is the open device of a module.
+// Device is the open device of an IOModule.
 type Device struct {
 	*device.Monitor
 	// Driver is the usual path to the device.
@@ -63,7 +63,7 @@ type settings struct {
 }
 
 // tagList describes the tags of a device. It is replaced when one of them changes. It does not have the tags themselves, because that would
-// keep those of a former config in memory.
+// keep those of a previous config in memory.
 type tagList struct {
 	batches *reading.Batches
 	// inConditions is true if a tag is in a condition.
@@ -80,26 +80,26 @@ func newDevice(o *Options, m config.Module, opened driver.Device, random *rand.R
 	return d
 }
 
-// inherit copies what is known of the same device with former settings. d is not in use yet.
-func (d *Device) inherit(former *Device) {
-	d.Inherit(former.Monitor)
-	d.needsSubscription.Store(former.needsSubscription.Load())
-	former.mu.Lock()
-	defer former.mu.Unlock()
-	d.health = former.health
-	d.identity = former.identity
-	d.halt = former.halt
+// inherit copies what is known of the same device with previous settings. d is not in use yet.
+func (d *Device) inherit(previous *Device) {
+	d.Inherit(previous.Monitor)
+	d.needsSubscription.Store(previous.needsSubscription.Load())
+	previous.mu.Lock()
+	defer previous.mu.Unlock()
+	d.health = previous.health
+	d.identity = previous.identity
+	d.halt = previous.halt
 }
 
 func (d *Device) configure(m config.Module, tags []*config.Tag, batches *reading.Batches) {
 	device.SetBaseline(d.Driver, m.Baseline)
-	former := d.settings.Load()
-	list := former.tagList
-	if !slices.EqualFunc(former.latest, tags, readAlike) {
+	previous := d.settings.Load()
+	list := previous.tagList
+	if !slices.EqualFunc(previous.latest, tags, readAlike) {
 		list = &tagList{batches, slices.ContainsFunc(tags, func(t *config.Tag) bool { return t.InCondition })}
 		defer d.wake.Notify()
 	}
-	latest := former.latest
+	latest := previous.latest
 	if !slices.Equal(latest, tags) {
 		// A part of Config.Tags would keep all tags in memory until the reader has noticed the next config.
 		latest = slices.Clone(tags)

@@ -20,7 +20,7 @@ import (
 
 // Options are the dependencies of Devices.
 type Options struct {
-	// Open opens the device of a module without connecting. Its errors are *driver.Error.
+	// Open opens the device of an IOModule without connecting. Its errors are *driver.Error.
 	Open  func(config.Module) (driver.Device, error)
 	Store *Store
 	Clock clock.Clock
@@ -34,7 +34,7 @@ type Options struct {
 	Log      logr.Logger
 }
 
-// open opens a module's device. It returns a panic of the driver as an error.
+// open opens an IOModule's device. It returns a panic of the driver as an error.
 func (o *Options) open(m config.Module) (d driver.Device, err error) {
 	if m.Err != nil {
 		return nil, m.Err
@@ -46,7 +46,7 @@ func (o *Options) open(m config.Module) (d driver.Device, err error) {
 // Set has the devices of one config. It does not change.
 type Set struct {
 	Config *config.Config
-	// Devices has the open devices by the name of their module. Errors has all other modules, also missing ones that a tag names.
+	// Devices has the open devices by the name of their IOModule. Errors has all other IOModules, also missing ones that a tag names.
 	Devices map[string]*Device
 	Errors  map[string]error
 }
@@ -65,12 +65,12 @@ func NewDevices(o Options) *Devices {
 	return all
 }
 
-// Apply opens the devices of a config. Unchanged modules keep their connection. A changed module opens its new device before it closes the
-// old one, so that both can share the connection. After activate returns, the caller must use only the devices of the new Set.
+// Apply opens the devices of a config. Unchanged IOModules keep their connection. A changed IOModule opens its new device before it closes
+// the old one, so that both can share the connection. After activate returns, the caller must use only the devices of the new Set.
 func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
-	former := all.current.Load()
+	previous := all.current.Load()
 	tags := config.ByModule(c.Tags)
-	next, replacements := all.open(c, former)
+	next, replacements := all.open(c, previous)
 	sources := map[string]*source{}
 	for name := range tags {
 		if d := next.Devices[name]; d != nil {
@@ -100,21 +100,21 @@ func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
 	}
 	all.current.Store(next)
 	activate(next)
-	former.closeExcept(next)
+	previous.closeExcept(next)
 	for name, d := range next.Devices {
-		if former.Devices[name] != d {
+		if previous.Devices[name] != d {
 			r := newReader(d)
-			d.Start(r.run, r.readBeside, d.followProperties)
+			d.Start(r.run, r.readConcurrently, d.followProperties)
 		}
 	}
 }
 
-// open returns the devices of a config, and the replacements of former devices whose settings were edited.
-func (all *Devices) open(c *config.Config, former *Set) (next *Set, replacements map[*Device]*Device) {
+// open returns the devices of a config, and the replacements of previous devices whose settings were edited.
+func (all *Devices) open(c *config.Config, previous *Set) (next *Set, replacements map[*Device]*Device) {
 	next = &Set{Config: c, Devices: map[string]*Device{}, Errors: map[string]error{}}
 	replacements = map[*Device]*Device{}
 	for name, m := range c.Modules {
-		old := former.Devices[name]
+		old := previous.Devices[name]
 		if old != nil && m.Err == nil && old.Module().SameConnection(m) {
 			next.Devices[name] = old
 			continue
@@ -122,7 +122,7 @@ func (all *Devices) open(c *config.Config, former *Set) (next *Set, replacements
 		opened, err := all.options.open(m)
 		if err != nil {
 			next.Errors[name] = err
-			all.options.Log.Info("Module cannot be used", "module", name, "reason", driver.ReasonOf(err), "message", driver.CauseOf(err))
+			all.options.Log.Info("IOModule cannot be used", "module", name, "reason", driver.ReasonOf(err), "message", driver.CauseOf(err))
 			continue
 		}
 		all.opened++
@@ -158,7 +158,7 @@ func (s *Set) closeExcept(kept *Set) {
 	closed.Wait()
 }
 
-// Connections returns the state of each module, sorted by name.
+// Connections returns the state of each IOModule, sorted by name.
 func (all *Devices) Connections() []runtimeapi.ModuleConnection {
 	s := all.current.Load()
 	var modules []runtimeapi.ModuleConnection

@@ -35,11 +35,11 @@ const (
 	step = 50 * time.Millisecond
 )
 
-// plant has real drivers and a real probe on a network in memory. Its modules a and b name the same device.
+// plant has real drivers and a real probe on a network in memory. Its IOModules a and b name the same device.
 type plant struct {
 	t       *testing.T
 	network testnet.Network
-	// spec has the members of the modules' spec.
+	// spec has the members of the IOModules' spec.
 	spec string
 	// credentials are set if the Units use the device through the probe.
 	credentials *wire.Credentials
@@ -76,7 +76,7 @@ func (p *plant) drivers(serial uint32) device.Drivers {
 	return device.NewDrivers(device.DialAll(p.network.Dial), driver.NewConnectLimit(4), "", serial)
 }
 
-// modules returns the entries of the modules. more has further members of each.
+// modules returns the entries of the IOModules. more has further members of each.
 func (p *plant) modules(more string, names ...string) string {
 	var entries []string
 	for _, name := range names {
@@ -85,7 +85,7 @@ func (p *plant) modules(more string, names ...string) string {
 	return strings.Join(entries, ",")
 }
 
-// share starts a probe for modules if shared is true.
+// share starts a probe for devices if shared is true.
 func (p *plant) share(shared bool, names ...string) {
 	if !shared {
 		return
@@ -138,7 +138,7 @@ func (p *plant) newUnit(seed uint64) *unit {
 	return u
 }
 
-// apply gives the Unit modules and tags. The tag m/level has an interlock if interlocked is true.
+// apply gives the Unit IOModules and tags. The tag m/level has an interlock if interlocked is true.
 func (u *unit) apply(modules []string, interlocked bool, tags ...string) {
 	var via, logic string
 	if u.plant.credentials != nil {
@@ -154,7 +154,7 @@ func (u *unit) apply(modules []string, interlocked bool, tags ...string) {
 	u.Apply(c, func(*Set) {})
 }
 
-// device returns the device of module a.
+// device returns the device of IOModule a.
 func (u *unit) device() *Device { return u.current.Load().Devices["a"] }
 
 func (u *unit) status(name string) driver.StatusCode {

@@ -149,10 +149,10 @@ func TestOnlyTheDeviceEndsItsHalt(t *testing.T) {
 		during(10*time.Second, stays)
 		device.reset()
 		during(10*time.Second, stays)
-		former := u.device()
+		previous := u.device()
 		u.plant.spec += `,"probe":{"timeout":"2s"}`
 		u.apply([]string{"a"}, false, tagEntry("level", "a", device.address, time.Second))
-		require.NotSame(t, former, u.device())
+		require.NotSame(t, previous, u.device())
 		during(10*time.Second, stays)
 		device.halt(false)
 		device.conceal(false)

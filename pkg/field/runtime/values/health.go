@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// unreadableAfter is added to the fault time of a module. If all reads fail for that long, its device is unreadable.
+	// unreadableAfter is added to the fault time of an IOModule. If all reads fail for that long, its device is unreadable.
 	unreadableAfter = 5 * time.Second
 	// unreadableWithoutProbe is added instead while the probe is away, because the runtime needs some seconds to notice that.
 	unreadableWithoutProbe = time.Second

@@ -15,7 +15,7 @@ const (
 
 // qualityInput is everything that determines the quality of a tag.
 type qualityInput struct {
-	// problem is the error of an invalid tag or module.
+	// problem is the error of an invalid tag or IOModule.
 	problem string
 	// writeOnly is true if the tag is not read.
 	writeOnly bool

@@ -21,8 +21,8 @@ const pendingRetry = 100 * time.Millisecond
 
 // reader reads the tags of one device by their schedule. The goroutine of run owns its fields, and decides whether the device answers.
 //
-// Tags of conditions and checks of the device's state must not wait for a long read. If a device has either, readBeside reads its other
-// tags.
+// Tags of conditions and checks of the device's state must not wait for a long read. If a device has either, readConcurrently reads its
+// other tags.
 type reader struct {
 	*Device
 	schedule schedule
@@ -33,8 +33,8 @@ type reader struct {
 	// stateDue is the time of the next check of a device that can report a halt.
 	stateDue time.Time
 	// unused is true if the device delivered no values at the last judgeGroups.
-	unused bool
-	beside beside
+	unused     bool
+	concurrent concurrentReads
 }
 
 // groupRead is one read of a group. It has the group's tags, because an edit may replace them meanwhile.
@@ -56,7 +56,7 @@ func newGroupRead(g *group) *groupRead {
 }
 
 func newReader(d *Device) *reader {
-	return &reader{Device: d, beside: beside{todo: make(chan *groupRead, 1), done: make(chan *groupRead, 1)}}
+	return &reader{Device: d, concurrent: concurrentReads{todo: make(chan *groupRead, 1), done: make(chan *groupRead, 1)}}
 }
 
 // run reads tags until polling ends; ctx is the context of the exchanges.
@@ -78,7 +78,7 @@ func (r *reader) run(ctx, polling context.Context) {
 			}
 		}
 		if polling.Err() == nil {
-			r.startBeside()
+			r.startConcurrent()
 		}
 		r.judgeGroups()
 		if current := r.moduleConnection(); current != reported {
@@ -96,7 +96,7 @@ func (r *reader) phase() time.Duration {
 	return max(0, first.Truncate(readGrid)-now)
 }
 
-// lanes returns the groups that run reads itself, and those that it leaves to readBeside.
+// lanes returns the groups that run reads itself, and those that it leaves to readConcurrently.
 func (r *reader) lanes() (own, others []*group) {
 	conditions, others := r.schedule.split()
 	if len(conditions) == 0 && !r.reportsState() {
@@ -111,7 +111,7 @@ func (r *reader) nextRound() time.Time {
 	if r.State().Failing {
 		return next
 	}
-	if r.beside.failed {
+	if r.concurrent.failed {
 		return r.now()
 	}
 	if r.reportsState() {
@@ -124,10 +124,10 @@ func (r *reader) nextRound() time.Time {
 	return next
 }
 
-// wait waits until something is due or has changed. It records a read of readBeside that has ended.
+// wait waits until something is due or has changed. It records a read of readConcurrently that has ended.
 func (r *reader) wait(polling context.Context, woken <-chan struct{}) {
 	next := r.nextRound()
-	if g := r.nextBeside(); g != nil {
+	if g := r.nextConcurrent(); g != nil {
 		next = earlier(next, g.due)
 	}
 	if wait := next.Sub(r.now()); wait > 0 {
@@ -137,18 +137,18 @@ func (r *reader) wait(polling context.Context, woken <-chan struct{}) {
 		case <-polling.Done():
 		case <-woken:
 		case <-timer.C():
-		case read := <-r.beside.done:
-			r.endBeside(read)
+		case read := <-r.concurrent.done:
+			r.endConcurrent(read)
 		}
-	} else if len(r.beside.done) > 0 {
-		r.endBeside(<-r.beside.done)
+	} else if len(r.concurrent.done) > 0 {
+		r.endConcurrent(<-r.concurrent.done)
 	}
 }
 
 // judgeGroups updates the tags that the reported state names as unreadable or too old.
 func (r *reader) judgeGroups() {
 	now := r.now()
-	unused := r.State().Failing || r.beside.failed || r.Exchanged() != nil
+	unused := r.State().Failing || r.concurrent.failed || r.Exchanged() != nil
 	for _, g := range r.schedule.groups {
 		if unused || r.unused {
 			// The line is not the cause.
@@ -180,7 +180,7 @@ func (r *reader) now() time.Time { return r.options.Clock.Now() }
 func (r *reader) round(ctx context.Context) {
 	failing := r.State().Failing
 	checkDue := r.reportsState() && !r.now().Before(r.stateDue)
-	if failing || r.beside.failed || checkDue {
+	if failing || r.concurrent.failed || checkDue {
 		if !r.check(ctx) && (r.State().Failing || ctx.Err() != nil) {
 			return
 		}
@@ -221,7 +221,7 @@ func (r *reader) check(ctx context.Context) bool {
 	}
 	r.recordExchange(started, err)
 	r.CheckAfter(started)
-	r.beside.failed = false
+	r.concurrent.failed = false
 	r.stateDue = r.Due()
 	if err == nil && r.currentHalt().last == (driver.Answer{}) {
 		// A device that ignores the request for its state blocks its line for a timeout each time.
@@ -248,7 +248,7 @@ func (r *reader) readGroup(ctx context.Context, g *group) bool {
 	return read.err == nil
 }
 
-// read executes a read with Monitor.Call or Monitor.CallBeside, and stores the values.
+// read executes a read with Monitor.Call or Monitor.CallConcurrently, and stores the values.
 func (d *Device) read(ctx context.Context, read *groupRead, call func(context.Context, int, func(context.Context) error) error) {
 	channels := len(read.batch.Channels)
 	if read.long {

@@ -86,9 +86,9 @@ func (c *cell) unit() string {
 	return c.optional.unit
 }
 
-// source is the state that all tags of a device share. A module gets a new one when it names another device. Store.mu guards it.
+// source is the state that all tags of a device share. An IOModule gets a new one when it names another device. Store.mu guards it.
 type source struct {
-	// problem is set if the module does not exist or cannot be used.
+	// problem is set if the IOModule does not exist or cannot be used.
 	problem string
 	// down is why the device delivers no values now. It is empty while it does.
 	down outage
@@ -168,7 +168,7 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 	}
 }
 
-// apply sets the tags of a new config, and the sources by module. A tag keeps its value if it has the same meaning and the same source.
+// apply sets the tags of a new config, and the sources by IOModule. A tag keeps its value if it has the same meaning and the same source.
 func (s *Store) apply(tags []*config.Tag, sources map[string]*source) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -333,7 +333,7 @@ func (s *Store) isCurrent(t *config.Tag) bool {
 	return int(t.Index) < len(s.cells) && s.cells[t.Index].tag == t
 }
 
-// areCurrent reports whether all tags are from the current config. A former config can share some of them. The caller holds the lock.
+// areCurrent reports whether all tags are from the current config. A previous config can share some of them. The caller holds the lock.
 func (s *Store) areCurrent(tags []*config.Tag) bool {
 	return !slices.ContainsFunc(tags, func(t *config.Tag) bool { return !s.isCurrent(t) })
 }

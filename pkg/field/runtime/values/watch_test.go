@@ -48,23 +48,23 @@ func TestValuesCanChangeWhileWatchBegins(t *testing.T) {
 }
 
 // Req: R-01
-func TestWatchOfPartlySharedFormerTagsHasEnded(t *testing.T) {
-	parse := func(former *config.Config, channels string) *config.Config {
-		c, err := config.ParseNext(former, []byte(`{"unit":{"name":"mixer","uid":"1"},"tags":[],
+func TestWatchOfPartlySharedPreviousTagsHasEnded(t *testing.T) {
+	parse := func(previous *config.Config, channels string) *config.Config {
+		c, err := config.ParseNext(previous, []byte(`{"unit":{"name":"mixer","uid":"1"},"tags":[],
 			"modules":[{"name":"io","uid":"1","spec":{"protocol":"modbus","modbus":{"endpoint":"127.0.0.1:502"},"channels":[
 				{"name":"a","address":"holding:0","dataType":"uint16"},{"name":"b","address":"holding:1","dataType":"uint16"}]}}],
 			"tagsFrom":[{"controlModule":"m","ioModule":"io","channels":["`+channels+`"]}]}`))
 		require.NoError(t, err)
 		return c
 	}
-	former := parse(&config.Config{}, "*")
-	next := parse(former, "a")
-	require.Len(t, former.Tags, 2)
-	require.Same(t, former.Tags[0], next.Tags[0])
+	previous := parse(&config.Config{}, "*")
+	next := parse(previous, "a")
+	require.Len(t, previous.Tags, 2)
+	require.Same(t, previous.Tags[0], next.Tags[0])
 	s := NewStore(clock.RealClock{})
 	s.apply(next.Tags, map[string]*source{"io": {}})
 
-	_, continues := s.Watch(former.Tags).Next()
+	_, continues := s.Watch(previous.Tags).Next()
 	assert.False(t, continues)
-	assert.NotPanics(t, func() { s.sweep(former.Tags) })
+	assert.NotPanics(t, func() { s.sweep(previous.Tags) })
 }

@@ -33,19 +33,19 @@ const (
 // PingPath responds to a GET at once, without content.
 const PingPath = "/v1/ping"
 
-// IdentifyPath is the path to ask the device of a module for its identity, by UID. The response to a POST of a CheckRequest is an
+// IdentifyPath is the path to ask the device of an IOModule for its identity, by UID. The response to a POST of a CheckRequest is an
 // IdentifyResponse or an Error.
 func IdentifyPath(uid string) string { return devicePath(uid, "identify") }
 
-// CheckPath is the path to check the device of a module, by UID. The response to a POST is a CheckResponse or an Error.
+// CheckPath is the path to check the device of an IOModule, by UID. The response to a POST is a CheckResponse or an Error.
 func CheckPath(uid string) string { return devicePath(uid, "check") }
 
-// ReadPath is the path to read channels of a module, by UID, over the probe's connection to the device. The response to a POST of a
+// ReadPath is the path to read channels of an IOModule, by UID, over the probe's connection to the device. The response to a POST of a
 // ReadRequest is a ReadResponse or an Error.
 func ReadPath(uid string) string { return devicePath(uid, "read") }
 
-// WritePath is the path to write to a module, by UID. The response to a POST of a WriteRequest is a WriteResponse. After an Error nothing
-// was written.
+// WritePath is the path to write to an IOModule, by UID. The response to a POST of a WriteRequest is a WriteResponse. After an Error
+// nothing was written.
 func WritePath(uid string) string { return devicePath(uid, "write") }
 
 func devicePath(uid, verb string) string {
@@ -132,13 +132,13 @@ type Changes struct {
 	Samples []Sample `json:"samples"`
 }
 
-// WriteRequest asks the probe to write one value. The probe executes a client's writes to a module one at a time, in the order of their
+// WriteRequest asks the probe to write one value. The probe executes a client's writes to a device one at a time, in the order of their
 // Sequence. It skips a write if it already received a later one. So a client that gives up a write can send the next one, such as a hold
 // value, and be sure that the first is not executed after it.
 type WriteRequest struct {
 	// Client is unique for each client and each start of its program.
 	Client string `json:"client"`
-	// Sequence starts at 1 or more and increases with each write of the client to the module.
+	// Sequence starts at 1 or more and increases with each write of the client to the device.
 	Sequence uint64  `json:"sequence"`
 	Channel  Channel `json:"channel"`
 	Value    Value   `json:"value"`

@@ -7,7 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// Target is the module of a request, with the device that the client means. After an edit, the probe may have another one for the UID.
+// Target is the IOModule of a request, with the device that the client means. After an edit, the probe may have another one for the UID.
 type Target struct {
 	UID string
 	// Device is from DeviceOf.

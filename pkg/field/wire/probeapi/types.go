@@ -25,7 +25,7 @@ const (
 	ReasonMeasuring = "Measuring"
 )
 
-// ModuleState is the state of one module (P-06). It is Unknown if not Found, Online if Found and Connected, and Fault if Found and not
+// ModuleState is the state of one device (P-06). It is Unknown if not Found, Online if Found and Connected, and Fault if Found and not
 // Connected.
 type ModuleState struct {
 	Name string `json:"name"`
@@ -127,11 +127,11 @@ type EventType string
 
 // Event types of a watch.
 const (
-	// Snapshot is the first event. It has all modules.
+	// Snapshot is the first event. It has all devices.
 	Snapshot EventType = "Snapshot"
-	// Change has modules that changed, except in MeasuredAt, and the names of removed ones. It is sent at once.
+	// Change has IOModules that changed, except in MeasuredAt, and the names of removed ones. It is sent at once.
 	Change EventType = "Change"
-	// Heartbeat is sent every period with the names of stale modules. All others were measured recently.
+	// Heartbeat is sent every period with the names of stale IOModules. All others were measured recently.
 	Heartbeat EventType = "Heartbeat"
 )
 
@@ -141,11 +141,11 @@ type Event struct {
 	Probe   ProbeInfo     `json:"probe"`
 	Modules []ModuleState `json:"modules,omitempty"`
 	Removed []string      `json:"removed,omitempty"`
-	// Stale has the names of the stale modules in a Heartbeat.
+	// Stale has the names of the stale IOModules in a Heartbeat.
 	Stale []string `json:"stale,omitempty"`
 }
 
-// ChannelsPath is the path of a module's channels, by UID or name. The parameters are those of a ChannelQuery.
+// ChannelsPath is the path of an IOModule's channels, by UID or name. The parameters are those of a ChannelQuery.
 // The response is a ChannelPage or an Error.
 func ChannelsPath(module string) string {
 	return ModulesPath + "/" + url.PathEscape(module) + "/channels"
@@ -159,7 +159,7 @@ const (
 	MaxValues = 200
 )
 
-// ChannelQuery selects a page of a module's channels.
+// ChannelQuery selects a page of an IOModule's channels.
 type ChannelQuery struct {
 	// Limit is the maximum number of channels; 0 is the default.
 	Limit int
@@ -182,7 +182,7 @@ type ChannelPage struct {
 	// Revision identifies the list. DiscoveredAt is the end of the discovery by the probe's clock.
 	Revision     string    `json:"revision"`
 	DiscoveredAt time.Time `json:"discoveredAt"`
-	// Total is the number of channels of the module. Truncated is true if the device has more.
+	// Total is the number of channels of the IOModule. Truncated is true if the device has more.
 	Total     int  `json:"total"`
 	Truncated bool `json:"truncated,omitempty"`
 

@@ -35,14 +35,15 @@ const (
 const (
 	// KeepAlive is how often the controllers repeat an unchanged DesiredState.
 	KeepAlive = 3 * time.Second
-	// Contact is how long after a DesiredState the runtime assumes that it can reach the server.
-	Contact = 10 * time.Second
+	// Lease is how long a DesiredState is valid. For that long, the runtime assumes that it can reach the server. After it, the runtime
+	// fences itself: it writes no values of users.
+	Lease = 10 * time.Second
 	// EndLimit is how long a runtime may continue after its pod was asked to end. It is also how long the server waits for hold values
 	// before it removes the runtime of a deleted Unit.
 	EndLimit = 30 * time.Second
-	// TakeoverLimit is how long a runtime that was asked to end waits for a standby runtime. After that it holds the Unit while it still
+	// SwitchoverLimit is how long a runtime that was asked to end waits for a standby runtime. After that it holds the Unit while it still
 	// can.
-	TakeoverLimit = 15 * time.Second
+	SwitchoverLimit = 15 * time.Second
 )
 
 // DesiredState is the state of a Unit that the server has stored, and what the runtime needs to pursue it. The controllers repeat it every
@@ -71,7 +72,7 @@ type DesiredState struct {
 	Started v1alpha1.SequenceName `json:"started,omitempty"`
 	// Bypasses has the end of the bypass of each bypassed interlock, as JSON of a map[string]time.Time.
 	Bypasses string `json:"bypasses,omitempty"`
-	// Delays has the last ReportedState.Delays of the former runtime, as JSON of a FormerDelays. A new runtime continues them.
+	// Delays has the last ReportedState.Delays of the previous runtime, as JSON of a PreviousDelays. A new runtime continues them.
 	Delays string `json:"delays,omitempty"`
 	// Skipped has the tags that get no hold value and no command, because their output belongs to another tag, as JSON of a []TagKey.
 	Skipped string `json:"skipped,omitempty"`
@@ -79,11 +80,11 @@ type DesiredState struct {
 	// state allows it to.
 	LatchAcknowledged string `json:"latchAcknowledged,omitempty"`
 	// ActiveRuntime is the UID of the pod whose runtime may write users' values. It also executes steps and repeats stop commands.
-	// Other runtimes that get this desired state write only hold values, and a previous active runtime stands down.
+	// Other runtimes that get this desired state write only hold values, and a previous active runtime steps down.
 	ActiveRuntime string `json:"activeRuntime,omitempty"`
-	// Handover is true in the first desired state that reaches the active runtime after a planned move. The previous one had no sequence to
-	// execute, and has not operated the Unit in a later state. So the new one may execute the sequence of this desired state.
-	Handover bool `json:"handover,omitempty"`
+	// Switchover is true in the first desired state that reaches the active runtime after a planned move. The previous one had no sequence
+	// to execute, and has not operated the Unit in a later state. So the new one may execute the sequence of this desired state.
+	Switchover bool `json:"handover,omitempty"`
 	// Contested is true while another runtime may still write users' values. The active runtime must wait.
 	Contested bool `json:"contested,omitempty"`
 	// Doubled is true while a previous active runtime may still run. The new one then reports outputs that change to their hold value
@@ -146,9 +147,9 @@ func (d *DesiredState) IsOnlyActiveRuntime(pod string, age time.Duration) bool {
 	return d.IsActiveRuntime(pod, age) && !d.Contested && !d.Partial
 }
 
-// IsActiveRuntime reports whether the desired state names the runtime of a pod, and is too young for a standby runtime to have taken over.
+// IsActiveRuntime reports whether the desired state names the runtime of a pod, and its lease has not expired.
 func (d *DesiredState) IsActiveRuntime(pod string, age time.Duration) bool {
-	return d.ActiveRuntime == pod && age <= Contact
+	return d.ActiveRuntime == pod && age <= Lease
 }
 
 // SameTask reports whether the runtime does the same for both desired states.
@@ -160,8 +161,8 @@ func (d *DesiredState) SameTask(other *DesiredState) bool {
 	return desired == *other
 }
 
-// StandsDown reports whether the pod was the active runtime in the previous desired state and no longer is.
-func (d *DesiredState) StandsDown(pod string, previous *DesiredState) bool {
+// StepsDown reports whether the pod was the active runtime in the previous desired state and no longer is.
+func (d *DesiredState) StepsDown(pod string, previous *DesiredState) bool {
 	return previous != nil && previous.ActiveRuntime == pod && d.ActiveRuntime != pod && d.ActiveRuntime != ""
 }
 
@@ -207,8 +208,8 @@ type ReportedState struct {
 	Latch *Latch `json:"latch,omitempty"`
 	// Modules are the devices from the view of the runtime, sorted by name.
 	Modules []ModuleConnection `json:"modules,omitempty"`
-	// StoodDown is true if another runtime has taken over. This one has closed its devices and writes nothing until its program ends.
-	StoodDown bool `json:"stoodDown,omitempty"`
+	// SteppedDown is true if another runtime has taken over. This one has closed its devices and writes nothing until its program ends.
+	SteppedDown bool `json:"stoodDown,omitempty"`
 	// Overwritten are tags that changed to their hold value since the last hold, although neither a user nor this runtime wrote it,
 	// and the tags of a safeWhen that became true. There are at most MaxOverwritten.
 	Overwritten []TagKey `json:"overwritten,omitempty"`
@@ -218,7 +219,7 @@ type ReportedState struct {
 	AlarmCount int     `json:"alarmCount,omitempty"`
 	// AlarmsRevision is that of the AlarmList.
 	AlarmsRevision int64 `json:"alarmsRevision,omitempty"`
-	// AlarmsKnown is false until the runtime has got the stored alarms, and after it has stood down. Until then, a missing alarm has not
+	// AlarmsKnown is false until the runtime has got the stored alarms, and after it has stepped down. Until then, a missing alarm has not
 	// ended.
 	AlarmsKnown bool `json:"alarmsKnown,omitempty"`
 	// Publishing is nil if the runtime has no settings for MQTT.
@@ -250,8 +251,8 @@ type Delay struct {
 	Elapsed time.Duration `json:"elapsed,omitempty"`
 }
 
-// FormerDelays are the delays of a former runtime. They need no common clock.
-type FormerDelays struct {
+// PreviousDelays are the delays of a previous runtime. They need no common clock.
+type PreviousDelays struct {
 	// Age is the time since that runtime reported them.
 	Age    time.Duration `json:"age"`
 	Delays []Delay       `json:"delays"`
@@ -354,7 +355,7 @@ type Latch struct {
 	ID string `json:"id"`
 	// At is the time of the latch by the runtime's clock.
 	At time.Time `json:"at"`
-	// Modules are the modules that the runtime lost while it could not reach the server.
+	// Modules are the devices that the runtime lost while it could not reach the server.
 	Modules []string `json:"modules"`
 	// Interlock is the first interlock that tripped, or nil.
 	Interlock *v1alpha1.TrippedInterlock `json:"interlock,omitempty"`
@@ -440,9 +441,9 @@ type DeviceProblem string
 const (
 	// DeviceWithoutValues means that the last read of each tag failed.
 	DeviceWithoutValues DeviceProblem = "NoValues"
-	// DeviceUnreadable means that this has lasted for the fault time of the module and 5 s more.
+	// DeviceUnreadable means that this has lasted for the fault time of the IOModule and 5 s more.
 	DeviceUnreadable DeviceProblem = "Unreadable"
-	// DeviceExchanged means that the device reports an identity that its module does not allow.
+	// DeviceExchanged means that the device reports an identity that its IOModule does not allow.
 	DeviceExchanged DeviceProblem = "Exchanged"
 	// DeviceHalted means that the device reports a failure or a stopped program, or has done so in the last 5 s.
 	DeviceHalted DeviceProblem = "Halted"
@@ -605,8 +606,8 @@ type WriteResult struct {
 	Uncertain bool   `json:"uncertain,omitempty"`
 	Reason    string `json:"reason,omitempty"`
 	Message   string `json:"message,omitempty"`
-	// Former is the value that the runtime last read or wrote before, in engineering units. It is empty if there is none.
-	Former string `json:"former,omitempty"`
+	// Previous is the value that the runtime last read or wrote before, in engineering units. It is empty if there is none.
+	Previous string `json:"former,omitempty"`
 }
 
 // WriteResponse is the response to a WriteRequest.

@@ -224,23 +224,23 @@ func (s *stream) refuseWaiting(err error) bool {
 
 // replaceTable puts the complete snapshot in force.
 func (s *stream) replaceTable() {
-	former := s.table
+	previous := s.table
 	s.table = s.snapshot
-	s.table.continueVersions(former)
+	s.table.continueVersions(previous)
 	s.snapshot = nil
 	s.current = true
 	for w := range s.watchers {
 		if w.begun || s.selection.covers(w.patterns) {
-			s.attach(w, former)
+			s.attach(w, previous)
 		} else {
 			s.reconnect()
 		}
 	}
 }
 
-// attach gives a watcher its tags of the table. Its present ones, if any, are those of former.
-func (s *stream) attach(w *watcher, former *table) {
-	w.selectTags(former, s.table)
+// attach gives a watcher its tags of the table. Its present ones, if any, are those of previous.
+func (s *stream) attach(w *watcher, previous *table) {
+	w.selectTags(previous, s.table)
 	allowed := forNewWatch
 	if w.begun {
 		allowed = forRunningWatch

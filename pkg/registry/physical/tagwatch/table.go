@@ -53,12 +53,12 @@ func (t *table) extend(values []runtimeapi.TagValue) error {
 	return nil
 }
 
-// continueVersions numbers the tags of a snapshot so that only those that differ from the former table count as changed.
-func (t *table) continueVersions(former *table) {
+// continueVersions numbers the tags of a snapshot so that only those that differ from the previous table count as changed.
+func (t *table) continueVersions(previous *table) {
 	for i := range t.tags {
-		if place, exists := former.find(t.key(i)); exists {
-			t.versions[i] = former.versions[place]
-			if !sameResult(former.tags[place], t.tags[i]) {
+		if place, exists := previous.find(t.key(i)); exists {
+			t.versions[i] = previous.versions[place]
+			if !sameResult(previous.tags[place], t.tags[i]) {
 				t.versions[i]++
 			}
 		}

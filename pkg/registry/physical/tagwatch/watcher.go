@@ -89,19 +89,19 @@ func (w *watcher) size() int {
 	return size
 }
 
-// selectTags finds the watcher's tags in a table. It keeps what the client knows of the former table.
-func (w *watcher) selectTags(former, next *table) {
+// selectTags finds the watcher's tags in a table. It keeps what the client knows of the previous table.
+func (w *watcher) selectTags(previous, next *table) {
 	known := w.tags
 	places := runtimeapi.Select(len(next.tags), next.key, w.patterns)
 	w.tags = make([]watchedTag, len(places))
 	w.unknown = 0
 	for i, place := range places {
 		w.tags[i].place = place
-		for len(known) > 0 && former.key(known[0].place).Compare(next.key(place)) < 0 {
-			w.remove(former, known[0])
+		for len(known) > 0 && previous.key(known[0].place).Compare(next.key(place)) < 0 {
+			w.remove(previous, known[0])
 			known = known[1:]
 		}
-		if len(known) > 0 && former.key(known[0].place) == next.key(place) {
+		if len(known) > 0 && previous.key(known[0].place) == next.key(place) {
 			w.tags[i].sent = known[0].sent
 			known = known[1:]
 		} else {
@@ -113,7 +113,7 @@ func (w *watcher) selectTags(former, next *table) {
 		}
 	}
 	for _, tag := range known {
-		w.remove(former, tag)
+		w.remove(previous, tag)
 	}
 }
 

@@ -23,7 +23,7 @@ const maxNodes = 10_000
 // maxPath limits the bytes of the keys that lead to a value, because the path of each value repeats them.
 const maxPath = 1024
 
-// maxDepth limits nesting. An alias inside its own anchor nests without end, and a stack overflow ends the process.
+// maxDepth limits nesting. An alias inside its own anchor nests without end, and a stack overflow crashes the process.
 const maxDepth = 64
 
 // With its aliases replaced and its lines indented, a text may have maxGrowth times its size, plus freeGrowth bytes.

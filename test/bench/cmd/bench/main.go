@@ -123,12 +123,12 @@ func writePage(page, logFile string) error {
 	if err != nil {
 		return err
 	}
-	former, err := os.ReadFile(page)
+	previous, err := os.ReadFile(page)
 	if err != nil {
 		return err
 	}
 	folder := strings.TrimSuffix(page, ".md")
-	text, err := results.Page(string(former), filepath.Base(folder))
+	text, err := results.Page(string(previous), filepath.Base(folder))
 	if err != nil {
 		return fmt.Errorf("%s: %w", page, err)
 	}

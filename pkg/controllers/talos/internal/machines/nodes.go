@@ -86,7 +86,9 @@ func TaintsOfNewNode(machine *v1alpha1.TalosMachine) []string {
 	for _, taint := range machine.Spec.NodeTaints {
 		current = append(current, taint.Key)
 	}
-	former := slices.DeleteFunc(slices.Clone(machine.Status.ManagedTaints), func(key string) bool { return slices.Contains(current, key) })
-	keys := slices.Concat(former, current)
+	previous := slices.DeleteFunc(slices.Clone(machine.Status.ManagedTaints), func(key string) bool {
+		return slices.Contains(current, key)
+	})
+	keys := slices.Concat(previous, current)
 	return keys[max(0, len(keys)-maxManagedTaints):]
 }

@@ -217,10 +217,10 @@ func (b *Broker) accept(c *client, p *packets.Connect) {
 		b.end(c)
 		return
 	}
-	for _, former := range slices.Clone(b.clients) {
-		if former.connect != nil && former.connect.ClientID == p.ClientID {
-			former.send(&packets.Disconnect{ReasonCode: packets.DisconnectSessionTakenOver, Properties: &packets.Properties{}})
-			b.end(former)
+	for _, previous := range slices.Clone(b.clients) {
+		if previous.connect != nil && previous.connect.ClientID == p.ClientID {
+			previous.send(&packets.Disconnect{ReasonCode: packets.DisconnectSessionTakenOver, Properties: &packets.Properties{}})
+			b.end(previous)
 		}
 	}
 	c.connect = p

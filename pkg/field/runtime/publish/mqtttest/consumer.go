@@ -162,8 +162,8 @@ func (c *Consumer) sparkplug(kind, device string, payload []byte) {
 func (c *Consumer) define(device string, m metric) {
 	m.Tag = path.Join(device, m.Tag)
 	m.device = device
-	former, exists := c.aliases[m.alias]
-	c.expect(!exists || former.Tag == m.Tag, "%s has the alias of %s", m.Tag, former.Tag)
+	previous, exists := c.aliases[m.alias]
+	c.expect(!exists || previous.Tag == m.Tag, "%s has the alias of %s", m.Tag, previous.Tag)
 	c.expect((m.alias == 0) == (m.Tag == "Node Control/Rebirth"), "%s has alias %d", m.Tag, m.alias)
 	c.aliases[m.alias] = m
 	c.receive(m.Value)

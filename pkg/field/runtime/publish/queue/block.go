@@ -33,7 +33,7 @@ type Entry struct {
 	NewUnit bool
 }
 
-// An entry begins with one byte that has its kind and these flags. Its ID, its time since the former entry, and its bits follow.
+// An entry begins with one byte that has its kind and these flags. Its ID, its time since the previous entry, and its bits follow.
 const (
 	kindMask      = 0x0f
 	hasStatus     = 0x10

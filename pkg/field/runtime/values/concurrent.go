@@ -8,9 +8,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// beside is the state of the reads that run beside those of conditions, one at a time. Their failure does not show that the device is
-// lost: it may ignore one address. So it affects only their own tags, and a check decides.
-type beside struct {
+// concurrentReads is the state of the reads that run concurrently with those of conditions, one at a time. Their failure does not show that
+// the device is lost: it may ignore one address. So it affects only their own tags, and a check decides.
+type concurrentReads struct {
 	todo, done chan *groupRead
 	// busy is true from the start of a read until its result is recorded.
 	busy bool
@@ -18,54 +18,54 @@ type beside struct {
 	failed bool
 }
 
-// nextBeside returns the group that readBeside reads next, or nil if it cannot begin a read now.
-func (r *reader) nextBeside() *group {
-	if r.beside.busy || r.beside.failed || r.State().Failing || r.Exchanged() != nil {
+// nextConcurrent returns the group that readConcurrently reads next, or nil if it cannot begin a read now.
+func (r *reader) nextConcurrent() *group {
+	if r.concurrent.busy || r.concurrent.failed || r.State().Failing || r.Exchanged() != nil {
 		return nil
 	}
 	_, others := r.lanes()
 	return firstDue(others)
 }
 
-// startBeside passes a group that is due to readBeside.
-func (r *reader) startBeside() {
+// startConcurrent passes a group that is due to readConcurrently.
+func (r *reader) startConcurrent() {
 	now := r.now()
-	if g := r.nextBeside(); g != nil && !g.due.After(now) {
+	if g := r.nextConcurrent(); g != nil && !g.due.After(now) {
 		g.take(now)
-		r.beside.busy = true
+		r.concurrent.busy = true
 		read := newGroupRead(g)
 		read.long = true
-		r.beside.todo <- read
+		r.concurrent.todo <- read
 	}
 }
 
-// readBeside executes the reads of startBeside until ctx ends.
-func (r *reader) readBeside(ctx context.Context) {
+// readConcurrently executes the reads of startConcurrent until ctx ends.
+func (r *reader) readConcurrently(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case read := <-r.beside.todo:
-			r.read(ctx, read, r.CallBeside)
+		case read := <-r.concurrent.todo:
+			r.read(ctx, read, r.CallConcurrently)
 			if ctx.Err() != nil {
 				return
 			}
-			r.RecordBeside(read.err)
-			r.beside.done <- read
+			r.RecordConcurrent(read.err)
+			r.concurrent.done <- read
 		}
 	}
 }
 
-// endBeside records the result of a read of readBeside.
-func (r *reader) endBeside(read *groupRead) {
+// endConcurrent records the result of a read of readConcurrently.
+func (r *reader) endConcurrent(read *groupRead) {
 	defer driver.Recycle(r.Driver, read.samples)
-	r.beside.busy = false
+	r.concurrent.busy = false
 	if r.State().Failing {
 		// The result is older than the failure, or has the same cause. All groups are read again when the device is back.
 		return
 	}
 	if read.err != nil && driver.ReasonOf(read.err) != driver.ReasonNotMeasured {
-		r.beside.failed = true
+		r.concurrent.failed = true
 		failure, typed := errors.AsType[*driver.Error](read.err)
 		if !typed {
 			failure = &driver.Error{Reason: driver.ReasonOf(read.err), Err: read.err}

@@ -232,7 +232,7 @@ func TestIgnoredAddressLeavesConditionGood(t *testing.T) {
 }
 
 // Req: P-16
-func TestReadsBesideKeepTheFaultTime(t *testing.T) {
+func TestConcurrentReadsKeepTheFaultTime(t *testing.T) {
 	random := rand.New(rand.NewPCG(36, 3))
 	for protocol, start := range slowDevices {
 		onBothPaths(t, protocol, func(t *testing.T, p *plant, shared bool) {

@@ -36,7 +36,7 @@ func TestOnlyActiveRuntimeWritesUserValues(t *testing.T) {
 		{"another active runtime", func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" }, time.Second, "another runtime"},
 		{"no active runtime", func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "" }, time.Second, "another runtime"},
 		{"the previous runtime may still write", func(d *runtimeapi.DesiredState) { d.Contested = true }, time.Second, "previous runtime"},
-		{"the desired state is old", func(*runtimeapi.DesiredState) {}, runtimeapi.Contact + time.Second, "no contact with the server"},
+		{"the desired state is old", func(*runtimeapi.DesiredState) {}, runtimeapi.Lease + time.Second, "no contact with the server"},
 		{"the desired state was delayed", func(d *runtimeapi.DesiredState) { d.Heard = time.Second }, 0, "no contact with the server"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestOnlyActiveRuntimeWritesUserValues(t *testing.T) {
 }
 
 // Req: S-11
-func TestReplacedRuntimeStandsDown(t *testing.T) {
+func TestReplacedRuntimeStepsDown(t *testing.T) {
 	named := func(activeRuntime string) string {
 		return strings.Replace(plantConfig(), `"generation":1}`, `"generation":1,"activeRuntime":"`+activeRuntime+`"}`, 1)
 	}
@@ -99,7 +99,7 @@ func TestReplacedRuntimeStandsDown(t *testing.T) {
 				notify(s)
 				after(5 * time.Second)
 				reported := s.ReportedState()
-				assert.True(t, reported.StoodDown)
+				assert.True(t, reported.SteppedDown)
 				assert.Equal(t, latched, reported.Latch != nil)
 				assert.NotZero(t, io.closed)
 				assert.NotZero(t, drive.closed)
@@ -166,12 +166,12 @@ func TestOverwrittenOutputsAreReported(t *testing.T) {
 	}
 }
 
-// A former runtime wakes up, applies an old hold, and stands down at once.
+// A previous runtime wakes up, applies an old hold, and steps down at once.
 //
 // Req: S-11
-func TestLastWriteOfFormerRuntimeIsNoticed(t *testing.T) {
+func TestLastWriteOfPreviousRuntimeIsNoticed(t *testing.T) {
 	for delay := time.Duration(0); delay < 8*time.Second; delay += 700 * time.Millisecond {
-		for _, byFormer := range []bool{true, false} {
+		for _, byPrevious := range []bool{true, false} {
 			bubble(t, func(t *testing.T, s *site) {
 				defer s.keepAlive()()
 				io, _ := plant(s)
@@ -182,14 +182,14 @@ func TestLastWriteOfFormerRuntimeIsNoticed(t *testing.T) {
 				require.Nil(t, refused)
 				after(delay)
 				s.putDesired(runtimeapi.DesiredState{Revision: 3, State: isa88.Running})
-				if !byFormer {
+				if !byPrevious {
 					after(10 * time.Second)
 				}
 				io.with(func(f *fakeDevice) { f.values["set"] = int16(25) })
 				after(10 * time.Second)
 				have := s.ReportedState().Overwritten
-				assert.Equal(t, byFormer, len(have) == 1,
-					"%s after the user's write, by the former runtime %t: reported %v", delay, byFormer, have)
+				assert.Equal(t, byPrevious, len(have) == 1,
+					"%s after the user's write, by the previous runtime %t: reported %v", delay, byPrevious, have)
 			})
 		}
 	}
@@ -216,14 +216,14 @@ func TestDelayedDesiredStateDoesNotReduceContact(t *testing.T) {
 // The config names the standby runtime while the runtime stores a desired state.
 //
 // Req: S-11
-func TestRuntimeStandsDownWhileStoringDesiredState(t *testing.T) {
+func TestRuntimeStepsDownWhileStoringDesiredState(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		// A failure to store the desired state is logged.
 		s.state = filepath.Join(t.TempDir(), "none", "state.json")
 		s.log = funcr.New(func(_, text string) {
 			if strings.Contains(text, "Could not store the desired state") {
 				go s.outputs.SetUnit(configfile.Unit{UID: "unit-1", ActiveRuntime: "standby"})
-				for !s.outputs.StoodDown() {
+				for !s.outputs.SteppedDown() {
 					runtime.Gosched()
 				}
 			}
@@ -234,7 +234,7 @@ func TestRuntimeStandsDownWhileStoringDesiredState(t *testing.T) {
 		s.putDesired(runtimeapi.DesiredState{Revision: 1, State: isa88.Holding, ActiveRuntime: "own"})
 		after(5 * time.Second)
 		got := io.writes()
-		assert.True(t, s.ReportedState().StoodDown)
+		assert.True(t, s.ReportedState().SteppedDown)
 		assert.Empty(t, got)
 	})
 }

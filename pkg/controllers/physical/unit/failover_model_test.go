@@ -39,9 +39,9 @@ func silences() []time.Duration { return []time.Duration{0, 5 * time.Second, wri
 
 // saying is the reported state of a runtime.
 type saying struct {
-	desired                        runtimeapi.DesiredState
-	hasDesired                     bool
-	stoodDown, latched, overwrites bool
+	desired                          runtimeapi.DesiredState
+	hasDesired                       bool
+	steppedDown, latched, overwrites bool
 }
 
 type modelRuntime struct {
@@ -52,7 +52,7 @@ type modelRuntime struct {
 	is, said saying
 	known    bool
 	silence  uint8
-	// old: the desired state is older than runtimeapi.Contact.
+	// old: the desired state is older than runtimeapi.Lease.
 	old bool
 }
 
@@ -70,7 +70,7 @@ type doubled struct {
 	left                   uint8
 }
 
-type takeoverModel struct {
+type failoverModel struct {
 	policy  v1alpha1.RuntimeLostPolicy
 	decide  func(facts) decision
 	desired func(*v1alpha1.Unit, runtime) runtimeapi.DesiredState
@@ -88,7 +88,7 @@ type takeoverModel struct {
 
 func podUID(i int) types.UID { return [...]types.UID{"pod-0", "pod-1"}[i] }
 
-func (m *takeoverModel) fail(w doubled, format string, args ...any) {
+func (m *failoverModel) fail(w doubled, format string, args ...any) {
 	if m.violation == "" {
 		m.violation = fmt.Sprintf(format, args...) + fmt.Sprintf("\nin %+v", w)
 	}
@@ -113,7 +113,7 @@ func (w *doubled) contacts() []runtimelink.Contact {
 		}
 		if r.known {
 			c.Reported.Runtime.UID = "uid-of-reactor"
-			c.Reported.StoodDown = r.said.stoodDown
+			c.Reported.SteppedDown = r.said.steppedDown
 			if r.said.hasDesired {
 				desired := r.said.desired
 				c.Reported.Desired = &desired
@@ -132,7 +132,7 @@ func (w *doubled) contacts() []runtimelink.Contact {
 }
 
 // serve calls reconcile with the part of a state that the server knows, or uses a known result.
-func (m *takeoverModel) serve(w doubled) doubled {
+func (m *failoverModel) serve(w doubled) doubled {
 	visible := w
 	visible.desired = runtimeapi.DesiredState{}
 	visible.overwritten = false
@@ -155,7 +155,7 @@ func (m *takeoverModel) serve(w doubled) doubled {
 }
 
 // reconcile lets the server decide, store the status and set the desired state.
-func (m *takeoverModel) reconcile(w doubled) doubled {
+func (m *failoverModel) reconcile(w doubled) doubled {
 	unit := unitIn(w.state)
 	unit.Spec.OnRuntimeLost = m.policy
 	unit.Status.RuntimePodUID = w.active
@@ -178,7 +178,7 @@ func (m *takeoverModel) reconcile(w doubled) doubled {
 	if !f.runtime.inContact {
 		f.runtime.lostFor = time.Hour
 		for i := range w.runtimes {
-			if w.runtimes[i].runs && !w.runtimes[i].said.stoodDown {
+			if w.runtimes[i].runs && !w.runtimes[i].said.steppedDown {
 				f.runtime.lostFor = min(f.runtime.lostFor, silences()[w.runtimes[i].silence])
 			}
 		}
@@ -199,10 +199,10 @@ func (m *takeoverModel) reconcile(w doubled) doubled {
 }
 
 // deliver gives the desired state to a runtime. Its age counts from the last reported state that the server received.
-func (m *takeoverModel) deliver(w doubled, i int) doubled {
+func (m *failoverModel) deliver(w doubled, i int) doubled {
 	r := &w.runtimes[i]
-	if r.is.hasDesired && w.desired.StandsDown(string(podUID(i)), &r.is.desired) {
-		r.is.stoodDown = true
+	if r.is.hasDesired && w.desired.StepsDown(string(podUID(i)), &r.is.desired) {
+		r.is.steppedDown = true
 	}
 	r.is.desired = w.desired
 	r.is.hasDesired = true
@@ -214,7 +214,7 @@ func (m *takeoverModel) deliver(w doubled, i int) doubled {
 		// It finds outputs with values that no user wrote.
 		r.is.overwrites = r.is.overwrites || w.overwritten
 	}
-	if isa88.Holds(w.desired.State) && !r.is.stoodDown {
+	if isa88.Holds(w.desired.State) && !r.is.steppedDown {
 		// Every output has its hold value, as desired.
 		r.is.overwrites = false
 		w.overwritten = false
@@ -244,7 +244,7 @@ func (w doubled) pass(i int) doubled {
 	return w
 }
 
-func (m *takeoverModel) steps(w doubled, add func(doubled)) {
+func (m *failoverModel) steps(w doubled, add func(doubled)) {
 	add(m.serve(w))
 	for i := range w.runtimes {
 		switch r := w.runtimes[i]; {
@@ -297,12 +297,12 @@ func (m *takeoverModel) steps(w doubled, add func(doubled)) {
 		}
 		add(n)
 		named := r.is.hasDesired && r.is.desired.ActiveRuntime == string(podUID(i))
-		if r.old && named && isa88.Holdable(r.is.desired.State) && !r.is.stoodDown && !r.is.latched {
+		if r.old && named && isa88.Holdable(r.is.desired.State) && !r.is.steppedDown && !r.is.latched {
 			// It loses a device and writes the hold values by itself. Outputs that already have them do not change.
 			n = w
 			n.runtimes[i].is.latched = true
 			n.overwritten = w.commanded
-			if other := &n.runtimes[1-i]; w.commanded && other.runs && other.is.desired.Doubled && !other.is.stoodDown {
+			if other := &n.runtimes[1-i]; w.commanded && other.runs && other.is.desired.Doubled && !other.is.steppedDown {
 				other.is.overwrites = true
 			}
 			if !r.cut {
@@ -314,16 +314,16 @@ func (m *takeoverModel) steps(w doubled, add func(doubled)) {
 }
 
 // writes reports whether a runtime may write users' values.
-func (m *takeoverModel) writes(r modelRuntime, i int) bool {
+func (m *failoverModel) writes(r modelRuntime, i int) bool {
 	age := time.Duration(0)
 	if r.old {
-		age = runtimeapi.Contact + time.Second
+		age = runtimeapi.Lease + time.Second
 	}
-	return r.runs && r.is.hasDesired && !r.is.stoodDown && !r.is.latched && m.permits(&r.is.desired, string(podUID(i)), age)
+	return r.runs && r.is.hasDesired && !r.is.steppedDown && !r.is.latched && m.permits(&r.is.desired, string(podUID(i)), age)
 }
 
 // check checks both rules for one state.
-func (m *takeoverModel) check(w doubled) {
+func (m *failoverModel) check(w doubled) {
 	writing := 0
 	for i, r := range w.runtimes {
 		if m.writes(r, i) {
@@ -359,7 +359,7 @@ func (m *takeoverModel) check(w doubled) {
 	}
 }
 
-func (m *takeoverModel) explore(left uint8) {
+func (m *failoverModel) explore(left uint8) {
 	m.served = map[doubled]doubled{}
 	begins := doubled{state: isa88.Running, active: podUID(0), commanded: true, left: left}
 	begins.runtimes[0].runs = true
@@ -386,14 +386,14 @@ func (m *takeoverModel) explore(left uint8) {
 	m.reached = len(seen)
 }
 
-func newTakeoverModel(policy v1alpha1.RuntimeLostPolicy) *takeoverModel {
-	return &takeoverModel{policy: policy, decide: decide, desired: desiredStateOf, permits: (*runtimeapi.DesiredState).LetsUsersWrite}
+func newFailoverModel(policy v1alpha1.RuntimeLostPolicy) *failoverModel {
+	return &failoverModel{policy: policy, decide: decide, desired: desiredStateOf, permits: (*runtimeapi.DesiredState).LetsUsersWrite}
 }
 
 // Req: S-03, S-11
 func TestModelHasOneActiveRuntime(t *testing.T) {
 	for _, policy := range []v1alpha1.RuntimeLostPolicy{v1alpha1.RuntimeLostReplace, v1alpha1.RuntimeLostHold} {
-		m := newTakeoverModel(policy)
+		m := newFailoverModel(policy)
 		began := time.Now()
 		events := uint8(4)
 		if testing.Short() {
@@ -407,7 +407,7 @@ func TestModelHasOneActiveRuntime(t *testing.T) {
 
 // Req: S-11 (planned moves)
 func TestRuntimeMovesWithoutHold(t *testing.T) {
-	m := newTakeoverModel(v1alpha1.RuntimeLostHold)
+	m := newFailoverModel(v1alpha1.RuntimeLostHold)
 	m.planned = true
 	m.explore(0)
 	assert.Empty(t, m.violation)
@@ -423,13 +423,13 @@ func TestPickActiveRuntime(t *testing.T) {
 		}
 		return c
 	}
-	stoodDown := runtime(0, true, "pump")
-	stoodDown.Reported.StoodDown = true
+	steppedDown := runtime(0, true, "pump")
+	steppedDown.Reported.SteppedDown = true
 	for _, tc := range []struct {
-		name     string
-		contacts []runtimelink.Contact
-		young    bool
-		want     int
+		name          string
+		contacts      []runtimelink.Contact
+		inGracePeriod bool
+		want          int
 	}{
 		{"only runtime, silent", []runtimelink.Contact{runtime(0, false)}, false, 0},
 		{"standby without a connection to every device",
@@ -440,12 +440,12 @@ func TestPickActiveRuntime(t *testing.T) {
 		{"both silent", []runtimelink.Contact{runtime(0, false), runtime(1, false)}, false, 0},
 		{"new controllers, active runtime silent", []runtimelink.Contact{runtime(0, false), runtime(1, true)}, true, 0},
 		{"new controllers, both respond", []runtimelink.Contact{runtime(0, true), runtime(1, true)}, true, 1},
-		{"active runtime stopped writing", []runtimelink.Contact{stoodDown, runtime(1, true)}, false, 1},
+		{"active runtime stopped writing", []runtimelink.Contact{steppedDown, runtime(1, true)}, false, 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			unit := unitIn(isa88.Running)
 			unit.Status.RuntimePodUID = podUID(0)
-			active := pickActiveRuntime(tc.contacts, unit, tc.young)
+			active := pickActiveRuntime(tc.contacts, unit, tc.inGracePeriod)
 			require.NotNil(t, active)
 			assert.Equal(t, podUID(tc.want), active.UID)
 		})
@@ -455,14 +455,14 @@ func TestPickActiveRuntime(t *testing.T) {
 // Req: S-11, E-02
 func TestPlannedMoveWaitsForLateReportedStates(t *testing.T) {
 	for _, tc := range []struct {
-		name     string
-		change   func(active, standby *runtimelink.Contact)
-		want     int
-		handover bool
+		name       string
+		change     func(active, standby *runtimelink.Contact)
+		want       int
+		switchover bool
 	}{
 		{"both know the state", func(_, _ *runtimelink.Contact) {}, 1, true},
-		{"active runtime knows a former state", func(a, _ *runtimelink.Contact) { a.Reported.Desired.State = isa88.Starting }, 0, false},
-		{"standby runtime knows a former state", func(_, s *runtimelink.Contact) { s.Reported.Desired.State = isa88.Starting }, 0, false},
+		{"active runtime knows a previous state", func(a, _ *runtimelink.Contact) { a.Reported.Desired.State = isa88.Starting }, 0, false},
+		{"standby runtime knows a previous state", func(_, s *runtimelink.Contact) { s.Reported.Desired.State = isa88.Starting }, 0, false},
 		{"standby runtime has no desired state", func(_, s *runtimelink.Contact) { s.Reported.Desired = nil }, 0, false},
 		{"active runtime holds by itself", func(a, _ *runtimelink.Contact) { a.Reported.Latch = &runtimeapi.Latch{ID: "latch"} }, 0, false},
 		{"active runtime is silent", func(a, _ *runtimelink.Contact) { a.InContact = false }, 1, false},
@@ -480,7 +480,7 @@ func TestPlannedMoveWaitsForLateReportedStates(t *testing.T) {
 			tc.change(&contacts[0], &contacts[1])
 			r := runtimeOf(contacts, unit, false)
 			assert.Equal(t, podUID(tc.want), r.uid)
-			assert.Equal(t, tc.handover, desiredStateOf(unit, r).Handover)
+			assert.Equal(t, tc.switchover, desiredStateOf(unit, r).Switchover)
 		})
 	}
 }
@@ -488,37 +488,37 @@ func TestPlannedMoveWaitsForLateReportedStates(t *testing.T) {
 // Each case breaks one rule, and the model must detect it.
 //
 // Req: S-03, S-11
-func TestTakeoverModelFindsBrokenRules(t *testing.T) {
+func TestFailoverModelFindsBrokenRules(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
-		breaks func(*takeoverModel)
+		breaks func(*failoverModel)
 		want   string
 	}{
-		{"every runtime with the desired state Running writes", func(m *takeoverModel) {
+		{"every runtime with the desired state Running writes", func(m *failoverModel) {
 			m.permits = func(desired *runtimeapi.DesiredState, _ string, _ time.Duration) bool {
 				return desired.State == isa88.Running
 			}
 		}, "two runtimes may write"},
-		{"old desired states are valid", func(m *takeoverModel) {
+		{"old desired states are valid", func(m *failoverModel) {
 			m.permits = func(desired *runtimeapi.DesiredState, pod string, _ time.Duration) bool {
 				return desired.LetsUsersWrite(pod, 0)
 			}
 		}, "two runtimes may write"},
-		{"the age of a desired state counts from its arrival", func(m *takeoverModel) { m.onArrival = true }, "two runtimes may write"},
-		{"a Unit continues to run without a runtime", func(m *takeoverModel) {
+		{"the age of a desired state counts from its arrival", func(m *failoverModel) { m.onArrival = true }, "two runtimes may write"},
+		{"a Unit continues to run without a runtime", func(m *failoverModel) {
 			m.decide = func(f facts) decision {
 				f.runtime.lostFor = 0
 				f.inState = 0
 				return decide(f)
 			}
 		}, "without a runtime"},
-		{"overwritten outputs are ignored", func(m *takeoverModel) {
+		{"overwritten outputs are ignored", func(m *failoverModel) {
 			m.decide = func(f facts) decision {
 				f.runtime.reported.Overwritten = nil
 				return decide(f)
 			}
 		}, "output is overwritten"},
-		{"the latch of a runtime that comes back is ignored", func(m *takeoverModel) {
+		{"the latch of a runtime that comes back is ignored", func(m *failoverModel) {
 			m.decide = func(f facts) decision {
 				f.runtime.reported.Latch = nil
 				return decide(f)
@@ -526,7 +526,7 @@ func TestTakeoverModelFindsBrokenRules(t *testing.T) {
 		}, "output is overwritten"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			m := newTakeoverModel(v1alpha1.RuntimeLostReplace)
+			m := newFailoverModel(v1alpha1.RuntimeLostReplace)
 			tc.breaks(m)
 			m.explore(5)
 			assert.Contains(t, m.violation, tc.want, "after %d states", m.reached)

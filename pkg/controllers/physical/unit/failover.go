@@ -16,27 +16,28 @@ import (
 
 // Only one runtime of a Unit, the active runtime, may write users' values. The status and each desired state name its pod. When it is lost
 // or has to move, a standby runtime starts. That one takes over when it can replace the active runtime without a gap, or when the active
-// runtime is silent. Then it waits until the former runtime can no longer write users' values: that one has stood down, has ended, or its
-// last desired state is too old.
+// runtime is silent. Then it waits until the previous runtime can no longer write users' values: that one has stepped down, has ended, or
+// its lease has expired.
 
 // writesEnd is the time after its last reported state in which a runtime can still write users' values.
-// A desired state is valid for runtimeapi.Contact, and a write takes up to 4 s.
-const writesEnd = runtimeapi.Contact + 5*time.Second
+// A desired state is valid for runtimeapi.Lease, and a write takes up to 4 s.
+const writesEnd = runtimeapi.Lease + 5*time.Second
 
-// former is a runtime that was the active runtime, and is not known to have ended.
-type former struct {
+// previousRuntime is a runtime that was the active runtime, and is not known to have ended.
+type previousRuntime struct {
 	pod string
 	uid types.UID
 }
 
-// runtimeOf returns the facts of a Unit's active runtime. young: the controllers have just started, so a silent runtime is not lost yet.
-func runtimeOf(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) runtime {
-	active := pickActiveRuntime(contacts, unit, young)
-	r := runtime{awaited: young}
+// runtimeOf returns the facts of a Unit's active runtime. In the grace period after the controllers have started, a silent runtime is not
+// lost yet.
+func runtimeOf(contacts []runtimelink.Contact, unit *v1alpha1.Unit, inGracePeriod bool) runtime {
+	active := pickActiveRuntime(contacts, unit, inGracePeriod)
+	r := runtime{awaited: inGracePeriod}
 	if active != nil {
 		r = runtime{
-			reported: active.Reported, pod: active.Pod, uid: active.UID, inContact: active.InContact && !active.Reported.StoodDown,
-			awaited: young && !active.InContact, terminating: active.Terminating,
+			reported: active.Reported, pod: active.Pod, uid: active.UID, inContact: active.InContact && !active.Reported.SteppedDown,
+			awaited: inGracePeriod && !active.InContact, terminating: active.Terminating,
 		}
 	}
 	for i := range contacts {
@@ -54,15 +55,15 @@ func runtimeOf(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) 
 			}
 		}
 		if other.UID == unit.Status.RuntimePodUID {
-			r.handover = operates(other)
+			r.switchover = operates(other)
 		}
-		cutOff := mayWrite(other, active) && other.Silent >= runtimeapi.Contact
+		cutOff := mayWrite(other, active) && other.Silent >= runtimeapi.Lease
 		mayHaveHeld := other.Reported.Latch != nil || cutOff
 		unchecked := mayHaveHeld && !wasChecked(other, contacts, active, unit)
 		r.doubtful = r.doubtful || unchecked
-		// A former active runtime that answers gets the new desired state and stands down.
+		// A previous active runtime that answers gets the new desired state and steps down.
 		if !other.Gone && !other.InContact && mayWrite(other, active) {
-			r.formers = append(r.formers, former{other.Pod, other.UID})
+			r.previousRuntimes = append(r.previousRuntimes, previousRuntime{other.Pod, other.UID})
 		}
 	}
 	if desired := r.reported.Desired; desired == nil || r.uid == "" || desired.ActiveRuntime != string(r.uid) || desired.Contested {
@@ -73,18 +74,18 @@ func runtimeOf(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) 
 	return r
 }
 
-// wasChecked reports whether a later runtime has already looked for the hold values of a lost one, and then handed over to the active
+// wasChecked reports whether a later runtime has already looked for the hold values of a lost one, and then switched over to the active
 // runtime. Another look could only find what a device has changed since, and the planned move would hold the Unit.
 func wasChecked(lost *runtimelink.Contact, contacts []runtimelink.Contact, active *runtimelink.Contact, unit *v1alpha1.Unit) bool {
 	return active != nil && !lost.InContact && slices.ContainsFunc(contacts, func(c runtimelink.Contact) bool {
-		handedOver := c.Reported.StoodDown || (c.UID == unit.Status.RuntimePodUID && operates(&c))
-		hadTime := lost.Created.Before(c.Created) && active.Created.Sub(c.Created) >= runtimeapi.Contact
-		return handedOver && hadTime && len(c.Reported.Overwritten) == 0
+		switchedOver := c.Reported.SteppedDown || (c.UID == unit.Status.RuntimePodUID && operates(&c))
+		hadTime := lost.Created.Before(c.Created) && active.Created.Sub(c.Created) >= runtimeapi.Lease
+		return switchedOver && hadTime && len(c.Reported.Overwritten) == 0
 	})
 }
 
 // pickActiveRuntime returns the active runtime, or nil if the Unit has no runtime.
-func pickActiveRuntime(contacts []runtimelink.Contact, unit *v1alpha1.Unit, young bool) *runtimelink.Contact {
+func pickActiveRuntime(contacts []runtimelink.Contact, unit *v1alpha1.Unit, inGracePeriod bool) *runtimelink.Contact {
 	var active *runtimelink.Contact
 	for i := range contacts {
 		c := &contacts[i]
@@ -93,19 +94,19 @@ func pickActiveRuntime(contacts []runtimelink.Contact, unit *v1alpha1.Unit, youn
 		case c.UID == unit.Status.RuntimePodUID:
 			// It has replaced all older ones.
 			active = c
-		case c.Reported.StoodDown:
-		case active == nil || follows(c, active, unit, young):
+		case c.Reported.SteppedDown:
+		case active == nil || follows(c, active, unit, inGracePeriod):
 			active = c
 		}
 	}
 	return active
 }
 
-// follows reports whether a younger runtime takes over from the active runtime.
-// An older runtime never takes over. So an older one may have been the active runtime, and a younger one has not.
-func follows(c, active *runtimelink.Contact, unit *v1alpha1.Unit, young bool) bool {
+// follows reports whether a newer runtime takes over from the active runtime.
+// An older runtime never takes over. So an older one may have been the active runtime, and a newer one has not.
+func follows(c, active *runtimelink.Contact, unit *v1alpha1.Unit, inGracePeriod bool) bool {
 	switch named := active.UID == unit.Status.RuntimePodUID; {
-	case named && young && !active.InContact:
+	case named && inGracePeriod && !active.InContact:
 		return false
 	case !operates(active):
 		return c.InContact || !named
@@ -114,8 +115,8 @@ func follows(c, active *runtimelink.Contact, unit *v1alpha1.Unit, young bool) bo
 	}
 }
 
-// operates reports whether a runtime answers and has not stood down.
-func operates(c *runtimelink.Contact) bool { return c.InContact && !c.Gone && !c.Reported.StoodDown }
+// operates reports whether a runtime answers and has not stepped down.
+func operates(c *runtimelink.Contact) bool { return c.InContact && !c.Gone && !c.Reported.SteppedDown }
 
 // betweenSequences reports whether the active runtime can change without the loss of a step. The reported states are not enough: it may be
 // about to begin a sequence, or the status may not have its result yet.
@@ -134,7 +135,7 @@ func betweenSequences(unit *v1alpha1.Unit, active, standby runtimeapi.ReportedSt
 // mayWrite reports whether a runtime may still act as the active runtime.
 func mayWrite(c, active *runtimelink.Contact) bool {
 	isStandby := active != nil && !c.Gone && !c.Created.Before(active.Created)
-	if c.Reported.StoodDown || isStandby {
+	if c.Reported.SteppedDown || isStandby {
 		return false
 	}
 	desired := c.Reported.Desired
@@ -152,26 +153,26 @@ func contestedFor(contacts []runtimelink.Contact, active *runtimelink.Contact) t
 	return remaining
 }
 
-// contested reports whether the active runtime has to wait. With spec.onRuntimeLost Hold it waits until the former runtime has ended, or a
-// user overrides that.
+// contested reports whether the active runtime has to wait. With spec.onRuntimeLost Hold it waits until the previous runtime has ended, or
+// a user overrides that.
 func (r runtime) contested(unit *v1alpha1.Unit) bool {
 	return !r.established && (r.contestedFor > 0 || len(r.awaitedEnd(unit)) > 0)
 }
 
-// awaitedEnd returns the former runtimes that must end before the Unit runs again.
-func (r runtime) awaitedEnd(unit *v1alpha1.Unit) []former {
+// awaitedEnd returns the previous runtimes that must end before the Unit runs again.
+func (r runtime) awaitedEnd(unit *v1alpha1.Unit) []previousRuntime {
 	if unit.Spec.OnRuntimeLost != v1alpha1.RuntimeLostHold || r.established {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(r.formers), func(f former) bool {
+	return slices.DeleteFunc(slices.Clone(r.previousRuntimes), func(f previousRuntime) bool {
 		return slices.ContainsFunc(unit.Status.Overridden, func(o v1alpha1.OverriddenObject) bool {
 			return o.Kind == v1alpha1.OverriddenPod && o.Name == f.pod && o.UID == f.uid
 		})
 	})
 }
 
-func (f former) describe() string {
-	return fmt.Sprintf("the former runtime %s may still run", f.pod)
+func (f previousRuntime) describe() string {
+	return fmt.Sprintf("the previous runtime %s may still run", f.pod)
 }
 
 // runtimeCauses returns the causes of a hold that come from the Unit's runtimes.
@@ -182,13 +183,13 @@ func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 	if d.runtime.contestedFor > 0 && !d.runtime.established {
 		d.recheckIn(d.runtime.contestedFor)
 	}
-	if formers := d.runtime.awaitedEnd(d.unit); len(formers) > 0 {
-		return systemCause(v1alpha1.ObjectRuntime, nil, formers[0].describe())
+	if previousRuntimes := d.runtime.awaitedEnd(d.unit); len(previousRuntimes) > 0 {
+		return systemCause(v1alpha1.ObjectRuntime, nil, previousRuntimes[0].describe())
 	}
 	if d.runtime.inContact {
 		if over := d.runtime.reported.Overwritten; len(over) > 0 && d.runtime.reportsOn(d.unit) {
 			return systemCause(v1alpha1.ObjectOutputs, nil,
-				"a former runtime may have stopped the equipment. These tags show the safe state: "+tagNames(over))
+				"a previous runtime may have stopped the equipment. These tags show the safe state: "+tagNames(over))
 		}
 		return nil
 	}

@@ -20,9 +20,9 @@ func TestPlannedMoveInheritsNoSettledDoubt(t *testing.T) {
 		change   func(*contact, *v1alpha1.Unit)
 		doubtful bool
 	}{
-		"it hands over": {func(*contact, *v1alpha1.Unit) {}, false},
-		"it has stood down": {func(c *contact, unit *v1alpha1.Unit) {
-			c.Reported.StoodDown = true
+		"it switches over": {func(*contact, *v1alpha1.Unit) {}, false},
+		"it has stepped down": {func(c *contact, unit *v1alpha1.Unit) {
+			c.Reported.SteppedDown = true
 			unit.Status.RuntimePodUID = "next"
 		}, false},
 		"it does not answer":  {func(c *contact, _ *v1alpha1.Unit) { c.InContact = false }, true},

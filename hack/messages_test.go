@@ -23,12 +23,12 @@ var allowedReaders = map[string]string{
 	"pkg/talos/render/bundle.go oneLine":                 foreignText + "Talos's machinery",
 	"pkg/talos/render/patch.go loadPatch":                foreignText + "Talos's machinery",
 	"pkg/controllers/physical/hosted/sizes.go LacksRoom": foreignText + "the scheduler",
-	"pkg/cli/connection/errors.go Refusal":               foreignText + "Kubernetes's library",
+	"pkg/client/errors.go Refusal":                       foreignText + "Kubernetes's library",
 	"pkg/driver/opcua/trust.go unreadable":               foreignText + "package x509",
 
 	"pkg/talos/internal/apid/scrub.go Scrub": anyWording + "removes secrets",
 	"pkg/backup/backup.go Explain":           anyWording + "removes the settings of the target",
-	"pkg/cli/terminal/errors.go FirstLine":   anyWording + "shortens it",
+	"pkg/client/errors.go FirstLine":         anyWording + "shortens it",
 	"pkg/console/reasons.go withFullStop":    anyWording + "adds a full stop",
 	"pkg/console/words.go withLabels":        anyWording + "replaces the names of tags",
 

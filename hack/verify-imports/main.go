@@ -102,6 +102,9 @@ func refuse(rules []rule, dir, imported string) string {
 		if !own.kubernetes && isKubernetes(imported) {
 			return "imports " + imported + ": " + own.path + " must do without Kubernetes"
 		}
+		if slices.ContainsFunc(own.without, func(unwanted string) bool { return under(imported, unwanted) }) {
+			return "imports " + imported + ": " + own.path + " must do without " + strings.Join(own.without, ", ")
+		}
 		return ""
 	}
 	target, ok := ruleOf(rules, local)

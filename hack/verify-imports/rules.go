@@ -12,6 +12,8 @@ type rule struct {
 	// kubernetes is false for what must be usable, and testable, without any of
 	// it.
 	kubernetes bool
+	// without has the paths of other modules that must not be imported.
+	without []string
 }
 
 // rules is the direction of imports that docs/architecture/README.md draws: each line may
@@ -25,12 +27,15 @@ func rules() []rule {
 		field      = append([]string{"pkg/field", "pkg/talos", "pkg/pki/authority", "pkg/version"}, clients...)
 		plantFloor = except(field, "pkg/talos")
 		server     = append([]string{"pkg/pki", "pkg/backup", "pkg/journal"}, field...)
-		commands   = append([]string{plugin + "/connection", plugin + "/terminal"}, field...)
+		commands   = append([]string{"pkg/client", plugin + "/connection", plugin + "/terminal"}, field...)
 		frame      = append([]string{"pkg/controllers/caches", "pkg/controllers/internal", "pkg/controllers/failure"}, server...)
 		assembly   = append([]string{"pkg/controllers", "pkg/registry", "pkg/admission", "pkg/etcd"}, server...)
 	)
 	views := append([]string{plugin + "/alarms", plugin + "/journal", plugin + "/machines", plugin + "/units", plugin + "/devices"},
 		commands...)
+	// The console is a network server. It links no command of the plugin, no terminal and no client of Talos.
+	console := append([]string{"pkg/field/effective", "pkg/field/explain", "pkg/field/wire/runtimeapi"}, clients...)
+	notInConsole := []string{"github.com/siderolabs", "github.com/spf13", "github.com/xuri", "golang.org/x/term", "k8s.io/cli-runtime"}
 	return []rule{
 		{path: "pkg/backup", imports: []string{"pkg/util/panics"}},
 		{path: "pkg/driver"},
@@ -98,13 +103,16 @@ func rules() []rule {
 
 		{path: "pkg/apiserver", imports: assembly, kubernetes: true},
 
+		{path: "pkg/client", imports: append([]string{"artifacts/profiles"}, console...), kubernetes: true, without: notInConsole},
+		{path: "pkg/console", imports: append([]string{"pkg/client", "pkg/version"}, console...), kubernetes: true, without: notInConsole},
+
 		{path: "cmd/fieldplane-apiserver", imports: append([]string{"pkg/apiserver"}, assembly...), kubernetes: true},
 		// Programs on the plant's floor and on a user's machine carry nothing
 		// of the server.
 		{path: "cmd/io-probe", imports: field, kubernetes: true},
 		{path: "cmd/unit-runtime", imports: field, kubernetes: true},
 		{path: "cmd/kubectl-fieldplane", imports: []string{plugin}, kubernetes: true},
-		{path: "cmd/fieldplane-console", imports: []string{plugin, "pkg/console", "pkg/version"}, kubernetes: true},
+		{path: "cmd/fieldplane-console", imports: []string{"pkg/client", "pkg/console", "pkg/version"}, kubernetes: true},
 		{
 			path: plugin,
 			imports: append([]string{
@@ -113,9 +121,8 @@ func rules() []rule {
 			}, commands...),
 			kubernetes: true,
 		},
-		// The plugin's packages: cli → plant, console → alarms → journal → machines, units, devices, uninstall → connection → terminal.
+		// The plugin's packages: cli → plant → alarms → journal → machines, units, devices, uninstall → connection → terminal.
 		{path: plugin + "/plant", imports: views, kubernetes: true},
-		{path: "pkg/console", imports: append([]string{plugin + "/station"}, views...), kubernetes: true},
 		{path: plugin + "/station", imports: commands, kubernetes: true},
 		{path: plugin + "/alarms", imports: append([]string{plugin + "/journal", plugin + "/units"}, commands...), kubernetes: true},
 		{path: plugin + "/journal", imports: append([]string{plugin + "/units"}, commands...), kubernetes: true},
@@ -124,8 +131,8 @@ func rules() []rule {
 		{path: plugin + "/devices", imports: append([]string{"artifacts/profiles"}, commands...), kubernetes: true},
 		{path: plugin + "/backups", imports: append([]string{"pkg/backup"}, commands...), kubernetes: true},
 		{path: plugin + "/uninstall", imports: commands, kubernetes: true},
-		{path: plugin + "/connection", imports: append([]string{plugin + "/terminal"}, field...), kubernetes: true},
-		{path: plugin + "/terminal", imports: []string{"generated/clientset/versioned/scheme"}, kubernetes: true},
+		{path: plugin + "/connection", imports: append([]string{"pkg/client", plugin + "/terminal"}, field...), kubernetes: true},
+		{path: plugin + "/terminal", imports: []string{"generated/clientset/versioned/scheme", "pkg/client"}, kubernetes: true},
 		{path: "hack", imports: clients, kubernetes: true},
 		{path: "hack/reference", imports: []string{"cmd", plugin, "pkg/apiserver", "pkg/talos/effect"}, kubernetes: true},
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/uninstall"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
-	"github.com/fieldplane/fieldplane/pkg/console"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/version"
@@ -29,9 +29,9 @@ func Run(streams genericiooptions.IOStreams, args []string) int {
 	term := terminal.New(streams)
 	cmd := newCommand(connection.Environment{
 		Terminal: term,
-		Connect:  func() (connection.Target, error) { return connection.Open(flags, term.ErrOut) },
+		Connect:  func() (client.Target, error) { return connection.Open(flags, term.ErrOut) },
 		Contexts: flags.Contexts,
-		ConnectTo: func(context string) (connection.Target, error) {
+		ConnectTo: func(context string) (client.Target, error) {
 			return connection.Open(flags.In(context), term.ErrOut)
 		},
 		ReadTalosCluster: adoption.Read,
@@ -79,7 +79,7 @@ func newCommand(env connection.Environment) *cobra.Command {
 	cmd.Long = long
 	cmd.Example = example
 	cmd.Version = version.Version
-	addGroup(cmd, "Plant", plant.NewStatusCommand(env), alarms.NewCommand(env), journal.NewCommand(env), console.NewCommand(env),
+	addGroup(cmd, "Plant", plant.NewStatusCommand(env), alarms.NewCommand(env), journal.NewCommand(env), newConsoleCommand(env),
 		station.NewCommand(env))
 	addGroup(cmd, "Unit", units.Commands(env)...)
 	addGroup(cmd, "Device", devices.Commands(env)...)

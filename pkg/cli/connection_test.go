@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 func TestKubectlFlagsSelectClusterNamespaceAndUser(t *testing.T) {
@@ -41,15 +42,15 @@ contexts:
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			flags := &connection.Flags{}
-			var have connection.Target
+			var have client.Target
 			var out bytes.Buffer
 			cmd := newCommand(connection.Environment{
 				Terminal: terminal.Terminal{IOStreams: genericiooptions.IOStreams{Out: &out, ErrOut: &out}},
-				Connect: func() (connection.Target, error) {
+				Connect: func() (client.Target, error) {
 					var err error
 					have, err = connection.Open(flags, &out)
 					require.NoError(t, err)
-					return connection.Target{}, terminal.NewError("far enough", "")
+					return client.Target{}, client.NewError("far enough", "")
 				},
 			})
 			flags.Add(cmd.PersistentFlags())

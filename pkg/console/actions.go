@@ -2,21 +2,14 @@ package console
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/uuid"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/devices"
-	"github.com/fieldplane/fieldplane/pkg/cli/machines"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
@@ -52,7 +45,7 @@ type Action struct {
 		Reason  string `json:"reason,omitempty"`
 		Minutes int    `json:"minutes"`
 	} `json:"shelve,omitempty"`
-	Approve *machines.Approval `json:"approve,omitempty"`
+	Approve *Approval `json:"approve,omitempty"`
 	Reject  *struct {
 		Machine string `json:"machine"`
 		Reason  string `json:"reason,omitempty"`
@@ -97,7 +90,7 @@ func (a *Action) stops() bool { return a.Command != nil && a.Command.Name.Stops(
 func (a *Action) reads() bool { return a.Channels != nil || a.Trends != nil || a.Manifest != nil }
 
 // runAs executes the action as each user in turn, until one succeeds. All users except the last have the time limit nextUserAfter.
-func (a *Action) runAs(ctx context.Context, env connection.Environment, site string, users []connection.Target) (result any, err error) {
+func (a *Action) runAs(ctx context.Context, timers client.Timers, site string, users []client.Target) (result any, err error) {
 	for i, user := range users {
 		attempt, cancel := ctx, func() {}
 		if i < len(users)-1 {
@@ -106,7 +99,7 @@ func (a *Action) runAs(ctx context.Context, env connection.Environment, site str
 		user.Namespace = site
 		// The shared console must survive whatever a page sends.
 		err = panics.Catch(func() (err error) {
-			result, err = a.run(attempt, env, user)
+			result, err = a.run(attempt, timers, user)
 			return err
 		})
 		cancel()
@@ -118,100 +111,45 @@ func (a *Action) runAs(ctx context.Context, env connection.Environment, site str
 	return result, err
 }
 
-// run executes the action in the namespace of the target, with the code of the plugin's commands.
-func (a *Action) run(ctx context.Context, env connection.Environment, t connection.Target) (any, error) {
+// run executes the action in the namespace of the target.
+func (a *Action) run(ctx context.Context, timers client.Timers, t client.Target) (any, error) {
 	switch {
 	case a.Command != nil:
 		spec := physical.UnitCommandSpec{
 			Command: a.Command.Name, Reason: strings.TrimSpace(a.Command.Reason), Override: a.Command.Override,
-			RunID: strings.TrimSpace(a.Command.Run),
+			RunID: strings.TrimSpace(a.Command.Run), ID: string(uuid.NewUUID()),
 		}
-		return nil, units.Send(ctx, env, t, a.Command.Unit, spec)
+		command := client.Command{Timers: timers, Target: t, Unit: a.Command.Unit, Spec: spec, Timeout: client.CommandTimeout}
+		return nil, execute(ctx, command)
 	case a.Write != nil:
-		var writes []physical.TagWrite
-		for name, value := range a.Write.Values {
-			writes = append(writes, physical.TagWrite{Tag: name, Value: value})
-		}
-		return nil, units.Write(ctx, env, t, a.Write.Unit, writes, strings.TrimSpace(a.Write.Reason))
+		return nil, write(ctx, t, a.Write.Unit, a.Write.Values, strings.TrimSpace(a.Write.Reason))
 	case a.Acknowledge != nil:
 		return acknowledge(ctx, t, a.Acknowledge.Alarms, strings.TrimSpace(a.Acknowledge.Reason))
 	case a.Shelve != nil:
 		return nil, shelve(ctx, t, a.Shelve.Alarm, strings.TrimSpace(a.Shelve.Reason), time.Duration(a.Shelve.Minutes)*time.Minute)
 	case a.Approve != nil:
-		return machines.Approve(ctx, env, t, *a.Approve)
+		return approve(ctx, t, *a.Approve)
 	case a.Reject != nil:
-		return nil, machines.Reject(ctx, env, t, a.Reject.Machine, a.Reject.Reason)
+		return nil, reject(ctx, t, a.Reject.Machine, strings.TrimSpace(a.Reject.Reason))
 	case a.Reboot != nil:
-		return nil, machines.Reboot(ctx, env, t, a.Reboot.Machine)
+		return nil, reboot(ctx, t, a.Reboot.Machine)
 	case a.Maintain != nil:
-		return nil, maintain(ctx, t, a.Maintain.Module, a.Maintain.Reason, env.Clock.Now().Add(time.Duration(a.Maintain.Hours)*time.Hour),
-			a.Maintain.Hours > 0)
+		until := timers.Clock.Now().Add(time.Duration(a.Maintain.Hours) * time.Hour)
+		return nil, maintain(ctx, t, a.Maintain.Module, a.Maintain.Reason, until, a.Maintain.Hours > 0)
 	case a.Channels != nil:
-		channels, err := devices.Channels(ctx, t, a.Channels.Module, a.Channels.Filter, a.Channels.Values)
+		channels, err := client.Channels(ctx, t, a.Channels.Module, a.Channels.Filter, a.Channels.Values)
 		if err != nil {
-			return nil, err
+			return nil, client.ExplainChannels(err, t.Namespace, a.Channels.Module)
 		}
 		explainChannels(channels.Items)
 		return channels, nil
 	case a.Add != nil:
-		return devices.Add(ctx, env, t, a.Add.Scan, a.Add.Device, a.Add.Create)
+		return add(ctx, client.Addition{Target: t, Scan: a.Add.Scan, Devices: []string{a.Add.Device}}, a.Add.Create)
 	case a.Trends != nil:
-		return readTrends(ctx, env, t, a.Trends.Unit, a.Trends.Tags)
+		return readTrends(ctx, timers, t, a.Trends.Unit, a.Trends.Tags)
 	case a.Manifest != nil:
-		return devices.ControlModule(ctx, env, t, a.Manifest.Module, a.Manifest.Channels)
+		return controlModule(ctx, t, a.Manifest.Module, a.Manifest.Channels)
 	default:
-		return nil, terminal.NewError("the page is newer than the console", "Reload the page.")
+		return nil, client.NewError("the page is newer than the console", "Reload the page.")
 	}
-}
-
-// acknowledge acknowledges occurrences of alarms. It returns the number of alarms that have begun again, and so still wait for a user.
-// It sends one request at a time, so that a HOLD does not queue behind a flood.
-func acknowledge(ctx context.Context, t connection.Target, seen []Occurrence, reason string) (int, error) {
-	begunAgain := 0
-	for _, occurrence := range seen {
-		request := &physical.AlarmAcknowledgeRequest{
-			Spec: physical.AlarmAcknowledgeRequestSpec{OccurrenceID: occurrence.ID, Reason: reason},
-		}
-		attempt, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
-		_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Acknowledge(attempt, occurrence.Name, request, metav1.CreateOptions{})
-		cancel()
-		switch {
-		case apierrors.IsConflict(err):
-			begunAgain++
-		case connection.NotFound(err, occurrence.Name):
-			// The alarm has ended, and another user was faster.
-		case err != nil:
-			return 0, err
-		}
-	}
-	return begunAgain, nil
-}
-
-// shelve shelves an alarm, or without a duration ends its shelf.
-func shelve(ctx context.Context, t connection.Target, alarm, reason string, duration time.Duration) error {
-	request := &physical.AlarmShelveRequest{Spec: physical.AlarmShelveRequestSpec{Unshelve: true}}
-	if duration != 0 {
-		request.Spec = physical.AlarmShelveRequestSpec{Duration: &metav1.Duration{Duration: duration}, Reason: reason}
-	}
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
-	defer cancel()
-	_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Shelve(ctx, alarm, request, metav1.CreateOptions{})
-	return err
-}
-
-// maintain takes a device out of service, or back into service.
-func maintain(ctx context.Context, t connection.Target, module, reason string, until time.Time, out bool) error {
-	var outOfService *physical.OutOfService
-	if out {
-		outOfService = &physical.OutOfService{Reason: strings.TrimSpace(reason), Until: metav1.NewTime(until)}
-	}
-	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"outOfService": outOfService}})
-	if err != nil {
-		return err
-	}
-	_, err = t.Client.PhysicalV1alpha1().IOModules(t.Namespace).Patch(ctx, module, types.MergePatchType, patch, metav1.PatchOptions{})
-	if err != nil {
-		return &terminal.Error{Problem: fmt.Sprintf("cannot change IOModule %s: %s", module, terminal.Clean(err.Error())), Cause: err}
-	}
-	return nil
 }

@@ -4,34 +4,30 @@ import (
 	"encoding/json"
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
-// sessionFor returns a session that runs an action of the page, and stores the problem that the page gets.
-func sessionFor(t *testing.T, request string, problem *string) *plugintest.Session {
+// problemOf runs an action of the page, and returns the problem that the page gets.
+func problemOf(t *testing.T, request string, server *fake.Clientset) string {
 	var action Action
 	require.NoError(t, json.Unmarshal([]byte(request), &action))
-	return plugintest.NewSession(plugintest.Root(func(env connection.Environment) []*cobra.Command {
-		return []*cobra.Command{{Use: "act", RunE: func(cmd *cobra.Command, _ []string) error {
-			target, err := env.Connect()
-			require.NoError(t, err)
-			if _, err := action.run(cmd.Context(), env, target); err != nil {
-				*problem = explain(err)
-			}
-			return nil
-		}}}
-	}), plugintest.Mixer(plugintest.InState(physical.UnitIdle)))
+	if _, err := action.run(t.Context(), client.RealTimers(), client.Target{Client: server, Namespace: "site-a"}); err != nil {
+		return explainError(err)
+	}
+	return ""
 }
 
 // Req: E-06
@@ -41,15 +37,25 @@ func TestPageGetsLateResultOfStart(t *testing.T) {
 		physical.CommandRefused:  "START was not executed: Refused: tank/level is Bad.",
 		physical.CommandAccepted: "The server has stored START, but has not executed it.",
 	} {
-		var problem string
-		s := sessionFor(t, `{"command": {"unit": "mixer", "name": "START"}}`, &problem)
-		s.AnswerUnits(plugintest.AnsweredWith(physical.CommandAccepted, physical.UnitIdle), nil, nil).ThenUnit(t)
-		s.ThenUnit(t, func(u *physical.Unit) {
-			u.Status.LastCommand = plugintest.Recorded(physical.CommandStart, outcome, "tank/level is Bad")
+		synctest.Test(t, func(t *testing.T) {
+			var sent []string
+			server := fake.NewSimpleClientset()
+			server.PrependReactor("create", "units", func(action clienttesting.Action) (bool, runtime.Object, error) {
+				sent = append(sent, action.(clienttesting.CreateAction).GetObject().(*physical.UnitCommand).Spec.ID)
+				accepted := physical.UnitCommandStatus{Record: &physical.UnitCommandRecord{Outcome: physical.CommandAccepted}}
+				return true, &physical.UnitCommand{Status: accepted}, nil
+			})
+			decidedAt := time.Now().Add(time.Second)
+			server.PrependReactor("get", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
+				unit := mixer("mixer")
+				if time.Now().After(decidedAt) {
+					unit.Status.LastCommand = &physical.UnitCommandRecord{ID: sent[0], Outcome: outcome, Message: "tank/level is Bad"}
+				}
+				return true, unit, nil
+			})
+			assert.Equal(t, want, problemOf(t, `{"command": {"unit": "mixer", "name": "START"}}`, server))
+			assert.Len(t, sent, 1)
 		})
-		s.Run(t, "act").WantOK(t)
-		assert.Equal(t, want, problem)
-		assert.Len(t, s.Commands(), 1)
 	}
 }
 
@@ -58,9 +64,9 @@ func TestPageGetsRefusalOfWrite(t *testing.T) {
 	resource := physical.Resource("units")
 	cause := errors.New("pump/on belongs to the sequences")
 	for _, refusal := range []error{apierrors.NewConflict(resource, "mixer", cause), apierrors.NewForbidden(resource, "mixer", cause)} {
-		var problem string
-		s := sessionFor(t, `{"write": {"unit": "mixer", "values": {"pump/on": "true"}}}`, &problem)
-		s.AnswerUnits(nil, nil, refusal).Run(t, "act").WantOK(t)
+		server := fake.NewSimpleClientset()
+		server.PrependReactor("update", "units", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, refusal })
+		problem := problemOf(t, `{"write": {"unit": "mixer", "values": {"pump/on": "true"}}}`, server)
 		assert.Contains(t, problem, "/on belongs to the sequences")
 	}
 }
@@ -74,14 +80,14 @@ func TestAcknowledgementNamesWhatThePageHadShown(t *testing.T) {
 		"secret": apierrors.NewForbidden(resource, "secret", errors.New("no")),
 	}
 	var sent []string
-	client := fake.NewSimpleClientset()
-	client.PrependReactor("create", "alarms", func(action clienttesting.Action) (bool, runtime.Object, error) {
+	server := fake.NewSimpleClientset()
+	server.PrependReactor("create", "alarms", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		create := action.(clienttesting.CreateActionImpl)
 		spec := create.Object.(*physical.AlarmAcknowledgeRequest).Spec
 		sent = append(sent, create.Name+" "+spec.OccurrenceID+" "+spec.Reason)
 		return true, create.Object, answers[create.Name]
 	})
-	target := connection.Target{Client: client, Namespace: "site-a"}
+	target := client.Target{Client: server, Namespace: "site-a"}
 
 	begunAgain, err := acknowledge(t.Context(), target, []Occurrence{{"again", "1"}, {"gone", "2"}, {"hot", "3"}}, "seen")
 	require.NoError(t, err)
@@ -90,4 +96,28 @@ func TestAcknowledgementNamesWhatThePageHadShown(t *testing.T) {
 
 	_, err = acknowledge(t.Context(), target, []Occurrence{{"secret", "4"}}, "")
 	assert.True(t, apierrors.IsForbidden(err), err)
+}
+
+// Req: F-08, U-03
+func TestPageAddsOneFoundDevice(t *testing.T) {
+	server := fake.NewSimpleClientset(&physical.DeviceScan{ObjectMeta: named("a"), Status: plugintest.Found()})
+	found := func(device string) client.Addition {
+		return client.Addition{Target: client.Target{Client: server, Namespace: "site-a"}, Scan: "a", Devices: []string{device}}
+	}
+	created := func() []string {
+		list, err := server.PhysicalV1alpha1().IOModules("site-a").List(t.Context(), metav1.ListOptions{})
+		require.NoError(t, err)
+		return names(list.Items, func(module physical.IOModule) string { return module.Name })
+	}
+	text, err := add(t.Context(), found("192.0.2.7:502/3"), false)
+	require.NoError(t, err)
+	assert.Contains(t, text, "kind: IOModule")
+	assert.Contains(t, text, "unitID: 3")
+	assert.NotContains(t, text, "status")
+	assert.Empty(t, created())
+	_, err = add(t.Context(), found("192.0.2.7:502/3"), true)
+	require.NoError(t, err)
+	_, err = add(t.Context(), found("192.0.2.70:502/1"), true)
+	assert.Error(t, err, "a device with an IOModule was added")
+	assert.Equal(t, []string{"modbus-192-0-2-7-3"}, created())
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/machines"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
@@ -160,7 +160,7 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		alarm.Machine = true
 	}
 	if machine := s.machines[spec.Name]; spec.Kind == isa18.KindTalosMachine && machine != nil {
-		alarm.Subject = machines.Summarize(machine).Name
+		alarm.Subject = client.Summarize(machine).Name
 	}
 	if seen := status.Acknowledgement; seen != nil {
 		alarm.Acknowledged = &Remark{User: seen.Actor, Reason: seen.Reason, Time: milliseconds(&seen.AcknowledgedAt)}

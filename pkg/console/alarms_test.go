@@ -11,11 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const (
@@ -163,7 +162,7 @@ func TestBannerPrefersUnacknowledgedAlarms(t *testing.T) {
 
 // Req: R-05, U-04
 func TestUnreadableAlarmsAreReported(t *testing.T) {
-	f := newFeed("site-a", []kind{{resource: resourceAlarms}}, terminal.New(genericiooptions.IOStreams{}))
+	f := newFeed("site-a", []kind{{resource: resourceAlarms}}, client.RealTimers())
 	for _, step := range []struct {
 		problem error
 		want    string

@@ -11,8 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const (
@@ -33,10 +32,8 @@ type Outage struct {
 
 // clusters has a cluster for each context of the kubeconfig that a page has shown.
 type clusters struct {
-	connection.Environment
+	Local
 	context context.Context
-	// names has all contexts of the kubeconfig.
-	names []string
 	// selected is the cluster of the selected context.
 	selected *cluster
 
@@ -44,20 +41,16 @@ type clusters struct {
 	open map[string]*cluster
 }
 
-func newClusters(ctx context.Context, env connection.Environment, target connection.Target) *clusters {
-	all := &clusters{Environment: env, context: ctx, open: map[string]*cluster{}}
-	selected := ""
-	if env.Contexts != nil {
-		all.names, selected = env.Contexts()
-	}
-	all.selected = all.add(selected, target)
+func newClusters(ctx context.Context, local Local) *clusters {
+	all := &clusters{Local: local, context: ctx, open: map[string]*cluster{}}
+	all.selected = all.add(local.Selected, local.Target)
 	return all
 }
 
-func (c *clusters) add(name string, target connection.Target) *cluster {
-	one := newCluster(c.context, c.Environment, target)
+func (c *clusters) add(name string, target client.Target) *cluster {
+	one := newCluster(c.context, c.Timers, target)
 	one.name = name
-	one.names = c.names
+	one.names = c.Contexts
 	c.open[name] = one
 	go one.run()
 	return one
@@ -74,8 +67,8 @@ func (c *clusters) get(name string) (*cluster, error) {
 	if name == "" {
 		return c.selected, nil
 	}
-	if !slices.Contains(c.names, name) {
-		return nil, fmt.Errorf("the kubeconfig has no context %s", terminal.Clean(name))
+	if !slices.Contains(c.Contexts, name) {
+		return nil, fmt.Errorf("the kubeconfig has no context %s", client.Clean(name))
 	}
 	target, err := c.ConnectTo(name)
 	if err != nil {
@@ -86,8 +79,8 @@ func (c *clusters) get(name string) (*cluster, error) {
 
 // cluster has what all open pages of a cluster share.
 type cluster struct {
-	connection.Environment
-	connection.Target
+	client.Timers
+	client.Target
 	// context ends with the console.
 	context context.Context
 	// name is the context in the kubeconfig, and names are all of them.
@@ -107,9 +100,9 @@ type cluster struct {
 	delay time.Duration
 }
 
-func newCluster(ctx context.Context, env connection.Environment, target connection.Target) *cluster {
+func newCluster(ctx context.Context, timers client.Timers, target client.Target) *cluster {
 	return &cluster{
-		Environment: env, Target: target, context: ctx, refused: func() {},
+		Timers: timers, Target: target, context: ctx, refused: func() {},
 		feeds: map[string]*feed{}, sites: []string{target.Namespace},
 	}
 }
@@ -159,7 +152,7 @@ func (c *cluster) ping() {
 	if c.context.Err() != nil {
 		return
 	}
-	if err != nil && !connection.Answered(err) {
+	if err != nil && !client.Answered(err) {
 		// Watches on a dead connection would be silent for up to a minute.
 		c.Live.Disconnect()
 	}
@@ -176,16 +169,16 @@ func (c *cluster) ping() {
 		c.outage = nil
 		c.delay = c.Clock.Now().Sub(began)
 	case c.outage == nil:
-		c.outage = &Outage{Since: began.UnixMilli(), Message: explain(err)}
+		c.outage = &Outage{Since: began.UnixMilli(), Message: explainError(err)}
 	}
 }
 
 // answered reports whether a lookup had an answer, also if that was a refusal. Otherwise it is repeated soon.
-func answered(err error) bool { return err == nil || connection.Answered(err) }
+func answered(err error) bool { return err == nil || client.Answered(err) }
 
 // lookup reads the name of the user and the names of the sites. Without an answer, it keeps the last ones.
 func (c *cluster) lookup() error {
-	ctx, cancel := context.WithTimeout(c.context, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(c.context, client.ReadTimeout)
 	defer cancel()
 	user, userErr := c.Live.UserName(ctx)
 	sites, sitesErr := siteNames(ctx, kindsOf(c.Client, metav1.NamespaceAll), c.Namespace)
@@ -202,7 +195,7 @@ func (c *cluster) lookup() error {
 
 // lookupPermissions updates the permissions of a feed, and returns the time until the next lookup.
 func (c *cluster) lookupPermissions(ctx context.Context, site *feed) time.Duration {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	now, err := readPermissions(ctx, c.Live, site.namespace)
 	if err != nil {
@@ -225,7 +218,7 @@ func (c *cluster) followKinds(namespace string, kinds []kind) *feed {
 		return site
 	}
 	ctx, stop := context.WithCancel(c.context)
-	site := newFeed(namespace, kinds, c.Terminal)
+	site := newFeed(namespace, kinds, c.Timers)
 	site.stop = stop
 	c.feeds[namespace] = site
 	go func() {
@@ -277,7 +270,7 @@ func (c *cluster) frame(s *snapshot, annunciation Annunciation) Frame {
 		Annunciation: annunciation, AlarmsProblem: s.alarmsProblem,
 	}
 	if f.Outage == nil && s.synced && !s.lostAt.IsZero() && s.lostReason != "" {
-		f.Outage = &Outage{Since: s.lostAt.UnixMilli(), Message: terminal.Clean(s.lostReason)}
+		f.Outage = &Outage{Since: s.lostAt.UnixMilli(), Message: client.Clean(s.lostReason)}
 	}
 	return f
 }

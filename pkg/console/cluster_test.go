@@ -9,11 +9,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	authorizationv1 "k8s.io/api/authorization/v1"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // A HOLD must never reach another cluster than the one that the page names.
@@ -21,8 +19,8 @@ import (
 // Req: U-03
 func TestUnreachableClusterIsNotReplaced(t *testing.T) {
 	first := &cluster{name: "north"}
-	all := &clusters{names: []string{"north", "south"}, selected: first, open: map[string]*cluster{"north": first}}
-	all.ConnectTo = func(string) (connection.Target, error) { return connection.Target{}, errors.New("no credentials") }
+	all := &clusters{Local: Local{Contexts: []string{"north", "south"}}, selected: first, open: map[string]*cluster{"north": first}}
+	all.ConnectTo = func(string) (client.Target, error) { return client.Target{}, errors.New("no credentials") }
 	for name, want := range map[string]*cluster{"": first, "north": first, "south": nil, "gone": nil} {
 		have, err := all.get(name)
 		assert.Same(t, want, have, "context %q", name)
@@ -34,7 +32,7 @@ func TestUnreachableClusterIsNotReplaced(t *testing.T) {
 func TestButtonsAppearAfterShortOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		requests := 0
-		live := connection.Live{Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
+		live := client.Live{Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 			if requests++; requests <= 2 {
 				return authorizationv1.SubjectRulesReviewStatus{}, errors.New("connection refused")
 			}
@@ -44,7 +42,7 @@ func TestButtonsAppearAfterShortOutage(t *testing.T) {
 			}, nil
 		}}
 		ctx, cancel := context.WithCancel(t.Context())
-		site := newCluster(ctx, connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})}, connection.Target{
+		site := newCluster(ctx, client.RealTimers(), client.Target{
 			Client: fake.NewSimpleClientset(), Live: live,
 		}).follow("site-a")
 		time.Sleep(5 * time.Second)
@@ -61,7 +59,7 @@ func TestLookupDoesNotHideLostConnection(t *testing.T) {
 		// The connection is lost when the second lookup begins.
 		secondLookup := time.Now().Add(lookupEvery)
 		lost := make(chan struct{})
-		live := connection.Live{
+		live := client.Live{
 			UserName: func(ctx context.Context) (string, error) {
 				if time.Now().Before(secondLookup) {
 					return "operator", nil
@@ -80,7 +78,7 @@ func TestLookupDoesNotHideLostConnection(t *testing.T) {
 			},
 			Disconnect: func() {},
 		}
-		c := newCluster(t.Context(), connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})}, connection.Target{
+		c := newCluster(t.Context(), client.RealTimers(), client.Target{
 			Client: fake.NewSimpleClientset(), Live: live,
 		})
 		go c.run()

@@ -7,7 +7,8 @@ import (
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/devices"
+	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/explain"
 )
 
 // DeviceRow is an IOModule.
@@ -50,7 +51,7 @@ func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceRo
 		State:       string(cmp.Or(status.State, physical.ModuleUnknown)),
 		Mark:        markOf(module, out),
 		Since:       milliseconds(status.LastTransitionTime),
-		Endpoint:    devices.Endpoint(module),
+		Endpoint:    client.Endpoint(module),
 		Protocol:    string(module.Spec.Protocol),
 		Units:       s.neededBy[module.Name],
 		// A device out of service can change what holds any Unit, so the server wants the right to override all of them.
@@ -68,12 +69,12 @@ func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceRo
 		row.What = "is out of service: " + sentence(module.Spec.OutOfService.Reason)
 		row.OutUntil = module.Spec.OutOfService.Until.UnixMilli()
 	case status.State != physical.ModuleOnline:
-		explanation := devices.Explain(module)
+		explanation := explain.Module(module)
 		row.What = explanation.What + reasonIn(module) + "."
 		row.Todo = explanation.Todo
-	case devices.Exchanged(module) != nil:
+	case client.Exchanged(module) != nil:
 		row.What = "was exchanged."
-		row.Todo = devices.Exchanged(module).Message
+		row.Todo = client.Exchanged(module).Message
 	case status.Health != "" && status.Health != physical.HealthNormal:
 		row.What = sentence(cmp.Or(status.Message, status.Reason))
 	}

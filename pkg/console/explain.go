@@ -6,24 +6,23 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
-// explain returns an error for the page. The advice of the plugin's commands names other commands, so it is left out.
-func explain(err error) string {
+// explainError returns an error for the page. The advice of the plugin's commands names other commands, so it is left out.
+func explainError(err error) string {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return "The cluster does not answer."
 	case apierrors.IsUnauthorized(err):
 		return "The cluster no longer accepts your credentials."
 	case apierrors.IsConflict(err), apierrors.IsInvalid(err):
-		return sentence(connection.Refusal(err, nil))
-	case !connection.Answered(err):
-		var failed *terminal.Error
+		return sentence(client.Refusal(err, nil))
+	case !client.Answered(err):
+		var failed *client.Error
 		if !errors.As(err, &failed) {
-			return "The cluster does not answer: " + terminal.FirstLine(err)
+			return "The cluster does not answer: " + client.FirstLine(err)
 		}
 	}
-	return sentence(terminal.FirstLine(err))
+	return sentence(client.FirstLine(err))
 }

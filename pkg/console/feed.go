@@ -17,7 +17,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const (
@@ -74,7 +74,7 @@ func kindsOf(client versioned.Interface, namespace string) []kind {
 
 // feed keeps the objects of a site, and the user's permissions there, up to date.
 type feed struct {
-	terminal.Terminal
+	client.Timers
 	namespace string
 	stop      context.CancelFunc
 
@@ -93,9 +93,9 @@ type feed struct {
 
 var errNotReadYet = errors.New("not read yet")
 
-func newFeed(namespace string, kinds []kind, term terminal.Terminal) *feed {
+func newFeed(namespace string, kinds []kind, timers client.Timers) *feed {
 	f := &feed{
-		Terminal:  term,
+		Timers:    timers,
 		namespace: namespace,
 		objects:   map[string]map[string]metav1.Object{},
 		problems:  map[string]error{},

@@ -12,7 +12,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 var now = plugintest.Now()
@@ -21,7 +21,7 @@ func named(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: 
 
 // plantOf returns a site with these objects.
 func plantOf(objects ...metav1.Object) *snapshot {
-	f := newFeed("site-a", nil, terminal.Terminal{})
+	f := newFeed("site-a", nil, client.Timers{})
 	f.permissions = permissionsOf([]authorizationv1.ResourceRule{{
 		Verbs: []string{"*"}, APIGroups: []string{"*"}, Resources: []string{"*"},
 	}})

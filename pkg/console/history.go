@@ -6,7 +6,7 @@ import (
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/journal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const (
@@ -76,7 +76,7 @@ func (r records) entries(zone *time.Location) []Entry {
 		record := &r.items[i]
 		entries[i] = Entry{
 			Number: record.Name, At: record.OccurredAt.UnixMilli(), Type: record.Type, Unit: record.Unit, Run: record.RunID,
-			User: record.Actor, Text: journal.Sentence(record, zone),
+			User: record.Actor, Text: client.DescribeRecord(record, zone),
 		}
 		if record.Type == physical.RecordAlarm && record.Action == physical.ActionBegan {
 			entries[i].Priority = record.Priority.Rank()
@@ -110,7 +110,7 @@ func historyOf(unit *physical.Unit, recent, states, writes records, now time.Tim
 		if record := &writes.items[i]; record.Type == physical.RecordWrite && record.Outcome != string(physical.WriteRefused) {
 			history.Events = append(history.Events, TrendEvent{
 				At: record.OccurredAt.UnixMilli(), Tag: record.Subject,
-				Text: userLabel(record.Actor) + ": " + journal.Sentence(record, now.Location()),
+				Text: userLabel(record.Actor) + ": " + client.DescribeRecord(record, now.Location()),
 			})
 		}
 	}

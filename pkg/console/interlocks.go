@@ -4,7 +4,7 @@ import (
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Interlock is an interlock on the page of its Unit.
@@ -30,7 +30,7 @@ type Condition struct {
 
 func interlocksOf(unit *physical.Unit, now time.Time) []Interlock {
 	var all []Interlock
-	for _, found := range units.Interlocks(unit, now) {
+	for _, found := range client.Interlocks(unit, now) {
 		interlock := Interlock{
 			Name: found.Name, Tag: found.Tag, Condition: found.Describe(), State: found.State,
 			OnlyRunning: found.Armed == physical.ArmedRunning,

@@ -13,8 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const (
@@ -65,7 +64,7 @@ type records struct {
 
 // tail keeps the newest records of a filter up to date, with one list and one watch.
 type tail struct {
-	terminal.Terminal
+	client.Timers
 	client lister[*physical.JournalRecordList]
 	filter Filter
 	// changed is called after each change.
@@ -165,7 +164,7 @@ func (t *tail) follow(ctx context.Context, limit int) error {
 
 // list returns the newest records, and the version from which a watch gets all later ones.
 func (t *tail) list(ctx context.Context, limit int) (records, string, error) {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	selector := t.filter.fields()
 	selector[physical.RecordOrderField] = physical.RecordOrderNewestFirst
@@ -196,7 +195,7 @@ func explainJournal(err error) string {
 	case apierrors.IsNotFound(err):
 		return "The server has no journal."
 	default:
-		return "The journal cannot be read. " + explain(err)
+		return "The journal cannot be read. " + explainError(err)
 	}
 }
 
@@ -214,7 +213,7 @@ func (s *session) followJournal() tails {
 	var running sync.WaitGroup
 	start := func(filter Filter, limit int) *tail {
 		one := &tail{
-			Terminal: s.Terminal, client: s.Client.PhysicalV1alpha1().JournalRecords(s.place.Site), filter: filter, limit: limit,
+			Timers: s.Timers, client: s.Client.PhysicalV1alpha1().JournalRecords(s.place.Site), filter: filter, limit: limit,
 			changed: s.wakeUp,
 		}
 		running.Go(func() { one.run(ctx) })

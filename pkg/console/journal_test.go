@@ -16,11 +16,10 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // numberedJournal has the records from 1 to newest. It lists them newest first, in pages of at most 150.
@@ -73,7 +72,7 @@ func TestTailHasNewestRecordsWithoutHoles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		journal := &numberedJournal{newest: 200}
 		followed := &tail{
-			Terminal: terminal.New(genericiooptions.IOStreams{}), client: journal, filter: Filter{User: "a,b"}, limit: recordsPerPage,
+			Timers: client.RealTimers(), client: journal, filter: Filter{User: "a,b"}, limit: recordsPerPage,
 			changed: func() {},
 		}
 		go followed.run(t.Context())

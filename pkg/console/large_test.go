@@ -9,10 +9,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Req: R-01, U-02
@@ -34,7 +33,7 @@ func TestPagesShowExcerptOfLargeUnit(t *testing.T) {
 
 		s := &session{cluster: &cluster{}, streams: map[string]*stream{}, visibleUnits: []string{"mixing"}}
 		s.context = t.Context()
-		s.Terminal = terminal.New(genericiooptions.IOStreams{})
+		s.Timers = client.RealTimers()
 		requested := make(chan []string, 2)
 		s.WatchTags = func(_ context.Context, _, _ string, patterns ...string) (watch.Interface, error) {
 			requested <- patterns

@@ -9,7 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/machines"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // MachinesHead is what the page of machines shows besides its rows.
@@ -93,20 +93,20 @@ func machineRows(s *snapshot) []MachineRow {
 func deadSince(machine *talos.TalosMachine) *metav1.Time {
 	ready := meta.FindStatusCondition(machine.Status.Conditions, talos.ConditionReady)
 	if machine.Status.Phase != talos.MachineRunning || ready == nil || ready.Reason != talos.ReasonUnreachable ||
-		machines.OperationOf(machine).TakesMachineDown() {
+		client.OperationOf(machine).TakesMachineDown() {
 		return nil
 	}
 	return &ready.LastTransitionTime
 }
 
 func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
-	summary := machines.Summarize(machine)
+	summary := client.Summarize(machine)
 	row := MachineRow{
 		Name:       machine.Name,
 		Title:      summary.Name,
 		Serial:     machine.Spec.Identity.Serial,
 		Address:    machine.Spec.Endpoint,
-		Hardware:   machines.Product(machine),
+		Hardware:   client.Product(machine),
 		Cluster:    machine.Spec.ClusterRef.Name,
 		Since:      milliseconds(cmp.Or(deadSince(machine), summary.Since, &machine.CreationTimestamp)),
 		Phase:      string(machine.Status.Phase),
@@ -117,7 +117,7 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		Failed:     summary.Failed,
 		Dead:       deadSince(machine) != nil,
 	}
-	if operation := machines.OperationOf(machine); operation != nil {
+	if operation := client.OperationOf(machine); operation != nil {
 		row.Operation = operationOf(operation)
 		row.Since = milliseconds(cmp.Or(deadSince(machine), operation.Since))
 	}
@@ -133,15 +133,15 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 		row.Problem = sentence(summary.Problem)
 	case summary.AwaitsApproval:
 		row.WaitsFor = WaitsForApproval
-		row.Shared = sentence(machines.SharedWith(machine))
-		row.Renewal = machines.BackInMaintenance(machine)
+		row.Shared = sentence(client.SharedWith(machine))
+		row.Renewal = client.BackInMaintenance(machine)
 		if row.Renewal {
 			row.Finding = "It is in maintenance mode again."
 		}
 		row.MayAct = s.permissions.allow(rightApprove, machine.Name)
 		if hardware := machine.Status.Hardware; hardware != nil {
 			for i := range hardware.Disks {
-				row.Disks = append(row.Disks, Disk{Path: hardware.Disks[i].Path, Text: machines.DescribeDisk(&hardware.Disks[i])})
+				row.Disks = append(row.Disks, Disk{Path: hardware.Disks[i].Path, Text: client.DescribeDisk(&hardware.Disks[i])})
 			}
 		}
 		if machine.Spec.Install != nil {

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/machines"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // ClusterRow has the upgrades and the last backup of a TalosCluster.
@@ -49,7 +49,7 @@ type Operation struct {
 	Command string `json:"command,omitempty"`
 }
 
-func operationOf(operation *machines.Operation) *Operation {
+func operationOf(operation *client.Operation) *Operation {
 	row := &Operation{
 		State: operation.Title + ": " + string(operation.Step), Message: messageOf(operation.Message), Failed: operation.Failed(),
 		Command: operation.Command,
@@ -74,7 +74,7 @@ func clusterRows(s *snapshot) []ClusterRow {
 	for _, name := range slices.Sorted(maps.Keys(s.talosClusters)) {
 		cluster := s.talosClusters[name]
 		row := ClusterRow{Name: name, Backup: backupOf(cluster)}
-		for _, upgrade := range machines.UpgradesOf(cluster) {
+		for _, upgrade := range client.UpgradesOf(cluster) {
 			row.Upgrades = append(row.Upgrades, Upgrade{
 				Title: upgrade.Title, Phase: string(upgrade.Phase), What: messageOf(upgrade.Describe(s.machines[upgrade.MachineName])),
 				Done: upgrade.Done, Total: upgrade.Total, Ended: milliseconds(upgrade.CompletedAt), Command: upgrade.Command,
@@ -95,7 +95,7 @@ func backupOf(cluster *talos.TalosCluster) *Backup {
 	if status := cluster.Status.Backup; status != nil {
 		backup.Taken = milliseconds(status.SucceededAt)
 	}
-	if failure := machines.BackupFailure(cluster); failure != nil {
+	if failure := client.BackupFailure(cluster); failure != nil {
 		backup.Problem = messageOf(failure.Message)
 	}
 	return backup

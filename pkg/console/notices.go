@@ -8,7 +8,7 @@ import (
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/machines"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Notice is information for users that is not an alarm. It has no sound and needs no acknowledgement.
@@ -27,14 +27,14 @@ type Notice struct {
 func waitingMachines(s *snapshot) []Notice {
 	var approval, reboot, consent []string
 	for _, machine := range s.machines {
-		summary := machines.Summarize(machine)
+		summary := client.Summarize(machine)
 		if summary.AwaitsApproval {
 			approval = append(approval, summary.Name)
 		}
 		if summary.AwaitsReboot {
 			reboot = append(reboot, summary.Name)
 		}
-		if operation := machines.OperationOf(machine); operation != nil && operation.AwaitsConsent {
+		if operation := client.OperationOf(machine); operation != nil && operation.AwaitsConsent {
 			consent = append(consent, summary.Name)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // right is a verb on a resource, for example create on units/command.
@@ -91,7 +91,7 @@ func permissionsOf(rules []authorizationv1.ResourceRule) permissions {
 
 // readPermissions reads the user's permissions in a namespace with one request.
 // It asks about each right only if the cluster has an authorizer that cannot list its rules, such as a webhook.
-func readPermissions(ctx context.Context, live connection.Live, namespace string) (permissions, error) {
+func readPermissions(ctx context.Context, live client.Live, namespace string) (permissions, error) {
 	rules, err := live.Rules(ctx, namespace)
 	if err != nil {
 		return nil, err

@@ -11,8 +11,8 @@ import (
 	authorizationv1 "k8s.io/api/authorization/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Req: U-01
@@ -58,7 +58,7 @@ func TestPermissionsFollowRules(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			requests := 0
-			p, err := readPermissions(t.Context(), connection.Live{
+			p, err := readPermissions(t.Context(), client.Live{
 				Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 					return authorizationv1.SubjectRulesReviewStatus{ResourceRules: test.rules, Incomplete: test.asked}, nil
 				},

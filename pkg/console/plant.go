@@ -9,9 +9,9 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/devices"
-	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/explain"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -72,10 +72,10 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 		Name: unit.Name, State: string(status.State), Since: milliseconds(status.LastTransitionTime),
 		Description: unit.Spec.Description,
 	}
-	if units.RunningSequence(unit) != nil {
+	if client.RunningSequence(unit) != nil {
 		row.Step = s.withLabels(unit.Name, currentStep(s.labeled(unit)))
 	}
-	for _, interlock := range units.Interlocks(unit, now) {
+	for _, interlock := range client.Interlocks(unit, now) {
 		if interlock.Bypass != nil {
 			row.Bypassed = append(row.Bypassed, interlock.Name)
 		}
@@ -95,7 +95,7 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	}
 	row.Subject, row.What, row.Mark = quietText(s, unit, now)
 	// The state suggests that the equipment has confirmed its safe state. Show if it has not.
-	if safe := units.SafeState(unit); safe != nil && safe.Reason != physical.ReasonConfirmed && row.Step == "" {
+	if safe := client.SafeState(unit); safe != nil && safe.Reason != physical.ReasonConfirmed && row.Step == "" {
 		row.What = strings.TrimSpace(row.What + " " + describeSafeState(safe))
 	}
 	row.What = s.withLabels(unit.Name, row.What)
@@ -162,7 +162,7 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 		case module.Spec.OutOfServiceAt(now):
 			return name, "is out of service: " + sentence(module.Spec.OutOfService.Reason), MarkFunctionCheck
 		case module.Status.State != physical.ModuleOnline:
-			text := devices.Explain(module).What + "."
+			text := explain.Module(module).What + "."
 			if after := unknownHoldAfter(unit); active && after > 0 && module.Status.State != physical.ModuleFault {
 				text += fmt.Sprintf(" The Unit is held if this lasts longer than %s.", formatDuration(after))
 			}
@@ -238,7 +238,7 @@ func nextCommand(unit *physical.Unit) string {
 		return string(isa88.Hold)
 	case state == physical.UnitIdle:
 		return string(isa88.Start)
-	case state == physical.UnitHeld && units.NoRunToContinue(unit):
+	case state == physical.UnitHeld && client.NoRunToContinue(unit):
 		return string(isa88.Stop)
 	case state == physical.UnitHeld:
 		return string(isa88.Restart)

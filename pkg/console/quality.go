@@ -2,13 +2,13 @@ package console
 
 import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/devices"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/explain"
 )
 
 // qualityProblem returns a short sentence about a value that is not Good. The page shows the status and the message on demand.
 func qualityProblem(quality physical.TagQuality, status, reason string) string {
-	if what := devices.ExplainReason(reason); what != "" {
+	if what := explain.Reason(reason).What; what != "" {
 		return "The device " + what + "."
 	}
 	switch status {

@@ -4,7 +4,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
@@ -23,13 +23,13 @@ type SafeState struct {
 
 // safeStateOf returns the safe state of a Unit that holds or has safeWhen, or nil.
 func safeStateOf(unit *physical.Unit) *SafeState {
-	safe := units.SafeState(unit)
+	safe := client.SafeState(unit)
 	if safe == nil && len(unit.Spec.SafeWhen) == 0 {
 		return nil
 	}
-	state := &SafeState{Urgent: units.Unsafe(unit) != nil}
+	state := &SafeState{Urgent: client.Unsafe(unit) != nil}
 	if safe != nil {
-		state.Label = units.SafeStateLabel(safe)
+		state.Label = client.SafeStateLabel(safe)
 		state.Message = safe.Message
 		state.Open = safe.Status != metav1.ConditionTrue
 	}
@@ -44,7 +44,7 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 func describeSafeState(safe *metav1.Condition) string {
 	switch {
 	case safe.Status == metav1.ConditionFalse:
-		return sentence(units.SafeStateLabel(safe) + ": " + safe.Message)
+		return sentence(client.SafeStateLabel(safe) + ": " + safe.Message)
 	case safe.Status == metav1.ConditionUnknown && safe.Reason != physical.ReasonNotSupervised:
 		return sentence("safe state not confirmed: " + safe.Message)
 	default:

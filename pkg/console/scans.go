@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/devices"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // ScanRow is a DeviceScan.
@@ -52,9 +52,9 @@ func scanRowOf(s *snapshot, scan *physical.DeviceScan) ScanRow {
 		MayAdd: s.permissions.allow(rightCreateModule, ""),
 	}
 	missing := 0
-	for _, found := range devices.WithIncludedProfiles(status.Devices) {
+	for _, found := range client.WithIncludedProfiles(status.Devices) {
 		device := FoundDevice{
-			Name: devices.FoundName(&found), Protocol: string(found.Protocol), Profile: found.Profile, Module: found.IOModule,
+			Name: client.FoundName(&found), Protocol: string(found.Protocol), Profile: found.Profile, Module: found.IOModule,
 		}
 		if found.Identity != nil {
 			device.Product = productOf(found.Identity)

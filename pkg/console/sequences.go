@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Sequence is a sequence that runs or has failed.
@@ -28,9 +28,9 @@ type Step struct {
 // labeled returns a Unit with the texts of the values in its conditions and steps. A bool has only its word.
 func (d *dependencies) labeled(unit *physical.Unit) *physical.Unit {
 	unit = unit.DeepCopy()
-	texts := units.Texts{}
+	texts := client.Texts{}
 	// The references share their values with the Unit.
-	for _, r := range units.NamedValues(unit) {
+	for _, r := range client.NamedValues(unit) {
 		declared := d.declarations(unit.Name)[tagReference(r.Tag.Path())]
 		if len(declared.Texts) > 0 {
 			texts[r.Tag] = declared.Texts
@@ -57,7 +57,7 @@ func sequenceOf(unit *physical.Unit) *Sequence {
 		Failed:  status.Phase == physical.SequenceFailed,
 		Current: int(status.Step),
 		Since:   milliseconds(status.ChangedAt),
-		Steps:   stepsOf(units.StepsOf(unit, status)),
+		Steps:   stepsOf(client.StepsOf(unit, status)),
 	}
 }
 
@@ -77,7 +77,7 @@ func stepsOf(declared []physical.Step) []Step {
 func currentStep(unit *physical.Unit) string {
 	running := unit.Status.Sequence
 	text := running.Message
-	if steps := units.StepsOf(unit, running); running.Step >= 1 && int(running.Step) <= len(steps) {
+	if steps := client.StepsOf(unit, running); running.Step >= 1 && int(running.Step) <= len(steps) {
 		text = steps[running.Step-1].Describe()
 	}
 	return fmt.Sprintf("Step %d of %d: %s.", running.Step, running.Steps, text)

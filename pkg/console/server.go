@@ -12,7 +12,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // page has the files of the page. hack/update-console.sh makes them from web/.
@@ -126,7 +126,7 @@ func (s *server) authenticate(given Login) bool {
 
 // logIn answers the first message of a page, and reports whether the page may continue.
 func (s *server) logIn(socket *websocket.Conn) bool {
-	deadline := time.Now().Add(connection.ReadTimeout)
+	deadline := time.Now().Add(client.ReadTimeout)
 	_ = socket.SetReadDeadline(deadline)
 	var given Login
 	if err := socket.ReadJSON(&given); err != nil {

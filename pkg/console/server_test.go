@@ -25,37 +25,35 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // startServer serves the console for a site with these objects.
 func startServer(t *testing.T, objects ...runtime.Object) (*server, *fake.Clientset) {
 	t.Helper()
-	client := fake.NewSimpleClientset(objects...)
-	c := newClusters(t.Context(), connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})}, connection.Target{
-		Client: client, Namespace: "site-a",
+	api := fake.NewSimpleClientset(objects...)
+	c := newClusters(t.Context(), Local{Timers: client.RealTimers(), Target: client.Target{
+		Client: api, Namespace: "site-a",
 		WatchTags: func(ctx context.Context, _, _ string, _ ...string) (watch.Interface, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		},
-		Live: connection.Live{
+		Live: client.Live{
 			Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 				return authorizationv1.SubjectRulesReviewStatus{}, nil
 			},
 			UserName: func(context.Context) (string, error) { return "alice", nil },
 			Ping:     func(context.Context) error { return nil }, Disconnect: func() {},
 		},
-	})
+	}})
 	s := newServer(c, "")
 	listening := httptest.NewServer(s)
 	t.Cleanup(listening.Close)
 	s.address = listening.Listener.Addr().String()
-	return s, client
+	return s, api
 }
 
 // Req: U-01
@@ -152,7 +150,7 @@ func (s *server) connect(t *testing.T) *websocket.Conn {
 
 // Req: U-04
 func TestPageGetsOnlyChanges(t *testing.T) {
-	s, client := startServer(t, mixer("mixing"), mixer("drying"))
+	s, api := startServer(t, mixer("mixing"), mixer("drying"))
 	page := s.connect(t)
 	require.NoError(t, page.WriteJSON(Request{Show: &Place{Site: "site-a", View: PagePlant}}))
 	rows := map[string]UnitRow{}
@@ -171,7 +169,7 @@ func TestPageGetsOnlyChanges(t *testing.T) {
 		}
 	}
 	until("the plant", func() bool { return len(rows) == 2 })
-	_, err := client.PhysicalV1alpha1().Units("site-a").Update(t.Context(), mixer("mixing", heldByOperator), metav1.UpdateOptions{})
+	_, err := api.PhysicalV1alpha1().Units("site-a").Update(t.Context(), mixer("mixing", heldByOperator), metav1.UpdateOptions{})
 	require.NoError(t, err)
 	until("the held Unit", func() bool { return rows["mixing"].State == "Held" })
 	assert.Len(t, last.Rows, 1)
@@ -230,7 +228,7 @@ func TestFeedKnowsWhenItIsOutdated(t *testing.T) {
 				return stream.Load(), nil
 			},
 		}}
-		f := newFeed("site-a", kinds, terminal.New(genericiooptions.IOStreams{}))
+		f := newFeed("site-a", kinds, client.RealTimers())
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan struct{})
 		go func() { defer close(ended); f.run(ctx, kinds) }()
@@ -287,12 +285,12 @@ func TestErrorsAreExplainedForThePage(t *testing.T) {
 		}},
 	}
 	for want, err := range map[string]error{
-		`"5000" must be in the range of the tag: 0 to 1500.`: &terminal.Error{Problem: "the server refuses: long", Cause: invalid},
+		`"5000" must be in the range of the tag: 0 to 1500.`: &client.Error{Problem: "the server refuses: long", Cause: invalid},
 		"RESTART is refused: pump is Fault.": apierrors.NewConflict(unit, "mixing",
 			errors.New("RESTART is refused: pump is Fault")),
 		"The cluster does not answer.": context.DeadlineExceeded,
-		"The role is missing.":         terminal.NewError("the role is missing", "Add --role worker"),
+		"The role is missing.":         client.NewError("the role is missing", "Add --role worker"),
 	} {
-		assert.Equal(t, want, explain(err))
+		assert.Equal(t, want, explainError(err))
 	}
 }

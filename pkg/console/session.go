@@ -12,7 +12,6 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/units"
 )
 
 const (
@@ -106,7 +105,7 @@ type session struct {
 
 // stream follows the tags of a Unit.
 type stream struct {
-	units.LiveTags
+	liveTags
 	// only has the tags that the stream follows, or nil for all.
 	only []physical.TagReference
 	stop context.CancelFunc
@@ -241,14 +240,14 @@ func (s *session) begin(ctx context.Context, action *Action, replies chan<- Repl
 		waiting.Add(-1)
 		return s.send(Update{Reply: &Reply{ID: action.ID, Error: "Too many actions wait for the cluster. Nothing was sent."}})
 	}
-	env, site := s.Environment, s.place.Site
+	timers, site := s.Timers, s.place.Site
 	users := s.visitors.usersFor(action, s.Target)
 	s.actions.Go(func() {
 		defer waiting.Add(-1)
 		reply := Reply{ID: action.ID}
-		result, err := action.runAs(actionCtx, env, site, users)
+		result, err := action.runAs(actionCtx, timers, site, users)
 		if err != nil {
-			reply.Error = explain(err)
+			reply.Error = explainError(err)
 		} else {
 			reply.Result = result
 		}
@@ -362,18 +361,18 @@ func (s *session) wakeUp() {
 func (s *session) startStream(unit string, only []physical.TagReference) *stream {
 	ctx, cancel := context.WithCancel(s.context)
 	one := &stream{only: only, stop: cancel}
-	one.Changed = s.wakeUp
+	one.notify = s.wakeUp
 	target := s.Target
 	target.Namespace = s.place.Site
-	env := s.Environment
+	timers := s.Timers
 	go func() {
 		for ctx.Err() == nil {
-			if err := one.Follow(ctx, env, target, unit, only...); err != nil {
-				one.refusal.Store(new(explain(err)))
+			if err := one.Follow(ctx, timers, target, unit, only...); err != nil {
+				one.refusal.Store(new(explainError(err)))
 				s.wakeUp()
 			}
 			// A server that starts may refuse too.
-			_ = env.Pause(ctx, deniedRetry)
+			_ = timers.Pause(ctx, deniedRetry)
 		}
 	}()
 	return one

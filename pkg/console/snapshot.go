@@ -59,7 +59,7 @@ func newSnapshot(f *feed) *snapshot {
 	case apierrors.IsNotFound(problem):
 		s.alarmsProblem = "The server has no alarms. Upgrade it to the version of the plugin."
 	case problem != nil && problem != errNotReadYet:
-		s.alarmsProblem = explain(problem)
+		s.alarmsProblem = explainError(problem)
 	}
 	for _, resource := range slices.Sorted(maps.Keys(f.problems)) {
 		switch problem := f.problems[resource]; {
@@ -68,7 +68,7 @@ func newSnapshot(f *feed) *snapshot {
 		case problem == errNotReadYet:
 			s.synced = false
 		case !apierrors.IsNotFound(problem):
-			s.lostReason = cmp.Or(s.lostReason, explain(problem))
+			s.lostReason = cmp.Or(s.lostReason, explainError(problem))
 		}
 	}
 	if f.dependencies == nil {

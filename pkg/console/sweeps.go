@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/machines"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Sweep is the last search of a TalosCluster for machines.
@@ -103,7 +103,7 @@ func weakIdentity(missing []string) string {
 func collidingIdentity(s *snapshot, collision talos.IdentityCollision) string {
 	other := "another machine"
 	if machine := s.machines[collision.MachineName]; machine != nil {
-		other = machines.Summarize(machine).Name
+		other = client.Summarize(machine).Name
 		if machine.Spec.Endpoint != "" {
 			other += " at " + machine.Spec.Endpoint
 		}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const (
@@ -123,7 +123,7 @@ func keyValuesOf(
 	}
 	if len(keys) == 0 {
 		keys = slices.SortedFunc(maps.Keys(tags), func(x, y physical.TagReference) int {
-			return cmp.Or(cmp.Compare(keyRank(tags[x], declared[x]), keyRank(tags[y], declared[y])), compareTags(x, y))
+			return cmp.Or(cmp.Compare(keyRank(tags[x], declared[x]), keyRank(tags[y], declared[y])), client.CompareTags(x, y))
 		})
 	}
 	var out []TagValue
@@ -168,7 +168,7 @@ func excerptOf(declared map[physical.TagReference]declaration) []physical.TagRef
 		return nil
 	}
 	var byRank [5][]physical.TagReference
-	for _, key := range slices.SortedFunc(maps.Keys(declared), compareTags) {
+	for _, key := range slices.SortedFunc(maps.Keys(declared), client.CompareTags) {
 		rank := keyRank(physical.TagValue{}, declared[key])
 		byRank[rank] = append(byRank[rank], key)
 	}
@@ -188,7 +188,7 @@ func excerptOf(declared map[physical.TagReference]declaration) []physical.TagRef
 func tagRows(
 	unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]declaration,
 ) []TagValue {
-	keys := slices.SortedFunc(maps.Keys(tags), compareTags)
+	keys := slices.SortedFunc(maps.Keys(tags), client.CompareTags)
 	rows := make([]TagValue, len(keys))
 	for i, key := range keys {
 		tag := tags[key]
@@ -200,8 +200,4 @@ func tagRows(
 		rows[i].Module = declared[key].ModuleDescription
 	}
 	return rows
-}
-
-func compareTags(x, y physical.TagReference) int {
-	return runtimeapi.ParseTagKey(x.Tag).Compare(runtimeapi.ParseTagKey(y.Tag))
 }

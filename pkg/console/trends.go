@@ -6,7 +6,7 @@ import (
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -18,7 +18,7 @@ type Interval [4]float64
 
 // readTrends returns the last hour of some tags of a Unit, in the time of this computer. The page then continues them with the live values.
 func readTrends(
-	ctx context.Context, env connection.Environment, t connection.Target, unit string, tags []string,
+	ctx context.Context, timers client.Timers, t client.Target, unit string, tags []string,
 ) (map[string][]Interval, error) {
 	trends := map[string][]Interval{}
 	for some := range slices.Chunk(tags, runtimeapi.MaxPatterns) {
@@ -27,7 +27,7 @@ func readTrends(
 		if err != nil {
 			return nil, err
 		}
-		ahead := clockDifference(read.Items, env.Clock.Now())
+		ahead := clockDifference(read.Items, timers.Clock.Now())
 		for _, tag := range read.Items {
 			trend := make([]Interval, len(tag.Trend))
 			for i, one := range tag.Trend {

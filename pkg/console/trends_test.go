@@ -17,8 +17,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	physicalfake "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1/fake"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Req: U-02
@@ -27,7 +26,7 @@ func TestTrendsAreReadForTagsOnTheScreen(t *testing.T) {
 	for i := range 70 {
 		shown = append(shown, fmt.Sprintf("pump/tag-%02d", i))
 	}
-	env := connection.Environment{Terminal: terminal.Terminal{Clock: clocktesting.NewFakePassiveClock(now)}}
+	timers := client.Timers{Clock: clocktesting.NewFakePassiveClock(now)}
 	for name, test := range map[string]struct {
 		quality     physical.TagQuality
 		ahead, want time.Duration
@@ -40,8 +39,8 @@ func TestTrendsAreReadForTagsOnTheScreen(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			present := now
 			var requests []int
-			client := fake.NewSimpleClientset()
-			client.PrependReactor("get", "units", func(action clienttesting.Action) (bool, runtime.Object, error) {
+			server := fake.NewSimpleClientset()
+			server.PrependReactor("get", "units", func(action clienttesting.Action) (bool, runtime.Object, error) {
 				list := action.(physicalfake.ListTagsAction)
 				assert.Equal(t, "site-a", list.Namespace)
 				assert.Equal(t, "mixing", list.Name)
@@ -64,7 +63,7 @@ func TestTrendsAreReadForTagsOnTheScreen(t *testing.T) {
 			request, err := json.Marshal(map[string]any{"trends": map[string]any{"unit": "mixing", "tags": shown}})
 			require.NoError(t, err)
 			require.NoError(t, json.Unmarshal(request, &asked))
-			result, err := asked.run(t.Context(), env, connection.Target{Client: client, Namespace: "site-a"})
+			result, err := asked.run(t.Context(), timers, client.Target{Client: server, Namespace: "site-a"})
 			require.NoError(t, err)
 			trends := result.(map[string][]Interval)
 			assert.Equal(t, "[64 6]", fmt.Sprint(requests))

@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/devices"
-	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/explain"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -94,7 +94,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		Interlocks:       interlocksOf(labeled, now),
 		Completion:       completionOf(labeled),
 		SafeState:        safeStateOf(labeled),
-		UnlistedBlockers: units.UnlistedBlockers(unit),
+		UnlistedBlockers: client.UnlistedBlockers(unit),
 	}
 	if status.Run != nil {
 		head.Run = status.Run.ID
@@ -119,10 +119,10 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 // commandsOf returns the commands that a Unit allows, the safest first. A repetition is offered if it can help.
 func commandsOf(unit *physical.Unit) []AllowedCommand {
 	state := unit.Status.State
-	safe := units.SafeState(unit)
+	safe := client.SafeState(unit)
 	repeat := safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != physical.ReasonPending
 	var out []AllowedCommand
-	for _, name := range units.Allowed(state, unit) {
+	for _, name := range client.AllowedCommands(state, unit) {
 		next, _ := isa88.Next(isa88.State(state), name)
 		if string(next) == string(state) && !repeat {
 			continue
@@ -156,7 +156,7 @@ func blockerOf(s *snapshot, blocker physical.UnitBlocker) Blocker {
 	if !slices.Contains(aboutState, blocker.Reason) || module == nil || module.Status.State == physical.ModuleOnline {
 		return shown
 	}
-	explanation := devices.Explain(module)
+	explanation := explain.Module(module)
 	shown.Subject = module.Name
 	shown.What = explanation.What + reasonIn(module) + "."
 	shown.Todo = explanation.Todo

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // silenceTimeout is the time after which a page that does not answer is closed.
@@ -26,7 +26,7 @@ type Visitor struct {
 	Name string
 	// Target has the credentials of the user. Its namespace is the site that the page shows first. The targets of a Visit share their
 	// connections, because only one of them is checked.
-	connection.Target
+	client.Target
 }
 
 // PersonLogin is the login of a person.
@@ -40,7 +40,7 @@ type PersonLogin interface {
 
 // Serve begins a WebSocket and serves a page on it, until the page or the context ends. The page shares nothing with other pages.
 // Serve also returns when the cluster no longer accepts the station, or without one the person.
-func (v Visit) Serve(ctx context.Context, env connection.Environment, w http.ResponseWriter, r *http.Request) {
+func (v Visit) Serve(ctx context.Context, timers client.Timers, w http.ResponseWriter, r *http.Request) {
 	socket, err := upgrade(w, r)
 	if err != nil {
 		return
@@ -60,9 +60,9 @@ func (v Visit) Serve(ctx context.Context, env connection.Environment, w http.Res
 	} else if v.Person != nil {
 		personCtx, stop := context.WithCancel(v.Login.Context())
 		defer stop()
-		all.person = newCluster(personCtx, env, v.Person.Target)
+		all.person = newCluster(personCtx, timers, v.Person.Target)
 	}
-	shown := newCluster(ctx, env, reader.Target)
+	shown := newCluster(ctx, timers, reader.Target)
 	shown.refused = cancel
 	go shown.run()
 	// A page that ends needs no answer.
@@ -129,13 +129,13 @@ func (v *visitors) addPermissions(s *snapshot) *snapshot {
 
 // usersFor returns the users as whom an action is tried, in order. A login must never hinder a stop command, so the station sends it
 // if the cluster refuses the person or lets the person wait.
-func (v *visitors) usersFor(action *Action, reader connection.Target) []connection.Target {
+func (v *visitors) usersFor(action *Action, reader client.Target) []client.Target {
 	switch {
 	case !v.loggedIn() || v.person == nil || action.reads():
-		return []connection.Target{reader}
+		return []client.Target{reader}
 	case action.stops():
-		return []connection.Target{v.Person.Target, reader}
+		return []client.Target{v.Person.Target, reader}
 	default:
-		return []connection.Target{v.Person.Target}
+		return []client.Target{v.Person.Target}
 	}
 }

@@ -13,13 +13,11 @@ import (
 	authorizationv1 "k8s.io/api/authorization/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 	clienttesting "k8s.io/client-go/testing"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Req: U-06
@@ -36,18 +34,18 @@ func TestStationSendsTheStopOfAStalledPerson(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			user := func(answer error) *fake.Clientset {
-				client := fake.NewSimpleClientset(mixer("mixing"))
-				client.PrependReactor("create", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
+				server := fake.NewSimpleClientset(mixer("mixing"))
+				server.PrependReactor("create", "units", func(clienttesting.Action) (bool, runtime.Object, error) {
 					done := physical.UnitCommandStatus{Record: &physical.UnitCommandRecord{Outcome: physical.CommandDone}}
 					return true, &physical.UnitCommand{Status: done}, answer
 				})
-				return client
+				return server
 			}
 			var hold Action
 			require.NoError(t, json.Unmarshal([]byte(`{"command":{"name":"HOLD","unit":"mixing"}}`), &hold))
-			env := connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{}), NewID: func() string { return "id" }}
+			timers := client.RealTimers()
 			began := time.Now()
-			_, err := hold.runAs(t.Context(), env, "site-a", []connection.Target{{Client: user(test.answer)}, {Client: user(nil)}})
+			_, err := hold.runAs(t.Context(), timers, "site-a", []client.Target{{Client: user(test.answer)}, {Client: user(nil)}})
 			assert.Equal(t, test.station, err == nil, "%s: %v", name, err)
 			assert.LessOrEqual(t, time.Since(began), nextUserAfter, name)
 		})
@@ -59,8 +57,8 @@ func TestPageFollowsOneSiteAtATime(t *testing.T) {
 	noRules := func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 		return authorizationv1.SubjectRulesReviewStatus{}, nil
 	}
-	c := newCluster(t.Context(), connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})},
-		connection.Target{Client: fake.NewSimpleClientset(), Live: connection.Live{Rules: noRules}})
+	c := newCluster(t.Context(), client.RealTimers(),
+		client.Target{Client: fake.NewSimpleClientset(), Live: client.Live{Rules: noRules}})
 	s := &session{all: &clusters{selected: c}, visitors: &visitors{}}
 	for _, site := range []string{"a", "b", "b", "c"} {
 		assert.NoError(t, s.show(Place{Site: site, View: PagePlant}))

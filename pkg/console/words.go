@@ -5,7 +5,7 @@ import (
 	"regexp"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/station"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // tagName matches MODULE/TAG, without the full stop of a sentence.
@@ -38,7 +38,7 @@ func (d *dependencies) withLabels(unit, message string) string {
 
 // userLabel returns the name by which operators know a user.
 func userLabel(user string) string {
-	if _, name, isStation := station.OfUser(user); isStation {
+	if _, name, isStation := client.StationOfUser(user); isStation {
 		return "Station " + name
 	}
 	return user

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const acknowledgeLong = `Record that you have seen alarms. This ends no hold and no interlock. An active alarm stays listed.
@@ -30,7 +31,7 @@ const acknowledgeExample = `  # Acknowledge one alarm, with a note for the journ
 // acknowledgeCommand is one run of alarm acknowledge.
 type acknowledgeCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	names        []string
 	unit, reason string
@@ -50,7 +51,7 @@ func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			choices := slices.DeleteFunc([]bool{len(args) > 0, c.unit != "", c.all}, func(given bool) bool { return !given })
 			if len(choices) != 1 {
-				return terminal.NewError("choose the alarms by name, by --unit or by --all", "Write: kubectl fieldplane alarm "+form)
+				return client.NewError("choose the alarms by name, by --unit or by --all", "Write: kubectl fieldplane alarm "+form)
 			}
 			for _, arg := range args {
 				c.names = append(c.names, parseName(arg))
@@ -76,17 +77,15 @@ func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
 func parseName(arg string) string { return strings.TrimPrefix(arg, resourceName("")) }
 
 func unknownAlarm(name, namespace string) error {
-	return terminal.NewError(fmt.Sprintf("there is no alarm %q in namespace %s", name, namespace),
+	return client.NewError(fmt.Sprintf("there is no alarm %q in namespace %s", name, namespace),
 		"It may have ended. List the alarms with: kubectl fieldplane alarm list -n "+namespace)
 }
 
 // explainWrite returns the error of a request to a subresource of an alarm.
-func explainWrite(err error, subresource, name string) *terminal.Error {
-	failed := connection.Explain(err, subresource+" "+name,
+func explainWrite(err error, subresource, name string) *client.Error {
+	failed := client.Explain(err, subresource+" "+name,
 		"create on alarms/"+subresource+", as in the ClusterRole fieldplane-unit-operator")
-	if connection.OutcomeUnknown(err) {
-		failed.ExitCode = terminal.ExitUnfinished
-	}
+	failed.Unfinished = client.OutcomeUnknown(err)
 	return failed
 }
 
@@ -98,31 +97,31 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 	if len(alarms) == 0 {
 		fmt.Fprintf(c.ErrOut, "No selected alarm in namespace %s waits for an acknowledgement.\n", c.Namespace)
 	}
-	exitCode := terminal.ExitFailed
+	someDone := false
 	var again []string
 	for _, alarm := range alarms {
 		err := c.send(ctx, &alarm)
 		// An alarm that is gone has ended, and another user has acknowledged it.
-		gone := err != nil && connection.NotFound(err, alarm.Name) && !connection.NotServed(err)
+		gone := err != nil && client.NotFound(err, alarm.Name) && !client.NotServed(err)
 		switch {
 		case err == nil || gone:
-			exitCode = terminal.ExitUnfinished
-			fmt.Fprintln(c.Out, terminal.Clean(alarm.Name+" acknowledged: "+problem(&alarm)))
+			someDone = true
+			fmt.Fprintln(c.Out, client.Clean(alarm.Name+" acknowledged: "+problem(&alarm)))
 		case apierrors.IsConflict(err):
 			again = append(again, alarm.Name)
 		default:
 			failed := explainWrite(err, "acknowledge", alarm.Name)
-			failed.ExitCode = max(failed.ExitCode, exitCode)
+			failed.Unfinished = failed.Unfinished || someDone
 			return failed
 		}
 	}
 	if len(again) == 0 {
 		return nil
 	}
-	return &terminal.Error{
-		Problem:  "these alarms have begun again, and are not acknowledged: " + strings.Join(again, ", "),
-		Advice:   "Look at them, and acknowledge them again: kubectl fieldplane alarm list -n " + c.Namespace,
-		ExitCode: exitCode,
+	return &client.Error{
+		Problem:    "these alarms have begun again, and are not acknowledged: " + strings.Join(again, ", "),
+		Advice:     "Look at them, and acknowledge them again: kubectl fieldplane alarm list -n " + c.Namespace,
+		Unfinished: someDone,
 	}
 }
 
@@ -138,7 +137,7 @@ func (c *acknowledgeCommand) choose(ctx context.Context) ([]v1alpha1.Alarm, erro
 			return nil, unknownAlarm(name, c.Namespace)
 		}
 		if !alarms[i].AwaitsAcknowledgement() {
-			fmt.Fprintf(c.ErrOut, "%s is already %s.\n", name, terminal.Clean(string(alarms[i].Status.State)))
+			fmt.Fprintf(c.ErrOut, "%s is already %s.\n", name, client.Clean(string(alarms[i].Status.State)))
 		}
 	}
 	return slices.DeleteFunc(alarms, func(alarm v1alpha1.Alarm) bool {
@@ -148,7 +147,7 @@ func (c *acknowledgeCommand) choose(ctx context.Context) ([]v1alpha1.Alarm, erro
 }
 
 func (c *acknowledgeCommand) send(ctx context.Context, alarm *v1alpha1.Alarm) error {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	_, err := c.Client.PhysicalV1alpha1().Alarms(c.Namespace).Acknowledge(ctx, alarm.Name, &v1alpha1.AlarmAcknowledgeRequest{
 		Spec: v1alpha1.AlarmAcknowledgeRequestSpec{OccurrenceID: alarm.Status.OccurrenceID, Reason: strings.TrimSpace(c.reason)},

@@ -12,9 +12,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/journal"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const listLong = `List the alarms, the most urgent first, each with what to do. An alarm stays until it has ended and is acknowledged.
@@ -39,7 +39,7 @@ const watchEvery = 2 * time.Second
 // listCommand is one run of alarm list.
 type listCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	unit                                     string
 	output                                   terminal.Output
@@ -65,7 +65,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 		Args:                  units.OptionalUnit(&c.unit),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if c.watching && !c.output.IsTable() {
-				return terminal.NewError(fmt.Sprintf("-o %s cannot be used with -w", c.output.Format),
+				return client.NewError(fmt.Sprintf("-o %s cannot be used with -w", c.output.Format),
 					"Follow the journal instead: kubectl fieldplane journal --type Alarm -w -o json")
 			}
 			if c.Target, err = connect(env, c.everywhere); err != nil {
@@ -87,7 +87,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func connect(env connection.Environment, everywhere bool) (connection.Target, error) {
+func connect(env connection.Environment, everywhere bool) (client.Target, error) {
 	t, err := env.Connect()
 	if everywhere {
 		t.Namespace = metav1.NamespaceAll
@@ -96,12 +96,12 @@ func connect(env connection.Environment, everywhere bool) (connection.Target, er
 }
 
 // list reads the alarms of a Unit, or all for "", the most urgent first.
-func list(ctx context.Context, t connection.Target, unit string) ([]v1alpha1.Alarm, error) {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+func list(ctx context.Context, t client.Target, unit string) ([]v1alpha1.Alarm, error) {
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	all, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, connection.Explain(err, "read the alarms", "list on alarms, as in the ClusterRole fieldplane-view")
+		return nil, client.Explain(err, "read the alarms", "list on alarms, as in the ClusterRole fieldplane-view")
 	}
 	return Select(all.Items, unit), nil
 }
@@ -148,10 +148,10 @@ func (c *listCommand) checkUnit(ctx context.Context) error {
 	if c.unit == "" || c.everywhere {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
-	if _, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).Get(ctx, c.unit, metav1.GetOptions{}); connection.NotFound(err, c.unit) {
-		return terminal.NewError(fmt.Sprintf("there is no Unit %s in namespace %s", c.unit, c.Namespace),
+	if _, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).Get(ctx, c.unit, metav1.GetOptions{}); client.NotFound(err, c.unit) {
+		return client.NewError(fmt.Sprintf("there is no Unit %s in namespace %s", c.unit, c.Namespace),
 			"List them with: kubectl get units -A")
 	}
 	return nil
@@ -171,14 +171,14 @@ func (c *listCommand) watch(ctx context.Context) error {
 	lost := false
 	for {
 		current, err := list(ctx, c.Target, c.unit)
-		now := c.Clock.Now().Format(journal.TimeFormat)
+		now := c.Clock.Now().Format(client.RecordTimeFormat)
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && !connection.Retriable(err):
+		case err != nil && !client.Retriable(err):
 			return err
 		case err != nil && !lost:
-			fmt.Fprintf(c.ErrOut, "%s The alarms above may be out of date: %s. Trying again.\n", now, terminal.FirstLine(err))
+			fmt.Fprintf(c.ErrOut, "%s The alarms above may be out of date: %s. Trying again.\n", now, client.FirstLine(err))
 		case err == nil && lost:
 			fmt.Fprintln(c.ErrOut, now, "Connected again.")
 		}
@@ -231,11 +231,11 @@ func completeNames(env connection.Environment, several bool, offers func(v1alpha
 		if len(args) > 0 && !several {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return env.Complete(cmd, func(ctx context.Context, t connection.Target) (out []cobra.Completion, err error) {
+		return env.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
 			alarms, err := list(ctx, t, "")
 			for _, alarm := range alarms {
 				if strings.HasPrefix(alarm.Name, toComplete) && offers(alarm) && !slices.Contains(args, alarm.Name) {
-					out = append(out, cobra.CompletionWithDesc(alarm.Name, terminal.Clean(problem(&alarm))))
+					out = append(out, cobra.CompletionWithDesc(alarm.Name, client.Clean(problem(&alarm))))
 				}
 			}
 			return out, err

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/journal"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -31,7 +32,7 @@ const shownSources = 10
 // reportCommand is one run of alarm report.
 type reportCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	unit       string
 	everywhere bool
@@ -66,7 +67,7 @@ func newReportCommand(env connection.Environment) *cobra.Command {
 				return err
 			}
 			if now.Sub(begin) < interval {
-				return terminal.NewError(fmt.Sprintf("--since %s is less than 10 minutes ago", since), "Use a time such as 24h.")
+				return client.NewError(fmt.Sprintf("--since %s is less than 10 minutes ago", since), "Use a time such as 24h.")
 			}
 			if c.Target, err = connect(env, c.everywhere); err != nil {
 				return err
@@ -93,7 +94,7 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 		if record.Type == v1alpha1.RecordGap {
 			gaps++
 		} else if record.Action == v1alpha1.ActionBegan {
-			source := c.qualified(record.Namespace, strings.TrimSpace(record.Unit+" "+journal.AlarmSource(record)))
+			source := c.qualified(record.Namespace, strings.TrimSpace(record.Unit+" "+client.AlarmSource(record)))
 			began[source] = append(began[source], record.OccurredAt.Time)
 		}
 	})
@@ -117,7 +118,8 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 	if c.output.Structured() {
 		return c.output.Print(c.Out, report{Since: since.UTC(), Before: now.UTC(), figures: found, Stale: stale, Gaps: gaps})
 	}
-	fmt.Fprintf(c.Out, "Alarms from %s to %s\n\n", since.In(now.Location()).Format(journal.TimeFormat), now.Format(journal.TimeFormat))
+	fmt.Fprintf(c.Out, "Alarms from %s to %s\n\n",
+		since.In(now.Location()).Format(client.RecordTimeFormat), now.Format(client.RecordTimeFormat))
 	c.printTables(found, stale)
 	return nil
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/journal"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const shelveLong = `Put an alarm aside for a limited time, at most 7 days. Until then it makes no sound and is not counted. The journal
@@ -42,12 +42,12 @@ func newShelveCommand(env connection.Environment) *cobra.Command {
 			reason = strings.TrimSpace(reason)
 			switch {
 			case duration < time.Second:
-				return terminal.NewError("a shelf needs --for with a time of at least 1s", "Add a time such as --for 2h.")
+				return client.NewError("a shelf needs --for with a time of at least 1s", "Add a time such as --for 2h.")
 			case reason == "":
-				return terminal.NewError("a shelf needs --reason", "Add why the alarm needs no response now. The next shift reads it.")
+				return client.NewError("a shelf needs --reason", "Add why the alarm needs no response now. The next shift reads it.")
 			}
 			spec := v1alpha1.AlarmShelveRequestSpec{Duration: &metav1.Duration{Duration: duration}, Reason: reason}
-			until := env.Clock.Now().Add(duration).Format(journal.TimeFormat)
+			until := env.Clock.Now().Add(duration).Format(client.RecordTimeFormat)
 			return sendShelf(cmd.Context(), env, parseName(args[0]), spec, "is shelved until "+until)
 		},
 	}
@@ -76,7 +76,7 @@ func newUnshelveCommand(env connection.Environment) *cobra.Command {
 
 func oneName(cmd *cobra.Command, args []string) error {
 	if len(args) != 1 {
-		return terminal.NewError(cmd.Name()+" takes the name of one alarm", "Write: kubectl fieldplane alarm "+cmd.Use)
+		return client.NewError(cmd.Name()+" takes the name of one alarm", "Write: kubectl fieldplane alarm "+cmd.Use)
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func sendShelf(ctx context.Context, env connection.Environment, name string, spe
 	if len(validation.IsDNS1123Subdomain(name)) > 0 {
 		return unknownAlarm(name, t.Namespace)
 	}
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	request := &v1alpha1.AlarmShelveRequest{Spec: spec}
 	_, err = t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Shelve(ctx, name, request, metav1.CreateOptions{})
@@ -98,7 +98,7 @@ func sendShelf(ctx context.Context, env connection.Environment, name string, spe
 	case err == nil:
 		fmt.Fprintln(env.Out, name, result)
 		return nil
-	case connection.NotFound(err, name) && !connection.NotServed(err):
+	case client.NotFound(err, name) && !client.NotServed(err):
 		return unknownAlarm(name, t.Namespace)
 	default:
 		return explainWrite(err, "shelve", name)

@@ -12,8 +12,8 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/journal"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
@@ -115,7 +115,7 @@ func describe(alarm *v1alpha1.Alarm, now time.Time) string {
 	}
 	switch seen := status.Acknowledgement; {
 	case status.Shelf != nil:
-		until := status.Shelf.Until.In(now.Location()).Format(journal.TimeFormat)
+		until := status.Shelf.Until.In(now.Location()).Format(client.RecordTimeFormat)
 		add(fmt.Sprintf("Shelved by %s until %s: %s", status.Shelf.Actor, until, status.Shelf.Reason))
 	case seen != nil && seen.Reason != "":
 		add("Acknowledged by " + seen.Actor + ": " + seen.Reason)

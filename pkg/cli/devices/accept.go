@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
@@ -53,13 +54,13 @@ func (c *acceptCommand) run(ctx context.Context) error {
 		return err
 	}
 	allowed := effective.IdentitiesOf(&module.Spec, module.Status.Baseline)
-	fmt.Fprintf(c.Out, "Address:  %s\n", terminal.Clean(Endpoint(module)))
+	fmt.Fprintf(c.Out, "Address:  %s\n", client.Clean(client.Endpoint(module)))
 	for _, expected := range allowed {
 		fmt.Fprintf(c.Out, "Expected: %s\n", effective.DescribeIdentity(expected))
 	}
 	fmt.Fprintf(c.Out, "Found:    %s\n", effective.DescribeIdentity(identity))
 	if allowed.Allow(identity) {
-		fmt.Fprintf(c.Out, "\n%s already accepts this device.\n", terminal.Clean(c.module))
+		fmt.Fprintf(c.Out, "\n%s already accepts this device.\n", client.Clean(c.module))
 		fmt.Fprintln(c.Out, "If another device has just replaced it, run the command again in 10 seconds.")
 		return nil
 	}
@@ -104,14 +105,14 @@ func (c *acceptCommand) allow(ctx context.Context, shown v1alpha1.DeviceIdentity
 		return err
 	}
 	if identity != shown {
-		return terminal.NewError("nothing was changed: now "+effective.DescribeIdentity(identity)+" answers",
+		return client.NewError("nothing was changed: now "+effective.DescribeIdentity(identity)+" answers",
 			"Check that only one device has this address, and run the command again.")
 	}
 	spec := map[string]any{"allowedIdentities": append(module.Spec.AllowedIdentities, identity)}
 	if err := c.patchSpec(ctx, module.ResourceVersion, spec, acceptRight); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "%s accepts this device now.\n", terminal.Clean(c.module))
+	fmt.Fprintf(c.Out, "%s accepts this device now.\n", client.Clean(c.module))
 	return nil
 }
 
@@ -119,11 +120,11 @@ func (c *acceptCommand) allow(ctx context.Context, shown v1alpha1.DeviceIdentity
 func (c *acceptCommand) read(ctx context.Context) (module *v1alpha1.IOModule, identity v1alpha1.DeviceIdentity, err error) {
 	module, err = c.Client.PhysicalV1alpha1().IOModules(c.Namespace).Get(ctx, c.module, metav1.GetOptions{})
 	if err != nil {
-		return nil, identity, explainModule(err, c.Namespace, c.module, "read the IOModule", readRight)
+		return nil, identity, client.ExplainModule(err, c.Namespace, c.module, "read the IOModule", readRight)
 	}
 	if module.Status.Identity == nil {
-		name := terminal.Clean(c.module)
-		return nil, identity, terminal.NewError("the device of "+name+" has not reported an identity",
+		name := client.Clean(c.module)
+		return nil, identity, client.NewError("the device of "+name+" has not reported an identity",
 			"Check its connection with: kubectl fieldplane device doctor "+name)
 	}
 	return module, effective.NormalIdentity(*module.Status.Identity), nil

@@ -5,17 +5,15 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const channelsLong = `List the channels of an IOModule's device: those that the device reports (OPC UA nodes, EtherNet/IP tags) and those
@@ -51,7 +49,7 @@ const channelsExample = `  # List the channels of a device
 // channelsCommand is one run of the command.
 type channelsCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	module   string
 	filter   string
@@ -80,13 +78,13 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 			}
 			switch {
 			case command.unit != "" && command.output.Format != "controlmodule":
-				return terminal.NewError("--unit is only for -o controlmodule", "Add -o controlmodule, or remove --unit.")
+				return client.NewError("--unit is only for -o controlmodule", "Add -o controlmodule, or remove --unit.")
 			case len(command.holdValues) > 0 && command.output.Format != "controlmodule":
-				return terminal.NewError("--hold-value is only for -o controlmodule", "Add -o controlmodule, or remove --hold-value.")
+				return client.NewError("--hold-value is only for -o controlmodule", "Add -o controlmodule, or remove --hold-value.")
 			case command.watching && !command.values:
-				return terminal.NewError("-w is only for values", "Add --values, or remove -w.")
+				return client.NewError("-w is only for values", "Add --values, or remove -w.")
 			case command.watching && !command.output.IsTable():
-				return terminal.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output.Format), "Remove one of them.")
+				return client.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output.Format), "Remove one of them.")
 			}
 			if command.Target, err = env.Connect(); err != nil {
 				return err
@@ -110,34 +108,10 @@ func newChannelsCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-// Channels returns the channels of a device as the command does. With values, these are the first ones that match the filter.
-func Channels(ctx context.Context, t connection.Target, module, filter string, values bool) (*v1alpha1.IOModuleChannels, error) {
-	c := channelsCommand{Target: t, module: module, filter: filter, values: values}
-	all, err := c.read(ctx)
-	if err != nil {
-		return nil, c.explain(err)
-	}
-	return all, nil
-}
-
-// ControlModule returns the manifest of a ControlModule with a tag for each of these channels, as the command does.
-func ControlModule(ctx context.Context, env connection.Environment, t connection.Target, module string, names []string) (string, error) {
-	all, err := Channels(ctx, t, module, "", false)
-	if err != nil {
-		return "", err
-	}
-	all.Items = slices.DeleteFunc(all.Items, func(channel v1alpha1.ModuleChannel) bool { return !slices.Contains(names, channel.Name) })
-	var manifest strings.Builder
-	env.Terminal = env.Silent()
-	env.Out = &manifest
-	err = channelsCommand{Environment: env, Target: t, module: module}.printControlModule(ctx, all)
-	return manifest.String(), err
-}
-
 func (c channelsCommand) run(ctx context.Context) error {
-	all, err := c.read(ctx)
+	all, err := client.Channels(ctx, c.Target, c.module, c.filter, c.values)
 	if err != nil {
-		return c.explain(err)
+		return client.ExplainChannels(err, c.Namespace, c.module)
 	}
 	if c.output.Structured() {
 		return c.output.Print(c.Out, all)
@@ -145,7 +119,7 @@ func (c channelsCommand) run(ctx context.Context) error {
 	switch c.output.Format {
 	case "address":
 		for _, channel := range all.Items {
-			fmt.Fprintln(terminal.Verbatim(c.Out), terminal.Clean(channel.Address))
+			fmt.Fprintln(terminal.Verbatim(c.Out), client.Clean(channel.Address))
 		}
 	case "controlmodule":
 		if err := c.printControlModule(ctx, all); err != nil {
@@ -163,42 +137,6 @@ func (c channelsCommand) run(ctx context.Context) error {
 	return nil
 }
 
-// read reads all pages. If the device's channels change meanwhile, it starts again once.
-func (c channelsCommand) read(ctx context.Context) (*v1alpha1.IOModuleChannels, error) {
-	all, err := c.readOnce(ctx)
-	if apierrors.IsResourceExpired(err) {
-		return c.readOnce(ctx)
-	}
-	return all, err
-}
-
-func (c channelsCommand) readOnce(ctx context.Context) (*v1alpha1.IOModuleChannels, error) {
-	var all *v1alpha1.IOModuleChannels
-	for next := ""; ; {
-		page, err := c.ReadChannels(ctx, c.Namespace, c.module, v1alpha1.ChannelListOptions{
-			Continue: next, Filter: c.filter, Values: c.values,
-		})
-		if err != nil {
-			return nil, err
-		}
-		if all == nil {
-			all = page
-		} else {
-			all.Items = append(all.Items, page.Items...)
-			all.Truncated = all.Truncated || page.Truncated
-		}
-		if c.values {
-			// More pages would keep the device busy for long.
-			return all, nil
-		}
-		if next = page.Continue; next == "" || len(page.Items) == 0 {
-			all.Continue = ""
-			all.RemainingItemCount = nil
-			return all, nil
-		}
-	}
-}
-
 func (c channelsCommand) print(all *v1alpha1.IOModuleChannels) {
 	if len(all.Items) == 0 {
 		fmt.Fprintln(c.ErrOut, c.explainEmpty())
@@ -209,9 +147,9 @@ func (c channelsCommand) print(all *v1alpha1.IOModuleChannels) {
 
 func (c channelsCommand) explainEmpty() string {
 	if c.filter != "" {
-		return fmt.Sprintf("%s has no channel that matches %s.", terminal.Clean(c.module), terminal.Clean(c.filter))
+		return fmt.Sprintf("%s has no channel that matches %s.", client.Clean(c.module), client.Clean(c.filter))
 	}
-	return terminal.Clean(c.module) + " has no channels."
+	return client.Clean(c.module) + " has no channels."
 }
 
 func (c channelsCommand) table(channels []v1alpha1.ModuleChannel) *terminal.Table {
@@ -242,9 +180,4 @@ func (c channelsCommand) table(channels []v1alpha1.ModuleChannel) *terminal.Tabl
 		table.Add(row...)
 	}
 	return table
-}
-
-func (c channelsCommand) explain(err error) error {
-	return explainModule(err, c.Namespace, c.module,
-		"list the channels", "Listing channels needs get on iomodules/channels, as in the ClusterRole fieldplane-view.")
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
@@ -41,9 +42,9 @@ func newClientCertificateCommand(env connection.Environment) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) > 0:
-				return terminal.NewError("client-certificate takes no arguments", "A namespace has one certificate. Choose it with -n.")
+				return client.NewError("client-certificate takes no arguments", "A namespace has one certificate. Choose it with -n.")
 			case output.Format == "der" && env.Display().Draws:
-				return terminal.NewError("a terminal cannot show DER", "Save it in a file: add > fieldplane.der")
+				return client.NewError("a terminal cannot show DER", "Save it in a file: add > fieldplane.der")
 			}
 			target, err := env.Connect()
 			if err != nil {
@@ -61,16 +62,16 @@ func newClientCertificateCommand(env connection.Environment) *cobra.Command {
 }
 
 // readClientCertificate returns the published certificate. It has an application URI.
-func readClientCertificate(ctx context.Context, target connection.Target) (*x509.Certificate, error) {
+func readClientCertificate(ctx context.Context, target client.Target) (*x509.Certificate, error) {
 	configMap, err := target.ConfigMaps.ConfigMaps(target.Namespace).Get(ctx, protocol.ClientCertificateName, metav1.GetOptions{})
 	events := "kubectl -n " + target.Namespace + " events --types=Warning"
 	switch {
 	case apierrors.IsNotFound(err):
-		return nil, terminal.NewError("namespace "+target.Namespace+" has no client certificate yet",
+		return nil, client.NewError("namespace "+target.Namespace+" has no client certificate yet",
 			"Create an OPC UA module first. If you have one, see: "+events)
 	case err != nil:
-		return nil, &terminal.Error{
-			Problem: "cannot read the client certificate: " + terminal.Clean(err.Error()),
+		return nil, &client.Error{
+			Problem: "cannot read the client certificate: " + client.Clean(err.Error()),
 			Advice:  "It needs get on ConfigMap " + protocol.ClientCertificateName + ", as in the ClusterRole fieldplane-view.",
 			Cause:   err,
 		}
@@ -80,7 +81,7 @@ func readClientCertificate(ctx context.Context, target connection.Target) (*x509
 			return certificate, nil
 		}
 	}
-	return nil, terminal.NewError("the client certificate of namespace "+target.Namespace+" is invalid", "Find out why with: "+events)
+	return nil, client.NewError("the client certificate of namespace "+target.Namespace+" is invalid", "Find out why with: "+events)
 }
 
 // clientCertificate is what the administrator of a server needs to know.

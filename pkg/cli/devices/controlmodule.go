@@ -12,11 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
-
-// maxTags is the maximum number of entries in spec.tags of a ControlModule. tagsFrom can add more.
-const maxTags = 1024
 
 // printControlModule prints a ControlModule with a tag for each channel that a tag can read or that has a hold value. It also prints the
 // Unit, unless that exists: applying an empty Unit would remove its settings.
@@ -25,23 +22,14 @@ func (c channelsCommand) printControlModule(ctx context.Context, all *v1alpha1.I
 	if err != nil {
 		return err
 	}
-	switch n := len(tags); {
-	case n == 0:
-		return terminal.NewError(fmt.Sprintf("none of the %d channels can be a tag", len(all.Items)),
-			"List them with: kubectl fieldplane device channels "+terminal.Clean(c.module)+" -o wide")
-	case n > maxTags:
-		return terminal.NewError(fmt.Sprintf("%d channels are too many: spec.tags has at most %d tags", n, maxTags),
-			"Select channels with --filter, for example --filter 'Pump/*'. For declared channels, you can use spec.tagsFrom instead.")
+	controlModule, err := client.NewControlModule(c.Namespace, c.module, c.unit, tags, len(all.Items))
+	if err != nil {
+		return err
 	}
 	if err := c.checkReplacement(ctx, tags); err != nil {
 		return err
 	}
-	objects := append(c.missingUnit(ctx), &v1alpha1.ControlModule{
-		TypeMeta:   typeMeta("ControlModule"),
-		ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: c.module},
-		Spec:       v1alpha1.ControlModuleSpec{UnitRef: v1alpha1.UnitReference{Name: c.unit}, Tags: tags},
-	})
-	if err := printManifests(c.Out, c.output, objects...); err != nil {
+	if err := printManifests(c.Out, c.output, append(c.missingUnit(ctx), controlModule)...); err != nil {
 		return err
 	}
 	if len(skipped) > 0 {
@@ -65,16 +53,16 @@ func (c channelsCommand) checkReplacement(ctx context.Context, tags []v1alpha1.T
 	case apierrors.IsNotFound(err):
 		return nil
 	case err != nil:
-		fmt.Fprintf(c.ErrOut, "The manifest may replace an existing ControlModule: %s\n", terminal.Clean(err.Error()))
+		fmt.Fprintf(c.ErrOut, "The manifest may replace an existing ControlModule: %s\n", client.Clean(err.Error()))
 		return nil
 	case existing.Spec.UnitRef.Name != c.unit:
-		return terminal.NewError(fmt.Sprintf("ControlModule %s belongs to Unit %s", existing.Name, existing.Spec.UnitRef.Name), rename)
+		return client.NewError(fmt.Sprintf("ControlModule %s belongs to Unit %s", existing.Name, existing.Spec.UnitRef.Name), rename)
 	}
 	for _, former := range existing.Spec.Tags {
 		kept := slices.ContainsFunc(tags, func(tag v1alpha1.Tag) bool { return tag.Name == former.Name && tag.HoldValue != nil })
 		if former.HoldValue != nil && !kept {
-			return terminal.NewError(
-				fmt.Sprintf("the manifest would remove the hold value of %s/%s", existing.Name, terminal.Clean(former.Name)),
+			return client.NewError(
+				fmt.Sprintf("the manifest would remove the hold value of %s/%s", existing.Name, client.Clean(former.Name)),
 				"Repeat each --hold-value. "+rename)
 		}
 	}
@@ -91,10 +79,10 @@ func (c channelsCommand) missingUnit(ctx context.Context) []runtime.Object {
 	switch {
 	case apierrors.IsNotFound(err):
 		return []runtime.Object{
-			&v1alpha1.Unit{TypeMeta: typeMeta("Unit"), ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: c.unit}},
+			&v1alpha1.Unit{TypeMeta: client.TypeMeta("Unit"), ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: c.unit}},
 		}
 	case err != nil:
-		fmt.Fprintf(c.ErrOut, "The Unit is not printed, because it may exist: %s\n", terminal.Clean(err.Error()))
+		fmt.Fprintf(c.ErrOut, "The Unit is not printed, because it may exist: %s\n", client.Clean(err.Error()))
 	}
 	return nil
 }
@@ -109,7 +97,7 @@ func (c channelsCommand) tagsOf(channels []v1alpha1.ModuleChannel) (tags []v1alp
 			return nil, nil, err
 		}
 		if outputs[tag.Name] {
-			return nil, nil, terminal.NewError(terminal.Clean(tag.Name)+" has two hold values", "Remove one --hold-value.")
+			return nil, nil, client.NewError(client.Clean(tag.Name)+" has two hold values", "Remove one --hold-value.")
 		}
 		outputs[tag.Name] = true
 		tags = append(tags, tag)
@@ -117,10 +105,10 @@ func (c channelsCommand) tagsOf(channels []v1alpha1.ModuleChannel) (tags []v1alp
 	for _, channel := range channels {
 		switch {
 		case outputs[channel.Name]:
-		case isReadable(channel):
-			tags = append(tags, tagOf(c.module, channel))
+		case client.IsReadable(channel):
+			tags = append(tags, client.TagOf(c.module, channel))
 		default:
-			skipped = append(skipped, terminal.Clean(channel.Name))
+			skipped = append(skipped, client.Clean(channel.Name))
 		}
 	}
 	return tags, skipped, nil
@@ -129,9 +117,9 @@ func (c channelsCommand) tagsOf(channels []v1alpha1.ModuleChannel) (tags []v1alp
 // outputOf returns the writable tag for a text such as "speed=0". The server checks the value.
 func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string) (v1alpha1.Tag, error) {
 	refuse := func(problem, advice string) (v1alpha1.Tag, error) {
-		return v1alpha1.Tag{}, terminal.NewError(fmt.Sprintf("--hold-value %s: %s", terminal.Clean(text), problem), advice)
+		return v1alpha1.Tag{}, client.NewError(fmt.Sprintf("--hold-value %s: %s", client.Clean(text), problem), advice)
 	}
-	list := "List the channels with: kubectl fieldplane device channels " + terminal.Clean(c.module) + " -o wide"
+	list := "List the channels with: kubectl fieldplane device channels " + client.Clean(c.module) + " -o wide"
 	name, value, hasValue := strings.Cut(text, "=")
 	i := slices.IndexFunc(channels, func(channel v1alpha1.ModuleChannel) bool { return channel.Name == name })
 	switch {
@@ -143,11 +131,11 @@ func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string
 		return refuse("there is no such channel", list)
 	case channels[i].Access == v1alpha1.AccessRead:
 		return refuse("the channel is read-only", list)
-	case !isSingleValue(channels[i]):
+	case !client.IsSingleValue(channels[i]):
 		return refuse("the channel cannot be written as one value", list)
 	}
 	channel := channels[i]
-	tag := tagOf(c.module, channel)
+	tag := client.TagOf(c.module, channel)
 	tag.Access = cmp.Or(channel.Access, v1alpha1.AccessReadWrite)
 	tag.HoldValue = &value
 	if channel.Source == v1alpha1.ChannelFromDevice {
@@ -155,27 +143,4 @@ func (c channelsCommand) outputOf(channels []v1alpha1.ModuleChannel, text string
 		tag.DataType = channel.DataType
 	}
 	return tag, nil
-}
-
-// tagOf returns a read-only tag for a channel.
-func tagOf(module string, channel v1alpha1.ModuleChannel) v1alpha1.Tag {
-	tag := v1alpha1.Tag{Name: channel.Name, IOModuleRef: v1alpha1.IOModuleReference{Name: module}}
-	if channel.Source == v1alpha1.ChannelFromDevice {
-		tag.Address = channel.Address
-	} else {
-		tag.Channel = channel.Name
-	}
-	return tag
-}
-
-// isReadable reports whether a tag can read a channel.
-func isReadable(channel v1alpha1.ModuleChannel) bool {
-	return isSingleValue(channel) && channel.Access != v1alpha1.AccessWrite
-}
-
-// isSingleValue reports whether a channel is one value that the device does not refuse.
-func isSingleValue(channel v1alpha1.ModuleChannel) bool {
-	array := channel.Count > 1 && channel.DataType != v1alpha1.DataTypeString
-	structure := channel.DataType == "" && channel.DeviceType != ""
-	return !array && !structure && channel.Problem == ""
 }

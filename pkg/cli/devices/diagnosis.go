@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
@@ -132,7 +133,7 @@ func checksOf(module *v1alpha1.IOModule) []check {
 
 // withDifferences adds the checks that are shown only if the device differs from its baseline, or is halted.
 func withDifferences(checks []check, module *v1alpha1.IOModule) []check {
-	if Exchanged(module) != nil && module.Status.Identity != nil {
+	if client.Exchanged(module) != nil && module.Status.Identity != nil {
 		checks = append(checks, checkIdentity)
 	}
 	if meta.IsStatusConditionTrue(module.Status.Conditions, v1alpha1.ConditionNamespacesChanged) {
@@ -205,7 +206,7 @@ func firstValue(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, 
 	f := checkResult{check: checkValue, result: resultFailed}
 	switch {
 	case err != nil:
-		f.detail = terminal.FirstLine(err)
+		f.detail = client.FirstLine(err)
 		f.advice = "Run the command again. If it fails again: kubectl describe iomodule MODULE"
 		return f
 	case channels == nil || len(channels.Items) == 0:

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
@@ -67,10 +68,10 @@ type reportedCheck struct {
 	Advice string `json:"advice,omitempty"`
 }
 
-func examine(ctx context.Context, target connection.Target, name string) (*examination, error) {
+func examine(ctx context.Context, target client.Target, name string) (*examination, error) {
 	module, err := target.Client.PhysicalV1alpha1().IOModules(target.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
-		return nil, explainModule(err, target.Namespace, name, "read the IOModule", readRight)
+		return nil, client.ExplainModule(err, target.Namespace, name, "read the IOModule", readRight)
 	}
 	if profileName := effective.ProfileName(&module.Spec); profileName != "" {
 		// Without the profile, the other checks still work. The module's status reports a missing one.
@@ -127,7 +128,7 @@ func (e *examination) print(t terminal.Terminal) {
 func (e *examination) failure() error {
 	for _, check := range e.Checks {
 		if check.Result == resultFailed {
-			return terminal.NewError(check.Name+": "+terminal.Clean(check.Found), check.Advice)
+			return client.NewError(check.Name+": "+client.Clean(check.Found), check.Advice)
 		}
 	}
 	return nil
@@ -141,14 +142,14 @@ func mayBeQuirk(module *v1alpha1.IOModule) bool {
 }
 
 // readQuirks returns the quirks that the probe has observed. After an error it returns none: the checks show why the probe does not answer.
-func readQuirks(ctx context.Context, target connection.Target, module string) []v1alpha1.DeviceQuirk {
+func readQuirks(ctx context.Context, target client.Target, module string) []v1alpha1.DeviceQuirk {
 	page, err := target.ReadChannels(ctx, target.Namespace, module, v1alpha1.ChannelListOptions{Quirks: true})
 	if err != nil {
 		return nil
 	}
 	var quirks []v1alpha1.DeviceQuirk
 	for _, found := range page.Quirks {
-		quirks = append(quirks, v1alpha1.DeviceQuirk{Evidence: terminal.Clean(found.Evidence), Remedy: terminal.Clean(found.Remedy)})
+		quirks = append(quirks, v1alpha1.DeviceQuirk{Evidence: client.Clean(found.Evidence), Remedy: client.Clean(found.Remedy)})
 	}
 	return quirks
 }

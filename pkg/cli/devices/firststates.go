@@ -10,7 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
@@ -21,7 +21,7 @@ func (c addCommand) showFirstStates(ctx context.Context, modules []*v1alpha1.IOM
 	defer progress.End()
 	for c.Clock.Since(progress.Since) < c.timeout && slices.ContainsFunc(modules, awaitsMeasurement) {
 		progress.Show(0, 0, "waiting for the first measurement")
-		if err := c.Pause(ctx, connection.PollInterval); err != nil {
+		if err := c.Pause(ctx, client.PollInterval); err != nil {
 			return err
 		}
 		c.refresh(ctx, modules)
@@ -35,7 +35,7 @@ func (c addCommand) showFirstStates(ctx context.Context, modules []*v1alpha1.IOM
 
 // refresh reads the states of modules. If that fails, they keep the former ones.
 func (c addCommand) refresh(ctx context.Context, modules []*v1alpha1.IOModule) {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	all, err := c.Client.PhysicalV1alpha1().IOModules(c.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/devices/channellist"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
@@ -104,10 +105,10 @@ func newImportCommand(env connection.Environment) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch protocol := string(command.options.Protocol); {
 			case len(args) != 1:
-				return terminal.NewError(fmt.Sprintf("import takes one file, not %d arguments", len(args)),
+				return client.NewError(fmt.Sprintf("import takes one file, not %d arguments", len(args)),
 					"Write: "+cmd.CommandPath()+" FILE.csv")
 			case !slices.Contains(protocols, protocol):
-				return terminal.NewError(fmt.Sprintf("--protocol %s is not supported", protocol), "Use "+strings.Join(protocols, ", ")+".")
+				return client.NewError(fmt.Sprintf("--protocol %s is not supported", protocol), "Use "+strings.Join(protocols, ", ")+".")
 			}
 			return command.run(cmd, args[0])
 		},
@@ -130,11 +131,11 @@ func (c importCommand) run(cmd *cobra.Command, file string) error {
 	}
 	list, err := channellist.Parse(data, c.options)
 	if err != nil {
-		return terminal.NewError(terminal.Clean(err.Error()), "Correct it. See: "+cmd.CommandPath()+" --help")
+		return client.NewError(client.Clean(err.Error()), "Correct it. See: "+cmd.CommandPath()+" --help")
 	}
 	c.printUnderstanding(list)
 	if len(list.Questions) > 0 {
-		return terminal.NewError(fmt.Sprintf("nothing was converted: %s is not clear", terminal.Clean(file)),
+		return client.NewError(fmt.Sprintf("nothing was converted: %s is not clear", client.Clean(file)),
 			questionsText(commandLine(cmd, file), list.Questions))
 	}
 	name := c.name
@@ -147,11 +148,11 @@ func (c importCommand) run(cmd *cobra.Command, file string) error {
 func readList(file string) ([]byte, error) {
 	data, err := readAtMost(file, maxList+1)
 	if len(data) > maxList {
-		return nil, terminal.NewError(fmt.Sprintf("%s is too large: a list has at most %d MiB", terminal.Clean(file), maxList>>20),
+		return nil, client.NewError(fmt.Sprintf("%s is too large: a list has at most %d MiB", client.Clean(file), maxList>>20),
 			"Remove what is not a channel.")
 	}
 	if err != nil {
-		return nil, terminal.NewError("cannot read the list: "+terminal.Clean(err.Error()),
+		return nil, client.NewError("cannot read the list: "+client.Clean(err.Error()),
 			"Save the list as CSV or xlsx, and name the file.")
 	}
 	return data, nil
@@ -188,7 +189,7 @@ func nameOfFile(file string) string {
 func (c importCommand) object(name string, list channellist.List) runtime.Object {
 	if c.endpoint == "" {
 		profile := &v1alpha1.DeviceProfile{
-			TypeMeta:   typeMeta("DeviceProfile"),
+			TypeMeta:   client.TypeMeta("DeviceProfile"),
 			ObjectMeta: metav1.ObjectMeta{Name: name},
 			Spec:       v1alpha1.DeviceProfileSpec{Protocol: c.options.Protocol, Channels: list.Channels},
 		}
@@ -198,7 +199,7 @@ func (c importCommand) object(name string, list channellist.List) runtime.Object
 		return profile
 	}
 	module := &v1alpha1.IOModule{
-		TypeMeta:   typeMeta("IOModule"),
+		TypeMeta:   client.TypeMeta("IOModule"),
 		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec:       protocol.SpecFor(&v1alpha1.FoundDevice{Protocol: c.options.Protocol, Endpoint: c.endpoint, UnitID: ptr.To[int32](1)}),
 	}
@@ -240,8 +241,8 @@ func newExportCommand(env connection.Environment) *cobra.Command {
 				return output.Print(env.Out, terminal.List(channels))
 			}
 			if len(channels) == 0 {
-				return terminal.NewError(terminal.Clean(name)+" has no channels",
-					"See its state with: kubectl fieldplane device doctor "+terminal.Clean(name))
+				return client.NewError(client.Clean(name)+" has no channels",
+					"See its state with: kubectl fieldplane device doctor "+client.Clean(name))
 			}
 			text, err := channellist.Format(channels)
 			if err != nil {
@@ -255,17 +256,17 @@ func newExportCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func readProfile(ctx context.Context, target connection.Target, name string) (*v1alpha1.DeviceProfile, error) {
+func readProfile(ctx context.Context, target client.Target, name string) (*v1alpha1.DeviceProfile, error) {
 	profile, err := target.Client.PhysicalV1alpha1().DeviceProfiles(target.Namespace).Get(ctx, name, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
-		return nil, &terminal.Error{
-			Problem: fmt.Sprintf("there is no DeviceProfile %s in namespace %s", terminal.Clean(name), target.Namespace),
+		return nil, &client.Error{
+			Problem: fmt.Sprintf("there is no DeviceProfile %s in namespace %s", client.Clean(name), target.Namespace),
 			Advice:  "List them with: kubectl get deviceprofiles -A", Cause: err,
 		}
 	case err != nil:
-		return nil, &terminal.Error{
-			Problem: "cannot read the DeviceProfile: " + terminal.Clean(err.Error()),
+		return nil, &client.Error{
+			Problem: "cannot read the DeviceProfile: " + client.Clean(err.Error()),
 			Advice:  "It needs get on deviceprofiles, as in the ClusterRole fieldplane-view.",
 			Cause:   err,
 		}
@@ -273,7 +274,7 @@ func readProfile(ctx context.Context, target connection.Target, name string) (*v
 	return profile, nil
 }
 
-func channelsOfProfile(ctx context.Context, target connection.Target, name string) ([]v1alpha1.Channel, error) {
+func channelsOfProfile(ctx context.Context, target client.Target, name string) ([]v1alpha1.Channel, error) {
 	profile, err := readProfile(ctx, target, name)
 	if err != nil {
 		return nil, err
@@ -286,10 +287,10 @@ func channelsOfProfile(ctx context.Context, target connection.Target, name strin
 }
 
 // channelsOfModule returns the channels that the module or its profile declares, and those that the device reports.
-func channelsOfModule(ctx context.Context, env connection.Environment, target connection.Target, name string) ([]v1alpha1.Channel, error) {
+func channelsOfModule(ctx context.Context, env connection.Environment, target client.Target, name string) ([]v1alpha1.Channel, error) {
 	module, err := target.Client.PhysicalV1alpha1().IOModules(target.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
-		return nil, explainModule(err, target.Namespace, name, "read the IOModule", readRight)
+		return nil, client.ExplainModule(err, target.Namespace, name, "read the IOModule", readRight)
 	}
 	if profile := effective.ProfileName(&module.Spec); profile != "" {
 		shared, err := readProfile(ctx, target, profile)
@@ -305,13 +306,13 @@ func channelsOfModule(ctx context.Context, env connection.Environment, target co
 	if module.Spec.Protocol == v1alpha1.ProtocolSimulation {
 		return channels, nil
 	}
-	reported, err := channelsCommand{Environment: env, Target: target, module: name}.read(ctx)
+	reported, err := client.Channels(ctx, target, name, "", false)
 	if err != nil {
-		fmt.Fprintf(env.ErrOut, "Without the channels that the device reports: %s\n", terminal.FirstLine(err))
+		fmt.Fprintf(env.ErrOut, "Without the channels that the device reports: %s\n", client.FirstLine(err))
 		return channels, nil
 	}
 	for _, channel := range reported.Items {
-		if channel.Source == v1alpha1.ChannelFromDevice && isReadable(channel) {
+		if channel.Source == v1alpha1.ChannelFromDevice && client.IsReadable(channel) {
 			channels = append(channels, v1alpha1.Channel{
 				Name:            channel.Name,
 				Address:         channel.Address,

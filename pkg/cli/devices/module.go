@@ -7,18 +7,17 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // moduleCommand is one run of a command about one IOModule.
 type moduleCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	module string
 }
@@ -48,7 +47,7 @@ func (c *moduleCommand) patchSpec(ctx context.Context, resourceVersion string, s
 	}
 	modules := c.Client.PhysicalV1alpha1().IOModules(c.Namespace)
 	if _, err := modules.Patch(ctx, c.module, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
-		return explainModule(err, c.Namespace, c.module, "change the IOModule", right)
+		return client.ExplainModule(err, c.Namespace, c.module, "change the IOModule", right)
 	}
 	return nil
 }
@@ -58,32 +57,15 @@ func parseModule(cmd *cobra.Command, args []string) (string, error) {
 	form := fmt.Sprintf("Write: %s MODULE. List them with: kubectl get iomodules", cmd.CommandPath())
 	switch len(args) {
 	case 0:
-		return "", terminal.NewError("the IOModule is missing", form)
+		return "", client.NewError("the IOModule is missing", form)
 	case 1:
 		if _, name, qualified := strings.Cut(args[0], "/"); qualified {
 			return name, nil
 		}
 		return args[0], nil
 	default:
-		return "", terminal.NewError(fmt.Sprintf("%s takes one IOModule, not %d arguments", cmd.Name(), len(args)), form)
+		return "", client.NewError(fmt.Sprintf("%s takes one IOModule, not %d arguments", cmd.Name(), len(args)), form)
 	}
-}
-
-// explainModule explains an error of a request for an IOModule. operation completes "cannot", and right names the missing permission.
-func explainModule(err error, namespace, module, operation, right string) error {
-	module = terminal.Clean(module)
-	switch {
-	case connection.NotServed(err):
-		return &terminal.Error{Problem: "the fieldplane server of this cluster does not know iomodules/channels",
-			Advice: "Check that fieldplane is installed and as new as this plugin: kubectl fieldplane --version", Cause: err}
-	case apierrors.IsNotFound(err):
-		return &terminal.Error{Problem: fmt.Sprintf("there is no IOModule %s in namespace %s", module, namespace),
-			Advice: "List them with: kubectl get iomodules -A", Cause: err}
-	case apierrors.IsForbidden(err):
-		return &terminal.Error{Problem: "the server refuses: " + terminal.Clean(err.Error()), Advice: right, Cause: err}
-	}
-	return &terminal.Error{Problem: fmt.Sprintf("cannot %s: %s", operation, terminal.Clean(err.Error())),
-		Advice: fmt.Sprintf("Check the IOModule: kubectl -n %s describe iomodule %s", namespace, module), Cause: err}
 }
 
 // completeModules completes the IOModules of the namespace.
@@ -92,7 +74,7 @@ func completeModules(env connection.Environment) cobra.CompletionFunc {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return env.Complete(cmd, func(ctx context.Context, t connection.Target) (out []cobra.Completion, err error) {
+		return env.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
 			list, err := t.Client.PhysicalV1alpha1().IOModules(t.Namespace).List(ctx, metav1.ListOptions{})
 			if err != nil {
 				return nil, err

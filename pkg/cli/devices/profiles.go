@@ -1,21 +1,15 @@
 package devices
 
 import (
-	"cmp"
 	"fmt"
-	"io/fs"
-	"slices"
 	"strings"
-	"sync"
 
 	"github.com/spf13/cobra"
-	"sigs.k8s.io/yaml"
 
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/artifacts/profiles"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const profileLong = `List and show the DeviceProfiles that the plugin includes. This needs no cluster.
@@ -42,10 +36,10 @@ func newProfileListCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction:     cobra.NoFileCompletions,
 		RunE: func(*cobra.Command, []string) error {
 			if output.Structured() {
-				return output.Print(env.Out, terminal.List(includedProfiles()))
+				return output.Print(env.Out, terminal.List(client.IncludedProfiles()))
 			}
 			table := &terminal.Table{Header: append(terminal.Columns("NAME"), terminal.SentenceColumn("DEVICES")), Wide: output.Wide()}
-			for _, profile := range includedProfiles() {
+			for _, profile := range client.IncludedProfiles() {
 				table.Add(terminal.Cells(profile.Name, profile.Annotations[descriptionAnnotation])...)
 			}
 			env.PrintTable(table, false)
@@ -68,11 +62,11 @@ func newProfileShowCommand(env connection.Environment) *cobra.Command {
 			name := strings.Join(args, " ")
 			manifest, err := profiles.Files.ReadFile(name + ".yaml")
 			if err != nil {
-				return terminal.NewError(fmt.Sprintf("no included profile has the name %q", name),
+				return client.NewError(fmt.Sprintf("no included profile has the name %q", name),
 					"List them with: kubectl fieldplane profile list")
 			}
 			if output.Structured() {
-				profile, err := includedProfile(name)
+				profile, err := client.IncludedProfile(name)
 				if err != nil {
 					return err
 				}
@@ -86,43 +80,9 @@ func newProfileShowCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-// WithIncludedProfiles returns found devices with the included profile that fits, where no profile of the namespace fits.
-func WithIncludedProfiles(found []v1alpha1.FoundDevice) []v1alpha1.FoundDevice {
-	devices := slices.Clone(found)
-	for i := range devices {
-		devices[i].Profile = cmp.Or(devices[i].Profile, includedMatcher().Match(&devices[i]))
-	}
-	return devices
-}
-
-// includedMatcher is made once, because the console needs it for each update.
-var includedMatcher = sync.OnceValue(func() protocol.ProfileMatcher { return protocol.NewProfileMatcher(includedProfiles()) })
-
-// includedProfile returns a new copy of an included profile.
-func includedProfile(name string) (*v1alpha1.DeviceProfile, error) {
-	manifest, err := profiles.Files.ReadFile(name + ".yaml")
-	if err != nil {
-		return nil, err
-	}
-	profile := &v1alpha1.DeviceProfile{}
-	return profile, yaml.UnmarshalStrict(manifest, profile)
-}
-
-// includedProfiles returns all included profiles. A test checks that each one can be read.
-func includedProfiles() []*v1alpha1.DeviceProfile {
-	var all []*v1alpha1.DeviceProfile
-	files, _ := fs.Glob(profiles.Files, "*.yaml")
-	for _, file := range files {
-		if profile, err := includedProfile(strings.TrimSuffix(file, ".yaml")); err == nil {
-			all = append(all, profile)
-		}
-	}
-	return all
-}
-
 func completeIncludedProfiles(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	var names []cobra.Completion
-	for _, profile := range includedProfiles() {
+	for _, profile := range client.IncludedProfiles() {
 		names = append(names, cobra.CompletionWithDesc(profile.Name, profile.Annotations[descriptionAnnotation]))
 	}
 	return names, cobra.ShellCompDirectiveNoFileComp

@@ -104,12 +104,6 @@ var remedies = map[string]remedy{
 	string(driver.ReasonLineOverloaded): {check: checkTiming},
 }
 
-// Explain explains the reason of an IOModule that is not Online.
-func Explain(module *v1alpha1.IOModule) explain.Explanation { return explain.Module(module) }
-
-// ExplainReason returns the end of a sentence about a device that has a reason, or "" if the reason is unknown.
-func ExplainReason(reason string) string { return explain.Reason(reason).What }
-
 // remedyOf returns the remedy for a reason, and whether the reason is known.
 func remedyOf(reason string) (remedy, bool) {
 	found, known := remedies[reason]

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/explain"
 )
 
 // reasonConstants returns the reasons of an IOModule that is not healthy, from the API and from the drivers.
@@ -58,8 +59,8 @@ func TestEveryReasonIsExplained(t *testing.T) {
 			module.Spec.Modbus = nil
 			module.Spec.OPCUA = &v1alpha1.OPCUAConnection{Endpoint: "opc.tcp://192.0.2.30"}
 		}
-		says := Explain(module)
-		assert.NotEmpty(t, ExplainReason(reason), reason)
+		says := explain.Module(module)
+		assert.NotEmpty(t, explain.Reason(reason).What, reason)
 		assert.False(t, says.Todo == "" && !says.Passes, "%s: %+v", reason, says)
 		assert.NotContains(t, says.Todo, "HOST", reason)
 		failed := 0
@@ -82,9 +83,9 @@ func TestEveryReasonIsExplained(t *testing.T) {
 // Req: U-02. A newer server may have reasons that this plugin does not know.
 func TestUnknownReasonShowsMessage(t *testing.T) {
 	module := meter(inState(v1alpha1.ModuleFault, "NewReason"))
-	says := Explain(module)
+	says := explain.Module(module)
 	assert.Equal(t, "is Fault", says.What, "want the state and the message")
 	assert.Equal(t, "what happened", says.Todo)
 	module.Status.Reason = string(driver.ReasonTimeout)
-	assert.Equal(t, "Check power and cable of 192.0.2.20.", Explain(module).Todo)
+	assert.Equal(t, "Check power and cable of 192.0.2.20.", explain.Module(module).Todo)
 }

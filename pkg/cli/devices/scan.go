@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
@@ -41,7 +42,7 @@ const scanExample = `  # Look for devices of all protocols
 // scanCommand is one run of the command.
 type scanCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 	spec   v1alpha1.DeviceScanSpec
 	output terminal.Output
 }
@@ -59,7 +60,7 @@ func newScanCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction:     cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return terminal.NewError("the addresses are missing", "Write for example: kubectl fieldplane device scan 192.0.2.0/24")
+				return client.NewError("the addresses are missing", "Write for example: kubectl fieldplane device scan 192.0.2.0/24")
 			}
 			for _, arg := range args {
 				if strings.Contains(arg, "/") {
@@ -96,7 +97,7 @@ func parseProtocols(texts []string, unitIDs string) ([]v1alpha1.ScanProtocol, er
 		if hasPort {
 			n, err := strconv.ParseInt(port, 10, 32)
 			if err != nil {
-				return nil, terminal.NewError(fmt.Sprintf("--protocol %s has no valid port", terminal.Clean(text)),
+				return nil, client.NewError(fmt.Sprintf("--protocol %s has no valid port", client.Clean(text)),
 					"Write for example: --protocol modbus:1502")
 			}
 			entry.Port = new(int32(n))
@@ -120,7 +121,7 @@ func (c scanCommand) run(ctx context.Context) error {
 	if scan, err = c.follow(ctx, scan.Name); err != nil {
 		return err
 	}
-	devices := WithIncludedProfiles(scan.Status.Devices)
+	devices := client.WithIncludedProfiles(scan.Status.Devices)
 	scan.Status.Devices = devices
 	if c.output.Structured() {
 		if err := c.output.Print(c.Out, scan); err != nil {
@@ -130,15 +131,15 @@ func (c scanCommand) run(ctx context.Context) error {
 		c.PrintTable(foundTable(devices, c.output.Wide()), false)
 	}
 	if scan.Status.Phase == v1alpha1.ScanFailed {
-		return terminal.NewUnfinished(fmt.Sprintf("the scan failed after %d addresses: %s",
-			scan.Status.Tried, terminal.Clean(scan.Status.Message)), "Run the command again.")
+		return client.NewUnfinished(fmt.Sprintf("the scan failed after %d addresses: %s",
+			scan.Status.Tried, client.Clean(scan.Status.Message)), "Run the command again.")
 	}
-	fmt.Fprintf(c.ErrOut, "%d addresses tried. %s.\n", scan.Status.Tried, terminal.Clean(scan.Status.Message))
+	fmt.Fprintf(c.ErrOut, "%d addresses tried. %s.\n", scan.Status.Tried, client.Clean(scan.Status.Message))
 	add := fmt.Sprintf("kubectl fieldplane -n %s device add %s", c.Namespace, scan.Name)
 	if i := slices.IndexFunc(devices, needsProfile); i >= 0 {
 		fmt.Fprintf(c.ErrOut, "A Modbus device without a profile has no channels. Import its list, or choose a profile:\n"+
 			"  kubectl fieldplane profile list\nAdd each such device first:\n  %s %s --profile NAME\n",
-			add, shellWord(FoundName(&devices[i])))
+			add, shellWord(client.FoundName(&devices[i])))
 	}
 	if slices.ContainsFunc(devices, func(device v1alpha1.FoundDevice) bool { return device.IOModule == "" && !needsProfile(device) }) {
 		fmt.Fprintf(c.ErrOut, "Create IOModules for all devices that have none:\n  %s\n", add)
@@ -159,7 +160,7 @@ func (c scanCommand) follow(ctx context.Context, name string) (*v1alpha1.DeviceS
 	for {
 		scan, err := c.get(ctx, name)
 		switch {
-		case err != nil && connection.Retriable(err):
+		case err != nil && client.Retriable(err):
 			shown.Show(0, 0, "no answer from the server; trying again")
 		case err != nil:
 			return nil, c.explain(err)
@@ -169,22 +170,22 @@ func (c scanCommand) follow(ctx context.Context, name string) (*v1alpha1.DeviceS
 			if message := scan.Status.Message; message != "" && message != explained {
 				// The line of the progress has no room for it.
 				shown.End()
-				fmt.Fprintln(c.ErrOut, terminal.Clean(message))
+				fmt.Fprintln(c.ErrOut, client.Clean(message))
 				explained = message
 			}
 			shown.Show(0, 0,
 				fmt.Sprintf("DeviceScan %s: %d addresses tried, %d devices answered", name, scan.Status.Tried, len(scan.Status.Devices)))
 		default:
-			shown.Show(0, 0, fmt.Sprintf("DeviceScan %s: %s", name, cmp.Or(terminal.Clean(scan.Status.Message), "waiting")))
+			shown.Show(0, 0, fmt.Sprintf("DeviceScan %s: %s", name, cmp.Or(client.Clean(scan.Status.Message), "waiting")))
 		}
-		if err := c.Pause(ctx, connection.PollInterval); err != nil {
+		if err := c.Pause(ctx, client.PollInterval); err != nil {
 			return nil, err
 		}
 	}
 }
 
 func (c scanCommand) get(ctx context.Context, name string) (*v1alpha1.DeviceScan, error) {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	return c.Client.PhysicalV1alpha1().DeviceScans(c.Namespace).Get(ctx, name, metav1.GetOptions{})
 }
@@ -197,7 +198,7 @@ func (c scanCommand) explain(err error) error {
 	case !apierrors.IsInvalid(err):
 		advice = fmt.Sprintf("See the scans with: kubectl -n %s get devicescans", c.Namespace)
 	}
-	return &terminal.Error{Problem: "cannot look for devices: " + terminal.Clean(err.Error()), Advice: advice, Cause: err}
+	return &client.Error{Problem: "cannot look for devices: " + client.Clean(err.Error()), Advice: advice, Cause: err}
 }
 
 func foundTable(devices []v1alpha1.FoundDevice, wide bool) *terminal.Table {
@@ -215,17 +216,8 @@ func foundTable(devices []v1alpha1.FoundDevice, wide bool) *terminal.Table {
 		if device.Identity != nil {
 			identity = *device.Identity
 		}
-		table.Add(terminal.Cells(FoundName(device), string(device.Protocol), identity.Vendor, identity.Product, device.Profile,
+		table.Add(terminal.Cells(client.FoundName(device), string(device.Protocol), identity.Vendor, identity.Product, device.Profile,
 			device.IOModule)...)
 	}
 	return table
-}
-
-// FoundName returns the address of a found device as users write it: host:port, and the unit id of a Modbus device.
-func FoundName(device *v1alpha1.FoundDevice) string {
-	_, hostPort, _ := strings.Cut(device.Endpoint, "://")
-	if device.UnitID != nil {
-		return fmt.Sprintf("%s/%d", hostPort, *device.UnitID)
-	}
-	return hostPort
 }

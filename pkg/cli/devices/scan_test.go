@@ -10,15 +10,12 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
 
 // Req: F-08
@@ -179,22 +176,4 @@ spec:
 		added.Status.Devices[i].IOModule = "x"
 	}
 	newSession(added).Run(t, "device", "add", "a").WantRefused(t, "no device without an IOModule", "get devicescan a")
-}
-
-// Req: F-08, U-03
-func TestPageAddsOneFoundDevice(t *testing.T) {
-	s := newSession(finished())
-	env := connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})}
-	target := connection.Target{Client: s.Client, Namespace: "site-a"}
-	text, err := Add(t.Context(), env, target, "a", "192.0.2.7:502/3", false)
-	require.NoError(t, err)
-	assert.Contains(t, text, "kind: IOModule")
-	assert.Contains(t, text, "unitID: 3")
-	assert.Empty(t, s.Writes())
-	text, err = Add(t.Context(), env, target, "a", "192.0.2.7:502/3", true)
-	require.NoError(t, err)
-	assert.Equal(t, "iomodule/modbus-192-0-2-7-3 created", text)
-	_, err = Add(t.Context(), env, target, "a", "192.0.2.70:502/1", true)
-	assert.Error(t, err, "a device with an IOModule was added")
-	assert.Len(t, s.Writes(), 1, "a device with an IOModule was added")
 }

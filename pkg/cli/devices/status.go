@@ -10,8 +10,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/explain"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
@@ -32,7 +32,7 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 	reason := status.Reason
 	message := status.Message
 	since := status.LastTransitionTime
-	if exchanged := Exchanged(module); exchanged != nil {
+	if exchanged := client.Exchanged(module); exchanged != nil {
 		rank = 0
 		emphasis = terminal.Alarm
 		reason = exchanged.Type
@@ -50,18 +50,10 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 		State: strings.TrimSpace(string(state) + " " + reason),
 		Rank:  rank,
 		Cells: []terminal.Span{
-			{Text: string(state), Tone: emphasis}, {Text: reason}, {Text: terminal.Since(now, since)}, {Text: Endpoint(module)},
+			{Text: string(state), Tone: emphasis}, {Text: reason}, {Text: terminal.Since(now, since)}, {Text: client.Endpoint(module)},
 		},
 		Wide: []terminal.Span{{Text: status.ProbePodName}, {Text: message}},
 	}
-}
-
-// Exchanged returns the condition of an Online IOModule at whose address another device answers, or nil.
-func Exchanged(module *v1alpha1.IOModule) *metav1.Condition {
-	if module.Status.State != v1alpha1.ModuleOnline {
-		return nil
-	}
-	return meta.FindStatusCondition(module.Status.Conditions, v1alpha1.ConditionDeviceExchanged)
 }
 
 // OutOfService returns the condition of an IOModule that is out of service, or nil.
@@ -71,19 +63,6 @@ func OutOfService(module *v1alpha1.IOModule) *metav1.Condition {
 		return nil
 	}
 	return found
-}
-
-// Endpoint returns the address of a device, or the Controller of a simulated one.
-func Endpoint(module *v1alpha1.IOModule) string {
-	spec := &module.Spec
-	switch {
-	case protocol.NetworkOf(spec) != nil:
-		return protocol.SettingsOf(spec).Endpoint
-	case spec.ControllerRef != nil:
-		return "Controller " + spec.ControllerRef.Name
-	default:
-		return ""
-	}
 }
 
 // Host returns the host of a module's device, or "".

@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
@@ -55,7 +56,7 @@ func (c *trustCommand) run(ctx context.Context) error {
 	certificate := module.Status.ServerCertificate
 	c.print(module, certificate)
 	if trustedThumbprint(module) == certificate.Thumbprint {
-		fmt.Fprintf(c.Out, "\n%s already trusts this certificate.\n", terminal.Clean(c.module))
+		fmt.Fprintf(c.Out, "\n%s already trusts this certificate.\n", client.Clean(c.module))
 		return nil
 	}
 	if !c.yes {
@@ -71,30 +72,30 @@ func (c *trustCommand) run(ctx context.Context) error {
 		return err
 	}
 	if now := module.Status.ServerCertificate.Thumbprint; now != certificate.Thumbprint {
-		return terminal.NewError(
-			"nothing was changed: the server now presents another certificate, with the thumbprint "+terminal.Clean(now),
+		return client.NewError(
+			"nothing was changed: the server now presents another certificate, with the thumbprint "+client.Clean(now),
 			"Run the command again, and compare the new certificate.")
 	}
 	spec := map[string]any{"opcua": map[string]any{"trustedThumbprint": certificate.Thumbprint}}
 	if err := c.patchSpec(ctx, module.ResourceVersion, spec, writeRight); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "%s trusts this certificate now.\n", terminal.Clean(c.module))
+	fmt.Fprintf(c.Out, "%s trusts this certificate now.\n", client.Clean(c.module))
 	return nil
 }
 
 // read returns a module whose server has presented a certificate.
 func (c *trustCommand) read(ctx context.Context) (*v1alpha1.IOModule, error) {
 	module, err := c.Client.PhysicalV1alpha1().IOModules(c.Namespace).Get(ctx, c.module, metav1.GetOptions{})
-	name := terminal.Clean(c.module)
+	name := client.Clean(c.module)
 	switch {
 	case err != nil:
-		return nil, explainModule(err, c.Namespace, c.module, "read the IOModule", readRight)
+		return nil, client.ExplainModule(err, c.Namespace, c.module, "read the IOModule", readRight)
 	case module.Spec.OPCUA == nil:
-		return nil, terminal.NewError(fmt.Sprintf("%s has no certificate: its protocol is %s", name, module.Spec.Protocol),
+		return nil, client.NewError(fmt.Sprintf("%s has no certificate: its protocol is %s", name, module.Spec.Protocol),
 			"Only OPC UA servers have certificates.")
 	case module.Status.ServerCertificate == nil:
-		return nil, terminal.NewError("the server of "+name+" has not presented a certificate yet",
+		return nil, client.NewError("the server of "+name+" has not presented a certificate yet",
 			"Find out why with: kubectl fieldplane device doctor "+name)
 	}
 	return module, nil
@@ -115,8 +116,8 @@ func (c *trustCommand) print(module *v1alpha1.IOModule, certificate *v1alpha1.Se
 		}
 	}
 	fmt.Fprintf(c.Out, "Server:     %s\nSubject:    %s\nExpires:    %s\nSHA-256:    %s\n",
-		terminal.Clean(module.Spec.OPCUA.Endpoint), terminal.OrUnknown(certificate.Subject), expires,
-		terminal.Clean(certificate.Thumbprint))
+		client.Clean(module.Spec.OPCUA.Endpoint), client.OrUnknown(certificate.Subject), expires,
+		client.Clean(certificate.Thumbprint))
 	trusted := trustedThumbprint(module)
 	// A SHA-1 thumbprint cannot be compared with this one, but the state shows whether it matches.
 	comparable := len(trusted) == len(certificate.Thumbprint)
@@ -126,6 +127,6 @@ func (c *trustCommand) print(module *v1alpha1.IOModule, certificate *v1alpha1.Se
 		fmt.Fprintf(c.Out,
 			"\nWarning: the certificate has changed. Until now, %s trusts %s.\n"+
 				"Continue only if you know why, for example because the device was replaced.\n",
-			terminal.Clean(c.module), terminal.Clean(trusted))
+			client.Clean(c.module), client.Clean(trusted))
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // valuesEvery is the time between two reads of the values.
@@ -33,15 +33,15 @@ func (c channelsCommand) watch(ctx context.Context) error {
 		}
 	}()
 	for {
-		read, err := c.read(ctx)
+		read, err := client.Channels(ctx, c.Target, c.module, c.filter, c.values)
 		note := terminal.Span{Text: fmt.Sprintf("Read every %s. Press Ctrl-C to end.", valuesEvery), Tone: terminal.Good}
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && (last == nil || !connection.Retriable(err)):
-			return c.explain(err)
+		case err != nil && (last == nil || !client.Retriable(err)):
+			return client.ExplainChannels(err, c.Namespace, c.module)
 		case err != nil:
-			note = terminal.Span{Text: "OUT OF DATE. Trying again: " + terminal.FirstLine(err), Tone: terminal.Alarm}
+			note = terminal.Span{Text: "OUT OF DATE. Trying again: " + client.FirstLine(err), Tone: terminal.Alarm}
 			if !to.Draws {
 				fmt.Fprintln(c.ErrOut, note.Text)
 			}

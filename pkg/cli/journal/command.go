@@ -1,3 +1,4 @@
+// Package journal reads the journal, and shows its records as text.
 package journal
 
 import (
@@ -15,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const long = `Show what happened, oldest first: commands, states, holds, alarms, writes, edits and more, each with user, reason and result.
@@ -51,7 +53,7 @@ const shift = 8 * time.Hour
 // command is one run of journal.
 type command struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	unit, since, before, runID, user string
 	types                            []string
@@ -148,13 +150,13 @@ func (c *command) start(ctx context.Context) error {
 // readFlags checks the flags, and sets the cursor and the selectors.
 func (c *command) readFlags() (err error) {
 	if c.before != "" && (c.watching || c.cursorFile != "") {
-		return terminal.NewError("--before cannot be used with -w or --cursor-file", "Remove one of them.")
+		return client.NewError("--before cannot be used with -w or --cursor-file", "Remove one of them.")
 	}
 	known := recordTypes()
 	for i, name := range c.types {
 		found := slices.IndexFunc(known, func(recordType string) bool { return strings.EqualFold(recordType, name) })
 		if found < 0 {
-			return terminal.NewError(fmt.Sprintf("--type %q is not a type of records", name), "The types are: "+strings.Join(known, ", "))
+			return client.NewError(fmt.Sprintf("--type %q is not a type of records", name), "The types are: "+strings.Join(known, ", "))
 		}
 		c.types[i] = known[found]
 	}
@@ -186,7 +188,7 @@ func (c *command) selectTimes() (err error) {
 	}
 	switch {
 	case c.before != "" && !begin.Before(end):
-		return terminal.NewError(fmt.Sprintf("--since %s is not earlier than --before %s", c.since, c.before), "Exchange the two times.")
+		return client.NewError(fmt.Sprintf("--since %s is not earlier than --before %s", c.since, c.before), "Exchange the two times.")
 	case c.cursor.set:
 		// A follower that was stopped for long must not skip its older records.
 	case c.since != "" || (c.runID == "" && c.cursorFile == ""):
@@ -202,7 +204,7 @@ func (c *command) summarizeRun(ctx context.Context) error {
 		return err
 	}
 	if len(c.run.units) == 0 {
-		return terminal.NewError(fmt.Sprintf("the journal has no run %q", c.runID),
+		return client.NewError(fmt.Sprintf("the journal has no run %q", c.runID),
 			"Check the Unit and the namespace. List the runs with: kubectl fieldplane journal -A --type Run --since 168h")
 	}
 	if c.noHeaders || !c.output.IsTable() {

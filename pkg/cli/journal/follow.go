@@ -11,8 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // reconnectAfter is the time between the end of a stream and the next attempt.
@@ -35,11 +34,11 @@ func (c *command) follow(ctx context.Context) error {
 			return err
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && !connection.Retriable(err):
+		case err != nil && !client.Retriable(err):
 			return explain(err)
 		case err != nil && !lost:
 			lost = true
-			c.remark("Cannot read the journal: " + terminal.FirstLine(err) + ". Trying again.")
+			c.remark("Cannot read the journal: " + client.FirstLine(err) + ". Trying again.")
 		}
 		if c.Pause(ctx, reconnectAfter) != nil {
 			return nil
@@ -48,7 +47,7 @@ func (c *command) follow(ctx context.Context) error {
 }
 
 func (c *command) remark(text string) {
-	fmt.Fprintln(c.ErrOut, c.Clock.Now().Format(TimeFormat), text)
+	fmt.Fprintln(c.ErrOut, c.Clock.Now().Format(client.RecordTimeFormat), text)
 }
 
 // catchUp prints the records that the journal has after the cursor.
@@ -102,7 +101,7 @@ func (c *command) emit(records []v1alpha1.JournalRecord) error {
 	}
 	records = slices.DeleteFunc(records, func(record v1alpha1.JournalRecord) bool { return !c.wants(&record) })
 	if err := c.print(records); err != nil {
-		return terminal.NewError("cannot write the records: "+err.Error(), "Check the program or the file that gets the output.")
+		return client.NewError("cannot write the records: "+err.Error(), "Check the program or the file that gets the output.")
 	}
 	c.printed += len(records)
 	return c.cursor.advance(last)

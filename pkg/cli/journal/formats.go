@@ -15,6 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // printer writes the next records. It keeps none of them.
@@ -43,7 +44,7 @@ func (c *command) tablePrinter(noHeaders bool) printer {
 	}
 	header = slices.Concat(header, terminal.Columns("UNIT", "USER"), terminal.WideColumns("NUMBER", "TYPE", "RUN"))
 	header = append(header, terminal.SentenceColumn("WHAT"))
-	timeFormat := TimeFormat
+	timeFormat := client.RecordTimeFormat
 	if wide {
 		timeFormat += ".000 -0700"
 	}
@@ -60,7 +61,7 @@ func (c *command) tablePrinter(noHeaders bool) printer {
 				cells = append(cells, record.Namespace)
 			}
 			cells = append(cells, record.Unit, record.Actor, record.Name, string(record.Type), record.RunID)
-			table.Add(append(terminal.Cells(cells...), terminal.Span{Text: Sentence(record, zone), Tone: Tone(record)})...)
+			table.Add(append(terminal.Cells(cells...), terminal.Span{Text: client.DescribeRecord(record, zone), Tone: Tone(record)})...)
 		}
 		lines := table.Lines(noHeaders || widths != nil)
 		widths = table.Widths()
@@ -90,7 +91,7 @@ func csvColumns(record *v1alpha1.JournalRecord) []csvColumn {
 		{"override", strconv.FormatBool(record.Override)},
 		{"outcome", record.Outcome},
 		{"message", record.Message},
-		{"changes", Changes(record)},
+		{"changes", client.RecordChanges(record)},
 		{"priority", string(record.Priority)},
 		{"until", utc(record.Until)},
 		{"correlationID", record.CorrelationID},
@@ -149,4 +150,18 @@ func (c *command) printObjects(records []v1alpha1.JournalRecord) error {
 	}
 	_, err := text.WriteTo(terminal.Verbatim(c.Out))
 	return err
+}
+
+// Tone returns how urgent a record is.
+func Tone(record *v1alpha1.JournalRecord) terminal.Tone {
+	alarmBegan := record.Type == v1alpha1.RecordAlarm && record.Action == v1alpha1.ActionBegan
+	failed := record.Outcome != "" && record.Outcome != string(v1alpha1.CommandDone)
+	switch {
+	case record.Type == v1alpha1.RecordGap, record.Type == v1alpha1.RecordHold, alarmBegan && record.Priority == v1alpha1.AlarmHigh:
+		return terminal.Alarm
+	case alarmBegan, failed, record.Override, record.Type == v1alpha1.RecordBypass && record.Action == v1alpha1.ActionBegan:
+		return terminal.Warning
+	default:
+		return terminal.Plain
+	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // runSummary is the head of the report of a run.
@@ -59,7 +60,7 @@ func (u *unitRun) add(record *v1alpha1.JournalRecord) {
 	case is(v1alpha1.RecordRun, v1alpha1.ActionEnded):
 		u.ended = record.OccurredAt.Time
 	case is(v1alpha1.RecordRun, v1alpha1.ActionParameters):
-		u.parameters = Changes(record)
+		u.parameters = client.RecordChanges(record)
 	case is(v1alpha1.RecordState, string(v1alpha1.UnitResetting)), is(v1alpha1.RecordState, string(v1alpha1.UnitIdle)):
 		// Every run ends with these states. The one before them is its result.
 	case record.Type == v1alpha1.RecordState:
@@ -87,7 +88,7 @@ func (s *runSummary) lines(namespaces bool, zone *time.Location, width int) []te
 		if at.IsZero() {
 			return "<none>"
 		}
-		return at.In(zone).Format(TimeFormat)
+		return at.In(zone).Format(client.RecordTimeFormat)
 	}
 	for _, unit := range s.units {
 		name := unit.name

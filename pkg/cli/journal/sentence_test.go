@@ -9,6 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 type record = v1alpha1.JournalRecord
@@ -59,7 +60,7 @@ func TestEachTypeHasASentence(t *testing.T) {
 		"Backup":                           {Type: "Backup"},
 		"RECORDS MAY BE MISSING until 2026-11-29 13:00:00": {Type: "Gap", Until: until},
 	} {
-		assert.Equal(t, want, Sentence(&r, time.FixedZone("CET", 3600)))
+		assert.Equal(t, want, client.DescribeRecord(&r, time.FixedZone("CET", 3600)))
 		types = append(types, string(r.Type))
 	}
 	assert.Subset(t, types, recordTypes())

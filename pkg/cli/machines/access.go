@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
 )
 
@@ -47,7 +48,7 @@ const talosconfigExample = `  # Write a talosconfig for one hour into a new file
 // accessCommand is one run of the command kubeconfig or talosconfig.
 type accessCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	// subresource is also the name of the command.
 	subresource string
@@ -108,7 +109,7 @@ func (a *accessCommand) run(ctx context.Context) (err error) {
 		// Create the file first, so that no certificate is issued in vain.
 		file, openErr := os.OpenFile(a.file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 		if openErr != nil {
-			return terminal.NewError("cannot create --file: "+terminal.Clean(openErr.Error()),
+			return client.NewError("cannot create --file: "+client.Clean(openErr.Error()),
 				"The command never replaces a file. Remove it, or choose another path.")
 		}
 		defer func() {
@@ -133,7 +134,7 @@ func (a *accessCommand) run(ctx context.Context) (err error) {
 	credentials := access.Credentials{CA: []byte(status.CertificateAuthority), Certificate: []byte(status.Certificate), Key: key.PrivatePEM}
 	pair, err := tls.X509KeyPair(credentials.Certificate, credentials.Key)
 	if err != nil {
-		return terminal.NewError("the server's answer has no certificate for the key", "Check the log of the fieldplane server.")
+		return client.NewError("the server's answer has no certificate for the key", "Check the log of the fieldplane server.")
 	}
 	text, err := a.render(credentials, pair.Leaf.Subject.CommonName, status.Endpoints)
 	if err != nil {
@@ -176,18 +177,20 @@ func (a *accessCommand) request(ctx context.Context, key access.Key) (*v1alpha1.
 
 func (a *accessCommand) explain(err error) error {
 	if apierrors.HasStatusCause(err, v1alpha1.CauseUserRefused) {
-		return terminal.NewError("the server refuses: "+terminal.Clean(err.Error()), "Check your user name: kubectl auth whoami")
+		return client.NewError("the server refuses: "+client.Clean(err.Error()), "Check your user name: kubectl auth whoami")
 	}
-	right := permission{
-		verb: "create", resource: "talosclusters", subresource: a.subresource, role: "fieldplane-" + a.subresource,
-		allNamespaces: a.subresource == v1alpha1.SubresourceTalosconfig,
+	right := client.Permission{
+		Verb: "create", Resource: "talosclusters", Subresource: a.subresource, Role: "fieldplane-" + a.subresource,
+		AllNamespaces: a.subresource == v1alpha1.SubresourceTalosconfig,
 	}
 	if apierrors.HasStatusCause(err, v1alpha1.CauseEscalationRefused) {
-		right.verb = "escalate"
-		right.role = "fieldplane-access-escalate"
-		right.allNamespaces = true
+		right.Verb = "escalate"
+		right.Role = "fieldplane-access-escalate"
+		right.AllNamespaces = true
 	}
-	return request{operation: "get a " + a.subresource, namespace: a.Namespace, cluster: a.cluster, permission: right}.explain(err)
+	return client.MachineRequest{
+		Operation: "get a " + a.subresource, Namespace: a.Namespace, Cluster: a.cluster, Permission: right,
+	}.Explain(err)
 }
 
 func (a *accessCommand) render(credentials access.Credentials, user string, endpoints []string) ([]byte, error) {
@@ -195,15 +198,15 @@ func (a *accessCommand) render(credentials access.Credentials, user string, endp
 		return credentials.Talosconfig(a.cluster, endpoints)
 	}
 	if len(endpoints) == 0 {
-		return nil, terminal.NewError("the server's answer has no endpoint", "Check the log of the fieldplane server.")
+		return nil, client.NewError("the server's answer has no endpoint", "Check the log of the fieldplane server.")
 	}
 	return credentials.Kubeconfig(a.cluster, user, endpoints[0])
 }
 
 // report shows for whom the certificate is, until when, and what it allows.
 func (a *accessCommand) report(certificate *x509.Certificate, endpoints []string) {
-	user := terminal.Clean(certificate.Subject.CommonName)
-	groups := terminal.Clean(strings.Join(certificate.Subject.Organization, ", "))
+	user := client.Clean(certificate.Subject.CommonName)
+	groups := client.Clean(strings.Join(certificate.Subject.Organization, ", "))
 	owner := user
 	if groups != "" {
 		owner += " (" + groups + ")"
@@ -214,7 +217,7 @@ func (a *accessCommand) report(certificate *x509.Certificate, endpoints []string
 	case forTalos && len(endpoints) == 0:
 		fmt.Fprintln(a.ErrOut, "The cluster has no configured control plane. Give talosctl an address with --endpoints and --nodes.")
 	case forTalos:
-		fmt.Fprintf(a.ErrOut, "Choose a machine with --nodes, for example: talosctl --nodes %s version\n", terminal.Clean(endpoints[0]))
+		fmt.Fprintf(a.ErrOut, "Choose a machine with --nodes, for example: talosctl --nodes %s version\n", client.Clean(endpoints[0]))
 	case groups == "":
 		fmt.Fprintf(a.ErrOut, "It has no rights until a RoleBinding or ClusterRoleBinding in that cluster names the user %s.\n", user)
 		fmt.Fprintln(a.ErrOut, "The first administrator creates it with a kubeconfig from --group system:masters.")

@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
@@ -41,7 +42,7 @@ const adoptExample = `  # Show the machines and the patches, and store nothing
 // adoptCommand is one run of the command.
 type adoptCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	source      adoption.Source
 	options     adoption.Options
@@ -74,10 +75,10 @@ func newAdoptCommand(env connection.Environment) *cobra.Command {
 			}
 			const advice = "Name the file with which talosctl reaches the cluster, for example ~/.talos/config."
 			if file == "" {
-				return terminal.NewError("--talosconfig is missing", advice)
+				return client.NewError("--talosconfig is missing", advice)
 			}
 			if command.source.Talosconfig, err = os.ReadFile(file); err != nil {
-				return terminal.NewError("cannot read --talosconfig: "+err.Error(), advice)
+				return client.NewError("cannot read --talosconfig: "+err.Error(), advice)
 			}
 			if command.Target, err = env.Connect(); err != nil {
 				return err
@@ -144,7 +145,7 @@ func explainRefusal(err error) error {
 	if !errors.As(err, &refusal) {
 		return err
 	}
-	return terminal.NewError(terminal.Clean(refusal.Problem), terminal.Clean(refusal.Advice)+" Nothing was written.")
+	return client.NewError(client.Clean(refusal.Problem), client.Clean(refusal.Advice)+" Nothing was written.")
 }
 
 // checkOnServer checks the rights, the stored objects and the rules of the server. It does not send the Secrets.
@@ -155,7 +156,7 @@ func (a adoptCommand) checkOnServer(ctx context.Context, plan adoption.Plan) err
 	}
 	for _, write := range writes {
 		if err := write.send(ctx, []string{metav1.DryRunAll}); err != nil {
-			return request{operation: "check " + write.object, namespace: a.Namespace}.explain(err)
+			return client.MachineRequest{Operation: "check " + write.object, Namespace: a.Namespace}.Explain(err)
 		}
 	}
 	return nil
@@ -181,7 +182,7 @@ func (a adoptCommand) show(plan adoption.Plan, machines []adoption.Machine) {
 		{"Installer", spec.InstallImage},
 		{"Secrets", a.options.SecretNamespace + "/" + spec.SecretsRef.Name},
 	} {
-		fmt.Fprintf(a.Out, "  %-13s%s\n", line[0]+":", terminal.Clean(line[1]))
+		fmt.Fprintf(a.Out, "  %-13s%s\n", line[0]+":", client.Clean(line[1]))
 	}
 
 	hostnames := map[string]string{}
@@ -204,11 +205,11 @@ func (a adoptCommand) show(plan adoption.Plan, machines []adoption.Machine) {
 	}
 	for _, machine := range plan.Machines {
 		for _, patch := range machine.Spec.ConfigPatches {
-			a.showPatch(plan, patch, terminal.Clean(hostnames[machine.Name]))
+			a.showPatch(plan, patch, client.Clean(hostnames[machine.Name]))
 		}
 	}
 	for _, note := range plan.Notes {
-		fmt.Fprintf(a.Out, "\nNote: %s\n", terminal.Clean(note))
+		fmt.Fprintf(a.Out, "\nNote: %s\n", client.Clean(note))
 	}
 }
 
@@ -222,6 +223,6 @@ func (a adoptCommand) showPatch(plan adoption.Plan, patch v1alpha1.ConfigPatch, 
 	fmt.Fprintf(a.Out, "\nPatch for %s:\n", subject)
 	for _, line := range lines {
 		text := strings.TrimLeft(line, " ")
-		fmt.Fprintf(a.Out, "  %*s%s\n", len(line)-len(text), "", terminal.Clean(text))
+		fmt.Fprintf(a.Out, "  %*s%s\n", len(line)-len(text), "", client.Clean(text))
 	}
 }

@@ -9,14 +9,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/api/equality"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const approveLong = `Show a machine and, after confirmation, approve it. The server then sends the machine its configuration.
@@ -57,10 +55,10 @@ const approveExample = `  # Show a machine and approve it as a worker
 // approveCommand is one run of the command.
 type approveCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	machine string
-	values  approvalValues
+	values  client.ApprovalValues
 	dryRun  bool
 	yes     bool
 	renew   bool
@@ -92,7 +90,7 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 			command.dryRun, err = parseDryRun(flags.dryRun)
 			return err
 		},
-		run: func(ctx context.Context, t connection.Target, machine string) error {
+		run: func(ctx context.Context, t client.Target, machine string) error {
 			command.Target = t
 			command.machine = machine
 			command.output.reserve(&command.Terminal)
@@ -152,75 +150,64 @@ func parseDryRun(value string) (bool, error) {
 	case "server":
 		return true, nil
 	default:
-		return false, terminal.NewError(fmt.Sprintf("--dry-run=%s is not supported", value),
+		return false, client.NewError(fmt.Sprintf("--dry-run=%s is not supported", value),
 			"Use --dry-run=server. Only the server can check the request.")
 	}
 }
 
 // parse checks the flags without the server.
-func (f approveFlags) parse() (approvalValues, error) {
-	w := approvalValues{hostname: f.hostname, acceptUnverified: f.acceptUnverified, acceptShared: f.acceptShared}
+func (f approveFlags) parse() (client.ApprovalValues, error) {
+	w := client.ApprovalValues{Hostname: f.hostname, AcceptUnverified: f.acceptUnverified, AcceptShared: f.acceptShared}
 	var err error
-	switch w.role = v1alpha1.MachineRole(f.role); w.role {
+	switch w.Role = v1alpha1.MachineRole(f.role); w.Role {
 	case "", v1alpha1.RoleWorker, v1alpha1.RoleControlPlane:
 	default:
-		return approvalValues{}, terminal.NewError(fmt.Sprintf("--role %q is not a role", f.role),
+		return client.ApprovalValues{}, client.NewError(fmt.Sprintf("--role %q is not a role", f.role),
 			"Use --role worker or --role controlplane.")
 	}
-	if w.labels, err = parseLabels(f.labels); err != nil {
-		return approvalValues{}, terminal.NewError("--label "+err.Error(), "Write it as KEY=VALUE, for example --label line=mixing")
+	if w.Labels, err = parseLabels(f.labels); err != nil {
+		return client.ApprovalValues{}, client.NewError("--label "+err.Error(), "Write it as KEY=VALUE, for example --label line=mixing")
 	}
-	if w.taints, err = parseTaints(f.taints); err != nil {
-		return approvalValues{}, terminal.NewError("--taint "+err.Error(),
+	if w.Taints, err = parseTaints(f.taints); err != nil {
+		return client.ApprovalValues{}, client.NewError("--taint "+err.Error(),
 			"Write it as KEY=VALUE:EFFECT, for example --taint plant=mixing:NoSchedule")
 	}
 	if f.hostname != "" {
 		if problems := validation.IsDNS1123Subdomain(f.hostname); len(problems) > 0 {
-			return approvalValues{}, terminal.NewError(fmt.Sprintf("--hostname %q is not a host name", f.hostname),
+			return client.ApprovalValues{}, client.NewError(fmt.Sprintf("--hostname %q is not a host name", f.hostname),
 				"Use only lower-case letters, digits, - and .")
 		}
 	}
 	switch {
 	case f.disk != "" && f.diskSelector != "":
-		return approvalValues{}, terminal.NewError("--install-disk and --install-disk-selector cannot be used together", "Use one of them.")
+		return client.ApprovalValues{}, client.NewError("--install-disk and --install-disk-selector cannot be used together",
+			"Use one of them.")
 	case f.disk != "":
 		if !strings.HasPrefix(f.disk, "/dev/") {
-			return approvalValues{}, terminal.NewError(fmt.Sprintf("--install-disk %q is not the path of a disk", f.disk),
+			return client.ApprovalValues{}, client.NewError(fmt.Sprintf("--install-disk %q is not the path of a disk", f.disk),
 				"Use a path such as /dev/sda.")
 		}
-		w.install = &v1alpha1.MachineInstall{Disk: f.disk}
+		w.Install = &v1alpha1.MachineInstall{Disk: f.disk}
 	case f.diskSelector != "":
 		selector, err := parseSelector(f.diskSelector)
 		if err != nil {
-			return approvalValues{}, terminal.NewError("--install-disk-selector: "+err.Error(),
+			return client.ApprovalValues{}, client.NewError("--install-disk-selector: "+err.Error(),
 				"Write it as KEY=VALUE,..., for example type=ssd,serial=S3Z9; the keys are "+selectorKeys)
 		}
-		w.install = &v1alpha1.MachineInstall{DiskSelector: selector}
+		w.Install = &v1alpha1.MachineInstall{DiskSelector: selector}
 	}
 	if f.fingerprint != "" {
 		if f.acceptUnverified {
-			return approvalValues{}, terminal.NewError("--fingerprint and --accept-unverified-fingerprint cannot be used together",
+			return client.ApprovalValues{}, client.NewError("--fingerprint and --accept-unverified-fingerprint cannot be used together",
 				"Remove --accept-unverified-fingerprint.")
 		}
-		if _, err := decodeFingerprint(f.fingerprint); err != nil {
-			return approvalValues{}, terminal.NewError("--fingerprint "+err.Error(),
+		if _, err := client.DecodeFingerprint(f.fingerprint); err != nil {
+			return client.ApprovalValues{}, client.NewError("--fingerprint "+err.Error(),
 				"Copy it from the last line \"server certificate issued\" on the machine's console.")
 		}
-		w.fingerprint = strings.TrimSpace(f.fingerprint)
+		w.Fingerprint = strings.TrimSpace(f.fingerprint)
 	}
 	return w, nil
-}
-
-// reviewedApproval is an approval that the server has checked.
-type reviewedApproval struct {
-	// shown is the stored machine. wanted has the approval and the hash of its review.
-	shown, wanted *v1alpha1.TalosMachine
-	review        *v1alpha1.MachineReview
-}
-
-// unchanged reports whether the approval would change nothing.
-func (r *reviewedApproval) unchanged() bool {
-	return r.review.Renewal == nil && equality.Semantic.DeepEqual(r.shown.Spec, r.wanted.Spec)
 }
 
 // run shows the machine and its review before it asks and writes, so that users approve only what they have seen.
@@ -229,37 +216,37 @@ func (a approveCommand) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	printReview(a.Out, approval.review)
-	if err := a.output.print(approval.review); err != nil {
+	printReview(a.Out, approval.Review)
+	if err := a.output.print(approval.Review); err != nil {
 		return err
 	}
-	if v1alpha1.IsApproved(approval.shown) && !equality.Semantic.DeepEqual(approval.shown.Spec, approval.wanted.Spec) {
+	if v1alpha1.IsApproved(approval.Shown) && !equality.Semantic.DeepEqual(approval.Shown.Spec, approval.Wanted.Spec) {
 		fmt.Fprint(a.Out, "\nChanges:\n")
-		printChanges(a.Out, &approval.shown.Spec, &approval.wanted.Spec)
+		printChanges(a.Out, &approval.Shown.Spec, &approval.Wanted.Spec)
 	}
-	role := approval.wanted.Spec.Role
+	role := approval.Wanted.Spec.Role
 	switch {
-	case approval.unchanged():
+	case approval.Unchanged():
 		fmt.Fprintf(a.Out, "\n%s is already approved with these values. Nothing to do.\n", resourceName(a.machine))
 		return nil
 	case a.dryRun:
-		if renewal := approval.review.Renewal; renewal != nil {
+		if renewal := approval.Review.Renewal; renewal != nil {
 			fmt.Fprintf(a.Out, "\n%s\n", describeRenewal(renewal))
 		}
 		fmt.Fprintf(a.Out, "\n%s approved as %s (server dry run: nothing was stored)\n", resourceName(a.machine), role)
-		fmt.Fprintf(a.Out, "To approve only what you see here, replace --dry-run with --review %s\n", terminal.Clean(approval.review.Hash))
+		fmt.Fprintf(a.Out, "To approve only what you see here, replace --dry-run with --review %s\n", client.Clean(approval.Review.Hash))
 		return nil
 	}
 	if err := a.confirm(approval); err != nil {
 		return err
 	}
-	if err := a.write(ctx, approval); err != nil {
+	if err := a.approver(approval.Shown).Write(ctx, approval); err != nil {
 		return err
 	}
 	fmt.Fprintf(a.Out, "%s approved as %s\n", resourceName(a.machine), role)
 	fmt.Fprintf(a.Out, "Follow it with: kubectl -n %s get talosmachine %s --watch\n", a.Namespace, a.machine)
-	if role == v1alpha1.RoleWorker && !v1alpha1.IsConfigured(approval.shown) {
-		a.warnWithoutControlPlane(ctx, approval.wanted.Spec.ClusterRef.Name)
+	if role == v1alpha1.RoleWorker && !v1alpha1.IsConfigured(approval.Shown) {
+		a.warnWithoutControlPlane(ctx, approval.Wanted.Spec.ClusterRef.Name)
 	}
 	return nil
 }
@@ -278,142 +265,42 @@ func (a approveCommand) warnWithoutControlPlane(ctx context.Context, cluster str
 }
 
 // requestReview shows the hardware of the machine, and sends the approval as a dry run.
-func (a approveCommand) requestReview(ctx context.Context) (*reviewedApproval, error) {
-	shown, err := getMachine(ctx, a.Target, a.machine)
+func (a approveCommand) requestReview(ctx context.Context) (*client.ReviewedApproval, error) {
+	shown, err := client.GetMachine(ctx, a.Target, a.machine)
 	if err != nil {
 		return nil, err
 	}
-	if a.expected != nil && !sameSpecAndHardware(a.expected, shown) {
-		return nil, terminal.NewError("the machine changed after it was shown; nothing was written", "Look at the machine as it is now.")
+	if a.expected != nil && !client.SameSpecAndHardware(a.expected, shown) {
+		return nil, client.NewError("the machine changed after it was shown; nothing was written", "Look at the machine as it is now.")
 	}
-	wanted := a.values.applyTo(shown)
-	printHardware(a.Out, shown, wanted.Spec.Install, a.Clock.Now())
-	if a.values.role == "" {
-		return nil, terminal.NewError("the role is missing",
-			"Add --role worker, or --role controlplane for a machine that runs etcd and the Kubernetes control plane.")
-	}
-	if v1alpha1.IsApproved(shown) {
-		review, err := a.sendDryRun(ctx, wanted, "")
-		if err != nil {
-			return nil, err
-		}
-		// A renewed approval counts as a first one. The approver must accept all risks again.
-		if review.Renewal != nil {
-			wanted = a.values.applyTo(withoutApproval(shown))
-		}
-	}
-	review, err := a.requestUnblocked(ctx, wanted, a.reviewHash)
-	if err != nil {
-		return nil, err
-	}
-	if a.renew && review.Renewal == nil {
-		return nil, terminal.NewError("the approval needs no renewal", "Remove --renew.")
-	}
-	wanted.Status.Review = &v1alpha1.MachineReview{Hash: review.Hash}
-	return &reviewedApproval{shown: shown, wanted: wanted, review: review}, nil
+	printHardware(a.Out, shown, a.values.ApplyTo(shown).Spec.Install, a.Clock.Now())
+	return a.approver(shown).Review(ctx, shown, a.values, a.reviewHash, a.renew)
 }
 
-const toApprove = "approve the machine"
-
-// requestUnblocked is like sendDryRun, but also returns an error if the review has a blocker.
-func (a approveCommand) requestUnblocked(ctx context.Context, wanted *v1alpha1.TalosMachine, hash string) (*v1alpha1.MachineReview, error) {
-	review, err := a.sendDryRun(ctx, wanted, hash)
-	if err != nil {
-		return nil, err
-	}
-	if len(review.Blockers) > 0 {
-		return nil, explainBlocker(review.Blockers[0], wanted)
-	}
-	return review, nil
-}
-
-// sendDryRun returns the review of an approval. With a hash, the server refuses any other review.
-func (a approveCommand) sendDryRun(ctx context.Context, wanted *v1alpha1.TalosMachine, hash string) (*v1alpha1.MachineReview, error) {
-	sent := wanted.DeepCopy()
-	sent.Status.Review = &v1alpha1.MachineReview{Hash: hash}
-	checked, err := updateApproval(ctx, a.Target, toApprove, sent, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
-	if err != nil {
-		return nil, withAdvice(err, approvalAdvice(wanted))
-	}
-	if checked.Status.Review == nil {
-		return nil, terminal.NewError("the server sent no review; nothing was written",
-			"Compare the versions: kubectl fieldplane --version")
-	}
-	return checked.Status.Review, nil
+// approver returns the approver of a machine, with advice about the flags.
+func (a approveCommand) approver(machine *v1alpha1.TalosMachine) client.Approver {
+	return client.Approver{Target: a.Target, Advice: approvalAdvice(machine)}
 }
 
 func describeRenewal(renewal *v1alpha1.ReviewWarning) string {
-	return "The approval needs a renewal: " + terminal.Clean(renewal.Message) + "."
-}
-
-func sameSpecAndHardware(a, b *v1alpha1.TalosMachine) bool {
-	return equality.Semantic.DeepEqual(a.Spec, b.Spec) && equality.Semantic.DeepEqual(a.Status.Hardware, b.Status.Hardware)
-}
-
-// write stores the approval, against the resourceVersion and the review that were shown.
-func (a approveCommand) write(ctx context.Context, approval *reviewedApproval) error {
-	if approval.review.Renewal != nil && v1alpha1.IsApproved(approval.shown) {
-		return a.writeRenewal(ctx, approval.shown, approval.wanted)
-	}
-	_, err := updateApproval(ctx, a.Target, toApprove, approval.wanted, metav1.UpdateOptions{})
-	return err
-}
-
-// writeRenewal withdraws the old approval and stores the new one. The server then configures the machine again.
-func (a approveCommand) writeRenewal(ctx context.Context, shown, wanted *v1alpha1.TalosMachine) error {
-	// Keep the old approval if the review is out of date.
-	if _, err := a.sendDryRun(ctx, wanted, wanted.Status.Review.Hash); err != nil {
-		return err
-	}
-	withdrawn, err := updateApproval(ctx, a.Target, "withdraw the old approval", withoutApproval(shown), metav1.UpdateOptions{})
-	if err != nil {
-		return err
-	}
-	const attempts = 5
-	for range attempts {
-		wanted.ResourceVersion = withdrawn.ResourceVersion
-		if _, err = updateApproval(ctx, a.Target, toApprove, wanted, metav1.UpdateOptions{}); !apierrors.IsConflict(err) {
-			break
-		}
-		// Controllers update the status after the withdrawal. Only a change of spec or hardware matters.
-		now, readErr := getMachine(ctx, a.Target, a.machine)
-		if readErr != nil || !sameSpecAndHardware(now, withdrawn) {
-			break
-		}
-		withdrawn = now
-	}
-	if err == nil {
-		return nil
-	}
-	return &terminal.Error{
-		Problem: "the old approval was withdrawn, but the new one failed: " + terminal.FirstLine(err),
-		Advice:  "The machine is no longer approved and gets no configuration. Run the command again.",
-		Cause:   err,
-	}
-}
-
-// withoutApproval returns the machine without its approval.
-func withoutApproval(machine *v1alpha1.TalosMachine) *v1alpha1.TalosMachine {
-	out := machine.DeepCopy()
-	out.Spec.Approved = ptr.To(false)
-	return out
+	return "The approval needs a renewal: " + client.Clean(renewal.Message) + "."
 }
 
 // confirm asks before anything is written. --yes does not confirm that a disk is erased a second time.
-func (a approveCommand) confirm(approval *reviewedApproval) error {
-	wanted := approval.wanted
-	renewal := approval.review.Renewal
-	disk := describeInstall(wanted.Spec.Install, approval.review.InstallDisk)
+func (a approveCommand) confirm(approval *client.ReviewedApproval) error {
+	wanted := approval.Wanted
+	renewal := approval.Review.Renewal
+	disk := describeInstall(wanted.Spec.Install, approval.Review.InstallDisk)
 	switch {
 	case renewal != nil && !a.renew:
-		erasure := describeErasure(wanted.Spec.Install, approval.review.InstallDisk)
+		erasure := describeErasure(wanted.Spec.Install, approval.Review.InstallDisk)
 		return a.Confirm(terminal.Question{
 			Text: fmt.Sprintf("%s This %s AGAIN. Renew the approval as %s?", describeRenewal(renewal), erasure, wanted.Spec.Role),
 			Done: "approved", Flag: "--renew --yes; --dry-run shows the review",
 		})
 	case a.yes:
 		return nil
-	case !approval.review.ErasesDisk:
+	case !approval.Review.ErasesDisk:
 		return a.Confirm(terminal.Question{
 			Text: fmt.Sprintf("The machine is already installed. It gets the changes, and no disk is erased. Approve it as %s?",
 				wanted.Spec.Role),

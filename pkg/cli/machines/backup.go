@@ -11,7 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const backupLong = `Back up the etcd of a TalosCluster now, and print the name of the backup.
@@ -28,7 +28,7 @@ const backupTimeout = 35 * time.Minute
 // backupCommand is one run of the command.
 type backupCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	cluster string
 	timeout time.Duration
@@ -51,7 +51,7 @@ func NewBackupCreateCommand(env connection.Environment) *cobra.Command {
 				return err
 			}
 			if command.timeout <= 0 {
-				return terminal.NewError(fmt.Sprintf("--timeout %s is not a valid time", command.timeout), "Use a time such as 10m.")
+				return client.NewError(fmt.Sprintf("--timeout %s is not a valid time", command.timeout), "Use a time such as 10m.")
 			}
 			if command.Target, err = env.Connect(); err != nil {
 				return err
@@ -69,18 +69,18 @@ func (b backupCommand) run(ctx context.Context) error {
 	clusters := b.Client.TalosV1alpha1().TalosClusters(b.Namespace)
 	answer, err := clusters.RequestBackup(ctx, b.cluster, &v1alpha1.BackupRequest{}, metav1.CreateOptions{})
 	if err != nil {
-		return request{
-			operation: "request the backup", namespace: b.Namespace, cluster: b.cluster, writes: true,
-			permission: operatorRight("create", "talosclusters", "backup"),
-		}.explain(err)
+		return client.MachineRequest{
+			Operation: "request the backup", Namespace: b.Namespace, Cluster: b.cluster, Writes: true,
+			Permission: client.OperatorRight("create", "talosclusters", "backup"),
+		}.Explain(err)
 	}
 	cluster, err := b.follow(ctx, answer.Status.RequestedAt)
 	if err != nil {
 		return err
 	}
 	saved := cluster.Status.Backup
-	fmt.Fprintln(b.Out, terminal.Clean(saved.Name))
-	fmt.Fprintf(b.ErrOut, "The backup has %d bytes and the SHA-256 %s\n", saved.SizeBytes, terminal.Clean(saved.Checksum))
+	fmt.Fprintln(b.Out, client.Clean(saved.Name))
+	fmt.Fprintf(b.ErrOut, "The backup has %d bytes and the SHA-256 %s\n", saved.SizeBytes, client.Clean(saved.Checksum))
 	if result := backupCondition(cluster); result.Reason == v1alpha1.ReasonRetentionFailed {
 		fmt.Fprintf(b.ErrOut, "Warning: the server cannot delete old backups. %s\n", b.seeCondition())
 	}
@@ -93,23 +93,23 @@ func (b backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1a
 	defer shown.End()
 	answers := func(at *metav1.Time) bool { return at != nil && !at.Before(requested) }
 	for deadline := b.Clock.Now().Add(b.timeout); b.Clock.Now().Before(deadline); {
-		if err := b.Pause(ctx, connection.PollInterval); err != nil {
+		if err := b.Pause(ctx, client.PollInterval); err != nil {
 			return nil, err
 		}
 		cluster, err := b.getCluster(ctx)
 		switch {
-		case err != nil && connection.OutcomeUnknown(err):
+		case err != nil && client.OutcomeUnknown(err):
 			// The request is stored, so it survives a restart of the server.
 			shown.Show(0, 0, "no answer from the server; trying again")
 		case err != nil:
-			return nil, request{operation: "read the cluster", namespace: b.Namespace, cluster: b.cluster}.explain(err)
+			return nil, client.MachineRequest{Operation: "read the cluster", Namespace: b.Namespace, Cluster: b.cluster}.Explain(err)
 		case cluster.Status.Backup == nil:
-			return nil, terminal.NewError(fmt.Sprintf("spec.backup of TalosCluster %s/%s was removed", b.Namespace, b.cluster),
+			return nil, client.NewError(fmt.Sprintf("spec.backup of TalosCluster %s/%s was removed", b.Namespace, b.cluster),
 				"Set it again, and run the command again.")
 		case answers(cluster.Status.Backup.SucceededAt):
 			return cluster, nil
 		case answers(cluster.Status.Backup.FailedAt):
-			return nil, terminal.NewError("the backup failed: "+terminal.Clean(backupCondition(cluster).Message),
+			return nil, client.NewError("the backup failed: "+client.Clean(backupCondition(cluster).Message),
 				"The server tries again until it succeeds. "+b.seeCondition())
 		case answers(cluster.Status.Backup.AttemptedAt):
 			shown.Show(0, 0, "the server takes the backup")
@@ -117,11 +117,11 @@ func (b backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1a
 			shown.Show(0, 0, "waiting for the backup to begin")
 		}
 	}
-	return nil, terminal.NewError(fmt.Sprintf("the backup has not ended within %s", b.timeout), "The server goes on. "+b.seeCondition())
+	return nil, client.NewError(fmt.Sprintf("the backup has not ended within %s", b.timeout), "The server goes on. "+b.seeCondition())
 }
 
 func (b backupCommand) getCluster(ctx context.Context) (*v1alpha1.TalosCluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	return b.Client.TalosV1alpha1().TalosClusters(b.Namespace).Get(ctx, b.cluster, metav1.GetOptions{})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // machineVerb describes a command about one machine.
@@ -20,7 +21,7 @@ type machineVerb struct {
 	completes func(*v1alpha1.TalosMachine) bool
 	// check validates the flags before the command connects; it may be nil.
 	check func() error
-	run   func(ctx context.Context, t connection.Target, machine string) error
+	run   func(ctx context.Context, t client.Target, machine string) error
 }
 
 func newMachineVerb(env connection.Environment, c machineVerb) *cobra.Command {

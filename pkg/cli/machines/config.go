@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const configLong = `Show the Talos configuration that the server would send to a machine now. Values from Secrets are replaced by ***.
@@ -35,7 +36,7 @@ func newConfigCommand(env connection.Environment) *cobra.Command {
 	cmd := newMachineVerb(env, machineVerb{
 		name: "config", short: "Show a machine's configuration without its secrets", long: configLong, example: configExample,
 		completes: func(machine *v1alpha1.TalosMachine) bool { return machine.Spec.Role != "" },
-		run: func(ctx context.Context, t connection.Target, machine string) error {
+		run: func(ctx context.Context, t client.Target, machine string) error {
 			return printConfiguration(ctx, env, t, machine, diff, output)
 		},
 	})
@@ -45,14 +46,14 @@ func newConfigCommand(env connection.Environment) *cobra.Command {
 }
 
 func printConfiguration(
-	ctx context.Context, env connection.Environment, t connection.Target, machine string, diff bool, output terminal.Output,
+	ctx context.Context, env connection.Environment, t client.Target, machine string, diff bool, output terminal.Output,
 ) error {
 	text, err := t.ReadConfiguration(ctx, t.Namespace, machine, diff)
 	if err != nil {
-		return request{
-			operation: "read the configuration", namespace: t.Namespace, machine: machine,
-			permission: operatorRight("get", "talosmachines", "config"),
-		}.explain(err)
+		return client.MachineRequest{
+			Operation: "read the configuration", Namespace: t.Namespace, Machine: machine,
+			Permission: client.OperatorRight("get", "talosmachines", "config"),
+		}.Explain(err)
 	}
 	switch {
 	case output.Structured() && diff:
@@ -65,7 +66,7 @@ func printConfiguration(
 	}
 	for line := range strings.Lines(string(text)) {
 		// The text may come from the machine.
-		fmt.Fprintln(terminal.Verbatim(env.Out), terminal.Clean(strings.TrimRight(line, "\r\n")))
+		fmt.Fprintln(terminal.Verbatim(env.Out), client.Clean(strings.TrimRight(line, "\r\n")))
 	}
 	return nil
 }
@@ -79,7 +80,7 @@ func printDocuments(out io.Writer, output terminal.Output, text []byte) error {
 		case errors.Is(err, io.EOF):
 			return output.Print(out, terminal.List(documents))
 		case err != nil:
-			return terminal.NewError("cannot convert the configuration: "+terminal.FirstLine(err), "Run the command without -o.")
+			return client.NewError("cannot convert the configuration: "+client.FirstLine(err), "Run the command without -o.")
 		case document != nil:
 			documents = append(documents, document)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const consentLong = `Show the effects of a machine's upgrade, reboot or removal on Units and on the cluster, and accept them.
@@ -33,7 +34,7 @@ const consentExample = `  # Show what the operation waits for, and accept it
 // consentCommand is one run of the command.
 type consentCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	machine, reason          string
 	yes, withdraw, skipDrain bool
@@ -46,10 +47,10 @@ func newConsentCommand(env connection.Environment) *cobra.Command {
 		long: consentLong, example: consentExample,
 		completes: func(machine *v1alpha1.TalosMachine) bool {
 			hasConsent := machine.Status.Operation != nil && machine.Status.Operation.Consent != nil
-			return awaitsConsent(machine.Status.Operation) || hasConsent
+			return client.AwaitsConsent(machine.Status.Operation) || hasConsent
 		},
 		check: command.check,
-		run: func(ctx context.Context, t connection.Target, machine string) error {
+		run: func(ctx context.Context, t client.Target, machine string) error {
 			command.Target = t
 			command.machine = machine
 			return command.run(ctx)
@@ -66,20 +67,20 @@ func newConsentCommand(env connection.Environment) *cobra.Command {
 func (c *consentCommand) check() error {
 	c.reason = strings.TrimSpace(c.reason)
 	if c.withdraw && (c.skipDrain || c.reason != "") {
-		return terminal.NewError("--withdraw cannot be used with --skip-drain or --reason", "Use only --withdraw.")
+		return client.NewError("--withdraw cannot be used with --skip-drain or --reason", "Use only --withdraw.")
 	}
 	return nil
 }
 
 func (c *consentCommand) run(ctx context.Context) error {
-	shown, err := getMachine(ctx, c.Target, c.machine)
+	shown, err := client.GetMachine(ctx, c.Target, c.machine)
 	if err != nil {
 		return err
 	}
 	operation := shown.Status.Operation
 	if operation == nil {
-		return terminal.NewError("the machine has no upgrade, reboot or removal that waits",
-			"List the operations with: "+pluginCommand(c.Namespace, "cluster status", shown.Spec.ClusterRef.Name))
+		return client.NewError("the machine has no upgrade, reboot or removal that waits",
+			"List the operations with: "+client.PluginCommand(c.Namespace, "cluster status", shown.Spec.ClusterRef.Name))
 	}
 	printOperation(c.Out, shown)
 	if c.withdraw {
@@ -88,12 +89,12 @@ func (c *consentCommand) run(ctx context.Context) error {
 	consent := ptr.Deref(operation.RequiredConsent, v1alpha1.Consent{})
 	switch {
 	case operation.Step == v1alpha1.StepFailed:
-		return OperationOf(shown).progress().failure
+		return progressOfOperation(client.OperationOf(shown)).failure
 	case operation.Step == v1alpha1.StepWaiting && len(operation.Blockers) == 0 && operation.Consent == nil:
-		return terminal.NewError("the server has not determined the effects yet", "Run the command again after some seconds.")
+		return client.NewError("the server has not determined the effects yet", "Run the command again after some seconds.")
 	case c.skipDrain && !consent.SkipDrain:
-		return terminal.NewError("the server reports no problem with the drain", "Remove --skip-drain.")
-	case !awaitsConsent(operation):
+		return client.NewError("the server reports no problem with the drain", "Remove --skip-drain.")
+	case !client.AwaitsConsent(operation):
 		fmt.Fprint(c.Out, "\nThe operation does not wait for consent. Nothing to do.\n")
 		return nil
 	}
@@ -102,7 +103,7 @@ func (c *consentCommand) run(ctx context.Context) error {
 	consent.Reason = c.reason
 	accepted := acceptedEffects(operation, consent)
 	if len(accepted) == 0 {
-		return terminal.NewError("the operation waits only because the Node cannot be drained",
+		return client.NewError("the operation waits only because the Node cannot be drained",
 			"Repair the Kubernetes API of the cluster. To continue without a drain, add --skip-drain.")
 	}
 	printList(c.Out, "With your consent:", accepted...)
@@ -165,12 +166,12 @@ func (c *consentCommand) send(ctx context.Context, operation *v1alpha1.MachineOp
 	if err == nil {
 		return nil
 	}
-	attempt := request{
-		operation: "store the consent", namespace: c.Namespace, machine: c.machine, writes: true,
-		permission: operatorRight("create", "talosmachines", "consent"),
+	attempt := client.MachineRequest{
+		Operation: "store the consent", Namespace: c.Namespace, Machine: c.machine, Writes: true,
+		Permission: client.OperatorRight("create", "talosmachines", "consent"),
 	}
 	if len(consent.Namespaces) > 0 {
-		attempt.alsoNeeds = "the verb override on units/command in each namespace above, as in the ClusterRole fieldplane-unit-override"
+		attempt.AlsoNeeds = "the verb override on units/command in each namespace above, as in the ClusterRole fieldplane-unit-override"
 	}
-	return attempt.explain(err)
+	return attempt.Explain(err)
 }

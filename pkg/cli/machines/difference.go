@@ -7,6 +7,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/review"
 )
 
@@ -37,5 +38,5 @@ func orUnset(text string) string {
 	if text == "" {
 		return "(unset)"
 	}
-	return terminal.Clean(text)
+	return client.Clean(text)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const discoverLong = `Search the address ranges of a TalosCluster for machines now, instead of within a minute. The command lists the
@@ -32,7 +33,7 @@ const discoverTimeout = 3 * time.Minute
 // discoverCommand is one run of the command.
 type discoverCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	cluster string
 	timeout time.Duration
@@ -62,7 +63,7 @@ func newDiscoverCommand(env connection.Environment) *cobra.Command {
 				return err
 			}
 			if command.timeout <= 0 {
-				return terminal.NewError(fmt.Sprintf("--timeout %s is not a valid time", command.timeout),
+				return client.NewError(fmt.Sprintf("--timeout %s is not a valid time", command.timeout),
 					"Use a time such as 3m, or --no-wait.")
 			}
 			if command.Target, err = env.Connect(); err != nil {
@@ -79,10 +80,10 @@ func newDiscoverCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func (d discoverCommand) request() request {
-	return request{
-		operation: "start the search", namespace: d.Namespace, cluster: d.cluster, writes: true,
-		permission: operatorRight("create", "talosclusters", "discover"),
+func (d discoverCommand) request() client.MachineRequest {
+	return client.MachineRequest{
+		Operation: "start the search", Namespace: d.Namespace, Cluster: d.cluster, Writes: true,
+		Permission: client.OperatorRight("create", "talosclusters", "discover"),
 	}
 }
 
@@ -98,7 +99,7 @@ func (d discoverCommand) run(ctx context.Context) error {
 	request, err := d.Client.TalosV1alpha1().TalosClusters(d.Namespace).RequestDiscovery(ctx, d.cluster, &v1alpha1.DiscoveryRequest{},
 		metav1.CreateOptions{})
 	if err != nil {
-		return d.request().explain(err)
+		return d.request().Explain(err)
 	}
 	if d.noWait {
 		fmt.Fprintf(d.Out, "The search of TalosCluster %s/%s was requested.\n", d.Namespace, d.cluster)
@@ -119,7 +120,7 @@ func (d discoverCommand) knownMachines(ctx context.Context) (map[string]bool, er
 	case apierrors.IsForbidden(err):
 		return nil, nil
 	case err != nil:
-		return nil, request{operation: "list machines", namespace: d.Namespace}.explain(err)
+		return nil, client.MachineRequest{Operation: "list machines", Namespace: d.Namespace}.Explain(err)
 	}
 	known := map[string]bool{}
 	for i := range machines {
@@ -138,13 +139,13 @@ func (d discoverCommand) follow(
 	for {
 		cluster, err := d.getCluster(ctx)
 		// The request is stored, so it survives a restart of the server.
-		passes := err != nil && connection.OutcomeUnknown(err)
+		passes := err != nil && client.OutcomeUnknown(err)
 		begun := false
 		switch {
 		case passes:
 			shown.Show(0, 0, "no answer from the server; trying again")
 		case err != nil:
-			return nil, request{operation: "read the cluster", namespace: d.Namespace, cluster: d.cluster}.explain(err)
+			return nil, client.MachineRequest{Operation: "read the cluster", Namespace: d.Namespace, Cluster: d.cluster}.Explain(err)
 		default:
 			swept := cluster.Status.Discovery
 			if begun = startedAfterRequest(swept, before, requestedAt); begun && swept.CompletedAt != nil {
@@ -156,14 +157,14 @@ func (d discoverCommand) follow(
 			shown.End()
 			return nil, d.timedOut(err, begun)
 		}
-		if err := d.Pause(ctx, connection.PollInterval); err != nil {
+		if err := d.Pause(ctx, client.PollInterval); err != nil {
 			return nil, err
 		}
 	}
 }
 
 func (d discoverCommand) getCluster(ctx context.Context) (*v1alpha1.TalosCluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	return d.Client.TalosV1alpha1().TalosClusters(d.Namespace).Get(ctx, d.cluster, metav1.GetOptions{})
 }
@@ -199,11 +200,11 @@ func (d discoverCommand) timedOut(err error, begun bool) error {
 	see := fmt.Sprintf("List the machines later with: kubectl fieldplane -n %s machine list --pending", d.Namespace)
 	switch {
 	case err != nil:
-		return request{operation: "follow the search", namespace: d.Namespace, cluster: d.cluster}.explain(err)
+		return client.MachineRequest{Operation: "follow the search", Namespace: d.Namespace, Cluster: d.cluster}.Explain(err)
 	case begun:
-		return terminal.NewError(fmt.Sprintf("the search has not ended within %s", d.timeout), "It continues in the background. "+see)
+		return client.NewError(fmt.Sprintf("the search has not ended within %s", d.timeout), "It continues in the background. "+see)
 	default:
-		return terminal.NewError(fmt.Sprintf("the search has not begun within %s", d.timeout),
+		return client.NewError(fmt.Sprintf("the search has not begun within %s", d.timeout),
 			"It begins when the searches of other clusters have ended. If no search begins, read the server's log: "+
 				"kubectl -n fieldplane-system logs deployment/fieldplane-apiserver. "+see)
 	}
@@ -226,7 +227,7 @@ func (d discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClus
 	} else {
 		machines, err := listMachines(ctx, d.Target)
 		if err != nil {
-			return request{operation: "list machines", namespace: d.Namespace}.explain(err)
+			return client.MachineRequest{Operation: "list machines", Namespace: d.Namespace}.Explain(err)
 		}
 		seen := d.sightings(machines, known)
 		if len(seen) > 0 {
@@ -248,7 +249,7 @@ func (d discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClus
 	}
 	failed := meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionDiscoveryReady)
 	if failed != nil && failed.Status == metav1.ConditionFalse {
-		return terminal.NewError("the search failed: "+terminal.Clean(failed.Message),
+		return client.NewError("the search failed: "+client.Clean(failed.Message),
 			"The next search, within a minute, tries again to register the other machines.")
 	}
 	return nil
@@ -270,7 +271,7 @@ func (d discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[s
 		case !known[machine.Name]:
 			fresh = append(fresh, sighting{machine, true})
 		case machine.Status.ObservedEndpoint != "" &&
-			(!v1alpha1.IsConfigured(machine) || condition(machine, v1alpha1.ConditionBackInMaintenance) != nil):
+			(!v1alpha1.IsConfigured(machine) || client.TrueCondition(machine, v1alpha1.ConditionBackInMaintenance) != nil):
 			old = append(old, sighting{machine, false})
 		}
 	}
@@ -308,7 +309,8 @@ func sightingTable(seen []sighting, all []v1alpha1.TalosMachine) *terminal.Table
 			found = "new"
 		}
 		machine := one.machine
-		table.Add(terminal.Cells(found, uniqueNames(machine, all)[0], machine.Spec.Endpoint, Product(machine), waitingFor(machine))...)
+		table.Add(terminal.Cells(found, uniqueNames(machine, all)[0], machine.Spec.Endpoint, client.Product(machine),
+			waitingFor(machine))...)
 	}
 	return table
 }

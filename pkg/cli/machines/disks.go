@@ -4,11 +4,10 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/dustin/go-humanize"
 	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
 
@@ -71,25 +70,6 @@ func diskType(disk v1alpha1.MachineDisk) string {
 	}
 }
 
-func size(bytes int64) string {
-	return humanize.Bytes(uint64(max(bytes, 0)))
-}
-
-// describeDisk describes a disk by properties that do not change with its path.
-func describeDisk(disk *v1alpha1.MachineDisk) string {
-	parts := []string{strings.TrimSpace(size(disk.SizeBytes) + " " + terminal.Clean(disk.Model))}
-	if disk.Serial != "" {
-		parts = append(parts, "serial "+terminal.Clean(disk.Serial))
-	}
-	if disk.WWID != "" {
-		parts = append(parts, "wwid "+terminal.Clean(disk.WWID))
-	}
-	if disk.System {
-		parts = append(parts, "has Talos")
-	}
-	return fmt.Sprintf("%s (%s)", terminal.Clean(disk.Path), strings.Join(parts, ", "))
-}
-
 func listDisks(disks []v1alpha1.MachineDisk) string {
 	if len(disks) == 0 {
 		return " The machine's disks are not known."
@@ -98,7 +78,7 @@ func listDisks(disks []v1alpha1.MachineDisk) string {
 	table := printers.GetNewTabWriter(&lines)
 	for _, disk := range disks {
 		fmt.Fprintf(table, "  %s\t%s\t%s\t%s\t%s\n",
-			terminal.Clean(disk.Path), size(disk.SizeBytes), diskType(disk), terminal.Clean(disk.Model), terminal.Clean(disk.Serial))
+			client.Clean(disk.Path), client.DiskSize(disk.SizeBytes), diskType(disk), client.Clean(disk.Model), client.Clean(disk.Serial))
 	}
 	_ = table.Flush()
 	return " The machine reports:\n" + strings.TrimRight(lines.String(), "\n")
@@ -107,7 +87,7 @@ func listDisks(disks []v1alpha1.MachineDisk) string {
 // describeErasure completes "This" with what a first configuration does to the install disk.
 func describeErasure(install *v1alpha1.MachineInstall, disk *v1alpha1.MachineDisk) string {
 	if disk != nil && disk.System {
-		return "uses the installation on " + describeDisk(disk)
+		return "uses the installation on " + client.DescribeDisk(disk)
 	}
 	return "erases " + describeInstall(install, disk)
 }
@@ -115,10 +95,10 @@ func describeErasure(install *v1alpha1.MachineInstall, disk *v1alpha1.MachineDis
 // describeInstall describes the install disk. disk is nil if it is not known which one install selects.
 func describeInstall(install *v1alpha1.MachineInstall, disk *v1alpha1.MachineDisk) string {
 	if disk != nil {
-		return describeDisk(disk)
+		return client.DescribeDisk(disk)
 	}
 	if install.Disk != "" {
-		return terminal.Clean(install.Disk)
+		return client.Clean(install.Disk)
 	}
 	return "the disk with " + describeSelector(install.DiskSelector)
 }
@@ -133,7 +113,7 @@ func describeSelector(selector *v1alpha1.DiskSelector) string {
 		{"wwid", selector.WWID}, {"busPath", selector.BusPath}, {"type", string(selector.Type)},
 	} {
 		if property.value != "" {
-			parts = append(parts, property.key+"="+terminal.Clean(property.value))
+			parts = append(parts, property.key+"="+client.Clean(property.value))
 		}
 	}
 	return strings.Join(parts, ",")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const eraseLong = `Take a running machine out of its cluster, and erase its configuration and its data. The machine returns to
@@ -30,9 +31,9 @@ func newEraseCommand(env connection.Environment) *cobra.Command {
 		suggestFor: []string{"reset", "wipe"},
 		completes:  v1alpha1.IsConfigured,
 		check:      r.check,
-		run: func(ctx context.Context, t connection.Target, machine string) (err error) {
+		run: func(ctx context.Context, t client.Target, machine string) (err error) {
 			r.Target = t
-			if r.machine, err = getMachine(ctx, t, machine); err != nil {
+			if r.machine, err = client.GetMachine(ctx, t, machine); err != nil {
 				return err
 			}
 			return r.erase(ctx)
@@ -52,7 +53,7 @@ func (r *removal) erase(ctx context.Context) error {
 		fmt.Fprintf(r.Out, "\n%s is not in a cluster. Nothing to do.\n", resourceName(r.machine.Name))
 		return nil
 	case r.requested():
-		printParagraph(r.Out, "The removal was already requested. "+OperationOf(r.machine).progress().text)
+		printParagraph(r.Out, "The removal was already requested. "+progressOfOperation(client.OperationOf(r.machine)).text)
 	default:
 		if err := r.preview(ctx); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // refusalPatience is how long a follower retries reads that are refused. An API server that starts refuses them until it has read its
@@ -30,11 +31,11 @@ type progress struct {
 // follower waits for work of the server. The work is stored, so it survives the loss of the server and of the Kubernetes API.
 type follower struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	timeout time.Duration
 	// request describes the reads.
-	request request
+	request client.MachineRequest
 	// unfinished is the problem at the timeout, and advice is the advice for it.
 	unfinished, advice string
 }
@@ -46,20 +47,20 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 	log := &terminal.Progress{Out: f.ErrOut, Clock: f.Clock, Since: started}
 	notRefusedAt := started
 	for {
-		readCtx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+		readCtx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 		current, err := read(readCtx)
 		cancel()
 		now := f.Clock.Now()
 		if !apierrors.IsForbidden(err) && !apierrors.IsUnauthorized(err) {
 			notRefusedAt = now
 		}
-		deleted := apierrors.IsNotFound(err) && !connection.NotServed(err)
+		deleted := apierrors.IsNotFound(err) && !client.NotServed(err)
 		switch {
 		case deleted, now.Sub(notRefusedAt) >= refusalPatience:
-			return "", f.request.explain(err)
+			return "", f.request.Explain(err)
 		case err != nil:
 			log.Show(0, 0, "no answer from the server; trying again")
-			if !connection.Answered(err) {
+			if !client.Answered(err) {
 				f.Live.Disconnect()
 			}
 		case current.failure != nil:
@@ -67,16 +68,16 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 		case current.done:
 			return terminal.Age(now, metav1.NewTime(started)), nil
 		default:
-			log.Show(0, 0, terminal.Clean(current.text))
+			log.Show(0, 0, client.Clean(current.text))
 		}
 		if now.Sub(started) >= f.timeout {
 			problem := fmt.Sprintf("%s after %s", f.unfinished, f.timeout)
 			if err != nil {
-				problem += ": " + terminal.FirstLine(err)
+				problem += ": " + client.FirstLine(err)
 			}
-			return "", terminal.NewUnfinished(problem, f.advice)
+			return "", client.NewUnfinished(problem, f.advice)
 		}
-		if err := f.Pause(ctx, connection.PollInterval); err != nil {
+		if err := f.Pause(ctx, client.PollInterval); err != nil {
 			return "", err
 		}
 	}
@@ -85,7 +86,7 @@ func (f follower) follow(ctx context.Context, read func(context.Context) (progre
 // followMachine follows work on the machine of f.request.
 func (f follower) followMachine(ctx context.Context, progressOf func(*v1alpha1.TalosMachine) progress) (string, error) {
 	return f.follow(ctx, func(ctx context.Context) (progress, error) {
-		machine, err := f.Client.TalosV1alpha1().TalosMachines(f.Namespace).Get(ctx, f.request.machine, metav1.GetOptions{})
+		machine, err := f.Client.TalosV1alpha1().TalosMachines(f.Namespace).Get(ctx, f.request.Machine, metav1.GetOptions{})
 		if err != nil {
 			return progress{}, err
 		}
@@ -107,7 +108,7 @@ func (w *waitFlags) add(cmd *cobra.Command, until string, timeout time.Duration)
 
 func (w *waitFlags) check() error {
 	if w.timeout <= 0 {
-		return terminal.NewError(fmt.Sprintf("--timeout %s is not a valid time", w.timeout),
+		return client.NewError(fmt.Sprintf("--timeout %s is not a valid time", w.timeout),
 			"Use a time such as 20m, and only with --wait.")
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
@@ -47,7 +48,7 @@ const (
 // genSecretsCommand is one run of the command.
 type genSecretsCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	cluster, secretNamespace, file string
 	dryRun                         bool
@@ -98,9 +99,9 @@ func newGenSecretsCommand(env connection.Environment) *cobra.Command {
 func checkManifestFlags(output terminal.Output, dryRun bool, secretNamespace string) error {
 	switch {
 	case output.Structured() && !dryRun:
-		return terminal.NewError("-o "+output.Format+" needs --dry-run", "Use --dry-run -o yaml.")
+		return client.NewError("-o "+output.Format+" needs --dry-run", "Use --dry-run -o yaml.")
 	case len(validation.IsDNS1123Label(secretNamespace)) > 0:
-		return terminal.NewError(fmt.Sprintf("--secret-namespace %q is not the name of a namespace", secretNamespace),
+		return client.NewError(fmt.Sprintf("--secret-namespace %q is not the name of a namespace", secretNamespace),
 			"Use the namespace in which the fieldplane server runs.")
 	}
 	return nil
@@ -112,16 +113,16 @@ func (g genSecretsCommand) run(ctx context.Context) error {
 		return err
 	}
 	if cluster.DeletionTimestamp != nil {
-		return terminal.NewError(fmt.Sprintf("TalosCluster %s/%s is being deleted", g.Namespace, g.cluster), "It needs no secrets.")
+		return client.NewError(fmt.Sprintf("TalosCluster %s/%s is being deleted", g.Namespace, g.cluster), "It needs no secrets.")
 	}
 	label := bundle.LabelOf(cluster)
 	if problems := validation.IsValidLabelValue(label); len(problems) > 0 {
-		return terminal.NewError(fmt.Sprintf("no Secret can carry the label %s: %s: %s", bundle.ClusterLabel, label, problems[0]),
+		return client.NewError(fmt.Sprintf("no Secret can carry the label %s: %s: %s", bundle.ClusterLabel, label, problems[0]),
 			"Use a shorter name for the TalosCluster.")
 	}
 	machines, err := listMachines(ctx, g.Target)
 	if err != nil {
-		return request{operation: "list machines", namespace: g.Namespace}.explain(err)
+		return client.MachineRequest{Operation: "list machines", Namespace: g.Namespace}.Explain(err)
 	}
 	content, err := g.content(cluster, machines)
 	if err != nil {
@@ -145,32 +146,32 @@ func (g genSecretsCommand) run(ctx context.Context) error {
 func (g genSecretsCommand) content(cluster *v1alpha1.TalosCluster, machines []v1alpha1.TalosMachine) ([]byte, error) {
 	if g.file == "" {
 		if name := machineWithOtherSecrets(cluster, machines, ""); name != "" {
-			return nil, terminal.NewError(fmt.Sprintf(
+			return nil, client.NewError(fmt.Sprintf(
 				"machine %s has the old secrets of TalosCluster %s/%s; new secrets would lock you out of it", name, g.Namespace, g.cluster),
 				"Restore the old secrets from your copy with --from-file. "+
 					"If you no longer need the machine, withdraw its approval and delete its TalosMachine.")
 		}
 		content, err := g.GenerateSecrets(cluster.Spec.VersionContract)
 		if err != nil {
-			return nil, terminal.NewError("cannot create the secrets: "+terminal.Clean(err.Error()), "Nothing was written.")
+			return nil, client.NewError("cannot create the secrets: "+client.Clean(err.Error()), "Nothing was written.")
 		}
 		return content, nil
 	}
 	const form = "Use a complete file from talosctl gen secrets. Nothing was written."
 	content, err := g.readFile()
 	if err != nil {
-		return nil, terminal.NewError("cannot read --from-file: "+err.Error(), form)
+		return nil, client.NewError("cannot read --from-file: "+err.Error(), form)
 	}
 	parsed, err := render.ParseBundle(content)
 	if err != nil {
-		return nil, terminal.NewError("--from-file "+g.file+": "+terminal.Clean(err.Error()), form)
+		return nil, client.NewError("--from-file "+g.file+": "+client.Clean(err.Error()), form)
 	}
 	hash, err := bundle.HashOf(parsed)
 	if err != nil {
-		return nil, terminal.NewError("--from-file "+g.file+": "+terminal.Clean(err.Error()), form)
+		return nil, client.NewError("--from-file "+g.file+": "+client.Clean(err.Error()), form)
 	}
 	if name := machineWithOtherSecrets(cluster, machines, hash); name != "" {
-		return nil, terminal.NewError(
+		return nil, client.NewError(
 			fmt.Sprintf("--from-file %s: machine %s has other secrets; with these you could not reach it", g.file, name),
 			"Use the file of this cluster. If you no longer need the machine, withdraw its approval and delete its TalosMachine.")
 	}
@@ -226,7 +227,7 @@ func (g genSecretsCommand) checkOnServer(ctx context.Context, secret *corev1.Sec
 	case err == nil:
 	case g.output.Structured() && (apierrors.IsForbidden(err) || apierrors.IsNotFound(err)):
 		// Another user may apply the output.
-		fmt.Fprintf(g.ErrOut, "Warning: you cannot create it now: %s\n", terminal.Clean(err.Error()))
+		fmt.Fprintf(g.ErrOut, "Warning: you cannot create it now: %s\n", client.Clean(err.Error()))
 	default:
 		return g.explain(secret.Name, err)
 	}
@@ -240,20 +241,20 @@ func (g genSecretsCommand) checkOnServer(ctx context.Context, secret *corev1.Sec
 }
 
 func (g genSecretsCommand) explain(name string, err error) error {
-	failed := &terminal.Error{Cause: err, Problem: "cannot create the Secret: " + terminal.Clean(err.Error())}
+	failed := &client.Error{Cause: err, Problem: "cannot create the Secret: " + client.Clean(err.Error())}
 	switch {
 	case apierrors.IsAlreadyExists(err):
 		failed.Problem = fmt.Sprintf("Secret %s/%s already exists and is never replaced: machines with its secrets would be out of reach",
 			g.secretNamespace, name)
 		failed.Advice = fmt.Sprintf("Check condition BundleReady: kubectl -n %s describe taloscluster %s", g.Namespace, g.cluster)
 	case apierrors.IsForbidden(err):
-		failed.Problem = "the server refuses: " + terminal.Clean(err.Error())
+		failed.Problem = "the server refuses: " + client.Clean(err.Error())
 		failed.Advice = fmt.Sprintf(
 			"Creating it needs create on secrets in namespace %s; check with: kubectl auth can-i create secrets -n %s. "+
 				"A user with this right can apply the output of --dry-run -o yaml.", g.secretNamespace, g.secretNamespace)
 	case apierrors.IsNotFound(err):
 		failed.Advice = "Name the namespace in which the fieldplane server runs with --secret-namespace."
-	case !g.dryRun && connection.OutcomeUnknown(err):
+	case !g.dryRun && client.OutcomeUnknown(err):
 		failed.Advice = fmt.Sprintf(
 			"It is unknown whether the Secret was created. Check before you try again: kubectl -n %s get secret %s",
 			g.secretNamespace, name)

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 )
 
@@ -16,7 +16,7 @@ import (
 // --disk-role.
 func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) (*v1alpha1.TalosMachineSpec, error) {
 	spec := old.Spec.DeepCopy()
-	newMACs, err := mapLinks(old, hardwareOf(newMachine).Links, links)
+	newMACs, err := mapLinks(old, client.HardwareOf(newMachine).Links, links)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) 
 			return mac
 		})
 	}
-	return spec, mapDiskRoles(spec.DiskRoles, hardwareOf(newMachine).Disks, diskRoles)
+	return spec, mapDiskRoles(spec.DiskRoles, client.HardwareOf(newMachine).Disks, diskRoles)
 }
 
 var macPattern = regexp.MustCompile(`(?i)\b[0-9a-f]{2}(:[0-9a-f]{2}){5}\b`)
@@ -71,16 +71,16 @@ func mapLinks(old *v1alpha1.TalosMachine, links []v1alpha1.MachineLink, flags []
 		})
 		switch {
 		case !slices.Contains(used, from):
-			return nil, terminal.NewError(fmt.Sprintf("--link %q: the old machine has no settings for this MAC address", flag),
+			return nil, client.NewError(fmt.Sprintf("--link %q: the old machine has no settings for this MAC address", flag),
 				"It has settings for: "+orUnset(strings.Join(used, ", ")))
 		case i < 0 || links[i].PermanentMAC == "":
-			return nil, terminal.NewError(fmt.Sprintf("--link %q: the new machine has no such link", flag), advice)
+			return nil, client.NewError(fmt.Sprintf("--link %q: the new machine has no such link", flag), advice)
 		}
 		newMACs[from] = links[i].PermanentMAC
 	}
 	cabled := slices.DeleteFunc(slices.Clone(links), func(link v1alpha1.MachineLink) bool { return !link.Up || link.PermanentMAC == "" })
 	oldNames := map[string]string{}
-	for _, link := range hardwareOf(old).Links {
+	for _, link := range client.HardwareOf(old).Links {
 		oldNames[link.PermanentMAC] = link.Name
 	}
 	taken := map[string]string{}
@@ -92,10 +92,10 @@ func mapLinks(old *v1alpha1.TalosMachine, links []v1alpha1.MachineLink, flags []
 		case len(used) == 1 && len(cabled) == 1:
 			newMACs[mac] = cabled[0].PermanentMAC
 		default:
-			return nil, terminal.NewError("it is not clear which link of the new machine gets the settings of "+terminal.Clean(mac), advice)
+			return nil, client.NewError("it is not clear which link of the new machine gets the settings of "+client.Clean(mac), advice)
 		}
 		if other := taken[newMACs[mac]]; other != "" {
-			return nil, terminal.NewError(fmt.Sprintf("%s and %s would both go to the link %s", other, mac, terminal.Clean(newMACs[mac])),
+			return nil, client.NewError(fmt.Sprintf("%s and %s would both go to the link %s", other, mac, client.Clean(newMACs[mac])),
 				advice)
 		}
 		taken[newMACs[mac]] = mac
@@ -115,20 +115,20 @@ func mapDiskRoles(roles []v1alpha1.DiskRole, disks []v1alpha1.MachineDisk, flags
 		name, text, _ := strings.Cut(flag, ":")
 		i := slices.IndexFunc(roles, func(role v1alpha1.DiskRole) bool { return role.Role == name })
 		if i < 0 {
-			return terminal.NewError(fmt.Sprintf("--disk-role: the old machine has no disk role %q", name),
+			return client.NewError(fmt.Sprintf("--disk-role: the old machine has no disk role %q", name),
 				"Write it as ROLE:KEY=VALUE,..., with a role from its spec.diskRoles.")
 		}
 		selector, err := parseSelector(text)
 		if err != nil {
-			return terminal.NewError("--disk-role: "+err.Error(), "Write it as ROLE:KEY=VALUE,...; the keys are "+selectorKeys)
+			return client.NewError("--disk-role: "+err.Error(), "Write it as ROLE:KEY=VALUE,...; the keys are "+selectorKeys)
 		}
 		roles[i].DiskSelector = *selector
 	}
 	for i := range roles {
 		role := &roles[i]
 		if installdisk.Choose(&v1alpha1.MachineInstall{DiskSelector: &role.DiskSelector}, disks).Count == 0 {
-			name := terminal.Clean(role.Role)
-			return terminal.NewError(
+			name := client.Clean(role.Role)
+			return client.NewError(
 				fmt.Sprintf("the new machine has no disk with %s for the disk role %s", describeSelector(&role.DiskSelector), name),
 				"Choose one with --disk-role "+name+":KEY=VALUE."+listDisks(disks))
 		}

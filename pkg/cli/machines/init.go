@@ -20,6 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/machines/clusterinit"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
@@ -70,7 +71,7 @@ func newInitCommand(env connection.Environment) *cobra.Command {
 				args = []string{"cluster"}
 			}
 			if len(args) != 1 {
-				return terminal.NewError("init needs one name for the new cluster", "See "+cmd.CommandPath()+" --help")
+				return client.NewError("init needs one name for the new cluster", "See "+cmd.CommandPath()+" --help")
 			}
 			// The namespace of the kubeconfig belongs to another cluster.
 			namespace, _ := cmd.Flags().GetString("namespace")
@@ -82,7 +83,7 @@ func newInitCommand(env connection.Environment) *cobra.Command {
 				return listImages(cmd.Context(), env, request, flags.output)
 			}
 			if flags.output.Structured() {
-				return terminal.NewError("-o needs --list-images", "Add it, or remove -o.")
+				return client.NewError("-o needs --list-images", "Add it, or remove -o.")
 			}
 			return clusterinit.Run(cmd.Context(), flags.options(env, request), request)
 		},
@@ -131,24 +132,24 @@ func (f *initFlags) parse(namespace, name string) (clusterinit.Request, error) {
 	if err != nil {
 		return r, err
 	}
-	r.Install = values.install
-	r.Fingerprint = values.fingerprint
+	r.Install = values.Install
+	r.Fingerprint = values.Fingerprint
 	r.Address, _ = netip.ParseAddr(f.address)
 	r.StaticAddress, _ = netip.ParsePrefix(f.staticAddress)
 	switch {
 	case !f.listImages && !r.Address.Is4():
-		return r, terminal.NewError(fmt.Sprintf("--address %q is not an IPv4 address", f.address),
+		return r, client.NewError(fmt.Sprintf("--address %q is not an IPv4 address", f.address),
 			"Use the address on the machine's console.")
 	case f.staticAddress != "" && !r.StaticAddress.Addr().Is4():
-		return r, terminal.NewError(fmt.Sprintf("--static-address %q is not an IPv4 address with a prefix length", f.staticAddress),
+		return r, client.NewError(fmt.Sprintf("--static-address %q is not an IPv4 address with a prefix length", f.staticAddress),
 			"Write it like 192.0.2.10/24.")
 	case f.staticAddress == "" && (r.Link != "" || r.Gateway != ""):
-		return r, terminal.NewError("--link and --gateway need --static-address", "Add it, or remove them to use DHCP.")
+		return r, client.NewError("--link and --gateway need --static-address", "Add it, or remove them to use DHCP.")
 	case !registryPath.MatchString(r.Registry):
-		return r, terminal.NewError("--registry is not HOST[/PATH]",
+		return r, client.NewError("--registry is not HOST[/PATH]",
 			"Write it like registry.example.com/fieldplane. Use --patch for a login.")
 	case r.Mirror != "" && !registryPath.MatchString(strings.TrimPrefix(r.Mirror, "http://")):
-		return r, terminal.NewError("--mirror is not [http://]HOST[/PATH]", "Write it like registry.example.com. Use --patch for a login.")
+		return r, client.NewError("--mirror is not [http://]HOST[/PATH]", "Write it like registry.example.com. Use --patch for a login.")
 	}
 	if r.Patches, err = readPatches(f.patches); err != nil {
 		return r, err
@@ -166,7 +167,7 @@ func readPatches(paths []string) ([][]byte, error) {
 		// talosctl marks files with @.
 		patch, err := os.ReadFile(strings.TrimPrefix(path, "@"))
 		if err != nil {
-			return nil, terminal.NewError("cannot read a patch: "+err.Error(), "Name a file with a part of a Talos configuration.")
+			return nil, client.NewError("cannot read a patch: "+err.Error(), "Name a file with a part of a Talos configuration.")
 		}
 		patches = append(patches, patch)
 	}
@@ -195,7 +196,7 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 					request.Address)
 			}
 			if request.Fingerprint == "" && !f.approval.acceptUnverified {
-				return terminal.NewError("a control plane needs the fingerprint from the machine's own console",
+				return client.NewError("a control plane needs the fingerprint from the machine's own console",
 					"Read it in the last line \"server certificate issued\", and add --fingerprint. "+
 						"Or add --accept-unverified-fingerprint.")
 			}
@@ -221,7 +222,7 @@ func validateDisk(install *v1alpha1.MachineInstall, hardware *v1alpha1.MachineHa
 		disks = hardware.Disks
 	}
 	if install == nil || (install.Disk == "" && install.DiskSelector == nil) {
-		return terminal.NewError("the install disk is missing",
+		return client.NewError("the install disk is missing",
 			"Choose it with --install-disk or --install-disk-selector. It will be erased."+listDisks(disks))
 	}
 	if len(disks) == 0 {
@@ -230,12 +231,12 @@ func validateDisk(install *v1alpha1.MachineInstall, hardware *v1alpha1.MachineHa
 	picked := installdisk.Choose(install, disks)
 	switch {
 	case install.Disk != "" && picked.Count == 0:
-		return terminal.NewError("the machine has no disk "+terminal.Clean(install.Disk), "Choose one of its disks."+listDisks(disks))
+		return client.NewError("the machine has no disk "+client.Clean(install.Disk), "Choose one of its disks."+listDisks(disks))
 	case install.Disk == "" && picked.Count == 0:
-		return terminal.NewError("the machine has no disk with "+describeSelector(install.DiskSelector),
+		return client.NewError("the machine has no disk with "+describeSelector(install.DiskSelector),
 			"Choose one of its disks."+listDisks(disks))
 	case install.Disk == "" && picked.Count > 1:
-		return terminal.NewError(
+		return client.NewError(
 			fmt.Sprintf("%d disks have %s, but exactly one must", picked.Count, describeSelector(install.DiskSelector)),
 			"Add a property that only one disk has, for example the serial number."+listDisks(disks))
 	}

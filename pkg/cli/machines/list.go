@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const listLong = `List the machines, and what each one waits for. NAME is a name that the other commands take: the host name, else the
@@ -34,7 +35,7 @@ const listExample = `  # List the machines in the current namespace
 // listCommand is one run of the command.
 type listCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	name      string
 	output    terminal.Output
@@ -79,7 +80,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 func (c listCommand) run(ctx context.Context) error {
 	all, err := listMachines(ctx, c.Target)
 	if err != nil {
-		return request{operation: "list machines", namespace: c.Namespace}.explain(err)
+		return client.MachineRequest{Operation: "list machines", Namespace: c.Namespace}.Explain(err)
 	}
 	machines := make([]*v1alpha1.TalosMachine, len(all))
 	for i := range all {
@@ -108,7 +109,7 @@ func (c listCommand) run(ctx context.Context) error {
 		fmt.Fprintln(c.ErrOut, "Machines without a usable identity are not shown: you may not list talosclusters.")
 		clusters = &v1alpha1.TalosClusterList{}
 	case err != nil:
-		return request{operation: "list clusters", namespace: c.Namespace}.explain(err)
+		return client.MachineRequest{Operation: "list clusters", Namespace: c.Namespace}.Explain(err)
 	}
 	found := findings(clusters.Items)
 
@@ -149,7 +150,7 @@ func describeSearch(cluster *v1alpha1.TalosCluster, now time.Time) string {
 	if len(declared.Addresses)+len(declared.Cidrs) == 0 {
 		return "declares no addresses to search"
 	}
-	text := "declares " + terminal.Clean(strings.Join(append(slices.Clone(declared.Cidrs), declared.Addresses...), ", "))
+	text := "declares " + client.Clean(strings.Join(append(slices.Clone(declared.Cidrs), declared.Addresses...), ", "))
 	switch swept := cluster.Status.Discovery; {
 	case cluster.Spec.Paused:
 		return text + "; it is paused and not searched"

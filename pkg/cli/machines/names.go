@@ -1,7 +1,6 @@
 package machines
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -13,8 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // shortestPrefix is the least number of characters of a UUID that can name a machine.
@@ -25,7 +23,7 @@ const nameHelp = "\n\nNAME is the host name, the serial number or the UUID of a 
 var uuidPattern = regexp.MustCompile(`^[[:xdigit:]]{8}(-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}$`)
 
 // resolveMachine returns the name of the TalosMachine that a user means.
-func resolveMachine(ctx context.Context, t connection.Target, name string) (string, error) {
+func resolveMachine(ctx context.Context, t client.Target, name string) (string, error) {
 	// A UUID needs no right to list machines, and no machine can claim it as its serial number. Firmware shows it in upper case.
 	if uuidPattern.MatchString(name) {
 		return strings.ToLower(name), nil
@@ -33,10 +31,10 @@ func resolveMachine(ctx context.Context, t connection.Target, name string) (stri
 	machines, err := listMachines(ctx, t)
 	switch {
 	case apierrors.IsForbidden(err):
-		return "", terminal.NewError(fmt.Sprintf("cannot look up %q: you may not list talosmachines in namespace %s", name, t.Namespace),
+		return "", client.NewError(fmt.Sprintf("cannot look up %q: you may not list talosmachines in namespace %s", name, t.Namespace),
 			"Use the complete UUID of the machine, or ask for the ClusterRole fieldplane-view.")
 	case err != nil:
-		return "", request{operation: "list machines", namespace: t.Namespace}.explain(err)
+		return "", client.MachineRequest{Operation: "list machines", Namespace: t.Namespace}.Explain(err)
 	}
 	found := matchMachines(machines, name)
 	switch len(found) {
@@ -52,17 +50,17 @@ func resolveMachine(ctx context.Context, t connection.Target, name string) (stri
 		if v1alpha1.IsApproved(machine) {
 			details = "approved"
 		}
-		if host := hostname(machine); host != "" {
-			details += ", host name " + terminal.Clean(host)
+		if host := client.Hostname(machine); host != "" {
+			details += ", host name " + client.Clean(host)
 		}
 		advice += fmt.Sprintf("\n  %s, %s\n    %s", machine.Name, details, describeMachine(machine))
 	}
-	return "", terminal.NewError(
-		fmt.Sprintf("%q is the name of %d machines in namespace %s", terminal.Clean(name), len(found), t.Namespace), advice)
+	return "", client.NewError(
+		fmt.Sprintf("%q is the name of %d machines in namespace %s", client.Clean(name), len(found), t.Namespace), advice)
 }
 
 func unknownMachine(namespace, name string) error {
-	return terminal.NewError(fmt.Sprintf("no machine in %s has the name %q", describeNamespace(namespace), name),
+	return client.NewError(fmt.Sprintf("no machine in %s has the name %q", describeNamespace(namespace), name),
 		fmt.Sprintf("Use a UUID or at least its first %d characters, a serial number or a host name. List the machines: "+
 			"kubectl fieldplane machine list -A", shortestPrefix))
 }
@@ -108,27 +106,15 @@ func uniqueNames(machine *v1alpha1.TalosMachine, all []v1alpha1.TalosMachine) []
 
 // passedOn reports whether name is the host name of a removed machine that an approved machine has now, as after a replacement.
 func passedOn(machine *v1alpha1.TalosMachine, name string, all []v1alpha1.TalosMachine) bool {
-	return removed(machine) && strings.EqualFold(hostname(machine), name) &&
+	return removed(machine) && strings.EqualFold(client.Hostname(machine), name) &&
 		slices.ContainsFunc(all, func(other v1alpha1.TalosMachine) bool {
-			return other.Namespace == machine.Namespace && v1alpha1.IsApproved(&other) && strings.EqualFold(hostname(&other), name)
+			return other.Namespace == machine.Namespace && v1alpha1.IsApproved(&other) && strings.EqualFold(client.Hostname(&other), name)
 		})
-}
-
-func hostname(machine *v1alpha1.TalosMachine) string {
-	if machine.Spec.Network == nil {
-		return ""
-	}
-	return machine.Spec.Network.Hostname
-}
-
-// shortName returns the host name of a machine, else the name of its Node, else its serial number, else its UUID.
-func shortName(machine *v1alpha1.TalosMachine) string {
-	return cmp.Or(hostname(machine), machine.Status.NodeName, machine.Spec.Identity.Serial, machine.Name)
 }
 
 // fullName returns the short name of a machine with its UUID.
 func fullName(machine *v1alpha1.TalosMachine) string {
-	if name := shortName(machine); name != machine.Name {
+	if name := client.ShortName(machine); name != machine.Name {
 		return name + " (" + machine.Name + ")"
 	}
 	return machine.Name
@@ -136,7 +122,7 @@ func fullName(machine *v1alpha1.TalosMachine) string {
 
 // otherNames returns the host names and the serial number of a machine.
 func otherNames(machine *v1alpha1.TalosMachine) []string {
-	names := []string{hostname(machine), machine.Status.NodeName, machine.Spec.Identity.Serial}
+	names := []string{client.Hostname(machine), machine.Status.NodeName, machine.Spec.Identity.Serial}
 	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
 }
 
@@ -145,9 +131,9 @@ func parseMachine(verb string, args []string) (string, error) {
 	form := "Write: kubectl fieldplane machine " + verb + " NAME. List machines with: kubectl fieldplane machine list"
 	switch {
 	case len(args) == 0 || args[0] == "":
-		return "", terminal.NewError("the machine is missing", form)
+		return "", client.NewError("the machine is missing", form)
 	case len(args) > 1:
-		return "", terminal.NewError(fmt.Sprintf("machine %s takes one machine, not %d arguments", verb, len(args)), form)
+		return "", client.NewError(fmt.Sprintf("machine %s takes one machine, not %d arguments", verb, len(args)), form)
 	}
 	kind, name, found := strings.Cut(args[0], "/")
 	kind = strings.TrimSuffix(strings.ToLower(kind), "."+v1alpha1.GroupName)
@@ -164,9 +150,9 @@ func parseCluster(command string, args []string) (string, error) {
 	switch len(args) {
 	case 1:
 	case 0:
-		return "", terminal.NewError("the cluster is missing", form)
+		return "", client.NewError("the cluster is missing", form)
 	default:
-		return "", terminal.NewError(fmt.Sprintf("%s takes one cluster, not %d arguments", command, len(args)), form)
+		return "", client.NewError(fmt.Sprintf("%s takes one cluster, not %d arguments", command, len(args)), form)
 	}
 	kind, name, ok := strings.Cut(args[0], "/")
 	if !ok {
@@ -177,41 +163,20 @@ func parseCluster(command string, args []string) (string, error) {
 	otherGroup := group != "" && group != v1alpha1.GroupName
 	otherResource := resource != "cluster" && resource != "taloscluster" && resource != "talosclusters" && resource != "tc"
 	if otherGroup || otherResource {
-		return "", terminal.NewError(fmt.Sprintf("%s needs a TalosCluster, not %q", command, kind), form)
+		return "", client.NewError(fmt.Sprintf("%s needs a TalosCluster, not %q", command, kind), form)
 	}
 	if problems := validation.IsDNS1123Subdomain(name); len(problems) > 0 {
-		return "", terminal.NewError(fmt.Sprintf("%q is not the name of a TalosCluster", name), form)
+		return "", client.NewError(fmt.Sprintf("%q is not the name of a TalosCluster", name), form)
 	}
 	return name, nil
 }
 
-func getMachine(ctx context.Context, t connection.Target, name string) (*v1alpha1.TalosMachine, error) {
-	machine, err := t.Client.TalosV1alpha1().TalosMachines(t.Namespace).Get(ctx, name, metav1.GetOptions{})
-	if err != nil {
-		return nil, request{operation: "read the machine", namespace: t.Namespace, machine: name}.explain(err)
-	}
-	return machine, nil
-}
-
-func getCluster(ctx context.Context, t connection.Target, name string) (*v1alpha1.TalosCluster, error) {
+func getCluster(ctx context.Context, t client.Target, name string) (*v1alpha1.TalosCluster, error) {
 	cluster, err := t.Client.TalosV1alpha1().TalosClusters(t.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
-		return nil, request{operation: "read the cluster", namespace: t.Namespace, cluster: name}.explain(err)
+		return nil, client.MachineRequest{Operation: "read the cluster", Namespace: t.Namespace, Cluster: name}.Explain(err)
 	}
 	return cluster, nil
-}
-
-// updateApproval writes the approval of a machine, against the resourceVersion that it carries.
-func updateApproval(
-	ctx context.Context, t connection.Target, to string, machine *v1alpha1.TalosMachine, options metav1.UpdateOptions,
-) (*v1alpha1.TalosMachine, error) {
-	stored, err := t.Client.TalosV1alpha1().TalosMachines(t.Namespace).UpdateApproval(ctx, machine.Name, machine, options)
-	if err != nil {
-		return nil, request{
-			operation: to, namespace: t.Namespace, machine: machine.Name, writes: true, permission: approveRight(),
-		}.explain(err)
-	}
-	return stored, nil
 }
 
 func resourceName(machine string) string {

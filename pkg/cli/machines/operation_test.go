@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // member returns the running worker mixer-1.
@@ -112,9 +113,9 @@ func TestAdviceAfterFailureNamesWhatContinues(t *testing.T) {
 	} {
 		machine := member()
 		machine.Status.Operation = &v1alpha1.MachineOperation{Type: kind, Step: v1alpha1.StepFailed}
-		assert.Contains(t, OperationOf(machine).Advice, want, kind)
+		assert.Contains(t, client.OperationOf(machine).Advice, want, kind)
 
 		machine.Status.Operation.Step = v1alpha1.StepWaiting
-		assert.Empty(t, OperationOf(machine).Advice, kind)
+		assert.Empty(t, client.OperationOf(machine).Advice, kind)
 	}
 }

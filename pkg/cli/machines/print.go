@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // printList prints a heading and its items, or nothing if there are no items.
@@ -16,12 +17,12 @@ func printList(out io.Writer, heading string, items ...string) {
 }
 
 func printParagraph(out io.Writer, text string) {
-	fmt.Fprintf(out, "\n%s\n", terminal.Clean(text))
+	fmt.Fprintf(out, "\n%s\n", client.Clean(text))
 }
 
 func printItems(out io.Writer, items ...string) {
 	for _, item := range items {
-		fmt.Fprintln(out, "* "+terminal.Clean(item))
+		fmt.Fprintln(out, "* "+client.Clean(item))
 	}
 }
 

@@ -1,7 +1,6 @@
 package machines
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const rebootLong = `Reboot a machine. If a configuration waits for a reboot, with condition RebootRequired, the machine gets it. The
@@ -36,7 +36,7 @@ const rebootTimeout = 20 * time.Minute
 // rebootCommand is one run of the command.
 type rebootCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 	waitFlags
 
 	machine               string
@@ -49,7 +49,7 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 		name: "reboot", short: "Reboot a machine, into its new configuration if one waits", long: rebootLong, example: rebootExample,
 		completes: canReboot,
 		check:     command.check,
-		run: func(ctx context.Context, t connection.Target, machine string) error {
+		run: func(ctx context.Context, t client.Target, machine string) error {
 			command.Target = t
 			command.machine = machine
 			return command.run(ctx)
@@ -63,31 +63,20 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 }
 
 func canReboot(machine *v1alpha1.TalosMachine) bool {
-	runs := machine.Status.Phase == v1alpha1.MachineRunning && condition(machine, v1alpha1.ConditionBackInMaintenance) == nil
+	runs := machine.Status.Phase == v1alpha1.MachineRunning && client.TrueCondition(machine, v1alpha1.ConditionBackInMaintenance) == nil
 	return v1alpha1.IsApproved(machine) && runs
 }
 
-// rebootPending reports whether a requested reboot waits or is in progress, and gives the machine its waiting configuration, if any.
-func rebootPending(machine *v1alpha1.TalosMachine) bool {
-	operation := rebootOperation(machine)
-	if operation == nil || operation.Step == v1alpha1.StepFailed || !v1alpha1.IsApproved(machine) {
-		return false
-	}
-	return machine.Status.PendingConfigHash == "" || machine.Status.PendingConfigHash == operation.ConfigHash()
-}
-
 func (r rebootCommand) run(ctx context.Context) error {
-	shown, err := getMachine(ctx, r.Target, r.machine)
+	shown, err := client.GetMachine(ctx, r.Target, r.machine)
 	if err != nil {
 		return err
 	}
 	printIdentity(r.Out, shown, r.Clock.Now())
-	// Without a hash, the server would take a configuration that was not shown.
-	hash := cmp.Or(shown.Status.PendingConfigHash, shown.Status.ConfigHash)
-	addsConsent := r.acceptQuorumLoss && !consentOf(rebootOperation(shown)).AcceptQuorumLoss
-	if rebootPending(shown) && !addsConsent {
+	addsConsent := r.acceptQuorumLoss && !consentOf(client.RebootOperation(shown)).AcceptQuorumLoss
+	if client.RebootPending(shown) && !addsConsent {
 		r.printPending(shown)
-	} else if err := r.request(ctx, shown, hash); err != nil {
+	} else if err := r.request(ctx, shown); err != nil {
 		return err
 	}
 	if !r.wait {
@@ -102,51 +91,34 @@ func (r rebootCommand) printPending(machine *v1alpha1.TalosMachine) {
 	r.printWaiting(machine)
 	operation := machine.Status.Operation
 	fmt.Fprintf(r.Out, "\n%s requested the reboot %s ago. Nothing to do.\n",
-		terminal.OrUnknown(operation.RequestedBy), terminal.Age(r.Clock.Now(), operation.CreatedAt))
+		client.OrUnknown(operation.RequestedBy), terminal.Age(r.Clock.Now(), operation.CreatedAt))
 	if !r.wait {
-		printItems(r.Out, OperationOf(machine).progress().text)
+		printItems(r.Out, progressOfOperation(client.OperationOf(machine)).text)
 	}
 }
 
-// quorumAdvice is the advice for a reboot that would stop etcd.
-const quorumAdvice = "The Kubernetes API is down until the machine is back. If you accept that, add --accept-quorum-loss."
-
 // request shows the server's dry run, asks, and requests the reboot.
-func (r rebootCommand) request(ctx context.Context, shown *v1alpha1.TalosMachine, hash string) error {
-	preview, err := r.post(ctx, hash, metav1.DryRunAll)
+func (r rebootCommand) request(ctx context.Context, shown *v1alpha1.TalosMachine) error {
+	preview, err := client.RequestReboot(ctx, r.Target, shown, r.acceptQuorumLoss, metav1.DryRunAll)
 	if err != nil {
 		return err
 	}
 	r.printWaiting(shown)
 	printList(r.Out, "The reboot will wait:", v1alpha1.Messages(preview.Blockers)...)
-	printList(r.Out, "Effects on Units and the cluster:", warningsOf(&preview.Assessment)...)
-	if preview.BlockedBy(v1alpha1.ReasonQuorumLoss) {
-		return terminal.NewError("etcd would lose its quorum", quorumAdvice)
+	printList(r.Out, "Effects on Units and the cluster:", client.WarningsOf(&preview.Assessment)...)
+	if err := client.RequireQuorum(preview); err != nil {
+		return err
 	}
 	if !r.yes {
 		if err := r.Confirm(terminal.Question{Text: "Reboot it now?", Done: "rebooted", Flag: "--yes"}); err != nil {
 			return err
 		}
 	}
-	if _, err := r.post(ctx, hash); err != nil {
+	if _, err := client.RequestReboot(ctx, r.Target, shown, r.acceptQuorumLoss); err != nil {
 		return err
 	}
 	fmt.Fprintf(r.Out, "The reboot of %s was requested.\n", resourceName(r.machine))
 	return nil
-}
-
-// post sends the request. The hash makes sure that the machine reboots only into the configuration that was shown.
-func (r rebootCommand) post(ctx context.Context, hash string, dryRun ...string) (*v1alpha1.RebootRequestStatus, error) {
-	body := &v1alpha1.RebootRequest{Spec: v1alpha1.RebootRequestSpec{Hash: hash, AcceptQuorumLoss: r.acceptQuorumLoss}}
-	client := r.Client.TalosV1alpha1().TalosMachines(r.Namespace)
-	response, err := client.RequestReboot(ctx, r.machine, body, metav1.CreateOptions{DryRun: dryRun})
-	if err != nil {
-		return nil, request{
-			operation: "request the reboot", namespace: r.Namespace, machine: r.machine, writes: len(dryRun) == 0,
-			permission: operatorRight("create", "talosmachines", "reboot"),
-		}.explain(err)
-	}
-	return &response.Status, nil
 }
 
 // printWaiting prints what the reboot does.
@@ -167,12 +139,12 @@ func (r rebootCommand) printChange(machine *v1alpha1.TalosMachine) {
 	fmt.Fprint(r.Out, "\nWaiting for a reboot:\n")
 	table := terminal.NewDetails()
 	table.Add(terminal.Cells("  Configuration:", machine.Status.PendingConfigHash)...)
-	if found := condition(machine, v1alpha1.ConditionRebootRequired); found != nil {
+	if found := client.TrueCondition(machine, v1alpha1.ConditionRebootRequired); found != nil {
 		table.Add(terminal.Cells("  Waits:", "for "+terminal.Age(r.Clock.Now(), found.LastTransitionTime))...)
 		table.Add(terminal.Cells("  Why:", found.Message)...)
 	}
 	table.Print(r.Out)
-	fmt.Fprintln(r.Out, "See what changes:", pluginCommand(r.Namespace, "machine config", r.machine, "--diff"))
+	fmt.Fprintln(r.Out, "See what changes:", client.PluginCommand(r.Namespace, "machine config", r.machine, "--diff"))
 }
 
 // follow waits until the machine is back. hash is that of its new configuration, or "".
@@ -184,12 +156,12 @@ func (r rebootCommand) follow(ctx context.Context, hash string) error {
 	begun := false
 	took, err := follower{
 		Environment: r.Environment, Target: r.Target, timeout: r.timeout,
-		request:    request{operation: "read the machine", namespace: r.Namespace, machine: r.machine},
+		request:    client.MachineRequest{Operation: "read the machine", Namespace: r.Namespace, Machine: r.machine},
 		unfinished: unfinished,
 		advice: fmt.Sprintf("The reboot continues in the background. Check its status: kubectl -n %s get talosmachine %s -o yaml",
 			r.Namespace, r.machine),
 	}.followMachine(ctx, func(machine *v1alpha1.TalosMachine) progress {
-		if operation := rebootOperation(machine); operation != nil {
+		if operation := client.RebootOperation(machine); operation != nil {
 			begun = operation.Underway()
 		}
 		return r.progressOf(machine, hash, begun)
@@ -202,32 +174,24 @@ func (r rebootCommand) follow(ctx context.Context, hash string) error {
 
 // progressOf returns the current step of the reboot. begun is true if it was underway when the command last saw it.
 func (r rebootCommand) progressOf(machine *v1alpha1.TalosMachine, hash string, begun bool) progress {
-	fail := func(problem, advice string) progress { return progress{failure: terminal.NewError(problem, advice)} }
-	operation := rebootOperation(machine)
+	fail := func(problem, advice string) progress { return progress{failure: client.NewError(problem, advice)} }
+	operation := client.RebootOperation(machine)
 	reached := begun
 	if hash != "" {
 		reached = machine.Status.ConfigHash == hash
 	}
 	switch {
 	case !v1alpha1.IsApproved(machine):
-		return fail("the machine is no longer approved", "List machines with: "+pluginCommand(r.Namespace, "machine list"))
+		return fail("the machine is no longer approved", "List machines with: "+client.PluginCommand(r.Namespace, "machine list"))
 	case operation == nil && reached && !machine.Status.Operation.Removes():
 		return progress{done: true}
 	case operation == nil:
 		return fail("the reboot was replaced or cancelled"+upToDateMessage(machine), "Run the command again to see what waits now.")
 	case operation.BlockedBy(v1alpha1.ReasonQuorumLoss):
-		return fail("the reboot waits, because etcd would lose its quorum", quorumAdvice)
+		return fail("the reboot waits, because etcd would lose its quorum", client.QuorumAdvice)
 	default:
-		return OperationOf(machine).progress()
+		return progressOfOperation(client.OperationOf(machine))
 	}
-}
-
-// rebootOperation returns the operation of a machine if it is a reboot, else nil.
-func rebootOperation(machine *v1alpha1.TalosMachine) *v1alpha1.MachineOperation {
-	if operation := machine.Status.Operation; operation != nil && operation.Type == v1alpha1.OperationReboot {
-		return operation
-	}
-	return nil
 }
 
 // upToDateMessage returns the reason why the machine does not run the configuration yet.
@@ -236,11 +200,5 @@ func upToDateMessage(machine *v1alpha1.TalosMachine) string {
 	if found == nil || found.Status == metav1.ConditionTrue || found.Message == "" {
 		return ""
 	}
-	return ": " + terminal.Clean(found.Message)
-}
-
-// Reboot requests the reboot of a machine, as the command does.
-func Reboot(ctx context.Context, env connection.Environment, t connection.Target, machine string) error {
-	env.Terminal = env.Silent()
-	return rebootCommand{Environment: env, Target: t, machine: machine, yes: true}.run(ctx)
+	return ": " + client.Clean(found.Message)
 }

@@ -6,11 +6,10 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const rejectLong = `Reject a machine. It stays visible with the reason, and no user can approve it until you run "machine withdraw".
@@ -26,7 +25,7 @@ const rejectExample = `  # Reject a machine that must not join
 // rejection is one run of reject.
 type rejection struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	machine string
 	reason  string
@@ -41,9 +40,9 @@ func newRejectCommand(env connection.Environment) *cobra.Command {
 		},
 		check: func() error {
 			reason = strings.TrimSpace(reason)
-			return requireReason(reason)
+			return client.RequireRejectionReason(reason)
 		},
-		run: func(ctx context.Context, t connection.Target, machine string) error {
+		run: func(ctx context.Context, t client.Target, machine string) error {
 			return rejection{Environment: env, Target: t, machine: machine, reason: reason}.run(ctx)
 		},
 	})
@@ -52,15 +51,8 @@ func newRejectCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func requireReason(reason string) error {
-	if reason == "" {
-		return terminal.NewError("the reason is missing", "Add --reason. All users who can read the machine see it.")
-	}
-	return nil
-}
-
 func (r rejection) run(ctx context.Context) error {
-	shown, err := getMachine(ctx, r.Target, r.machine)
+	shown, err := client.GetMachine(ctx, r.Target, r.machine)
 	if err != nil {
 		return err
 	}
@@ -70,24 +62,9 @@ func (r rejection) run(ctx context.Context) error {
 		fmt.Fprintf(r.Out, "\n%s is already rejected for this reason. Nothing to do.\n", resourceName(r.machine))
 		return nil
 	}
-	wanted := shown.DeepCopy()
-	wanted.Spec.Rejected = &v1alpha1.MachineRejection{Reason: r.reason}
-	// The resourceVersion is that of the machine that was shown.
-	if _, err := updateApproval(ctx, r.Target, "reject the machine", wanted, metav1.UpdateOptions{}); err != nil {
-		return withAdvice(err, adviceByCause{
-			"spec.approved": "Withdraw the approval first: " + pluginCommand(r.Namespace, "machine withdraw", r.machine),
-		})
+	if err := client.Reject(ctx, r.Target, shown, r.reason); err != nil {
+		return err
 	}
 	fmt.Fprintf(r.Out, "\n%s rejected\n", resourceName(r.machine))
 	return nil
-}
-
-// Reject rejects a machine as the command does.
-func Reject(ctx context.Context, env connection.Environment, t connection.Target, machine, reason string) error {
-	reason = strings.TrimSpace(reason)
-	if err := requireReason(reason); err != nil {
-		return err
-	}
-	env.Terminal = env.Silent()
-	return rejection{Environment: env, Target: t, machine: machine, reason: reason}.run(ctx)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // removalTimeout includes the time in which the machine waits for the cluster's lock.
@@ -20,7 +21,7 @@ const removalTimeout = 20 * time.Minute
 // removal takes a machine out of its cluster. The commands erase and replace share it.
 type removal struct {
 	connection.Environment
-	connection.Target
+	client.Target
 	waitFlags
 
 	// kind is Reset or Replace.
@@ -54,20 +55,20 @@ func (r *removal) preview(ctx context.Context) error {
 	status := &response.Status
 	printList(r.Out, "This is erased or deleted:", status.Erased...)
 	printList(r.Out, "This is kept:", status.Kept...)
-	printList(r.Out, "Effects on Units and the cluster:", effectsOf(&status.Assessment)...)
+	printList(r.Out, "Effects on Units and the cluster:", client.EffectsOf(&status.Assessment)...)
 	refusals := status.FinalBlockers()
 	if len(refusals) == 0 {
 		return nil
 	}
 	var reasons strings.Builder
 	printItems(&reasons, v1alpha1.Messages(refusals)...)
-	return terminal.NewError("the server refuses to remove the machine",
+	return client.NewError("the server refuses to remove the machine",
 		reasons.String()+"Nothing was written. Solve this, then run the command again.")
 }
 
 // confirm requires a complete name of the machine. statement is what the user confirms.
 func (r *removal) confirm(statement, done string) error {
-	name := terminal.Clean(shortName(r.machine))
+	name := client.Clean(client.ShortName(r.machine))
 	typed := r.confirmation
 	if typed == "" {
 		var err error
@@ -79,8 +80,8 @@ func (r *removal) confirm(statement, done string) error {
 		}
 	}
 	if !slices.ContainsFunc(append(otherNames(r.machine), r.machine.Name), func(one string) bool { return strings.EqualFold(one, typed) }) {
-		return terminal.NewError(fmt.Sprintf("nothing was %s: %q is not the name of this machine", done, typed),
-			fmt.Sprintf("Check that you have chosen the right machine. It is %s.", terminal.Clean(fullName(r.machine))))
+		return client.NewError(fmt.Sprintf("nothing was %s: %q is not the name of this machine", done, typed),
+			fmt.Sprintf("Check that you have chosen the right machine. It is %s.", client.Clean(fullName(r.machine))))
 	}
 	return nil
 }
@@ -95,18 +96,18 @@ func (r *removal) request(ctx context.Context) error {
 }
 
 func (r *removal) post(ctx context.Context, confirmation string, dryRun ...string) (*v1alpha1.RemovalRequest, error) {
-	client := r.Client.TalosV1alpha1().TalosMachines(r.Namespace)
-	send := client.RequestReset
+	machines := r.Client.TalosV1alpha1().TalosMachines(r.Namespace)
+	send := machines.RequestReset
 	if r.kind == v1alpha1.OperationReplace {
-		send = client.RequestReplace
+		send = machines.RequestReplace
 	}
 	body := &v1alpha1.RemovalRequest{Spec: v1alpha1.RemovalRequestSpec{Confirm: confirmation}}
 	response, err := send(ctx, r.machine.Name, body, metav1.CreateOptions{DryRun: dryRun})
 	if err != nil {
-		return nil, request{
-			operation: "remove the machine", namespace: r.Namespace, machine: r.machine.Name, writes: len(dryRun) == 0,
-			permission: removalRight(r.subresource()),
-		}.explain(err)
+		return nil, client.MachineRequest{
+			Operation: "remove the machine", Namespace: r.Namespace, Machine: r.machine.Name, Writes: len(dryRun) == 0,
+			Permission: client.RemovalRight(r.subresource()),
+		}.Explain(err)
 	}
 	return response, nil
 }
@@ -115,7 +116,7 @@ func (r *removal) post(ctx context.Context, confirmation string, dryRun ...strin
 func (r *removal) await(ctx context.Context) error {
 	took, err := follower{
 		Environment: r.Environment, Target: r.Target, timeout: r.timeout,
-		request:    request{operation: "read the machine", namespace: r.Namespace, machine: r.machine.Name},
+		request:    client.MachineRequest{Operation: "read the machine", Namespace: r.Namespace, Machine: r.machine.Name},
 		unfinished: "the machine is still in its cluster",
 		advice:     "The removal continues in the background. Run the command again to follow it.",
 	}.followMachine(ctx, removalProgress)
@@ -130,11 +131,11 @@ func removalProgress(machine *v1alpha1.TalosMachine) progress {
 	case removed(machine):
 		return progress{done: true}
 	case machine.Status.Operation.Removes():
-		return OperationOf(machine).progress()
+		return progressOfOperation(client.OperationOf(machine))
 	case machine.Status.Configuration == nil:
 		return progress{text: "Removing: withdrawing the approval"}
 	default:
-		return progress{failure: terminal.NewUnfinished("the operation has ended, but the machine is still in its cluster",
+		return progress{failure: client.NewUnfinished("the operation has ended, but the machine is still in its cluster",
 			fmt.Sprintf("See its Events: kubectl -n %s describe talosmachine %s", machine.Namespace, machine.Name))}
 	}
 }
@@ -143,23 +144,23 @@ func removalProgress(machine *v1alpha1.TalosMachine) progress {
 func (r *removal) printControllers(ctx context.Context, newMachine *v1alpha1.TalosMachine) {
 	list, err := r.Client.PhysicalV1alpha1().Controllers(r.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		printParagraph(r.Out, "Cannot list the Controllers. Check whether one names this machine or its Node: "+terminal.FirstLine(err))
+		printParagraph(r.Out, "Cannot list the Controllers. Check whether one names this machine or its Node: "+client.FirstLine(err))
 		return
 	}
 	for i := range list.Items {
 		spec := &list.Items[i].Spec
 		name := list.Items[i].Name
-		byNode := spec.NodeName != "" && (spec.NodeName == r.machine.Status.NodeName || spec.NodeName == hostname(r.machine))
+		byNode := spec.NodeName != "" && (spec.NodeName == r.machine.Status.NodeName || spec.NodeName == client.Hostname(r.machine))
 		switch {
 		case !byNode && (spec.MachineRef == nil || spec.MachineRef.Name != r.machine.Name):
 		case newMachine == nil:
 			printParagraph(r.Out, "Controller "+name+" is on this machine. It has no Node until you change it or the machine joins again.")
-		case byNode && spec.NodeName == hostname(newMachine):
+		case byNode && spec.NodeName == client.Hostname(newMachine):
 			printParagraph(r.Out, "Controller "+name+" names the Node "+spec.NodeName+", so it moves to the new machine.")
 		default:
 			printParagraph(r.Out, "Controller "+name+" names the old machine, so it loses its Node. After the approval, run:")
 			fmt.Fprintf(r.Out, "  kubectl -n %s patch controllers.physical.fieldplane.dev %s --type=merge \\\n"+
-				`    -p '{"spec":{"nodeName":null,"machineRef":{"name":%q}}}'`+"\n", r.Namespace, terminal.Clean(name), newMachine.Name)
+				`    -p '{"spec":{"nodeName":null,"machineRef":{"name":%q}}}'`+"\n", r.Namespace, client.Clean(name), newMachine.Name)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/addresses"
 )
 
@@ -63,9 +63,9 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 		short: "Remove a dead machine and approve its replacement", long: replaceLong, example: replaceExample,
 		completes: func(machine *v1alpha1.TalosMachine) bool { return machine.Spec.Role != "" },
 		check:     func() error { return r.checkFlags(forNewMachine) },
-		run: func(ctx context.Context, t connection.Target, machine string) (err error) {
+		run: func(ctx context.Context, t client.Target, machine string) (err error) {
 			r.Target = t
-			if r.machine, err = getMachine(ctx, t, machine); err != nil {
+			if r.machine, err = client.GetMachine(ctx, t, machine); err != nil {
 				return err
 			}
 			return r.run(ctx)
@@ -87,7 +87,7 @@ func (r *replaceCommand) checkFlags(forNewMachine *pflag.FlagSet) error {
 	var err error
 	forNewMachine.VisitAll(func(flag *pflag.Flag) {
 		if flag.Changed && r.with == "" {
-			err = terminal.NewError("--"+flag.Name+" is for the new machine, which is missing",
+			err = client.NewError("--"+flag.Name+" is for the new machine, which is missing",
 				"Add --with, or remove the flag. Only --confirm answers the question about the old machine.")
 		}
 	})
@@ -114,7 +114,7 @@ func (r *replaceCommand) run(ctx context.Context) error {
 		return nil
 	}
 	if next != nil && !r.approval.yes && !r.Interactive() {
-		return terminal.NewError("nothing was replaced: no terminal to confirm on",
+		return client.NewError("nothing was replaced: no terminal to confirm on",
 			"Read the text above, then run the command again with --confirm "+r.machine.Name+" --yes.")
 	}
 	due := !removed(r.machine) && !r.requested()
@@ -146,7 +146,7 @@ func (r *replaceCommand) run(ctx context.Context) error {
 type succession struct {
 	// stored is the new machine as it is, and wanted as it will be.
 	stored, wanted *v1alpha1.TalosMachine
-	values         approvalValues
+	values         client.ApprovalValues
 	// patch has the patches for the new machine, which an approval cannot write. It is nil if the machine has them.
 	patch map[string]any
 }
@@ -161,24 +161,24 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 	if err != nil {
 		return nil, err
 	}
-	stored, err := getMachine(ctx, r.Target, name)
+	stored, err := client.GetMachine(ctx, r.Target, name)
 	if err != nil {
 		return nil, err
 	}
 	if v1alpha1.IsApproved(stored) && removed(r.machine) && stored.Spec.Role == r.machine.Spec.Role &&
-		hostname(stored) == hostname(r.machine) {
+		client.Hostname(stored) == client.Hostname(r.machine) {
 		fmt.Fprintf(r.Out, "The old machine is removed, and %s is approved. Nothing to do.\n", resourceName(stored.Name))
 		return nil, nil
 	}
 	if err := r.checkNewMachine(stored); err != nil {
 		return nil, err
 	}
-	if values.inherited, err = inherit(r.machine, stored, r.links, r.diskRoles); err != nil {
+	if values.Inherited, err = inherit(r.machine, stored, r.links, r.diskRoles); err != nil {
 		return nil, err
 	}
-	values.role = r.machine.Spec.Role
-	next := &succession{stored: stored, wanted: values.applyTo(stored), values: values}
-	next.wanted.Spec.ConfigPatches = values.inherited.ConfigPatches
+	values.Role = r.machine.Spec.Role
+	next := &succession{stored: stored, wanted: values.ApplyTo(stored), values: values}
+	next.wanted.Spec.ConfigPatches = values.Inherited.ConfigPatches
 	if !equality.Semantic.DeepEqual(stored.Spec.ConfigPatches, next.wanted.Spec.ConfigPatches) {
 		next.patch = map[string]any{"spec": map[string]any{"configPatches": next.wanted.Spec.ConfigPatches}}
 	}
@@ -193,9 +193,9 @@ func (r *replaceCommand) prepare(ctx context.Context) (*succession, error) {
 func (r *replaceCommand) checkApproval(ctx context.Context, next *succession) error {
 	values := next.values
 	// The labels select the patches of the cluster.
-	values.inherited = &v1alpha1.TalosMachineSpec{NodeLabels: next.values.inherited.NodeLabels}
-	values.hostname = ""
-	_, err := approveCommand{Target: r.Target}.requestUnblocked(ctx, values.applyTo(next.stored), "")
+	values.Inherited = &v1alpha1.TalosMachineSpec{NodeLabels: next.values.Inherited.NodeLabels}
+	values.Hostname = ""
+	_, err := approveCommand{Target: r.Target}.approver(next.stored).RequestUnblocked(ctx, values.ApplyTo(next.stored), "")
 	// An interrupted run may have copied patches with such values.
 	if apierrors.HasStatusCause(err, metav1.CauseTypeFieldValueDuplicate) {
 		return nil
@@ -204,19 +204,19 @@ func (r *replaceCommand) checkApproval(ctx context.Context, next *succession) er
 }
 
 func (r *replaceCommand) checkNewMachine(machine *v1alpha1.TalosMachine) error {
-	pending := "List the machines that wait: " + pluginCommand(r.Namespace, "machine list --pending")
+	pending := "List the machines that wait: " + client.PluginCommand(r.Namespace, "machine list --pending")
 	switch {
 	case machine.Name == r.machine.Name:
-		return terminal.NewError("the old and the new machine are both "+machine.Name,
+		return client.NewError("the old and the new machine are both "+machine.Name,
 			"Name both by their UUIDs. After a replacement, the host name means the new machine.")
 	case r.machine.Spec.Role == "":
-		return terminal.NewError("the old machine has no role to pass on",
+		return client.NewError("the old machine has no role to pass on",
 			"Check the order: kubectl fieldplane machine replace OLD --with NEW")
 	case machine.Spec.ClusterRef != r.machine.Spec.ClusterRef:
-		return terminal.NewError(fmt.Sprintf("the new machine belongs to TalosCluster %s, not to %s",
+		return client.NewError(fmt.Sprintf("the new machine belongs to TalosCluster %s, not to %s",
 			machine.Spec.ClusterRef.Name, r.machine.Spec.ClusterRef.Name), pending)
 	case !removed(machine):
-		return terminal.NewError("the new machine is already approved or installed", pending)
+		return client.NewError("the new machine is already approved or installed", pending)
 	}
 	return nil
 }
@@ -281,9 +281,10 @@ func (r *replaceCommand) copyPatches(ctx context.Context, next *succession) erro
 	name := next.stored.Name
 	_, err = r.Client.TalosV1alpha1().TalosMachines(r.Namespace).Patch(ctx, name, types.MergePatchType, body, metav1.PatchOptions{})
 	if err != nil {
-		return request{
-			operation: "copy the patches", namespace: r.Namespace, machine: name, writes: true, permission: editRight("talosmachines"),
-		}.explain(err)
+		return client.MachineRequest{
+			Operation: "copy the patches", Namespace: r.Namespace, Machine: name, Writes: true,
+			Permission: client.EditRight("talosmachines"),
+		}.Explain(err)
 	}
 	next.stored.Spec.ConfigPatches = next.wanted.Spec.ConfigPatches
 	return nil
@@ -297,8 +298,8 @@ func (r *replaceCommand) approve(ctx context.Context, next *succession) error {
 		expected: next.stored,
 	}.run(ctx)
 	if err != nil {
-		return &terminal.Error{
-			Problem: err.Error(), Cause: err, ExitCode: terminal.ExitUnfinished,
+		return &client.Error{
+			Problem: err.Error(), Cause: err, Unfinished: true,
 			Advice: "The old machine is out of its cluster. Run the command again to approve the new one.",
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const revertLong = `Let the server overwrite a configuration that was changed on a machine.
@@ -27,7 +28,7 @@ func newRevertCommand(env connection.Environment) *cobra.Command {
 		long: revertLong, example: revertExample,
 		suggestFor: []string{"accept-drift"},
 		completes:  func(machine *v1alpha1.TalosMachine) bool { return machine.Status.Drift != "" },
-		run: func(ctx context.Context, t connection.Target, machine string) error {
+		run: func(ctx context.Context, t client.Target, machine string) error {
 			return revert(ctx, env, t, machine, yes)
 		},
 	})
@@ -35,8 +36,8 @@ func newRevertCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func revert(ctx context.Context, env connection.Environment, t connection.Target, name string, yes bool) error {
-	shown, err := getMachine(ctx, t, name)
+func revert(ctx context.Context, env connection.Environment, t client.Target, name string, yes bool) error {
+	shown, err := client.GetMachine(ctx, t, name)
 	if err != nil {
 		return err
 	}
@@ -50,8 +51,8 @@ func revert(ctx context.Context, env connection.Environment, t connection.Target
 		return nil
 	}
 
-	if found := condition(shown, v1alpha1.ConditionDrifted); found != nil {
-		fmt.Fprintf(env.Out, "\nDrift: %s.\n", terminal.Clean(found.Message))
+	if found := client.TrueCondition(shown, v1alpha1.ConditionDrifted); found != nil {
+		fmt.Fprintf(env.Out, "\nDrift: %s.\n", client.Clean(found.Message))
 	}
 	fmt.Fprint(env.Out, "\nThe machine will lose the lines with - and get the lines with +:\n")
 	if err := printConfiguration(ctx, env, t, name, true, terminal.Output{}); err != nil {
@@ -64,7 +65,7 @@ func revert(ctx context.Context, env connection.Environment, t connection.Target
 	}
 	wanted := shown.DeepCopy()
 	wanted.Spec.AcceptedDrift = shown.Status.Drift
-	if _, err := updateApproval(ctx, t, "accept the difference", wanted, metav1.UpdateOptions{}); err != nil {
+	if _, err := client.UpdateApproval(ctx, t, "accept the difference", wanted, metav1.UpdateOptions{}); err != nil {
 		return err
 	}
 	fmt.Fprintf(env.Out, "The difference is accepted. Follow the update with: kubectl -n %s get talosmachine %s --watch\n",

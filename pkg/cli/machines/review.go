@@ -8,12 +8,13 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // printReview prints a review, except for the identity, which printIdentity shows. It shortens no value.
 func printReview(out io.Writer, review *v1alpha1.MachineReview) {
 	fmt.Fprint(out, "\nThe machine gets:\n")
-	line := func(name, value string) { fmt.Fprintf(out, "  %-14s%s\n", name+":", terminal.OrUnknown(value)) }
+	line := func(name, value string) { fmt.Fprintf(out, "  %-14s%s\n", name+":", client.OrUnknown(value)) }
 	line("Sent to", review.Endpoint)
 	line("Disk", describeErasedDisk(review))
 	line("Installer", review.Installer)
@@ -27,11 +28,11 @@ func printReview(out io.Writer, review *v1alpha1.MachineReview) {
 		if ref := patch.SecretRef; ref != nil {
 			source += fmt.Sprintf(", from key %s of Secret %s", ref.Key, ref.Name)
 		}
-		fmt.Fprintf(out, "\nPatch %s:\n", terminal.Clean(source))
+		fmt.Fprintf(out, "\nPatch %s:\n", client.Clean(source))
 		printSettings(out, patch.Settings)
 	}
 	for _, warning := range review.Warnings {
-		fmt.Fprintf(out, "\nWarning: %s.\n", terminal.Clean(warning.Message))
+		fmt.Fprintf(out, "\nWarning: %s.\n", client.Clean(warning.Message))
 	}
 }
 
@@ -42,7 +43,7 @@ func describeErasedDisk(review *v1alpha1.MachineReview) string {
 	case review.InstallDisk == nil:
 		return "the one that spec.install selects is erased"
 	}
-	return describeDisk(review.InstallDisk) + " is erased"
+	return client.DescribeDisk(review.InstallDisk) + " is erased"
 }
 
 func printSettings(out io.Writer, settings []v1alpha1.ReviewedSetting) {
@@ -52,9 +53,9 @@ func printSettings(out io.Writer, settings []v1alpha1.ReviewedSetting) {
 		fmt.Fprint(out, "  no settings\n")
 	}
 	for _, s := range settings {
-		name := terminal.Clean(s.Path)
+		name := client.Clean(s.Path)
 		if s.Mark != "" {
-			name = fmt.Sprintf("[%s] %s", terminal.Clean(string(s.Mark)), name)
+			name = fmt.Sprintf("[%s] %s", client.Clean(string(s.Mark)), name)
 		}
 		switch {
 		case s.Removed:
@@ -63,10 +64,10 @@ func printSettings(out io.Writer, settings []v1alpha1.ReviewedSetting) {
 			fmt.Fprintf(out, "  %s:\n", name)
 			// The bar shows where a value ends, so that it cannot imitate other parts of the review.
 			for line := range strings.Lines(s.Value) {
-				fmt.Fprintf(out, "    | %s\n", terminal.Clean(strings.TrimSuffix(line, "\n")))
+				fmt.Fprintf(out, "    | %s\n", client.Clean(strings.TrimSuffix(line, "\n")))
 			}
 		default:
-			fmt.Fprintf(out, "  %s: %s\n", name, cmp.Or(terminal.Clean(s.Value), `""`))
+			fmt.Fprintf(out, "  %s: %s\n", name, cmp.Or(client.Clean(s.Value), `""`))
 		}
 	}
 }

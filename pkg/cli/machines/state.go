@@ -1,6 +1,9 @@
 package machines
 
-import "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+import (
+	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/client"
+)
 
 // clusterState is what cluster status prints with -o.
 type clusterState struct {
@@ -27,8 +30,8 @@ func stateOfCluster(cluster *v1alpha1.TalosCluster, members []v1alpha1.TalosMach
 	state := clusterState{
 		Name:              cluster.Name,
 		UpgradesPaused:    cluster.Spec.Upgrade.PauseBeforeNextMachine,
-		TalosUpgrade:      progressOfTalos(cluster),
-		KubernetesUpgrade: progressOfKubernetes(cluster),
+		TalosUpgrade:      client.ProgressOfTalos(cluster),
+		KubernetesUpgrade: client.ProgressOfKubernetes(cluster),
 		Machines:          make([]machineState, len(members)),
 	}
 	for i := range members {
@@ -39,7 +42,7 @@ func stateOfCluster(cluster *v1alpha1.TalosCluster, members []v1alpha1.TalosMach
 
 func stateOf(machine *v1alpha1.TalosMachine) machineState {
 	return machineState{
-		Name:              shortName(machine),
+		Name:              client.ShortName(machine),
 		UUID:              machine.Name,
 		Address:           machine.Spec.Endpoint,
 		Role:              machine.Spec.Role,

@@ -12,12 +12,12 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // MachineRow returns the row of a machine, and true if the machine waits for a user, has a problem or failed.
 func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bool) {
 	waits, rank, emphasis := attention(machine)
-	hardware := hardwareOf(machine)
 	return terminal.Row{
 		State: strings.TrimSpace(string(machine.Status.Phase) + " " + waits),
 		Rank:  rank,
@@ -27,43 +27,44 @@ func MachineRow(machine *v1alpha1.TalosMachine, now time.Time) (terminal.Row, bo
 			{Text: string(machine.Status.Phase), Tone: emphasis},
 			{Text: waits},
 		},
-		Wide: terminal.Cells(seenAt(machine), machine.Spec.Identity.Serial, product(hardware)),
+		Wide: terminal.Cells(seenAt(machine), machine.Spec.Identity.Serial, client.Product(machine)),
 	}, waits != "" || machine.Status.Phase == v1alpha1.MachineFailed
 }
 
 // attention returns what a machine waits for or its problem, and how urgent that is.
 func attention(machine *v1alpha1.TalosMachine) (string, int, terminal.Tone) {
-	waits := approvalReason(machine)
+	waits := client.ApprovalReason(machine)
 	rank := 2
 	emphasis := terminal.Warning
-	if condition(machine, v1alpha1.ConditionBackInMaintenance) != nil {
+	if client.TrueCondition(machine, v1alpha1.ConditionBackInMaintenance) != nil {
 		rank = 1
 	}
 	if machine.Status.Phase == v1alpha1.MachineFailed {
 		rank = 0
 		emphasis = terminal.Alarm
 		if waits == "" {
-			waits = failureReason(machine)
+			waits = client.FailureReason(machine)
 		}
 	}
-	switch operation := OperationOf(machine); {
+	switch operation := client.OperationOf(machine); {
 	case operation == nil || waits != "":
 	case operation.Failed():
 		rank = 0
 		emphasis = terminal.Alarm
-		waits = joinParts(operation.Title+" failed", operation.Message)
+		waits = client.JoinParts(operation.Title+" failed", operation.Message)
 	case operation.AwaitsConsent:
-		waits = joinParts("consent", operation.Title, operation.Summary)
+		waits = client.JoinParts("consent", operation.Title, operation.Summary)
 	case machine.Status.Operation.Underway() || machine.Status.Operation.Requested():
 		// Machines that only wait for the lock in a rollout would fill the table.
 		rank = 3
-		waits = joinParts(operation.Title, string(operation.Step), operation.Message)
+		waits = client.JoinParts(operation.Title, string(operation.Step), operation.Message)
 	}
-	if reboot := condition(machine, v1alpha1.ConditionRebootRequired); waits == "" && reboot != nil && v1alpha1.IsApproved(machine) {
+	reboot := client.TrueCondition(machine, v1alpha1.ConditionRebootRequired)
+	if waits == "" && reboot != nil && v1alpha1.IsApproved(machine) {
 		rank = 3
 		waits = "reboot: " + reboot.Message
 	}
-	if problem := runningProblem(machine); waits == "" && problem != nil {
+	if problem := client.RunningProblem(machine); waits == "" && problem != nil {
 		rank = 1
 		waits = problem.Reason + ": " + problem.Message
 	}
@@ -84,35 +85,6 @@ func missingControlPlane(machine *v1alpha1.TalosMachine) *metav1.Condition {
 		return nil
 	}
 	return ready
-}
-
-// runningProblem returns the condition that shows a problem of a machine in the phase Running, or nil. An update that proceeds is none.
-func runningProblem(machine *v1alpha1.TalosMachine) *metav1.Condition {
-	if machine.Status.Phase != v1alpha1.MachineRunning || !v1alpha1.IsApproved(machine) || OperationOf(machine).TakesMachineDown() {
-		return nil
-	}
-	conditions := machine.Status.Conditions
-	if ready := meta.FindStatusCondition(conditions, v1alpha1.ConditionReady); ready != nil && ready.Status != metav1.ConditionTrue {
-		return ready
-	}
-	proceeds := []string{v1alpha1.ReasonUpdating, v1alpha1.ReasonWaitingForLock, v1alpha1.ReasonWaitingForUpgrade, v1alpha1.ReasonRebooting}
-	for _, kind := range []string{v1alpha1.ConditionUpToDate, v1alpha1.ConditionTaintsApplied} {
-		found := meta.FindStatusCondition(conditions, kind)
-		if found != nil && found.Status == metav1.ConditionFalse && !slices.Contains(proceeds, found.Reason) {
-			return found
-		}
-	}
-	return nil
-}
-
-// failureReason returns the reason of a failed machine.
-func failureReason(machine *v1alpha1.TalosMachine) string {
-	for _, kind := range []string{v1alpha1.ConditionConfigured, v1alpha1.ConditionReady, v1alpha1.ConditionUpToDate} {
-		if found := meta.FindStatusCondition(machine.Status.Conditions, kind); found != nil && found.Status != metav1.ConditionTrue {
-			return strings.TrimSuffix(found.Reason+": "+found.Message, ": ")
-		}
-	}
-	return ""
 }
 
 // ClusterRow returns the row of a cluster, and true if it has a problem or is being upgraded. Missing address ranges are no problem.
@@ -137,19 +109,19 @@ func ClusterRow(cluster *v1alpha1.TalosCluster, now time.Time) (terminal.Row, bo
 			message = cmp.Or(message, found.Message)
 		}
 	}
-	if failure := BackupFailure(cluster); failure != nil && reason == "" {
+	if failure := client.BackupFailure(cluster); failure != nil && reason == "" {
 		reason = failure.Reason
 		message = failure.Message
 		rank = 1
 		emphasis = terminal.Warning
 	}
-	for _, upgrade := range UpgradesOf(cluster) {
+	for _, upgrade := range client.UpgradesOf(cluster) {
 		outranked := reason != "" && !upgrade.Failed()
 		if rank == 0 || outranked || upgrade.Phase == v1alpha1.UpgradeComplete {
 			continue
 		}
 		reason = string(v1alpha1.OperationUpgrade) + string(upgrade.Phase)
-		message = joinParts(upgrade.Title, upgrade.Describe(nil))
+		message = client.JoinParts(upgrade.Title, upgrade.Describe(nil))
 		if upgrade.Phase == v1alpha1.UpgradeFailed {
 			rank = 0
 			emphasis = terminal.Alarm
@@ -172,13 +144,4 @@ func ClusterRow(cluster *v1alpha1.TalosCluster, now time.Time) (terminal.Row, bo
 		Cells: []terminal.Span{{Text: reason, Tone: emphasis}, {Text: found}},
 		Wide:  []terminal.Span{{Text: message}},
 	}, reason != "" || found != ""
-}
-
-// BackupFailure returns the condition that shows why a cluster was not backed up, or nil.
-func BackupFailure(cluster *v1alpha1.TalosCluster) *metav1.Condition {
-	found := meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionBackedUp)
-	if found == nil || found.Status != metav1.ConditionFalse || found.Reason == v1alpha1.ReasonFirstBackup {
-		return nil
-	}
-	return found
 }

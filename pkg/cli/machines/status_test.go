@@ -9,6 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 func TestProblemsOfRunningMachinesAreShown(t *testing.T) {
@@ -37,7 +38,7 @@ func TestProblemsOfRunningMachinesAreShown(t *testing.T) {
 			row, shown := MachineRow(machine, time.Time{})
 			assert.Equal(t, tc.shown, shown)
 			assert.Equal(t, tc.shown, row.State == "Running "+tc.reason+": why")
-			assert.Equal(t, tc.shown, Summarize(machine).Problem == "why")
+			assert.Equal(t, tc.shown, client.Summarize(machine).Problem == "why")
 		})
 	}
 }

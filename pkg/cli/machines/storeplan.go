@@ -19,7 +19,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -28,16 +28,16 @@ import (
 
 // storePlan stores the objects of a running cluster, and waits until the server has adopted all machines. It approves them with
 // the mode Adopt, so that none is installed. It keeps objects that agree with the plan, so it can be repeated.
-func storePlan(ctx context.Context, env connection.Environment, t connection.Target, plan adoption.Plan, timeout time.Duration) error {
+func storePlan(ctx context.Context, env connection.Environment, t client.Target, plan adoption.Plan, timeout time.Duration) error {
 	writes, err := missingWrites(ctx, t, plan)
 	if err != nil {
 		return err
 	}
 	for _, write := range writes {
 		if err := write.send(ctx, nil); err != nil {
-			return &terminal.Error{
+			return &client.Error{
 				Cause:   err,
-				Problem: fmt.Sprintf("cannot store %s: %s", write.object, terminal.Clean(err.Error())),
+				Problem: fmt.Sprintf("cannot store %s: %s", write.object, client.Clean(err.Error())),
 				Advice:  "Solve the problem and run the command again. It keeps the objects that are stored.",
 			}
 		}
@@ -56,7 +56,7 @@ type plannedWrite struct {
 
 // missingWrites returns the writes that a plan still needs, in their order. It fails if the user lacks a right for one of them, or if a
 // stored object contradicts the plan.
-func missingWrites(ctx context.Context, t connection.Target, plan adoption.Plan) ([]plannedWrite, error) {
+func missingWrites(ctx context.Context, t client.Target, plan adoption.Plan) ([]plannedWrite, error) {
 	namespace := plan.Cluster.Namespace
 	reads := []right{talosRight("get", "talosclusters", "", namespace), talosRight("get", "talosmachines", "", namespace)}
 	for _, secret := range plan.Secrets {
@@ -92,13 +92,13 @@ func missingWrites(ctx context.Context, t connection.Target, plan adoption.Plan)
 }
 
 // checkOtherNamespaces refuses machines that another namespace manages, if the user may see them.
-func checkOtherNamespaces(ctx context.Context, t connection.Target, plan adoption.Plan) error {
+func checkOtherNamespaces(ctx context.Context, t client.Target, plan adoption.Plan) error {
 	list, err := t.Client.TalosV1alpha1().TalosMachines(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
 	if apierrors.IsForbidden(err) {
 		return nil
 	}
 	if err != nil {
-		return request{operation: "list machines", namespace: plan.Cluster.Namespace}.explain(err)
+		return client.MachineRequest{Operation: "list machines", Namespace: plan.Cluster.Namespace}.Explain(err)
 	}
 	for i := range list.Items {
 		stored := &list.Items[i]
@@ -113,16 +113,16 @@ func checkOtherNamespaces(ctx context.Context, t connection.Target, plan adoptio
 
 // writePlanner compares the objects of a plan with the stored ones.
 type writePlanner struct {
-	connection.Target
+	client.Target
 	writes []plannedWrite
 	// discovery has the ranges that the cluster declares.
 	discovery v1alpha1.TalosDiscovery
 }
 
 func (p *writePlanner) addSecret(ctx context.Context, secret *corev1.Secret) error {
-	client := p.Secrets.Secrets(secret.Namespace)
+	objects := p.Secrets.Secrets(secret.Namespace)
 	object := "secret/" + secret.Name
-	stored, err := client.Get(ctx, secret.Name, metav1.GetOptions{})
+	stored, err := objects.Get(ctx, secret.Name, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
 		p.writes = append(p.writes, plannedWrite{
@@ -133,14 +133,14 @@ func (p *writePlanner) addSecret(ctx context.Context, secret *corev1.Secret) err
 				if dryRun != nil {
 					sent.Data = nil
 				}
-				_, err := client.Create(ctx, sent, metav1.CreateOptions{DryRun: dryRun})
+				_, err := objects.Create(ctx, sent, metav1.CreateOptions{DryRun: dryRun})
 				return err
 			},
 		})
 	case err != nil:
-		return request{operation: "read " + object, namespace: secret.Namespace}.explain(err)
+		return client.MachineRequest{Operation: "read " + object, Namespace: secret.Namespace}.Explain(err)
 	case !sameSecret(stored, secret):
-		return terminal.NewError(
+		return client.NewError(
 			fmt.Sprintf("Secret %s/%s has other content or is for another cluster. It is never replaced", secret.Namespace, secret.Name),
 			"Nothing was written. Use another name for the cluster, or delete the Secret if no cluster needs it.")
 	}
@@ -171,11 +171,11 @@ func sameBundle(a, b []byte) bool {
 }
 
 func (p *writePlanner) addCluster(ctx context.Context, cluster *v1alpha1.TalosCluster) error {
-	client := p.Client.TalosV1alpha1().TalosClusters(cluster.Namespace)
+	objects := p.Client.TalosV1alpha1().TalosClusters(cluster.Namespace)
 	object := "taloscluster/" + cluster.Name
-	stored, err := client.Get(ctx, cluster.Name, metav1.GetOptions{})
+	stored, err := objects.Get(ctx, cluster.Name, metav1.GetOptions{})
 	switch {
-	case apierrors.IsNotFound(err) && !connection.NotServed(err):
+	case apierrors.IsNotFound(err) && !client.NotServed(err):
 		p.discovery = cluster.Spec.Discovery
 		p.writes = append(p.writes, plannedWrite{
 			object: object,
@@ -186,13 +186,13 @@ func (p *writePlanner) addCluster(ctx context.Context, cluster *v1alpha1.TalosCl
 					// The server would warn that the Secrets do not exist.
 					sent.Spec.ConfigPatches = slices.DeleteFunc(sent.Spec.ConfigPatches, inSecret)
 				}
-				_, err := client.Create(ctx, sent, metav1.CreateOptions{DryRun: dryRun})
+				_, err := objects.Create(ctx, sent, metav1.CreateOptions{DryRun: dryRun})
 				return err
 			},
 		})
 		return nil
 	case err != nil:
-		return request{operation: "read " + object, namespace: cluster.Namespace}.explain(err)
+		return client.MachineRequest{Operation: "read " + object, Namespace: cluster.Namespace}.Explain(err)
 	}
 	p.discovery = stored.Spec.Discovery
 	wanted := cluster.Spec
@@ -215,22 +215,22 @@ func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMa
 	machine.Spec.Approved = ptr.To(true)
 	machine.Spec.Trust = &v1alpha1.MachineTrust{Mode: v1alpha1.TrustAdopt}
 
-	client := p.Client.TalosV1alpha1().TalosMachines(machine.Namespace)
+	objects := p.Client.TalosV1alpha1().TalosMachines(machine.Namespace)
 	write := plannedWrite{
 		object: "talosmachine/" + machine.Name,
 		rights: []right{talosRight("approve", "talosmachines", "approval", machine.Namespace)},
 	}
-	stored, err := client.Get(ctx, machine.Name, metav1.GetOptions{})
+	stored, err := objects.Get(ctx, machine.Name, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
 		stored = &v1alpha1.TalosMachine{}
 		write.rights = append(write.rights, talosRight("create", "talosmachines", "", machine.Namespace))
 		write.send = func(ctx context.Context, dryRun []string) error {
-			_, err := client.Create(ctx, machine, metav1.CreateOptions{DryRun: dryRun})
+			_, err := objects.Create(ctx, machine, metav1.CreateOptions{DryRun: dryRun})
 			return err
 		}
 	case err != nil:
-		return request{operation: "read " + write.object, namespace: machine.Namespace}.explain(err)
+		return client.MachineRequest{Operation: "read " + write.object, Namespace: machine.Namespace}.Explain(err)
 	case stored.DeletionTimestamp == nil && equality.Semantic.DeepEqual(stored.Spec, machine.Spec):
 		return nil
 	default:
@@ -250,9 +250,9 @@ func (p *writePlanner) addMachine(ctx context.Context, planned *v1alpha1.TalosMa
 
 // replacePending gives the planned spec to a machine that discovery has registered. Discovery may write its status at the same time.
 func (p *writePlanner) replacePending(ctx context.Context, machine *v1alpha1.TalosMachine, dryRun []string) error {
-	client := p.Client.TalosV1alpha1().TalosMachines(machine.Namespace)
+	objects := p.Client.TalosV1alpha1().TalosMachines(machine.Namespace)
 	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
-		stored, err := client.Get(ctx, machine.Name, metav1.GetOptions{})
+		stored, err := objects.Get(ctx, machine.Name, metav1.GetOptions{})
 		if err != nil {
 			return err
 		}
@@ -260,7 +260,7 @@ func (p *writePlanner) replacePending(ctx context.Context, machine *v1alpha1.Tal
 			return err
 		}
 		stored.Spec = machine.Spec
-		_, err = client.Update(ctx, stored, metav1.UpdateOptions{DryRun: dryRun})
+		_, err = objects.Update(ctx, stored, metav1.UpdateOptions{DryRun: dryRun})
 		return err
 	})
 }
@@ -286,7 +286,7 @@ func checkReplaceable(stored, machine *v1alpha1.TalosMachine) error {
 }
 
 func contradiction(object, problem, advice string) error {
-	return terminal.NewError(object+" "+problem, "Nothing was replaced. "+advice)
+	return client.NewError(object+" "+problem, "Nothing was replaced. "+advice)
 }
 
 type right = authorizationv1.ResourceAttributes
@@ -296,7 +296,7 @@ func talosRight(verb, resource, subresource, namespace string) right {
 }
 
 // requireRights returns an error with all rights that the user lacks.
-func requireRights(ctx context.Context, t connection.Target, rights []right) error {
+func requireRights(ctx context.Context, t client.Target, rights []right) error {
 	var missing []string
 	for i, r := range rights {
 		if slices.Contains(rights[:i], r) {
@@ -304,7 +304,7 @@ func requireRights(ctx context.Context, t connection.Target, rights []right) err
 		}
 		allowed, err := t.Live.Allowed(ctx, r)
 		if err != nil {
-			return request{operation: "check your rights", namespace: r.Namespace}.explain(err)
+			return client.MachineRequest{Operation: "check your rights", Namespace: r.Namespace}.Explain(err)
 		}
 		if !allowed {
 			resource := strings.TrimSuffix(r.Resource+"/"+r.Subresource, "/")
@@ -312,39 +312,41 @@ func requireRights(ctx context.Context, t connection.Target, rights []right) err
 		}
 	}
 	if len(missing) > 0 {
-		return terminal.NewError("you lack rights: "+strings.Join(missing, "; "),
+		return client.NewError("you lack rights: "+strings.Join(missing, "; "),
 			"Nothing was written. Ask an administrator for these rights, or to run the command.")
 	}
 	return nil
 }
 
 // awaitAdoption waits until the server has seen that each machine runs the configuration that it renders.
-func awaitAdoption(ctx context.Context, env connection.Environment, t connection.Target, plan adoption.Plan, timeout time.Duration) error {
+func awaitAdoption(ctx context.Context, env connection.Environment, t client.Target, plan adoption.Plan, timeout time.Duration) error {
 	start := env.Clock.Now()
 	shown := env.NewProgress()
 	defer shown.End()
 	for _, planned := range plan.Machines {
 		inspect := fmt.Sprintf("kubectl -n %s describe talosmachine %s", planned.Namespace, planned.Name)
 		for {
-			readCtx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+			readCtx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 			machine, err := t.Client.TalosV1alpha1().TalosMachines(planned.Namespace).Get(readCtx, planned.Name, metav1.GetOptions{})
 			cancel()
-			if err != nil && !connection.Retriable(err) {
-				return request{operation: "follow the adoption", namespace: planned.Namespace, machine: planned.Name}.explain(err)
+			if err != nil && !client.Retriable(err) {
+				return client.MachineRequest{
+					Operation: "follow the adoption", Namespace: planned.Namespace, Machine: planned.Name,
+				}.Explain(err)
 			}
 			blocker, final := adoptionBlocker(machine, err)
 			if blocker == "" {
 				break
 			}
-			problem := fmt.Sprintf("machine %s is not adopted: %s", planned.Name, terminal.Clean(blocker))
+			problem := fmt.Sprintf("machine %s is not adopted: %s", planned.Name, client.Clean(blocker))
 			if final {
-				return terminal.NewError(problem, "The server sends it nothing. Check it: "+inspect)
+				return client.NewError(problem, "The server sends it nothing. Check it: "+inspect)
 			}
 			if env.Clock.Since(start) >= timeout {
-				return terminal.NewUnfinished(problem, fmt.Sprintf("The server still tries after %s. Check it: %s", timeout, inspect))
+				return client.NewUnfinished(problem, fmt.Sprintf("The server still tries after %s. Check it: %s", timeout, inspect))
 			}
-			shown.Show(0, 0, terminal.Clean(shortName(planned)+": "+blocker))
-			if err := env.Pause(ctx, connection.PollInterval); err != nil {
+			shown.Show(0, 0, client.Clean(client.ShortName(planned)+": "+blocker))
+			if err := env.Pause(ctx, client.PollInterval); err != nil {
 				return err
 			}
 		}
@@ -363,7 +365,7 @@ func adoptionBlocker(machine *v1alpha1.TalosMachine, readErr error) (blocker str
 	drifted := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionDrifted)
 	switch {
 	case v1alpha1.FindBlocker(machine.Status.Blockers, v1alpha1.ReasonFingerprintMismatch) != nil,
-		condition(machine, v1alpha1.ConditionBackInMaintenance) != nil:
+		client.TrueCondition(machine, v1alpha1.ConditionBackInMaintenance) != nil:
 		return "it is in maintenance mode", true
 	case isConfigured == nil:
 		return "the server has not contacted it yet", false

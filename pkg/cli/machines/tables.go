@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // machineTable returns the table of some machines. Their names are unique among all.
@@ -24,14 +25,15 @@ func machineTable(shown []*v1alpha1.TalosMachine, all []v1alpha1.TalosMachine, n
 		terminal.WideColumns("UUID", "SERIAL", "CLUSTER", "AGE", "SEEN AT", "HARDWARE", "DISKS", "MACS", "FINGERPRINT"))
 	for _, machine := range shown {
 		spec := &machine.Spec
-		hardware := hardwareOf(machine)
+		hardware := client.HardwareOf(machine)
 		var row []string
 		if namespaces {
 			row = []string{machine.Namespace}
 		}
 		row = append(row, uniqueNames(machine, all)[0], spec.Endpoint, string(spec.Role), string(machine.Status.Phase), waitingFor(machine))
 		row = append(row, machine.Name, spec.Identity.Serial, spec.ClusterRef.Name, terminal.Age(now, machine.CreationTimestamp),
-			seenAt(machine), product(hardware), disks(hardware.Disks), strings.Join(spec.Identity.MACAddresses, ","), hardware.Fingerprint)
+			seenAt(machine), client.Product(machine), disks(hardware.Disks), strings.Join(spec.Identity.MACAddresses, ","),
+			hardware.Fingerprint)
 		table.Add(terminal.Cells(row...)...)
 	}
 	return table
@@ -45,14 +47,10 @@ func seenAt(machine *v1alpha1.TalosMachine) string {
 	return machine.Status.ObservedEndpoint
 }
 
-func product(hardware *v1alpha1.MachineHardware) string {
-	return strings.TrimSpace(hardware.Manufacturer + " " + hardware.Product)
-}
-
 func disks(disks []v1alpha1.MachineDisk) string {
 	shown := make([]string, len(disks))
 	for i, disk := range disks {
-		shown[i] = disk.Path + " " + size(disk.SizeBytes)
+		shown[i] = disk.Path + " " + client.DiskSize(disk.SizeBytes)
 	}
 	return strings.Join(shown, ", ")
 }
@@ -124,7 +122,7 @@ func printHints(t terminal.Terminal, all []finding) {
 	for _, one := range all {
 		if one.hint != "" {
 			hint := one.address + ": " + strings.TrimPrefix(one.hint, "the machine at "+one.address+" ")
-			_ = t.PrintLines(terminal.Span{Text: terminal.Clean(hint)}.Fold(t.Display().Width()))
+			_ = t.PrintLines(terminal.Span{Text: client.Clean(hint)}.Fold(t.Display().Width()))
 		}
 	}
 }

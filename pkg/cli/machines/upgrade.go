@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const upgradeLong = `Show the plan of an upgrade and, after confirmation, start it. This needs the verb approve.
@@ -48,7 +49,7 @@ const upgradeTimeout = 12 * time.Hour
 // upgradeCommand is one run of upgrade, status, pause or resume.
 type upgradeCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 	waitFlags
 
 	// cluster is the cluster at the start of the command.
@@ -123,7 +124,7 @@ func (u *upgradeCommand) subcommand(cmd *cobra.Command, check func() error, run 
 
 func (u *upgradeCommand) checkVersions() error {
 	if u.versions == (v1alpha1.UpgradePlanSpec{}) {
-		return terminal.NewError("the version is missing", "Add --talos or --kubernetes, or both.")
+		return client.NewError("the version is missing", "Add --talos or --kubernetes, or both.")
 	}
 	for _, flag := range []struct {
 		name, example string
@@ -134,7 +135,7 @@ func (u *upgradeCommand) checkVersions() error {
 		}
 		parsed, err := version.ParseSemantic(*flag.value)
 		if err != nil {
-			return terminal.NewError(fmt.Sprintf("%s %q is not a full version", flag.name, *flag.value),
+			return client.NewError(fmt.Sprintf("%s %q is not a full version", flag.name, *flag.value),
 				"Use a version such as "+flag.example+".")
 		}
 		*flag.value = "v" + parsed.String()
@@ -145,15 +146,17 @@ func (u *upgradeCommand) checkVersions() error {
 func (u *upgradeCommand) start(ctx context.Context) error {
 	machines, err := u.listMembers(ctx)
 	if err != nil {
-		return request{operation: "list machines", namespace: u.Namespace}.explain(err)
+		return client.MachineRequest{Operation: "list machines", Namespace: u.Namespace}.Explain(err)
 	}
 	plan, err := u.Client.TalosV1alpha1().TalosClusters(u.Namespace).
 		PlanUpgrade(ctx, u.cluster.Name, &v1alpha1.UpgradePlan{Spec: u.versions}, metav1.CreateOptions{})
 	if err != nil {
-		return request{
-			operation: "plan the upgrade", namespace: u.Namespace, cluster: u.cluster.Name,
-			permission: permission{verb: "create", resource: "talosclusters", subresource: "upgradeplan", role: "fieldplane-approver"},
-		}.explain(err)
+		return client.MachineRequest{
+			Operation: "plan the upgrade", Namespace: u.Namespace, Cluster: u.cluster.Name,
+			Permission: client.Permission{
+				Verb: "create", Resource: "talosclusters", Subresource: "upgradeplan", Role: "fieldplane-approver",
+			},
+		}.Explain(err)
 	}
 	if err := u.explainOrder(plan.Status.Blockers); err != nil {
 		return err
@@ -171,10 +174,10 @@ func (u *upgradeCommand) start(ctx context.Context) error {
 		return nil
 	}
 	awaited := u.versions
-	if len(plan.Status.Machines) == 0 && !unfinished(progressOfTalos(u.cluster)) {
+	if len(plan.Status.Machines) == 0 && !unfinished(client.ProgressOfTalos(u.cluster)) {
 		awaited.TalosVersion = ""
 	}
-	if sameVersion(awaited.KubernetesVersion, u.cluster.Spec.KubernetesVersion) && !unfinished(progressOfKubernetes(u.cluster)) {
+	if sameVersion(awaited.KubernetesVersion, u.cluster.Spec.KubernetesVersion) && !unfinished(client.ProgressOfKubernetes(u.cluster)) {
 		awaited.KubernetesVersion = ""
 	}
 	return u.finish(ctx, awaited)
@@ -187,9 +190,9 @@ func (u *upgradeCommand) explainOrder(blockers []v1alpha1.Blocker) error {
 		return nil
 	}
 	talos := cmp.Or(u.versions.TalosVersion, u.cluster.Spec.Upgrade.TalosVersion)
-	return terminal.NewError(terminal.Clean("Talos comes first: "+blockers[i].Message),
+	return client.NewError(client.Clean("Talos comes first: "+blockers[i].Message),
 		fmt.Sprintf("Run one after the other:\n  %[1]s --talos %[2]s --wait\n  %[1]s --kubernetes %[3]s --wait",
-			pluginCommand(u.Namespace, "cluster upgrade", u.cluster.Name), terminal.Clean(talos), u.versions.KubernetesVersion))
+			client.PluginCommand(u.Namespace, "cluster upgrade", u.cluster.Name), client.Clean(talos), u.versions.KubernetesVersion))
 }
 
 // change returns the merge patch for the spec. It is empty if the spec has the versions.
@@ -210,7 +213,7 @@ func (u *upgradeCommand) store(ctx context.Context, plan *v1alpha1.UpgradePlanSt
 		return err
 	}
 	if len(plan.Blockers) > 0 {
-		return terminal.NewError("the plan has problems that would stop the upgrade",
+		return client.NewError("the plan has problems that would stop the upgrade",
 			"Nothing was written. Solve the problems above, then run the command again.")
 	}
 	if u.dryRun {
@@ -233,13 +236,13 @@ func (u *upgradeCommand) store(ctx context.Context, plan *v1alpha1.UpgradePlanSt
 }
 
 // sameCluster returns an error if the cluster changed after it was shown.
-func sameCluster(ctx context.Context, t connection.Target, shown *v1alpha1.TalosCluster) error {
+func sameCluster(ctx context.Context, t client.Target, shown *v1alpha1.TalosCluster) error {
 	now, err := getCluster(ctx, t, shown.Name)
 	if err != nil {
 		return err
 	}
 	if now.UID != shown.UID || !equality.Semantic.DeepEqual(now.Spec, shown.Spec) {
-		return terminal.NewError(fmt.Sprintf("TalosCluster %s changed after it was shown; nothing was written", shown.Name),
+		return client.NewError(fmt.Sprintf("TalosCluster %s changed after it was shown; nothing was written", shown.Name),
 			"Run the command again to see the cluster as it is now.")
 	}
 	return nil
@@ -254,13 +257,13 @@ func (u *upgradeCommand) pause(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintf(u.Out, "Upgrades of %s are paused. A machine that already reboots finishes.\nTo continue: %s\n",
-		u.resourceName(), resumeCommand(u.Namespace, u.cluster.Name))
+		u.resourceName(), client.ResumeCommand(u.Namespace, u.cluster.Name))
 	return nil
 }
 
 func (u *upgradeCommand) resume(ctx context.Context) error {
 	paused := u.cluster.Spec.Upgrade.PauseBeforeNextMachine
-	failed := slices.ContainsFunc(UpgradesOf(u.cluster), Upgrade.Failed)
+	failed := slices.ContainsFunc(client.UpgradesOf(u.cluster), client.Upgrade.Failed)
 	stopped := u.cluster.Status.UnverifiedChange != nil && u.cluster.Status.Lock == nil
 	if !paused && !failed && !stopped {
 		fmt.Fprintf(u.Out, "Upgrades of %s are not paused, and none has failed. Nothing to do.\n", u.resourceName())
@@ -301,11 +304,11 @@ func (u *upgradeCommand) patch(ctx context.Context, operation string, spec map[s
 	_, err = u.Client.TalosV1alpha1().TalosClusters(u.Namespace).
 		Patch(ctx, u.cluster.Name, types.MergePatchType, body, metav1.PatchOptions{DryRun: dryRun})
 	if err != nil {
-		return request{
-			operation: operation, namespace: u.Namespace, cluster: u.cluster.Name, writes: len(dryRun) == 0,
-			permission: editRight("talosclusters"),
-			alsoNeeds:  "the verb approve on talosmachines/approval, as in the ClusterRole fieldplane-approver",
-		}.explain(err)
+		return client.MachineRequest{
+			Operation: operation, Namespace: u.Namespace, Cluster: u.cluster.Name, Writes: len(dryRun) == 0,
+			Permission: client.EditRight("talosclusters"),
+			AlsoNeeds:  "the verb approve on talosmachines/approval, as in the ClusterRole fieldplane-approver",
+		}.Explain(err)
 	}
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // printPlan prints what the upgrade would do now.
@@ -24,7 +24,7 @@ func (u *upgradeCommand) printPlan(plan *v1alpha1.UpgradePlanStatus, machines []
 		if machine := machineNamed(machines, name); machine != nil {
 			name = fullName(machine)
 		}
-		heading := fmt.Sprintf("%d. %s, %s, runs %s", i+1, name, planned.Role, terminal.OrUnknown(planned.TalosVersion))
+		heading := fmt.Sprintf("%d. %s, %s, runs %s", i+1, name, planned.Role, client.OrUnknown(planned.TalosVersion))
 		printList(u.Out, heading, describePlanned(planned)...)
 	}
 	if kubernetes := plan.Kubernetes; kubernetes != nil {
@@ -38,7 +38,7 @@ func (u *upgradeCommand) printPlan(plan *v1alpha1.UpgradePlanStatus, machines []
 	for _, warning := range plan.Warnings {
 		text := "No machine begins now: " + warning.Message + "."
 		if warning.Reason == v1alpha1.ReasonUpgradePaused {
-			text = withCommand(text, resumeCommand(u.Namespace, u.cluster.Name))
+			text = withCommand(text, client.ResumeCommand(u.Namespace, u.cluster.Name))
 		}
 		printParagraph(u.Out, text)
 	}
@@ -46,11 +46,11 @@ func (u *upgradeCommand) printPlan(plan *v1alpha1.UpgradePlanStatus, machines []
 
 // describePlanned returns the items about one machine of a plan.
 func describePlanned(planned *v1alpha1.PlannedMachine) []string {
-	items := []string{"image: " + terminal.OrUnknown(planned.Image)}
+	items := []string{"image: " + client.OrUnknown(planned.Image)}
 	for _, blocker := range planned.Blockers {
 		items = append(items, "needs consent: "+blocker.Message)
 	}
-	return append(items, warningsOf(&planned.Assessment)...)
+	return append(items, client.WarningsOf(&planned.Assessment)...)
 }
 
 // machineNamed returns the machine with a UUID, or nil.

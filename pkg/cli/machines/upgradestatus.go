@@ -12,75 +12,8 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
-
-// Upgrade describes the last upgrade of Talos or of Kubernetes.
-type Upgrade struct {
-	v1alpha1.UpgradeProgress
-
-	// Title is for example "Talos v1.13.9".
-	Title string
-	// Count is for example "3 of 8 machines done".
-	Count string
-	// Command lets an upgrade continue that is paused or has failed.
-	Command string
-}
-
-// Failed reports whether a step has failed.
-func (u Upgrade) Failed() bool { return u.Phase == v1alpha1.UpgradeFailed }
-
-// Describe returns the count, the current step and its message. machine is that of MachineName, and may be nil.
-func (u Upgrade) Describe(machine *v1alpha1.TalosMachine) string {
-	if u.Phase == v1alpha1.UpgradeComplete {
-		return ""
-	}
-	name := u.MachineName
-	if machine != nil {
-		name = shortName(machine)
-	}
-	step := u.Step
-	if step == string(u.Phase) {
-		step = ""
-	}
-	return strings.TrimSuffix(u.Count+". "+joinParts(name, step, u.Message), ". ")
-}
-
-// UpgradesOf returns the last upgrades of a cluster.
-func UpgradesOf(cluster *v1alpha1.TalosCluster) []Upgrade {
-	var upgrades []Upgrade
-	add := func(product, counted string, stored *v1alpha1.UpgradeProgress) {
-		if stored == nil {
-			return
-		}
-		upgrade := Upgrade{
-			UpgradeProgress: *stored,
-			Title:           product + " " + stored.Version,
-			Count:           fmt.Sprintf("%d of %d %s done", stored.Done, stored.Total, counted),
-		}
-		paused := stored.Blocker != nil && stored.Blocker.Reason == v1alpha1.ReasonUpgradePaused
-		if upgrade.Failed() || paused {
-			upgrade.Command = resumeCommand(cluster.Namespace, cluster.Name)
-		}
-		upgrades = append(upgrades, upgrade)
-	}
-	add("Talos", "machines", progressOfTalos(cluster))
-	add("Kubernetes", "steps", progressOfKubernetes(cluster))
-	return upgrades
-}
-
-func progressOfTalos(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
-	if cluster.Status.Upgrade == nil {
-		return nil
-	}
-	return cluster.Status.Upgrade.Talos
-}
-
-func progressOfKubernetes(cluster *v1alpha1.TalosCluster) *v1alpha1.UpgradeProgress {
-	if cluster.Status.Upgrade == nil {
-		return nil
-	}
-	return cluster.Status.Upgrade.Kubernetes
-}
 
 func unfinished(upgrade *v1alpha1.UpgradeProgress) bool {
 	return upgrade != nil && upgrade.Phase != v1alpha1.UpgradeComplete
@@ -89,11 +22,11 @@ func unfinished(upgrade *v1alpha1.UpgradeProgress) bool {
 // unfinishedVersions returns the versions in the spec that the cluster has not reached yet.
 func unfinishedVersions(cluster *v1alpha1.TalosCluster) v1alpha1.UpgradePlanSpec {
 	var versions v1alpha1.UpgradePlanSpec
-	talos := progressOfTalos(cluster)
+	talos := client.ProgressOfTalos(cluster)
 	if wanted := cluster.Spec.Upgrade.TalosVersion; talos == nil || unfinished(talos) || !sameVersion(talos.Version, wanted) {
 		versions.TalosVersion = wanted
 	}
-	kubernetes := progressOfKubernetes(cluster)
+	kubernetes := client.ProgressOfKubernetes(cluster)
 	if wanted := cluster.Spec.KubernetesVersion; unfinished(kubernetes) || (kubernetes != nil && !sameVersion(kubernetes.Version, wanted)) {
 		versions.KubernetesVersion = wanted
 	}
@@ -112,7 +45,7 @@ func (u *upgradeCommand) printState(ctx context.Context) (err error) {
 	}
 	machines, err := u.listMembers(ctx)
 	if err != nil {
-		return request{operation: "list machines", namespace: u.Namespace}.explain(err)
+		return client.MachineRequest{Operation: "list machines", Namespace: u.Namespace}.Explain(err)
 	}
 	return u.output.print(stateOfCluster(u.cluster, machines))
 }
@@ -123,28 +56,28 @@ func (u *upgradeCommand) status(ctx context.Context) error {
 	}
 	machines, err := u.listMembers(ctx)
 	if err != nil {
-		return request{operation: "list machines", namespace: u.Namespace}.explain(err)
+		return client.MachineRequest{Operation: "list machines", Namespace: u.Namespace}.Explain(err)
 	}
 	fmt.Fprintf(u.Out, "Upgrades of TalosCluster %s in namespace %s:\n", u.cluster.Name, u.Namespace)
-	upgrades := UpgradesOf(u.cluster)
+	upgrades := client.UpgradesOf(u.cluster)
 	if len(upgrades) == 0 {
 		printItems(u.Out, "none so far")
 	}
 	for _, upgrade := range upgrades {
 		machine := machineNamed(machines, upgrade.MachineName)
-		text := joinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
+		text := client.JoinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
 		if upgrade.Phase == v1alpha1.UpgradeComplete && upgrade.CompletedAt != nil {
 			text += ", " + terminal.Age(u.Clock.Now(), *upgrade.CompletedAt) + " ago"
 		}
 		printItems(u.Out, text)
 		// A failed operation has the command in its details.
-		hasDetails := machine != nil && OperationOf(machine).Failed()
+		hasDetails := machine != nil && client.OperationOf(machine).Failed()
 		if upgrade.Failed() && !hasDetails {
 			printCommand(u.Out, upgrade.Command)
 		}
 	}
 	if u.cluster.Spec.Upgrade.PauseBeforeNextMachine {
-		printParagraph(u.Out, withCommand("Upgrades are paused", resumeCommand(u.Namespace, u.cluster.Name)))
+		printParagraph(u.Out, withCommand("Upgrades are paused", client.ResumeCommand(u.Namespace, u.cluster.Name)))
 	}
 	u.printMachines(machines)
 	if !u.wait {
@@ -160,7 +93,7 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 		return
 	}
 	slices.SortStableFunc(machines, func(a, b v1alpha1.TalosMachine) int {
-		return cmp.Or(cmp.Compare(a.Spec.Role, b.Spec.Role), cmp.Compare(shortName(&a), shortName(&b)))
+		return cmp.Or(cmp.Compare(a.Spec.Role, b.Spec.Role), cmp.Compare(client.ShortName(&a), client.ShortName(&b)))
 	})
 	table := &terminal.Table{Header: []terminal.Column{
 		{Name: "MACHINE"}, {Name: "ROLE"}, {Name: "TALOS", MinWidth: 16}, {Name: "KUBERNETES", MinWidth: 16},
@@ -169,9 +102,9 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 	var detailed []*v1alpha1.TalosMachine
 	for i := range machines {
 		machine := &machines[i]
-		cells := terminal.Cells(shortName(machine), string(machine.Spec.Role),
+		cells := terminal.Cells(client.ShortName(machine), string(machine.Spec.Role),
 			machine.Status.TalosVersion, machine.Status.KubernetesVersion)
-		if operation := OperationOf(machine); operation != nil {
+		if operation := client.OperationOf(machine); operation != nil {
 			cells = append(cells, terminal.Cells(string(machine.Status.Operation.Type), string(operation.Step),
 				terminal.Since(u.Clock.Now(), operation.Since), operation.Summary)...)
 			if operation.Step != v1alpha1.StepWaiting || operation.AwaitsConsent || machine.Status.Operation.Consent != nil {
@@ -187,7 +120,7 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 	for _, machine := range detailed {
 		fmt.Fprintln(u.Out)
 		printOperation(u.Out, machine)
-		if command := OperationOf(machine).Command; command != "" {
+		if command := client.OperationOf(machine).Command; command != "" {
 			printCommand(u.Out, command)
 		}
 	}
@@ -195,7 +128,7 @@ func (u *upgradeCommand) printMachines(machines []v1alpha1.TalosMachine) {
 
 // printCommand prints the command that lets work continue.
 func printCommand(out io.Writer, command string) {
-	fmt.Fprintf(out, "To continue:\n  %s\n", terminal.Clean(command))
+	fmt.Fprintf(out, "To continue:\n  %s\n", client.Clean(command))
 }
 
 // finish waits until the cluster has the versions, or prints how to follow the upgrade.
@@ -203,14 +136,14 @@ func (u *upgradeCommand) finish(ctx context.Context, awaited v1alpha1.UpgradePla
 	if awaited == (v1alpha1.UpgradePlanSpec{}) {
 		return nil
 	}
-	status := pluginCommand(u.Namespace, "cluster status", u.cluster.Name)
+	status := client.PluginCommand(u.Namespace, "cluster status", u.cluster.Name)
 	if !u.wait {
 		fmt.Fprintf(u.Out, "Follow it with: %s --wait\n", status)
 		return nil
 	}
 	took, err := follower{
 		Environment: u.Environment, Target: u.Target, timeout: u.timeout,
-		request:    request{operation: "read the cluster", namespace: u.Namespace, cluster: u.cluster.Name},
+		request:    client.MachineRequest{Operation: "read the cluster", Namespace: u.Namespace, Cluster: u.cluster.Name},
 		unfinished: "the upgrade is not complete",
 		advice:     "It continues in the background. See what it waits for: " + status,
 	}.follow(ctx, func(ctx context.Context) (progress, error) {
@@ -228,21 +161,21 @@ func (u *upgradeCommand) finish(ctx context.Context, awaited v1alpha1.UpgradePla
 
 // progressOf returns the progress of the awaited upgrades.
 func (u *upgradeCommand) progressOf(ctx context.Context, cluster *v1alpha1.TalosCluster, awaited v1alpha1.UpgradePlanSpec) progress {
-	upgrades := UpgradesOf(cluster)
+	upgrades := client.UpgradesOf(cluster)
 	var texts []string
 	for _, target := range []struct{ product, version, spec string }{
 		{"Talos", awaited.TalosVersion, cluster.Spec.Upgrade.TalosVersion},
 		{"Kubernetes", awaited.KubernetesVersion, cluster.Spec.KubernetesVersion},
 	} {
 		title := target.product + " " + target.version
-		i := slices.IndexFunc(upgrades, func(upgrade Upgrade) bool {
+		i := slices.IndexFunc(upgrades, func(upgrade client.Upgrade) bool {
 			return strings.HasPrefix(upgrade.Title, target.product) && sameVersion(upgrade.Version, target.version)
 		})
 		switch {
 		case target.version == "":
 		case !sameVersion(target.spec, target.version):
-			return progress{failure: terminal.NewUnfinished(terminal.Clean("the spec of the cluster no longer has "+title),
-				"See the current upgrade: "+pluginCommand(u.Namespace, "cluster status", cluster.Name))}
+			return progress{failure: client.NewUnfinished(client.Clean("the spec of the cluster no longer has "+title),
+				"See the current upgrade: "+client.PluginCommand(u.Namespace, "cluster status", cluster.Name))}
 		// The status still shows the former upgrade.
 		case i < 0:
 			texts = append(texts, title+": waiting for the server")
@@ -258,20 +191,20 @@ func (u *upgradeCommand) progressOf(ctx context.Context, cluster *v1alpha1.Talos
 }
 
 // progressOfUpgrade returns the step of an unfinished upgrade with the command that helps, or its failure.
-func (u *upgradeCommand) progressOfUpgrade(ctx context.Context, upgrade Upgrade) progress {
+func (u *upgradeCommand) progressOfUpgrade(ctx context.Context, upgrade client.Upgrade) progress {
 	var machine *v1alpha1.TalosMachine
 	if upgrade.MachineName != "" {
 		// The machine only adds its name and a hint, so an error does not matter.
-		machine, _ = getMachine(ctx, u.Target, upgrade.MachineName)
+		machine, _ = client.GetMachine(ctx, u.Target, upgrade.MachineName)
 	}
-	if upgrade.Phase == v1alpha1.UpgradeWaiting && machine != nil && awaitsConsent(machine.Status.Operation) {
-		operation := OperationOf(machine)
+	if upgrade.Phase == v1alpha1.UpgradeWaiting && machine != nil && client.AwaitsConsent(machine.Status.Operation) {
+		operation := client.OperationOf(machine)
 		upgrade.Message = operation.Summary
 		upgrade.Command = operation.Command
 	}
-	text := joinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
+	text := client.JoinParts(upgrade.Title, string(upgrade.Phase), upgrade.Describe(machine))
 	if upgrade.Failed() {
-		return progress{failure: terminal.NewUnfinished(terminal.Clean(text), "Solve the problem, then run: "+upgrade.Command)}
+		return progress{failure: client.NewUnfinished(client.Clean(text), "Solve the problem, then run: "+upgrade.Command)}
 	}
 	return progress{text: withCommand(text, upgrade.Command)}
 }

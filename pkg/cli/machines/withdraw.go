@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const withdrawLong = `Withdraw the approval or the rejection of a machine. It then waits for approval, and the server
@@ -28,7 +29,7 @@ const withdrawExample = `  # Withdraw the approval before the configuration is s
 // withdrawCommand is one run of the command.
 type withdrawCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	machine string
 	yes     bool
@@ -42,7 +43,7 @@ func newWithdrawCommand(env connection.Environment) *cobra.Command {
 		completes: func(machine *v1alpha1.TalosMachine) bool {
 			return v1alpha1.IsApproved(machine) || machine.Spec.Rejected != nil
 		},
-		run: func(ctx context.Context, t connection.Target, machine string) error {
+		run: func(ctx context.Context, t client.Target, machine string) error {
 			return withdrawCommand{Environment: env, Target: t, machine: machine, yes: yes}.run(ctx)
 		},
 	})
@@ -51,7 +52,7 @@ func newWithdrawCommand(env connection.Environment) *cobra.Command {
 }
 
 func (w withdrawCommand) run(ctx context.Context) error {
-	shown, err := getMachine(ctx, w.Target, w.machine)
+	shown, err := client.GetMachine(ctx, w.Target, w.machine)
 	if err != nil {
 		return err
 	}
@@ -72,7 +73,7 @@ func (w withdrawCommand) run(ctx context.Context) error {
 	wanted := shown.DeepCopy()
 	wanted.Spec.Approved = ptr.To(false)
 	// The resourceVersion is that of the machine that was shown.
-	if _, err := updateApproval(ctx, w.Target, "withdraw the approval", wanted, metav1.UpdateOptions{}); err != nil {
+	if _, err := client.UpdateApproval(ctx, w.Target, "withdraw the approval", wanted, metav1.UpdateOptions{}); err != nil {
 		return err
 	}
 	fmt.Fprintf(w.Out, "%s is no longer approved\n", resourceName(w.machine))
@@ -82,7 +83,7 @@ func (w withdrawCommand) run(ctx context.Context) error {
 func (w withdrawCommand) withdrawRejection(ctx context.Context, shown *v1alpha1.TalosMachine) error {
 	wanted := shown.DeepCopy()
 	wanted.Spec.Rejected = nil
-	if _, err := updateApproval(ctx, w.Target, "withdraw the rejection", wanted, metav1.UpdateOptions{}); err != nil {
+	if _, err := client.UpdateApproval(ctx, w.Target, "withdraw the rejection", wanted, metav1.UpdateOptions{}); err != nil {
 		return err
 	}
 	fmt.Fprintf(w.Out, "\n%s is no longer rejected and waits for approval\n", resourceName(w.machine))
@@ -97,7 +98,7 @@ func printConsequences(out io.Writer, machine *v1alpha1.TalosMachine) {
 		fmt.Fprint(out, "\nThis stops configuration changes, a waiting reboot and the monitoring of the node.\n")
 		node := "It"
 		if machine.Status.NodeName != "" {
-			node = "Node " + terminal.Clean(machine.Status.NodeName)
+			node = "Node " + client.Clean(machine.Status.NodeName)
 		}
 		fmt.Fprintf(out,
 			"It does not stop the machine. %s keeps running in the cluster, with the cluster's secrets, until you drain and wipe it.\n",

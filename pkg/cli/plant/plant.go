@@ -19,11 +19,11 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/alarms"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/devices"
 	"github.com/fieldplane/fieldplane/pkg/cli/machines"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
@@ -36,7 +36,7 @@ type plant struct {
 	machines    []talos.TalosMachine
 	clusters    []talos.TalosCluster
 	// texts are those of the Unit that the user named.
-	texts units.Texts
+	texts client.Texts
 	// missing has the kinds that could not be read. notes explain why.
 	missing map[string]bool
 	notes   []string
@@ -61,7 +61,7 @@ type section struct {
 // read reads all kinds in parallel, or only the Unit that the user named and its alarms. It fails only if no kind can be read, because a
 // user may have rights on only some.
 func (c *statusCommand) read(ctx context.Context) (*plant, error) {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	plant := &plant{missing: map[string]bool{}, now: c.Clock.Now()}
 	ofPhysical := c.Client.PhysicalV1alpha1()
@@ -95,7 +95,7 @@ func (c *statusCommand) read(ctx context.Context) (*plant, error) {
 	if c.unit != "" {
 		plant.units = slices.DeleteFunc(plant.units, func(unit physical.Unit) bool { return unit.Name != c.unit })
 		if len(plant.units) == 0 {
-			return nil, terminal.NewError(fmt.Sprintf("%s: there is no Unit %s", c.scope(), c.unit), "List them with: kubectl get units -A")
+			return nil, client.NewError(fmt.Sprintf("%s: there is no Unit %s", c.scope(), c.unit), "List them with: kubectl get units -A")
 		}
 		if len(plant.units) == 1 {
 			plant.texts = units.ReadTexts(ctx, c.Target, &plant.units[0])
@@ -134,10 +134,10 @@ func (p *plant) noteMissing(reads []kindReader, errs []error) {
 			continue
 		case apierrors.IsForbidden(err):
 			forbidden = append(forbidden, resource)
-		case connection.NotServed(err):
+		case client.NotServed(err):
 			p.notes = append(p.notes, fmt.Sprintf("Not shown: %s. This cluster does not serve them.", resource))
 		default:
-			p.notes = append(p.notes, fmt.Sprintf("Not shown: %s. Cannot read them: %s", resource, terminal.Clean(err.Error())))
+			p.notes = append(p.notes, fmt.Sprintf("Not shown: %s. Cannot read them: %s", resource, client.Clean(err.Error())))
 		}
 		p.missing[resource] = true
 	}
@@ -148,12 +148,12 @@ func (p *plant) noteMissing(reads []kindReader, errs []error) {
 
 // explain returns the error for a plant that cannot be read.
 func (c *statusCommand) explain(err error) error {
-	failed := &terminal.Error{Cause: err, Problem: "cannot read the state of the plant: " + terminal.Clean(err.Error())}
+	failed := &client.Error{Cause: err, Problem: "cannot read the state of the plant: " + client.Clean(err.Error())}
 	switch {
-	case connection.NotServed(err):
+	case client.NotServed(err):
 		failed.Problem = "this cluster does not serve the API groups of fieldplane"
 		failed.Advice = "Check that fieldplane is installed and that you use the right cluster: kubectl get apiservice " +
-			connection.PhysicalAPIService
+			client.PhysicalAPIService
 	case apierrors.IsForbidden(err):
 		failed.Advice = "You need list on units, alarms, iomodules, controllers, talosmachines and talosclusters, " +
 			"as in the ClusterRole fieldplane-view."
@@ -162,8 +162,8 @@ func (c *statusCommand) explain(err error) error {
 		}
 	case apierrors.IsUnauthorized(err):
 		failed.Advice = "Check the credentials of your kubeconfig: kubectl auth whoami"
-	case connection.Unavailable(err):
-		failed.Advice = "Check that the fieldplane server runs: kubectl get apiservice " + connection.PhysicalAPIService
+	case client.Unavailable(err):
+		failed.Advice = "Check that the fieldplane server runs: kubectl get apiservice " + client.PhysicalAPIService
 	default:
 		failed.Advice = "Check that the cluster answers: kubectl version"
 	}
@@ -234,7 +234,7 @@ func (p *plant) sections() []section {
 	}
 	for i := range p.modules {
 		module := &p.modules[i]
-		if module.Status.State != physical.ModuleOnline || devices.OutOfService(module) != nil || devices.Exchanged(module) != nil {
+		if module.Status.State != physical.ModuleOnline || devices.OutOfService(module) != nil || client.Exchanged(module) != nil {
 			add(moduleSection, module, devices.ModuleRow(module, p.now))
 		}
 	}
@@ -343,7 +343,7 @@ func (p *plant) summary(where string) terminal.Line {
 	order := []string{}
 	tones := map[string]terminal.Tone{}
 	for _, row := range sections[unitSection].rows {
-		state := cmp.Or(terminal.Clean(row.Cells[0].Text), "without state")
+		state := cmp.Or(client.Clean(row.Cells[0].Text), "without state")
 		if states[state]++; states[state] == 1 {
 			order = append(order, state)
 		}
@@ -389,5 +389,5 @@ func (p *plant) summary(where string) terminal.Line {
 	count("talosclusters", "TalosCluster", "TalosClusters", len(p.clusters), map[string]int{"with a problem": unsettled},
 		[]string{"with a problem"},
 		map[string]terminal.Tone{"with a problem": terminal.Warning})
-	return terminal.Line{{Text: terminal.Clean(where + ": " + strings.Join(parts, "; ")), Tone: emphasis}}
+	return terminal.Line{{Text: client.Clean(where + ": " + strings.Join(parts, "; ")), Tone: emphasis}}
 }

@@ -34,6 +34,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 )
 
@@ -197,18 +198,9 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 	cmd := s.root(connection.Environment{
 		Terminal: terminal.Terminal{
 			IOStreams:   genericiooptions.IOStreams{In: strings.NewReader(s.Input), Out: out, ErrOut: errOut},
-			Clock:       s.Clock,
 			Interactive: func() bool { return !s.NoTerminal },
 			Draws:       func() bool { return s.Draws },
-			Pause: func(ctx context.Context, duration time.Duration) error {
-				s.Clock.SetTime(s.Clock.Now().Add(duration))
-				if len(s.Steps) > 0 {
-					s.Steps[0]()
-					s.Steps = s.Steps[1:]
-				}
-				return ctx.Err()
-			},
-			Display: func() terminal.Display { return s.Display },
+			Display:     func() terminal.Display { return s.Display },
 			Interruptible: func(ctx context.Context) (context.Context, context.CancelFunc) {
 				ctx, s.Interrupt = context.WithCancel(ctx)
 				if s.Interrupted {
@@ -216,9 +208,20 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 				}
 				return ctx, s.Interrupt
 			},
-			Ticks: func(time.Duration) (<-chan time.Time, func()) { return s.Ticks, func() {} },
+			Timers: client.Timers{
+				Clock: s.Clock,
+				Pause: func(ctx context.Context, duration time.Duration) error {
+					s.Clock.SetTime(s.Clock.Now().Add(duration))
+					if len(s.Steps) > 0 {
+						s.Steps[0]()
+						s.Steps = s.Steps[1:]
+					}
+					return ctx.Err()
+				},
+				Ticks: func(time.Duration) (<-chan time.Time, func()) { return s.Ticks, func() {} },
+			},
 		},
-		Connect:          func() (connection.Target, error) { return s.connect(cmp.Or(flags.Namespace(), s.Namespace)), nil },
+		Connect:          func() (client.Target, error) { return s.connect(cmp.Or(flags.Namespace(), s.Namespace)), nil },
 		GenerateSecrets:  s.GenerateSecrets,
 		ReadTalosCluster: func(context.Context, adoption.Source) ([]adoption.Machine, error) { return s.Running, nil },
 		NewID:            func() string { s.ids++; return fmt.Sprintf("id-%d", s.ids) },
@@ -229,11 +232,11 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 }
 
 // connect returns the fake server. It records the requests that the fake clientset does not know.
-func (s *Session) connect(namespace string) connection.Target {
-	return connection.Target{
+func (s *Session) connect(namespace string) client.Target {
+	return client.Target{
 		Client: s.Client, Secrets: s.Core.CoreV1(), ConfigMaps: s.Core.CoreV1(), Objects: s.Objects, Namespace: namespace,
 		ServiceAccounts: s.Core.CoreV1(), RoleBindings: s.Core.RbacV1(),
-		Live: connection.Live{
+		Live: client.Live{
 			Allowed: func(_ context.Context, right authorizationv1.ResourceAttributes) (bool, error) {
 				return s.Denied == nil || !s.Denied(right), nil
 			},

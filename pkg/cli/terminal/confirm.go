@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Question is a request for confirmation.
@@ -28,20 +30,21 @@ func (t Terminal) Confirm(q Question) error {
 	case "y", "yes":
 		return nil
 	default:
-		return NewError("nothing was "+q.Done+": the answer was not yes", "Answer yes to continue; nothing was written.")
+		return client.NewError("nothing was "+q.Done+": the answer was not yes", "Answer yes to continue; nothing was written.")
 	}
 }
 
 // Ask returns the line that the user types.
 func (t Terminal) Ask(q Question) (string, error) {
 	if !t.Interactive() {
-		return "", NewError("nothing was "+q.Done+": no terminal to confirm on",
+		return "", client.NewError("nothing was "+q.Done+": no terminal to confirm on",
 			"Read the text above, then run the command again with "+q.Flag+".")
 	}
 	fmt.Fprintf(t.Out, "\n%s: ", q.Text)
 	answer, err := readLine(t.In)
 	if err != nil && !errors.Is(err, io.EOF) {
-		return "", NewError("nothing was "+q.Done+": the answer cannot be read: "+err.Error(), "Run the command again, or add "+q.Flag+".")
+		return "", client.NewError("nothing was "+q.Done+": the answer cannot be read: "+err.Error(),
+			"Run the command again, or add "+q.Flag+".")
 	}
 	return strings.TrimSpace(answer), nil
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Exit codes of the plugin.
@@ -17,12 +19,12 @@ const (
 
 // ExitCode returns the exit code for an error; nil means ExitDone.
 func ExitCode(err error) int {
-	var failed *Error
+	var failed *client.Error
 	switch {
 	case err == nil:
 		return ExitDone
-	case errors.As(err, &failed) && failed.ExitCode != 0:
-		return failed.ExitCode
+	case errors.As(err, &failed) && failed.Unfinished:
+		return ExitUnfinished
 	default:
 		return ExitFailed
 	}

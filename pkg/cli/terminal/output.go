@@ -17,6 +17,7 @@ import (
 	"k8s.io/cli-runtime/pkg/printers"
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Output is the flag -o. It has no go-template: with text/template, the linker keeps every method of every type.
@@ -97,7 +98,7 @@ func (o *Output) Print(out io.Writer, value any) error {
 	}
 	var text strings.Builder
 	if err := o.printer.PrintObj(object, &text); err != nil {
-		return NewError("cannot print the result: "+FirstLine(err), "Look at its fields with -o json.")
+		return client.NewError("cannot print the result: "+client.FirstLine(err), "Look at its fields with -o json.")
 	}
 	printed := text.String()
 	// YAML has its own escapes.

@@ -1,6 +1,10 @@
 package terminal
 
-import "io"
+import (
+	"io"
+
+	"github.com/fieldplane/fieldplane/pkg/client"
+)
 
 // Column is a column of a table.
 type Column struct {
@@ -52,7 +56,7 @@ type Table struct {
 func (t *Table) Add(cells ...Span) {
 	row := make(Line, len(t.Header))
 	for i, cell := range cells {
-		row[i] = Span{Text: Clean(cell.Text), Tone: cell.Tone}
+		row[i] = Span{Text: client.Clean(cell.Text), Tone: cell.Tone}
 	}
 	t.Rows = append(t.Rows, row)
 }

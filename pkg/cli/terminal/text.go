@@ -1,35 +1,11 @@
 package terminal
 
 import (
-	"strings"
 	"time"
-	"unicode"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 )
-
-// Clean replaces control characters. Without this, a machine could use its product name to change what the approver reads.
-func Clean(text string) string {
-	return strings.Map(func(r rune) rune {
-		switch {
-		case r == ' ' || unicode.IsPrint(r):
-			return r
-		case unicode.IsSpace(r):
-			return ' '
-		default:
-			return '\uFFFD'
-		}
-	}, text)
-}
-
-// OrUnknown returns the clean text, or "unknown" for an empty one.
-func OrUnknown(text string) string {
-	if text == "" {
-		return "unknown"
-	}
-	return Clean(text)
-}
 
 func Age(now time.Time, then metav1.Time) string {
 	if then.IsZero() {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -47,7 +48,7 @@ const (
 // uninstallCommand is one run of the command.
 type uninstallCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	serverNamespace string
 	deleteData, yes bool
@@ -85,7 +86,7 @@ func (u uninstallCommand) run(ctx context.Context) error {
 	}
 	// After an interrupted run, the cluster may no longer know the namespace.
 	if namespace != "" && namespace != u.serverNamespace {
-		return terminal.NewError(fmt.Sprintf("the server is in namespace %s, not in %s", namespace, u.serverNamespace),
+		return client.NewError(fmt.Sprintf("the server is in namespace %s, not in %s", namespace, u.serverNamespace),
 			"Add --server-namespace="+namespace)
 	}
 	active, served, err := u.unitsNotAtRest(ctx)
@@ -100,7 +101,7 @@ func (u uninstallCommand) run(ctx context.Context) error {
 				". If the server is lost, bring the plant to a safe state, delete ConfigMap %s/%s and run the command again.",
 				u.serverNamespace, activeUnits)
 		}
-		return terminal.NewError("these Units are not at rest: "+names, advice)
+		return client.NewError("these Units are not at rest: "+names, advice)
 	}
 	question := terminal.Question{Text: "Remove fieldplane from this cluster?", Done: "removed", Flag: "--yes"}
 	if u.deleteData {
@@ -154,7 +155,7 @@ func (u uninstallCommand) unitsNotAtRest(ctx context.Context) (active []string, 
 		}
 		return active, true, nil
 	}
-	if !connection.NotServed(err) && !connection.Unavailable(err) {
+	if !client.NotServed(err) && !client.Unavailable(err) {
 		return nil, false, err
 	}
 	configMap, err := u.ConfigMaps.ConfigMaps(u.serverNamespace).Get(ctx, activeUnits, metav1.GetOptions{})
@@ -213,5 +214,5 @@ func explain(err error, exitCode int) error {
 	if apierrors.IsForbidden(err) {
 		advice = "You need the rights of a cluster administrator."
 	}
-	return &terminal.Error{Cause: err, Problem: terminal.Clean(err.Error()), Advice: advice, ExitCode: exitCode}
+	return &client.Error{Cause: err, Problem: client.Clean(err.Error()), Advice: advice, Unfinished: exitCode == terminal.ExitUnfinished}
 }

@@ -13,7 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/util/workqueue"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
@@ -171,7 +171,7 @@ func (u uninstallCommand) remove(ctx context.Context, s step) error {
 			return err
 		}
 		deleted = max(deleted, len(list.Items))
-		if err := u.Pause(ctx, connection.PollInterval); err != nil {
+		if err := u.Pause(ctx, client.PollInterval); err != nil {
 			return err
 		}
 	}

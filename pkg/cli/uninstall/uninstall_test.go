@@ -28,6 +28,7 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const own = "fieldplane-system"
@@ -123,7 +124,7 @@ func (c cluster) left(t *testing.T, objects []runtime.Object) []string {
 
 // apiService returns an APIService as the server creates it.
 func apiService() runtime.Object {
-	return object("apiregistration.k8s.io/v1", "APIService", "", connection.PhysicalAPIService, "app.kubernetes.io/part-of", "fieldplane")
+	return object("apiregistration.k8s.io/v1", "APIService", "", client.PhysicalAPIService, "app.kubernetes.io/part-of", "fieldplane")
 }
 
 // installed returns everything that an installation with one site has.

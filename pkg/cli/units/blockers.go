@@ -7,31 +7,20 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
-
-// NoRunToContinue reports whether the server refuses RESTART until the Unit is stopped and reset. The Unit may be nil.
-func NoRunToContinue(unit *v1alpha1.Unit) bool {
-	return unit != nil && slices.ContainsFunc(unit.Status.Blockers, func(blocker v1alpha1.UnitBlocker) bool {
-		return blocker.Reason == v1alpha1.ReasonNoRunToContinue
-	})
-}
-
-// UnlistedBlockers returns the number of blockers that the status of a Unit only counts.
-func UnlistedBlockers(unit *v1alpha1.Unit) int {
-	return max(0, int(unit.Status.BlockerCount)-len(unit.Status.Blockers))
-}
 
 // BlockerDetails returns a detail for each blocker of a Unit.
 func BlockerDetails(unit *v1alpha1.Unit) []Detail {
 	var all []Detail
 	add := func(text string) {
-		all = append(all, Detail{Name: "Blocker", Span: terminal.Span{Text: terminal.Clean(text), Tone: terminal.Warning}})
+		all = append(all, Detail{Name: "Blocker", Span: terminal.Span{Text: client.Clean(text), Tone: terminal.Warning}})
 	}
 	for _, blocker := range unit.Status.Blockers {
 		add(blocker.Message)
 	}
-	if unlisted := UnlistedBlockers(unit); unlisted > 0 {
+	if unlisted := client.UnlistedBlockers(unit); unlisted > 0 {
 		add(fmt.Sprintf("and %d more", unlisted))
 	}
 	return all
@@ -40,7 +29,7 @@ func BlockerDetails(unit *v1alpha1.Unit) []Detail {
 // warnOfOverride prints the blockers that --override ignores, and those that it does not. The Unit is nil if the user may not read it.
 func (c *unitCommand) warnOfOverride(unit *v1alpha1.Unit) {
 	warn := func(format string, args ...any) {
-		fmt.Fprintln(c.ErrOut, "WARNING: "+terminal.Clean(fmt.Sprintf(format, args...)))
+		fmt.Fprintln(c.ErrOut, "WARNING: "+client.Clean(fmt.Sprintf(format, args...)))
 	}
 	if c.command == v1alpha1.CommandReset {
 		warn("--override resets %s although its equipment may not be safe. Nothing stops it in Idle.", c.unit)
@@ -68,7 +57,7 @@ func (c *unitCommand) warnOfOverride(unit *v1alpha1.Unit) {
 	default:
 		list("--override does not ignore these blockers", false)
 		list("--override ignores these blockers", true)
-		if unlisted := UnlistedBlockers(unit); unlisted > 0 {
+		if unlisted := client.UnlistedBlockers(unit); unlisted > 0 {
 			warn("the Unit has %d more blockers.", unlisted)
 		}
 	}
@@ -85,5 +74,5 @@ func (c *unitCommand) printOverridden(record *v1alpha1.UnitCommandRecord) {
 		names = append(names, strings.TrimSpace(blocker.Object+" "+blocker.Reason))
 	}
 	list := shortlist.AndMore(strings.Join(names, ", "), int(record.BlockerCount)-len(names))
-	fmt.Fprintln(c.ErrOut, "WARNING: recorded as ignored: "+terminal.Clean(list))
+	fmt.Fprintln(c.ErrOut, "WARNING: recorded as ignored: "+client.Clean(list))
 }

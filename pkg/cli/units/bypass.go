@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const bypassLong = `Take one interlock of a Unit out of effect for a limited time, at most 7 days. Until then it does not hold the Unit and
@@ -35,7 +36,7 @@ const bypassExample = `  # Bypass an interlock for two hours
 // bypassCommand is one run of bypass.
 type bypassCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	unit, interlock, reason string
 	duration                time.Duration
@@ -58,7 +59,7 @@ func newBypassCommand(env connection.Environment) *cobra.Command {
 				return err
 			}
 			if len(args) != 2 {
-				return terminal.NewError("bypass takes a Unit and one interlock", "Write: kubectl fieldplane "+form)
+				return client.NewError("bypass takes a Unit and one interlock", "Write: kubectl fieldplane "+form)
 			}
 			command.interlock = args[1]
 			command.reason = strings.TrimSpace(command.reason)
@@ -85,26 +86,28 @@ func newBypassCommand(env connection.Environment) *cobra.Command {
 func (c *bypassCommand) checkFlags() error {
 	switch {
 	case c.end && (c.duration != 0 || c.reason != ""):
-		return terminal.NewError("--end cannot be used with --for or --reason", "Remove one of them.")
+		return client.NewError("--end cannot be used with --for or --reason", "Remove one of them.")
 	case c.end:
 		return nil
 	case c.duration < time.Second:
-		return terminal.NewError("a bypass needs --for with a time of at least 1s", "Add a time such as --for 2h, or use --end.")
+		return client.NewError("a bypass needs --for with a time of at least 1s", "Add a time such as --for 2h, or use --end.")
 	default:
 		return nil
 	}
 }
 
 func (c *bypassCommand) run(ctx context.Context) error {
-	unit, err := getUnit(ctx, c.Target, c.unit)
+	unit, err := client.GetUnit(ctx, c.Target, c.unit)
 	if err != nil {
-		return unitAttempt{operation: "read the Unit", namespace: c.Namespace, unit: c.unit, verb: "get", role: viewRole}.explain(err)
+		return client.UnitRequest{
+			Operation: "read the Unit", Namespace: c.Namespace, Unit: c.unit, Verb: "get", Role: client.ViewRole,
+		}.Explain(err)
 	}
 	now := c.Clock.Now()
-	interlocks := Interlocks(unit, now)
-	i := slices.IndexFunc(interlocks, func(interlock Interlock) bool { return interlock.Name == c.interlock })
+	interlocks := client.Interlocks(unit, now)
+	i := slices.IndexFunc(interlocks, func(interlock client.Interlock) bool { return interlock.Name == c.interlock })
 	if i < 0 {
-		return terminal.NewError(fmt.Sprintf("Unit %s has no interlock %q", c.unit, c.interlock),
+		return client.NewError(fmt.Sprintf("Unit %s has no interlock %q", c.unit, c.interlock),
 			fmt.Sprintf("List its interlocks with: kubectl fieldplane -n %s status %s", c.Namespace, c.unit))
 	}
 	var bypass *v1alpha1.InterlockBypass
@@ -116,9 +119,9 @@ func (c *bypassCommand) run(ctx context.Context) error {
 	if err := c.patch(ctx, bypass); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.Out, "%s: interlock %s %s\n", unitResource(c.unit), c.interlock, terminal.Clean(result))
+	fmt.Fprintf(c.Out, "%s: interlock %s %s\n", unitResource(c.unit), c.interlock, client.Clean(result))
 	if trip := interlocks[i].Trip; trip != nil {
-		fmt.Fprintln(c.ErrOut, "WARNING: the interlock is tripped: "+terminal.Clean(trip.Message))
+		fmt.Fprintln(c.ErrOut, "WARNING: the interlock is tripped: "+client.Clean(trip.Message))
 	}
 	return nil
 }
@@ -130,23 +133,23 @@ func (c *bypassCommand) patch(ctx context.Context, bypass *v1alpha1.InterlockByp
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	_, err = c.Client.PhysicalV1alpha1().Units(c.Namespace).Patch(ctx, c.unit, types.StrategicMergePatchType, patch, metav1.PatchOptions{})
 	switch {
 	case err == nil:
 		return nil
-	case connection.OutcomeUnknown(err):
-		return terminal.NewUnfinished("it is unknown whether the bypass was changed: "+terminal.Clean(err.Error()),
+	case client.OutcomeUnknown(err):
+		return client.NewUnfinished("it is unknown whether the bypass was changed: "+client.Clean(err.Error()),
 			fmt.Sprintf("Check it with: kubectl fieldplane -n %s status %s", c.Namespace, c.unit))
 	case apierrors.IsForbidden(err):
-		return &terminal.Error{
+		return &client.Error{
 			Cause:   err,
-			Problem: "the server refuses: " + terminal.Clean(err.Error()),
+			Problem: "the server refuses: " + client.Clean(err.Error()),
 			Advice:  "You need patch on units, and the verb override, as in fieldplane-unit-override.",
 		}
 	default:
-		return unitAttempt{operation: "change the bypass", namespace: c.Namespace, unit: c.unit}.explain(err)
+		return client.UnitRequest{Operation: "change the bypass", Namespace: c.Namespace, Unit: c.unit}.Explain(err)
 	}
 }
 
@@ -159,14 +162,14 @@ func (c *bypassCommand) complete(cmd *cobra.Command, args []string, toComplete s
 	if err != nil || len(args) > 1 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return c.Complete(cmd, func(ctx context.Context, t connection.Target) (out []cobra.Completion, err error) {
-		unit, err := getUnit(ctx, t, name)
+	return c.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
+		unit, err := client.GetUnit(ctx, t, name)
 		if err != nil {
 			return nil, err
 		}
 		for _, interlock := range unit.Spec.Interlocks {
 			if strings.HasPrefix(interlock.Name, toComplete) && (!c.end || interlock.Bypass != nil) {
-				out = append(out, cobra.CompletionWithDesc(interlock.Name, terminal.Clean(interlock.Describe())))
+				out = append(out, cobra.CompletionWithDesc(interlock.Name, client.Clean(interlock.Describe())))
 			}
 		}
 		return out, nil

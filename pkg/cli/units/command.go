@@ -11,24 +11,13 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
-)
-
-const (
-	// commandTimeout is the longest time to wait for an answer, and then for the new state.
-	commandTimeout = 30 * time.Second
-	// sendAgainFor limits retries of commands that start equipment. A later start would surprise.
-	sendAgainFor = 10 * time.Second
-	// postTimeout is the timeout of one attempt. The server answers within about 3 seconds.
-	postTimeout = 5 * time.Second
-	// followEvery is the shortest time between two reads of the Unit.
-	followEvery = 250 * time.Millisecond
 )
 
 // unitVerb describes a command to a Unit.
@@ -129,7 +118,7 @@ same id again, and the server executes the command only once.`
 // unitCommand is one run of a command to a Unit.
 type unitCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 	unitVerb
 	selection
 
@@ -150,7 +139,7 @@ type unitCommand struct {
 	// timeoutGiven is true if the user has set timeout. Otherwise the waits of the sequence and safeWithin are added.
 	timeoutGiven bool
 	// texts is nil until they are read.
-	texts Texts
+	texts client.Texts
 	// printed is the last step that was printed.
 	printed v1alpha1.SequenceStatus
 	// completes is true when completeWhen has ended the run that the command has started.
@@ -165,7 +154,7 @@ type unitCommand struct {
 func newUnitCommands(env connection.Environment) []*cobra.Command {
 	var commands []*cobra.Command
 	for _, verb := range unitVerbs() {
-		command := &unitCommand{Environment: env, unitVerb: verb, readEvery: followEvery}
+		command := &unitCommand{Environment: env, unitVerb: verb, readEvery: client.FollowEvery}
 		cmd := &cobra.Command{
 			Use:               verb.name() + " UNIT",
 			Short:             verb.short,
@@ -196,7 +185,8 @@ func (c *unitCommand) complete(cmd *cobra.Command, args []string, toComplete str
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	return CompleteUnits(c.Environment, cmd, toComplete, func(unit *v1alpha1.Unit) bool {
-		return !slices.Contains(args, unit.Name) && slices.Contains(Allowed(unit.Status.State, unit), isa88.Command(c.command))
+		allowed := client.AllowedCommands(unit.Status.State, unit)
+		return !slices.Contains(args, unit.Name) && slices.Contains(allowed, isa88.Command(c.command))
 	})
 }
 
@@ -216,7 +206,7 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 	}
 	cmd.Flags().StringVar(&c.id, "id", "", "Id of the command. The server executes an id only once. The default is a new id")
 	cmd.Flags().BoolVar(&c.noWait, "no-wait", false, "Do not wait until the Unit reaches the new state")
-	cmd.Flags().DurationVar(&c.timeout, "timeout", commandTimeout,
+	cmd.Flags().DurationVar(&c.timeout, "timeout", client.CommandTimeout,
 		"Longest time to wait for an answer, and then for the new state. The default grows by the sequence and safeWithin")
 	c.output.AddFlag(cmd, "name")
 	connection.CompleteFlag(cmd, "reason")
@@ -227,7 +217,7 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 func (c *unitCommand) start(ctx context.Context) error {
 	c.reason = strings.TrimSpace(c.reason)
 	if c.timeout <= 0 {
-		return terminal.NewError(fmt.Sprintf("--timeout %s is not a valid time", c.timeout), "Use a time such as 30s, or --no-wait.")
+		return client.NewError(fmt.Sprintf("--timeout %s is not a valid time", c.timeout), "Use a time such as 30s, or --no-wait.")
 	}
 	c.messages = c.Out
 	if c.output.Format != "" {
@@ -283,7 +273,7 @@ func (c *unitCommand) printOutput(result any, names ...string) error {
 	switch {
 	case c.output.Structured():
 		if err := c.output.Print(c.Out, result); err != nil {
-			return terminal.NewUnfinished(terminal.FirstLine(err), string(c.command)+" was sent. The lines above have its result.")
+			return client.NewUnfinished(client.FirstLine(err), string(c.command)+" was sent. The lines above have its result.")
 		}
 	case c.output.Format == "name":
 		for _, name := range names {
@@ -293,166 +283,31 @@ func (c *unitCommand) printOutput(result any, names ...string) error {
 	return nil
 }
 
-func (c *unitCommand) attempt() unitAttempt {
-	role := unitOperatorRole
-	if c.command.Stops() {
-		role = unitStopRole
-	}
-	return unitAttempt{
-		operation: "send " + string(c.command), namespace: c.Namespace, unit: c.unit, verb: "create", subresource: "command",
-		role: role, start: !c.command.Stops(), override: c.override,
-	}
-}
-
-// send posts the command until the server answers.
+// send sends the command, and reports each new problem until the server answers.
 func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
-	started := c.Clock.Now()
-	retryPeriod := c.timeout
-	if !c.command.Stops() {
-		retryPeriod = min(retryPeriod, sendAgainFor)
-	}
-	lastProblem := ""
-	mayBeStored := false
 	defer c.progress.End()
-	for {
+	showProgress := func() {
 		// A user at a terminal sees at once that something happens.
 		if c.Draws() {
 			c.progress.Show(0, 0, "sending "+string(c.command))
 		}
-		response, err := c.post(ctx, c.Clock.Now().Sub(started) < retryPeriod)
-		switch {
-		case err == nil && response != nil:
-			return response, nil
-		case mayBeStored && (apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err)):
-			return nil, c.unknownOutcome("an answer was lost, and the server refuses the next attempt", err)
-		case err != nil && !connection.Retriable(err):
-			return nil, c.attempt().explain(err)
-		}
-		mayBeStored = mayBeStored || connection.OutcomeUnknown(err)
-		switch elapsed := c.Clock.Now().Sub(started); {
-		case ctx.Err() != nil:
-			return nil, c.unknownOutcome("interrupted", err)
-		case elapsed >= c.timeout && err == nil:
-			return nil, c.unknownOutcome(
-				fmt.Sprintf("the Unit has no record of it after %s, so it probably never reached the server", c.timeout), nil)
-		case elapsed >= c.timeout:
-			return nil, c.unknownOutcome(fmt.Sprintf("no answer within %s", c.timeout), err)
-		}
+	}
+	showProgress()
+	command := client.Command{
+		Timers: c.Timers, Target: c.Target, Unit: c.unit, Timeout: c.timeout,
+		Spec: v1alpha1.UnitCommandSpec{ID: c.id, Command: c.command, Reason: c.reason, Override: c.override, RunID: c.runID},
+	}
+	lastProblem := ""
+	return command.Send(ctx, func(err error) {
 		if err != nil && err.Error() != lastProblem {
 			lastProblem = err.Error()
 			c.progress.End()
 			fmt.Fprintf(c.ErrOut,
-				"No answer yet (%s). Trying again with the same id, so the command is executed only once.\n", terminal.Clean(lastProblem))
+				"No answer yet (%s). Trying again with the same id, so the command is executed only once.\n", client.Clean(lastProblem))
 			if c.command.Stops() {
 				fmt.Fprintln(c.ErrOut, StopLocally)
 			}
 		}
-		// The loop checks the context.
-		_ = c.Pause(ctx, connection.PollInterval)
-	}
-}
-
-// post sends the command. If it is too late to send it, post returns the record of an earlier attempt, or nil.
-func (c *unitCommand) post(ctx context.Context, send bool) (*v1alpha1.UnitCommand, error) {
-	if !send {
-		unit, err := getUnit(ctx, c.Target, c.unit)
-		if err != nil {
-			return nil, err
-		}
-		if record := findRecord(unit, c.id); record != nil {
-			return c.responseFrom(record, unit), nil
-		}
-		return nil, nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, postTimeout)
-	defer cancel()
-	response, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).Command(ctx, c.unit, c.request(), metav1.CreateOptions{})
-	if err != nil {
-		return nil, err
-	}
-	return response, nil
-}
-
-func (c *unitCommand) request() *v1alpha1.UnitCommand {
-	return &v1alpha1.UnitCommand{
-		ObjectMeta: metav1.ObjectMeta{Name: c.unit, Namespace: c.Namespace},
-		Spec:       v1alpha1.UnitCommandSpec{ID: c.id, Command: c.command, Reason: c.reason, Override: c.override, RunID: c.runID},
-	}
-}
-
-// responseFrom returns the server's response, built from the stored record.
-func (c *unitCommand) responseFrom(record *v1alpha1.UnitCommandRecord, unit *v1alpha1.Unit) *v1alpha1.UnitCommand {
-	response := c.request()
-	response.Status = v1alpha1.UnitCommandStatus{Record: record, State: unit.Status.State, RunID: runID(unit)}
-	return response
-}
-
-func (c *unitCommand) unknownOutcome(cause string, err error) error {
-	if err != nil {
-		cause += ": " + terminal.Clean(err.Error())
-	}
-	return terminal.NewUnfinished(fmt.Sprintf("it is unknown whether %s was executed: %s", c.command, cause),
-		fmt.Sprintf("Check: kubectl -n %s get unit %s -o yaml. To try again without executing it twice, add --id %s",
-			c.Namespace, c.unit, c.id))
-}
-
-// runID returns the id of a Unit's run, or "".
-func runID(unit *v1alpha1.Unit) string {
-	if unit.Status.Run == nil {
-		return ""
-	}
-	return unit.Status.Run.ID
-}
-
-// findRecord returns the record of a command, or nil.
-func findRecord(unit *v1alpha1.Unit, id string) *v1alpha1.UnitCommandRecord {
-	if last := unit.Status.LastCommand; last != nil && last.ID == id {
-		return last
-	}
-	for i := range unit.Status.RecentCommands {
-		if unit.Status.RecentCommands[i].ID == id {
-			return &unit.Status.RecentCommands[i]
-		}
-	}
-	return nil
-}
-
-// Send sends a command to a Unit as the commands of the plugin do. It returns an error unless the server has executed the command.
-// It does not wait for the new state.
-func Send(ctx context.Context, env connection.Environment, t connection.Target, unit string, spec v1alpha1.UnitCommandSpec) error {
-	env.Terminal = env.Silent()
-	c := &unitCommand{
-		Environment: env, Target: t, unitVerb: unitVerb{command: spec.Command}, progress: env.NewProgress(),
-		unit: unit, reason: spec.Reason, override: spec.Override, runID: spec.RunID, id: env.NewID(), timeout: commandTimeout,
-	}
-	for _, verb := range unitVerbs() {
-		if verb.command == spec.Command {
-			c.unitVerb = verb
-		}
-	}
-	response, err := c.send(ctx)
-	if err != nil {
-		return err
-	}
-	// A start waits for its permissive. A user whose HOLD is late must know that at once.
-	for started := c.Clock.Now(); isAccepted(response) && !c.command.Stops() && c.Clock.Since(started) < c.timeout; {
-		if c.Pause(ctx, followEvery) != nil {
-			break
-		}
-		if stored, err := c.post(ctx, false); err == nil && stored != nil {
-			response = stored
-		}
-	}
-	switch record := response.Status.Record; {
-	case record == nil || isAccepted(response):
-		return terminal.NewUnfinished(fmt.Sprintf("the server has stored %s, but has not executed it", c.command), c.unitAdvice())
-	case record.Outcome != v1alpha1.CommandDone:
-		return c.refusedLater(record, response.Status.State, nil)
-	default:
-		return nil
-	}
-}
-
-func isAccepted(response *v1alpha1.UnitCommand) bool {
-	return response.Status.Record != nil && response.Status.Record.Outcome == v1alpha1.CommandAccepted
+		showProgress()
+	})
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Detail is a named fact about a Unit.
@@ -17,7 +18,7 @@ type Detail struct {
 func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 	var all []Detail
 	add := func(name, text string, tone terminal.Tone) {
-		all = append(all, Detail{Name: terminal.Clean(name), Span: terminal.Span{Text: terminal.Clean(text), Tone: tone}})
+		all = append(all, Detail{Name: client.Clean(name), Span: terminal.Span{Text: client.Clean(text), Tone: tone}})
 	}
 	if unit.Spec.Description != "" {
 		add("Description", unit.Spec.Description, terminal.Plain)
@@ -28,28 +29,28 @@ func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
 	if cause := firstCause(unit); cause != "" {
 		add("First cause", cause, terminal.Plain)
 	}
-	if safe := SafeState(unit); safe != nil {
+	if safe := client.SafeState(unit); safe != nil {
 		tone := terminal.Plain
-		if Unsafe(unit) != nil {
+		if client.Unsafe(unit) != nil {
 			tone = terminal.Alarm
 		}
 		add("Safe state", describeSafeState(safe), tone)
 	}
-	if running := RunningSequence(unit); running != nil {
+	if running := client.RunningSequence(unit); running != nil {
 		add("Sequence", running.Describe(), terminal.Plain)
 	}
 	if failed := FailedSequence(unit); failed != nil {
 		add("Sequence", failed.Describe(), terminal.Alarm)
 	}
-	if unresolved := UnresolvedReferences(unit); unresolved != nil {
+	if unresolved := client.UnresolvedReferences(unit); unresolved != nil {
 		add("References", unresolved.Message, terminal.Warning)
 	}
-	for _, interlock := range Interlocks(unit, now) {
+	for _, interlock := range client.Interlocks(unit, now) {
 		tone := terminal.Plain
 		if interlock.Urgent() {
 			tone = terminal.Alarm
 		}
-		add("Interlock "+interlock.Name, interlock.describe(now), tone)
+		add("Interlock "+interlock.Name, describeInterlock(interlock, now), tone)
 		if interlock.Bypass != nil {
 			add("Bypass of "+interlock.Name, describeBypass(interlock.Bypass, now), terminal.Warning)
 		}

@@ -4,16 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -29,7 +26,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 		record := response.Status.Record
 		state := response.Status.State
 		if record == nil {
-			return terminal.NewUnfinished("the server returned no result for the command", c.unitAdvice())
+			return client.NewUnfinished("the server returned no result for the command", c.unitAdvice())
 		}
 		if !done {
 			switch record.Outcome {
@@ -52,7 +49,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				}
 				c.progress.Show(0, 0, fmt.Sprintf("%s accepted; waiting for its execution", c.command))
 			default:
-				return c.refusedLater(record, state, unit)
+				return client.NotExecuted(c.command, record, state, unit)
 			}
 		}
 		if done {
@@ -82,24 +79,24 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 			c.progress.End()
 			return c.interrupted(done, state, toward)
 		}
-		looked, err := getUnit(ctx, c.Target, c.unit)
+		looked, err := client.GetUnit(ctx, c.Target, c.unit)
 		switch {
 		case err == nil:
 			unit = looked
-			if record := findRecord(unit, c.id); record != nil {
+			if record := client.FindRecord(unit, c.id); record != nil {
 				response.Status.Record = record
 			}
 			response.Status.State = unit.Status.State
-			response.Status.RunID = runID(unit)
-		case c.endsSafe() && !connection.Retriable(err):
+			response.Status.RunID = client.RunID(unit)
+		case c.endsSafe() && !client.Retriable(err):
 			return c.unconfirmed(err)
 		case apierrors.IsForbidden(err):
 			fmt.Fprintf(c.ErrOut, "Not waiting for the new state: you may not read Units.\n")
 			return nil
-		case !connection.Retriable(err) && ctx.Err() == nil:
-			return unitAttempt{
-				operation: "follow the command", namespace: c.Namespace, unit: c.unit, verb: "get", role: viewRole,
-			}.explain(err)
+		case !client.Retriable(err) && ctx.Err() == nil:
+			return client.UnitRequest{
+				Operation: "follow the command", Namespace: c.Namespace, Unit: c.unit, Verb: "get", Role: client.ViewRole,
+			}.Explain(err)
 		default:
 			c.progress.Show(0, 0, "no answer from the server; trying again")
 		}
@@ -122,54 +119,26 @@ func destination(command v1alpha1.UnitCommandName) v1alpha1.UnitState {
 }
 
 func (c *unitCommand) printDone(record *v1alpha1.UnitCommandRecord, state v1alpha1.UnitState) {
-	line := fmt.Sprintf("%s: %s executed, state %s", unitResource(c.unit), c.command, terminal.OrUnknown(string(state)))
+	line := fmt.Sprintf("%s: %s executed, state %s", unitResource(c.unit), c.command, client.OrUnknown(string(state)))
 	if record.Message != "" {
-		line += " (" + terminal.Clean(record.Message) + ")"
+		line += " (" + client.Clean(record.Message) + ")"
 	}
 	fmt.Fprintln(c.messages, line)
 	for _, warning := range record.Warnings {
-		fmt.Fprintln(c.ErrOut, "WARNING: "+terminal.Clean(warning.Message))
+		fmt.Fprintln(c.ErrOut, "WARNING: "+client.Clean(warning.Message))
 	}
 }
 
 // printRun prints the id of the run that START has begun.
 func (c *unitCommand) printRun(id string) {
 	if c.command == v1alpha1.CommandStart && id != "" {
-		fmt.Fprintf(c.messages, "%s: run %s has begun\n", unitResource(c.unit), terminal.Clean(id))
+		fmt.Fprintf(c.messages, "%s: run %s has begun\n", unitResource(c.unit), client.Clean(id))
 	}
 }
 
 func stateAllows(state v1alpha1.UnitState, command v1alpha1.UnitCommandName) bool {
 	_, allowed := isa88.Next(isa88.State(state), isa88.Command(command))
 	return allowed
-}
-
-// refusedLater returns the error for a command that was accepted and then not executed.
-func (c *unitCommand) refusedLater(record *v1alpha1.UnitCommandRecord, state v1alpha1.UnitState, unit *v1alpha1.Unit) error {
-	problem := fmt.Sprintf("%s was not executed: %s",
-		c.command, terminal.OrUnknown(strings.TrimSpace(string(record.Outcome)+": "+record.Message)))
-	if record.Message == "" {
-		problem = fmt.Sprintf("%s was not executed: %s", c.command, terminal.OrUnknown(string(record.Outcome)))
-	}
-	return terminal.NewError(problem, fmt.Sprintf("The Unit is %s. %s", terminal.OrUnknown(string(state)), allowedCommands(state, unit)))
-}
-
-// Allowed returns the commands that a Unit allows in a state. The Unit may be nil.
-func Allowed(state v1alpha1.UnitState, unit *v1alpha1.Unit) []isa88.Command {
-	refused := func(command isa88.Command) bool { return command == isa88.Restart && NoRunToContinue(unit) }
-	return slices.DeleteFunc(isa88.Allowed(isa88.State(state)), refused)
-}
-
-// allowedCommands lists the commands that a state allows.
-func allowedCommands(state v1alpha1.UnitState, unit *v1alpha1.Unit) string {
-	var names []string
-	for _, command := range Allowed(state, unit) {
-		names = append(names, string(command))
-	}
-	if len(names) == 0 {
-		return "No command is allowed now."
-	}
-	return "Allowed now: " + strings.Join(names, ", ") + "."
 }
 
 // arrived reports whether the Unit has the new state, or returns why it cannot reach it.
@@ -184,17 +153,17 @@ func (c *unitCommand) arrived(ctx context.Context, state, toward v1alpha1.UnitSt
 	}
 	if unit == nil {
 		// Without the Unit, the error only lacks the cause.
-		if read, err := getUnit(ctx, c.Target, c.unit); err == nil {
+		if read, err := client.GetUnit(ctx, c.Target, c.unit); err == nil {
 			unit = read
 		}
 	}
-	missed := &terminal.Error{
-		Problem: fmt.Sprintf("the Unit did not reach %s: it is %s%s", toward, terminal.OrUnknown(string(state)), c.divertedBy(unit)),
-		Advice:  allowedCommands(state, unit) + " " + c.unitAdvice(),
+	missed := &client.Error{
+		Problem: fmt.Sprintf("the Unit did not reach %s: it is %s%s", toward, client.OrUnknown(string(state)), c.divertedBy(unit)),
+		Advice:  client.DescribeAllowed(state, unit) + " " + c.unitAdvice(),
 	}
 	if c.hasSteps(unit) || c.endsSafe() {
 		// Steps, hold values or the run may have moved equipment.
-		missed.ExitCode = terminal.ExitUnfinished
+		missed.Unfinished = true
 	}
 	return false, missed
 }
@@ -214,13 +183,13 @@ func (c *unitCommand) divertedBy(unit *v1alpha1.Unit) string {
 	held := isa88.HoldOf(isa88.State(unit.Status.State)) == isa88.Held && hold != nil
 	switch {
 	case held && hold.Cause() == v1alpha1.HoldCauseSequence:
-		return ", because the " + terminal.Clean(cmp.Or(firstCause(unit), "sequence failed"))
+		return ", because the " + client.Clean(cmp.Or(firstCause(unit), "sequence failed"))
 	case held && hold.Cause() == v1alpha1.HoldCauseInterlock:
-		return ", held by " + terminal.Clean(cmp.Or(firstCause(unit), "an interlock"))
+		return ", held by " + client.Clean(cmp.Or(firstCause(unit), "an interlock"))
 	case held:
 		return ", held by " + heldBy(unit, shownModules)
 	case last != nil && last.ID != c.id:
-		return fmt.Sprintf(", by %s of %s", terminal.Clean(string(last.Command)), terminal.OrUnknown(last.Actor))
+		return fmt.Sprintf(", by %s of %s", client.Clean(string(last.Command)), client.OrUnknown(last.Actor))
 	default:
 		return ""
 	}
@@ -228,7 +197,7 @@ func (c *unitCommand) divertedBy(unit *v1alpha1.Unit) string {
 
 // waitingFor describes what a transient state waits for.
 func (c *unitCommand) waitingFor(unit *v1alpha1.Unit, state, toward v1alpha1.UnitState) string {
-	line := fmt.Sprintf("%s; waiting for %s", terminal.OrUnknown(string(state)), toward)
+	line := fmt.Sprintf("%s; waiting for %s", client.OrUnknown(string(state)), toward)
 	if reason := explainTransient(unit); reason != "" {
 		line += ": " + reason
 	}
@@ -246,13 +215,13 @@ func explainTransient(unit *v1alpha1.Unit) string {
 		{v1alpha1.ConditionRuntimeReady, metav1.ConditionFalse},
 		{v1alpha1.ConditionRuntimeReady, metav1.ConditionUnknown},
 	} {
-		if found := findCondition(unit, check.kind, check.status); found != nil {
-			return terminal.Clean(strings.TrimSpace(found.Reason + " " + found.Message))
+		if found := client.FindCondition(unit, check.kind, check.status); found != nil {
+			return client.Clean(strings.TrimSpace(found.Reason + " " + found.Message))
 		}
 	}
-	pending := findCondition(unit, v1alpha1.ConditionSafeState, metav1.ConditionUnknown)
-	if pending != nil && RunningSequence(unit) == nil {
-		return terminal.Clean(pending.Message)
+	pending := client.FindCondition(unit, v1alpha1.ConditionSafeState, metav1.ConditionUnknown)
+	if pending != nil && client.RunningSequence(unit) == nil {
+		return client.Clean(pending.Message)
 	}
 	return ""
 }
@@ -260,44 +229,33 @@ func explainTransient(unit *v1alpha1.Unit) string {
 func (c *unitCommand) timedOut(unit *v1alpha1.Unit, done bool, toward v1alpha1.UnitState) error {
 	limit := c.waitLimit(unit)
 	if !done {
-		return terminal.NewUnfinished(fmt.Sprintf("%s was accepted but not executed within %s", c.command, limit), c.unitAdvice())
+		return client.NewUnfinished(fmt.Sprintf("%s was accepted but not executed within %s", c.command, limit), c.unitAdvice())
 	}
 	problem := fmt.Sprintf("%s was executed, but the Unit is not %s after %s", c.command, toward, limit)
 	if unit != nil {
 		problem = fmt.Sprintf("%s was executed, but the Unit is still %s after %s",
-			c.command, terminal.OrUnknown(string(unit.Status.State)), limit)
+			c.command, client.OrUnknown(string(unit.Status.State)), limit)
 		if cause := explainTransient(unit); cause != "" {
 			problem += ": " + cause
-		} else if running := RunningSequence(unit); running != nil {
-			problem += ": " + terminal.Clean(running.Describe())
+		} else if running := client.RunningSequence(unit); running != nil {
+			problem += ": " + client.Clean(running.Describe())
 		}
 	}
-	return terminal.NewUnfinished(problem, "The command stays valid. "+c.unitAdvice())
+	return client.NewUnfinished(problem, "The command stays valid. "+c.unitAdvice())
 }
 
 func (c *unitCommand) interrupted(done bool, state, toward v1alpha1.UnitState) error {
 	if !done {
-		return terminal.NewUnfinished(fmt.Sprintf("interrupted: %s was accepted but not executed yet", c.command),
+		return client.NewUnfinished(fmt.Sprintf("interrupted: %s was accepted but not executed yet", c.command),
 			"The command stays valid. "+c.unitAdvice())
 	}
-	return terminal.NewUnfinished(fmt.Sprintf("interrupted: %s was executed, and the Unit was %s on its way to %s",
-		c.command, terminal.OrUnknown(string(state)), toward),
+	return client.NewUnfinished(fmt.Sprintf("interrupted: %s was executed, and the Unit was %s on its way to %s",
+		c.command, client.OrUnknown(string(state)), toward),
 		"The Unit continues by itself. "+c.unitAdvice())
 }
 
 func (c *unitCommand) unitAdvice() string {
 	return fmt.Sprintf("Follow it with: kubectl -n %s get unit %s --watch", c.Namespace, c.unit)
-}
-
-// findCondition returns a condition with this status, or nil. The Unit may be nil.
-func findCondition(unit *v1alpha1.Unit, kind string, status metav1.ConditionStatus) *metav1.Condition {
-	if unit == nil {
-		return nil
-	}
-	if found := meta.FindStatusCondition(unit.Status.Conditions, kind); found != nil && found.Status == status {
-		return found
-	}
-	return nil
 }
 
 // shownModules is the number of modules that a line names.
@@ -321,5 +279,5 @@ func heldBy(unit *v1alpha1.Unit, maxNamed int) string {
 	if modules := hold.Modules(); len(modules) > 0 {
 		line += joined + shortlist.Join(modules, maxNamed)
 	}
-	return terminal.Clean(line)
+	return client.Clean(line)
 }

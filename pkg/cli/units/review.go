@@ -11,24 +11,25 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // show prints the Unit before a command starts equipment, and returns it. It returns nil if the user may not read Units: the command does
 // not need that right.
 func (c *unitCommand) show(ctx context.Context) (*v1alpha1.Unit, error) {
-	unit, err := getUnit(ctx, c.Target, c.unit)
+	unit, err := client.GetUnit(ctx, c.Target, c.unit)
 	switch {
 	case apierrors.IsForbidden(err):
 		fmt.Fprintf(c.ErrOut, "The state of %s is not shown: you may not read Units.\n", c.unit)
 		return nil, nil
 	case err != nil:
-		return nil, unitAttempt{
-			operation: "read the Unit, so " + string(c.command) + " was not sent",
-			namespace: c.Namespace,
-			unit:      c.unit,
-			verb:      "get",
-			role:      viewRole,
-		}.explain(err)
+		return nil, client.UnitRequest{
+			Operation: "read the Unit, so " + string(c.command) + " was not sent",
+			Namespace: c.Namespace,
+			Unit:      c.unit,
+			Verb:      "get",
+			Role:      client.ViewRole,
+		}.Explain(err)
 	}
 	now := c.Clock.Now()
 	status := &unit.Status
@@ -36,7 +37,7 @@ func (c *unitCommand) show(ctx context.Context) (*v1alpha1.Unit, error) {
 	line := func(name, value string) { table.Add(terminal.Cells(name+":", value)...) }
 	line("Unit", unit.Name)
 	line("Namespace", unit.Namespace)
-	state := terminal.OrUnknown(string(status.State))
+	state := client.OrUnknown(string(status.State))
 	if status.LastTransitionTime != nil {
 		state += ", for " + terminal.Age(now, *status.LastTransitionTime)
 	}
@@ -44,7 +45,7 @@ func (c *unitCommand) show(ctx context.Context) (*v1alpha1.Unit, error) {
 	if status.Hold != nil {
 		line("Held by", heldBy(unit, len(status.Hold.Modules())))
 		if status.Hold.PreviousState != "" {
-			line("Was", terminal.Clean(string(status.Hold.PreviousState)))
+			line("Was", client.Clean(string(status.Hold.PreviousState)))
 		}
 	}
 	for _, detail := range Details(c.labeled(ctx, unit), now) {
@@ -58,8 +59,8 @@ func (c *unitCommand) show(ctx context.Context) (*v1alpha1.Unit, error) {
 			line(check.name, value)
 		}
 	}
-	if found := findCondition(unit, v1alpha1.ConditionRuntimeDeployed, metav1.ConditionFalse); found != nil {
-		line("Runtime's pod", terminal.Clean(strings.TrimSpace(found.Reason+" "+found.Message)))
+	if found := client.FindCondition(unit, v1alpha1.ConditionRuntimeDeployed, metav1.ConditionFalse); found != nil {
+		line("Runtime's pod", client.Clean(strings.TrimSpace(found.Reason+" "+found.Message)))
 	}
 	if last := status.LastCommand; last != nil {
 		line("Last command", describeRecord(last, now))
@@ -76,7 +77,7 @@ func describeCondition(unit *v1alpha1.Unit, kind string) string {
 		case found.Status == metav1.ConditionTrue:
 			return "healthy"
 		default:
-			return terminal.Clean(strings.TrimSpace(found.Reason + " " + found.Message))
+			return client.Clean(strings.TrimSpace(found.Reason + " " + found.Message))
 		}
 	}
 	return ""
@@ -91,5 +92,5 @@ func describeRecord(record *v1alpha1.UnitCommandRecord, now time.Time) string {
 	if record.Message != "" && record.Outcome != v1alpha1.CommandDone {
 		line += ": " + record.Message
 	}
-	return terminal.Clean(line)
+	return client.Clean(line)
 }

@@ -8,12 +8,10 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
@@ -26,41 +24,9 @@ const MakeSafeLocally = "Make the equipment safe locally."
 // CheckAfterSequence is the advice after a failed hold, stop, abort or complete sequence.
 const CheckAfterSequence = "The equipment may have missed steps. Check it."
 
-// SafeState returns the condition SafeState, or nil if the Unit does not hold.
-func SafeState(unit *v1alpha1.Unit) *metav1.Condition {
-	return meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
-}
-
-// Unsafe returns the condition SafeState if a user must act: it is False, or no runtime can confirm it.
-func Unsafe(unit *v1alpha1.Unit) *metav1.Condition {
-	safe := SafeState(unit)
-	if safe == nil || safe.Status == metav1.ConditionTrue || safe.Reason == v1alpha1.ReasonPending || notSupervised(safe) {
-		return nil
-	}
-	return safe
-}
-
-func notSupervised(safe *metav1.Condition) bool { return safe.Reason == v1alpha1.ReasonNotSupervised }
-
-// SafeStateLabel returns the condition SafeState in one to three words.
-func SafeStateLabel(safe *metav1.Condition) string {
-	switch {
-	case safe.Status == metav1.ConditionFalse:
-		return "NOT SAFE"
-	case notSupervised(safe):
-		return "not supervised"
-	case safe.Status != metav1.ConditionTrue:
-		return "not confirmed"
-	case safe.Reason == v1alpha1.ReasonNothingToStop:
-		return "nothing to stop"
-	default:
-		return "safe"
-	}
-}
-
 // describeSafeState returns a text such as "NOT SAFE (NotReached): plc/state is not 2".
 func describeSafeState(safe *metav1.Condition) string {
-	return terminal.Clean(strings.TrimSuffix(fmt.Sprintf("%s (%s): %s", SafeStateLabel(safe), safe.Reason, safe.Message), ": "))
+	return client.Clean(strings.TrimSuffix(fmt.Sprintf("%s (%s): %s", client.SafeStateLabel(safe), safe.Reason, safe.Message), ": "))
 }
 
 // endsSafe reports whether the command ends in the safe state.
@@ -82,24 +48,24 @@ func (c *unitCommand) awaitSafeState(ctx context.Context, started time.Time) err
 	}
 	limit := c.timeout
 	for {
-		unit, err := getUnit(ctx, c.Target, c.unit)
-		if err != nil && !connection.Retriable(err) {
+		unit, err := client.GetUnit(ctx, c.Target, c.unit)
+		if err != nil && !client.Retriable(err) {
 			return c.unconfirmed(err)
 		}
 		if err == nil {
 			limit = c.waitLimit(unit)
-			safe := SafeState(unit)
+			safe := client.SafeState(unit)
 			if safe == nil {
 				return c.unconfirmed(fmt.Errorf("the Unit is %s now", unit.Status.State))
 			}
-			if safe.Status != metav1.ConditionUnknown || notSupervised(safe) {
+			if safe.Status != metav1.ConditionUnknown || client.NotSupervised(safe) {
 				c.progress.End()
 				return c.reportSafeState(unit, safe)
 			}
 			c.printAwaited(ctx, unit)
 			err = errors.New(cmp.Or(safe.Message, safe.Reason))
 		}
-		c.progress.Show(0, 0, "waiting for the safe state: "+terminal.Clean(err.Error()))
+		c.progress.Show(0, 0, "waiting for the safe state: "+client.Clean(err.Error()))
 		if c.Clock.Since(started) >= limit || c.Pause(ctx, c.readEvery) != nil {
 			return c.unconfirmed(err)
 		}
@@ -112,7 +78,7 @@ func (c *unitCommand) printAwaited(ctx context.Context, unit *v1alpha1.Unit) {
 	if unit == nil || !c.endsSafe() {
 		return
 	}
-	if unsafe := Unsafe(unit); unsafe != nil {
+	if unsafe := client.Unsafe(unit); unsafe != nil {
 		if c.warnedOf != unsafe.Reason {
 			c.warnedOf = unsafe.Reason
 			c.progress.End()
@@ -121,7 +87,7 @@ func (c *unitCommand) printAwaited(ctx context.Context, unit *v1alpha1.Unit) {
 		}
 		return
 	}
-	if c.safeWhenPrinted || len(unit.Spec.SafeWhen) == 0 || RunningSequence(unit) != nil {
+	if c.safeWhenPrinted || len(unit.Spec.SafeWhen) == 0 || client.RunningSequence(unit) != nil {
 		return
 	}
 	c.safeWhenPrinted = true
@@ -131,28 +97,28 @@ func (c *unitCommand) printAwaited(ctx context.Context, unit *v1alpha1.Unit) {
 	}
 	text := fmt.Sprintf("Waiting at most %s until %s", effective.LogicOf(&unit.Spec).TimeToStop(), strings.Join(conditions, ", and "))
 	c.progress.End()
-	fmt.Fprintln(c.messages, terminal.Clean(text))
+	fmt.Fprintln(c.messages, client.Clean(text))
 }
 
 // reportSafeState prints a true condition, and returns any other as an error.
 func (c *unitCommand) reportSafeState(unit *v1alpha1.Unit, safe *metav1.Condition) error {
 	c.safeState = safe
 	if failed := FailedSequence(unit); failed != nil {
-		fmt.Fprintln(c.ErrOut, "WARNING: the "+terminal.Clean(failed.Describe()))
+		fmt.Fprintln(c.ErrOut, "WARNING: the "+client.Clean(failed.Describe()))
 		fmt.Fprintln(c.ErrOut, "WARNING: "+CheckAfterSequence)
 	}
-	problem := fmt.Sprintf("the Unit is %s, but %s", terminal.OrUnknown(string(unit.Status.State)), describeSafeState(safe))
+	problem := fmt.Sprintf("the Unit is %s, but %s", client.OrUnknown(string(unit.Status.State)), describeSafeState(safe))
 	switch {
 	case safe.Status == metav1.ConditionFalse:
 		again := c.name()
 		if c.completes {
 			again = "stop"
 		}
-		return terminal.NewUnfinished(problem,
+		return client.NewUnfinished(problem,
 			fmt.Sprintf("%s To send the hold values and stop commands again: kubectl fieldplane -n %s %s %s",
 				MakeSafeLocally, c.Namespace, again, c.unit))
 	case safe.Status != metav1.ConditionTrue:
-		return terminal.NewUnfinished(problem, "Check locally that the equipment is safe.")
+		return client.NewUnfinished(problem, "Check locally that the equipment is safe.")
 	case safe.Reason == v1alpha1.ReasonNothingToStop:
 		fmt.Fprintln(c.ErrOut, "WARNING: nothing to stop: the Unit has neither hold values nor safeWhen. All outputs keep their values.")
 	default:
@@ -162,5 +128,5 @@ func (c *unitCommand) reportSafeState(unit *v1alpha1.Unit, safe *metav1.Conditio
 }
 
 func (c *unitCommand) unconfirmed(cause error) error {
-	return terminal.NewUnfinished("the safe state is unknown: "+terminal.Clean(cause.Error()), c.unitAdvice())
+	return client.NewUnfinished("the safe state is unknown: "+client.Clean(cause.Error()), c.unitAdvice())
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 var holdingCommands = map[string]v1alpha1.UnitState{"hold": v1alpha1.UnitHeld, "stop": v1alpha1.UnitStopped, "abort": v1alpha1.UnitAborted}
@@ -70,7 +71,7 @@ func TestCommandsWaitForSafeWithin(t *testing.T) {
 			s := newSession(plugintest.Mixer(plugintest.WithSafeWhen, plugintest.InState(state), pending))
 			s.AnswerUnits(plugintest.Done(state), nil, nil).Run(t, command, "mixer")
 			assert.Equal(t, terminal.ExitUnfinished, s.Code, state)
-			assert.Equal(t, 5*time.Minute+commandTimeout, s.Clock.Since(plugintest.Now()), state)
+			assert.Equal(t, 5*time.Minute+client.CommandTimeout, s.Clock.Since(plugintest.Now()), state)
 			const awaited = "Waiting at most 5m0s until plc/state is 2 or 17, and pump-3/flow is below 1\n"
 			assert.Equal(t, 1, strings.Count(s.Out, awaited), s.Out)
 		}

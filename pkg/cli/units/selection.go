@@ -12,7 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // selection has the arguments and flags that choose the Units of a command.
@@ -62,12 +62,12 @@ func (c *unitCommand) readArguments(args []string) (err error) {
 	c.names = args
 	switch {
 	case len(args) > 1 && !c.command.Stops():
-		return terminal.NewError(fmt.Sprintf("%s takes one Unit, not %d arguments", c.name(), len(args)),
+		return client.NewError(fmt.Sprintf("%s takes one Unit, not %d arguments", c.name(), len(args)),
 			"Write: kubectl fieldplane "+c.name()+" UNIT")
 	case c.lists() && len(args) > 0, c.all && c.selector != "":
-		return terminal.NewError("nothing was sent: names, -l and --all exclude each other", "Use only one of them.")
+		return client.NewError("nothing was sent: names, -l and --all exclude each other", "Use only one of them.")
 	case c.everywhere && !c.lists():
-		return terminal.NewError("nothing was sent: -A needs -l or --all", "For named Units, choose the namespace with -n.")
+		return client.NewError("nothing was sent: -A needs -l or --all", "For named Units, choose the namespace with -n.")
 	case !c.several():
 		c.unit, err = ParseUnit(c.name()+" UNIT", args)
 	}
@@ -83,7 +83,7 @@ func (c *unitCommand) selectUnits(ctx context.Context) ([]selectedUnit, error) {
 	for _, arg := range c.names {
 		name, err := ParseUnit(c.name()+" UNIT...", []string{arg})
 		if err != nil {
-			name = terminal.Clean(arg)
+			name = client.Clean(arg)
 		}
 		if unit := (selectedUnit{c.Namespace, name, err}); !slices.Contains(selected, unit) {
 			selected = append(selected, unit)
@@ -101,11 +101,11 @@ func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error)
 	}
 	list, err := c.listUnits(ctx, namespace)
 	if err != nil {
-		return nil, connection.Explain(err, fmt.Sprintf("list the Units, so %s was not sent", c.command),
+		return nil, client.Explain(err, fmt.Sprintf("list the Units, so %s was not sent", c.command),
 			"list on units for -l and --all. Name the Units instead")
 	}
 	if len(list.Items) == 0 {
-		return nil, terminal.NewError(fmt.Sprintf("%s was not sent: no Unit in %s matches", c.command, where),
+		return nil, client.NewError(fmt.Sprintf("%s was not sent: no Unit in %s matches", c.command, where),
 			"List them with: kubectl get units -A --show-labels")
 	}
 	var selected []selectedUnit
@@ -119,16 +119,16 @@ func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error)
 func (c *unitCommand) listUnits(ctx context.Context, namespace string) (*v1alpha1.UnitList, error) {
 	started := c.Clock.Now()
 	for first := true; ; first = false {
-		attempt, cancel := context.WithTimeout(ctx, postTimeout)
+		attempt, cancel := context.WithTimeout(ctx, client.AttemptTimeout)
 		list, err := c.Client.PhysicalV1alpha1().Units(namespace).List(attempt, metav1.ListOptions{LabelSelector: c.selector.String()})
 		cancel()
-		if !connection.Retriable(err) || ctx.Err() != nil || c.Clock.Since(started) >= c.timeout {
+		if !client.Retriable(err) || ctx.Err() != nil || c.Clock.Since(started) >= c.timeout {
 			return list, err
 		}
 		if first {
-			fmt.Fprintf(c.ErrOut, "No answer yet (%s). Trying again.\n%s\n", terminal.FirstLine(err), StopLocally)
+			fmt.Fprintf(c.ErrOut, "No answer yet (%s). Trying again.\n%s\n", client.FirstLine(err), StopLocally)
 		}
-		if c.Pause(ctx, connection.PollInterval) != nil {
+		if c.Pause(ctx, client.PollInterval) != nil {
 			return nil, err
 		}
 	}

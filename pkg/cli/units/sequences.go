@@ -7,17 +7,9 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
-
-// RunningSequence returns the progress of the sequence that runs now, or nil. The Unit may be nil.
-func RunningSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
-	if unit == nil || unit.Status.Sequence == nil || unit.Status.Sequence.Phase != v1alpha1.SequenceRunning {
-		return nil
-	}
-	return unit.Status.Sequence
-}
 
 // FailedSequence returns the last hold, stop, abort or complete sequence if it has failed. Other failures are causes of a hold.
 func FailedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
@@ -26,14 +18,6 @@ func FailedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 		return nil
 	}
 	return sequence
-}
-
-// StepsOf returns the steps of the sequence in a status. It returns nil if an edit has changed their number.
-func StepsOf(unit *v1alpha1.Unit, sequence *v1alpha1.SequenceStatus) []v1alpha1.Step {
-	if steps := unit.Spec.Sequences.Steps(sequence.Name); len(steps) == int(sequence.Steps) {
-		return steps
-	}
-	return nil
 }
 
 // sequences returns the sequences that can run until the command has reached its state.
@@ -99,11 +83,11 @@ func (c *unitCommand) printSteps(ctx context.Context, unit *v1alpha1.Unit) {
 		c.printed = v1alpha1.SequenceStatus{Name: current.Name, Phase: v1alpha1.SequenceRunning}
 	}
 	c.printed.Steps = current.Steps
-	steps := StepsOf(c.labeled(ctx, unit), current)
+	steps := client.StepsOf(c.labeled(ctx, unit), current)
 	for i := int(c.printed.Step); i < min(int(current.Step), len(steps)); i++ {
 		c.printed.Step++
 		c.printed.Message = steps[i].Describe()
 		c.progress.End()
-		fmt.Fprintln(c.messages, terminal.Clean(c.printed.Describe()))
+		fmt.Fprintln(c.messages, client.Clean(c.printed.Describe()))
 	}
 }

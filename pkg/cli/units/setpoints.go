@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -50,7 +51,7 @@ func newRestoreSetpointsCommand(env connection.Environment) *cobra.Command {
 			}
 			command.reason = strings.TrimSpace(command.reason)
 			if len(args) > 1 {
-				return terminal.NewError(fmt.Sprintf("restore-setpoints takes one Unit, not %d arguments", len(args)),
+				return client.NewError(fmt.Sprintf("restore-setpoints takes one Unit, not %d arguments", len(args)),
 					"Write: kubectl fieldplane "+form)
 			}
 			if command.Target, err = env.Connect(); err != nil {
@@ -70,9 +71,9 @@ func newRestoreSetpointsCommand(env connection.Environment) *cobra.Command {
 func (r *restoreCommand) run(ctx context.Context) error {
 	tags, err := tagsAtHoldValues(ctx, r.Target, r.unit)
 	if err != nil {
-		return unitAttempt{
-			operation: "read the tags", namespace: r.Namespace, unit: r.unit, verb: "get", subresource: "tags", role: viewRole,
-		}.explain(err)
+		return client.UnitRequest{
+			Operation: "read the tags", Namespace: r.Namespace, Unit: r.unit, Verb: "get", Subresource: "tags", Role: client.ViewRole,
+		}.Explain(err)
 	}
 	if len(tags) == 0 {
 		fmt.Fprintf(r.Out, "No tag of Unit %s still has its hold value; nothing to restore.\n", r.unit)
@@ -95,7 +96,7 @@ func (r *restoreCommand) run(ctx context.Context) error {
 			return err
 		}
 	}
-	for part := range slices.Chunk(tags, maxWrites) {
+	for part := range slices.Chunk(tags, client.MaxWrites) {
 		writes := make([]v1alpha1.TagWrite, len(part))
 		for i, tag := range part {
 			writes[i] = v1alpha1.TagWrite{Tag: tag.Tag, Value: *tag.BeforeHold}
@@ -108,8 +109,8 @@ func (r *restoreCommand) run(ctx context.Context) error {
 }
 
 // tagsAtHoldValues returns the tags that still have their hold values and had another value before.
-func tagsAtHoldValues(ctx context.Context, t connection.Target, unit string) ([]v1alpha1.TagValue, error) {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+func tagsAtHoldValues(ctx context.Context, t client.Target, unit string) ([]v1alpha1.TagValue, error) {
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	tags, err := t.Client.PhysicalV1alpha1().Units(t.Namespace).GetTags(ctx, unit, metav1.GetOptions{})
 	if err != nil {
@@ -129,7 +130,7 @@ func numberOfTags(n int) string {
 func (c *unitCommand) printAtHoldValues(ctx context.Context) {
 	tags, err := tagsAtHoldValues(ctx, c.Target, c.unit)
 	if err != nil {
-		fmt.Fprintf(c.ErrOut, "Warning: tags may still have their hold values. Cannot read them: %s\n", terminal.Clean(err.Error()))
+		fmt.Fprintf(c.ErrOut, "Warning: tags may still have their hold values. Cannot read them: %s\n", client.Clean(err.Error()))
 		return
 	}
 	if len(tags) == 0 {
@@ -147,5 +148,5 @@ func (c *unitCommand) printAtHoldValues(ctx context.Context) {
 		them = "it"
 	}
 	fmt.Fprintf(c.messages, "%s %s: %s\nWrite %s back: kubectl fieldplane -n %s restore-setpoints %s\n",
-		numberOfTags(len(tags)), are, terminal.Clean(shortlist.JoinWith(names, shown, ", ")), them, c.Namespace, c.unit)
+		numberOfTags(len(tags)), are, client.Clean(shortlist.JoinWith(names, shown, ", ")), them, c.Namespace, c.unit)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // readSpacing is the least average time between the reads of all Units. Many reads must not keep the server from the commands.
@@ -89,16 +90,16 @@ func (c *unitCommand) runSelected(ctx context.Context, unit selectedUnit, shared
 	result.ExitCode = terminal.ExitCode(err)
 	switch {
 	case err != nil:
-		result.Message = "ERROR: " + terminal.FirstLine(err)
-	case isAccepted(response):
+		result.Message = "ERROR: " + client.FirstLine(err)
+	case client.IsAccepted(response):
 		result.Message = fmt.Sprintf("%s accepted, not executed yet", c.command)
 	case c.noWait:
 		result.Message = fmt.Sprintf("%s, safe state not checked", response.Status.State)
 	default:
-		result.Message = fmt.Sprintf("%s, %s", response.Status.State, SafeStateLabel(single.safeState))
+		result.Message = fmt.Sprintf("%s, %s", response.Status.State, client.SafeStateLabel(single.safeState))
 	}
-	fmt.Fprintln(unitWriter{shared, c.messages, label}, terminal.Clean(result.Message))
-	if failure, ok := errors.AsType[*terminal.Error](err); ok {
+	fmt.Fprintln(unitWriter{shared, c.messages, label}, client.Clean(result.Message))
+	if failure, ok := errors.AsType[*client.Error](err); ok {
 		fmt.Fprint(single.ErrOut, failure.Advice)
 	}
 	return result
@@ -128,9 +129,9 @@ func (c *unitCommand) summarize(results []unitResult) error {
 		advice += fmt.Sprintf("\nTo repeat it for one Unit: kubectl fieldplane %s UNIT -n NAMESPACE", c.name())
 	}
 	if slices.ContainsFunc(results, func(result unitResult) bool { return result.ExitCode != terminal.ExitFailed }) {
-		return terminal.NewUnfinished(problem, advice)
+		return client.NewUnfinished(problem, advice)
 	}
-	return terminal.NewError(problem, "Nothing changed. "+advice)
+	return client.NewError(problem, "Nothing changed. "+advice)
 }
 
 // sharedTerminal keeps the lines of several Units and their common progress apart.

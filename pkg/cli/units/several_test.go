@@ -24,6 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // severalUnits returns a session whose Units answer HOLD as their names say.
@@ -144,7 +145,7 @@ func TestNoHoldWaitsForAnother(t *testing.T) {
 	streams, _, out, _ := genericiooptions.NewTestIOStreams()
 	cmd := plugintest.Root(Commands)(connection.Environment{
 		Terminal: terminal.New(streams),
-		Connect:  func() (connection.Target, error) { return target, nil },
+		Connect:  func() (client.Target, error) { return target, nil },
 		NewID:    func() string { return "id" },
 	})
 	args := []string{"hold", "--no-wait"}

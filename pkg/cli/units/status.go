@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -34,10 +35,10 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	if alarm && rank > RankUnhealthy && isa88.Active(isa88.State(status.State)) {
 		rank = RankUnhealthy
 	}
-	if findCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
+	if client.FindCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
 		rank = RankAlarm
 	}
-	if Unsafe(unit) != nil || FailedSequence(unit) != nil {
+	if client.Unsafe(unit) != nil || FailedSequence(unit) != nil {
 		rank = RankAlarm
 		alarm = true
 	}
@@ -74,7 +75,7 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	if status.LastCommand != nil {
 		last = describeRecord(status.LastCommand, now)
 	}
-	row.Wide = terminal.Cells(runID(unit), unit.Spec.Description, status.RuntimePodName, last)
+	row.Wide = terminal.Cells(client.RunID(unit), unit.Spec.Description, status.RuntimePodName, last)
 	return row
 }
 
@@ -101,20 +102,20 @@ func unitRank(state v1alpha1.UnitState) (int, terminal.Tone) {
 
 // unitAlarms returns the entries of the column ALARMS, and true if one is urgent.
 func unitAlarms(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (alarms []string, urgent bool) {
-	switch safe := SafeState(unit); {
+	switch safe := client.SafeState(unit); {
 	case safe == nil || safe.Status == metav1.ConditionTrue:
 	case safe.Status == metav1.ConditionFalse:
-		alarms = append(alarms, fmt.Sprintf("%s (%s)", SafeStateLabel(safe), safe.Reason))
+		alarms = append(alarms, fmt.Sprintf("%s (%s)", client.SafeStateLabel(safe), safe.Reason))
 	default:
-		alarms = append(alarms, "safe state "+SafeStateLabel(safe))
+		alarms = append(alarms, "safe state "+client.SafeStateLabel(safe))
 	}
-	if running := RunningSequence(unit); running != nil {
+	if running := client.RunningSequence(unit); running != nil {
 		alarms = append(alarms, fmt.Sprintf("step %d of %d", running.Step, running.Steps))
 	}
 	if failed := FailedSequence(unit); failed != nil {
 		alarms = append(alarms, string(failed.Name)+" sequence failed")
 	}
-	for _, interlock := range Interlocks(unit, now) {
+	for _, interlock := range client.Interlocks(unit, now) {
 		if interlock.Bypass != nil {
 			alarms = append(alarms, interlock.Name+" bypassed")
 		} else if interlock.Trip != nil {
@@ -122,7 +123,7 @@ func unitAlarms(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (al
 		}
 		urgent = urgent || interlock.Bypass != nil || interlock.Trip != nil
 	}
-	if findCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
+	if client.FindCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
 		alarms = append(alarms, v1alpha1.ConditionTransientStateTimeout)
 		urgent = true
 	}
@@ -140,7 +141,7 @@ func unitAlarms(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (al
 		{v1alpha1.ConditionWatchdogFailed, metav1.ConditionTrue, true},
 		{v1alpha1.ConditionPublishing, metav1.ConditionFalse, false},
 	} {
-		found := findCondition(unit, check.kind, check.status)
+		found := client.FindCondition(unit, check.kind, check.status)
 		if found == nil {
 			continue
 		}

@@ -1,7 +1,6 @@
 package units
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
@@ -53,11 +53,11 @@ const tagsInPage = 5000
 // tagsCommand is one run of tags.
 type tagsCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	unit string
 	// only selects ControlModules and tags; empty selects all.
-	only      []runtimeapi.TagKey
+	only      client.TagSelection
 	watching  bool
 	output    terminal.Output
 	noHeaders bool
@@ -94,12 +94,12 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 			}
 			switch {
 			case command.output.Format == "name" && command.watching:
-				return terminal.NewError("-o name cannot be used with -w", "Remove one of them.")
+				return client.NewError("-o name cannot be used with -w", "Remove one of them.")
 			case cmd.Flags().Changed("since") && command.watching:
-				return terminal.NewError("--since cannot be used with -w",
+				return client.NewError("--since cannot be used with -w",
 					"Remove one of them. The console shows trends that move: kubectl fieldplane console")
 			case cmd.Flags().Changed("since") && (command.since < runtimeapi.TrendInterval || command.since > runtimeapi.MaxSince):
-				return terminal.NewError(fmt.Sprintf("--since %s is not possible", command.since),
+				return client.NewError(fmt.Sprintf("--since %s is not possible", command.since),
 					"Use a time from 10s to 1h. Older values belong to a historian.")
 			}
 			if command.Target, err = env.Connect(); err != nil {
@@ -123,13 +123,9 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func (c *tagsCommand) attempt(verb string) unitAttempt {
-	return unitAttempt{operation: "read the tags", namespace: c.Namespace, unit: c.unit, verb: verb, subresource: "tags", role: viewRole}
-}
-
 // readDeclarations finds the parameters and descriptions. A user who may not read ControlModules sees the values without them.
 func (c *tagsCommand) readDeclarations(ctx context.Context) {
-	reading, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	reading, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	controlModules, _ := controlModulesOf(reading, c.Target, c.unit)
 	c.parameters = map[string]bool{}
@@ -156,7 +152,7 @@ func (c *tagsCommand) description(tag string) string {
 	return ""
 }
 
-func controlModulesOf(ctx context.Context, t connection.Target, unit string) ([]v1alpha1.ControlModule, error) {
+func controlModulesOf(ctx context.Context, t client.Target, unit string) ([]v1alpha1.ControlModule, error) {
 	list, err := t.Client.PhysicalV1alpha1().ControlModules(t.Namespace).List(ctx, metav1.ListOptions{
 		FieldSelector: v1alpha1.ControlModuleUnitRef + "=" + unit,
 	})
@@ -166,17 +162,6 @@ func controlModulesOf(ctx context.Context, t connection.Target, unit string) ([]
 	return slices.DeleteFunc(list.Items, func(item v1alpha1.ControlModule) bool { return item.Spec.UnitRef.Name != unit }), nil
 }
 
-// shows reports whether a tag is selected.
-func (c *tagsCommand) shows(tag string) bool {
-	return len(c.only) == 0 || slices.ContainsFunc(c.only, func(only runtimeapi.TagKey) bool { return selects(only, tag) })
-}
-
-// selects reports whether an argument selects a tag. An argument without a name selects all tags of its ControlModule.
-func selects(only runtimeapi.TagKey, tag string) bool {
-	key := runtimeapi.ParseTagKey(tag)
-	return only.ControlModule == key.ControlModule && (only.Name == "" || only.Name == key.Name)
-}
-
 // show shows the values once.
 func (c *tagsCommand) show(ctx context.Context) error {
 	tags, err := c.list(ctx)
@@ -184,7 +169,7 @@ func (c *tagsCommand) show(ctx context.Context) error {
 		return c.explain(err)
 	}
 	missing := c.missing(tags.Items)
-	tags.Items = slices.DeleteFunc(tags.Items, func(tag v1alpha1.TagValue) bool { return !c.shows(tag.Tag) })
+	tags.Items = slices.DeleteFunc(tags.Items, func(tag v1alpha1.TagValue) bool { return !c.only.Selects(tag.Tag) })
 	switch {
 	case c.output.Structured():
 		if err := c.output.Print(c.Out, tags); err != nil {
@@ -193,7 +178,7 @@ func (c *tagsCommand) show(ctx context.Context) error {
 		return missing
 	case c.output.Format == "name":
 		for _, tag := range tags.Items {
-			fmt.Fprintln(c.Out, terminal.Clean(tag.Tag))
+			fmt.Fprintln(c.Out, client.Clean(tag.Tag))
 		}
 		return missing
 	}
@@ -236,19 +221,16 @@ func (c *tagsCommand) options() v1alpha1.TagListOptions {
 	if c.since > 0 {
 		options.Since = c.since.String()
 	}
-	if len(c.only) > runtimeapi.MaxPatterns && c.since == 0 {
-		return options
-	}
-	for _, only := range c.only {
-		options.Tags = append(options.Tags, tagName(only.ControlModule, cmp.Or(only.Name, "*")))
+	if len(c.only) <= runtimeapi.MaxPatterns || c.since > 0 {
+		options.Tags = c.only.Patterns()
 	}
 	return options
 }
 
 // explain explains an error of the server. It refuses the trends of too many tags.
 func (c *tagsCommand) explain(err error) error {
-	explained := c.attempt("get").explain(err)
-	if failed, ok := errors.AsType[*terminal.Error](explained); ok && c.since > 0 && apierrors.IsBadRequest(err) {
+	explained := client.TagsRequest(c.Namespace, c.unit, "get").Explain(err)
+	if failed, ok := errors.AsType[*client.Error](explained); ok && c.since > 0 && apierrors.IsBadRequest(err) {
 		failed.Advice = fmt.Sprintf("Name ControlModules or tags: kubectl fieldplane -n %s tags %s MODULE[/TAG]... --since 10m",
 			c.Namespace, c.unit)
 	}
@@ -278,19 +260,19 @@ func (c *tagsCommand) explainEmpty() {
 func (c *tagsCommand) missing(tags []v1alpha1.TagValue) error {
 	var names []string
 	for _, only := range c.only {
-		if slices.ContainsFunc(tags, func(tag v1alpha1.TagValue) bool { return selects(only, tag.Tag) }) {
+		if slices.ContainsFunc(tags, func(tag v1alpha1.TagValue) bool { return client.TagSelection{only}.Selects(tag.Tag) }) {
 			continue
 		}
 		name := only.ControlModule
 		if only.Name != "" {
 			name = only.Path()
 		}
-		names = append(names, terminal.Clean(name))
+		names = append(names, client.Clean(name))
 	}
 	if len(names) == 0 {
 		return nil
 	}
-	return terminal.NewError(fmt.Sprintf("Unit %s has no such tag: %s", c.unit, strings.Join(names, ", ")),
+	return client.NewError(fmt.Sprintf("Unit %s has no such tag: %s", c.unit, strings.Join(names, ", ")),
 		fmt.Sprintf("List its tags with: kubectl fieldplane -n %s tags %s -o name", c.Namespace, c.unit))
 }
 
@@ -361,20 +343,20 @@ func completeTags(
 	if err != nil {
 		return nil, directive
 	}
-	return env.Complete(cmd, func(ctx context.Context, t connection.Target) (out []cobra.Completion, err error) {
+	return env.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
 		controlModules, err := controlModulesOf(ctx, t, name)
 		if err != nil {
 			return nil, err
 		}
 		var state v1alpha1.UnitState
-		if found, err := getUnit(ctx, t, name); err == nil {
+		if found, err := client.GetUnit(ctx, t, name); err == nil {
 			state = found.Status.State
 		}
 		for _, controlModule := range controlModules {
 			for _, tag := range controlModule.Spec.Tags {
 				if full := tagName(controlModule.Name, tag.Name) + suffix; strings.HasPrefix(full, toComplete) && offers(state, tag) {
 					description := strings.TrimSpace(string(tag.DataType) + " " + tag.EngineeringUnit)
-					out = append(out, cobra.CompletionWithDesc(full, terminal.Clean(description)))
+					out = append(out, cobra.CompletionWithDesc(full, client.Clean(description)))
 				}
 			}
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1/fake"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Req: P-15
@@ -250,10 +251,10 @@ func TestLostStreamIsReconnected(t *testing.T) {
 		plugintest.WantContains(t, w.Tick(0).Picture(), "Live, updated 0s ago", "pump-3/speed        7   1/min   Good ")
 
 		// Bookmarks show that the stream is alive. Without them, the plugin treats it as lost.
-		w.Tick(streamSilence)
+		w.Tick(client.StreamSilence)
 		w.Send(second, watch.Bookmark, &v1alpha1.UnitTags{})
-		plugintest.WantContains(t, w.Tick(streamQuiet).Picture(), "Live, updated 7s ago", " Good ")
-		plugintest.WantContains(t, w.Tick(streamSilence-streamQuiet).Picture(),
+		plugintest.WantContains(t, w.Tick(client.StreamQuiet).Picture(), "Live, updated 7s ago", " Good ")
+		plugintest.WantContains(t, w.Tick(client.StreamSilence-client.StreamQuiet).Picture(),
 			"No news for 12s. These are the last known values.", "was Good")
 		plugintest.WantContains(t, w.Tick(time.Second).Until("the server stopped sending").Picture(), "CONNECTION LOST", "was Good")
 		w.Send(third, watch.Added, changedTags(plugintest.Tag("pump-3", "speed", "8", v1alpha1.QualityGood)))
@@ -321,7 +322,7 @@ func TestUnansweredStreamIsRetried(t *testing.T) {
 		stream := s.Streaming()
 		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
 		<-asked
-		w.Tick(openTimeout + time.Second).Until("Connection lost: no answer from the server.").Tick(time.Second)
+		w.Tick(client.OpenTimeout + time.Second).Until("Connection lost: no answer from the server.").Tick(time.Second)
 		w.Send(stream, watch.Added, plugintest.MixerTags())
 		w.Tick(0)
 		plugintest.WantContains(t, w.Out.String(), "pump-3/speed")
@@ -454,7 +455,7 @@ func TestUnexpectedObjectClosesStream(t *testing.T) {
 func TestReconnectAttemptsBecomeSlower(t *testing.T) {
 	last := time.Duration(-1)
 	for failures := range 10 {
-		wait := retryDelay(failures)
+		wait := client.RetryDelay(failures)
 		assert.GreaterOrEqual(t, wait, last, failures)
 		assert.LessOrEqual(t, wait, 5*time.Second, failures)
 		last = wait
@@ -469,8 +470,8 @@ func TestRoutineEndOfWatchShowsNoGap(t *testing.T) {
 		second := s.Streaming()
 		w := plugintest.Start(t, s, "tags", "mixer", "-w").Tick(0)
 		w.Send(stream, watch.Added, plugintest.MixerTags())
-		for range routineEnd / streamQuiet {
-			w.Tick(streamQuiet+time.Second).Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
+		for range client.RoutineEnd / client.StreamQuiet {
+			w.Tick(client.StreamQuiet+time.Second).Send(stream, watch.Bookmark, &v1alpha1.UnitTags{})
 		}
 		shown := w.Out.String()
 		stream.Stop()

@@ -1,6 +1,7 @@
 package units
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -10,10 +11,28 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
+// closingView is a view that has to end its output.
+type closingView interface {
+	client.TagView
+	close(board *client.TagBoard)
+}
+
+// watch shows the tags until it is interrupted or the server refuses the stream.
+func (c *tagsCommand) watch(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	board := client.NewTagBoard(c.Clock.Now())
+	view := c.view()
+	err := client.FollowTags(ctx, c.Timers, c.Target, c.unit, c.only, board, view)
+	view.close(board)
+	return err
+}
+
 // view returns the view for the output format and the display.
-func (c *tagsCommand) view() tagView {
+func (c *tagsCommand) view() closingView {
 	display := c.Display()
 	switch {
 	case c.output.Structured():
@@ -28,32 +47,32 @@ func (c *tagsCommand) view() tagView {
 // tagRemarks reports lost connections on ErrOut, so that Out has only values.
 type tagRemarks struct{ *tagsCommand }
 
-func (r tagRemarks) lost(board *tagBoard) {
+func (r tagRemarks) Lost(board *client.TagBoard) {
 	fmt.Fprintf(r.ErrOut, "%s Connection lost: %s. The values above may be out of date. Connecting again.\n",
-		r.stamp(), terminal.Clean(board.streamErr.Error()))
+		r.stamp(), client.Clean(board.StreamErr.Error()))
 }
 
-func (r tagRemarks) found(_ *tagBoard, after time.Duration) {
+func (r tagRemarks) Found(_ *client.TagBoard, after time.Duration) {
 	fmt.Fprintf(r.ErrOut,
 		"%s Connected again after %s.\n", r.stamp(), terminal.Age(r.Clock.Now(), metav1.NewTime(r.Clock.Now().Add(-after))))
 }
 
-func (tagRemarks) frame(*tagBoard) error { return nil }
+func (tagRemarks) Frame(*client.TagBoard) error { return nil }
 
-func (tagRemarks) close(*tagBoard) {}
+func (tagRemarks) close(*client.TagBoard) {}
 
 func (r tagRemarks) stamp() string { return r.Clock.Now().UTC().Format(terminal.TimeFormat) }
 
 // tagObjects writes every event as an object.
 type tagObjects struct{ tagRemarks }
 
-func (v *tagObjects) changed(_ *tagBoard, event watch.EventType, tags *v1alpha1.UnitTags) error {
+func (v *tagObjects) Changed(_ *client.TagBoard, event watch.EventType, tags *v1alpha1.UnitTags) error {
 	if event == watch.Bookmark {
 		return nil
 	}
 	shown := tags.DeepCopy()
-	shown.Items = slices.DeleteFunc(shown.Items, func(tag v1alpha1.TagValue) bool { return !v.shows(tag.Tag) })
-	shown.Removed = slices.DeleteFunc(shown.Removed, func(tag v1alpha1.TagReference) bool { return !v.shows(tag.Tag) })
+	shown.Items = slices.DeleteFunc(shown.Items, func(tag v1alpha1.TagValue) bool { return !v.only.Selects(tag.Tag) })
+	shown.Removed = slices.DeleteFunc(shown.Removed, func(tag v1alpha1.TagReference) bool { return !v.only.Selects(tag.Tag) })
 	if len(shown.Items)+len(shown.Removed) == 0 && event != watch.Added {
 		return nil
 	}
@@ -67,7 +86,7 @@ type tagLines struct {
 	started bool
 }
 
-func (v *tagLines) changed(board *tagBoard, event watch.EventType, tags *v1alpha1.UnitTags) error {
+func (v *tagLines) Changed(board *client.TagBoard, event watch.EventType, tags *v1alpha1.UnitTags) error {
 	if event == watch.Bookmark {
 		return nil
 	}
@@ -76,17 +95,17 @@ func (v *tagLines) changed(board *tagBoard, event watch.EventType, tags *v1alpha
 		terminal.WideColumns("IOMODULE", "ADDRESS", "MESSAGE"))
 	for i := range tags.Items {
 		tag := &tags.Items[i]
-		if !v.shows(tag.Tag) {
+		if !v.only.Selects(tag.Tag) {
 			continue
 		}
-		old, exists := board.previousValues[v1alpha1.TagReference{Tag: tag.Tag}]
+		old, exists := board.PreviousValues[v1alpha1.TagReference{Tag: tag.Tag}]
 		if exists && sameReading(&old, tag) {
 			continue
 		}
 		table.Add(terminal.Cells(v.stamp(), tag.Tag, terminal.Value(tag.Value, tag.Text), tag.EngineeringUnit, string(tag.Quality),
 			tag.Status, tag.IOModule, tag.Address, tag.Message)...)
 	}
-	for _, tag := range board.removedTags {
+	for _, tag := range board.RemovedTags {
 		table.Add(terminal.Cells(v.stamp(), tag.Tag, "", "", "removed")...)
 	}
 	if len(table.Rows) == 0 {
@@ -122,15 +141,15 @@ type tagScreen struct {
 }
 
 // The next frame shows the change.
-func (*tagScreen) changed(*tagBoard, watch.EventType, *v1alpha1.UnitTags) error { return nil }
+func (*tagScreen) Changed(*client.TagBoard, watch.EventType, *v1alpha1.UnitTags) error { return nil }
 
-func (*tagScreen) lost(*tagBoard) {}
+func (*tagScreen) Lost(*client.TagBoard) {}
 
-func (*tagScreen) found(*tagBoard, time.Duration) {}
+func (*tagScreen) Found(*client.TagBoard, time.Duration) {}
 
-func (v *tagScreen) frame(board *tagBoard) error {
+func (v *tagScreen) Frame(board *client.TagBoard) error {
 	width, height := v.display.Size()
-	now := terminal.Frame{Changes: board.changes, Second: v.Clock.Now().Unix(), Width: width, Height: height}
+	now := terminal.Frame{Changes: board.Changes, Second: v.Clock.Now().Unix(), Width: width, Height: height}
 	if now == v.drawn {
 		return nil
 	}
@@ -139,31 +158,31 @@ func (v *tagScreen) frame(board *tagBoard) error {
 }
 
 // close prints the last frame as normal lines.
-func (v *tagScreen) close(board *tagBoard) {
+func (v *tagScreen) close(board *client.TagBoard) {
 	v.screen.Close()
-	if !board.known {
+	if !board.Known {
 		return
 	}
 	width, height := v.display.Size()
 	stream := v.stream(board, v.Clock.Now())
-	if board.live {
+	if board.Live {
 		stream = terminal.Line{{Text: "Ended at the time above. The values are no longer updated.", Tone: terminal.Dim}}
 	}
 	_ = v.PrintLines(v.render(board, stream, width, height))
 }
 
 // render returns the lines for a terminal of this size.
-func (v *tagScreen) render(board *tagBoard, stream terminal.Line, width, height int) []terminal.Line {
-	keys := board.sorted()
+func (v *tagScreen) render(board *client.TagBoard, stream terminal.Line, width, height int) []terminal.Line {
+	keys := board.Sorted()
 	now := v.Clock.Now()
 	lines := terminal.Fit(width,
 		terminal.LeftAndRight(terminal.Span{
-			Text: terminal.Clean(fmt.Sprintf("Unit %s/%s   %s", v.Namespace, v.unit, countTags(board, keys, now))), Tone: terminal.Heading,
+			Text: client.Clean(fmt.Sprintf("Unit %s/%s   %s", v.Namespace, v.unit, countTags(board, keys, now))), Tone: terminal.Heading,
 		}, now.Format("15:04:05"), width),
 		stream,
 	)
 	switch {
-	case !board.known:
+	case !board.Known:
 		return lines
 	case len(keys) == 0 && len(v.only) > 0:
 		return append(lines, nil, terminal.TextLine("The Unit has no such tag."))
@@ -173,7 +192,7 @@ func (v *tagScreen) render(board *tagBoard, stream terminal.Line, width, height 
 	lines = append(lines, nil)
 	// A tag can take several lines.
 	for count := min(len(keys), height); ; count-- {
-		table := v.tagGrid(board.values(keys[:count]), now, board.current(now))
+		table := v.tagGrid(board.Values(keys[:count]), now, board.Current(now))
 		table.MinWidths = v.widths
 		table.MaxWidth = width
 		body := table.Lines(v.noHeaders)
@@ -188,8 +207,8 @@ func (v *tagScreen) render(board *tagBoard, stream terminal.Line, width, height 
 }
 
 // countHidden describes the tags for which the screen has no room.
-func (v *tagScreen) countHidden(board *tagBoard, hidden []v1alpha1.TagReference) terminal.Line {
-	_, uncertain, bad := board.count(hidden)
+func (v *tagScreen) countHidden(board *client.TagBoard, hidden []v1alpha1.TagReference) terminal.Line {
+	_, uncertain, bad := board.Count(hidden)
 	note := fmt.Sprintf("%d more tags do not fit, %d of them not Good. Select some with MODULE[/TAG].", len(hidden), uncertain+bad)
 	if uncertain+bad > 0 {
 		return terminal.Line{{Text: note, Tone: terminal.Warning}}
@@ -198,41 +217,41 @@ func (v *tagScreen) countHidden(board *tagBoard, hidden []v1alpha1.TagReference)
 }
 
 // stream describes the state of the connection.
-func (v *tagScreen) stream(board *tagBoard, now time.Time) terminal.Line {
+func (v *tagScreen) stream(board *client.TagBoard, now time.Time) terminal.Line {
 	switch {
-	case board.live && !board.current(now):
+	case board.Live && !board.Current(now):
 		return terminal.Line{{
-			Text: fmt.Sprintf("No news for %s. These are the last known values.", terminal.Age(now, metav1.NewTime(board.confirmedAt))),
+			Text: fmt.Sprintf("No news for %s. These are the last known values.", terminal.Age(now, metav1.NewTime(board.ConfirmedAt))),
 			Tone: terminal.Warning,
 		}}
-	case board.live:
+	case board.Live:
 		return terminal.Line{{
-			Text: fmt.Sprintf("Live, updated %s ago. Press Ctrl-C to end.", terminal.Age(now, metav1.NewTime(board.confirmedAt))),
+			Text: fmt.Sprintf("Live, updated %s ago. Press Ctrl-C to end.", terminal.Age(now, metav1.NewTime(board.ConfirmedAt))),
 			Tone: terminal.Good,
 		}}
-	case board.streamErr == nil:
+	case board.StreamErr == nil:
 		return terminal.Line{{Text: "Connecting.", Tone: terminal.Dim}}
-	case board.known:
+	case board.Known:
 		return terminal.Line{{
-			Text: terminal.Clean(fmt.Sprintf("CONNECTION LOST %s ago. These are the last known values. Connecting again: %s",
-				terminal.Age(now, metav1.NewTime(board.lostAt)), board.streamErr)),
+			Text: client.Clean(fmt.Sprintf("CONNECTION LOST %s ago. These are the last known values. Connecting again: %s",
+				terminal.Age(now, metav1.NewTime(board.LostAt)), board.StreamErr)),
 			Tone: terminal.Alarm,
 		}}
 	default:
 		return terminal.Line{{
-			Text: terminal.Clean(fmt.Sprintf("Not connected for %s. Connecting again: %s",
-				terminal.Age(now, metav1.NewTime(board.lostAt)), board.streamErr)),
+			Text: client.Clean(fmt.Sprintf("Not connected for %s. Connecting again: %s",
+				terminal.Age(now, metav1.NewTime(board.LostAt)), board.StreamErr)),
 			Tone: terminal.Alarm,
 		}}
 	}
 }
 
-func countTags(board *tagBoard, keys []v1alpha1.TagReference, now time.Time) string {
-	if !board.known {
+func countTags(board *client.TagBoard, keys []v1alpha1.TagReference, now time.Time) string {
+	if !board.Known {
 		return ""
 	}
-	good, uncertain, bad := board.count(keys)
-	if !board.current(now) {
+	good, uncertain, bad := board.Count(keys)
+	if !board.Current(now) {
 		return fmt.Sprintf("%d tags", len(keys))
 	}
 	return fmt.Sprintf("%d tags: %d Good, %d Uncertain, %d Bad", len(keys), good, uncertain, bad)

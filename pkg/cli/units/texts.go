@@ -2,28 +2,22 @@ package units
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // textsTimeout is short, because a command works without texts.
 const textsTimeout = 2 * time.Second
 
-// Texts has the texts for numbers of some tags.
-type Texts map[runtimeapi.TagKey]map[string]string
-
 // ReadTexts returns the texts of the tags that a Unit's conditions and steps use. It leaves out what it cannot read.
-func ReadTexts(ctx context.Context, t connection.Target, unit *v1alpha1.Unit) Texts {
-	texts := Texts{}
-	references := NamedValues(unit)
+func ReadTexts(ctx context.Context, t client.Target, unit *v1alpha1.Unit) client.Texts {
+	texts := client.Texts{}
+	references := client.NamedValues(unit)
 	if len(references) == 0 {
 		return texts
 	}
@@ -43,7 +37,7 @@ func ReadTexts(ctx context.Context, t connection.Target, unit *v1alpha1.Unit) Te
 }
 
 // specLookup reads IOModules with their profiles. It leaves out what it cannot read.
-func specLookup(ctx context.Context, t connection.Target, namespace string) effective.SpecLookup {
+func specLookup(ctx context.Context, t client.Target, namespace string) effective.SpecLookup {
 	physical := t.Client.PhysicalV1alpha1()
 	moduleOf := func(name string) *v1alpha1.IOModule {
 		ctx, cancel := context.WithTimeout(ctx, textsTimeout)
@@ -67,44 +61,4 @@ func ifRead[T any](object *T, err error) *T {
 		return nil
 	}
 	return object
-}
-
-// NamedValues returns the conditions and steps of a Unit that name a value, which may have a text.
-func NamedValues(unit *v1alpha1.Unit) []effective.Reference {
-	return slices.DeleteFunc(effective.LogicOf(&unit.Spec).References(), func(r effective.Reference) bool {
-		return r.Write == nil && len(r.Condition.In) == 0
-	})
-}
-
-// Label returns a Unit whose conditions and steps have values such as "17 (Complete)". The result is only for display.
-func (t Texts) Label(unit *v1alpha1.Unit) *v1alpha1.Unit {
-	if len(t) == 0 {
-		return unit
-	}
-	labeled := unit.DeepCopy()
-	// The references share their values with the Unit.
-	for _, r := range NamedValues(labeled) {
-		if r.Write != nil {
-			r.Write.Value = t.label(r.Tag, r.Write.Value)
-			continue
-		}
-		for i, value := range r.Condition.In {
-			r.Condition.In[i] = t.label(r.Tag, value)
-		}
-	}
-	return labeled
-}
-
-func (t Texts) label(tag runtimeapi.TagKey, value string) string {
-	number := value
-	switch value {
-	case "false":
-		number = "0"
-	case "true":
-		number = "1"
-	}
-	if text := t[tag][number]; text != "" {
-		return fmt.Sprintf("%s (%s)", value, text)
-	}
-	return value
 }

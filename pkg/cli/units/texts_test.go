@@ -7,12 +7,15 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // Req: E-02
 func TestLabelAddsTextsToCopy(t *testing.T) {
-	texts := Texts{runtimeapi.ParseTagKey("pump-3/speed"): {"0": "Off"}, runtimeapi.ParseTagKey("plc/state"): {"1": "On", "17": "Complete"}}
+	texts := client.Texts{
+		runtimeapi.ParseTagKey("pump-3/speed"): {"0": "Off"}, runtimeapi.ParseTagKey("plc/state"): {"1": "On", "17": "Complete"},
+	}
 	unit := plugintest.Mixer(plugintest.WithLogic)
 	unit.Spec.Interlocks[0].TagCondition = v1alpha1.TagCondition{Tag: "plc/state", In: []string{"true", "2"}}
 	before := unit.DeepCopy()

@@ -5,15 +5,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -35,17 +34,10 @@ const writeExample = `  # Write one value
   # Write a bool that belongs to the Unit's sequences
   kubectl fieldplane write mixing dosing/pump=false --override --reason 'test of the flow switch'`
 
-const (
-	// maxWrites is the number of values that the server takes in one request.
-	maxWrites = 32
-	// writeTimeout allows for several timeouts of a device.
-	writeTimeout = 30 * time.Second
-)
-
 // writeCommand is one run of write.
 type writeCommand struct {
 	connection.Environment
-	connection.Target
+	client.Target
 
 	unit, reason string
 	assignments  []string
@@ -77,7 +69,7 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 			command.assignments = args[1:]
 			command.reason = strings.TrimSpace(command.reason)
 			if len(command.assignments) == 0 {
-				return terminal.NewError("the values are missing", "Write: kubectl fieldplane "+form)
+				return client.NewError("the values are missing", "Write: kubectl fieldplane "+form)
 			}
 			for _, assignment := range command.assignments {
 				if _, err := parseAssignment(assignment, nil); err != nil {
@@ -118,7 +110,7 @@ func parseAssignment(assignment string, declared []v1alpha1.Tag) (v1alpha1.TagWr
 		}
 	}
 	if !ok || !assigned || controlModule == "" || name == "" {
-		return v1alpha1.TagWrite{}, terminal.NewError(fmt.Sprintf("%q is not MODULE/TAG=VALUE", assignment),
+		return v1alpha1.TagWrite{}, client.NewError(fmt.Sprintf("%q is not MODULE/TAG=VALUE", assignment),
 			"Name the ControlModule, its tag and the value, for example: pump-3/speed=1450")
 	}
 	return v1alpha1.TagWrite{Tag: tagName(controlModule, name), Value: value}, nil
@@ -138,56 +130,13 @@ func (w *writeCommand) run(ctx context.Context) error {
 
 // send writes all values in one request.
 func (w *writeCommand) send(ctx context.Context, writes []v1alpha1.TagWrite) error {
-	request := &v1alpha1.UnitTags{
-		ObjectMeta: metav1.ObjectMeta{Name: w.unit, Namespace: w.Namespace}, Reason: w.reason, Override: w.override, Writes: writes,
+	if err := client.WriteTags(ctx, w.Target, w.unit, w.reason, w.override, writes); err != nil {
+		return err
 	}
-	sending, cancel := context.WithTimeout(ctx, writeTimeout)
-	defer cancel()
-	_, err := w.Client.PhysicalV1alpha1().Units(w.Namespace).WriteTags(sending, w.unit, request, metav1.UpdateOptions{})
-	switch {
-	case err == nil:
-		for _, write := range request.Writes {
-			fmt.Fprintf(w.Out, "%s = %s\n", terminal.Clean(write.Tag), terminal.Clean(write.Value))
-		}
-		return nil
-	case writeOutcomeUnknown(err):
-		return terminal.NewUnfinished("it is unknown whether all values were written: "+terminal.Clean(err.Error()), w.recordsAdvice())
-	case apierrors.IsConflict(err):
-		// Some values may have been written.
-		return &terminal.Error{Problem: "the server refuses: " + connection.Refusal(err, nil), Advice: w.recordsAdvice(), Cause: err}
-	case apierrors.IsInvalid(err):
-		named := func(field string) string {
-			for i, write := range writes {
-				if strings.HasPrefix(field, fmt.Sprintf("writes[%d]", i)) {
-					return write.Tag
-				}
-			}
-			return field
-		}
-		return &terminal.Error{
-			Problem: "the server refuses: " + connection.Refusal(err, named),
-			Advice: fmt.Sprintf("Nothing was written. List the tags with their values: kubectl fieldplane -n %s tags %s",
-				w.Namespace, w.unit),
-			Cause: err,
-		}
-	default:
-		return unitAttempt{
-			operation: "write the tags", namespace: w.Namespace, unit: w.unit, verb: "update", subresource: "tags", role: unitOperatorRole,
-			override: w.override,
-		}.explain(err)
+	for _, write := range writes {
+		fmt.Fprintf(w.Out, "%s = %s\n", client.Clean(write.Tag), client.Clean(write.Value))
 	}
-}
-
-func (w *writeCommand) recordsAdvice() string {
-	return fmt.Sprintf("Check the record of each value: kubectl fieldplane -n %s journal %s --type Write", w.Namespace, w.unit)
-}
-
-// writeOutcomeUnknown reports whether it is unknown what was written. If the server itself answers "unavailable", it wrote nothing.
-func writeOutcomeUnknown(err error) bool {
-	if apierrors.IsServiceUnavailable(err) && !apierrors.HasStatusCause(err, metav1.CauseTypeUnexpectedServerResponse) {
-		return false
-	}
-	return connection.OutcomeUnknown(err)
+	return nil
 }
 
 // parse reads an assignment. If it has several =, the ControlModule shows which is the tag name.
@@ -196,7 +145,7 @@ func (w *writeCommand) parse(ctx context.Context, assignment string) (v1alpha1.T
 	if err != nil || strings.Count(assignment, "=") == 1 {
 		return write, err
 	}
-	reading, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	reading, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	name := runtimeapi.ParseTagKey(write.Tag).ControlModule
 	controlModule, err := w.Client.PhysicalV1alpha1().ControlModules(w.Namespace).Get(reading, name, metav1.GetOptions{})
@@ -205,18 +154,4 @@ func (w *writeCommand) parse(ctx context.Context, assignment string) (v1alpha1.T
 		return write, nil
 	}
 	return parseAssignment(assignment, controlModule.Spec.Tags)
-}
-
-// Write writes values to tags of a Unit, in requests of the size that the server takes.
-func Write(
-	ctx context.Context, env connection.Environment, t connection.Target, unit string, writes []v1alpha1.TagWrite, reason string,
-) error {
-	env.Terminal = env.Silent()
-	w := writeCommand{Environment: env, Target: t, unit: unit, reason: reason}
-	for part := range slices.Chunk(writes, maxWrites) {
-		if err := w.send(ctx, part); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -12,7 +12,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/klog/v2"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/station"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/console"
 	"github.com/fieldplane/fieldplane/pkg/version"
 )
@@ -52,7 +52,7 @@ func (s *Server) stationOf(ctx context.Context, token string) (*acceptedStation,
 		klog.FromContext(ctx).V(1).Info("Cannot check the token of a station", "err", err)
 		return nil, err
 	}
-	namespace, name, isStation := station.OfUser(user)
+	namespace, name, isStation := client.StationOfUser(user)
 	if !isStation {
 		return nil, errNoStation
 	}

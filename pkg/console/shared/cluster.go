@@ -14,7 +14,7 @@ import (
 	"golang.org/x/oauth2"
 	"k8s.io/client-go/rest"
 
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 const (
@@ -44,7 +44,7 @@ func (c Cluster) newLink() (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	dialer := connection.NewDialer()
+	dialer := client.NewDialer()
 	transport.DialContext = dialer.DialContext
 	// A control plane that loses power closes no connection.
 	transport.HTTP2 = &http.HTTP2Config{SendPingTimeout: deadAfter / 2, PingTimeout: deadAfter / 2}
@@ -52,11 +52,11 @@ func (c Cluster) newLink() (*link, error) {
 }
 
 // as returns clients that send a token, and nothing that a browser has sent.
-func (l *link) as(token oauth2.TokenSource, namespace string) (connection.Target, error) {
+func (l *link) as(token oauth2.TokenSource, namespace string) (client.Target, error) {
 	config := &rest.Config{
 		Host: l.url, Transport: &oauth2.Transport{Source: token, Base: l.transport}, WarningHandler: rest.NoWarnings{},
 	}
-	return connection.NewTarget(config, namespace, l.close)
+	return client.NewTarget(config, namespace, l.close)
 }
 
 // reviewer asks the cluster who has a token. Anyone can make the console ask, so all questions share one link and take turns.
@@ -72,7 +72,7 @@ func newReviewer(cluster Cluster) *reviewer {
 
 // userOf returns the name that the cluster gives to the owner of a token.
 func (r *reviewer) userOf(ctx context.Context, token string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, connection.ReadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	select {
 	case r.turns <- struct{}{}:
@@ -108,7 +108,7 @@ func fixed(token string) oauth2.TokenSource {
 
 // transportWith returns a transport that trusts the certificates in a file. Without a file, it trusts those of the system.
 func transportWith(caFile string) (*http.Transport, error) {
-	transport := &http.Transport{ForceAttemptHTTP2: true, TLSHandshakeTimeout: connection.ReadTimeout}
+	transport := &http.Transport{ForceAttemptHTTP2: true, TLSHandshakeTimeout: client.ReadTimeout}
 	if caFile == "" {
 		return transport, nil
 	}

@@ -19,11 +19,7 @@ import (
 	"sync"
 	"time"
 
-	"k8s.io/apimachinery/pkg/util/uuid"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
-
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/console"
 )
 
@@ -57,7 +53,7 @@ type Options struct {
 // Server is one replica of the shared console.
 type Server struct {
 	Options
-	env      connection.Environment
+	timers   client.Timers
 	routes   *http.ServeMux
 	reviewer *reviewer
 	// logins has each *login by the value of its cookie.
@@ -71,11 +67,8 @@ type Server struct {
 // NewServer returns a Server. It needs neither the cluster nor the provider to start.
 func NewServer(options Options) *Server {
 	s := &Server{
-		Options: options,
-		env: connection.Environment{
-			Terminal: terminal.New(genericiooptions.IOStreams{}).Silent(),
-			NewID:    func() string { return string(uuid.NewUUID()) },
-		},
+		Options:            options,
+		timers:             client.RealTimers(),
 		routes:             http.NewServeMux(),
 		reviewer:           newReviewer(options.Cluster),
 		connections:        roster{limit: maxConnections},
@@ -119,7 +112,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *Server) Serve(ctx context.Context, listener net.Listener, config *tls.Config) error {
 	server := &http.Server{
 		Handler: s, BaseContext: func(net.Listener) context.Context { return ctx }, ConnState: s.limitConnections(),
-		ReadTimeout: connection.ReadTimeout, WriteTimeout: time.Minute, IdleTimeout: time.Minute, MaxHeaderBytes: 32 << 10,
+		ReadTimeout: client.ReadTimeout, WriteTimeout: time.Minute, IdleTimeout: time.Minute, MaxHeaderBytes: 32 << 10,
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
 	// Anyone who reaches the port could fill the log with failed handshakes.

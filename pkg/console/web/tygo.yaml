@@ -1,21 +1,16 @@
 # The Go types that the page sends and receives. hack/update-console.sh joins the results into src/model.ts.
 type_mappings:
-  machines.Approval: Approval
   physical.AlarmState: "'Unacknowledged' | 'Acknowledged' | 'Returned' | 'Shelved'"
   physical.RecordType: string
   physical.DataType: string
   physical.UnitCommandName: string
-  v1alpha1.MachineRole: string
+  talos.MachineRole: string
 packages:
   - path: github.com/fieldplane/fieldplane/pkg/console
-    exclude_files: [visitors.go]
+    exclude_files: [local.go, visitors.go]
     output_path: _local/console/types/console.ts
     enum_style: union
     fallback_type: unknown
-    preserve_comments: none
-  - path: github.com/fieldplane/fieldplane/pkg/cli/machines
-    include_files: [approval.go]
-    output_path: _local/console/types/machines.ts
     preserve_comments: none
   - path: github.com/fieldplane/fieldplane/apis/talos/v1alpha1
     include_files: [types_review.go]

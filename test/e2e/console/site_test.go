@@ -5,9 +5,9 @@ package console
 import (
 	"context"
 	"fmt"
-	"io"
 	"math"
-	"regexp"
+	"net"
+	"net/http"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -19,17 +19,14 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/console"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -124,66 +121,55 @@ func (s *site) approve(action clienttesting.Action) (bool, runtime.Object, error
 func (s *site) serve(t testing.TB) string {
 	t.Helper()
 	require.NoError(t, s.client.Tracker().Add(&physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: "site-b", Name: "filling"}}))
-	ctx, cancel := context.WithCancel(t.Context())
-	output, link := io.Pipe()
-	term := terminal.New(genericiooptions.IOStreams{In: strings.NewReader(""), Out: link, ErrOut: io.Discard})
-	if s.speed > 1 {
-		s.accelerate(&term)
-	}
-	term.Interruptible = func(context.Context) (context.Context, context.CancelFunc) { return ctx, cancel }
-	command := console.NewCommand(connection.Environment{
-		Terminal: term, NewID: func() string { return string(uuid.NewUUID()) },
-		Connect: func() (connection.Target, error) {
-			return connection.Target{
-				Client: s.client, Namespace: namespace, WatchTags: s.watchTags,
-				ReadChannels: func(context.Context, string, string, physical.ChannelListOptions) (*physical.IOModuleChannels, error) {
-					return &physical.IOModuleChannels{
-						Items: []physical.ModuleChannel{{
-							Name: "speed", Address: "holding:0", DataType: physical.DataTypeUint16, EngineeringUnit: "rpm",
-						}},
+	local := console.Local{
+		Timers: client.RealTimers(),
+		Target: client.Target{
+			Client: s.client, Namespace: namespace, WatchTags: s.watchTags,
+			ReadChannels: func(context.Context, string, string, physical.ChannelListOptions) (*physical.IOModuleChannels, error) {
+				return &physical.IOModuleChannels{
+					Items: []physical.ModuleChannel{{
+						Name: "speed", Address: "holding:0", DataType: physical.DataTypeUint16, EngineeringUnit: "rpm",
+					}},
+				}, nil
+			},
+			Live: client.Live{
+				Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
+					all := []string{"*"}
+					return authorizationv1.SubjectRulesReviewStatus{
+						ResourceRules: []authorizationv1.ResourceRule{{Verbs: all, APIGroups: all, Resources: all}},
 					}, nil
 				},
-				Live: connection.Live{
-					Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
-						all := []string{"*"}
-						return authorizationv1.SubjectRulesReviewStatus{
-							ResourceRules: []authorizationv1.ResourceRule{{Verbs: all, APIGroups: all, Resources: all}},
-						}, nil
-					},
-					UserName: func(context.Context) (string, error) { return "alice", nil },
-					Ping: func(context.Context) error {
-						if s.cut.Load() {
-							return fmt.Errorf("dial tcp 192.0.2.10:6443: connect: no route to host")
-						}
-						return nil
-					},
-					Disconnect: func() {},
+				UserName: func(context.Context) (string, error) { return "alice", nil },
+				Ping: func(context.Context) error {
+					if s.cut.Load() {
+						return fmt.Errorf("dial tcp 192.0.2.10:6443: connect: no route to host")
+					}
+					return nil
 				},
-			}, nil
+				Disconnect: func() {},
+			},
 		},
-	})
-	command.SetArgs([]string{})
-	ended := make(chan error, 1)
-	go func() { ended <- command.Execute() }()
-	t.Cleanup(func() {
-		cancel()
-		assert.NoError(t, <-ended)
-	})
-	text := make([]byte, 1024)
-	n, err := output.Read(text)
+	}
+	if s.speed > 1 {
+		s.accelerate(&local.Timers)
+	}
+	listener, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	go func() { _, _ = io.Copy(io.Discard, output) }()
-	return regexp.MustCompile(`http://\S+`).FindString(string(text[:n]))
+	server, link := local.NewServer(t.Context(), listener.Addr().String())
+	ended := make(chan error, 1)
+	go func() { ended <- server.Serve(listener) }()
+	t.Cleanup(func() { assert.ErrorIs(t, <-ended, http.ErrServerClosed) })
+	return link
 }
 
-// accelerate makes the time of a terminal pass faster.
-func (s *site) accelerate(term *terminal.Terminal) {
+// accelerate makes the time of the console pass faster.
+func (s *site) accelerate(timers *client.Timers) {
 	scaled := func(d time.Duration) time.Duration { return max(time.Duration(float64(d)/s.speed), time.Microsecond) }
-	pause := term.Pause
-	ticks := term.Ticks
-	term.Clock = fastClock{time.Now(), s.speed}
-	term.Pause = func(ctx context.Context, d time.Duration) error { return pause(ctx, scaled(d)) }
-	term.Ticks = func(d time.Duration) (<-chan time.Time, func()) { return ticks(scaled(d)) }
+	pause := timers.Pause
+	ticks := timers.Ticks
+	timers.Clock = fastClock{time.Now(), s.speed}
+	timers.Pause = func(ctx context.Context, d time.Duration) error { return pause(ctx, scaled(d)) }
+	timers.Ticks = func(d time.Duration) (<-chan time.Time, func()) { return ticks(scaled(d)) }
 }
 
 // fastClock is a clock that is too fast by a factor.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/identity"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
@@ -35,7 +35,7 @@ func (r *run) advanceMachine(ctx context.Context) (string, error) {
 	var other *machine.OtherMachineError
 	class := nodeerror.ClassOf(err)
 	if errors.As(err, &other) || class == nodeerror.Untrusted {
-		return "", terminal.NewError(fmt.Sprintf("the machine at %s is not the one that got the configuration: %s",
+		return "", client.NewError(fmt.Sprintf("the machine at %s is not the one that got the configuration: %s",
 			r.request.finalAddress(), r.explain(err)), "Find out which machine has this address.")
 	}
 	moves := r.request.Address != r.request.finalAddress()
@@ -50,7 +50,7 @@ func (r *run) advanceMachine(ctx context.Context) (string, error) {
 		// DHCP may have given the former address to another machine.
 		return r.explain(err), nil
 	}
-	return "", terminal.NewError(fmt.Sprintf("another machine answers at %s, not %s", r.request.Address, r.record.Identity.UUID),
+	return "", client.NewError(fmt.Sprintf("another machine answers at %s, not %s", r.request.Address, r.record.Identity.UUID),
 		"Find out which machine has this address. For another cluster, use another --dir. "+nothingSent)
 }
 
@@ -86,10 +86,10 @@ func (r *run) readHardware(ctx context.Context) (maintenance.Hardware, error) {
 
 func (r *run) notInMaintenance(err error) error {
 	if nodeerror.ClassOf(err) == nodeerror.NotInMaintenance {
-		return terminal.NewError(fmt.Sprintf("the machine at %s already has a configuration", r.request.Address),
+		return client.NewError(fmt.Sprintf("the machine at %s already has a configuration", r.request.Address),
 			"If init configured it, use the --dir of that run. Otherwise wipe it, or adopt its cluster. "+nothingSent)
 	}
-	return terminal.NewError(fmt.Sprintf("cannot read the machine at %s: %s", r.request.Address, r.explain(err)),
+	return client.NewError(fmt.Sprintf("cannot read the machine at %s: %s", r.request.Address, r.explain(err)),
 		"Start it from a Talos medium, and use the address on its console. "+nothingSent)
 }
 
@@ -111,10 +111,10 @@ func (r *run) advanceInMaintenance(ctx context.Context, read maintenance.Hardwar
 	case awaitStart:
 		return "the machine is still in maintenance mode", nil
 	case refuseLostCluster:
-		return "", terminal.NewError("the machine had an etcd and was wiped; init does not bootstrap a cluster twice",
+		return "", client.NewError("the machine had an etcd and was wiped; init does not bootstrap a cluster twice",
 			"Restore etcd from a snapshot with talosctl. For a new cluster with new secrets, use another --dir. "+nothingSent)
 	default:
-		return "", terminal.NewError("the machine is in maintenance mode after its configuration: the installation failed, or it was wiped",
+		return "", client.NewError("the machine is in maintenance mode after its configuration: the installation failed, or it was wiped",
 			"Read its console. To erase the install disk again, add --reinstall. You can then also change flags.")
 	}
 }
@@ -165,11 +165,11 @@ func (r *run) checkIdentity(read maintenance.Hardware) error {
 	if id.Strong() || accepted {
 		return nil
 	}
-	advice := terminal.Clean(identity.Repair(read.Manufacturer, read.Product, id.Missing())) + "."
+	advice := client.Clean(identity.Repair(read.Manufacturer, read.Product, id.Missing())) + "."
 	if usable {
 		advice += " Or add --accept-weak-identity."
 	}
-	return terminal.NewError(fmt.Sprintf("the identity of the machine at %s is weak: it lacks %s", r.request.Address, id.Missing()), advice)
+	return client.NewError(fmt.Sprintf("the identity of the machine at %s is weak: it lacks %s", r.request.Address, id.Missing()), advice)
 }
 
 func (r *run) verify(confirmed *v1alpha1.TalosMachine, read maintenance.Hardware, fingerprint string) error {
@@ -181,7 +181,7 @@ func (r *run) verify(confirmed *v1alpha1.TalosMachine, read maintenance.Hardware
 	if mismatch.Reason == v1alpha1.ReasonFingerprintMismatch {
 		advice = "Read the last line \"server certificate issued\" on its console again. If it still differs, another machine answers. "
 	}
-	return terminal.NewError(terminal.Clean(mismatch.Message), advice+nothingSent)
+	return client.NewError(client.Clean(mismatch.Message), advice+nothingSent)
 }
 
 // saveSecrets creates the secrets, unless they exist.
@@ -236,7 +236,7 @@ func (r *run) send(ctx context.Context, confirmed record) (string, error) {
 	switch nodeerror.ClassOf(err) {
 	case nodeerror.Rejected, nodeerror.Busy:
 		// The machine is unchanged, so other flags are allowed again.
-		refusal := terminal.NewError("the machine refuses the configuration: "+r.explain(err), solveAndRepeat)
+		refusal := client.NewError("the machine refuses the configuration: "+r.explain(err), solveAndRepeat)
 		return "", errors.Join(refusal, r.save(func(saved *record) { *saved = before }))
 	}
 	if err != nil {
@@ -244,7 +244,7 @@ func (r *run) send(ctx context.Context, confirmed record) (string, error) {
 	}
 	r.report("configuration sent to %s", r.request.Address)
 	for _, warning := range result.Warnings {
-		fmt.Fprintf(r.ErrOut, "Warning: %s\n", terminal.Clean(warning))
+		fmt.Fprintf(r.ErrOut, "Warning: %s\n", client.Clean(warning))
 	}
 	return "the machine installs Talos", r.save(func(saved *record) { saved.Accepted = true })
 }

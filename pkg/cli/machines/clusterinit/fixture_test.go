@@ -21,6 +21,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
@@ -141,11 +142,13 @@ func (w *world) run() (err error) {
 	return Run(w.t.Context(), Options{
 		Terminal: terminal.Terminal{
 			IOStreams: genericiooptions.IOStreams{Out: w, ErrOut: &w.out},
-			Clock:     w.clock,
 			Draws:     func() bool { return false },
-			Pause: func(context.Context, time.Duration) error {
-				w.clock.SetTime(w.clock.Now().Add(20 * time.Second))
-				return w.event("pause")
+			Timers: client.Timers{
+				Clock: w.clock,
+				Pause: func(context.Context, time.Duration) error {
+					w.clock.SetTime(w.clock.Now().Add(20 * time.Second))
+					return w.event("pause")
+				},
 			},
 		},
 		Dir:     w.dir,

@@ -15,7 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/talos/validation"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/effect"
@@ -132,7 +132,7 @@ func (p plan) objects(bundleYAML []byte) adoption.Plan {
 func (p plan) validate(ctx context.Context) error {
 	for _, check := range []func() error{func() error { return p.validateFields(ctx) }, p.validateTalosVersion, p.validatePatches} {
 		if err := check(); err != nil {
-			return terminal.NewError(terminal.Clean(render.Explain(err)), "Correct the flags. "+nothingSent)
+			return client.NewError(client.Clean(render.Explain(err)), "Correct the flags. "+nothingSent)
 		}
 	}
 	return nil
@@ -214,7 +214,7 @@ func chooseLink(r Request, links []v1alpha1.MachineLink) (string, error) {
 		}
 	}
 	if len(macs) != 1 {
-		return "", terminal.NewError(fmt.Sprintf("%d links could get --static-address, but exactly one must", len(macs)),
+		return "", client.NewError(fmt.Sprintf("%d links could get --static-address, but exactly one must", len(macs)),
 			"Choose one of the links above with --link. "+nothingSent)
 	}
 	return macs[0], nil

@@ -14,8 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
@@ -123,13 +123,13 @@ func (r *run) load() error {
 	case err != nil:
 		return err
 	case content == nil && r.record.perhapsSent():
-		return terminal.NewError(r.dir.file(secretsFile)+" is missing, and new secrets would not reach the machine",
+		return client.NewError(r.dir.file(secretsFile)+" is missing, and new secrets would not reach the machine",
 			"Restore it from your copy. Without one, wipe the machine and use another --dir.")
 	case content == nil:
 		return nil
 	}
 	if r.bundle, err = render.ParseBundle(content); err != nil {
-		return terminal.NewError(r.dir.file(secretsFile)+": "+terminal.Clean(err.Error()), "Restore it from your copy.")
+		return client.NewError(r.dir.file(secretsFile)+": "+client.Clean(err.Error()), "Restore it from your copy.")
 	}
 	r.bundleYAML = content
 	if r.record.perhapsSent() && !r.request.Reinstall {
@@ -145,7 +145,7 @@ func (r *run) checkUnchanged() error {
 	}
 	config, err := r.render(r.recordedPlan())
 	if err == nil && render.HashOf(config) != r.record.ConfigHash {
-		return terminal.NewError("the configuration differs from the one that was sent",
+		return client.NewError("the configuration differs from the one that was sent",
 			"Use the same secrets, the same patches and the same version of the plugin as before.")
 	}
 	return err
@@ -158,7 +158,7 @@ func (r *run) render(p plan) ([]byte, error) {
 	in.Bundle = r.bundle
 	config, err := render.Render(in)
 	if err != nil {
-		return nil, terminal.NewError(terminal.Clean(err.Error()), "Correct the flags.")
+		return nil, client.NewError(client.Clean(err.Error()), "Correct the flags.")
 	}
 	return config, nil
 }
@@ -226,8 +226,8 @@ func (r *run) installFieldplane(ctx context.Context) error {
 			r.progress.End()
 			err := cluster.Adopt(ctx, r.recordedPlan().objects(r.bundleYAML))
 			// A server that has just started may still fail a request.
-			if connection.Unavailable(err) || connection.NotServed(err) {
-				return terminal.FirstLine(err), nil
+			if client.Unavailable(err) || client.NotServed(err) {
+				return client.FirstLine(err), nil
 			}
 			return "", err
 		}},
@@ -262,7 +262,7 @@ func (r *run) pull(ctx context.Context, session machine.Client, images []render.
 		r.progress.Show(0, 0, "pulling "+image.Name)
 		switch err := session.PullImage(ctx, machine.Image(image)); {
 		case nodeerror.ClassOf(err) == nodeerror.Rejected:
-			return "", terminal.NewUnfinished(r.explain(err), advice)
+			return "", client.NewUnfinished(r.explain(err), advice)
 		case err != nil:
 			return r.explain(err), nil
 		}
@@ -278,11 +278,11 @@ func applyAll(ctx context.Context, cluster Kubernetes, objects []*unstructured.U
 		cancel()
 		switch {
 		case err == nil:
-		case connection.Retriable(err):
+		case client.Retriable(err):
 			return err.Error(), nil
 		default:
-			problem := fmt.Sprintf("cannot store %s %s: %s", object.GetKind(), object.GetName(), terminal.FirstLine(err))
-			return "", terminal.NewUnfinished(problem, solveAndRepeat)
+			problem := fmt.Sprintf("cannot store %s %s: %s", object.GetKind(), object.GetName(), client.FirstLine(err))
+			return "", client.NewUnfinished(problem, solveAndRepeat)
 		}
 	}
 	return "", nil
@@ -301,9 +301,9 @@ func (r *run) await(ctx context.Context, awaited string, advance func(context.Co
 		if since.IsZero() {
 			since = r.Clock.Now()
 		}
-		text := fmt.Sprintf("waiting for %s: %s", awaited, terminal.Clean(blocker))
+		text := fmt.Sprintf("waiting for %s: %s", awaited, client.Clean(blocker))
 		if r.Clock.Since(since) >= r.Timeout {
-			return terminal.NewUnfinished(fmt.Sprintf("after %s, still %s", r.Timeout, text),
+			return client.NewUnfinished(fmt.Sprintf("after %s, still %s", r.Timeout, text),
 				"Read the machine's console. Run the same command again to continue.")
 		}
 		r.progress.Show(0, 0, text)
@@ -323,5 +323,5 @@ func (r *run) explain(err error) string {
 	if nodeerror.ClassOf(err) == nodeerror.Unreachable {
 		return "the machine does not answer" // The details have local port numbers, which differ each time.
 	}
-	return terminal.Clean(strings.TrimSpace(render.Redact(err.Error(), r.bundle)))
+	return client.Clean(strings.TrimSpace(render.Redact(err.Error(), r.bundle)))
 }

@@ -1,4 +1,4 @@
-package connection
+package client
 
 import (
 	"cmp"

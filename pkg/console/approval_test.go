@@ -1,4 +1,4 @@
-package machines
+package console
 
 import (
 	"testing"
@@ -6,12 +6,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Req: U-03, T-18, I-13
@@ -19,22 +17,21 @@ func TestPageApprovesOnlyTheMachineThatItShows(t *testing.T) {
 	shown := plugintest.PendingMachine()
 	approval := Approval{
 		Machine:     shown.Name,
-		Role:        v1alpha1.RoleControlPlane,
+		Role:        talos.RoleControlPlane,
 		Disk:        "/dev/sda",
 		Hostname:    "control-1",
 		Fingerprint: plugintest.Fingerprint[:8],
 	}
-	env := connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})}
 	before := plugintest.NewSession(nil, shown, plugintest.PlantCluster())
-	review, err := Approve(t.Context(), env, connection.Target{Client: before.Client, Namespace: "site-a"}, approval)
+	review, err := approve(t.Context(), client.Target{Client: before.Client, Namespace: "site-a"}, approval)
 	require.NoError(t, err)
 	assert.Empty(t, before.Writes(), "approved without a review")
-	assert.Equal(t, []v1alpha1.ReviewedSetting{{Path: "machine.sysctls.a", Value: "b"}}, review.Patches[0].Settings)
+	assert.Equal(t, []talos.ReviewedSetting{{Path: "machine.sysctls.a", Value: "b"}}, review.Patches[0].Settings)
 	approval.Review = review.Hash
 
 	for name, test := range map[string]struct {
 		edit    func(*Approval)
-		stored  func(*v1alpha1.TalosMachine)
+		stored  func(*talos.TalosMachine)
 		problem string
 	}{
 		"approved":               {},
@@ -45,12 +42,12 @@ func TestPageApprovesOnlyTheMachineThatItShows(t *testing.T) {
 		"with another disk":      {edit: func(a *Approval) { a.Disk = "/dev/sdz" }, problem: "changed after it was shown"},
 		"with another host name": {edit: func(a *Approval) { a.Hostname = "other" }, problem: "changed after it was shown"},
 		"after another one came": {
-			stored: func(m *v1alpha1.TalosMachine) { m.Spec.Identity.Serial = "OTHER" }, problem: "changed after it was shown",
+			stored: func(m *talos.TalosMachine) { m.Spec.Identity.Serial = "OTHER" }, problem: "changed after it was shown",
 		},
 		"after a disk came": {
-			stored: func(m *v1alpha1.TalosMachine) { m.Status.Hardware.Disks[0].Serial = "OTHER" }, problem: "changed after it was shown",
+			stored: func(m *talos.TalosMachine) { m.Status.Hardware.Disks[0].Serial = "OTHER" }, problem: "changed after it was shown",
 		},
-		"after its status changed": {stored: func(m *v1alpha1.TalosMachine) {
+		"after its status changed": {stored: func(m *talos.TalosMachine) {
 			m.ResourceVersion = "4712"
 			m.Status.Conditions = []metav1.Condition{{Type: "Ready"}}
 		}},
@@ -65,17 +62,17 @@ func TestPageApprovesOnlyTheMachineThatItShows(t *testing.T) {
 				test.edit(&asked)
 			}
 			s := plugintest.NewSession(nil, stored, plugintest.PlantCluster())
-			_, err := Approve(t.Context(), env, connection.Target{Client: s.Client, Namespace: "site-a"}, asked)
+			_, err := approve(t.Context(), client.Target{Client: s.Client, Namespace: "site-a"}, asked)
 			if test.problem != "" {
 				assert.ErrorContains(t, err, test.problem)
 				assert.Empty(t, s.Writes())
 				return
 			}
 			require.NoError(t, err)
-			spec := s.Approval(t).Object.(*v1alpha1.TalosMachine).Spec
+			spec := s.Approval(t).Object.(*talos.TalosMachine).Spec
 			assert.True(t, *spec.Approved, spec)
-			assert.Equal(t, v1alpha1.RoleControlPlane, spec.Role)
-			assert.Equal(t, v1alpha1.NewFingerprintTrust(plugintest.Fingerprint), spec.Trust)
+			assert.Equal(t, talos.RoleControlPlane, spec.Role)
+			assert.Equal(t, talos.NewFingerprintTrust(plugintest.Fingerprint), spec.Trust)
 			assert.Equal(t, "/dev/sda", spec.Install.Disk)
 		})
 	}

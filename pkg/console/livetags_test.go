@@ -1,4 +1,4 @@
-package units
+package console
 
 import (
 	"context"
@@ -13,19 +13,17 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
-	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Req: U-04
 func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		streams := make(chan *watch.FakeWatcher, 2)
-		target := connection.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
+		target := client.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
 			select {
 			case stream := <-streams:
 				return stream, nil
@@ -37,11 +35,11 @@ func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 		second := watch.NewFake()
 		streams <- first
 		changes := 0
-		live := &LiveTags{Changed: func() { changes++ }}
+		live := &liveTags{notify: func() { changes++ }}
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() {
-			ended <- live.Follow(ctx, connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})}, target, "mixer")
+			ended <- live.Follow(ctx, client.RealTimers(), target, "mixer")
 		}()
 		look := func(what string, count int, current bool) {
 			t.Helper()
@@ -52,18 +50,18 @@ func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 		}
 		first.Add(plugintest.MixerTags())
 		look("after the first values", 4, true)
-		first.Modify(&v1alpha1.UnitTags{Removed: []v1alpha1.TagReference{{Tag: "valve-1/open"}}})
+		first.Modify(&physical.UnitTags{Removed: []physical.TagReference{{Tag: "valve-1/open"}}})
 		look("after a tag was removed", 3, true)
-		time.Sleep(streamQuiet + time.Second)
+		time.Sleep(client.StreamQuiet + time.Second)
 		look("after a silence", 3, false)
-		first.Action(watch.Bookmark, &v1alpha1.UnitTags{})
+		first.Action(watch.Bookmark, &physical.UnitTags{})
 		time.Sleep(time.Second)
 		look("after a bookmark", 3, true)
-		complete := &v1alpha1.UnitTags{ObservedAt: new(metav1.NowMicro())}
+		complete := &physical.UnitTags{ObservedAt: new(metav1.NowMicro())}
 		first.Modify(complete)
-		for range streamQuiet/time.Second + 1 {
+		for range client.StreamQuiet/time.Second + 1 {
 			time.Sleep(time.Second)
-			first.Modify(&v1alpha1.UnitTags{Items: plugintest.MixerTags().Items[:1]})
+			first.Modify(&physical.UnitTags{Items: plugintest.MixerTags().Items[:1]})
 		}
 		look("while the server is slow to send all changes", 3, false)
 		first.Modify(complete)
@@ -85,14 +83,14 @@ func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 func TestLiveTagsWaitForBusyServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var requests atomic.Int32
-		target := connection.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
+		target := client.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
 			requests.Add(1)
 			return nil, apierrors.NewTooManyRequests("no room", 5)
 		}}
-		live := &LiveTags{Changed: func() {}}
+		live := &liveTags{notify: func() {}}
 		go func() {
-			env := connection.Environment{Terminal: terminal.New(genericiooptions.IOStreams{})}
-			assert.NoError(t, live.Follow(t.Context(), env, target, "mixer"))
+			timers := client.RealTimers()
+			assert.NoError(t, live.Follow(t.Context(), timers, target, "mixer"))
 		}()
 		time.Sleep(8 * time.Second)
 		assert.EqualValues(t, 2, requests.Load())

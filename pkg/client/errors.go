@@ -1,4 +1,4 @@
-package connection
+package client
 
 import (
 	"errors"
@@ -8,9 +8,31 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 )
+
+// Error is an error with advice for the user.
+type Error struct {
+	Problem, Advice string
+	Cause           error
+	// Unfinished is true if the request was sent, but its result is unknown or incomplete.
+	Unfinished bool
+}
+
+func (f *Error) Error() string { return f.Problem + "\n" + f.Advice }
+
+func (f *Error) Unwrap() error { return f.Cause }
+
+func NewError(what, todo string) error { return &Error{Problem: what, Advice: todo} }
+
+// NewUnfinished returns an error for a request that was sent, but whose result is unknown or incomplete.
+func NewUnfinished(what, todo string) error {
+	return &Error{Problem: what, Advice: todo, Unfinished: true}
+}
+
+func FirstLine(err error) string {
+	first, _, _ := strings.Cut(err.Error(), "\n")
+	return Clean(first)
+}
 
 // APIServices that serve the API groups of fieldplane.
 const (
@@ -62,11 +84,11 @@ var conflict = regexp.MustCompile(`^Operation cannot be fulfilled on \S+ "[^"]*"
 func Refusal(err error, subject func(field string) string) string {
 	var response apierrors.APIStatus
 	if !errors.As(err, &response) {
-		return terminal.FirstLine(err)
+		return FirstLine(err)
 	}
 	status := response.Status()
 	if status.Reason != metav1.StatusReasonInvalid || status.Details == nil || len(status.Details.Causes) == 0 {
-		return terminal.Clean(conflict.ReplaceAllString(status.Message, ""))
+		return Clean(conflict.ReplaceAllString(status.Message, ""))
 	}
 	var problems []string
 	for _, cause := range status.Details.Causes {
@@ -76,12 +98,12 @@ func Refusal(err error, subject func(field string) string) string {
 		}
 		problems = append(problems, problem)
 	}
-	return terminal.Clean(strings.Join(problems, "; "))
+	return Clean(strings.Join(problems, "; "))
 }
 
 // Explain returns the error of a request with advice. The operation completes "cannot", and rights completes "You need".
-func Explain(err error, operation, rights string) *terminal.Error {
-	failed := &terminal.Error{Cause: err, Problem: "cannot " + operation + ": " + terminal.Clean(err.Error())}
+func Explain(err error, operation, rights string) *Error {
+	failed := &Error{Cause: err, Problem: "cannot " + operation + ": " + Clean(err.Error())}
 	switch {
 	case NotServed(err):
 		failed.Advice = "Check that fieldplane is installed and as new as this plugin: kubectl fieldplane --version"

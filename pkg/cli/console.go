@@ -1,7 +1,6 @@
-package console
+package cli
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -11,7 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/console"
 )
 
 const consoleLong = `Serve the operator console to a browser on this computer: the state of the plant, its alarms, Units, devices and
@@ -26,8 +26,7 @@ const consoleExample = `  # Serve the console for the current namespace
   # Serve it for another namespace, always at the same port
   kubectl fieldplane console -n site-a --port 8899`
 
-// NewCommand returns the command console.
-func NewCommand(env connection.Environment) *cobra.Command {
+func newConsoleCommand(env connection.Environment) *cobra.Command {
 	port := 0
 	cmd := &cobra.Command{
 		Use:                   "console",
@@ -47,15 +46,17 @@ func NewCommand(env connection.Environment) *cobra.Command {
 			// Only this computer can connect.
 			listener, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 			if err != nil {
-				return terminal.NewError("cannot serve the console: "+err.Error(), "Choose another --port, or none for a free one.")
+				return client.NewError("cannot serve the console: "+err.Error(), "Choose another --port, or none for a free one.")
 			}
-			handler := newServer(newClusters(ctx, env, target), listener.Addr().String())
-			server := &http.Server{Handler: handler, ReadHeaderTimeout: connection.ReadTimeout}
-			context.AfterFunc(ctx, func() { _ = server.Close() })
-			fmt.Fprintf(env.Out, "Open the console: %s\n", handler.loginURL())
+			local := console.Local{Timers: env.Timers, Target: target, ConnectTo: env.ConnectTo}
+			if env.Contexts != nil {
+				local.Contexts, local.Selected = env.Contexts()
+			}
+			server, link := local.NewServer(ctx, listener.Addr().String())
+			fmt.Fprintf(env.Out, "Open the console: %s\n", link)
 			fmt.Fprintln(env.ErrOut, "The link works once, in a browser on this computer. Press Ctrl-C to end the console.")
 			if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-				return terminal.NewError("the console ended: "+err.Error(), "Run the command again.")
+				return client.NewError("the console ended: "+err.Error(), "Run the command again.")
 			}
 			return nil
 		},

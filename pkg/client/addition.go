@@ -1,0 +1,209 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+)
+
+// Addition creates IOModules for devices that a scan has found.
+type Addition struct {
+	Target
+	Scan string
+	// Devices has names as FoundName returns them, or their beginnings. Without any, all devices without an IOModule are added.
+	Devices []string
+	// Profile replaces the profiles that fit the devices.
+	Profile string
+}
+
+// Plan returns the objects to create: the missing DeviceProfiles, and then the IOModules.
+func (c Addition) Plan(ctx context.Context) ([]runtime.Object, error) {
+	scan, err := c.Client.PhysicalV1alpha1().DeviceScans(c.Namespace).Get(ctx, c.Scan, metav1.GetOptions{})
+	if err != nil {
+		return nil, &Error{
+			Problem: "cannot read the scan: " + Clean(err.Error()),
+			Advice:  fmt.Sprintf("List the scans with: kubectl -n %s get devicescans", c.Namespace),
+			Cause:   err,
+		}
+	}
+	devices, err := c.choose(scan)
+	if err != nil {
+		return nil, err
+	}
+	devices = WithIncludedProfiles(devices)
+	for i := range devices {
+		devices[i].Profile = cmp.Or(c.Profile, devices[i].Profile)
+	}
+	existing, err := c.Client.PhysicalV1alpha1().IOModules(c.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, c.explain(err)
+	}
+	usedNames := map[string]bool{}
+	for i := range existing.Items {
+		usedNames[existing.Items[i].Name] = true
+	}
+	objects, err := c.missingProfiles(ctx, devices)
+	if err != nil {
+		return nil, err
+	}
+	for i := range devices {
+		module := moduleOf(&devices[i], scan, usedNames)
+		usedNames[module.Name] = true
+		objects = append(objects, module)
+	}
+	return objects, nil
+}
+
+// Create creates an object of the plan.
+func (c Addition) Create(ctx context.Context, object runtime.Object) (err error) {
+	switch object := object.(type) {
+	case *physical.DeviceProfile:
+		_, err = c.Client.PhysicalV1alpha1().DeviceProfiles(c.Namespace).Create(ctx, object, metav1.CreateOptions{})
+	case *physical.IOModule:
+		_, err = c.Client.PhysicalV1alpha1().IOModules(c.Namespace).Create(ctx, object, metav1.CreateOptions{})
+	}
+	if err != nil {
+		return c.explain(err)
+	}
+	return nil
+}
+
+// missingProfiles returns the included profiles that the devices need and the namespace lacks. It refuses a profile that cannot fit.
+func (c Addition) missingProfiles(ctx context.Context, devices []physical.FoundDevice) ([]runtime.Object, error) {
+	if !slices.ContainsFunc(devices, func(device physical.FoundDevice) bool { return device.Profile != "" }) {
+		return nil, nil
+	}
+	existing, err := c.Client.PhysicalV1alpha1().DeviceProfiles(c.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, c.explain(err)
+	}
+	known := map[string]*physical.DeviceProfile{}
+	for i := range existing.Items {
+		known[existing.Items[i].Name] = &existing.Items[i]
+	}
+	var missing []runtime.Object
+	for _, device := range devices {
+		if device.Profile == "" {
+			continue
+		}
+		profile, ok := known[device.Profile]
+		if !ok {
+			if profile, err = IncludedProfile(device.Profile); err != nil {
+				return nil, NewError(fmt.Sprintf("there is no DeviceProfile %s", Clean(device.Profile)),
+					fmt.Sprintf("List them with: kubectl fieldplane profile list; kubectl -n %s get deviceprofiles", c.Namespace))
+			}
+			profile.Namespace = c.Namespace
+			known[profile.Name] = profile
+			missing = append(missing, profile)
+		}
+		if profile.Spec.Protocol != device.Protocol {
+			return nil, NewError(fmt.Sprintf("profile %s is for %s, but %s speaks %s",
+				profile.Name, profile.Spec.Protocol, Clean(FoundName(&device)), device.Protocol),
+				"Name only the devices that the profile describes.")
+		}
+	}
+	return missing, nil
+}
+
+// choose returns the devices that Devices names, or all without an IOModule.
+func (c Addition) choose(scan *physical.DeviceScan) ([]physical.FoundDevice, error) {
+	see := fmt.Sprintf("See what it has found: kubectl -n %s get devicescan %s -o yaml", c.Namespace, scan.Name)
+	if len(c.Devices) == 0 {
+		devices := slices.DeleteFunc(slices.Clone(scan.Status.Devices), func(d physical.FoundDevice) bool { return d.IOModule != "" })
+		if len(devices) > 1 && c.Profile != "" {
+			return nil, NewError(fmt.Sprintf("--profile would apply to all %d devices", len(devices)),
+				"Name the devices that the profile describes. "+see)
+		}
+		if len(devices) == 0 {
+			return nil, NewError(fmt.Sprintf("DeviceScan %s has no device without an IOModule", scan.Name), see)
+		}
+		return devices, nil
+	}
+	var devices []physical.FoundDevice
+	for _, wanted := range c.Devices {
+		found := 0
+		for _, device := range scan.Status.Devices {
+			if rest, ok := strings.CutPrefix(FoundName(&device), wanted); !ok || (rest != "" && rest[0] != ':' && rest[0] != '/') {
+				continue
+			}
+			if device.IOModule != "" {
+				return nil, NewError(fmt.Sprintf("%s is IOModule %s already", FoundName(&device), device.IOModule),
+					"Leave it out, or delete the IOModule first.")
+			}
+			found++
+			if !slices.ContainsFunc(devices, func(d physical.FoundDevice) bool { return FoundName(&d) == FoundName(&device) }) {
+				devices = append(devices, device)
+			}
+		}
+		if found > 1 && c.Profile != "" {
+			return nil, NewError(fmt.Sprintf("--profile would apply to all %d devices at %s", found, Clean(wanted)),
+				"Name each device with its port and unit id, such as 192.0.2.7:502/3.")
+		}
+		if found == 0 {
+			return nil, NewError(fmt.Sprintf("DeviceScan %s has found no device %s", scan.Name, Clean(wanted)), see)
+		}
+	}
+	return devices, nil
+}
+
+func (c Addition) explain(err error) error {
+	advice := "Run the command again. It adds only devices without an IOModule."
+	if apierrors.IsForbidden(err) {
+		advice = "Adding devices needs list and create on iomodules and deviceprofiles, as in fieldplane-view and fieldplane-edit."
+	}
+	return &Error{Problem: "cannot add the device: " + Clean(err.Error()), Advice: advice, Cause: err}
+}
+
+// moduleOf returns the IOModule for a found device. usedNames has the names that it must not have.
+func moduleOf(device *physical.FoundDevice, scan *physical.DeviceScan, usedNames map[string]bool) *physical.IOModule {
+	module := &physical.IOModule{
+		TypeMeta:   TypeMeta("IOModule"),
+		ObjectMeta: metav1.ObjectMeta{Namespace: scan.Namespace, Name: moduleName(device, usedNames)},
+		Spec:       protocol.SpecFor(device),
+	}
+	spec := &module.Spec
+	if device.Profile != "" {
+		spec.ProfileRef = &physical.DeviceProfileReference{Name: device.Profile}
+	}
+	if len(scan.Spec.NodeSelector) > 0 {
+		// The device is in the zone of the scan.
+		spec.ProbePlacement = &physical.ProbePlacement{NodeSelector: scan.Spec.NodeSelector}
+	}
+	return module
+}
+
+// moduleName returns a name from the product and the address, which stays the same in later scans.
+func moduleName(device *physical.FoundDevice, usedNames map[string]bool) string {
+	const maxProduct = 40
+	product := ""
+	if device.Identity != nil {
+		product = device.Identity.Product
+	}
+	host, _, _ := strings.Cut(FoundName(device), ":")
+	base := LowercaseName(product)
+	base = strings.Trim(base[:min(len(base), maxProduct)], "-")
+	base = cmp.Or(base, string(device.Protocol)) + "-" + LowercaseName(host)
+	if device.UnitID != nil && *device.UnitID != 1 {
+		base += fmt.Sprintf("-%d", *device.UnitID)
+	}
+	name := base
+	for n := 2; usedNames[name]; n++ {
+		name = fmt.Sprintf("%s-%d", base, n)
+	}
+	return name
+}
+
+// LowercaseName replaces the characters that names of objects do not have.
+func LowercaseName(text string) string {
+	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
+	return strings.Join(words, "-")
+}

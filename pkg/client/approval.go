@@ -1,0 +1,186 @@
+package client
+
+import (
+	"cmp"
+	"context"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// Approver reviews and stores approvals.
+type Approver struct {
+	Target
+	// Advice is added to the objections of the server. It may be nil.
+	Advice AdviceByCause
+}
+
+// ReviewedApproval is an approval that the server has checked.
+type ReviewedApproval struct {
+	// Shown is the stored machine. Wanted has the approval and the hash of its review.
+	Shown, Wanted *talos.TalosMachine
+	Review        *talos.MachineReview
+}
+
+// Unchanged reports whether the approval would change nothing.
+func (r *ReviewedApproval) Unchanged() bool {
+	return r.Review.Renewal == nil && equality.Semantic.DeepEqual(r.Shown.Spec, r.Wanted.Spec)
+}
+
+// Review sends an approval as a dry run. hash is that of a review that the user has seen, or "". renew is true if the user expects a
+// renewal.
+func (a Approver) Review(
+	ctx context.Context, shown *talos.TalosMachine, values ApprovalValues, hash string, renew bool,
+) (*ReviewedApproval, error) {
+	if values.Role == "" {
+		return nil, NewError("the role is missing",
+			"Add --role worker, or --role controlplane for a machine that runs etcd and the Kubernetes control plane.")
+	}
+	wanted := values.ApplyTo(shown)
+	if talos.IsApproved(shown) {
+		review, err := a.sendDryRun(ctx, wanted, "")
+		if err != nil {
+			return nil, err
+		}
+		// A renewed approval counts as a first one. The approver must accept all risks again.
+		if review.Renewal != nil {
+			wanted = values.ApplyTo(WithoutApproval(shown))
+		}
+	}
+	review, err := a.RequestUnblocked(ctx, wanted, hash)
+	if err != nil {
+		return nil, err
+	}
+	if renew && review.Renewal == nil {
+		return nil, NewError("the approval needs no renewal", "Remove --renew.")
+	}
+	wanted.Status.Review = &talos.MachineReview{Hash: review.Hash}
+	return &ReviewedApproval{Shown: shown, Wanted: wanted, Review: review}, nil
+}
+
+const toApprove = "approve the machine"
+
+// RequestUnblocked returns the review of an approval, or an error if it has a blocker.
+func (a Approver) RequestUnblocked(ctx context.Context, wanted *talos.TalosMachine, hash string) (*talos.MachineReview, error) {
+	review, err := a.sendDryRun(ctx, wanted, hash)
+	if err != nil {
+		return nil, err
+	}
+	if len(review.Blockers) > 0 {
+		return nil, explainBlocker(review.Blockers[0], a.Advice)
+	}
+	return review, nil
+}
+
+// sendDryRun returns the review of an approval. With a hash, the server refuses any other review.
+func (a Approver) sendDryRun(ctx context.Context, wanted *talos.TalosMachine, hash string) (*talos.MachineReview, error) {
+	sent := wanted.DeepCopy()
+	sent.Status.Review = &talos.MachineReview{Hash: hash}
+	checked, err := UpdateApproval(ctx, a.Target, toApprove, sent, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
+	if err != nil {
+		return nil, WithAdvice(err, a.Advice)
+	}
+	if checked.Status.Review == nil {
+		return nil, NewError("the server sent no review; nothing was written",
+			"Compare the versions: kubectl fieldplane --version")
+	}
+	return checked.Status.Review, nil
+}
+
+// SameSpecAndHardware reports whether two versions of a machine are equal for its approver.
+func SameSpecAndHardware(a, b *talos.TalosMachine) bool {
+	return equality.Semantic.DeepEqual(a.Spec, b.Spec) && equality.Semantic.DeepEqual(a.Status.Hardware, b.Status.Hardware)
+}
+
+// Write stores the approval, against the resourceVersion and the review that were shown.
+func (a Approver) Write(ctx context.Context, approval *ReviewedApproval) error {
+	if approval.Review.Renewal != nil && talos.IsApproved(approval.Shown) {
+		return a.writeRenewal(ctx, approval.Shown, approval.Wanted)
+	}
+	_, err := UpdateApproval(ctx, a.Target, toApprove, approval.Wanted, metav1.UpdateOptions{})
+	return err
+}
+
+// writeRenewal withdraws the old approval and stores the new one. The server then configures the machine again.
+func (a Approver) writeRenewal(ctx context.Context, shown, wanted *talos.TalosMachine) error {
+	// Keep the old approval if the review is out of date.
+	if _, err := a.sendDryRun(ctx, wanted, wanted.Status.Review.Hash); err != nil {
+		return err
+	}
+	withdrawn, err := UpdateApproval(ctx, a.Target, "withdraw the old approval", WithoutApproval(shown), metav1.UpdateOptions{})
+	if err != nil {
+		return err
+	}
+	const attempts = 5
+	for range attempts {
+		wanted.ResourceVersion = withdrawn.ResourceVersion
+		if _, err = UpdateApproval(ctx, a.Target, toApprove, wanted, metav1.UpdateOptions{}); !apierrors.IsConflict(err) {
+			break
+		}
+		// Controllers update the status after the withdrawal. Only a change of spec or hardware matters.
+		now, readErr := GetMachine(ctx, a.Target, shown.Name)
+		if readErr != nil || !SameSpecAndHardware(now, withdrawn) {
+			break
+		}
+		withdrawn = now
+	}
+	if err == nil {
+		return nil
+	}
+	return &Error{
+		Problem: "the old approval was withdrawn, but the new one failed: " + FirstLine(err),
+		Advice:  "The machine is no longer approved and gets no configuration. Run the command again.",
+		Cause:   err,
+	}
+}
+
+// WithoutApproval returns the machine without its approval.
+func WithoutApproval(machine *talos.TalosMachine) *talos.TalosMachine {
+	out := machine.DeepCopy()
+	out.Spec.Approved = ptr.To(false)
+	return out
+}
+
+// explainBlocker returns the error for a blocker in the review of a machine.
+func explainBlocker(blocker talos.ReviewWarning, advice AdviceByCause) error {
+	problem := Clean(blocker.Message)
+	if blocker.Reason == talos.ReasonFingerprintMismatch {
+		problem = "DO NOT APPROVE: " + problem
+	}
+	return NewError(problem, cmp.Or(advice[blocker.Reason], "Solve the problem and run the command again."))
+}
+
+// RequireRejectionReason refuses an empty reason.
+func RequireRejectionReason(reason string) error {
+	if reason == "" {
+		return NewError("the reason is missing", "Add --reason. All users who can read the machine see it.")
+	}
+	return nil
+}
+
+// Reject rejects a machine, unless it has changed since it was shown.
+func Reject(ctx context.Context, t Target, shown *talos.TalosMachine, reason string) error {
+	wanted := shown.DeepCopy()
+	wanted.Spec.Rejected = &talos.MachineRejection{Reason: reason}
+	_, err := UpdateApproval(ctx, t, "reject the machine", wanted, metav1.UpdateOptions{})
+	return WithAdvice(err, AdviceByCause{
+		"spec.approved": "Withdraw the approval first: " + PluginCommand(t.Namespace, "machine withdraw", shown.Name),
+	})
+}
+
+// UpdateApproval writes the approval of a machine, against the resourceVersion that it carries.
+func UpdateApproval(
+	ctx context.Context, t Target, to string, machine *talos.TalosMachine, options metav1.UpdateOptions,
+) (*talos.TalosMachine, error) {
+	stored, err := t.Client.TalosV1alpha1().TalosMachines(t.Namespace).UpdateApproval(ctx, machine.Name, machine, options)
+	if err != nil {
+		return nil, MachineRequest{
+			Operation: to, Namespace: t.Namespace, Machine: machine.Name, Writes: true, Permission: ApproveRight(),
+		}.Explain(err)
+	}
+	return stored, nil
+}

@@ -1,0 +1,114 @@
+package client
+
+import (
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/utils/ptr"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// ApprovalValues has the values that an approver chooses.
+type ApprovalValues struct {
+	Role     talos.MachineRole
+	Labels   map[string]string
+	Taints   []talos.NodeTaint
+	Hostname string
+	Install  *talos.MachineInstall
+
+	Fingerprint      string
+	AcceptUnverified bool
+	AcceptShared     bool
+
+	// Inherited has the settings of a machine that is replaced. The other values apply after them.
+	Inherited *talos.TalosMachineSpec
+}
+
+// ApplyTo returns the approved machine. Empty values change nothing, with one exception: only the approver can accept an
+// unverified control plane or shared hardware, not the author of the manifest.
+func (w ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine {
+	machine := stored.DeepCopy()
+	spec := &machine.Spec
+	spec.Approved = ptr.To(true)
+	if inherited := w.Inherited.DeepCopy(); inherited != nil {
+		spec.NodeLabels = inherited.NodeLabels
+		spec.NodeTaints = inherited.NodeTaints
+		spec.Network = inherited.Network
+		spec.DiskRoles = inherited.DiskRoles
+	}
+	if w.Role != "" {
+		spec.Role = w.Role
+	}
+	for key, value := range w.Labels {
+		if spec.NodeLabels == nil {
+			spec.NodeLabels = map[string]string{}
+		}
+		spec.NodeLabels[key] = value
+	}
+	for _, taint := range w.Taints {
+		// Talos keeps one taint for each key.
+		spec.NodeTaints = slices.DeleteFunc(spec.NodeTaints, func(old talos.NodeTaint) bool { return old.Key == taint.Key })
+		spec.NodeTaints = append(spec.NodeTaints, taint)
+	}
+	// The order of taints does not matter.
+	if sameTaints(spec.NodeTaints, stored.Spec.NodeTaints) {
+		spec.NodeTaints = stored.DeepCopy().Spec.NodeTaints
+	}
+	if w.Hostname != "" {
+		if spec.Network == nil {
+			spec.Network = &talos.MachineNetwork{}
+		}
+		spec.Network.Hostname = w.Hostname
+	}
+	// A choice to wipe the old disk does not apply to another disk.
+	if w.Install != nil && !sameDisk(w.Install, spec.Install) {
+		spec.Install = w.Install.DeepCopy()
+	}
+	switch {
+	case w.Fingerprint != "":
+		unchanged := spec.Trust.HasMode(talos.TrustFingerprint) && sameFingerprint(w.Fingerprint, spec.Trust.Fingerprint)
+		if !unchanged {
+			spec.Trust = talos.NewFingerprintTrust(w.Fingerprint)
+		}
+	case w.AcceptUnverified:
+		spec.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified}
+	case !talos.IsApproved(stored) && spec.Trust.HasMode(talos.TrustUnverified):
+		spec.Trust = nil
+	}
+	switch {
+	case w.AcceptShared:
+		spec.AcceptSharedHardware = true
+	case !talos.IsApproved(stored):
+		spec.AcceptSharedHardware = false
+	}
+	return machine
+}
+
+func sameDisk(a, b *talos.MachineInstall) bool {
+	return a != nil && b != nil && a.Disk == b.Disk && equality.Semantic.DeepEqual(a.DiskSelector, b.DiskSelector)
+}
+
+func sameTaints(a, b []talos.NodeTaint) bool {
+	return len(a) == len(b) && !slices.ContainsFunc(a, func(taint talos.NodeTaint) bool { return !slices.Contains(b, taint) })
+}
+
+// sameFingerprint compares decoded fingerprints.
+func sameFingerprint(a, b string) bool {
+	decodedA, errA := DecodeFingerprint(a)
+	decodedB, errB := DecodeFingerprint(b)
+	return errA == nil && errB == nil && slices.Equal(decodedA, decodedB)
+}
+
+// DecodeFingerprint returns the bytes of a fingerprint.
+func DecodeFingerprint(text string) ([]byte, error) {
+	const sha256Bytes = 32
+	decoded, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
+	if err != nil || len(decoded) != sha256Bytes {
+		return nil, fmt.Errorf("%q is not the base64 form of a SHA-256 (44 characters, the last one =)", text)
+	}
+	return decoded, nil
+}

@@ -1,0 +1,97 @@
+package client
+
+import (
+	"context"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// maxTags is the maximum number of entries in spec.tags of a ControlModule. tagsFrom can add more.
+const maxTags = 1024
+
+// Channels returns the channels of a device that match a filter. With values, these are only the first ones.
+func Channels(ctx context.Context, t Target, module, filter string, values bool) (*physical.IOModuleChannels, error) {
+	all, err := readChannelPages(ctx, t, module, filter, values)
+	// The device's channels have changed meanwhile.
+	if apierrors.IsResourceExpired(err) {
+		return readChannelPages(ctx, t, module, filter, values)
+	}
+	return all, err
+}
+
+// ExplainChannels explains an error of Channels.
+func ExplainChannels(err error, namespace, module string) error {
+	return ExplainModule(err, namespace, module,
+		"list the channels", "Listing channels needs get on iomodules/channels, as in the ClusterRole fieldplane-view.")
+}
+
+func readChannelPages(ctx context.Context, t Target, module, filter string, values bool) (*physical.IOModuleChannels, error) {
+	var all *physical.IOModuleChannels
+	for next := ""; ; {
+		page, err := t.ReadChannels(ctx, t.Namespace, module, physical.ChannelListOptions{
+			Continue: next, Filter: filter, Values: values,
+		})
+		if err != nil {
+			return nil, err
+		}
+		if all == nil {
+			all = page
+		} else {
+			all.Items = append(all.Items, page.Items...)
+			all.Truncated = all.Truncated || page.Truncated
+		}
+		if values {
+			// More pages would keep the device busy for long.
+			return all, nil
+		}
+		if next = page.Continue; next == "" || len(page.Items) == 0 {
+			all.Continue = ""
+			all.RemainingItemCount = nil
+			return all, nil
+		}
+	}
+}
+
+// NewControlModule returns a ControlModule with the name of an IOModule. The tags were chosen from this number of channels.
+func NewControlModule(namespace, module, unit string, tags []physical.Tag, channels int) (*physical.ControlModule, error) {
+	switch n := len(tags); {
+	case n == 0:
+		return nil, NewError(fmt.Sprintf("none of the %d channels can be a tag", channels),
+			"List them with: kubectl fieldplane device channels "+Clean(module)+" -o wide")
+	case n > maxTags:
+		return nil, NewError(fmt.Sprintf("%d channels are too many: spec.tags has at most %d tags", n, maxTags),
+			"Select channels with --filter, for example --filter 'Pump/*'. For declared channels, you can use spec.tagsFrom instead.")
+	}
+	return &physical.ControlModule{
+		TypeMeta:   TypeMeta("ControlModule"),
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: module},
+		Spec:       physical.ControlModuleSpec{UnitRef: physical.UnitReference{Name: unit}, Tags: tags},
+	}, nil
+}
+
+// TagOf returns a read-only tag for a channel.
+func TagOf(module string, channel physical.ModuleChannel) physical.Tag {
+	tag := physical.Tag{Name: channel.Name, IOModuleRef: physical.IOModuleReference{Name: module}}
+	if channel.Source == physical.ChannelFromDevice {
+		tag.Address = channel.Address
+	} else {
+		tag.Channel = channel.Name
+	}
+	return tag
+}
+
+// IsReadable reports whether a tag can read a channel.
+func IsReadable(channel physical.ModuleChannel) bool {
+	return IsSingleValue(channel) && channel.Access != physical.AccessWrite
+}
+
+// IsSingleValue reports whether a channel is one value that the device does not refuse.
+func IsSingleValue(channel physical.ModuleChannel) bool {
+	array := channel.Count > 1 && channel.DataType != physical.DataTypeString
+	structure := channel.DataType == "" && channel.DeviceType != ""
+	return !array && !structure && channel.Problem == ""
+}

@@ -1,0 +1,153 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+const (
+	// CommandTimeout is the longest time to wait for an answer, and then for the new state.
+	CommandTimeout = 30 * time.Second
+	// sendAgainFor limits retries of commands that start equipment. A later start would surprise.
+	sendAgainFor = 10 * time.Second
+	// AttemptTimeout is the timeout of one attempt. The server answers within about 3 seconds.
+	AttemptTimeout = 5 * time.Second
+	// FollowEvery is the shortest time between two reads of the Unit.
+	FollowEvery = 250 * time.Millisecond
+)
+
+// Command is a command to a Unit. All attempts have the id of Spec, so the server executes it only once.
+type Command struct {
+	Timers
+	Target
+	Unit string
+	Spec physical.UnitCommandSpec
+	// Timeout is the longest time to wait for an answer.
+	Timeout time.Duration
+}
+
+// Send posts the command until the server answers. It calls retrying before each further attempt, with the last error or nil.
+func (c Command) Send(ctx context.Context, retrying func(error)) (*physical.UnitCommand, error) {
+	started := c.Clock.Now()
+	retryPeriod := c.Timeout
+	if !c.Spec.Command.Stops() {
+		retryPeriod = min(retryPeriod, sendAgainFor)
+	}
+	mayBeStored := false
+	for {
+		attempt := c.post
+		if c.Clock.Since(started) >= retryPeriod {
+			attempt = c.Stored
+		}
+		response, err := attempt(ctx)
+		switch {
+		case err == nil && response != nil:
+			return response, nil
+		case mayBeStored && (apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err)):
+			return nil, c.unknownOutcome("an answer was lost, and the server refuses the next attempt", err)
+		case err != nil && !Retriable(err):
+			return nil, c.explain(err)
+		}
+		mayBeStored = mayBeStored || OutcomeUnknown(err)
+		switch elapsed := c.Clock.Since(started); {
+		case ctx.Err() != nil:
+			return nil, c.unknownOutcome("interrupted", err)
+		case elapsed >= c.Timeout && err == nil:
+			return nil, c.unknownOutcome(
+				fmt.Sprintf("the Unit has no record of it after %s, so it probably never reached the server", c.Timeout), nil)
+		case elapsed >= c.Timeout:
+			return nil, c.unknownOutcome(fmt.Sprintf("no answer within %s", c.Timeout), err)
+		}
+		retrying(err)
+		// The loop checks the context.
+		_ = c.Pause(ctx, PollInterval)
+	}
+}
+
+func (c Command) post(ctx context.Context) (*physical.UnitCommand, error) {
+	ctx, cancel := context.WithTimeout(ctx, AttemptTimeout)
+	defer cancel()
+	return c.Client.PhysicalV1alpha1().Units(c.Namespace).Command(ctx, c.Unit, c.request(), metav1.CreateOptions{})
+}
+
+// Stored returns the server's response, built from the record in the Unit. Without a record, it returns nil.
+func (c Command) Stored(ctx context.Context) (*physical.UnitCommand, error) {
+	unit, err := GetUnit(ctx, c.Target, c.Unit)
+	if err != nil {
+		return nil, err
+	}
+	record := FindRecord(unit, c.Spec.ID)
+	if record == nil {
+		return nil, nil
+	}
+	response := c.request()
+	response.Status = physical.UnitCommandStatus{Record: record, State: unit.Status.State, RunID: RunID(unit)}
+	return response, nil
+}
+
+func (c Command) request() *physical.UnitCommand {
+	return &physical.UnitCommand{ObjectMeta: metav1.ObjectMeta{Name: c.Unit, Namespace: c.Namespace}, Spec: c.Spec}
+}
+
+func (c Command) explain(err error) error {
+	stops := c.Spec.Command.Stops()
+	role := UnitOperatorRole
+	if stops {
+		role = unitStopRole
+	}
+	return UnitRequest{
+		Operation: "send " + string(c.Spec.Command), Namespace: c.Namespace, Unit: c.Unit, Verb: "create", Subresource: "command",
+		Role: role, Start: !stops, Override: c.Spec.Override,
+	}.Explain(err)
+}
+
+func (c Command) unknownOutcome(cause string, err error) error {
+	if err != nil {
+		cause += ": " + Clean(err.Error())
+	}
+	return NewUnfinished(fmt.Sprintf("it is unknown whether %s was executed: %s", c.Spec.Command, cause),
+		fmt.Sprintf("Check: kubectl -n %s get unit %s -o yaml. To try again without executing it twice, add --id %s",
+			c.Namespace, c.Unit, c.Spec.ID))
+}
+
+// NotExecuted returns the error for a command that was accepted and then not executed. The Unit may be nil.
+func NotExecuted(
+	command physical.UnitCommandName, record *physical.UnitCommandRecord, state physical.UnitState, unit *physical.Unit,
+) error {
+	cause := strings.TrimSpace(join(": ", string(record.Outcome), record.Message))
+	return NewError(fmt.Sprintf("%s was not executed: %s", command, OrUnknown(cause)),
+		fmt.Sprintf("The Unit is %s. %s", OrUnknown(string(state)), DescribeAllowed(state, unit)))
+}
+
+// RunID returns the id of a Unit's run, or "".
+func RunID(unit *physical.Unit) string {
+	if unit.Status.Run == nil {
+		return ""
+	}
+	return unit.Status.Run.ID
+}
+
+// FindRecord returns the record of a command, or nil.
+func FindRecord(unit *physical.Unit, id string) *physical.UnitCommandRecord {
+	if last := unit.Status.LastCommand; last != nil && last.ID == id {
+		return last
+	}
+	for i := range unit.Status.RecentCommands {
+		if unit.Status.RecentCommands[i].ID == id {
+			return &unit.Status.RecentCommands[i]
+		}
+	}
+	return nil
+}
+
+// IsAccepted reports whether the server has stored a command, but has not executed it yet.
+func IsAccepted(response *physical.UnitCommand) bool {
+	return response.Status.Record != nil && response.Status.Record.Outcome == physical.CommandAccepted
+}

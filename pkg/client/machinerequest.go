@@ -1,0 +1,228 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+)
+
+// Permission is a permission for a subresource.
+type Permission struct {
+	Verb, Resource, Subresource string
+	// Role is a ClusterRole with this permission.
+	Role string
+	// AllNamespaces is true if only a ClusterRoleBinding grants the permission.
+	AllNamespaces bool
+}
+
+// OperatorRight returns a permission of operators.
+func OperatorRight(verb, resource, subresource string) Permission {
+	return Permission{Verb: verb, Resource: resource, Subresource: subresource, Role: "fieldplane-talos-operator"}
+}
+
+// EditRight returns the permission to change objects.
+func EditRight(resource string) Permission {
+	return Permission{Verb: "patch", Resource: resource, Role: "fieldplane-edit"}
+}
+
+// RemovalRight returns a permission to remove machines.
+func RemovalRight(subresource string) Permission {
+	return Permission{Verb: "create", Resource: "talosmachines", Subresource: subresource, Role: "fieldplane-machine-remover"}
+}
+
+// ApproveRight returns the permission to approve machines.
+func ApproveRight() Permission {
+	return Permission{Verb: "approve", Resource: "talosmachines", Subresource: "approval", Role: "fieldplane-approver"}
+}
+
+// MachineRequest describes a request about a machine or a cluster, for error messages.
+type MachineRequest struct {
+	// Operation completes the sentence "cannot".
+	Operation string
+	// Namespace is empty for all namespaces.
+	Namespace, Machine, Cluster string
+	Writes                      bool
+	// Permission is the required permission for a write.
+	Permission Permission
+	// AlsoNeeds describes another permission that admission may require.
+	AlsoNeeds string
+}
+
+// Explain returns an error with advice. It always contains the server's message.
+func (a MachineRequest) Explain(err error) error {
+	failed := &Error{Cause: err, Problem: fmt.Sprintf("cannot %s: %s", a.Operation, Clean(err.Error()))}
+	refusal := "the server refuses: " + Clean(err.Error())
+	switch {
+	// The server does not know the path.
+	case NotServed(err) && a.Permission.Subresource != "" && a.Permission != ApproveRight():
+		failed.Problem = fmt.Sprintf("the fieldplane server of this cluster does not know %s/%s",
+			a.Permission.Resource, a.Permission.Subresource)
+		failed.Advice = "Update the server. It is older than this plugin: kubectl fieldplane --version"
+	case NotServed(err):
+		failed.Problem = "this cluster does not serve the API group talos.fieldplane.dev"
+		failed.Advice = "Check that fieldplane is installed and that you use the right cluster: kubectl get apiservice " +
+			TalosAPIService
+	case a.Machine != "" && NotFound(err, a.Machine):
+		failed.Problem = fmt.Sprintf("there is no machine %s in namespace %s", Clean(a.Machine), a.Namespace)
+		failed.Advice = "Choose the namespace with -n. List machines with: kubectl get talosmachines -A"
+	case a.Cluster != "" && NotFound(err, a.Cluster):
+		failed.Problem = fmt.Sprintf("there is no TalosCluster %s in namespace %s", Clean(a.Cluster), a.Namespace)
+		failed.Advice = "List them with: kubectl get talosclusters -A"
+	case apierrors.HasStatusCause(err, talos.CauseClusterChanged):
+		failed.Problem = refusal
+		failed.Advice = "Nothing was written. Run the command again after some seconds and check the TalosCluster."
+	case apierrors.IsConflict(err) && a.Permission == ApproveRight():
+		failed.Problem = fmt.Sprintf("machine %s or its cluster changed after it was shown; nothing was written", a.Machine)
+		failed.Advice = "Run the command again to see the machine as it is now."
+	case apierrors.IsForbidden(err) && a.Permission != Permission{}:
+		failed.Problem = refusal
+		failed.Advice = a.explainRight()
+	case apierrors.IsForbidden(err):
+		failed.Problem = refusal
+		failed.Advice = "Reading machines needs get and list on talosmachines, as in the ClusterRoles fieldplane-view, " +
+			"fieldplane-approver and fieldplane-talos-operator."
+		if a.Cluster != "" {
+			failed.Advice = "Reading clusters needs get and list on talosclusters, " +
+				"as in the ClusterRoles fieldplane-view and fieldplane-talos-operator."
+		}
+		if a.Namespace == "" {
+			failed.Advice += " Without -A, the command reads only one namespace."
+		}
+	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
+		failed.Problem = refusal
+		failed.Advice = "Nothing was written. Correct the request and run the command again."
+	case apierrors.IsUnauthorized(err):
+		failed.Problem = "the server does not know you: " + Clean(err.Error())
+		failed.Advice = "Check the credentials of your kubeconfig: kubectl auth whoami"
+	case apierrors.HasStatusCause(err, talos.CauseMachineSilent):
+		failed.Advice = fmt.Sprintf(
+			"The server runs, but the machine does not answer. Check the machine: kubectl -n %s describe talosmachine %s",
+			a.Namespace, a.Machine)
+	case Unavailable(err):
+		failed.Advice = "Check that the fieldplane server runs: kubectl get apiservice " + TalosAPIService
+	case Answered(err):
+		if apierrors.IsConflict(err) {
+			failed.Problem = fmt.Sprintf("cannot %s: %s", a.Operation, Refusal(err, nil))
+		}
+		failed.Advice = "Solve the problem and run the command again."
+		if a.Writes {
+			failed.Advice = "Nothing was written. " + failed.Advice
+		}
+	default:
+		failed.Advice = "Check that the cluster answers: kubectl version"
+	}
+	if a.Writes && OutcomeUnknown(err) {
+		failed.Advice = fmt.Sprintf("It is unknown whether the change was stored. Check before you try again: kubectl -n %s get %s",
+			a.Namespace, a.getArguments())
+	}
+	return failed
+}
+
+func (a MachineRequest) getArguments() string {
+	if a.Machine != "" {
+		return "talosmachine " + a.Machine
+	}
+	return "taloscluster " + a.Cluster
+}
+
+func (a MachineRequest) explainRight() string {
+	binding := "a RoleBinding in namespace " + a.Namespace
+	scope := "-n " + a.Namespace
+	if a.Permission.AllNamespaces {
+		binding = "a ClusterRoleBinding"
+		scope = "-A"
+	}
+	resource := a.Permission.Resource
+	if a.Permission.Subresource != "" {
+		resource += "/" + a.Permission.Subresource
+		scope = "--subresource=" + a.Permission.Subresource + " " + scope
+	}
+	advice := fmt.Sprintf("You need the verb %s on %s, as in the ClusterRole %s. Ask for %s, and check with: "+
+		"kubectl auth can-i %s %s.%s/%s %s",
+		a.Permission.Verb, resource, a.Permission.Role, binding,
+		a.Permission.Verb, a.Permission.Resource, talos.GroupName, a.Machine+a.Cluster, scope)
+	if a.AlsoNeeds != "" {
+		advice += "\nYou also need " + a.AlsoNeeds + "."
+	}
+	return advice
+}
+
+// AdviceByCause has advice by the reason of a blocker, or by the type or field of a cause in the server's refusal.
+type AdviceByCause map[string]string
+
+// WithAdvice gives an explained error the advice for the first of its causes that has one.
+func WithAdvice(err error, advice AdviceByCause) error {
+	var failed *Error
+	var refusal apierrors.APIStatus
+	if !errors.As(err, &failed) || !errors.As(err, &refusal) || refusal.Status().Details == nil {
+		return err
+	}
+	for _, cause := range refusal.Status().Details.Causes {
+		if text := cmp.Or(advice[string(cause.Type)], advice[cause.Field]); text != "" {
+			failed.Advice = text
+			break
+		}
+	}
+	return err
+}
+
+// GetMachine reads a machine.
+func GetMachine(ctx context.Context, t Target, name string) (*talos.TalosMachine, error) {
+	machine, err := t.Client.TalosV1alpha1().TalosMachines(t.Namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return nil, MachineRequest{Operation: "read the machine", Namespace: t.Namespace, Machine: name}.Explain(err)
+	}
+	return machine, nil
+}
+
+// QuorumAdvice is the advice for a reboot that would stop etcd.
+const QuorumAdvice = "The Kubernetes API is down until the machine is back. If you accept that, add --accept-quorum-loss."
+
+// RequestReboot requests the reboot of a machine into the configuration that was shown.
+func RequestReboot(
+	ctx context.Context, t Target, shown *talos.TalosMachine, acceptQuorumLoss bool, dryRun ...string,
+) (*talos.RebootRequestStatus, error) {
+	// Without a hash, the server would take a configuration that was not shown.
+	hash := cmp.Or(shown.Status.PendingConfigHash, shown.Status.ConfigHash)
+	body := &talos.RebootRequest{Spec: talos.RebootRequestSpec{Hash: hash, AcceptQuorumLoss: acceptQuorumLoss}}
+	machines := t.Client.TalosV1alpha1().TalosMachines(t.Namespace)
+	response, err := machines.RequestReboot(ctx, shown.Name, body, metav1.CreateOptions{DryRun: dryRun})
+	if err != nil {
+		return nil, MachineRequest{
+			Operation: "request the reboot", Namespace: t.Namespace, Machine: shown.Name, Writes: len(dryRun) == 0,
+			Permission: OperatorRight("create", "talosmachines", "reboot"),
+		}.Explain(err)
+	}
+	return &response.Status, nil
+}
+
+// RequireQuorum returns an error if the dry run of a reboot shows that etcd would lose its quorum.
+func RequireQuorum(preview *talos.RebootRequestStatus) error {
+	if preview.BlockedBy(talos.ReasonQuorumLoss) {
+		return NewError("etcd would lose its quorum", QuorumAdvice)
+	}
+	return nil
+}
+
+// RebootPending reports whether a requested reboot waits or is in progress, and gives the machine its waiting configuration, if any.
+func RebootPending(machine *talos.TalosMachine) bool {
+	operation := RebootOperation(machine)
+	if operation == nil || operation.Step == talos.StepFailed || !talos.IsApproved(machine) {
+		return false
+	}
+	return machine.Status.PendingConfigHash == "" || machine.Status.PendingConfigHash == operation.ConfigHash()
+}
+
+// RebootOperation returns the operation of a machine if it is a reboot, else nil.
+func RebootOperation(machine *talos.TalosMachine) *talos.MachineOperation {
+	if operation := machine.Status.Operation; operation != nil && operation.Type == talos.OperationReboot {
+		return operation
+	}
+	return nil
+}

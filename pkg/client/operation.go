@@ -1,0 +1,211 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+const (
+	// shownUnits is the number of moving Units that a text names.
+	shownUnits = 10
+	// shownBlockers is the number of blockers in one line.
+	shownBlockers = 3
+)
+
+// Operation describes the change, upgrade, reboot, reset or replacement of a machine.
+type Operation struct {
+	// Title is for example "Upgrade to Talos v1.13.9".
+	Title string
+	Step  talos.OperationStep
+	// Message is what the operation does or waits for, except for consent.
+	Message string
+	// Summary is like Message, but also has the effects that wait for consent.
+	Summary string
+	// Effects are sentences about Units and the cluster.
+	Effects []string
+	// AwaitsConsent is true if the operation has effects that no user has accepted.
+	AwaitsConsent bool
+	// Command is the next command for an operation that has failed or waits for consent.
+	Command string
+	// Advice is what to do after a failure. It ends with Command.
+	Advice string
+	Since  *metav1.Time
+}
+
+// OperationOf returns the operation of a machine, or nil.
+func OperationOf(machine *talos.TalosMachine) *Operation {
+	stored := machine.Status.Operation
+	if stored == nil {
+		return nil
+	}
+	o := &Operation{
+		Title: string(stored.Type), Step: stored.Step, Message: stored.Message, Summary: stored.Message, Since: stored.StepStartedAt,
+		Effects: EffectsOf(&stored.Assessment), AwaitsConsent: AwaitsConsent(stored),
+	}
+	if o.Since == nil {
+		o.Since = &stored.CreatedAt
+	}
+	if stored.Upgrade != nil {
+		o.Title += " to Talos " + stored.Upgrade.TalosVersion
+	}
+	if stored.Type == talos.OperationConfigure {
+		o.Title = "Change of the configuration"
+	}
+	if o.AwaitsConsent {
+		o.Message = JoinBlockers(stored.FinalBlockers())
+		o.Summary = JoinBlockers(stored.Blockers)
+	}
+	switch {
+	case o.AwaitsConsent && stored.BlockedBy(talos.ReasonDrainImpossible):
+		o.Command = PluginCommand(machine.Namespace, "machine consent", machine.Name, "--skip-drain")
+	case o.AwaitsConsent:
+		o.Command = PluginCommand(machine.Namespace, "machine consent", machine.Name)
+	case o.Failed() && stored.Type == talos.OperationUpgrade:
+		o.Command = ResumeCommand(machine.Namespace, machine.Spec.ClusterRef.Name)
+	case o.Failed() && stored.Type == talos.OperationConfigure:
+		o.Command = PluginCommand(machine.Namespace, "machine config", machine.Name)
+	case o.Failed() && stored.Type == talos.OperationReset:
+		o.Command = PluginCommand(machine.Namespace, "machine erase", machine.Name)
+	case o.Failed():
+		o.Command = PluginCommand(machine.Namespace, "machine", strings.ToLower(string(stored.Type)), machine.Name)
+	}
+	switch {
+	case o.Failed() && stored.Type == talos.OperationConfigure:
+		o.Advice = "Correct the TalosMachine or its TalosCluster. The server then sends the correction. To see it: " + o.Command
+	case o.Failed():
+		o.Advice = "Solve the problem, then run: " + o.Command
+	}
+	return o
+}
+
+// Failed reports whether there is an operation that has failed.
+func (o *Operation) Failed() bool { return o != nil && o.Step == talos.StepFailed }
+
+// TakesMachineDown reports whether there is an operation that explains why the machine does not answer.
+func (o *Operation) TakesMachineDown() bool {
+	down := []talos.OperationStep{talos.StepRebooting, talos.StepRemoving, talos.StepErasing}
+	return o != nil && slices.Contains(down, o.Step)
+}
+
+// AwaitsConsent reports whether there is an operation with a blocker that consent overrides.
+func AwaitsConsent(operation *talos.MachineOperation) bool {
+	return operation != nil && len(operation.OverridableBlockers()) > 0
+}
+
+// EffectsOf returns the blockers that wait for consent, and the warnings.
+func EffectsOf(assessment *talos.Assessment) []string {
+	return append(talos.Messages(assessment.OverridableBlockers()), WarningsOf(assessment)...)
+}
+
+// WarningsOf returns the warnings. Units that move share one line.
+func WarningsOf(assessment *talos.Assessment) []string {
+	var effects, moving []string
+	for _, warning := range assessment.Warnings {
+		switch {
+		case warning.Reason == talos.ReasonUnitMoves && warning.Object != nil:
+			moving = append(moving, warning.Object.Namespace+"/"+warning.Object.Name)
+		case warning.Overridable:
+			effects = append(effects, "accepted: "+warning.Message)
+		default:
+			effects = append(effects, warning.Message)
+		}
+	}
+	if len(moving) > 0 {
+		effects = append(effects, "these Units move to other nodes without a hold: "+shortlist.Join(moving, shownUnits))
+	}
+	return effects
+}
+
+// JoinBlockers returns the first blockers in one line.
+func JoinBlockers(blockers []talos.Blocker) string {
+	return shortlist.JoinWith(talos.Messages(blockers), shownBlockers, "; ")
+}
+
+// PluginCommand returns a command line of the plugin.
+func PluginCommand(namespace string, words ...string) string {
+	return "kubectl fieldplane -n " + namespace + " " + strings.Join(words, " ")
+}
+
+// ResumeCommand returns the command line that lets the upgrades of a cluster continue.
+func ResumeCommand(namespace, cluster string) string {
+	return PluginCommand(namespace, "cluster resume", cluster)
+}
+
+// JoinParts joins the parts that are not empty with colons.
+func JoinParts(parts ...string) string { return join(": ", parts...) }
+
+// Upgrade describes the last upgrade of Talos or of Kubernetes.
+type Upgrade struct {
+	talos.UpgradeProgress
+
+	// Title is for example "Talos v1.13.9".
+	Title string
+	// Count is for example "3 of 8 machines done".
+	Count string
+	// Command lets an upgrade continue that is paused or has failed.
+	Command string
+}
+
+// Failed reports whether a step has failed.
+func (u Upgrade) Failed() bool { return u.Phase == talos.UpgradeFailed }
+
+// Describe returns the count, the current step and its message. machine is that of MachineName, and may be nil.
+func (u Upgrade) Describe(machine *talos.TalosMachine) string {
+	if u.Phase == talos.UpgradeComplete {
+		return ""
+	}
+	name := u.MachineName
+	if machine != nil {
+		name = ShortName(machine)
+	}
+	step := u.Step
+	if step == string(u.Phase) {
+		step = ""
+	}
+	return strings.TrimSuffix(u.Count+". "+JoinParts(name, step, u.Message), ". ")
+}
+
+// UpgradesOf returns the last upgrades of a cluster.
+func UpgradesOf(cluster *talos.TalosCluster) []Upgrade {
+	var upgrades []Upgrade
+	add := func(product, counted string, stored *talos.UpgradeProgress) {
+		if stored == nil {
+			return
+		}
+		upgrade := Upgrade{
+			UpgradeProgress: *stored,
+			Title:           product + " " + stored.Version,
+			Count:           fmt.Sprintf("%d of %d %s done", stored.Done, stored.Total, counted),
+		}
+		paused := stored.Blocker != nil && stored.Blocker.Reason == talos.ReasonUpgradePaused
+		if upgrade.Failed() || paused {
+			upgrade.Command = ResumeCommand(cluster.Namespace, cluster.Name)
+		}
+		upgrades = append(upgrades, upgrade)
+	}
+	add("Talos", "machines", ProgressOfTalos(cluster))
+	add("Kubernetes", "steps", ProgressOfKubernetes(cluster))
+	return upgrades
+}
+
+// ProgressOfTalos returns the last upgrade of Talos, or nil.
+func ProgressOfTalos(cluster *talos.TalosCluster) *talos.UpgradeProgress {
+	if cluster.Status.Upgrade == nil {
+		return nil
+	}
+	return cluster.Status.Upgrade.Talos
+}
+
+// ProgressOfKubernetes returns the last upgrade of Kubernetes, or nil.
+func ProgressOfKubernetes(cluster *talos.TalosCluster) *talos.UpgradeProgress {
+	if cluster.Status.Upgrade == nil {
+		return nil
+	}
+	return cluster.Status.Upgrade.Kubernetes
+}

@@ -1,0 +1,163 @@
+package client
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// TagBoard has the last known tags of a Unit.
+type TagBoard struct {
+	tags map[physical.TagReference]physical.TagValue
+	// order has the sorted keys of tags; nil after a tag was added or removed.
+	order []physical.TagReference
+	// Live is true while the stream is connected.
+	Live bool
+	// Known is true after the first values.
+	Known bool
+	// ConfirmedAt is when all values were last up to date. LostAt is the time when the stream was lost or first requested.
+	ConfirmedAt, LostAt time.Time
+	// observedAt is the last time at which the runtime confirmed all values, or nil.
+	observedAt *metav1.MicroTime
+	// StreamErr is the error that ended the stream.
+	StreamErr error
+	// Changes counts events and lost connections.
+	Changes int
+	// PreviousValues has the old values of the tags in the last event.
+	PreviousValues map[physical.TagReference]physical.TagValue
+	// RemovedTags has the tags that the last event removed, sorted.
+	RemovedTags []physical.TagReference
+}
+
+// NewTagBoard returns an empty board.
+func NewTagBoard(now time.Time) *TagBoard {
+	return &TagBoard{tags: map[physical.TagReference]physical.TagValue{}, LostAt: now}
+}
+
+// put applies an event. Added has all tags, Modified the changed ones. If the stream was lost, put returns for how long.
+func (b *TagBoard) put(now time.Time, event watch.EventType, tags *physical.UnitTags, only TagSelection) (time.Duration, bool) {
+	reconnected := !b.Live && b.StreamErr != nil
+	after := now.Sub(b.LostAt)
+	b.Live = true
+	// An overloaded server can take long to go through all tags. Events without ObservedAt do not confirm the other tags.
+	if tags.ObservedAt != nil || b.observedAt == nil || event == watch.Added {
+		b.ConfirmedAt = now
+	}
+	b.observedAt = cmp.Or(tags.ObservedAt, b.observedAt)
+	b.StreamErr = nil
+	b.Changes++
+	b.PreviousValues = map[physical.TagReference]physical.TagValue{}
+	b.RemovedTags = nil
+	if event == watch.Bookmark {
+		return after, reconnected
+	}
+	b.Known = true
+	for _, key := range b.removed(event, tags) {
+		if _, exists := b.tags[key]; exists {
+			delete(b.tags, key)
+			b.order = nil
+			b.RemovedTags = append(b.RemovedTags, key)
+		}
+	}
+	slices.SortFunc(b.RemovedTags, CompareTags)
+	for _, tag := range tags.Items {
+		key := physical.TagReference{Tag: tag.Tag}
+		if !only.Selects(key.Tag) {
+			continue
+		}
+		old, exists := b.tags[key]
+		if exists {
+			b.PreviousValues[key] = old
+		} else {
+			b.order = nil
+		}
+		b.tags[key] = tag
+	}
+	return after, reconnected
+}
+
+// Current reports whether the values are up to date.
+func (b *TagBoard) Current(now time.Time) bool {
+	return b.Live && now.Sub(b.ConfirmedAt) <= StreamQuiet
+}
+
+// removed returns the tags that an event removes.
+func (b *TagBoard) removed(event watch.EventType, tags *physical.UnitTags) []physical.TagReference {
+	if event != watch.Added {
+		return tags.Removed
+	}
+	kept := make(map[physical.TagReference]bool, len(tags.Items))
+	for _, tag := range tags.Items {
+		kept[physical.TagReference{Tag: tag.Tag}] = true
+	}
+	var removed []physical.TagReference
+	for key := range b.tags {
+		if !kept[key] {
+			removed = append(removed, key)
+		}
+	}
+	return removed
+}
+
+// lose records a lost stream. It returns false if the stream was lost before.
+func (b *TagBoard) lose(now time.Time, cause error) bool {
+	first := b.Live || b.StreamErr == nil
+	if first {
+		b.LostAt = now
+	}
+	// A later error explains more than the end of the stream.
+	b.Live = false
+	b.StreamErr = cause
+	b.Changes++
+	return first
+}
+
+// Sorted returns the keys by name, so that rows keep their place.
+func (b *TagBoard) Sorted() []physical.TagReference {
+	if b.order == nil {
+		b.order = make([]physical.TagReference, 0, len(b.tags))
+		for key := range b.tags {
+			b.order = append(b.order, key)
+		}
+		slices.SortFunc(b.order, CompareTags)
+	}
+	return b.order
+}
+
+// CompareTags sorts tags by ControlModule and name.
+func CompareTags(x, y physical.TagReference) int {
+	return runtimeapi.ParseTagKey(x.Tag).Compare(runtimeapi.ParseTagKey(y.Tag))
+}
+
+// Values returns the values of tags. A steady Good value gets the time at which the runtime last confirmed it.
+func (b *TagBoard) Values(keys []physical.TagReference) []physical.TagValue {
+	values := make([]physical.TagValue, len(keys))
+	for i, key := range keys {
+		values[i] = b.tags[key]
+		if tag := &values[i]; tag.Quality == physical.QualityGood && tag.SourceTimestamp.Before(b.observedAt) {
+			tag.SourceTimestamp = b.observedAt
+		}
+	}
+	return values
+}
+
+// Count counts tags by quality.
+func (b *TagBoard) Count(keys []physical.TagReference) (good, uncertain, bad int) {
+	for _, key := range keys {
+		switch b.tags[key].Quality {
+		case physical.QualityGood:
+			good++
+		case physical.QualityUncertain:
+			uncertain++
+		default:
+			bad++
+		}
+	}
+	return good, uncertain, bad
+}

@@ -1,0 +1,239 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/watch"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+const (
+	// tickEvery is the time between two checks of a stream, and between two pictures of its view.
+	tickEvery = 200 * time.Millisecond
+	// StreamSilence is the longest time without an event. The server sends a bookmark after a second without a change.
+	StreamSilence = 12 * time.Second
+	// StreamQuiet is the time without an event after which values count as old.
+	StreamQuiet = 7 * time.Second
+	// OpenTimeout is the longest time to open a stream. The server waits up to 10 s for the first values.
+	OpenTimeout = 15 * time.Second
+	// RoutineEnd is the age from which the end of a stream is no sign of a fault. The server ends each watch after 30 to 60 minutes.
+	RoutineEnd = 10 * time.Minute
+)
+
+// RetryDelay returns the delay before the next attempt to connect.
+func RetryDelay(failures int) time.Duration {
+	waits := []time.Duration{0, 500 * time.Millisecond, time.Second, 2 * time.Second, 5 * time.Second}
+	return waits[min(failures, len(waits)-1)]
+}
+
+// TagSelection selects tags. A key without a name selects all tags of its ControlModule, and no key selects all tags.
+type TagSelection []runtimeapi.TagKey
+
+// Selects reports whether MODULE/TAG is selected.
+func (s TagSelection) Selects(tag string) bool {
+	key := runtimeapi.ParseTagKey(tag)
+	return len(s) == 0 || slices.ContainsFunc(s, func(only runtimeapi.TagKey) bool {
+		return only.ControlModule == key.ControlModule && (only.Name == "" || only.Name == key.Name)
+	})
+}
+
+// Patterns returns the selection for the server.
+func (s TagSelection) Patterns() []string {
+	var patterns []string
+	for _, only := range s {
+		patterns = append(patterns, only.ControlModule+"/"+cmp.Or(only.Name, "*"))
+	}
+	return patterns
+}
+
+// TagsRequest describes a request that reads the tags of a Unit.
+func TagsRequest(namespace, unit, verb string) UnitRequest {
+	return UnitRequest{Operation: "read the tags", Namespace: namespace, Unit: unit, Verb: verb, Subresource: "tags", Role: ViewRole}
+}
+
+// TagView shows the tags on a board.
+type TagView interface {
+	// Changed is called after each event.
+	Changed(board *TagBoard, event watch.EventType, tags *physical.UnitTags) error
+	// Lost is called when the connection is lost, Found when it is back.
+	Lost(board *TagBoard)
+	Found(board *TagBoard, after time.Duration)
+	// Frame is called at each tickEvery.
+	Frame(board *TagBoard) error
+}
+
+// openResult is the result of opening a stream.
+type openResult struct {
+	stream watch.Interface
+	err    error
+}
+
+// FollowTags puts the tags of a Unit on a board, until the context ends or the server refuses the stream. It connects again after each
+// failure that may pass.
+func FollowTags(ctx context.Context, timers Timers, t Target, unit string, only TagSelection, board *TagBoard, view TagView) error {
+	ticks, stop := timers.Ticks(tickEvery)
+	defer stop()
+	s := &tagStream{Timers: timers, Target: t, unit: unit, only: only, board: board, view: view}
+	s.open(ctx)
+	defer s.close()
+	for {
+		var err error
+		select {
+		case <-ctx.Done():
+			return nil
+		case result := <-s.opening:
+			if ctx.Err() != nil {
+				return nil
+			}
+			err = s.opened(result)
+		case event, ok := <-s.events:
+			err = s.receive(event, ok)
+		case <-ticks:
+			s.checkTimes(ctx)
+			err = view.Frame(board)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// tagStream is the connection of FollowTags. It is being opened, has events, or waits until retryAt.
+type tagStream struct {
+	Timers
+	Target
+	unit  string
+	only  TagSelection
+	board *TagBoard
+	view  TagView
+
+	opening chan openResult
+	cancel  context.CancelFunc
+	stream  watch.Interface
+	events  <-chan watch.Event
+	// first has the first tags while more of them follow, or nil.
+	first *physical.UnitTags
+	// since is the time of the last progress.
+	since    time.Time
+	openedAt time.Time
+	retryAt  time.Time
+	failures int
+}
+
+func (s *tagStream) open(ctx context.Context) {
+	ctx, s.cancel = context.WithCancel(ctx)
+	results := make(chan openResult, 1)
+	s.opening = results
+	s.since = s.Clock.Now()
+	var patterns []string
+	if len(s.only) <= runtimeapi.MaxPatterns {
+		patterns = s.only.Patterns()
+	}
+	go func() {
+		stream, err := s.WatchTags(ctx, s.Namespace, s.unit, patterns...)
+		results <- openResult{stream, err}
+	}()
+}
+
+func (s *tagStream) opened(result openResult) error {
+	s.opening = nil
+	switch {
+	case result.err == nil:
+		s.stream = result.stream
+		s.events = result.stream.ResultChan()
+		s.since = s.Clock.Now()
+		s.openedAt = s.since
+	case !Retriable(result.err):
+		return TagsRequest(s.Namespace, s.unit, "watch").Explain(result.err)
+	default:
+		s.fail(result.err)
+	}
+	return nil
+}
+
+func (s *tagStream) receive(event watch.Event, open bool) error {
+	tags, hasTags := event.Object.(*physical.UnitTags)
+	switch {
+	case !open && s.Clock.Since(s.openedAt) >= RoutineEnd:
+		// The next tick opens a new stream. If that takes long, the values become old as with a silent server.
+		s.close()
+	case !open:
+		s.fail(errors.New("the server closed the connection"))
+	case event.Type == watch.Error:
+		s.fail(apierrors.FromObject(event.Object))
+	case !hasTags:
+		s.fail(fmt.Errorf("the server sent a %T", event.Object))
+	default:
+		s.failures = 0
+		s.since = s.Clock.Now()
+		return s.show(event.Type, tags)
+	}
+	return nil
+}
+
+// show puts an event on the board. It joins the events that have the first tags, so that Added has all of them.
+func (s *tagStream) show(event watch.EventType, tags *physical.UnitTags) error {
+	if first := s.first; first != nil {
+		for _, removed := range tags.Removed {
+			first.Items = slices.DeleteFunc(first.Items, func(tag physical.TagValue) bool {
+				return tag.Tag == removed.Tag
+			})
+		}
+		tags.Items = append(first.Items, tags.Items...)
+		tags.Removed = nil
+		event = watch.Added
+	}
+	s.first = nil
+	if event == watch.Added && tags.RemainingItemCount > 0 {
+		s.first = tags
+		return nil
+	}
+	if after, reconnected := s.board.put(s.since, event, tags, s.only); reconnected {
+		s.view.Found(s.board, after)
+	}
+	return s.view.Changed(s.board, event, tags)
+}
+
+// checkTimes ends a silent connection, and opens the next one when it is due.
+func (s *tagStream) checkTimes(ctx context.Context) {
+	now := s.Clock.Now()
+	switch {
+	case s.opening != nil && now.Sub(s.since) > OpenTimeout:
+		s.fail(errors.New("no answer from the server"))
+	case s.events != nil && now.Sub(s.since) > StreamSilence:
+		s.fail(errors.New("the server stopped sending"))
+	case s.opening == nil && s.events == nil && !now.Before(s.retryAt):
+		s.open(ctx)
+	}
+}
+
+// fail closes the connection and plans the next attempt.
+func (s *tagStream) fail(err error) {
+	s.close()
+	now := s.Clock.Now()
+	seconds, _ := apierrors.SuggestsClientDelay(err)
+	s.retryAt = now.Add(max(RetryDelay(s.failures), time.Duration(seconds)*time.Second))
+	s.failures++
+	if s.board.lose(now, err) {
+		s.view.Lost(s.board)
+	}
+}
+
+func (s *tagStream) close() {
+	s.cancel()
+	if s.stream != nil {
+		s.stream.Stop()
+	}
+	s.opening = nil
+	s.stream = nil
+	s.events = nil
+	s.first = nil
+}

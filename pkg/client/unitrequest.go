@@ -1,0 +1,149 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// GetUnit reads a Unit within ReadTimeout.
+func GetUnit(ctx context.Context, t Target, name string) (*physical.Unit, error) {
+	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
+	defer cancel()
+	return t.Client.PhysicalV1alpha1().Units(t.Namespace).Get(ctx, name, metav1.GetOptions{})
+}
+
+// UnitRequest describes a request about a Unit, for error messages.
+type UnitRequest struct {
+	// Operation completes the sentence "cannot".
+	Operation       string
+	Namespace, Unit string
+	// Verb and Subresource are the required permission.
+	Verb, Subresource string
+	// Role is a ClusterRole with this permission.
+	Role string
+	// Start and Override are true if these verbs are required too.
+	Start, Override bool
+}
+
+// Explain returns an error with advice. It always contains the server's message.
+func (a UnitRequest) Explain(err error) error {
+	failed := &Error{Cause: err, Problem: fmt.Sprintf("cannot %s: %s", a.Operation, Clean(err.Error()))}
+	switch {
+	case NotServed(err):
+		failed.Problem = "the fieldplane server of this cluster does not know " + strings.TrimSuffix("units/"+a.Subresource, "/")
+		failed.Advice = "Check that fieldplane is installed and as new as this plugin: kubectl fieldplane --version"
+	case NotFound(err, a.Unit):
+		failed.Problem = fmt.Sprintf("there is no Unit %s in namespace %s", a.Unit, a.Namespace)
+		failed.Advice = "List them with: kubectl get units -A"
+	case apierrors.IsConflict(err):
+		failed.Problem = "the server refuses: " + Refusal(err, nil)
+		failed.Advice = fmt.Sprintf("Nothing changed. Check the Unit: kubectl -n %s describe unit %s", a.Namespace, a.Unit)
+	case apierrors.IsForbidden(err):
+		failed.Problem = "the server refuses: " + Clean(err.Error())
+		failed.Advice = a.explainRight()
+	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
+		failed.Problem = "the server refuses: " + Clean(err.Error())
+		failed.Advice = "Nothing changed. Correct the request and run the command again."
+	case apierrors.IsUnauthorized(err):
+		failed.Problem = "the server does not know you: " + Clean(err.Error())
+		failed.Advice = "Check the credentials of your kubeconfig: kubectl auth whoami"
+	case Unavailable(err):
+		failed.Advice = "Check that the fieldplane server runs, and that the Unit has a runtime: kubectl get apiservice " +
+			PhysicalAPIService +
+			fmt.Sprintf("; kubectl -n %s describe unit %s", a.Namespace, a.Unit)
+	case Answered(err):
+		failed.Advice = "Solve the problem and run the command again."
+	default:
+		failed.Advice = "Check that the cluster answers: kubectl version"
+	}
+	return failed
+}
+
+// ClusterRoles in error messages.
+const (
+	ViewRole         = "fieldplane-view"
+	unitStopRole     = "fieldplane-unit-stop"
+	UnitOperatorRole = "fieldplane-unit-operator"
+)
+
+func (a UnitRequest) explainRight() string {
+	verbs := a.Verb
+	checked := a.Verb
+	if a.Start {
+		verbs += " and start"
+		checked = "start"
+	}
+	needs := verbs + " on " + strings.TrimSuffix("units/"+a.Subresource, "/") + ", as in the ClusterRole " + a.Role
+	if a.Override {
+		needs += ", and for --override the verb override, as in fieldplane-unit-override"
+		checked = "override"
+	}
+	subresource := ""
+	if a.Subresource != "" {
+		subresource = " --subresource=" + a.Subresource
+	}
+	return fmt.Sprintf("You may need %s. Check with: kubectl auth can-i %s units.%s/%s%s -n %s",
+		needs, checked, physical.GroupName, a.Unit, subresource, a.Namespace)
+}
+
+const (
+	// MaxWrites is the number of values that the server takes in one request.
+	MaxWrites = 32
+	// writeTimeout allows for several timeouts of a device.
+	writeTimeout = 30 * time.Second
+)
+
+// WriteTags writes at most MaxWrites values in one request.
+func WriteTags(ctx context.Context, t Target, unit, reason string, override bool, writes []physical.TagWrite) error {
+	request := &physical.UnitTags{
+		ObjectMeta: metav1.ObjectMeta{Name: unit, Namespace: t.Namespace}, Reason: reason, Override: override, Writes: writes,
+	}
+	sending, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	_, err := t.Client.PhysicalV1alpha1().Units(t.Namespace).WriteTags(sending, unit, request, metav1.UpdateOptions{})
+	seeRecords := fmt.Sprintf("Check the record of each value: kubectl fieldplane -n %s journal %s --type Write", t.Namespace, unit)
+	switch {
+	case err == nil:
+		return nil
+	case writeOutcomeUnknown(err):
+		return NewUnfinished("it is unknown whether all values were written: "+Clean(err.Error()), seeRecords)
+	case apierrors.IsConflict(err):
+		// Some values may have been written.
+		return &Error{Problem: "the server refuses: " + Refusal(err, nil), Advice: seeRecords, Cause: err}
+	case apierrors.IsInvalid(err):
+		named := func(field string) string {
+			for i, write := range writes {
+				if strings.HasPrefix(field, fmt.Sprintf("writes[%d]", i)) {
+					return write.Tag
+				}
+			}
+			return field
+		}
+		return &Error{
+			Problem: "the server refuses: " + Refusal(err, named),
+			Advice: fmt.Sprintf("Nothing was written. List the tags with their values: kubectl fieldplane -n %s tags %s",
+				t.Namespace, unit),
+			Cause: err,
+		}
+	default:
+		return UnitRequest{
+			Operation: "write the tags", Namespace: t.Namespace, Unit: unit, Verb: "update", Subresource: "tags", Role: UnitOperatorRole,
+			Override: override,
+		}.Explain(err)
+	}
+}
+
+// writeOutcomeUnknown reports whether it is unknown what was written. If the server itself answers "unavailable", it wrote nothing.
+func writeOutcomeUnknown(err error) bool {
+	if apierrors.IsServiceUnavailable(err) && !apierrors.HasStatusCause(err, metav1.CauseTypeUnexpectedServerResponse) {
+		return false
+	}
+	return OutcomeUnknown(err)
+}

@@ -1,0 +1,199 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// AllowedCommands returns the commands that a Unit allows in a state. The Unit may be nil.
+func AllowedCommands(state physical.UnitState, unit *physical.Unit) []isa88.Command {
+	refused := func(command isa88.Command) bool { return command == isa88.Restart && NoRunToContinue(unit) }
+	return slices.DeleteFunc(isa88.Allowed(isa88.State(state)), refused)
+}
+
+// DescribeAllowed lists the commands that a state allows.
+func DescribeAllowed(state physical.UnitState, unit *physical.Unit) string {
+	var names []string
+	for _, command := range AllowedCommands(state, unit) {
+		names = append(names, string(command))
+	}
+	if len(names) == 0 {
+		return "No command is allowed now."
+	}
+	return "Allowed now: " + strings.Join(names, ", ") + "."
+}
+
+// FindCondition returns a condition with this status, or nil. The Unit may be nil.
+func FindCondition(unit *physical.Unit, kind string, status metav1.ConditionStatus) *metav1.Condition {
+	if unit == nil {
+		return nil
+	}
+	if found := meta.FindStatusCondition(unit.Status.Conditions, kind); found != nil && found.Status == status {
+		return found
+	}
+	return nil
+}
+
+// NoRunToContinue reports whether the server refuses RESTART until the Unit is stopped and reset. The Unit may be nil.
+func NoRunToContinue(unit *physical.Unit) bool {
+	return unit != nil && slices.ContainsFunc(unit.Status.Blockers, func(blocker physical.UnitBlocker) bool {
+		return blocker.Reason == physical.ReasonNoRunToContinue
+	})
+}
+
+// UnlistedBlockers returns the number of blockers that the status of a Unit only counts.
+func UnlistedBlockers(unit *physical.Unit) int {
+	return max(0, int(unit.Status.BlockerCount)-len(unit.Status.Blockers))
+}
+
+// RunningSequence returns the progress of the sequence that runs now, or nil. The Unit may be nil.
+func RunningSequence(unit *physical.Unit) *physical.SequenceStatus {
+	if unit == nil || unit.Status.Sequence == nil || unit.Status.Sequence.Phase != physical.SequenceRunning {
+		return nil
+	}
+	return unit.Status.Sequence
+}
+
+// StepsOf returns the steps of the sequence in a status. It returns nil if an edit has changed their number.
+func StepsOf(unit *physical.Unit, sequence *physical.SequenceStatus) []physical.Step {
+	if steps := unit.Spec.Sequences.Steps(sequence.Name); len(steps) == int(sequence.Steps) {
+		return steps
+	}
+	return nil
+}
+
+// SafeState returns the condition SafeState, or nil if the Unit does not hold.
+func SafeState(unit *physical.Unit) *metav1.Condition {
+	return meta.FindStatusCondition(unit.Status.Conditions, physical.ConditionSafeState)
+}
+
+// Unsafe returns the condition SafeState if a user must act: it is False, or no runtime can confirm it.
+func Unsafe(unit *physical.Unit) *metav1.Condition {
+	safe := SafeState(unit)
+	if safe == nil || safe.Status == metav1.ConditionTrue || safe.Reason == physical.ReasonPending || NotSupervised(safe) {
+		return nil
+	}
+	return safe
+}
+
+// NotSupervised reports whether the condition SafeState is Unknown because the runtime does not supervise the equipment.
+func NotSupervised(safe *metav1.Condition) bool { return safe.Reason == physical.ReasonNotSupervised }
+
+// SafeStateLabel returns the condition SafeState in one to three words.
+func SafeStateLabel(safe *metav1.Condition) string {
+	switch {
+	case safe.Status == metav1.ConditionFalse:
+		return "NOT SAFE"
+	case NotSupervised(safe):
+		return "not supervised"
+	case safe.Status != metav1.ConditionTrue:
+		return "not confirmed"
+	case safe.Reason == physical.ReasonNothingToStop:
+		return "nothing to stop"
+	default:
+		return "safe"
+	}
+}
+
+// States of an interlock. A bypass does not change them.
+const (
+	InterlockClear    = "clear"
+	InterlockTripped  = "tripped"
+	InterlockNotArmed = "not armed"
+	InterlockUnknown  = "unknown"
+)
+
+// Interlock is an interlock of a Unit with its state. Bypass is nil if it has ended.
+type Interlock struct {
+	physical.Interlock
+	State string
+	// Trip is the entry in the Unit's status, or nil.
+	Trip *physical.TrippedInterlock
+}
+
+// Urgent reports whether the interlock is tripped and not bypassed.
+func (i Interlock) Urgent() bool { return i.Trip != nil && i.Bypass == nil }
+
+// Interlocks returns the interlocks of a Unit, in the order of its spec.
+func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
+	status := &unit.Status
+	observed := meta.IsStatusConditionTrue(status.Conditions, physical.ConditionRuntimeReady) && UnresolvedReferences(unit) == nil
+	running := status.State == physical.UnitRunning
+	var all []Interlock
+	for _, declared := range unit.Spec.Interlocks {
+		interlock := Interlock{Interlock: declared, State: InterlockClear}
+		if !declared.BypassedAt(now) {
+			interlock.Bypass = nil
+		}
+		trip := slices.IndexFunc(status.Interlocks, func(trip physical.TrippedInterlock) bool { return trip.Name == declared.Name })
+		switch {
+		case trip >= 0:
+			interlock.State = InterlockTripped
+			interlock.Trip = &status.Interlocks[trip]
+		case declared.Armed == physical.ArmedRunning && !running:
+			interlock.State = InterlockNotArmed
+		case !observed:
+			interlock.State = InterlockUnknown
+		}
+		all = append(all, interlock)
+	}
+	return all
+}
+
+// UnresolvedReferences returns the condition ReferencesResolved if it is False.
+func UnresolvedReferences(unit *physical.Unit) *metav1.Condition {
+	return FindCondition(unit, physical.ConditionReferencesResolved, metav1.ConditionFalse)
+}
+
+// Texts has the texts for numbers of some tags.
+type Texts map[runtimeapi.TagKey]map[string]string
+
+// NamedValues returns the conditions and steps of a Unit that name a value, which may have a text.
+func NamedValues(unit *physical.Unit) []effective.Reference {
+	return slices.DeleteFunc(effective.LogicOf(&unit.Spec).References(), func(r effective.Reference) bool {
+		return r.Write == nil && len(r.Condition.In) == 0
+	})
+}
+
+// Label returns a Unit whose conditions and steps have values such as "17 (Complete)". The result is only for display.
+func (t Texts) Label(unit *physical.Unit) *physical.Unit {
+	if len(t) == 0 {
+		return unit
+	}
+	labeled := unit.DeepCopy()
+	// The references share their values with the Unit.
+	for _, r := range NamedValues(labeled) {
+		if r.Write != nil {
+			r.Write.Value = t.label(r.Tag, r.Write.Value)
+			continue
+		}
+		for i, value := range r.Condition.In {
+			r.Condition.In[i] = t.label(r.Tag, value)
+		}
+	}
+	return labeled
+}
+
+func (t Texts) label(tag runtimeapi.TagKey, value string) string {
+	number := value
+	switch value {
+	case "false":
+		number = "0"
+	case "true":
+		number = "1"
+	}
+	if text := t[tag][number]; text != "" {
+		return fmt.Sprintf("%s (%s)", value, text)
+	}
+	return value
+}

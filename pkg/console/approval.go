@@ -1,0 +1,66 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/client"
+)
+
+// fingerprintStart is the number of characters of a fingerprint that an approver has to type.
+const fingerprintStart = 8
+
+// Approval is the approval of a machine that a page showed.
+type Approval struct {
+	Machine string `json:"machine"`
+	// Review is the hash of the review on the page. Without it, the page only asks for the review.
+	Review   string            `json:"review,omitempty"`
+	Role     talos.MachineRole `json:"role"`
+	Disk     string            `json:"disk"`
+	Hostname string            `json:"hostname"`
+	// Fingerprint is its beginning, as the user typed it from the machine's own screen.
+	Fingerprint string `json:"fingerprint"`
+	// AcceptShared accepts hardware that another machine has too. Renew accepts that the disk is erased again.
+	AcceptShared bool `json:"acceptShared"`
+	Renew        bool `json:"renew,omitempty"`
+}
+
+// approve returns the review of an approval. If the approval has the hash of this review, it also approves the machine.
+func approve(ctx context.Context, t client.Target, approval Approval) (*talos.MachineReview, error) {
+	machine, err := client.GetMachine(ctx, t, approval.Machine)
+	if err != nil {
+		return nil, err
+	}
+	typed := strings.TrimSpace(approval.Fingerprint)
+	seen := client.HardwareOf(machine).Fingerprint
+	switch {
+	case len(typed) < fingerprintStart:
+		return nil, client.NewError(fmt.Sprintf("the first %d characters of the fingerprint are missing", fingerprintStart),
+			"Read them on the machine's own screen.")
+	case seen == "":
+		return nil, client.NewError("the fingerprint of the machine is not known yet", "Wait for the next search.")
+	case !strings.HasPrefix(seen, typed):
+		return nil, client.NewError("DO NOT APPROVE: the machine at this address has another fingerprint than its screen shows",
+			"Read the last line \"server certificate issued\" again, and wait a minute for the next search. "+
+				"If they still differ, find out which machine answers.")
+	}
+	values := client.ApprovalValues{
+		Role: approval.Role, Hostname: approval.Hostname, Fingerprint: seen, AcceptShared: approval.AcceptShared,
+	}
+	if approval.Disk != "" {
+		values.Install = &talos.MachineInstall{Disk: approval.Disk}
+	}
+	approver := client.Approver{Target: t}
+	reviewed, err := approver.Review(ctx, machine, values, approval.Review, approval.Renew)
+	switch {
+	case err != nil:
+		return nil, err
+	case approval.Review == "":
+		return reviewed.Review, nil
+	case reviewed.Review.Renewal != nil && !approval.Renew:
+		return nil, client.NewError("the approval needs a renewal, which erases the install disk again", "Accept the renewal.")
+	}
+	return reviewed.Review, approver.Write(ctx, reviewed)
+}

@@ -1,0 +1,192 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/yaml"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/client"
+)
+
+// execute sends a command, and returns an error unless the server has executed it. It does not wait for the new state.
+func execute(ctx context.Context, c client.Command) error {
+	response, err := c.Send(ctx, func(error) {})
+	if err != nil {
+		return err
+	}
+	// A start waits for its permissive. A user whose HOLD is late must know that at once.
+	for started := c.Clock.Now(); client.IsAccepted(response) && !c.Spec.Command.Stops() && c.Clock.Since(started) < c.Timeout; {
+		if c.Pause(ctx, client.FollowEvery) != nil {
+			break
+		}
+		if stored, err := c.Stored(ctx); err == nil && stored != nil {
+			response = stored
+		}
+	}
+	switch record := response.Status.Record; {
+	case record == nil || client.IsAccepted(response):
+		return client.NewUnfinished(fmt.Sprintf("the server has stored %s, but has not executed it", c.Spec.Command), "Watch the Unit.")
+	case record.Outcome != physical.CommandDone:
+		return client.NotExecuted(c.Spec.Command, record, response.Status.State, nil)
+	default:
+		return nil
+	}
+}
+
+// write writes values to tags, in requests of the size that the server takes.
+func write(ctx context.Context, t client.Target, unit string, values map[string]string, reason string) error {
+	var writes []physical.TagWrite
+	for name, value := range values {
+		writes = append(writes, physical.TagWrite{Tag: name, Value: value})
+	}
+	for part := range slices.Chunk(writes, client.MaxWrites) {
+		if err := client.WriteTags(ctx, t, unit, reason, false, part); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// acknowledge acknowledges occurrences of alarms. It returns the number of alarms that have begun again, and so still wait for a user.
+// It sends one request at a time, so that a HOLD does not queue behind a flood.
+func acknowledge(ctx context.Context, t client.Target, seen []Occurrence, reason string) (int, error) {
+	begunAgain := 0
+	for _, occurrence := range seen {
+		request := &physical.AlarmAcknowledgeRequest{
+			Spec: physical.AlarmAcknowledgeRequestSpec{OccurrenceID: occurrence.ID, Reason: reason},
+		}
+		attempt, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+		_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Acknowledge(attempt, occurrence.Name, request, metav1.CreateOptions{})
+		cancel()
+		switch {
+		case apierrors.IsConflict(err):
+			begunAgain++
+		case client.NotFound(err, occurrence.Name):
+			// The alarm has ended, and another user was faster.
+		case err != nil:
+			return 0, err
+		}
+	}
+	return begunAgain, nil
+}
+
+// shelve shelves an alarm, or without a duration ends its shelf.
+func shelve(ctx context.Context, t client.Target, alarm, reason string, duration time.Duration) error {
+	request := &physical.AlarmShelveRequest{Spec: physical.AlarmShelveRequestSpec{Unshelve: true}}
+	if duration != 0 {
+		request.Spec = physical.AlarmShelveRequestSpec{Duration: &metav1.Duration{Duration: duration}, Reason: reason}
+	}
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+	defer cancel()
+	_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Shelve(ctx, alarm, request, metav1.CreateOptions{})
+	return err
+}
+
+// maintain takes a device out of service, or back into service.
+func maintain(ctx context.Context, t client.Target, module, reason string, until time.Time, out bool) error {
+	var outOfService *physical.OutOfService
+	if out {
+		outOfService = &physical.OutOfService{Reason: strings.TrimSpace(reason), Until: metav1.NewTime(until)}
+	}
+	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"outOfService": outOfService}})
+	if err != nil {
+		return err
+	}
+	_, err = t.Client.PhysicalV1alpha1().IOModules(t.Namespace).Patch(ctx, module, types.MergePatchType, patch, metav1.PatchOptions{})
+	if err != nil {
+		return &client.Error{Problem: fmt.Sprintf("cannot change IOModule %s: %s", module, client.Clean(err.Error())), Cause: err}
+	}
+	return nil
+}
+
+func reject(ctx context.Context, t client.Target, name, reason string) error {
+	if err := client.RequireRejectionReason(reason); err != nil {
+		return err
+	}
+	machine, err := client.GetMachine(ctx, t, name)
+	if err != nil {
+		return err
+	}
+	return client.Reject(ctx, t, machine, reason)
+}
+
+// reboot requests the reboot of a machine, unless a user has done that already.
+func reboot(ctx context.Context, t client.Target, name string) error {
+	machine, err := client.GetMachine(ctx, t, name)
+	if err != nil || client.RebootPending(machine) {
+		return err
+	}
+	preview, err := client.RequestReboot(ctx, t, machine, false, metav1.DryRunAll)
+	if err != nil {
+		return err
+	}
+	if err := client.RequireQuorum(preview); err != nil {
+		return err
+	}
+	_, err = client.RequestReboot(ctx, t, machine, false)
+	return err
+}
+
+// add creates the objects for a found device. Without create, it returns their manifests.
+func add(ctx context.Context, addition client.Addition, create bool) (string, error) {
+	objects, err := addition.Plan(ctx)
+	if err != nil {
+		return "", err
+	}
+	if !create {
+		text, err := manifestsOf(objects...)
+		return strings.TrimSpace(text), err
+	}
+	for _, object := range objects {
+		if err := addition.Create(ctx, object); err != nil {
+			return "", err
+		}
+	}
+	return "", nil
+}
+
+// controlModule returns the manifest of a ControlModule with a tag for each of these channels.
+func controlModule(ctx context.Context, t client.Target, module string, channels []string) (string, error) {
+	all, err := client.Channels(ctx, t, module, "", false)
+	if err != nil {
+		return "", client.ExplainChannels(err, t.Namespace, module)
+	}
+	var tags []physical.Tag
+	for _, channel := range all.Items {
+		if client.IsReadable(channel) && slices.Contains(channels, channel.Name) {
+			tags = append(tags, client.TagOf(module, channel))
+		}
+	}
+	object, err := client.NewControlModule(t.Namespace, module, "", tags, len(channels))
+	if err != nil {
+		return "", err
+	}
+	return manifestsOf(object)
+}
+
+// manifestsOf returns objects as documents in YAML.
+func manifestsOf(objects ...runtime.Object) (string, error) {
+	manifests, err := client.Manifests(objects...)
+	if err != nil {
+		return "", err
+	}
+	var documents []string
+	for _, manifest := range manifests {
+		text, err := yaml.Marshal(manifest)
+		if err != nil {
+			return "", err
+		}
+		documents = append(documents, string(text))
+	}
+	return strings.Join(documents, "---\n"), nil
+}

@@ -173,7 +173,7 @@ func TestUnreadableAlarmsAreReported(t *testing.T) {
 		{nil, "^$"},
 	} {
 		f.report(resourceAlarms, step.problem)
-		s, _ := f.snapshot()
+		s := f.snapshotFor(readingAll(nil))
 		assert.Regexp(t, step.want, s.alarmsProblem)
 	}
 }

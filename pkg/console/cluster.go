@@ -20,8 +20,10 @@ const (
 	pingTimeout = 3 * time.Second
 	// lookupEvery is the time between two lookups of the user's name and the sites.
 	lookupEvery = time.Minute
-	// permissionsEvery is the time between two lookups of the user's permissions in a site.
-	permissionsEvery = 10 * time.Second
+	// rightsEvery is the time between two lookups of the user's rights in a site. A failed lookup freezes a page whose rights are older
+	// than rightsLease. A lookup takes at most client.ReadTimeout.
+	rightsEvery = 10 * time.Second
+	rightsLease = 15 * time.Second
 )
 
 // Outage is the time since when the page may be out of date, and the reason.
@@ -77,7 +79,7 @@ func (c *clusters) get(name string) (*cluster, error) {
 	return c.add(name, target), nil
 }
 
-// cluster has what all open pages of a cluster share.
+// cluster has what the open pages of one user of a cluster share.
 type cluster struct {
 	client.Timers
 	client.Target
@@ -88,12 +90,16 @@ type cluster struct {
 	names []string
 	// refused is called if the cluster no longer accepts the user.
 	refused func()
+	// shared has the feeds that the user shares with other users. It is nil if the user has feeds of their own.
+	shared *feeds
+	// reading counts the readers that have not left yet.
+	reading sync.WaitGroup
 
 	mu sync.Mutex
-	// feeds has the sites that a page has shown.
-	feeds map[string]*feed
-	sites []string
-	user  string
+	// readers has the sites that a page has shown.
+	readers map[string]*reader
+	sites   []string
+	user    string
 	// outage is nil while the cluster answers.
 	outage *Outage
 	// delay is the time that the last answer took.
@@ -103,7 +109,7 @@ type cluster struct {
 func newCluster(ctx context.Context, timers client.Timers, target client.Target) *cluster {
 	return &cluster{
 		Timers: timers, Target: target, context: ctx, refused: func() {},
-		feeds: map[string]*feed{}, sites: []string{target.Namespace},
+		readers: map[string]*reader{}, sites: []string{target.Namespace},
 	}
 }
 
@@ -193,52 +199,70 @@ func (c *cluster) lookup() error {
 	return cmp.Or(userErr, sitesErr)
 }
 
-// lookupPermissions updates the permissions of a feed, and returns the time until the next lookup.
-func (c *cluster) lookupPermissions(ctx context.Context, site *feed) time.Duration {
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
-	defer cancel()
-	now, err := readPermissions(ctx, c.Live, site.namespace)
-	if err != nil {
-		// Without permissions, the page has no button for HOLD.
-		return retryEvery
+// checkRights keeps the rights of a reader up to date until the context ends.
+func (c *cluster) checkRights(ctx context.Context, r *reader) {
+	// The server itself decides what a feed with only one user gets.
+	var always []string
+	checked := r.kinds
+	if c.shared == nil {
+		checked = nil
+		for _, kind := range r.kinds {
+			always = append(always, kind.resource)
+		}
 	}
-	site.permit(now)
-	return permissionsEvery
+	var confirmedAt time.Time
+	for ctx.Err() == nil {
+		began := c.Clock.Now()
+		lookup, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+		user, err := readRights(lookup, c.Live, r.feed.namespace, checked)
+		cancel()
+		// Without permissions, the page has no button for HOLD.
+		pause := retryEvery
+		switch {
+		case err == nil:
+			user.readable = append(user.readable, always...)
+			r.permit(user)
+			confirmedAt = began
+			pause = rightsEvery
+		case c.shared == nil && confirmedAt.IsZero():
+			r.permit(rights{readable: always})
+		case c.shared != nil && (apierrors.IsUnauthorized(err) || c.Clock.Since(confirmedAt) > rightsLease):
+			r.freeze(err)
+		}
+		_ = c.Pause(ctx, pause)
+	}
 }
 
-// follow returns the feed of a site. It runs from the first call until the console ends, or until forget is called.
-func (c *cluster) follow(namespace string) *feed {
+// follow returns the user's reader of a site. It reads from the first call until the console ends, or until forget is called.
+func (c *cluster) follow(namespace string) *reader {
 	return c.followKinds(namespace, kindsOf(c.Client, namespace))
 }
 
-func (c *cluster) followKinds(namespace string, kinds []kind) *feed {
+func (c *cluster) followKinds(namespace string, kinds []kind) *reader {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if site := c.feeds[namespace]; site != nil {
-		return site
+	if r := c.readers[namespace]; r != nil {
+		return r
 	}
 	ctx, stop := context.WithCancel(c.context)
-	site := newFeed(namespace, kinds, c.Timers)
-	site.stop = stop
-	c.feeds[namespace] = site
-	go func() {
-		// The permissions come first, so that the rows have their buttons from the start.
-		pause := c.lookupPermissions(ctx, site)
-		go site.run(ctx, kinds)
-		for c.Pause(ctx, pause) == nil {
-			pause = c.lookupPermissions(ctx, site)
-		}
-	}()
-	return site
+	all := cmp.Or(c.shared, &feeds{})
+	r := all.join(namespace, kinds, c.Timers)
+	r.stop = stop
+	c.readers[namespace] = r
+	c.reading.Go(func() {
+		defer all.leave(r)
+		c.checkRights(ctx, r)
+	})
+	return r
 }
 
-// forget ends the feed of a site, if it has one.
+// forget ends the reader of a site, if it has one.
 func (c *cluster) forget(namespace string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if site := c.feeds[namespace]; site != nil {
-		site.stop()
-		delete(c.feeds, namespace)
+	if r := c.readers[namespace]; r != nil {
+		r.stop()
+		delete(c.readers, namespace)
 	}
 }
 

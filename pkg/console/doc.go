@@ -1,8 +1,8 @@
 // Package console serves the operator console: one page with the state of a site, with the user's own permissions. The plugin
 // serves it to one user. The subpackage shared serves it to a control room.
 //
-//	cluster → feed (objects of a site, kept up to date) → snapshot (one moment) → view (rows for the page)
-//	→ session (changes over a WebSocket)
+//	cluster → feed (one copy of a site, kept up to date) → reader (one user's rights) → snapshot (one moment)
+//	→ view (rows for the page) → session (changes over a WebSocket)
 //
 // Views are pure functions of a snapshot, and of the tags and journal records that the session follows for its page. The page in web/
 // shows them and sends actions, which use pkg/client, as the plugin's commands do. Alarms are the server's: the console only groups them.

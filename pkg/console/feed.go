@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,28 +12,20 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/util/wait"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/tools/cache"
-	"k8s.io/klog/v2"
 
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
-const (
-	// listTimeout is the longest time to read a page of a list.
-	listTimeout = 30 * time.Second
-	// retryEvery is the time between two attempts to follow a kind. A kind that the user may not read is tried again after deniedRetry.
-	retryEvery  = time.Second
-	deniedRetry = 10 * time.Second
-)
-
 // kind is a kind of objects that a feed follows.
 type kind struct {
-	resource string
-	list     cache.ListWithContextFunc
-	watch    cache.WatchFuncWithContext
+	group, resource string
+	list            cache.ListWithContextFunc
+	watch           cache.WatchFuncWithContext
 }
 
 // The resources of a feed.
@@ -54,108 +47,72 @@ type lister[L runtime.Object] interface {
 	Watch(context.Context, metav1.ListOptions) (watch.Interface, error)
 }
 
-func kindOf[L runtime.Object](resource string, client lister[L]) kind {
-	return kind{resource, func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-		return client.List(ctx, options)
-	}, client.Watch}
+func kindOf[L runtime.Object](group, resource string, objects lister[L]) kind {
+	return kind{group, resource, func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+		return objects.List(ctx, options)
+	}, objects.Watch}
 }
 
-func kindsOf(client versioned.Interface, namespace string) []kind {
-	physical := client.PhysicalV1alpha1()
-	talos := client.TalosV1alpha1()
+func kindsOf(server versioned.Interface, namespace string) []kind {
+	plant := server.PhysicalV1alpha1()
+	machines := server.TalosV1alpha1()
 	return []kind{
-		kindOf(resourceUnits, physical.Units(namespace)), kindOf(resourceModules, physical.IOModules(namespace)),
-		kindOf(resourceControlModules, physical.ControlModules(namespace)), kindOf(resourceControllers, physical.Controllers(namespace)),
-		kindOf(resourceProfiles, physical.DeviceProfiles(namespace)), kindOf(resourceScans, physical.DeviceScans(namespace)),
-		kindOf(resourceMachines, talos.TalosMachines(namespace)), kindOf(resourceClusters, talos.TalosClusters(namespace)),
-		kindOf(resourceAlarms, physical.Alarms(namespace)),
+		kindOf(physical.GroupName, resourceUnits, plant.Units(namespace)),
+		kindOf(physical.GroupName, resourceModules, plant.IOModules(namespace)),
+		kindOf(physical.GroupName, resourceControlModules, plant.ControlModules(namespace)),
+		kindOf(physical.GroupName, resourceControllers, plant.Controllers(namespace)),
+		kindOf(physical.GroupName, resourceProfiles, plant.DeviceProfiles(namespace)),
+		kindOf(physical.GroupName, resourceScans, plant.DeviceScans(namespace)),
+		kindOf(talos.GroupName, resourceMachines, machines.TalosMachines(namespace)),
+		kindOf(talos.GroupName, resourceClusters, machines.TalosClusters(namespace)),
+		kindOf(physical.GroupName, resourceAlarms, plant.Alarms(namespace)),
 	}
 }
 
-// feed keeps the objects of a site, and the user's permissions there, up to date.
+// feed keeps one copy of the objects of a site up to date, for all its readers.
 type feed struct {
 	client.Timers
 	namespace string
-	stop      context.CancelFunc
+	// stop ends the feed, and waits for that.
+	stop func()
 
-	mu          sync.Mutex
-	objects     map[string]map[string]metav1.Object
-	permissions permissions
+	mu sync.Mutex
+	// readers has the order in which the feed uses their credentials.
+	readers []*reader
+	// sameReaders ends when the feed gets or loses the credentials of a reader.
+	sameReaders   context.Context
+	changeReaders context.CancelFunc
+	objects       map[string]map[string]metav1.Object
 	// problems has the kinds that are not up to date, with the reason. At first these are all.
 	problems map[string]error
-	// lostAt is the time at which the first of several kinds was lost, or zero.
-	lostAt time.Time
-	// latest and dependencies are nil after a change of the objects that they are made of.
-	latest       *snapshot
-	dependencies *dependencies
+	// lostAt has the time since when each of them is out of date.
+	lostAt map[string]time.Time
+	// latest and dependencies are empty after a change of the objects that they are made of. Readers with equal rights share them.
+	latest       []*snapshot
+	dependencies map[string]*dependencies
 	changed      chan struct{}
 }
 
-var errNotReadYet = errors.New("not read yet")
+var (
+	errNotReadYet = errors.New("not read yet")
+	errNoReader   = errors.New("it has not confirmed the rights of any user")
+)
 
 func newFeed(namespace string, kinds []kind, timers client.Timers) *feed {
 	f := &feed{
-		Timers:    timers,
-		namespace: namespace,
-		objects:   map[string]map[string]metav1.Object{},
-		problems:  map[string]error{},
-		changed:   make(chan struct{}),
+		Timers:       timers,
+		namespace:    namespace,
+		objects:      map[string]map[string]metav1.Object{},
+		problems:     map[string]error{},
+		lostAt:       map[string]time.Time{},
+		dependencies: map[string]*dependencies{},
+		changed:      make(chan struct{}),
 	}
+	f.sameReaders, f.changeReaders = context.WithCancel(context.Background())
 	for _, kind := range kinds {
 		f.problems[kind.resource] = errNotReadYet
 	}
 	return f
-}
-
-// run follows all kinds until the context ends.
-func (f *feed) run(ctx context.Context, kinds []kind) {
-	// The user's terminal is no place for the messages of the reflectors.
-	ctx = klog.NewContext(ctx, klog.Logger{})
-	var all sync.WaitGroup
-	for _, kind := range kinds {
-		all.Go(func() { f.follow(ctx, kind) })
-	}
-	all.Wait()
-}
-
-// follow keeps the objects of a kind up to date. The reflector's own loop would wait up to a minute after an outage.
-func (f *feed) follow(ctx context.Context, kind kind) {
-	options := cache.ReflectorOptions{Logger: &klog.Logger{}, Name: kind.resource, Backoff: &wait.Backoff{Duration: retryEvery}}
-	reflector := cache.NewReflectorWithOptions(f.source(kind), nil, store{f, kind.resource}, options)
-	for ctx.Err() == nil {
-		began := f.Clock.Now()
-		err := reflector.ListAndWatchWithContext(ctx)
-		pause := retryEvery - f.Clock.Now().Sub(began)
-		if denied(err) {
-			pause = deniedRetry
-		}
-		_ = f.Pause(ctx, pause)
-	}
-}
-
-// source reports each failed request to the feed, because a reflector tries some of them again by itself.
-type source struct{ *cache.ListWatch }
-
-// IsWatchListSemanticsUnSupported makes the reflector begin with a list. A stream would not show when all objects were read.
-func (source) IsWatchListSemanticsUnSupported() bool { return true }
-
-func (f *feed) source(kind kind) source {
-	return source{&cache.ListWatch{
-		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-			ctx, cancel := context.WithTimeout(ctx, listTimeout)
-			defer cancel()
-			list, err := kind.list(ctx, options)
-			if err != nil {
-				f.report(kind.resource, err)
-			}
-			return list, err
-		},
-		WatchFuncWithContext: func(ctx context.Context, options metav1.ListOptions) (watch.Interface, error) {
-			stream, err := kind.watch(ctx, options)
-			f.report(kind.resource, err)
-			return stream, err
-		},
-	}}
 }
 
 // store is the part of a feed that a reflector fills.
@@ -222,7 +179,7 @@ func (s store) Delete(item any) error {
 // forgetDependencies makes the next snapshot compute the dependencies again, unless they do not depend on this kind.
 func (s store) forgetDependencies() {
 	if s.resource == resourceControlModules || s.resource == resourceModules || s.resource == resourceProfiles {
-		s.dependencies = nil
+		clear(s.dependencies)
 	}
 }
 
@@ -234,11 +191,18 @@ func denied(err error) bool { return apierrors.IsForbidden(err) || apierrors.IsN
 
 // report records why a kind is not up to date, or nil.
 func (f *feed) report(resource string, problem error) {
-	if apierrors.IsResourceExpired(problem) || apierrors.IsGone(problem) {
-		return // The server forgets old versions. The reflector lists the objects again.
-	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if problem == errNoReader {
+		switch {
+		// Without any user who may read a kind, the feed keeps none of its objects.
+		case !slices.ContainsFunc(f.readers, func(r *reader) bool { return r.reads(resource) }):
+			problem = errNotReadYet
+		// A reader has come meanwhile.
+		case slices.ContainsFunc(f.readers, func(r *reader) bool { return r.reads(resource) && r.frozen == nil }):
+			return
+		}
+	}
 	before := f.problems[resource]
 	if problem == nil {
 		delete(f.problems, resource)
@@ -246,38 +210,19 @@ func (f *feed) report(resource string, problem error) {
 		f.problems[resource] = problem
 	}
 	// The server ends a watch whose user has lost the right. The page must not keep the objects.
-	revoked := apierrors.IsForbidden(problem) && len(f.objects[resource]) > 0
+	revoked := (apierrors.IsForbidden(problem) || problem == errNotReadYet) && len(f.objects[resource]) > 0
 	if revoked {
 		clear(f.objects[resource])
-		f.dependencies = nil
+		clear(f.dependencies)
 	}
-	if revoked || (before == nil) != (problem == nil) || denied(before) != denied(problem) || before == errNotReadYet {
+	unread := (before == errNotReadYet) != (problem == errNotReadYet)
+	if revoked || unread || (before == nil) != (problem == nil) || denied(before) != denied(problem) {
 		f.announce()
 	}
-	if !f.outdated() {
-		f.lostAt = time.Time{}
-	} else if f.lostAt.IsZero() {
-		f.lostAt = f.Clock.Now()
-	}
-}
-
-// outdated reports whether a kind that the user may read is not up to date.
-func (f *feed) outdated() bool {
-	for _, problem := range f.problems {
-		if !denied(problem) {
-			return true
-		}
-	}
-	return false
-}
-
-// permit replaces the user's permissions.
-func (f *feed) permit(now permissions) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if !reflect.DeepEqual(f.permissions, now) {
-		f.permissions = now
-		f.announce()
+	if problem == nil || problem == errNotReadYet || denied(problem) {
+		delete(f.lostAt, resource)
+	} else if f.lostAt[resource].IsZero() {
+		f.lostAt[resource] = f.Clock.Now()
 	}
 }
 
@@ -288,12 +233,12 @@ func (f *feed) announce() {
 	f.changed = make(chan struct{})
 }
 
-// snapshot returns the objects as they are now, and a channel that is closed at the next change.
-func (f *feed) snapshot() (*snapshot, <-chan struct{}) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.latest == nil {
-		f.latest = newSnapshot(f)
+// snapshotFor returns the objects that a user may read, as they are now. The caller has the lock.
+func (f *feed) snapshotFor(user rights) *snapshot {
+	i := slices.IndexFunc(f.latest, func(s *snapshot) bool { return reflect.DeepEqual(s.rights, user) })
+	if i < 0 {
+		i = len(f.latest)
+		f.latest = append(f.latest, newSnapshot(f, user))
 	}
-	return f.latest, f.changed
+	return f.latest[i]
 }

@@ -22,9 +22,6 @@ func named(name string) metav1.ObjectMeta { return metav1.ObjectMeta{Namespace: 
 // plantOf returns a site with these objects.
 func plantOf(objects ...metav1.Object) *snapshot {
 	f := newFeed("site-a", nil, client.Timers{})
-	f.permissions = permissionsOf([]authorizationv1.ResourceRule{{
-		Verbs: []string{"*"}, APIGroups: []string{"*"}, Resources: []string{"*"},
-	}})
 	for _, object := range objects {
 		var resource string
 		switch object.(type) {
@@ -50,8 +47,17 @@ func plantOf(objects ...metav1.Object) *snapshot {
 		}
 		f.objects[resource][object.GetName()] = object
 	}
-	s, _ := f.snapshot()
-	return s
+	return f.snapshotFor(readingAll(permissionsOf(allRules)))
+}
+
+var allRules = []authorizationv1.ResourceRule{{Verbs: []string{"*"}, APIGroups: []string{"*"}, Resources: []string{"*"}}}
+
+// readingAll returns the rights of a user who may read all kinds.
+func readingAll(p permissions) rights {
+	return rights{permissions: p, readable: []string{
+		resourceUnits, resourceModules, resourceControlModules, resourceControllers, resourceProfiles, resourceScans, resourceAlarms,
+		resourceMachines, resourceClusters,
+	}}
 }
 
 // plantRows returns the rows of the plant in the order of the page, without values.

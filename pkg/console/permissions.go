@@ -39,6 +39,15 @@ type grant struct {
 // permissions are the rights of the user in a site.
 type permissions map[right]grant
 
+// rights are what a user may read and do in a site.
+type rights struct {
+	// readable has the kinds that the user may list and watch, and unreadable the others.
+	readable, unreadable []string
+	permissions          permissions
+}
+
+func (r rights) reads(resource string) bool { return slices.Contains(r.readable, resource) }
+
 // allow reports whether the user has a right on an object. Without a name, only a right on all objects counts.
 func (p permissions) allow(r right, name string) bool {
 	granted := p[r]
@@ -62,54 +71,68 @@ func (p permissions) plus(other permissions) permissions {
 	return both
 }
 
-// permissionsOf returns the permissions that RBAC rules give.
-func permissionsOf(rules []authorizationv1.ResourceRule) permissions {
+// grantOf returns the objects on which RBAC rules give a right.
+func grantOf(rules []authorizationv1.ResourceRule, r right) grant {
 	matches := func(have []string, want ...string) bool {
 		return slices.ContainsFunc(have, func(one string) bool { return one == "*" || slices.Contains(want, one) })
 	}
+	resources := []string{r.resource}
+	if r.subresource != "" {
+		resources = []string{r.resource + "/" + r.subresource, "*/" + r.subresource}
+	}
+	var granted grant
+	for _, rule := range rules {
+		if matches(rule.Verbs, r.verb) && matches(rule.APIGroups, r.group) && matches(rule.Resources, resources...) {
+			granted.all = granted.all || len(rule.ResourceNames) == 0
+			granted.names = append(granted.names, rule.ResourceNames...)
+		}
+	}
+	slices.Sort(granted.names)
+	return granted
+}
+
+// permissionsOf returns the permissions that RBAC rules give.
+func permissionsOf(rules []authorizationv1.ResourceRule) permissions {
 	p := permissions{}
 	for _, r := range []right{
 		rightCommand, rightStart, rightOverride, rightWrite, rightEditModule, rightCreateModule, rightChannels, rightApprove, rightReboot,
 		rightAcknowledge, rightShelve,
 	} {
-		var granted grant
-		resources := []string{r.resource}
-		if r.subresource != "" {
-			resources = []string{r.resource + "/" + r.subresource, "*/" + r.subresource}
-		}
-		for _, rule := range rules {
-			if matches(rule.Verbs, r.verb) && matches(rule.APIGroups, r.group) && matches(rule.Resources, resources...) {
-				granted.all = granted.all || len(rule.ResourceNames) == 0
-				granted.names = append(granted.names, rule.ResourceNames...)
-			}
-		}
-		slices.Sort(granted.names)
-		p[r] = granted
+		p[r] = grantOf(rules, r)
 	}
 	return p
 }
 
-// readPermissions reads the user's permissions in a namespace with one request.
+// readRights reads the user's permissions in a namespace, and which of these kinds the user may read, with one request.
 // It asks about each right only if the cluster has an authorizer that cannot list its rules, such as a webhook.
-func readPermissions(ctx context.Context, live client.Live, namespace string) (permissions, error) {
+func readRights(ctx context.Context, live client.Live, namespace string, kinds []kind) (rights, error) {
 	rules, err := live.Rules(ctx, namespace)
 	if err != nil {
-		return nil, err
+		return rights{}, err
 	}
-	p := permissionsOf(rules.ResourceRules)
-	if !rules.Incomplete {
-		return p, nil
-	}
-	for r, granted := range p {
-		if granted.all {
-			continue
+	onAll := func(r right) (allowed bool) {
+		if !rules.Incomplete {
+			return grantOf(rules.ResourceRules, r).all
 		}
-		if granted.all, err = live.Allowed(ctx, authorizationv1.ResourceAttributes{
-			Namespace: namespace, Group: r.group, Verb: r.verb, Resource: r.resource, Subresource: r.subresource,
-		}); err != nil {
-			return nil, err
+		if err == nil {
+			allowed, err = live.Allowed(ctx, authorizationv1.ResourceAttributes{
+				Namespace: namespace, Group: r.group, Verb: r.verb, Resource: r.resource, Subresource: r.subresource,
+			})
 		}
-		p[r] = granted
+		return allowed
 	}
-	return p, nil
+	user := rights{permissions: permissionsOf(rules.ResourceRules)}
+	for r, granted := range user.permissions {
+		granted.all = granted.all || onAll(r)
+		user.permissions[r] = granted
+	}
+	// A webhook may also refuse what the rules allow. The server checks each action again, but not what a page gets from the feed.
+	for _, kind := range kinds {
+		if onAll(right{kind.group, "list", kind.resource, ""}) && onAll(right{kind.group, "watch", kind.resource, ""}) {
+			user.readable = append(user.readable, kind.resource)
+		} else {
+			user.unreadable = append(user.unreadable, kind.resource)
+		}
+	}
+	return user, err
 }

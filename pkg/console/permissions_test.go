@@ -58,13 +58,14 @@ func TestPermissionsFollowRules(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			requests := 0
-			p, err := readPermissions(t.Context(), client.Live{
+			user, err := readRights(t.Context(), client.Live{
 				Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
 					return authorizationv1.SubjectRulesReviewStatus{ResourceRules: test.rules, Incomplete: test.asked}, nil
 				},
 				Allowed: func(context.Context, authorizationv1.ResourceAttributes) (bool, error) { requests++; return true, nil },
-			}, "site-a")
+			}, "site-a", nil)
 			require.NoError(t, err)
+			p := user.permissions
 			have := fmt.Sprint(p.allow(rightCommand, "mixing"), p.allow(rightCommand, "drying"), p.allow(rightCommand, ""))
 			assert.Equal(t, test.want, have)
 			assert.Equal(t, test.asked, requests > 0)

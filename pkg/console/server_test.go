@@ -228,14 +228,14 @@ func TestFeedKnowsWhenItIsOutdated(t *testing.T) {
 				return stream.Load(), nil
 			},
 		}}
-		f := newFeed("site-a", kinds, client.RealTimers())
-		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan struct{})
-		go func() { defer close(ended); f.run(ctx, kinds) }()
+		all := &feeds{}
+		r := all.join("site-a", kinds, client.RealTimers())
+		defer all.leave(r)
+		r.permit(rights{readable: []string{resourceUnits}})
 		look := func(what string, lost bool) {
 			t.Helper()
 			synctest.Wait()
-			s, _ := f.snapshot()
+			s, _ := r.snapshot()
 			assert.NotEqual(t, lost, s.lostAt.IsZero(), what)
 			assert.True(t, s.synced, what)
 			assert.Len(t, s.units, 1, what)
@@ -251,9 +251,6 @@ func TestFeedKnowsWhenItIsOutdated(t *testing.T) {
 		stream.Store(watch.NewFake())
 		time.Sleep(2 * retryEvery)
 		look("when it is back", false)
-		cancel()
-		stream.Load().Stop()
-		<-ended
 	})
 }
 

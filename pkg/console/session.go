@@ -92,7 +92,7 @@ type session struct {
 
 	place        Place
 	zone         *time.Location
-	feed         *feed
+	reader       *reader
 	visibleUnits []string
 	// streams has the tags of the visible Units.
 	streams     map[string]*stream
@@ -274,7 +274,7 @@ func (s *session) show(at Place) error {
 	s.place = at
 	s.zone = at.location()
 	s.visibleUnits = nil
-	s.feed = s.cluster.follow(at.Site)
+	s.reader = s.cluster.follow(at.Site)
 	s.journal = s.followJournal()
 	s.sent.begin()
 	return nil
@@ -282,11 +282,11 @@ func (s *session) show(at Place) error {
 
 // update sends what changed, and returns a channel that is closed at the next change of an object.
 func (s *session) update() (<-chan struct{}, error) {
-	current, changed := s.feed.snapshot()
+	current, changed := s.reader.snapshot()
 	current = s.visitors.addPermissions(current)
 	s.followTags(current)
 	now := s.Clock.Now().In(s.zone)
-	a := alarmsOf(current)
+	a := current.arranged()
 	begins := s.sent.rows == nil
 	frame := s.frame(current, s.annunciator.update(a.list))
 	frame.Account = s.visitors.account()

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -13,7 +15,7 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
 
-// snapshot has the objects of a site at one time, and what the user may do with them. Nothing changes them.
+// snapshot has the objects of a site that a user may read, at one time, and what the user may do with them. Nothing changes them.
 type snapshot struct {
 	// site is the namespace.
 	site           string
@@ -25,7 +27,9 @@ type snapshot struct {
 	machines       map[string]*talos.TalosMachine
 	talosClusters  map[string]*talos.TalosCluster
 	alarms         map[string]*physical.Alarm
-	permissions    permissions
+	rights
+	// arranged returns the result of alarmsOf. It computes it once for all pages.
+	arranged func() *alarms
 	// alarmsProblem is the reason if the alarms are not known, or may be out of date.
 	alarmsProblem string
 	// denied has the kinds that the user may not read, sorted.
@@ -38,22 +42,31 @@ type snapshot struct {
 	*dependencies
 }
 
-func newSnapshot(f *feed) *snapshot {
+// newSnapshot is the only way from the objects of a feed to a page. It leaves out each kind that the user may not read.
+func newSnapshot(f *feed, user rights) *snapshot {
+	objects := map[string]map[string]metav1.Object{}
+	problems := map[string]error{}
+	for _, resource := range user.readable {
+		objects[resource] = f.objects[resource]
+		problems[resource] = f.problems[resource]
+	}
+	for _, resource := range user.unreadable {
+		problems[resource] = apierrors.NewForbidden(physical.Resource(resource), "", nil)
+	}
 	s := &snapshot{
 		site:           f.namespace,
-		permissions:    f.permissions,
-		lostAt:         f.lostAt,
+		rights:         user,
 		synced:         true,
-		units:          typed[*physical.Unit](f, resourceUnits),
-		modules:        typed[*physical.IOModule](f, resourceModules),
-		controlModules: typed[*physical.ControlModule](f, resourceControlModules),
-		controllers:    typed[*physical.Controller](f, resourceControllers),
-		scans:          typed[*physical.DeviceScan](f, resourceScans),
-		machines:       typed[*talos.TalosMachine](f, resourceMachines),
-		talosClusters:  typed[*talos.TalosCluster](f, resourceClusters),
-		alarms:         typed[*physical.Alarm](f, resourceAlarms),
+		units:          typed[*physical.Unit](objects[resourceUnits]),
+		modules:        typed[*physical.IOModule](objects[resourceModules]),
+		controlModules: typed[*physical.ControlModule](objects[resourceControlModules]),
+		controllers:    typed[*physical.Controller](objects[resourceControllers]),
+		scans:          typed[*physical.DeviceScan](objects[resourceScans]),
+		machines:       typed[*talos.TalosMachine](objects[resourceMachines]),
+		talosClusters:  typed[*talos.TalosCluster](objects[resourceClusters]),
+		alarms:         typed[*physical.Alarm](objects[resourceAlarms]),
 	}
-	switch problem := f.problems[resourceAlarms]; {
+	switch problem := problems[resourceAlarms]; {
 	case apierrors.IsForbidden(problem):
 		s.alarmsProblem = "You do not have the right to list and watch alarms in " + s.site + "."
 	case apierrors.IsNotFound(problem):
@@ -61,26 +74,37 @@ func newSnapshot(f *feed) *snapshot {
 	case problem != nil && problem != errNotReadYet:
 		s.alarmsProblem = explainError(problem)
 	}
-	for _, resource := range slices.Sorted(maps.Keys(f.problems)) {
-		switch problem := f.problems[resource]; {
+	for _, resource := range slices.Sorted(maps.Keys(problems)) {
+		switch problem := problems[resource]; {
 		case apierrors.IsForbidden(problem):
 			s.denied = append(s.denied, resource)
 		case problem == errNotReadYet:
 			s.synced = false
-		case !apierrors.IsNotFound(problem):
+		case problem != nil && !apierrors.IsNotFound(problem):
 			s.lostReason = cmp.Or(s.lostReason, explainError(problem))
+			if at := f.lostAt[resource]; s.lostAt.IsZero() || at.Before(s.lostAt) {
+				s.lostAt = at
+			}
 		}
 	}
-	if f.dependencies == nil {
-		f.dependencies = newDependencies(s.controlModules, s.modules, typed[*physical.DeviceProfile](f, resourceProfiles))
+	kinds := strings.Join(user.readable, " ")
+	if f.dependencies[kinds] == nil {
+		f.dependencies[kinds] = newDependencies(s.controlModules, s.modules, typed[*physical.DeviceProfile](objects[resourceProfiles]))
 	}
-	s.dependencies = f.dependencies
-	return s
+	s.dependencies = f.dependencies[kinds]
+	return s.withPermissions(user.permissions)
 }
 
-func typed[T metav1.Object](f *feed, resource string) map[string]T {
-	out := make(map[string]T, len(f.objects[resource]))
-	for name, object := range f.objects[resource] {
+// withPermissions returns a snapshot with the same objects and these permissions.
+func (s snapshot) withPermissions(p permissions) *snapshot {
+	s.permissions = p
+	s.arranged = sync.OnceValue(func() *alarms { return alarmsOf(&s) })
+	return &s
+}
+
+func typed[T metav1.Object](objects map[string]metav1.Object) map[string]T {
+	out := make(map[string]T, len(objects))
+	for name, object := range objects {
 		if object, ok := object.(T); ok {
 			out[name] = object
 		}

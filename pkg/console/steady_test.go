@@ -23,6 +23,8 @@ func TestRememberedRowsEqualNewOnes(t *testing.T) {
 	for _, resource := range []string{resourceUnits, resourceModules, resourceControlModules, resourceAlarms} {
 		require.NoError(t, store{f, resource}.Replace(nil, ""))
 	}
+	r := f.newReader(nil)
+	r.permit(readingAll(nil))
 	at := now
 	s := &session{}
 	for step := range 3000 {
@@ -51,13 +53,13 @@ func TestRememberedRowsEqualNewOnes(t *testing.T) {
 		case 0:
 			require.NoError(t, store{f, change.resource}.Delete(change.object))
 		case 1:
-			f.permit(permissions{rightCommand: {names: []string{unit}}})
+			r.permit(readingAll(permissions{rightCommand: {names: []string{unit}}}))
 		case 2, 3, 4:
 			at = at.Add(time.Second)
 		default:
 			require.NoError(t, store{f, change.resource}.Update(change.object))
 		}
-		current, _ := f.snapshot()
+		current, _ := r.snapshot()
 		a := alarmsOf(current)
 		rows := s.plantRows(current, a, at)
 		require.Len(t, rows, len(current.units))

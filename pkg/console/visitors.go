@@ -38,9 +38,15 @@ type PersonLogin interface {
 	End()
 }
 
-// Serve begins a WebSocket and serves a page on it, until the page or the context ends. The page shares nothing with other pages.
+// Replica has what the pages of a shared console share: one copy of each site.
+type Replica struct {
+	client.Timers
+	feeds feeds
+}
+
+// Serve begins a WebSocket and serves a page on it, until the page or the context ends.
 // Serve also returns when the cluster no longer accepts the station, or without one the person.
-func (v Visit) Serve(ctx context.Context, timers client.Timers, w http.ResponseWriter, r *http.Request) {
+func (replica *Replica) Serve(ctx context.Context, v Visit, w http.ResponseWriter, r *http.Request) {
 	socket, err := upgrade(w, r)
 	if err != nil {
 		return
@@ -53,20 +59,24 @@ func (v Visit) Serve(ctx context.Context, timers client.Timers, w http.ResponseW
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	all := &visitors{Visit: v}
-	reader := v.Station
+	viewer := v.Station
 	if v.Station == nil {
-		reader = v.Person
+		viewer = v.Person
 		defer context.AfterFunc(v.Login.Context(), cancel)()
 	} else if v.Person != nil {
 		personCtx, stop := context.WithCancel(v.Login.Context())
 		defer stop()
-		all.person = newCluster(personCtx, timers, v.Person.Target)
+		all.person = newCluster(personCtx, replica.Timers, v.Person.Target)
 	}
-	shown := newCluster(ctx, timers, reader.Target)
+	shown := newCluster(ctx, replica.Timers, viewer.Target)
 	shown.refused = cancel
+	shown.shared = &replica.feeds
 	go shown.run()
 	// A page that ends needs no answer.
 	_ = (&session{cluster: shown, all: &clusters{selected: shown}, page: socket, visitors: all}).run(ctx)
+	// The feed changes to another reader before the caller closes the connections of this one.
+	cancel()
+	shown.reading.Wait()
 }
 
 // visitors is the part of a session that only the shared console has. Its methods also work on nil.
@@ -105,7 +115,7 @@ func (v *visitors) handle(request Request) {
 	}
 }
 
-// move ends the feeds of the site that the page leaves. Otherwise a page could start any number of feeds.
+// move ends the readers of the site that the page leaves. Otherwise a page could start any number of feeds.
 func (v *visitors) move(shown *cluster, from, to string) {
 	if v == nil || from == to {
 		return
@@ -122,19 +132,17 @@ func (v *visitors) addPermissions(s *snapshot) *snapshot {
 		return s
 	}
 	ofPerson, _ := v.person.followKinds(s.site, nil).snapshot()
-	both := *s
-	both.permissions = s.permissions.plus(ofPerson.permissions)
-	return &both
+	return s.withPermissions(s.permissions.plus(ofPerson.permissions))
 }
 
 // usersFor returns the users as whom an action is tried, in order. A login must never hinder a stop command, so the station sends it
 // if the cluster refuses the person or lets the person wait.
-func (v *visitors) usersFor(action *Action, reader client.Target) []client.Target {
+func (v *visitors) usersFor(action *Action, viewer client.Target) []client.Target {
 	switch {
 	case !v.loggedIn() || v.person == nil || action.reads():
-		return []client.Target{reader}
+		return []client.Target{viewer}
 	case action.stops():
-		return []client.Target{v.Person.Target, reader}
+		return []client.Target{v.Person.Target, viewer}
 	default:
 		return []client.Target{v.Person.Target}
 	}

@@ -62,6 +62,6 @@ func TestPageFollowsOneSiteAtATime(t *testing.T) {
 	s := &session{all: &clusters{selected: c}, visitors: &visitors{}}
 	for _, site := range []string{"a", "b", "b", "c"} {
 		assert.NoError(t, s.show(Place{Site: site, View: PagePlant}))
-		assert.Len(t, c.feeds, 1)
+		assert.Len(t, c.readers, 1)
 	}
 }

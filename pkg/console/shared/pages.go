@@ -60,13 +60,13 @@ func (s *Server) servePage(ctx context.Context, w http.ResponseWriter, r *http.R
 			return err
 		}
 	}
-	visit.Serve(ctx, s.timers, w, r)
+	s.replica.Serve(ctx, visit, w, r)
 	return nil
 }
 
 // awaitStation ends a page when the cluster accepts its station again. The page then connects as that station.
 func (s *Server) awaitStation(ctx context.Context, token string, endPage func()) {
-	for s.timers.Pause(ctx, recheckEvery) == nil {
+	for s.replica.Pause(ctx, recheckEvery) == nil {
 		if at, _ := s.stationOf(ctx, token); at != nil {
 			endPage()
 		}

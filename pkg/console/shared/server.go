@@ -53,7 +53,7 @@ type Options struct {
 // Server is one replica of the shared console.
 type Server struct {
 	Options
-	timers   client.Timers
+	replica  *console.Replica
 	routes   *http.ServeMux
 	reviewer *reviewer
 	// logins has each *login by the value of its cookie.
@@ -68,7 +68,7 @@ type Server struct {
 func NewServer(options Options) *Server {
 	s := &Server{
 		Options:            options,
-		timers:             client.RealTimers(),
+		replica:            &console.Replica{Timers: client.RealTimers()},
 		routes:             http.NewServeMux(),
 		reviewer:           newReviewer(options.Cluster),
 		connections:        roster{limit: maxConnections},

@@ -1,0 +1,132 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/tools/cache"
+	klog "k8s.io/klog/v2"
+)
+
+const (
+	// listTimeout is the longest time to read a page of a list.
+	listTimeout = 30 * time.Second
+	// retryEvery is the time between two attempts to follow a kind. A kind that the user may not read is tried again after deniedRetry.
+	retryEvery  = time.Second
+	deniedRetry = 10 * time.Second
+)
+
+// start follows all kinds until stop is called. The feed outlasts the page that starts it, so it has a context of its own.
+func (f *feed) start(kinds []kind) {
+	// The user's terminal is no place for the messages of the reflectors.
+	ctx, cancel := context.WithCancel(klog.NewContext(context.Background(), klog.Logger{}))
+	var all sync.WaitGroup
+	for _, kind := range kinds {
+		one := &follower{store: store{f, kind.resource}}
+		all.Go(func() { one.run(ctx) })
+	}
+	f.stop = func() {
+		cancel()
+		all.Wait()
+	}
+}
+
+// follower keeps the objects of a kind up to date, with the credentials of one reader at a time.
+type follower struct {
+	store
+	// kind has these credentials. watched is true if a watch has worked with them.
+	kind    atomic.Pointer[kind]
+	watched bool
+}
+
+// run follows the kind until the context ends. The reflector's own loop would wait up to a minute after an outage.
+func (f *follower) run(ctx context.Context) {
+	options := cache.ReflectorOptions{Logger: &klog.Logger{}, Name: f.resource, Backoff: &wait.Backoff{Duration: retryEvery}}
+	reflector := cache.NewReflectorWithOptions(source{&cache.ListWatch{ListWithContextFunc: f.list, WatchFuncWithContext: f.watch}},
+		nil, f.store, options)
+	for ctx.Err() == nil {
+		f.mu.Lock()
+		sameReaders := f.sameReaders
+		f.mu.Unlock()
+		began := f.Clock.Now()
+		err := f.tryReaders(ctx, reflector)
+		if err != nil {
+			f.report(f.resource, err)
+		}
+		pause := retryEvery - f.Clock.Since(began)
+		if denied(err) || err == errNoReader {
+			pause = deniedRetry
+		}
+		// Another reader may succeed at once.
+		_ = while(ctx, sameReaders, func(ctx context.Context) error { return f.Pause(ctx, pause) })
+	}
+}
+
+// tryReaders lists and watches as each reader in turn. It returns an error only if none of them gets a watch.
+func (f *follower) tryReaders(ctx context.Context, reflector *cache.Reflector) error {
+	problem := errNoReader
+	for _, as := range f.credentialsFor(f.resource) {
+		f.kind.Store(as.kind)
+		f.watched = false
+		err := while(ctx, as.confirmed, reflector.ListAndWatchWithContext)
+		if failed, ok := errors.AsType[watchError](err); ok {
+			err = failed.error
+		}
+		if err == nil || expired(err) || as.confirmed.Err() != nil {
+			return nil
+		}
+		as.reader.comeLast()
+		if f.watched {
+			return nil
+		}
+		// One user's refusal must not look like that of all users.
+		if problem == errNoReader || denied(problem) {
+			problem = err
+		}
+	}
+	return problem
+}
+
+// while calls a function with a context that ends with the first of two.
+func while(ctx, other context.Context, call func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(other, cancel)()
+	return call(ctx)
+}
+
+func (f *follower) list(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	return f.kind.Load().list(ctx, options)
+}
+
+func (f *follower) watch(ctx context.Context, options metav1.ListOptions) (watch.Interface, error) {
+	stream, err := f.kind.Load().watch(ctx, options)
+	if err != nil {
+		return nil, watchError{err}
+	}
+	f.watched = true
+	f.report(f.resource, nil)
+	return stream, nil
+}
+
+// watchError hides an error from the reflector. After some errors, it would try the same credentials again and again.
+type watchError struct{ error }
+
+// source is the cache.ListerWatcher of a follower.
+type source struct{ *cache.ListWatch }
+
+// IsWatchListSemanticsUnSupported makes the reflector begin with a list. A stream would not show when all objects were read.
+func (source) IsWatchListSemanticsUnSupported() bool { return true }
+
+// expired reports whether the server has forgotten a version. The next list has a new one.
+func expired(err error) bool { return apierrors.IsResourceExpired(err) || apierrors.IsGone(err) }

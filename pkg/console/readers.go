@@ -1,0 +1,163 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"reflect"
+	"slices"
+	"sync"
+
+	"github.com/fieldplane/fieldplane/pkg/client"
+)
+
+// feeds has the feed of each site that has readers.
+type feeds struct {
+	mu    sync.Mutex
+	sites map[string]*feed
+}
+
+// reader is a user who looks at a site. The console has no rights of its own, so a feed reads with the credentials of its readers.
+// Each reader gets only the kinds that the cluster has lately confirmed for its own credentials.
+type reader struct {
+	feed *feed
+	// kinds have the credentials of the user.
+	kinds []kind
+	// stop makes the reader leave.
+	stop context.CancelFunc
+
+	// The lock of the feed guards the rest.
+	rights
+	// frozen is what the reader gets while its rights are not confirmed, or nil. It has nothing new.
+	frozen *snapshot
+	// confirmed ends when the reader is frozen, may read other kinds, or leaves.
+	confirmed context.Context
+	withdraw  context.CancelFunc
+}
+
+// newReader adds a reader without rights to a feed.
+func (f *feed) newReader(kinds []kind) *reader {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	r := &reader{feed: f, kinds: kinds, withdraw: func() {}}
+	r.frozen = snapshot{site: f.namespace, dependencies: newDependencies(nil, nil, nil)}.withPermissions(nil)
+	f.readers = append(f.readers, r)
+	return r
+}
+
+// join returns a new reader of a site. The first one starts the feed.
+func (all *feeds) join(namespace string, kinds []kind, timers client.Timers) *reader {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.sites == nil {
+		all.sites = map[string]*feed{}
+	}
+	if all.sites[namespace] == nil {
+		all.sites[namespace] = newFeed(namespace, kinds, timers)
+		all.sites[namespace].start(kinds)
+	}
+	return all.sites[namespace].newReader(kinds)
+}
+
+// leave removes a reader. The last one stops the feed.
+func (all *feeds) leave(r *reader) {
+	f := r.feed
+	all.mu.Lock()
+	f.mu.Lock()
+	r.endCredentials()
+	r.frozen = r.current()
+	f.readers = slices.DeleteFunc(f.readers, func(other *reader) bool { return other == r })
+	last := len(f.readers) == 0
+	if last {
+		delete(all.sites, f.namespace)
+	}
+	f.mu.Unlock()
+	all.mu.Unlock()
+	if last {
+		f.stop()
+	}
+}
+
+// endCredentials ends the requests that the feed sends as this reader, and makes it choose readers again. The caller has the lock.
+func (r *reader) endCredentials() {
+	r.withdraw()
+	r.feed.changeReaders()
+	r.feed.sameReaders, r.feed.changeReaders = context.WithCancel(context.Background())
+}
+
+// permit gives a reader the rights that the cluster has confirmed.
+func (r *reader) permit(now rights) {
+	r.feed.mu.Lock()
+	defer r.feed.mu.Unlock()
+	if r.frozen == nil && reflect.DeepEqual(r.rights, now) {
+		return
+	}
+	if r.frozen != nil || !slices.Equal(r.readable, now.readable) {
+		r.endCredentials()
+		r.confirmed, r.withdraw = context.WithCancel(context.Background())
+	}
+	r.rights = now
+	r.frozen = nil
+	r.feed.announce()
+}
+
+// freeze leaves a reader with what it has, because its rights are not known.
+func (r *reader) freeze(cause error) {
+	r.feed.mu.Lock()
+	defer r.feed.mu.Unlock()
+	last := *r.current()
+	if r.frozen != nil && last.synced {
+		return
+	}
+	last.synced = true
+	last.lostAt = cmp.Or(last.lostAt, r.feed.Clock.Now())
+	last.lostReason = explainError(cause)
+	last.alarmsProblem = cmp.Or(last.alarmsProblem, last.lostReason)
+	r.frozen = &last
+	r.endCredentials()
+	r.feed.announce()
+}
+
+func (r *reader) current() *snapshot {
+	if r.frozen != nil {
+		return r.frozen
+	}
+	return r.feed.snapshotFor(r.rights)
+}
+
+// snapshot returns what the reader may see now, and a channel that is closed at the next change.
+func (r *reader) snapshot() (*snapshot, <-chan struct{}) {
+	r.feed.mu.Lock()
+	defer r.feed.mu.Unlock()
+	return r.current(), r.feed.changed
+}
+
+// credentials let a feed read a kind as a reader, until confirmed ends.
+type credentials struct {
+	reader    *reader
+	kind      *kind
+	confirmed context.Context
+}
+
+// credentialsFor returns the credentials of the readers that may read a kind now.
+func (f *feed) credentialsFor(resource string) []credentials {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	var all []credentials
+	for _, r := range f.readers {
+		if r.frozen == nil && r.reads(resource) {
+			i := slices.IndexFunc(r.kinds, func(k kind) bool { return k.resource == resource })
+			all = append(all, credentials{r, &r.kinds[i], r.confirmed})
+		}
+	}
+	return all
+}
+
+// comeLast makes the feed prefer the credentials of all other readers.
+func (r *reader) comeLast() {
+	f := r.feed
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if i := slices.Index(f.readers, r); i >= 0 {
+		f.readers = append(slices.Delete(f.readers, i, i+1), r)
+	}
+}

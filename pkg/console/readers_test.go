@@ -1,0 +1,405 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	goruntime "runtime"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	authorizationv1 "k8s.io/api/authorization/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/watch"
+	clienttesting "k8s.io/client-go/testing"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/client"
+)
+
+// controlRoom is a replica of the shared console, and the objects of its cluster.
+type controlRoom struct {
+	feeds   feeds
+	objects clienttesting.ObjectTracker
+}
+
+func newControlRoom(objects ...runtime.Object) *controlRoom {
+	return &controlRoom{objects: fake.NewSimpleClientset(objects...).Tracker()}
+}
+
+// smallRoom has the Unit mixing, its device and an alarm.
+func smallRoom() *controlRoom {
+	return newControlRoom(mixer("mixing"), wire("mixing", "pump"), device("pump", "192.0.2.1:502", physical.ModuleOnline, ""),
+		raised("hot", "Unit/mixing", physical.AlarmHigh))
+}
+
+// hold changes the state of the Unit mixing to Held.
+func (room *controlRoom) hold(t *testing.T) {
+	t.Helper()
+	require.NoError(t, room.objects.Update(physical.SchemeGroupVersion.WithResource("units"), mixer("mixing", heldByOperator), "site-a"))
+	synctest.Wait()
+}
+
+// user has credentials of their own, and one page of site-a. The cluster never ends the user's watches.
+type user struct {
+	*reader
+	// rules are those of RBAC.
+	rules atomic.Pointer[[]authorizationv1.ResourceRule]
+	// lookupErr fails the lookup of rights, and readErr each list and watch.
+	lookupErr, readErr atomic.Pointer[error]
+
+	mu      sync.Mutex
+	watches []*watch.RaceFreeFakeWatcher
+}
+
+func mayRead(resources ...string) []authorizationv1.ResourceRule {
+	return []authorizationv1.ResourceRule{{Verbs: []string{"list", "watch"}, APIGroups: []string{"*"}, Resources: resources}}
+}
+
+func (room *controlRoom) open(ctx context.Context, rules []authorizationv1.ResourceRule) *user {
+	u := &user{}
+	u.rules.Store(&rules)
+	u.lookupErr.Store(new(error))
+	u.readErr.Store(new(error))
+	server := &fake.Clientset{}
+	server.AddReactor("list", "*", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		if err := *u.readErr.Load(); err != nil {
+			return true, nil, err
+		}
+		return clienttesting.ObjectReaction(room.objects)(action)
+	})
+	server.AddWatchReactor("*", func(action clienttesting.Action) (bool, watch.Interface, error) {
+		if err := *u.readErr.Load(); err != nil {
+			return true, nil, err
+		}
+		stream, err := room.objects.Watch(action.GetResource(), action.GetNamespace())
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		u.watches = append(u.watches, stream.(*watch.RaceFreeFakeWatcher))
+		return true, stream, err
+	})
+	c := newCluster(ctx, client.RealTimers(), client.Target{Client: server, Live: client.Live{
+		Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
+			return authorizationv1.SubjectRulesReviewStatus{ResourceRules: *u.rules.Load()}, *u.lookupErr.Load()
+		},
+	}})
+	c.shared = &room.feeds
+	u.reader = c.follow("site-a")
+	return u
+}
+
+// openNow opens a page, and waits until it has the site.
+func (room *controlRoom) openNow(t *testing.T, rules []authorizationv1.ResourceRule) *user {
+	u := room.open(t.Context(), rules)
+	synctest.Wait()
+	return u
+}
+
+func (u *user) sees() *snapshot {
+	s, _ := u.snapshot()
+	return s
+}
+
+func (u *user) openWatches() int {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return len(slices.DeleteFunc(slices.Clone(u.watches), (*watch.RaceFreeFakeWatcher).IsStopped))
+}
+
+func (u *user) endWatches() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, stream := range u.watches {
+		stream.Stop()
+	}
+}
+
+// assertHeld expects that the page is current after hold.
+func (u *user) assertHeld(t *testing.T) {
+	t.Helper()
+	s := u.sees()
+	require.Contains(t, s.units, "mixing")
+	assert.Equal(t, physical.UnitHeld, s.units["mixing"].Status.State)
+	assert.Empty(t, s.lostReason)
+	assert.Empty(t, s.denied)
+}
+
+// Req: U-06
+func TestPagesShareOneCopyOfASite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		room := smallRoom()
+		first := room.openNow(t, allRules)
+		second := room.openNow(t, allRules)
+		viewer := room.openNow(t, mayRead("*"))
+		room.hold(t)
+		viewer.assertHeld(t)
+		assert.Same(t, first.sees(), second.sees())
+		assert.Same(t, first.sees().units["mixing"], viewer.sees().units["mixing"])
+		assert.Same(t, first.sees().dependencies, viewer.sees().dependencies)
+		assert.Equal(t, []int{len(first.kinds), 0, 0}, []int{first.openWatches(), second.openWatches(), viewer.openWatches()})
+		assert.True(t, first.sees().arranged().list[0].MayAcknowledge)
+		assert.False(t, viewer.sees().arranged().list[0].MayAcknowledge)
+	})
+}
+
+// Req: U-06
+func TestPageGetsOnlyTheKindsOfItsUser(t *testing.T) {
+	rule := func(verb, group string, names ...string) []authorizationv1.ResourceRule {
+		return []authorizationv1.ResourceRule{{
+			Verbs: strings.Fields(verb), APIGroups: []string{group}, Resources: []string{"*"}, ResourceNames: names,
+		}}
+	}
+	for name, test := range map[string]struct {
+		rules []authorizationv1.ResourceRule
+		// want counts Units, devices, alarms, and the devices that the Unit needs.
+		want string
+	}{
+		"all":                {mayRead("*"), "1 1 1 1"},
+		"no role":            {nil, "0 0 0 0"},
+		"only Units":         {mayRead("units"), "1 0 0 0"},
+		"only alarms":        {mayRead("alarms"), "0 0 1 0"},
+		"only a subresource": {mayRead("units/tags", "*/status"), "0 0 0 0"},
+		"only get and list":  {rule("get list", "*"), "0 0 0 0"},
+		"only watch":         {rule("watch", "*"), "0 0 0 0"},
+		"only by name":       {rule("*", "*", "mixing", "pump", "hot"), "0 0 0 0"},
+		"another group":      {rule("*", "apps"), "0 0 0 0"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			room := smallRoom()
+			room.openNow(t, allRules)
+			s := room.openNow(t, test.rules).sees()
+			assert.Equal(t, test.want, fmt.Sprint(len(s.units), len(s.modules), len(s.alarms), len(s.needs["mixing"])), name)
+			assert.True(t, s.synced, name)
+			assert.Equal(t, len(s.units) == 0, slices.Contains(s.denied, resourceUnits), name)
+		})
+	}
+}
+
+// Req: U-06
+func TestWebhookDecidesWhatAPageReads(t *testing.T) {
+	var failure error
+	live := client.Live{
+		Rules: func(context.Context, string) (authorizationv1.SubjectRulesReviewStatus, error) {
+			return authorizationv1.SubjectRulesReviewStatus{ResourceRules: allRules, Incomplete: true}, nil
+		},
+		Allowed: func(_ context.Context, asked authorizationv1.ResourceAttributes) (bool, error) {
+			return asked.Namespace == "site-a" && (asked.Resource == resourceUnits || asked.Verb == "list"), failure
+		},
+	}
+	kinds := kindsOf(fake.NewSimpleClientset(), "site-a")
+	granted, err := readRights(t.Context(), live, "site-a", kinds)
+	require.NoError(t, err)
+	assert.Equal(t, []string{resourceUnits}, granted.readable)
+	failure = assert.AnError
+	_, err = readRights(t.Context(), live, "site-a", kinds)
+	assert.ErrorIs(t, err, failure)
+}
+
+// Req: U-06
+func TestOtherSiteHasItsOwnFeed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		room := smallRoom()
+		room.openNow(t, allRules)
+		other := room.feeds.join("site-b", kindsOf(fake.NewSimpleClientset(), "site-b"), client.RealTimers())
+		defer room.feeds.leave(other)
+		other.permit(readingAll(nil))
+		synctest.Wait()
+		s, _ := other.snapshot()
+		assert.True(t, s.synced)
+		assert.Empty(t, s.units)
+	})
+}
+
+// Req: U-06
+func TestRevokedUserLosesTheSiteAndStallsNoPage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		room := smallRoom()
+		revoked := room.openNow(t, allRules)
+		other := room.openNow(t, allRules)
+		revoked.rules.Store(new(mayRead(resourceModules)))
+		time.Sleep(rightsEvery)
+		synctest.Wait()
+		room.hold(t)
+		assert.Empty(t, revoked.sees().units)
+		assert.Len(t, revoked.sees().modules, 1)
+		assert.LessOrEqual(t, revoked.openWatches(), 1)
+		other.assertHeld(t)
+
+		revoked.rules.Store(&allRules)
+		time.Sleep(rightsEvery)
+		synctest.Wait()
+		revoked.assertHeld(t)
+	})
+}
+
+// Req: U-06
+func TestUnconfirmedUserGetsNothingNew(t *testing.T) {
+	for cause, after := range map[error]time.Duration{
+		apierrors.NewUnauthorized("the token has expired"): rightsEvery,
+		errors.New("connection refused"):                   rightsLease + retryEvery,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			room := smallRoom()
+			lost := room.openNow(t, allRules)
+			other := room.openNow(t, allRules)
+			lost.lookupErr.Store(&cause)
+			time.Sleep(after)
+			synctest.Wait()
+			room.hold(t)
+			assert.Equal(t, physical.UnitRunning, lost.sees().units["mixing"].Status.State, cause)
+			assert.NotEmpty(t, lost.sees().lostReason, cause)
+			assert.Zero(t, lost.openWatches(), cause)
+			other.assertHeld(t)
+
+			lost.lookupErr.Store(new(error))
+			time.Sleep(retryEvery)
+			synctest.Wait()
+			lost.assertHeld(t)
+		})
+	}
+}
+
+// Req: U-06
+func TestNewPageGetsNothingBeforeItsRights(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		room := smallRoom()
+		room.openNow(t, allRules)
+		stranger := room.feeds.join("site-a", nil, client.RealTimers())
+		defer room.feeds.leave(stranger)
+		before, _ := stranger.snapshot()
+		stranger.freeze(assert.AnError)
+		after, _ := stranger.snapshot()
+		assert.False(t, before.synced)
+		assert.NotEmpty(t, after.lostReason)
+		assert.Empty(t, before.units)
+		assert.Empty(t, after.units)
+	})
+}
+
+// Req: U-06
+func TestRefusedCredentialsStallNoPage(t *testing.T) {
+	for _, refusal := range []error{
+		apierrors.NewUnauthorized(""), apierrors.NewForbidden(physical.Resource("units"), "", assert.AnError),
+		apierrors.NewTooManyRequests("later", 1), errors.New("connection refused"),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			room := smallRoom()
+			refused := room.openNow(t, allRules)
+			other := room.openNow(t, allRules)
+			time.Sleep(2 * retryEvery)
+			refused.readErr.Store(&refusal)
+			refused.endWatches()
+			synctest.Wait()
+			room.hold(t)
+			other.assertHeld(t)
+		})
+	}
+}
+
+// Req: U-04, U-06
+func TestPagesKeepTheSiteDuringAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		room := smallRoom()
+		u := room.openNow(t, allRules)
+		refused := errors.New("connection refused")
+		u.lookupErr.Store(&refused)
+		u.readErr.Store(&refused)
+		u.endWatches()
+		time.Sleep(time.Minute)
+		// The kube-apiserver returns before the server.
+		u.lookupErr.Store(new(error))
+		time.Sleep(time.Minute)
+		assert.Len(t, u.sees().units, 1)
+		assert.NotEmpty(t, u.sees().lostReason)
+		u.readErr.Store(new(error))
+		time.Sleep(2 * retryEvery)
+		room.hold(t)
+		u.assertHeld(t)
+	})
+}
+
+// Req: U-06
+func TestFeedEndsWithItsLastPage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		room := smallRoom()
+		first := room.openNow(t, allRules)
+		second := room.openNow(t, allRules)
+		stranger := room.openNow(t, nil)
+		first.stop()
+		synctest.Wait()
+		room.hold(t)
+		second.assertHeld(t)
+		assert.Zero(t, first.openWatches())
+
+		second.stop()
+		synctest.Wait()
+		assert.Zero(t, second.openWatches())
+		assert.Empty(t, stranger.feed.objects[resourceUnits], "no user may read them")
+
+		stranger.stop()
+		synctest.Wait()
+		assert.Empty(t, room.feeds.sites)
+	})
+}
+
+// BenchmarkFailedDevices measures the memory of the pages of a site in which 2,000 devices have failed. The pages show the plant, the
+// alarms and the devices in turn.
+func BenchmarkFailedDevices(b *testing.B) {
+	var objects []runtime.Object
+	for i := range 2000 {
+		name := fmt.Sprint("device-", i)
+		objects = append(objects, device(name, "192.0.2.1:502", physical.ModuleFault, "Timeout"),
+			raised(name, "IOModule/"+name, physical.AlarmMedium))
+		if i%2 == 0 {
+			unit := fmt.Sprint("unit-", i)
+			objects = append(objects, mixer(unit), wire(unit, name, fmt.Sprint("device-", i+1)),
+				raised(unit, "Unit/"+unit, physical.AlarmHigh, causedBy(name)))
+		}
+	}
+	heap := func() float64 {
+		goruntime.GC()
+		var stats goruntime.MemStats
+		goruntime.ReadMemStats(&stats)
+		return float64(stats.HeapAlloc) / (1 << 20)
+	}
+	for _, count := range []int{1, 40} {
+		b.Run(fmt.Sprint("pages=", count), func(b *testing.B) {
+			for b.Loop() {
+				room := newControlRoom(objects...)
+				ctx, cancel := context.WithCancel(b.Context())
+				before := heap()
+				var pages []*session
+				for i := range count {
+					view := []Page{PagePlant, PageAlarms, PageDevices}[i%3]
+					pages = append(pages, showOnce(b, room.open(ctx, allRules).reader, view))
+				}
+				b.ReportMetric(heap()-before, "MiB")
+				goruntime.KeepAlive(pages)
+				cancel()
+			}
+		})
+	}
+}
+
+// showOnce returns a session that has sent a view to its page.
+func showOnce(b *testing.B, r *reader, view Page) *session {
+	current, changed := r.snapshot()
+	for !current.synced {
+		<-changed
+		current, changed = r.snapshot()
+	}
+	s := &session{reader: r, place: Place{View: view}}
+	a := current.arranged()
+	_, err := s.sent.changes(s.annunciator.update(a.list), s.view(current, a, now))
+	require.NoError(b, err)
+	return s
+}

@@ -285,16 +285,32 @@ func (a *alarms) active(unit string) []*Alarm {
 	return slices.DeleteFunc(slices.Clone(a.ofUnit[unit]), func(alarm *Alarm) bool { return alarm.stage() != stageActive })
 }
 
-// markTags gives the values of a Unit the priority of their most urgent active alarm.
+// markTags gives the values of a Unit the priority of their most urgent active alarm, and the limit that they exceed. A shelved alarm gives
+// only the limit.
 func (a *alarms) markTags(unit string, values []TagValue) []TagValue {
+	words := map[physical.AlarmLimit]string{
+		physical.LimitLow: "low", physical.LimitHigh: "high", physical.LimitLowLow: "very low", physical.LimitHighHigh: "very high",
+	}
 	priority := map[string]int{}
-	for _, alarm := range slices.Backward(a.active(unit)) {
-		if alarm.Unit == unit {
-			priority[alarm.source.Spec.Tag] = alarm.Priority
+	exceeded := map[string]string{}
+	for _, alarm := range slices.Backward(a.ofUnit[unit]) {
+		spec := &alarm.source.Spec
+		if alarm.Unit != unit || !alarm.source.Active() {
+			continue
+		}
+		if !alarm.shelved() {
+			priority[spec.Tag] = alarm.Priority
+		}
+		if spec.Limit == physical.LimitLowLow || spec.Limit == physical.LimitHighHigh || exceeded[spec.Tag] == "" {
+			exceeded[spec.Tag] = words[spec.Limit]
 		}
 	}
 	for i := range values {
-		values[i].Alarm = priority[values[i].Name]
+		value := &values[i]
+		value.Alarm = priority[value.Name]
+		if value.Quality == "" {
+			value.Outside = cmp.Or(exceeded[value.Name], value.Outside)
+		}
 	}
 	return values
 }

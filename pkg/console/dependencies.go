@@ -10,7 +10,6 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // dependencies has the devices that each Unit needs, and the declarations of its tags.
@@ -95,11 +94,7 @@ func (d *dependencies) declarations(unit string) map[physical.TagReference]decla
 		parts[part.Name] = part
 		descriptions[part.Name] = effective.Descriptions(part, func(module string) *physical.IOModuleSpec { return d.specs[module] })
 	}
-	explicit := make([]runtimeapi.TagKey, len(config.Tags))
-	for i, tag := range config.Tags {
-		explicit[i] = tag.TagKey
-	}
-	for _, tag := range slices.AppendSeq(config.Tags, effective.TagsOf(config.Sources, explicit, channelsOf)) {
+	for tag := range config.AllTags(d.specs) {
 		resolved, problem := channelsOf(tag.IOModule).Resolve(&tag)
 		if problem != nil {
 			continue

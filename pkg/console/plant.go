@@ -114,7 +114,7 @@ func (row *UnitRow) addValues(s *snapshot, a *alarms, stream *stream) {
 	awaited := tagReference(awaitedTag(unit))
 	isKeyValue := slices.ContainsFunc(row.Values, func(value TagValue) bool { return value.Name == awaited.Tag })
 	if tag, known := tags[awaited]; known && !isKeyValue {
-		row.Awaited = new(valueOf(unit, &tag, declared[awaited]))
+		row.Awaited = &a.markTags(unit.Name, []TagValue{valueOf(&tag, declared[awaited])})[0]
 	}
 	row.Old = !live
 }

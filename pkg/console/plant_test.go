@@ -99,7 +99,7 @@ func TestTagsHaveDescriptions(t *testing.T) {
 	s := plantOf(mixer("mixing"), part, device("pump", "192.0.2.1:502", physical.ModuleOnline, "", withChannel),
 		device("valve", "192.0.2.2:502", physical.ModuleOnline, "", withChannel))
 	values := map[physical.TagReference]physical.TagValue{{Tag: "mixing/pump"}: {}, {Tag: "mixing/valve"}: {}}
-	rows := tagRows(s.units["mixing"], values, s.declarations("mixing"))
+	rows := tagRows(values, s.declarations("mixing"))
 	assert.Equal(t, []string{"Tank 1: Speed of the pump", "Tank 1: Output"},
 		names(rows, func(v TagValue) string { return v.Module + ": " + v.Description }))
 }

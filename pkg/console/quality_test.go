@@ -41,7 +41,7 @@ func TestBadValueHasShortSentence(t *testing.T) {
 		{physical.QualityUncertain, "0x40930000", "", "The device reports an uncertain value."},
 	} {
 		tag := physical.TagValue{Quality: test.quality, Status: test.status, Message: test.message}
-		assert.Equal(t, test.want, valueOf(mixer("mixing"), &tag, declaration{}).Problem)
+		assert.Equal(t, test.want, valueOf(&tag, declaration{}).Problem)
 
 		channels := []physical.ModuleChannel{{Quality: test.quality, Status: test.status, Message: test.message}}
 		explainChannels(channels)
@@ -52,7 +52,7 @@ func TestBadValueHasShortSentence(t *testing.T) {
 // Req: A-12, U-02
 func TestReasonExplainsLostDevice(t *testing.T) {
 	tag := physical.TagValue{Quality: physical.QualityBad, Status: "Bad_NoCommunication", Reason: string(driver.ReasonRefused)}
-	assert.Equal(t, "The device refuses the connection.", valueOf(mixer("mixing"), &tag, declaration{}).Problem)
+	assert.Equal(t, "The device refuses the connection.", valueOf(&tag, declaration{}).Problem)
 }
 
 // Req: U-02

@@ -40,7 +40,8 @@ type TagValue struct {
 	AlarmHighHigh *float64 `json:"alarmHighHigh,omitempty"`
 	// Alarm is the priority of the tag's alarm if it is active.
 	Alarm int `json:"alarm,omitempty"`
-	// Outside is "low" or "high" if the value is outside the normal range, and "very low" or "very high" beyond a second limit.
+	// Outside is "low", "high", "very low" or "very high" while that limit has an active alarm. On a side without a limit, it is "low" or
+	// "high" outside the range.
 	Outside string `json:"outside,omitempty"`
 	// Before is the value before the hold, while the tag has its hold value.
 	Before    *string           `json:"before,omitempty"`
@@ -55,7 +56,7 @@ type TagValue struct {
 	Label string `json:"label,omitempty"`
 }
 
-func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) TagValue {
+func valueOf(tag *physical.TagValue, declared declaration) TagValue {
 	v := TagValue{
 		Name:   tag.Tag,
 		Text:   tag.Text,
@@ -86,12 +87,17 @@ func valueOf(unit *physical.Unit, tag *physical.TagValue, declared declaration) 
 		if tag.SourceTimestamp != nil {
 			v.At = tag.SourceTimestamp.UnixMilli()
 		}
-	} else if declared.Alarm == nil || declared.Alarm.When != physical.AlarmWhileRunning || unit.Status.State == physical.UnitRunning {
-		v.Outside = outside(v.Value, cmp.Or(v.AlarmLow, v.Low), cmp.Or(v.AlarmHigh, v.High))
-		if side := outside(v.Value, v.AlarmLowLow, v.AlarmHighHigh); side != "" {
-			v.Outside = "very " + side
-		}
+		return v
 	}
+	// The runtime judges the limits of an alarm. No alarm reports a value outside the range.
+	var low, high *float64
+	if v.AlarmLow == nil {
+		low = v.Low
+	}
+	if v.AlarmHigh == nil {
+		high = v.High
+	}
+	v.Outside = outside(v.Value, low, high)
 	return v
 }
 
@@ -130,7 +136,7 @@ func keyValuesOf(
 	for _, key := range keys[:min(len(keys), keyValues)] {
 		tag, known := tags[key]
 		if known {
-			out = append(out, valueOf(unit, &tag, declared[key]))
+			out = append(out, valueOf(&tag, declared[key]))
 		} else {
 			out = append(out, TagValue{
 				Name: key.Tag, Quality: string(physical.QualityBad), Problem: "The Unit has no such tag.",
@@ -185,14 +191,12 @@ func excerptOf(declared map[physical.TagReference]declaration) []physical.TagRef
 }
 
 // tagRows returns the tags of a Unit, sorted by name. It leaves out tags that the runtime has not reported yet.
-func tagRows(
-	unit *physical.Unit, tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]declaration,
-) []TagValue {
+func tagRows(tags map[physical.TagReference]physical.TagValue, declared map[physical.TagReference]declaration) []TagValue {
 	keys := slices.SortedFunc(maps.Keys(tags), client.CompareTags)
 	rows := make([]TagValue, len(keys))
 	for i, key := range keys {
 		tag := tags[key]
-		rows[i] = valueOf(unit, &tag, declared[key])
+		rows[i] = valueOf(&tag, declared[key])
 		rows[i].Type = declared[key].Type
 		rows[i].Texts = declared[key].textsFor(rows[i].Value)
 		rows[i].Writable = declared[key].Writable

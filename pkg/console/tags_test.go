@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -45,32 +46,31 @@ func TestKeyValuesAreThoseOfTheUnit(t *testing.T) {
 // Req: U-02
 func TestOnlyAbnormalValuesAreMarked(t *testing.T) {
 	limits := declaration{Low: ptr.To(0.0), High: ptr.To(100.0), Alarm: &physical.TagAlarm{High: ptr.To(80.0), HighHigh: ptr.To(90.0)}}
-	whileRunning := declaration{Alarm: &physical.TagAlarm{Low: ptr.To(2.0), When: physical.AlarmWhileRunning}}
+	alarm := func(limit physical.AlarmLimit, edits ...func(*physical.Alarm)) *physical.Alarm {
+		alarm := raised(string(limit), "Unit/mixing/mixing/value", physical.AlarmLow, edits...)
+		alarm.Spec.Limit = limit
+		return alarm
+	}
+	high := alarm(physical.LimitHigh)
 	for name, test := range map[string]struct {
-		declared declaration
-		value    string
-		quality  physical.TagQuality
-		edit     func(*physical.Unit)
-		want     string
+		value   string
+		quality physical.TagQuality
+		alarms  []metav1.Object
+		want    string
 	}{
-		"normal":                       {limits, "80", physical.QualityGood, nil, ""},
-		"above the alarm limit":        {limits, "80.5", physical.QualityGood, nil, "high"},
-		"below the declared range":     {limits, "-1", physical.QualityGood, nil, "low"},
-		"above the second limit":       {limits, "91", physical.QualityGood, nil, "very high"},
-		"the value is old":             {limits, "81", physical.QualityUncertain, nil, ""},
-		"no limits":                    {declaration{}, "81", physical.QualityGood, nil, ""},
-		"no number":                    {limits, "true", physical.QualityGood, nil, ""},
-		"running without flow":         {whileRunning, "0", physical.QualityGood, nil, "low"},
-		"no flow is normal while idle": {whileRunning, "0", physical.QualityGood, plugintest.InState(physical.UnitIdle), ""},
+		"normal":                   {"80", physical.QualityGood, nil, ""},
+		"above the limit":          {"80.5", physical.QualityGood, []metav1.Object{high}, "high"},
+		"within the deadband":      {"79", physical.QualityGood, []metav1.Object{high}, "high"},
+		"during the delay":         {"101", physical.QualityGood, nil, ""},
+		"above the second limit":   {"91", physical.QualityGood, []metav1.Object{high, alarm(physical.LimitHighHigh)}, "very high"},
+		"the alarm is shelved":     {"81", physical.QualityGood, []metav1.Object{alarm(physical.LimitHigh, shelved)}, "high"},
+		"the alarm has ended":      {"70", physical.QualityGood, []metav1.Object{alarm(physical.LimitHigh, returned)}, ""},
+		"below the declared range": {"-1", physical.QualityGood, nil, "low"},
+		"the value is old":         {"81", physical.QualityUncertain, []metav1.Object{high}, ""},
+		"no number":                {"true", physical.QualityGood, nil, ""},
 	} {
-		t.Run(name, func(t *testing.T) {
-			unit := mixer("mixing")
-			if test.edit != nil {
-				test.edit(unit)
-			}
-			v := valueOf(unit, &physical.TagValue{Tag: "mixing/value", Value: &test.value, Quality: test.quality},
-				test.declared)
-			assert.Equal(t, test.want, v.Outside)
-		})
+		value := valueOf(&physical.TagValue{Tag: "mixing/value", Value: &test.value, Quality: test.quality}, limits)
+		marked := plantOf(append(test.alarms, mixer("mixing"))...).arranged().markTags("mixing", []TagValue{value})
+		assert.Equal(t, test.want, marked[0].Outside, name)
 	}
 }

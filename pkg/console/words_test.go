@@ -43,7 +43,7 @@ func TestBoolsHaveWords(t *testing.T) {
 		"string":             {declaration{Type: physical.DataTypeString}, "", nil},
 	} {
 		key := tagReference("mixing/valve")
-		rows := tagRows(mixer("mixing"), map[physical.TagReference]physical.TagValue{key: {Value: new("true")}},
+		rows := tagRows(map[physical.TagReference]physical.TagValue{key: {Value: new("true")}},
 			map[physical.TagReference]declaration{key: test.declared})
 		assert.Equal(t, test.text, rows[0].Text, name)
 		assert.Equal(t, test.texts, rows[0].Texts, name)

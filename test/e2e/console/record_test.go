@@ -23,6 +23,10 @@ import (
 func alarm(source string, priority physical.AlarmPriority, message, response string, edits ...func(*physical.Alarm)) *physical.Alarm {
 	words := append(strings.Fields(source), "")
 	spec := physical.AlarmSpec{Kind: words[0], Name: words[1], Reason: words[2], Tag: words[3]}
+	if spec.Reason == physical.ReasonOutsideLimits {
+		side, _, _ := strings.Cut(message, " ")
+		spec.Limit = map[string]physical.AlarmLimit{"above": physical.LimitHigh, "below": physical.LimitLow}[side]
+	}
 	raised := &physical.Alarm{ObjectMeta: named(isa18.Name(spec)), Spec: spec, Status: physical.AlarmStatus{
 		State: physical.AlarmUnacknowledged, OccurrenceID: "1", Count: 1, Priority: priority, Message: message, Response: response,
 		RaisedAt: ago(204 * time.Second),

@@ -63,7 +63,11 @@ func TestPageShowsOnlyBlockersOfServer(t *testing.T) {
 
 // Req: E-02
 func TestCommandsNameTheirSteps(t *testing.T) {
+	neverStarted := func(u *physical.Unit) {
+		u.Status = physical.UnitStatus{State: physical.UnitStopped, Hold: &physical.UnitHold{PreviousState: physical.UnitIdle}}
+	}
 	for want, unit := range map[string]*physical.Unit{
+		"[RESET true 3 ABORT false 0]":              withLogic(neverStarted),
 		"[START true 3 STOP false 0 ABORT false 0]": withLogic(plugintest.InState(physical.UnitIdle)),
 		"[STOP false 3 ABORT false 3]":              withLogic(plugintest.HeldBySequence(physical.UnitResetting)),
 		"[RESET true 3 STOP false 3 ABORT false 3]": withLogic(plugintest.InState(physical.UnitComplete)),

@@ -10,6 +10,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/explain"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -128,9 +129,9 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 			continue
 		}
 		var steps []Step
-		// A repeated command sends only the stop commands of the sequence. So do STOP and ABORT from Idle.
-		if string(next) != string(state) && (state != physical.UnitIdle || name == isa88.Start) {
-			steps = stepsOf(unit.Spec.Sequences.Steps(physical.UnitState(next).Sequence()))
+		// A repeated command sends only the stop commands of the sequence.
+		if string(next) != string(state) {
+			steps = stepsOf(effective.StepsIn(unit, next))
 		}
 		if done, ends := isa88.Completed(next); ends && isa88.Transient(next) {
 			next = done

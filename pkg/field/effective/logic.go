@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -117,6 +118,19 @@ func (l Logic) TimeToStop() time.Duration {
 // HasSteps reports whether a Unit has a sequence for a state.
 func HasSteps[State ~string](unit *v1alpha1.Unit, state State) bool {
 	return len(unit.Spec.Sequences.Steps(v1alpha1.UnitState(state).Sequence())) > 0
+}
+
+// StoppedFromIdle reports whether the Unit has left Idle by STOP or ABORT.
+func StoppedFromIdle(unit *v1alpha1.Unit) bool {
+	return unit.Status.Hold != nil && unit.Status.Hold.PreviousState == v1alpha1.UnitIdle
+}
+
+// StepsIn returns the steps that a Unit executes in a state. STOP and ABORT execute none until the Unit has been started.
+func StepsIn(unit *v1alpha1.Unit, state isa88.State) []v1alpha1.Step {
+	if isa88.Holds(state) && (unit.Status.State == v1alpha1.UnitIdle || StoppedFromIdle(unit)) {
+		return nil
+	}
+	return unit.Spec.Sequences.Steps(v1alpha1.UnitState(state).Sequence())
 }
 
 // WritesTag reports whether one of the steps writes a tag, given as CONTROLMODULE/TAG.

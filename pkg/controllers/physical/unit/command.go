@@ -43,7 +43,7 @@ func (d *draft) executeAlways() {
 		}
 	case before == isa88.Idle:
 		d.stopFromIdle(c, next)
-	case c.Command == v1alpha1.CommandHold && stoppedFromIdle(d.unit):
+	case c.Command == v1alpha1.CommandHold && effective.StoppedFromIdle(d.unit):
 		// A hold would also write the outputs that the stop has skipped.
 		d.refuseCommand(c, "the Unit has not been started. Send STOP to write the hold values")
 	case c.Command == v1alpha1.CommandHold:

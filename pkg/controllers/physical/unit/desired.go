@@ -24,7 +24,7 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 	if s := unit.Status.Sequence; s != nil && s.Phase == v1alpha1.SequenceDone && isa88.Holdable(desired.State) {
 		desired.Started = s.Name
 	}
-	if stoppedFromIdle(unit) {
+	if effective.StoppedFromIdle(unit) {
 		desired.Skipped = r.skipped
 	}
 	if isa88.Holds(desired.State) {

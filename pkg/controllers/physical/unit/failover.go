@@ -129,7 +129,7 @@ func betweenSequences(unit *v1alpha1.Unit, active, standby runtimeapi.ReportedSt
 	if !knowsState(active) || !knowsState(standby) || active.Latch != nil {
 		return false
 	}
-	return !effective.HasSteps(unit, state) || stoppedFromIdle(unit) || stepsEnded(unit)
+	return len(effective.StepsIn(unit, state)) == 0 || stepsEnded(unit)
 }
 
 // mayWrite reports whether a runtime may still act as the active runtime.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -35,11 +36,6 @@ func (d *draft) stopFromIdle(c *v1alpha1.UnitCommandRecord, next isa88.State) {
 	d.finishCommand(v1alpha1.CommandDone, "%s", transition(isa88.Idle, next))
 }
 
-// stoppedFromIdle reports whether the Unit has left Idle by STOP or ABORT.
-func stoppedFromIdle(unit *v1alpha1.Unit) bool {
-	return unit.Status.Hold != nil && unit.Status.Hold.PreviousState == v1alpha1.UnitIdle
-}
-
 // stopsFromIdle reports whether the Unit is about to leave Idle by STOP or ABORT.
 func stopsFromIdle(unit *v1alpha1.Unit) bool {
 	c := unit.Status.LastCommand
@@ -51,13 +47,13 @@ func stopsFromIdle(unit *v1alpha1.Unit) bool {
 
 // wasStarted reports whether the Unit has left Idle by START. The Unit may be nil.
 func wasStarted(unit *v1alpha1.Unit) bool {
-	return unit != nil && stateOf(unit) != isa88.Idle && !stoppedFromIdle(unit)
+	return unit != nil && stateOf(unit) != isa88.Idle && !effective.StoppedFromIdle(unit)
 }
 
 // skippedOf returns the tags that get no hold value, in the format of runtimeapi.DesiredState.
 func (c *Controller) skippedOf(unit *v1alpha1.Unit) string {
 	key := work.Key(unit)
-	if !stoppedFromIdle(unit) && !stopsFromIdle(unit) {
+	if !effective.StoppedFromIdle(unit) && !stopsFromIdle(unit) {
 		c.skipped.forget(key)
 		return ""
 	}

@@ -40,7 +40,7 @@ func stepPolicyOf(unit *v1alpha1.Unit, r runtime) runtimeapi.StepPolicy {
 	switch {
 	case unit.Status.State.Sequence() == "":
 		return ""
-	case stoppedFromIdle(unit), !isa88.Holds(state) && !effective.HasSteps(unit, state):
+	case effective.StoppedFromIdle(unit), !isa88.Holds(state) && !effective.HasSteps(unit, state):
 		return runtimeapi.StepsNone
 	case r.stepsExpired && awaitsSteps(unit):
 		return runtimeapi.StepsExpired

@@ -110,7 +110,7 @@ type subject struct {
 }
 
 // newSubject creates an object, unless the route does that.
-func (s *testServer) newSubject(t *testing.T, scheme *runtime.Scheme, r route) subject {
+func (s *testServer) newSubject(t testing.TB, scheme *runtime.Scheme, r route) subject {
 	o := subject{s, r, scheme, string(uuid.NewUUID())}
 	require.Contains(t, samples(), r.resource, "add a sample for the new kind")
 	if !o.creates() {
@@ -133,7 +133,7 @@ func (o subject) manifest(kind schema.GroupVersionKind) map[string]any {
 }
 
 // stored returns the object, or nil if it does not exist.
-func (o subject) stored(t *testing.T) metav1.Object {
+func (o subject) stored(t testing.TB) metav1.Object {
 	code, answer := o.send(t, http.MethodGet, o.path(), "", nil)
 	if code == http.StatusNotFound {
 		return nil
@@ -145,7 +145,7 @@ func (o subject) stored(t *testing.T) metav1.Object {
 }
 
 // bodyWith returns the body that writes a part of the object. It is nil if the part has no form in the media type.
-func (o subject) bodyWith(t *testing.T, g generator, part map[string]any) []byte {
+func (o subject) bodyWith(t testing.TB, g generator, part map[string]any) []byte {
 	manifest := o.manifest(o.body)
 	if o.method == http.MethodPut {
 		manifest["metadata"].(map[string]any)["resourceVersion"] = o.stored(t).GetResourceVersion()
@@ -172,7 +172,7 @@ func (o subject) bodyWith(t *testing.T, g generator, part map[string]any) []byte
 }
 
 // write sends a body by the route, and checks its cost and the stored object.
-func (o subject) write(t *testing.T, query string, body []byte) (code int, answer []byte) {
+func (o subject) write(t testing.TB, query string, body []byte) (code int, answer []byte) {
 	t.Helper()
 	path := strings.TrimSuffix(o.path()+"/"+o.subresource, "/")
 	if o.creates() {
@@ -190,7 +190,7 @@ func (o subject) write(t *testing.T, query string, body []byte) (code int, answe
 	return code, answer
 }
 
-func (o subject) checkSize(t *testing.T, object metav1.Object, what string) {
+func (o subject) checkSize(t testing.TB, object metav1.Object, what string) {
 	size := object.(interface{ Size() int }).Size
 	assert.LessOrEqual(t, len(object.GetManagedFields())+len(object.GetFinalizers())+len(object.GetOwnerReferences()), 64, what)
 	_, err := shape.ReadJSON(encode(object))
@@ -238,17 +238,22 @@ func items(count int, format string) string {
 }
 
 // Req: I-12
-func TestLimitsHoldOnEveryRoute(t *testing.T) {
+func TestLimitsHoldOnEveryRoute(t *testing.T) { sendLargestRequests(t) }
+
+// Req: I-12
+func BenchmarkCostLargestRequests(b *testing.B) { sendLargestRequests(b) }
+
+func sendLargestRequests(t testing.TB) {
 	server := startServer(t)
 	scheme := apiserver.NewScheme()
 	routes := server.routes(t)
-	subjectOf := func(t *testing.T, name string) subject {
+	subjectOf := func(t testing.TB, name string) subject {
 		i := slices.IndexFunc(routes, func(r route) bool { return r.String() == name })
 		require.NotEqual(t, -1, i, name)
 		return server.newSubject(t, scheme, routes[i])
 	}
 
-	t.Run("the largest module can be written", func(t *testing.T) {
+	testkit.Run(t, "the largest module can be written", func(t testing.TB) {
 		channel := `{"name": "temperature-§", "address": "holding:§", "dataType": "int16", "access": "ReadWrite", "engineeringUnit": "°C",
 			"scaling": {"factor": 0.1, "offset": 1}, "range": {"low": 0, "high": 100}}`
 		o := subjectOf(t, "PATCH iomodules/ "+applyPatch)
@@ -263,7 +268,7 @@ func TestLimitsHoldOnEveryRoute(t *testing.T) {
 		code, answer = o.write(t, "", o.bodyWith(t, generator{}, decode(string(answer))))
 		require.Equal(t, http.StatusOK, code, "%.400s", answer)
 	})
-	t.Run("the longest lists can be reordered", func(t *testing.T) {
+	testkit.Run(t, "the longest lists can be reordered", func(t testing.TB) {
 		list := func(count int, item string) (forward, backward string) {
 			all := strings.Split(items(count, item+"\n"), "\n,")
 			forward = strings.Join(all, ",")
@@ -285,7 +290,7 @@ func TestLimitsHoldOnEveryRoute(t *testing.T) {
 			}
 		}
 	})
-	t.Run("field managers cannot add up", func(t *testing.T) {
+	testkit.Run(t, "field managers cannot add up", func(t testing.TB) {
 		for _, resource := range []string{"controllers/", "controllers/status"} {
 			o := subjectOf(t, "PATCH "+resource+" "+applyPatch)
 			manifest := encode(overlay(o.manifest(o.body), decode(`{"status": {"observedGeneration": 1}}`)))
@@ -322,12 +327,12 @@ func TestLimitsHoldOnEveryRoute(t *testing.T) {
 			`{"spec": {"nodeLabels": {` + items(4000, `"`+strings.Repeat("a.", 100)+`a/a§": "a"`) + `}}}`, "the limit is 640 KiB",
 		},
 	} {
-		t.Run(tc.want, func(t *testing.T) {
+		testkit.Run(t, tc.want, func(t testing.TB) {
 			code, answer := subjectOf(t, tc.route).write(t, cmp.Or(tc.query, "fieldManager=a"), []byte(tc.body))
 			assert.True(t, code >= http.StatusBadRequest && strings.Contains(string(answer), tc.want), "%d %.400s", code, answer)
 		})
 	}
-	t.Run("selectors", func(t *testing.T) {
+	testkit.Run(t, "selectors", func(t testing.TB) {
 		code, _ := server.send(t, http.MethodGet, routes[0].collection()+"?labelSelector="+items(2000, "!a§"), "", nil)
 		assert.Equal(t, http.StatusBadRequest, code)
 	})

@@ -1,11 +1,13 @@
 package opcua
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
 	"runtime"
 	"runtime/metrics"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -17,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // heapInUse returns the size of the heap. Above a limit, it first removes the garbage, whose amount depends on timing.
@@ -43,8 +46,16 @@ func goodValue(v any) *ua.DataValue {
 	return &ua.DataValue{EncodingMask: ua.DataValueValue, Value: ua.MustVariant(v)}
 }
 
-// Req: P-13 (a hostile device cannot use up the memory of the probe: 512 MiB for 1,000 IOModules)
-func TestDiscoveryMemory(t *testing.T) {
+// greedyServer is an address space that tries to use up the memory of its client.
+type greedyServer struct {
+	name string
+	// browse returns the references of a node, and next their continuation.
+	browse func(id string) *ua.BrowseResult
+	next   func(n int) *ua.BrowseResult
+	value  func(n *ua.ReadValueID) *ua.DataValue
+}
+
+func greedyServers() []greedyServer {
 	long := strings.Repeat("n", 50_000)
 	tall := strings.Repeat("t", maxName)
 	children := func(prefix string, n int, name string, class ua.NodeClass) *ua.BrowseResult {
@@ -54,13 +65,7 @@ func TestDiscoveryMemory(t *testing.T) {
 		}
 		return result
 	}
-	for _, c := range []struct {
-		name string
-		// browse returns the references of a node, and next their continuation.
-		browse func(id string) *ua.BrowseResult
-		next   func(n int) *ua.BrowseResult
-		value  func(n *ua.ReadValueID) *ua.DataValue
-	}{
+	return []greedyServer{
 		{
 			name: "endless namespace names",
 			browse: func(id string) *ua.BrowseResult {
@@ -142,73 +147,105 @@ func TestDiscoveryMemory(t *testing.T) {
 				return nil
 			},
 		},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+	}
+}
+
+// discover lists the channels of the server. It calls proceed before each reply, and sends no reply if that returns false.
+func (c greedyServer) discover(t testing.TB, proceed func(reply []byte) bool) []driver.ChannelInfo {
+	f := newFixture(t)
+	nexts := 0
+	f.answer = func(request any) any {
+		switch r := request.(type) {
+		case *ua.BrowseRequest:
+			reply := &ua.BrowseResponse{ResponseHeader: ok()}
+			for _, n := range r.NodesToBrowse {
+				result := &ua.BrowseResult{}
+				if n.BrowseDirection == ua.BrowseDirectionForward {
+					result = c.browse(n.NodeID.String())
+				}
+				reply.Results = append(reply.Results, result)
+			}
+			return reply
+		case *ua.BrowseNextRequest:
+			reply := &ua.BrowseNextResponse{ResponseHeader: ok()}
+			for range r.ContinuationPoints {
+				nexts++
+				reply.Results = append(reply.Results, c.next(nexts))
+			}
+			return reply
+		case *ua.ReadRequest:
+			reply := &ua.ReadResponse{ResponseHeader: ok()}
+			for _, n := range r.NodesToRead {
+				var value *ua.DataValue
+				if c.value != nil {
+					value = c.value(n)
+				}
+				if id := n.NodeID.String(); value == nil && (id == "i=11705" || id == "i=11710") {
+					// The fixture only accepts requests with one chunk.
+					value = goodValue(uint32(50))
+				}
+				if value == nil {
+					value = f.value(n)
+				}
+				reply.Results = append(reply.Results, value)
+			}
+			return reply
+		}
+		return nil
+	}
+	f.spoil = func(_ string, reply []byte) []byte {
+		if !proceed(reply) {
+			return nil
+		}
+		return inChunks(reply)
+	}
+	f.serve()
+	config := f.plain()
+	config.Timeout = 10 * time.Second
+	dev := opened(t, testDriver(Options{}), config)
+	_, err := dev.Check(t.Context())
+	require.NoError(t, err)
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+	defer cancel()
+	list, _ := dev.Channels(ctx, 0)
+	return list.Items
+}
+
+// Req: P-13 (a hostile device)
+func TestDiscoveryOfGreedyServerEnds(t *testing.T) {
+	for _, server := range greedyServers() {
+		t.Run(server.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := newFixture(t)
-				limit := heapInUse(0) + 112<<20
-				nexts := 0
-				f.answer = func(request any) any {
-					switch r := request.(type) {
-					case *ua.BrowseRequest:
-						reply := &ua.BrowseResponse{ResponseHeader: ok()}
-						for _, n := range r.NodesToBrowse {
-							result := &ua.BrowseResult{}
-							if n.BrowseDirection == ua.BrowseDirectionForward {
-								result = c.browse(n.NodeID.String())
-							}
-							reply.Results = append(reply.Results, result)
-						}
-						return reply
-					case *ua.BrowseNextRequest:
-						reply := &ua.BrowseNextResponse{ResponseHeader: ok()}
-						for range r.ContinuationPoints {
-							nexts++
-							reply.Results = append(reply.Results, c.next(nexts))
-						}
-						return reply
-					case *ua.ReadRequest:
-						reply := &ua.ReadResponse{ResponseHeader: ok()}
-						for _, n := range r.NodesToRead {
-							var value *ua.DataValue
-							if c.value != nil {
-								value = c.value(n)
-							}
-							if id := n.NodeID.String(); value == nil && (id == "i=11705" || id == "i=11710") {
-								// The fixture only accepts requests with one chunk.
-								value = goodValue(uint32(50))
-							}
-							if value == nil {
-								value = f.value(n)
-							}
-							reply.Results = append(reply.Results, value)
-						}
-						return reply
-					}
-					return nil
-				}
-				f.spoil = func(_ string, reply []byte) []byte {
-					if heapInUse(limit) > limit {
-						t.Error("the discovery uses more than 112 MiB")
-						return nil
-					}
-					return inChunks(reply)
-				}
-				f.serve()
-				config := f.plain()
-				config.Timeout = 10 * time.Second
-				dev := opened(t, testDriver(Options{}), config)
-				_, err := dev.Check(t.Context())
-				require.NoError(t, err)
-				ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
-				defer cancel()
-				list, err := dev.Channels(ctx, 0)
-				assert.LessOrEqual(t, heapInUse(limit), limit, "%d channels use more than 112 MiB; error %v", len(list.Items), err)
-				for _, item := range list.Items {
+				var sent atomic.Int64
+				items := server.discover(t, func(reply []byte) bool {
+					return assert.Less(t, sent.Add(int64(len(reply))), int64(1000<<20), "bytes of all replies")
+				})
+				t.Log("SENT", sent.Load()>>20, len(items))
+				for _, item := range items {
 					require.LessOrEqual(t, len(item.Name), 4096)
 					require.LessOrEqual(t, len(item.Address), 8192)
 				}
 			})
+		})
+	}
+}
+
+// Req: P-13 (a hostile device cannot use up the memory of the probe: 512 MiB for 1,000 modules)
+func BenchmarkCostGreedyDiscovery(b *testing.B) {
+	const limitMiB = 112
+	for _, server := range greedyServers() {
+		b.Run(server.name, func(b *testing.B) {
+			before := heapInUse(0)
+			limit := before + limitMiB<<20
+			var peak atomic.Uint64
+			measure := func([]byte) bool {
+				peak.Store(max(peak.Load(), before, heapInUse(limit)))
+				return peak.Load() <= limit
+			}
+			items := server.discover(b, measure)
+			measure(nil)
+			runtime.KeepAlive(items)
+			testkit.Report(b, float64(peak.Load()-before)/(1<<20), limitMiB, "MiB")
 		})
 	}
 }
@@ -232,53 +269,50 @@ func inChunks(chunk []byte) []byte {
 	return all
 }
 
+// largeArrays returns variants of 3 MiB: an array of booleans, and an array of such arrays.
+func largeArrays() map[string][]byte {
+	const size = 3 << 20
+	booleans := func(n int) []byte {
+		return append(binary.LittleEndian.AppendUint32([]byte{0x80 | byte(ua.TypeIDBoolean)}, uint32(n)), make([]byte, n)...)
+	}
+	nested := binary.LittleEndian.AppendUint32([]byte{0x80 | byte(ua.TypeIDVariant)}, size/1024)
+	return map[string][]byte{"flat": booleans(size), "nested": append(nested, bytes.Repeat(booleans(1019), size/1024)...)}
+}
+
 // Req: P-13 (a hostile device)
-func TestLargeArrayMemory(t *testing.T) {
+func TestLargeArrayAsStateIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		for _, nested := range []bool{false, true} {
+		for name, array := range largeArrays() {
 			f := newFixture(t)
-			var array []byte
 			f.spoil = func(stage string, reply []byte) []byte {
 				if stage != "Read" {
 					return reply
 				}
-				const n = 3 << 20
-				body := append([]byte{}, reply[24:]...)
-				// The reply has one value: an array of booleans, or of such arrays.
-				at := 4 + 8 + 4 + 4 + 1 + 4 + 3
-				body = append(body[:at:at], 1, 0, 0, 0, 1)
-				if nested {
-					body = append(body, 0x80|byte(ua.TypeIDVariant))
-					body = binary.LittleEndian.AppendUint32(body, n/1024)
-					for range n / 1024 {
-						body = append(body, 0x80|byte(ua.TypeIDBoolean))
-						body = binary.LittleEndian.AppendUint32(body, 1019)
-						body = append(body, make([]byte, 1019)...)
-					}
-				} else {
-					body = append(body, 0x80|byte(ua.TypeIDBoolean))
-					body = binary.LittleEndian.AppendUint32(body, n)
-					body = append(body, make([]byte, n)...)
-				}
-				array = body[at+5:]
-				return inChunks(append(reply[:24:24], body...))
+				// After its headers, the reply has one value.
+				const headers = 24 + 4 + 8 + 4 + 4 + 1 + 4 + 3
+				return inChunks(slices.Concat(reply[:headers], []byte{1, 0, 0, 0, 1}, array))
 			}
 			f.serve()
 			config := f.plain()
 			config.Timeout = time.Minute
-			dev := opened(t, testDriver(Options{}), config)
-			_, err := dev.Check(t.Context())
-			assert.Equal(t, driver.ReasonProtocolError, driver.ReasonOf(err), "nested %v", nested)
-			// The check has dropped the decoded value, so decode it again.
-			limit := heapInUse(0) + 8<<20
-			d := decoder{b: array}
-			value := d.variant(0)
-			assert.LessOrEqual(t, heapInUse(limit), limit, "nested %v", nested)
-			assert.NoError(t, d.err, "nested %v", nested)
-			runtime.KeepAlive(value)
-			runtime.KeepAlive(array)
+			_, err := opened(t, testDriver(Options{}), config).Check(t.Context())
+			assert.Equal(t, driver.ReasonProtocolError, driver.ReasonOf(err), name)
 		}
 	})
+}
+
+// Req: P-13 (a hostile device)
+func BenchmarkCostLargeArray(b *testing.B) {
+	for name, array := range largeArrays() {
+		b.Run(name, func(b *testing.B) {
+			before := testkit.LiveHeap()
+			d := decoder{b: array}
+			value := d.variant(0)
+			require.NoError(b, d.err)
+			testkit.Report(b, (testkit.LiveHeap()-before)/(1<<20), 8, "MiB")
+			runtime.KeepAlive(value)
+		})
+	}
 }
 
 // Req: P-13 (unexpected messages of a hostile device neither keep a connection open nor use a CPU core)

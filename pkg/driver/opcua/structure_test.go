@@ -12,6 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/memorytest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // motor returns a structure with all kinds of members: a number, an array of structures, a matrix and an optional text.
@@ -81,11 +82,19 @@ func TestInvalidStructures(t *testing.T) {
 }
 
 // Req: P-13
-func TestMemoryOfStructuresDependsOnTheirSize(t *testing.T) {
+func TestStructuresLargerThanTheirBytesAreRefused(t *testing.T) { decodeWideStructures(t) }
+
+// Req: P-13
+func BenchmarkCostWideStructures(b *testing.B) {
+	b.ReportAllocs()
+	decodeWideStructures(b)
+}
+
+func decodeWideStructures(t testing.TB) {
 	const values = 8000
 	body := append(binary.LittleEndian.AppendUint32(nil, values), make([]byte, 4*values)...)
 	for name, kind := range map[string]uint32{"empty members": plainStructure, "missing members": withOptionalFields, "unions": union} {
-		t.Run(name, func(t *testing.T) {
+		testkit.Run(t, name, func(t testing.TB) {
 			wide := &structure{kind: kind}
 			for i := range 1500 {
 				wide.fields = append(wide.fields, structureField{

@@ -3,7 +3,6 @@ package effective
 import (
 	"fmt"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 const ns = "site-a"
@@ -195,7 +195,12 @@ func many(name string, second int64, address func(int) string) *v1alpha1.Control
 // Very large objects must not keep the index from following other objects, or use up the memory.
 //
 // Req: S-09
-func TestIndexIsFastForLargeObjects(t *testing.T) {
+func TestConflictsOfLargeObjectsAreLimited(t *testing.T) { indexLargeObjects(t) }
+
+// Req: S-09
+func BenchmarkCostLargeObjects(b *testing.B) { indexLargeObjects(b) }
+
+func indexLargeObjects(t testing.TB) {
 	reference := modbusAt("tcp://192.0.2.1", func(c *v1alpha1.ModbusConnection) { c.Addressing = v1alpha1.ModbusAddressingReference })
 	for i := range 4096 {
 		reference.Channels = append(reference.Channels, v1alpha1.Channel{Name: fmt.Sprint("c", i), Address: fmt.Sprint(40001 + i)})
@@ -208,11 +213,12 @@ func TestIndexIsFastForLargeObjects(t *testing.T) {
 		for n := range 40 {
 			x.Update(nil, many(fmt.Sprint("mixer-", n), 1, address))
 		}
-		began := cpuTime(t)
 		press := module("press", reference)
-		x.Update(nil, press)
-		conflicts := x.Conflicts(press)
-		assert.LessOrEqual(t, cpuTime(t)-began, 15*time.Second, name)
+		var conflicts []Conflict
+		testkit.AtMost(t, testkit.Cost{AllocatedMiB: 1024, CPU: 15 * time.Second}, name, func() {
+			x.Update(nil, press)
+			conflicts = x.Conflicts(press)
+		})
 		require.NotEmpty(t, conflicts, name)
 		assert.LessOrEqual(t, len(conflicts), 100_000, name)
 	}
@@ -261,12 +267,4 @@ func TestSameDevice(t *testing.T) {
 		after := modbusAt(before.Modbus.Endpoint, tc.change)
 		assert.Equal(t, tc.same, SameDevice(&before, &after), "%s: the same device is %t", name, !tc.same)
 	}
-}
-
-// cpuTime returns how long this process has computed. Other processes do not affect it.
-func cpuTime(t *testing.T) time.Duration {
-	t.Helper()
-	var usage syscall.Rusage
-	require.NoError(t, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
-	return time.Duration(usage.Utime.Nano())
 }

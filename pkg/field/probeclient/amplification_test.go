@@ -4,19 +4,24 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"runtime"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // Req: P-12 (a compromised probe cannot exhaust the server's memory with short JSON values)
-func TestCompactResponsesDoNotExhaustMemory(t *testing.T) {
-	const size = maxMessage - 64
+func TestResponsesWithTooManyValuesAreRefused(t *testing.T) { requestCompactResponses(t, 5<<20) }
+
+// Req: P-12
+func BenchmarkCostCompactResponses(b *testing.B) { requestCompactResponses(b, maxMessage-64) }
+
+func requestCompactResponses(t testing.TB, size int) {
 	watch := func(c *Client) error { return c.Watch(t.Context(), func(Update) {}) }
 	list := func(c *Client) error { _, err := c.List(t.Context()); return err }
 	channels := func(c *Client) error {
@@ -40,16 +45,13 @@ func TestCompactResponsesDoNotExhaustMemory(t *testing.T) {
 		{"devices of a scan", `{"devices":[{}`, ",{}", "]}", func(c *Client) error { _, err := c.Scan(context.Background()); return err }},
 		{"ranges of a page", `{"items":[{"range":{}}`, `,{"range":{}}`, "]}", channels},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		testkit.Run(t, c.name, func(t testing.TB) {
 			body := c.begin + strings.Repeat(c.each, (size-len(c.begin)-len(c.end))/len(c.each)) + c.end
 			client := serve(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, body) })
-			var before, after runtime.MemStats
-			runtime.ReadMemStats(&before)
-			err := c.request(client)
-			runtime.ReadMemStats(&after)
-			assert.Error(t, err)
 			// Reading doubles its buffer and keeps the text twice.
-			assert.LessOrEqual(t, (after.TotalAlloc-before.TotalAlloc)>>20, uint64(8*maxMessage>>20), "%d, %v", len(body)>>20, err)
+			testkit.AtMost(t, testkit.Cost{AllocatedMiB: 8 * maxMessage >> 20, CPU: 10 * time.Second}, c.name, func() {
+				assert.ErrorContains(t, c.request(client), "400,000")
+			})
 		})
 	}
 }

@@ -26,7 +26,7 @@ import (
 )
 
 // serve starts a server in the place of a probe of site-a, and returns its client.
-func serve(t *testing.T, c clock.Clock, handler http.HandlerFunc) *Client {
+func serve(t testing.TB, c clock.Clock, handler http.HandlerFunc) *Client {
 	t.Helper()
 	ca := probetest.NewAuthority(t)
 	server := httptest.NewUnstartedServer(handler)

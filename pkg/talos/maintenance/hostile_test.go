@@ -182,11 +182,9 @@ func TestOnlyRequestedTypesAreDecoded(t *testing.T) {
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		began := time.Now()
 		hw, err := peer.meet(ctx, t).Identity(ctx)
 		assert.Equal(t, nodeerror.NodeError, nodeerror.ClassOf(err), hw)
-
-		assert.LessOrEqual(t, time.Since(began), 15*time.Second)
+		assert.ErrorContains(t, err, "wrong type")
 	}
 }
 

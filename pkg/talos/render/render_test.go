@@ -24,6 +24,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 func generateBundle() ([]byte, error) { return GenerateBundle("v1.13") }
@@ -551,7 +552,11 @@ func TestPatchesCannotChangeProtectedFields(t *testing.T) {
 }
 
 // Req: A-04
-func TestExpensivePatchesAreRefused(t *testing.T) {
+func TestExpensivePatchesAreRefused(t *testing.T) { validateExpensivePatches(t) }
+
+func BenchmarkCostExpensivePatches(b *testing.B) { validateExpensivePatches(b) }
+
+func validateExpensivePatches(t testing.TB) {
 	keys := func(n int) string {
 		var text strings.Builder
 		for i := range n {
@@ -587,15 +592,16 @@ func TestExpensivePatchesAreRefused(t *testing.T) {
 			"machine: {files: [{op: create, path: /var/x, permissions: 0o600, content: " + strings.Repeat("x", 400<<10) + "}]}", "",
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			began := time.Now()
-			err := ValidatePatch([]byte(tc.patch))
+		testkit.Run(t, name, func(t testing.TB) {
+			var err error
+			// Without limits, some of them take minutes.
+			testkit.AtMost(t, testkit.Cost{AllocatedMiB: 1024, CPU: 15 * time.Second}, name, func() {
+				err = ValidatePatch([]byte(tc.patch))
+			})
 			if tc.want == "" {
 				assert.NoError(t, err)
 			}
 			assert.False(t, tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)), "%v, %q", err, tc.want)
-			// Without limits, some of them take minutes.
-			assert.LessOrEqual(t, time.Since(began), 15*time.Second)
 		})
 	}
 }

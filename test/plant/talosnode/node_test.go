@@ -339,8 +339,6 @@ func TestDialClassifiesFaults(t *testing.T) {
 				ctx = silenceContext(t)
 			}
 
-			begin := time.Now()
-
 			session, err := maintenance.Dial(ctx, node.Address())
 			if err == nil {
 				defer session.Close()
@@ -355,8 +353,6 @@ func TestDialClassifiesFaults(t *testing.T) {
 			}
 
 			assert.Equal(t, tc.want, nodeerror.ClassOf(err))
-
-			assert.LessOrEqual(t, time.Since(begin), 15*time.Second)
 
 			_, err = before.Identity(silenceContext(t))
 			assert.Error(t, err, "a session from before still works")

@@ -16,7 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-func parseWithinLimits(t *testing.T, data []byte, flags string) (list List, err error) {
+func parseWithinLimits(t testing.TB, data []byte, flags string) (list List, err error) {
 	t.Helper()
 	limit := testkit.Cost{AllocatedMiB: 2048, CPU: time.Minute}
 	testkit.AtMost(t, limit, fmt.Sprintf("a list of %d bytes", len(data)), func() { list, err = Parse(data, optionsOf(t, flags)) })
@@ -35,7 +35,7 @@ func parseWithSmallBudget(t *testing.T, data []byte, flags string) {
 }
 
 // workbookOf returns an xlsx file with this content of its sheet, its shared texts and its styles.
-func workbookOf(t *testing.T, sheet, texts, styles string) []byte {
+func workbookOf(t testing.TB, sheet, texts, styles string) []byte {
 	t.Helper()
 	var data bytes.Buffer
 	files := zip.NewWriter(&data)
@@ -86,7 +86,12 @@ func TestCellsOfWorkbooksAreReadAsShown(t *testing.T) {
 }
 
 // Req: F-10, I-12
-func TestSmallFilesWithLargeResultsAreRefused(t *testing.T) {
+func TestSmallFilesWithLargeResultsAreRefused(t *testing.T) { parseHostileFiles(t) }
+
+// Req: I-12
+func BenchmarkCostHostileFiles(b *testing.B) { parseHostileFiles(b) }
+
+func parseHostileFiles(t testing.TB) {
 	repeat := strings.Repeat
 	long := repeat("a", 1<<20)
 	number := `<row><c><v>1</v></c></row>`
@@ -102,8 +107,10 @@ func TestSmallFilesWithLargeResultsAreRefused(t *testing.T) {
 		"lines":            []byte(repeat("a\n", 1<<20)),
 		"repeated address": []byte("name,address,bit\na," + long[:1<<16] + ",0\n" + repeat("b,,1\n", 1000)),
 	} {
-		_, err := parseWithinLimits(t, data, plain)
-		assert.ErrorIs(t, err, errTooLarge, name)
+		testkit.Run(t, name, func(t testing.TB) {
+			_, err := parseWithinLimits(t, data, plain)
+			assert.ErrorIs(t, err, errTooLarge)
+		})
 	}
 }
 

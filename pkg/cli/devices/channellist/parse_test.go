@@ -16,7 +16,7 @@ import (
 )
 
 // optionsOf reads flags. Their values may contain spaces.
-func optionsOf(t *testing.T, line string) Options {
+func optionsOf(t testing.TB, line string) Options {
 	t.Helper()
 	var o Options
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)

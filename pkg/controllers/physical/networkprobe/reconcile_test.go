@@ -30,6 +30,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
 
@@ -40,7 +41,7 @@ func begin() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) }
 // plant has a host cluster with one namespace. Only refresh updates the caches. The fake API server has
 // no resourceVersions, preconditions or grace periods: deletions are immediate.
 type plant struct {
-	t            *testing.T
+	t            testing.TB
 	host         *fake.Clientset
 	clock        *clocktesting.FakeClock
 	recorder     *kubekit.Events
@@ -60,7 +61,7 @@ type plant struct {
 	move   Move
 }
 
-func newPlant(t *testing.T, objects ...runtime.Object) *plant {
+func newPlant(t testing.TB, objects ...runtime.Object) *plant {
 	p := &plant{
 		t:        t,
 		host:     fake.NewSimpleClientset(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}})...),
@@ -606,18 +607,18 @@ func TestProblemEndsWithItsProbe(t *testing.T) {
 // Each edit of an IOModule can cause a reconcile of its namespace.
 //
 // Req: I-08
-func TestReconcileAllocatesNothingForModulesWithoutProbe(t *testing.T) {
+func BenchmarkCostModulesWithoutProbe(b *testing.B) {
 	const modules = 1000
-	p := newPlant(t)
+	p := newPlant(b)
 	for i := range modules {
 		module := modbus(fmt.Sprint("module-", i), nil)
 		module.Spec.ControllerRef = &v1alpha1.ControllerReference{Name: "absent"}
 		p.add(module)
 	}
-	require.Empty(t, p.settle())
+	require.Empty(b, p.settle())
 	allocations := testing.AllocsPerRun(10, func() {
-		_, err := p.c.reconcile(t.Context(), types.NamespacedName{Name: ns})
-		require.NoError(t, err)
+		_, err := p.c.reconcile(b.Context(), types.NamespacedName{Name: ns})
+		require.NoError(b, err)
 	})
-	assert.Less(t, allocations, modules/10.0)
+	testkit.Report(b, allocations/modules, 0.1, "allocs/module")
 }

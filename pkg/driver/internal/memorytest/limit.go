@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 const (
@@ -17,9 +19,12 @@ const (
 	Session = 32 << 10
 )
 
-// Limit fails the test if the process allocates too much for an input of size bytes, from now until the test ends. No other test may run
-// in parallel.
-func Limit(t *testing.T, size int) {
+// Limit fails a benchmark or the input of a fuzzer if the process allocates too much for size bytes, from now until t ends. In a test it
+// does nothing.
+func Limit(t testing.TB, size int) {
+	if !testkit.Measures(t) {
+		return
+	}
 	before := allocated()
 	t.Cleanup(func() {
 		assert.LessOrEqual(t, int64(allocated()-before), int64(fixed+perByte*size), "bytes allocated for an input of %d bytes", size)

@@ -36,7 +36,7 @@ const (
 // site is a network in virtual time with a runtime and a consumer.
 type site struct {
 	*node
-	t        *testing.T
+	t        testing.TB
 	version  v1alpha1.MQTTVersion
 	network  testnet.Network
 	broker   *mqtttest.Broker
@@ -47,7 +47,7 @@ type site struct {
 // node is a publisher whose values and Unit the test sets.
 type node struct {
 	*Publisher
-	t        *testing.T
+	t        testing.TB
 	settings v1alpha1.UnitPublish
 	changes  notify.Broadcaster
 
@@ -203,7 +203,7 @@ func (n *node) apply(tags ...string) {
 	n.Apply(Select(c.Unit, c.Tags))
 }
 
-func valueOf(t *testing.T, raw any) reading.Value {
+func valueOf(t testing.TB, raw any) reading.Value {
 	value, invalid := reading.ValueOf(raw, driver.Scaling{})
 	if invalid != nil {
 		t.Fatal(invalid.Message)

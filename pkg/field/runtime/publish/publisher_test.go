@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // Req: R-02
@@ -433,29 +434,34 @@ func TestFlappingBrokerRarelyChangesTheStatus(t *testing.T) {
 	})
 }
 
+// The figure includes the broker.
+//
 // Req: R-02
-func TestDeliveryAllocatesNothingForEachValue(t *testing.T) {
+func BenchmarkCostPublishedValue(b *testing.B) {
 	for _, format := range []v1alpha1.PublishFormat{v1alpha1.PublishSparkplugB, v1alpha1.PublishJSON} {
-		bubble(t, func(t *testing.T, s *site) {
-			s.settings.Format = format
-			mqtttest.Serve(t, s.listen(), mqtttest.Options{Receive: func(*packets.Publish) {}})
-			tags := manyTags(2, 1000)
-			s.apply(tags...)
-			after(time.Second)
-			changes := make([]values.Change, len(tags))
-			number := 0.5
-			allocations := testing.AllocsPerRun(10, func() {
-				number++
-				value := valueOf(t, number)
-				for i := range changes {
-					changes[i] = values.Change{Index: i, Value: value, At: time.Now()}
-				}
-				s.handle(changes)
-				after(batchTime)
+		for _, version := range []v1alpha1.MQTTVersion{v1alpha1.MQTTVersion5, v1alpha1.MQTTVersion311} {
+			b.Run(fmt.Sprint(format, "/", version), func(b *testing.B) {
+				s := &site{t: b, version: version}
+				s.node = s.newNode()
+				s.settings.Format = format
+				mqtttest.Serve(b, s.listen(), mqtttest.Options{Receive: func(*packets.Publish) {}})
+				tags := manyTags(2, 1000)
+				s.apply(tags...)
+				testkit.Eventually(b, "the broker", func() bool { return s.reason() == v1alpha1.ReasonBrokerConnected })
+				changes := make([]values.Change, len(tags))
+				number := 0.5
+				allocations := testing.AllocsPerRun(10, func() {
+					number++
+					value := valueOf(b, number)
+					for i := range changes {
+						changes[i] = values.Change{Index: i, Value: value, At: time.Now()}
+					}
+					want := s.recorder.counts().Published + int64(len(tags))
+					s.handle(changes)
+					testkit.Eventually(b, "the delivery", func() bool { return s.recorder.counts().Published >= want })
+				})
+				testkit.Report(b, allocations/float64(len(tags)), 0.5, "allocs/value")
 			})
-			// With the race detector, sync.Pool drops a quarter of its items.
-			assert.Less(t, allocations, 0.5*float64(len(tags)), "%s, including the broker", format)
-			assert.Greater(t, s.recorder.counts().Published, int64(10*len(tags)))
-		})
+		}
 	}
 }

@@ -2,12 +2,18 @@ package trends
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // Each sample is SECOND:VALUE. Each interval is its begin in seconds, and its minimum, maximum and last value.
@@ -52,4 +58,17 @@ func TestTrendIntervals(t *testing.T) {
 			assert.Equal(t, tc.want, strings.Join(got, " "))
 		})
 	}
+}
+
+// Req: P-15
+func BenchmarkCostAllTrends(b *testing.B) {
+	recorder := New(values.NewStore(clock.RealClock{}), clock.RealClock{})
+	defer runtime.KeepAlive(recorder)
+	before := testkit.LiveHeap()
+	for i := range MaxTrends + 10 {
+		var tag config.Tag
+		tag.Name = fmt.Sprint(i)
+		recorder.Trend(&tag, time.Minute)
+	}
+	testkit.Report(b, (testkit.LiveHeap()-before)/(1<<20), 16, "MiB")
 }

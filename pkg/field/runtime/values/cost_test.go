@@ -21,9 +21,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-// The tests of this file count what the paths of each value cost. The counts do not depend on the speed of the machine.
+// The tests of this file count what the paths of each value cost. The benchmarks measure their memory.
 
 const meterTags = 1000
 
@@ -36,7 +37,7 @@ type meters struct {
 	registers []uint16
 }
 
-func newMeters(t *testing.T, count int) *meters {
+func newMeters(t testing.TB, count int) *meters {
 	m := &meters{simulator: modbustest.New("127.0.0.1:0"), store: NewStore(clock.RealClock{}), registers: make([]uint16, meterTags)}
 	require.NoError(t, m.simulator.Start())
 	t.Cleanup(m.simulator.Stop)
@@ -94,14 +95,17 @@ func (m *meters) changeAndRead() {
 }
 
 // Req: F-06
-func TestReadCostsEightRequestsAndFewAllocations(t *testing.T) {
-	const runs = 10
+func TestReadCostsEightRequests(t *testing.T) {
 	m := newMeters(t, 1)
 	before := m.simulator.Requests()
-	allocations := testing.AllocsPerRun(runs, m.changeAndRead)
-	assert.Equal(t, 8*(runs+1), m.simulator.Requests()-before)
+	m.changeAndRead()
+	assert.Equal(t, 8, m.simulator.Requests()-before)
+}
+
+// Req: F-06
+func BenchmarkCostRead(b *testing.B) {
 	// One is for each raw value. The others are for the requests, also in the simulator.
-	assert.LessOrEqual(t, allocations, meterTags+400.0)
+	testkit.Report(b, testing.AllocsPerRun(10, newMeters(b, 1).changeAndRead), meterTags+400, "allocs/read")
 }
 
 // Req: F-06
@@ -120,35 +124,40 @@ func TestNoTagIsSearchedAfterNewConfig(t *testing.T) {
 	}
 }
 
-// Req: F-05
-func TestNextConfigTakesLittleMemory(t *testing.T) {
-	const (
-		few  = 1
-		many = 21
-	)
-	heapWith := func(count int) int {
-		m := newMeters(t, count)
-		defer runtime.KeepAlive(m)
-		before := liveHeap()
-		next, err := config.ParseNext(m.config, m.config.File)
-		require.NoError(t, err)
-		defer runtime.KeepAlive(next)
-		return liveHeap() - before
-	}
-	ofFew := heapWith(few)
-	perTag := (heapWith(many) - ofFew) / ((many - few) * meterTags)
-	assert.LessOrEqual(t, perTag, 40)
+// perTag returns how much the memory grows with each tag of 20 more meters.
+func perTag(memory func(meters int) float64) float64 {
+	ofOne := memory(1)
+	return (memory(21) - ofOne) / (20 * meterTags)
 }
 
-// Req: R-01
-func TestWatchedValueCostsFewBytesAndAllocations(t *testing.T) {
-	m := newMeters(t, 1)
-	reading := testing.AllocsPerRun(10, m.changeAndRead)
+// Req: F-05
+func BenchmarkCostTagOfEqualDevices(b *testing.B) {
+	testkit.Report(b, perTag(func(count int) float64 {
+		before := testkit.LiveHeap()
+		defer runtime.KeepAlive(newMeters(b, count))
+		return testkit.LiveHeap() - before
+	}), 250, "B/tag")
+}
+
+// Req: F-05
+func BenchmarkCostNextConfig(b *testing.B) {
+	testkit.Report(b, perTag(func(count int) float64 {
+		m := newMeters(b, count)
+		defer runtime.KeepAlive(m)
+		before := testkit.LiveHeap()
+		next, err := config.ParseNext(m.config, m.config.File)
+		require.NoError(b, err)
+		defer runtime.KeepAlive(next)
+		return testkit.LiveHeap() - before
+	}), 40, "B/tag")
+}
+
+// watch watches all tags. The result changes them, and counts the values and the bytes of the events.
+func (m *meters) watch(t testing.TB) (change func() (values, bytes int)) {
 	watch := m.store.Watch(m.config.Tags)
-	defer watch.Cancel()
-	var values, bytes int
-	send := func() {
-		values, bytes = 0, 0
+	t.Cleanup(watch.Cancel)
+	change = func() (values, bytes int) {
+		m.changeAndRead()
 		for complete := false; !complete; {
 			event, _ := watch.Next()
 			text, err := json.Marshal(event)
@@ -162,38 +171,25 @@ func TestWatchedValueCostsFewBytesAndAllocations(t *testing.T) {
 			}
 			complete = !event.ObservedAt.IsZero()
 		}
+		return values, bytes
 	}
-	send()
-	watching := testing.AllocsPerRun(10, func() {
-		m.changeAndRead()
-		send()
-	}) - reading
+	// The first events are the snapshot.
+	change()
+	return change
+}
+
+// Req: R-01
+func TestWatchedValueCostsFewBytes(t *testing.T) {
+	values, bytes := newMeters(t, 1).watch(t)()
 	assert.Equal(t, meterTags, values)
-	assert.LessOrEqual(t, watching/meterTags, 0.1)
 	assert.LessOrEqual(t, bytes/meterTags, 8)
 }
 
-// Req: F-05
-func TestTagsOfEqualDevicesTakeLittleMemory(t *testing.T) {
-	const (
-		few  = 1
-		many = 21
-	)
-	heapWith := func(count int) int {
-		before := liveHeap()
-		defer runtime.KeepAlive(newMeters(t, count))
-		return liveHeap() - before
-	}
-	ofFew := heapWith(few)
-	perTag := (heapWith(many) - ofFew) / ((many - few) * meterTags)
-	assert.LessOrEqual(t, perTag, 250)
-}
-
-func liveHeap() int {
-	var stats runtime.MemStats
-	// The second collection frees what the first one took out of pools.
-	runtime.GC()
-	runtime.GC()
-	runtime.ReadMemStats(&stats)
-	return int(stats.HeapAlloc)
+// Req: R-01
+func BenchmarkCostWatchedValue(b *testing.B) {
+	m := newMeters(b, 1)
+	reading := testing.AllocsPerRun(10, m.changeAndRead)
+	change := m.watch(b)
+	watching := testing.AllocsPerRun(10, func() { change() }) - reading
+	testkit.Report(b, watching/meterTags, 0.1, "allocs/value")
 }

@@ -13,6 +13,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // jsonRuntime is a runtime whose events come as JSON from a channel.
@@ -35,15 +36,14 @@ func (r jsonRuntime) FollowTags(ctx context.Context, _ *physical.Unit, _ []strin
 	}
 }
 
-// The counts include the JSON of the runtime and the protobuf for the client. They do not depend on the speed of the machine.
-//
-// Req: R-01
-func TestDeliveredValueCostsFewBytesAndAllocations(t *testing.T) {
-	const count = 1000
+const watchedTags = 1000
+
+// watchChanges starts a watch. The result delivers a change of all tags, from the JSON of the runtime to the protobuf for the client.
+func watchChanges(t testing.TB) (deliver func() (protobuf []byte)) {
 	now := time.Date(2026, 1, 2, 3, 4, 5, 123456789, time.UTC)
 	snapshot := runtimeapi.TagEvent{Type: runtimeapi.TagSnapshot, ObservedAt: now}
 	numbers := runtimeapi.TagNumbers{SourceTime: now}
-	for i := range count {
+	for i := range watchedTags {
 		snapshot.Tags = append(snapshot.Tags, runtimeapi.TagValue{
 			ControlModule: "module-10", Name: fmt.Sprintf("tag-%03d", i), IOModule: "module-10", Address: "holding:100", Access: "Read",
 		})
@@ -58,20 +58,28 @@ func TestDeliveredValueCostsFewBytesAndAllocations(t *testing.T) {
 	runtime <- first
 	watch, err := NewHub(runtime, DefaultLimits(), clock.RealClock{}).Watch(t.Context(), &physical.Unit{}, nil, false)
 	require.NoError(t, err)
-	defer watch.Stop()
+	t.Cleanup(watch.Stop)
 	<-watch.ResultChan()
 
-	var bytes int
-	allocations := testing.AllocsPerRun(10, func() {
+	return func() []byte {
 		runtime <- change
 		event := <-watch.ResultChan()
 		tags := event.Object.(*physical.UnitTags)
-		require.Len(t, tags.Items, count)
+		require.Len(t, tags.Items, watchedTags)
 		encoded, err := tags.Marshal()
 		require.NoError(t, err)
-		bytes = len(encoded)
-	})
+		return encoded
+	}
+}
+
+// Req: R-01
+func TestDeliveredValueCostsFewBytes(t *testing.T) {
+	assert.LessOrEqual(t, len(watchChanges(t)())/watchedTags, 100)
+}
+
+// Req: R-01
+func BenchmarkCostDeliveredValue(b *testing.B) {
+	deliver := watchChanges(b)
 	// With inlining, as in a release, the source time needs no allocations, and the figure is 2.
-	assert.LessOrEqual(t, allocations/count, 4.2)
-	assert.LessOrEqual(t, bytes/count, 100)
+	testkit.Report(b, testing.AllocsPerRun(10, func() { deliver() })/watchedTags, 4.2, "allocs/value")
 }

@@ -82,6 +82,7 @@ func TestReasonsAreDeclaredOnlyInAPIs(t *testing.T) {
 		`Condition\{\s*Type: +`,
 		`StatusCondition\w*\([^,()]+, `,
 	}, "|") + `)"([A-Z]\w+)"`)
+	capital := regexp.MustCompile(`"[A-Z]\w+"`)
 	kubernetesReasons := []string{"Evicted", "OOMKilled"}
 
 	for _, folder := range []string{"cli", "controllers", "field/effective", "registry", "talos"} {
@@ -90,7 +91,14 @@ func TestReasonsAreDeclaredOnlyInAPIs(t *testing.T) {
 				return err
 			}
 			source, err := os.ReadFile(path)
-			for _, match := range literal.FindAllStringSubmatch(string(source), -1) {
+			// Only a few lines have a text that begins with a capital. The others would slow the search down.
+			var candidates strings.Builder
+			for line := range strings.Lines(string(source)) {
+				if capital.MatchString(line) || strings.Contains(line, "Condition{") {
+					candidates.WriteString(line)
+				}
+			}
+			for _, match := range literal.FindAllStringSubmatch(candidates.String(), -1) {
 				assert.Contains(t, kubernetesReasons, match[1], "%s: %s: use a constant of apis", path, match[0])
 			}
 			return err

@@ -87,7 +87,7 @@ func TestEveryKindSurvivesYAML(t *testing.T) {
 		t.Run(gvk.Kind, func(t *testing.T) {
 			internal := schema.GroupVersion{Group: gvk.Group, Version: runtime.APIVersionInternal}
 			codec := codecs.CodecForVersions(info.Serializer, info.Serializer, gvk.GroupVersion(), internal)
-			for range 50 {
+			for range testkit.Cases(8, 50) {
 				obj, err := scheme.New(internal.WithKind(gvk.Kind))
 				require.NoError(t, err)
 				filler.Fill(obj)

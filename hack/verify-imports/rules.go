@@ -39,6 +39,7 @@ func rules() []rule {
 	return []rule{
 		{path: "pkg/backup", imports: []string{"pkg/util/panics"}},
 		{path: "pkg/driver"},
+		{path: "pkg/driver/internal/memorytest", imports: []string{"pkg/testkit"}},
 		{path: "pkg/isa88"},
 		{path: "pkg/util"},
 		{path: "pkg/version"},

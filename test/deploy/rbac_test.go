@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -15,11 +16,22 @@ import (
 
 const shipped = "../../artifacts/deploy"
 
-func render(t *testing.T, name string) []runtime.Object {
+// rendered caches the objects of each kustomization, because many tests need the same one.
+var rendered sync.Map
+
+func render(t *testing.T, name string) (copies []runtime.Object) {
 	t.Helper()
-	objects, err := Render(filepath.Join(shipped, name))
-	require.NoError(t, err)
-	return objects
+	objects, ok := rendered.Load(name)
+	if !ok {
+		var err error
+		objects, err = Render(filepath.Join(shipped, name))
+		require.NoError(t, err)
+		rendered.Store(name, objects)
+	}
+	for _, object := range objects.([]runtime.Object) {
+		copies = append(copies, object.DeepCopyObject())
+	}
+	return copies
 }
 
 // Req: A-10

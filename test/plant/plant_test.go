@@ -203,6 +203,8 @@ func TestRemoteClientControlsTalosNodes(t *testing.T) {
 }
 
 func TestModbusDeviceSimulatesFaults(t *testing.T) {
+	t.Parallel()
+
 	p := start(t, plant.ExampleAt(66))
 	address := p.Modbus("mixer").Addr()
 
@@ -254,6 +256,8 @@ func TestModbusDeviceSimulatesFaults(t *testing.T) {
 
 // Req: P-13, P-16
 func TestOPCUAAndEtherNetIPDevicesSimulateFaults(t *testing.T) {
+	t.Parallel()
+
 	p := start(t, plant.ExampleAt(56))
 
 	var dialer net.Dialer
@@ -272,6 +276,8 @@ func TestOPCUAAndEtherNetIPDevicesSimulateFaults(t *testing.T) {
 
 	for name, device := range map[string]driver.Device{"press": press, "packer": packer} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+
 			defer device.Close()
 
 			checkDevice := func() driver.Reason {

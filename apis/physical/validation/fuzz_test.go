@@ -15,6 +15,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // Validation of random objects must not panic, and its errors must be valid JSON, which has no NaN.
@@ -53,7 +54,7 @@ func TestValidationSurvivesRandomObjects(t *testing.T) {
 		_, err := json.Marshal(status)
 		require.NoError(t, err, "%v cannot be sent", errs)
 	}
-	for range 1000 {
+	for range testkit.Cases(100, 1000) {
 		var (
 			module     physical.IOModule
 			controller physical.Controller

@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/randfill"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // Validation of random objects must not panic, and its errors must be valid JSON.
@@ -38,7 +39,7 @@ func TestValidationSurvivesRandomObjects(t *testing.T) {
 		_, err := json.Marshal(apierrors.NewInvalid(talos.Kind(kind), "x", errs).Status())
 		require.NoError(t, err, "%v cannot be sent", errs)
 	}
-	for range 1000 {
+	for range testkit.Cases(100, 1000) {
 		var (
 			cluster talos.TalosCluster
 			machine talos.TalosMachine

@@ -211,7 +211,8 @@ func FuzzRequests(f *testing.F) {
 	server := startServer(f)
 	scheme := apiserver.NewScheme()
 	routes := server.routes(f)
-	for i := range routes {
+	// A resource or subresource has 3, 4 or 7 routes in a row, so each fifth route still meets all media types.
+	for i := 0; i < len(routes); i += testkit.Cases(5, 1) {
 		f.Add(uint16(i), uint64(i), uint8(12))
 	}
 	f.Fuzz(func(t *testing.T, index uint16, seed uint64, scale uint8) {
@@ -275,7 +276,7 @@ func sendLargestRequests(t testing.TB) {
 			slices.Reverse(all)
 			return forward, strings.Join(all, ",")
 		}
-		channels, reversedChannels := list(4096, `{"name": "c§", "address": "holding:§", "dataType": "int16"}`)
+		channels, reversedChannels := list(testkit.Cases(512, 4096), `{"name": "c§", "address": "holding:§", "dataType": "int16"}`)
 		tags, reversedTags := list(1024, `{"name": "t§", "ioModuleRef": {"name": "a"}, "address": "holding:§", "dataType": "int16"}`)
 		for resource, specs := range map[string][]string{
 			"iomodules":      {`"channels": [` + channels + `]`, `"channels": [` + reversedChannels + `]`},

@@ -122,9 +122,6 @@ func TestHoldSurvivesKill(t *testing.T) {
 // Req: P-16b (the runtime holds the Unit after it lost the server and the device, also after a kill)
 func TestLatchSurvivesKill(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("takes longer than runtimeapi.Lease")
-	}
 	plc := newDevice(t)
 	other := newDevice(t)
 	both := strings.Replace(configFile(plc.Endpoint(), temperature, strings.Replace(speed, `"ioModule":"io"`, `"ioModule":"drive"`, 1)),

@@ -262,6 +262,7 @@ func TestReadReturnsRangesAndUnitsOnRequest(t *testing.T) {
 
 // Req: P-16
 func TestFaults(t *testing.T) {
+	t.Parallel()
 	s := started(t, nil)
 	device := opened(t, s, func(c *opcua.Config) { c.Timeout = time.Second })
 	check := func(what string, want driver.Reason) {

@@ -15,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // site has the objects of one namespace. It answers questions by a search of all objects, without code of the index.
@@ -301,7 +302,7 @@ func requireReported(t *testing.T, before, after site, change *Change) {
 
 // Req: P-14, P-15, P-16, S-08, F-04
 func TestIndexMatchesSearchAfterGeneratedEvents(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range testkit.Cases[uint64](2, 8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			x := NewIndex()

@@ -19,6 +19,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // answerModbus answers every read of one register.
@@ -48,11 +49,7 @@ func answerModbus(conn net.Conn) {
 // Req: P-16 (device back → Online ≤ 15 s, beside any number of silent devices)
 func TestStateChangesInTimeBesideManySilentDevices(t *testing.T) {
 	const returning = 10
-	crowds := []int{0, 300, 1000 - returning}
-	if testing.Short() {
-		crowds = crowds[:2]
-	}
-	for _, silent := range crowds {
+	for _, silent := range testkit.Cases([]int{0, 200}, []int{0, 300, 1000 - returning}) {
 		synctest.Test(t, func(t *testing.T) {
 			var alive [returning]atomic.Bool
 			var conns [returning]atomic.Pointer[net.Conn]

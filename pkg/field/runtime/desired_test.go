@@ -21,17 +21,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // Req: P-16b
 func TestNoUserValueReachesDeviceAfterHold(t *testing.T) {
 	const devices = 4
-	rounds := 40
-	writers := 48
-	if testing.Short() {
-		rounds = 12
-		writers = 16
-	}
+	rounds := testkit.Cases(12, 40)
+	writers := testkit.Cases(16, 48)
 	s := newSite(t)
 	defer func() { s.stop() }()
 	var modules, tags []string

@@ -25,6 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // fakeDevice is a device without a network. Tests can cut its link, make it refuse, delay or hang, and read what was written.
@@ -423,6 +424,9 @@ func after(d time.Duration) {
 	time.Sleep(d)
 	synctest.Wait()
 }
+
+// longTime is the time in which a test waits for something that must not happen. Each second of it costs some reads.
+func longTime() time.Duration { return testkit.Cases(5*time.Minute, time.Hour) }
 
 func moduleEntry(name string, generation int, spec ...string) string {
 	s := `{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"}}`

@@ -127,11 +127,11 @@ func TestAnsweredCommandIsRepeatedThreeTimes(t *testing.T) {
 		assert.Equal(t, notSafeAfter(1), s.observeFor(3*time.Second, plc))
 		assert.True(t, s.ReportedState().Applied, "the state ends")
 		assert.Equal(t, "m/state is not 11", s.ReportedState().Equipment.Message)
-		assert.Equal(t, notSafeAfter(2), s.observeFor(time.Hour, plc))
+		assert.Equal(t, notSafeAfter(2), s.observeFor(longTime(), plc))
 
 		s.next(isa88.Held, repeatedCommand)
 		assert.Equal(t, observed{commands: 1, safeState: "Unknown", alarm: true}, s.observeFor(5*time.Second, plc), "a repeated HOLD")
-		assert.Equal(t, notSafeAfter(3), s.observeFor(time.Hour, plc))
+		assert.Equal(t, notSafeAfter(3), s.observeFor(longTime(), plc))
 
 		plc.cut()
 		after(time.Minute)
@@ -251,7 +251,7 @@ func TestRepetitionOpensNoValve(t *testing.T) {
 				plc := s.commandMachine(overfill + "," + flush)
 				obey(plc, false)
 				tc.before(s)
-				after(time.Hour)
+				after(longTime())
 				writes := plc.writes()
 				assert.Equal(t, tc.opens, strings.Count(writes, "valve=50"))
 				assert.Equal(t, 4, strings.Count(writes, "command=4"), "although the until times out")

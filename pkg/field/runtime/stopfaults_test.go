@@ -40,7 +40,7 @@ func TestRemovingHoldValueOpensNoValve(t *testing.T) {
 		s.next(isa88.Stopping)
 		after(5 * time.Second)
 		s.next(isa88.Stopped)
-		after(time.Hour)
+		after(longTime())
 		plc.writes()
 		s.apply(strings.Replace(string(s.Config().File), `,"holdValue":"0"`, "", 1))
 		after(5 * time.Second)

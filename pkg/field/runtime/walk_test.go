@@ -12,6 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // walker sends a runtime through random desired states, losses, restarts and reloads, and checks its invariants.
@@ -33,11 +34,7 @@ type walker struct {
 
 // Req: P-15, P-16b
 func TestRandomSequences(t *testing.T) {
-	walks := 80
-	if testing.Short() {
-		walks = 8
-	}
-	for seed := range walks {
+	for seed := range testkit.Cases(12, 80) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				w := &walker{

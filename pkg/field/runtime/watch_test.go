@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // tagClient is a client of a watch of tags.
@@ -132,7 +133,7 @@ func TestSlowClientGetsNewestValues(t *testing.T) {
 
 // Req: R-01, P-15. Whatever happens, the events add up to what a request returns.
 func TestWatchAgreesWithRequests(t *testing.T) {
-	for seed := range uint64(30) {
+	for seed := range testkit.Cases[uint64](6, 30) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			s := serve(t)

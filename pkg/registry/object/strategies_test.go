@@ -397,10 +397,10 @@ func TestResponseContainsLimitedNumberOfErrors(t *testing.T) {
 			// The generated validation also finds errors in an empty object.
 			own := len(validate(0))
 			assert.Len(t, validate(10), 10+own, "/%s", subresource)
-			many := validate(100_000)
+			many := validate(5000)
 			require.Len(t, many, 65, "/%s", subresource)
 			rest := many[64].Error()
-			assert.True(t, strings.HasSuffix(rest, fmt.Sprintf("and %d more errors", 100_000-64+own)),
+			assert.True(t, strings.HasSuffix(rest, fmt.Sprintf("and %d more errors", 5000-64+own)),
 				"/%s: the last one is %q", subresource, rest)
 		}
 	})

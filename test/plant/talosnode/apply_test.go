@@ -23,6 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
@@ -229,7 +230,7 @@ func TestNodeAnswersBeforeShutdown(t *testing.T) {
 	bundle := anyBundle(t)
 	config := configuration(t, bundle, v1alpha1.RoleControlPlane, nil)
 
-	for range 20 {
+	for range testkit.Cases(5, 20) {
 		node := start(t, func(o *talosnode.Options) {
 			o.Install = time.Nanosecond
 			o.Reboot = time.Nanosecond

@@ -31,12 +31,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
 // sharedBundle generates one bundle for all tests that need no specific one.
-var sharedBundle = sync.OnceValues(func() ([]byte, error) { return render.GenerateBundle("v1.13") })
+var sharedBundle = sync.OnceValues(rendertest.GenerateBundle)
 
 var server = talosnode.Hardware{
 	UUID: "4c4c4544-0042-3510-8057-b4c04f4d3033", Serial: "7X9K2Q3", Manufacturer: "Dell Inc.", Product: "PowerEdge R650",
@@ -92,12 +93,11 @@ func limitedContext(t *testing.T, limit time.Duration) context.Context {
 	return ctx
 }
 
-// newBundle generates the secrets of a new cluster. This takes one or two seconds because of the RSA
-// key.
+// newBundle generates the secrets of a new cluster.
 func newBundle(t *testing.T) *secrets.Bundle {
 	t.Helper()
 
-	return parse(t, func() ([]byte, error) { return render.GenerateBundle("v1.13") })
+	return parse(t, rendertest.GenerateBundle)
 }
 
 func anyBundle(t *testing.T) *secrets.Bundle {
@@ -221,7 +221,7 @@ func TestConfigurationEndsMaintenanceMode(t *testing.T) {
 		_, err = session.Identity(timeoutContext(t))
 		assert.Equal(t, nodeerror.Unreachable, nodeerror.ClassOf(err), "the old session")
 
-		for range 20 {
+		for range testkit.Cases(5, 20) {
 			again, err := maintenance.Dial(timeoutContext(t), node.Address())
 			if err == nil {
 				_, err = again.Identity(timeoutContext(t))

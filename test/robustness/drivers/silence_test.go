@@ -12,6 +12,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 )
 
@@ -42,7 +43,7 @@ func (s site) settle(client driver.Device, channels []driver.Channel, silent []i
 
 // Req: S-15
 func TestSilentAddressesDoNotHideOthers(t *testing.T) {
-	for seed := range uint64(16) {
+	for seed := range testkit.Cases[uint64](8, 16) {
 		overProtocols(t, fmt.Sprint(seed), func(s site) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			plc, channels := s.start(3+random.IntN(20), seed&1 != 0)

@@ -9,13 +9,13 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
 
 // Req: L-03
 func TestDrainsHoldNoUnit(t *testing.T) {
-	const plants = 6
-	for seed := range uint64(plants) {
+	for seed := range testkit.Cases[uint64](2, 6) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			s := scenario.Drains(seed)

@@ -15,6 +15,7 @@ import (
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/klog/v2"
 
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/robustness"
 	"github.com/fieldplane/fieldplane/test/robustness/checker"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
@@ -23,7 +24,7 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	seeds     = flag.Uint64("seeds", 72, "the number of seeds")
+	seeds     = flag.Uint64("seeds", 72, "the number of seeds; a sixth with -short")
 	duration  = flag.Duration("duration", 0, "run seeds for this time, instead of a number of them")
 	shrink    = flag.Bool("shrink", true, "leave out the steps that the first failure does not need")
 	verbose   = flag.Bool("verbose", false, "print the product's log and the timeline of each run")
@@ -52,7 +53,7 @@ func TestMain(m *testing.M) {
 func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 	began := time.Now()
 	var count uint64
-	for ; time.Since(began) < *duration || (*duration == 0 && count < *seeds); count++ {
+	for ; time.Since(began) < *duration || (*duration == 0 && count < testkit.Cases(*seeds/6, *seeds)); count++ {
 		seed := *firstSeed + count
 		shrinks := *shrink && !t.Failed()
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -75,7 +76,7 @@ func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 //
 // Req: F-12, S-14
 func TestPlantsWithRTUKeepThePromises(t *testing.T) {
-	for seed, remaining := uint64(1), 4; remaining > 0; seed++ {
+	for seed, remaining := uint64(1), testkit.Cases(1, 4); remaining > 0; seed++ {
 		s := scenario.Generate(seed, scenario.Options{Rounds: rounds})
 		if !slices.ContainsFunc(s.Plant.Devices, func(d scenario.Device) bool { return d.Quirks.RTU }) {
 			continue

@@ -564,10 +564,7 @@ func TestRestartedRuntimeGetsDesiredStateAtOnce(t *testing.T) {
 // Req: P-16b (a thousand Units)
 func TestThousandRuntimesLeaveNoGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		units := 1000
-		if testing.Short() {
-			units = 100
-		}
+		units := testkit.Cases(100, 1000)
 		before := runtime.NumGoroutine()
 		runtimes := map[string]*fakeRuntime{}
 		ip := func(i int) string { return fmt.Sprintf("192.0.%d.%d", i/250, i%250) }

@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // randomScene returns a Unit at which generated events have happened, and these events. The same seed gives the same scene.
@@ -45,7 +46,8 @@ func randomScene(t *testing.T, seed uint64) (*scene, []string) {
 // Req: A-12
 func TestStatusPredictsOutcomeOfCommand(t *testing.T) {
 	outcomes := map[v1alpha1.CommandOutcome]int{}
-	for seed := range uint64(300) {
+	seeds := testkit.Cases(60, 300)
+	for seed := range uint64(seeds) {
 		for _, suffix := range []string{"", " with override"} {
 			s, events := randomScene(t, seed)
 			shown := s.unit.Status.Blockers
@@ -68,13 +70,13 @@ func TestStatusPredictsOutcomeOfCommand(t *testing.T) {
 			}
 		}
 	}
-	assert.Greater(t, outcomes[v1alpha1.CommandDone], 100)
-	assert.Greater(t, outcomes[v1alpha1.CommandRefused], 100)
+	assert.Greater(t, outcomes[v1alpha1.CommandDone], seeds/3)
+	assert.Greater(t, outcomes[v1alpha1.CommandRefused], seeds/3)
 }
 
 // Req: A-12
 func TestBlockersDoNotFollowTimeOrValues(t *testing.T) {
-	for seed := range uint64(200) {
+	for seed := range testkit.Cases[uint64](40, 200) {
 		s, events := randomScene(t, seed)
 		before := s.unit.Status.Blockers
 		for i := range s.runtime().Reported.Interlocks {

@@ -23,6 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // inPlant runs a test with a new plant and a fake time.
@@ -567,7 +568,7 @@ func TestUnknownHoldsInTimeDespiteClockChanges(t *testing.T) {
 			p.want("reactor", isa88.Running)
 			time.Sleep(11 * time.Second)
 			p.want("reactor", isa88.Held)
-			time.Sleep(24 * time.Hour)
+			time.Sleep(testkit.Cases(time.Hour, 24*time.Hour))
 			p.want("never", isa88.Running)
 		})
 	})
@@ -719,7 +720,7 @@ func TestPatrolHoldsUnitWhenWatchIsDead(t *testing.T) {
 //
 // Req: P-16, P-16c
 func TestFaultWinsRaceAgainstRestart(t *testing.T) {
-	const rounds = 1000
+	rounds := testkit.Cases(200, 1000)
 	inPlant(t, func(t *testing.T, p *plant) {
 		p.module("flow", v1alpha1.ModuleOnline)
 		p.unit("reactor", isa88.Held, "flow")
@@ -733,8 +734,17 @@ func TestFaultWinsRaceAgainstRestart(t *testing.T) {
 			episodes := p.episodes
 			pause := random.IntN(200)
 			var racing sync.WaitGroup
-			racing.Go(func() { p.send("reactor", v1alpha1.CommandRestart, false) })
+			// The scheduler may always choose the same winner. So each wins one of the first two rounds.
 			racing.Go(func() {
+				if round == 0 {
+					time.Sleep(time.Millisecond)
+				}
+				p.send("reactor", v1alpha1.CommandRestart, false)
+			})
+			racing.Go(func() {
+				if round == 1 {
+					time.Sleep(time.Millisecond)
+				}
 				for range pause {
 					goruntime.Gosched()
 				}

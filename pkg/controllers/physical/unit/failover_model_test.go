@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // This model has two runtimes of one Unit: the first one and the one that takes over.
@@ -395,11 +396,7 @@ func TestModelHasOneActiveRuntime(t *testing.T) {
 	for _, policy := range []v1alpha1.RuntimeLostPolicy{v1alpha1.RuntimeLostReplace, v1alpha1.RuntimeLostHold} {
 		m := newFailoverModel(policy)
 		began := time.Now()
-		events := uint8(4)
-		if testing.Short() {
-			events = 3
-		}
-		m.explore(events)
+		m.explore(testkit.Cases[uint8](3, 4))
 		assert.Empty(t, m.violation, "%s: %d", policy, m.reached)
 		t.Logf("%s: %d states in %s", policy, m.reached, time.Since(began).Round(time.Millisecond))
 	}

@@ -47,6 +47,7 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 	for i := range names {
 		names[i] = fmt.Sprintf("m%d", i)
 	}
+	longName := strings.Repeat("c", 1000)
 	east := time.FixedZone("far west", -23*3600)
 	for name, latch := range map[string]runtimeapi.Latch{
 		"latch with 400,000 modules": {ID: "l", At: begin(), Modules: names},
@@ -70,10 +71,10 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 				f.runtime.reported.Runtime.ConfigError = strings.Repeat("c", 1<<20)
 				for i := range 2000 {
 					f.runtime.reported.Outstanding = append(f.runtime.reported.Outstanding, runtimeapi.HoldWrite{
-						ControlModule: strings.Repeat("c", 1000), Name: fmt.Sprint(i), Reason: "No",
+						ControlModule: longName, Name: fmt.Sprint(i), Reason: "No",
 					})
 					f.runtime.reported.Modules = append(f.runtime.reported.Modules, runtimeapi.ModuleConnection{
-						Name: "flow", UID: "uid-of-flow", Known: true, Reason: strings.Repeat("r", 1000),
+						Name: "flow", UID: "uid-of-flow", Known: true, Reason: longName,
 					})
 				}
 				d := decide(f)

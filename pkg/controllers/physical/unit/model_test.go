@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // This model has everything that takes part in a hold: the store, the caches of the controllers, one reconcile with a step for each read
@@ -949,10 +950,7 @@ func TestModelHasNoUnsafeState(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			m := &model{modules: tc.modules, states: tc.states, alone: tc.alone, decide: decide, desired: desiredStateOf}
 			begun := time.Now()
-			if testing.Short() {
-				tc.events = 1
-			}
-			m.explore(tc.events)
+			m.explore(testkit.Cases(1, tc.events))
 			require.Empty(t, m.violation)
 			t.Logf("%d states, %d decisions, at most %d steps of the controllers, %s",
 				m.reached, len(m.known), m.longest, time.Since(begun).Round(time.Millisecond))

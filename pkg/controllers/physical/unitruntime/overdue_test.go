@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // cluster is a plant with one Unit, a scheduler and kubelets. All of its nodes look healthy.
@@ -197,7 +198,7 @@ func TestSlowStandbyIsNotGivenUp(t *testing.T) {
 
 // Req: S-03, S-17
 func TestRandomLossesEndWithOneRuntime(t *testing.T) {
-	for seed := range uint64(20) {
+	for seed := range testkit.Cases[uint64](4, 20) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			c := newCluster(t, v1alpha1.UnitHolding, []string{"a", "b", "c"}[:1+seed%3]...)

@@ -24,6 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // After random events and failures, every Unit has the runtime that its ControlModules and their IOModules need, and there are no
@@ -32,11 +33,7 @@ import (
 //
 // Req: P-14, P-15
 func TestEveryUnitGetsItsRuntimeAfterRandomEvents(t *testing.T) {
-	seeds := uint64(24)
-	if testing.Short() {
-		seeds = 4
-	}
-	for seed := range seeds {
+	for seed := range testkit.Cases[uint64](4, 24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			p := newPlant(t)

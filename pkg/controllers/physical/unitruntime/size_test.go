@@ -23,6 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // switchover is enough time for a standby runtime to start and take over.
@@ -221,7 +222,7 @@ func TestRequestsOfTheTemplateCauseNoMove(t *testing.T) {
 // Req: P-15, S-03, S-17
 func TestRandomGrowthEndsWithOneRuntime(t *testing.T) {
 	states := []v1alpha1.UnitState{v1alpha1.UnitIdle, v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitStopped}
-	for seed := range uint64(8) {
+	for seed := range testkit.Cases[uint64](2, 8) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))
 			c := newSizedCluster(t, v1alpha1.UnitIdle)

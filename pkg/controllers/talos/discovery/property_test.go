@@ -24,6 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/inventory"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // chance makes the random choices of one run.
@@ -83,12 +84,8 @@ func (c chance) trouble(ctx context.Context) error {
 // and the API is slow and loses responses. After that, nothing changes for some time.
 // Req: T-04, T-05, T-06, T-07, T-09, P-12
 func TestClassificationHoldsForRandomPlants(t *testing.T) {
-	runs := uint64(150)
-	if testing.Short() {
-		runs = 20
-	}
 	seen := make(map[string]int)
-	for run := range runs {
+	for run := range testkit.Cases[uint64](20, 150) {
 		t.Run(fmt.Sprint(run), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := chance{rand.New(rand.NewPCG(run, 7))}

@@ -211,12 +211,9 @@ func TestRefusedRegistrationIsReportedAndRepeated(t *testing.T) {
 // steps happens.
 // Req: T-05, T-07
 func TestTwoMachinesWithOneUUIDAreACollision(t *testing.T) {
-	if testing.Short() {
-		t.Skip("hundreds of orders")
-	}
 	steps := []time.Duration{0, 3 * time.Millisecond, 7 * time.Millisecond}
 	winners := make(map[string]int)
-	for order := range 729 {
+	for order := 0; order < 729; order += testkit.Cases(7, 1) {
 		var delay [6]time.Duration
 		for i, rest := 0, order; i < len(delay); i, rest = i+1, rest/len(steps) {
 			delay[i] = steps[rest%len(steps)]

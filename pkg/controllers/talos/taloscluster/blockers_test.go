@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 func reasonsOf(blockers []v1alpha1.Blocker) []string {
@@ -25,7 +26,7 @@ func TestDryRunPredictsWhatRebootWaitsFor(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
 	sometimes := func() bool { return random.IntN(3) == 0 }
-	for i := range 24 {
+	for i := range testkit.Cases(8, 24) {
 		runCase(t, fmt.Sprint(i), func(t *testing.T) {
 			members := 1 + random.IntN(3)
 			s := newSite(t, members, 1, newTalos)

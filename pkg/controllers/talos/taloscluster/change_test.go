@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // scenario runs a test on a site whose server has started, in parallel and in virtual time.
@@ -580,7 +581,7 @@ func TestChangeKeepsDocumentsOfNewerTalos(t *testing.T) {
 // Req: L-02, L-03, L-11
 func TestInvariantsHoldForRandomEvents(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(20) {
+	for seed := range testkit.Cases[uint64](2, 20) {
 		runCase(t, fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 2))
 			s := newSite(t, 1+2*random.IntN(2), 1+random.IntN(2), midTalos)

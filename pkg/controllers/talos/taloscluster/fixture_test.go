@@ -49,6 +49,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
 
@@ -771,9 +772,9 @@ func (s *site) expectReleased(n int) {
 }
 
 // atEachEffect runs a scenario once for each change that the controller makes in it. After that change it calls interrupt. It ends with
-// the first scenario that has fewer changes.
+// the first scenario that has fewer changes. With -short, it tries each third change.
 func atEachEffect(t *testing.T, scenario func(t *testing.T, arm func(s *site, interrupt func()))) {
-	for at := int64(1); ; at++ {
+	for at := int64(1); ; at += testkit.Cases[int64](3, 1) {
 		var count atomic.Int64
 		ok := t.Run(fmt.Sprint(at), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

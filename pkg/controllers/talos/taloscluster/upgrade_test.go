@@ -20,6 +20,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine/machinetest"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // withBothAPIs runs a test for an upgrade with each API of Talos.
@@ -563,7 +564,7 @@ func TestMachineWithUnknownNodeIsNotRebooted(t *testing.T) {
 // Req: L-02
 func TestPlannedOrderIsTheOrderOfTheReboots(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(12) {
+	for seed := range testkit.Cases[uint64](3, 12) {
 		runCase(t, fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			s := newSite(t, 1+random.IntN(3), random.IntN(3), midTalos)

@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 const (
@@ -120,8 +121,9 @@ func TestGeneratedGarbageLosesNoValue(t *testing.T) {
 			_, _ = conn.Write(data)
 		})
 		s.apply("pump/speed")
-		after(2 * time.Hour)
-		assert.Greater(t, s.dials(), 200)
+		minutes := testkit.Cases(24, 120)
+		after(time.Duration(minutes) * time.Minute)
+		assert.Greater(t, s.dials(), minutes*5/3)
 		assert.NotContains(t, s.Status().Message, "internal error")
 		assert.Zero(t, s.recorder.counts().Published)
 	})

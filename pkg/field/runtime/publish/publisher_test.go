@@ -148,7 +148,7 @@ func TestJSONServesLateSubscribers(t *testing.T) {
 // Req: R-02 (node-red-contrib-mqtt-sparkplug-plus#76: "connected" with the cable pulled)
 func TestSilentCutOfTenMinutesLosesNothing(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
-		tags := manyTags(10, 100)
+		tags := manyTags(10, testkit.Cases(10, 100))
 		const seconds = 20 + 600
 		places := map[string]int{}
 		for i, tag := range tags {

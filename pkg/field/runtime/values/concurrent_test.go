@@ -18,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // slowDevice is a simulator whose values need many requests. Value 0 is the level.
@@ -172,13 +173,14 @@ func onEachLine(t *testing.T, test func(t *testing.T, p *plant, protocol, owner 
 // Req: E-01
 func TestConditionIsReadOnTimeBesideManyTags(t *testing.T) {
 	random := rand.New(rand.NewPCG(36, 2))
-	for _, line := range []struct {
+	lines := []struct {
 		requests int
 		delay    time.Duration
 	}{
 		{120, 40 * time.Millisecond},
 		{60 + random.IntN(140), time.Duration(60+random.IntN(20)) * time.Millisecond},
-	} {
+	}
+	for _, line := range testkit.Cases(lines[:1], lines) {
 		onEachLine(t, func(t *testing.T, p *plant, protocol, owner string, share func()) {
 			d := slowDevices[protocol](p, line.requests, line.delay, 0)
 			share()
@@ -187,7 +189,7 @@ func TestConditionIsReadOnTimeBesideManyTags(t *testing.T) {
 			neighbour := u.arrange(d, owner, line.requests)
 			time.Sleep(4 * time.Second)
 			level.take()
-			during(70*time.Second, func() {
+			during(testkit.Cases(15*time.Second, 70*time.Second), func() {
 				require.Equal(t, driver.StatusGood, u.status("level"))
 				require.Empty(t, u.Failed())
 			})
@@ -206,7 +208,7 @@ func TestConditionIsReadOnTimeBesideManyTags(t *testing.T) {
 			before := readAt()
 			within(t, 30*time.Second, "the other tags are read", func() bool { return readAt() > before })
 			old := fmt.Sprintf("m/other-1 and %d more", line.requests*d.perRequest-1)
-			during(20*time.Second, func() {
+			during(testkit.Cases(5*time.Second, 20*time.Second), func() {
 				modules := neighbour.Connections()
 				require.Equal(t, old, modules[len(modules)-1].OldTags)
 			})
@@ -224,7 +226,7 @@ func TestIgnoredAddressLeavesConditionGood(t *testing.T) {
 		neighbour := u.arrange(d, owner, 8)
 		within(t, 4*time.Second, "the first value", func() bool { return u.status("level").Good() })
 		level.take()
-		during(time.Minute, func() { require.Equal(t, driver.StatusGood, u.status("level")) })
+		during(testkit.Cases(20*time.Second, time.Minute), func() { require.Equal(t, driver.StatusGood, u.status("level")) })
 		assert.Less(t, level.take(), 2200*time.Millisecond, "one period and one timeout")
 		assert.Equal(t, driver.StatusBadNoCommunication, neighbour.status("other-5"))
 		within(t, 10*time.Second, "the other tags", func() bool { return neighbour.status("other-8").Good() })
@@ -240,7 +242,7 @@ func TestConcurrentReadsKeepTheFaultTime(t *testing.T) {
 			p.share(shared, "a")
 			u := p.newUnit(1)
 			u.apply([]string{"a"}, true, append(d.others("a", 20, 700*time.Millisecond), d.level())...)
-			for range 12 {
+			for range testkit.Cases(3, 12) {
 				within(t, 20*time.Second, "connected", func() bool { return u.device().State().Connected })
 				time.Sleep(5*time.Second + time.Duration(random.IntN(1000))*time.Millisecond)
 				d.blackhole(true)

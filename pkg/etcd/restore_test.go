@@ -190,6 +190,11 @@ func TestRemoveKeepsNewerMark(t *testing.T) {
 func TestInvalidSnapshotsAreRefused(t *testing.T) {
 	t.Parallel()
 	good, _ := snapshotOf(t)
+	dataDir := filepath.Join(t.TempDir(), "store")
+	s := startServer(t, Options{DataDir: dataDir})
+	putAndGet(t, s.Endpoint(), "value")
+	require.NoError(t, s.Close(deadline(t, time.Minute)))
+	before := tree(t, dataDir)
 	for name, broken := range map[string]string{
 		"truncated":           copyOf(t, good, func(b []byte) []byte { return b[:len(b)-1000] }),
 		"truncated at a page": copyOf(t, good, func(b []byte) []byte { return b[:len(b)/2/4096*4096+sha256.Size] }),
@@ -216,11 +221,6 @@ func TestInvalidSnapshotsAreRefused(t *testing.T) {
 			assert.ErrorIs(t, err, fs.ErrNotExist, "the directory was created")
 
 			// An existing store stays unchanged, even with SetAside.
-			dataDir := filepath.Join(t.TempDir(), "store")
-			s := startServer(t, Options{DataDir: dataDir})
-			putAndGet(t, s.Endpoint(), "value")
-			require.NoError(t, s.Close(deadline(t, time.Minute)))
-			before := tree(t, dataDir)
 			opts := restoreOf(broken, dataDir)
 			opts.SetAside = true
 			_, err = Restore(deadline(t, time.Minute), opts)

@@ -218,9 +218,8 @@ func TestDiscoveryOfGreedyServerEnds(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var sent atomic.Int64
 				items := server.discover(t, func(reply []byte) bool {
-					return assert.Less(t, sent.Add(int64(len(reply))), int64(1000<<20), "bytes of all replies")
+					return assert.Less(t, sent.Add(int64(len(reply))), int64(128<<20), "bytes of all replies")
 				})
-				t.Log("SENT", sent.Load()>>20, len(items))
 				for _, item := range items {
 					require.LessOrEqual(t, len(item.Name), 4096)
 					require.LessOrEqual(t, len(item.Address), 8192)
@@ -230,7 +229,9 @@ func TestDiscoveryOfGreedyServerEnds(t *testing.T) {
 	}
 }
 
-// Req: P-13 (a hostile device cannot use up the memory of the probe: 512 MiB for 1,000 modules)
+// Below the limit, the figure includes garbage.
+//
+// Req: P-13 (a hostile device cannot use up the memory of the probe: 512 MiB for 1,000 IOModules)
 func BenchmarkCostGreedyDiscovery(b *testing.B) {
 	const limitMiB = 112
 	for _, server := range greedyServers() {

@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-var seeds = flag.Int("seeds", 18, "number of scenarios for each protocol; a third with -short")
+var seeds = flag.Int("seeds", 18, "number of scenarios for each protocol; half of them with -short")
 
 // callTime is the time that probes and runtimes give to a call with the default timeout. A read that is known to be slow gets longer.
 const (
@@ -30,7 +30,7 @@ const (
 // Req: F-12
 func TestGoodMeansRightWithGeneratedFaults(t *testing.T) {
 	for _, l := range links() {
-		for seed := range testkit.Cases(*seeds/3, *seeds) {
+		for seed := range testkit.Cases(*seeds/2, *seeds) {
 			t.Run(fmt.Sprint(l.name, "/", seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					random := rand.New(rand.NewPCG(uint64(seed), 0))

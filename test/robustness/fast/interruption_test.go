@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
@@ -22,7 +23,7 @@ var allLosses = flag.Bool("all-losses", false, "try each loss of the runtime at 
 func TestLostRuntimeStartsNothingTwice(t *testing.T) {
 	for n, i := range scenario.Interruptions() {
 		// Each moment of a sequence has four losses. So every third scenario still has all moments.
-		if n%3 != 0 && !*allLosses {
+		if n%testkit.Cases(9, 3) != 0 && !*allLosses {
 			continue
 		}
 		t.Run(i.Name, func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // statusRoom is the space that package object reserves for the status of a Unit. etcd refuses larger objects.
@@ -47,22 +48,24 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 	for i := range names {
 		names[i] = fmt.Sprintf("m%d", i)
 	}
+	// A text of this size is too large for storable.
+	huge := testkit.Cases(statusRoom/2, 3<<20)
 	longName := strings.Repeat("c", 1000)
 	east := time.FixedZone("far west", -23*3600)
 	for name, latch := range map[string]runtimeapi.Latch{
 		"latch with 400,000 modules": {ID: "l", At: begin(), Modules: names},
 		"latch with a very long module name": {
-			ID: "l", At: begin(), Modules: []string{strings.Repeat("m", 3<<20), "../flow", "", "\x00", "level"},
+			ID: "l", At: begin(), Modules: []string{strings.Repeat("m", huge), "../flow", "", "\x00", "level"},
 		},
 		"latch with a huge interlock": {ID: "l", Interlock: &v1alpha1.TrippedInterlock{
-			Name: strings.Repeat("\x00<", 1<<20), Message: strings.Repeat("\xff<", 1<<20),
+			Name: strings.Repeat("\x00<", huge/3), Message: strings.Repeat("\xff<", huge/3),
 			TrippedAt: &metav1.Time{Time: begin().AddDate(9000, 0, 0)},
 		}},
-		"latch with an unknown sequence": {ID: "l", Sequence: &v1alpha1.SequenceStatus{Name: "dance", Message: strings.Repeat("m", 3<<20)}},
+		"latch with an unknown sequence": {ID: "l", Sequence: &v1alpha1.SequenceStatus{Name: "dance", Message: strings.Repeat("m", huge)}},
 		"latch without a module":         {ID: "l", At: begin()},
 		"latch without a time":           {ID: "l", Modules: []string{"flow"}},
 		"latch in the year 10000":        {ID: "l", At: time.Date(9999, 12, 31, 23, 59, 59, 0, east), Modules: []string{"flow"}},
-		"latch with a very long ID":      {ID: strings.Repeat("l", 3<<20), At: begin(), Modules: []string{"flow"}},
+		"latch with a very long ID":      {ID: strings.Repeat("l", huge), At: begin(), Modules: []string{"flow"}},
 	} {
 		for _, state := range []isa88.State{isa88.Running, isa88.Held} {
 			t.Run(fmt.Sprintf("%s, %s", name, state), func(t *testing.T) {

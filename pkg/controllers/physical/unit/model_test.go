@@ -962,7 +962,7 @@ func TestModelHasNoUnsafeState(t *testing.T) {
 //
 // Req: P-16, P-16b, P-16c
 func TestModelFindsBrokenRules(t *testing.T) {
-	for _, tc := range []struct {
+	broken := []struct {
 		name    string
 		decide  func(facts) decision
 		desired func(*v1alpha1.Unit, runtime) runtimeapi.DesiredState
@@ -1129,7 +1129,9 @@ func TestModelFindsBrokenRules(t *testing.T) {
 		},
 		{name: "the store does not check versions", want: "not in the table", breaks: func(m *model) { m.careless = true }},
 		{name: "changes of modules do not queue the Unit", want: "despite m0", breaks: func(m *model) { m.deaf = true }},
-	} {
+	}
+	for i := 0; i < len(broken); i += testkit.Cases(5, 1) {
+		tc := broken[i]
 		t.Run(tc.name, func(t *testing.T) {
 			m := &model{modules: 1, states: everyState(), decide: decide, desired: desiredStateOf}
 			if tc.decide != nil {

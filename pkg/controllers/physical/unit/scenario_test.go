@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -354,26 +355,39 @@ type phrase[F any] struct {
 // find returns the phrase that a text matches, and the text of each placeholder.
 func find[F any](all []phrase[F], text string) (*phrase[F], []string) {
 	for i := range all {
-		pattern := regexp.MustCompile(`\b(DEVICE|TIME|COMMAND|STATE|STATES|CAUSES|COMMANDS|DEVICES|REASON|CONDITION|STATUS|TEXT)\b`).
-			ReplaceAllStringFunc(all[i].words, func(placeholder string) string {
-				switch placeholder {
-				case "DEVICE":
-					return "(pump|valve)"
-				case "TIME":
-					return "([0-9]+[smh])"
-				case "COMMAND":
-					return "([A-Z]+)"
-				case "STATE", "CONDITION", "STATUS", "REASON":
-					return "([A-Z][A-Za-z]+)"
-				default:
-					return "(.+)"
-				}
-			})
-		if match := regexp.MustCompile("^" + pattern + "$").FindStringSubmatch(text); match != nil {
+		if match := patternOf(all[i].words).FindStringSubmatch(text); match != nil {
 			return &all[i], match[1:]
 		}
 	}
 	return nil, nil
+}
+
+// patterns caches the results of patternOf.
+var patterns sync.Map
+
+// patternOf returns the expression for the words of a phrase, with a group for each placeholder.
+func patternOf(words string) *regexp.Regexp {
+	if known, ok := patterns.Load(words); ok {
+		return known.(*regexp.Regexp)
+	}
+	pattern := regexp.MustCompile(`\b(DEVICE|TIME|COMMAND|STATE|STATES|CAUSES|COMMANDS|DEVICES|REASON|CONDITION|STATUS|TEXT)\b`).
+		ReplaceAllStringFunc(words, func(placeholder string) string {
+			switch placeholder {
+			case "DEVICE":
+				return "(pump|valve)"
+			case "TIME":
+				return "([0-9]+[smh])"
+			case "COMMAND":
+				return "([A-Z]+)"
+			case "STATE", "CONDITION", "STATUS", "REASON":
+				return "([A-Z][A-Za-z]+)"
+			default:
+				return "(.+)"
+			}
+		})
+	compiled := regexp.MustCompile("^" + pattern + "$")
+	patterns.Store(words, compiled)
+	return compiled
 }
 
 func duration(text string) time.Duration {

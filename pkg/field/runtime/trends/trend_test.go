@@ -68,7 +68,7 @@ func BenchmarkCostAllTrends(b *testing.B) {
 	for i := range MaxTrends + 10 {
 		var tag config.Tag
 		tag.Name = fmt.Sprint(i)
-		recorder.Trend(&tag, time.Minute)
+		recorder.start(&tag)
 	}
 	testkit.Report(b, (testkit.LiveHeap()-before)/(1<<20), 16, "MiB")
 }

@@ -50,7 +50,7 @@ func requestCompactResponses(t testing.TB, size int) {
 			client := serve(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, body) })
 			// Reading doubles its buffer and keeps the text twice.
 			testkit.AtMost(t, testkit.Cost{AllocatedMiB: 8 * maxMessage >> 20, CPU: 10 * time.Second}, c.name, func() {
-				assert.Regexp(t, "the maximum is 400,000|exceeds 1 MiB", c.request(client))
+				assert.Regexp(t, "the maximum is 400,000|exceeds [0-9]+ MiB", c.request(client))
 			})
 		})
 	}

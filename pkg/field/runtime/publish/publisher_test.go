@@ -438,6 +438,7 @@ func TestFlappingBrokerRarelyChangesTheStatus(t *testing.T) {
 //
 // Req: R-02
 func BenchmarkCostPublishedValue(b *testing.B) {
+	rarely := testkit.Within(time.Minute).Every(2 * batchTime)
 	for _, format := range []v1alpha1.PublishFormat{v1alpha1.PublishSparkplugB, v1alpha1.PublishJSON} {
 		for _, version := range []v1alpha1.MQTTVersion{v1alpha1.MQTTVersion5, v1alpha1.MQTTVersion311} {
 			b.Run(fmt.Sprint(format, "/", version), func(b *testing.B) {
@@ -458,7 +459,8 @@ func BenchmarkCostPublishedValue(b *testing.B) {
 					}
 					want := s.recorder.counts().Published + int64(len(tags))
 					s.handle(changes)
-					testkit.Eventually(b, "the delivery", func() bool { return s.recorder.counts().Published >= want })
+					// Each check allocates too.
+					rarely.For(b, "the delivery", func() bool { return s.recorder.counts().Published >= want })
 				})
 				testkit.Report(b, allocations/float64(len(tags)), 0.5, "allocs/value")
 			})

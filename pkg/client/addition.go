@@ -189,9 +189,9 @@ func moduleName(device *physical.FoundDevice, usedNames map[string]bool) string 
 		product = device.Identity.Product
 	}
 	host, _, _ := strings.Cut(FoundName(device), ":")
-	base := LowercaseName(product)
+	base := lowercaseName(product)
 	base = strings.Trim(base[:min(len(base), maxProduct)], "-")
-	base = cmp.Or(base, string(device.Protocol)) + "-" + LowercaseName(host)
+	base = cmp.Or(base, string(device.Protocol)) + "-" + lowercaseName(host)
 	if device.UnitID != nil && *device.UnitID != 1 {
 		base += fmt.Sprintf("-%d", *device.UnitID)
 	}
@@ -202,8 +202,8 @@ func moduleName(device *physical.FoundDevice, usedNames map[string]bool) string 
 	return name
 }
 
-// LowercaseName replaces the characters that names of objects do not have.
-func LowercaseName(text string) string {
+// lowercaseName replaces the characters that names of objects do not have.
+func lowercaseName(text string) string {
 	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
 	return strings.Join(words, "-")
 }

@@ -82,7 +82,7 @@ func (a Approver) sendDryRun(ctx context.Context, wanted *talos.TalosMachine, ha
 	sent.Status.Review = &talos.MachineReview{Hash: hash}
 	checked, err := UpdateApproval(ctx, a.Target, toApprove, sent, metav1.UpdateOptions{DryRun: []string{metav1.DryRunAll}})
 	if err != nil {
-		return nil, WithAdvice(err, a.Advice)
+		return nil, withAdvice(err, a.Advice)
 	}
 	if checked.Status.Review == nil {
 		return nil, NewError("the server sent no review; nothing was written",
@@ -167,7 +167,7 @@ func Reject(ctx context.Context, t Target, shown *talos.TalosMachine, reason str
 	wanted := shown.DeepCopy()
 	wanted.Spec.Rejected = &talos.MachineRejection{Reason: reason}
 	_, err := UpdateApproval(ctx, t, "reject the machine", wanted, metav1.UpdateOptions{})
-	return WithAdvice(err, AdviceByCause{
+	return withAdvice(err, AdviceByCause{
 		"spec.approved": "Withdraw the approval first: " + PluginCommand(t.Namespace, "machine withdraw", shown.Name),
 	})
 }
@@ -179,7 +179,7 @@ func UpdateApproval(
 	stored, err := t.Client.TalosV1alpha1().TalosMachines(t.Namespace).UpdateApproval(ctx, machine.Name, machine, options)
 	if err != nil {
 		return nil, MachineRequest{
-			Operation: to, Namespace: t.Namespace, Machine: machine.Name, Writes: true, Permission: ApproveRight(),
+			Operation: to, Namespace: t.Namespace, Machine: machine.Name, Writes: true, Permission: approveRight(),
 		}.Explain(err)
 	}
 	return stored, nil

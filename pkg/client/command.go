@@ -98,7 +98,7 @@ func (c Command) request() *physical.UnitCommand {
 
 func (c Command) explain(err error) error {
 	stops := c.Spec.Command.Stops()
-	role := UnitOperatorRole
+	role := unitOperatorRole
 	if stops {
 		role = unitStopRole
 	}

@@ -36,8 +36,8 @@ func RemovalRight(subresource string) Permission {
 	return Permission{Verb: "create", Resource: "talosmachines", Subresource: subresource, Role: "fieldplane-machine-remover"}
 }
 
-// ApproveRight returns the permission to approve machines.
-func ApproveRight() Permission {
+// approveRight returns the permission to approve machines.
+func approveRight() Permission {
 	return Permission{Verb: "approve", Resource: "talosmachines", Subresource: "approval", Role: "fieldplane-approver"}
 }
 
@@ -60,7 +60,7 @@ func (a MachineRequest) Explain(err error) error {
 	refusal := "the server refuses: " + Clean(err.Error())
 	switch {
 	// The server does not know the path.
-	case NotServed(err) && a.Permission.Subresource != "" && a.Permission != ApproveRight():
+	case NotServed(err) && a.Permission.Subresource != "" && a.Permission != approveRight():
 		failed.Problem = fmt.Sprintf("the fieldplane server of this cluster does not know %s/%s",
 			a.Permission.Resource, a.Permission.Subresource)
 		failed.Advice = "Update the server. It is older than this plugin: kubectl fieldplane --version"
@@ -77,7 +77,7 @@ func (a MachineRequest) Explain(err error) error {
 	case apierrors.HasStatusCause(err, talos.CauseClusterChanged):
 		failed.Problem = refusal
 		failed.Advice = "Nothing was written. Run the command again after some seconds and check the TalosCluster."
-	case apierrors.IsConflict(err) && a.Permission == ApproveRight():
+	case apierrors.IsConflict(err) && a.Permission == approveRight():
 		failed.Problem = fmt.Sprintf("machine %s or its cluster changed after it was shown; nothing was written", a.Machine)
 		failed.Advice = "Run the command again to see the machine as it is now."
 	case apierrors.IsForbidden(err) && a.Permission != Permission{}:
@@ -156,8 +156,8 @@ func (a MachineRequest) explainRight() string {
 // AdviceByCause has advice by the reason of a blocker, or by the type or field of a cause in the server's refusal.
 type AdviceByCause map[string]string
 
-// WithAdvice gives an explained error the advice for the first of its causes that has one.
-func WithAdvice(err error, advice AdviceByCause) error {
+// withAdvice gives an explained error the advice for the first of its causes that has one.
+func withAdvice(err error, advice AdviceByCause) error {
 	var failed *Error
 	var refusal apierrors.APIStatus
 	if !errors.As(err, &failed) || !errors.As(err, &refusal) || refusal.Status().Details == nil {

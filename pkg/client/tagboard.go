@@ -2,7 +2,9 @@ package client
 
 import (
 	"cmp"
+	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -12,8 +14,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// TagBoard has the last known tags of a Unit.
+// TagBoard has the last known tags of a Unit. While FollowTags runs, other goroutines may only call Tags.
 type TagBoard struct {
+	mu   sync.Mutex
 	tags map[physical.TagReference]physical.TagValue
 	// order has the sorted keys of tags; nil after a tag was added or removed.
 	order []physical.TagReference
@@ -42,6 +45,8 @@ func NewTagBoard(now time.Time) *TagBoard {
 
 // put applies an event. Added has all tags, Modified the changed ones. If the stream was lost, put returns for how long.
 func (b *TagBoard) put(now time.Time, event watch.EventType, tags *physical.UnitTags, only TagSelection) (time.Duration, bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	reconnected := !b.Live && b.StreamErr != nil
 	after := now.Sub(b.LostAt)
 	b.Live = true
@@ -82,6 +87,22 @@ func (b *TagBoard) put(now time.Time, event watch.EventType, tags *physical.Unit
 	return after, reconnected
 }
 
+// Tags returns the last known values, whether they are up to date, and the error that ended the stream. Without only, it returns all tags.
+func (b *TagBoard) Tags(now time.Time, only ...physical.TagReference) (map[physical.TagReference]physical.TagValue, bool, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	tags := make(map[physical.TagReference]physical.TagValue, len(only))
+	if len(only) == 0 {
+		maps.Copy(tags, b.tags)
+	}
+	for _, key := range only {
+		if tag, known := b.tags[key]; known {
+			tags[key] = tag
+		}
+	}
+	return tags, b.Known && b.Current(now), b.StreamErr
+}
+
 // Current reports whether the values are up to date.
 func (b *TagBoard) Current(now time.Time) bool {
 	return b.Live && now.Sub(b.ConfirmedAt) <= StreamQuiet
@@ -105,8 +126,10 @@ func (b *TagBoard) removed(event watch.EventType, tags *physical.UnitTags) []phy
 	return removed
 }
 
-// lose records a lost stream. It returns false if the stream was lost before.
-func (b *TagBoard) lose(now time.Time, cause error) bool {
+// Lose records a lost stream. It returns false if the stream was lost before.
+func (b *TagBoard) Lose(now time.Time, cause error) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	first := b.Live || b.StreamErr == nil
 	if first {
 		b.LostAt = now

@@ -222,7 +222,7 @@ func (s *tagStream) fail(err error) {
 	seconds, _ := apierrors.SuggestsClientDelay(err)
 	s.retryAt = now.Add(max(RetryDelay(s.failures), time.Duration(seconds)*time.Second))
 	s.failures++
-	if s.board.lose(now, err) {
+	if s.board.Lose(now, err) {
 		s.view.Lost(s.board)
 	}
 }

@@ -70,7 +70,7 @@ func (a UnitRequest) Explain(err error) error {
 const (
 	ViewRole         = "fieldplane-view"
 	unitStopRole     = "fieldplane-unit-stop"
-	UnitOperatorRole = "fieldplane-unit-operator"
+	unitOperatorRole = "fieldplane-unit-operator"
 )
 
 func (a UnitRequest) explainRight() string {
@@ -134,7 +134,7 @@ func WriteTags(ctx context.Context, t Target, unit, reason string, override bool
 		}
 	default:
 		return UnitRequest{
-			Operation: "write the tags", Namespace: t.Namespace, Unit: unit, Verb: "update", Subresource: "tags", Role: UnitOperatorRole,
+			Operation: "write the tags", Namespace: t.Namespace, Unit: unit, Verb: "update", Subresource: "tags", Role: unitOperatorRole,
 			Override: override,
 		}.Explain(err)
 	}

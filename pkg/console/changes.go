@@ -2,6 +2,7 @@ package console
 
 import (
 	"encoding/json"
+	"hash/maphash"
 	"slices"
 )
 
@@ -49,8 +50,10 @@ func (u *Update) empty() bool {
 // pageState remembers what the page has.
 type pageState struct {
 	frame, head string
-	rows        map[string]string
-	order       []string
+	// rows has a hash of each row, so that a page keeps no copy of the site.
+	rows  map[string]uint64
+	seed  maphash.Seed
+	order []string
 }
 
 // begin forgets the view, because another one begins.
@@ -66,21 +69,23 @@ func (s *pageState) changes(frame any, v view) (Update, error) {
 	if u.Head, err = changed(&s.head, v.head); err != nil {
 		return u, err
 	}
-	rows := make(map[string]string, len(v.rows))
+	if s.rows == nil {
+		s.seed = maphash.MakeSeed()
+	}
+	rows := make(map[string]uint64, len(v.rows))
 	order := make([]string, len(v.rows))
 	for i, row := range v.rows {
-		text := s.rows[row.key]
-		different, err := changed(&text, row.value)
+		text, err := encode(row.value)
 		if err != nil {
 			return u, err
 		}
-		if different != nil {
+		rows[row.key] = maphash.String(s.seed, string(text))
+		if sent, known := s.rows[row.key]; !known || sent != rows[row.key] {
 			if u.Rows == nil {
 				u.Rows = map[string]json.RawMessage{}
 			}
-			u.Rows[row.key] = different
+			u.Rows[row.key] = json.RawMessage(text)
 		}
-		rows[row.key] = text
 		order[i] = row.key
 	}
 	if s.rows == nil || !slices.Equal(s.order, order) {
@@ -93,17 +98,18 @@ func (s *pageState) changes(frame any, v view) (Update, error) {
 
 // changed returns the JSON of a value if it differs from the last one.
 func changed(last *string, value any) (json.RawMessage, error) {
-	text, isEncoded := value.(encoded)
-	if !isEncoded {
-		data, err := json.Marshal(value)
-		if err != nil {
-			return nil, err
-		}
-		text = encoded(data)
-	}
-	if string(text) == *last {
-		return nil, nil
+	text, err := encode(value)
+	if err != nil || string(text) == *last {
+		return nil, err
 	}
 	*last = string(text)
 	return json.RawMessage(text), nil
+}
+
+func encode(value any) (encoded, error) {
+	if text, isEncoded := value.(encoded); isEncoded {
+		return text, nil
+	}
+	data, err := json.Marshal(value)
+	return encoded(data), err
 }

@@ -199,7 +199,7 @@ func (f *feed) report(resource string, problem error) {
 		case !slices.ContainsFunc(f.readers, func(r *reader) bool { return r.reads(resource) }):
 			problem = errNotReadYet
 		// A reader has come meanwhile.
-		case slices.ContainsFunc(f.readers, func(r *reader) bool { return r.reads(resource) && r.frozen == nil }):
+		case slices.ContainsFunc(f.readers, func(r *reader) bool { return r.reads(resource) && !r.frozen }):
 			return
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
@@ -34,17 +33,12 @@ func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 		first := watch.NewFake()
 		second := watch.NewFake()
 		streams <- first
-		changes := 0
-		live := &liveTags{notify: func() { changes++ }}
-		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error)
-		go func() {
-			ended <- live.Follow(ctx, client.RealTimers(), target, "mixer")
-		}()
+		s := &session{cluster: newCluster(t.Context(), client.RealTimers(), target), wake: make(chan struct{}, 1)}
+		live := s.startStream("mixer", nil)
 		look := func(what string, count int, current bool) {
 			t.Helper()
 			synctest.Wait()
-			tags, now := live.Tags()
+			tags, now, _ := live.tags()
 			assert.Len(t, tags, count, what)
 			assert.Equal(t, current, now, what)
 		}
@@ -72,10 +66,7 @@ func TestLiveTagsAreCurrentOnlyWhileTheyAreSent(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		second.Add(plugintest.MixerTags())
 		look("with another stream", 4, true)
-		cancel()
-		err := <-ended
-		require.NoError(t, err)
-		assert.NotZero(t, changes)
+		assert.Len(t, s.wake, 1)
 	})
 }
 
@@ -87,13 +78,24 @@ func TestLiveTagsWaitForBusyServer(t *testing.T) {
 			requests.Add(1)
 			return nil, apierrors.NewTooManyRequests("no room", 5)
 		}}
-		live := &liveTags{notify: func() {}}
-		go func() {
-			timers := client.RealTimers()
-			assert.NoError(t, live.Follow(t.Context(), timers, target, "mixer"))
-		}()
+		live := (&session{cluster: newCluster(t.Context(), client.RealTimers(), target)}).startStream("mixer", nil)
 		time.Sleep(8 * time.Second)
 		assert.EqualValues(t, 2, requests.Load())
-		assert.EqualError(t, live.Busy(), "no room")
+		_, _, problem := live.tags()
+		assert.Equal(t, "No room.", problem)
+	})
+}
+
+// Req: U-04
+func TestRefusedTagsAreExplained(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target := client.Target{WatchTags: func(context.Context, string, string, ...string) (watch.Interface, error) {
+			return nil, apierrors.NewForbidden(physical.Resource("units"), "mixer", errors.New("no role"))
+		}}
+		refused := (&session{cluster: newCluster(t.Context(), client.RealTimers(), target)}).startStream("mixer", nil)
+		synctest.Wait()
+		_, live, problem := refused.tags()
+		assert.False(t, live)
+		assert.Contains(t, problem, "no role")
 	})
 }

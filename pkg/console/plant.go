@@ -107,7 +107,7 @@ func (row *UnitRow) addValues(s *snapshot, a *alarms, stream *stream) {
 	if stream == nil {
 		return
 	}
-	tags, live := stream.Tags()
+	tags, live, _ := stream.tags()
 	unit := s.units[row.Name]
 	declared := s.declarations(unit.Name)
 	row.Values = a.markTags(unit.Name, keyValuesOf(unit, tags, declared))

@@ -27,8 +27,9 @@ type reader struct {
 
 	// The lock of the feed guards the rest.
 	rights
-	// frozen is what the reader gets while its rights are not confirmed, or nil. It has nothing new.
-	frozen *snapshot
+	// shown is the last snapshot that the reader has got. While its rights are not confirmed, it is frozen and gets no other.
+	shown  *snapshot
+	frozen bool
 	// confirmed ends when the reader is frozen, may read other kinds, or leaves.
 	confirmed context.Context
 	withdraw  context.CancelFunc
@@ -38,8 +39,8 @@ type reader struct {
 func (f *feed) newReader(kinds []kind) *reader {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	r := &reader{feed: f, kinds: kinds, withdraw: func() {}}
-	r.frozen = snapshot{site: f.namespace, dependencies: newDependencies(nil, nil, nil)}.withPermissions(nil)
+	r := &reader{feed: f, kinds: kinds, frozen: true, withdraw: func() {}}
+	r.shown = snapshot{site: f.namespace, dependencies: newDependencies(nil, nil, nil)}.withPermissions(nil)
 	f.readers = append(f.readers, r)
 	return r
 }
@@ -64,7 +65,7 @@ func (all *feeds) leave(r *reader) {
 	all.mu.Lock()
 	f.mu.Lock()
 	r.endCredentials()
-	r.frozen = r.current()
+	r.frozen = true
 	f.readers = slices.DeleteFunc(f.readers, func(other *reader) bool { return other == r })
 	last := len(f.readers) == 0
 	if last {
@@ -88,15 +89,15 @@ func (r *reader) endCredentials() {
 func (r *reader) permit(now rights) {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
-	if r.frozen == nil && reflect.DeepEqual(r.rights, now) {
+	if !r.frozen && reflect.DeepEqual(r.rights, now) {
 		return
 	}
-	if r.frozen != nil || !slices.Equal(r.readable, now.readable) {
+	if r.frozen || !slices.Equal(r.readable, now.readable) {
 		r.endCredentials()
 		r.confirmed, r.withdraw = context.WithCancel(context.Background())
 	}
 	r.rights = now
-	r.frozen = nil
+	r.frozen = false
 	r.feed.announce()
 }
 
@@ -104,31 +105,28 @@ func (r *reader) permit(now rights) {
 func (r *reader) freeze(cause error) {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
-	last := *r.current()
-	if r.frozen != nil && last.synced {
+	last := *r.shown
+	if r.frozen && last.synced {
 		return
 	}
 	last.synced = true
 	last.lostAt = cmp.Or(last.lostAt, r.feed.Clock.Now())
 	last.lostReason = explainError(cause)
 	last.alarmsProblem = cmp.Or(last.alarmsProblem, last.lostReason)
-	r.frozen = &last
+	r.shown = &last
+	r.frozen = true
 	r.endCredentials()
 	r.feed.announce()
-}
-
-func (r *reader) current() *snapshot {
-	if r.frozen != nil {
-		return r.frozen
-	}
-	return r.feed.snapshotFor(r.rights)
 }
 
 // snapshot returns what the reader may see now, and a channel that is closed at the next change.
 func (r *reader) snapshot() (*snapshot, <-chan struct{}) {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
-	return r.current(), r.feed.changed
+	if !r.frozen {
+		r.shown = r.feed.snapshotFor(r.rights)
+	}
+	return r.shown, r.feed.changed
 }
 
 // credentials let a feed read a kind as a reader, until confirmed ends.
@@ -144,7 +142,7 @@ func (f *feed) credentialsFor(resource string) []credentials {
 	defer f.mu.Unlock()
 	var all []credentials
 	for _, r := range f.readers {
-		if r.frozen == nil && r.reads(resource) {
+		if !r.frozen && r.reads(resource) {
 			i := slices.IndexFunc(r.kinds, func(k kind) bool { return k.resource == resource })
 			all = append(all, credentials{r, &r.kinds[i], r.confirmed})
 		}

@@ -52,6 +52,7 @@ func (room *controlRoom) hold(t *testing.T) {
 // user has credentials of their own, and one page of site-a. The cluster never ends the user's watches.
 type user struct {
 	*reader
+	cluster *cluster
 	// rules are those of RBAC.
 	rules atomic.Pointer[[]authorizationv1.ResourceRule]
 	// lookupErr fails the lookup of rights, and readErr each list and watch.
@@ -93,6 +94,7 @@ func (room *controlRoom) open(ctx context.Context, rules []authorizationv1.Resou
 		},
 	}})
 	c.shared = &room.feeds
+	u.cluster = c
 	u.reader = c.follow("site-a")
 	return u
 }
@@ -101,6 +103,7 @@ func (room *controlRoom) open(ctx context.Context, rules []authorizationv1.Resou
 func (room *controlRoom) openNow(t *testing.T, rules []authorizationv1.ResourceRule) *user {
 	u := room.open(t.Context(), rules)
 	synctest.Wait()
+	u.sees()
 	return u
 }
 
@@ -371,33 +374,38 @@ func BenchmarkFailedDevices(b *testing.B) {
 		goruntime.ReadMemStats(&stats)
 		return float64(stats.HeapAlloc) / (1 << 20)
 	}
-	for _, count := range []int{1, 40} {
-		b.Run(fmt.Sprint("pages=", count), func(b *testing.B) {
+	for _, size := range []struct{ pages, copies int }{{1, 1}, {40, 1}, {40, 40}} {
+		b.Run(fmt.Sprintf("pages=%d/copies=%d", size.pages, size.copies), func(b *testing.B) {
 			for b.Loop() {
-				room := newControlRoom(objects...)
+				cluster := newControlRoom(objects...).objects
+				replicas := make([]controlRoom, size.copies)
 				ctx, cancel := context.WithCancel(b.Context())
 				before := heap()
 				var pages []*session
-				for i := range count {
+				for i := range size.pages {
+					room := &replicas[i%size.copies]
+					room.objects = cluster
 					view := []Page{PagePlant, PageAlarms, PageDevices}[i%3]
-					pages = append(pages, showOnce(b, room.open(ctx, allRules).reader, view))
+					pages = append(pages, showOnce(b, room.open(ctx, allRules), view))
 				}
 				b.ReportMetric(heap()-before, "MiB")
-				goruntime.KeepAlive(pages)
 				cancel()
+				for _, page := range pages {
+					page.reading.Wait()
+				}
 			}
 		})
 	}
 }
 
 // showOnce returns a session that has sent a view to its page.
-func showOnce(b *testing.B, r *reader, view Page) *session {
-	current, changed := r.snapshot()
+func showOnce(b *testing.B, u *user, view Page) *session {
+	current, changed := u.snapshot()
 	for !current.synced {
 		<-changed
-		current, changed = r.snapshot()
+		current, changed = u.snapshot()
 	}
-	s := &session{reader: r, place: Place{View: view}}
+	s := &session{cluster: u.cluster, reader: u.reader, place: Place{View: view}}
 	a := current.arranged()
 	_, err := s.sent.changes(s.annunciator.update(a.list), s.view(current, a, now))
 	require.NoError(b, err)

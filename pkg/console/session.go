@@ -103,16 +103,6 @@ type session struct {
 	wake chan struct{}
 }
 
-// stream follows the tags of a Unit.
-type stream struct {
-	liveTags
-	// only has the tags that the stream follows, or nil for all.
-	only []physical.TagReference
-	stop context.CancelFunc
-	// refusal is the last reason for which the server has refused the stream, or nil.
-	refusal atomic.Pointer[string]
-}
-
 // run serves the page until it is closed.
 func (s *session) run(ctx context.Context) error {
 	defer s.actions.Wait()
@@ -356,38 +346,4 @@ func (s *session) wakeUp() {
 	case s.wake <- struct{}{}:
 	default:
 	}
-}
-
-func (s *session) startStream(unit string, only []physical.TagReference) *stream {
-	ctx, cancel := context.WithCancel(s.context)
-	one := &stream{only: only, stop: cancel}
-	one.notify = s.wakeUp
-	target := s.Target
-	target.Namespace = s.place.Site
-	timers := s.Timers
-	go func() {
-		for ctx.Err() == nil {
-			if err := one.Follow(ctx, timers, target, unit, only...); err != nil {
-				one.refusal.Store(new(explainError(err)))
-				s.wakeUp()
-			}
-			// A server that starts may refuse too.
-			_ = timers.Pause(ctx, deniedRetry)
-		}
-	}()
-	return one
-}
-
-// problem returns why the server refuses the stream, or "". live is true if its values are current.
-func (s *stream) problem(live bool) string {
-	if live {
-		s.refusal.Store(nil)
-	}
-	if reason := s.refusal.Load(); reason != nil {
-		return *reason
-	}
-	if busy := s.Busy(); busy != nil {
-		return sentence(busy.Error())
-	}
-	return ""
 }

@@ -66,7 +66,7 @@ func TestRememberedRowsEqualNewOnes(t *testing.T) {
 		for _, shown := range rows {
 			want, err := json.Marshal(rowOf(current, a, current.units[shown.key], at))
 			require.NoError(t, err)
-			have, err := changed(new(string), shown.value)
+			have, err := encode(shown.value)
 			require.NoError(t, err)
 			require.Equal(t, string(want), string(have), "step %d", step)
 		}

@@ -31,9 +31,9 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 		head.History = historyOf(unit, s.journal.listed.records(), s.journal.states.records(), s.journal.writes.records(), now)
 		declared := current.declarations(s.place.Item)
 		excerpt := current.excerpt(unit, maxTagRows)
-		tags, live := stream.Tags(excerpt...)
+		tags, live, problem := stream.tags(excerpt...)
 		head.TagsCurrent = live
-		head.TagsProblem = stream.problem(live)
+		head.TagsProblem = problem
 		if excerpt != nil && head.TagsProblem == "" {
 			head.TagsProblem = fmt.Sprintf("This page shows and searches only %d of %d tags. To see all: kubectl fieldplane -n %s tags %s",
 				len(tags), len(declared), s.place.Site, unit.Name)

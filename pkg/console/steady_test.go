@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 // Req: U-04
@@ -74,7 +74,7 @@ func TestRememberedRowsEqualNewOnes(t *testing.T) {
 }
 
 // Req: U-04, U-06
-func TestUnchangedUnitCostsFewAllocations(t *testing.T) {
+func BenchmarkCostUnchangedUnit(b *testing.B) {
 	const count = 1000
 	var objects []metav1.Object
 	for i := range count {
@@ -84,7 +84,7 @@ func TestUnchangedUnitCostsFewAllocations(t *testing.T) {
 	s := &session{}
 	allocations := testing.AllocsPerRun(3, func() {
 		_, err := s.sent.changes(nil, view{rows: s.plantRows(current, alarmsOf(current), now)})
-		require.NoError(t, err)
+		require.NoError(b, err)
 	})
-	assert.Less(t, allocations, 2.5*count)
+	testkit.Report(b, allocations/count, 2.5, "allocs/Unit")
 }

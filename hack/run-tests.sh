@@ -13,14 +13,17 @@ unset KUBEBUILDER_ASSETS
 # The suites of make test.
 
 suite_unit() {
-	report unit_tests
+	GOGC=400 report unit_tests
 }
 
 unit_tests() {
-	go test -json -p 3 -parallel 8 ./... || failed=1
+	local flags=(-json -p 3 -parallel 8)
+	# With -short, generated and exhaustive tests try fewer cases.
+	[ -n "${ALL_CASES:-}" ] || flags+=(-short)
+	go test "${flags[@]}" ./... || failed=1
 	# Go's cache does not see the manifests that these tests read, because they are outside the module.
 	cd test
-	go test -json -count=1 -p 3 $(go list -f '{{if .TestGoFiles}}{{.Dir}}{{else if .XTestGoFiles}}{{.Dir}}{{end}}' ./... |
+	go test "${flags[@]}" -count=1 $(go list -f '{{if .TestGoFiles}}{{.Dir}}{{else if .XTestGoFiles}}{{.Dir}}{{end}}' ./... |
 		grep -vE '/(bench|integration|node)$')
 }
 
@@ -59,9 +62,9 @@ suite_node() {
 
 suite_race() {
 	hack/prerequisites.sh race
-	# The race detector makes tests many times slower. With -short, exhaustive tests try fewer cases.
+	# The race detector makes tests many times slower, so they try fewer cases.
 	CGO_ENABLED=1 report go test -json -race -short -timeout 20m -parallel 8 \
-		./pkg/{driver,field,controllers,journal,talos,console}/... ./cmd/{io-probe,unit-runtime}/...
+		./pkg/{driver,field,controllers,journal,talos,client,console}/... ./cmd/{io-probe,unit-runtime}/...
 }
 
 suite_fuzz() {

@@ -226,9 +226,14 @@ func (f *feed) report(resource string, problem error) {
 	}
 }
 
-// announce wakes everyone who waits for a change.
+// announce reports a change of the objects.
 func (f *feed) announce() {
 	f.latest = nil
+	f.wakeUp()
+}
+
+// wakeUp wakes everyone who waits for a change.
+func (f *feed) wakeUp() {
 	close(f.changed)
 	f.changed = make(chan struct{})
 }

@@ -98,7 +98,7 @@ func (r *reader) permit(now rights) {
 	}
 	r.rights = now
 	r.frozen = false
-	r.feed.announce()
+	r.feed.wakeUp()
 }
 
 // freeze leaves a reader with what it has, because its rights are not known.
@@ -116,7 +116,7 @@ func (r *reader) freeze(cause error) {
 	r.shown = &last
 	r.frozen = true
 	r.endCredentials()
-	r.feed.announce()
+	r.feed.wakeUp()
 }
 
 // snapshot returns what the reader may see now, and a channel that is closed at the next change.

@@ -123,6 +123,7 @@ func rules() []rule {
 			kubernetes: true,
 		},
 		// The plugin's packages: cli → plant → alarms → journal → machines, units, devices, uninstall → connection → terminal.
+		{path: plugin + "/plugintest", imports: append([]string{"pkg/testkit/golden"}, commands...), kubernetes: true},
 		{path: plugin + "/plant", imports: views, kubernetes: true},
 		{path: plugin + "/station", imports: commands, kubernetes: true},
 		{path: plugin + "/alarms", imports: append([]string{plugin + "/journal", plugin + "/units"}, commands...), kubernetes: true},

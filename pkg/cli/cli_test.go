@@ -82,7 +82,7 @@ func TestHelpIsCompleteAndFits80Columns(t *testing.T) {
 		return strings.Join(strings.Fields(strings.NewReplacer("\\\n", "", "  # ", "").Replace(text)), " ")
 	}
 	for path, cmd := range allCommands() {
-		help := newSession().Run(t, strings.Fields(path+" --help")...).WantOK(t).Out
+		help := newSession().RunUnrecorded(strings.Fields(path + " --help")...).WantOK(t).Out
 		for line := range strings.SplitSeq(help, "\n") {
 			assert.LessOrEqual(t, terminal.TextWidth(line), 80, "%s: %s", path, line)
 		}
@@ -99,6 +99,6 @@ func TestHelpIsCompleteAndFits80Columns(t *testing.T) {
 			assert.Contains(t, unwrapped(help), unwrapped(part), path)
 		}
 		assert.NotContains(t, help, "--kubeconfig", path)
-		assert.Equal(t, help, newSession().Run(t, strings.Fields("help "+path)...).WantOK(t).Out)
+		assert.Equal(t, help, newSession().RunUnrecorded(strings.Fields("help "+path)...).WantOK(t).Out)
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 func TestKubectlFlagsSelectClusterNamespaceAndUser(t *testing.T) {
@@ -72,5 +72,5 @@ func TestUnreadableKubeconfigIsReported(t *testing.T) {
 	code := Run(genericiooptions.IOStreams{In: strings.NewReader(""), Out: &out, ErrOut: &errOut},
 		[]string{"machine", "list", "--pending", "--kubeconfig", path})
 	assert.NotZero(t, code, "exit code 0")
-	plugintest.WantContains(t, errOut.String(), "error: cannot read the kubeconfig: ", "\nCheck the cluster that kubectl is set to")
+	golden.Record(t, strings.ReplaceAll(errOut.String(), path, "FILE"))
 }

@@ -64,7 +64,7 @@ func TestExamplesOfHelpTextsWork(t *testing.T) {
 				s := newSession(siteFor(args)...).UseJournal((&plugintest.Journal{}).Add(run))
 				if slices.Contains(args, "init") && !slices.Contains(args, "--list-images") {
 					// test/e2e/baremachine has a machine for it. Here it ends after the check of its flags.
-					s.Run(t, append(args, "--dir", os.DevNull)...).WantRefused(t, "cannot write to --dir", "Choose a directory")
+					s.Run(t, append(args, "--dir", os.DevNull)...).WantRefused(t)
 					return
 				}
 				s.Channels = func(physical.ChannelListOptions) (*physical.IOModuleChannels, error) {
@@ -79,7 +79,7 @@ func TestExamplesOfHelpTextsWork(t *testing.T) {
 					s.PublishClientCertificate(t, string(plugintest.ClientKeyPair(t)))
 				}
 				if slices.Contains(args, "station") && !slices.Contains(args, "enrol") {
-					s.Run(t, "station", "enrol", args[len(args)-1], "--console", "https://console.example.com").WantOK(t)
+					s.RunUnrecorded("station", "enrol", args[len(args)-1], "--console", "https://console.example.com").WantOK(t)
 				}
 				s.Input = "y\n"
 				s.ThenMachine(t, plugintest.Rebooted)
@@ -113,7 +113,7 @@ func TestExamplesOfHelpTextsWork(t *testing.T) {
 					s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{}).ThenMachine(t, plugintest.Removed)
 				}
 				s.Interrupted = slices.Contains(args, "-w") || args[0] == "console"
-				s.Run(t, args...).WantOK(t)
+				s.RunUnrecorded(args...).WantOK(t)
 			})
 		}
 	}

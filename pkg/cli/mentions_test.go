@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -88,6 +89,10 @@ func TestEveryMentionedCommandAndFlagExists(t *testing.T) {
 		}
 		content, err := fs.ReadFile(repository, path)
 		for line := range strings.Lines(strings.ReplaceAll(string(content), "\\\n", " ")) {
+			// Transcripts also have commands that must fail.
+			if filepath.Ext(path) == ".golden" && strings.HasPrefix(line, "$ ") {
+				continue
+			}
 			// The expression is too slow for all lines.
 			if !strings.Contains(line, "kubectl") && !strings.Contains(line, "ommand(") && !strings.Contains(line, "solveThen(") {
 				continue

@@ -274,7 +274,7 @@ func TestStructuredOutputHasOnlyData(t *testing.T) {
 				s.Namespace = longNamespace
 				s.Channels = longChannels
 				s.UseTerminal(40, 24)
-				return s.Run(t, append(strings.Fields(test.command), "-o", format)...).Out
+				return s.RunUnrecorded(append(strings.Fields(test.command), "-o", format)...).Out
 			}
 			assert.Equal(t, test.want, run("jsonpath={"+test.path+"}"))
 			assert.YAMLEq(t, run("json"), run("yaml"))
@@ -285,5 +285,5 @@ func TestStructuredOutputHasOnlyData(t *testing.T) {
 func TestHelpIsFoldedOnlyOnce(t *testing.T) {
 	narrow := newSession()
 	narrow.UseTerminal(40, 24)
-	assert.Equal(t, newSession().Run(t, "--help").Out, narrow.Run(t, "--help").WantOK(t).Out)
+	assert.Equal(t, newSession().RunUnrecorded("--help").Out, narrow.RunUnrecorded("--help").WantOK(t).Out)
 }

@@ -35,7 +35,7 @@ func (u user) kubectl(args ...string) string {
 	return env.MustKubectl(u.t, "", append(args, "-n", u.namespace)...)
 }
 
-// plugin runs a command of kubectl fieldplane that must succeed, and returns its output.
+// plugin runs a command that must succeed, and returns its output.
 func (u user) plugin(args ...string) string {
 	u.t.Helper()
 	output, err := env.Plugin(u.t.Context(), u.namespace, args...).CombinedOutput()

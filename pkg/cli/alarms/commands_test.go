@@ -21,7 +21,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
+
+func TestMain(m *testing.M) { golden.Main(m) }
 
 // newSession returns a session with an alarm in each state.
 func newSession(more ...runtime.Object) *plugintest.Session {
@@ -58,21 +61,10 @@ func beginAgain(alarm *v1alpha1.Alarm) {
 // Req: R-05
 func TestAlarmsAreListedMostUrgentFirst(t *testing.T) {
 	s := run(t, newSession(), "list").WantOK(t)
-	plugintest.WantText(t, s.Out, `ALARM                PRIORITY   STATE            SINCE
-mixer.c.new.high     High       Unacknowledged   5m
-  c/new: above 80. Close valve V7.
-mixer.b.seen.high    High       Acknowledged     5m
-  b/seen: above 80. Close valve V7. Acknowledged by bob.
-filler.a.low.high    Low        Unacknowledged   5m
-  a/low (Level`+"\uFFFD"+`): above 80. Close valve V7.
-mixer.a.ended.high   High       Returned         5m
-  a/ended: above 80. Ended 60s ago.
-`)
-	assert.Equal(t, "Shelved alarms: 1. List them with --shelved.\n", s.ErrOut)
-	assert.Contains(t, run(t, s, "list --shelved -o wide").Out, "Shelved by bob until 2026-11-29 13:00:00: loose sensor\n")
-	assert.Equal(t, "alarm.physical.fieldplane.dev/filler.a.low.high\n", run(t, s, "list filler -o name").Out)
-	assert.Contains(t, run(t, s, "list -A -n other -o json").Out, `"name": "mixer.c.new.high"`)
-	assert.Contains(t, s.Run(t, "__complete", "alarm", "unshelve", "").Out, "mixer.d.shelved.high\td/shelved: above 80\n:")
+	run(t, s, "list --shelved -o wide")
+	run(t, s, "list filler -o name")
+	run(t, s, "list -A -n other -o jsonpath={.items[*].metadata.name}")
+	s.Run(t, "__complete", "alarm", "unshelve", "")
 }
 
 func TestWatchPrintsChanges(t *testing.T) {
@@ -90,12 +82,7 @@ func TestWatchPrintsChanges(t *testing.T) {
 		func() { edit(t, s, "mixer.b.seen.high", plugintest.AlarmEnded) },
 		func() { s.Interrupt() },
 	}
-	lines := strings.Split(run(t, s, "list -w -o wide").WantOK(t).Out, "\n")
-	require.Len(t, lines, 1+4+3+1)
-	assert.Regexp(t, `^filler.a.low.high +Low +Unacknowledged +5m6s +2 `, lines[5])
-	assert.Regexp(t, `^mixer.c.new.high +High +Shelved `, lines[6])
-	assert.Regexp(t, `^mixer.b.seen.high +High +Normal `, lines[7])
-	plugintest.WantContains(t, s.ErrOut, "may be out of date", "Connected again.")
+	run(t, s, "list -w -o wide").WantOK(t)
 }
 
 // Req: R-05
@@ -105,15 +92,16 @@ func TestAcknowledgeSendsWhatItPrints(t *testing.T) {
 		"--unit mixer":                        {"mixer.c.new.high", "mixer.a.ended.high"},
 		"filler.a.low.high mixer.b.seen.high": {"filler.a.low.high"},
 	} {
-		s := run(t, newSession(), "acknowledge --reason seen "+args).WantOK(t)
-		var sent []string
-		for _, write := range s.Writes() {
-			create := write.(clienttesting.CreateActionImpl)
-			sent = append(sent, create.Name)
-			assert.Equal(t, "seen", create.Object.(*v1alpha1.AlarmAcknowledgeRequest).Spec.Reason)
-			assert.Contains(t, s.Out, create.Name+" acknowledged: ")
-		}
-		assert.Equal(t, want, sent)
+		t.Run(args, func(t *testing.T) {
+			s := run(t, newSession(), "acknowledge --reason seen "+args).WantOK(t)
+			var sent []string
+			for _, write := range s.Writes() {
+				create := write.(clienttesting.CreateActionImpl)
+				sent = append(sent, create.Name)
+				assert.Equal(t, "seen", create.Object.(*v1alpha1.AlarmAcknowledgeRequest).Spec.Reason)
+			}
+			assert.Equal(t, want, sent)
+		})
 	}
 }
 
@@ -126,46 +114,39 @@ func TestAcknowledgeDoesNotSwallowALaterOccurrence(t *testing.T) {
 	})
 	run(t, s, "acknowledge --all")
 	assert.Equal(t, terminal.ExitUnfinished, s.Code)
-	assert.Contains(t, s.ErrOut, "have begun again, and are not acknowledged: filler.a.low.high\n")
 	assert.NotContains(t, s.Out, "filler")
-	assert.Contains(t, s.Out, "mixer.a.ended.high acknowledged")
 }
 
 // Req: R-05
 func TestShelveAndUnshelve(t *testing.T) {
 	s := run(t, newSession(), "shelve filler.a.low.high --for 2h --reason repair").WantOK(t)
-	assert.Equal(t, "filler.a.low.high is shelved until 2026-11-29 14:00:00\n", s.Out)
-	assert.Contains(t, run(t, s, "list filler --shelved -o wide").Out, "Shelved by alice until 2026-11-29 14:00:00: repair")
+	run(t, s, "list filler --shelved -o wide")
 	run(t, s, "unshelve alarm.physical.fieldplane.dev/filler.a.low.high").WantOK(t)
-	assert.Contains(t, run(t, s, "list filler -o wide").Out, "Acknowledged by alice")
+	run(t, s, "list filler -o wide")
 }
 
 func TestErrorsSayWhatToDo(t *testing.T) {
-	for args, want := range map[string][2]string{
-		"list typo":                      {"there is no Unit typo", "kubectl get units"},
-		"list -w -o json":                {"cannot be used with -w", "journal"},
-		"acknowledge":                    {"choose the alarms", "--all"},
-		"acknowledge a --all":            {"choose the alarms", "--all"},
-		"acknowledge mixer.c.new.high a": {`there is no alarm "a"`, "alarm list"},
-		"shelve a --reason repair":       {"needs --for", "2h"},
-		"shelve a --for 2h":              {"needs --reason", "next shift"},
-		"unshelve":                       {"takes the name of one alarm", "alarm unshelve NAME"},
-		"unshelve tank/level":            {"there is no alarm", "alarm list"},
-		"report --since 1m":              {"less than 10 minutes", "24h"},
+	for _, args := range []string{
+		"list typo",
+		"list -w -o json",
+		"acknowledge",
+		"acknowledge a --all",
+		"acknowledge mixer.c.new.high a",
+		"shelve a --reason repair",
+		"shelve a --for 2h",
+		"unshelve",
+		"unshelve tank/level",
+		"report --since 1m",
 	} {
-		run(t, newSession(), args).WantRefused(t, want[0], want[1])
+		run(t, newSession(), args).WantRefused(t)
 	}
-	assert.Contains(t, run(t, newSession(), "unshelve gone").ErrOut, `there is no alarm "gone"`)
+	run(t, newSession(), "unshelve gone")
 
 	forbidden := apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("no"))
-	run(t, newSession().Deny("alarms", forbidden), "list").WantRefused(t, "cannot read the alarms", "fieldplane-view")
+	run(t, newSession().Deny("alarms", forbidden), "list").WantRefused(t)
 	for _, args := range []string{"acknowledge --all", "unshelve a"} {
-		for err, want := range map[error]int{forbidden: terminal.ExitFailed, io.ErrUnexpectedEOF: terminal.ExitUnfinished} {
-			s := newSession()
-			s.Client.PrependReactor("create", "alarms", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, err })
-			assert.Equal(t, want, run(t, s, args).Code)
-			assert.Equal(t, want == terminal.ExitFailed, strings.Contains(s.ErrOut, "fieldplane-unit-operator"))
-		}
+		assert.Equal(t, terminal.ExitFailed, run(t, newSession().Fail("create", "alarms", forbidden), args).Code)
+		assert.Equal(t, terminal.ExitUnfinished, run(t, newSession().Fail("create", "alarms", io.ErrUnexpectedEOF), args).Code)
 	}
 }
 
@@ -188,21 +169,5 @@ func TestReportCountsAlarmsOfTheJournal(t *testing.T) {
 	stale := plugintest.TagAlarm("mixer", "c/old", v1alpha1.AlarmLow, func(a *v1alpha1.Alarm) {
 		a.Status = isa18.Begin(a.Status, "old", plugintest.Now().Add(-25*time.Hour))
 	})
-	s := run(t, newSession(stale).UseJournal(j), "report").WantOK(t)
-	plugintest.WantText(t, s.Out, `Alarms from 2026-11-28 12:00:00 to 2026-11-29 12:00:00
-
-FIGURE                  VALUE   TARGET               ALARMS
-Alarms                  20
-Average in 10 minutes   0.14    about 1, at most 2
-Most in 10 minutes      18      at most 10
-Floods                  1
-Time in floods          0.7 %   below 1 %
-Chattering              1       0                    mixer a/level
-Stale                   1       below 5              mixer.c.old.high
-
-COUNT   SHARE   MOST FREQUENT ALARMS
-18      90 %    mixer a/level
-2       10 %    mixer b/speed
-`)
-	assert.Contains(t, s.ErrOut, "Gaps in the journal: 1.")
+	run(t, newSession(stale).UseJournal(j), "report").WantOK(t)
 }

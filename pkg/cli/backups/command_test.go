@@ -14,54 +14,61 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
-func run(t *testing.T, args ...string) *plugintest.Session {
-	root := plugintest.Root(func(env connection.Environment) []*cobra.Command {
+func TestMain(m *testing.M) { golden.Main(m) }
+
+func newSession() *plugintest.Session {
+	return plugintest.NewSession(plugintest.Root(func(env connection.Environment) []*cobra.Command {
 		env.Connect = nil // The commands must work without a cluster.
 		return []*cobra.Command{NewCommand(env)}
-	})
-	return plugintest.NewSession(root).Run(t, append([]string{"backup"}, args...)...)
+	}))
+}
+
+func run(t *testing.T, args ...string) *plugintest.Session {
+	return newSession().Run(t, append([]string{"backup"}, args...)...)
 }
 
 // Req: L-07
 func TestOnlyCompleteSnapshotsAreFetched(t *testing.T) {
 	volume := backuptest.NewVolume(t)
 	from := "--volume=" + volume.Directory
-	run(t, "list", from).WantRefused(t, "the target has no backups", "backup --help")
+	run(t, "list", from).WantRefused(t)
 
 	snapshot := backuptest.Complete("etcd")
 	saved, err := backup.Save(t.Context(), volume.Settings(), "store-1", plugintest.Now(), backuptest.Stream(snapshot))
 	require.NoError(t, err)
-	assert.Contains(t, run(t, "list", from).WantOK(t).Out, fmt.Sprintf("%s   2026-11-29T12:00:00Z   %d\n", saved.Name, saved.Size))
+	run(t, "list", from).WantOK(t)
 	assert.Equal(t, fmt.Sprint(saved.Size), run(t, "list", from, "-o", "jsonpath={.items[0].sizeBytes}").WantOK(t).Out)
 
 	key := filepath.Join(t.TempDir(), "key.txt")
 	require.NoError(t, os.WriteFile(key, []byte(volume.Identity.String()), 0o600))
 	file := filepath.Join(t.TempDir(), "etcd.db")
 	fetch := []string{"fetch", saved.Name, file, from, "--identity", key}
-	fetched := run(t, fetch...).WantOK(t)
+	// The checksum differs each time.
+	fetched := newSession().RunUnrecorded(append([]string{"backup"}, fetch...)...).WantOK(t)
+	golden.Record(t, fetched.ErrOut+"\n")
 	assert.Contains(t, fetched.Out, saved.Checksum)
-	assert.Contains(t, fetched.ErrOut, "0 MB fetched")
 	content, err := os.ReadFile(file)
 	require.NoError(t, err)
 	assert.Equal(t, snapshot, content)
 	info, err := os.Stat(file)
 	require.NoError(t, err)
 	assert.Equal(t, os.FileMode(0o600), info.Mode())
-	run(t, fetch...).WantRefused(t, "already exists", "backup --help")
+	run(t, fetch...).WantRefused(t)
 
 	require.NoError(t, os.Remove(file))
 	require.NoError(t, os.Truncate(filepath.Join(volume.Directory, saved.Name), saved.Size-1))
-	run(t, fetch...).WantRefused(t, saved.Name, "backup --help")
+	run(t, fetch...).WantRefused(t)
 	left, err := os.ReadDir(filepath.Dir(file))
 	require.NoError(t, err)
 	assert.Empty(t, left)
 }
 
 func TestErrorsNameTheFlag(t *testing.T) {
-	run(t, "list").WantRefused(t, "set either --settings", "--help")
-	run(t, "list", "--settings", t.TempDir()).WantRefused(t, "--settings must be a directory", "--help")
-	run(t, "fetch", "name", "file").WantRefused(t, "--identity", "--help")
-	run(t, "fetch", "name", "file", "--volume=.", "--identity", os.DevNull).WantRefused(t, "is not an identity file", "--help")
+	run(t, "list").WantRefused(t)
+	run(t, "list", "--settings", t.TempDir()).WantRefused(t)
+	run(t, "fetch", "name", "file").WantRefused(t)
+	run(t, "fetch", "name", "file", "--volume=.", "--identity", os.DevNull).WantRefused(t)
 }

@@ -92,7 +92,7 @@ func (e *engineer) follow(advice string) {
 	}
 	if says("kubectl fieldplane device trust plc-1") {
 		s := newSession(e.module)
-		s.Run(e.t, "device", "trust", "plc-1", "--yes").WantOK(e.t)
+		s.RunUnrecorded("device", "trust", "plc-1", "--yes").WantOK(e.t)
 		stored, err := s.Client.PhysicalV1alpha1().IOModules("site-a").Get(e.t.Context(), "plc-1", metav1.GetOptions{})
 		require.NoError(e.t, err)
 		e.module = stored

@@ -20,7 +20,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
+
+func TestMain(m *testing.M) { golden.Main(m) }
 
 func newSession(j *plugintest.Journal) *plugintest.Session {
 	return plugintest.NewSession(plugintest.Root(func(env connection.Environment) []*cobra.Command {
@@ -75,19 +78,11 @@ func numbers(t *testing.T, out string) []int {
 func TestJournalShowsTheShiftInLocalTime(t *testing.T) {
 	s := newSession(night())
 	s.Clock.SetTime(plugintest.Now().In(time.FixedZone("CET", 3600)))
-	plugintest.WantText(t, s.Run(t, "journal").WantOK(t).Out, `TIME                  UNIT    USER    WHAT
-2026-11-29 06:00:00   mixer           Held by Interlock(overfill): tank/level is 93
-2026-11-29 07:00:00                   RECORDS MAY BE MISSING until 2026-11-29 08:00:00: the database was away
-2026-11-29 09:00:00   mixer   a,b=c   Write pump/speed 30 → -4. Reason: =foam`+"\uFFFD"+`
-2026-11-29 10:00:00   mixer           Stopping → Stopped
-2026-11-29 11:00:00   mixer           Resetting → Idle
-2026-11-29 11:00:00   mixer           Run B-1 ended
-2026-11-29 12:59:00                   RECORDS MAY BE MISSING
-`)
+	s.Run(t, "journal").WantOK(t)
 	s.Display.Colours = true
-	assert.Contains(t, s.Run(t, "journal", "-o", "wide").Out, "\x1b[1;31mRECORDS MAY BE MISSING")
-	assert.Contains(t, s.Out, "2026-11-29 06:00:00.000 +0100")
-	assert.Equal(t, []int{4}, numbers(t, s.Run(t, "journal", "-o", "json", "--since", "2026-11-29 06:00", "--before", "6h").Out))
+	s.Run(t, "journal", "-o", "wide")
+	s.RunUnrecorded("journal", "-o", "json", "--since", "2026-11-29 06:00", "--before", "6h")
+	assert.Equal(t, []int{4}, numbers(t, s.Out))
 }
 
 // Req: R-04
@@ -103,11 +98,11 @@ func TestFlagsSelectRecords(t *testing.T) {
 		"--run B-1":                       {2, 3, 4, 5, 6, 7, 8, 9},
 		"--run B-1 --type Write":          {5, 6},
 	} {
-		s := newSession(night()).Run(t, strings.Fields("journal -o json "+args)...).WantOK(t)
+		s := newSession(night()).RunUnrecorded(strings.Fields("journal -o json " + args)...).WantOK(t)
 		assert.Equal(t, want, numbers(t, s.Out), args)
 	}
-	assert.Contains(t, newSession(newJournal()).Run(t, "journal").WantOK(t).ErrOut, "No record matches")
-	assert.Equal(t, 7, strings.Count(newSession(night()).Run(t, "journal", "-o", "yaml").Out, "---\n"))
+	newSession(newJournal()).Run(t, "journal").WantOK(t)
+	assert.Equal(t, 7, strings.Count(newSession(night()).RunUnrecorded("journal", "-o", "yaml").Out, "---\n"))
 }
 
 // Req: R-04
@@ -129,46 +124,38 @@ func TestCSVHasUTCAndNoFormulas(t *testing.T) {
 func TestReportOfRunHasAHead(t *testing.T) {
 	j := night()
 	j.Add(record{Type: "Run", Action: "Began", Unit: "packer", RunID: "B-1"}, record{Type: "Gap", OccurredAt: ago(0)})
-	head, records, _ := strings.Cut(newSession(j).Run(t, "journal", "--run", "B-1").WantOK(t).Out, "TIME ")
-	plugintest.WantText(t, head, `Run B-1
-
-UNIT    BEGAN                ENDED                STATE    HOLDS  ALARMS  WRITES
-mixer   2026-11-29 03:00:00  2026-11-29 10:00:00  Stopped  1      0       1
-  PARAMETERS: pump/speed = 30
-packer  2026-11-29 11:59:00  <none>               <none>   0      0       0
-
-`)
-	assert.Equal(t, 3, strings.Count(records, "MAY BE MISSING"), "want all gaps since its beginning, because the run lasts")
+	// The report has all gaps since the beginning, because the run of the packer lasts.
+	newSession(j).Run(t, "journal", "--run", "B-1").WantOK(t)
 }
 
 func TestErrorsSayWhatToDo(t *testing.T) {
 	empty := filepath.Join(t.TempDir(), "cursor")
 	require.NoError(t, os.WriteFile(empty, nil, 0o600))
-	for args, want := range map[string][2]string{
-		"--run B-2":                     {`the journal has no run "B-2"`, "--type Run"},
-		"--after 1":                     {"records may be missing", "begin again with --since"},
-		"--after 1 -w":                  {"records may be missing", "begin again with --since"},
-		"--after x":                     {`--after: "x" is not the number`, "-o wide"},
-		"--cursor-file " + empty:        {`"" is not the number`, "-o wide"},
-		"--after 1 --cursor-file other": {"cannot be used with", "remove --after"},
-		"--since yesterday":             {`--since "yesterday" is not a time`, "8h"},
-		"--since 1h --before 2h":        {"is not earlier", "Exchange"},
-		"--before 1h -w":                {"cannot be used with", "Remove"},
-		"--type Lunch":                  {"is not a type", "Command, State"},
-		"-o name":                       {"use wide, csv", "--help"},
-		"a b":                           {"takes one Unit", "--help"},
+	for _, args := range []string{
+		"--run B-2",
+		"--after 1",
+		"--after 1 -w",
+		"--after x",
+		"--cursor-file " + empty,
+		"--after 1 --cursor-file other",
+		"--since yesterday",
+		"--since 1h --before 2h",
+		"--before 1h -w",
+		"--type Lunch",
+		"-o name",
+		"a b",
 	} {
 		j := night()
 		j.Trimmed = 2
-		newSession(j).Run(t, strings.Fields("journal "+args)...).WantRefused(t, want[0], want[1])
+		newSession(j).Run(t, strings.Fields("journal "+args)...).WantRefused(t)
 	}
 	forbidden := apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("no"))
-	newSession(night()).Deny("*", forbidden).Run(t, "journal", "-w").WantRefused(t, "cannot read the journal", "fieldplane-journal-reader")
+	newSession(night()).Deny("*", forbidden).Run(t, "journal", "-w").WantRefused(t)
 }
 
 // Req: R-04
 func TestPagesHaveEachRecordOfOneInstant(t *testing.T) {
-	have := numbers(t, newSession(newJournal(make([]record, 1000)...)).Run(t, "journal", "-o", "json").WantOK(t).Out)
+	have := numbers(t, newSession(newJournal(make([]record, 1000)...)).RunUnrecorded("journal", "-o", "json").WantOK(t).Out)
 	require.Len(t, have, 1000)
 	for i, number := range have {
 		require.Equal(t, i+1, number)
@@ -198,9 +185,9 @@ func TestFollowerPrintsEachRecordOnce(t *testing.T) {
 		args := []string{"journal", "mixer", "--since", "1h", "-o", "json", "--cursor-file", file}
 		for round := range 4 {
 			j.Add(next(50, time.Duration(round)*2*time.Hour)...)
-			have = append(have, numbers(t, newSession(j).Run(t, args...).Out)...)
+			have = append(have, numbers(t, newSession(j).RunUnrecorded(args...).Out)...)
 			j.Later = next(25, 0)
-			s := newSession(j).Run(t, append(args, "-w")...).WantOK(t)
+			s := newSession(j).RunUnrecorded(append(args, "-w")...).WantOK(t)
 			have = append(have, numbers(t, s.Out)...)
 			assert.Contains(t, s.ErrOut, "Trying again.")
 		}
@@ -214,8 +201,8 @@ func TestFollowerPrintsEachRecordOnce(t *testing.T) {
 func TestResumedCSVHasNoSecondHeader(t *testing.T) {
 	args := []string{"journal", "-o", "csv", "--cursor-file", filepath.Join(t.TempDir(), "cursor")}
 	j := night()
-	out := newSession(j).Run(t, args...).WantOK(t).Out
-	out += newSession(j.Add(record{})).Run(t, args...).WantOK(t).Out
+	out := newSession(j).RunUnrecorded(args...).WantOK(t).Out
+	out += newSession(j.Add(record{})).RunUnrecorded(args...).WantOK(t).Out
 	assert.Equal(t, 1+11, strings.Count(out, "\n"))
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption/adoptiontest"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // adoptionWrites counts two Secrets, the cluster and two machines.
@@ -74,15 +75,7 @@ func TestAdoptShowsPatchesBeforeItAsks(t *testing.T) {
 	s := adoptionSession(t, nil)
 	s.Input = "n\n"
 	s.Run(t, adoptArgs()...)
-	assert.Contains(t, s.ErrOut, "nothing was adopted")
 	assert.Empty(t, s.Stores())
-	plugintest.WantContains(t, s.Out,
-		"node-1   192.0.2.31   controlplane",
-		"Patch for all machines:\n  cluster:\n    network:\n      cni:\n        name: none\n",
-		"Patch for all machines, in Secret site-a-factory-patch-all (values not shown):\n  machine.env.TOKEN\n",
-		"Patch for the role controlplane:\n  apiVersion: v1alpha1\n  kind: Layer2VIPConfig\n",
-		"Note: node-2 (192.0.2.32): patches pin machine.kubelet.image",
-	)
 
 	s.Input = "y\n"
 	s.Run(t, adoptArgs()...).WantOK(t)
@@ -94,10 +87,11 @@ func TestAdoptShowsPatchesBeforeItAsks(t *testing.T) {
 // Req: L-05
 func TestAdoptDryRunRevealsAndStoresNothing(t *testing.T) {
 	t.Parallel()
-	for want, args := range map[string][]string{"would be adopted": {"--dry-run"}, "kind: TalosMachine": {"--dry-run", "-o", "yaml"}} {
-		s := adoptionSession(t, nil).Run(t, adoptArgs(args...)...).WantOK(t)
-		assert.Contains(t, s.Out, want)
-		assert.Empty(t, s.Stores())
+
+	manifests := adoptionSession(t, nil).RunUnrecorded(adoptArgs("--dry-run", "-o", "yaml")...)
+	assert.Contains(t, manifests.Out, "kind: TalosMachine")
+	for _, s := range []*plugintest.Session{manifests, adoptionSession(t, nil).Run(t, adoptArgs("--dry-run")...)} {
+		assert.Empty(t, s.WantOK(t).Stores())
 		expectNoSecrets(t, s)
 		for _, write := range s.Writes() {
 			if secret, ok := write.(clienttesting.CreateAction).GetObject().(*corev1.Secret); ok {
@@ -131,9 +125,9 @@ func TestAdoptContinuesAfterFailureOfEachWrite(t *testing.T) {
 						return true, nil, errors.New("connection reset")
 					})
 				}
-				s.WithRunningCluster(t).Run(t, adoptArgs("--yes")...)
+				s.WithRunningCluster(t).RunUnrecorded(adoptArgs("--yes")...)
 				require.Contains(t, s.ErrOut, "run the command again")
-				expectAdopted(t, s.Run(t, adoptArgs("--yes")...).WantOK(t))
+				expectAdopted(t, s.RunUnrecorded(adoptArgs("--yes")...).WantOK(t))
 				want := adoptionWrites + 1
 				if arrives {
 					want = adoptionWrites
@@ -157,7 +151,8 @@ func TestAdoptChecksAllRightsBeforeItWrites(t *testing.T) {
 				name := r.Verb + " on " + r.Resource
 				return (name == missing && r.Subresource == "") || name+"/"+r.Subresource == missing
 			}
-			s.Run(t, adoptArgs("--yes")...).WantRefused(t, "you lack rights: "+missing+" in namespace", "Nothing was written")
+			s.RunUnrecorded(adoptArgs("--yes")...).WantRefused(t)
+			golden.Record(t, s.ErrOut)
 		})
 	}
 }
@@ -183,34 +178,34 @@ func TestAdoptKeepsObjectsThatAgree(t *testing.T) {
 func TestAdoptNeedsNoRightsInOtherNamespaces(t *testing.T) {
 	t.Parallel()
 	s := adoptionSession(t, nil)
-	s.Client.PrependReactor("list", "talosmachines", func(clienttesting.Action) (bool, runtime.Object, error) {
-		return true, nil, apierrors.NewForbidden(v1alpha1.Resource("talosmachines"), "", errors.New("no right"))
-	})
-	expectAdopted(t, s.Run(t, adoptArgs("--yes")...).WantOK(t))
+	s.Fail("list", "talosmachines", apierrors.NewForbidden(v1alpha1.Resource("talosmachines"), "", errors.New("no right")))
+	expectAdopted(t, s.RunUnrecorded(adoptArgs("--yes")...).WantOK(t))
 }
 
 // Req: L-05
 func TestAdoptReplacesNothing(t *testing.T) {
-	for want, edit := range map[string]func(adoption.Plan){
-		"other content":           func(p adoption.Plan) { p.Secrets[0].Data[bundle.Key] = plugintest.BundleForTests(t) },
-		"for another cluster":     func(p adoption.Plan) { p.Secrets[0].Labels[bundle.ClusterLabel] = "site.a-factory" },
-		"exists with another":     func(p adoption.Plan) { p.Cluster.Spec.ConfigPatches = nil },
-		"is paused":               func(p adoption.Plan) { p.Cluster.Spec.Paused = true },
-		"belongs to TalosCluster": func(p adoption.Plan) { p.Machines[1].Spec.ClusterRef.Name = "plant" },
-		"another serial number":   func(p adoption.Plan) { p.Machines[1].Spec.Identity.Serial = "OTHER" },
-		"approved in namespace b": func(p adoption.Plan) {
+	for name, edit := range map[string]func(adoption.Plan){
+		"other secrets":              func(p adoption.Plan) { p.Secrets[0].Data[bundle.Key] = plugintest.BundleForTests(t) },
+		"secrets of another cluster": func(p adoption.Plan) { p.Secrets[0].Labels[bundle.ClusterLabel] = "site.a-factory" },
+		"other patches":              func(p adoption.Plan) { p.Cluster.Spec.ConfigPatches = nil },
+		"paused cluster":             func(p adoption.Plan) { p.Cluster.Spec.Paused = true },
+		"machine of another cluster": func(p adoption.Plan) { p.Machines[1].Spec.ClusterRef.Name = "plant" },
+		"another serial number":      func(p adoption.Plan) { p.Machines[1].Spec.Identity.Serial = "OTHER" },
+		"approved in another namespace": func(p adoption.Plan) {
 			p.Machines[1].Namespace = "b"
 			plugintest.ApproveAs(p.Machines[1], v1alpha1.RoleWorker)
 		},
-		"is rejected":           func(p adoption.Plan) { plugintest.RejectedMachine(p.Machines[1]) },
-		"approved with another": func(p adoption.Plan) { p.Machines[1].Spec.Trust = nil },
+		"rejected machine":           func(p adoption.Plan) { plugintest.RejectedMachine(p.Machines[1]) },
+		"approved with other values": func(p adoption.Plan) { p.Machines[1].Spec.Trust = nil },
 	} {
-		t.Run(want, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			adoptionSession(t, func(plan adoption.Plan) []runtime.Object {
+			s := adoptionSession(t, func(plan adoption.Plan) []runtime.Object {
 				edit(plan)
 				return []runtime.Object{plan.Secrets[0], plan.Cluster, plan.Machines[1]}
-			}).Run(t, adoptArgs("--yes")...).WantRefused(t, want, "Nothing was")
+			})
+			s.RunUnrecorded(adoptArgs("--yes")...).WantRefused(t)
+			golden.Record(t, s.ErrOut)
 		})
 	}
 }
@@ -218,16 +213,16 @@ func TestAdoptReplacesNothing(t *testing.T) {
 // Req: L-05
 func TestAdoptReportsMachinesThatAreNotAdopted(t *testing.T) {
 	configured := metav1.Condition{Type: v1alpha1.ConditionConfigured, Status: metav1.ConditionTrue}
-	for want, tc := range map[string]struct {
+	for name, tc := range map[string]struct {
 		conditions []metav1.Condition
 		code       int
 	}{
 		"maintenance mode": {nil, terminal.ExitFailed},
 		"changed":          {[]metav1.Condition{configured, {Type: "Drifted", Status: "True", Message: "changed"}}, terminal.ExitFailed},
 		"no answer":        {[]metav1.Condition{{Type: configured.Type, Status: "False", Message: "no answer"}}, terminal.ExitUnfinished},
-		"has not read":     {[]metav1.Condition{configured}, terminal.ExitUnfinished},
+		"not compared yet": {[]metav1.Condition{configured}, terminal.ExitUnfinished},
 	} {
-		t.Run(want, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := adoptionSession(t, func(plan adoption.Plan) []runtime.Object {
 				plan.Machines[1].Status.Conditions = tc.conditions
@@ -235,9 +230,9 @@ func TestAdoptReportsMachinesThatAreNotAdopted(t *testing.T) {
 					plugintest.WithBlocker(v1alpha1.ReasonFingerprintMismatch, "")(plan.Machines[1])
 				}
 				return []runtime.Object{plan.Machines[1]}
-			}).Run(t, adoptArgs("--yes", "--timeout", "2s")...)
+			}).RunUnrecorded(adoptArgs("--yes", "--timeout", "2s")...)
 			assert.Equal(t, tc.code, s.Code)
-			plugintest.WantContains(t, s.ErrOut, "is not adopted", want)
+			golden.Record(t, s.ErrOut)
 		})
 	}
 }

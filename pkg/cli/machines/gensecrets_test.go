@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // anotherBundle returns the test bundle with another cluster ID.
@@ -104,7 +105,6 @@ func TestGenSecretsCreatesSecretOfCluster(t *testing.T) {
 			if test.content != nil {
 				assert.Equal(t, string(test.content), string(content), "stored bundle differs from the file")
 			}
-			plugintest.WantContains(t, s.Out, "secret/plant-secrets created in namespace "+test.namespace+"\n", "Keep a safe copy")
 			wantSecretKept(t, s, content)
 		})
 	}
@@ -119,7 +119,6 @@ func TestGenSecretsPrintsSecretsOnlyOnRequest(t *testing.T) {
 		secret, dryRun := secretWrite(t, s)
 		assert.True(t, dryRun, len(secret.Data["bundle"]))
 		assert.Equal(t, "dry run", string(secret.Data["bundle"]))
-		plugintest.WantContains(t, s.Out, "secret/plant-secrets would be created in namespace fieldplane-system (server dry run")
 		wantSecretKept(t, s, content)
 	})
 	for name, answer := range map[string]error{
@@ -132,7 +131,7 @@ func TestGenSecretsPrintsSecretsOnlyOnRequest(t *testing.T) {
 			s.Core.PrependReactor("create", "secrets", func(clienttesting.Action) (bool, runtime.Object, error) {
 				return answer != nil, nil, answer
 			})
-			s.Run(t, "cluster", "gen-secrets", "plant", "--from-file", path, "--dry-run", "-o", "yaml").WantOK(t)
+			s.RunUnrecorded("cluster", "gen-secrets", "plant", "--from-file", path, "--dry-run", "-o", "yaml").WantOK(t)
 			_, dryRun := secretWrite(t, s)
 			assert.True(t, dryRun, "the Secret was created, want only a manifest")
 			var printed corev1.Secret
@@ -141,10 +140,7 @@ func TestGenSecretsPrintsSecretsOnlyOnRequest(t *testing.T) {
 			assert.Equal(t, "v1", printed.APIVersion)
 			assert.Equal(t, string(content), string(printed.Data["bundle"]))
 			assert.Equal(t, "site-a.plant", printed.Labels["talos.fieldplane.dev/cluster"])
-			plugintest.WantContains(t, s.ErrOut, "Warning: this output has the secrets of the cluster.")
-			if answer != nil {
-				plugintest.WantContains(t, s.ErrOut, "Warning: you cannot create it now")
-			}
+			golden.Record(t, s.ErrOut)
 		})
 	}
 }
@@ -153,102 +149,45 @@ func TestGenSecretsPrintsSecretsOnlyOnRequest(t *testing.T) {
 func TestGenSecretsRefuses(t *testing.T) {
 	content := plugintest.BundleForTests(t)
 	foreign := anotherBundle(t)
+	truncated := content[:bytes.Index(content, []byte("key: "))+45]
 	had := func(hash string) func(*v1alpha1.TalosMachine) {
 		return func(m *v1alpha1.TalosMachine) {
 			m.Status.Configuration = &v1alpha1.MachineConfiguration{IntendedAt: ptr.To(metav1.NewTime(plugintest.Now())), BundleHash: hash}
 		}
 	}
 	for _, test := range []struct {
-		name       string
-		machine    func(*v1alpha1.TalosMachine)
-		cluster    func(*v1alpha1.TalosCluster)
-		args       []string
-		what, todo string
+		name    string
+		machine func(*v1alpha1.TalosMachine)
+		cluster func(*v1alpha1.TalosCluster)
+		args    []string
 	}{
-		{name: "no cluster", args: []string{"cluster", "gen-secrets"}, what: "the cluster is missing", todo: "gen-secrets CLUSTER"},
-		{
-			name: "unknown cluster",
-			args: []string{"cluster", "gen-secrets", "filling"},
-			what: "there is no TalosCluster filling",
-			todo: "kubectl get talosclusters -A",
-		},
-		{
-			name: "output without a dry run",
-			args: []string{"cluster", "gen-secrets", "plant", "-o", "yaml"},
-			what: "-o yaml needs --dry-run",
-			todo: "--dry-run -o yaml",
-		},
-		{
-			name: "another output",
-			args: []string{"cluster", "gen-secrets", "plant", "--dry-run", "-o", "csv"},
-			what: "use json, yaml or jsonpath",
-			todo: "--help",
-		},
-		{
-			name: "client-side dry run",
-			args: []string{"cluster", "gen-secrets", "plant", "--dry-run=client"},
-			what: "--dry-run=client",
-			todo: "--dry-run=server",
-		},
-		{
-			name: "empty namespace",
-			args: []string{"cluster", "gen-secrets", "plant", "--secret-namespace", ""},
-			what: `--secret-namespace "" is not`,
-			todo: "server runs",
-		},
+		{name: "no cluster", args: []string{"cluster", "gen-secrets"}},
+		{name: "unknown cluster", args: []string{"cluster", "gen-secrets", "filling"}},
+		{name: "output without a dry run", args: []string{"cluster", "gen-secrets", "plant", "-o", "yaml"}},
+		{name: "another output", args: []string{"cluster", "gen-secrets", "plant", "--dry-run", "-o", "csv"}},
+		{name: "client-side dry run", args: []string{"cluster", "gen-secrets", "plant", "--dry-run=client"}},
+		{name: "empty namespace", args: []string{"cluster", "gen-secrets", "plant", "--secret-namespace", ""}},
 		{name: "cluster being deleted", cluster: func(c *v1alpha1.TalosCluster) {
 			c.DeletionTimestamp = ptr.To(metav1.NewTime(plugintest.Now()))
 			c.Finalizers = []string{"example.com/hold"}
-		}, what: "being deleted", todo: "no secrets"},
-		{
-			name:    "unsupported Talos version",
-			cluster: func(c *v1alpha1.TalosCluster) { c.Spec.VersionContract = "v9.9" },
-			what:    `versionContract "v9.9"`,
-			todo:    "Nothing was written",
-		},
-		{
-			name: "missing file",
-			args: []string{"cluster", "gen-secrets", "plant", "--from-file", "/nonexistent"},
-			what: "no such file",
-			todo: "talosctl gen secrets",
-		},
-		{
-			name: "empty file",
-			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, []byte("\n"))},
-			what: "the file is empty",
-			todo: "talosctl gen secrets",
-		},
+		}},
+		{name: "unsupported Talos version", cluster: func(c *v1alpha1.TalosCluster) { c.Spec.VersionContract = "v9.9" }},
+		{name: "missing file", args: []string{"cluster", "gen-secrets", "plant", "--from-file", "/nonexistent"}},
+		{name: "empty file", args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, []byte("\n"))}},
 		{
 			name: "file too large",
 			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, make([]byte, maxBundle+1))},
-			what: "larger than 1 MiB",
-			todo: "talosctl gen secrets",
 		},
 		{
 			name: "truncated file",
-			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, content[:len(content)/2])},
-			what: "--from-file",
-			todo: "talosctl gen secrets",
+			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, truncated)},
 		},
+		{name: "another kind of file", args: []string{"cluster", "gen-secrets", "plant", "--from-file",
+			plugintest.BundleFile(t, []byte("apiVersion: v1\nkind: Secret\n"))}},
+		{name: "new secrets, machine has old ones", machine: had("abc")},
 		{
-			name: "another kind of file",
-			args: []string{"cluster", "gen-secrets", "plant", "--from-file",
-				plugintest.BundleFile(t, []byte("apiVersion: v1\nkind: Secret\n"))},
-			what: "must be the YAML output of `talosctl gen secrets`",
-			todo: "complete file",
-		},
-		{
-			name:    "new secrets, machine has old ones",
-			machine: had("abc"),
-			what:    "machine " + plugintest.UUID + " has the old secrets",
-			todo:    "--from-file",
-		},
-		{
-			name:    "file with other secrets than the machine's",
-			machine: had("abc"),
-			args:    []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, foreign)},
-			what:    "has other secrets",
-			todo:    "file of this cluster",
+			name: "file with other secrets than the machine's", machine: had("abc"),
+			args: []string{"cluster", "gen-secrets", "plant", "--from-file", plugintest.BundleFile(t, foreign)},
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -266,7 +205,7 @@ func TestGenSecretsRefuses(t *testing.T) {
 			}
 			s := newSession(machine, cluster)
 			s.GenerateSecrets = render.GenerateBundle
-			s.Run(t, args...).WantRefused(t, test.what, test.todo)
+			s.Run(t, args...).WantRefused(t)
 			wantSecretKept(t, s, content)
 			wantSecretKept(t, s, foreign)
 		})
@@ -295,25 +234,23 @@ func TestGenSecretsNeverReplacesSecret(t *testing.T) {
 	s.Run(t, "cluster", "gen-secrets", "plant")
 	secretWrite(t, s)
 	s.Core.ClearActions()
-	s.WantRefused(t, "Secret fieldplane-system/plant-secrets already exists and is never replaced", "condition BundleReady")
+	s.WantRefused(t)
 	stored, err := s.Core.Tracker().Get(secrets, "fieldplane-system", "plant-secrets")
 	require.NoError(t, err, "want the existing Secret unchanged")
 	assert.Equal(t, "old", string(stored.(*corev1.Secret).Data["bundle"]))
 	for _, test := range []struct {
-		name       string
-		answer     error
-		args       []string
-		what, todo string
+		name   string
+		answer error
+		args   []string
 	}{
-		{"manifest of an existing Secret", apierrors.NewAlreadyExists(corev1.Resource("secrets"), "plant-secrets"),
-			[]string{"--dry-run", "-o", "yaml"}, "already exists", "BundleReady"},
-		{"missing permission", apierrors.NewForbidden(corev1.Resource("secrets"), "plant-secrets", errors.New("no")), nil, "forbidden",
-			"kubectl auth can-i create secrets -n fieldplane-system"},
-		{"missing namespace", apierrors.NewNotFound(corev1.Resource("namespaces"), "fieldplane-system"), nil,
-			`namespaces "fieldplane-system" not found`, "--secret-namespace"},
-		{"no response", errors.New("i/o timeout"), nil, "i/o timeout",
-			"Check before you try again: kubectl -n fieldplane-system get secret plant-secrets"},
-		{"refusal by a webhook", apierrors.NewBadRequest("policy"), nil, "policy", "Nothing was written"},
+		{
+			"manifest of an existing Secret", apierrors.NewAlreadyExists(corev1.Resource("secrets"), "plant-secrets"),
+			[]string{"--dry-run", "-o", "yaml"},
+		},
+		{"missing permission", apierrors.NewForbidden(corev1.Resource("secrets"), "plant-secrets", errors.New("no")), nil},
+		{"missing namespace", apierrors.NewNotFound(corev1.Resource("namespaces"), "fieldplane-system"), nil},
+		{"no response", errors.New("i/o timeout"), nil},
+		{"refusal by a webhook", apierrors.NewBadRequest("policy"), nil},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.PlantCluster())
@@ -322,7 +259,7 @@ func TestGenSecretsNeverReplacesSecret(t *testing.T) {
 			})
 			s.Run(t, append([]string{"cluster", "gen-secrets", "plant"}, test.args...)...)
 			s.Core.ClearActions()
-			s.WantRefused(t, test.what, test.todo)
+			s.WantRefused(t)
 			assert.Empty(t, s.Out)
 		})
 	}

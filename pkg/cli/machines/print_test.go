@@ -24,7 +24,7 @@ func TestOutputFlagPrintsOnlyTheResult(t *testing.T) {
 			s := newSession(member(), plugintest.SpareMachine(), oldCluster()).AnswerUpgrades(planForMember())
 			s.ThenCluster(t, ended(func(*v1alpha1.DiscoveryStatus) {}))
 			s.Configuration = "kind: A\n---\nkind: B\n"
-			s.Run(t, append(strings.Fields(test.command), "-o", "jsonpath="+test.path)...).WantOK(t)
+			s.RunUnrecorded(append(strings.Fields(test.command), "-o", "jsonpath="+test.path)...).WantOK(t)
 			assert.Equal(t, test.want, s.Out)
 		})
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 const replaceMixer = "machine replace 4c4c --with 5d5d --install-disk /dev/sda "
@@ -61,7 +62,6 @@ func TestReplacePassesSettingsToTheNewMachine(t *testing.T) {
 	want.ConfigPatches[0].Inline = "machine: {env: {A: 'b4:45:06:bb:00:02', B: '00:11:22:33:44:55'}}"
 	assert.Equal(t, *want, have.Spec)
 	assert.Equal(t, spare.Labels, have.Labels)
-	plugintest.WantContains(t, s.Out, "switched off for good", "Approve it as controlplane?", `-p '{"spec":{"endpoint":"192.0.2.10"}}'`)
 }
 
 // Req: L-10
@@ -94,39 +94,38 @@ func TestReplaceChecksEverythingBeforeItRemoves(t *testing.T) {
 	type edit = func(*v1alpha1.TalosMachine)
 	same := func(*v1alpha1.TalosMachine) {}
 	const confirmed = replaceMixer + "--confirm mixer-1 --yes "
-	for _, test := range []struct {
+	for name, test := range map[string]struct {
 		command    string
 		old, spare edit
 		denied     string
-		want       string
 	}{
-		{replaceMixer + "--yes", same, same, "", "no terminal to confirm on"},
-		{replaceMixer + "--confirm mixer-1", same, same, "", "--yes"},
-		{replaceMixer + "--confirm 8NL2K44 --yes", same, same, "", `"8NL2K44" is not the name of this machine`},
-		{"machine replace 4c4c --yes", same, same, "", "--yes is for the new machine"},
-		{"machine replace 4c4c --with mixer-1", same, same, "", "the old and the new machine are both"},
-		{"machine replace 5d5d --with 4c4c", same, same, "", "Check the order"},
-		{"machine replace 4c4c --with 5d5d", same, same, "", "spec.install: Required"},
-		{confirmed, same, same, "approve", "you lack rights: approve on talosmachines/approval"},
-		{confirmed, same, same, "create", "you lack rights: create on talosmachines/replace"},
-		{confirmed, func(m *v1alpha1.TalosMachine) {
+		"no terminal":                 {replaceMixer + "--yes", same, same, ""},
+		"no --yes":                    {replaceMixer + "--confirm mixer-1", same, same, ""},
+		"another name":                {replaceMixer + "--confirm 8NL2K44 --yes", same, same, ""},
+		"--yes without a new machine": {"machine replace 4c4c --yes", same, same, ""},
+		"one machine twice":           {"machine replace 4c4c --with mixer-1", same, same, ""},
+		"wrong order":                 {"machine replace 5d5d --with 4c4c", same, same, ""},
+		"no disk":                     {"machine replace 4c4c --with 5d5d", same, same, ""},
+		"no right to approve":         {confirmed, same, same, "approve"},
+		"no right to replace":         {confirmed, same, same, "create"},
+		"no right to patch": {confirmed, func(m *v1alpha1.TalosMachine) {
 			m.Spec.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {env: {A: b}}"}}
-		}, same, "patch", "patch on talosmachines"},
-		{confirmed, same, plugintest.Member, "", "already approved or installed"},
-		{confirmed, same, plugintest.RejectedMachine, "", "machine withdraw"},
-		{confirmed, same, func(m *v1alpha1.TalosMachine) { m.Spec.ClusterRef.Name = "other" }, "", "belongs to TalosCluster other"},
-		{confirmed, func(m *v1alpha1.TalosMachine) { m.Spec.Role = v1alpha1.RoleControlPlane }, same, "", "add --fingerprint"},
-		{confirmed + "--fingerprint " + plugintest.OtherFingerprint, same, same, "", "DO NOT APPROVE"},
-		{confirmed + "--disk-role data:type=ssd", same, same, "", `no disk role "data"`},
-		{confirmed, func(m *v1alpha1.TalosMachine) {
+		}, same, "patch"},
+		"new machine is a member": {confirmed, same, plugintest.Member, ""},
+		"new machine is rejected": {confirmed, same, plugintest.RejectedMachine, ""},
+		"another cluster":         {confirmed, same, func(m *v1alpha1.TalosMachine) { m.Spec.ClusterRef.Name = "other" }, ""},
+		"no fingerprint":          {confirmed, func(m *v1alpha1.TalosMachine) { m.Spec.Role = v1alpha1.RoleControlPlane }, same, ""},
+		"another fingerprint":     {confirmed + "--fingerprint " + plugintest.OtherFingerprint, same, same, ""},
+		"unknown disk role":       {confirmed + "--disk-role data:type=ssd", same, same, ""},
+		"no disk for a role": {confirmed, func(m *v1alpha1.TalosMachine) {
 			m.Spec.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Serial: "OLD"}}}
-		}, same, "", "no disk with serial=OLD for the disk role data"},
+		}, same, ""},
 	} {
-		t.Run(test.want, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			s := replacementSession(t, member(test.old), plugintest.SpareMachine(test.spare))
 			s.NoTerminal = true
 			s.Denied = func(r right) bool { return r.Verb == test.denied }
-			wantNothingStored(t, s.Run(t, strings.Fields(test.command)...), test.want)
+			wantNothingStored(t, s.Run(t, strings.Fields(test.command)...))
 		})
 	}
 }
@@ -144,14 +143,12 @@ func TestReplaceApprovesOnlyAfterTheRemoval(t *testing.T) {
 	s.Run(t, strings.Fields(replaceMixer)...)
 	assert.Equal(t, terminal.ExitUnfinished, s.Code)
 	assert.Equal(t, []string{"replace"}, stores(s))
-	assert.Contains(t, s.ErrOut, "Run the command again to approve the new one")
 }
 
 // Req: L-10
 func TestReplaceWithoutNewMachineOnlyRemoves(t *testing.T) {
 	s := replacementSession(t, member()).Run(t, "machine", "replace", "mixer-1", "--confirm", "mixer-1").WantOK(t)
 	assert.Equal(t, []string{"replace"}, stores(s))
-	assert.Contains(t, s.Out, "is out of its cluster")
 }
 
 // Req: L-10
@@ -164,13 +161,10 @@ func TestReplaceNamesControllersOfTheOldMachine(t *testing.T) {
 		controller("by-machine", physical.ControllerSpec{MachineRef: &physical.MachineReference{Name: plugintest.UUID}}),
 		controller("elsewhere", physical.ControllerSpec{NodeName: "mixer-2"}))
 	s.Run(t, strings.Fields(replaceMixer+"--dry-run")...).WantOK(t)
-	plugintest.WantContains(t, s.Out, "by-node names the Node mixer-1, so it moves", "by-machine names the old machine",
-		`"machineRef":{"name":"`+plugintest.SecondUUID)
 	assert.NotContains(t, s.Out, "elsewhere")
 	assert.Empty(t, stores(s))
 
 	s.Run(t, strings.Fields(replaceMixer+"--dry-run --hostname mixer-9")...).WantOK(t)
-	assert.Contains(t, s.Out, "by-node names the old machine")
 }
 
 // Req: L-10
@@ -186,16 +180,15 @@ func TestLinksAreMappedOnlyIfThatIsClear(t *testing.T) {
 		// links are the names of the new links. A leading - means no cable. The MAC address is "mac-" and the name.
 		links, flags string
 		want         map[string]string
-		problem      string
 	}{
-		{"same names", two, "eno2 eno1", "", map[string]string{first: "mac-eno1", second: "mac-eno2"}, ""},
-		{"only cable", one, "-eno1 eth1", "", map[string]string{first: "mac-eth1"}, ""},
-		{"flags", two, "eno1 -eth1", first + "=eth1 " + second + "=mac-eno1", map[string]string{first: "mac-eth1", second: "mac-eno1"}, ""},
-		{"two cables", one, "eth0 eth1", "", nil, "it is not clear which link"},
-		{"same name without a cable", two, "eno1 -eno2", "", nil, "it is not clear which link"},
-		{"one link for two", two, "eno1 eno2", first + "=eno2", nil, "would both go to"},
-		{"unknown new link", one, "eno1", first + "=eth7", nil, "no such link"},
-		{"unknown old link", one, "eno1", second + "=eno1", nil, "no settings for this MAC address"},
+		{"same names", two, "eno2 eno1", "", map[string]string{first: "mac-eno1", second: "mac-eno2"}},
+		{"only cable", one, "-eno1 eth1", "", map[string]string{first: "mac-eth1"}},
+		{"flags", two, "eno1 -eth1", first + "=eth1 " + second + "=mac-eno1", map[string]string{first: "mac-eth1", second: "mac-eno1"}},
+		{"two cables", one, "eth0 eth1", "", nil},
+		{"same name without a cable", two, "eno1 -eno2", "", nil},
+		{"one link for two", two, "eno1 eno2", first + "=eno2", nil},
+		{"unknown new link", one, "eno1", first + "=eth7", nil},
+		{"unknown old link", one, "eno1", second + "=eno1", nil},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var links []v1alpha1.MachineLink
@@ -205,8 +198,9 @@ func TestLinksAreMappedOnlyIfThatIsClear(t *testing.T) {
 			}
 			have, err := mapLinks(test.old, links, strings.Fields(test.flags))
 			assert.Equal(t, test.want, have)
-			if test.problem != "" {
-				assert.ErrorContains(t, err, test.problem)
+			require.Equal(t, test.want == nil, err != nil, err)
+			if err != nil {
+				golden.Record(t, err.Error())
 			}
 		})
 	}
@@ -216,5 +210,5 @@ func TestLinksAreMappedOnlyIfThatIsClear(t *testing.T) {
 func TestHostNameMeansTheNewMachine(t *testing.T) {
 	s := newSession(member(plugintest.Removed), plugintest.SpareMachine(plugintest.Member))
 	s.AnswerRemovals(t, v1alpha1.RemovalRequestStatus{})
-	assert.Contains(t, s.Run(t, "machine", "erase", "mixer-1", "--dry-run").WantOK(t).Out, plugintest.SecondUUID+" can be erased")
+	s.Run(t, "machine", "erase", "mixer-1", "--dry-run").WantOK(t)
 }

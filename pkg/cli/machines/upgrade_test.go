@@ -62,40 +62,12 @@ func TestUpgradeShowsThePlanAndSetsVersions(t *testing.T) {
 	runUpgrade(t, s, "upgrade plant --talos 1.13.9 --kubernetes v1.35.2").WantOK(t)
 
 	assert.Equal(t, []string{`{"spec":{"kubernetesVersion":"v1.35.2","upgrade":{"talosVersion":"v1.13.9"}}}`}, stores(s))
-	plugintest.WantText(t, s.Out, `Plan for TalosCluster plant in namespace site-a
-
-These machines get Talos v1.13.9, one at a time. Each one is drained and rebooted.
-
-1. mixer-1 (4c4c4544-004d-4b10-8056-b4c04f4a3133), worker, runs v1.12.4
-* image: example.com/installer:v1.13.9
-* needs consent: Unit site-a/mixing is Running
-* these Units move to other nodes without a hold: site-a/filling
-
-2. 5d5d5544-004d-4b10-8056-b4c04f4a3134, controlplane, runs v1.12.4
-* image: example.com/installer:v1.13.9
-* needs consent: about QuorumLoss
-
-Kubernetes goes from v1.35.1 to v1.35.2. No machine reboots, and no Unit moves.
-* Pull the images.
-
-These objects of Talos's manifests change. Their pods may restart:
-* Deployment coredns
-
-Patches set these images, so the upgrade does not change them:
-* kube-proxy:v1.34.0
-
-No machine begins now: the window opens on Sunday.
-
-Start the upgrade? [y/N]: The upgrade of taloscluster.talos.fieldplane.dev/plant was requested.
-Follow it with: kubectl fieldplane -n site-a cluster status plant --wait
-`)
 }
 
 // Req: L-01
 func TestUpgradeDryRunChecksOnTheServer(t *testing.T) {
 	s := runUpgrade(t, newSession(member(), oldCluster()).AnswerUpgrades(planForMember()), "upgrade plant --talos v1.13.9 --dry-run --wait")
-	plugintest.WantContains(t, s.WantOK(t).Out, "site-a/mixing", "server dry run: nothing was stored")
-	assert.Len(t, s.Writes(), 2, "want the plan and the patch")
+	assert.Len(t, s.WantOK(t).Writes(), 2, "want the plan and the patch")
 	assert.Empty(t, stores(s))
 }
 
@@ -109,34 +81,29 @@ func TestUpgradeRefuses(t *testing.T) {
 	}
 	failPatch := func(err error) func(*plugintest.Session) {
 		return func(s *plugintest.Session) {
-			s.Client.PrependReactor("patch", "*", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, err })
+			s.Fail("patch", "*", err)
 		}
 	}
 	for _, test := range []struct {
 		name, arguments string
 		prepare         func(*plugintest.Session)
-		wants           []string
 	}{
-		{"no version", "upgrade plant", nil, []string{"the version is missing"}},
-		{"no patch version", "upgrade plant --talos v1.13", nil, []string{`--talos "v1.13" is not a full version`}},
-		{"unknown cluster", "upgrade other --talos v1.13.9", nil, []string{"there is no TalosCluster other"}},
-		{"answer no", talos, func(s *plugintest.Session) { s.Input = "n\n" }, []string{"the answer was not yes"}},
-		{"no terminal", talos, func(s *plugintest.Session) { s.NoTerminal = true }, []string{"--yes"}},
-		{"Kubernetes needs the new Talos", talos + " --kubernetes v1.36.2", blockedBy(v1alpha1.ReasonTalosTooOld), []string{
-			"Talos comes first: the server's answer", "--talos v1.13.9 --wait\n", "--kubernetes v1.36.2 --wait\n",
-		}},
-		{"problem of a machine", talos, blockedBy(v1alpha1.ReasonCannotUpgrade), []string{"the plan has problems"}},
-		{"unknown reason", "upgrade plant --kubernetes v1.35.2", blockedBy("Other"), []string{"the plan has problems"}},
-		{"missing right", talos, failPatch(apierrors.NewForbidden(v1alpha1.Resource("talosclusters"), "plant", errors.New("no"))), []string{
-			"the verb patch on talosclusters, as", "can-i patch talosclusters.talos.fieldplane.dev/plant -n site-a", "the verb approve",
-		}},
+		{"no version", "upgrade plant", nil},
+		{"no patch version", "upgrade plant --talos v1.13", nil},
+		{"unknown cluster", "upgrade other --talos v1.13.9", nil},
+		{"answer no", talos, func(s *plugintest.Session) { s.Input = "n\n" }},
+		{"no terminal", talos, func(s *plugintest.Session) { s.NoTerminal = true }},
+		{"Kubernetes needs the new Talos", talos + " --kubernetes v1.36.2", blockedBy(v1alpha1.ReasonTalosTooOld)},
+		{"problem of a machine", talos, blockedBy(v1alpha1.ReasonCannotUpgrade)},
+		{"unknown reason", "upgrade plant --kubernetes v1.35.2", blockedBy("Other")},
+		{"missing right", talos, failPatch(apierrors.NewForbidden(v1alpha1.Resource("talosclusters"), "plant", errors.New("no")))},
 		{"cluster changes meanwhile", talos, func(s *plugintest.Session) {
 			s.ThenCluster(t, func(c *v1alpha1.TalosCluster) { c.Spec.InstallImage = "example.com/other" })
 			s.Client.PrependReactor("patch", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
 				s.Steps[0]()
 				return false, nil, nil
 			})
-		}, []string{"changed after it was shown"}},
+		}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(member(), oldCluster()).AnswerUpgrades(planForMember())
@@ -144,7 +111,7 @@ func TestUpgradeRefuses(t *testing.T) {
 			if test.prepare != nil {
 				test.prepare(s)
 			}
-			wantNothingStored(t, runUpgrade(t, s, test.arguments), test.wants...)
+			wantNothingStored(t, runUpgrade(t, s, test.arguments))
 		})
 	}
 }
@@ -156,18 +123,11 @@ func TestUpgradeWaitShowsEachEnd(t *testing.T) {
 		name  string
 		steps []edit
 		code  int
-		want  string
 	}{
-		{"complete", []edit{talosUpgrade(v1alpha1.UpgradeWaiting, "a Unit runs"), plugintest.Upgraded}, terminal.ExitDone,
-			"0s  Talos v1.13.9: waiting for the server\n0s  Talos v1.13.9: Waiting: 3 of 8 machines done. " +
-				"mixer-1: Unit site-a/mixing is Running. " +
-				"To continue: kubectl fieldplane -n site-a machine consent " + plugintest.UUID + "\n"},
-		{"failed", []edit{talosUpgrade(v1alpha1.UpgradeFailed, "no image")}, terminal.ExitUnfinished,
-			"error: Talos v1.13.9: Failed: 3 of 8 machines done. mixer-1: no image\n" +
-				"Solve the problem, then run: kubectl fieldplane -n site-a cluster resume plant"},
-		{"other version", []edit{func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.TalosVersion = "v1.13.10" }}, terminal.ExitUnfinished,
-			"no longer has Talos v1.13.9"},
-		{"timeout", nil, terminal.ExitUnfinished, "the upgrade is not complete after 10s"},
+		{"complete", []edit{talosUpgrade(v1alpha1.UpgradeWaiting, "a Unit runs"), plugintest.Upgraded}, terminal.ExitDone},
+		{"failed", []edit{talosUpgrade(v1alpha1.UpgradeFailed, "no image")}, terminal.ExitUnfinished},
+		{"other version", []edit{func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.TalosVersion = "v1.13.10" }}, terminal.ExitUnfinished},
+		{"timeout", nil, terminal.ExitUnfinished},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			machine := member(plugintest.InOperation(v1alpha1.OperationUpgrade, v1alpha1.StepWaiting, plugintest.NeededByUnit))
@@ -179,7 +139,6 @@ func TestUpgradeWaitShowsEachEnd(t *testing.T) {
 			}
 			runUpgrade(t, s, "upgrade plant --talos v1.13.9 --yes --wait --timeout 10s")
 			assert.Equal(t, test.code, s.Code)
-			assert.Contains(t, s.ErrOut, test.want)
 		})
 	}
 }
@@ -191,14 +150,14 @@ func TestWaitSurvivesTheLossOfTheAPI(t *testing.T) {
 	for name, test := range map[string]struct {
 		err   error
 		reads int
-		want  string
+		ends  bool
 	}{
-		"connection refused":  {errors.New("connection refused"), 600, ""},
-		"server down":         {apierrors.NewServiceUnavailable("no endpoints"), 600, ""},
-		"API not registered":  {apierrors.NewGenericServerResponse(http.StatusNotFound, "GET", clusters, "plant", "", 0, true), 600, ""},
-		"roles not read yet":  {forbidden, 60, ""},
-		"right is taken away": {forbidden, 600, "Reading clusters needs get"},
-		"cluster is deleted":  {apierrors.NewNotFound(clusters, "plant"), 1, "there is no TalosCluster plant"},
+		"connection refused":  {errors.New("connection refused"), 600, false},
+		"server down":         {apierrors.NewServiceUnavailable("no endpoints"), 600, false},
+		"API not registered":  {apierrors.NewGenericServerResponse(http.StatusNotFound, "GET", clusters, "plant", "", 0, true), 600, false},
+		"roles not read yet":  {forbidden, 60, false},
+		"right is taken away": {forbidden, 600, true},
+		"cluster is deleted":  {apierrors.NewNotFound(clusters, "plant"), 1, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newSession(oldCluster(talosUpgrade(v1alpha1.UpgradeRunning, ""))).ThenCluster(t, plugintest.Upgraded)
@@ -208,12 +167,11 @@ func TestWaitSurvivesTheLossOfTheAPI(t *testing.T) {
 				return reads > 1 && reads <= 1+test.reads, nil, test.err
 			})
 			runUpgrade(t, s, "status plant --wait")
-			if test.want != "" {
-				wantNothingStored(t, s, test.want)
+			if test.ends {
+				wantNothingStored(t, s)
 				return
 			}
-			assert.Contains(t, s.WantOK(t).Out, "is complete after")
-			assert.Contains(t, s.ErrOut, "no answer from the server; trying again")
+			s.WantOK(t)
 			assert.Equal(t, name == "connection refused", s.Disconnects > 0)
 		})
 	}
@@ -230,22 +188,7 @@ func TestUpgradeStatusShowsWhatMachinesWaitFor(t *testing.T) {
 		}),
 		oldCluster(talosUpgrade(v1alpha1.UpgradePaused, ""),
 			func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.PauseBeforeNextMachine = true }))
-	plugintest.WantText(t, runUpgrade(t, s, "status plant").WantOK(t).Out, `Upgrades of TalosCluster plant in namespace site-a:
-* Talos v1.13.9: Paused: 3 of 8 machines done. mixer-1
-
-Upgrades are paused. To continue: kubectl fieldplane -n site-a cluster resume plant
-
-MACHINE    ROLE           TALOS     KUBERNETES   OPERATION   STEP      SINCE
-server-1   controlplane   v1.13.9   v1.35.1
-mixer-1    worker         v1.12.4   v1.35.1      Upgrade     Waiting   60m
-  Unit site-a/mixing is Running
-
-mixer-1 (4c4c4544-004d-4b10-8056-b4c04f4a3133): Upgrade to Talos v1.13.9: Waiting
-* Unit site-a/mixing is Running
-* these Units move to other nodes without a hold: site-a/filling
-To continue:
-  kubectl fieldplane -n site-a machine consent 4c4c4544-004d-4b10-8056-b4c04f4a3133
-`)
+	runUpgrade(t, s, "status plant").WantOK(t)
 }
 
 // Req: L-01
@@ -269,7 +212,6 @@ func TestPauseAndResumeChangeOnlyWhatIsNeeded(t *testing.T) {
 			s := runUpgrade(t, newSession(test.cluster, member()), test.verb+" plant").WantOK(t)
 			if test.want == nil {
 				assert.Empty(t, stores(s))
-				assert.Contains(t, s.Out, "Nothing to do")
 				return
 			}
 			assert.Equal(t, test.want, stores(s))

@@ -1,4 +1,7 @@
 // Package plugintest runs commands of the plugin against a fake server. Only tests import it.
+//
+// Session.Run records each command in the golden file of the test. In this transcript, "!" marks the standard error, "<" an answer of the
+// user, and "|" a picture of a command that redraws the terminal.
 package plugintest
 
 import (
@@ -36,6 +39,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // Session runs the plugin against a fake server without admission and resource versions.
@@ -73,6 +77,9 @@ type Session struct {
 	Interrupt   context.CancelFunc
 	Interrupted bool
 	ids         int
+	// Usual has lines of Out that many tests share. A transcript shows only their number.
+	Usual      string
+	transcript *transcript
 
 	Out, ErrOut string
 	Code        int
@@ -180,9 +187,18 @@ func FoundProfile() *physical.DeviceProfile {
 	}
 }
 
+// Run runs a command, and adds its transcript to the golden file of the test.
 func (s *Session) Run(t *testing.T, args ...string) *Session {
 	t.Helper()
+	s.RunUnrecorded(args...)
+	golden.Record(t, s.transcript.format(args, s.Code, s.Usual))
+	return s
+}
+
+// RunUnrecorded runs a command without a golden file. It is for output that varies, and for tests of a rule on many outputs.
+func (s *Session) RunUnrecorded(args ...string) *Session {
 	var out, errOut bytes.Buffer
+	s.transcript = &transcript{}
 	s.Code = s.execute(&out, &errOut, args)
 	s.Out = out.String()
 	s.ErrOut = errOut.String()
@@ -190,6 +206,12 @@ func (s *Session) Run(t *testing.T, args ...string) *Session {
 }
 
 func (s *Session) execute(out, errOut io.Writer, args []string) int {
+	out = io.MultiWriter(out, s.transcript.stream(markOut))
+	errOut = io.MultiWriter(errOut, s.transcript.stream(markErrOut))
+	var in io.Reader = strings.NewReader(s.Input)
+	if !s.NoTerminal {
+		in = io.TeeReader(in, s.transcript.stream(markInput))
+	}
 	if s.Display.Draws {
 		out = terminal.Folding(out, s.Display.Width)
 		errOut = terminal.Folding(errOut, s.Display.Width)
@@ -197,7 +219,7 @@ func (s *Session) execute(out, errOut io.Writer, args []string) int {
 	flags := &connection.Flags{}
 	cmd := s.root(connection.Environment{
 		Terminal: terminal.Terminal{
-			IOStreams:   genericiooptions.IOStreams{In: strings.NewReader(s.Input), Out: out, ErrOut: errOut},
+			IOStreams:   genericiooptions.IOStreams{In: in, Out: out, ErrOut: errOut},
 			Interactive: func() bool { return !s.NoTerminal },
 			Draws:       func() bool { return s.Draws },
 			Display:     func() terminal.Display { return s.Display },
@@ -278,16 +300,12 @@ func (s *Session) Writes() []clienttesting.Action {
 	})
 }
 
-// WantRefused expects an error with this problem and advice, and no write.
-func (s *Session) WantRefused(t *testing.T, what, todo string) {
+// WantRefused expects an error and no write.
+func (s *Session) WantRefused(t *testing.T) {
 	t.Helper()
 	assert.NotZero(t, s.Code, "exit code 0\n%s", s.Out)
-	first, rest, _ := strings.Cut(s.ErrOut, "\n")
-	assert.True(t, strings.HasPrefix(first, "error: "))
-	assert.Contains(t, first, what)
-	assert.Contains(t, rest, todo)
-	writes := s.Writes()
-	assert.Empty(t, writes)
+	assert.True(t, strings.HasPrefix(s.ErrOut, "error: "), s.ErrOut)
+	assert.Empty(t, s.Writes())
 }
 
 func (s *Session) WantOK(t *testing.T) *Session {
@@ -296,25 +314,11 @@ func (s *Session) WantOK(t *testing.T) *Session {
 	return s
 }
 
-func WantText(t *testing.T, have, want string) {
-	t.Helper()
-	lines := strings.Split(have, "\n")
-	for i, line := range lines {
-		lines[i] = strings.TrimRight(line, " ")
-	}
-	have = strings.Join(lines, "\n")
-	assert.Equal(t, want, have)
-}
-
-func WantContains(t *testing.T, have string, wants ...string) {
-	t.Helper()
-	for _, want := range wants {
-		assert.Contains(t, have, want)
-	}
+// Fail makes requests fail.
+func (s *Session) Fail(verb, resource string, err error) *Session {
+	s.Client.PrependReactor(verb, resource, func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, err })
+	return s
 }
 
 // Deny makes lists of a kind fail.
-func (s *Session) Deny(resource string, err error) *Session {
-	s.Client.PrependReactor("list", resource, func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, err })
-	return s
-}
+func (s *Session) Deny(resource string, err error) *Session { return s.Fail("list", resource, err) }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -12,12 +13,14 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // Running is a command that runs until it is interrupted.
 type Running struct {
 	*Session
 	t           *testing.T
+	args        []string
 	Out, ErrOut buffer
 	ended       chan int
 }
@@ -41,8 +44,10 @@ func (b *buffer) String() string {
 }
 
 // Start runs the plugin in the background. Call it inside synctest.Test, because Running has short time limits.
+// The transcript is recorded when the command ends.
 func Start(t *testing.T, s *Session, args ...string) *Running {
-	w := &Running{Session: s, t: t, ended: make(chan int, 1)}
+	s.transcript = &transcript{}
+	w := &Running{Session: s, t: t, args: args, ended: make(chan int, 1)}
 	go func() { w.ended <- s.execute(&w.Out, &w.ErrOut, args) }()
 	return w
 }
@@ -61,6 +66,7 @@ func (s *Session) Failing(err error) {
 // Tick advances the clock and waits until the plugin has seen it. The plugin takes the second tick only after the first.
 func (w *Running) Tick(duration time.Duration) *Running {
 	w.t.Helper()
+	synctest.Wait()
 	w.Clock.SetTime(w.Clock.Now().Add(duration))
 	for range 2 {
 		select {
@@ -97,6 +103,7 @@ func (w *Running) Until(what string) *Running {
 
 func (w *Running) End(code int) *Running {
 	w.t.Helper()
+	synctest.Wait()
 	w.Interrupt()
 	return w.WantEnd(code)
 }
@@ -106,10 +113,17 @@ func (w *Running) WantEnd(code int) *Running {
 	select {
 	case have := <-w.ended:
 		assert.Equal(w.t, code, have, "code %d, want %d\n%s", have, code, w.ErrOut.String())
+		golden.Record(w.t, w.transcript.format(w.args, have, w.Usual))
 	case <-time.After(10 * time.Second):
 		w.t.Fatal("the plugin does not end")
 	}
 	return w
+}
+
+// Show adds the present picture to the transcript.
+func (w *Running) Show() {
+	synctest.Wait()
+	w.transcript.add(markPicture, w.Picture()+"\n"+strings.Repeat("_", 20)+"\n")
 }
 
 // Picture returns the last picture.

@@ -29,7 +29,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
+
+func TestMain(m *testing.M) { golden.Main(m) }
 
 const own = "fieldplane-system"
 
@@ -186,7 +189,7 @@ func TestUninstallLeavesOnlyWhatUsersMade(t *testing.T) {
 // Req: I-05
 func TestAPIServicesGoFirstAndFieldPodsAfterTheServer(t *testing.T) {
 	c := newCluster(t, installed(t))
-	c.Run(t, "uninstall", "--yes").WantOK(t)
+	c.RunUnrecorded("uninstall", "--yes").WantOK(t)
 	var order []string
 	for _, action := range c.objects.Actions() {
 		if deletion, ok := action.(clienttesting.DeleteAction); ok {
@@ -212,10 +215,10 @@ func TestUninstallContinuesAfterEachInterruption(t *testing.T) {
 			objects := installed(t)
 			c := newCluster(t, objects)
 			c.fail(verb, number)
-			if c.Run(t, "uninstall", "--yes", "--delete-data"); c.Code == 0 {
+			if c.RunUnrecorded("uninstall", "--yes", "--delete-data"); c.Code == 0 {
 				break
 			}
-			c.Run(t, "uninstall", "--yes", "--delete-data").WantOK(t)
+			c.RunUnrecorded("uninstall", "--yes", "--delete-data").WantOK(t)
 			assert.Equal(t, users, c.left(t, objects), "%s %d failed", verb, number)
 		}
 		assert.GreaterOrEqual(t, number, 20, verb)
@@ -230,45 +233,17 @@ func unit(name string, state physical.UnitState) *physical.Unit {
 func TestUninstallRefusesWhileUnitsAreNotAtRest(t *testing.T) {
 	away := apierrors.NewServiceUnavailable("no server")
 	for _, tc := range []struct {
-		name          string
-		units         []runtime.Object
-		away          error
-		listed        map[string]string
-		args          []string
-		problem, todo string
+		name   string
+		units  []runtime.Object
+		away   error
+		listed map[string]string
+		args   []string
 	}{
-		{
-			name:    "running",
-			units:   []runtime.Object{unit("mixer", physical.UnitRunning), unit("press", physical.UnitIdle)},
-			problem: "not at rest: site/mixer (Running)",
-			todo:    "kubectl fieldplane stop UNIT",
-		},
-		{
-			name:    "held, with --delete-data",
-			units:   []runtime.Object{unit("mixer", physical.UnitHeld)},
-			args:    []string{"--delete-data"},
-			problem: "site/mixer (Held)",
-			todo:    "stop UNIT",
-		},
-		{
-			name:    "running, and the server is away",
-			away:    away,
-			listed:  map[string]string{"site": "mixer, press"},
-			problem: "not at rest: mixer, press in site",
-			todo:    "delete ConfigMap fieldplane-system/fieldplane-active-units",
-		},
-		{
-			name:    "units that the user may not list",
-			away:    apierrors.NewForbidden(schema.GroupResource{Resource: "units"}, "", nil),
-			problem: "forbidden",
-			todo:    "rights of a cluster administrator",
-		},
-		{
-			name:    "server in another namespace",
-			args:    []string{"--server-namespace=other"},
-			problem: "in namespace fieldplane-system, not in other",
-			todo:    "--server-namespace=fieldplane-system",
-		},
+		{name: "running", units: []runtime.Object{unit("mixer", physical.UnitRunning), unit("press", physical.UnitIdle)}},
+		{name: "held, with --delete-data", units: []runtime.Object{unit("mixer", physical.UnitHeld)}, args: []string{"--delete-data"}},
+		{name: "running, and the server is away", away: away, listed: map[string]string{"site": "mixer, press"}},
+		{name: "units that the user may not list", away: apierrors.NewForbidden(schema.GroupResource{Resource: "units"}, "", nil)},
+		{name: "server in another namespace", args: []string{"--server-namespace=other"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newCluster(t, installed(t), tc.units...)
@@ -281,7 +256,7 @@ func TestUninstallRefusesWhileUnitsAreNotAtRest(t *testing.T) {
 				})
 				require.NoError(t, err)
 			}
-			c.Run(t, append([]string{"uninstall", "--yes"}, tc.args...)...).WantRefused(t, tc.problem, tc.todo)
+			c.Run(t, append([]string{"uninstall", "--yes"}, tc.args...)...).WantRefused(t)
 			for _, action := range c.objects.Actions() {
 				assert.NotEqual(t, "delete", action.GetVerb(), "have %v, want no change", action)
 			}
@@ -293,8 +268,7 @@ func TestUninstallRefusesWhileUnitsAreNotAtRest(t *testing.T) {
 func TestUninstallAsksFirst(t *testing.T) {
 	c := newCluster(t, installed(t))
 	c.Input = "n\n"
-	c.Run(t, "uninstall", "--delete-data").WantRefused(t, "nothing was removed", "")
-	plugintest.WantContains(t, c.Out, "delete its store")
+	c.Run(t, "uninstall", "--delete-data").WantRefused(t)
 	c.Input = "y\n"
 	c.Run(t, "uninstall", "--delete-data").WantOK(t)
 }
@@ -324,9 +298,7 @@ func TestDeleteDataDeletesTheObjectsOfTheServer(t *testing.T) {
 		require.NoError(t, err)
 		left := c.left(t, ours)
 		gone := len(left) == 0 && !*machine.Spec.Approved
-		explained := strings.Contains(c.Out, "Delete the keys below /fieldplane")
 		assert.Equal(t, served, gone)
-		assert.NotEqual(t, served, explained)
 	}
 }
 
@@ -364,7 +336,7 @@ func TestAPIServiceOfEndingServerIsDeleted(t *testing.T) {
 		err := c.objects.Tracker().Add(apiService())
 		return err != nil, nil, err
 	})
-	c.Run(t, "uninstall", "--yes").WantOK(t)
+	c.RunUnrecorded("uninstall", "--yes").WantOK(t)
 	assert.Empty(t, c.left(t, []runtime.Object{apiService()}))
 }
 
@@ -372,5 +344,5 @@ func TestAPIServiceOfEndingServerIsDeleted(t *testing.T) {
 func TestUnregisteredServerIsFoundByItsDeployment(t *testing.T) {
 	c := newCluster(t, installed(t))
 	c.Unregistered = true
-	c.Run(t, "uninstall", "--yes", "--server-namespace=other").WantRefused(t, "not in other", "--server-namespace="+own)
+	c.Run(t, "uninstall", "--yes", "--server-namespace=other").WantRefused(t)
 }

@@ -24,8 +24,6 @@ func heldTags() *v1alpha1.UnitTags {
 func TestRestartListsSetpoints(t *testing.T) {
 	s := newSession(plugintest.Mixer(plugintest.HeldByFault("plc-1"))).AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), heldTags(), nil).
 		Run(t, "restart", "mixer").WantOK(t)
-	plugintest.WantContains(t, s.Out, "2 tags still have their hold values: pump-3/limit (was 35), valve-1/open (was true\uFFFD)\n"+
-		"Write them back: kubectl fieldplane -n site-a restore-setpoints mixer\n")
 	assert.Empty(t, written(s), "want none without a request")
 }
 
@@ -68,9 +66,6 @@ func TestRestoreSetpoints(t *testing.T) {
 			}
 			assert.Equal(t, test.code, s.Code, "%s, %s", s.Out, s.ErrOut)
 			assert.Equal(t, test.writes, writes)
-			if test.writes != nil {
-				plugintest.WantContains(t, s.Out, "pump-3/limit       0                35   %\n")
-			}
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -25,6 +26,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // severalUnits returns a session whose Units answer HOLD as their names say.
@@ -57,52 +59,48 @@ func severalUnits() *plugintest.Session {
 
 // Req: P-16
 func TestEachHeldUnitGetsItsResult(t *testing.T) {
-	for _, test := range []struct {
-		args  string
-		code  int
-		lines []string
-	}{
-		{"a b unit/a", 0, []string{"a: Held, safe", "b: Held, safe"}},
-		{"-l line=1", 0, []string{"a: Held, safe"}},
-		{"-l line=1 -A", 0, []string{"site-a/a: Held, safe", "site-b/a: Held, safe"}},
-		{"a unsafe --no-wait", 0, []string{"a: Held, safe state not checked", "unsafe: Held, safe state not checked"}},
-		{"--all", 2, []string{"a: Held, safe", "b: Held, safe", "unsafe: ERROR: the Unit is Held, but NOT SAFE (NotReached): it turns"}},
-		{"Typo missing forbidden a", 2, []string{"Typo: ERROR", "missing: ERROR", "forbidden: ERROR", "a: Held, safe"}},
-		{"missing silent -n site-b", 2, []string{"missing: ERROR: there is no Unit", "silent: ERROR: it is unknown"}},
-		{"missing aborted", 2, []string{"missing: ERROR", "aborted: ERROR: the Unit did not reach Held"}},
-		{"missing forbidden", 1, []string{"missing: ERROR", "forbidden: ERROR"}},
-		{"-l line=3", 1, nil},
+	for args, code := range map[string]int{
+		"a b unit/a":               terminal.ExitDone,
+		"-l line=1":                terminal.ExitDone,
+		"-l line=1 -A":             terminal.ExitDone,
+		"a unsafe --no-wait":       terminal.ExitDone,
+		"--all":                    terminal.ExitUnfinished,
+		"Typo missing forbidden a": terminal.ExitUnfinished,
+		"missing silent -n site-b": terminal.ExitUnfinished,
+		"missing aborted":          terminal.ExitUnfinished,
+		"missing forbidden":        terminal.ExitFailed,
+		"-l line=3":                terminal.ExitFailed,
 	} {
-		t.Run(test.args, func(t *testing.T) {
-			s := severalUnits().Run(t, strings.Fields("hold "+test.args)...)
-			assert.Equal(t, test.code, s.Code, s.ErrOut)
-			assert.Equal(t, len(test.lines), strings.Count(s.Out, "\n"), s.Out)
-			plugintest.WantContains(t, s.Out, test.lines...)
-			assert.Equal(t, test.code != 0, strings.Contains(s.ErrOut, StopLocally), s.ErrOut)
+		t.Run(args, func(t *testing.T) {
+			s := severalUnits().RunUnrecorded(strings.Fields("hold " + args)...)
+			// The results come in any order.
+			golden.Record(t, strings.Join(slices.Sorted(strings.Lines(s.Out)), ""))
+			assert.Equal(t, code, s.Code)
+			assert.Equal(t, code != terminal.ExitDone, strings.Contains(s.ErrOut, StopLocally))
 		})
 	}
 }
 
 func TestFailedUnitsAreInTheData(t *testing.T) {
-	s := severalUnits().Run(t, "hold", "a", "missing", "unsafe", "-o", "jsonpath={range .items[*]}{.name}={.exitCode} {end}")
+	s := severalUnits().RunUnrecorded("hold", "a", "missing", "unsafe", "-o", "jsonpath={range .items[*]}{.name}={.exitCode} {end}")
 	assert.Equal(t, "a=0 missing=1 unsafe=2 ", s.Out)
 }
 
 func TestFailedPrinterGivesNoSafetyWarning(t *testing.T) {
-	s := severalUnits().Run(t, "hold", "a", "b", "-o", "jsonpath={.items[5]}")
+	s := severalUnits().RunUnrecorded("hold", "a", "b", "-o", "jsonpath={.items[5]}")
 	assert.NotZero(t, s.Code)
 	assert.NotContains(t, s.ErrOut, StopLocally)
 }
 
 func TestUnclearSelectionSendsNothing(t *testing.T) {
-	severalUnits().Run(t, "stop", "a", "--all").WantRefused(t, "exclude each other", "only one")
-	severalUnits().Run(t, "stop", "-l", "line=1", "--all").WantRefused(t, "exclude each other", "only one")
-	severalUnits().Run(t, "hold", "-l", "line=1", "-l", "line=2").WantRefused(t, "only one selector", "--help")
-	severalUnits().Run(t, "abort", "a", "-A").WantRefused(t, "-A needs", "-n")
-	severalUnits().Run(t, "abort", "-l", " ").WantRefused(t, "the Unit is missing", "Write")
-	severalUnits().Run(t, "start", "a", "b").WantRefused(t, "takes one Unit", "Write")
+	severalUnits().Run(t, "stop", "a", "--all").WantRefused(t)
+	severalUnits().Run(t, "stop", "-l", "line=1", "--all").WantRefused(t)
+	severalUnits().Run(t, "hold", "-l", "line=1", "-l", "line=2").WantRefused(t)
+	severalUnits().Run(t, "abort", "a", "-A").WantRefused(t)
+	severalUnits().Run(t, "abort", "-l", " ").WantRefused(t)
+	severalUnits().Run(t, "start", "a", "b").WantRefused(t)
 	severalUnits().Deny("units", apierrors.NewForbidden(v1alpha1.Resource("units"), "", errors.New("no"))).
-		Run(t, "hold", "--all").WantRefused(t, "HOLD was not sent", "Name the Units")
+		Run(t, "hold", "--all").WantRefused(t)
 }
 
 func TestRefusalAfterLostAnswerIsUnknown(t *testing.T) {

@@ -53,14 +53,6 @@ func TestTagsSinceShowTrend(t *testing.T) {
 		plugintest.Tag("pump-3", "text", "on", v1alpha1.QualityGood),
 	}}
 	s := newSession(plugintest.Mixer()).AnswerUnits(nil, tags, nil).Run(t, "tags", "mixer", "pump-3", "--since", "100s").WantOK(t)
-	plugintest.WantText(t, s.Out, `TAG                    NOW     MIN    MAX   UNIT    TREND
-pump-3/speed             8     0.5    8.5   1/min   ··▁▂▃·▅▆▇█
-pump-3/temp            Bad    59.5   61.5   1/min   ·····▃▇···
-pump-3/new     7 Uncertain     6.5    7.5   1/min   ·········▅
-pump-3/open           true   false   true           ········▁█
-pump-3/text             on                  1/min
-`)
-	plugintest.WantText(t, s.ErrOut, "The runtime has just begun to record 2 of 5 tags. Run the command again to see more.\n")
 	asked := slices.IndexFunc(s.Client.Actions(), func(action clienttesting.Action) bool {
 		_, ok := action.(fake.ListTagsAction)
 		return ok
@@ -70,8 +62,8 @@ pump-3/text             on                  1/min
 	assert.Equal(t, "1m40s", options.Since)
 	assert.Equal(t, []string{"pump-3/*"}, options.Tags)
 
-	s = newSession(plugintest.Mixer()).AnswerUnits(nil, tags, nil).Run(t, "tags", "mixer", "pump-3/speed", "--since", "1h", "-o", "json").
-		WantOK(t)
+	s = newSession(plugintest.Mixer()).AnswerUnits(nil, tags, nil)
+	s.RunUnrecorded("tags", "mixer", "pump-3/speed", "--since", "1h", "-o", "json").WantOK(t)
 	assert.Equal(t, 7, strings.Count(s.Out, `"last"`), s.Out)
 	// 360 intervals do not fit 80 columns.
 	s = newSession(plugintest.Mixer()).AnswerUnits(nil, tags, nil).Run(t, "tags", "mixer", "pump-3/speed", "--since", "1h").WantOK(t)

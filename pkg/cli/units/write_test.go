@@ -41,19 +41,17 @@ func TestValuesAreWrittenInOneRequest(t *testing.T) {
 		name string
 		args []string
 		want []v1alpha1.TagWrite
-		out  string
 	}{
-		{"one", []string{"pump-3/speed=-14.5"}, []v1alpha1.TagWrite{{Tag: "pump-3/speed", Value: "-14.5"}},
-			"pump-3/speed = -14.5\n"},
-		{"several, with an empty value and a slash in a name", []string{"a/x=", "a/y/z=true", "b/x= 1\x1b"},
-			[]v1alpha1.TagWrite{
-				{Tag: "a/x"},
-				{Tag: "a/y/z", Value: "true"},
-				{Tag: "b/x", Value: " 1\x1b"},
-			}, "a/x = \na/y/z = true\nb/x =  1\uFFFD\n"},
-		{"name with an equals sign", []string{"odd/a=b=1", "odd/c=d=2"},
-			[]v1alpha1.TagWrite{{Tag: "odd/a=b", Value: "1"}, {Tag: "odd/c", Value: "d=2"}}, ""},
-		{"value with an equals sign", []string{"none/a=b=1"}, []v1alpha1.TagWrite{{Tag: "none/a", Value: "b=1"}}, ""},
+		{"one", []string{"pump-3/speed=-14.5"}, []v1alpha1.TagWrite{{Tag: "pump-3/speed", Value: "-14.5"}}},
+		{
+			"several, with an empty value and a slash in a name", []string{"a/x=", "a/y/z=true", "b/x= 1\x1b"},
+			[]v1alpha1.TagWrite{{Tag: "a/x"}, {Tag: "a/y/z", Value: "true"}, {Tag: "b/x", Value: " 1\x1b"}},
+		},
+		{
+			"name with an equals sign", []string{"odd/a=b=1", "odd/c=d=2"},
+			[]v1alpha1.TagWrite{{Tag: "odd/a=b", Value: "1"}, {Tag: "odd/c", Value: "d=2"}},
+		},
+		{"value with an equals sign", []string{"none/a=b=1"}, []v1alpha1.TagWrite{{Tag: "none/a", Value: "b=1"}}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.Mixer(), odd).AnswerUnits(nil, nil, nil).Run(t,
@@ -62,9 +60,6 @@ func TestValuesAreWrittenInOneRequest(t *testing.T) {
 			sent := written(s)
 			require.Len(t, sent, 1)
 			assert.Equal(t, want, sent[0])
-			if test.out != "" {
-				plugintest.WantText(t, s.Out, strings.ReplaceAll(test.out, " \n", "\n"))
-			}
 		})
 	}
 }
@@ -76,59 +71,36 @@ func TestWriteIsNeverSentTwice(t *testing.T) {
 		name   string
 		answer error
 		code   int
-		wants  []string
 	}{
 		{
 			"Unit not running", apierrors.NewConflict(group, "mixer", errors.New("tags are written only in state Running")),
 			terminal.ExitFailed,
-			[]string{"error: the server refuses: tags are written only in state Running\nCheck the record of each value: "},
 		},
 		{"invalid value", apierrors.NewInvalid(v1alpha1.SchemeGroupVersion.WithKind("UnitTags").GroupKind(), "mixer",
 			field.ErrorList{
 				field.Invalid(field.NewPath("writes").Index(0).Child("value"), "130", "must be in the range of the tag: 0 to 100"),
-			}), terminal.ExitFailed,
-			[]string{"error: the server refuses: pump-3/speed: \"130\" must be in the range of the tag: 0 to 100\nNothing was written."}},
-		{"missing permission", apierrors.NewForbidden(group, "mixer", errors.New("no")), terminal.ExitFailed,
-			[]string{"update on units/tags, as in the ClusterRole fieldplane-unit-operator"}},
-		{"runtime not in contact", apierrors.NewServiceUnavailable("the runtime is not in contact"), terminal.ExitFailed,
-			[]string{"error: cannot write the tags: the runtime is not in contact\n"}},
+			}), terminal.ExitFailed},
+		{"missing permission", apierrors.NewForbidden(group, "mixer", errors.New("no")), terminal.ExitFailed},
+		{"runtime not in contact", apierrors.NewServiceUnavailable("the runtime is not in contact"), terminal.ExitFailed},
 		{
 			"no response from the device", apierrors.NewTimeoutError("0 of 1 values were written: pump-3/speed is uncertain", 0),
 			terminal.ExitUnfinished,
-			[]string{
-				"error: it is unknown whether all values were written: ",
-				"0 of 1 values were written: pump-3/speed is uncertain\n" +
-					"Check the record of each value: kubectl fieldplane -n site-a journal mixer --type Write",
-			},
 		},
 		{
 			"no response from a proxy",
 			apierrors.NewGenericServerResponse(503, "put", group, "mixer", "error trying to reach service", 0, true),
-			terminal.ExitUnfinished, []string{"it is unknown whether all values were written"},
+			terminal.ExitUnfinished,
 		},
-		{"connection lost", io.ErrUnexpectedEOF, terminal.ExitUnfinished,
-			[]string{"error: it is unknown whether all values were written: unexpected EOF\n"}},
+		{"connection lost", io.ErrUnexpectedEOF, terminal.ExitUnfinished},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newSession(plugintest.Mixer()).AnswerUnits(nil, nil, test.answer).Run(t, "write", "mixer", "pump-3/speed=1")
-			plugintest.WantContains(t, s.ErrOut, test.wants...)
 			assert.Equal(t, test.code, s.Code, s.ErrOut)
 			assert.Len(t, written(s), 1)
 		})
 	}
-	for _, test := range []struct {
-		name       string
-		args       []string
-		what, todo string
-	}{
-		{"no values", []string{"write", "mixer"}, "the values are missing", "write UNIT MODULE/TAG=VALUE..."},
-		{"no value", []string{"write", "mixer", "pump-3/speed"}, `"pump-3/speed" is not MODULE/TAG=VALUE`, "for example"},
-		{"no module", []string{"write", "mixer", "speed=1"}, `"speed=1" is not MODULE/TAG=VALUE`, "for example"},
-		{"no tag", []string{"write", "mixer", "pump-3/=1"}, `is not MODULE/TAG=VALUE`, "for example"},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			newSession(plugintest.Mixer()).AnswerUnits(nil, nil, nil).Run(t, test.args...).WantRefused(t, test.what, test.todo)
-		})
+	for _, values := range []string{"", "pump-3/speed", "speed=1", "pump-3/=1"} {
+		newSession(plugintest.Mixer()).AnswerUnits(nil, nil, nil).Run(t, strings.Fields("write mixer "+values)...).WantRefused(t)
 	}
 }
 

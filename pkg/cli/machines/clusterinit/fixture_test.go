@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,7 +31,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
+
+func TestMain(m *testing.M) { golden.Main(m) }
 
 const (
 	address   = "192.0.2.10"
@@ -168,6 +172,14 @@ func (w *world) run() (err error) {
 			return w.event("confirm")
 		},
 	}, w.request)
+}
+
+// runFails runs the command, which must fail. The error goes into the golden file of the test.
+func (w *world) runFails() {
+	w.t.Helper()
+	err := w.run()
+	require.Error(w.t, err)
+	golden.Record(w.t, strings.ReplaceAll(err.Error(), w.dir, "DIR")+"\n\n")
 }
 
 func (w *world) Write(text []byte) (int, error) {

@@ -97,7 +97,7 @@ func TestWaitForEtcdNamesFailedPrograms(t *testing.T) {
 		w.killAt(afterBootstrap)
 		w.node.Fail(machine.OpEtcdMembers, class)
 		w.node.SetPrograms(machine.Programs{Failures: []machine.Failure{{Program: "etcd", Cause: "unknown flag --x, exit code 2"}}})
-		require.ErrorContains(t, w.run(), "still waiting for etcd: etcd has failed: unknown flag --x, exit code 2", class)
+		w.runFails()
 	}
 }
 
@@ -108,7 +108,7 @@ func TestBootstrapWaitsWhileEtcdIsUncertain(t *testing.T) {
 		w := newWorld(t)
 		w.killAt("after apply")
 		w.node.Fail(machine.OpEtcdMembers, nodeerror.NodeError)
-		require.ErrorContains(t, w.run(), "still waiting for etcd")
+		w.runFails()
 		assert.Empty(t, w.node.Calls(machine.OpBootstrap))
 	})
 	t.Run("etcd has no data yet", func(t *testing.T) {
@@ -127,25 +127,25 @@ func TestBootstrapWaitsWhileEtcdIsUncertain(t *testing.T) {
 // Req: L-08
 func TestNothingIsSentToDoubtfulMachine(t *testing.T) {
 	t.Parallel()
-	for want, change := range map[string]func(*maintenance.Hardware){
-		"fingerprint":             func(h *maintenance.Hardware) { h.Fingerprint = fingerprint(99) },
-		otherUUID:                 func(h *maintenance.Hardware) { h.UUID = otherUUID },
-		"another machine answers": func(h *maintenance.Hardware) { h.Links = h.Links[:1] },
-		"another disk":            func(h *maintenance.Hardware) { h.Disks = []maintenance.Disk{{DevPath: "/dev/sda", Serial: "B"}} },
-		"matches 0 disks":         func(h *maintenance.Hardware) { h.Disks = h.Disks[1:] },
-		"stage is installing":     func(h *maintenance.Hardware) { h.Stage = "installing" },
+	for name, change := range map[string]func(*maintenance.Hardware){
+		"fingerprint": func(h *maintenance.Hardware) { h.Fingerprint = fingerprint(99) },
+		"UUID":        func(h *maintenance.Hardware) { h.UUID = otherUUID },
+		"links":       func(h *maintenance.Hardware) { h.Links = h.Links[:1] },
+		"disk":        func(h *maintenance.Hardware) { h.Disks = []maintenance.Disk{{DevPath: "/dev/sda", Serial: "B"}} },
+		"no disk":     func(h *maintenance.Hardware) { h.Disks = h.Disks[1:] },
+		"stage":       func(h *maintenance.Hardware) { h.Stage = "installing" },
 	} {
-		t.Run(want+" during the question", func(t *testing.T) {
+		t.Run(name+" during the question", func(t *testing.T) {
 			w := newWorld(t)
 			w.request.Fingerprint = ""
 			w.once("confirm", func() error {
 				change(&w.hardware)
 				return nil
 			})
-			require.ErrorContains(t, w.run(), want)
+			w.runFails()
 			assert.NotContains(t, w.events, "before apply")
 		})
-		t.Run(want+" before the repetition", func(t *testing.T) {
+		t.Run(name+" before the repetition", func(t *testing.T) {
 			w := newWorld(t)
 			w.killAt("before apply")
 			change(&w.hardware)
@@ -159,42 +159,42 @@ func TestNothingIsSentToDoubtfulMachine(t *testing.T) {
 func TestInvalidRequestIsRefusedBeforeTheQuestion(t *testing.T) {
 	t.Parallel()
 	patch := func(text string) [][]byte { return [][]byte{[]byte(text)} }
-	for want, change := range map[string]func(*world){
-		"not the accepted one":   func(w *world) { w.request.Fingerprint = fingerprint(99) },
-		"--accept-weak-identity": func(w *world) { w.hardware.Serial = "Default string" },
-		"it lacks [uuid]": func(w *world) {
+	for name, change := range map[string]func(*world){
+		"another fingerprint": func(w *world) { w.request.Fingerprint = fingerprint(99) },
+		"weak identity":       func(w *world) { w.hardware.Serial = "Default string" },
+		"no UUID": func(w *world) {
 			w.hardware.UUID = ""
 			w.request.AcceptWeakIdentity = true
 		},
-		"matches 2 disks": func(w *world) {
+		"two disks": func(w *world) {
 			w.request.Install = &v1alpha1.MachineInstall{DiskSelector: &v1alpha1.DiskSelector{Type: "ssd"}}
 		},
-		"0 links": func(w *world) {
+		"unknown link": func(w *world) {
 			w.request.StaticAddress = netip.MustParsePrefix("192.0.2.20/24")
 			w.request.Link = "eth7"
 		},
-		"metadata.name":         func(w *world) { w.request.Name = "Plant" },
-		"--namespace":           func(w *world) { w.request.Namespace = "site.a" },
-		"--hostname":            func(w *world) { w.request.Hostname = "cp.example" },
-		"controlPlaneEndpoint":  func(w *world) { w.request.Endpoint = "http://192.0.2.10" },
-		"does not support it":   func(w *world) { w.request.KubernetesVersion = "v1.20.0" },
-		"must not change":       func(w *world) { w.request.Patches = patch("machine: {install: {disk: /dev/sdb}}") },
-		"--control-plane-patch": func(w *world) { w.request.Patches = patch("cluster: {etcd: {advertisedSubnets: [192.0.2.0/24]}}") },
-		"valid only for this machine": func(w *world) {
+		"invalid name":      func(w *world) { w.request.Name = "Plant" },
+		"invalid namespace": func(w *world) { w.request.Namespace = "site.a" },
+		"invalid host name": func(w *world) { w.request.Hostname = "cp.example" },
+		"invalid endpoint":  func(w *world) { w.request.Endpoint = "http://192.0.2.10" },
+		"old Kubernetes":    func(w *world) { w.request.KubernetesVersion = "v1.20.0" },
+		"patch of the disk": func(w *world) { w.request.Patches = patch("machine: {install: {disk: /dev/sdb}}") },
+		"patch of etcd":     func(w *world) { w.request.Patches = patch("cluster: {etcd: {advertisedSubnets: [192.0.2.0/24]}}") },
+		"disk in a patch for all": func(w *world) {
 			w.request.Patches = patch("machine: {install: {disk: " + w.request.Install.Disk + "}}")
 		},
-		"--machine-patch": func(w *world) {
+		"host name in a patch for all": func(w *world) {
 			w.request.Patches = patch("{apiVersion: v1alpha1, kind: HostnameConfig, hostname: cp-1, auto: 'off'}")
 		},
-		"the machine does not have": func(w *world) {
+		"link of another machine": func(w *world) {
 			w.request.MachinePatches = patch("machine: {network: {interfaces: [{deviceSelector: {permanentAddr: 'b4:45:06:00:00:09'}}]}}")
 		},
-		"already has a configuration": func(w *world) { w.once("dial", func() error { return failure(nodeerror.NotInMaintenance) }) },
+		"configured machine": func(w *world) { w.once("dial", func() error { return failure(nodeerror.NotInMaintenance) }) },
 	} {
-		t.Run(want, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			change(w)
-			require.ErrorContains(t, w.run(), want)
+			w.runFails()
 			assert.Zero(t, w.questions)
 			assert.NoFileExists(t, filepath.Join(w.dir, secretsFile))
 		})
@@ -220,7 +220,7 @@ func TestSecondRunInDirectoryIsRefused(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.once("confirm", func() error {
-		assert.ErrorContains(t, w.run(), "another init uses")
+		w.runFails()
 		return nil
 	})
 	require.NoError(t, w.run())
@@ -262,7 +262,7 @@ func TestRefusedConfigurationAllowsOtherFlags(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.once("before apply", func() error { return failure(nodeerror.Rejected) })
-	require.ErrorContains(t, w.run(), "refuses the configuration")
+	w.runFails()
 	w.request.Hostname = "other"
 	require.NoError(t, w.run())
 	assert.Equal(t, 2, w.questions)
@@ -276,11 +276,11 @@ func TestSentSecretsAreNeverReplaced(t *testing.T) {
 	w.killAt("before apply")
 	path := filepath.Join(w.dir, secretsFile)
 	require.NoError(t, os.Remove(path))
-	require.ErrorContains(t, w.run(), "is missing")
+	w.runFails()
 	other, err := rendertest.GenerateBundle()
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(path, other, 0o600))
-	require.ErrorContains(t, w.run(), "differs from the one that was sent")
+	w.runFails()
 	assert.Empty(t, w.configurations)
 }
 
@@ -292,7 +292,7 @@ func TestWipedMachineNeedsReinstall(t *testing.T) {
 			w := newWorld(t)
 			w.killAt(event)
 			w.wipe()
-			require.ErrorContains(t, w.run(), "add --reinstall")
+			w.runFails()
 			require.Len(t, w.configurations, 1)
 
 			// The second installation fails too. The flag does not allow a third one.
@@ -302,7 +302,7 @@ func TestWipedMachineNeedsReinstall(t *testing.T) {
 				w.wipe()
 				return nil
 			})
-			require.ErrorContains(t, w.run(), "add --reinstall")
+			w.runFails()
 			require.NoError(t, w.run())
 			assert.Equal(t, 3, w.questions)
 			w.wantCluster(3)
@@ -318,9 +318,9 @@ func TestSeenEtcdIsNeverBootstrappedAgain(t *testing.T) {
 	w.clock.SetTime(w.clock.Now().Add(time.Hour))
 	w.request.Reinstall = true
 	w.node.SetEtcd()
-	require.ErrorContains(t, w.run(), "does not bootstrap a cluster twice")
+	w.runFails()
 	w.wipe()
-	require.ErrorContains(t, w.run(), "does not bootstrap a cluster twice")
+	w.runFails()
 	assert.Equal(t, 1, w.bootstraps)
 	assert.Len(t, w.configurations, 1)
 }
@@ -332,7 +332,7 @@ func TestOtherConfiguredMachineIsNotBootstrapped(t *testing.T) {
 	w.killAt("after apply")
 	w.hardware.UUID = otherUUID
 	w.node.SetHardware(w.hardware)
-	require.ErrorContains(t, w.run(), "not the one that got the configuration")
+	w.runFails()
 	assert.Zero(t, w.bootstraps)
 }
 

@@ -24,6 +24,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 func activeNamespace() *corev1.Namespace {
@@ -111,60 +112,40 @@ func TestDeleteOfObjectsInUseIsRefused(t *testing.T) {
 		machines []runtime.Object
 		listErr  error
 		code     int32 // in a namespace that stays
-		texts    []string
 	}{
-		{name: "approved machine", resource: "talosmachines", old: machine(ptr.To(true)), code: http.StatusForbidden,
-			texts: []string{
-				`talosmachines.talos.fieldplane.dev "x" is forbidden`, "an approved machine cannot be deleted",
-				"kubectl fieldplane machine withdraw x",
-			}},
+		{name: "approved machine", resource: "talosmachines", old: machine(ptr.To(true)), code: http.StatusForbidden},
 		{name: "machine with approved: false", resource: "talosmachines", old: machine(ptr.To(false)), code: http.StatusOK},
 		{name: "machine without spec.approved", resource: "talosmachines", old: machine(nil), code: http.StatusOK},
 		{name: "cluster without machines", resource: "talosclusters", old: cluster, code: http.StatusOK},
-		{name: "cluster with unapproved machines",
-			resource: "talosclusters",
-			old:      cluster,
-			machines: []runtime.Object{served(namespace, "m1", "x", nil), served(namespace, "m2", "x", ptr.To(false))},
-			code:     http.StatusOK},
-		{name: "approved machines of other clusters",
-			resource: "talosclusters",
-			old:      cluster,
-			machines: []runtime.Object{served(namespace, "m1", "y", ptr.To(true)), served("site-b", "m2", "x", ptr.To(true))},
-			code:     http.StatusOK},
-		{name: "cluster with an approved machine",
-			resource: "talosclusters",
-			old:      cluster,
-			machines: []runtime.Object{served(namespace, "m1", "x", nil), served(namespace, "m2", "x", ptr.To(true))},
-			code:     http.StatusForbidden,
-			texts:    []string{`talosclusters.talos.fieldplane.dev "x" is forbidden`, "withdraw their approval first: m2"}},
-		{name: "cluster with many approved machines", resource: "talosclusters", old: cluster,
-			machines: []runtime.Object{
-				served(namespace, "m5", "x", ptr.To(true)), served(namespace, "m4", "x", ptr.To(true)),
-				served(namespace, "m2", "x", ptr.To(true)), served(namespace, "m1", "x", ptr.To(true)),
-			},
-			code: http.StatusForbidden, texts: []string{"m1, m2, m4 and 1 more"}},
 		{
-			name:     "profile without users",
-			resource: "deviceprofiles",
-			old:      profile,
-			machines: []runtime.Object{metered("m1", "other"), metered("m2", "")},
+			name: "cluster with unapproved machines", resource: "talosclusters", old: cluster,
+			machines: []runtime.Object{served(namespace, "m1", "x", nil), served(namespace, "m2", "x", ptr.To(false))}, code: http.StatusOK,
+		},
+		{
+			name: "approved machines of other clusters", resource: "talosclusters", old: cluster,
+			machines: []runtime.Object{served(namespace, "m1", "y", ptr.To(true)), served("site-b", "m2", "x", ptr.To(true))},
 			code:     http.StatusOK,
 		},
 		{
-			name:     "profile in use",
-			resource: "deviceprofiles",
-			old:      profile,
-			machines: []runtime.Object{metered("m1", "x"), metered("m2", "other")},
+			name: "cluster with an approved machine", resource: "talosclusters", old: cluster,
+			machines: []runtime.Object{served(namespace, "m1", "x", nil), served(namespace, "m2", "x", ptr.To(true))},
 			code:     http.StatusForbidden,
-			texts:    []string{`"x" is forbidden`, "change spec.profileRef of these IOModules first: m1"},
+		},
+		{name: "cluster with many approved machines", resource: "talosclusters", old: cluster, machines: []runtime.Object{
+			served(namespace, "m5", "x", ptr.To(true)), served(namespace, "m4", "x", ptr.To(true)),
+			served(namespace, "m2", "x", ptr.To(true)), served(namespace, "m1", "x", ptr.To(true)),
+		}, code: http.StatusForbidden},
+		{
+			name: "profile without users", resource: "deviceprofiles", old: profile,
+			machines: []runtime.Object{metered("m1", "other"), metered("m2", "")}, code: http.StatusOK,
 		},
 		{
-			name:     "machines that cannot be listed",
-			resource: "talosclusters",
-			old:      cluster,
-			listErr:  errors.New("etcd is away"),
-			code:     http.StatusServiceUnavailable,
-			texts:    []string{"site-a/x", "try again"},
+			name: "profile in use", resource: "deviceprofiles", old: profile,
+			machines: []runtime.Object{metered("m1", "x"), metered("m2", "other")}, code: http.StatusForbidden,
+		},
+		{
+			name: "machines that cannot be listed", resource: "talosclusters", old: cluster, listErr: errors.New("etcd is away"),
+			code: http.StatusServiceUnavailable,
 		},
 	}
 	namespaces := []struct {
@@ -203,10 +184,8 @@ func TestDeleteOfObjectsInUseIsRefused(t *testing.T) {
 							want = http.StatusOK // nothing needs to be listed
 						}
 						require.Equal(t, want, code(err), err)
-						if want == o.code && err != nil {
-							for _, text := range o.texts {
-								assert.ErrorContains(t, err, text)
-							}
+						if err != nil && n.name == "active namespace" && !dryRun {
+							golden.Record(t, err.Error())
 						}
 					})
 				}
@@ -254,8 +233,8 @@ func TestMachineInOperationCannotBeDeleted(t *testing.T) {
 		}, "talosmachines", "x", false), nil)
 	}
 	err := remove("c", talos.StepDraining)
-	assert.True(t, apierrors.IsForbidden(err), err)
-	assert.ErrorContains(t, err, "the operation Upgrade is in step Draining, so the Node may be cordoned; wait")
+	require.True(t, apierrors.IsForbidden(err), err)
+	golden.Record(t, err.Error())
 	assert.NoError(t, remove("c", talos.StepFailed))
 	assert.NoError(t, remove("deleted", talos.StepDraining))
 }

@@ -17,6 +17,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // line is the Unit mixer, which has an interlock on tank/level, with its ControlModule and IOModule.
@@ -120,13 +121,15 @@ func TestControlModuleThatBreaksReferencesWarns(t *testing.T) {
 		"moved":               {tank("mixer", "level"), tank("press", "level"), true},
 		"repaired":            {tank("mixer", "height"), tank("mixer", "level"), false},
 	} {
-		l := newLine(t)
-		require.NoError(t, l.write(t, "controlmodules", tc.stored, tc.updated), name)
-		if !tc.warns {
-			assert.Empty(t, l.warnings, name)
-		} else if assert.Len(t, l.warnings, 1, name) {
-			assert.Contains(t, l.warnings[0], `Unit "mixer" cannot start until its references are corrected: spec.interlocks[0].tag`, name)
-		}
+		t.Run(name, func(t *testing.T) {
+			l := newLine(t)
+			require.NoError(t, l.write(t, "controlmodules", tc.stored, tc.updated))
+			if !tc.warns {
+				assert.Empty(t, l.warnings)
+			} else if assert.Len(t, l.warnings, 1) {
+				golden.Record(t, l.warnings[0])
+			}
+		})
 	}
 }
 

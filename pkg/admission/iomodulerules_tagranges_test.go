@@ -15,6 +15,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // Req: S-06
@@ -60,8 +61,7 @@ func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 				assert.True(t, tc.refused(err), err)
 			}
 			if apierrors.IsInvalid(err) {
-				assert.ErrorContains(t, err,
-					"spec.tags[0].holdValue: Invalid value: \"0\": must be in the range of channel flow: at least 10")
+				golden.Record(t, err.Error())
 			}
 		})
 	}

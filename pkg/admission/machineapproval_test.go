@@ -21,6 +21,7 @@ import (
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 const (
@@ -113,10 +114,9 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 	type change struct {
 		name            string
 		stored, machine *talos.TalosMachine
-		needs           string // the reason for the verb in the error; "": the verb is not needed
+		needs           bool
 	}
 	spec := func(change func(*talos.TalosMachineSpec)) *talos.TalosMachine { return with(approved(), change) }
-	altering := func(what string) string { return "change " + what + " of an approved machine" }
 	rejected := func(reason string) *talos.TalosMachine {
 		return with(pending(), func(s *talos.TalosMachineSpec) { s.Rejected = &talos.MachineRejection{Reason: reason} })
 	}
@@ -127,115 +127,121 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 		s.Approved = nil
 		s.NodeLabels = nil
 	})
-	const (
-		rejecting = "set or change spec.rejected"
-		accepted  = "set or change spec.trust, also before the approval"
-	)
 
 	updates := []change{
-		{"unchanged pending machine", pending(), pending(), ""},
-		{"unchanged approved machine", approved(), approved(), ""},
-		{"approve", pending(), approved(), "set spec.approved to true"},
-		{"approval after approved: false", with(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), approved(),
-			"set spec.approved to true"},
-		{"approved: false on a pending machine", pending(),
-			with(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), ""},
-		{"un-approve", approved(), spec(func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), "withdraw the approval"},
-		{"approved removed", approved(), spec(func(s *talos.TalosMachineSpec) { s.Approved = nil }), "withdraw the approval"},
+		{"unchanged pending machine", pending(), pending(), false},
+		{"unchanged approved machine", approved(), approved(), false},
+		{"approve", pending(), approved(), true},
+		{
+			"approval after approved: false", with(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }),
+			approved(), true,
+		},
+		{
+			"approved: false on a pending machine", pending(),
+			with(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), false,
+		},
+		{"un-approve", approved(), spec(func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), true},
+		{"approved removed", approved(), spec(func(s *talos.TalosMachineSpec) { s.Approved = nil }), true},
 		{"approved removed and role changed", approved(), spec(func(s *talos.TalosMachineSpec) {
 			s.Approved = nil
 			s.Role = ""
-		}), "withdraw the approval"},
-
-		{"role of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Role = talos.RoleControlPlane }),
-			altering("spec.role")},
-		{"install disk of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Install.Disk = "/dev/sdb" }),
-			altering("spec.install.disk")},
-		{"wipe of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Install.Wipe = true }),
-			altering("spec.install.wipe")},
-		{"disk roles of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.DiskRoles[0].MinSize = "20GiB" }),
-			altering("spec.diskRoles.minSize")},
-		{"network of an approved machine", approved(),
-			spec(func(s *talos.TalosMachineSpec) { s.Network.Links[0].Gateway = "192.0.2.254" }), altering("spec.network.links.gateway")},
-		{"network taken from an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Network = nil }),
-			altering("spec.network")},
-		{"patches of an approved machine", approved(),
-			spec(func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} }),
-			altering("spec.configPatches")},
+		}), true},
+		{"role of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Role = talos.RoleControlPlane }), true},
+		{"install disk of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Install.Disk = "/dev/sdb" }), true},
+		{"wipe of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Install.Wipe = true }), true},
+		{"disk roles of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.DiskRoles[0].MinSize = "20GiB" }), true},
 		{
-			"order of the patches of an approved machine",
-			with(approved(), func(s *talos.TalosMachineSpec) {
-				s.ConfigPatches = []talos.ConfigPatch{{Inline: "a: 1"}, {Inline: "b: 1"}}
-			}),
-			spec(func(s *talos.TalosMachineSpec) {
-				s.ConfigPatches = []talos.ConfigPatch{{Inline: "b: 1"}, {Inline: "a: 1"}}
-			}), altering("spec.configPatches.inline"),
+			"network of an approved machine", approved(),
+			spec(func(s *talos.TalosMachineSpec) { s.Network.Links[0].Gateway = "192.0.2.254" }), true,
 		},
-		{"fingerprint of an approved machine", approved(),
-			spec(func(s *talos.TalosMachineSpec) { s.Trust = talos.NewFingerprintTrust("x") }), altering("spec.trust")},
-		{"unverified fingerprint of an approved machine", approved(),
-			spec(func(s *talos.TalosMachineSpec) { s.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified} }),
-			altering("spec.trust")},
-		{"shared hardware of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }),
-			altering("spec.acceptSharedHardware")},
+		{"network taken from an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) { s.Network = nil }), true},
+		{
+			"patches of an approved machine", approved(),
+			spec(func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} }), true,
+		},
+		{"order of the patches of an approved machine", with(approved(), func(s *talos.TalosMachineSpec) {
+			s.ConfigPatches = []talos.ConfigPatch{{Inline: "a: 1"}, {Inline: "b: 1"}}
+		}), spec(func(s *talos.TalosMachineSpec) {
+			s.ConfigPatches = []talos.ConfigPatch{{Inline: "b: 1"}, {Inline: "a: 1"}}
+		}), true},
+		{
+			"fingerprint of an approved machine", approved(),
+			spec(func(s *talos.TalosMachineSpec) { s.Trust = talos.NewFingerprintTrust("x") }), true,
+		},
+		{
+			"unverified fingerprint of an approved machine", approved(),
+			spec(func(s *talos.TalosMachineSpec) { s.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified} }), true,
+		},
+		{
+			"shared hardware of an approved machine", approved(),
+			spec(func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }), true,
+		},
 		{"role and network of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) {
 			s.Role = ""
 			s.Network = nil
-		}), altering("spec.role, spec.network")},
-
+		}), true},
 		{"labels and taints of an approved machine", approved(), spec(func(s *talos.TalosMachineSpec) {
 			s.NodeLabels = map[string]string{"zone": "b"}
 			s.NodeTaints = []talos.NodeTaint{{Key: "k"}}
-		}), altering("spec.nodeLabels, spec.nodeTaints")},
-		{"endpoint of an approved machine before configuration", approved(),
-			spec(func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), altering("spec.endpoint")},
-		{"endpoint of a machine while it is configured", sent(approved(), false),
-			sent(spec(func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), false), altering("spec.endpoint")},
-		{"endpoint of a pending machine", pending(), with(pending(), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), ""},
-		{"empty lists instead of none", with(approved(), func(s *talos.TalosMachineSpec) { s.DiskRoles = nil }),
-			spec(func(s *talos.TalosMachineSpec) { s.DiskRoles = []talos.DiskRole{} }), ""},
-		{"role, disk and network of a pending machine", pending(), prepared, ""},
-		{"rejection of a pending machine", pending(), rejected("spare"), rejecting},
-		{"another reason for a rejection", rejected("spare"), rejected("broken"), rejecting},
-		{"withdrawn rejection", rejected("spare"), pending(), rejecting},
-		{"endpoint of a rejected machine", rejected("spare"),
-			with(rejected("spare"), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), ""},
-		{"patches of a pending machine", pending(),
-			with(pending(), func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} }),
-			"set or change spec.configPatches"},
-
-		{"fingerprint of a pending machine", pending(), accepting("a"), accepted},
-		{"another fingerprint of a pending machine", accepting("a"), accepting("b"), "set or change spec.trust.fingerprint"},
-		{"fingerprint removed from a pending machine", accepting("a"), pending(), accepted},
+		}), true},
+		{
+			"endpoint of an approved machine before configuration", approved(),
+			spec(func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), true,
+		},
+		{
+			"endpoint of a machine while it is configured", sent(approved(), false),
+			sent(spec(func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), false), true,
+		},
+		{"endpoint of a pending machine", pending(), with(pending(), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), false},
+		{
+			"empty lists instead of none", with(approved(), func(s *talos.TalosMachineSpec) { s.DiskRoles = nil }),
+			spec(func(s *talos.TalosMachineSpec) { s.DiskRoles = []talos.DiskRole{} }), false,
+		},
+		{"role, disk and network of a pending machine", pending(), prepared, false},
+		{"rejection of a pending machine", pending(), rejected("spare"), true},
+		{"another reason for a rejection", rejected("spare"), rejected("broken"), true},
+		{"withdrawn rejection", rejected("spare"), pending(), true},
+		{
+			"endpoint of a rejected machine", rejected("spare"),
+			with(rejected("spare"), func(s *talos.TalosMachineSpec) { s.Endpoint = "192.0.2.2" }), false,
+		},
+		{
+			"patches of a pending machine", pending(),
+			with(pending(), func(s *talos.TalosMachineSpec) { s.ConfigPatches = []talos.ConfigPatch{{Inline: "cluster: {}"}} }), true,
+		},
+		{"fingerprint of a pending machine", pending(), accepting("a"), true},
+		{"another fingerprint of a pending machine", accepting("a"), accepting("b"), true},
+		{"fingerprint removed from a pending machine", accepting("a"), pending(), true},
 		{
 			"unverified fingerprint of a pending machine", pending(),
-			with(pending(), func(s *talos.TalosMachineSpec) { s.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified} }),
-			"set or change spec.trust",
+			with(pending(), func(s *talos.TalosMachineSpec) { s.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified} }), true,
 		},
 		{
 			"shared hardware of a pending machine", pending(),
-			with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }),
-			"set or change spec.acceptSharedHardware",
+			with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }), true,
 		},
 		{"all acceptances on a pending machine", pending(), with(accepting("a"), func(s *talos.TalosMachineSpec) {
 			s.AcceptSharedHardware = true
-		}),
-			"set or change spec.trust, spec.acceptSharedHardware"},
-		{"unchanged fingerprint", accepting("a"), with(accepting("a"), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleWorker }), ""},
-		{"withdrawal with a new fingerprint", approved(),
-			with(accepting("a"), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleWorker }), "withdraw the approval"},
+		}), true},
+		{
+			"unchanged fingerprint", accepting("a"),
+			with(accepting("a"), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleWorker }), false,
+		},
+		{
+			"withdrawal with a new fingerprint", approved(),
+			with(accepting("a"), func(s *talos.TalosMachineSpec) { s.Role = talos.RoleWorker }), true,
+		},
 	}
 	creates := []change{
-		{"new pending machine", nil, pending(), ""},
-		{"new machine with approved: false", nil, with(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), ""},
-		{"new machine with role, disk and network", nil, prepared, ""},
-		{"new approved machine", nil, approved(), "set spec.approved to true"},
-		{"new rejected machine", nil, rejected("spare"), rejecting},
-		{"new machine with a fingerprint", nil, accepting("a"), accepted},
+		{"new pending machine", nil, pending(), false},
+		{"new machine with approved: false", nil, with(pending(), func(s *talos.TalosMachineSpec) { s.Approved = ptr.To(false) }), false},
+		{"new machine with role, disk and network", nil, prepared, false},
+		{"new approved machine", nil, approved(), true},
+		{"new rejected machine", nil, rejected("spare"), true},
+		{"new machine with a fingerprint", nil, accepting("a"), true},
 		{
 			"new machine with accepted shared hardware", nil,
-			with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }),
-			"set or change spec.acceptSharedHardware",
+			with(pending(), func(s *talos.TalosMachineSpec) { s.AcceptSharedHardware = true }), true,
 		},
 	}
 
@@ -253,10 +259,7 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 
 	walk := func(path string, changes []change, subresource string) {
 		for _, c := range changes {
-			needs := c.needs
-			if needs == "" && subresource == approvalSubresource {
-				needs = "write the approval subresource"
-			}
+			needs := c.needs || subresource == approvalSubresource
 			for _, answer := range answers {
 				for _, dryRun := range []bool{false, true} {
 					t.Run(fmt.Sprintf("%s/%s/%s/dryRun=%v", path, c.name, answer.name, dryRun), func(t *testing.T) {
@@ -265,15 +268,18 @@ func TestWhichWritesNeedVerbApprove(t *testing.T) {
 
 						var wantAsked []string
 						wantCode := int32(http.StatusOK)
-						if needs != "" {
+						if needs {
 							wantAsked = []string{"alice approve talosmachines.talos.fieldplane.dev/approval site-a/" + machineName}
 							wantCode = answer.code
 						}
 						assert.Equal(t, wantAsked, authz.asked)
 						require.Equal(t, wantCode, code(err), err)
 						if wantCode == http.StatusForbidden {
-							for _, text := range []string{`verb "approve"`, `"talosmachines/approval"`, machineName, needs} {
+							for _, text := range []string{`verb "approve"`, `"talosmachines/approval"`, machineName} {
 								assert.ErrorContains(t, err, text)
+							}
+							if answer.decision == authorizer.DecisionDeny && !dryRun {
+								golden.Record(t, err.Error())
 							}
 						}
 					})

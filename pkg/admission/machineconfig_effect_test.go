@@ -21,18 +21,21 @@ func rename(spec *v1alpha1.TalosMachineSpec) {
 
 // Req: L-11
 func TestRefusedChangeNamesItsField(t *testing.T) {
-	for refused, edit := range map[string]func(*v1alpha1.TalosMachineSpec){
-		"spec.network.hostname: Invalid value: the machine has run, and a new name is a new Node": rename,
-
-		"spec.role: Invalid value":    func(spec *v1alpha1.TalosMachineSpec) { spec.Role = v1alpha1.RoleControlPlane },
-		"spec.install: Invalid value": func(spec *v1alpha1.TalosMachineSpec) { spec.Install.Disk = "/dev/sdb" },
-		"spec.network.links: Invalid value": func(spec *v1alpha1.TalosMachineSpec) {
+	for path, edit := range map[string]func(*v1alpha1.TalosMachineSpec){
+		"spec.network.hostname": rename,
+		"spec.role":             func(spec *v1alpha1.TalosMachineSpec) { spec.Role = v1alpha1.RoleControlPlane },
+		"spec.install":          func(spec *v1alpha1.TalosMachineSpec) { spec.Install.Disk = "/dev/sdb" },
+		"spec.network.links": func(spec *v1alpha1.TalosMachineSpec) {
 			spec.Network = &v1alpha1.MachineNetwork{
 				Links: []v1alpha1.MachineLinkConfig{{PermanentMAC: ownMAC, Addresses: []string{"198.51.100.1/24"}}},
 			}
 		},
 	} {
-		expect(t, newConfigPlant().editWorker(t, edit), refused)
+		t.Run(path, func(t *testing.T) {
+			err := newConfigPlant().editWorker(t, edit)
+			expectMessage(t, err, true)
+			assert.ErrorContains(t, err, path+": Invalid value")
+		})
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 const (
@@ -153,6 +154,16 @@ func expect(t *testing.T, err error, refused string) {
 	assert.NotContains(t, err.Error(), "hunter2")
 }
 
+// expectMessage is like expect, and compares the whole message with the golden file.
+func expectMessage(t *testing.T, err error, refused bool) {
+	t.Helper()
+	require.Equal(t, refused, err != nil, err)
+	if refused {
+		expect(t, err, "is invalid")
+		golden.Record(t, err.Error())
+	}
+}
+
 // Req: I-13
 func TestNewSelectorNamesItsMachines(t *testing.T) {
 	p := newConfigPlant()
@@ -170,28 +181,27 @@ func TestResultIsCheckedOnEveryPath(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		patches []v1alpha1.ConfigPatch
-		refused string
+		refused bool
 	}{
-		{"harmless patch", inline("machine: {sysctls: {a: b}}"), ""},
-		{"mistake that a later patch corrects", inline(subnets, "cluster: {network: {serviceSubnets: [10.96.0.0/12]}}"), ""},
-		{"second IP family", inline("cluster: {network: {serviceSubnets: [10.96.0.0/12, 'fd00::/112']}}"), ""},
-		{"patch from a Secret", fromSecret("own", "good"), ""},
-		{"JSON patch", inline(`[{"op": "remove", "path": "/machine"}]`), "spec.configPatches[0].inline: Invalid value: must not be a JSON"},
-		{"document of Talos 1.14", inline("{apiVersion: v1alpha1, kind: SysctlConfig}"), `kind "SysctlConfig" is unknown`},
-		{"password", inline("machine: {registries: {config: {r: {auth: {password: hunter2}}}}}"),
-			"machine.registries.config.r.auth.password"},
-		{"deletion of nothing", inline(broken), "no such document: KmsgLogConfig/x"},
-		{"invalid patch in a Secret", fromSecret("own", "bad"), "key bad of Secret own is not a valid patch"},
-		{"etcd on a worker", inline(etcd), "etcd config is only allowed on control plane"},
-		{"install disk", inline("machine: {install: {disk: /dev/sdb}}"), "spec.install"},
-		{"foreign CA", inline("machine: {acceptedCAs: [{crt: YQ==}]}"), "machine.acceptedCAs"},
-		{"host name of another machine", inline(hostname), "host name"},
-		{"host name from a Secret", fromSecret("own", "hostname"), "host name"},
-		{"service subnets", inline(subnets), "cluster.network.serviceSubnets must stay 10.96.0.0/12"},
-		{"pod subnets", inline("cluster: {network: {podSubnets: [10.200.0.0/16]}}"), "cluster.network.podSubnets must stay"},
-		{"DNS domain", inline("cluster: {network: {dnsDomain: plant.local}}"), "cluster.network.dnsDomain must stay cluster.local"},
-		{"unsupported kubelet", inline("machine: {kubelet: {image: 'r.example/kubelet:v1.38.0'}}"), "does not support it"},
-		{"taints that a worker cannot set", inline("machine: {nodeTaints: {a: 'b:NoSchedule'}}"), "Use spec.nodeTaints"},
+		{"harmless patch", inline("machine: {sysctls: {a: b}}"), false},
+		{"mistake that a later patch corrects", inline(subnets, "cluster: {network: {serviceSubnets: [10.96.0.0/12]}}"), false},
+		{"second IP family", inline("cluster: {network: {serviceSubnets: [10.96.0.0/12, 'fd00::/112']}}"), false},
+		{"patch from a Secret", fromSecret("own", "good"), false},
+		{"JSON patch", inline(`[{"op": "remove", "path": "/machine"}]`), true},
+		{"document of Talos 1.14", inline("{apiVersion: v1alpha1, kind: SysctlConfig}"), true},
+		{"password", inline("machine: {registries: {config: {r: {auth: {password: hunter2}}}}}"), true},
+		{"deletion of nothing", inline(broken), true},
+		{"invalid patch in a Secret", fromSecret("own", "bad"), true},
+		{"etcd on a worker", inline(etcd), true},
+		{"install disk", inline("machine: {install: {disk: /dev/sdb}}"), true},
+		{"foreign CA", inline("machine: {acceptedCAs: [{crt: YQ==}]}"), true},
+		{"host name of another machine", inline(hostname), true},
+		{"host name from a Secret", fromSecret("own", "hostname"), true},
+		{"service subnets", inline(subnets), true},
+		{"pod subnets", inline("cluster: {network: {podSubnets: [10.200.0.0/16]}}"), true},
+		{"DNS domain", inline("cluster: {network: {dnsDomain: plant.local}}"), true},
+		{"unsupported kubelet", inline("machine: {kubelet: {image: 'r.example/kubelet:v1.38.0'}}"), true},
+		{"taints that a worker cannot set", inline("machine: {nodeTaints: {a: 'b:NoSchedule'}}"), true},
 	} {
 		for path, write := range map[string]func(*configPlant) error{
 			"cluster": func(p *configPlant) error { return p.patchCluster(t, tc.patches) },
@@ -204,7 +214,7 @@ func TestResultIsCheckedOnEveryPath(t *testing.T) {
 				return p.patchCluster(t, forLine(tc.patches))
 			},
 		} {
-			t.Run(fmt.Sprintf("%s, %s", tc.name, path), func(t *testing.T) { expect(t, write(newConfigPlant()), tc.refused) })
+			t.Run(fmt.Sprintf("%s, %s", tc.name, path), func(t *testing.T) { expectMessage(t, write(newConfigPlant()), tc.refused) })
 		}
 	}
 }

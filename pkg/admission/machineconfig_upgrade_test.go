@@ -13,17 +13,20 @@ import (
 
 // Req: L-01
 func TestTalosTargetMustFitEachMachine(t *testing.T) {
-	for _, tc := range []struct{ target, workerTalos, workerKubernetes, refused string }{
-		{"v1.13.2", "v1.13.9", "v1.35.2", ""},
-		{"v1.14.0", "v1.13.9", "v1.35.2", ""},
-		{"v1.12.9", "v1.12.1", "v1.35.2", "lower minor version than v1.13.9, which TalosMachine control runs"},
-		{"v1.14.0", "v1.12.1", "v1.35.2", "at most one minor version above v1.12.1, which TalosMachine worker runs"},
-		{"v1.14.0", "v1.13.9", "v1.31.0", `spec.upgrade.talosVersion: Invalid value: "v1.14.0": must support Kubernetes v1.31.0`},
+	for _, tc := range []struct {
+		target, workerTalos, workerKubernetes string
+		refused                               bool
+	}{
+		{"v1.13.2", "v1.13.9", "v1.35.2", false},
+		{"v1.14.0", "v1.13.9", "v1.35.2", false},
+		{"v1.12.9", "v1.12.1", "v1.35.2", true},
+		{"v1.14.0", "v1.12.1", "v1.35.2", true},
+		{"v1.14.0", "v1.13.9", "v1.31.0", true},
 	} {
 		p := newConfigPlant()
 		p.worker.Status.TalosVersion = tc.workerTalos
 		p.worker.Status.KubernetesVersion = tc.workerKubernetes
-		expect(t, p.editCluster(t, func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.TalosVersion = tc.target }), tc.refused)
+		expectMessage(t, p.editCluster(t, func(spec *v1alpha1.TalosClusterSpec) { spec.Upgrade.TalosVersion = tc.target }), tc.refused)
 	}
 
 	p := newConfigPlant()
@@ -31,9 +34,9 @@ func TestTalosTargetMustFitEachMachine(t *testing.T) {
 	created.Name = "new"
 	created.Spec.KubernetesVersion = "v1.37.0"
 	created.Spec.Upgrade.TalosVersion = "v1.13.9"
-	expect(t, p.write(t, nil, created), "must support Kubernetes v1.37.0")
+	expectMessage(t, p.write(t, nil, created), true)
 	created.Spec.Upgrade.TalosVersion = "v1.14.0"
-	expect(t, p.write(t, nil, created), "")
+	expectMessage(t, p.write(t, nil, created), false)
 }
 
 // Req: L-01, L-02

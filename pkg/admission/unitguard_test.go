@@ -31,6 +31,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // reviewer allows the verb for the given names of Units. "" means all Units. It never allows the verb denied.
@@ -781,15 +782,12 @@ func TestUnusedObjectsAreDeletedWithoutReading(t *testing.T) {
 
 // Req: S-16
 func TestWarningNamesTheOutputThatLeaves(t *testing.T) {
-	for state, want := range map[physical.UnitState]string{
-		physical.UnitRunning: `Unit "mixer" is Running: the Unit is held first, because it loses the output of tag drive/speed`,
-		physical.UnitStopped: `Unit "mixer" is Stopped: it loses the hold value of tag drive/speed`,
-	} {
+	for _, state := range []physical.UnitState{physical.UnitRunning, physical.UnitStopped} {
 		_, objects := write{}.in(state)
 		p := &unitPlant{objects: objects, reviewer: reviewer{may: []string{""}}, informed: site(false), live: site(false)}
 		err := p.write(t, storedControlModule(), nil, "ada", true)
 		require.NoError(t, err)
 		require.Len(t, p.warnings, 1)
-		assert.True(t, strings.HasPrefix(p.warnings[0], want), "%q", want)
+		golden.Record(t, p.warnings[0])
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/etcd"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // TestRecogniseEveryCombination checks all combinations of store, record and pods against an independent implementation of the
@@ -117,30 +118,20 @@ func checkRecognition(t *testing.T, e evidence, got recognition) {
 
 // Req: S-01
 func TestRefusalNamesCauseAndSolutions(t *testing.T) {
-	const ways = ". Mount the right volume, restore a snapshot, or replace that installation with --replace-installation="
 	for _, tc := range []struct {
 		name     string
 		evidence evidence
-		want     string
 	}{
-		{"lost store", evidence{record: &installationRecord{"b", 9}},
-			"the store is empty, but this cluster belongs to installation b" + ways + "b"},
-		{"wrong flag", evidence{record: &installationRecord{"b", 9}, replace: []string{"c"}},
-			"the store is empty, but this cluster belongs to installation b (not c)" + ways + "b"},
-		{"another store", evidence{store: etcd.Summary{Identity: etcd.Identity{ID: "a"}, HasObjects: true}, labels: []string{"b"}},
-			"the store belongs to installation a, but this cluster to installation b" + ways + "b"},
-		{
-			"older copy",
-			evidence{
-				store: etcd.Summary{Identity: etcd.Identity{ID: "a"}, HasObjects: true, Revision: 5}, record: &installationRecord{"a", 9},
-			},
-			"the store is an old copy: it is at revision 5, and installation a was at 9" + ways + "a",
-		},
-		{"store without an id", evidence{store: etcd.Summary{HasObjects: true}, record: &installationRecord{"b", 9}},
-			"the store has no installation id, but this cluster belongs to installation b" + ways + "b"},
+		{"lost store", evidence{record: &installationRecord{"b", 9}}},
+		{"wrong flag", evidence{record: &installationRecord{"b", 9}, replace: []string{"c"}}},
+		{"another store", evidence{store: etcd.Summary{Identity: etcd.Identity{ID: "a"}, HasObjects: true}, labels: []string{"b"}}},
+		{"older copy", evidence{
+			store: etcd.Summary{Identity: etcd.Identity{ID: "a"}, HasObjects: true, Revision: 5}, record: &installationRecord{"a", 9},
+		}},
+		{"store without an id", evidence{store: etcd.Summary{HasObjects: true}, record: &installationRecord{"b", 9}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			assert.Equal(t, tc.want, recognise(tc.evidence).refusal)
+			golden.Record(t, recognise(tc.evidence).refusal)
 		})
 	}
 }

@@ -15,19 +15,18 @@ func TestChannelAddresses(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		channel physical.Channel
-		wrong   []string
+		refused bool
 	}{
-		{"CIP attribute with a byte offset", physical.Channel{Address: "4/100/3[0]", DataType: physical.DataTypeUint16}, nil},
-		{"element of a BOOL array", physical.Channel{Address: "Alarms[34]", DataType: physical.DataTypeBool}, nil},
-		{"bit as a number", physical.Channel{Address: "Status.5", DataType: physical.DataTypeInt16}, []string{"set dataType to bool"}},
-		{"attribute without a data type", physical.Channel{Address: "4/100/3"}, []string{"needs a dataType"}},
-		{"address of another protocol", physical.Channel{Address: "ns=2;i=5"}, []string{"Program:Main.Tag[2].Member"}},
-		{"element of an OPC UA array", physical.Channel{Address: "ns=2;i=5[3]", Access: physical.AccessReadWrite}, nil},
-		{"member of an OPC UA structure", physical.Channel{Address: "nsu=urn:plant;s=Motors[2].Speed"}, nil},
-		{"writable member of a structure", physical.Channel{Address: "ns=2;i=5.Speed", Access: physical.AccessWrite},
-			[]string{"set access to Read"}},
-		{"range of elements", physical.Channel{Address: "ns=2;i=5[1:3]"}, []string{"write [3] for an element"}},
-		{"no identifier", physical.Channel{Address: "ns=2"}, []string{"has no identifier", "ns=2;i=5"}},
+		{"CIP attribute with a byte offset", physical.Channel{Address: "4/100/3[0]", DataType: physical.DataTypeUint16}, false},
+		{"element of a BOOL array", physical.Channel{Address: "Alarms[34]", DataType: physical.DataTypeBool}, false},
+		{"bit as a number", physical.Channel{Address: "Status.5", DataType: physical.DataTypeInt16}, true},
+		{"attribute without a data type", physical.Channel{Address: "4/100/3"}, true},
+		{"address of another protocol", physical.Channel{Address: "ns=2;i=5"}, true},
+		{"element of an OPC UA array", physical.Channel{Address: "ns=2;i=5[3]", Access: physical.AccessReadWrite}, false},
+		{"member of an OPC UA structure", physical.Channel{Address: "nsu=urn:plant;s=Motors[2].Speed"}, false},
+		{"writable member of a structure", physical.Channel{Address: "ns=2;i=5.Speed", Access: physical.AccessWrite}, true},
+		{"range of elements", physical.Channel{Address: "ns=2;i=5[1:3]"}, true},
+		{"no identifier", physical.Channel{Address: "ns=2"}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			spec := physical.IOModuleSpec{
@@ -41,10 +40,10 @@ func TestChannelAddresses(t *testing.T) {
 			tc.channel.Name = "c"
 			spec.Channels = []physical.Channel{tc.channel}
 			want := ""
-			if tc.wrong != nil {
+			if tc.refused {
 				want = "spec.channels[0].address"
 			}
-			check(t, ValidateIOModule(&physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: spec}), want, tc.wrong...)
+			check(t, ValidateIOModule(&physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: spec}), want)
 		})
 	}
 }

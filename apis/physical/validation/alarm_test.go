@@ -31,47 +31,51 @@ func TestAlarms(t *testing.T) {
 		name  string
 		tag   physical.Tag
 		field string
-		text  string
 	}{
-		{"one limit", physical.Tag{Alarm: &physical.TagAlarm{High: high, Response: response}}, "", ""},
-		{"four limits", changed(func(a *physical.TagAlarm) { a.PerLimit = perLimit }), "", ""},
-		{"highHigh at high", changed(func(a *physical.TagAlarm) { a.HighHigh = high }), "alarm.highHigh", "greater than high, 80"},
-		{"lowLow above low", changed(func(a *physical.TagAlarm) { a.LowLow = new(11.0) }), "alarm.lowLow", "less than low, 10"},
-		{"highHigh without high", changed(func(a *physical.TagAlarm) { a.High = nil }), "alarm.highHigh", "also set high"},
-		{"lowLow is no number", changed(func(a *physical.TagAlarm) { a.LowLow = new(math.NaN()) }), "alarm.lowLow", "finite"},
+		{"one limit", physical.Tag{Alarm: &physical.TagAlarm{High: high, Response: response}}, ""},
+		{"four limits", changed(func(a *physical.TagAlarm) { a.PerLimit = perLimit }), ""},
+		{"highHigh at high", changed(func(a *physical.TagAlarm) { a.HighHigh = high }), "alarm.highHigh"},
+		{"lowLow above low", changed(func(a *physical.TagAlarm) { a.LowLow = new(11.0) }), "alarm.lowLow"},
+		{"highHigh without high", changed(func(a *physical.TagAlarm) { a.High = nil }), "alarm.highHigh"},
+		{"lowLow is no number", changed(func(a *physical.TagAlarm) { a.LowLow = new(math.NaN()) }), "alarm.lowLow"},
 		{"highHigh of a bool", physical.Tag{DataType: physical.DataTypeBool, Alarm: &physical.TagAlarm{
 			High: new(0.0), HighHigh: new(0.5), Response: response,
-		}}, "alarm.highHigh", "bool"},
-		{"settings of a missing limit", physical.Tag{Alarm: &physical.TagAlarm{High: high, Response: response, PerLimit: perLimit}},
-			"alarm.perLimit[0].limit", "is not set"},
+		}}, "alarm.highHigh"},
+		{
+			"settings of a missing limit", physical.Tag{Alarm: &physical.TagAlarm{High: high, Response: response, PerLimit: perLimit}},
+			"alarm.perLimit[0].limit",
+		},
 		{"blank response of a limit", changed(func(a *physical.TagAlarm) {
 			a.PerLimit = []physical.AlarmLimitSettings{{Limit: physical.LimitLow, Response: " "}}
-		}), "alarm.perLimit[0].response", "what the operator does"},
-		{"a bool", physical.Tag{DataType: physical.DataTypeBool, Alarm: &physical.TagAlarm{High: ptr.To(0.0), Response: response}}, "", ""},
-		{"deadband of one limit", banded("", nil, 100), "", ""},
-		{"deadband between limits", banded("", ptr.To(70.0), 9), "", ""},
-		{"no deadband between equal limits", banded("", high, 0), "", ""},
-		{"deadband too wide", banded("", ptr.To(70.0), 10), "alarm.deadband", "less than high minus low"},
-		{"negative deadband", banded("", nil, -1), "alarm.deadband", "negative"},
-		{"infinite deadband", banded("", nil, math.Inf(1)), "alarm.deadband", "finite"},
-		{"deadband is no number", banded("", nil, math.NaN()), "alarm.deadband", "finite"},
-		{"deadband of a bool", banded(physical.DataTypeBool, nil, 1), "alarm.deadband", "bool"},
-		{"difference of an output", reported(physical.AccessReadWrite, ""), "", ""},
-		{"difference of an input", reported(physical.AccessRead, ""), "onDifference", "access Read"},
-		{"difference of a watchdog", reported(physical.AccessReadWrite, physical.TagRoleWatchdog), "onDifference", "watchdog"},
-		{"no limit", physical.Tag{Alarm: &physical.TagAlarm{Response: response}}, "alarm.high", "set high, low or both"},
-		{"no response", physical.Tag{Alarm: &physical.TagAlarm{High: high, Response: " "}}, "alarm.response", "what the operator does"},
-		{"no value between the limits", physical.Tag{Alarm: &physical.TagAlarm{Low: ptr.To(81.0), High: high, Response: response}},
-			"alarm.low", "must not be greater than high, 80"},
+		}), "alarm.perLimit[0].response"},
+		{"a bool", physical.Tag{DataType: physical.DataTypeBool, Alarm: &physical.TagAlarm{High: ptr.To(0.0), Response: response}}, ""},
+		{"deadband of one limit", banded("", nil, 100), ""},
+		{"deadband between limits", banded("", ptr.To(70.0), 9), ""},
+		{"no deadband between equal limits", banded("", high, 0), ""},
+		{"deadband too wide", banded("", ptr.To(70.0), 10), "alarm.deadband"},
+		{"negative deadband", banded("", nil, -1), "alarm.deadband"},
+		{"infinite deadband", banded("", nil, math.Inf(1)), "alarm.deadband"},
+		{"deadband is no number", banded("", nil, math.NaN()), "alarm.deadband"},
+		{"deadband of a bool", banded(physical.DataTypeBool, nil, 1), "alarm.deadband"},
+		{"difference of an output", reported(physical.AccessReadWrite, ""), ""},
+		{"difference of an input", reported(physical.AccessRead, ""), "onDifference"},
+		{"difference of a watchdog", reported(physical.AccessReadWrite, physical.TagRoleWatchdog), "onDifference"},
+		{"no limit", physical.Tag{Alarm: &physical.TagAlarm{Response: response}}, "alarm.high"},
+		{"no response", physical.Tag{Alarm: &physical.TagAlarm{High: high, Response: " "}}, "alarm.response"},
+		{
+			"no value between the limits", physical.Tag{Alarm: &physical.TagAlarm{Low: ptr.To(81.0), High: high, Response: response}},
+			"alarm.low",
+		},
 		{
 			"long delay",
 			physical.Tag{Alarm: &physical.TagAlarm{High: high, Response: response, Delay: &metav1.Duration{Duration: 2 * time.Hour}}},
-			"alarm.delay", "between 0s and 1h",
+			"alarm.delay",
 		},
-		{"a text", physical.Tag{DataType: physical.DataTypeString, Alarm: &physical.TagAlarm{High: high, Response: response}}, "alarm",
-			"a string has no limits"},
-		{"a tag that is never read", physical.Tag{Access: physical.AccessWrite, Alarm: &physical.TagAlarm{High: high, Response: response}},
-			"alarm", "Set access to ReadWrite"},
+		{"a text", physical.Tag{DataType: physical.DataTypeString, Alarm: &physical.TagAlarm{High: high, Response: response}}, "alarm"},
+		{
+			"a tag that is never read",
+			physical.Tag{Access: physical.AccessWrite, Alarm: &physical.TagAlarm{High: high, Response: response}}, "alarm",
+		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.tag.Name = "level"
@@ -83,7 +87,7 @@ func TestAlarms(t *testing.T) {
 			if tc.field != "" {
 				want = "spec.tags[0]." + tc.field
 			}
-			check(t, ValidateControlModule(module), want, tc.text)
+			check(t, ValidateControlModule(module), want)
 		})
 	}
 }

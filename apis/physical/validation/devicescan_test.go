@@ -23,26 +23,24 @@ func TestDeviceScans(t *testing.T) {
 		cidrs     []string
 		protocols []physical.ScanProtocol
 		field     string
-		texts     []string
 	}{
-		{"a network with two protocols", network, []physical.ScanProtocol{modbus("1"), opcua}, "", nil},
-		{"a gateway with all unit ids", host, []physical.ScanProtocol{modbus("0-255")}, "", nil},
-		{"no addresses", nil, []physical.ScanProtocol{opcua}, "spec.addresses", []string{"set addresses or cidrs"}},
-		{"simulation", host, []physical.ScanProtocol{{Protocol: physical.ProtocolSimulation}}, "spec.protocols[0].protocol",
-			[]string{"modbus"}},
-		{"the same port twice", host, []physical.ScanProtocol{modbus("1"), modbus("2")}, "spec.protocols[1]", []string{"modbus:502"}},
-		{"unit ids of OPC UA", host, []physical.ScanProtocol{{Protocol: physical.ProtocolOPCUA, UnitIDs: "1"}},
-			"spec.protocols[0].unitIDs", []string{`protocol is "opcua"`}},
-		{"an invalid unit id", host, []physical.ScanProtocol{modbus("1-300")}, "spec.protocols[0].unitIDs",
-			[]string{`"1-300"`, "0 to 255"}},
-		{"too much work", network, []physical.ScanProtocol{modbus("1-247"), opcua}, "spec",
-			[]string{"63488", "at most 10000", "256 addresses × 248"}},
+		{"a network with two protocols", network, []physical.ScanProtocol{modbus("1"), opcua}, ""},
+		{"a gateway with all unit ids", host, []physical.ScanProtocol{modbus("0-255")}, ""},
+		{"no addresses", nil, []physical.ScanProtocol{opcua}, "spec.addresses"},
+		{"simulation", host, []physical.ScanProtocol{{Protocol: physical.ProtocolSimulation}}, "spec.protocols[0].protocol"},
+		{"the same port twice", host, []physical.ScanProtocol{modbus("1"), modbus("2")}, "spec.protocols[1]"},
+		{
+			"unit ids of OPC UA", host, []physical.ScanProtocol{{Protocol: physical.ProtocolOPCUA, UnitIDs: "1"}},
+			"spec.protocols[0].unitIDs",
+		},
+		{"an invalid unit id", host, []physical.ScanProtocol{modbus("1-300")}, "spec.protocols[0].unitIDs"},
+		{"too much work", network, []physical.ScanProtocol{modbus("1-247"), opcua}, "spec"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			scan := &physical.DeviceScan{
 				ObjectMeta: metav1.ObjectMeta{Name: "a"}, Spec: physical.DeviceScanSpec{Cidrs: tc.cidrs, Protocols: tc.protocols},
 			}
-			check(t, ValidateDeviceScan(scan), tc.field, tc.texts...)
+			check(t, ValidateDeviceScan(scan), tc.field)
 		})
 	}
 }

@@ -16,28 +16,23 @@ func between(limits ...float64) *physical.ValueRange {
 // Req: S-06
 func TestTagRange(t *testing.T) {
 	for _, tc := range []struct {
-		name string
-		tag  physical.Tag
-		// field is refused, with the text.
-		field, text string
+		name  string
+		tag   physical.Tag
+		field string
 	}{
-		{"hold value inside", physical.Tag{Range: between(0, 10), HoldValue: ptr.To("10")}, "", ""},
-		{"hold value outside", physical.Tag{Range: between(5, 10), HoldValue: ptr.To("0")}, "holdValue",
-			"must be in the range of the tag: 5 to 10"},
-		{"low only", physical.Tag{Range: &physical.ValueRange{Low: ptr.To(5.)}, HoldValue: ptr.To("0")}, "holdValue", "at least 5"},
-		{"high only", physical.Tag{Range: &physical.ValueRange{High: ptr.To(5.)}, HoldValue: ptr.To("-1000")}, "", ""},
-		{
-			"scaled hold value",
-			physical.Tag{
-				Range:     between(0, 10),
-				DataType:  physical.DataTypeInt16,
-				Scaling:   &physical.Scaling{Factor: ptr.To(0.1)},
-				HoldValue: ptr.To("10"),
-			}, "", "",
-		},
-		{"low above high", physical.Tag{Range: between(10, 0)}, "range.low", "must not be greater than high"},
-		{"NaN", physical.Tag{Range: &physical.ValueRange{High: ptr.To(math.NaN())}}, "range.high", "finite"},
-		{"bool", physical.Tag{Range: between(0, 1), DataType: physical.DataTypeBool}, "range", "a bool has no range"},
+		{"hold value inside", physical.Tag{Range: between(0, 10), HoldValue: ptr.To("10")}, ""},
+		{"hold value outside", physical.Tag{Range: between(5, 10), HoldValue: ptr.To("0")}, "holdValue"},
+		{"low only", physical.Tag{Range: &physical.ValueRange{Low: ptr.To(5.)}, HoldValue: ptr.To("0")}, "holdValue"},
+		{"high only", physical.Tag{Range: &physical.ValueRange{High: ptr.To(5.)}, HoldValue: ptr.To("-1000")}, ""},
+		{"scaled hold value", physical.Tag{
+			Range:     between(0, 10),
+			DataType:  physical.DataTypeInt16,
+			Scaling:   &physical.Scaling{Factor: ptr.To(0.1)},
+			HoldValue: ptr.To("10"),
+		}, ""},
+		{"low above high", physical.Tag{Range: between(10, 0)}, "range.low"},
+		{"NaN", physical.Tag{Range: &physical.ValueRange{High: ptr.To(math.NaN())}}, "range.high"},
+		{"bool", physical.Tag{Range: between(0, 1), DataType: physical.DataTypeBool}, "range"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.tag.Name = "a"
@@ -46,7 +41,7 @@ func TestTagRange(t *testing.T) {
 			if tc.field != "" {
 				tc.field = "spec.tags[0]." + tc.field
 			}
-			check(t, validateTags([]physical.Tag{tc.tag}), tc.field, tc.text)
+			check(t, validateTags([]physical.Tag{tc.tag}), tc.field)
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package validation
 
 import (
+	"fmt"
 	"math"
 	"strings"
 	"testing"
@@ -13,10 +14,13 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
-// check expects exactly one error, for wantField and with the given texts. If wantField is empty, it expects no error.
-func check(t *testing.T, errs field.ErrorList, wantField string, texts ...string) {
+func TestMain(m *testing.M) { golden.Main(m) }
+
+// check expects exactly one error for wantField, with the message in the golden file. If wantField is empty, it expects no error.
+func check(t *testing.T, errs field.ErrorList, wantField string) {
 	t.Helper()
 	if wantField == "" {
 		assert.Empty(t, errs, "refused")
@@ -24,9 +28,7 @@ func check(t *testing.T, errs field.ErrorList, wantField string, texts ...string
 	}
 	require.Len(t, errs, 1)
 	assert.Equal(t, wantField, errs[0].Field)
-	for _, text := range texts {
-		assert.Contains(t, errs[0].Error(), text)
-	}
+	golden.Record(t, errs[0].Error())
 }
 
 func duration(d time.Duration) *metav1.Duration { return &metav1.Duration{Duration: d} }
@@ -54,107 +56,96 @@ func TestProtocolMembers(t *testing.T) {
 		name  string
 		spec  physical.IOModuleSpec
 		field string
-		texts []string
 	}{
-		{"modbus with its member", physical.IOModuleSpec{Protocol: physical.ProtocolModbus, Modbus: modbus}, "", nil},
-		{"opcua with its member", physical.IOModuleSpec{Protocol: physical.ProtocolOPCUA, OPCUA: opcua}, "", nil},
-		{"ethernetip with its member", physical.IOModuleSpec{Protocol: physical.ProtocolEtherNetIP, Ethernetip: ethernetip}, "", nil},
-		{"simulation with its member",
-			physical.IOModuleSpec{Protocol: physical.ProtocolSimulation, Simulation: &physical.SimulationSettings{}}, "", nil},
-		{"simulation without its member, which is optional", physical.IOModuleSpec{Protocol: physical.ProtocolSimulation}, "", nil},
-		{"modbus without its member", physical.IOModuleSpec{Protocol: physical.ProtocolModbus}, "spec.modbus",
-			[]string{"Required", `"modbus"`}},
-		{"opcua without its member", physical.IOModuleSpec{Protocol: physical.ProtocolOPCUA}, "spec.opcua",
-			[]string{"Required", `"opcua"`}},
-		{"ethernetip without its member", physical.IOModuleSpec{Protocol: physical.ProtocolEtherNetIP}, "spec.ethernetip",
-			[]string{"Required", `"ethernetip"`}},
-		{"modbus with another member too", physical.IOModuleSpec{Protocol: physical.ProtocolModbus, Modbus: modbus, OPCUA: opcua},
-			"spec.opcua", []string{`"modbus"`, "remove this field"}},
-		{"simulation with a network member", physical.IOModuleSpec{Protocol: physical.ProtocolSimulation, Ethernetip: ethernetip},
-			"spec.ethernetip", []string{`"simulation"`}},
+		{"modbus with its member", physical.IOModuleSpec{Protocol: physical.ProtocolModbus, Modbus: modbus}, ""},
+		{"opcua with its member", physical.IOModuleSpec{Protocol: physical.ProtocolOPCUA, OPCUA: opcua}, ""},
+		{"ethernetip with its member", physical.IOModuleSpec{Protocol: physical.ProtocolEtherNetIP, Ethernetip: ethernetip}, ""},
+		{
+			"simulation with its member",
+			physical.IOModuleSpec{Protocol: physical.ProtocolSimulation, Simulation: &physical.SimulationSettings{}}, "",
+		},
+		{"simulation without its member, which is optional", physical.IOModuleSpec{Protocol: physical.ProtocolSimulation}, ""},
+		{"modbus without its member", physical.IOModuleSpec{Protocol: physical.ProtocolModbus}, "spec.modbus"},
+		{"opcua without its member", physical.IOModuleSpec{Protocol: physical.ProtocolOPCUA}, "spec.opcua"},
+		{"ethernetip without its member", physical.IOModuleSpec{Protocol: physical.ProtocolEtherNetIP}, "spec.ethernetip"},
+		{
+			"modbus with another member too", physical.IOModuleSpec{Protocol: physical.ProtocolModbus, Modbus: modbus, OPCUA: opcua},
+			"spec.opcua",
+		},
+		{
+			"simulation with a network member", physical.IOModuleSpec{Protocol: physical.ProtocolSimulation, Ethernetip: ethernetip},
+			"spec.ethernetip",
+		},
 		{
 			"opcua with simulation settings",
 			physical.IOModuleSpec{Protocol: physical.ProtocolOPCUA, OPCUA: opcua, Simulation: &physical.SimulationSettings{}},
-			"spec.simulation", []string{`"opcua"`},
+			"spec.simulation",
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			module := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: tc.spec}
-			check(t, ValidateIOModule(module), tc.field, tc.texts...)
-			check(t, ValidateIOModuleUpdate(module, module), tc.field, tc.texts...)
+			check(t, ValidateIOModule(module), tc.field)
+			assert.ElementsMatch(t, ValidateIOModule(module), ValidateIOModuleUpdate(module, module))
 		})
 	}
 }
 
 // Req: A-04, P-13
 func TestEndpoints(t *testing.T) {
-	for _, tc := range []struct {
-		endpoint string
-		rule     string // "" is valid for tcp
-		opcua    string // "" is valid for opc.tcp once the scheme is exchanged; "same" is the rule of tcp
-	}{
-		{"tcp://192.0.2.1", "", ""},
-		{"tcp://192.0.2.1:502", "", ""},
-		{"tcp://127.0.5.1:5020", "", ""},
-		{"tcp://[2001:db8::1]:502", "", ""},
-		{"tcp://pump.plant.example", "", ""},
-		{"tcp://PUMP_7:502", "", ""},
-		{"tcp://pump.plant.example.:65535", "", ""},
-		{"tcp://192.0.2.1/server/path", "nothing may follow the port", ""},
-		{"192.0.2.1:502", "it is not a URL", "same"},
-		{"pump", "must begin with", "same"},
-		{"TCP://192.0.2.1", "", "must begin with"},
-		{"udp://192.0.2.1", "must begin with", "same"},
-		{"tcp:192.0.2.1", "has no host", "same"},
-		{"tcp://", "has no host", "same"},
-		{"tcp://:502", "must be an IP address or a host name", "same"},
-		{"tcp://192.0.2.1:", "port is empty", "same"},
-		{"tcp://192.0.2.1:0", "between 1 and 65535", "same"},
-		{"tcp://192.0.2.1:65536", "between 1 and 65535", "same"},
-		{"tcp://192.0.2.1:modbus", "it is not a URL", "same"},
-		{"tcp://user:pass@192.0.2.1", "user or password", "same"},
-		{"tcp://192.0.2.1?x=1", "nothing may follow", "same"},
-		{"tcp://192.0.2.1?", "nothing may follow", "same"},
-		{"tcp://192.0.2.1#x", "nothing may follow", "same"},
-		{"tcp://192.0.2.256", "neither an IP address nor a host name", "same"},
-		{"tcp://10.1", "neither an IP address nor a host name", "same"},
-		{"tcp://0.0.0.0", "address of one device", "same"},
-		{"tcp://[::]", "address of one device", "same"},
-		{"tcp://224.0.0.1", "address of one device", "same"},
-		{"tcp://255.255.255.255", "address of one device", "same"},
-		{"tcp://[fe80::1%25eth0]", "must not have a zone", "same"},
-		{"tcp://a b", "it is not a URL", "same"},
-		{"tcp://-pump", "IP address or a host name", "same"},
-		{"tcp://" + strings.Repeat("a.", 130) + "a", "IP address or a host name", "same"},
-		{"tcp://192.0.2.1\n", "it is not a URL", "same"},
+	const both, onlyTCP, onlyOPCUA = "tcp opcua", "tcp", "opcua"
+	for _, tc := range []struct{ endpoint, refusedBy string }{
+		{"tcp://192.0.2.1", ""},
+		{"tcp://192.0.2.1:502", ""},
+		{"tcp://127.0.5.1:5020", ""},
+		{"tcp://[2001:db8::1]:502", ""},
+		{"tcp://pump.plant.example", ""},
+		{"tcp://PUMP_7:502", ""},
+		{"tcp://pump.plant.example.:65535", ""},
+		{"tcp://192.0.2.1/server/path", onlyTCP},
+		{"192.0.2.1:502", both},
+		{"pump", both},
+		{"TCP://192.0.2.1", onlyOPCUA},
+		{"udp://192.0.2.1", both},
+		{"tcp:192.0.2.1", both},
+		{"tcp://", both},
+		{"tcp://:502", both},
+		{"tcp://192.0.2.1:", both},
+		{"tcp://192.0.2.1:0", both},
+		{"tcp://192.0.2.1:65536", both},
+		{"tcp://192.0.2.1:modbus", both},
+		{"tcp://user:pass@192.0.2.1", both},
+		{"tcp://192.0.2.1?x=1", both},
+		{"tcp://192.0.2.1?", both},
+		{"tcp://192.0.2.1#x", both},
+		{"tcp://192.0.2.256", both},
+		{"tcp://10.1", both},
+		{"tcp://0.0.0.0", both},
+		{"tcp://[::]", both},
+		{"tcp://224.0.0.1", both},
+		{"tcp://255.255.255.255", both},
+		{"tcp://[fe80::1%25eth0]", both},
+		{"tcp://a b", both},
+		{"tcp://-pump", both},
+		{"tcp://" + strings.Repeat("a.", 130) + "a", both},
+		{"tcp://192.0.2.1\n", both},
 	} {
-		t.Run(tc.endpoint, func(t *testing.T) {
-			path := field.NewPath("spec", "modbus", "endpoint")
-			want := ""
-			if tc.rule != "" {
-				want = path.String()
+		t.Run(fmt.Sprintf("%.40s", tc.endpoint), func(t *testing.T) {
+			want := func(scheme, member string) string {
+				if !strings.Contains(tc.refusedBy, scheme) {
+					return ""
+				}
+				return "spec." + member + ".endpoint"
 			}
-			check(t, ValidateIOModule(modbusModule(tc.endpoint)), want, "tcp://HOST[:PORT]", tc.rule)
+			check(t, ValidateIOModule(modbusModule(tc.endpoint)), want(onlyTCP, "modbus"))
 
 			ethernetip := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: physical.IOModuleSpec{
 				Protocol: physical.ProtocolEtherNetIP, Ethernetip: &physical.EtherNetIPConnection{Endpoint: tc.endpoint}}}
-			if want != "" {
-				want = "spec.ethernetip.endpoint"
-			}
-			check(t, ValidateIOModule(ethernetip), want, "tcp://HOST[:PORT]", tc.rule)
+			check(t, ValidateIOModule(ethernetip), want(onlyTCP, "ethernetip"))
 
 			opcua := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: physical.IOModuleSpec{
 				Protocol: physical.ProtocolOPCUA,
 				OPCUA:    &physical.OPCUAConnection{Endpoint: strings.Replace(tc.endpoint, "tcp:", "opc.tcp:", 1)}}}
-			rule := tc.opcua
-			if rule == "same" {
-				rule = tc.rule
-			}
-			want = ""
-			if rule != "" {
-				want = "spec.opcua.endpoint"
-			}
-			check(t, ValidateIOModule(opcua), want, "opc.tcp://HOST[:PORT][/PATH]", rule)
+			check(t, ValidateIOModule(opcua), want(onlyOPCUA, "opcua"))
 		})
 	}
 }
@@ -171,80 +162,73 @@ func TestOPCUASecurity(t *testing.T) {
 		name  string
 		opcua physical.OPCUAConnection
 		field string
-		texts []string
 	}{
-		{"anonymous and encrypted", physical.OPCUAConnection{SecurityPolicy: basic, SecurityMode: encrypt, Identity: "Anonymous"}, "", nil},
-		{"anonymous without encryption", physical.OPCUAConnection{SecurityPolicy: none, SecurityMode: noMode, Identity: "Anonymous"}, "",
-			nil},
-		{"encryption without a policy", physical.OPCUAConnection{SecurityPolicy: none, SecurityMode: encrypt}, "spec.opcua.securityMode",
-			[]string{"SignAndEncrypt", "must be None"}},
-		{"policy without a mode", physical.OPCUAConnection{SecurityPolicy: basic, SecurityMode: noMode}, "spec.opcua.securityMode",
-			[]string{"None", "Basic256Sha256"}},
+		{"anonymous and encrypted", physical.OPCUAConnection{SecurityPolicy: basic, SecurityMode: encrypt, Identity: "Anonymous"}, ""},
+		{"anonymous without encryption", physical.OPCUAConnection{SecurityPolicy: none, SecurityMode: noMode, Identity: "Anonymous"}, ""},
+		{"encryption without a policy", physical.OPCUAConnection{SecurityPolicy: none, SecurityMode: encrypt}, "spec.opcua.securityMode"},
+		{"policy without a mode", physical.OPCUAConnection{SecurityPolicy: basic, SecurityMode: noMode}, "spec.opcua.securityMode"},
+		{"user name with encryption", physical.OPCUAConnection{
+			SecurityPolicy: basic, SecurityMode: encrypt, Identity: "UserName", UserName: "u", CredentialsKey: "k",
+		}, ""},
 		{
-			"user name with encryption",
-			physical.OPCUAConnection{
-				SecurityPolicy: basic, SecurityMode: encrypt, Identity: "UserName", UserName: "u", CredentialsKey: "k",
-			}, "", nil,
+			"user name missing", physical.OPCUAConnection{SecurityPolicy: basic, Identity: "UserName", CredentialsKey: "k"},
+			"spec.opcua.userName",
 		},
-		{"user name missing", physical.OPCUAConnection{SecurityPolicy: basic, Identity: "UserName", CredentialsKey: "k"},
-			"spec.opcua.userName", []string{"Required"}},
-		{"password missing", physical.OPCUAConnection{SecurityPolicy: basic, Identity: "UserName", UserName: "u"},
-			"spec.opcua.credentialsKey", []string{"Required", "fieldplane-device-credentials"}},
+		{
+			"password missing", physical.OPCUAConnection{SecurityPolicy: basic, Identity: "UserName", UserName: "u"},
+			"spec.opcua.credentialsKey",
+		},
 		{
 			"password without encryption",
 			physical.OPCUAConnection{SecurityPolicy: none, SecurityMode: noMode, Identity: "UserName", UserName: "u", CredentialsKey: "k"},
-			"spec.opcua.securityPolicy", []string{"None", "allowInsecureAuth"},
+			"spec.opcua.securityPolicy",
 		},
+		{"password without encryption, allowed", physical.OPCUAConnection{
+			SecurityPolicy:    none,
+			SecurityMode:      noMode,
+			Identity:          "UserName",
+			UserName:          "u",
+			CredentialsKey:    "k",
+			AllowInsecureAuth: true,
+		}, ""},
+		{"password encrypted for the pinned server", physical.OPCUAConnection{
+			SecurityPolicy: none, Identity: "UserName", UserName: "u", CredentialsKey: "k", TrustedThumbprint: strings.Repeat("aB", 20),
+		}, ""},
+		{"certificate", physical.OPCUAConnection{SecurityPolicy: basic, Identity: "Certificate", CredentialsKey: "k"}, ""},
 		{
-			"password without encryption, allowed",
-			physical.OPCUAConnection{
-				SecurityPolicy:    none,
-				SecurityMode:      noMode,
-				Identity:          "UserName",
-				UserName:          "u",
-				CredentialsKey:    "k",
-				AllowInsecureAuth: true,
-			}, "", nil,
+			"certificate without a key", physical.OPCUAConnection{SecurityPolicy: basic, Identity: "Certificate"},
+			"spec.opcua.credentialsKey",
 		},
-		{
-			"password encrypted for the pinned server",
-			physical.OPCUAConnection{
-				SecurityPolicy: none, Identity: "UserName", UserName: "u", CredentialsKey: "k", TrustedThumbprint: strings.Repeat("aB", 20),
-			}, "", nil,
-		},
-		{"certificate", physical.OPCUAConnection{SecurityPolicy: basic, Identity: "Certificate", CredentialsKey: "k"}, "", nil},
-		{"certificate without a key", physical.OPCUAConnection{SecurityPolicy: basic, Identity: "Certificate"},
-			"spec.opcua.credentialsKey", []string{"Required"}},
 		{
 			"key of an endpoint binding",
 			physical.OPCUAConnection{SecurityPolicy: basic, Identity: "Certificate", CredentialsKey: "k.endpoints"},
-			"spec.opcua.credentialsKey", []string{`"k.endpoints"`, ".endpoints"},
+			"spec.opcua.credentialsKey",
 		},
 		{
 			"certificate with a user name",
 			physical.OPCUAConnection{SecurityPolicy: basic, Identity: "Certificate", CredentialsKey: "k", UserName: "u"},
-			"spec.opcua.userName", []string{`"u"`},
+			"spec.opcua.userName",
 		},
-		{"anonymous with a user name", physical.OPCUAConnection{Identity: "Anonymous", UserName: "u"}, "spec.opcua.userName",
-			[]string{"set identity to UserName"}},
-		{"anonymous with credentials", physical.OPCUAConnection{Identity: "Anonymous", CredentialsKey: "k"}, "spec.opcua.credentialsKey",
-			[]string{"set identity to"}},
-		{"invalid key of a Secret", physical.OPCUAConnection{TrustedCertificateKey: "a/b"}, "spec.opcua.trustedCertificateKey",
-			[]string{`"a/b"`, "key of a Secret"}},
-		{"SHA-1 thumbprint", physical.OPCUAConnection{TrustedThumbprint: strings.Repeat("aB", 20)}, "", nil},
-		{"SHA-256 thumbprint with colons", physical.OPCUAConnection{TrustedThumbprint: strings.TrimSuffix(strings.Repeat("AB:", 32), ":")},
-			"", nil},
-		{"short thumbprint", physical.OPCUAConnection{TrustedThumbprint: "abcd"}, "spec.opcua.trustedThumbprint",
-			[]string{"abcd", "SHA-256"}},
-		{"thumbprint that is not hexadecimal", physical.OPCUAConnection{TrustedThumbprint: strings.Repeat("xy", 20)},
-			"spec.opcua.trustedThumbprint", nil},
+		{"anonymous with a user name", physical.OPCUAConnection{Identity: "Anonymous", UserName: "u"}, "spec.opcua.userName"},
+		{"anonymous with credentials", physical.OPCUAConnection{Identity: "Anonymous", CredentialsKey: "k"}, "spec.opcua.credentialsKey"},
+		{"invalid key of a Secret", physical.OPCUAConnection{TrustedCertificateKey: "a/b"}, "spec.opcua.trustedCertificateKey"},
+		{"SHA-1 thumbprint", physical.OPCUAConnection{TrustedThumbprint: strings.Repeat("aB", 20)}, ""},
+		{
+			"SHA-256 thumbprint with colons",
+			physical.OPCUAConnection{TrustedThumbprint: strings.TrimSuffix(strings.Repeat("AB:", 32), ":")}, "",
+		},
+		{"short thumbprint", physical.OPCUAConnection{TrustedThumbprint: "abcd"}, "spec.opcua.trustedThumbprint"},
+		{
+			"thumbprint that is not hexadecimal", physical.OPCUAConnection{TrustedThumbprint: strings.Repeat("xy", 20)},
+			"spec.opcua.trustedThumbprint",
+		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.opcua.Endpoint = "opc.tcp://192.0.2.1:4840"
 			module := &physical.IOModule{
 				ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: physical.IOModuleSpec{Protocol: physical.ProtocolOPCUA, OPCUA: &tc.opcua},
 			}
-			check(t, ValidateIOModule(module), tc.field, tc.texts...)
+			check(t, ValidateIOModule(module), tc.field)
 		})
 	}
 }
@@ -275,7 +259,7 @@ func TestCIPPaths(t *testing.T) {
 			if valid {
 				want = ""
 			}
-			check(t, ValidateIOModule(module), want, path, "PORT,SLOT")
+			check(t, ValidateIOModule(module), want)
 		})
 	}
 }
@@ -288,51 +272,46 @@ func TestChannels(t *testing.T) {
 		addressing physical.ModbusAddressing
 		channel    physical.Channel
 		field      string // below spec.channels[0]
-		texts      []string
 	}{
-		{"first coil", "", physical.Channel{Address: "coil:0"}, "", nil},
-		{"last holding register", "", physical.Channel{Address: "holding:65535", DataType: "uint16"}, "", nil},
-		{"discrete and input", "", physical.Channel{Address: "discrete:7", DataType: "bool", Access: "Read"}, "", nil},
-		{"table:offset with reference addressing", reference, physical.Channel{Address: "input:3"}, "", nil},
-		{"reference number", reference, physical.Channel{Address: "40001"}, "", nil},
-		{"reference number of six digits", reference, physical.Channel{Address: "465536"}, "", nil},
-		{"reference number of a coil", reference, physical.Channel{Address: "00001", DataType: "bool"}, "", nil},
-		{"unknown table", "", physical.Channel{Address: "register:1"}, "address",
-			[]string{`"register:1"`, "coil, discrete, input or holding"}},
-		{"table in capitals", "", physical.Channel{Address: "Holding:1"}, "address", nil},
-		{"offset too large", "", physical.Channel{Address: "holding:65536"}, "address", []string{"0 to 65535"}},
-		{"negative offset", "", physical.Channel{Address: "holding:-1"}, "address", []string{"0 to 65535"}},
-		{"reference number without reference addressing", "", physical.Channel{Address: "40001"}, "address",
-			[]string{`"40001"`, "modbus.addressing"}},
-		{"text", "", physical.Channel{Address: "pressure"}, "address", []string{"TABLE:OFFSET"}},
-		{"letter in a reference number", reference, physical.Channel{Address: "4x001"}, "address", []string{"reference number"}},
-		{"reference number 0", reference, physical.Channel{Address: "40000"}, "address", []string{"1 to 65536"}},
-		{"reference number with an unknown table", reference, physical.Channel{Address: "20001"}, "address", []string{"0, 1, 3 or 4"}},
-		{"reference number beyond the table", reference, physical.Channel{Address: "465537"}, "address", []string{"1 to 65536"}},
-		{"reference number of four digits", reference, physical.Channel{Address: "4001"}, "address", []string{"five or six digits"}},
-		{"float from a coil", "", physical.Channel{Address: "coil:0", DataType: "float32"}, "dataType", []string{"float32", "one bit"}},
-		{"write to an input register", "", physical.Channel{Address: "input:0", Access: "ReadWrite"}, "access",
-			[]string{"ReadWrite", "cannot be written"}},
-		{"write to a discrete input", "", physical.Channel{Address: "discrete:0", Access: "Write"}, "access",
-			[]string{"cannot be written"}},
-		{"write to a coil", "", physical.Channel{Address: "coil:0", Access: "Write"}, "", nil},
-		{"float across the end of the table", "", physical.Channel{Address: "holding:65535", DataType: "float32"}, "address",
-			[]string{"beyond the end"}},
-		{"elements up to the end of the table", "", physical.Channel{Address: "holding:65526", DataType: "int32", Count: ptr.To[int32](5)},
-			"", nil},
-		{"elements across the end of the table", "",
-			physical.Channel{Address: "holding:65527", DataType: "int32", Count: ptr.To[int32](5)}, "address", []string{"beyond the end"}},
-		{"bit of a register", "", physical.Channel{Address: "holding:9.3", Access: "ReadWrite"}, "", nil},
-		{"bit by reference number", reference, physical.Channel{Address: "40010.3", DataType: "bool"}, "", nil},
-		{"bit as a number", "", physical.Channel{Address: "holding:9.3", DataType: "uint16"}, "dataType",
-			[]string{"must be bool", "holding:9.3 is one bit"}},
-		{"element of an array", "", physical.Channel{Address: "holding:9[3]", DataType: "float32"}, "", nil},
-		{"string", "", physical.Channel{Address: "holding:9", DataType: "string", Count: ptr.To[int32](8)}, "", nil},
-		{"string without a length", "", physical.Channel{Address: "holding:9", DataType: "string"}, "count",
-			[]string{"Required", "number of registers"}},
-		{"string of 126 registers", "", physical.Channel{Address: "holding:9", DataType: "string", Count: ptr.To[int32](126)}, "count",
-			[]string{"at most 125"}},
-		{"word order of a channel", "", physical.Channel{Address: "holding:0", DataType: "int32", WordOrder: "CDAB"}, "", nil},
+		{"first coil", "", physical.Channel{Address: "coil:0"}, ""},
+		{"last holding register", "", physical.Channel{Address: "holding:65535", DataType: "uint16"}, ""},
+		{"discrete and input", "", physical.Channel{Address: "discrete:7", DataType: "bool", Access: "Read"}, ""},
+		{"table:offset with reference addressing", reference, physical.Channel{Address: "input:3"}, ""},
+		{"reference number", reference, physical.Channel{Address: "40001"}, ""},
+		{"reference number of six digits", reference, physical.Channel{Address: "465536"}, ""},
+		{"reference number of a coil", reference, physical.Channel{Address: "00001", DataType: "bool"}, ""},
+		{"unknown table", "", physical.Channel{Address: "register:1"}, "address"},
+		{"table in capitals", "", physical.Channel{Address: "Holding:1"}, "address"},
+		{"offset too large", "", physical.Channel{Address: "holding:65536"}, "address"},
+		{"negative offset", "", physical.Channel{Address: "holding:-1"}, "address"},
+		{"reference number without reference addressing", "", physical.Channel{Address: "40001"}, "address"},
+		{"text", "", physical.Channel{Address: "pressure"}, "address"},
+		{"letter in a reference number", reference, physical.Channel{Address: "4x001"}, "address"},
+		{"reference number 0", reference, physical.Channel{Address: "40000"}, "address"},
+		{"reference number with an unknown table", reference, physical.Channel{Address: "20001"}, "address"},
+		{"reference number beyond the table", reference, physical.Channel{Address: "465537"}, "address"},
+		{"reference number of four digits", reference, physical.Channel{Address: "4001"}, "address"},
+		{"float from a coil", "", physical.Channel{Address: "coil:0", DataType: "float32"}, "dataType"},
+		{"write to an input register", "", physical.Channel{Address: "input:0", Access: "ReadWrite"}, "access"},
+		{"write to a discrete input", "", physical.Channel{Address: "discrete:0", Access: "Write"}, "access"},
+		{"write to a coil", "", physical.Channel{Address: "coil:0", Access: "Write"}, ""},
+		{"float across the end of the table", "", physical.Channel{Address: "holding:65535", DataType: "float32"}, "address"},
+		{
+			"elements up to the end of the table", "",
+			physical.Channel{Address: "holding:65526", DataType: "int32", Count: ptr.To[int32](5)}, "",
+		},
+		{
+			"elements across the end of the table", "",
+			physical.Channel{Address: "holding:65527", DataType: "int32", Count: ptr.To[int32](5)}, "address",
+		},
+		{"bit of a register", "", physical.Channel{Address: "holding:9.3", Access: "ReadWrite"}, ""},
+		{"bit by reference number", reference, physical.Channel{Address: "40010.3", DataType: "bool"}, ""},
+		{"bit as a number", "", physical.Channel{Address: "holding:9.3", DataType: "uint16"}, "dataType"},
+		{"element of an array", "", physical.Channel{Address: "holding:9[3]", DataType: "float32"}, ""},
+		{"string", "", physical.Channel{Address: "holding:9", DataType: "string", Count: ptr.To[int32](8)}, ""},
+		{"string without a length", "", physical.Channel{Address: "holding:9", DataType: "string"}, "count"},
+		{"string of 126 registers", "", physical.Channel{Address: "holding:9", DataType: "string", Count: ptr.To[int32](126)}, "count"},
+		{"word order of a channel", "", physical.Channel{Address: "holding:0", DataType: "int32", WordOrder: "CDAB"}, ""},
 	} {
 		t.Run("modbus: "+tc.name, func(t *testing.T) {
 			module := modbusModule("tcp://192.0.2.1")
@@ -345,7 +324,7 @@ func TestChannels(t *testing.T) {
 			if want != "" {
 				want = "spec.channels[0]." + want
 			}
-			check(t, ValidateIOModule(module), want, tc.texts...)
+			check(t, ValidateIOModule(module), want)
 		})
 	}
 
@@ -399,41 +378,37 @@ func TestScaling(t *testing.T) {
 		dataType physical.DataType
 		scaling  *physical.Scaling
 		field    string
-		texts    []string
 	}{
-		{"none", "int16", nil, "", nil},
-		{"empty", "int16", &physical.Scaling{}, "", nil},
-		{"factor and offset", "int16", &physical.Scaling{Factor: ptr.To(0.1), Offset: ptr.To(-40.0)}, "", nil},
-		{"factor 0", "int16", &physical.Scaling{Factor: ptr.To(0.0)}, "factor", []string{"0", "other than 0"}},
-		{"factor -0", "int16", &physical.Scaling{Factor: ptr.To(math.Copysign(0, -1))}, "factor", nil},
-		{"factor NaN", "int16", &physical.Scaling{Factor: ptr.To(math.NaN())}, "factor", []string{"NaN", "finite"}},
-		{"factor infinite", "int16", &physical.Scaling{Factor: ptr.To(math.Inf(1))}, "factor", []string{"+Inf", "finite"}},
-		{"offset NaN", "int16", &physical.Scaling{Offset: ptr.To(math.NaN())}, "offset", []string{"NaN", "finite"}},
-		{"offset infinite", "int16", &physical.Scaling{Offset: ptr.To(math.Inf(-1))}, "offset", []string{"-Inf"}},
-		{"scaled bool", "bool", &physical.Scaling{}, "", []string{"bool"}},
-		{"scaled string", "string", &physical.Scaling{}, "", []string{"string"}},
+		{"none", "int16", nil, ""},
+		{"empty", "int16", &physical.Scaling{}, ""},
+		{"factor and offset", "int16", &physical.Scaling{Factor: ptr.To(0.1), Offset: ptr.To(-40.0)}, ""},
+		{"factor 0", "int16", &physical.Scaling{Factor: ptr.To(0.0)}, "scaling.factor"},
+		{"factor -0", "int16", &physical.Scaling{Factor: ptr.To(math.Copysign(0, -1))}, "scaling.factor"},
+		{"factor NaN", "int16", &physical.Scaling{Factor: ptr.To(math.NaN())}, "scaling.factor"},
+		{"factor infinite", "int16", &physical.Scaling{Factor: ptr.To(math.Inf(1))}, "scaling.factor"},
+		{"offset NaN", "int16", &physical.Scaling{Offset: ptr.To(math.NaN())}, "scaling.offset"},
+		{"offset infinite", "int16", &physical.Scaling{Offset: ptr.To(math.Inf(-1))}, "scaling.offset"},
+		{"scaled bool", "bool", &physical.Scaling{}, "scaling"},
+		{"scaled string", "string", &physical.Scaling{}, "scaling"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			want := func(prefix string) string {
-				switch {
-				case tc.field != "":
-					return prefix + ".scaling." + tc.field
-				case tc.texts != nil:
-					return prefix + ".scaling"
+				if tc.field == "" {
+					return ""
 				}
-				return ""
+				return prefix + "." + tc.field
 			}
 			module := modbusModule("tcp://192.0.2.1")
 			module.Spec.Channels = []physical.Channel{{
 				Name: "c", Address: "holding:0", DataType: tc.dataType, Scaling: tc.scaling, Count: ptr.To[int32](1),
 			}}
-			check(t, ValidateIOModule(module), want("spec.channels[0]"), tc.texts...)
+			check(t, ValidateIOModule(module), want("spec.channels[0]"))
 
 			control := &physical.ControlModule{
 				ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: physical.ControlModuleSpec{Tags: []physical.Tag{
 					{Name: "t", Address: "a", DataType: tc.dataType, Scaling: tc.scaling, Access: "Write", HoldValue: ptr.To("1")}}},
 			}
-			check(t, ValidateControlModule(control), want("spec.tags[0]"), tc.texts...)
+			check(t, ValidateControlModule(control), want("spec.tags[0]"))
 		})
 	}
 }
@@ -444,7 +419,6 @@ func TestDurations(t *testing.T) {
 		field     string
 		validate  func(*metav1.Duration) field.ErrorList
 		good, bad []time.Duration
-		rule      string
 	}
 	probe := func(set func(*physical.ProbeSettings, *metav1.Duration)) func(*metav1.Duration) field.ErrorList {
 		return func(d *metav1.Duration) field.ErrorList {
@@ -466,27 +440,24 @@ func TestDurations(t *testing.T) {
 	for _, b := range []bounds{
 		{"spec.probe.period", probe(func(p *physical.ProbeSettings, d *metav1.Duration) { p.Period = d }),
 			[]time.Duration{250 * time.Millisecond, time.Second, time.Minute},
-			[]time.Duration{0, 249 * time.Millisecond, time.Minute + 1, -time.Second}, "between 250ms and 1m"},
+			[]time.Duration{0, 249 * time.Millisecond, time.Minute + 1, -time.Second}},
 		{"spec.probe.timeout", probe(func(p *physical.ProbeSettings, d *metav1.Duration) { p.Timeout = d }),
-			[]time.Duration{50 * time.Millisecond, 30 * time.Second}, []time.Duration{0, 49 * time.Millisecond, 30*time.Second + 1},
-			"between 50ms and 30s"},
+			[]time.Duration{50 * time.Millisecond, 30 * time.Second}, []time.Duration{0, 49 * time.Millisecond, 30*time.Second + 1}},
 		{"spec.modbus.connectDelay", func(d *metav1.Duration) field.ErrorList {
 			return ValidateIOModule(&physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: physical.IOModuleSpec{
 				Protocol: physical.ProtocolModbus, Modbus: &physical.ModbusConnection{Endpoint: "tcp://192.0.2.1", ConnectDelay: d},
 			}})
-		}, []time.Duration{0, 10 * time.Second}, []time.Duration{-1, 10*time.Second + 1}, "between 0s and 10s"},
+		}, []time.Duration{0, 10 * time.Second}, []time.Duration{-1, 10*time.Second + 1}},
 		{"spec.tags[0].period", func(d *metav1.Duration) field.ErrorList {
 			return ValidateControlModule(&physical.ControlModule{
 				ObjectMeta: metav1.ObjectMeta{Name: "m"},
 				Spec:       physical.ControlModuleSpec{Tags: []physical.Tag{{Name: "t", Address: "a", Period: d}}},
 			})
-		}, []time.Duration{100 * time.Millisecond, time.Hour}, []time.Duration{0, 99 * time.Millisecond, time.Hour + 1},
-			"between 100ms and 1h"},
+		}, []time.Duration{100 * time.Millisecond, time.Hour}, []time.Duration{0, 99 * time.Millisecond, time.Hour + 1}},
 		{"spec.unknownHoldAfter", unit(func(u *physical.UnitSpec, d *metav1.Duration) { u.UnknownHoldAfter = d }),
-			[]time.Duration{0, time.Second, 24 * time.Hour}, []time.Duration{-1, time.Millisecond, 25 * time.Hour},
-			"between 1s and 24h, or 0 for never"},
+			[]time.Duration{0, time.Second, 24 * time.Hour}, []time.Duration{-1, time.Millisecond, 25 * time.Hour}},
 		{"spec.holdTimeout", unit(func(u *physical.UnitSpec, d *metav1.Duration) { u.HoldTimeout = d }),
-			[]time.Duration{time.Second, time.Hour}, []time.Duration{0, 999 * time.Millisecond, time.Hour + 1}, "between 1s and 1h"},
+			[]time.Duration{time.Second, time.Hour}, []time.Duration{0, 999 * time.Millisecond, time.Hour + 1}},
 	} {
 		t.Run(b.field, func(t *testing.T) {
 			check(t, b.validate(nil), "")
@@ -494,7 +465,7 @@ func TestDurations(t *testing.T) {
 				check(t, b.validate(duration(d)), "")
 			}
 			for _, d := range b.bad {
-				check(t, b.validate(duration(d)), b.field, d.String(), b.rule)
+				check(t, b.validate(duration(d)), b.field)
 			}
 		})
 	}
@@ -507,28 +478,25 @@ func TestControllers(t *testing.T) {
 		name  string
 		spec  physical.ControllerSpec
 		field string
-		texts []string
 	}{
-		{"no node and no machine", physical.ControllerSpec{}, "", nil},
-		{"node", physical.ControllerSpec{NodeName: "n"}, "", nil},
-		{"machine", physical.ControllerSpec{MachineRef: machine}, "", nil},
-		{"simulated", physical.ControllerSpec{Simulation: true, Heartbeat: "Managed"}, "", nil},
-		{"node and machine", physical.ControllerSpec{NodeName: "n", MachineRef: machine}, "spec",
-			[]string{"nodeName, machineRef", "at most one"}},
-		{"simulation and node", physical.ControllerSpec{NodeName: "n", Simulation: true}, "spec", []string{"nodeName, simulation"}},
-		{"simulation and machine", physical.ControllerSpec{MachineRef: machine, Simulation: true}, "spec",
-			[]string{"machineRef, simulation"}},
-		{"node, machine and simulation", physical.ControllerSpec{NodeName: "n", MachineRef: machine, Simulation: true}, "spec",
-			[]string{"nodeName, machineRef, simulation"}},
-		{"heartbeat without simulation", physical.ControllerSpec{NodeName: "n", Heartbeat: "External"}, "spec.heartbeat",
-			[]string{"External", "simulation"}},
-		{"machine name that is not a UUID", physical.ControllerSpec{MachineRef: &physical.MachineReference{Name: "rack-3"}},
-			"spec.machineRef.name", []string{"rack-3", "UUID"}},
+		{"no node and no machine", physical.ControllerSpec{}, ""},
+		{"node", physical.ControllerSpec{NodeName: "n"}, ""},
+		{"machine", physical.ControllerSpec{MachineRef: machine}, ""},
+		{"simulated", physical.ControllerSpec{Simulation: true, Heartbeat: "Managed"}, ""},
+		{"node and machine", physical.ControllerSpec{NodeName: "n", MachineRef: machine}, "spec"},
+		{"simulation and node", physical.ControllerSpec{NodeName: "n", Simulation: true}, "spec"},
+		{"simulation and machine", physical.ControllerSpec{MachineRef: machine, Simulation: true}, "spec"},
+		{"node, machine and simulation", physical.ControllerSpec{NodeName: "n", MachineRef: machine, Simulation: true}, "spec"},
+		{"heartbeat without simulation", physical.ControllerSpec{NodeName: "n", Heartbeat: "External"}, "spec.heartbeat"},
+		{
+			"machine name that is not a UUID", physical.ControllerSpec{MachineRef: &physical.MachineReference{Name: "rack-3"}},
+			"spec.machineRef.name",
+		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			controller := &physical.Controller{ObjectMeta: metav1.ObjectMeta{Name: "c"}, Spec: tc.spec}
-			check(t, ValidateController(controller), tc.field, tc.texts...)
-			check(t, ValidateControllerUpdate(controller, controller), tc.field, tc.texts...)
+			check(t, ValidateController(controller), tc.field)
+			assert.ElementsMatch(t, ValidateController(controller), ValidateControllerUpdate(controller, controller))
 		})
 	}
 }
@@ -541,51 +509,51 @@ func TestHoldValues(t *testing.T) {
 		dataType physical.DataType
 		value    string
 		scaling  *physical.Scaling
-		rule     string // "": valid
+		refused  bool
 	}{
-		{"bool", "true", nil, ""},
-		{"bool", "0", nil, ""},
-		{"bool", "off", nil, "must be a bool"},
-		{"bool", "", nil, "must be a bool"},
-		{"string", "", nil, ""},
-		{"string", "closed", nil, ""},
-		{"", "anything", nil, ""},
-		{"int16", "-32768", nil, ""},
-		{"int16", "32767", nil, ""},
-		{"int16", "32768", nil, "from -32768 to 32767"},
-		{"int16", "1.5", nil, "whole number"},
-		{"int16", "1e3", nil, ""},
-		{"int16", "off", nil, "must be a number"},
-		{"int16", "", nil, "must be a number"},
-		{"int16", "NaN", nil, "must be a number"},
-		{"int16", "0x10", nil, "must be a number"},
-		{"float32", "42,5", nil, "as in 42.5"},
-		{"uint16", "65535", nil, ""},
-		{"uint16", "-1", nil, "from 0 to 65535"},
-		{"uint16", "65536", nil, "from 0 to 65535"},
-		{"int32", "-2147483648", nil, ""},
-		{"int32", "2147483648", nil, "from -2147483648 to 2147483647"},
-		{"uint32", "4294967295", nil, ""},
-		{"uint32", "4294967296", nil, "to 4294967295"},
-		{"int64", "9223372036854775807", nil, ""},
-		{"int64", "9223372036854775808", nil, "to 9223372036854775807"},
-		{"int64", "-9223372036854775808", nil, ""},
-		{"uint64", "18446744073709551615", nil, ""},
-		{"uint64", "18446744073709551616", nil, "to 18446744073709551615"},
-		{"float32", "3.4e38", nil, ""},
-		{"float32", "3.5e38", nil, "must fit a float32"},
-		{"float32", "inf", nil, "must be a number"},
-		{"float64", "1e308", nil, ""},
-		{"float64", "1e309", nil, "must be a number"},
-		{"int16", "50.0", tenth, ""},
-		{"int16", "3276.7", tenth, ""},
-		{"int16", "3276.8", tenth, "from -32768 to 32767"},
-		{"uint16", "-0.1", tenth, "from 0 to 65535"},
-		{"uint16", "-40", celsius, ""},
-		{"uint16", "-41", celsius, "has the raw value -2"},
-		{"uint32", "100000000", tenth, ""},
-		{"float64", "1e308", tenth, "must be finite"},
-		{"float32", "1e38", tenth, "must fit a float32"},
+		{"bool", "true", nil, false},
+		{"bool", "0", nil, false},
+		{"bool", "off", nil, true},
+		{"bool", "", nil, true},
+		{"string", "", nil, false},
+		{"string", "closed", nil, false},
+		{"", "anything", nil, false},
+		{"int16", "-32768", nil, false},
+		{"int16", "32767", nil, false},
+		{"int16", "32768", nil, true},
+		{"int16", "1.5", nil, true},
+		{"int16", "1e3", nil, false},
+		{"int16", "off", nil, true},
+		{"int16", "", nil, true},
+		{"int16", "NaN", nil, true},
+		{"int16", "0x10", nil, true},
+		{"float32", "42,5", nil, true},
+		{"uint16", "65535", nil, false},
+		{"uint16", "-1", nil, true},
+		{"uint16", "65536", nil, true},
+		{"int32", "-2147483648", nil, false},
+		{"int32", "2147483648", nil, true},
+		{"uint32", "4294967295", nil, false},
+		{"uint32", "4294967296", nil, true},
+		{"int64", "9223372036854775807", nil, false},
+		{"int64", "9223372036854775808", nil, true},
+		{"int64", "-9223372036854775808", nil, false},
+		{"uint64", "18446744073709551615", nil, false},
+		{"uint64", "18446744073709551616", nil, true},
+		{"float32", "3.4e38", nil, false},
+		{"float32", "3.5e38", nil, true},
+		{"float32", "inf", nil, true},
+		{"float64", "1e308", nil, false},
+		{"float64", "1e309", nil, true},
+		{"int16", "50.0", tenth, false},
+		{"int16", "3276.7", tenth, false},
+		{"int16", "3276.8", tenth, true},
+		{"uint16", "-0.1", tenth, true},
+		{"uint16", "-40", celsius, false},
+		{"uint16", "-41", celsius, true},
+		{"uint32", "100000000", tenth, false},
+		{"float64", "1e308", tenth, true},
+		{"float32", "1e38", tenth, true},
 	} {
 		t.Run(string(tc.dataType)+" "+tc.value, func(t *testing.T) {
 			module := &physical.ControlModule{
@@ -600,11 +568,11 @@ func TestHoldValues(t *testing.T) {
 					}}},
 			}
 			want := ""
-			if tc.rule != "" {
+			if tc.refused {
 				want = "spec.tags[0].holdValue"
 			}
-			check(t, ValidateControlModule(module), want, tc.value, tc.rule)
-			check(t, ValidateControlModuleUpdate(module, module), want, tc.value, tc.rule)
+			check(t, ValidateControlModule(module), want)
+			assert.ElementsMatch(t, ValidateControlModule(module), ValidateControlModuleUpdate(module, module))
 		})
 	}
 	for access, valid := range map[physical.Access]bool{
@@ -619,7 +587,7 @@ func TestHoldValues(t *testing.T) {
 			if valid {
 				want = ""
 			}
-			check(t, ValidateControlModule(module), want, "set access to Write")
+			check(t, ValidateControlModule(module), want)
 		})
 	}
 }
@@ -636,18 +604,17 @@ func TestHoldOnMustContainFault(t *testing.T) {
 		name   string
 		holdOn []physical.ModuleState
 		field  string
-		texts  []string
 	}{
-		{"fault", []physical.ModuleState{fault}, "", nil},
-		{"all", []physical.ModuleState{unknown, offline, fault}, "", nil},
-		{"none", nil, "spec.holdOn", []string{"must contain Fault"}},
-		{"Offline without Fault", []physical.ModuleState{offline}, "spec.holdOn", []string{"Offline", "must contain Fault"}},
-		{"online", []physical.ModuleState{fault, online}, "spec.holdOn[1]", []string{"Online", "Fault"}},
+		{"fault", []physical.ModuleState{fault}, ""},
+		{"all", []physical.ModuleState{unknown, offline, fault}, ""},
+		{"none", nil, "spec.holdOn"},
+		{"Offline without Fault", []physical.ModuleState{offline}, "spec.holdOn"},
+		{"online", []physical.ModuleState{fault, online}, "spec.holdOn[1]"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "u"}, Spec: physical.UnitSpec{HoldOn: tc.holdOn}}
-			check(t, ValidateUnit(unit), tc.field, tc.texts...)
-			check(t, ValidateUnitUpdate(unit, unit), tc.field, tc.texts...)
+			check(t, ValidateUnit(unit), tc.field)
+			assert.ElementsMatch(t, ValidateUnit(unit), ValidateUnitUpdate(unit, unit))
 		})
 	}
 }
@@ -665,10 +632,12 @@ func TestPatternsOfMetrics(t *testing.T) {
 		"a/" + strings.Repeat("x", 600): "spec.metrics.tags[0]",
 		"a/*b*c*d*e*":                   "spec.metrics.tags[0]",
 	} {
-		unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "u"}, Spec: physical.UnitSpec{
-			HoldOn: []physical.ModuleState{physical.ModuleFault}, Metrics: &physical.UnitMetrics{Tags: []string{pattern}},
-		}}
-		check(t, ValidateUnit(unit), want)
+		t.Run(fmt.Sprintf("%.20s", pattern), func(t *testing.T) {
+			unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "u"}, Spec: physical.UnitSpec{
+				HoldOn: []physical.ModuleState{physical.ModuleFault}, Metrics: &physical.UnitMetrics{Tags: []string{pattern}},
+			}}
+			check(t, ValidateUnit(unit), want)
+		})
 	}
 }
 
@@ -686,7 +655,7 @@ func TestKeyValues(t *testing.T) {
 			if valid {
 				want = ""
 			}
-			check(t, ValidateUnit(unit), want, "CONTROLMODULE/TAG")
+			check(t, ValidateUnit(unit), want)
 		})
 	}
 }
@@ -694,21 +663,21 @@ func TestKeyValues(t *testing.T) {
 func TestNodeSelectorsAndNames(t *testing.T) {
 	module := modbusModule("tcp://192.0.2.1")
 	module.Spec.ProbePlacement = &physical.ProbePlacement{NodeSelector: map[string]string{"zone/a/b": "x"}}
-	check(t, ValidateIOModule(module), "spec.probePlacement.nodeSelector", "zone/a/b")
+	check(t, ValidateIOModule(module), "spec.probePlacement.nodeSelector")
 
 	module = modbusModule("tcp://192.0.2.1")
 	module.Spec.ProbePlacement = &physical.ProbePlacement{NodeSelector: map[string]string{"zone": "not a label"}}
-	check(t, ValidateIOModule(module), "spec.probePlacement.nodeSelector", "not a label")
+	check(t, ValidateIOModule(module), "spec.probePlacement.nodeSelector")
 
 	unit := &physical.Unit{
 		ObjectMeta: metav1.ObjectMeta{Name: "u"},
 		Spec:       physical.UnitSpec{NodeSelector: map[string]string{"-": ""}, HoldOn: []physical.ModuleState{physical.ModuleFault}},
 	}
-	check(t, ValidateUnit(unit), "spec.nodeSelector", "-")
+	check(t, ValidateUnit(unit), "spec.nodeSelector")
 
 	module = modbusModule("tcp://192.0.2.1")
 	module.Name = "Pump_7"
-	check(t, ValidateIOModule(module), "metadata.name", "Pump_7", "lowercase")
+	check(t, ValidateIOModule(module), "metadata.name")
 	check(t, ValidateIOModuleUpdate(module, module), "")
 }
 
@@ -739,7 +708,7 @@ func TestStatus(t *testing.T) {
 		check(t, ValidateUnitStatusUpdate(&physical.Unit{Status: physical.UnitStatus{Conditions: tc.conditions}}, nil), tc.field)
 	}
 	check(t, ValidateIOModuleStatusUpdate(&physical.IOModule{Status: physical.IOModuleStatus{ChannelCount: ptr.To[int32](-1)}}, nil),
-		"status.channelCount", "-1")
+		"status.channelCount")
 }
 
 // Req: S-12
@@ -798,21 +767,20 @@ func TestSettingsOfValues(t *testing.T) {
 		noValue  []string
 		texts    map[string]string
 		field    string
-		text     string
 	}{
-		{"bits and numbers", "int16", []string{"0x8000", "-1"}, map[string]string{"-1": "None", "0": "Off", "3": "Running (auto)"}, "", ""},
-		{"data type of the device", "", []string{"NaN", "0xFFFFFFFF"}, map[string]string{"0": "Off"}, "", ""},
-		{"bool", "bool", nil, map[string]string{"0": "closed", "1": "open"}, "", ""},
-		{"more bits than the data type", "int16", []string{"0x10000"}, nil, "noValue[0]", "1 to 4 hexadecimal digits"},
-		{"number outside the data type", "uint16", []string{"1", "-1"}, nil, "noValue[1]", "from 0 to 65535"},
-		{"word instead of a number", "", []string{"none"}, nil, "noValue[0]", "must be a number"},
-		{"noValue of a bool", "bool", []string{"0"}, nil, "noValue", "every bool is a value"},
-		{"text for a word", "uint16", nil, map[string]string{"on": "On"}, "texts[on]", "whole number"},
-		{"text for a number with a leading zero", "uint16", nil, map[string]string{"01": "On"}, "texts[01]", "whole number"},
-		{"text for a third value of a bool", "bool", nil, map[string]string{"2": "On"}, "texts[2]", `"0" or "1"`},
-		{"text too long", "uint16", nil, map[string]string{"1": long}, "texts[1]", "1 to 64 printable characters"},
-		{"text with a terminal sequence", "uint16", nil, map[string]string{"1": "\x1b[2J"}, "texts[1]", "printable"},
-		{"texts of a string", "string", nil, map[string]string{"1": "On"}, "texts", "for a string"},
+		{"bits and numbers", "int16", []string{"0x8000", "-1"}, map[string]string{"-1": "None", "0": "Off", "3": "Running (auto)"}, ""},
+		{"data type of the device", "", []string{"NaN", "0xFFFFFFFF"}, map[string]string{"0": "Off"}, ""},
+		{"bool", "bool", nil, map[string]string{"0": "closed", "1": "open"}, ""},
+		{"more bits than the data type", "int16", []string{"0x10000"}, nil, "noValue[0]"},
+		{"number outside the data type", "uint16", []string{"1", "-1"}, nil, "noValue[1]"},
+		{"word instead of a number", "", []string{"none"}, nil, "noValue[0]"},
+		{"noValue of a bool", "bool", []string{"0"}, nil, "noValue"},
+		{"text for a word", "uint16", nil, map[string]string{"on": "On"}, "texts[on]"},
+		{"text for a number with a leading zero", "uint16", nil, map[string]string{"01": "On"}, "texts[01]"},
+		{"text for a third value of a bool", "bool", nil, map[string]string{"2": "On"}, "texts[2]"},
+		{"text too long", "uint16", nil, map[string]string{"1": long}, "texts[1]"},
+		{"text with a terminal sequence", "uint16", nil, map[string]string{"1": "\x1b[2J"}, "texts[1]"},
+		{"texts of a string", "string", nil, map[string]string{"1": "On"}, "texts"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			want := func(prefix string) string {
@@ -825,9 +793,9 @@ func TestSettingsOfValues(t *testing.T) {
 			module.Spec.Channels = []physical.Channel{{
 				Name: "c", Address: "holding:0", DataType: tc.dataType, NoValue: tc.noValue, Texts: tc.texts, Count: ptr.To[int32](1),
 			}}
-			check(t, ValidateIOModule(module), want("spec.channels[0]."), tc.text)
+			check(t, ValidateIOModule(module), want("spec.channels[0]."))
 			check(t, validateTags([]physical.Tag{{Name: "t", Channel: "c", DataType: tc.dataType, NoValue: tc.noValue, Texts: tc.texts}}),
-				want("spec.tags[0]."), tc.text)
+				want("spec.tags[0]."))
 		})
 	}
 }
@@ -835,8 +803,8 @@ func TestSettingsOfValues(t *testing.T) {
 // Req: F-01
 func TestTagNeedsEitherAddressOrChannel(t *testing.T) {
 	check(t, validateTags([]physical.Tag{{Name: "t", Address: "holding:0"}, {Name: "u", Channel: "speed"}}), "")
-	check(t, validateTags([]physical.Tag{{Name: "t"}}), "spec.tags[0].channel", "or set address")
-	check(t, validateTags([]physical.Tag{{Name: "t", Address: "holding:0", Channel: "speed"}}), "spec.tags[0].address", "must be absent")
+	check(t, validateTags([]physical.Tag{{Name: "t"}}), "spec.tags[0].channel")
+	check(t, validateTags([]physical.Tag{{Name: "t", Address: "holding:0", Channel: "speed"}}), "spec.tags[0].address")
 }
 
 func TestChannelNamesAreUnique(t *testing.T) {
@@ -844,7 +812,7 @@ func TestChannelNamesAreUnique(t *testing.T) {
 	module.Spec.Channels = []physical.Channel{
 		{Name: "a", Address: "holding:0"}, {Name: "b", Address: "holding:1"}, {Name: "a", Address: "holding:2"},
 	}
-	check(t, ValidateIOModule(module), "spec.channels[2].name", "Duplicate", `"a"`)
+	check(t, ValidateIOModule(module), "spec.channels[2].name")
 }
 
 // Req: F-03
@@ -853,13 +821,12 @@ func TestScaleFrom(t *testing.T) {
 		name    string
 		channel physical.Channel
 		field   string
-		text    string
 	}{
-		{"integer channel", physical.Channel{ScaleFrom: "sf"}, "", ""},
-		{"unknown channel", physical.Channel{ScaleFrom: "SF"}, "scaleFrom", "another channel"},
-		{"same channel", physical.Channel{ScaleFrom: "c"}, "scaleFrom", "another channel"},
-		{"channel with real numbers", physical.Channel{ScaleFrom: "real"}, "scaleFrom", "integer"},
-		{"scaleFrom with a range", physical.Channel{ScaleFrom: "sf", Range: between(0, 1)}, "range", "read-only"},
+		{"integer channel", physical.Channel{ScaleFrom: "sf"}, ""},
+		{"unknown channel", physical.Channel{ScaleFrom: "SF"}, "scaleFrom"},
+		{"same channel", physical.Channel{ScaleFrom: "c"}, "scaleFrom"},
+		{"channel with real numbers", physical.Channel{ScaleFrom: "real"}, "scaleFrom"},
+		{"scaleFrom with a range", physical.Channel{ScaleFrom: "sf", Range: between(0, 1)}, "range"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			module := modbusModule("tcp://192.0.2.1")
@@ -874,9 +841,9 @@ func TestScaleFrom(t *testing.T) {
 			if tc.field != "" {
 				want = "spec.channels[0]." + tc.field
 			}
-			check(t, ValidateIOModule(module), want, tc.text)
+			check(t, ValidateIOModule(module), want)
 		})
 	}
 	check(t, validateTags([]physical.Tag{{Name: "t", Channel: "c", ScaleFrom: "sf", Access: physical.AccessReadWrite}}),
-		"spec.tags[0].scaleFrom", "set access to Read")
+		"spec.tags[0].scaleFrom")
 }

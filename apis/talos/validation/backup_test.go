@@ -15,7 +15,6 @@ func TestBackupNeedsValidSchedule(t *testing.T) {
 
 	changed := cluster.DeepCopy()
 	changed.Spec.Backup.Schedule = "hourly"
-	const want = `spec.backup.schedule: Invalid value: "hourly": must have five cron fields`
-	assert.ErrorContains(t, ValidateTalosCluster(changed).ToAggregate(), want)
-	assert.ErrorContains(t, ValidateTalosClusterUpdate(changed, cluster).ToAggregate(), want)
+	check(t, ValidateTalosCluster(changed), "spec.backup.schedule")
+	assert.ElementsMatch(t, ValidateTalosCluster(changed), ValidateTalosClusterUpdate(changed, cluster))
 }

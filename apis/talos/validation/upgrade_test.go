@@ -13,9 +13,11 @@ import (
 func TestUpgradeNeedsFullVersion(t *testing.T) {
 	const field = "spec.upgrade.talosVersion"
 	for version, want := range map[string]string{"v1.13.9": "", "v1.14.0-rc.1": "", "v1.13": field, "1.13.9": field, "v1.13.9/x": field} {
-		c := cluster()
-		c.Spec.Upgrade.TalosVersion = version
-		check(t, ValidateTalosCluster(c), want, "v1.MINOR.PATCH")
+		t.Run(version, func(t *testing.T) {
+			c := cluster()
+			c.Spec.Upgrade.TalosVersion = version
+			check(t, ValidateTalosCluster(c), want)
+		})
 	}
 }
 
@@ -55,5 +57,5 @@ func TestMaintenanceWindows(t *testing.T) {
 func TestUsersCannotSetMaintenanceLabel(t *testing.T) {
 	machine := approved()
 	machine.Spec.NodeLabels = map[string]string{talos.MaintenanceLabel: "true"}
-	checkMachine(t, machine, "spec.nodeLabels["+talos.MaintenanceLabel+"]", "must be absent")
+	checkMachine(t, machine, "spec.nodeLabels["+talos.MaintenanceLabel+"]")
 }

@@ -12,7 +12,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
+
+func TestMain(m *testing.M) { golden.Main(m) }
 
 const (
 	machineUUID = "4c4c4544-0042-3510-8051-b4c04f4b4c32"
@@ -20,8 +23,8 @@ const (
 	secondMAC   = "b4:45:06:aa:00:03"
 )
 
-// check expects exactly one error, for wantField and with the given texts. If wantField is empty, it expects no error.
-func check(t *testing.T, errs field.ErrorList, wantField string, texts ...string) {
+// check expects exactly one error for wantField, with the message in the golden file. If wantField is empty, it expects no error.
+func check(t *testing.T, errs field.ErrorList, wantField string) {
 	t.Helper()
 	if wantField == "" {
 		assert.Empty(t, errs, "refused")
@@ -29,9 +32,7 @@ func check(t *testing.T, errs field.ErrorList, wantField string, texts ...string
 	}
 	require.Len(t, errs, 1)
 	assert.Equal(t, wantField, errs[0].Field)
-	for _, text := range texts {
-		assert.Contains(t, errs[0].Error(), text)
-	}
+	golden.Record(t, errs[0].Error())
 }
 
 func cluster() *talos.TalosCluster {
@@ -66,10 +67,10 @@ func approved() *talos.TalosMachine {
 }
 
 // checkMachine validates the machine both as a new and as a changed one.
-func checkMachine(t *testing.T, machine *talos.TalosMachine, wantField string, texts ...string) {
+func checkMachine(t *testing.T, machine *talos.TalosMachine, wantField string) {
 	t.Helper()
-	check(t, ValidateTalosMachine(machine), wantField, texts...)
-	check(t, ValidateTalosMachineUpdate(machine, pending()), wantField, texts...)
+	check(t, ValidateTalosMachine(machine), wantField)
+	assert.ElementsMatch(t, ValidateTalosMachine(machine), ValidateTalosMachineUpdate(machine, pending()))
 }
 
 // Req: A-04
@@ -78,60 +79,73 @@ func TestClusters(t *testing.T) {
 		name   string
 		change func(*talos.TalosClusterSpec)
 		field  string
-		texts  []string
 	}{
-		{"whole", func(*talos.TalosClusterSpec) {}, "", nil},
-		{"endpoint by name without a port", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://api.plant.example" }, "",
-			nil},
-		{"IPv6 endpoint", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://[2001:db8::1]:6443" }, "", nil},
-		{"endpoint with http", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "http://192.0.2.1:6443" },
-			"spec.controlPlaneEndpoint", []string{"http://192.0.2.1:6443", "https://"}},
-		{"endpoint without a scheme", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "192.0.2.1:6443" },
-			"spec.controlPlaneEndpoint", []string{"https://HOST[:PORT]"}},
-		{"endpoint with a path", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://192.0.2.1:6443/" },
-			"spec.controlPlaneEndpoint", []string{"nothing may follow"}},
-		{"endpoint with a query", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://192.0.2.1?" },
-			"spec.controlPlaneEndpoint", []string{"nothing may follow"}},
-		{"endpoint with a password", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://u:p@192.0.2.1" },
-			"spec.controlPlaneEndpoint", []string{"user or password"}},
-		{"endpoint without a host", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://" }, "spec.controlPlaneEndpoint",
-			[]string{"no host"}},
-		{"endpoint with an empty port", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://a:" },
-			"spec.controlPlaneEndpoint", []string{"port is empty"}},
-		{"endpoint with port 0", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://a:0" }, "spec.controlPlaneEndpoint",
-			[]string{"1 and 65535"}},
-		{"endpoint with an invalid address", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://192.0.2.256" },
-			"spec.controlPlaneEndpoint", []string{"neither"}},
-		{"unspecified address as endpoint", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://0.0.0.0:6443" },
-			"spec.controlPlaneEndpoint", []string{"one machine"}},
-		{"endpoint in capitals", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://API.example" },
-			"spec.controlPlaneEndpoint", []string{"lower-case"}},
-
-		{"Talos version with a patch number", func(s *talos.TalosClusterSpec) { s.VersionContract = "v1.13.9" }, "", nil},
-		{"Talos prerelease", func(s *talos.TalosClusterSpec) { s.VersionContract = "v1.14.0-alpha.1" }, "", nil},
-		{"Talos version without v", func(s *talos.TalosClusterSpec) { s.VersionContract = "1.13" }, "spec.versionContract",
-			[]string{`"1.13"`, "v1.MINOR"}},
-		{"Talos v2", func(s *talos.TalosClusterSpec) { s.VersionContract = "v2.0" }, "spec.versionContract", nil},
-		{"Talos version with a line break", func(s *talos.TalosClusterSpec) { s.VersionContract = "v1.13.9\n" },
-			"spec.versionContract", nil},
-		{"Kubernetes version without a patch number", func(s *talos.TalosClusterSpec) { s.KubernetesVersion = "v1.36" },
-			"spec.kubernetesVersion", []string{`"v1.36"`, "v1.MINOR.PATCH"}},
-		{"latest as Kubernetes version", func(s *talos.TalosClusterSpec) { s.KubernetesVersion = "latest" }, "spec.kubernetesVersion", nil},
-		{"installer image", func(s *talos.TalosClusterSpec) { s.InstallImage = "factory.talos.dev:443/metal-installer/3765:v1.13.9" }, "",
-			nil},
+		{"whole", func(*talos.TalosClusterSpec) {}, ""},
+		{"endpoint by name without a port", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://api.plant.example" }, ""},
+		{"IPv6 endpoint", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://[2001:db8::1]:6443" }, ""},
+		{
+			"endpoint with http", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "http://192.0.2.1:6443" },
+			"spec.controlPlaneEndpoint",
+		},
+		{
+			"endpoint without a scheme", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "192.0.2.1:6443" },
+			"spec.controlPlaneEndpoint",
+		},
+		{
+			"endpoint with a path", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://192.0.2.1:6443/" },
+			"spec.controlPlaneEndpoint",
+		},
+		{
+			"endpoint with a query", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://192.0.2.1?" },
+			"spec.controlPlaneEndpoint",
+		},
+		{
+			"endpoint with a password", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://u:p@192.0.2.1" },
+			"spec.controlPlaneEndpoint",
+		},
+		{"endpoint without a host", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://" }, "spec.controlPlaneEndpoint"},
+		{
+			"endpoint with an empty port", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://a:" },
+			"spec.controlPlaneEndpoint",
+		},
+		{"endpoint with port 0", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://a:0" }, "spec.controlPlaneEndpoint"},
+		{
+			"endpoint with an invalid address", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://192.0.2.256" },
+			"spec.controlPlaneEndpoint",
+		},
+		{
+			"unspecified address as endpoint", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://0.0.0.0:6443" },
+			"spec.controlPlaneEndpoint",
+		},
+		{
+			"endpoint in capitals", func(s *talos.TalosClusterSpec) { s.ControlPlaneEndpoint = "https://API.example" },
+			"spec.controlPlaneEndpoint",
+		},
+		{"Talos version with a patch number", func(s *talos.TalosClusterSpec) { s.VersionContract = "v1.13.9" }, ""},
+		{"Talos prerelease", func(s *talos.TalosClusterSpec) { s.VersionContract = "v1.14.0-alpha.1" }, ""},
+		{"Talos version without v", func(s *talos.TalosClusterSpec) { s.VersionContract = "1.13" }, "spec.versionContract"},
+		{"Talos v2", func(s *talos.TalosClusterSpec) { s.VersionContract = "v2.0" }, "spec.versionContract"},
+		{"Talos version with a line break", func(s *talos.TalosClusterSpec) { s.VersionContract = "v1.13.9\n" }, "spec.versionContract"},
+		{
+			"Kubernetes version without a patch number", func(s *talos.TalosClusterSpec) { s.KubernetesVersion = "v1.36" },
+			"spec.kubernetesVersion",
+		},
+		{"latest as Kubernetes version", func(s *talos.TalosClusterSpec) { s.KubernetesVersion = "latest" }, "spec.kubernetesVersion"},
+		{"installer image", func(s *talos.TalosClusterSpec) { s.InstallImage = "factory.talos.dev:443/metal-installer/3765:v1.13.9" }, ""},
 		{"installer image by digest", func(s *talos.TalosClusterSpec) {
 			s.InstallImage = "ghcr.io/siderolabs/installer@sha256:" + strings.Repeat("0", 64)
-		}, "", nil},
-		{"image with a space", func(s *talos.TalosClusterSpec) { s.InstallImage = "ghcr.io/siderolabs/installer v1" }, "spec.installImage",
-			[]string{"image reference"}},
-		{"image as a URL", func(s *talos.TalosClusterSpec) { s.InstallImage = "https://ghcr.io/siderolabs/installer?x" },
-			"spec.installImage", nil},
+		}, ""},
+		{"image with a space", func(s *talos.TalosClusterSpec) { s.InstallImage = "ghcr.io/siderolabs/installer v1" }, "spec.installImage"},
+		{
+			"image as a URL", func(s *talos.TalosClusterSpec) { s.InstallImage = "https://ghcr.io/siderolabs/installer?x" },
+			"spec.installImage",
+		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := cluster()
 			tc.change(&c.Spec)
-			check(t, ValidateTalosCluster(c), tc.field, tc.texts...)
-			check(t, ValidateTalosClusterUpdate(c, cluster()), tc.field, tc.texts...)
+			check(t, ValidateTalosCluster(c), tc.field)
+			assert.ElementsMatch(t, ValidateTalosCluster(c), ValidateTalosClusterUpdate(c, cluster()))
 		})
 	}
 }
@@ -141,19 +155,18 @@ func TestClusterNameFitsIntoLabel(t *testing.T) {
 	for _, tc := range []struct {
 		name, namespace string
 		field           string
-		texts           []string
 	}{
-		{"c1", "site-a", "", nil},
-		{strings.Repeat("c", 56), "site-a", "", nil},
-		{strings.Repeat("c", 57), "site-a", "metadata.name", []string{"at most 56 characters", `"site-a"`, "talos.fieldplane.dev/cluster"}},
-		{"c", strings.Repeat("n", 63), "metadata.name", []string{"at most 0 characters"}},
-		{"C1", "site-a", "metadata.name", []string{"C1", "lowercase"}},
+		{"c1", "site-a", ""},
+		{strings.Repeat("c", 56), "site-a", ""},
+		{strings.Repeat("c", 57), "site-a", "metadata.name"},
+		{"c", strings.Repeat("n", 63), "metadata.name"},
+		{"C1", "site-a", "metadata.name"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := cluster()
 			c.Name = tc.name
 			c.Namespace = tc.namespace
-			check(t, ValidateTalosCluster(c), tc.field, tc.texts...)
+			check(t, ValidateTalosCluster(c), tc.field)
 			check(t, ValidateTalosClusterUpdate(c, c), "")
 		})
 	}
@@ -165,51 +178,71 @@ func TestIdentity(t *testing.T) {
 		name   string
 		change func(*talos.TalosMachine)
 		field  string
-		texts  []string
 	}{
-		{"strong", func(*talos.TalosMachine) {}, "", nil},
-		{"weak identity, registered manually", func(m *talos.TalosMachine) { m.Spec.Identity = talos.MachineIdentity{UUID: machineUUID} },
-			"", nil},
-		{"name that is not the UUID", func(m *talos.TalosMachine) { m.Name = "rack-3" }, "metadata.name",
-			[]string{"rack-3", "must equal spec.identity.uuid", machineUUID}},
-		{"UUID missing", func(m *talos.TalosMachine) { m.Spec.Identity.UUID = "" }, "spec.identity.uuid", []string{"Required"}},
+		{"strong", func(*talos.TalosMachine) {}, ""},
+		{
+			"weak identity, registered manually",
+			func(m *talos.TalosMachine) { m.Spec.Identity = talos.MachineIdentity{UUID: machineUUID} }, "",
+		},
+		{"name that is not the UUID", func(m *talos.TalosMachine) { m.Name = "rack-3" }, "metadata.name"},
+		{"UUID missing", func(m *talos.TalosMachine) { m.Spec.Identity.UUID = "" }, "spec.identity.uuid"},
 		{"UUID in capitals", func(m *talos.TalosMachine) {
 			m.Name = strings.ToUpper(machineUUID)
 			m.Spec.Identity.UUID = strings.ToUpper(machineUUID)
-		}, "spec.identity.uuid", []string{"4C4C", "lower case"}},
+		}, "spec.identity.uuid"},
 		{"identity that is not a UUID", func(m *talos.TalosMachine) {
 			m.Name = "my-machine"
 			m.Spec.Identity.UUID = "my-machine"
-		}, "spec.identity.uuid", []string{"my-machine"}},
-		{"UUID with a line break", func(m *talos.TalosMachine) { m.Spec.Identity.UUID += "\n" }, "spec.identity.uuid", nil},
-		{"serial number with outer spaces", func(m *talos.TalosMachine) { m.Spec.Identity.Serial = " x " }, "spec.identity.serial",
-			[]string{"spaces"}},
-		{"serial number with inner spaces", func(m *talos.TalosMachine) { m.Spec.Identity.Serial = "VMware-56 4d" }, "", nil},
-		{"serial number with a terminal sequence", func(m *talos.TalosMachine) { m.Spec.Identity.Serial = "a\x1b[2Jb" },
-			"spec.identity.serial", []string{"invisible characters"}},
-		{"serial number with a direction override", func(m *talos.TalosMachine) { m.Spec.Identity.Serial = "a\u202eb" },
-			"spec.identity.serial", []string{"invisible characters"}},
-		{"MAC address in capitals", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{"B4:45:06:AA:00:02"} },
-			"spec.identity.macAddresses[0]", []string{"B4:45:06:AA:00:02", "lower-case"}},
-		{"MAC address with hyphens", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{"b4-45-06-aa-00-02"} },
-			"spec.identity.macAddresses[0]", nil},
-		{"MAC address of eight bytes", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{"b4:45:06:aa:00:02:00:01"} },
-			"spec.identity.macAddresses[0]", nil},
-		{"MAC address of zeros", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{"00:00:00:00:00:00"} },
-			"spec.identity.macAddresses[0]", []string{"without an address"}},
-		{"multicast MAC address", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{"01:00:5e:00:00:01"} },
-			"spec.identity.macAddresses[0]", []string{"multicast"}},
-		{"locally administered MAC address", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{"52:54:00:00:00:01"} },
-			"", nil},
-		{"unsorted MAC addresses", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{secondMAC, firstMAC} },
-			"spec.identity.macAddresses", []string{"must be sorted: " + firstMAC + ", " + secondMAC}},
-		{"duplicate MAC address", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{firstMAC, firstMAC} },
-			"spec.identity.macAddresses[1]", []string{"Duplicate", firstMAC}},
+		}, "spec.identity.uuid"},
+		{"UUID with a line break", func(m *talos.TalosMachine) { m.Spec.Identity.UUID += "\n" }, "spec.identity.uuid"},
+		{"serial number with outer spaces", func(m *talos.TalosMachine) { m.Spec.Identity.Serial = " x " }, "spec.identity.serial"},
+		{"serial number with inner spaces", func(m *talos.TalosMachine) { m.Spec.Identity.Serial = "VMware-56 4d" }, ""},
+		{
+			"serial number with a terminal sequence", func(m *talos.TalosMachine) { m.Spec.Identity.Serial = "a\x1b[2Jb" },
+			"spec.identity.serial",
+		},
+		{
+			"serial number with a direction override", func(m *talos.TalosMachine) { m.Spec.Identity.Serial = "a\u202eb" },
+			"spec.identity.serial",
+		},
+		{
+			"MAC address in capitals", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{"B4:45:06:AA:00:02"} },
+			"spec.identity.macAddresses[0]",
+		},
+		{
+			"MAC address with hyphens", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{"b4-45-06-aa-00-02"} },
+			"spec.identity.macAddresses[0]",
+		},
+		{
+			"MAC address of eight bytes",
+			func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{"b4:45:06:aa:00:02:00:01"} },
+			"spec.identity.macAddresses[0]",
+		},
+		{
+			"MAC address of zeros", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{"00:00:00:00:00:00"} },
+			"spec.identity.macAddresses[0]",
+		},
+		{
+			"multicast MAC address", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{"01:00:5e:00:00:01"} },
+			"spec.identity.macAddresses[0]",
+		},
+		{
+			"locally administered MAC address",
+			func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{"52:54:00:00:00:01"} }, "",
+		},
+		{
+			"unsorted MAC addresses", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{secondMAC, firstMAC} },
+			"spec.identity.macAddresses",
+		},
+		{
+			"duplicate MAC address", func(m *talos.TalosMachine) { m.Spec.Identity.MACAddresses = []string{firstMAC, firstMAC} },
+			"spec.identity.macAddresses[1]",
+		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			machine := pending()
 			tc.change(machine)
-			check(t, ValidateTalosMachine(machine), tc.field, tc.texts...)
+			check(t, ValidateTalosMachine(machine), tc.field)
 			check(t, ValidateTalosMachineUpdate(machine, machine), "") // identity cannot change
 		})
 	}
@@ -224,41 +257,35 @@ func TestApproval(t *testing.T) {
 		name   string
 		change func(*talos.TalosMachineSpec)
 		field  string
-		texts  []string
 	}{
-		{"worker", func(*talos.TalosMachineSpec) {}, "", nil},
+		{"worker", func(*talos.TalosMachineSpec) {}, ""},
 		{"worker with a disk selector", func(s *talos.TalosMachineSpec) {
 			s.Install = &talos.MachineInstall{DiskSelector: &talos.DiskSelector{Serial: "x"}}
-		}, "", nil},
-		{"role missing", func(s *talos.TalosMachineSpec) { s.Role = "" }, "spec.role",
-			[]string{"Required", "spec.approved is true", "controlplane or worker"}},
-		{"disk missing", func(s *talos.TalosMachineSpec) { s.Install = nil }, "spec.install",
-			[]string{"Required", "spec.approved is true", "disk or diskSelector"}},
-		{"rejected", func(s *talos.TalosMachineSpec) { s.Rejected = &talos.MachineRejection{Reason: "spare"} }, "spec.approved",
-			[]string{"true", "spec.rejected"}},
-		{"control plane without a fingerprint", func(s *talos.TalosMachineSpec) { s.Role = talos.RoleControlPlane },
-			"spec.trust", []string{"Required", "controlplane", "Unverified"}},
+		}, ""},
+		{"role missing", func(s *talos.TalosMachineSpec) { s.Role = "" }, "spec.role"},
+		{"disk missing", func(s *talos.TalosMachineSpec) { s.Install = nil }, "spec.install"},
+		{"rejected", func(s *talos.TalosMachineSpec) { s.Rejected = &talos.MachineRejection{Reason: "spare"} }, "spec.approved"},
+		{"control plane without a fingerprint", func(s *talos.TalosMachineSpec) { s.Role = talos.RoleControlPlane }, "spec.trust"},
 		{"control plane with a fingerprint", func(s *talos.TalosMachineSpec) {
 			s.Role = talos.RoleControlPlane
 			s.Trust = talos.NewFingerprintTrust(fingerprint)
-		}, "", nil},
+		}, ""},
 		{"control plane with unverified fingerprint", func(s *talos.TalosMachineSpec) {
 			s.Role = talos.RoleControlPlane
 			s.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified}
-		}, "", nil},
-		{"worker with a fingerprint", trust(talos.TrustFingerprint, fingerprint), "", nil},
-		{"fingerprint in hexadecimal", trust(talos.TrustFingerprint, strings.Repeat("ab", 32)),
-			"spec.trust.fingerprint", []string{"base64"}},
-		{"short fingerprint", trust(talos.TrustFingerprint, "YWJj"), "spec.trust.fingerprint", []string{"YWJj", "SHA-256"}},
-		{"mode Fingerprint without one", trust(talos.TrustFingerprint, ""), "spec.trust.fingerprint", []string{"Required"}},
-		{"mode Unverified with a fingerprint", trust(talos.TrustUnverified, fingerprint), "spec.trust.fingerprint", []string{"Forbidden"}},
-		{"mode Adopt with a fingerprint", trust(talos.TrustAdopt, fingerprint), "spec.trust.fingerprint", []string{"Forbidden"}},
-		{"mode Adopt", trust(talos.TrustAdopt, ""), "", nil},
+		}, ""},
+		{"worker with a fingerprint", trust(talos.TrustFingerprint, fingerprint), ""},
+		{"fingerprint in hexadecimal", trust(talos.TrustFingerprint, strings.Repeat("ab", 32)), "spec.trust.fingerprint"},
+		{"short fingerprint", trust(talos.TrustFingerprint, "YWJj"), "spec.trust.fingerprint"},
+		{"mode Fingerprint without one", trust(talos.TrustFingerprint, ""), "spec.trust.fingerprint"},
+		{"mode Unverified with a fingerprint", trust(talos.TrustUnverified, fingerprint), "spec.trust.fingerprint"},
+		{"mode Adopt with a fingerprint", trust(talos.TrustAdopt, fingerprint), "spec.trust.fingerprint"},
+		{"mode Adopt", trust(talos.TrustAdopt, ""), ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			machine := approved()
 			tc.change(&machine.Spec)
-			checkMachine(t, machine, tc.field, tc.texts...)
+			checkMachine(t, machine, tc.field)
 
 			// An incomplete machine is valid as long as it is not approved.
 			if tc.field != "spec.trust.fingerprint" {
@@ -279,31 +306,31 @@ func TestApproval(t *testing.T) {
 
 // Req: T-14
 func TestMachineEndpoint(t *testing.T) {
-	for endpoint, rule := range map[string]string{
-		"":                    "",
-		"192.0.2.1":           "",
-		"127.0.50.1":          "",
-		"192.0.2.1:50000":     "without a port",
-		"[2001:db8::1]:50000": "without a port",
-		"2001:db8::1":         "IPv6 is not supported",
-		"fe80::1%eth0":        "zone",
-		"::ffff:192.0.2.1":    "write 192.0.2.1",
-		"0.0.0.0":             "one machine",
-		"224.0.0.1":           "one machine",
-		"255.255.255.255":     "one machine",
-		"node-1":              "names are not resolved",
-		"192.0.2":             "IPv4 address",
-		"192.0.2.01":          "IPv4 address",
-		"192.0.2.0/24":        "IPv4 address",
+	for endpoint, valid := range map[string]bool{
+		"":                    true,
+		"192.0.2.1":           true,
+		"127.0.50.1":          true,
+		"192.0.2.1:50000":     false,
+		"[2001:db8::1]:50000": false,
+		"2001:db8::1":         false,
+		"fe80::1%eth0":        false,
+		"::ffff:192.0.2.1":    false,
+		"0.0.0.0":             false,
+		"224.0.0.1":           false,
+		"255.255.255.255":     false,
+		"node-1":              false,
+		"192.0.2":             false,
+		"192.0.2.01":          false,
+		"192.0.2.0/24":        false,
 	} {
 		t.Run(endpoint, func(t *testing.T) {
 			machine := pending()
 			machine.Spec.Endpoint = endpoint
 			want := ""
-			if rule != "" {
+			if !valid {
 				want = "spec.endpoint"
 			}
-			checkMachine(t, machine, want, endpoint, rule)
+			checkMachine(t, machine, want)
 		})
 	}
 }
@@ -335,98 +362,101 @@ func TestLabelsTaintsDisksAndNetwork(t *testing.T) {
 		name   string
 		change func(*talos.TalosMachineSpec)
 		field  string
-		texts  []string
 	}{
 		{"labels", func(s *talos.TalosMachineSpec) {
 			s.NodeLabels = map[string]string{"zone": "a", "topology.kubernetes.io/zone": "b"}
-		}, "", nil},
-		{"invalid label", func(s *talos.TalosMachineSpec) { s.NodeLabels = map[string]string{"a/b/c": "x"} }, "spec.nodeLabels",
-			[]string{"a/b/c"}},
+		}, ""},
+		{"invalid label", func(s *talos.TalosMachineSpec) { s.NodeLabels = map[string]string{"a/b/c": "x"} }, "spec.nodeLabels"},
 		{"role label on a worker", func(s *talos.TalosMachineSpec) {
 			s.NodeLabels = map[string]string{"node-role.kubernetes.io/edge": ""}
-		}, "spec.nodeLabels[node-role.kubernetes.io/edge]", []string{"a worker may not", "with kubectl"}},
+		}, "spec.nodeLabels[node-role.kubernetes.io/edge]"},
 		{"role label on a machine without a role", func(s *talos.TalosMachineSpec) {
 			s.Approved = nil
 			s.Role = ""
 			s.NodeLabels = map[string]string{"node-role.kubernetes.io/edge": ""}
-		}, "", nil},
-
+		}, ""},
 		{"taint", func(s *talos.TalosMachineSpec) {
 			s.NodeTaints = []talos.NodeTaint{{Key: "plant.example/edge", Value: "a", Effect: talos.TaintNoSchedule}}
-		}, "", nil},
-		{"invalid key of a taint", func(s *talos.TalosMachineSpec) { s.NodeTaints = []talos.NodeTaint{{Key: "a b"}} },
-			"spec.nodeTaints[0].key", []string{"a b"}},
-		{"invalid value of a taint", func(s *talos.TalosMachineSpec) { s.NodeTaints = []talos.NodeTaint{{Key: "a", Value: "x:y"}} },
-			"spec.nodeTaints[0].value", []string{"x:y"}},
+		}, ""},
+		{
+			"invalid key of a taint", func(s *talos.TalosMachineSpec) { s.NodeTaints = []talos.NodeTaint{{Key: "a b"}} },
+			"spec.nodeTaints[0].key",
+		},
+		{
+			"invalid value of a taint", func(s *talos.TalosMachineSpec) { s.NodeTaints = []talos.NodeTaint{{Key: "a", Value: "x:y"}} },
+			"spec.nodeTaints[0].value",
+		},
 		{"two taints with the same key", func(s *talos.TalosMachineSpec) {
 			s.NodeTaints = []talos.NodeTaint{{Key: "a", Effect: talos.TaintNoSchedule}, {Key: "a", Effect: talos.TaintNoExecute}}
-		}, "spec.nodeTaints[1].key", []string{"Duplicate", "one taint for each key"}},
-
-		{"disk path", disk("/dev/disk/by-id/ata-1"), "", nil},
-		{"disk name without /dev", disk("sda"), "spec.install.disk", []string{`"sda"`, "/dev/sda"}},
-		{"disk path with a wildcard", disk("/dev/sd*"), "spec.install.disk", nil},
-		{"neither disk nor selector", func(s *talos.TalosMachineSpec) { s.Install = &talos.MachineInstall{Wipe: true} }, "spec.install",
-			[]string{"exactly one of disk and diskSelector"}},
+		}, "spec.nodeTaints[1].key"},
+		{"disk path", disk("/dev/disk/by-id/ata-1"), ""},
+		{"disk name without /dev", disk("sda"), "spec.install.disk"},
+		{"disk path with a wildcard", disk("/dev/sd*"), "spec.install.disk"},
+		{"neither disk nor selector", func(s *talos.TalosMachineSpec) { s.Install = &talos.MachineInstall{Wipe: true} }, "spec.install"},
 		{"disk and selector", func(s *talos.TalosMachineSpec) {
 			s.Install = &talos.MachineInstall{Disk: "/dev/sda", DiskSelector: &nvme}
-		}, "spec.install.disk", []string{"/dev/sda", "exactly one"}},
-		{"empty selector", selector(talos.DiskSelector{}), "spec.install.diskSelector", []string{"every disk matches"}},
-		{"capacity", selector(talos.DiskSelector{Capacity: "4GB"}), "", nil},
-		{"capacity with an operator", selector(talos.DiskSelector{Capacity: ">= 1.5TiB"}), "", nil},
-		{"capacity in words", selector(talos.DiskSelector{Capacity: "large"}), "spec.install.diskSelector.capacity",
-			[]string{"large", ">= 100GB"}},
-		{"capacity with an unknown operator", selector(talos.DiskSelector{Capacity: "!= 4GB"}), "spec.install.diskSelector.capacity", nil},
-
-		{"disk role", role(talos.DiskRole{DiskSelector: nvme, MinSize: "10GiB", MaxSize: "100GiB"}), "", nil},
-		{"disk role with equal sizes", role(talos.DiskRole{DiskSelector: nvme, MinSize: "1GiB", MaxSize: "1024MiB"}), "", nil},
-		{"disk role without a selector", role(talos.DiskRole{}), "spec.diskRoles[0].diskSelector", []string{"every disk"}},
-		{"disk role with an invalid size", role(talos.DiskRole{DiskSelector: nvme, MinSize: "some"}), "spec.diskRoles[0].minSize",
-			[]string{"some", "10GiB"}},
-		{"disk role with size 0", role(talos.DiskRole{DiskSelector: nvme, MaxSize: "0"}), "spec.diskRoles[0].maxSize", nil},
-		{"disk role with minSize above maxSize", role(talos.DiskRole{DiskSelector: nvme, MinSize: "1GiB", MaxSize: "1GB"}),
-			"spec.diskRoles[0].maxSize", []string{"1GB", "minSize", "1GiB"}},
-
+		}, "spec.install.disk"},
+		{"empty selector", selector(talos.DiskSelector{}), "spec.install.diskSelector"},
+		{"capacity", selector(talos.DiskSelector{Capacity: "4GB"}), ""},
+		{"capacity with an operator", selector(talos.DiskSelector{Capacity: ">= 1.5TiB"}), ""},
+		{"capacity in words", selector(talos.DiskSelector{Capacity: "large"}), "spec.install.diskSelector.capacity"},
+		{"capacity with an unknown operator", selector(talos.DiskSelector{Capacity: "!= 4GB"}), "spec.install.diskSelector.capacity"},
+		{"disk role", role(talos.DiskRole{DiskSelector: nvme, MinSize: "10GiB", MaxSize: "100GiB"}), ""},
+		{"disk role with equal sizes", role(talos.DiskRole{DiskSelector: nvme, MinSize: "1GiB", MaxSize: "1024MiB"}), ""},
+		{"disk role without a selector", role(talos.DiskRole{}), "spec.diskRoles[0].diskSelector"},
+		{"disk role with an invalid size", role(talos.DiskRole{DiskSelector: nvme, MinSize: "some"}), "spec.diskRoles[0].minSize"},
+		{"disk role with size 0", role(talos.DiskRole{DiskSelector: nvme, MaxSize: "0"}), "spec.diskRoles[0].maxSize"},
 		{
-			"network",
-			network(talos.MachineNetwork{
-				Hostname:    "w1.plant.example",
-				Nameservers: []string{"192.0.2.53", "2001:db8::53"},
-				TimeServers: []string{"time.plant.example", "192.0.2.123"},
-			}), "", nil,
+			"disk role with minSize above maxSize", role(talos.DiskRole{DiskSelector: nvme, MinSize: "1GiB", MaxSize: "1GB"}),
+			"spec.diskRoles[0].maxSize",
 		},
-		{"host name in capitals", network(talos.MachineNetwork{Hostname: "W1"}), "spec.network.hostname", []string{"W1"}},
-		{"name server by name", network(talos.MachineNetwork{Nameservers: []string{"192.0.2.53", "dns.example"}}),
-			"spec.network.nameservers[1]", []string{"dns.example", "IP address"}},
-		{"invalid time server", network(talos.MachineNetwork{TimeServers: []string{"a b"}}), "spec.network.timeServers[0]",
-			[]string{"a b"}},
-		{"link", link(func(*talos.MachineLinkConfig) {}), "", nil},
+		{"network", network(talos.MachineNetwork{
+			Hostname:    "w1.plant.example",
+			Nameservers: []string{"192.0.2.53", "2001:db8::53"},
+			TimeServers: []string{"time.plant.example", "192.0.2.123"},
+		}), ""},
+		{"host name in capitals", network(talos.MachineNetwork{Hostname: "W1"}), "spec.network.hostname"},
+		{
+			"name server by name", network(talos.MachineNetwork{Nameservers: []string{"192.0.2.53", "dns.example"}}),
+			"spec.network.nameservers[1]",
+		},
+		{"invalid time server", network(talos.MachineNetwork{TimeServers: []string{"a b"}}), "spec.network.timeServers[0]"},
+		{"link", link(func(*talos.MachineLinkConfig) {}), ""},
 		{"link with DHCP", link(func(l *talos.MachineLinkConfig) {
 			l.Addresses = nil
 			l.Gateway = ""
-		}), "", nil},
+		}), ""},
 		{"link with IPv4 and IPv6", link(func(l *talos.MachineLinkConfig) {
 			l.Addresses = []string{"10.1.2.3/24", "2001:db8::3/64"}
 			l.Gateway = "2001:db8::1"
-		}), "", nil},
-		{"link with a MAC address in capitals", link(func(l *talos.MachineLinkConfig) { l.PermanentMAC = "B4:45:06:AA:00:02" }),
-			"spec.network.links[0].permanentMAC", []string{"B4:45"}},
-		{"address without a prefix length", link(func(l *talos.MachineLinkConfig) { l.Addresses = []string{"10.1.2.3"} }),
-			"spec.network.links[0].addresses[0]", []string{"10.1.2.3/24"}},
-		{"multicast address", link(func(l *talos.MachineLinkConfig) { l.Addresses = []string{"10.1.2.3/24", "224.0.0.1/24"} }),
-			"spec.network.links[0].addresses[1]", []string{"one machine"}},
-		{"gateway by name", link(func(l *talos.MachineLinkConfig) { l.Gateway = "gw" }), "spec.network.links[0].gateway",
-			[]string{"gw", "IP address"}},
-		{"gateway with DHCP", link(func(l *talos.MachineLinkConfig) { l.Addresses = nil }), "spec.network.links[0].gateway",
-			[]string{"10.1.2.1", "DHCP"}},
-		{"gateway of another address family", link(func(l *talos.MachineLinkConfig) { l.Gateway = "2001:db8::1" }),
-			"spec.network.links[0].gateway", []string{"family"}},
-		{"gateway that is the machine itself", link(func(l *talos.MachineLinkConfig) { l.Gateway = "10.1.2.3" }),
-			"spec.network.links[0].gateway", []string{"link itself"}},
+		}), ""},
+		{
+			"link with a MAC address in capitals", link(func(l *talos.MachineLinkConfig) { l.PermanentMAC = "B4:45:06:AA:00:02" }),
+			"spec.network.links[0].permanentMAC",
+		},
+		{
+			"address without a prefix length", link(func(l *talos.MachineLinkConfig) { l.Addresses = []string{"10.1.2.3"} }),
+			"spec.network.links[0].addresses[0]",
+		},
+		{
+			"multicast address", link(func(l *talos.MachineLinkConfig) { l.Addresses = []string{"10.1.2.3/24", "224.0.0.1/24"} }),
+			"spec.network.links[0].addresses[1]",
+		},
+		{"gateway by name", link(func(l *talos.MachineLinkConfig) { l.Gateway = "gw" }), "spec.network.links[0].gateway"},
+		{"gateway with DHCP", link(func(l *talos.MachineLinkConfig) { l.Addresses = nil }), "spec.network.links[0].gateway"},
+		{
+			"gateway of another address family", link(func(l *talos.MachineLinkConfig) { l.Gateway = "2001:db8::1" }),
+			"spec.network.links[0].gateway",
+		},
+		{
+			"gateway that is the machine itself", link(func(l *talos.MachineLinkConfig) { l.Gateway = "10.1.2.3" }),
+			"spec.network.links[0].gateway",
+		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			machine := approved()
 			tc.change(&machine.Spec)
-			checkMachine(t, machine, tc.field, tc.texts...)
+			checkMachine(t, machine, tc.field)
 		})
 	}
 }

@@ -24,8 +24,11 @@ import (
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/fakeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
+
+func TestMain(m *testing.M) { golden.Main(m) }
 
 var (
 	now     = time.Date(2026, 3, 1, 12, 0, 5, 0, time.UTC)
@@ -366,37 +369,32 @@ func TestUnusedApprovalsAreWithdrawn(t *testing.T) {
 		forgets bool
 		// since: the object was written after the restore.
 		since bool
-		says  string
+		// reported: there is an event.
+		reported bool
 	}{
-		{name: "approved, no configuration sent", machine: approved("m"), lapses: true, says: "its configuration had not been sent"},
+		{name: "approved, no configuration sent", machine: approved("m"), lapses: true, reported: true},
 		{name: "approved, configuration possibly sent", machine: approved("m", func(m *talos.TalosMachine) {
 			m.Status.Configuration = &talos.MachineConfiguration{IntendedAt: &earlier}
-		}), lapses: true, says: "its configuration had not been sent"},
+		}), lapses: true, reported: true},
 		{name: "configured", machine: approved("m", configured)},
 		{name: "configured, change pending", machine: approved("m", configured, func(m *talos.TalosMachine) {
 			m.Status.Operation = &talos.MachineOperation{Type: talos.OperationConfigure, Step: talos.StepWaiting}
-		}), lapses: true, forgets: true, says: "a change of its configuration had not been sent"},
+		}), lapses: true, forgets: true, reported: true},
 		{name: "configured, change needs a reboot, none requested", machine: approved("m", configured, func(m *talos.TalosMachine) {
 			m.Status.PendingConfigHash = "h2"
 		})},
 		{name: "configured, change possibly sent", machine: approved("m", configured, func(m *talos.TalosMachine) {
 			m.Status.Operation = &talos.MachineOperation{Type: talos.OperationConfigure, Step: talos.StepApplying}
-		}), says: "the operation Configure was in step Applying"},
+		}), reported: true},
 		{name: "reboot requested", machine: approved("m", configured, func(m *talos.TalosMachine) {
 			m.Status.PendingConfigHash = "h2"
 			m.Status.Operation = &talos.MachineOperation{Type: talos.OperationReboot, Step: talos.StepWaiting}
-		}), forgets: true, says: "the operation Reboot had not begun"},
+		}), forgets: true, reported: true},
 		{name: "not approved", machine: approved("m", func(m *talos.TalosMachine) { m.Spec.Approved = nil })},
 		{name: "approved after the restore", machine: approved("m", func(m *talos.TalosMachine) {
 			m.Status.Approval.ApprovedAt = metav1.NewTime(now)
 		}), since: true},
-		{
-			name:    "approved before the restore, changed after it",
-			machine: approved("m"),
-			since:   true,
-			lapses:  true,
-			says:    "its configuration had not been sent",
-		},
+		{name: "approved before the restore, changed after it", machine: approved("m"), since: true, lapses: true, reported: true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w := restoredStore(tc.machine.DeepCopy())
@@ -413,13 +411,12 @@ func TestUnusedApprovalsAreWithdrawn(t *testing.T) {
 			if tc.lapses {
 				assert.Equal(t, metav1.ConditionTrue, condition.Status)
 				assert.Equal(t, "Restored", condition.Reason)
-				assert.Contains(t, condition.Message, tc.says)
-				assert.Contains(t, condition.Message, "the approval of ada (2026-02-28T12:00:05Z) is void")
+				golden.Record(t, "condition: "+condition.Message)
 			}
 			assert.Equal(t, tc.forgets, tc.machine.Status.Operation != nil && got.Status.Operation == nil)
-			assert.Equal(t, tc.says != "", len(events) == 1)
+			assert.Equal(t, tc.reported, len(events) == 1)
 			if len(events) == 1 {
-				assert.Contains(t, events[0], tc.says)
+				golden.Record(t, "event: "+events[0])
 			}
 			want := []string(nil)
 			if tc.lapses {

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 func text(value any) string { return fmt.Sprint(value) }
@@ -53,121 +55,121 @@ func TestCheckTag(t *testing.T) {
 		name string
 		spec v1alpha1.IOModuleSpec
 		tag  v1alpha1.Tag
-		// The error is about this member and contains this text.
-		member, text string
+		// member is the field of the error, if there is one.
+		member string
 	}{
-		{"a register", modbus, v1alpha1.Tag{Address: "holding:17", DataType: v1alpha1.DataTypeFloat32, Access: readWrite}, "", ""},
-		{"reference number without addressing reference", modbus, v1alpha1.Tag{Address: "40001"}, "address", ""},
-		{"an address of another protocol", modbus, v1alpha1.Tag{Address: "ns=2;i=5"}, "address", ""},
-		{"a table that cannot be written", modbus, v1alpha1.Tag{Address: "input:0", Access: readWrite}, "access", ""},
-		{"a number in a table of bits", modbus, v1alpha1.Tag{Address: "coil:7", DataType: v1alpha1.DataTypeUint16}, "dataType", ""},
-		{"after the end of the table", modbus, v1alpha1.Tag{Address: "holding:65535", DataType: v1alpha1.DataTypeUint32}, "address", ""},
-		{"a NodeId", opcua, v1alpha1.Tag{Address: "ns=2;s=Boiler.Pressure"}, "", ""},
-		{"invalid NodeId", opcua, v1alpha1.Tag{Address: "holding:1"}, "address", ""},
-		{"a tag of a controller", ethernetip, v1alpha1.Tag{Address: "Program:Main.Level"}, "", ""},
-		{"invalid tag of a controller", ethernetip, v1alpha1.Tag{Address: "ns=2;i=5"}, "address", ""},
-		{"a simulated channel", simulation, v1alpha1.Tag{Address: "pump"}, "", ""},
-		{"a channel that the simulation does not have", simulation, v1alpha1.Tag{Address: "valve"}, "address", ""},
-
-		{"a channel", modbus, v1alpha1.Tag{Channel: "level"}, "", ""},
-		{"a name with a typo", modbus, v1alpha1.Tag{Channel: "temprature"}, "channel", "similar names: temperatures,"},
-		{"after the end of an array", modbus, v1alpha1.Tag{Channel: "temperatures[4]"}, "channel",
-			"its count is 4, and the first element is [0]"},
-		{"a whole array", modbus, v1alpha1.Tag{Channel: "temperatures"}, "channel", "write temperatures[0] for the first one"},
-		{"a whole array by its address", modbus, v1alpha1.Tag{Address: "holding:20"}, "address", "write holding:20[0] for the first one"},
-		{"an element by its address", modbus, v1alpha1.Tag{Address: "holding:20[3]"}, "", ""},
-		{"after the end of an array by its address", modbus, v1alpha1.Tag{Address: "holding:20[4]"}, "address", "its count is 4"},
-		{"a text", modbus, v1alpha1.Tag{Channel: "model", Access: readWrite, HoldValue: ptr.To("Stopped!")}, "", ""},
-		{"a text that is too long", modbus, v1alpha1.Tag{Channel: "model", Access: readWrite, HoldValue: ptr.To("Stopped by HOLD")},
-			"holdValue", "at most 8 bytes"},
-		{"a text without its length", modbus, v1alpha1.Tag{Address: "holding:40", DataType: v1alpha1.DataTypeString}, "count",
-			"number of registers"},
-		{"a bit", modbus, v1alpha1.Tag{Address: "holding:40.3", Access: readWrite, HoldValue: ptr.To("0")}, "", ""},
-		{"a number for a bit", modbus, v1alpha1.Tag{Address: "holding:40.3", Access: readWrite, HoldValue: ptr.To("2")}, "holdValue",
-			"bool"},
-		{"a byte", modbus, v1alpha1.Tag{Address: "holding:40.high", Access: readWrite, HoldValue: ptr.To("255")}, "", ""},
-		{"a number for a byte", modbus, v1alpha1.Tag{Address: "holding:40.high", Access: readWrite, HoldValue: ptr.To("256")}, "holdValue",
-			"from 0 to 255"},
-		{"a byte of a channel", modbus,
-			v1alpha1.Tag{Channel: "mode.low", DataType: v1alpha1.DataTypeInt8, Access: readWrite, HoldValue: ptr.To("-128")}, "", ""},
+		{"a register", modbus, v1alpha1.Tag{Address: "holding:17", DataType: v1alpha1.DataTypeFloat32, Access: readWrite}, ""},
+		{"reference number without addressing reference", modbus, v1alpha1.Tag{Address: "40001"}, "address"},
+		{"an address of another protocol", modbus, v1alpha1.Tag{Address: "ns=2;i=5"}, "address"},
+		{"a table that cannot be written", modbus, v1alpha1.Tag{Address: "input:0", Access: readWrite}, "access"},
+		{"a number in a table of bits", modbus, v1alpha1.Tag{Address: "coil:7", DataType: v1alpha1.DataTypeUint16}, "dataType"},
+		{"after the end of the table", modbus, v1alpha1.Tag{Address: "holding:65535", DataType: v1alpha1.DataTypeUint32}, "address"},
+		{"a NodeId", opcua, v1alpha1.Tag{Address: "ns=2;s=Boiler.Pressure"}, ""},
+		{"invalid NodeId", opcua, v1alpha1.Tag{Address: "holding:1"}, "address"},
+		{"a tag of a controller", ethernetip, v1alpha1.Tag{Address: "Program:Main.Level"}, ""},
+		{"invalid tag of a controller", ethernetip, v1alpha1.Tag{Address: "ns=2;i=5"}, "address"},
+		{"a simulated channel", simulation, v1alpha1.Tag{Address: "pump"}, ""},
+		{"a channel that the simulation does not have", simulation, v1alpha1.Tag{Address: "valve"}, "address"},
+		{"a channel", modbus, v1alpha1.Tag{Channel: "level"}, ""},
+		{"a name with a typo", modbus, v1alpha1.Tag{Channel: "temprature"}, "channel"},
+		{"after the end of an array", modbus, v1alpha1.Tag{Channel: "temperatures[4]"}, "channel"},
+		{"a whole array", modbus, v1alpha1.Tag{Channel: "temperatures"}, "channel"},
+		{"a whole array by its address", modbus, v1alpha1.Tag{Address: "holding:20"}, "address"},
+		{"an element by its address", modbus, v1alpha1.Tag{Address: "holding:20[3]"}, ""},
+		{"after the end of an array by its address", modbus, v1alpha1.Tag{Address: "holding:20[4]"}, "address"},
+		{"a text", modbus, v1alpha1.Tag{Channel: "model", Access: readWrite, HoldValue: ptr.To("Stopped!")}, ""},
+		{
+			"a text that is too long", modbus, v1alpha1.Tag{Channel: "model", Access: readWrite, HoldValue: ptr.To("Stopped by HOLD")},
+			"holdValue",
+		},
+		{"a text without its length", modbus, v1alpha1.Tag{Address: "holding:40", DataType: v1alpha1.DataTypeString}, "count"},
+		{"a bit", modbus, v1alpha1.Tag{Address: "holding:40.3", Access: readWrite, HoldValue: ptr.To("0")}, ""},
+		{"a number for a bit", modbus, v1alpha1.Tag{Address: "holding:40.3", Access: readWrite, HoldValue: ptr.To("2")}, "holdValue"},
+		{"a byte", modbus, v1alpha1.Tag{Address: "holding:40.high", Access: readWrite, HoldValue: ptr.To("255")}, ""},
+		{"a number for a byte", modbus, v1alpha1.Tag{Address: "holding:40.high", Access: readWrite, HoldValue: ptr.To("256")}, "holdValue"},
+		{
+			"a byte of a channel", modbus,
+			v1alpha1.Tag{Channel: "mode.low", DataType: v1alpha1.DataTypeInt8, Access: readWrite, HoldValue: ptr.To("-128")}, "",
+		},
 		{
 			"a number for a byte of a channel", modbus,
 			v1alpha1.Tag{Channel: "mode.low", DataType: v1alpha1.DataTypeInt8, Access: readWrite, HoldValue: ptr.To("200")}, "holdValue",
-			"from -128 to 127",
 		},
-		{"a byte of a coil", modbus, v1alpha1.Tag{Channel: "open.low"}, "channel", "only int16 and uint16"},
-		{"a byte of an element", modbus, v1alpha1.Tag{Address: "holding:50[1].low", DataType: v1alpha1.DataTypeUint8}, "address",
-			"only int16 and uint16"},
+		{"a byte of a coil", modbus, v1alpha1.Tag{Channel: "open.low"}, "channel"},
+		{"a byte of an element", modbus, v1alpha1.Tag{Address: "holding:50[1].low", DataType: v1alpha1.DataTypeUint8}, "address"},
 		{
 			"a byte in a SINT", ethernetip,
 			v1alpha1.Tag{Address: "Mode", DataType: v1alpha1.DataTypeInt8, Access: readWrite, HoldValue: ptr.To("128")}, "holdValue",
-			"from -128 to 127",
 		},
-		{"half of a text", modbus, v1alpha1.Tag{Address: "holding:31", Access: readWrite}, "address",
-			"only a part of channel model at holding:30"},
-		{"half of a text, read-only", modbus, v1alpha1.Tag{Address: "holding:31"}, "", ""},
-		{"element of a single value", modbus, v1alpha1.Tag{Channel: "heat[1]"}, "channel", "its count is 1"},
-		{"a channel that is only read", modbus, v1alpha1.Tag{Address: "holding:1", Access: readWrite}, "access",
-			"must be Read, because the IOModule declares channel level so"},
-		{"a channel that is only written", modbus, v1alpha1.Tag{Channel: "command"}, "access", "must be Write"},
-
-		{"a narrower range", modbus, v1alpha1.Tag{Channel: "flow", Access: readWrite, Range: between(10, 80)}, "", ""},
-		{"a wider range", modbus, v1alpha1.Tag{Channel: "flow", Access: readWrite, Range: between(0, 81)}, "range.high",
-			"must not widen the range of channel flow: 0 to 80"},
-		{"a range with an open end", modbus,
-			v1alpha1.Tag{Channel: "flow", Access: readWrite, Range: &v1alpha1.ValueRange{Low: ptr.To(10.)}}, "", ""},
-		{"a hold value outside", modbus, v1alpha1.Tag{Channel: "flow", Access: readWrite, HoldValue: ptr.To("81")}, "holdValue",
-			"must be in the range of channel flow: 0 to 80"},
-		{"other notation of the address", modbus, v1alpha1.Tag{Address: "holding:02", Access: readWrite, HoldValue: ptr.To("81")},
-			"holdValue", "channel flow"},
-		{"a hold value in the units of the channel", modbus, v1alpha1.Tag{Channel: "heat", Access: readWrite, HoldValue: ptr.To("150")},
-			"", ""},
-		{"a raw hold value", modbus,
-			v1alpha1.Tag{Channel: "heat", Access: readWrite, Scaling: &v1alpha1.Scaling{}, HoldValue: ptr.To("1500")}, "", ""},
+		{"half of a text", modbus, v1alpha1.Tag{Address: "holding:31", Access: readWrite}, "address"},
+		{"half of a text, read-only", modbus, v1alpha1.Tag{Address: "holding:31"}, ""},
+		{"element of a single value", modbus, v1alpha1.Tag{Channel: "heat[1]"}, "channel"},
+		{"a channel that is only read", modbus, v1alpha1.Tag{Address: "holding:1", Access: readWrite}, "access"},
+		{"a channel that is only written", modbus, v1alpha1.Tag{Channel: "command"}, "access"},
+		{"a narrower range", modbus, v1alpha1.Tag{Channel: "flow", Access: readWrite, Range: between(10, 80)}, ""},
+		{"a wider range", modbus, v1alpha1.Tag{Channel: "flow", Access: readWrite, Range: between(0, 81)}, "range.high"},
+		{
+			"a range with an open end", modbus,
+			v1alpha1.Tag{Channel: "flow", Access: readWrite, Range: &v1alpha1.ValueRange{Low: ptr.To(10.)}}, "",
+		},
+		{"a hold value outside", modbus, v1alpha1.Tag{Channel: "flow", Access: readWrite, HoldValue: ptr.To("81")}, "holdValue"},
+		{
+			"other notation of the address", modbus, v1alpha1.Tag{Address: "holding:02", Access: readWrite, HoldValue: ptr.To("81")},
+			"holdValue",
+		},
+		{
+			"a hold value in the units of the channel", modbus, v1alpha1.Tag{Channel: "heat", Access: readWrite, HoldValue: ptr.To("150")},
+			"",
+		},
+		{
+			"a raw hold value", modbus,
+			v1alpha1.Tag{Channel: "heat", Access: readWrite, Scaling: &v1alpha1.Scaling{}, HoldValue: ptr.To("1500")}, "",
+		},
 		{
 			"a raw hold value outside", modbus,
 			v1alpha1.Tag{Channel: "heat", Access: readWrite, Scaling: &v1alpha1.Scaling{}, HoldValue: ptr.To("1600")}, "holdValue",
-			"channel heat",
 		},
-		{"a hold value outside the channel's type", modbus, v1alpha1.Tag{Channel: "mode", Access: readWrite, HoldValue: ptr.To("70000")},
-			"holdValue", "from 0 to 65535"},
-		{"a hold value of an unknown channel", modbus, v1alpha1.Tag{Address: "holding:90", Access: readWrite, HoldValue: ptr.To("65535")},
-			"", ""},
-		{"a hold value that a register cannot hold", modbus,
-			v1alpha1.Tag{Address: "holding:90", Access: readWrite, HoldValue: ptr.To("99999")}, "holdValue", "from 0 to 65535"},
-		{"a text as a hold value", modbus, v1alpha1.Tag{Channel: "mode", Access: readWrite, HoldValue: ptr.To("Off")}, "holdValue",
-			"is the text for 0: write 0"},
-
-		{"a value that the device scales", modbus, v1alpha1.Tag{Channel: "power"}, "", ""},
-		{"a value that the device scales is written", modbus, v1alpha1.Tag{Channel: "power", Access: readWrite}, "scaleFrom",
-			"so it is read-only"},
-		{"tag with its own scaling", modbus, v1alpha1.Tag{Channel: "power", Access: readWrite, Scaling: tenth, HoldValue: ptr.To("0")}, "",
-			""},
-		{"tag with its own scaleFrom", modbus, v1alpha1.Tag{Channel: "level", ScaleFrom: "power_SF"}, "", ""},
-		{"a scaleFrom that is a bool", modbus, v1alpha1.Tag{Channel: "level", ScaleFrom: "open"}, "scaleFrom", "integer"},
-		{"a scaleFrom that does not exist", modbus, v1alpha1.Tag{Channel: "level", ScaleFrom: "powr_SF"}, "scaleFrom",
-			"similar names: power_SF"},
-		{"a type that has no scale", modbus, v1alpha1.Tag{Channel: "heat", DataType: v1alpha1.DataTypeBool}, "", ""},
-		{"a noValue outside the tag's type", modbus, v1alpha1.Tag{Channel: "level", NoValue: []string{"-1"}}, "noValue[0]",
-			"from 0 to 65535"},
-		{"a watchdog with the type of its channel", modbus,
-			v1alpha1.Tag{Channel: "heat", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "", ""},
-		{"a refresh", modbus, refreshed, "", ""},
-		{"a refresh that is faster than the line", slowLine, refreshed, "refreshPeriod", "at least 2.5s"},
-		{"a refresh that cannot wait for a lost reply", serialLine, refreshed, "refreshPeriod", "at least 2.6s"},
-		{"an alarm", modbus, v1alpha1.Tag{Channel: "flow", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "", ""},
-		{"an alarm of a text", modbus, v1alpha1.Tag{Channel: "model", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "alarm",
-			"a string has no limits"},
-		{"a watchdog without a type", opcua,
-			v1alpha1.Tag{Address: "i=5", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "dataType", "watchdog"},
+		{
+			"a hold value outside the channel's type", modbus, v1alpha1.Tag{Channel: "mode", Access: readWrite, HoldValue: ptr.To("70000")},
+			"holdValue",
+		},
+		{
+			"a hold value of an unknown channel", modbus,
+			v1alpha1.Tag{Address: "holding:90", Access: readWrite, HoldValue: ptr.To("65535")}, "",
+		},
+		{
+			"a hold value that a register cannot hold", modbus,
+			v1alpha1.Tag{Address: "holding:90", Access: readWrite, HoldValue: ptr.To("99999")}, "holdValue",
+		},
+		{"a text as a hold value", modbus, v1alpha1.Tag{Channel: "mode", Access: readWrite, HoldValue: ptr.To("Off")}, "holdValue"},
+		{"a value that the device scales", modbus, v1alpha1.Tag{Channel: "power"}, ""},
+		{"a value that the device scales is written", modbus, v1alpha1.Tag{Channel: "power", Access: readWrite}, "scaleFrom"},
+		{"tag with its own scaling", modbus, v1alpha1.Tag{Channel: "power", Access: readWrite, Scaling: tenth, HoldValue: ptr.To("0")}, ""},
+		{"tag with its own scaleFrom", modbus, v1alpha1.Tag{Channel: "level", ScaleFrom: "power_SF"}, ""},
+		{"a scaleFrom that is a bool", modbus, v1alpha1.Tag{Channel: "level", ScaleFrom: "open"}, "scaleFrom"},
+		{"a scaleFrom that does not exist", modbus, v1alpha1.Tag{Channel: "level", ScaleFrom: "powr_SF"}, "scaleFrom"},
+		{"a type that has no scale", modbus, v1alpha1.Tag{Channel: "heat", DataType: v1alpha1.DataTypeBool}, ""},
+		{"a noValue outside the tag's type", modbus, v1alpha1.Tag{Channel: "level", NoValue: []string{"-1"}}, "noValue[0]"},
+		{
+			"a watchdog with the type of its channel", modbus,
+			v1alpha1.Tag{Channel: "heat", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "",
+		},
+		{"a refresh", modbus, refreshed, ""},
+		{"a refresh that is faster than the line", slowLine, refreshed, "refreshPeriod"},
+		{"a refresh that cannot wait for a lost reply", serialLine, refreshed, "refreshPeriod"},
+		{"an alarm", modbus, v1alpha1.Tag{Channel: "flow", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, ""},
+		{"an alarm of a text", modbus, v1alpha1.Tag{Channel: "model", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "alarm"},
+		{"a watchdog without a type", opcua, v1alpha1.Tag{Address: "i=5", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "dataType"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			errs := ChannelsOf(&tc.spec).Check(&tc.tag, field.NewPath("tag"))
-			switch {
-			case tc.member == "" && len(errs) == 0:
-			case len(errs) != 1 || errs[0].Field != "tag."+tc.member || !strings.Contains(errs[0].Error(), tc.text):
-				t.Errorf("have %v, want %q: %q", errs, tc.member, tc.text)
+			if tc.member == "" {
+				assert.Empty(t, errs)
+				return
 			}
+			require.Len(t, errs, 1)
+			assert.Equal(t, "tag."+tc.member, errs[0].Field)
+			golden.Record(t, errs[0].Error())
 		})
 	}
 }

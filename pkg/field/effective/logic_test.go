@@ -15,6 +15,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // vessel is the Unit tank with a ControlModule of the same name, and the IOModule plc.
@@ -65,31 +66,31 @@ func TestReferencesMustFitTheirTags(t *testing.T) {
 		return v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{{TagCondition: c}}}
 	}
 	for _, tc := range []struct {
-		unit v1alpha1.UnitSpec
-		want string
+		unit    v1alpha1.UnitSpec
+		refused bool
 	}{
-		{write("tank/out", "100"), ""},
-		{write("tank/out", "101"), `spec.sequences.complete[0].write.value: Invalid value: "101": must be in the range of the tag`},
-		{write("tank/out", ""), "spec.sequences.complete[0].write.value: Invalid"},
-		{write("tank/in-level", "1"), "is read-only"},
-		{write("tank/alive", "1"), "is a watchdog"},
-		{write("tank/size", "1"), "is a parameter"},
-		{completing("tank/out", "101"), ""},
-		{completing("tank/in-zones[1]", "1"), ""},
-		{completing("tank/in-zones[2]", "1"), "must be a tag of ControlModule tank: out, command, alive, size, those of tagsFrom"},
-		{completing("tank/out", "1", "open"), "spec.completeWhen.in[1]: Invalid"},
-		{completing("tank/command", "1"), "is write-only"},
-		{completing("pump/speed", "1"), "spec.completeWhen.tag: Not found"},
-		{interlock(v1alpha1.TagCondition{Tag: "tank/in-door", Above: ptr.To(0.)}), "above and below need a number"},
-		{interlock(v1alpha1.TagCondition{Tag: "tank/out", UnchangedFor: &metav1.Duration{Duration: time.Second}}), "must be at least 2s"},
-		{v1alpha1.UnitSpec{KeyValues: []string{"tank/in-level", "tank/level"}}, "spec.keyValues[1]: Invalid"},
+		{write("tank/out", "100"), false},
+		{write("tank/out", "101"), true},
+		{write("tank/out", ""), true},
+		{write("tank/in-level", "1"), true},
+		{write("tank/alive", "1"), true},
+		{write("tank/size", "1"), true},
+		{completing("tank/out", "101"), false},
+		{completing("tank/in-zones[1]", "1"), false},
+		{completing("tank/in-zones[2]", "1"), true},
+		{completing("tank/out", "1", "open"), true},
+		{completing("tank/command", "1"), true},
+		{completing("pump/speed", "1"), true},
+		{interlock(v1alpha1.TagCondition{Tag: "tank/in-door", Above: ptr.To(0.)}), true},
+		{interlock(v1alpha1.TagCondition{Tag: "tank/out", UnchangedFor: &metav1.Duration{Duration: time.Second}}), true},
+		{v1alpha1.UnitSpec{KeyValues: []string{"tank/in-level", "tank/level"}}, true},
 	} {
 		v := newVessel(tc.unit)
 		errs := v.config().CheckReferences(ReferencesOf(&tc.unit), v.specOf)
-		if tc.want == "" {
+		if !tc.refused {
 			assert.Empty(t, errs)
-		} else if assert.Len(t, errs, 1, tc.want) {
-			assert.ErrorContains(t, errs[0], tc.want)
+		} else if assert.Len(t, errs, 1) {
+			golden.Record(t, errs[0].Error())
 		}
 	}
 	v := newVessel(completing("tank/in-level", "1"))

@@ -25,6 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // network connects the clients and servers of these tests in memory, so that synctest controls their timeouts.
@@ -135,35 +136,33 @@ func TestTagQueryRefusals(t *testing.T) {
 		}
 		s.apply(configFile([]string{moduleEntry("io", 1)}, tags...))
 		for _, c := range []struct {
-			query string
-			code  int
-			// text is a part of the error, or the number of tags.
-			text string
+			query      string
+			code, tags int
 		}{
-			{"", 200, "65"},
-			{"tags=m/t1*", 200, "11"},
-			{"tags=m/t1&tags=m/t2&tags=m/t2", 200, "2"},
-			{"tags=other/*", 200, "0"},
-			{"limit=10", 200, "10"},
-			{"limit=10&continue=m/t7", 200, "3"},
-			{"outputs=true", 200, "0"},
-			{"limit=30001", 400, "limit=30001: must be a number from 0 to 30000"},
-			{"since=1h&tags=m/t1*", 200, "11"},
-			{"since=1h&tags=m/t?", 200, "0"},
-			{"since=2h", 400, "since=2h: must be at most 1h"},
-			{"since=10", 400, "since=10: must be a time such as 10m"},
-			{"since=-5m", 400, "since=-5m: must be a time such as 10m"},
-			{"since=10m", 400, "at most 64 tags, but this one would have 65; select tags with the parameter tags"},
-			{strings.Repeat("tags=a&", 65), 400, "tags: has 65 patterns, but the maximum is 64; use *"},
-			{"tags=" + strings.Repeat("a", 508), 400, "must have at most 507 characters"},
-			{"tags=m/**t", 400, "tags=m/**t: must not have two * in a row; one * matches any text"},
+			{"", 200, 65},
+			{"tags=m/t1*", 200, 11},
+			{"tags=m/t1&tags=m/t2&tags=m/t2", 200, 2},
+			{"tags=other/*", 200, 0},
+			{"limit=10", 200, 10},
+			{"limit=10&continue=m/t7", 200, 3},
+			{"outputs=true", 200, 0},
+			{"limit=30001", 400, 0},
+			{"since=1h&tags=m/t1*", 200, 11},
+			{"since=1h&tags=m/t?", 200, 0},
+			{"since=2h", 400, 0},
+			{"since=10", 400, 0},
+			{"since=-5m", 400, 0},
+			{"since=10m", 400, 0},
+			{strings.Repeat("tags=a&", 65), 400, 0},
+			{"tags=" + strings.Repeat("a", 508), 400, 0},
+			{"tags=m/**t", 400, 0},
 		} {
 			code, answer := s.do(t, s.controllers, "GET", runtimeapi.TagsPath+"?"+c.query, nil)
-			if code == http.StatusOK {
-				answer = fmt.Sprint(strings.Count(answer, `"name"`))
-			}
 			assert.Equal(t, c.code, code, "%.60s", c.query)
-			assert.Contains(t, answer, c.text, "%.60s", c.query)
+			assert.Equal(t, c.tags, strings.Count(answer, `"name"`), "%.60s", c.query)
+			if code != http.StatusOK {
+				golden.Record(t, answer)
+			}
 		}
 	})
 }

@@ -29,6 +29,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/registry/physical/tagwatch"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // runtimes is one fake runtime without a network. pkg/field/runtimeclient tests real ones.
@@ -465,6 +466,7 @@ func writing(pairs ...string) *physical.UnitTags {
 
 // Req, P-15, P-16b. If one value is invalid, the whole request is refused, and nothing is recorded or sent.
 func TestInvalidWritesAreRefused(t *testing.T) {
+	const invalid = http.StatusUnprocessableEntity
 	many := writing()
 	for i := range 33 {
 		many.Writes = append(many.Writes, physical.TagWrite{Tag: fmt.Sprint("drive/t", i), Value: "1"})
@@ -480,102 +482,42 @@ func TestInvalidWritesAreRefused(t *testing.T) {
 		sent *physical.UnitTags
 		err  error
 		code int32
-		text string
 	}{
-		"nothing":                  {sent: writing(), code: http.StatusUnprocessableEntity, text: "writes: Required"},
-		"values instead of writes": {sent: read, code: http.StatusUnprocessableEntity, text: "writes: Required"},
-		"too many writes":          {sent: many, code: http.StatusUnprocessableEntity, text: "must have at most 32"},
-		"duplicate tag": {
-			sent: writing("drive/speed", "1", "drive/speed", "2"), code: http.StatusUnprocessableEntity, text: "writes[1]: Duplicate",
-		},
-		"tag name missing": {
-			sent: writing("drive/", "1"), code: http.StatusUnprocessableEntity, text: "must be CONTROLMODULE/TAG",
-		},
-		"ControlModule missing": {
-			sent: writing("/speed", "1"), code: http.StatusUnprocessableEntity, text: "must be CONTROLMODULE/TAG",
-		},
-		"no slash": {
-			sent: writing("speed", "1"), code: http.StatusUnprocessableEntity, text: "must be CONTROLMODULE/TAG",
-		},
-		"tag missing": {
-			sent: writing("", "1"), code: http.StatusUnprocessableEntity, text: "writes[0].tag: Invalid",
-		},
-		"unknown tag": {
-			sent: writing("drive/speed", "1", "drive/nothing", "1"),
-			code: http.StatusUnprocessableEntity,
-			text: "writes[1].tag: Not found",
-		},
-		"unknown ControlModule": {
-			sent: writing("nothing/speed", "1"), code: http.StatusUnprocessableEntity, text: "writes[0].tag: Not found",
-		},
-		"tag of another Unit": {
-			sent: writing("other/speed", "1"), code: http.StatusUnprocessableEntity, text: "writes[0].tag: Not found",
-		},
-		"read-only tag": {
-			sent: writing("drive/speed", "1", "drive/level", "1"),
-			code: http.StatusUnprocessableEntity,
-			text: "writes[1].tag: Invalid value: \"drive/level\": is read-only",
-		},
-		"tag without access": {
-			sent: writing("drive/quiet", "1"),
-			code: http.StatusUnprocessableEntity,
-			text: "writes[0].tag: Invalid value: \"drive/quiet\": is read-only",
-		},
-		"text for a number": {
-			sent: writing("drive/speed", "fast"),
-			code: http.StatusUnprocessableEntity,
-			text: "writes[0].value: Invalid value: \"fast\": must be a number",
-		},
-		"NaN": {
-			sent: writing("drive/speed", "NaN"), code: http.StatusUnprocessableEntity, text: "must be a number",
-		},
-		"infinity": {
-			sent: writing("drive/speed", "+Inf"), code: http.StatusUnprocessableEntity, text: "must be a number",
-		},
-		"number too large for float64": {
-			sent: writing("drive/speed", "1e999"), code: http.StatusUnprocessableEntity, text: "must be a number",
-		},
-		"negative number for an unsigned tag": {
-			sent: writing("drive/count", "-1"), code: http.StatusUnprocessableEntity, text: "from 0 to 65535",
-		},
-		"fraction for an integer tag": {
-			sent: writing("drive/count", "1.5"), code: http.StatusUnprocessableEntity, text: "whole number",
-		},
-		"value outside the scaled range": {
-			sent: writing("drive/scaled", "3276.8"), code: http.StatusUnprocessableEntity, text: "has the raw value 32768",
-		},
-		"text for a bool": {
-			sent: writing("drive/on", "yes"), code: http.StatusUnprocessableEntity, text: "must be a bool",
-		},
-		"outside the range of the tag": {
-			sent: writing("drive/limited", "51"), code: http.StatusUnprocessableEntity, text: "must be in the range of the tag: 0 to 50",
-		},
-		"outside the range of the channel": {
-			sent: writing("drive/flow", "81"),
-			code: http.StatusUnprocessableEntity,
-			text: "must be in the range of channel flow: at most 80",
-		},
-		"digits of another script": {
-			sent: writing("drive/speed", "١٢"), code: http.StatusUnprocessableEntity, text: "must be a number",
-		},
-		"text of 1 MiB": {
-			sent: writing("drive/recipe", strings.Repeat("x", 1<<20)), code: http.StatusUnprocessableEntity, text: "1024",
-		},
-		"text with a terminal sequence": {
-			sent: writing("drive/recipe", "\x1b[2J"), code: http.StatusUnprocessableEntity, text: "printable",
-		},
-		"reason too long":    {sent: long, code: http.StatusUnprocessableEntity, text: "reason"},
-		"Unit created again": {sent: otherUID, code: http.StatusConflict, text: "created again"},
+		"nothing":                             {sent: writing(), code: invalid},
+		"values instead of writes":            {sent: read, code: invalid},
+		"too many writes":                     {sent: many, code: invalid},
+		"duplicate tag":                       {sent: writing("drive/speed", "1", "drive/speed", "2"), code: invalid},
+		"tag name missing":                    {sent: writing("drive/", "1"), code: invalid},
+		"ControlModule missing":               {sent: writing("/speed", "1"), code: invalid},
+		"no slash":                            {sent: writing("speed", "1"), code: invalid},
+		"tag missing":                         {sent: writing("", "1"), code: invalid},
+		"unknown tag":                         {sent: writing("drive/speed", "1", "drive/nothing", "1"), code: invalid},
+		"unknown ControlModule":               {sent: writing("nothing/speed", "1"), code: invalid},
+		"tag of another Unit":                 {sent: writing("other/speed", "1"), code: invalid},
+		"read-only tag":                       {sent: writing("drive/speed", "1", "drive/level", "1"), code: invalid},
+		"tag without access":                  {sent: writing("drive/quiet", "1"), code: invalid},
+		"text for a number":                   {sent: writing("drive/speed", "fast"), code: invalid},
+		"NaN":                                 {sent: writing("drive/speed", "NaN"), code: invalid},
+		"infinity":                            {sent: writing("drive/speed", "+Inf"), code: invalid},
+		"number too large for float64":        {sent: writing("drive/speed", "1e999"), code: invalid},
+		"negative number for an unsigned tag": {sent: writing("drive/count", "-1"), code: invalid},
+		"fraction for an integer tag":         {sent: writing("drive/count", "1.5"), code: invalid},
+		"value outside the scaled range":      {sent: writing("drive/scaled", "3276.8"), code: invalid},
+		"text for a bool":                     {sent: writing("drive/on", "yes"), code: invalid},
+		"outside the range of the tag":        {sent: writing("drive/limited", "51"), code: invalid},
+		"outside the range of the channel":    {sent: writing("drive/flow", "81"), code: invalid},
+		"digits of another script":            {sent: writing("drive/speed", "١٢"), code: invalid},
+		"text of 1 MiB":                       {sent: writing("drive/recipe", strings.Repeat("x", 1<<20)), code: invalid},
+		"text with a terminal sequence":       {sent: writing("drive/recipe", "\x1b[2J"), code: invalid},
+		"reason too long":                     {sent: long, code: invalid},
+		"Unit created again":                  {sent: otherUID, code: http.StatusConflict},
 		"Unit being deleted": {
-			unit: in(physical.UnitRunning, deleted), sent: writing("drive/speed", "1"), code: http.StatusConflict, text: "being deleted",
+			unit: in(physical.UnitRunning, deleted), sent: writing("drive/speed", "1"), code: http.StatusConflict,
 		},
 		"runtime not available": {
-			sent: writing("drive/speed", "1"),
-			err:  apierrors.NewServiceUnavailable("no runtime"),
-			code: http.StatusServiceUnavailable,
-			text: "no runtime",
+			sent: writing("drive/speed", "1"), err: apierrors.NewServiceUnavailable("no runtime"), code: http.StatusServiceUnavailable,
 		},
-		"unreadable tags": {sent: writing("unknown/speed", "1"), code: http.StatusOK, text: "the store is away"},
+		"unreadable tags": {sent: writing("unknown/speed", "1"), code: http.StatusOK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := &runtimes{err: test.err}
@@ -587,7 +529,7 @@ func TestInvalidWritesAreRefused(t *testing.T) {
 			err := put(t, tags, "ada", test.sent)
 			require.Error(t, err)
 			assert.Equal(t, test.code, code200(err))
-			assert.ErrorContains(t, err, test.text)
+			golden.Record(t, err.Error())
 			assert.LessOrEqual(t, len(err.Error()), 700)
 			assert.LessOrEqual(t, store.writes, 0)
 			assert.Empty(t, r.sent)
@@ -603,7 +545,7 @@ func TestInvalidWritesAreRefused(t *testing.T) {
 		tags, store := serve(in(state), r)
 		err := put(t, tags, "ada", writing("drive/speed", "1"))
 		require.True(t, apierrors.IsConflict(err), "%s: %v", state, err)
-		assert.ErrorContains(t, err, "only be written in state Running", state)
+		golden.Record(t, err.Error())
 		assert.LessOrEqual(t, store.writes, 0, state)
 		assert.Empty(t, r.sent, state)
 	}

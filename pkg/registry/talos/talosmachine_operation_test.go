@@ -19,6 +19,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // storedID is the ID of the operation with which a test begins.
@@ -317,11 +318,7 @@ func TestConsentNamesTheAuthenticatedUser(t *testing.T) {
 	assert.Equal(t, "ada", w.machine.Status.Operation.Consent.User)
 	require.NoError(t, w.consent(storedID, talos.Consent{}))
 	assert.Nil(t, w.machine.Status.Operation.Consent)
-	assert.Equal(t, []string{
-		`ConsentChanged: user "ada" accepts for the operation Upgrade: its effects on the Units in a, b; etcd loses its quorum. ` +
-			`Reason: "night shift"`,
-		`ConsentChanged: user "ada" withdraws the consent to the operation Upgrade`,
-	}, w.events)
+	golden.Record(t, strings.Join(w.events, "\n"))
 }
 
 // Req: L-03, A-04

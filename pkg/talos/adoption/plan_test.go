@@ -19,7 +19,10 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
+
+func TestMain(m *testing.M) { golden.Main(m) }
 
 const clusters = 16
 
@@ -220,34 +223,33 @@ func TestRefusalsNameMachineAndField(t *testing.T) {
 	replaced := func(old, text string) func(*adoption.Machine) {
 		return func(m *adoption.Machine) { m.Config = bytes.Replace(m.Config, []byte(old), []byte(text), 1) }
 	}
-	const node = "machine node-2 (192.0.2.32)"
 	first := adoptiontest.Machine(t, 13, 1, true)
 	large := strings.Repeat(adoptiontest.Secret, 100_000)
-	for want, edit := range map[string]func(*adoption.Machine){
-		"machine.token of " + node:                 patched(`machine: {token: s3cr3t.0123456789abcdef}`),
-		"machine.acceptedCAs of " + node:           patched(`machine: {acceptedCAs: [{crt: czNjcjN0}]}`),
-		"cluster.controlPlane.endpoint of " + node: patched(`cluster: {controlPlane: {endpoint: "https://other.example:6443"}}`),
-		"machine.type of " + node + ` is "init"`:   patched(`machine: {type: init}`),
-		node + " has no install disk":              patched(`machine: {install: {$patch: delete}}`),
-		"cluster.inlineManifests is too large":     patched(`cluster: {inlineManifests: [{name: a, contents: ` + large + `}]}`),
-		node + " has no SMBIOS UUID":               func(m *adoption.Machine) { m.Identity.UUID = "" },
-		"have the same UUID":                       func(m *adoption.Machine) { m.Identity = first.Identity },
+	for name, edit := range map[string]func(*adoption.Machine){
+		"token":          patched(`machine: {token: s3cr3t.0123456789abcdef}`),
+		"accepted CAs":   patched(`machine: {acceptedCAs: [{crt: czNjcjN0}]}`),
+		"endpoint":       patched(`cluster: {controlPlane: {endpoint: "https://other.example:6443"}}`),
+		"type":           patched(`machine: {type: init}`),
+		"no disk":        patched(`machine: {install: {$patch: delete}}`),
+		"large manifest": patched(`cluster: {inlineManifests: [{name: a, contents: ` + large + `}]}`),
+		"no UUID":        func(m *adoption.Machine) { m.Identity.UUID = "" },
+		"same UUID":      func(m *adoption.Machine) { m.Identity = first.Identity },
 		// An import rendered such documents together with the fields that they replace (omni#3424).
-		node + " has documents of a newer Talos: KubeAPIServerConfig": func(m *adoption.Machine) {
+		"newer Talos": func(m *adoption.Machine) {
 			m.Config = append(m.Config, "---\napiVersion: v1alpha1\nkind: KubeAPIServerConfig\nimage: s3cr3t\n"...)
 		},
-		node + " is incomplete or not readable": replaced("machine:\n", "machine:\n    future: s3cr3t\n"),
+		"unknown field": replaced("machine:\n", "machine:\n    future: s3cr3t\n"),
 		// A patch merges items with the same name.
-		"it differs in cluster.apiServer.admissionControl": replaced("admissionControl:\n",
+		"duplicate item": replaced("admissionControl:\n",
 			"admissionControl:\n            - {name: PodSecurity, configuration: {a: b}}\n"),
 	} {
-		t.Run(want, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			second := adoptiontest.Machine(t, 13, 2, true)
 			edit(&second)
 			_, err := adoption.NewPlan([]adoption.Machine{first, second}, options("factory"))
 			var refusal *adoption.Refusal
 			require.ErrorAs(t, err, &refusal)
-			assert.Contains(t, refusal.Problem, want)
+			golden.Record(t, refusal.Problem)
 			assert.NotContains(t, err.Error(), adoptiontest.Secret)
 		})
 	}

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 func renderedBytes(t *testing.T, bundle *secrets.Bundle, change func(*v1alpha1.TalosClusterSpec, *v1alpha1.TalosMachineSpec)) []byte {
@@ -244,15 +245,16 @@ func TestDifferenceShowsPublicValuesOfMachines(t *testing.T) {
 // Req: T-15, L-09
 func TestErrorsDoNotQuoteSecretPatches(t *testing.T) {
 	bundle := newBundle(t)
-	for patch, want := range map[string]string{
-		"hunter2":                                     "key a of Secret plant-patches is not a valid patch",
-		"machine: {hunter2: 1}":                       "key a of Secret plant-patches is not a valid patch",
-		"machine: {token: hunter2}":                   "cluster spec.configPatches[1]: must not change machine.token",
-		"cluster: {network: {dnsDomain: hunter2!}}":   "not valid with the patch in Secret plant-patches",
-		"machine: {nodeLabels: {hunter2!: hunter2!}}": "not valid with the patch in Secret plant-patches",
+	for _, patch := range []string{
+		"hunter2",
+		"machine: {hunter2: 1}",
+		"machine: {token: hunter2}",
+		"cluster: {network: {dnsDomain: hunter2!}}",
+		"machine: {nodeLabels: {hunter2!: hunter2!}}",
 	} {
 		_, err := Render(withSecret(bundle, patch))
-		require.ErrorContains(t, err, want)
+		require.Error(t, err)
+		golden.Record(t, patch+"\n  "+err.Error())
 		assert.NotContains(t, err.Error(), "hunter2")
 	}
 

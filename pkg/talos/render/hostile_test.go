@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // withPatches returns the input of a control plane.
@@ -103,15 +104,20 @@ func TestRepeatedItemsWithAnEffectStay(t *testing.T) {
 //
 // Req: L-09
 func TestFilesThatStopTheBootAreRefused(t *testing.T) {
-	for file, want := range map[string]string{
-		"path: /var/etc/a.conf, op: create":                       "<nil>",
-		"path: /etc/cri/conf.d/20-customization.part, op: create": "<nil>",
-		"path: /etc/kubernetes/manifests/a.yaml, op: create":      "<nil>",
-		"path: /etc/nfsmount.conf, op: overwrite":                 "<nil>",
-		"path: /etc/nfsmount.conf, op: create":                    "machine.files[0].path: Talos creates files only in /var",
-		"path: /var/etc/a.conf":                                   "machine.files[0].op: must be create, append or overwrite",
+	for file, refused := range map[string]bool{
+		"path: /var/etc/a.conf, op: create":                       false,
+		"path: /etc/cri/conf.d/20-customization.part, op: create": false,
+		"path: /etc/kubernetes/manifests/a.yaml, op: create":      false,
+		"path: /etc/nfsmount.conf, op: overwrite":                 false,
+		"path: /etc/nfsmount.conf, op: create":                    true,
+		"path: /var/etc/a.conf":                                   true,
 	} {
-		_, err := Render(withPatches("machine: {files: [{" + file + "}]}"))
-		assert.Contains(t, fmt.Sprint(err), want, file)
+		t.Run(file, func(t *testing.T) {
+			_, err := Render(withPatches("machine: {files: [{" + file + "}]}"))
+			require.Equal(t, refused, err != nil, err)
+			if err != nil {
+				golden.Record(t, err.Error())
+			}
+		})
 	}
 }

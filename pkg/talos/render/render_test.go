@@ -25,6 +25,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 func generateBundle() ([]byte, error) { return GenerateBundle("v1.13") }
@@ -139,147 +140,118 @@ func TestRenderErrorsNameCause(t *testing.T) {
 		machineSpec = v1alpha1.TalosMachineSpec
 	)
 	key := string(bundle.Certs.OS.Key)
-	for _, tc := range []struct {
-		name   string
-		change func(*clusterSpec, *machineSpec)
-		want   string
-	}{
-		{"installation missing", func(_ *clusterSpec, m *machineSpec) { m.Install = nil },
-			"spec.install: neither disk nor diskSelector is set"},
-		{"empty installation", func(_ *clusterSpec, m *machineSpec) { m.Install = &v1alpha1.MachineInstall{Wipe: true} },
-			"neither disk nor diskSelector"},
-		{"empty disk selector", func(_ *clusterSpec, m *machineSpec) {
+	for name, change := range map[string]func(*clusterSpec, *machineSpec){
+		"installation missing": func(_ *clusterSpec, m *machineSpec) { m.Install = nil },
+		"empty installation":   func(_ *clusterSpec, m *machineSpec) { m.Install = &v1alpha1.MachineInstall{Wipe: true} },
+		"empty disk selector": func(_ *clusterSpec, m *machineSpec) {
 			m.Install = &v1alpha1.MachineInstall{DiskSelector: &v1alpha1.DiskSelector{}}
-		}, "at least one property"},
-		{"disk and selector", func(_ *clusterSpec, m *machineSpec) {
+		},
+		"disk and selector": func(_ *clusterSpec, m *machineSpec) {
 			m.Install = &v1alpha1.MachineInstall{Disk: "/dev/sda", DiskSelector: &v1alpha1.DiskSelector{Model: "X"}}
-		}, "must not both be set"},
-		{"invalid capacity", func(_ *clusterSpec, m *machineSpec) {
+		},
+		"invalid capacity": func(_ *clusterSpec, m *machineSpec) {
 			m.Install = &v1alpha1.MachineInstall{DiskSelector: &v1alpha1.DiskSelector{Capacity: ">= many"}}
-		}, "spec.install.diskSelector"},
-		{"unknown disk type", func(_ *clusterSpec, m *machineSpec) {
+		},
+		"unknown disk type": func(_ *clusterSpec, m *machineSpec) {
 			m.Install = &v1alpha1.MachineInstall{DiskSelector: &v1alpha1.DiskSelector{Type: "floppy"}}
-		}, "spec.install.diskSelector"},
-
-		{"Talos version missing", func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "" }, "spec.versionContract"},
-		{"invalid Talos version", func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "latest" }, "spec.versionContract"},
-		{"Talos version too new", func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "v1.15.0" },
-			"is not supported. Use v1.13"},
-		{"Kubernetes version without a patch number", func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "v1.36" },
-			"full version"},
-		{"invalid Kubernetes version", func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "a.b.c" }, "spec.kubernetesVersion"},
-		{"Kubernetes version too old", func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "v1.25.0" },
-			`spec.kubernetesVersion "v1.25.0"`},
-		{"Kubernetes version too new", func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "v1.99.0" }, "spec.kubernetesVersion"},
-		{"endpoint without a scheme", func(c *clusterSpec, _ *machineSpec) { c.ControlPlaneEndpoint = "192.0.2.1:6443" },
-			"spec.controlPlaneEndpoint"},
-		{"endpoint without TLS", func(c *clusterSpec, _ *machineSpec) { c.ControlPlaneEndpoint = "http://192.0.2.1:6443" },
-			"must be https://"},
-		{"endpoint with a path", func(c *clusterSpec, _ *machineSpec) { c.ControlPlaneEndpoint = "https://192.0.2.1:6443/x" },
-			"must be https://"},
-		{"endpoint with a password", func(c *clusterSpec, _ *machineSpec) { c.ControlPlaneEndpoint = "https://a:b@192.0.2.1" },
-			"must be https://"},
-
-		{"invalid label", func(_ *clusterSpec, m *machineSpec) { m.NodeLabels = map[string]string{"a b": "c"} }, "a b"},
-		{"unknown taint effect", func(_ *clusterSpec, m *machineSpec) {
+		},
+		"Talos version missing":      func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "" },
+		"invalid Talos version":      func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "latest" },
+		"Talos version too new":      func(c *clusterSpec, _ *machineSpec) { c.VersionContract = "v1.15.0" },
+		"short Kubernetes version":   func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "v1.36" },
+		"invalid Kubernetes version": func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "a.b.c" },
+		"Kubernetes version too old": func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "v1.25.0" },
+		"Kubernetes version too new": func(c *clusterSpec, _ *machineSpec) { c.KubernetesVersion = "v1.99.0" },
+		"endpoint without a scheme":  func(c *clusterSpec, _ *machineSpec) { c.ControlPlaneEndpoint = "192.0.2.1:6443" },
+		"endpoint without TLS":       func(c *clusterSpec, _ *machineSpec) { c.ControlPlaneEndpoint = "http://192.0.2.1:6443" },
+		"endpoint with a path":       func(c *clusterSpec, _ *machineSpec) { c.ControlPlaneEndpoint = "https://192.0.2.1:6443/x" },
+		"endpoint with a password":   func(c *clusterSpec, _ *machineSpec) { c.ControlPlaneEndpoint = "https://a:b@192.0.2.1" },
+		"invalid label":              func(_ *clusterSpec, m *machineSpec) { m.NodeLabels = map[string]string{"a b": "c"} },
+		"unknown taint effect": func(_ *clusterSpec, m *machineSpec) {
 			m.Role = v1alpha1.RoleControlPlane
 			m.NodeTaints = []v1alpha1.NodeTaint{{Key: "a", Effect: "Never"}}
-		}, "Never"},
-		{"two taints with the same key", func(_ *clusterSpec, m *machineSpec) {
+		},
+		"two taints with the same key": func(_ *clusterSpec, m *machineSpec) {
 			m.NodeTaints = []v1alpha1.NodeTaint{{Key: "a", Effect: "NoSchedule"}, {Key: "a", Effect: "NoExecute"}}
-		}, "spec.nodeTaints[1]"},
-		{"host name too long", func(_ *clusterSpec, m *machineSpec) {
+		},
+		"host name too long": func(_ *clusterSpec, m *machineSpec) {
 			m.Network = &v1alpha1.MachineNetwork{Hostname: strings.Repeat("a", 70)}
-		}, "hostname"},
-		{"invalid MAC address", func(_ *clusterSpec, m *machineSpec) {
+		},
+		"invalid MAC address": func(_ *clusterSpec, m *machineSpec) {
 			m.Network = &v1alpha1.MachineNetwork{Links: []v1alpha1.MachineLinkConfig{{PermanentMAC: `" || true`}}}
-		}, "spec.network.links[0].permanentMAC"},
-		{"gateway with DHCP", func(_ *clusterSpec, m *machineSpec) {
+		},
+		"gateway with DHCP": func(_ *clusterSpec, m *machineSpec) {
 			m.Network = &v1alpha1.MachineNetwork{
 				Links: []v1alpha1.MachineLinkConfig{{PermanentMAC: "b4:45:06:aa:00:01", Gateway: "192.0.2.1"}},
 			}
-		}, "spec.network.links[0].gateway"},
-		{"invalid address", func(_ *clusterSpec, m *machineSpec) {
+		},
+		"invalid address": func(_ *clusterSpec, m *machineSpec) {
 			m.Network = &v1alpha1.MachineNetwork{
 				Links: []v1alpha1.MachineLinkConfig{{PermanentMAC: "b4:45:06:aa:00:01", Addresses: []string{"x"}}},
 			}
-		}, "x"},
-		{"disk role without a selector", func(_ *clusterSpec, m *machineSpec) { m.DiskRoles = []v1alpha1.DiskRole{{Role: "data"}} },
-			"spec.diskRoles[0].diskSelector"},
-		{"disk role before Talos 1.10", func(c *clusterSpec, m *machineSpec) {
+		},
+		"disk role without a selector": func(_ *clusterSpec, m *machineSpec) { m.DiskRoles = []v1alpha1.DiskRole{{Role: "data"}} },
+		"disk role before Talos 1.10": func(c *clusterSpec, m *machineSpec) {
 			c.VersionContract = "v1.9"
 			c.KubernetesVersion = "v1.31.0"
 			m.DiskRoles = []v1alpha1.DiskRole{{Role: "data", DiskSelector: v1alpha1.DiskSelector{Model: "X"}}}
-		}, "needs Talos 1.10"},
-
-		{"JSON patch", func(c *clusterSpec, _ *machineSpec) {
+		},
+		"JSON patch": func(c *clusterSpec, _ *machineSpec) {
 			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: `[{"op":"add","path":"/machine/sysctls","value":{}}]`}}
-		}, "cluster spec.configPatches[0]: must not be a JSON patch"},
-		{"empty patch", func(_ *clusterSpec, m *machineSpec) {
+		},
+		"empty patch": func(_ *clusterSpec, m *machineSpec) {
 			m.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {sysctls: {a: b}}"}, {Inline: "---"}}
 		},
-			"machine spec.configPatches[1]: must not be empty"},
-		{"patch with an unknown field", func(c *clusterSpec, _ *machineSpec) {
+		"patch with an unknown field": func(c *clusterSpec, _ *machineSpec) {
 			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {nonsense: 1}"}}
 		},
-			"configPatches[0]: must be a part of a Talos configuration"},
-		{"patch that names a file", func(c *clusterSpec, _ *machineSpec) {
+		"patch that names a file": func(c *clusterSpec, _ *machineSpec) {
 			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "@/etc/hostname"}}
 		},
-			"configPatches[0]"},
-		{"patch of the machine type", func(c *clusterSpec, _ *machineSpec) {
+		"patch of the machine type": func(c *clusterSpec, _ *machineSpec) {
 			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {type: controlplane}"}}
 		},
-			"must not change machine.type, which the machine's spec.role decides"},
-		{"patch of the endpoint", func(c *clusterSpec, _ *machineSpec) {
+		"patch of the endpoint": func(c *clusterSpec, _ *machineSpec) {
 			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "cluster: {controlPlane: {endpoint: 'https://203.0.113.1:6443'}}"}}
-		}, "cluster.controlPlane.endpoint"},
-		{"patch of the disk", func(c *clusterSpec, _ *machineSpec) {
-			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {install: {disk: /dev/sdb}}"}}
-		}, "machine.install.disk"},
-		{"patch that deletes the token",
-			func(c *clusterSpec, _ *machineSpec) {
-				c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {token: {$patch: delete}}"}}
-			}, "configPatches[0]"},
-		{
-			"patch that deletes the machine section",
-			func(c *clusterSpec, _ *machineSpec) {
-				c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {$patch: delete}"}}
-			},
-			"must not change machine.type",
 		},
-		{"patch that deletes the cluster section",
-			func(_ *clusterSpec, m *machineSpec) {
-				m.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "cluster: {$patch: delete}"}}
-			}, "must not change cluster.id"},
-
-		{"key in a patch", func(c *clusterSpec, _ *machineSpec) {
+		"patch of the disk": func(c *clusterSpec, _ *machineSpec) {
+			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {install: {disk: /dev/sdb}}"}}
+		},
+		"patch that deletes the token": func(c *clusterSpec, _ *machineSpec) {
+			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {token: {$patch: delete}}"}}
+		},
+		"patch that deletes the machine section": func(c *clusterSpec, _ *machineSpec) {
+			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "machine: {$patch: delete}"}}
+		},
+		"patch that deletes the cluster section": func(_ *clusterSpec, m *machineSpec) {
+			m.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: "cluster: {$patch: delete}"}}
+		},
+		"key in a patch": func(c *clusterSpec, _ *machineSpec) {
 			c.ConfigPatches = []v1alpha1.ConfigPatch{{Inline: fmt.Sprintf("machine: {nonsense: %q}", key)}}
-		}, "configPatches[0]"},
-		{"token in a patch", func(c *clusterSpec, _ *machineSpec) {
+		},
+		"token in a patch": func(c *clusterSpec, _ *machineSpec) {
 			c.ConfigPatches = []v1alpha1.ConfigPatch{
 				{Inline: "machine: {type: " + bundle.TrustdInfo.Token + ", sysctls: " + bundle.Cluster.Secret + "}"},
 			}
-		}, "configPatches[0]"},
-		{"token in a label", func(_ *clusterSpec, m *machineSpec) {
+		},
+		"token in a label": func(_ *clusterSpec, m *machineSpec) {
 			m.NodeLabels = map[string]string{"a": bundle.Secrets.BootstrapToken + "/"}
-		}, "invalid"},
-		{"token as the role", func(_ *clusterSpec, m *machineSpec) { m.Role = v1alpha1.MachineRole(bundle.Secrets.BootstrapToken) },
-			"neither"},
-		{"secret as the version", func(c *clusterSpec, _ *machineSpec) { c.VersionContract = bundle.Cluster.Secret },
-			"spec.versionContract"},
+		},
+		"token as the role":     func(_ *clusterSpec, m *machineSpec) { m.Role = v1alpha1.MachineRole(bundle.Secrets.BootstrapToken) },
+		"secret as the version": func(c *clusterSpec, _ *machineSpec) { c.VersionContract = bundle.Cluster.Secret },
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			data, err := Render(newInput(bundle, tc.change))
+		t.Run(name, func(t *testing.T) {
+			data, err := Render(newInput(bundle, change))
 			require.Error(t, err, "rendered")
 			assert.Nil(t, data)
-			require.True(t, strings.HasPrefix(err.Error(), "render: "), "%q", err)
-			assert.ErrorContains(t, err, tc.want)
+			// The YAML parser quotes the beginning of a wrong value.
+			golden.Record(t, strings.ReplaceAll(err.Error(), bundle.Cluster.Secret[:7], "SECRET"))
 			checkNoLeak(t, bundle, err.Error())
 		})
 	}
 	_, err := Render(newInput(nil, nil))
-	assert.EqualError(t, err, "render: no secrets bundle", "without a bundle")
+	require.Error(t, err, "without a bundle")
+	golden.Record(t, err.Error())
 }
 
 // Req: T-13
@@ -287,47 +259,34 @@ func TestPatchesCannotOverrideApproval(t *testing.T) {
 	bundle := newBundle(t)
 	for _, tc := range []struct {
 		name, talos, patch string
-		// want is empty if the patch only adds settings that are not approved.
-		want string
+		refused            bool
 	}{
-		{"disk wipe", "v1.13", "machine: {install: {wipe: true}}", "machine.install.wipe, which the machine's spec.install decides"},
-		{"changed label", "v1.13", "machine: {nodeLabels: {line: other}}",
-			"machine.nodeLabels.line, which the machine's spec.nodeLabels decides"},
-		{"labels removed", "v1.13", "machine: {nodeLabels: {$patch: delete}}", "machine.nodeLabels, which"},
-		{"changed taint", "v1.13", "machine: {nodeTaints: {plant: 'other:NoSchedule'}}",
-			"machine.nodeTaints.plant, which the machine's spec.nodeTaints decides"},
-		{"host name", "v1.13", "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: other",
-			"HostnameConfig.hostname, which the machine's spec.network decides"},
-		{"host name removed", "v1.13", "apiVersion: v1alpha1\nkind: HostnameConfig\n$patch: delete", "HostnameConfig, which"},
+		{"disk wipe", "v1.13", "machine: {install: {wipe: true}}", true},
+		{"changed label", "v1.13", "machine: {nodeLabels: {line: other}}", true},
+		{"labels removed", "v1.13", "machine: {nodeLabels: {$patch: delete}}", true},
+		{"changed taint", "v1.13", "machine: {nodeTaints: {plant: 'other:NoSchedule'}}", true},
+		{"host name", "v1.13", "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: other", true},
+		{"host name removed", "v1.13", "apiVersion: v1alpha1\nkind: HostnameConfig\n$patch: delete", true},
 		{
 			"new address of a link", "v1.13",
-			"apiVersion: v1alpha1\nkind: LinkConfig\nname: fieldplane0\naddresses: [{address: 203.0.113.9/24}]",
-			"LinkConfig/fieldplane0.addresses, which",
+			"apiVersion: v1alpha1\nkind: LinkConfig\nname: fieldplane0\naddresses: [{address: 203.0.113.9/24}]", true,
 		},
 		{
 			"another network card for a link", "v1.13",
-			"apiVersion: v1alpha1\nkind: LinkAliasConfig\nname: fieldplane0\nselector: {match: 'true'}",
-			"LinkAliasConfig/fieldplane0.selector.match, which",
+			"apiVersion: v1alpha1\nkind: LinkAliasConfig\nname: fieldplane0\nselector: {match: 'true'}", true,
 		},
 		{
 			"another disk for a volume", "v1.13",
-			"apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\nprovisioning: {diskSelector: {match: 'true'}}",
-			"UserVolumeConfig/data.provisioning.diskSelector.match, which the machine's spec.diskRoles decides",
+			"apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\nprovisioning: {diskSelector: {match: 'true'}}", true,
 		},
-		{"volume removed", "v1.13", "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\n$patch: delete",
-			"UserVolumeConfig/data, which"},
-		{"host name in Talos 1.10", "v1.10", "machine: {network: {hostname: other}}",
-			"machine.network.hostname, which the machine's spec.network decides"},
-
-		{"same value", "v1.13", "machine: {nodeLabels: {line: mixing}}", ""},
-		{"new label", "v1.13", "machine: {nodeLabels: {floor: '2'}}", ""},
-		{
-			"new volume", "v1.13",
-			"apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: more\n" +
-				"provisioning: {maxSize: 1GiB, diskSelector: {match: 'disk.rotational'}}", "",
-		},
-		{"name servers", "v1.13", "apiVersion: v1alpha1\nkind: ResolverConfig\nnameservers: [{address: 192.0.2.53}]", ""},
-		{"installer image", "v1.13", "machine: {install: {image: 'ghcr.io/siderolabs/installer:v1.13.9'}}", ""},
+		{"volume removed", "v1.13", "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: data\n$patch: delete", true},
+		{"host name in Talos 1.10", "v1.10", "machine: {network: {hostname: other}}", true},
+		{"same value", "v1.13", "machine: {nodeLabels: {line: mixing}}", false},
+		{"new label", "v1.13", "machine: {nodeLabels: {floor: '2'}}", false},
+		{"new volume", "v1.13", "apiVersion: v1alpha1\nkind: UserVolumeConfig\nname: more\n" +
+			"provisioning: {maxSize: 1GiB, diskSelector: {match: 'disk.rotational'}}", false},
+		{"name servers", "v1.13", "apiVersion: v1alpha1\nkind: ResolverConfig\nnameservers: [{address: 192.0.2.53}]", false},
+		{"installer image", "v1.13", "machine: {install: {image: 'ghcr.io/siderolabs/installer:v1.13.9'}}", false},
 	} {
 		for _, owner := range []string{"cluster", "machine"} {
 			t.Run(owner+" "+tc.name, func(t *testing.T) {
@@ -346,13 +305,9 @@ func TestPatchesCannotOverrideApproval(t *testing.T) {
 					patches := map[string]*[]v1alpha1.ConfigPatch{"cluster": &c.ConfigPatches, "machine": &m.ConfigPatches}
 					*patches[owner] = []v1alpha1.ConfigPatch{{Inline: tc.patch}}
 				}))
-				switch {
-				case tc.want == "" && err != nil:
-					t.Errorf("refused: %v", err)
-				case tc.want != "" && err == nil:
-					t.Error("rendered")
-				case tc.want != "" && !strings.Contains(err.Error(), owner+" spec.configPatches[0]: must not change "+tc.want):
-					t.Errorf("have %q, want %q in it", err, tc.want)
+				require.Equal(t, tc.refused, err != nil, err)
+				if err != nil {
+					golden.Record(t, err.Error())
 				}
 			})
 		}
@@ -478,42 +433,44 @@ func TestOlderTalosHasNetworkInMachineSection(t *testing.T) {
 
 // Req: A-04, T-13
 func TestValidatePatch(t *testing.T) {
-	for _, tc := range []struct{ name, patch, want string }{
-		{"machine section", "machine: {sysctls: {a: b}}", ""},
-		{"another document", "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: a\nauto: off", ""},
-		{"several documents",
-			"machine: {sysctls: {a: b}}\n---\napiVersion: v1alpha1\nkind: KmsgLogConfig\nname: a\nurl: tcp://192.0.2.1:514", ""},
-		{"deletion", "machine: {sysctls: {$patch: delete}}", ""},
-		{"strategic merge patch in JSON", `{"machine": {"sysctls": {"a": "b"}}}`, ""},
-		{"installer image", "machine: {install: {image: x}}", ""},
-
-		{"nothing", "", "must not be empty"},
-		{"blanks", " \n\t", "must not be empty"},
-		{"separator", "---", "must not be empty"},
-		{"two separators", "---\n---\n", "must not be empty"},
-		{"comment", "# later", "must not be empty"},
-		{"empty mapping", "{}", "must not be empty"},
-		{"null", "null", "must not be empty"},
-		{"JSON patch", `[{"op": "remove", "path": "/machine/token"}]`, "JSON patch"},
-		{"JSON patch in YAML", "- op: remove\n  path: /machine/token", "JSON patch"},
-		{"JSON patch as the second document", "machine: {sysctls: {a: b}}\n---\n- op: remove\n  path: /machine/token", "JSON patch"},
-		{"empty list", "[]", "JSON patch"},
-		{"file name with @", "@patch.yaml", "must be a part"},
-		{"file name", "patch.yaml", "must be a part"},
-		{"invalid YAML", "machine: [", "must be a part"},
-		{"unknown field", "machine: {nonsense: 1}", "must be a part"},
-		{"unknown kind", "apiVersion: v1alpha1\nkind: Nonsense", `kind "Nonsense" is unknown`},
-		{"document of Talos 1.14", "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {a: b}",
-			"use the documents of Talos v1.13 or earlier"},
+	for _, tc := range []struct {
+		name, patch string
+		refused     bool
+	}{
+		{"machine section", "machine: {sysctls: {a: b}}", false},
+		{"another document", "apiVersion: v1alpha1\nkind: HostnameConfig\nhostname: a\nauto: off", false},
+		{
+			"several documents",
+			"machine: {sysctls: {a: b}}\n---\napiVersion: v1alpha1\nkind: KmsgLogConfig\nname: a\nurl: tcp://192.0.2.1:514", false,
+		},
+		{"deletion", "machine: {sysctls: {$patch: delete}}", false},
+		{"strategic merge patch in JSON", `{"machine": {"sysctls": {"a": "b"}}}`, false},
+		{"installer image", "machine: {install: {image: x}}", false},
+		{"nothing", "", true},
+		{"blanks", " \n\t", true},
+		{"separator", "---", true},
+		{"two separators", "---\n---\n", true},
+		{"comment", "# later", true},
+		{"empty mapping", "{}", true},
+		{"null", "null", true},
+		{"JSON patch", `[{"op": "remove", "path": "/machine/token"}]`, true},
+		{"JSON patch in YAML", "- op: remove\n  path: /machine/token", true},
+		{"JSON patch as the second document", "machine: {sysctls: {a: b}}\n---\n- op: remove\n  path: /machine/token", true},
+		{"empty list", "[]", true},
+		{"file name with @", "@patch.yaml", true},
+		{"file name", "patch.yaml", true},
+		{"invalid YAML", "machine: [", true},
+		{"unknown field", "machine: {nonsense: 1}", true},
+		{"unknown kind", "apiVersion: v1alpha1\nkind: Nonsense", true},
+		{"document of Talos 1.14", "apiVersion: v1alpha1\nkind: SysctlConfig\nparams: {a: b}", true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			err := ValidatePatch([]byte(tc.patch))
-			if tc.want == "" {
-				require.NoError(t, err)
-				return
+			require.Equal(t, tc.refused, err != nil, err)
+			if err != nil {
+				golden.Record(t, err.Error())
+				assert.NotContains(t, err.Error(), "\n")
 			}
-			require.ErrorContains(t, err, tc.want)
-			assert.NotContains(t, err.Error(), "\n")
 		})
 	}
 }
@@ -628,31 +585,26 @@ func TestParseBundle(t *testing.T) {
 		return []byte(strings.Join(out, ""))
 	}
 
-	for _, tc := range []struct {
-		name string
-		data []byte
-		want string
-	}{
-		{"nothing", nil, "must be the YAML output"},
-		{"empty mapping", []byte("{}"), "cluster is required"},
-		{"text", []byte(bundle.Cluster.Secret), "must be the YAML output"},
-		{"truncated in a key", good[:len(good)/2], ""},
-		{"two documents", append(slices.Clone(good), "\n---\na: b\n"...), "must be the YAML output"},
-		{"unknown field", append(slices.Clone(good), "extra: x\n"...), "must be the YAML output"},
-		{"cluster missing", without("cluster"), "cluster is required"},
-		{"secrets missing", without("secrets"), "secrets is required"},
-		{"trustd missing", without("trustdinfo"), "trustdinfo is required"},
-		{"certificates missing", without("certs"), "certs is required"},
-		{"invalid certificate", bytes.Replace(good, []byte("        crt: LS0t"), []byte("        crt: aGVs"), 1), ""},
-		{"invalid base64", bytes.Replace(good, []byte("        key: LS0t"), []byte("        key: '%%%'#"), 1), "must be the YAML output"},
-		{"machine configuration", []byte("version: v1alpha1\nmachine: {type: worker}\n"), "must be the YAML output"},
+	for name, data := range map[string][]byte{
+		"nothing":               nil,
+		"empty mapping":         []byte("{}"),
+		"text":                  []byte(bundle.Cluster.Secret),
+		"truncated in a key":    good[:bytes.Index(good, []byte("key: "))+45],
+		"two documents":         append(slices.Clone(good), "\n---\na: b\n"...),
+		"unknown field":         append(slices.Clone(good), "extra: x\n"...),
+		"cluster missing":       without("cluster"),
+		"secrets missing":       without("secrets"),
+		"trustd missing":        without("trustdinfo"),
+		"certificates missing":  without("certs"),
+		"invalid certificate":   bytes.Replace(good, []byte("        crt: LS0t"), []byte("        crt: aGVs"), 1),
+		"invalid base64":        bytes.Replace(good, []byte("        key: LS0t"), []byte("        key: '%%%'#"), 1),
+		"machine configuration": []byte("version: v1alpha1\nmachine: {type: worker}\n"),
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			have, err := ParseBundle(tc.data)
+		t.Run(name, func(t *testing.T) {
+			have, err := ParseBundle(data)
 			require.Error(t, err)
 			require.Nil(t, have)
-			require.True(t, strings.HasPrefix(err.Error(), "render: "), err)
-			require.ErrorContains(t, err, tc.want)
+			golden.Record(t, err.Error())
 			checkNoLeak(t, bundle, err.Error())
 		})
 	}

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/resource"
 
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 const fullTemplate = `
@@ -97,35 +98,32 @@ func TestOnlySettingsOfRunningPodsReplaceThem(t *testing.T) {
 
 // Req: I-03
 func TestTemplateRefusesOtherFields(t *testing.T) {
-	for _, tc := range []struct{ name, text, want string }{
-		{"another kind", "{apiVersion: v1, kind: Pod}", `kind "Pod" must be`},
-		{"unknown field", "{apiVersion: v1, kind: PodTemplate, template: {spec: {toleration: []}}}", `unknown field "toleration"`},
+	for _, tc := range []struct {
+		name, text string
+	}{
+		{"another kind", "{apiVersion: v1, kind: Pod}"},
+		{"unknown field", "{apiVersion: v1, kind: PodTemplate, template: {spec: {toleration: []}}}"},
 		{
 			"another field of the pod",
 			"{apiVersion: v1, kind: PodTemplate, template: {spec: {hostNetwork: true, dnsConfig: {searches: [a]}}}}",
-			"template.spec.dnsConfig.searches[0], template.spec.hostNetwork cannot be set. You can set template.metadata.labels",
 		},
-		{"image", "{apiVersion: v1, kind: PodTemplate, template: {spec: {containers: [{name: io-probe, image: a}]}}}",
-			"template.spec.containers[0].image cannot be set"},
-		{"another container", "{apiVersion: v1, kind: PodTemplate, template: {spec: {containers: [{name: proxy}]}}}",
-			`containers[0].name is "proxy", but must be io-probe or unit-runtime`},
-		{"labels of the PodTemplate", "{apiVersion: v1, kind: PodTemplate, metadata: {labels: {a: b}}}", "metadata.labels.a cannot be set"},
+		{"image", "{apiVersion: v1, kind: PodTemplate, template: {spec: {containers: [{name: io-probe, image: a}]}}}"},
+		{"another container", "{apiVersion: v1, kind: PodTemplate, template: {spec: {containers: [{name: proxy}]}}}"},
+		{"labels of the PodTemplate", "{apiVersion: v1, kind: PodTemplate, metadata: {labels: {a: b}}}"},
 		{
 			"label that selects probes",
 			"{apiVersion: v1, kind: PodTemplate, template: {metadata: {labels: {fieldplane.dev/probe: network}}}}",
-			"fieldplane.dev/probe cannot be set, because the server sets it",
 		},
-		{"manager", "{apiVersion: v1, kind: PodTemplate, template: {metadata: {labels: {app.kubernetes.io/managed-by: Helm}}}}",
-			"managed-by cannot be set"},
+		{"manager", "{apiVersion: v1, kind: PodTemplate, template: {metadata: {labels: {app.kubernetes.io/managed-by: Helm}}}}"},
 		{
 			"annotation with a hash",
 			"{apiVersion: v1, kind: PodTemplate, template: {metadata: {annotations: {fieldplane.dev/config-hash: a}}}}",
-			"config-hash cannot be set",
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := ParseTemplate([]byte(tc.text))
-			assert.ErrorContains(t, err, tc.want)
+			require.Error(t, err)
+			golden.Record(t, err.Error())
 		})
 	}
 }

@@ -36,13 +36,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
 
 // The fake API server panics if a watcher is more than 100 events behind. Tests with a thousand Units need more.
 func TestMain(m *testing.M) {
 	apiwatch.DefaultChanSize = 1 << 13
-	m.Run()
+	golden.Main(m)
 }
 
 // errCrashed is the error of requests after their process has ended.

@@ -13,6 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // Req: F-04
@@ -55,17 +56,15 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 			u.reported.Alarms = []runtimeapi.Alarm{{TagKey: runtimeapi.ParseTagKey("tank/pressure"), Message: "above 80 bar\x00"}}
 		})
 		time.Sleep(2 * time.Second)
-		for unit, want := range map[string][]v1alpha1.CommandWarning{
-			"press": nil,
-			"mixer": {
-				{Reason: "AlarmsActive", Message: "active alarms: tank/pressure above 80 bar"},
-				{Reason: "NoHoldValue", Message: "these outputs have no hold value, so HOLD does not change them: mixer/t001"},
-				{Reason: "WrittenElsewhere", Message: "a Unit in another namespace writes the same endpoint and address as: mixer/t000"},
-			},
-		} {
-			p.send(unit, v1alpha1.CommandStart, false)
-			assert.Equal(t, want, p.want(unit, isa88.Running).Status.LastCommand.Warnings)
+		p.send("press", v1alpha1.CommandStart, false)
+		assert.Empty(t, p.want("press", isa88.Running).Status.LastCommand.Warnings)
+		p.send("mixer", v1alpha1.CommandStart, false)
+		var reasons []string
+		for _, warning := range p.want("mixer", isa88.Running).Status.LastCommand.Warnings {
+			reasons = append(reasons, warning.Reason)
+			golden.Record(t, warning.Message)
 		}
+		assert.Equal(t, []string{"AlarmsActive", "NoHoldValue", "WrittenElsewhere"}, reasons)
 	})
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // Req: P-14, P-15
@@ -464,34 +465,29 @@ func TestLostRuntimeIsDetected(t *testing.T) {
 
 // Req: S-11 (planned moves)
 func TestMovingRuntimeRunsUntilStandbyTakesOver(t *testing.T) {
-	for _, tc := range []struct {
-		name  string
-		moves func(p *plant, mixer *v1alpha1.Unit, pod *corev1.Pod)
-		want  string
-	}{
-		{"another nodeSelector", func(p *plant, mixer *v1alpha1.Unit, _ *corev1.Pod) {
+	for name, moves := range map[string]func(p *plant, mixer *v1alpha1.Unit, pod *corev1.Pod){
+		"another nodeSelector": func(p *plant, mixer *v1alpha1.Unit, _ *corev1.Pod) {
 			p.put(next(mixer, func(u *v1alpha1.Unit) { u.Spec.NodeSelector = map[string]string{"zone": "b"} }))
-		}, "Pod unit-runtime-mixer has another image or other settings than the Unit needs"},
-		{"another image", func(p *plant, _ *v1alpha1.Unit, _ *corev1.Pod) { p.c.Image = "unit-runtime:v2" },
-			"Pod unit-runtime-mixer has another image or other settings than the Unit needs"},
-		{"node drained", func(p *plant, _ *v1alpha1.Unit, _ *corev1.Pod) {
+		},
+		"another image": func(p *plant, _ *v1alpha1.Unit, _ *corev1.Pod) { p.c.Image = "unit-runtime:v2" },
+		"node drained": func(p *plant, _ *v1alpha1.Unit, _ *corev1.Pod) {
 			cordoned := node("edge-1", nil, corev1.ConditionTrue, begin())
 			cordoned.Spec.Unschedulable = true
 			_, err := p.host.CoreV1().Nodes().Update(context.Background(), cordoned, metav1.UpdateOptions{})
 			require.NoError(p.t, err)
 			require.NoError(p.t, p.host.Tracker().Add(node("edge-2", nil, corev1.ConditionTrue, begin())))
-		}, "Node edge-1 is cordoned"},
-		{"pod deleted by a user", func(p *plant, _ *v1alpha1.Unit, pod *corev1.Pod) {
+		},
+		"pod deleted by a user": func(p *plant, _ *v1alpha1.Unit, pod *corev1.Pod) {
 			pod.DeletionTimestamp = &metav1.Time{Time: p.clock.Now()}
 			p.update(pod)
-		}, "Pod unit-runtime-mixer is being deleted"},
-		{"program ended, pod still exists", func(p *plant, _ *v1alpha1.Unit, pod *corev1.Pod) {
+		},
+		"program ended, pod still exists": func(p *plant, _ *v1alpha1.Unit, pod *corev1.Pod) {
 			pod.DeletionTimestamp = &metav1.Time{Time: p.clock.Now()}
 			pod.Status.Phase = corev1.PodSucceeded
 			p.update(pod)
-		}, "Pod unit-runtime-mixer is being deleted"},
+		},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()), probeAt("192.0.2.100"))
 			p.silent = 0
 			mixer := unitNamed("mixer")
@@ -506,7 +502,7 @@ func TestMovingRuntimeRunsUntilStandbyTakesOver(t *testing.T) {
 			const through = `"via":{"address":"192.0.2.100:9443"}`
 			require.NotContains(t, p.config("mixer"), through)
 
-			tc.moves(p, mixer, p.pod("unit-runtime-mixer"))
+			moves(p, mixer, p.pod("unit-runtime-mixer"))
 			writes := p.settle("mixer")
 			standby := fieldpod.StandbyName("mixer", pod.UID)
 			assert.Contains(t, writes, "create pod "+standby)
@@ -515,7 +511,7 @@ func TestMovingRuntimeRunsUntilStandbyTakesOver(t *testing.T) {
 			assert.Contains(t, p.config("mixer"), through, "two runtimes")
 			got, message := p.deployed("mixer")
 			assert.Equal(t, "False RuntimeMoving", got)
-			assert.Equal(t, tc.want+". Another runtime takes over when it is connected to all devices", message)
+			golden.Record(t, message)
 
 			mixer = p.known["units"]["mixer"].(*v1alpha1.Unit)
 			p.runs(mixer, p.pod(standby))

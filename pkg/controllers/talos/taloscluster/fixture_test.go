@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -50,6 +49,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/talos/render/rendertest"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
 
@@ -57,7 +57,7 @@ func TestMain(m *testing.M) {
 	// The watch of the fake clientset panics if more events than this wait.
 	watch.DefaultChanSize = 1 << 12
 	klog.SetLogger(klog.Logger{})
-	os.Exit(m.Run())
+	golden.Main(m)
 }
 
 const (

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 const uuid = "6f7a1c52-3b1e-4d8f-9a60-0cc47ab01056"
@@ -43,49 +44,52 @@ func TestOnlyLaterMachineSharesHardware(t *testing.T) {
 		name    string
 		machine *v1alpha1.TalosMachine
 		others  []*v1alpha1.TalosMachine
-		want    []string
+		shares  bool
 	}{
-		{"nothing in common", registeredAt(9, uuid, "S1", macA), []*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "T1", macB)}, nil},
+		{"nothing in common", registeredAt(9, uuid, "S1", macA), []*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "T1", macB)}, false},
 		{
 			"serial of an earlier machine", registeredAt(9, uuid, "S1", macA),
-			[]*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "S1", macB)},
-			[]string{`the serial number "S1" of machine ` + otherUUID},
+			[]*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "S1", macB)}, true,
 		},
 		{
 			"MAC address of an earlier machine", registeredAt(9, uuid, "S1", macA, macB),
-			[]*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "T1", macB)},
-			[]string{"the MAC address " + macB + " of machine " + otherUUID},
+			[]*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "T1", macB)}, true,
 		},
-		{"serial and MACs", registeredAt(9, uuid, "S1", macA, macB), []*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "S1", macB, macA)},
-			[]string{`the serial number "S1" and the MAC addresses ` + macA + ", " + macB + " of machine " + otherUUID}},
+		{
+			"serial and MACs", registeredAt(9, uuid, "S1", macA, macB),
+			[]*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "S1", macB, macA)}, true,
+		},
 		{
 			"UUID in the other byte order", registeredAt(9, uuid, "S1", macA),
-			[]*v1alpha1.TalosMachine{registeredAt(1, swappedUUID, "T1", macB)},
-			[]string{"the UUID, with its first three fields in the other byte order, of machine " + swappedUUID},
+			[]*v1alpha1.TalosMachine{registeredAt(1, swappedUUID, "T1", macB)}, true,
 		},
-		{"other machine later", registeredAt(1, uuid, "S1", macA), []*v1alpha1.TalosMachine{registeredAt(9, otherUUID, "S1", macA)}, nil},
-		{"same second: name decides", registeredAt(1, uuid, "S1", macA), []*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "S1", macB)},
-			[]string{`the serial number "S1" of machine ` + otherUUID}},
-		{"same second: earlier name", registeredAt(1, otherUUID, "S1", macA), []*v1alpha1.TalosMachine{registeredAt(1, uuid, "S1", macB)},
-			nil},
-		{"same machine", registeredAt(1, uuid, "S1", macA), []*v1alpha1.TalosMachine{registeredAt(1, uuid, "S1", macA)}, nil},
-		{"machine in another namespace", registeredAt(9, uuid, "S1", macA), []*v1alpha1.TalosMachine{elsewhere}, nil},
-		{"no serial on both", registeredAt(9, uuid, "", macA), []*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "", macB)}, nil},
-		{"placeholder serial on both", registeredAt(9, uuid, "Default string", macA),
-			[]*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "Default string", macB)}, nil},
+		{"other machine later", registeredAt(1, uuid, "S1", macA), []*v1alpha1.TalosMachine{registeredAt(9, otherUUID, "S1", macA)}, false},
+		{
+			"same second: name decides", registeredAt(1, uuid, "S1", macA),
+			[]*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "S1", macB)}, true,
+		},
+		{
+			"same second: earlier name", registeredAt(1, otherUUID, "S1", macA),
+			[]*v1alpha1.TalosMachine{registeredAt(1, uuid, "S1", macB)}, false,
+		},
+		{"same machine", registeredAt(1, uuid, "S1", macA), []*v1alpha1.TalosMachine{registeredAt(1, uuid, "S1", macA)}, false},
+		{"machine in another namespace", registeredAt(9, uuid, "S1", macA), []*v1alpha1.TalosMachine{elsewhere}, false},
+		{"no serial on both", registeredAt(9, uuid, "", macA), []*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "", macB)}, false},
+		{
+			"placeholder serial on both", registeredAt(9, uuid, "Default string", macA),
+			[]*v1alpha1.TalosMachine{registeredAt(1, otherUUID, "Default string", macB)}, false,
+		},
 		{
 			"several machines, earliest first", registeredAt(9, uuid, "S1", macA),
-			[]*v1alpha1.TalosMachine{registeredAt(3, swappedUUID, "S1"), registeredAt(2, otherUUID, "T1", macA)},
-			[]string{"the MAC address " + macA + " of machine " + otherUUID,
-				`the serial number "S1" and the UUID, with its first three fields in the other byte order, of machine ` + swappedUUID},
+			[]*v1alpha1.TalosMachine{registeredAt(3, swappedUUID, "S1"), registeredAt(2, otherUUID, "T1", macA)}, true,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			var got []string
-			for _, one := range machines.EarlierSharers(c.machine, c.others) {
-				got = append(got, one.String())
+			sharers := machines.EarlierSharers(c.machine, c.others)
+			assert.Equal(t, c.shares, len(sharers) > 0)
+			for _, one := range sharers {
+				golden.Record(t, one.String())
 			}
-			assert.Equal(t, c.want, got)
 		})
 	}
 }

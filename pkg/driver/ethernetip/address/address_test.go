@@ -2,6 +2,7 @@ package address
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -9,7 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
+
+func TestMain(m *testing.M) { golden.Main(m) }
 
 // Req: P-13, F-02 (1756-PM020: symbolic segments)
 func TestTagAddresses(t *testing.T) {
@@ -104,40 +108,40 @@ func TestKeys(t *testing.T) {
 func TestImpossibleChannels(t *testing.T) {
 	for _, c := range []struct {
 		channel driver.Channel
-		want    string
+		refused bool
 	}{
-		{driver.Channel{Address: "Level", Access: driver.AccessReadWrite}, ""},
-		{driver.Channel{Address: "Word.3", DataType: driver.Bool, Access: driver.AccessReadWrite}, ""},
-		{driver.Channel{Address: "4/100/3", DataType: driver.Uint16, Access: driver.AccessWrite}, ""},
-		{driver.Channel{Address: "4/100/3[0]", DataType: driver.Uint16}, ""},
-		{driver.Channel{Address: "4/100/3[0].2"}, ""},
-		{driver.Channel{Address: "Local:1:I.Data.0"}, ""},
-		{driver.Channel{Address: "R1:2:I.Ch0Data"}, ""},
-		{driver.Channel{Address: "Drive:I1"}, ""},
-		{driver.Channel{Address: "温度.Höhe"}, ""},
-		{driver.Channel{Address: "N7[0]"}, ""},
-		{driver.Channel{Address: "N7:0"}, "data file"},
-		{driver.Channel{Address: "B3:1/5"}, "data file"},
-		{driver.Channel{Address: "T4:0.ACC"}, "data file"},
-		{driver.Channel{Address: "I:0.0"}, "data file"},
-		{driver.Channel{Address: "Program:Main"}, "no tag of a program"},
-		{driver.Channel{Address: "Program:Main:Level"}, "no tag of a program"},
-		{driver.Channel{Address: "Local:1"}, "no data of a module"},
-		{driver.Channel{Address: "A.B:C"}, "colon in a member"},
-		{driver.Channel{Address: "A[0]", Count: 4}, "leave out count"},
-		{driver.Channel{Address: "0/1/1.0"}, "class 0"},
-		{driver.Channel{Address: "4/1/3[3998]", DataType: driver.Int32}, "write a lower byte"},
-		{driver.Channel{Address: "a b"}, "write a tag such as"},
-		{driver.Channel{Address: "4/100"}, "write class/instance/attribute"},
-		{driver.Channel{Address: "Word.3", DataType: driver.Int16}, "set dataType to bool, or leave out .3"},
-		{driver.Channel{Address: "4/100/3"}, "needs a dataType"},
-		{driver.Channel{Address: "4/100/3[0]", DataType: driver.Uint16, Access: driver.AccessWrite}, "set access to Read"},
-		{driver.Channel{Address: "4/100/3.1", Access: driver.AccessReadWrite}, "set access to Read"},
+		{driver.Channel{Address: "Level", Access: driver.AccessReadWrite}, false},
+		{driver.Channel{Address: "Word.3", DataType: driver.Bool, Access: driver.AccessReadWrite}, false},
+		{driver.Channel{Address: "4/100/3", DataType: driver.Uint16, Access: driver.AccessWrite}, false},
+		{driver.Channel{Address: "4/100/3[0]", DataType: driver.Uint16}, false},
+		{driver.Channel{Address: "4/100/3[0].2"}, false},
+		{driver.Channel{Address: "Local:1:I.Data.0"}, false},
+		{driver.Channel{Address: "R1:2:I.Ch0Data"}, false},
+		{driver.Channel{Address: "Drive:I1"}, false},
+		{driver.Channel{Address: "温度.Höhe"}, false},
+		{driver.Channel{Address: "N7[0]"}, false},
+		{driver.Channel{Address: "N7:0"}, true},
+		{driver.Channel{Address: "B3:1/5"}, true},
+		{driver.Channel{Address: "T4:0.ACC"}, true},
+		{driver.Channel{Address: "I:0.0"}, true},
+		{driver.Channel{Address: "Program:Main"}, true},
+		{driver.Channel{Address: "Program:Main:Level"}, true},
+		{driver.Channel{Address: "Local:1"}, true},
+		{driver.Channel{Address: "A.B:C"}, true},
+		{driver.Channel{Address: "A[0]", Count: 4}, true},
+		{driver.Channel{Address: "0/1/1.0"}, true},
+		{driver.Channel{Address: "4/1/3[3998]", DataType: driver.Int32}, true},
+		{driver.Channel{Address: "a b"}, true},
+		{driver.Channel{Address: "4/100"}, true},
+		{driver.Channel{Address: "Word.3", DataType: driver.Int16}, true},
+		{driver.Channel{Address: "4/100/3"}, true},
+		{driver.Channel{Address: "4/100/3[0]", DataType: driver.Uint16, Access: driver.AccessWrite}, true},
+		{driver.Channel{Address: "4/100/3.1", Access: driver.AccessReadWrite}, true},
 	} {
 		err := Check(c.channel)
-		assert.Equal(t, c.want != "", err != nil, c.channel)
+		assert.Equal(t, c.refused, err != nil, c.channel)
 		if err != nil {
-			assert.ErrorContains(t, err, c.want, c.channel)
+			golden.Record(t, fmt.Sprintf("%.40s\n  %v", c.channel.Address, err))
 		}
 	}
 }

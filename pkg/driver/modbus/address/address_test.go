@@ -9,7 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
+
+func TestMain(m *testing.M) { golden.Main(m) }
 
 // Req: P-13, F-02, F-05 (OpenEMS#86: off by one)
 func TestAddresses(t *testing.T) {
@@ -126,41 +129,40 @@ func TestInvalidChannels(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		channel driver.Channel
-		// field and says are parts of the error. If they are empty, the channel is valid.
-		field, says string
+		// field is empty if the channel is valid.
+		field string
 	}{
-		{"a coil's number", driver.Channel{Address: "coil:0", DataType: driver.Int16}, "dataType", "must be bool"},
-		{"a coil's bit", driver.Channel{Address: "coil:0.3"}, "address", "a coil is one bit"},
-		{"a coil's byte", driver.Channel{Address: "coil:0.low"}, "address", "a coil is one bit"},
-		{"a byte's word", driver.Channel{Address: "holding:9.low", DataType: driver.Uint16}, "dataType", "must be uint8 or int8"},
-		{"a byte of an unnamed half", driver.Channel{Address: "holding:9[1]", DataType: driver.Int8}, "dataType", `"holding:9[1].low"`},
-		{"a byte of an array", driver.Channel{Address: "holding:9.high", Count: 10}, "address", `"holding:9[0].high"`},
-		{"a byte that is written", driver.Channel{Address: "holding:9.high", DataType: driver.Int8, Access: driver.AccessWrite}, "", ""},
-		{"a bit's number", driver.Channel{Address: "holding:9.3", DataType: driver.Uint16}, "dataType", "must be bool"},
-		{"bit 16", driver.Channel{Address: "holding:9.16"}, "address", "from 0 to 15"},
-		{"a text without count", driver.Channel{Address: "holding:9", DataType: driver.String}, "count", "number of registers, 1 to 125"},
-		{"a text that is too long", driver.Channel{Address: "holding:9", DataType: driver.String, Count: 126}, "count", "at most 125"},
+		{"a coil's number", driver.Channel{Address: "coil:0", DataType: driver.Int16}, "dataType"},
+		{"a coil's bit", driver.Channel{Address: "coil:0.3"}, "address"},
+		{"a coil's byte", driver.Channel{Address: "coil:0.low"}, "address"},
+		{"a byte's word", driver.Channel{Address: "holding:9.low", DataType: driver.Uint16}, "dataType"},
+		{"a byte of an unnamed half", driver.Channel{Address: "holding:9[1]", DataType: driver.Int8}, "dataType"},
+		{"a byte of an array", driver.Channel{Address: "holding:9.high", Count: 10}, "address"},
+		{"a byte that is written", driver.Channel{Address: "holding:9.high", DataType: driver.Int8, Access: driver.AccessWrite}, ""},
+		{"a bit's number", driver.Channel{Address: "holding:9.3", DataType: driver.Uint16}, "dataType"},
+		{"bit 16", driver.Channel{Address: "holding:9.16"}, "address"},
+		{"a text without count", driver.Channel{Address: "holding:9", DataType: driver.String}, "count"},
+		{"a text that is too long", driver.Channel{Address: "holding:9", DataType: driver.String, Count: 126}, "count"},
 		{
 			"a text that is too long to write",
 			driver.Channel{Address: "holding:9", DataType: driver.String, Count: 124, Access: driver.AccessReadWrite}, "count",
-			"at most 123",
 		},
-		{"a text that is written",
-			driver.Channel{Address: "holding:9", DataType: driver.String, Count: 123, Access: driver.AccessReadWrite}, "", ""},
-		{"an element of a text", driver.Channel{Address: "holding:9[1]", DataType: driver.String, Count: 8}, "address",
-			"a text is one value"},
-		{"an unknown type", driver.Channel{Address: "holding:9", DataType: "decimal"}, "dataType", `"decimal" is not supported`},
-		{"element after the last one", driver.Channel{Address: "holding:9[10]", Count: 10}, "address", "from 0 to 9"},
-		{"a bit of an array", driver.Channel{Address: "holding:9.3", Count: 10}, "address", `"holding:9[0].3"`},
-		{"a float at the end", driver.Channel{Address: "holding:65535", DataType: driver.Float32}, "address", "beyond the end"},
-		{"an element at the end", driver.Channel{Address: "holding:65530[3]", DataType: driver.Float32}, "address", "beyond the end"},
-		{"the last element", driver.Channel{Address: "holding:65530[2]", DataType: driver.Float32}, "", ""},
-		{"a text at the end", driver.Channel{Address: "holding:65530", DataType: driver.String, Count: 7}, "address", "beyond the end"},
-		{"a write to an input register", driver.Channel{Address: "input:9.3", Access: driver.AccessWrite}, "access", "must be Read"},
-		{"a write to a SunSpec model", driver.Channel{Address: "sunspec:123:5", Access: driver.AccessReadWrite}, "access",
-			"sunspec addresses are read-only"},
-		{"a SunSpec text", driver.Channel{Address: "sunspec:1:2", DataType: driver.String, Count: 16}, "", ""},
-		{"a bit that is written", driver.Channel{Address: "holding:9.3", Access: driver.AccessWrite}, "", ""},
+		{
+			"a text that is written",
+			driver.Channel{Address: "holding:9", DataType: driver.String, Count: 123, Access: driver.AccessReadWrite}, "",
+		},
+		{"an element of a text", driver.Channel{Address: "holding:9[1]", DataType: driver.String, Count: 8}, "address"},
+		{"an unknown type", driver.Channel{Address: "holding:9", DataType: "decimal"}, "dataType"},
+		{"element after the last one", driver.Channel{Address: "holding:9[10]", Count: 10}, "address"},
+		{"a bit of an array", driver.Channel{Address: "holding:9.3", Count: 10}, "address"},
+		{"a float at the end", driver.Channel{Address: "holding:65535", DataType: driver.Float32}, "address"},
+		{"an element at the end", driver.Channel{Address: "holding:65530[3]", DataType: driver.Float32}, "address"},
+		{"the last element", driver.Channel{Address: "holding:65530[2]", DataType: driver.Float32}, ""},
+		{"a text at the end", driver.Channel{Address: "holding:65530", DataType: driver.String, Count: 7}, "address"},
+		{"a write to an input register", driver.Channel{Address: "input:9.3", Access: driver.AccessWrite}, "access"},
+		{"a write to a SunSpec model", driver.Channel{Address: "sunspec:123:5", Access: driver.AccessReadWrite}, "access"},
+		{"a SunSpec text", driver.Channel{Address: "sunspec:1:2", DataType: driver.String, Count: 16}, ""},
+		{"a bit that is written", driver.Channel{Address: "holding:9.3", Access: driver.AccessWrite}, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			err := Check(tc.channel, ZeroBased)
@@ -171,7 +173,7 @@ func TestInvalidChannels(t *testing.T) {
 			broken, ok := errors.AsType[*Error](err)
 			require.True(t, ok)
 			assert.Equal(t, tc.field, broken.Field)
-			assert.ErrorContains(t, err, tc.says)
+			golden.Record(t, err.Error())
 		})
 	}
 }

@@ -9,7 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
+
+func TestMain(m *testing.M) { golden.Main(m) }
 
 // Req: P-13, F-02
 func TestPartsOfNodes(t *testing.T) {
@@ -83,29 +86,29 @@ func TestKeys(t *testing.T) {
 func TestImpossibleChannels(t *testing.T) {
 	for _, c := range []struct {
 		channel driver.Channel
-		want    string
+		refused bool
 	}{
-		{driver.Channel{Address: "ns=2;s=A.5", DataType: driver.Int16, Access: driver.AccessWrite}, ""},
-		{driver.Channel{Address: "ns=2;i=5[3]", DataType: driver.Int16, Access: driver.AccessReadWrite}, ""},
-		{driver.Channel{Address: "ns=2;i=5[3].Speed"}, ""},
-		{driver.Channel{Address: "ns=2;i=5.3", DataType: driver.Bool, Access: driver.AccessRead}, ""},
-		{driver.Channel{Address: "i=2258"}, ""},
-		{driver.Channel{Address: "i=0"}, "add the namespace"},
-		{driver.Channel{Address: "ns=0;i=85"}, "add the namespace"},
-		{driver.Channel{Address: "nsu=" + strings.Repeat("u", MaxURI+1) + ";i=5"}, "write the index"},
-		{driver.Channel{Address: "ns=2;i=5.Grid[1,2]"}, "write one index"},
-		{driver.Channel{Address: "ns=2;i=5[4294967295]"}, "no array is so long"},
-		{driver.Channel{Address: "ns=2;i=5.4-6"}, "single bits"},
-		{driver.Channel{Address: "ns=2;i=5[0]", Count: 4}, "leave out count"},
-		{driver.Channel{Address: "Pressure"}, "write, for example, nsu=urn:plant:boiler;s=Pressure"},
-		{driver.Channel{Address: "ns=2;i=5.3", DataType: driver.Int16}, "set dataType to bool, or leave out .3"},
-		{driver.Channel{Address: "ns=2;i=5.3", Access: driver.AccessWrite}, "is a bit of an integer"},
-		{driver.Channel{Address: "ns=2;i=5[3].Speed", Access: driver.AccessReadWrite}, "is a member of a structure"},
+		{driver.Channel{Address: "ns=2;s=A.5", DataType: driver.Int16, Access: driver.AccessWrite}, false},
+		{driver.Channel{Address: "ns=2;i=5[3]", DataType: driver.Int16, Access: driver.AccessReadWrite}, false},
+		{driver.Channel{Address: "ns=2;i=5[3].Speed"}, false},
+		{driver.Channel{Address: "ns=2;i=5.3", DataType: driver.Bool, Access: driver.AccessRead}, false},
+		{driver.Channel{Address: "i=2258"}, false},
+		{driver.Channel{Address: "i=0"}, true},
+		{driver.Channel{Address: "ns=0;i=85"}, true},
+		{driver.Channel{Address: "nsu=" + strings.Repeat("u", MaxURI+1) + ";i=5"}, true},
+		{driver.Channel{Address: "ns=2;i=5.Grid[1,2]"}, true},
+		{driver.Channel{Address: "ns=2;i=5[4294967295]"}, true},
+		{driver.Channel{Address: "ns=2;i=5.4-6"}, true},
+		{driver.Channel{Address: "ns=2;i=5[0]", Count: 4}, true},
+		{driver.Channel{Address: "Pressure"}, true},
+		{driver.Channel{Address: "ns=2;i=5.3", DataType: driver.Int16}, true},
+		{driver.Channel{Address: "ns=2;i=5.3", Access: driver.AccessWrite}, true},
+		{driver.Channel{Address: "ns=2;i=5[3].Speed", Access: driver.AccessReadWrite}, true},
 	} {
 		err := Check(c.channel)
-		assert.Equal(t, c.want != "", err != nil, c.channel)
+		assert.Equal(t, c.refused, err != nil, c.channel)
 		if err != nil {
-			assert.ErrorContains(t, err, c.want, c.channel)
+			golden.Record(t, fmt.Sprintf("%.40s\n  %v", c.channel.Address, err))
 		}
 	}
 }

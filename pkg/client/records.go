@@ -75,7 +75,7 @@ func AlarmSource(record *physical.JournalRecord) string {
 	return join(" ", recordObject(record), record.Subject)
 }
 
-// RecordChanges returns the former and new values of a record, such as "alarm.high 60 → 99, description = Tank".
+// RecordChanges returns the previous and new values of a record, such as "alarm.high 60 → 99, description = Tank".
 func RecordChanges(record *physical.JournalRecord) string {
 	var texts []string
 	for _, change := range record.Changes {
@@ -96,7 +96,7 @@ func recordObject(record *physical.JournalRecord) string {
 	return record.Object.Kind + " " + record.Object.Name
 }
 
-// recordTransition returns the former and the new state.
+// recordTransition returns the previous and the new state.
 func recordTransition(record *physical.JournalRecord) string {
 	if len(record.Changes) == 0 {
 		return record.Action

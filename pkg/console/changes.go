@@ -31,7 +31,7 @@ func viewOf[T any](head any, rows []T, key func(T) string) view {
 
 // Update is a message to the page. It has only what changed since the last one.
 type Update struct {
-	// Place is that of a view that begins: the page forgets the rows of the former one.
+	// Place is that of a view that begins: the page forgets the rows of the previous one.
 	Place *Place                     `json:"place,omitempty"`
 	Frame json.RawMessage            `json:"frame,omitempty" tstype:"Frame"`
 	Head  json.RawMessage            `json:"head,omitempty"`

@@ -102,7 +102,7 @@ func TestOnlyThePageReachesTheConsole(t *testing.T) {
 // Req: U-01
 func TestLoginNeedsUnusedLinkOrSecret(t *testing.T) {
 	s, _ := startServer(t)
-	former := newServer(s.clusters, s.address)
+	previous := newServer(s.clusters, s.address)
 	for _, step := range []struct {
 		name     string
 		first    any
@@ -110,9 +110,9 @@ func TestLoginNeedsUnusedLinkOrSecret(t *testing.T) {
 	}{
 		{"nothing", Login{}, false},
 		{"a request", Request{Show: &Place{Site: "site-a", View: PagePlant}}, false},
-		{"login of a former console at this port", Login{Token: former.token, Secret: former.secret}, false},
+		{"login of a previous console at this port", Login{Token: previous.token, Secret: previous.secret}, false},
 		{"the token as secret", Login{Secret: s.token}, false},
-		{"the link", Login{Token: s.token, Secret: former.secret}, true},
+		{"the link", Login{Token: s.token, Secret: previous.secret}, true},
 		{"the link again", Login{Token: s.token}, false},
 		{"nothing, after the link was used", Login{}, false},
 		{"the link again, in the same browser", Login{Token: s.token, Secret: s.secret}, true},

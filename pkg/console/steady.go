@@ -20,10 +20,10 @@ type steadyRows struct {
 
 // plantRows returns all Units, sorted by name: operators learn where each one is.
 func (s *session) plantRows(current *snapshot, a *alarms, now time.Time) []row {
-	former := s.steady
-	if former.from == nil || former.from.dependencies != current.dependencies ||
-		!reflect.DeepEqual(former.from.permissions, current.permissions) {
-		former.rows = nil
+	previous := s.steady
+	if previous.from == nil || previous.from.dependencies != current.dependencies ||
+		!reflect.DeepEqual(previous.from.permissions, current.permissions) {
+		previous.rows = nil
 	}
 	s.steady = steadyRows{from: current, rows: make(map[string]encoded, len(current.units))}
 	rows := make([]row, 0, len(current.units))
@@ -36,8 +36,8 @@ func (s *session) plantRows(current *snapshot, a *alarms, now time.Time) []row {
 			rows = append(rows, row{name, changing})
 			continue
 		}
-		text, known := former.rows[name]
-		if !known || !sameObjects(former.from, current, name) {
+		text, known := previous.rows[name]
+		if !known || !sameObjects(previous.from, current, name) {
 			// A row without values has nothing that JSON refuses.
 			data, _ := json.Marshal(rowOf(current, a, unit, now))
 			text = encoded(data)

@@ -54,9 +54,9 @@ func TestEventsStayUntilTheyAreTaken(t *testing.T) {
 func TestRecordingContinuesAfterAWatchEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := kubekit.Record[*v1alpha1.Unit](t, server(watch.Added, "Idle", "Idle", "Held", "Idle"))
-		held := r.First(t, 0, "Held", isHeld)
+		held := r.First(t, time.Second, "Held", isHeld)
 		failure := spy.Failure(t, func(t testing.TB) { r.FirstSince(t, held.At.Add(1), time.Second, "a second hold", isHeld) })
-		assert.Contains(t, failure, "a second hold: not within 2s")
+		assert.Contains(t, failure, "a second hold: not within 1s")
 		assert.Contains(t, failure, "state: Idle")
 		assert.Equal(t, []string{"Idle", "Held", "Idle"}, kubekit.Changes(r.All(), stateOf))
 		assert.Equal(t, []string{"Held", "Idle"}, kubekit.Changes(r.Since(held.At), stateOf))

@@ -34,7 +34,7 @@ func (c *certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	case c.current == nil:
 		return nil, err
 	default:
-		klog.ErrorS(err, "Cannot read the certificate. The former one stays in use")
+		klog.ErrorS(err, "Cannot read the certificate. The previous one stays in use")
 	}
 	return c.current, nil
 }

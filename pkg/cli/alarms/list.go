@@ -166,7 +166,7 @@ func (c *listCommand) table(alarms []v1alpha1.Alarm) *terminal.Table {
 
 // watch prints the alarms and then their changes, until it is interrupted or the server refuses a read.
 func (c *listCommand) watch(ctx context.Context) error {
-	var former []v1alpha1.Alarm
+	var previous []v1alpha1.Alarm
 	var widths []int
 	lost := false
 	for {
@@ -183,7 +183,7 @@ func (c *listCommand) watch(ctx context.Context) error {
 			fmt.Fprintln(c.ErrOut, now, "Connected again.")
 		}
 		if lost = err != nil; !lost {
-			if changed := changes(former, current, c.hides); len(changed) > 0 {
+			if changed := changes(previous, current, c.hides); len(changed) > 0 {
 				table := c.table(changed)
 				table.MinWidths = widths
 				if err := c.PrintLines(table.Lines(c.noHeaders || widths != nil)); err != nil {
@@ -191,7 +191,7 @@ func (c *listCommand) watch(ctx context.Context) error {
 				}
 				widths = table.Widths()
 			}
-			former = current
+			previous = current
 		}
 		if c.Pause(ctx, watchEvery) != nil {
 			return nil
@@ -200,10 +200,10 @@ func (c *listCommand) watch(ctx context.Context) error {
 }
 
 // changes returns the alarms with a new state or occurrence, except those that stay hidden. A deleted alarm counts as Normal.
-func changes(former, current []v1alpha1.Alarm, hides func(v1alpha1.Alarm) bool) []v1alpha1.Alarm {
+func changes(previous, current []v1alpha1.Alarm, hides func(v1alpha1.Alarm) bool) []v1alpha1.Alarm {
 	key := func(alarm v1alpha1.Alarm) string { return alarm.Namespace + "/" + alarm.Name }
 	shown := map[string]v1alpha1.AlarmStatus{}
-	for _, alarm := range former {
+	for _, alarm := range previous {
 		if !hides(alarm) {
 			shown[key(alarm)] = alarm.Status
 		}
@@ -216,7 +216,7 @@ func changes(former, current []v1alpha1.Alarm, hides func(v1alpha1.Alarm) bool) 
 			changed = append(changed, alarm)
 		}
 	}
-	for _, alarm := range former {
+	for _, alarm := range previous {
 		if old, gone := shown[key(alarm)]; gone {
 			alarm.Status = v1alpha1.AlarmStatus{Priority: old.Priority, Count: old.Count, Message: "no longer an alarm"}
 			changed = append(changed, alarm)

@@ -116,7 +116,7 @@ func (c *acceptCommand) allow(ctx context.Context, shown v1alpha1.DeviceIdentity
 	return nil
 }
 
-// read returns the module and the identity that its device has reported.
+// read returns the IOModule and the identity that its device has reported.
 func (c *acceptCommand) read(ctx context.Context) (module *v1alpha1.IOModule, identity v1alpha1.DeviceIdentity, err error) {
 	module, err = c.Client.PhysicalV1alpha1().IOModules(c.Namespace).Get(ctx, c.module, metav1.GetOptions{})
 	if err != nil {

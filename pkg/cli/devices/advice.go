@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// adviceFor returns what an engineer can do about the reason of a module. It does not ask for a setting that the module already has, or
+// adviceFor returns what an engineer can do about the reason of a device. It does not ask for a setting that the IOModule already has, or
 // that its protocol does not have.
 func adviceFor(module *v1alpha1.IOModule, problem remedy) string {
 	advice := problem.advice
@@ -18,7 +18,7 @@ func adviceFor(module *v1alpha1.IOModule, problem remedy) string {
 	return securityAdvice(module, advice)
 }
 
-// securityAdvice returns the advice for a module. It differs from the usual one where the security settings make that useless.
+// securityAdvice returns the advice for a device. It differs from the usual one where the security settings make that useless.
 func securityAdvice(module *v1alpha1.IOModule, usual string) string {
 	connection := module.Spec.OPCUA
 	if connection == nil {
@@ -33,7 +33,7 @@ func securityAdvice(module *v1alpha1.IOModule, usual string) string {
 	mayBeOutdated := wrongPassword || reason == driver.ReasonClientCertificateRejected || reason == driver.ReasonConnectionLost
 	switch {
 	case reason == driver.ReasonCertificateUntrusted && presented != nil && presented.Thumbprint == trustedThumbprint(module):
-		return "The module trusts this certificate now. " + runAgain
+		return "The IOModule trusts this certificate now. " + runAgain
 	case reason == driver.ReasonCredentialsRejected && anonymous:
 		return "The server needs a user. Set spec.opcua.identity to UserName, with userName and credentialsKey."
 	case reason == driver.ReasonCredentialsRejected && connection.Identity == v1alpha1.OPCUAIdentityCertificate:

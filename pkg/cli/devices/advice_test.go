@@ -24,7 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// engineer has an OPC UA server and its module, and does what doctor advises.
+// engineer has an OPC UA server and its IOModule, and does what doctor advises.
 type engineer struct {
 	t       *testing.T
 	options opcuatest.Options
@@ -42,7 +42,7 @@ func (e *engineer) startServer() {
 	e.module.Spec.OPCUA.Endpoint = server.Endpoint()
 }
 
-// measure sets the status of the module as a probe and the server would.
+// measure sets the status of the IOModule as a probe and the server would.
 func (e *engineer) measure() {
 	row := protocol.Of(&e.module.Spec)
 	require.Empty(e.t, row.Network.Validate(&e.module.Spec, field.NewPath("spec")), "the server would refuse the advice")
@@ -196,7 +196,7 @@ func TestAdviceLeadsToWorkingModule(t *testing.T) {
 	}
 }
 
-// work follows the advice until the module works. No finding may come twice.
+// work follows the advice until the device works. No finding may come twice.
 func (e *engineer) work() {
 	var seen []string
 	for e.measure(); e.module.Status.State != v1alpha1.ModuleOnline; e.measure() {

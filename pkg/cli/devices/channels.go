@@ -21,7 +21,7 @@ that the IOModule declares. The device must be Online.
 
 Use the address in the tags of a ControlModule. PROBLEM names the reason if the device refuses a channel.
 
-With --values, the module's probe reads the values once, scaled as in the tags of a Unit. No Unit is needed. It reads at most 200
+With --values, the device's probe reads the values once, scaled as in the tags of a Unit. No Unit is needed. It reads at most 200
 channels: select them with --filter. With -w, it reads them again every 2 seconds until Ctrl-C.
 
 With -o controlmodule, print a ControlModule with a read-only tag for each channel. Apply it to make the values tags of a Unit. If the

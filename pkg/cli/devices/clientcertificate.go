@@ -21,7 +21,7 @@ import (
 
 const clientCertificateLong = `Print the certificate with which the probes and runtimes of a namespace connect to OPC UA servers.
 
-Add it to the trusted clients of each server. The namespace gets it with its first OPC UA module, even if that device does not answer.
+Add it to the trusted clients of each server. The namespace gets it with its first OPC UA IOModule, even if its device does not answer.
 The application URI and the thumbprints go to the standard error. The command never reads the private key.`
 
 const clientCertificateExample = `  # Show the certificate and its thumbprints
@@ -68,7 +68,7 @@ func readClientCertificate(ctx context.Context, target client.Target) (*x509.Cer
 	switch {
 	case apierrors.IsNotFound(err):
 		return nil, client.NewError("namespace "+target.Namespace+" has no client certificate yet",
-			"Create an OPC UA module first. If you have one, see: "+events)
+			"Create an IOModule for OPC UA first. If you have one, see: "+events)
 	case err != nil:
 		return nil, &client.Error{
 			Problem: "cannot read the client certificate: " + client.Clean(err.Error()),

@@ -58,11 +58,11 @@ func (c channelsCommand) checkReplacement(ctx context.Context, tags []v1alpha1.T
 	case existing.Spec.UnitRef.Name != c.unit:
 		return client.NewError(fmt.Sprintf("ControlModule %s belongs to Unit %s", existing.Name, existing.Spec.UnitRef.Name), rename)
 	}
-	for _, former := range existing.Spec.Tags {
-		kept := slices.ContainsFunc(tags, func(tag v1alpha1.Tag) bool { return tag.Name == former.Name && tag.HoldValue != nil })
-		if former.HoldValue != nil && !kept {
+	for _, previous := range existing.Spec.Tags {
+		kept := slices.ContainsFunc(tags, func(tag v1alpha1.Tag) bool { return tag.Name == previous.Name && tag.HoldValue != nil })
+		if previous.HoldValue != nil && !kept {
 			return client.NewError(
-				fmt.Sprintf("the manifest would remove the hold value of %s/%s", existing.Name, client.Clean(former.Name)),
+				fmt.Sprintf("the manifest would remove the hold value of %s/%s", existing.Name, client.Clean(previous.Name)),
 				"Repeat each --hold-value. "+rename)
 		}
 	}

@@ -58,8 +58,8 @@ const (
 	resultNotTried result = "not tried"
 )
 
-// diagnose returns the results of all checks that the module's protocol has. The first failure is the cause; later checks are not tried.
-// channels are some channels with their values, or err is the reason why there are none. They count only if the module is Online.
+// diagnose returns the results of all checks that the IOModule's protocol has. The first failure is the cause; later checks are not tried.
+// channels are some channels with their values, or err is the reason why there are none. They count only if the IOModule is Online.
 func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, err error) []checkResult {
 	status := &module.Status
 	online := status.State == v1alpha1.ModuleOnline
@@ -112,7 +112,7 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 	return findings
 }
 
-// checksOf returns the checks that exist for the module's protocol.
+// checksOf returns the checks that exist for the IOModule's protocol.
 func checksOf(module *v1alpha1.IOModule) []check {
 	network := protocol.Of(&module.Spec).Network
 	if network == nil {
@@ -201,7 +201,7 @@ func describe(module *v1alpha1.IOModule, c check) string {
 	return ""
 }
 
-// firstValue returns the finding for the values of an Online module.
+// firstValue returns the finding for the values of an Online IOModule.
 func firstValue(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, err error) checkResult {
 	f := checkResult{check: checkValue, result: resultFailed}
 	switch {
@@ -211,7 +211,7 @@ func firstValue(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, 
 		return f
 	case channels == nil || len(channels.Items) == 0:
 		f.result = resultNotTried
-		f.detail = "the module has no channels. Tags that have an address need none"
+		f.detail = "the device has no channels. Tags that have an address need none"
 		f.advice = "To check values, declare spec.channels, or make a DeviceProfile: kubectl fieldplane device import FILE.csv"
 		return f
 	}

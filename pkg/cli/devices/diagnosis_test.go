@@ -161,7 +161,7 @@ func TestDoctorAcceptsModuleWithoutChannels(t *testing.T) {
 	s.Run(t, "device", "doctor", "meter").WantOK(t)
 }
 
-// Req: F-07. The server refuses channels for such a module, so doctor must not ask for them.
+// Req: F-07. The server refuses channels for such an IOModule, so doctor must not ask for them.
 func TestDoctorUsesIdentityOnlyOfProfile(t *testing.T) {
 	module := meter()
 	module.Spec = v1alpha1.IOModuleSpec{

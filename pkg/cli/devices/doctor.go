@@ -74,7 +74,7 @@ func examine(ctx context.Context, target client.Target, name string) (*examinati
 		return nil, client.ExplainModule(err, target.Namespace, name, "read the IOModule", readRight)
 	}
 	if profileName := effective.ProfileName(&module.Spec); profileName != "" {
-		// Without the profile, the other checks still work. The module's status reports a missing one.
+		// Without the profile, the other checks still work. The IOModule's status reports a missing one.
 		if profile, err := readProfile(ctx, target, profileName); err == nil {
 			module = effective.WithProfile(module, profile)
 		}
@@ -134,7 +134,7 @@ func (e *examination) failure() error {
 	return nil
 }
 
-// mayBeQuirk reports whether a missing setting can be the cause of a module's fault.
+// mayBeQuirk reports whether a missing setting can be the cause of an IOModule's fault.
 func mayBeQuirk(module *v1alpha1.IOModule) bool {
 	reason := driver.Reason(module.Status.Reason)
 	return protocol.Of(&module.Spec).Registers != nil &&

@@ -15,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// showFirstStates waits until new modules are measured, or until the timeout. Then it shows their states and what to do next.
+// showFirstStates waits until new IOModules are measured, or until the timeout. Then it shows their states and what to do next.
 func (c addCommand) showFirstStates(ctx context.Context, modules []*v1alpha1.IOModule) error {
 	progress := c.NewProgress()
 	defer progress.End()
@@ -33,7 +33,7 @@ func (c addCommand) showFirstStates(ctx context.Context, modules []*v1alpha1.IOM
 	return nil
 }
 
-// refresh reads the states of modules. If that fails, they keep the former ones.
+// refresh reads the states of devices. If that fails, they keep the previous ones.
 func (c addCommand) refresh(ctx context.Context, modules []*v1alpha1.IOModule) {
 	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
@@ -50,7 +50,7 @@ func (c addCommand) refresh(ctx context.Context, modules []*v1alpha1.IOModule) {
 	}
 }
 
-// awaitsMeasurement reports whether a module has no state yet, or is Online without a list of channels.
+// awaitsMeasurement reports whether an IOModule has no state yet, or is Online without a list of channels.
 func awaitsMeasurement(module *v1alpha1.IOModule) bool {
 	state := cmp.Or(module.Status.State, v1alpha1.ModuleUnknown)
 	awaitsChannels := state == v1alpha1.ModuleOnline && module.Status.ChannelCount == nil && canHaveChannels(module)
@@ -61,7 +61,7 @@ func canHaveChannels(module *v1alpha1.IOModule) bool {
 	return module.Spec.ProfileRef != nil || protocol.Named(module.Spec.Protocol).ReportsChannels
 }
 
-// nextStep returns the state of a new module, and the command that leads on.
+// nextStep returns the state of a new IOModule, and the command that leads on.
 func nextStep(module *v1alpha1.IOModule) string {
 	status := &module.Status
 	plugin := "kubectl fieldplane -n " + module.Namespace

@@ -286,7 +286,7 @@ func channelsOfProfile(ctx context.Context, target client.Target, name string) (
 	return withWordOrder(profile.Spec.Channels, order), nil
 }
 
-// channelsOfModule returns the channels that the module or its profile declares, and those that the device reports.
+// channelsOfModule returns the channels that the IOModule or its profile declares, and those that the device reports.
 func channelsOfModule(ctx context.Context, env connection.Environment, target client.Target, name string) ([]v1alpha1.Channel, error) {
 	module, err := target.Client.PhysicalV1alpha1().IOModules(target.Namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {

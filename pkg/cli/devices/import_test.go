@@ -102,7 +102,7 @@ func TestExportHasAllChannelsOfDevice(t *testing.T) {
 	}
 	assert.Equal(t, want, imported.Spec.Channels)
 
-	// The word order of a device is in the settings of its module, and a list has only channels.
+	// The word order of a device is in the settings of its IOModule, and a list has only channels.
 	swapped := meter(func(m *v1alpha1.IOModule) {
 		m.Spec.Modbus.WordOrder = v1alpha1.WordOrderCDAB
 		m.Spec.Channels = []v1alpha1.Channel{{Name: "p", Address: "holding:0", DataType: v1alpha1.DataTypeFloat32, Count: ptr.To(int32(2))}}

@@ -65,7 +65,7 @@ func OutOfService(module *v1alpha1.IOModule) *metav1.Condition {
 	return found
 }
 
-// Host returns the host of a module's device, or "".
+// Host returns the host of an IOModule's device, or "".
 func Host(module *v1alpha1.IOModule) string { return explain.Host(module) }
 
 // ControllerReady reports whether a Controller is ready or simulated.

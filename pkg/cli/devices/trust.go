@@ -19,7 +19,7 @@ import (
 const trustLong = `Show the certificate that an OPC UA server presented, and ask whether to trust it.
 
 Compare the thumbprint with the one that the device or its configuration tool shows. The command sets spec.opcua.trustedThumbprint of the
-IOModule. From then on, the module trusts only this certificate.`
+IOModule. From then on, the IOModule trusts only this certificate.`
 
 const trustExample = `  # Show the certificate of a server and trust it
   kubectl fieldplane device trust plc-1`
@@ -84,7 +84,7 @@ func (c *trustCommand) run(ctx context.Context) error {
 	return nil
 }
 
-// read returns a module whose server has presented a certificate.
+// read returns an IOModule whose server has presented a certificate.
 func (c *trustCommand) read(ctx context.Context) (*v1alpha1.IOModule, error) {
 	module, err := c.Client.PhysicalV1alpha1().IOModules(c.Namespace).Get(ctx, c.module, metav1.GetOptions{})
 	name := client.Clean(c.module)

@@ -74,7 +74,7 @@ func (c *cursor) advance(resourceVersion string) error {
 	return nil
 }
 
-// save replaces the file at once, so that a crash leaves the former or the new number.
+// save replaces the file at once, so that a crash leaves the previous or the new number.
 func (c *cursor) save() error {
 	next, err := os.Create(c.file + ".new")
 	if err != nil {

@@ -26,7 +26,7 @@ func newBackupSession() *plugintest.Session {
 func backupFailed(ago time.Duration) func(*v1alpha1.TalosCluster) {
 	return func(c *v1alpha1.TalosCluster) {
 		c.Status.Backup = &v1alpha1.BackupStatus{
-			Name: "former", SucceededAt: plugintest.Ago(time.Hour), FailedAt: plugintest.Ago(ago), AttemptedAt: plugintest.Ago(0),
+			Name: "previous", SucceededAt: plugintest.Ago(time.Hour), FailedAt: plugintest.Ago(ago), AttemptedAt: plugintest.Ago(0),
 		}
 		c.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionBackedUp, Status: metav1.ConditionFalse, Message: "no space"}}
 	}

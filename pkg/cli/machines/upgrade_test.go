@@ -131,9 +131,9 @@ func TestUpgradeWaitShowsEachEnd(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			machine := member(plugintest.InOperation(v1alpha1.OperationUpgrade, v1alpha1.StepWaiting, plugintest.NeededByUnit))
-			// The status of a former upgrade must not end the wait.
-			former := oldCluster(func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.TalosVersion = "v1.12.4" }, plugintest.Upgraded)
-			s := newSession(machine, former).AnswerUpgrades(planForMember())
+			// The status of a previous upgrade must not end the wait.
+			previous := oldCluster(func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.TalosVersion = "v1.12.4" }, plugintest.Upgraded)
+			s := newSession(machine, previous).AnswerUpgrades(planForMember())
 			for _, step := range test.steps {
 				s.ThenCluster(t, step)
 			}

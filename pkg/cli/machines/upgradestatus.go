@@ -176,7 +176,7 @@ func (u *upgradeCommand) progressOf(ctx context.Context, cluster *v1alpha1.Talos
 		case !sameVersion(target.spec, target.version):
 			return progress{failure: client.NewUnfinished(client.Clean("the spec of the cluster no longer has "+title),
 				"See the current upgrade: "+client.PluginCommand(u.Namespace, "cluster status", cluster.Name))}
-		// The status still shows the former upgrade.
+		// The status still shows the previous upgrade.
 		case i < 0:
 			texts = append(texts, title+": waiting for the server")
 		case upgrades[i].Phase != v1alpha1.UpgradeComplete:

@@ -22,13 +22,13 @@ func IsReview(action clienttesting.Action) bool {
 func (s *Session) reviewApproval(action clienttesting.Action) (bool, runtime.Object, error) {
 	machine := action.(clienttesting.UpdateAction).GetObject().DeepCopyObject().(*v1alpha1.TalosMachine)
 	found, _ := s.Client.Tracker().Get(action.GetResource(), machine.Namespace, machine.Name)
-	former, exists := found.(*v1alpha1.TalosMachine)
+	previous, exists := found.(*v1alpha1.TalosMachine)
 	if !exists || action.GetSubresource() != "approval" {
 		return false, nil, nil
 	}
 	// Some tests store machines that are not valid.
-	errs := validation.ValidateTalosMachineUpdate(machine, former)
-	if len(errs) > len(validation.ValidateTalosMachineUpdate(former, former)) {
+	errs := validation.ValidateTalosMachineUpdate(machine, previous)
+	if len(errs) > len(validation.ValidateTalosMachineUpdate(previous, previous)) {
 		return true, nil, apierrors.NewInvalid(v1alpha1.Kind("TalosMachine"), machine.Name, errs)
 	}
 	if machine.Status.Review == nil {
@@ -39,7 +39,7 @@ func (s *Session) reviewApproval(action clienttesting.Action) (bool, runtime.Obj
 	cluster, _ := stored.(*v1alpha1.TalosCluster)
 	reviewedHash := machine.Status.Review.Hash
 	machine.Status.Review = review.Of(render.Input{Cluster: cluster, Machine: machine})
-	machine.Status.Review.Renewal = review.RenewalOf(former, machine)
+	machine.Status.Review.Renewal = review.RenewalOf(previous, machine)
 	if reviewedHash != "" && reviewedHash != machine.Status.Review.Hash {
 		return true, nil, apierrors.NewConflict(v1alpha1.Resource("talosmachines"), machine.Name, errors.New("out of date"))
 	}

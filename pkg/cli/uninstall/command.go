@@ -105,7 +105,7 @@ func (u uninstallCommand) run(ctx context.Context) error {
 	}
 	question := terminal.Question{Text: "Remove fieldplane from this cluster?", Done: "removed", Flag: "--yes"}
 	if u.deleteData {
-		question.Text = "Remove fieldplane from this cluster, and delete its store with all Units, modules and machines, and its journal?"
+		question.Text = "Remove fieldplane from this cluster, and delete its store with all Units, devices and machines, and its journal?"
 	}
 	if !u.yes {
 		if err := u.Confirm(question); err != nil {

@@ -110,7 +110,7 @@ func steps(namespace string, deleteData, served bool) []step {
 		step{resource: resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicies"), labels: partOf},
 	)
 	if deleteData {
-		// Devices trust this certificate, so it stays as long as their modules.
+		// Devices trust this certificate, so it stays as long as their IOModules.
 		steps = append(steps, step{resource: core("secrets"), name: protocol.ClientCertificateName})
 		steps = append(steps, step{resource: core("persistentvolumeclaims"), namespace: namespace, labels: partOf})
 	}

@@ -258,7 +258,7 @@ func (c *unitCommand) unitAdvice() string {
 	return fmt.Sprintf("Follow it with: kubectl -n %s get unit %s --watch", c.Namespace, c.unit)
 }
 
-// shownModules is the number of modules that a line names.
+// shownModules is the number of IOModules that a line names.
 const shownModules = 3
 
 // heldBy returns what holds a Unit, or "".
@@ -273,7 +273,7 @@ func heldBy(unit *v1alpha1.Unit, maxNamed int) string {
 		if len(hold.Causes) > 0 {
 			line = strings.TrimSpace(line + " " + hold.Causes[0].Object)
 		}
-		// The modules belong to later causes.
+		// The IOModules belong to later causes.
 		joined = "; then "
 	}
 	if modules := hold.Modules(); len(modules) > 0 {

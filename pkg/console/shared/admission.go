@@ -106,13 +106,13 @@ func (s *Server) serveEnrolment(w http.ResponseWriter, r *http.Request) {
 		s.answer(w, enrolLater)
 		return
 	}
-	switch former, err := s.stationOf(r.Context(), cookie(r, stationCookie)); {
+	switch previous, err := s.stationOf(r.Context(), cookie(r, stationCookie)); {
 	case errors.Is(err, errNoStation):
 	case err != nil:
 		s.answer(w, enrolLater)
 		return
 	// A link from the administrator of another site must not take a screen away from its plant.
-	case former.namespace != enrolled.namespace || former.name != enrolled.name:
+	case previous.namespace != enrolled.namespace || previous.name != enrolled.name:
 		s.answer(w, "This browser is already another station. Revoke that station first.")
 		return
 	}

@@ -59,15 +59,15 @@ func (l *link) as(token oauth2.TokenSource, namespace string) (client.Target, er
 	return client.NewTarget(config, namespace, l.close)
 }
 
-// reviewer asks the cluster who has a token. Anyone can make the console ask, so all questions share one link and take turns.
+// reviewer asks the cluster who has a token. Anyone can make the console ask, so all questions share one link and have a concurrency limit.
 type reviewer struct {
 	cluster Cluster
-	turns   chan struct{}
+	slots   chan struct{}
 	link    atomic.Pointer[link]
 }
 
 func newReviewer(cluster Cluster) *reviewer {
-	return &reviewer{cluster: cluster, turns: make(chan struct{}, maxReviews)}
+	return &reviewer{cluster: cluster, slots: make(chan struct{}, maxReviews)}
 }
 
 // userOf returns the name that the cluster gives to the owner of a token.
@@ -75,8 +75,8 @@ func (r *reviewer) userOf(ctx context.Context, token string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	select {
-	case r.turns <- struct{}{}:
-		defer func() { <-r.turns }()
+	case r.slots <- struct{}{}:
+		defer func() { <-r.slots }()
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}

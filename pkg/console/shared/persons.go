@@ -91,7 +91,7 @@ func (s *Server) serveCallback(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	issued, err := s.Provider.exchange(r.Context(), a, query.Get("code"))
-	if errors.Is(err, errFormerSession) {
+	if errors.Is(err, errPreviousSession) {
 		a.fail(w, http.StatusForbidden, "The identity provider has used an earlier login. Log in again.")
 		return
 	}
@@ -109,8 +109,8 @@ func (s *Server) serveCallback(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		a.fail(w, http.StatusBadGateway, "The cluster does not answer. Log in again later.")
 	default:
-		if former := s.loginOf(r); former != nil {
-			former.End()
+		if previous := s.loginOf(r); previous != nil {
+			previous.End()
 		}
 		// Without an age, the cookie ends with the browser.
 		setCookie(w, loginCookie, s.logIn(context.WithoutCancel(r.Context()), person, issued), 0)

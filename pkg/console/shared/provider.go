@@ -54,8 +54,8 @@ type tokens struct {
 // maxAuthenticationAge is how long ago a person may have authenticated when a login begins.
 const maxAuthenticationAge = time.Minute
 
-// errFormerSession means that the provider has not asked who logs in. Users can remove prompt=login from the address.
-var errFormerSession = errors.New("the ID token comes from an earlier authentication")
+// errPreviousSession means that the provider has not asked who logs in. Users can remove prompt=login from the address.
+var errPreviousSession = errors.New("the ID token comes from an earlier authentication")
 
 // attempt is the secret of one attempt to log in. It is the code verifier, and state and nonce are derived from it. So the console stores
 // nothing for a browser that is not logged in.
@@ -91,7 +91,7 @@ func (p *Provider) loginURL(ctx context.Context, a attempt) (string, error) {
 	if err := p.discover(ctx); err != nil {
 		return "", err
 	}
-	// The provider still has the session of the former shift.
+	// The provider still has the session of the previous shift.
 	askAgain := oauth2.SetAuthURLParam("prompt", "login")
 	return p.config().AuthCodeURL(a.state(), oidc.Nonce(a.nonce()), oauth2.S256ChallengeOption(string(a)), askAgain), nil
 }
@@ -107,17 +107,17 @@ func (p *Provider) exchange(ctx context.Context, a attempt, code string) (tokens
 	case issued.nonce != a.nonce():
 		return tokens{}, errors.New("the ID token belongs to another login")
 	case issued.age > maxAuthenticationAge:
-		return tokens{}, errFormerSession
+		return tokens{}, errPreviousSession
 	}
 	return issued, nil
 }
 
 // renew returns new tokens of the same person.
-func (p *Provider) renew(ctx context.Context, former tokens) (tokens, error) {
+func (p *Provider) renew(ctx context.Context, previous tokens) (tokens, error) {
 	issued, err := p.request(ctx, func(ctx context.Context, config *oauth2.Config) (*oauth2.Token, error) {
-		return config.TokenSource(ctx, &oauth2.Token{RefreshToken: former.refresh}).Token()
+		return config.TokenSource(ctx, &oauth2.Token{RefreshToken: previous.refresh}).Token()
 	})
-	if err == nil && issued.subject != former.subject {
+	if err == nil && issued.subject != previous.subject {
 		return tokens{}, errors.New("the new ID token belongs to another person")
 	}
 	return issued, err

@@ -43,12 +43,12 @@ func TestLoginEndsInTime(t *testing.T) {
 					defer time.AfterFunc(at, l.Touch).Stop()
 				}
 				first := tokens{id: "first", refresh: test.refresh, expiry: began.Add(lifetime)}
-				l.run(first, func(_ context.Context, former tokens) (tokens, error) {
+				l.run(first, func(_ context.Context, previous tokens) (tokens, error) {
 					if time.Since(began) < test.repaired {
 						return tokens{}, test.failure
 					}
 					sent, _ := l.Token()
-					assert.Equal(t, former.id, sent.AccessToken)
+					assert.Equal(t, previous.id, sent.AccessToken)
 					return tokens{id: time.Now().String(), refresh: "r", expiry: time.Now().Add(lifetime)}, nil
 				})
 				assert.Equal(t, test.want, time.Since(began))

@@ -47,7 +47,7 @@ func (r *run) advanceMachine(ctx context.Context) (string, error) {
 	case readErr == nil && inventory.Equal(r.record.Identity, inventory.Identity(read)):
 		return r.advanceInMaintenance(ctx, read)
 	case readErr != nil || moves:
-		// DHCP may have given the former address to another machine.
+		// DHCP may have given the previous address to another machine.
 		return r.explain(err), nil
 	}
 	return "", client.NewError(fmt.Sprintf("another machine answers at %s, not %s", r.request.Address, r.record.Identity.UUID),

@@ -83,7 +83,7 @@ function apply(update: Update) {
   }
 }
 
-// held has the updates of a new connection until it has read the site, or is null. Until then the former rows and their buttons stay.
+// held has the updates of a new connection until it has read the site, or is null. Until then the previous rows and their buttons stay.
 let held: Update[] | null = null
 
 function receive(event: MessageEvent) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/equality"
+	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -26,6 +27,19 @@ type ApprovalValues struct {
 
 	// Inherited has the settings of a machine that is replaced. The other values apply after them.
 	Inherited *talos.TalosMachineSpec
+}
+
+// Check checks the role, the host name and the path of the disk, without the server.
+func (w ApprovalValues) Check() error {
+	switch {
+	case w.Role != "" && w.Role != talos.RoleWorker && w.Role != talos.RoleControlPlane:
+		return NewError(fmt.Sprintf("--role %q is not a role", w.Role), "Use --role worker or --role controlplane.")
+	case w.Hostname != "" && len(validation.IsDNS1123Subdomain(w.Hostname)) > 0:
+		return NewError(fmt.Sprintf("--hostname %q is not a host name", w.Hostname), "Use only lower-case letters, digits, - and .")
+	case w.Install != nil && w.Install.Disk != "" && !strings.HasPrefix(w.Install.Disk, "/dev/"):
+		return NewError(fmt.Sprintf("--install-disk %q is not the path of a disk", w.Install.Disk), "Use a path such as /dev/sda.")
+	}
+	return nil
 }
 
 // ApplyTo returns the approved machine. Empty values change nothing, with one exception: only the approver can accept an

@@ -52,6 +52,9 @@ func approve(ctx context.Context, t client.Target, approval Approval) (*talos.Ma
 	if approval.Disk != "" {
 		values.Install = &talos.MachineInstall{Disk: approval.Disk}
 	}
+	if err := values.Check(); err != nil {
+		return nil, err
+	}
 	approver := client.Approver{Target: t}
 	reviewed, err := approver.Review(ctx, machine, values, approval.Review, approval.Renew)
 	switch {

@@ -41,6 +41,9 @@ func TestPageApprovesOnlyTheMachineThatItShows(t *testing.T) {
 		"without a role":         {edit: func(a *Approval) { a.Role = "" }, problem: "the role is missing"},
 		"with another disk":      {edit: func(a *Approval) { a.Disk = "/dev/sdz" }, problem: "changed after it was shown"},
 		"with another host name": {edit: func(a *Approval) { a.Hostname = "other" }, problem: "changed after it was shown"},
+		"with an unknown role":   {edit: func(a *Approval) { a.Role = "boss" }, problem: "is not a role"},
+		"with a wrong host name": {edit: func(a *Approval) { a.Hostname = "Mixer 1" }, problem: "is not a host name"},
+		"with a wrong disk":      {edit: func(a *Approval) { a.Disk = "sda" }, problem: "is not the path of a disk"},
 		"after another one came": {
 			stored: func(m *talos.TalosMachine) { m.Spec.Identity.Serial = "OTHER" }, problem: "changed after it was shown",
 		},

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/api/equality"
-	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -157,14 +156,10 @@ func parseDryRun(value string) (bool, error) {
 
 // parse checks the flags without the server.
 func (f approveFlags) parse() (client.ApprovalValues, error) {
-	w := client.ApprovalValues{Hostname: f.hostname, AcceptUnverified: f.acceptUnverified, AcceptShared: f.acceptShared}
-	var err error
-	switch w.Role = v1alpha1.MachineRole(f.role); w.Role {
-	case "", v1alpha1.RoleWorker, v1alpha1.RoleControlPlane:
-	default:
-		return client.ApprovalValues{}, client.NewError(fmt.Sprintf("--role %q is not a role", f.role),
-			"Use --role worker or --role controlplane.")
+	w := client.ApprovalValues{
+		Role: v1alpha1.MachineRole(f.role), Hostname: f.hostname, AcceptUnverified: f.acceptUnverified, AcceptShared: f.acceptShared,
 	}
+	var err error
 	if w.Labels, err = parseLabels(f.labels); err != nil {
 		return client.ApprovalValues{}, client.NewError("--label "+err.Error(), "Write it as KEY=VALUE, for example --label line=mixing")
 	}
@@ -172,21 +167,11 @@ func (f approveFlags) parse() (client.ApprovalValues, error) {
 		return client.ApprovalValues{}, client.NewError("--taint "+err.Error(),
 			"Write it as KEY=VALUE:EFFECT, for example --taint plant=mixing:NoSchedule")
 	}
-	if f.hostname != "" {
-		if problems := validation.IsDNS1123Subdomain(f.hostname); len(problems) > 0 {
-			return client.ApprovalValues{}, client.NewError(fmt.Sprintf("--hostname %q is not a host name", f.hostname),
-				"Use only lower-case letters, digits, - and .")
-		}
-	}
 	switch {
 	case f.disk != "" && f.diskSelector != "":
 		return client.ApprovalValues{}, client.NewError("--install-disk and --install-disk-selector cannot be used together",
 			"Use one of them.")
 	case f.disk != "":
-		if !strings.HasPrefix(f.disk, "/dev/") {
-			return client.ApprovalValues{}, client.NewError(fmt.Sprintf("--install-disk %q is not the path of a disk", f.disk),
-				"Use a path such as /dev/sda.")
-		}
 		w.Install = &v1alpha1.MachineInstall{Disk: f.disk}
 	case f.diskSelector != "":
 		selector, err := parseSelector(f.diskSelector)
@@ -195,6 +180,9 @@ func (f approveFlags) parse() (client.ApprovalValues, error) {
 				"Write it as KEY=VALUE,..., for example type=ssd,serial=S3Z9; the keys are "+selectorKeys)
 		}
 		w.Install = &v1alpha1.MachineInstall{DiskSelector: selector}
+	}
+	if err := w.Check(); err != nil {
+		return client.ApprovalValues{}, err
 	}
 	if f.fingerprint != "" {
 		if f.acceptUnverified {

@@ -29,13 +29,12 @@ const consoleExample = `  # Serve the console for the current namespace
 func newConsoleCommand(env connection.Environment) *cobra.Command {
 	port := 0
 	cmd := &cobra.Command{
-		Use:                   "console",
-		Short:                 "Open the operator console in a browser",
-		Long:                  consoleLong,
-		Example:               consoleExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     cobra.NoFileCompletions,
-		Args:                  connection.NoArgs,
+		Use:               "console",
+		Short:             "Open the operator console in a browser",
+		Long:              consoleLong,
+		Example:           consoleExample,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		Args:              connection.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			target, err := env.Connect()
 			if err != nil {

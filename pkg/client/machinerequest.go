@@ -31,11 +31,6 @@ func EditRight(resource string) Permission {
 	return Permission{Verb: "patch", Resource: resource, Role: "fieldplane-edit"}
 }
 
-// RemovalRight returns a permission to remove machines.
-func RemovalRight(subresource string) Permission {
-	return Permission{Verb: "create", Resource: "talosmachines", Subresource: subresource, Role: "fieldplane-machine-remover"}
-}
-
 // approveRight returns the permission to approve machines.
 func approveRight() Permission {
 	return Permission{Verb: "approve", Resource: "talosmachines", Subresource: "approval", Role: "fieldplane-approver"}
@@ -56,7 +51,7 @@ type MachineRequest struct {
 
 // Explain returns an error with advice. It always contains the server's message.
 func (a MachineRequest) Explain(err error) error {
-	failed := &Error{Cause: err, Problem: fmt.Sprintf("cannot %s: %s", a.Operation, Clean(err.Error()))}
+	failed := Explain(err, a.Operation, "")
 	refusal := "the server refuses: " + Clean(err.Error())
 	switch {
 	// The server does not know the path.
@@ -99,7 +94,6 @@ func (a MachineRequest) Explain(err error) error {
 		failed.Advice = "Nothing was written. Correct the request and run the command again."
 	case apierrors.IsUnauthorized(err):
 		failed.Problem = "the server does not know you: " + Clean(err.Error())
-		failed.Advice = "Check the credentials of your kubeconfig: kubectl auth whoami"
 	case apierrors.HasStatusCause(err, talos.CauseMachineSilent):
 		failed.Advice = fmt.Sprintf(
 			"The server runs, but the machine does not answer. Check the machine: kubectl -n %s describe talosmachine %s",
@@ -110,12 +104,9 @@ func (a MachineRequest) Explain(err error) error {
 		if apierrors.IsConflict(err) {
 			failed.Problem = fmt.Sprintf("cannot %s: %s", a.Operation, Refusal(err, nil))
 		}
-		failed.Advice = "Solve the problem and run the command again."
 		if a.Writes {
 			failed.Advice = "Nothing was written. " + failed.Advice
 		}
-	default:
-		failed.Advice = "Check that the cluster answers: kubectl version"
 	}
 	if a.Writes && OutcomeUnknown(err) {
 		failed.Advice = fmt.Sprintf("It is unknown whether the change was stored. Check before you try again: kubectl -n %s get %s",

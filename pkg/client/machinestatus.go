@@ -9,6 +9,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -64,10 +65,7 @@ func SharedWith(machine *talos.TalosMachine) string {
 
 // Hostname returns the host name in the spec of a machine, or "".
 func Hostname(machine *talos.TalosMachine) string {
-	if machine.Spec.Network == nil {
-		return ""
-	}
-	return machine.Spec.Network.Hostname
+	return ptr.Deref(machine.Spec.Network, talos.MachineNetwork{}).Hostname
 }
 
 // ShortName returns the host name of a machine, else the name of its Node, else its serial number, else its UUID.
@@ -81,7 +79,7 @@ func ApprovalReason(machine *talos.TalosMachine) string {
 	switch {
 	case !machine.AwaitsApproval():
 		return ""
-	case TrueCondition(machine, talos.ConditionBackInMaintenance) != nil:
+	case BackInMaintenance(machine):
 		parts = append(parts, "renewed approval: back in maintenance mode")
 	case talos.IsApproved(machine):
 		blocker := machine.BlockerForApprover()
@@ -113,7 +111,7 @@ func FailureReason(machine *talos.TalosMachine) string {
 	return ""
 }
 
-// RunningProblem returns the condition that shows a problem of a machine in the phase Running, or nil. An update that proceeds is none.
+// RunningProblem returns the condition that shows a problem of a machine in the phase Running, or nil. A normal update is no problem.
 func RunningProblem(machine *talos.TalosMachine) *metav1.Condition {
 	if machine.Status.Phase != talos.MachineRunning || !talos.IsApproved(machine) || OperationOf(machine).TakesMachineDown() {
 		return nil
@@ -143,10 +141,7 @@ func BackupFailure(cluster *talos.TalosCluster) *metav1.Condition {
 
 // HardwareOf returns the hardware of a machine. It is empty if it is not known.
 func HardwareOf(machine *talos.TalosMachine) *talos.MachineHardware {
-	if machine.Status.Hardware == nil {
-		return &talos.MachineHardware{}
-	}
-	return machine.Status.Hardware
+	return cmp.Or(machine.Status.Hardware, &talos.MachineHardware{})
 }
 
 // Product returns manufacturer and model of a machine.

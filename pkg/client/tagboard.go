@@ -144,11 +144,7 @@ func (b *TagBoard) Lose(now time.Time, cause error) bool {
 // Sorted returns the keys by name, so that rows keep their place.
 func (b *TagBoard) Sorted() []physical.TagReference {
 	if b.order == nil {
-		b.order = make([]physical.TagReference, 0, len(b.tags))
-		for key := range b.tags {
-			b.order = append(b.order, key)
-		}
-		slices.SortFunc(b.order, CompareTags)
+		b.order = slices.SortedFunc(maps.Keys(b.tags), CompareTags)
 	}
 	return b.order
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"unicode"
@@ -22,10 +23,15 @@ func Clean(text string) string {
 
 // OrUnknown returns the clean text, or "unknown" for an empty one.
 func OrUnknown(text string) string {
-	if text == "" {
-		return "unknown"
+	return cmp.Or(Clean(text), "unknown")
+}
+
+// DescribeNamespace returns "namespace NAME", or "any namespace" without a name.
+func DescribeNamespace(namespace string) string {
+	if namespace == "" {
+		return "any namespace"
 	}
-	return Clean(text)
+	return "namespace " + namespace
 }
 
 // join joins the texts that are not empty.

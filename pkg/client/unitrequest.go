@@ -32,13 +32,17 @@ type UnitRequest struct {
 	Start, Override bool
 }
 
+// ReadRequest describes a request that reads a Unit.
+func ReadRequest(operation, namespace, unit string) UnitRequest {
+	return UnitRequest{Operation: operation, Namespace: namespace, Unit: unit, Verb: "get", Role: ViewRole}
+}
+
 // Explain returns an error with advice. It always contains the server's message.
 func (a UnitRequest) Explain(err error) error {
-	failed := &Error{Cause: err, Problem: fmt.Sprintf("cannot %s: %s", a.Operation, Clean(err.Error()))}
+	failed := Explain(err, a.Operation, "")
 	switch {
 	case NotServed(err):
 		failed.Problem = "the fieldplane server of this cluster does not know " + strings.TrimSuffix("units/"+a.Subresource, "/")
-		failed.Advice = "Check that fieldplane is installed and as new as this plugin: kubectl fieldplane --version"
 	case NotFound(err, a.Unit):
 		failed.Problem = fmt.Sprintf("there is no Unit %s in namespace %s", a.Unit, a.Namespace)
 		failed.Advice = "List them with: kubectl get units -A"
@@ -53,15 +57,10 @@ func (a UnitRequest) Explain(err error) error {
 		failed.Advice = "Nothing changed. Correct the request and run the command again."
 	case apierrors.IsUnauthorized(err):
 		failed.Problem = "the server does not know you: " + Clean(err.Error())
-		failed.Advice = "Check the credentials of your kubeconfig: kubectl auth whoami"
 	case Unavailable(err):
 		failed.Advice = "Check that the fieldplane server runs, and that the Unit has a runtime: kubectl get apiservice " +
 			PhysicalAPIService +
 			fmt.Sprintf("; kubectl -n %s describe unit %s", a.Namespace, a.Unit)
-	case Answered(err):
-		failed.Advice = "Solve the problem and run the command again."
-	default:
-		failed.Advice = "Check that the cluster answers: kubectl version"
 	}
 	return failed
 }

@@ -130,7 +130,9 @@ func (c *cluster) repeatLookup() {
 	var last time.Time
 	for c.context.Err() == nil {
 		if c.Clock.Now().Sub(last) >= lookupEvery && c.connected() {
-			if now := c.Clock.Now(); answered(c.lookup()) {
+			now := c.Clock.Now()
+			// A refusal is an answer too. A lookup without an answer is repeated soon.
+			if err := c.lookup(); err == nil || client.Answered(err) {
 				last = now
 			}
 		}
@@ -179,9 +181,6 @@ func (c *cluster) ping() {
 	}
 }
 
-// answered reports whether a lookup had an answer, also if that was a refusal. Otherwise it is repeated soon.
-func answered(err error) bool { return err == nil || client.Answered(err) }
-
 // lookup reads the name of the user and the names of the sites. Without an answer, it keeps the last ones.
 func (c *cluster) lookup() error {
 	ctx, cancel := context.WithTimeout(c.context, client.ReadTimeout)
@@ -201,7 +200,7 @@ func (c *cluster) lookup() error {
 
 // checkRights keeps the rights of a reader up to date until the context ends.
 func (c *cluster) checkRights(ctx context.Context, r *reader) {
-	// The server itself decides what a feed with only one user gets.
+	// A feed that is not shared tries all kinds. The server checks the rights of its only user.
 	var always []string
 	checked := r.kinds
 	if c.shared == nil {

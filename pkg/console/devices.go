@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/utils/ptr"
+
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/explain"
@@ -53,13 +55,11 @@ func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceRo
 		Since:       milliseconds(status.LastTransitionTime),
 		Endpoint:    client.Endpoint(module),
 		Protocol:    string(module.Spec.Protocol),
+		Channels:    ptr.Deref(status.ChannelCount, 0),
 		Units:       s.neededBy[module.Name],
 		// A device out of service can change what holds any Unit, so the server wants the right to override all of them.
 		MayMaintain:     s.permissions.allow(rightEditModule, module.Name) && s.permissions.allow(rightOverride, ""),
 		MayListChannels: s.permissions.allow(rightChannels, module.Name),
-	}
-	if status.ChannelCount != nil {
-		row.Channels = *status.ChannelCount
 	}
 	if id := status.Identity; id != nil {
 		row.Product = productOf(id)

@@ -87,7 +87,7 @@ type feed struct {
 	problems map[string]error
 	// lostAt has the time since when each of them is out of date.
 	lostAt map[string]time.Time
-	// latest and dependencies are empty after a change of the objects that they are made of. Readers with equal rights share them.
+	// latest and dependencies are caches, which a change of their objects empties. Readers with equal rights share an entry.
 	latest       []*snapshot
 	dependencies map[string]*dependencies
 	changed      chan struct{}

@@ -42,7 +42,7 @@ func (f *feed) start(kinds []kind) {
 // follower keeps the objects of a kind up to date, with the credentials of one reader at a time.
 type follower struct {
 	store
-	// kind has these credentials. watched is true if a watch has worked with them.
+	// kind has the credentials in use. watched is true if a watch has worked with them.
 	kind    atomic.Pointer[kind]
 	watched bool
 }
@@ -87,7 +87,7 @@ func (f *follower) tryReaders(ctx context.Context, reflector *cache.Reflector) e
 		if f.watched {
 			return nil
 		}
-		// One user's refusal must not look like that of all users.
+		// The kind counts as denied only if the cluster refuses all readers.
 		if problem == errNoReader || denied(problem) {
 			problem = err
 		}
@@ -95,7 +95,7 @@ func (f *follower) tryReaders(ctx context.Context, reflector *cache.Reflector) e
 	return problem
 }
 
-// while calls a function with a context that ends with the first of two.
+// while calls a function with a context that ends as soon as ctx or other ends.
 func while(ctx, other context.Context, call func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

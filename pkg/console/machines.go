@@ -139,17 +139,13 @@ func machineRowOf(s *snapshot, machine *talos.TalosMachine) MachineRow {
 			row.Finding = "It is in maintenance mode again."
 		}
 		row.MayAct = s.permissions.allow(rightApprove, machine.Name)
-		if hardware := machine.Status.Hardware; hardware != nil {
-			for i := range hardware.Disks {
-				row.Disks = append(row.Disks, Disk{Path: hardware.Disks[i].Path, Text: client.DescribeDisk(&hardware.Disks[i])})
-			}
+		for _, disk := range client.HardwareOf(machine).Disks {
+			row.Disks = append(row.Disks, Disk{Path: disk.Path, Text: client.DescribeDisk(&disk)})
 		}
 		if machine.Spec.Install != nil {
 			row.Disk = machine.Spec.Install.Disk
 		}
-		if machine.Spec.Network != nil {
-			row.Hostname = machine.Spec.Network.Hostname
-		}
+		row.Hostname = client.Hostname(machine)
 	}
 	return row
 }

@@ -101,7 +101,7 @@ func (r *reader) permit(now rights) {
 	r.feed.wakeUp()
 }
 
-// freeze leaves a reader with what it has, because its rights are not known.
+// freeze keeps a reader at its last snapshot, because its rights are not known.
 func (r *reader) freeze(cause error) {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -90,14 +91,11 @@ func withFindings(rows []MachineRow, s *snapshot, cluster *talos.TalosCluster) [
 
 func weakIdentity(missing []string) string {
 	words := map[string]string{"uuid": "UUID", "serial": "serial number", "macAddresses": "MAC address"}
-	text := ""
-	for i, part := range missing {
-		if i > 0 {
-			text += " or "
-		}
-		text += cmp.Or(words[part], part)
+	var parts []string
+	for _, part := range missing {
+		parts = append(parts, cmp.Or(words[part], part))
 	}
-	return "It has no usable " + cmp.Or(text, "identity") + "."
+	return "It has no usable " + cmp.Or(strings.Join(parts, " or "), "identity") + "."
 }
 
 func collidingIdentity(s *snapshot, collision talos.IdentityCollision) string {

@@ -86,6 +86,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	head := UnitHead{
 		UnitRow:    rowOf(s, a, unit, now),
 		Runtime:    status.RuntimePodName,
+		Run:        client.RunID(unit),
 		SomeAlarms: firstOf(a.ofUnit[name]),
 		Override:   s.permissions.allow(rightOverride, name),
 		Write:      s.permissions.allow(rightWrite, name),
@@ -96,9 +97,6 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		Completion:       completionOf(labeled),
 		SafeState:        safeStateOf(labeled),
 		UnlistedBlockers: client.UnlistedBlockers(unit),
-	}
-	if status.Run != nil {
-		head.Run = status.Run.ID
 	}
 	for _, command := range commandsOf(labeled) {
 		if s.permissions.allowCommand(command.Name, name) {

@@ -42,13 +42,12 @@ func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
 	const form = "acknowledge (NAME... | --unit UNIT | --all)"
 	c := &acknowledgeCommand{Environment: env}
 	cmd := &cobra.Command{
-		Use:                   form,
-		Short:                 "Acknowledge alarms",
-		Long:                  acknowledgeLong + "\n\n" + terminal.ExitCodesHelp,
-		Example:               acknowledgeExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeNames(env, true, func(alarm v1alpha1.Alarm) bool { return alarm.AwaitsAcknowledgement() }),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
+		Use:               form,
+		Short:             "Acknowledge alarms",
+		Long:              acknowledgeLong + "\n\n" + terminal.ExitCodesHelp,
+		Example:           acknowledgeExample,
+		ValidArgsFunction: completeNames(env, true, func(alarm v1alpha1.Alarm) bool { return alarm.AwaitsAcknowledgement() }),
+		RunE: func(cmd *cobra.Command, args []string) error {
 			choices := slices.DeleteFunc([]bool{len(args) > 0, c.unit != "", c.all}, func(given bool) bool { return !given })
 			if len(choices) != 1 {
 				return client.NewError("choose the alarms by name, by --unit or by --all", "Write: kubectl fieldplane alarm "+form)
@@ -56,12 +55,7 @@ func newAcknowledgeCommand(env connection.Environment) *cobra.Command {
 			for _, arg := range args {
 				c.names = append(c.names, parseName(arg))
 			}
-			if c.Target, err = env.Connect(); err != nil {
-				return err
-			}
-			ctx, cancel := env.Interruptible(cmd.Context())
-			defer cancel()
-			return c.run(ctx)
+			return env.RunConnected(cmd, &c.Target, c.run)
 		},
 	}
 	cmd.Flags().StringVar(&c.unit, "unit", "", "Acknowledge all alarms of this Unit")

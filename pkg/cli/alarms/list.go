@@ -56,19 +56,18 @@ func NewCommand(env connection.Environment) *cobra.Command {
 func newListCommand(env connection.Environment) *cobra.Command {
 	c := &listCommand{Environment: env}
 	cmd := &cobra.Command{
-		Use:                   "list [UNIT]",
-		Short:                 "List the alarms, the most urgent first",
-		Long:                  listLong,
-		Example:               listExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
-		Args:                  units.OptionalUnit(&c.unit),
+		Use:               "list [UNIT]",
+		Short:             "List the alarms, the most urgent first",
+		Long:              listLong,
+		Example:           listExample,
+		ValidArgsFunction: units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
+		Args:              units.OptionalUnit(&c.unit),
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if c.watching && !c.output.IsTable() {
 				return client.NewError(fmt.Sprintf("-o %s cannot be used with -w", c.output.Format),
 					"Follow the journal instead: kubectl fieldplane journal --type Alarm -w -o json")
 			}
-			if c.Target, err = connect(env, c.everywhere); err != nil {
+			if c.Target, err = env.ConnectIn(c.everywhere); err != nil {
 				return err
 			}
 			ctx, cancel := env.Interruptible(cmd.Context())
@@ -85,14 +84,6 @@ func newListCommand(env connection.Environment) *cobra.Command {
 	c.output.AddFlag(cmd, "wide", "name")
 	cmd.Flags().BoolVar(&c.noHeaders, "no-headers", false, "Do not print headers")
 	return cmd
-}
-
-func connect(env connection.Environment, everywhere bool) (client.Target, error) {
-	t, err := env.Connect()
-	if everywhere {
-		t.Namespace = metav1.NamespaceAll
-	}
-	return t, err
 }
 
 // list reads the alarms of a Unit, or all for "", the most urgent first.
@@ -129,11 +120,7 @@ func (c *listCommand) show(ctx context.Context) error {
 		if err := c.checkUnit(ctx); err != nil {
 			return err
 		}
-		where := "namespace " + c.Namespace
-		if c.everywhere {
-			where = "any namespace"
-		}
-		fmt.Fprintf(c.ErrOut, "No alarms to show in %s.\n", where)
+		fmt.Fprintf(c.ErrOut, "No alarms to show in %s.\n", client.DescribeNamespace(c.Namespace))
 	} else if err := c.PrintLines(c.table(shown).Lines(c.noHeaders)); err != nil {
 		return err
 	}
@@ -148,9 +135,7 @@ func (c *listCommand) checkUnit(ctx context.Context) error {
 	if c.unit == "" || c.everywhere {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
-	defer cancel()
-	if _, err := c.Client.PhysicalV1alpha1().Units(c.Namespace).Get(ctx, c.unit, metav1.GetOptions{}); client.NotFound(err, c.unit) {
+	if _, err := client.GetUnit(ctx, c.Target, c.unit); client.NotFound(err, c.unit) {
 		return client.NewError(fmt.Sprintf("there is no Unit %s in namespace %s", c.unit, c.Namespace),
 			"List them with: kubectl get units -A")
 	}

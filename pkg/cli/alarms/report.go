@@ -53,13 +53,12 @@ func newReportCommand(env connection.Environment) *cobra.Command {
 	c := &reportCommand{Environment: env}
 	var since string
 	cmd := &cobra.Command{
-		Use:                   "report [UNIT]",
-		Short:                 "Show the rate of alarms, floods, and the most frequent alarms",
-		Long:                  reportLong,
-		Example:               reportExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
-		Args:                  units.OptionalUnit(&c.unit),
+		Use:               "report [UNIT]",
+		Short:             "Show the rate of alarms, floods, and the most frequent alarms",
+		Long:              reportLong,
+		Example:           reportExample,
+		ValidArgsFunction: units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
+		Args:              units.OptionalUnit(&c.unit),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			now := env.Clock.Now()
 			begin, err := journal.ParseTime("since", since, now)
@@ -69,7 +68,7 @@ func newReportCommand(env connection.Environment) *cobra.Command {
 			if now.Sub(begin) < interval {
 				return client.NewError(fmt.Sprintf("--since %s is less than 10 minutes ago", since), "Use a time such as 24h.")
 			}
-			if c.Target, err = connect(env, c.everywhere); err != nil {
+			if c.Target, err = env.ConnectIn(c.everywhere); err != nil {
 				return err
 			}
 			return c.run(cmd.Context(), begin, now)

@@ -31,13 +31,12 @@ func newShelveCommand(env connection.Environment) *cobra.Command {
 	var duration time.Duration
 	var reason string
 	cmd := &cobra.Command{
-		Use:                   "shelve NAME --for TIME --reason TEXT",
-		Short:                 "Put an alarm aside for a limited time",
-		Long:                  shelveLong + "\n\n" + terminal.ExitCodesHelp,
-		Example:               shelveExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeNames(env, false, func(v1alpha1.Alarm) bool { return true }),
-		Args:                  oneName,
+		Use:               "shelve NAME --for TIME --reason TEXT",
+		Short:             "Put an alarm aside for a limited time",
+		Long:              shelveLong + "\n\n" + terminal.ExitCodesHelp,
+		Example:           shelveExample,
+		ValidArgsFunction: completeNames(env, false, func(v1alpha1.Alarm) bool { return true }),
+		Args:              oneName,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			reason = strings.TrimSpace(reason)
 			switch {
@@ -64,10 +63,9 @@ func newUnshelveCommand(env connection.Environment) *cobra.Command {
 		Short: "End the shelf of an alarm",
 		Long: "End the shelf of an alarm now. If the alarm is active, it is then Acknowledged. You need create on alarms/shelve.\n\n" +
 			terminal.ExitCodesHelp,
-		Example:               unshelveExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeNames(env, false, Shelved),
-		Args:                  oneName,
+		Example:           unshelveExample,
+		ValidArgsFunction: completeNames(env, false, Shelved),
+		Args:              oneName,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return sendShelf(cmd.Context(), env, parseName(args[0]), v1alpha1.AlarmShelveRequestSpec{Unshelve: true}, "is unshelved")
 		},

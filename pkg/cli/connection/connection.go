@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/rest"
 
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -55,6 +56,25 @@ func Open(flags *Flags, errOut io.Writer) (client.Target, error) {
 		return client.Target{}, client.NewError("cannot use the kubeconfig: "+err.Error(), check)
 	}
 	return target, nil
+}
+
+// ConnectIn is Connect. If everywhere is true, the target has all namespaces.
+func (e Environment) ConnectIn(everywhere bool) (client.Target, error) {
+	t, err := e.Connect()
+	if everywhere {
+		t.Namespace = metav1.NamespaceAll
+	}
+	return t, err
+}
+
+// RunConnected connects a target, and calls run with a context that ends at Ctrl-C.
+func (e Environment) RunConnected(cmd *cobra.Command, t *client.Target, run func(context.Context) error) (err error) {
+	if *t, err = e.Connect(); err != nil {
+		return err
+	}
+	ctx, cancel := e.Interruptible(cmd.Context())
+	defer cancel()
+	return run(ctx)
 }
 
 // Complete returns the completions that list reads from the server. After an error there are none, because a shell cannot show it.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
@@ -64,11 +63,8 @@ func (c *acceptCommand) run(ctx context.Context) error {
 		fmt.Fprintln(c.Out, "If another device has just replaced it, run the command again in 10 seconds.")
 		return nil
 	}
-	if !c.yes {
-		question := terminal.Question{Text: "Units that hold will write to this device at once. Accept it?", Done: "changed", Flag: "--yes"}
-		if err := c.Confirm(question); err != nil {
-			return err
-		}
+	if err := c.ConfirmUnless(c.yes, "Units that hold will write to this device at once. Accept it?", "changed"); err != nil {
+		return err
 	}
 	return c.allow(ctx, identity)
 }

@@ -50,12 +50,11 @@ type addCommand struct {
 func newAddCommand(env connection.Environment) *cobra.Command {
 	command := addCommand{Environment: env}
 	cmd := &cobra.Command{
-		Use:                   "add SCAN [DEVICE...]",
-		Short:                 "Create IOModules for found devices",
-		Long:                  addLong,
-		Example:               addExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeFound(env),
+		Use:               "add SCAN [DEVICE...]",
+		Short:             "Create IOModules for found devices",
+		Long:              addLong,
+		Example:           addExample,
+		ValidArgsFunction: completeFound(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) == 0:
@@ -82,8 +81,7 @@ func newAddCommand(env connection.Environment) *cobra.Command {
 	cmd.Flags().Lookup("dry-run").NoOptDefVal = "client"
 	command.output.AddFlag(cmd)
 	_ = cmd.RegisterFlagCompletionFunc("profile", completeIncludedProfiles)
-	_ = cmd.RegisterFlagCompletionFunc("dry-run",
-		cobra.FixedCompletions([]cobra.Completion{"none", "client"}, cobra.ShellCompDirectiveNoFileComp))
+	connection.CompleteFlag(cmd, "dry-run", "none", "client")
 	return cmd
 }
 

@@ -65,12 +65,11 @@ type channelsCommand struct {
 func newChannelsCommand(env connection.Environment) *cobra.Command {
 	command := channelsCommand{Environment: env}
 	cmd := &cobra.Command{
-		Use:                   "channels MODULE",
-		Short:                 "List the channels of a field device",
-		Long:                  channelsLong,
-		Example:               channelsExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeModules(env),
+		Use:               "channels MODULE",
+		Short:             "List the channels of a field device",
+		Long:              channelsLong,
+		Example:           channelsExample,
+		ValidArgsFunction: completeModules(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if command.module, err = parseModule(cmd, args); err != nil {

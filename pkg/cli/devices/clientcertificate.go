@@ -33,12 +33,11 @@ const clientCertificateExample = `  # Show the certificate and its thumbprints
 func newClientCertificateCommand(env connection.Environment) *cobra.Command {
 	var output terminal.Output
 	cmd := &cobra.Command{
-		Use:                   "client-certificate",
-		Short:                 "Print the certificate that OPC UA servers must trust",
-		Long:                  clientCertificateLong,
-		Example:               clientCertificateExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     cobra.NoFileCompletions,
+		Use:               "client-certificate",
+		Short:             "Print the certificate that OPC UA servers must trust",
+		Long:              clientCertificateLong,
+		Example:           clientCertificateExample,
+		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) > 0:

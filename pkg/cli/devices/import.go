@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,11 +98,10 @@ func newImportCommand(env connection.Environment) *cobra.Command {
 	command := importCommand{Environment: env, options: channellist.Options{Protocol: v1alpha1.ProtocolModbus}}
 	protocols := protocol.NetworkNames()
 	cmd := &cobra.Command{
-		Use:                   "import FILE",
-		Short:                 "Convert a list of channels to a DeviceProfile or an IOModule",
-		Long:                  importLong,
-		Example:               importExample,
-		DisableFlagsInUseLine: true,
+		Use:     "import FILE",
+		Short:   "Convert a list of channels to a DeviceProfile or an IOModule",
+		Long:    importLong,
+		Example: importExample,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch protocol := string(command.options.Protocol); {
 			case len(args) != 1:
@@ -120,7 +120,7 @@ func newImportCommand(env connection.Environment) *cobra.Command {
 		"Print an IOModule for the device at this endpoint, for example tcp://192.0.2.20:502")
 	command.options.AddFlags(cmd.Flags())
 	command.output.AddFlag(cmd)
-	_ = cmd.RegisterFlagCompletionFunc("protocol", cobra.FixedCompletions(protocols, cobra.ShellCompDirectiveNoFileComp))
+	connection.CompleteFlag(cmd, "protocol", protocols...)
 	return cmd
 }
 
@@ -138,10 +138,7 @@ func (c importCommand) run(cmd *cobra.Command, file string) error {
 		return client.NewError(fmt.Sprintf("nothing was converted: %s is not clear", client.Clean(file)),
 			questionsText(commandLine(cmd, file), list.Questions))
 	}
-	name := c.name
-	if name == "" {
-		name = nameOfFile(file)
-	}
+	name := cmp.Or(c.name, nameOfFile(file))
 	return printManifests(c.Out, c.output, c.object(name, list))
 }
 
@@ -179,10 +176,7 @@ func nameOfFile(file string) string {
 		}
 		return '-'
 	}, strings.ToLower(base))
-	if name = strings.Trim(name, "-"); name == "" {
-		return "device"
-	}
-	return name
+	return cmp.Or(strings.Trim(name, "-"), "device")
 }
 
 // object returns the DeviceProfile, or the IOModule with --endpoint.
@@ -213,12 +207,11 @@ func (c importCommand) object(name string, list channellist.List) runtime.Object
 func newExportCommand(env connection.Environment) *cobra.Command {
 	var output terminal.Output
 	cmd := &cobra.Command{
-		Use:                   "export MODULE|deviceprofile/PROFILE",
-		Short:                 "Print the channels of a device as CSV",
-		Long:                  exportLong,
-		Example:               exportExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeModules(env),
+		Use:               "export MODULE|deviceprofile/PROFILE",
+		Short:             "Print the channels of a device as CSV",
+		Long:              exportLong,
+		Example:           exportExample,
+		ValidArgsFunction: completeModules(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := parseModule(cmd, args)
 			if err != nil {

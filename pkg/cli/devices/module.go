@@ -25,7 +25,6 @@ type moduleCommand struct {
 // bind makes cmd parse the name of the IOModule, connect to the cluster, and call run.
 func (c *moduleCommand) bind(env connection.Environment, cmd *cobra.Command, run func(context.Context) error) *cobra.Command {
 	c.Environment = env
-	cmd.DisableFlagsInUseLine = true
 	cmd.ValidArgsFunction = completeModules(env)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if c.module, err = parseModule(cmd, args); err != nil {

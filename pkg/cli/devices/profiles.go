@@ -28,12 +28,11 @@ const descriptionAnnotation = "kubernetes.io/description"
 func newProfileListCommand(env connection.Environment) *cobra.Command {
 	var output terminal.Output
 	cmd := &cobra.Command{
-		Use:                   "list",
-		Short:                 "List the included DeviceProfiles",
-		Example:               profileListExample,
-		DisableFlagsInUseLine: true,
-		Args:                  connection.NoArgs,
-		ValidArgsFunction:     cobra.NoFileCompletions,
+		Use:               "list",
+		Short:             "List the included DeviceProfiles",
+		Example:           profileListExample,
+		Args:              connection.NoArgs,
+		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(*cobra.Command, []string) error {
 			if output.Structured() {
 				return output.Print(env.Out, terminal.List(client.IncludedProfiles()))
@@ -53,11 +52,10 @@ func newProfileListCommand(env connection.Environment) *cobra.Command {
 func newProfileShowCommand(env connection.Environment) *cobra.Command {
 	var output terminal.Output
 	cmd := &cobra.Command{
-		Use:                   "show NAME",
-		Short:                 "Print an included DeviceProfile with its sources",
-		Example:               profileShowExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeIncludedProfiles,
+		Use:               "show NAME",
+		Short:             "Print an included DeviceProfile with its sources",
+		Example:           profileShowExample,
+		ValidArgsFunction: completeIncludedProfiles,
 		RunE: func(_ *cobra.Command, args []string) error {
 			name := strings.Join(args, " ")
 			manifest, err := profiles.Files.ReadFile(name + ".yaml")

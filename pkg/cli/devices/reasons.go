@@ -113,6 +113,6 @@ func remedyOf(reason string) (remedy, bool) {
 
 // forModule replaces HOST, MODULE and NAMESPACE in an advice.
 func forModule(text string, module *v1alpha1.IOModule) string {
-	return strings.NewReplacer("HOST", cmp.Or(Host(module), "the device"), "MODULE", module.Name, "NAMESPACE", module.Namespace).
+	return strings.NewReplacer("HOST", cmp.Or(explain.Host(module), "the device"), "MODULE", module.Name, "NAMESPACE", module.Namespace).
 		Replace(text)
 }

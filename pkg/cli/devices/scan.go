@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -52,12 +53,11 @@ func newScanCommand(env connection.Environment) *cobra.Command {
 	var unitIDs string
 	command := scanCommand{Environment: env}
 	cmd := &cobra.Command{
-		Use:                   "scan ADDRESS|CIDR...",
-		Short:                 "Look for field devices",
-		Long:                  scanLong,
-		Example:               scanExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     cobra.NoFileCompletions,
+		Use:               "scan ADDRESS|CIDR...",
+		Short:             "Look for field devices",
+		Long:              scanLong,
+		Example:           scanExample,
+		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return client.NewError("the addresses are missing", "Write for example: kubectl fieldplane device scan 192.0.2.0/24")
@@ -160,7 +160,7 @@ func (c scanCommand) follow(ctx context.Context, name string) (*v1alpha1.DeviceS
 	for {
 		scan, err := c.get(ctx, name)
 		switch {
-		case err != nil && client.Retriable(err):
+		case client.Retriable(err):
 			shown.Show(0, 0, "no answer from the server; trying again")
 		case err != nil:
 			return nil, c.explain(err)
@@ -212,10 +212,7 @@ func foundTable(devices []v1alpha1.FoundDevice, wide bool) *terminal.Table {
 	}}
 	for i := range devices {
 		device := &devices[i]
-		identity := v1alpha1.DeviceIdentity{}
-		if device.Identity != nil {
-			identity = *device.Identity
-		}
+		identity := ptr.Deref(device.Identity, v1alpha1.DeviceIdentity{})
 		table.Add(terminal.Cells(client.FoundName(device), string(device.Protocol), identity.Vendor, identity.Product, device.Profile,
 			device.IOModule)...)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
-	"github.com/fieldplane/fieldplane/pkg/field/explain"
 )
 
 func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
@@ -64,9 +63,6 @@ func OutOfService(module *v1alpha1.IOModule) *metav1.Condition {
 	}
 	return found
 }
-
-// Host returns the host of an IOModule's device, or "".
-func Host(module *v1alpha1.IOModule) string { return explain.Host(module) }
 
 // ControllerReady reports whether a Controller is ready or simulated.
 func ControllerReady(controller *v1alpha1.Controller) bool {

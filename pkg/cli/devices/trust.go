@@ -11,7 +11,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
@@ -59,13 +58,8 @@ func (c *trustCommand) run(ctx context.Context) error {
 		fmt.Fprintf(c.Out, "\n%s already trusts this certificate.\n", client.Clean(c.module))
 		return nil
 	}
-	if !c.yes {
-		err := c.Confirm(terminal.Question{
-			Text: "Does the device show the same thumbprint, and do you trust it?", Done: "changed", Flag: "--yes",
-		})
-		if err != nil {
-			return err
-		}
+	if err := c.ConfirmUnless(c.yes, "Does the device show the same thumbprint, and do you trust it?", "changed"); err != nil {
+		return err
 	}
 	// The certificate may have changed while the user compared it.
 	if module, err = c.read(ctx); err != nil {

@@ -84,9 +84,8 @@ func (c channelsCommand) printChanges(last, now *v1alpha1.IOModuleChannels) {
 		return
 	}
 	// All lines have the widths of the whole table.
-	widths := c.table(now.Items).Widths()
 	table := c.table(changed)
-	table.MinWidths = widths
+	table.MinWidths = c.table(now.Items).Widths()
 	stamp := c.Clock.Now().UTC().Format(terminal.TimeFormat)
 	for i, line := range table.Lines(c.noHeaders || last != nil) {
 		if i == 0 && !c.noHeaders && last == nil {

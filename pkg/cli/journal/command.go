@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -85,14 +84,13 @@ func recordTypes() []string {
 func NewCommand(env connection.Environment) *cobra.Command {
 	c := &command{Environment: env}
 	cmd := &cobra.Command{
-		Use:                   "journal [UNIT]",
-		Short:                 "Show or follow what happened, and who did it",
-		Long:                  long,
-		Example:               example,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
-		Args:                  units.OptionalUnit(&c.unit),
-		RunE:                  func(cmd *cobra.Command, _ []string) error { return c.start(cmd.Context()) },
+		Use:               "journal [UNIT]",
+		Short:             "Show or follow what happened, and who did it",
+		Long:              long,
+		Example:           example,
+		ValidArgsFunction: units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
+		Args:              units.OptionalUnit(&c.unit),
+		RunE:              func(cmd *cobra.Command, _ []string) error { return c.start(cmd.Context()) },
 	}
 	flags := cmd.Flags()
 	flags.SortFlags = false
@@ -120,11 +118,8 @@ func (c *command) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.Target, err = c.Connect(); err != nil {
+	if c.Target, err = c.ConnectIn(c.everywhere); err != nil {
 		return err
-	}
-	if c.everywhere {
-		c.Namespace = metav1.NamespaceAll
 	}
 	ctx, cancel := c.Interruptible(ctx)
 	defer cancel()

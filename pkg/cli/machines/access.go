@@ -77,12 +77,11 @@ func newTalosconfigCommand(env connection.Environment) *cobra.Command {
 
 func (a *accessCommand) build(short, long, example string) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:                   a.subresource + " CLUSTER",
-		Short:                 short,
-		Long:                  long,
-		Example:               example,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeClusters(a.Environment),
+		Use:               a.subresource + " CLUSTER",
+		Short:             short,
+		Long:              long,
+		Example:           example,
+		ValidArgsFunction: completeClusters(a.Environment),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if a.cluster, err = parseCluster("cluster "+a.subresource, args); err != nil {

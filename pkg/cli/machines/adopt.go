@@ -56,12 +56,11 @@ func newAdoptCommand(env connection.Environment) *cobra.Command {
 	dryRun := ""
 	file := ""
 	cmd := &cobra.Command{
-		Use:                   "adopt CLUSTER --talosconfig FILE",
-		Short:                 "Take over a running Talos cluster without changing it",
-		Long:                  adoptLong,
-		Example:               adoptExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     cobra.NoFileCompletions,
+		Use:               "adopt CLUSTER --talosconfig FILE",
+		Short:             "Take over a running Talos cluster without changing it",
+		Long:              adoptLong,
+		Example:           adoptExample,
+		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if command.options.Name, err = parseCluster("cluster adopt", args); err != nil {
@@ -93,13 +92,10 @@ func newAdoptCommand(env connection.Environment) *cobra.Command {
 	set.StringVar(&command.source.Context, "talos-context", "", "Context in the talosconfig. Default: its current context")
 	set.StringSliceVar(&command.source.Nodes, "nodes", nil, "Addresses or names of all machines to adopt. Default: all members")
 	set.StringVar(&command.options.SecretNamespace, "secret-namespace", serverNamespace, "Namespace in which the fieldplane server runs")
-	set.StringVar(&dryRun, "dry-run", "none",
-		"none or server. With server, or without a value, the server checks the objects and stores nothing")
-	set.Lookup("dry-run").NoOptDefVal = "server"
+	addDryRunFlag(cmd, &dryRun, "checks the objects and stores nothing")
 	command.output.AddFlag(cmd)
 	set.BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
 	set.DurationVar(&command.timeout, "timeout", 5*time.Minute, "How long to wait until the server has adopted all machines")
-	connection.CompleteFlag(cmd, "dry-run", "none", "server")
 	for _, flag := range []string{"talos-context", "nodes", "secret-namespace", "timeout"} {
 		connection.CompleteFlag(cmd, flag)
 	}
@@ -126,11 +122,8 @@ func (a adoptCommand) run(ctx context.Context) error {
 		fmt.Fprintf(a.Out, "\ntaloscluster/%s would be adopted (server dry run: nothing was stored)\n", plan.Cluster.Name)
 		return nil
 	}
-	if !a.yes {
-		question := terminal.Question{Text: "Store the secrets of this cluster and approve its machines?", Done: "adopted", Flag: "--yes"}
-		if err := a.Confirm(question); err != nil {
-			return err
-		}
+	if err := a.ConfirmUnless(a.yes, "Store the secrets of this cluster and approve its machines?", "adopted"); err != nil {
+		return err
 	}
 	fmt.Fprintln(a.Out)
 	if err := storePlan(ctx, a.Environment, a.Target, plan, a.timeout); err != nil {

@@ -99,25 +99,14 @@ func newApproveCommand(env connection.Environment) *cobra.Command {
 	set := cmd.Flags()
 	set.StringVar(&flags.role, "role", "", "Role of the machine: worker or controlplane")
 	flags.addApprovalFlags(set)
-	set.StringVar(&flags.dryRun, "dry-run", "none",
-		"none or server. With server, or without a value, the server checks the request and stores nothing")
-	set.Lookup("dry-run").NoOptDefVal = "server"
+	addDryRunFlag(cmd, &flags.dryRun, "checks the request and stores nothing")
 	set.StringVar(&command.reviewHash, "review", "", "Hash of the review that --dry-run has shown. Nothing else is approved")
 	set.BoolVar(&command.renew, "renew", false,
 		"Renew the approval of a machine that is back in maintenance mode or has another disk. The install disk is erased again")
 	set.BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
 	command.output.AddFlag(cmd)
 
-	words := func(words ...cobra.Completion) cobra.CompletionFunc {
-		return cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp)
-	}
-	for flag, complete := range map[string]cobra.CompletionFunc{
-		"role":    words(string(v1alpha1.RoleWorker), string(v1alpha1.RoleControlPlane)),
-		"dry-run": words("none", "server"),
-	} {
-		// This fails only for an unknown flag, and a test would find that.
-		_ = cmd.RegisterFlagCompletionFunc(flag, complete)
-	}
+	connection.CompleteFlag(cmd, "role", string(v1alpha1.RoleWorker), string(v1alpha1.RoleControlPlane))
 	return cmd
 }
 
@@ -140,6 +129,13 @@ func (f *approveFlags) addMachineFlags(set *pflag.FlagSet) {
 		"Install disk by its properties, for example type=ssd,serial=S3Z9. The keys are "+selectorKeys)
 	set.StringVar(&f.fingerprint, "fingerprint", "",
 		"Fingerprint from the machine's console. Only a machine with this fingerprint gets the configuration")
+}
+
+// addDryRunFlag adds --dry-run. effect completes "the server".
+func addDryRunFlag(cmd *cobra.Command, value *string, effect string) {
+	cmd.Flags().StringVar(value, "dry-run", "none", "none or server. With server, or without a value, the server "+effect)
+	cmd.Flags().Lookup("dry-run").NoOptDefVal = "server"
+	connection.CompleteFlag(cmd, "dry-run", "none", "server")
 }
 
 func parseDryRun(value string) (bool, error) {
@@ -288,16 +284,11 @@ func (a approveCommand) confirm(approval *client.ReviewedApproval) error {
 		})
 	case a.yes:
 		return nil
-	case !approval.Review.ErasesDisk:
-		return a.Confirm(terminal.Question{
-			Text: fmt.Sprintf("The machine is already installed. It gets the changes, and no disk is erased. Approve it as %s?",
-				wanted.Spec.Role),
-			Done: "approved", Flag: "--yes; --dry-run shows the review",
-		})
-	default:
-		return a.Confirm(terminal.Question{
-			Text: fmt.Sprintf("Approve it as %s? This erases %s.", wanted.Spec.Role, disk),
-			Done: "approved", Flag: "--yes; --dry-run shows the review",
-		})
 	}
+	text := fmt.Sprintf("Approve it as %s? This erases %s.", wanted.Spec.Role, disk)
+	if !approval.Review.ErasesDisk {
+		text = fmt.Sprintf("The machine is already installed. It gets the changes, and no disk is erased. Approve it as %s?",
+			wanted.Spec.Role)
+	}
+	return a.Confirm(terminal.Question{Text: text, Done: "approved", Flag: "--yes; --dry-run shows the review"})
 }

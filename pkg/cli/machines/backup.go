@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -39,12 +40,11 @@ type backupCommand struct {
 func NewBackupCreateCommand(env connection.Environment) *cobra.Command {
 	command := backupCommand{Environment: env}
 	cmd := &cobra.Command{
-		Use:                   "create CLUSTER",
-		Short:                 "Back up the etcd of a cluster now",
-		Long:                  backupLong,
-		Example:               backupExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeClusters(env),
+		Use:               "create CLUSTER",
+		Short:             "Back up the etcd of a cluster now",
+		Long:              backupLong,
+		Example:           backupExample,
+		ValidArgsFunction: completeClusters(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if command.cluster, err = parseCluster("backup create", args); err != nil {
@@ -96,7 +96,7 @@ func (b backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1a
 		if err := b.Pause(ctx, client.PollInterval); err != nil {
 			return nil, err
 		}
-		cluster, err := b.getCluster(ctx)
+		cluster, err := pollCluster(ctx, b.Target, b.cluster)
 		switch {
 		case err != nil && client.OutcomeUnknown(err):
 			// The request is stored, so it survives a restart of the server.
@@ -120,20 +120,11 @@ func (b backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1a
 	return nil, client.NewError(fmt.Sprintf("the backup has not ended within %s", b.timeout), "The server goes on. "+b.seeCondition())
 }
 
-func (b backupCommand) getCluster(ctx context.Context) (*v1alpha1.TalosCluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
-	defer cancel()
-	return b.Client.TalosV1alpha1().TalosClusters(b.Namespace).Get(ctx, b.cluster, metav1.GetOptions{})
-}
-
 func (b backupCommand) seeCondition() string {
 	return fmt.Sprintf("See the condition BackedUp: kubectl -n %s describe taloscluster %s", b.Namespace, b.cluster)
 }
 
 // backupCondition returns the condition BackedUp, or an empty one.
 func backupCondition(cluster *v1alpha1.TalosCluster) metav1.Condition {
-	if found := meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionBackedUp); found != nil {
-		return *found
-	}
-	return metav1.Condition{}
+	return ptr.Deref(meta.FindStatusCondition(cluster.Status.Conditions, v1alpha1.ConditionBackedUp), metav1.Condition{})
 }

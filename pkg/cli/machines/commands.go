@@ -30,14 +30,12 @@ func newMachineVerb(env connection.Environment, c machineVerb) *cobra.Command {
 		use += " " + c.usage
 	}
 	cmd := &cobra.Command{
-		Use:        use,
-		Short:      c.short,
-		Long:       c.long + nameHelp,
-		Example:    c.example,
-		SuggestFor: c.suggestFor,
-		// The help lists the flags below.
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeMachines(env, c.completes),
+		Use:               use,
+		Short:             c.short,
+		Long:              c.long + nameHelp,
+		Example:           c.example,
+		SuggestFor:        c.suggestFor,
+		ValidArgsFunction: completeMachines(env, c.completes),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name, err := parseMachine(c.name, args)
 			if err != nil {

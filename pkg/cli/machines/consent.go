@@ -12,7 +12,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
@@ -110,10 +109,8 @@ func (c *consentCommand) run(ctx context.Context) error {
 	if waitsForDrain {
 		printParagraph(c.Out, "The operation still waits for the drain. To continue without it, add --skip-drain.")
 	}
-	if !c.yes {
-		if err := c.Confirm(terminal.Question{Text: "Do you accept this?", Done: "accepted", Flag: "--yes"}); err != nil {
-			return err
-		}
+	if err := c.ConfirmUnless(c.yes, "Do you accept this?", "accepted"); err != nil {
+		return err
 	}
 	if err := c.send(ctx, operation, consent); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"cmp"
 	"io"
 	"maps"
 	"slices"
@@ -35,8 +36,5 @@ func settingsByPath(spec *v1alpha1.TalosMachineSpec) map[string]string {
 }
 
 func orUnset(text string) string {
-	if text == "" {
-		return "(unset)"
-	}
-	return client.Clean(text)
+	return cmp.Or(client.Clean(text), "(unset)")
 }

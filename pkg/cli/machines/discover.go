@@ -51,12 +51,11 @@ type searchResult struct {
 func newDiscoverCommand(env connection.Environment) *cobra.Command {
 	command := discoverCommand{Environment: env}
 	cmd := &cobra.Command{
-		Use:                   "discover CLUSTER",
-		Short:                 "Search for machines now",
-		Long:                  discoverLong,
-		Example:               discoverExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeClusters(env),
+		Use:               "discover CLUSTER",
+		Short:             "Search for machines now",
+		Long:              discoverLong,
+		Example:           discoverExample,
+		ValidArgsFunction: completeClusters(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if command.cluster, err = parseCluster("cluster discover", args); err != nil {
@@ -80,13 +79,6 @@ func newDiscoverCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func (d discoverCommand) request() client.MachineRequest {
-	return client.MachineRequest{
-		Operation: "start the search", Namespace: d.Namespace, Cluster: d.cluster, Writes: true,
-		Permission: client.OperatorRight("create", "talosclusters", "discover"),
-	}
-}
-
 func (d discoverCommand) run(ctx context.Context) error {
 	before, err := getCluster(ctx, d.Target, d.cluster)
 	if err != nil {
@@ -99,7 +91,10 @@ func (d discoverCommand) run(ctx context.Context) error {
 	request, err := d.Client.TalosV1alpha1().TalosClusters(d.Namespace).RequestDiscovery(ctx, d.cluster, &v1alpha1.DiscoveryRequest{},
 		metav1.CreateOptions{})
 	if err != nil {
-		return d.request().Explain(err)
+		return client.MachineRequest{
+			Operation: "start the search", Namespace: d.Namespace, Cluster: d.cluster, Writes: true,
+			Permission: client.OperatorRight("create", "talosclusters", "discover"),
+		}.Explain(err)
 	}
 	if d.noWait {
 		fmt.Fprintf(d.Out, "The search of TalosCluster %s/%s was requested.\n", d.Namespace, d.cluster)
@@ -137,7 +132,7 @@ func (d discoverCommand) follow(
 	defer shown.End()
 	deadline := d.Clock.Now().Add(d.timeout)
 	for {
-		cluster, err := d.getCluster(ctx)
+		cluster, err := pollCluster(ctx, d.Target, d.cluster)
 		// The request is stored, so it survives a restart of the server.
 		passes := err != nil && client.OutcomeUnknown(err)
 		begun := false
@@ -161,12 +156,6 @@ func (d discoverCommand) follow(
 			return nil, err
 		}
 	}
-}
-
-func (d discoverCommand) getCluster(ctx context.Context) (*v1alpha1.TalosCluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
-	defer cancel()
-	return d.Client.TalosV1alpha1().TalosClusters(d.Namespace).Get(ctx, d.cluster, metav1.GetOptions{})
 }
 
 func showSweep(shown *terminal.Progress, swept *v1alpha1.DiscoveryStatus, begun bool) {
@@ -271,7 +260,7 @@ func (d discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[s
 		case !known[machine.Name]:
 			fresh = append(fresh, sighting{machine, true})
 		case machine.Status.ObservedEndpoint != "" &&
-			(!v1alpha1.IsConfigured(machine) || client.TrueCondition(machine, v1alpha1.ConditionBackInMaintenance) != nil):
+			(!v1alpha1.IsConfigured(machine) || client.BackInMaintenance(machine)):
 			old = append(old, sighting{machine, false})
 		}
 	}

@@ -59,12 +59,11 @@ func newGenSecretsCommand(env connection.Environment) *cobra.Command {
 	command := genSecretsCommand{Environment: env}
 	dryRun := ""
 	cmd := &cobra.Command{
-		Use:                   "gen-secrets CLUSTER",
-		Short:                 "Create or import the secrets of a cluster",
-		Long:                  genSecretsLong,
-		Example:               genSecretsExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeClusters(env),
+		Use:               "gen-secrets CLUSTER",
+		Short:             "Create or import the secrets of a cluster",
+		Long:              genSecretsLong,
+		Example:           genSecretsExample,
+		ValidArgsFunction: completeClusters(env),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if command.cluster, err = parseCluster("cluster gen-secrets", args); err != nil {
@@ -86,11 +85,8 @@ func newGenSecretsCommand(env connection.Environment) *cobra.Command {
 	set.SortFlags = false
 	set.StringVar(&command.file, "from-file", "", "Import the secrets from this file of talosctl gen secrets. - reads standard input")
 	set.StringVar(&command.secretNamespace, "secret-namespace", serverNamespace, "Namespace in which the fieldplane server runs")
-	set.StringVar(&dryRun, "dry-run", "none",
-		"none or server. With server, or without a value, the server checks the request and creates nothing")
-	set.Lookup("dry-run").NoOptDefVal = "server"
+	addDryRunFlag(cmd, &dryRun, "checks the request and creates nothing")
 	command.output.AddFlag(cmd)
-	connection.CompleteFlag(cmd, "dry-run", "none", "server")
 	connection.CompleteFlag(cmd, "secret-namespace")
 	return cmd
 }

@@ -37,9 +37,7 @@ func printIdentity(out io.Writer, machine *v1alpha1.TalosMachine, now time.Time)
 	if status.Phase != "" && status.Phase != v1alpha1.MachinePending {
 		line("Phase", string(status.Phase))
 	}
-	if status.NodeName != "" {
-		line("Node", status.NodeName)
-	}
+	line("Node", status.NodeName)
 	line("Address", describeAddress(machine))
 	line("Manufacturer", hardware.Manufacturer)
 	line("Product", hardware.Product)

@@ -1,6 +1,7 @@
 package machines
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -29,10 +30,7 @@ func inherit(old, newMachine *v1alpha1.TalosMachine, links, diskRoles []string) 
 	for i := range spec.ConfigPatches {
 		patch := &spec.ConfigPatches[i]
 		patch.Inline = macPattern.ReplaceAllStringFunc(patch.Inline, func(mac string) string {
-			if replacement, found := newMACs[strings.ToLower(mac)]; found {
-				return replacement
-			}
-			return mac
+			return cmp.Or(newMACs[strings.ToLower(mac)], mac)
 		})
 	}
 	return spec, mapDiskRoles(spec.DiskRoles, client.HardwareOf(newMachine).Disks, diskRoles)

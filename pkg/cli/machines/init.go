@@ -60,12 +60,11 @@ type initFlags struct {
 func newInitCommand(env connection.Environment) *cobra.Command {
 	flags := &initFlags{}
 	cmd := &cobra.Command{
-		Use:                   "init CLUSTER --address ADDRESS --install-disk DISK --fingerprint FINGERPRINT",
-		Short:                 "Create a cluster with fieldplane on one bare machine",
-		Long:                  initLong,
-		Example:               initExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     cobra.NoFileCompletions,
+		Use:               "init CLUSTER --address ADDRESS --install-disk DISK --fingerprint FINGERPRINT",
+		Short:             "Create a cluster with fieldplane on one bare machine",
+		Long:              initLong,
+		Example:           initExample,
+		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if flags.listImages && len(args) == 0 {
 				args = []string{"cluster"}
@@ -203,14 +202,9 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 			return nil
 		},
 		Confirm: func(shown *v1alpha1.TalosMachine) error {
-			if f.approval.yes {
-				return nil
-			}
 			erasure := describeErasure(request.Install, installdisk.Only(request.Install, shown.Status.Hardware.Disks))
-			return env.Confirm(terminal.Question{
-				Text: fmt.Sprintf("Create the cluster %s on this machine? This %s.", request.Name, erasure),
-				Done: "sent", Flag: "--yes",
-			})
+			question := fmt.Sprintf("Create the cluster %s on this machine? This %s.", request.Name, erasure)
+			return env.ConfirmUnless(f.approval.yes, question, "sent")
 		},
 	}
 }

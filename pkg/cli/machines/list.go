@@ -47,13 +47,12 @@ func newListCommand(env connection.Environment) *cobra.Command {
 	command := listCommand{Environment: env}
 	everywhere := false
 	cmd := &cobra.Command{
-		Use:                   "list [NAME]",
-		SuggestFor:            []string{"pending", "get"},
-		Short:                 "List the machines, and what each one waits for",
-		Long:                  listLong,
-		Example:               listExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     completeMachines(env, func(*v1alpha1.TalosMachine) bool { return true }),
+		Use:               "list [NAME]",
+		SuggestFor:        []string{"pending", "get"},
+		Short:             "List the machines, and what each one waits for",
+		Long:              listLong,
+		Example:           listExample,
+		ValidArgsFunction: completeMachines(env, func(*v1alpha1.TalosMachine) bool { return true }),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if len(args) > 0 {
@@ -61,11 +60,8 @@ func newListCommand(env connection.Environment) *cobra.Command {
 					return err
 				}
 			}
-			if command.Target, err = env.Connect(); err != nil {
+			if command.Target, err = env.ConnectIn(everywhere); err != nil {
 				return err
-			}
-			if everywhere {
-				command.Namespace = metav1.NamespaceAll
 			}
 			return command.run(cmd.Context())
 		},
@@ -136,7 +132,7 @@ func (c listCommand) explainEmpty(clusters []v1alpha1.TalosCluster) {
 	if c.pending {
 		none = "No machine waits for approval"
 	}
-	fmt.Fprintf(c.ErrOut, "%s in %s.\n", none, describeNamespace(c.Namespace))
+	fmt.Fprintf(c.ErrOut, "%s in %s.\n", none, client.DescribeNamespace(c.Namespace))
 	namespace := cmp.Or(c.Namespace, "NAMESPACE")
 	for _, cluster := range clusters {
 		fmt.Fprintf(c.ErrOut, "TalosCluster %s/%s %s.\n", cluster.Namespace, cluster.Name, describeSearch(&cluster, c.Clock.Now()))

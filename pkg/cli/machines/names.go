@@ -60,16 +60,9 @@ func resolveMachine(ctx context.Context, t client.Target, name string) (string, 
 }
 
 func unknownMachine(namespace, name string) error {
-	return client.NewError(fmt.Sprintf("no machine in %s has the name %q", describeNamespace(namespace), name),
+	return client.NewError(fmt.Sprintf("no machine in %s has the name %q", client.DescribeNamespace(namespace), name),
 		fmt.Sprintf("Use a UUID or at least its first %d characters, a serial number or a host name. List the machines: "+
 			"kubectl fieldplane machine list -A", shortestPrefix))
-}
-
-func describeNamespace(namespace string) string {
-	if namespace == metav1.NamespaceAll {
-		return "any namespace"
-	}
-	return "namespace " + namespace
 }
 
 // matchMachines returns the machines that have a name.
@@ -177,6 +170,13 @@ func getCluster(ctx context.Context, t client.Target, name string) (*v1alpha1.Ta
 		return nil, client.MachineRequest{Operation: "read the cluster", Namespace: t.Namespace, Cluster: name}.Explain(err)
 	}
 	return cluster, nil
+}
+
+// pollCluster reads a cluster within ReadTimeout, and does not explain errors.
+func pollCluster(ctx context.Context, t client.Target, name string) (*v1alpha1.TalosCluster, error) {
+	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+	defer cancel()
+	return t.Client.TalosV1alpha1().TalosClusters(t.Namespace).Get(ctx, name, metav1.GetOptions{})
 }
 
 func resourceName(machine string) string {

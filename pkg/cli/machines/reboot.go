@@ -63,7 +63,7 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 }
 
 func canReboot(machine *v1alpha1.TalosMachine) bool {
-	runs := machine.Status.Phase == v1alpha1.MachineRunning && client.TrueCondition(machine, v1alpha1.ConditionBackInMaintenance) == nil
+	runs := machine.Status.Phase == v1alpha1.MachineRunning && !client.BackInMaintenance(machine)
 	return v1alpha1.IsApproved(machine) && runs
 }
 
@@ -109,10 +109,8 @@ func (r rebootCommand) request(ctx context.Context, shown *v1alpha1.TalosMachine
 	if err := client.RequireQuorum(preview); err != nil {
 		return err
 	}
-	if !r.yes {
-		if err := r.Confirm(terminal.Question{Text: "Reboot it now?", Done: "rebooted", Flag: "--yes"}); err != nil {
-			return err
-		}
+	if err := r.ConfirmUnless(r.yes, "Reboot it now?", "rebooted"); err != nil {
+		return err
 	}
 	if _, err := client.RequestReboot(ctx, r.Target, shown, r.acceptQuorumLoss); err != nil {
 		return err

@@ -22,15 +22,6 @@ const rejectExample = `  # Reject a machine that must not join
   # List rejected machines with the reason
   kubectl fieldplane machine list`
 
-// rejection is one run of reject.
-type rejection struct {
-	connection.Environment
-	client.Target
-
-	machine string
-	reason  string
-}
-
 func newRejectCommand(env connection.Environment) *cobra.Command {
 	reason := ""
 	cmd := newMachineVerb(env, machineVerb{
@@ -43,7 +34,7 @@ func newRejectCommand(env connection.Environment) *cobra.Command {
 			return client.RequireRejectionReason(reason)
 		},
 		run: func(ctx context.Context, t client.Target, machine string) error {
-			return rejection{Environment: env, Target: t, machine: machine, reason: reason}.run(ctx)
+			return reject(ctx, env, t, machine, reason)
 		},
 	})
 	cmd.Flags().StringVar(&reason, "reason", "", "Reason, visible to all users who can read the machine")
@@ -51,20 +42,20 @@ func newRejectCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func (r rejection) run(ctx context.Context) error {
-	shown, err := client.GetMachine(ctx, r.Target, r.machine)
+func reject(ctx context.Context, env connection.Environment, t client.Target, name, reason string) error {
+	shown, err := client.GetMachine(ctx, t, name)
 	if err != nil {
 		return err
 	}
-	printIdentity(r.Out, shown, r.Clock.Now())
+	printIdentity(env.Out, shown, env.Clock.Now())
 
-	if shown.Spec.Rejected != nil && shown.Spec.Rejected.Reason == r.reason {
-		fmt.Fprintf(r.Out, "\n%s is already rejected for this reason. Nothing to do.\n", resourceName(r.machine))
+	if shown.Spec.Rejected != nil && shown.Spec.Rejected.Reason == reason {
+		fmt.Fprintf(env.Out, "\n%s is already rejected for this reason. Nothing to do.\n", resourceName(name))
 		return nil
 	}
-	if err := client.Reject(ctx, r.Target, shown, r.reason); err != nil {
+	if err := client.Reject(ctx, t, shown, reason); err != nil {
 		return err
 	}
-	fmt.Fprintf(r.Out, "\n%s rejected\n", resourceName(r.machine))
+	fmt.Fprintf(env.Out, "\n%s rejected\n", resourceName(name))
 	return nil
 }

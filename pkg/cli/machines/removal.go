@@ -38,8 +38,6 @@ func removed(machine *v1alpha1.TalosMachine) bool {
 	return !v1alpha1.IsApproved(machine) && machine.Status.Configuration == nil && !machine.Status.Operation.Removes()
 }
 
-func (r *removal) subresource() string { return strings.ToLower(string(r.kind)) }
-
 // requested reports whether the server already works on this removal.
 func (r *removal) requested() bool {
 	operation := r.machine.Status.Operation
@@ -106,7 +104,9 @@ func (r *removal) post(ctx context.Context, confirmation string, dryRun ...strin
 	if err != nil {
 		return nil, client.MachineRequest{
 			Operation: "remove the machine", Namespace: r.Namespace, Machine: r.machine.Name, Writes: len(dryRun) == 0,
-			Permission: client.RemovalRight(r.subresource()),
+			Permission: client.Permission{
+				Verb: "create", Resource: "talosmachines", Subresource: strings.ToLower(string(r.kind)), Role: "fieldplane-machine-remover",
+			},
 		}.Explain(err)
 	}
 	return response, nil

@@ -58,10 +58,8 @@ func revert(ctx context.Context, env connection.Environment, t client.Target, na
 	if err := printConfiguration(ctx, env, t, name, true, terminal.Output{}); err != nil {
 		return err
 	}
-	if !yes {
-		if err := env.Confirm(terminal.Question{Text: "Overwrite the configuration?", Done: "accepted", Flag: "--yes"}); err != nil {
-			return err
-		}
+	if err := env.ConfirmUnless(yes, "Overwrite the configuration?", "accepted"); err != nil {
+		return err
 	}
 	wanted := shown.DeepCopy()
 	wanted.Spec.AcceptedDrift = shown.Status.Drift

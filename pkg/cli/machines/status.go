@@ -36,7 +36,7 @@ func attention(machine *v1alpha1.TalosMachine) (string, int, terminal.Tone) {
 	waits := client.ApprovalReason(machine)
 	rank := 2
 	emphasis := terminal.Warning
-	if client.TrueCondition(machine, v1alpha1.ConditionBackInMaintenance) != nil {
+	if client.BackInMaintenance(machine) {
 		rank = 1
 	}
 	if machine.Status.Phase == v1alpha1.MachineFailed {

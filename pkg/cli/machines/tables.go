@@ -58,7 +58,7 @@ func disks(disks []v1alpha1.MachineDisk) string {
 // finding is a machine with an incomplete or ambiguous identity.
 type finding struct {
 	namespace, cluster, address, serial, problem, registered, hint string
-	seenAt                                                         metav1.Time
+	seenAt                                                         *metav1.Time
 }
 
 // findings returns the findings of the last search of each cluster.
@@ -81,14 +81,14 @@ func findings(clusters []v1alpha1.TalosCluster) []finding {
 				problem:    "missing: " + strings.Join(weak.Missing, ", "),
 				registered: notRegistered,
 				hint:       weak.Hint,
-				seenAt:     timeOrZero(weak.SeenAt),
+				seenAt:     weak.SeenAt,
 			})
 		}
 		for _, collision := range cluster.Status.Discovery.Collisions {
 			problem, registered := describeCollision(collision)
 			out = append(out, finding{
 				namespace: cluster.Namespace, cluster: cluster.Name, address: collision.Address, serial: collision.Identity.Serial,
-				problem: problem, registered: registered, hint: collision.Message, seenAt: timeOrZero(collision.SeenAt),
+				problem: problem, registered: registered, hint: collision.Message, seenAt: collision.SeenAt,
 			})
 		}
 	}
@@ -107,13 +107,6 @@ func describeCollision(collision v1alpha1.IdentityCollision) (problem, registere
 	default:
 		return "has the UUID of another machine", notRegistered
 	}
-}
-
-func timeOrZero(at *metav1.Time) metav1.Time {
-	if at == nil {
-		return metav1.Time{}
-	}
-	return *at
 }
 
 // printHints prints the hint for each finding.
@@ -137,7 +130,7 @@ func findingTable(all []finding, now time.Time, namespaces, wide bool) *terminal
 		[]terminal.Column{{Name: "ADDRESS"}, {Name: "SERIAL", MinWidth: 16}, {Name: "PROBLEM", MinWidth: 24}, {Name: "MACHINE"}},
 		terminal.WideColumns("SINCE"))
 	for _, one := range all {
-		since := terminal.Since(now, &one.seenAt)
+		since := terminal.Since(now, one.seenAt)
 		var row []terminal.Span
 		if namespaces {
 			row = terminal.Cells(one.namespace)

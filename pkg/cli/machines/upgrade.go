@@ -99,7 +99,6 @@ func newUpgradeCommands(env connection.Environment) []*cobra.Command {
 
 // subcommand completes a command whose argument is a cluster.
 func (u *upgradeCommand) subcommand(cmd *cobra.Command, check func() error, run func(context.Context) error) *cobra.Command {
-	cmd.DisableFlagsInUseLine = true
 	cmd.Flags().SortFlags = false
 	cmd.ValidArgsFunction = completeClusters(u.Environment)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -220,10 +219,8 @@ func (u *upgradeCommand) store(ctx context.Context, plan *v1alpha1.UpgradePlanSt
 		fmt.Fprintf(u.Out, "\n%s can be upgraded (server dry run: nothing was stored)\n", u.resourceName())
 		return nil
 	}
-	if !u.yes {
-		if err := u.Confirm(terminal.Question{Text: "Start the upgrade?", Done: "upgraded", Flag: "--yes"}); err != nil {
-			return err
-		}
+	if err := u.ConfirmUnless(u.yes, "Start the upgrade?", "upgraded"); err != nil {
+		return err
 	}
 	if err := sameCluster(ctx, u.Target, u.cluster); err != nil {
 		return err

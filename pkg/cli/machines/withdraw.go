@@ -7,11 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
-	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
@@ -26,15 +24,6 @@ To take a machine out of its cluster, keep its approval, and use "machine erase"
 const withdrawExample = `  # Withdraw the approval before the configuration is sent
   kubectl fieldplane machine withdraw 7MK1J33`
 
-// withdrawCommand is one run of the command.
-type withdrawCommand struct {
-	connection.Environment
-	client.Target
-
-	machine string
-	yes     bool
-}
-
 func newWithdrawCommand(env connection.Environment) *cobra.Command {
 	yes := false
 	cmd := newMachineVerb(env, machineVerb{
@@ -44,49 +33,46 @@ func newWithdrawCommand(env connection.Environment) *cobra.Command {
 			return v1alpha1.IsApproved(machine) || machine.Spec.Rejected != nil
 		},
 		run: func(ctx context.Context, t client.Target, machine string) error {
-			return withdrawCommand{Environment: env, Target: t, machine: machine, yes: yes}.run(ctx)
+			return withdraw(ctx, env, t, machine, yes)
 		},
 	})
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask for confirmation")
 	return cmd
 }
 
-func (w withdrawCommand) run(ctx context.Context) error {
-	shown, err := client.GetMachine(ctx, w.Target, w.machine)
+func withdraw(ctx context.Context, env connection.Environment, t client.Target, name string, yes bool) error {
+	shown, err := client.GetMachine(ctx, t, name)
 	if err != nil {
 		return err
 	}
-	printIdentity(w.Out, shown, w.Clock.Now())
+	printIdentity(env.Out, shown, env.Clock.Now())
 	if shown.Spec.Rejected != nil {
-		return w.withdrawRejection(ctx, shown)
+		return withdrawRejection(ctx, env, t, shown)
 	}
 	if !v1alpha1.IsApproved(shown) {
-		fmt.Fprintf(w.Out, "\n%s is neither approved nor rejected. Nothing to do.\n", resourceName(w.machine))
+		fmt.Fprintf(env.Out, "\n%s is neither approved nor rejected. Nothing to do.\n", resourceName(name))
 		return nil
 	}
-	printConsequences(w.Out, shown)
-	if !w.yes {
-		if err := w.Confirm(terminal.Question{Text: "Withdraw the approval?", Done: "withdrawn", Flag: "--yes"}); err != nil {
-			return err
-		}
-	}
-	wanted := shown.DeepCopy()
-	wanted.Spec.Approved = ptr.To(false)
-	// The resourceVersion is that of the machine that was shown.
-	if _, err := client.UpdateApproval(ctx, w.Target, "withdraw the approval", wanted, metav1.UpdateOptions{}); err != nil {
+	printConsequences(env.Out, shown)
+	if err := env.ConfirmUnless(yes, "Withdraw the approval?", "withdrawn"); err != nil {
 		return err
 	}
-	fmt.Fprintf(w.Out, "%s is no longer approved\n", resourceName(w.machine))
+	wanted := client.WithoutApproval(shown)
+	// The resourceVersion is that of the machine that was shown.
+	if _, err := client.UpdateApproval(ctx, t, "withdraw the approval", wanted, metav1.UpdateOptions{}); err != nil {
+		return err
+	}
+	fmt.Fprintf(env.Out, "%s is no longer approved\n", resourceName(name))
 	return nil
 }
 
-func (w withdrawCommand) withdrawRejection(ctx context.Context, shown *v1alpha1.TalosMachine) error {
+func withdrawRejection(ctx context.Context, env connection.Environment, t client.Target, shown *v1alpha1.TalosMachine) error {
 	wanted := shown.DeepCopy()
 	wanted.Spec.Rejected = nil
-	if _, err := client.UpdateApproval(ctx, w.Target, "withdraw the rejection", wanted, metav1.UpdateOptions{}); err != nil {
+	if _, err := client.UpdateApproval(ctx, t, "withdraw the rejection", wanted, metav1.UpdateOptions{}); err != nil {
 		return err
 	}
-	fmt.Fprintf(w.Out, "\n%s is no longer rejected and waits for approval\n", resourceName(w.machine))
+	fmt.Fprintf(env.Out, "\n%s is no longer rejected and waits for approval\n", resourceName(shown.Name))
 	return nil
 }
 

@@ -55,24 +55,20 @@ func NewStatusCommand(env connection.Environment) *cobra.Command {
 	command := &statusCommand{Environment: env}
 	everywhere := false
 	cmd := &cobra.Command{
-		Use:                   "status [UNIT]",
-		Short:                 "Show the state of the plant",
-		Long:                  statusLong,
-		Example:               statusExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
-		Args:                  units.OptionalUnit(&command.unit),
+		Use:               "status [UNIT]",
+		Short:             "Show the state of the plant",
+		Long:              statusLong,
+		Example:           statusExample,
+		ValidArgsFunction: units.CompleteOneUnit(env, func(*v1alpha1.Unit) bool { return true }),
+		Args:              units.OptionalUnit(&command.unit),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if command.watching && !command.output.IsTable() {
 				return client.NewError(fmt.Sprintf("-o %s cannot be used with -w", command.output.Format),
 					"Watch the kinds themselves: kubectl get units,iomodules -o json --watch")
 			}
 			var err error
-			if command.Target, err = env.Connect(); err != nil {
+			if command.Target, err = env.ConnectIn(everywhere); err != nil {
 				return err
-			}
-			if everywhere {
-				command.Namespace = metav1.NamespaceAll
 			}
 			ctx, cancel := env.Interruptible(cmd.Context())
 			defer cancel()

@@ -86,11 +86,9 @@ type statusView struct {
 func (v *statusView) read(plant *plant, err error) {
 	v.changes++
 	if err != nil {
-		if v.err == nil {
-			if !v.display.Draws {
-				fmt.Fprintf(v.ErrOut, "%s Cannot read the plant: %s. Trying again.\n",
-					v.Clock.Now().UTC().Format(terminal.TimeFormat), client.FirstLine(err))
-			}
+		if v.err == nil && !v.display.Draws {
+			fmt.Fprintf(v.ErrOut, "%s Cannot read the plant: %s. Trying again.\n",
+				v.Clock.Now().UTC().Format(terminal.TimeFormat), client.FirstLine(err))
 		}
 		v.err = err
 		return

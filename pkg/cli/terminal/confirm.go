@@ -34,6 +34,14 @@ func (t Terminal) Confirm(q Question) error {
 	}
 }
 
+// ConfirmUnless asks the user, unless the flag --yes is set. text and done are those of a Question.
+func (t Terminal) ConfirmUnless(yes bool, text, done string) error {
+	if yes {
+		return nil
+	}
+	return t.Confirm(Question{Text: text, Done: done, Flag: "--yes"})
+}
+
 // Ask returns the line that the user types.
 func (t Terminal) Ask(q Question) (string, error) {
 	if !t.Interactive() {

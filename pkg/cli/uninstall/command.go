@@ -58,13 +58,12 @@ type uninstallCommand struct {
 func NewCommand(env connection.Environment) *cobra.Command {
 	u := uninstallCommand{Environment: env}
 	cmd := &cobra.Command{
-		Use:                   "uninstall",
-		Short:                 "Remove fieldplane from the cluster",
-		Long:                  long,
-		Example:               example,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     cobra.NoFileCompletions,
-		Args:                  connection.NoArgs,
+		Use:               "uninstall",
+		Short:             "Remove fieldplane from the cluster",
+		Long:              long,
+		Example:           example,
+		ValidArgsFunction: cobra.NoFileCompletions,
+		Args:              connection.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
 			if u.Target, err = env.Connect(); err != nil {
@@ -103,14 +102,12 @@ func (u uninstallCommand) run(ctx context.Context) error {
 		}
 		return client.NewError("these Units are not at rest: "+names, advice)
 	}
-	question := terminal.Question{Text: "Remove fieldplane from this cluster?", Done: "removed", Flag: "--yes"}
+	question := "Remove fieldplane from this cluster?"
 	if u.deleteData {
-		question.Text = "Remove fieldplane from this cluster, and delete its store with all Units, devices and machines, and its journal?"
+		question = "Remove fieldplane from this cluster, and delete its store with all Units, devices and machines, and its journal?"
 	}
-	if !u.yes {
-		if err := u.Confirm(question); err != nil {
-			return err
-		}
+	if err := u.ConfirmUnless(u.yes, question, "removed"); err != nil {
+		return err
 	}
 
 	// A Unit that a user starts now is safe: its runtime writes the hold values before it ends.

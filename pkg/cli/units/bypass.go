@@ -47,12 +47,11 @@ func newBypassCommand(env connection.Environment) *cobra.Command {
 	const form = "bypass UNIT INTERLOCK (--for TIME --reason TEXT | --end)"
 	command := &bypassCommand{Environment: env}
 	cmd := &cobra.Command{
-		Use:                   form,
-		Short:                 "Bypass an interlock for a limited time",
-		Long:                  bypassLong + "\n\n" + terminal.ExitCodesHelp,
-		Example:               bypassExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     command.complete,
+		Use:               form,
+		Short:             "Bypass an interlock for a limited time",
+		Long:              bypassLong + "\n\n" + terminal.ExitCodesHelp,
+		Example:           bypassExample,
+		ValidArgsFunction: command.complete,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if command.unit, err = ParseUnit(form, args); err != nil {
@@ -66,12 +65,7 @@ func newBypassCommand(env connection.Environment) *cobra.Command {
 			if err := command.checkFlags(); err != nil {
 				return err
 			}
-			if command.Target, err = env.Connect(); err != nil {
-				return err
-			}
-			ctx, cancel := env.Interruptible(cmd.Context())
-			defer cancel()
-			return command.run(ctx)
+			return env.RunConnected(cmd, &command.Target, command.run)
 		},
 	}
 	cmd.Flags().SortFlags = false
@@ -99,9 +93,7 @@ func (c *bypassCommand) checkFlags() error {
 func (c *bypassCommand) run(ctx context.Context) error {
 	unit, err := client.GetUnit(ctx, c.Target, c.unit)
 	if err != nil {
-		return client.UnitRequest{
-			Operation: "read the Unit", Namespace: c.Namespace, Unit: c.unit, Verb: "get", Role: client.ViewRole,
-		}.Explain(err)
+		return client.ReadRequest("read the Unit", c.Namespace, c.unit).Explain(err)
 	}
 	now := c.Clock.Now()
 	interlocks := client.Interlocks(unit, now)

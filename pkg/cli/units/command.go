@@ -191,7 +191,6 @@ func (c *unitCommand) complete(cmd *cobra.Command, args []string, toComplete str
 }
 
 func (c *unitCommand) addFlags(cmd *cobra.Command) {
-	cmd.DisableFlagsInUseLine = true
 	cmd.Flags().SortFlags = false
 	cmd.Flags().StringVar(&c.reason, "reason", "", "Reason, recorded in the journal")
 	if c.command == v1alpha1.CommandStart {

@@ -94,9 +94,7 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 			fmt.Fprintf(c.ErrOut, "Not waiting for the new state: you may not read Units.\n")
 			return nil
 		case !client.Retriable(err) && ctx.Err() == nil:
-			return client.UnitRequest{
-				Operation: "follow the command", Namespace: c.Namespace, Unit: c.unit, Verb: "get", Role: client.ViewRole,
-			}.Explain(err)
+			return client.ReadRequest("follow the command", c.Namespace, c.unit).Explain(err)
 		default:
 			c.progress.Show(0, 0, "no answer from the server; trying again")
 		}

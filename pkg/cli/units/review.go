@@ -23,13 +23,7 @@ func (c *unitCommand) show(ctx context.Context) (*v1alpha1.Unit, error) {
 		fmt.Fprintf(c.ErrOut, "The state of %s is not shown: you may not read Units.\n", c.unit)
 		return nil, nil
 	case err != nil:
-		return nil, client.UnitRequest{
-			Operation: "read the Unit, so " + string(c.command) + " was not sent",
-			Namespace: c.Namespace,
-			Unit:      c.unit,
-			Verb:      "get",
-			Role:      client.ViewRole,
-		}.Explain(err)
+		return nil, client.ReadRequest("read the Unit, so "+string(c.command)+" was not sent", c.Namespace, c.unit).Explain(err)
 	}
 	now := c.Clock.Now()
 	status := &unit.Status

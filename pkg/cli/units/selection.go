@@ -94,10 +94,8 @@ func (c *unitCommand) selectUnits(ctx context.Context) ([]selectedUnit, error) {
 
 func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error) {
 	namespace := c.Namespace
-	where := "namespace " + namespace
 	if c.everywhere {
 		namespace = metav1.NamespaceAll
-		where = "any namespace"
 	}
 	list, err := c.listUnits(ctx, namespace)
 	if err != nil {
@@ -105,7 +103,7 @@ func (c *unitCommand) matchingUnits(ctx context.Context) ([]selectedUnit, error)
 			"list on units for -l and --all. Name the Units instead")
 	}
 	if len(list.Items) == 0 {
-		return nil, client.NewError(fmt.Sprintf("%s was not sent: no Unit in %s matches", c.command, where),
+		return nil, client.NewError(fmt.Sprintf("%s was not sent: no Unit in %s matches", c.command, client.DescribeNamespace(namespace)),
 			"List them with: kubectl get units -A --show-labels")
 	}
 	var selected []selectedUnit

@@ -38,12 +38,11 @@ func newRestoreSetpointsCommand(env connection.Environment) *cobra.Command {
 	const form = "restore-setpoints UNIT"
 	command := &restoreCommand{writeCommand: writeCommand{Environment: env}}
 	cmd := &cobra.Command{
-		Use:                   form,
-		Short:                 "Restore the tags of a Unit after a hold",
-		Long:                  restoreLong + "\n\n" + terminal.ExitCodesHelp,
-		Example:               restoreExample,
-		DisableFlagsInUseLine: true,
-		ValidArgsFunction:     CompleteOneUnit(env, func(unit *v1alpha1.Unit) bool { return unit.Status.State == v1alpha1.UnitRunning }),
+		Use:               form,
+		Short:             "Restore the tags of a Unit after a hold",
+		Long:              restoreLong + "\n\n" + terminal.ExitCodesHelp,
+		Example:           restoreExample,
+		ValidArgsFunction: CompleteOneUnit(env, func(unit *v1alpha1.Unit) bool { return unit.Status.State == v1alpha1.UnitRunning }),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
 			if command.unit, err = ParseUnit(form, args); err != nil {
@@ -54,12 +53,7 @@ func newRestoreSetpointsCommand(env connection.Environment) *cobra.Command {
 				return client.NewError(fmt.Sprintf("restore-setpoints takes one Unit, not %d arguments", len(args)),
 					"Write: kubectl fieldplane "+form)
 			}
-			if command.Target, err = env.Connect(); err != nil {
-				return err
-			}
-			ctx, cancel := env.Interruptible(cmd.Context())
-			defer cancel()
-			return command.run(ctx)
+			return env.RunConnected(cmd, &command.Target, command.run)
 		},
 	}
 	cmd.Flags().StringVar(&command.reason, "reason", "setpoints restored after a hold", "Reason, recorded with each value")
@@ -71,9 +65,7 @@ func newRestoreSetpointsCommand(env connection.Environment) *cobra.Command {
 func (r *restoreCommand) run(ctx context.Context) error {
 	tags, err := tagsAtHoldValues(ctx, r.Target, r.unit)
 	if err != nil {
-		return client.UnitRequest{
-			Operation: "read the tags", Namespace: r.Namespace, Unit: r.unit, Verb: "get", Subresource: "tags", Role: client.ViewRole,
-		}.Explain(err)
+		return client.TagsRequest(r.Namespace, r.unit, "get").Explain(err)
 	}
 	if len(tags) == 0 {
 		fmt.Fprintf(r.Out, "No tag of Unit %s still has its hold value; nothing to restore.\n", r.unit)
@@ -90,11 +82,8 @@ func (r *restoreCommand) run(ctx context.Context) error {
 			*tags[i].BeforeHold, tags[i].EngineeringUnit)...)
 	}
 	r.PrintTable(table, false)
-	if !r.yes {
-		err := r.Confirm(terminal.Question{Text: fmt.Sprintf("Write back %s?", numberOfTags(len(tags))), Done: "written", Flag: "--yes"})
-		if err != nil {
-			return err
-		}
+	if err := r.ConfirmUnless(r.yes, fmt.Sprintf("Write back %s?", numberOfTags(len(tags))), "written"); err != nil {
+		return err
 	}
 	for part := range slices.Chunk(tags, client.MaxWrites) {
 		writes := make([]v1alpha1.TagWrite, len(part))

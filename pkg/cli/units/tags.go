@@ -73,11 +73,10 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 	const form = "tags UNIT [MODULE[/TAG]...]"
 	command := &tagsCommand{Environment: env}
 	cmd := &cobra.Command{
-		Use:                   form,
-		Short:                 "Show or follow the tags of a Unit",
-		Long:                  tagsLong,
-		Example:               tagsExample,
-		DisableFlagsInUseLine: true,
+		Use:     form,
+		Short:   "Show or follow the tags of a Unit",
+		Long:    tagsLong,
+		Example: tagsExample,
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) == 0 {
 				return CompleteUnits(env, cmd, toComplete, func(*v1alpha1.Unit) bool { return true })

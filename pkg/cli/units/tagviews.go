@@ -8,6 +8,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -125,8 +126,7 @@ func (v *tagLines) Changed(board *client.TagBoard, event watch.EventType, tags *
 
 // sameReading reports whether two readings differ only in time.
 func sameReading(a, b *v1alpha1.TagValue) bool {
-	sameValue := (a.Value == nil) == (b.Value == nil) && (a.Value == nil || *a.Value == *b.Value)
-	return sameValue && a.Quality == b.Quality && a.Status == b.Status && a.StatusCode == b.StatusCode
+	return ptr.Equal(a.Value, b.Value) && a.Quality == b.Quality && a.Status == b.Status && a.StatusCode == b.StatusCode
 }
 
 // tagScreen redraws a table of the tags.

@@ -43,7 +43,8 @@ func OptionalUnit(name *string) cobra.PositionalArgs {
 		switch len(args) {
 		case 0:
 		case 1:
-			*name, err = ParseUnit(strings.TrimPrefix(cmd.UseLine(), cmd.Root().DisplayName()+" "), args)
+			form := strings.TrimPrefix(cmd.UseLine(), cmd.Root().DisplayName()+" ")
+			*name, err = ParseUnit(strings.TrimSuffix(form, " [flags]"), args)
 		default:
 			err = client.NewError(fmt.Sprintf("%s takes one Unit, but got %q too", cmd.Name(), args[1]),
 				"See "+cmd.CommandPath()+" --help")

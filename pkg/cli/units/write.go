@@ -48,11 +48,10 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 	const form = "write UNIT MODULE/TAG=VALUE..."
 	command := &writeCommand{Environment: env}
 	cmd := &cobra.Command{
-		Use:                   form,
-		Short:                 "Write tags of a Unit",
-		Long:                  writeLong + "\n\n" + terminal.ExitCodesHelp,
-		Example:               writeExample,
-		DisableFlagsInUseLine: true,
+		Use:     form,
+		Short:   "Write tags of a Unit",
+		Long:    writeLong + "\n\n" + terminal.ExitCodesHelp,
+		Example: writeExample,
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) == 0 {
 				return CompleteUnits(env, cmd, toComplete, func(unit *v1alpha1.Unit) bool {
@@ -76,12 +75,7 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 					return err
 				}
 			}
-			if command.Target, err = env.Connect(); err != nil {
-				return err
-			}
-			ctx, cancel := env.Interruptible(cmd.Context())
-			defer cancel()
-			return command.run(ctx)
+			return env.RunConnected(cmd, &command.Target, command.run)
 		},
 	}
 	cmd.Flags().StringVar(&command.reason, "reason", "", "Reason, recorded with each value")

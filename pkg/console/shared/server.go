@@ -39,7 +39,7 @@ const (
 
 // Options are the settings of a Server.
 type Options struct {
-	// Origin is the address in the address bar, as station.Origin returns it.
+	// Origin is the address in the address bar, as client.ConsoleOrigin returns it.
 	Origin string
 	// Site is the namespace that a person sees first.
 	Site    string

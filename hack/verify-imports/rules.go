@@ -60,7 +60,7 @@ func rules() []rule {
 		{path: "pkg/journal/postgrestest", imports: []string{"pkg/testkit"}},
 		{path: "pkg/etcd", kubernetes: true},
 		{path: "pkg/pki", imports: []string{"pkg/pki/authority"}, kubernetes: true},
-		{path: "pkg/pki/authority", kubernetes: true},
+		{path: "pkg/pki/authority", imports: []string{"pkg/util/times"}, kubernetes: true},
 		{path: "pkg/field/effective", imports: append([]string{"pkg/field/wire/runtimeapi"}, types...), kubernetes: true},
 		{path: "pkg/field/sharedindex", imports: append([]string{"pkg/field/effective"}, clients...), kubernetes: true},
 		{path: "pkg/field/explain", imports: types, kubernetes: true},

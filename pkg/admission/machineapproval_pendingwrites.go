@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -60,11 +61,7 @@ func (p *pendingWrites) exist(cluster string) bool {
 
 func (p *pendingWrites) dropStored() {
 	for cluster, writes := range p.writes {
-		for id, at := range writes {
-			if p.clock.Since(at) > storeTimeout {
-				delete(writes, id)
-			}
-		}
+		maps.DeleteFunc(writes, func(_ int, at time.Time) bool { return p.clock.Since(at) > storeTimeout })
 		if len(writes) == 0 {
 			delete(p.writes, cluster)
 		}

@@ -2,6 +2,7 @@ package apiserver
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -34,9 +35,7 @@ func (p *inProcess) RoundTrip(request *http.Request) (*http.Response, error) {
 	internal.ProtoMinor = 0
 	// The audit log contains the address of the client.
 	internal.RemoteAddr = "127.0.0.1:0"
-	if internal.Host == "" {
-		internal.Host = request.URL.Host
-	}
+	internal.Host = cmp.Or(internal.Host, request.URL.Host)
 	if internal.Body == nil {
 		internal.Body = http.NoBody
 	}

@@ -19,7 +19,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/endpoints/handlers/responsewriters"
-	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
@@ -27,6 +26,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/etcd"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -399,10 +399,7 @@ func (i *Installation) ID(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if id := i.current(); id == "" || store.Identity.ID != id {
-		select {
-		case i.doubted <- struct{}{}:
-		default:
-		}
+		wakeup.Send(i.doubted)
 		return "", fmt.Errorf("the store no longer belongs to installation %s: the host cluster is not changed", id)
 	}
 	return i.current(), nil
@@ -425,7 +422,7 @@ func (i *Installation) guard(handler http.Handler, codecs runtime.NegotiatedSeri
 			handler.ServeHTTP(w, r)
 			return
 		}
-		if user, ok := request.UserFrom(r.Context()); ok && user.GetName() == LoopbackUser {
+		if isLoopback(r) {
 			handler.ServeHTTP(w, r)
 			return
 		}

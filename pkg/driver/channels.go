@@ -1,5 +1,7 @@
 package driver
 
+import "fmt"
+
 // MaxChannels is the maximum number of channels in a list. Longer lists are truncated.
 const MaxChannels = 10_000
 
@@ -40,4 +42,9 @@ type ChannelList struct {
 	Items []ChannelInfo `json:"items"`
 	// Truncated is true if the device has more channels.
 	Truncated bool `json:"truncated,omitempty"`
+}
+
+// ChannelError returns the error for a channel that is configured wrongly.
+func ChannelError(channel Channel, err error) *Error {
+	return &Error{Reason: ReasonConfigurationError, Err: fmt.Errorf("channel %q: %w", channel.Name, err)}
 }

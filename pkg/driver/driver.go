@@ -311,3 +311,14 @@ func ToBits(t DataType, value any) (uint64, bool) {
 	}
 	return natural | uint64(integer), true
 }
+
+// Printable returns the printable ASCII characters of a device's text, at most limit, because it is shown on terminals.
+func Printable(raw []byte, limit int) string {
+	text := make([]byte, 0, min(len(raw), limit))
+	for _, b := range raw {
+		if b >= ' ' && b <= '~' && len(text) < limit {
+			text = append(text, b)
+		}
+	}
+	return string(text)
+}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"syscall"
 )
 
@@ -156,12 +157,7 @@ func (e *hungUpError) Unwrap() error { return e.cause }
 
 func isAny(targets ...error) func(error) bool {
 	return func(err error) bool {
-		for _, t := range targets {
-			if errors.Is(err, t) {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 	}
 }
 
@@ -173,4 +169,10 @@ func isResolverError(err error) bool {
 func isTimeout(err error) bool {
 	e, ok := errors.AsType[net.Error](err)
 	return ok && e.Timeout()
+}
+
+// IsSilence reports whether the device did not respond. A missing unit blocks its gateway like a silent device blocks its line.
+func IsSilence(err error) bool {
+	failure, ok := errors.AsType[*Error](err)
+	return ok && !failure.Answered && (failure.Reason == ReasonTimeout || failure.Reason == ReasonUnitNotResponding)
 }

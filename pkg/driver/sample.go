@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"context"
 	"fmt"
 	"time"
 )
@@ -91,15 +90,3 @@ func (c *Changes) All() []Sample {
 
 // Refused returns the sample of a channel without a value.
 func Refused(err *Error) Sample { return Sample{Status: StatusOf(err), Err: err} }
-
-// ReadOne reads one channel and returns its value. A Bad value is an error; an Uncertain one is not.
-func ReadOne(ctx context.Context, device Device, channel Channel) (any, error) {
-	samples, err := device.Read(ctx, []Channel{channel})
-	if err != nil {
-		return nil, err
-	}
-	if samples[0].Err != nil {
-		return nil, samples[0].Err
-	}
-	return samples[0].Value, nil
-}

@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,9 +56,7 @@ type Restored struct {
 
 // Restore creates a store from a snapshot and marks it as restored. If it fails, the existing store is unchanged.
 func Restore(ctx context.Context, opts RestoreOptions) (restored Restored, err error) {
-	if opts.RevisionBump == 0 {
-		opts.RevisionBump = DefaultRevisionBump
-	}
+	opts.RevisionBump = cmp.Or(opts.RevisionBump, DefaultRevisionBump)
 	info, err := CheckSnapshot(opts.Snapshot)
 	if err != nil {
 		return Restored{}, err

@@ -1,12 +1,14 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/url"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,9 +73,7 @@ func Start(ctx context.Context, opts Options) (*Server, error) {
 
 // start is Start with a function that changes the configuration, for tests.
 func start(ctx context.Context, opts Options, alter func(*embed.Config)) (*Server, error) {
-	if opts.QuotaBytes == 0 {
-		opts.QuotaBytes = DefaultQuotaBytes
-	}
+	opts.QuotaBytes = cmp.Or(opts.QuotaBytes, DefaultQuotaBytes)
 	dir, err := prepareDataDir(opts.DataDir)
 	if err != nil {
 		return nil, err
@@ -241,11 +241,8 @@ func (s *Server) Snapshot(ctx context.Context, w io.Writer) error {
 // documentation of etcd recommends. It runs at the start, when no watch needs the
 // history.
 func (s *Server) recoverSpace(ctx context.Context) error {
-	full := false
-	for _, alarm := range s.etcd.Server.Alarms() {
-		full = full || alarm.Alarm == etcdserverpb.AlarmType_NOSPACE
-	}
-	if !full {
+	isFull := func(alarm *etcdserverpb.AlarmMember) bool { return alarm.Alarm == etcdserverpb.AlarmType_NOSPACE }
+	if !slices.ContainsFunc(s.etcd.Server.Alarms(), isFull) {
 		return nil
 	}
 	client := v3client.New(s.etcd.Server)

@@ -14,6 +14,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // DefaultQueueBytes is enough for about 3 minutes of 100 records a second.
@@ -128,7 +129,7 @@ func (j *Journal) Record(records ...*v1alpha1.JournalRecord) {
 			j.metrics.dropped.Add(float64(j.queue.add(sanitize(record, j.options.Now()))))
 		}
 	}
-	wake(j.recorded)
+	wakeup.Send(j.recorded)
 }
 
 // Health is the state of the journal as one process sees it.
@@ -176,13 +177,6 @@ func (j *Journal) noteHead(head int64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.knownHead = max(j.knownHead, head)
-}
-
-func wake(channel chan<- struct{}) {
-	select {
-	case channel <- struct{}{}:
-	default:
-	}
 }
 
 // wait waits for a time or for a signal, which may be nil. It reports whether ctx is still active.

@@ -9,6 +9,8 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -130,7 +132,7 @@ func (j *Journal) inherit(mark Mark) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.knownHead = max(j.knownHead, mark.KnownHead)
-	j.began = earlier(j.began, mark.Began)
+	j.began = times.Earlier(j.began, mark.Began)
 }
 
 func (j *Journal) queueGap(mark Mark) {
@@ -142,14 +144,14 @@ func (j *Journal) queueGap(mark Mark) {
 	// Each process stores the gap once. A full store keeps the mark, and it then stands for the processes that could write none.
 	gap.UID = types.UID(fmt.Sprintf("%s-%s-%d", j.id, mark.ID, mark.Renewal))
 	j.queue.addGap(sanitize(gap, j.options.Now()))
-	wake(j.recorded)
+	wakeup.Send(j.recorded)
 }
 
 func (j *Journal) putMark(ctx context.Context, state MarkState) error {
 	j.renewal++
 	now := j.options.Now()
 	// Nothing is missing from before the start, unless the clock has stepped back.
-	complete := earlier(now, later(now.Add(-recordDelay), j.started))
+	complete := times.Earlier(now, times.Later(now.Add(-recordDelay), j.started))
 	mark := Mark{ID: j.id, Server: j.options.Server, State: state, Renewal: j.renewal, CompleteUntil: j.queue.oldest(complete)}
 	j.mu.Lock()
 	mark.KnownHead = j.knownHead

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/selection"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -65,9 +67,7 @@ func (q Query) Next(page Page) Query {
 		return q
 	}
 	q.After = last
-	if q.Through == 0 {
-		q.Through = page.Head
-	}
+	q.Through = cmp.Or(q.Through, page.Head)
 	return q
 }
 
@@ -126,10 +126,7 @@ func (q *Query) require(r fields.Requirement) error {
 
 // FieldValue returns the value of a record that a Condition compares. known is false if conditions do not support the field.
 func FieldValue(record *v1alpha1.JournalRecord, field string) (value string, known bool) {
-	var object v1alpha1.RecordObject
-	if record.Object != nil {
-		object = *record.Object
-	}
+	object := ptr.Deref(record.Object, v1alpha1.RecordObject{})
 	switch field {
 	case v1alpha1.RecordTypeField:
 		return string(record.Type), true

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 const (
@@ -124,8 +125,8 @@ func (q *queue) noteLoss(entry Entry) {
 		sum = &loss{from: entry.OccurredAt.Time}
 		q.losses[key] = sum
 	}
-	sum.from = earlier(sum.from, entry.OccurredAt.Time)
-	sum.until = later(sum.until, End(entry.JournalRecord))
+	sum.from = times.Earlier(sum.from, entry.OccurredAt.Time)
+	sum.until = times.Later(sum.until, End(entry.JournalRecord))
 	sum.count++
 }
 
@@ -206,13 +207,13 @@ func (q *queue) oldest(limit time.Time) time.Time {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, entry := range q.waiting {
-		limit = earlier(limit, entry.OccurredAt.Time)
+		limit = times.Earlier(limit, entry.OccurredAt.Time)
 	}
 	for _, entry := range slices.Concat(q.gaps, q.batch) {
-		limit = earlier(limit, entry.OccurredAt.Time)
+		limit = times.Earlier(limit, entry.OccurredAt.Time)
 	}
 	for _, sum := range q.losses {
-		limit = earlier(limit, sum.from)
+		limit = times.Earlier(limit, sum.from)
 	}
 	return limit
 }
@@ -222,18 +223,4 @@ func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-}
-
-func earlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
-}
-
-func later(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
 }

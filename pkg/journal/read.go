@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -107,9 +108,7 @@ func (j *Journal) catchUp(ctx context.Context, query Query, deliver func([]Entry
 		if err != nil {
 			return 0, err
 		}
-		if query.Through == 0 {
-			query.Through = page.Head
-		}
+		query.Through = cmp.Or(query.Through, page.Head)
 		if !page.More {
 			return query.Through, deliver(page.Entries, query.Through)
 		}

@@ -9,6 +9,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -77,7 +78,7 @@ func (j *Journal) appendNext(ctx context.Context, hurry bool) (int, error) {
 	j.noteHead(head)
 	j.queue.confirm()
 	j.metrics.appended.Add(float64(len(batch.Entries)))
-	wake(j.appended)
+	wakeup.Send(j.appended)
 	return len(batch.Entries), nil
 }
 

@@ -43,9 +43,7 @@ func EnsureNamespaceCertificate(
 		reason = cmp.Or(reason, due)
 		if trusted := ca.TrustPEM(); !bytes.Equal(data[caCertKey], trusted) {
 			data[caCertKey] = trusted
-			if reason == "" {
-				reason = "it trusts other CAs"
-			}
+			reason = cmp.Or(reason, "it trusts other CAs")
 		}
 		return reason, nil
 	})

@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -109,9 +110,7 @@ func serving(secret *corev1.Secret, clock clock.PassiveClock, names []string, kn
 	if err != nil {
 		return nil, "", err
 	}
-	if reason == "" {
-		reason = due
-	}
+	reason = cmp.Or(reason, due)
 	return &Credentials{Authority: ca, Serving: pair}, reason, nil
 }
 

@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -74,9 +75,7 @@ func succession(
 	}
 	if requested {
 		delete(secret.Annotations, RotateAnnotation)
-		if reason == "" {
-			reason = "a new CA was requested, but a rotation is already in progress"
-		}
+		reason = cmp.Or(reason, "a new CA was requested, but a rotation is already in progress")
 	}
 
 	if next != nil {

@@ -1,6 +1,7 @@
 package v1alpha1
 
 import (
+	"cmp"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -32,15 +33,9 @@ func SetDefaults_ProbeSettings(probe *ProbeSettings) {
 
 // SetDefaults_UnitPublish chooses MQTT 5, Sparkplug B and a queue of 32 MiB.
 func SetDefaults_UnitPublish(publish *UnitPublish) {
-	if publish.ProtocolVersion == "" {
-		publish.ProtocolVersion = MQTTVersion5
-	}
-	if publish.Format == "" {
-		publish.Format = PublishSparkplugB
-	}
-	if publish.QueueSize == "" {
-		publish.QueueSize = "32Mi"
-	}
+	publish.ProtocolVersion = cmp.Or(publish.ProtocolVersion, MQTTVersion5)
+	publish.Format = cmp.Or(publish.Format, PublishSparkplugB)
+	publish.QueueSize = cmp.Or(publish.QueueSize, "32Mi")
 }
 
 // SetDefaults_ModbusConnection sets unit id 1. The IOModule's profile may set the word order and the addressing.
@@ -52,18 +47,14 @@ func SetDefaults_ModbusConnection(modbus *ModbusConnection) {
 
 // SetDefaults_OPCUAConnection chooses signed and encrypted messages with Basic256Sha256.
 func SetDefaults_OPCUAConnection(opcua *OPCUAConnection) {
-	if opcua.SecurityPolicy == "" {
-		opcua.SecurityPolicy = OPCUASecurityPolicyBasic256Sha256
-	}
+	opcua.SecurityPolicy = cmp.Or(opcua.SecurityPolicy, OPCUASecurityPolicyBasic256Sha256)
 	if opcua.SecurityMode == "" {
 		opcua.SecurityMode = OPCUASecurityModeSignAndEncrypt
 		if opcua.SecurityPolicy == OPCUASecurityPolicyNone {
 			opcua.SecurityMode = OPCUASecurityModeNone
 		}
 	}
-	if opcua.Identity == "" {
-		opcua.Identity = OPCUAIdentityAnonymous
-	}
+	opcua.Identity = cmp.Or(opcua.Identity, OPCUAIdentityAnonymous)
 }
 
 // SetDefaults_ControllerSpec selects the server as the source of a simulation Controller's heartbeat.
@@ -75,9 +66,7 @@ func SetDefaults_ControllerSpec(spec *ControllerSpec) {
 
 // SetDefaults_Tag makes a tag read-only and reads it every second.
 func SetDefaults_Tag(tag *Tag) {
-	if tag.Access == "" {
-		tag.Access = AccessRead
-	}
+	tag.Access = cmp.Or(tag.Access, AccessRead)
 	if tag.Period == nil {
 		tag.Period = &metav1.Duration{Duration: time.Second}
 	}
@@ -85,9 +74,7 @@ func SetDefaults_Tag(tag *Tag) {
 
 // SetDefaults_Interlock checks an interlock in every state.
 func SetDefaults_Interlock(interlock *Interlock) {
-	if interlock.Armed == "" {
-		interlock.Armed = ArmedAlways
-	}
+	interlock.Armed = cmp.Or(interlock.Armed, ArmedAlways)
 }
 
 // SetDefaults_TagAlarm delays an alarm by 10 s and gives it low priority, as most alarms of a plant should have.
@@ -95,12 +82,8 @@ func SetDefaults_TagAlarm(alarm *TagAlarm) {
 	if alarm.Delay == nil {
 		alarm.Delay = &metav1.Duration{Duration: 10 * time.Second}
 	}
-	if alarm.Priority == "" {
-		alarm.Priority = AlarmLow
-	}
-	if alarm.When == "" {
-		alarm.When = AlarmAlways
-	}
+	alarm.Priority = cmp.Or(alarm.Priority, AlarmLow)
+	alarm.When = cmp.Or(alarm.When, AlarmAlways)
 }
 
 // SetDefaults_TagSource reads tags every second.

@@ -2,6 +2,7 @@ package v1alpha1
 
 import (
 	"fmt"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/runtime"
 )
@@ -34,12 +35,9 @@ func SelectableFields() map[string][]string {
 
 func addFieldLabelConversions(scheme *runtime.Scheme) error {
 	for kind, fields := range SelectableFields() {
-		selectable := map[string]bool{"metadata.name": true, "metadata.namespace": true}
-		for _, field := range fields {
-			selectable[field] = true
-		}
+		selectable := append([]string{"metadata.name", "metadata.namespace"}, fields...)
 		err := scheme.AddFieldLabelConversionFunc(SchemeGroupVersion.WithKind(kind), func(label, value string) (string, string, error) {
-			if !selectable[label] {
+			if !slices.Contains(selectable, label) {
 				return "", "", fmt.Errorf("field label not supported for %s: %q; use one of metadata.name, metadata.namespace, %v",
 					kind, label, fields)
 			}

@@ -3,6 +3,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -157,12 +158,8 @@ func (o *Options) EmbeddedEtcd() bool {
 func (o *Options) Complete() {
 	// Use the same kubeconfig for all three clients, unless a flag sets another one.
 	kubeconfig := o.Recommended.CoreAPI.CoreAPIKubeconfigPath
-	if o.Recommended.Authentication.RemoteKubeConfigFile == "" {
-		o.Recommended.Authentication.RemoteKubeConfigFile = kubeconfig
-	}
-	if o.Recommended.Authorization.RemoteKubeConfigFile == "" {
-		o.Recommended.Authorization.RemoteKubeConfigFile = kubeconfig
-	}
+	o.Recommended.Authentication.RemoteKubeConfigFile = cmp.Or(o.Recommended.Authentication.RemoteKubeConfigFile, kubeconfig)
+	o.Recommended.Authorization.RemoteKubeConfigFile = cmp.Or(o.Recommended.Authorization.RemoteKubeConfigFile, kubeconfig)
 }
 
 // podTemplate reads the file of --field-pod-template, and asks the host cluster whether it accepts such pods.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 // step is one write of an Alarm. The journal records what is stored, so no write has two transitions.
@@ -52,19 +53,12 @@ func recurs(alarm *v1alpha1.Alarm, f finding, o *observation) bool {
 // beganAt returns the begin of a new occurrence. previous is the status of the last one.
 func beganAt(previous v1alpha1.AlarmStatus, f finding, o *observation) time.Time {
 	if f.since.IsZero() || f.since.Before(timeOf(previous.RaisedAt)) {
-		return later(o.at, f.since)
+		return times.Later(o.at, f.since)
 	}
 	return f.since
 }
 
 // endedAt returns the end of an occurrence. It is not before its begin, which may come from the clock of a runtime.
 func endedAt(status v1alpha1.AlarmStatus, o *observation) time.Time {
-	return later(o.at, timeOf(status.RaisedAt))
-}
-
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
+	return times.Later(o.at, timeOf(status.RaisedAt))
 }

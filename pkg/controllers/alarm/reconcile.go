@@ -238,7 +238,7 @@ func (c *Controller) write(ctx context.Context, namespace, name string, next cha
 		updated.Status = next.status
 		_, err = alarms.Update(ctx, &updated, metav1.UpdateOptions{})
 	}
-	return ignoreNotFound(err)
+	return work.IgnoreNotFound(err)
 }
 
 // announce sends one Event for the alarms of tags that begin with an observation. An Event for each would crowd out those of a hold.
@@ -280,7 +280,7 @@ func (c *Controller) storeCount(ctx context.Context, key types.NamespacedName, s
 		{"op": "add", "path": "/status/alarmCount", "value": count},
 	})
 	_, err := c.Client.Units(unit.Namespace).Patch(ctx, unit.Name, types.JSONPatchType, patch, metav1.PatchOptions{}, "status")
-	return ignoreNotFound(err)
+	return work.IgnoreNotFound(err)
 }
 
 // nextCheck returns the time until a rule, the end of a shelf or a waiting alarm needs another reconcile, or 0.
@@ -296,11 +296,4 @@ func (c *Controller) nextCheck(stored []*v1alpha1.Alarm, o *observation, memoryF
 		}
 	}
 	return next
-}
-
-func ignoreNotFound(err error) error {
-	if apierrors.IsNotFound(err) {
-		return nil
-	}
-	return err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/address"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
 )
@@ -28,7 +29,7 @@ func TestValidationAcceptsExactlyTheReadableAddresses(t *testing.T) {
 				for _, dataType := range []driver.DataType{"", driver.Int32, driver.Uint32} {
 					channel := driver.Channel{Address: base + part, DataType: dataType}
 					refusal := address.Check(channel)
-					_, err := driver.ReadOne(t.Context(), d, channel)
+					_, err := drivertest.ReadOne(t.Context(), d, channel)
 					assert.Equal(t, err == nil, refusal == nil,
 						"%q as %q: driver: %v; validation: %v", channel.Address, dataType, err, refusal)
 				}

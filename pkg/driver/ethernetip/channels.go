@@ -1,6 +1,7 @@
 package ethernetip
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -402,9 +403,7 @@ func (w *discovery) add(c driver.ChannelInfo) error {
 				declared.DeviceType = c.DeviceType
 				declared.Count = c.Count
 				declared.Access = c.Access
-				if declared.DataType == "" {
-					declared.DataType = c.DataType
-				}
+				declared.DataType = cmp.Or(declared.DataType, c.DataType)
 				w.unverified[i] = declared.DataType != c.DataType || c.DataType == ""
 			}
 			return nil
@@ -553,7 +552,7 @@ func parseTemplate(data []byte, members int) (*template, error) {
 	}
 	// The structure's name is followed by hints for programming tools.
 	name, _, _ := strings.Cut(names[0], ";")
-	t := &template{name: printable([]byte(name), maxNameplate)}
+	t := &template{name: driver.Printable([]byte(name), maxNameplate)}
 	for i := range members {
 		m := memberInfo{name: names[i+1], typ: binary.LittleEndian.Uint16(data[8*i+2:])}
 		if hiddenName(m.name) {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/address"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/memorytest"
@@ -63,7 +64,7 @@ func TestChannelsListsTags(t *testing.T) {
 		}
 		// Every listed channel must be readable.
 		for _, c := range list.Items {
-			_, err := driver.ReadOne(t.Context(), d, driver.Channel{Name: c.Name, Address: c.Address, DataType: c.DataType})
+			_, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Name: c.Name, Address: c.Address, DataType: c.DataType})
 			assert.NoError(t, err, c.Name)
 		}
 	})

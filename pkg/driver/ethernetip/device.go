@@ -42,7 +42,7 @@ func checkChannel(channel driver.Channel) error {
 		return addressError(channel, err)
 	}
 	if channel.WordOrder != "" {
-		return channelError(channel, driver.ConfigurationError("EtherNet/IP has no word order"))
+		return driver.ChannelError(channel, driver.ConfigurationError("EtherNet/IP has no word order"))
 	}
 	return nil
 }
@@ -259,12 +259,12 @@ func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedVa
 	}
 	switch {
 	case r.several:
-		return channelError(channel,
+		return driver.ChannelError(channel,
 			errors.New("the tag is a whole array, or it is forced: name one of its elements, or remove the force"))
 	case at.Attribute && len(r.data) != len(v.reading.data):
 		return partOfAttributeError(channel)
 	case wordOfArray && v.kind == logixKind:
-		return channelError(channel,
+		return driver.ChannelError(channel,
 			driver.ConfigurationError("element %d is one BOOL of an array: write it with dataType bool", at.Element))
 	case r.code == codeStructure && r.handle != handleString:
 		if err := d.checkString(ctx, channel, at, r); err != nil {
@@ -272,14 +272,14 @@ func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedVa
 		}
 	case isBool && bit == address.NoBit:
 		if bit, err = r.bitOfBool(at.Attribute); err != nil {
-			return channelError(channel, err)
+			return driver.ChannelError(channel, err)
 		}
 	}
 	if bit == address.NoBit {
 		return d.writeWhole(ctx, channel, v.place, r, value)
 	}
 	if !isBool {
-		return channelError(channel, driver.ConfigurationError("a bit cannot hold %T", value))
+		return driver.ChannelError(channel, driver.ConfigurationError("a bit cannot hold %T", value))
 	}
 	err = d.endpoint.request(ctx, d,
 		request{service: serviceReadModifyWrite, path: v.place.Path, data: masks(len(r.data), bit, on), writes: true})
@@ -303,7 +303,7 @@ func (d *device) write(ctx context.Context, channel driver.Channel, v *locatedVa
 func (d *device) writeWhole(ctx context.Context, channel driver.Channel, at address.Address, r reading, value any) error {
 	raw, err := r.encode(value)
 	if err != nil {
-		return channelError(channel, err)
+		return driver.ChannelError(channel, err)
 	}
 	q := request{service: gologix.CIPService_SetAttributeSingle, path: at.Path, data: raw, writes: true}
 	if !at.Attribute {
@@ -342,14 +342,14 @@ func (d *device) checkString(ctx context.Context, channel driver.Channel, at add
 	last := address.Logical(address.Symbol(slices.Clip(at.Path), "DATA"), address.SegmentElement,
 		uint32(max(0, len(r.data)-length-padding)))
 	if len(last) > address.MaxPath {
-		return channelError(channel, errors.New("the address is too long"))
+		return driver.ChannelError(channel, errors.New("the address is too long"))
 	}
 	v, err := d.read(ctx, address.Address{Path: last, Bit: address.NoBit}, "")
 	if e, ok := errors.AsType[*driver.Error](err); ok && !e.Answered {
 		return err
 	}
 	if err != nil || len(v.reading.data) != 1 {
-		return channelError(channel,
+		return driver.ChannelError(channel,
 			errors.New("the tag is a structure, not a string: a text would overwrite its members. Name one of them"))
 	}
 	return nil
@@ -388,11 +388,7 @@ func identityOnlyError() *driver.Error {
 	return &driver.Error{Reason: driver.ReasonNotSupported, Err: errors.New("the IOModule only reads the device's identity (identityOnly)")}
 }
 
-func channelError(channel driver.Channel, err error) *driver.Error {
-	return &driver.Error{Reason: driver.ReasonConfigurationError, Err: fmt.Errorf("channel %q: %w", channel.Name, err)}
-}
-
 // addressError returns the error of a channel with an invalid address.
 func addressError(channel driver.Channel, err error) *driver.Error {
-	return channelError(channel, fmt.Errorf("address %q: %w", channel.Address, err))
+	return driver.ChannelError(channel, fmt.Errorf("address %q: %w", channel.Address, err))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/line"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
@@ -200,11 +201,11 @@ func TestReadAndWriteEveryType(t *testing.T) {
 	} {
 		t.Run(c.address, func(t *testing.T) {
 			channel := driver.Channel{Name: "c", Address: c.address, DataType: c.as}
-			v, err := driver.ReadOne(t.Context(), d, channel)
+			v, err := drivertest.ReadOne(t.Context(), d, channel)
 			require.NoError(t, err)
 			require.Equal(t, c.first, v)
 			require.NoError(t, d.Write(t.Context(), channel, c.second))
-			v, err = driver.ReadOne(t.Context(), d, channel)
+			v, err = drivertest.ReadOne(t.Context(), d, channel)
 			require.NoError(t, err)
 			assert.Equal(t, c.second, v)
 		})
@@ -337,7 +338,7 @@ func TestFailuresAndRecovery(t *testing.T) {
 				assert.LessOrEqual(t, slowest, timeout*3/2, "want at most one timeout")
 				c.mend(dev)
 				mustCheck(t, d)
-				v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Counts[3]"})
+				v, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "Counts[3]"})
 				require.NoError(t, err)
 				assert.Equal(t, int32(-7), v)
 			})
@@ -388,10 +389,10 @@ func TestLateReplyIsDiscarded(t *testing.T) {
 		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint()})
 		mustCheck(t, d)
 		dev.DelayNext(timeout * 3 / 2)
-		_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Level"})
+		_, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "Level"})
 		require.Equal(t, driver.ReasonTimeout, driver.ReasonOf(err), "read")
 		for range 3 {
-			v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Counts[3]"})
+			v, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "Counts[3]"})
 			require.NoError(t, err)
 			require.Equal(t, int32(-7), v)
 		}
@@ -572,7 +573,7 @@ func TestIdentityOnly(t *testing.T) {
 		want := driver.Identity{Vendor: "Rockwell Automation/Allen-Bradley", Product: "1756-L83E/B", Serial: "00C0FFEE", Revision: "33.011"}
 		require.NoError(t, err)
 		assert.Equal(t, want, id)
-		_, err = driver.ReadOne(t.Context(), d, driver.Channel{Address: "Level"})
+		_, err = drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "Level"})
 		assert.Equal(t, driver.ReasonNotSupported, driver.ReasonOf(err), "read")
 		list, err := d.Channels(t.Context(), 10)
 		require.NoError(t, err)
@@ -723,7 +724,7 @@ func TestMutatedRepliesDoNotPanic(t *testing.T) {
 			began := time.Now()
 			_, _ = d.Check(t.Context())
 			_, _ = d.Identify(t.Context())
-			_, _ = driver.ReadOne(t.Context(), d, driver.Channel{Address: "Label"})
+			_, _ = drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "Label"})
 			_ = d.Write(t.Context(), driver.Channel{Address: "Counts[1]"}, int32(1))
 			assert.LessOrEqual(t, time.Since(began), 15*time.Second, "round %d: want at most 15 s", i)
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)

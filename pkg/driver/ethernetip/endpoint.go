@@ -247,7 +247,7 @@ func (e *endpoint) recentFailure(ctx context.Context, d *device, waitingSince ti
 	if f.err == nil || f.device == d || outdated {
 		return nil
 	}
-	if driver.IsForCondition(ctx) && !f.forCondition && silence.Is(f.err) {
+	if driver.IsForCondition(ctx) && !f.forCondition && driver.IsSilence(f.err) {
 		// The device may ignore only that request.
 		return nil
 	}

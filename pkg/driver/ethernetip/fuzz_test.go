@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/memorytest"
 )
 
@@ -34,7 +35,7 @@ func FuzzSession(f *testing.F) {
 			for _, dataType := range []driver.DataType{driver.String, driver.Int32} {
 				channel := driver.Channel{Address: "4/100/3", DataType: dataType}
 				assert.NoError(t, checkChannel(channel))
-				_, _ = driver.ReadOne(t.Context(), d, channel)
+				_, _ = drivertest.ReadOne(t.Context(), d, channel)
 			}
 			_ = d.Write(t.Context(), driver.Channel{Address: "Label"}, "text")
 		})

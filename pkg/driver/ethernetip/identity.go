@@ -35,7 +35,7 @@ func parseIdentity(data []byte) (identity, error) {
 		minor:      data[7],
 		status:     binary.LittleEndian.Uint16(data[8:]),
 		serial:     binary.LittleEndian.Uint32(data[10:]),
-		product:    printable(data[15:15+int(data[14])], maxNameplate),
+		product:    driver.Printable(data[15:15+int(data[14])], maxNameplate),
 	}, nil
 }
 

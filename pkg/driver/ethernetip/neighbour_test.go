@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
 )
 
@@ -39,7 +40,7 @@ func TestBoolOfArrayIsOneBit(t *testing.T) {
 							got = append(got, dev.Bytes(fmt.Sprintf("Alarms[%d]", word))...)
 						}
 						assert.Equal(t, want, got, "after writing %v", on)
-						value, err := driver.ReadOne(t.Context(), d, channel)
+						value, err := drivertest.ReadOne(t.Context(), d, channel)
 						require.NoError(t, err, on)
 						assert.Equal(t, on, value)
 					}
@@ -76,7 +77,7 @@ func TestBoolArrayUsesOnePacket(t *testing.T) {
 		assert.Equal(t, []byte{multiple}, dev.Services(), "want one packet after the array is known")
 		// The controller gets another program, in which the array has a different type.
 		dev.Add("Alarms", ethernetiptest.DINT, 128).Set("Alarms[5]", int32(7))
-		value, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Alarms[5]"})
+		value, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "Alarms[5]"})
 		require.NoError(t, err)
 		assert.Equal(t, int32(7), value)
 	})

@@ -1,6 +1,7 @@
 package ethernetip
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math"
@@ -204,17 +205,6 @@ func decodeText(raw []byte) string {
 	return string(slices.DeleteFunc(characters, func(c rune) bool { return !unicode.IsGraphic(c) }))
 }
 
-// printable returns the printable ASCII characters of a device's text, at most limit, because it is shown on terminals.
-func printable(raw []byte, limit int) string {
-	text := make([]byte, 0, min(len(raw), limit))
-	for _, b := range raw {
-		if b >= ' ' && b <= '~' && len(text) < limit {
-			text = append(text, b)
-		}
-	}
-	return string(text)
-}
-
 // mismatch returns the error of a channel whose type does not match the device.
 func (r reading) mismatch(t driver.DataType) *driver.Error {
 	return mismatchError("the tag is a %s and cannot be read as %s", r.typeName(), t)
@@ -242,9 +232,7 @@ func (r reading) value(t driver.DataType, bit int) (any, error) {
 	if !ok {
 		return r.otherValue(t)
 	}
-	if t == "" {
-		t = e.dataType
-	}
+	t = cmp.Or(t, e.dataType)
 	bits := r.bits(e)
 	switch {
 	case t == driver.Bool:

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
 )
 
@@ -204,7 +205,7 @@ func TestOnlyLogixHasTextsInStructures(t *testing.T) {
 			ethernetiptest.Member{Name: "Data", Type: ethernetiptest.SINT, Count: 4})
 		dev.Add("Packet", packet).Set("Packet.Count", int32(1)).Set("Packet.Data[0]", int8('A'))
 		channel := driver.Channel{Address: "Packet", DataType: driver.String}
-		_, err := driver.ReadOne(t.Context(), d, channel)
+		_, err := drivertest.ReadOne(t.Context(), d, channel)
 		require.ErrorContains(t, err, "cannot be read as string")
 		require.Error(t, d.Write(t.Context(), channel, "abc"))
 		assert.Equal(t, []byte{1, 0, 0, 0, 'A', 0, 0, 0}, dev.Bytes("Packet"))
@@ -262,10 +263,10 @@ func TestTypeOfVendorNeedsDataType(t *testing.T) {
 	withFamilies(t, families, func(t *testing.T, dev *ethernetiptest.Device, d *device) {
 		dev.Add("Delay", ethernetiptest.OmronTime).Set("Delay", int64(-5e9))
 		for _, dataType := range []driver.DataType{"", driver.Bool, driver.Int32, driver.String} {
-			_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Delay", DataType: dataType})
+			_, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "Delay", DataType: dataType})
 			assert.ErrorContains(t, err, "with 8 bytes: if it is a number, set a dataType", dataType)
 		}
-		value, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "Delay", DataType: driver.Int64})
+		value, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "Delay", DataType: driver.Int64})
 		require.NoError(t, err)
 		assert.Equal(t, int64(-5e9), value)
 	})
@@ -284,7 +285,7 @@ func TestAttributesHaveBothFormsOfText(t *testing.T) {
 			}
 			for _, form := range forms {
 				dev.SetAttribute(0xF5, 1, 6, append(form, make([]byte, len(form)%2)...))
-				value, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "0xF5/1/6", DataType: driver.String})
+				value, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "0xF5/1/6", DataType: driver.String})
 				require.NoError(t, err)
 				require.Equal(t, want, value)
 			}

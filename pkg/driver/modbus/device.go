@@ -172,11 +172,7 @@ func (d *device) Identify(ctx context.Context) (driver.Identity, error) {
 			return id, nil
 		}
 	}
-	for _, o := range []byte{objectProductName, objectModelName, objectProductCode} {
-		if id.Product == "" {
-			id.Product = objects[o]
-		}
-	}
+	id.Product = cmp.Or(id.Product, objects[objectProductName], objects[objectModelName], objects[objectProductCode])
 	return id, nil
 }
 
@@ -242,12 +238,12 @@ func (d *device) Close() error {
 func (d *device) request(channel driver.Channel) (request, error) {
 	order, err := checkWordOrder(cmp.Or(WordOrder(channel.WordOrder), d.wordOrder))
 	if err != nil {
-		return request{}, channelError(channel, err)
+		return request{}, driver.ChannelError(channel, err)
 	}
 	channel.WordOrder = string(order)
 	value, err := address.Resolve(channel, d.addressing)
 	if err != nil {
-		return request{}, channelError(channel, err)
+		return request{}, driver.ChannelError(channel, err)
 	}
 	return readOf(value, value.Size, order), nil
 }
@@ -256,7 +252,7 @@ func (d *device) request(channel driver.Channel) (request, error) {
 func (d *device) readRequest(channel driver.Channel) (request, error) {
 	r, err := d.request(channel)
 	if err == nil && d.limits.bitsFromZero && r.Table.Bits() && int(r.Offset)+int(r.quantity) > d.limits.bits {
-		return r, channelError(channel, fmt.Errorf("with readBitsFromZero, the address must be below %d", d.limits.bits))
+		return r, driver.ChannelError(channel, fmt.Errorf("with readBitsFromZero, the address must be below %d", d.limits.bits))
 	}
 	return r, err
 }
@@ -339,8 +335,4 @@ func (r request) send(client modbus.Client) ([]byte, error) {
 		return nil, errMalformedReply
 	}
 	return raw, err
-}
-
-func channelError(channel driver.Channel, err error) *driver.Error {
-	return &driver.Error{Reason: driver.ReasonConfigurationError, Err: fmt.Errorf("channel %q: %w", channel.Name, err)}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -130,7 +131,7 @@ func TestReplyOfWrongSizeIsRefusal(t *testing.T) {
 		dev.Malform(modbustest.ShortCount)
 		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
 		mustCheck(t, d)
-		_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:0", DataType: driver.Float32})
+		_, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "holding:0", DataType: driver.Float32})
 		assert.EqualError(t, err, "ConfigurationError: the device returns 2 bytes instead of 4")
 		assert.Equal(t, 1, dev.Accepted())
 	})
@@ -222,7 +223,7 @@ func TestLateReplyIsDiscarded(t *testing.T) {
 		dev.DelayNext(timeout * 3 / 2)
 		mustFail(t, d, driver.ReasonTimeout)
 		for range 3 {
-			v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:2"})
+			v, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "holding:2"})
 			require.NoError(t, err)
 			require.Equal(t, uint16(22), v)
 		}
@@ -420,11 +421,11 @@ func TestReadEveryTable(t *testing.T) {
 			{driver.Channel{Address: "00004", DataType: driver.Bool}, true},
 			{driver.Channel{Address: "discrete:4"}, false},
 		} {
-			got, err := driver.ReadOne(t.Context(), d, c.channel)
+			got, err := drivertest.ReadOne(t.Context(), d, c.channel)
 			require.NoError(t, err, "read of %+v", c.channel)
 			assert.Equal(t, c.want, got, "read of %+v", c.channel)
 		}
-		_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:101"})
+		_, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "holding:101"})
 		e, ok := errors.AsType[*driver.Error](err)
 		require.True(t, ok, "read of an absent register: %v", err)
 		assert.True(t, e.Answered, "read of an absent register")

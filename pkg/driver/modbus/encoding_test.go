@@ -12,12 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
 func readOne(t *testing.T, d driver.Device, channel driver.Channel) any {
 	t.Helper()
-	value, err := driver.ReadOne(t.Context(), d, channel)
+	value, err := drivertest.ReadOne(t.Context(), d, channel)
 	require.NoError(t, err, channel)
 	return value
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/goburrow/modbus"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
 const (
@@ -121,7 +123,7 @@ func parseIdentification(data []byte) (identification, error) {
 			return identification{}, fmt.Errorf("%w: device identification ends within an object", errMalformedReply)
 		}
 		size := int(rest[1])
-		id.objects[rest[0]] = printable(rest[2 : 2+size])
+		id.objects[rest[0]] = driver.Printable(rest[2:2+size], maxNameplate)
 		rest = rest[2+size:]
 	}
 	return id, nil
@@ -129,14 +131,3 @@ func parseIdentification(data []byte) (identification, error) {
 
 // maxNameplate is the maximum length of one field of an identity, which becomes part of a status.
 const maxNameplate = 64
-
-// printable returns only the printable ASCII characters of a device's text, because it is shown on terminals.
-func printable(raw []byte) string {
-	text := make([]byte, 0, len(raw))
-	for _, b := range raw {
-		if b >= ' ' && b <= '~' && len(text) < maxNameplate {
-			text = append(text, b)
-		}
-	}
-	return string(text)
-}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/call"
-	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 )
 
 // liveness shows whether any unit behind an endpoint responds.
@@ -74,7 +73,7 @@ func (e *endpoint) recordAnswer(ctx context.Context, d *device, q query, err err
 		d.unit.responsive = true
 		d.unit.misses = 0
 		d.unit.responsiveToHolds = true
-	case silence.Is(err) && !q.optional:
+	case driver.IsSilence(err) && !q.optional:
 		d.unit.responsive = false
 		d.unit.misses++
 		d.unit.responsiveToHolds = d.unit.responsiveToHolds && call.Timeout(ctx, d.timeout) < defaultTimeout

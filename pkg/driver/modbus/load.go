@@ -2,6 +2,7 @@ package modbus
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -83,12 +84,7 @@ func slowdownFor(demands []demand, current slowdown) slowdown {
 }
 
 func hasUnused(demands []demand) bool {
-	for _, d := range demands {
-		if !d.used {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(demands, func(d demand) bool { return !d.used })
 }
 
 // update updates the load with the current demands.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 )
 
 // pause returns the time between two requests: the longest that a device of the endpoint needs. The caller holds mu.
@@ -74,5 +73,5 @@ func (d *device) measurePause(ctx context.Context, r request) time.Duration {
 // isLost reports whether a request failed in a way that a pause can prevent.
 func isLost(err error) bool {
 	reason := driver.ReasonOf(err)
-	return err != nil && (silence.Is(err) || reason == driver.ReasonDeviceBusy || reason == driver.ReasonConnectionLost)
+	return err != nil && (driver.IsSilence(err) || reason == driver.ReasonDeviceBusy || reason == driver.ReasonConnectionLost)
 }

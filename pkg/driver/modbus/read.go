@@ -182,7 +182,7 @@ func (d *device) spans(ctx context.Context, channels []driver.Channel, samples [
 		case err != nil:
 			refused, ok := errors.AsType[*driver.Error](err)
 			if !ok {
-				refused = channelError(channel, err)
+				refused = driver.ChannelError(channel, err)
 			}
 			samples[i] = driver.Refused(refused)
 			continue

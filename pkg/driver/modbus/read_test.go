@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 )
 
@@ -75,7 +76,7 @@ func TestNeighboursShareRequest(t *testing.T) {
 				assert.Equal(t, c.requests, dev.Requests())
 				for i, channel := range c.channels {
 					// The values must be the same as in separate requests.
-					want, err := driver.ReadOne(t.Context(), d, channel)
+					want, err := drivertest.ReadOne(t.Context(), d, channel)
 					require.NoError(t, err, channel.Address)
 					assert.Nil(t, samples[i].Err, channel.Address)
 					assert.Equal(t, want, samples[i].Value, channel.Address)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/memorytest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
@@ -86,7 +87,7 @@ func TestLateRTUReplyIsNeverUsed(t *testing.T) {
 			var failures int
 			for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
 				for register := range uint16(3) {
-					got, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: fmt.Sprint("holding:", register)})
+					got, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: fmt.Sprint("holding:", register)})
 					if err != nil {
 						failures++
 						continue
@@ -115,7 +116,7 @@ func TestStrayRTUReplyIsNotUsed(t *testing.T) {
 			d := open(t, New(dial, driver.NewConnectLimit(1)), Config{Endpoint: gateway.Endpoint(), UnitID: 1, Framing: FramingRTU})
 			mustCheck(t, d)
 			gateway.Blackhole(overdue)
-			_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:2"})
+			_, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "holding:2"})
 			require.Equal(t, overdue, err != nil, name)
 			gateway.Blackhole(false)
 			time.Sleep(2 * minLate)
@@ -203,7 +204,7 @@ func TestLostRTUReplyDelaysOnlyItsLookalikes(t *testing.T) {
 		readOne(t, d, driver.Channel{Address: "holding:0", DataType: driver.Float32})
 		lost := time.Now()
 		gateway.Blackhole(true)
-		_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:0", DataType: driver.Float32})
+		_, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "holding:0", DataType: driver.Float32})
 		require.Equal(t, driver.ReasonTimeout, driver.ReasonOf(err))
 		gateway.Blackhole(false)
 		mustCheck(t, d)

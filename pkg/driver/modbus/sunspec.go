@@ -281,6 +281,9 @@ func (d *device) identifySunSpec(ctx context.Context, index int) (driver.Identit
 	if err != nil {
 		return driver.Identity{}, err
 	}
-	text := func(i int) string { s, _ := samples[i].Value.(string); return printable([]byte(s)) }
+	text := func(i int) string {
+		s, _ := samples[i].Value.(string)
+		return driver.Printable([]byte(s), maxNameplate)
+	}
 	return driver.Identity{Vendor: text(0), Product: text(1), Serial: text(2), Revision: text(3)}, nil
 }

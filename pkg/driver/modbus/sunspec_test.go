@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 )
@@ -149,13 +150,13 @@ func TestMovedSunSpecModels(t *testing.T) {
 		setModels(u, 40000, sunSpecModel(1, 66), sunSpecModel(103, 50))
 		d := open(t, newDriver(), Config{Endpoint: dev.Endpoint(), UnitID: 1})
 		power := driver.Channel{Address: "sunspec:103:14"}
-		value, err := driver.ReadOne(t.Context(), d, power)
+		value, err := drivertest.ReadOne(t.Context(), d, power)
 		require.NoError(t, err)
 		require.Equal(t, uint16(14), value)
 		setModels(u, 40000, sunSpecModel(1, 66), sunSpecModel(120, 26), sunSpecModel(103, 50))
-		value, err = driver.ReadOne(t.Context(), d, power)
+		value, err = drivertest.ReadOne(t.Context(), d, power)
 		assert.Equal(t, driver.ReasonNotMeasured, driver.ReasonOf(err), value)
-		value, err = driver.ReadOne(t.Context(), d, power)
+		value, err = drivertest.ReadOne(t.Context(), d, power)
 		require.NoError(t, err)
 		assert.Equal(t, uint16(14), value)
 	})

@@ -10,7 +10,6 @@ import (
 	"github.com/goburrow/modbus"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/driver/internal/silence"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/address"
 )
 
@@ -35,25 +34,25 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 		return err
 	}
 	if channel.Access == driver.AccessRead {
-		return channelError(channel, driver.ConfigurationError("it is declared as %s", channel.Access))
+		return driver.ChannelError(channel, driver.ConfigurationError("it is declared as %s", channel.Access))
 	}
 	written := channel
 	written.Access = driver.AccessWrite
 	if err := address.Check(written, d.addressing); err != nil {
-		return channelError(channel, err)
+		return driver.ChannelError(channel, err)
 	}
 	if r.Count > 1 {
 		return channel.Array()
 	}
 	if c := d.partlyOverwritten(r); c != nil {
-		return channelError(channel, driver.ConfigurationError(
+		return driver.ChannelError(channel, driver.ConfigurationError(
 			"it is only a part of channel %q, a %s at %s: writing it would corrupt that value. Use the dataType of the channel",
 			c.Name, c.request.DataType, c.request))
 	}
 	rewrite := d.writes.RewriteOf(r.Value)
 	if rewrite != nil {
 		if rule := rewrite.Check(r.Value, channel.Access, d.writeOnly()); rule != "" {
-			return channelError(channel, errors.New(rule))
+			return driver.ChannelError(channel, errors.New(rule))
 		}
 	}
 	data, err := d.encode(ctx, channel, r, value)
@@ -99,7 +98,7 @@ func needs(setting string) string {
 // withAdvice adds advice to the error of a write that the device has refused or ignored.
 func withAdvice(err error, advice string) error {
 	e, ok := errors.AsType[*driver.Error](err)
-	if !ok || (!e.Answered && !silence.Is(err)) || e.Reason == driver.ReasonDeviceBusy {
+	if !ok || (!e.Answered && !driver.IsSilence(err)) || e.Reason == driver.ReasonDeviceBusy {
 		return err
 	}
 	advised := *e
@@ -126,7 +125,7 @@ func isUnknownFunction(err error) bool {
 // encode returns the data for a value: registers, the state of a coil, or the AND and OR masks of FC 22.
 func (d *device) encode(ctx context.Context, channel driver.Channel, r request, value any) ([]byte, error) {
 	refuse := func(format string, args ...any) ([]byte, error) {
-		return nil, channelError(channel, driver.ConfigurationError(format, args...))
+		return nil, driver.ChannelError(channel, driver.ConfigurationError(format, args...))
 	}
 	switch r.DataType {
 	case driver.String:
@@ -198,7 +197,7 @@ func (d *device) checkFlag(ctx context.Context, channel driver.Channel, r reques
 		return err
 	}
 	if number, _ := r.sample(raw).Value.(uint16); number > 1 {
-		return channelError(channel, driver.ConfigurationError(
+		return driver.ChannelError(channel, driver.ConfigurationError(
 			"%s has the value %d, and a bool would overwrite its other bits: declare it as uint16, or write one of its bits, such as %s.0",
 			r, number, r))
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
@@ -56,7 +57,7 @@ func TestWriteUsesWordOrder(t *testing.T) {
 					wire = append(wire, bigEndian(dev.Unit(1).Holding(10+uint16(i)))...)
 				}
 				assert.Equal(t, c.wire, hex.EncodeToString(wire), c.value)
-				got, err := driver.ReadOne(t.Context(), d, channel)
+				got, err := drivertest.ReadOne(t.Context(), d, channel)
 				require.NoError(t, err)
 				assert.Equal(t, c.value, got)
 			})
@@ -304,7 +305,7 @@ func TestWriteBitKeepsOtherBits(t *testing.T) {
 			channel := driver.Channel{Address: c.address, WordOrder: c.order}
 			require.NoError(t, write(t, d, channel, c.value), c)
 			assert.Equal(t, c.after, dev.Unit(1).Holding(9), c)
-			got, err := driver.ReadOne(t.Context(), d, channel)
+			got, err := drivertest.ReadOne(t.Context(), d, channel)
 			require.NoError(t, err, c)
 			assert.Equal(t, c.value, got, c)
 		}
@@ -344,7 +345,7 @@ func TestWriteByteKeepsOtherByte(t *testing.T) {
 			channel := driver.Channel{Address: c.address, WordOrder: c.order, DataType: c.dataType}
 			require.NoError(t, write(t, d, channel, c.value), c)
 			assert.Equal(t, c.after, dev.Unit(1).Holding(9), c)
-			got, err := driver.ReadOne(t.Context(), d, channel)
+			got, err := drivertest.ReadOne(t.Context(), d, channel)
 			require.NoError(t, err, c)
 			assert.Equal(t, c.value, got, c)
 		}
@@ -376,7 +377,7 @@ func TestWriteTextWithPadding(t *testing.T) {
 			require.NoError(t, err, c)
 			assert.Equal(t, c.want, got, c)
 			assert.EqualValues(t, 4, dev.Unit(1).Holding(12), c)
-			if got, err := driver.ReadOne(t.Context(), d, channel); err != nil || got != c.text {
+			if got, err := drivertest.ReadOne(t.Context(), d, channel); err != nil || got != c.text {
 				t.Errorf("%+v: read back as %v, %v", c, got, err)
 			}
 		}

@@ -5,9 +5,9 @@
 package opcua
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -106,18 +106,14 @@ func (c Config) normalize() (Config, string, error) {
 	if err != nil {
 		return c, "", err
 	}
-	if c.SecurityPolicy == "" {
-		c.SecurityPolicy = PolicyBasic256Sha256
-	}
+	c.SecurityPolicy = cmp.Or(c.SecurityPolicy, PolicyBasic256Sha256)
 	if c.SecurityMode == "" {
 		c.SecurityMode = ModeSignAndEncrypt
 		if c.SecurityPolicy == PolicyNone {
 			c.SecurityMode = ModeNone
 		}
 	}
-	if c.Identity == "" {
-		c.Identity = Anonymous
-	}
+	c.Identity = cmp.Or(c.Identity, Anonymous)
 	if c.Timeout <= 0 {
 		c.Timeout = defaultTimeout
 	}
@@ -163,7 +159,7 @@ func (c Config) normalize() (Config, string, error) {
 	}
 	for _, channel := range c.Channels {
 		if _, err := parseAddress(channel.Address); err != nil {
-			return c, "", channelError(channel, err)
+			return c, "", driver.ChannelError(channel, err)
 		}
 	}
 	return c, host, nil
@@ -187,8 +183,4 @@ func (c Config) showsCertificate() bool {
 // ParseEndpoint returns the host:port of an opc.tcp://host[:port][/path] endpoint.
 func ParseEndpoint(endpoint string) (string, error) {
 	return driver.ParseEndpoint(endpoint, "opc.tcp", defaultPort, true)
-}
-
-func channelError(channel driver.Channel, err error) *driver.Error {
-	return &driver.Error{Reason: driver.ReasonConfigurationError, Err: fmt.Errorf("channel %q: %w", channel.Name, err)}
 }

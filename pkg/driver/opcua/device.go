@@ -149,7 +149,7 @@ func (d *device) Write(ctx context.Context, channel driver.Channel, value any) e
 	}
 	a, err := parseAddress(channel.Address)
 	if err != nil {
-		return channelError(channel, err)
+		return driver.ChannelError(channel, err)
 	}
 	var request writeRequest
 	// Reading first detects a lost connection, so that the write uses a working one.

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 )
 
 // Req: P-13 (one connection per device)
@@ -95,7 +96,7 @@ func TestReadIdentifyAndWrite(t *testing.T) {
 			float64(1.5): {Name: "v", Address: "ns=2;s=v", DataType: driver.Float64},
 			"1.5":        {Name: "v", Address: "ns=2;s=v", DataType: driver.String},
 		} {
-			got, err := driver.ReadOne(t.Context(), dev, channel)
+			got, err := drivertest.ReadOne(t.Context(), dev, channel)
 			require.NoError(t, err)
 			assert.Equal(t, want, got)
 		}
@@ -105,7 +106,7 @@ func TestReadIdentifyAndWrite(t *testing.T) {
 			"wrong type":            {Name: "x", Address: "ns=2;s=v", DataType: driver.Int16},
 			"value other than bool": {Name: "x", Address: "ns=2;s=v", DataType: driver.Bool},
 		} {
-			_, err := driver.ReadOne(t.Context(), dev, channel)
+			_, err := drivertest.ReadOne(t.Context(), dev, channel)
 			failure, ok := err.(*driver.Error)
 			require.True(t, ok, name)
 			assert.True(t, failure.Answered, name)

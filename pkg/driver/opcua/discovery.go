@@ -139,7 +139,7 @@ func (d *device) discover(ctx context.Context, b *browser, limit int) (list driv
 		channel := &d.channels[i]
 		a, err := parseAddress(channel.Address)
 		if err != nil {
-			return list, channelError(*channel, err)
+			return list, driver.ChannelError(*channel, err)
 		}
 		a, missing := d.resolve(b.session, a)
 		if missing != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/memorytest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/address"
 )
@@ -105,7 +106,7 @@ func FuzzSession(f *testing.F) {
 			channel := driver.Channel{Address: "ns=2;s=v"}
 			_, checkErr := d.Check(t.Context())
 			_, identifyErr := d.Identify(t.Context())
-			_, readErr := driver.ReadOne(t.Context(), d, channel)
+			_, readErr := drivertest.ReadOne(t.Context(), d, channel)
 			writeErr := d.Write(t.Context(), channel, 1.5)
 			_, browseErr := d.Channels(t.Context(), 10)
 			// The driver reports some panics as errors.

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/internal/memorytest"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -204,7 +205,7 @@ func TestMutatedRepliesDoNotPanic(t *testing.T) {
 				succeeded++
 			}
 			_, _ = dev.Identify(t.Context())
-			_, _ = driver.ReadOne(t.Context(), dev, driver.Channel{Address: "ns=2;s=v"})
+			_, _ = drivertest.ReadOne(t.Context(), dev, driver.Channel{Address: "ns=2;s=v"})
 			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 			_, _ = dev.Channels(ctx, 10)
 			cancel()

@@ -144,7 +144,7 @@ func (d *device) readValues(ctx context.Context, channels []driver.Channel) ([]d
 		case channel.Count > 1:
 			samples[i] = driver.Refused(channel.Array())
 		case err != nil:
-			samples[i] = driver.Refused(channelError(channel, err))
+			samples[i] = driver.Refused(driver.ChannelError(channel, err))
 		default:
 			remaining = append(remaining, channelRead{i, a})
 		}

@@ -1,6 +1,7 @@
 package opcua
 
 import (
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"math"
@@ -80,9 +81,7 @@ func valueOf(v variant, want driver.DataType) (any, error) {
 	case ua.StatusCode:
 		raw = uint32(x)
 	}
-	if want == "" {
-		want = natural
-	}
+	want = cmp.Or(want, natural)
 	return convert(raw, want)
 }
 

@@ -3,6 +3,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -58,9 +59,7 @@ func Open(c Config) (driver.Device, error) {
 		d.config.Start = time.Unix(0, 0)
 	}
 	for _, channel := range c.Channels {
-		if channel.DataType == "" {
-			channel.DataType = driver.Float64
-		}
+		channel.DataType = cmp.Or(channel.DataType, driver.Float64)
 		if _, ok := driver.FromBits(channel.DataType, 0); !ok && channel.DataType != driver.Bool && channel.DataType != driver.String {
 			return nil, refusal(channel, "%q is not a data type", channel.DataType)
 		}
@@ -102,9 +101,7 @@ func (d *device) Channels(ctx context.Context, limit int) (driver.ChannelList, e
 			Name: channel.Name, Address: channel.Address, DataType: d.channels[channel.Address].DataType,
 			Count: max(1, channel.Count), Access: channel.Access, Declared: true,
 		}
-		if info.Access == "" {
-			info.Access = driver.AccessReadWrite
-		}
+		info.Access = cmp.Or(info.Access, driver.AccessReadWrite)
 		list.Items = append(list.Items, info)
 	}
 	return list, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 )
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -30,7 +31,7 @@ func readAll(t *testing.T, d driver.Device) []any {
 	t.Helper()
 	var values []any
 	for _, address := range []string{"tank/level", "count", "flow", "open", "batch"} {
-		v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: address})
+		v, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: address})
 		require.NoError(t, err)
 		values = append(values, v)
 	}
@@ -86,7 +87,7 @@ func TestWrittenValuesAreKept(t *testing.T) {
 	} {
 		require.NoError(t, d.Write(t.Context(), driver.Channel{Address: c.address}, c.value))
 		now = now.Add(time.Hour)
-		v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: c.address})
+		v, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: c.address})
 		require.NoError(t, err, c.address)
 		assert.Equal(t, c.want, v, c.address)
 	}
@@ -105,7 +106,7 @@ func TestRefusedChannels(t *testing.T) {
 		{"a number into a bool", d.Write(t.Context(), driver.Channel{Address: "open"}, 1), "cannot hold 1"},
 		{"unknown address", d.Write(t.Context(), driver.Channel{Address: "nowhere"}, 1), "has no"},
 		{"another type than declared", func() error {
-			_, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "count", DataType: driver.Int16})
+			_, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "count", DataType: driver.Int16})
 			return err
 		}(), "not int16"},
 	} {

@@ -150,8 +150,8 @@ func (t *Tag) writes() bool {
 	return t.Access == v1alpha1.AccessWrite || t.Access == v1alpha1.AccessReadWrite || t.HoldValue != nil
 }
 
-// controllerOf returns the name of an IOModule's Controller, or "".
-func controllerOf(module *v1alpha1.IOModule) string {
+// ControllerOf returns the name of an IOModule's Controller, or "".
+func ControllerOf(module *v1alpha1.IOModule) string {
 	if module.Spec.ControllerRef == nil {
 		return ""
 	}

@@ -141,7 +141,7 @@ func (x *Index) editedModules(edited, version metav1.Object) map[string]*v1alpha
 			modules[name] = WithProfile(module, profile)
 		}
 	case *v1alpha1.Controller:
-		bound := func(module *v1alpha1.IOModule) bool { return controllerOf(module) == edited.GetName() }
+		bound := func(module *v1alpha1.IOModule) bool { return ControllerOf(module) == edited.GetName() }
 		for name, module := range x.modulesWhere(edited.GetNamespace(), bound) {
 			modules[name] = x.withProfile(module)
 		}

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"hash/maphash"
@@ -227,9 +228,7 @@ func complete(list *driver.ChannelList, declared []v1alpha1.Channel) {
 			continue
 		}
 		if d := byName[item.Name]; item.Declared && d != nil {
-			if d.EngineeringUnit != "" {
-				item.Unit = d.EngineeringUnit
-			}
+			item.Unit = cmp.Or(d.EngineeringUnit, item.Unit)
 			if d.Access != "" {
 				item.Access = driver.Access(d.Access)
 			}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // precedence gives a supervisor's checks priority over clients that read its device. Otherwise, each reader of a silent device could occupy
@@ -104,7 +105,7 @@ func (p *precedence) endCheck(err error) {
 		if err == nil || driver.ReasonOf(err) != driver.ReasonNotMeasured {
 			p.silence = nil
 		}
-		if isSilence(err) {
+		if driver.IsSilence(err) {
 			p.silence = err
 		}
 	})
@@ -137,22 +138,13 @@ func (p *precedence) beginRead(ctx context.Context) error {
 // endRead starts the next reader. If this one got no response, a check comes first.
 func (p *precedence) endRead(ctx context.Context, err error) {
 	r := p.readersOf(ctx)
-	silent := isSilence(err)
+	silent := driver.IsSilence(err)
 	p.update(func() {
 		close(r.done)
 		r.done = nil
 		p.suspect = p.suspect || silent
 	})
 	if silent {
-		select {
-		case p.checkNow <- struct{}{}:
-		default:
-		}
+		wakeup.Send(p.checkNow)
 	}
-}
-
-// isSilence reports whether the device did not respond. A missing unit blocks its gateway like a silent device blocks its line.
-func isSilence(err error) bool {
-	failure, ok := errors.AsType[*driver.Error](err)
-	return ok && !failure.Answered && (failure.Reason == driver.ReasonTimeout || failure.Reason == driver.ReasonUnitNotResponding)
 }

@@ -255,7 +255,7 @@ func (p *Probe) startSupervisor(e replacement) {
 	p.supervisors[m.Name] = s
 	p.mu.Lock()
 	if p.writes[m.Name] == nil {
-		p.writes[m.Name] = newWriteOrder()
+		p.writes[m.Name] = &writeOrder{lock: make(chan struct{}, 1), newest: map[string]uint64{}}
 	}
 	s.writes = p.writes[m.Name]
 	p.shared[m.UID] = s

@@ -66,10 +66,6 @@ type writeOrder struct {
 	clients []string
 }
 
-func newWriteOrder() *writeOrder {
-	return &writeOrder{lock: make(chan struct{}, 1), newest: map[string]uint64{}}
-}
-
 // enter registers a write, so that earlier writes of the client are no longer executed, and waits for the lock.
 func (o *writeOrder) enter(ctx context.Context, client string, sequence uint64) (leave func(), err *driver.Error) {
 	o.mu.Lock()

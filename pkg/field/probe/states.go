@@ -9,6 +9,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // states has the state of every IOModule and notifies followers of changes. A slow follower gets only the latest state of each device. It
@@ -73,10 +74,7 @@ func (s *states) remove(name string) {
 func (s *states) notify(name string) {
 	for f := range s.followers {
 		f.dirty[name] = struct{}{}
-		select {
-		case f.ready <- struct{}{}:
-		default:
-		}
+		wakeup.Send(f.ready)
 	}
 }
 

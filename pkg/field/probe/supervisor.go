@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -148,15 +149,9 @@ func (s *supervisor) updateState(started time.Time, answer driver.Answer, err er
 	}
 	switch {
 	case current.Connected && err == nil:
-		s.state.Reason = probeapi.ReasonConnected
+		s.state.Reason = cmp.Or(string(answer.Reason), probeapi.ReasonConnected)
 		s.state.Message = printable(answer.Message)
-		s.state.Health = answer.Health
-		if answer.Reason != "" {
-			s.state.Reason = string(answer.Reason)
-		}
-		if s.state.Health == "" {
-			s.state.Health = driver.HealthNormal
-		}
+		s.state.Health = cmp.Or(answer.Health, driver.HealthNormal)
 	case current.Lost() && err != nil:
 		s.state.Reason = current.Reason
 		s.state.Message = printable(current.Message)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 )
 
 // pause stops the requests of a probe until a time. Afterwards the probe does not notice that their clients have left.
@@ -67,7 +68,7 @@ func TestHangingProbeFailsFastAndDropsWrites(t *testing.T) {
 			}
 			probe.wait()
 			time.Sleep(500 * time.Millisecond)
-			value, err := driver.ReadOne(t.Context(), d, output)
+			value, err := drivertest.ReadOne(t.Context(), d, output)
 			assert.Equal(t, uint16(7), value, "after the pause: %v", err)
 		})
 	}

@@ -102,7 +102,7 @@ func (r *Runtimes) WriteTags(
 	if err != nil {
 		return resultForAll(writes, runtimeapi.WriteResult{Message: err.Error()})
 	}
-	request := runtimeapi.WriteRequest{UID: string(unit.UID), Revision: revisionOf(unit), Override: override, Writes: writes}
+	request := runtimeapi.WriteRequest{UID: string(unit.UID), Revision: RevisionOf(unit), Override: override, Writes: writes}
 	response, err := client.WriteTags(ctx, request)
 	var (
 		refused *wire.Error
@@ -119,8 +119,8 @@ func (r *Runtimes) WriteTags(
 	return resultForAll(writes, runtimeapi.WriteResult{Uncertain: true, Message: "no response from the runtime: " + err.Error()})
 }
 
-// revisionOf returns the resourceVersion as the number in the controllers' desired states, or 0.
-func revisionOf(unit *physical.Unit) int64 {
+// RevisionOf returns the resourceVersion as the number in the controllers' desired states, or 0.
+func RevisionOf(unit *physical.Unit) int64 {
 	revision, err := strconv.ParseInt(unit.ResourceVersion, 10, 64)
 	if err != nil {
 		return 0

@@ -2,6 +2,7 @@
 package records
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"reflect"
@@ -119,9 +120,7 @@ func Complete(common *physical.JournalRecord, now time.Time, records ...*physica
 		r.Namespace = common.Namespace
 		r.Object = common.Object.DeepCopy()
 		r.Unit = common.Unit
-		if common.RunID != "" {
-			r.RunID = common.RunID
-		}
+		r.RunID = cmp.Or(common.RunID, r.RunID)
 		if r.OccurredAt.IsZero() {
 			r.OccurredAt = metav1.NewMicroTime(now)
 		}

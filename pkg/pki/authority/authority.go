@@ -20,6 +20,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 const (
@@ -214,7 +216,7 @@ func (a *Authority) Issue(now time.Time, leaf Leaf) (KeyPair, error) {
 		DNSNames:              leaf.DNSNames,
 		IPAddresses:           leaf.IPs,
 		NotBefore:             now.Add(-clockSkew),
-		NotAfter:              earlier(now.Add(leaf.Lifetime), ca.cert.NotAfter),
+		NotAfter:              times.Earlier(now.Add(leaf.Lifetime), ca.cert.NotAfter),
 		KeyUsage:              x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:           leaf.Usages,
 		BasicConstraintsValid: true,
@@ -262,7 +264,7 @@ func (a *Authority) Due(now time.Time, pair KeyPair, leaf Leaf) string {
 		return "the certificate lacks the URI " + leaf.URI.String()
 	}
 	for _, usage := range leaf.Usages {
-		if !hasUsage(cert, usage) {
+		if !slices.Contains(cert.ExtKeyUsage, usage) {
 			return "the certificate lacks a usage"
 		}
 	}
@@ -275,22 +277,6 @@ func (a *Authority) Due(now time.Time, pair KeyPair, leaf Leaf) string {
 		return "the certificate ends on " + cert.NotAfter.UTC().Format(time.RFC3339)
 	}
 	return ""
-}
-
-func hasUsage(cert *x509.Certificate, usage x509.ExtKeyUsage) bool {
-	for _, present := range cert.ExtKeyUsage {
-		if present == usage {
-			return true
-		}
-	}
-	return false
-}
-
-func earlier(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
-	}
-	return b
 }
 
 func sameKey(cert *x509.Certificate, key crypto.Signer) bool {

@@ -1,10 +1,12 @@
 package object
 
 import (
+	"context"
 	"fmt"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/runtime"
+	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 )
 
 // Request returns the body of a request to a subresource. It refuses a body of another kind, or one that names another object than the
@@ -19,4 +21,12 @@ func Request[T Object](kind, path string, body runtime.Object) (T, error) {
 			fmt.Sprintf("metadata.name is %q, but the request is to %q: remove it, or use the same name", name, path))
 	}
 	return request, nil
+}
+
+// UserName returns the name of the user who sent the request, or "".
+func UserName(ctx context.Context) string {
+	if info, ok := genericapirequest.UserFrom(ctx); ok {
+		return info.GetName()
+	}
+	return ""
 }

@@ -101,6 +101,14 @@ func (t Table[T]) Since(at metav1.Time) string {
 	return duration.HumanDuration(t.Clock.Since(at.Time))
 }
 
+// SinceIfSet is Since for an optional time. It returns "" for nil.
+func (t Table[T]) SinceIfSet(at *metav1.Time) string {
+	if at == nil {
+		return ""
+	}
+	return t.Since(*at)
+}
+
 type notPrintableError struct{ kind string }
 
 func (e *notPrintableError) Error() string {

@@ -19,8 +19,7 @@ func isOwnStatusWrite(ctx context.Context) bool {
 
 // isServer reports whether the server has sent a request to itself.
 func isServer(ctx context.Context) bool {
-	caller, known := request.UserFrom(ctx)
-	return known && caller.GetName() == user.APIServerUser
+	return UserName(ctx) == user.APIServerUser
 }
 
 // untracked is a write that leaves managedFields as they are. Tracking the fields of a status costs more than the rest of its write, and

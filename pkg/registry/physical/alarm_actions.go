@@ -47,11 +47,7 @@ func (a alarmAction) change(ctx context.Context, name string, dryRun []string, t
 
 // alarmActorOf returns the authenticated user, at most 512 bytes of the name.
 func alarmActorOf(ctx context.Context) string {
-	info, ok := request.UserFrom(ctx)
-	if !ok {
-		return ""
-	}
-	name := info.GetName()
+	name := object.UserName(ctx)
 	return strings.ToValidUTF8(name[:min(len(name), 512)], "?")
 }
 

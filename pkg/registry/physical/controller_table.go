@@ -29,15 +29,8 @@ func newControllerTable(clock clock.PassiveClock) controllerTable {
 			Name:        "Last Alive",
 			Description: "Time since the last heartbeat of a simulation Controller.",
 			Wide:        true,
-			Cell:        func(c *physical.Controller) any { return lastAliveCell(table, c) },
+			Cell:        func(c *physical.Controller) any { return table.SinceIfSet(c.Status.LastAlive) },
 		},
 	}
 	return table
-}
-
-func lastAliveCell(table controllerTable, c *physical.Controller) string {
-	if c.Status.LastAlive == nil {
-		return ""
-	}
-	return table.Since(*c.Status.LastAlive)
 }

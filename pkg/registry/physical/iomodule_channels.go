@@ -31,7 +31,6 @@ type Channels struct {
 }
 
 var (
-	_ rest.Storage           = &Channels{}
 	_ rest.GetterWithOptions = &Channels{}
 	_ rest.TableConvertor    = &Channels{}
 )
@@ -91,10 +90,7 @@ func (*Channels) ConvertToTable(_ context.Context, obj, _ runtime.Object) (*meta
 		},
 	}
 	for _, channel := range page.Items {
-		kind := string(channel.DataType)
-		if kind == "" {
-			kind = channel.DeviceType
-		}
+		kind := cmp.Or(string(channel.DataType), channel.DeviceType)
 		table.Rows = append(table.Rows, metav1.TableRow{
 			Cells: []any{channel.Name, channel.Address, kind, string(channel.Access), channel.EngineeringUnit, channel.Problem},
 			// kubectl does not print rows without an object.

@@ -11,6 +11,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -43,14 +44,7 @@ func ioModuleParts(clock clock.PassiveClock) object.SpecStatus[*physical.IOModul
 func ioModuleFields(module *physical.IOModule) fields.Set {
 	return fields.Set{
 		physical.IOModuleProtocol:      string(module.Spec.Protocol),
-		physical.IOModuleControllerRef: controllerName(module),
+		physical.IOModuleControllerRef: effective.ControllerOf(module),
 		physical.IOModuleState:         string(module.Status.State),
 	}
-}
-
-func controllerName(module *physical.IOModule) string {
-	if module.Spec.ControllerRef == nil {
-		return ""
-	}
-	return module.Spec.ControllerRef.Name
 }

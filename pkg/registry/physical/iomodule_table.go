@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
@@ -31,13 +32,13 @@ func newIOModuleTable(clock clock.PassiveClock) ioModuleTable {
 		{
 			Name:        "Since",
 			Description: "Time since the last change of state.",
-			Cell:        func(m *physical.IOModule) any { return deviceSince(table, m) },
+			Cell:        func(m *physical.IOModule) any { return table.SinceIfSet(m.Status.LastTransitionTime) },
 		},
 		{
 			Name:        "Controller",
 			Description: "Controller that the IOModule belongs to.",
 			Wide:        true,
-			Cell:        func(m *physical.IOModule) any { return controllerName(m) },
+			Cell:        func(m *physical.IOModule) any { return effective.ControllerOf(m) },
 		},
 		{
 			Name:        "Health",
@@ -113,11 +114,4 @@ func faultTimeCell(m *physical.IOModule) string {
 		return ""
 	}
 	return m.Status.FaultTime.Duration.String()
-}
-
-func deviceSince(table ioModuleTable, m *physical.IOModule) string {
-	if m.Status.LastTransitionTime == nil {
-		return ""
-	}
-	return table.Since(*m.Status.LastTransitionTime)
 }

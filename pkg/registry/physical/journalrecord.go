@@ -1,6 +1,7 @@
 package physical
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -124,9 +125,7 @@ func (r *JournalRecords) List(ctx context.Context, options *internalversion.List
 	}
 	r.exports.record(ctx)
 
-	if from.head == 0 {
-		from.head = page.Head
-	}
+	from.head = cmp.Or(from.head, page.Head)
 	list := &physical.JournalRecordList{Items: make([]physical.JournalRecord, 0, len(page.Entries))}
 	list.ResourceVersion = strconv.FormatInt(from.head, 10)
 	for _, entry := range page.Entries {

@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
 const (
@@ -36,10 +37,7 @@ func newExports(source Journal, clock clock.PassiveClock) *exports {
 
 // record records the reading of a request, unless a recent record covers it. Further pages count too, because users can make up tokens.
 func (e *exports) record(ctx context.Context) {
-	key := journalReader{namespace: request.NamespaceValue(ctx)}
-	if user, ok := request.UserFrom(ctx); ok {
-		key.user = user.GetName()
-	}
+	key := journalReader{namespace: request.NamespaceValue(ctx), user: object.UserName(ctx)}
 	// Users can make up names of namespaces. Such a list shows no records of a namespace, and must not fill the journal.
 	invented := key.namespace != "" && !e.journal.HasNamespace(key.namespace)
 	if invented || !e.beginPeriod(key) {

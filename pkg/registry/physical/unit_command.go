@@ -1,6 +1,7 @@
 package physical
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -52,10 +53,7 @@ type Command struct {
 	clock    clock.WithTicker
 }
 
-var (
-	_ rest.Storage      = &Command{}
-	_ rest.NamedCreater = &Command{}
-)
+var _ rest.NamedCreater = &Command{}
 
 // New returns an empty command.
 func (*Command) New() runtime.Object { return &physical.UnitCommand{} }
@@ -191,10 +189,7 @@ func resultOf(unit *physical.Unit, record *physical.UnitCommandRecord, spec phys
 	}
 	switch record.Outcome {
 	case physical.CommandRefused, physical.CommandExpired, physical.CommandSuperseded:
-		reason := record.Message
-		if reason == "" {
-			reason = "no reason was recorded"
-		}
+		reason := cmp.Or(record.Message, "no reason was recorded")
 		next := allowedCommands(unit)
 		if record.Outcome == physical.CommandRefused {
 			next = advice(unit, spec.Command)
@@ -379,10 +374,7 @@ func shortList(names []string) string {
 }
 
 func userName(actor string) string {
-	if actor == "" {
-		return "an unknown user"
-	}
-	return actor
+	return cmp.Or(actor, "an unknown user")
 }
 
 func refuseCommand(unit *physical.Unit, format string, args ...any) *apierrors.StatusError {

@@ -11,15 +11,12 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
 // actorOf returns the authenticated user.
 func actorOf(ctx context.Context) string {
-	info, ok := genericapirequest.UserFrom(ctx)
-	if !ok {
-		return ""
-	}
-	return records.Actor(info.GetName())
+	return records.Actor(object.UserName(ctx))
 }
 
 // recordUnstored gives the journal a command that the store has not confirmed. A stored command gets its record with its outcome.

@@ -23,7 +23,7 @@ func newUnitTable(clock clock.PassiveClock) unitTable {
 	table.Columns = []object.Column[*physical.Unit]{
 		{Name: "State", Description: "ISA-88 state.", Cell: func(u *physical.Unit) any { return string(u.Status.State) }},
 		{Name: "Since", Description: "Time since the last change of state.",
-			Cell: func(u *physical.Unit) any { return unitSince(table, u) }},
+			Cell: func(u *physical.Unit) any { return table.SinceIfSet(u.Status.LastTransitionTime) }},
 		{Name: "Hold", Description: "Whether the equipment is not safe, why the Unit is held, and which sequence failed.",
 			Cell: func(u *physical.Unit) any { return holdCause(u) }},
 		{
@@ -42,7 +42,7 @@ func newUnitTable(clock clock.PassiveClock) unitTable {
 			Name:        "Modules",
 			Description: "IOModules that hold the Unit.",
 			Wide:        true,
-			Cell:        func(u *physical.Unit) any { return holdModules(u) },
+			Cell:        func(u *physical.Unit) any { return shortList(u.Status.Hold.Modules()) },
 		},
 		{
 			Name:        "Step",
@@ -116,21 +116,10 @@ func currentStep(u *physical.Unit) string {
 	return fmt.Sprintf("%s %d/%d: %s", sequence.Name, sequence.Step, sequence.Steps, validation.Cut(sequence.Message))
 }
 
-func holdModules(u *physical.Unit) string {
-	return shortList(u.Status.Hold.Modules())
-}
-
 func lastCommand(u *physical.Unit) string {
 	last := u.Status.LastCommand
 	if last == nil {
 		return ""
 	}
 	return fmt.Sprintf("%s by %s: %s", last.Command, userName(last.Actor), last.Outcome)
-}
-
-func unitSince(table unitTable, u *physical.Unit) any {
-	if u.Status.LastTransitionTime == nil {
-		return ""
-	}
-	return table.Since(*u.Status.LastTransitionTime)
 }

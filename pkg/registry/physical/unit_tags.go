@@ -15,6 +15,7 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -49,7 +50,6 @@ type Tags struct {
 }
 
 var (
-	_ rest.Storage           = &Tags{}
 	_ rest.GetterWithOptions = &Tags{}
 	_ rest.Watcher           = &Tags{}
 	_ rest.Updater           = &Tags{}
@@ -182,10 +182,8 @@ func (*Tags) ConvertToTable(_ context.Context, obj, _ runtime.Object) (*metav1.T
 	unit := &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Namespace: tags.Namespace, Name: tags.Name}}
 	for i := range tags.Items {
 		tag := &tags.Items[i]
-		var value, at string
-		if tag.Value != nil {
-			value = *tag.Value
-		}
+		var at string
+		value := ptr.Deref(tag.Value, "")
 		if tag.Text != "" {
 			value += " " + tag.Text
 		}

@@ -55,10 +55,7 @@ type Access struct {
 	journal     journal.Recorder
 }
 
-var (
-	_ rest.Storage      = &Access{}
-	_ rest.NamedCreater = &Access{}
-)
+var _ rest.NamedCreater = &Access{}
 
 // New returns an empty request.
 func (*Access) New() runtime.Object { return &v1alpha1.AccessRequest{} }
@@ -74,10 +71,7 @@ func (a *Access) Create(
 	if err != nil {
 		return nil, err
 	}
-	var user string
-	if info, ok := genericapirequest.UserFrom(ctx); ok {
-		user = info.GetName()
-	}
+	user := object.UserName(ctx)
 	if err := checkUser(user); err != nil {
 		refusal := apierrors.NewForbidden(v1alpha1.Resource("talosclusters"), name, err)
 		refusal.ErrStatus.Details.Causes = []metav1.StatusCause{{Type: v1alpha1.CauseUserRefused}}

@@ -23,10 +23,7 @@ type Backup struct {
 	clock  clock.PassiveClock
 }
 
-var (
-	_ rest.Storage      = &Backup{}
-	_ rest.NamedCreater = &Backup{}
-)
+var _ rest.NamedCreater = &Backup{}
 
 // New returns an empty request.
 func (*Backup) New() runtime.Object { return &talos.BackupRequest{} }

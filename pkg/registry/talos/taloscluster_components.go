@@ -1,6 +1,7 @@
 package talos
 
 import (
+	"cmp"
 	"context"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -37,9 +38,7 @@ func holdComponents(_ context.Context, cluster, stored *talos.TalosCluster) {
 		stored.Status.Bootstrap == nil || stored.Status.Bootstrap.CompletedAt == nil {
 		return
 	}
-	if cluster.Status.Upgrade == nil {
-		cluster.Status.Upgrade = &talos.ClusterUpgradeStatus{}
-	}
+	cluster.Status.Upgrade = cmp.Or(cluster.Status.Upgrade, &talos.ClusterUpgradeStatus{})
 	previous := stored.Spec.KubernetesVersion
 	target := cluster.Spec.KubernetesVersion
 	switch held := cluster.Status.Upgrade.Components; {

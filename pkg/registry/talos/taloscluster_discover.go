@@ -1,6 +1,7 @@
 package talos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -21,10 +22,7 @@ type Discover struct {
 	clock  clock.PassiveClock
 }
 
-var (
-	_ rest.Storage      = &Discover{}
-	_ rest.NamedCreater = &Discover{}
-)
+var _ rest.NamedCreater = &Discover{}
 
 // New returns an empty request.
 func (*Discover) New() runtime.Object { return &talos.DiscoveryRequest{} }
@@ -70,9 +68,7 @@ func requestSweep(cluster *talos.TalosCluster, now time.Time) error {
 	case cluster.Spec.Paused:
 		return refuse("the cluster is paused: set spec.paused to false first")
 	}
-	if cluster.Status.Discovery == nil {
-		cluster.Status.Discovery = &talos.DiscoveryStatus{}
-	}
+	cluster.Status.Discovery = cmp.Or(cluster.Status.Discovery, &talos.DiscoveryStatus{})
 
 	// Times are stored in seconds. Rounding up ensures that a sweep that began before the request does not seem to answer it.
 	// The second request within a second gets the next second, so that the two requests differ.

@@ -25,10 +25,7 @@ type UpgradePlan struct {
 	planner  Planner
 }
 
-var (
-	_ rest.Storage      = &UpgradePlan{}
-	_ rest.NamedCreater = &UpgradePlan{}
-)
+var _ rest.NamedCreater = &UpgradePlan{}
 
 // New returns an empty request.
 func (*UpgradePlan) New() runtime.Object { return &v1alpha1.UpgradePlan{} }

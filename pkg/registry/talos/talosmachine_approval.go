@@ -5,10 +5,10 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/talos/installdisk"
 	"github.com/fieldplane/fieldplane/pkg/util/difference"
 )
@@ -68,18 +68,15 @@ func changesApproval(stored, machine *v1alpha1.TalosMachine) bool {
 }
 
 func approvalOf(ctx context.Context, clock clock.PassiveClock, machine *v1alpha1.TalosMachine) *v1alpha1.MachineApproval {
-	approval := &v1alpha1.MachineApproval{
+	return &v1alpha1.MachineApproval{
 		ApprovedAt:     metav1.NewTime(clock.Now()),
 		Identity:       *machine.Spec.Identity.DeepCopy(),
 		Trust:          machine.Spec.Trust.DeepCopy(),
 		Role:           machine.Spec.Role,
 		InstallDisk:    installDisk(machine),
 		SharedHardware: machine.Spec.AcceptSharedHardware,
+		User:           object.UserName(ctx),
 	}
-	if user, ok := genericapirequest.UserFrom(ctx); ok {
-		approval.User = user.GetName()
-	}
-	return approval
 }
 
 // resetConfiguration removes the status of the configuration that a machine received before it came back in maintenance

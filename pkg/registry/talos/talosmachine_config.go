@@ -34,7 +34,6 @@ type Config struct {
 }
 
 var (
-	_ rest.Storage         = &Config{}
 	_ rest.Connecter       = &Config{}
 	_ rest.StorageMetadata = &Config{}
 )

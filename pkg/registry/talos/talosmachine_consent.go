@@ -22,10 +22,7 @@ import (
 // who may name a namespace.
 type Consent struct{ operations }
 
-var (
-	_ rest.Storage      = &Consent{}
-	_ rest.NamedCreater = &Consent{}
-)
+var _ rest.NamedCreater = &Consent{}
 
 // New returns an empty request.
 func (*Consent) New() runtime.Object { return &talos.ConsentRequest{} }
@@ -38,7 +35,7 @@ func (c *Consent) Create(
 	if err != nil {
 		return nil, err
 	}
-	request.Spec.Consent.User = userName(ctx)
+	request.Spec.Consent.User = object.UserName(ctx)
 	if errs := validateConsent(ctx, request); len(errs) > 0 {
 		return nil, apierrors.NewInvalid(talos.Kind("ConsentRequest"), name, errs)
 	}

@@ -9,7 +9,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	genericapirequest "k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/util/dryrun"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/klog/v2"
@@ -88,13 +87,6 @@ func (o operations) record(ctx context.Context, machine *talos.TalosMachine, opt
 	if err != nil {
 		logger.Error(err, "The request has no Event")
 	}
-}
-
-func userName(ctx context.Context) string {
-	if info, ok := genericapirequest.UserFrom(ctx); ok {
-		return info.GetName()
-	}
-	return ""
 }
 
 // conflict returns a 409 for a request that the state of a machine does not allow.

@@ -16,10 +16,7 @@ import (
 // Reboot serves talosmachines/reboot. POST requests that the machine reboots, into its waiting configuration if it has one.
 type Reboot struct{ operations }
 
-var (
-	_ rest.Storage      = &Reboot{}
-	_ rest.NamedCreater = &Reboot{}
-)
+var _ rest.NamedCreater = &Reboot{}
 
 // New returns an empty request.
 func (*Reboot) New() runtime.Object { return &talos.RebootRequest{} }
@@ -36,7 +33,7 @@ func (r *Reboot) Create(
 	if err := validate(ctx, request.DeepCopy()); err != nil {
 		return nil, err
 	}
-	user := userName(ctx)
+	user := object.UserName(ctx)
 	machine, err := r.change(ctx, name, options, func(machine *talos.TalosMachine) error {
 		return r.request(machine, request.Spec, user)
 	})

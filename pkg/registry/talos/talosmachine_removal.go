@@ -22,10 +22,7 @@ type Removal struct {
 	kind talos.OperationType
 }
 
-var (
-	_ rest.Storage      = &Removal{}
-	_ rest.NamedCreater = &Removal{}
-)
+var _ rest.NamedCreater = &Removal{}
 
 // New returns an empty request.
 func (*Removal) New() runtime.Object { return &talos.RemovalRequest{} }
@@ -67,7 +64,7 @@ func (r *Removal) Create(
 	if refusals := response.Status.FinalBlockers(); len(refusals) > 0 {
 		return nil, conflict(machine, "%s is refused: %s", r.kind, strings.Join(talos.Messages(refusals), "; "))
 	}
-	user := userName(ctx)
+	user := object.UserName(ctx)
 	changed, err := r.change(ctx, name, options, func(current *talos.TalosMachine) error {
 		return r.request(current, user)
 	})

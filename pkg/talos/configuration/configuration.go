@@ -3,6 +3,7 @@
 package configuration
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -135,9 +136,7 @@ func (r *Reader) running(ctx context.Context, stored *v1alpha1.TalosMachine, sec
 
 // silent adds the cause by which clients recognize that the machine, not the server, does not answer.
 func silent(err *apierrors.StatusError) error {
-	if err.ErrStatus.Details == nil {
-		err.ErrStatus.Details = &metav1.StatusDetails{}
-	}
+	err.ErrStatus.Details = cmp.Or(err.ErrStatus.Details, &metav1.StatusDetails{})
 	err.ErrStatus.Details.Causes = append(err.ErrStatus.Details.Causes, metav1.StatusCause{Type: v1alpha1.CauseMachineSilent})
 	return err
 }

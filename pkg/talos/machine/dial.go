@@ -53,8 +53,7 @@ func Dial(ctx context.Context, address string, access Access) (Client, error) {
 }
 
 func dialError(ctx context.Context, address string, class nodeerror.Class, err error) error {
-	var inMaintenance maintenanceError
-	errors.As(err, &inMaintenance)
+	inMaintenance, _ := errors.AsType[maintenanceError](err)
 	return &nodeerror.Error{
 		Class: class, Address: address, Op: string(OpDial), Detail: apid.Clean(err.Error()), Fingerprint: inMaintenance.fingerprint,
 		Cause: nodeerror.CauseOf(ctx, err),
@@ -140,12 +139,8 @@ func handshakeClass(err error) nodeerror.Class {
 		return nodeerror.Untrusted
 	case errors.Is(err, errNoLeaf):
 		return nodeerror.NotTalos
-	case apid.RefusesCertificate(err):
-		return nodeerror.Denied
-	case apid.FailureOf(err) == apid.Silent:
-		return nodeerror.Unreachable
 	default:
-		return nodeerror.NotTalos
+		return acceptedClass(err)
 	}
 }
 

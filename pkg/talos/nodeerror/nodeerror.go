@@ -71,8 +71,7 @@ func (e *Error) Unwrap() error { return e.Cause }
 
 // ClassOf returns the class of an Error, or "" for other errors.
 func ClassOf(err error) Class {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Class
 	}
 	return ""

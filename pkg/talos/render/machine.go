@@ -11,6 +11,7 @@ import (
 	"github.com/siderolabs/talos/pkg/machinery/config"
 	talosv1alpha1 "github.com/siderolabs/talos/pkg/machinery/config/types/v1alpha1"
 	"go.yaml.in/yaml/v4"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 )
@@ -251,11 +252,7 @@ func parseInterfaces(configs []v1alpha1.MachineLinkConfig) ([]networkInterface, 
 			return nil, fmt.Errorf(
 				"machine spec.network.links[%d].gateway: needs addresses, because without them DHCP provides the gateway", i)
 		}
-		l := networkInterface{mac: mac.String(), addresses: c.Addresses, gateway: c.Gateway}
-		if c.MTU != nil {
-			l.mtu = *c.MTU
-		}
-		out = append(out, l)
+		out = append(out, networkInterface{mac: mac.String(), addresses: c.Addresses, gateway: c.Gateway, mtu: ptr.Deref(c.MTU, 0)})
 	}
 	return out, nil
 }

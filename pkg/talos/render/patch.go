@@ -224,29 +224,17 @@ type protectedField struct {
 	value any
 }
 
-func protectedFields(raw *talosv1alpha1.Config) []protectedField {
-	m := raw.MachineConfig
-	c := raw.ClusterConfig
-	if m == nil {
-		m = &talosv1alpha1.MachineConfig{}
-	}
-	if c == nil {
-		c = &talosv1alpha1.ClusterConfig{}
-	}
+func protectedFields(raw *talosv1alpha1.Config) protection {
+	m := cmp.Or(raw.MachineConfig, &talosv1alpha1.MachineConfig{})
+	c := cmp.Or(raw.ClusterConfig, &talosv1alpha1.ClusterConfig{})
 
-	install := m.MachineInstall
-	if install == nil {
-		install = &talosv1alpha1.InstallConfig{}
-	}
+	install := cmp.Or(m.MachineInstall, &talosv1alpha1.InstallConfig{})
 	// Talos ignores the disk if there is a selector.
 	disk := install.InstallDisk
 	if install.InstallDiskSelector != nil {
 		disk = ""
 	}
-	etcd := c.EtcdConfig
-	if etcd == nil {
-		etcd = &talosv1alpha1.EtcdConfig{}
-	}
+	etcd := cmp.Or(c.EtcdConfig, &talosv1alpha1.EtcdConfig{})
 
 	endpoint := ""
 	if c.ControlPlane != nil && c.ControlPlane.Endpoint != nil && c.ControlPlane.Endpoint.URL != nil {
@@ -289,10 +277,6 @@ func decidedBy(field string) string {
 
 // protection contains the values of the protected fields before all patches.
 type protection []protectedField
-
-func protect(provider config.Provider) protection {
-	return protectedFields(rawOf(provider))
-}
 
 // changed returns the name of the first protected field that has changed, or "".
 func (p protection) changed(provider config.Provider) string {

@@ -136,7 +136,7 @@ func build(in Input, patches []Patch) (*rendering, error) {
 	}
 
 	result := &rendering{patches: patches}
-	protected := protect(provider)
+	protected := protectedFields(rawOf(provider))
 	record := func() error {
 		text, err := encodeWithinLimits(provider)
 		result.steps = append(result.steps, step{text: text, changedField: protected.changed(provider)})

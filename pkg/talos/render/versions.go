@@ -101,10 +101,7 @@ func talosOf(cluster *v1alpha1.TalosClusterSpec, machine *v1alpha1.TalosMachine)
 	if machine.Status.TalosVersion != "" && v1alpha1.IsConfigured(machine) {
 		return machine.Status.TalosVersion
 	}
-	if installed := cmp.Or(cluster.Upgrade.TalosVersion, ImageVersion(cluster.InstallImage)); installed != "" {
-		return installed
-	}
-	return cluster.VersionContract
+	return cmp.Or(cluster.Upgrade.TalosVersion, ImageVersion(cluster.InstallImage), cluster.VersionContract)
 }
 
 func checkPairing(talosVersion, kubernetesVersion string) error {

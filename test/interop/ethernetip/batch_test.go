@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 )
 
 // Req: P-13, P-15 (Multiple Service Packets: the other client's are answered as ours are)
@@ -38,7 +39,7 @@ func TestGroupReadsMatchSingleReads(t *testing.T) {
 	require.NoError(t, err)
 	assert.LessOrEqual(t, len(d.Services()), 3)
 	for i, s := range samples {
-		alone, err := driver.ReadOne(t.Context(), ours, channels[i])
+		alone, err := drivertest.ReadOne(t.Context(), ours, channels[i])
 		assert.Equal(t, alone, s.Value, channels[i].Name)
 		assert.Equal(t, err == nil, s.Err == nil, channels[i].Name)
 		if i < len(names) {

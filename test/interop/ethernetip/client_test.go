@@ -24,6 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip/ethernetiptest"
 	"github.com/fieldplane/fieldplane/test/interop/npm"
@@ -174,7 +175,7 @@ func TestStEthernetIPAndDriverSeeSameController(t *testing.T) {
 				}
 			}
 			for address, want := range map[string]any{"Tag0007": int32(77), "Mixer.Speed": float32(4.25), "Program:Other.Step": int16(-5)} {
-				got, err := driver.ReadOne(t.Context(), ours, driver.Channel{Address: address})
+				got, err := drivertest.ReadOne(t.Context(), ours, driver.Channel{Address: address})
 				require.NoError(t, err, address)
 				assert.Equal(t, want, got, address)
 			}

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
@@ -100,7 +101,7 @@ func TestGologixServer(t *testing.T) {
 	t.Cleanup(func() { _ = device.Close() })
 	testkit.Within(30*time.Second).Every(50*time.Millisecond).NoError(t, func() error {
 		// Check would fail, because the server responds to a read of the identity status with a wrong service code.
-		_, err := driver.ReadOne(t.Context(), device, driver.Channel{Address: "DINT"})
+		_, err := drivertest.ReadOne(t.Context(), device, driver.Channel{Address: "DINT"})
 		return err
 	})
 	for _, c := range []struct {
@@ -121,11 +122,11 @@ func TestGologixServer(t *testing.T) {
 		{"Dints[1]", int32(20), int32(-20)},
 	} {
 		channel := driver.Channel{Name: c.tag, Address: c.tag}
-		before, err := driver.ReadOne(t.Context(), device, channel)
+		before, err := drivertest.ReadOne(t.Context(), device, channel)
 		require.NoError(t, err, c.tag)
 		assert.Equal(t, c.initial, before, c.tag)
 		assert.NoError(t, device.Write(t.Context(), channel, c.written), c.tag)
-		after, err := driver.ReadOne(t.Context(), device, channel)
+		after, err := drivertest.ReadOne(t.Context(), device, channel)
 		require.NoError(t, err, c.tag)
 		assert.Equal(t, c.written, after, c.tag)
 	}

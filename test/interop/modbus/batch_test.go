@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
 	"github.com/fieldplane/fieldplane/test/interop/faultproxy"
 )
@@ -40,7 +41,7 @@ func TestJoinedReadsMatchSingleReads(t *testing.T) {
 			samples, err := together.Read(t.Context(), channels)
 			require.NoError(t, err)
 			for i, s := range samples {
-				want, err := driver.ReadOne(t.Context(), alone, channels[i])
+				want, err := drivertest.ReadOne(t.Context(), alone, channels[i])
 				assert.Equal(t, want, s.Value, channels[i])
 				assert.Equal(t, err == nil, s.Err == nil, channels[i])
 				if s.Err == nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
 	"github.com/fieldplane/fieldplane/test/interop/faultproxy"
 )
@@ -32,7 +33,7 @@ func TestValuesAreReadInAllWordOrders(t *testing.T) {
 				{8 + 4*i, driver.Uint64, uint64(0x0102030405060708)},
 			} {
 				channel := driver.Channel{Address: fmt.Sprintf("holding:%d", c.address), DataType: c.dataType, WordOrder: string(order)}
-				got, err := driver.ReadOne(t.Context(), d, channel)
+				got, err := drivertest.ReadOne(t.Context(), d, channel)
 				require.NoError(t, err, "%s as %s in %s", channel.Address, c.dataType, order)
 				assert.Equal(t, c.want, got, "%s as %s in %s", channel.Address, c.dataType, order)
 			}
@@ -63,11 +64,11 @@ func TestAddressesFollowTheConfiguredNumbering(t *testing.T) {
 			{zero, driver.Channel{Address: "input:1", DataType: driver.Int16}, int16(-1)},
 			{zero, driver.Channel{Address: "coil:1"}, false},
 		} {
-			got, err := driver.ReadOne(t.Context(), c.device, c.channel)
+			got, err := drivertest.ReadOne(t.Context(), c.device, c.channel)
 			require.NoError(t, err, c.channel.Address)
 			assert.Equal(t, c.want, got, c.channel.Address)
 		}
-		_, err := driver.ReadOne(t.Context(), zero, driver.Channel{Address: "40001"})
+		_, err := drivertest.ReadOne(t.Context(), zero, driver.Channel{Address: "40001"})
 		assert.Equal(t, driver.ReasonConfigurationError, driver.ReasonOf(err), "an undeclared reference number")
 		assert.Equal(t, 1, network.Accepted())
 	})
@@ -97,14 +98,14 @@ func TestWrittenValuesAreReadBack(t *testing.T) {
 			{driver.Channel{Address: "holding:30[3]", DataType: driver.Int16}, int16(-2)},
 		} {
 			assert.NoError(t, d.Write(t.Context(), c.channel, c.value), c.channel.Address)
-			got, err := driver.ReadOne(t.Context(), d, c.channel)
+			got, err := drivertest.ReadOne(t.Context(), d, c.channel)
 			require.NoError(t, err, c.channel.Address)
 			assert.Equal(t, c.value, got, c.channel.Address)
 		}
 		// A written float can also be read as two registers: 25.5 is 41cc 0000.
 		assert.NoError(t, d.Write(t.Context(), driver.Channel{Address: "holding:30", DataType: driver.Float32}, 25.5))
 		for address, want := range map[string]uint16{"holding:30": 0x41cc, "holding:31": 0} {
-			got, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: address})
+			got, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: address})
 			require.NoError(t, err, address)
 			assert.Equal(t, want, got, address)
 		}
@@ -179,7 +180,7 @@ func TestSlowReplyFailsOnlyOneCheck(t *testing.T) {
 		for range 5 {
 			mustCheck(t, d)
 		}
-		v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:40"})
+		v, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "holding:40"})
 		require.NoError(t, err, "another request's reply")
 		assert.Equal(t, uint16(1), v, "another request's reply")
 	})
@@ -235,7 +236,7 @@ func TestUnitsOfOneDeviceShareOneConnection(t *testing.T) {
 			// After a timeout the driver connects again, and a busy machine can delay the peer for seconds.
 			d := open(t, drv, modbus.Config{Endpoint: endpoint(network), UnitID: unit, Timeout: 30 * time.Second})
 			mustCheck(t, d)
-			v, err := driver.ReadOne(t.Context(), d, driver.Channel{Address: "holding:99"})
+			v, err := drivertest.ReadOne(t.Context(), d, driver.Channel{Address: "holding:99"})
 			require.NoError(t, err, "unit %d", unit)
 			assert.Equal(t, uint16(unit), v, "unit %d", unit)
 		}

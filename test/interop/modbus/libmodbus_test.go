@@ -18,6 +18,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime"
@@ -45,7 +46,7 @@ func TestLibmodbusReadsTheSameValues(t *testing.T) {
 	d := open(t, newDriver(), modbus.Config{Endpoint: "tcp://" + p.address})
 	expect := func(t *testing.T, want any, channel driver.Channel) {
 		t.Helper()
-		got, err := driver.ReadOne(t.Context(), d, channel)
+		got, err := drivertest.ReadOne(t.Context(), d, channel)
 		require.NoError(t, err, channel)
 		assert.Equal(t, want, got, channel)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 )
 
 // Req: P-13, P-15 (one Read within the server's limits; its own status and source time)
@@ -37,7 +38,7 @@ func TestJoinedReadsMatchSingleReads(t *testing.T) {
 			require.NoError(t, err)
 			dated := 0
 			for i, sample := range samples {
-				want, err := driver.ReadOne(t.Context(), device, all[i])
+				want, err := drivertest.ReadOne(t.Context(), device, all[i])
 				assert.Equal(t, sample.Err == nil, err == nil, all[i].Name)
 				if err == nil {
 					assert.Equal(t, fmt.Sprintf("%T", sample.Value), fmt.Sprintf("%T", want), all[i].Name)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 )
 
 // oddChannels is the number of channels outside the folders Plant and Flat.
@@ -124,7 +125,7 @@ func TestDiscoveryDescribesChannels(t *testing.T) {
 			continue
 		}
 		channel := driver.Channel{Name: item.Name, Address: item.Address, DataType: item.DataType}
-		_, err := driver.ReadOne(driver.WithoutSubscription(t.Context()), device, channel)
+		_, err := drivertest.ReadOne(driver.WithoutSubscription(t.Context()), device, channel)
 		assert.NoError(t, err, item.Name)
 	}
 }

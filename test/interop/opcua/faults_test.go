@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/interop/faultproxy"
@@ -310,7 +311,7 @@ func TestEveryValueTypeIsReadAndWritten(t *testing.T) {
 		{"s=Odd.Range.Height", "", nil, driver.ReasonConfigurationError},
 		{"s=Odd.Ranges[1].Low", "", -2.0, ""},
 	} {
-		got, err := driver.ReadOne(t.Context(), device, driver.Channel{Name: c.address, Address: plant + c.address, DataType: c.as})
+		got, err := drivertest.ReadOne(t.Context(), device, driver.Channel{Name: c.address, Address: plant + c.address, DataType: c.as})
 		if c.reason != "" {
 			failure, ok := err.(*driver.Error)
 			require.True(t, ok, "%s: %v", c.address, err)
@@ -350,7 +351,7 @@ func TestEveryValueTypeIsReadAndWritten(t *testing.T) {
 			assert.True(t, failure.Answered, c.address)
 			continue
 		}
-		got, readErr := driver.ReadOne(t.Context(), device, channel)
+		got, readErr := drivertest.ReadOne(t.Context(), device, channel)
 		require.NoError(t, err, c.address)
 		require.NoError(t, readErr, c.address)
 		assert.Equal(t, fmt.Sprint(c.value), fmt.Sprint(got), c.address)

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 )
@@ -71,24 +72,24 @@ func TestGopcuaServer(t *testing.T) {
 		"Int64": {int64(-4), int64(-1 << 63)}, "UInt64": {uint64(4), uint64(1<<64 - 1)}, "Float": {float32(1.5), float32(-0.25)},
 		"Double": {2.5, 1e300}, "String": {"a", "Äther"}, "DateTime": {"2026-01-02T03:04:05Z", "2027-01-02T03:04:05Z"},
 	} {
-		before, err := driver.ReadOne(t.Context(), device, channel(name))
+		before, err := drivertest.ReadOne(t.Context(), device, channel(name))
 		require.NoError(t, err, name)
 		assert.Equal(t, c.initial, before, name)
 		assert.NoError(t, device.Write(t.Context(), channel(name), c.written), name)
-		after, err := driver.ReadOne(t.Context(), device, channel(name))
+		after, err := drivertest.ReadOne(t.Context(), device, channel(name))
 		require.NoError(t, err, name)
 		assert.Equal(t, c.written, after, name)
 	}
 	for name, want := range map[string]any{
 		"Line.Temps[2]": float32(3), "Line.Temps[0]": float32(1), "Line.One[0].2": true, "Line.One[1]": nil, "Line.Temps[3]": nil,
 	} {
-		value, err := driver.ReadOne(t.Context(), device, channel(name))
+		value, err := drivertest.ReadOne(t.Context(), device, channel(name))
 		assert.Equal(t, want, value, name)
 		assert.Equal(t, want == nil, err != nil, name)
 	}
 	err := device.Write(t.Context(), channel("Line.Temps[2]"), float32(9))
 	assert.Equal(t, driver.ReasonNotSupported, driver.ReasonOf(err))
-	value, err := driver.ReadOne(t.Context(), device, channel("Line.Temps[0]"))
+	value, err := drivertest.ReadOne(t.Context(), device, channel("Line.Temps[0]"))
 	assert.Equal(t, float32(1), value, "the array is lost")
 	assert.NoError(t, err, "the array is lost")
 }

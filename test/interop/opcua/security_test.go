@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
@@ -52,7 +53,7 @@ func TestSessionOpensWithEveryPolicyModeAndIdentity(t *testing.T) {
 					require.NoError(t, err)
 					assert.Equal(t,
 						driver.Identity{Vendor: "Interop Works", Product: "Plant Server", Serial: "SN-4711", Revision: "7.1.2"}, id)
-					value, err := driver.ReadOne(t.Context(), device, driver.Channel{
+					value, err := drivertest.ReadOne(t.Context(), device, driver.Channel{
 						Name: "v", Address: "nsu=urn:interop:plant%3Bv=1;s=Plant/Area0/Unit0.V0",
 					})
 					require.NoError(t, err)

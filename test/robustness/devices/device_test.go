@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/drivertest"
 	"github.com/fieldplane/fieldplane/pkg/driver/ethernetip"
 	"github.com/fieldplane/fieldplane/pkg/driver/modbus"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua"
@@ -77,7 +78,7 @@ func TestWriteQuirks(t *testing.T) {
 			device.OnWrite(0, quirk)
 			assert.Equal(t, want.confirmed, client.Write(t.Context(), channel, device.typed(0, 0)) == nil, quirk)
 			reconnect(t, client)
-			value, err := driver.ReadOne(t.Context(), client, channel)
+			value, err := drivertest.ReadOne(t.Context(), client, channel)
 			require.NoError(t, err, quirk)
 			assert.Equal(t, device.typed(0, want.value), value, quirk)
 			record := device.Record()
@@ -93,7 +94,7 @@ func TestUnreadableDeviceAnswersItsCheck(t *testing.T) {
 	overAll(t, func(t *testing.T, device *Device, client driver.Device, channel driver.Channel) {
 		for _, quirk := range []ReadQuirk{FailReads, IgnoreReads} {
 			device.OnAllReads(quirk)
-			value, err := driver.ReadOne(t.Context(), client, channel)
+			value, err := drivertest.ReadOne(t.Context(), client, channel)
 			assert.Error(t, err, "%v: the read returns %v", quirk, value)
 			reconnect(t, client)
 			_, err = client.Check(t.Context())

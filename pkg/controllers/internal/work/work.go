@@ -109,3 +109,11 @@ func (w Workers) next(ctx context.Context, q Queue) bool {
 
 	return true
 }
+
+// IgnoreNotFound returns nil if the object no longer exists, and other errors unchanged.
+func IgnoreNotFound(err error) error {
+	if apierrors.IsNotFound(err) {
+		return nil
+	}
+	return err
+}

@@ -94,7 +94,7 @@ func New(o Options) *Controller {
 		heartbeats:  newHeartbeats(o.Clock),
 		paces:       newPaces(o.Clock),
 		connections: newConnections(),
-		unstored:    newUnstored(o.UnstoredChanged),
+		unstored:    &unstored{modules: map[types.NamespacedName]bool{}, changed: o.UnstoredChanged},
 		detections:  newDetections(o.Clock),
 		queue:       work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 		probes:      work.NewQueue(Name+"-probes", firstRetry, lastRetry, o.Clock),

@@ -253,11 +253,7 @@ func factsOfPod(pod *corev1.Pod) podFacts {
 	}
 	f.ended = pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded
 	f.evicted = f.ended && pod.Status.Reason == reasonEvicted
-	for _, condition := range pod.Status.Conditions {
-		if condition.Type == corev1.PodScheduled {
-			f.unschedulable = condition.Status == corev1.ConditionFalse && condition.Reason == corev1.PodReasonUnschedulable
-		}
-	}
+	f.unschedulable = hosted.Unschedulable(pod)
 	return f
 }
 

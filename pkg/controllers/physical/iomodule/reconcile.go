@@ -75,7 +75,7 @@ func (c *Controller) settle(
 	if err == nil {
 		c.reportDifferences(module, &status)
 	}
-	return after, failed, ignoreNotFound(err)
+	return after, failed, work.IgnoreNotFound(err)
 }
 
 // assess returns the assessment of an IOModule, whether the status stays as it is, and the time until the next check.
@@ -114,13 +114,6 @@ func (c *Controller) storeAnyway(ctx context.Context, module *v1alpha1.IOModule,
 	if apierrors.IsInvalid(err) {
 		// The cache will have the new version soon.
 		return apierrors.NewConflict(v1alpha1.Resource("iomodules"), module.Name, err)
-	}
-	return err
-}
-
-func ignoreNotFound(err error) error {
-	if apierrors.IsNotFound(err) {
-		return nil
 	}
 	return err
 }

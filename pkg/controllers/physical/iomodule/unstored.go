@@ -13,10 +13,6 @@ type unstored struct {
 	changed func(module types.NamespacedName)
 }
 
-func newUnstored(changed func(module types.NamespacedName)) *unstored {
-	return &unstored{modules: map[types.NamespacedName]bool{}, changed: changed}
-}
-
 // set adds or removes an IOModule and reports changes.
 func (u *unstored) set(module types.NamespacedName, failed bool) {
 	u.mu.Lock()

@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -182,14 +183,7 @@ func (s *session) current() *runtimeapi.DesiredState {
 	return desired
 }
 
-func (s *session) wake() { signal(s.wakeups) }
-
-func signal(wakeups chan<- struct{}) {
-	select {
-	case wakeups <- struct{}{}:
-	default:
-	}
-}
+func (s *session) wake() { wakeup.Send(s.wakeups) }
 
 // send sends the desired state at once, every runtimeapi.KeepAlive, and again soon after an error.
 func (s *session) send(ctx context.Context) {
@@ -311,7 +305,7 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	s.reported = reported
 	s.alarms.receive(&reported)
 	if needsStoredAlarms(&reported) || s.alarms.outdated(&reported) {
-		signal(s.alarmWakeups)
+		wakeup.Send(s.alarmWakeups)
 	}
 	s.lastReportedAt = s.clock.Now()
 	contact := s.contact()

@@ -21,7 +21,7 @@ func newObjectCache() *objectCache {
 	return &objectCache{
 		newestUnits:   newNewest[*v1alpha1.Unit](),
 		newestModules: newNewest[*v1alpha1.IOModule](),
-		invalid:       newInvalidCache(),
+		invalid:       &invalidCache{results: map[types.NamespacedName]*invalidResult{}},
 	}
 }
 

@@ -31,8 +31,7 @@ func (d *draft) setCondition(
 	condition string, status metav1.ConditionStatus, reason, message string,
 ) (previous *metav1.Condition, changed bool) {
 	if before := meta.FindStatusCondition(d.status.Conditions, condition); before != nil {
-		copied := *before
-		previous = &copied
+		previous = new(*before)
 	}
 	meta.SetStatusCondition(&d.status.Conditions, metav1.Condition{
 		Type: condition, Status: status, Reason: reason, Message: notice.Bounded(message),

@@ -8,6 +8,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/record"
 	"k8s.io/utils/clock"
 
@@ -109,7 +110,7 @@ func New(o Options) *Controller {
 		Options: o,
 		cache:   newObjectCache(),
 		timers:  newTimers(o.Clock, o.Wall),
-		skipped: newSkippedTags(),
+		skipped: &skippedTags{units: map[types.NamespacedName]sets.Set[runtimeapi.TagKey]{}},
 		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
 	c.unreadable.Store(&unreadable{})

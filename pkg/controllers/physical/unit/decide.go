@@ -1,6 +1,7 @@
 package unit
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -48,9 +49,7 @@ type draft struct {
 func decide(f facts) decision {
 	d := &draft{facts: f, status: *f.unit.Status.DeepCopy()}
 	d.status.ObservedGeneration = f.unit.Generation
-	if d.status.State == "" {
-		d.status.State = v1alpha1.UnitIdle
-	}
+	d.status.State = cmp.Or(d.status.State, v1alpha1.UnitIdle)
 	if !f.runtime.awaited {
 		d.status.RuntimePodName = f.runtime.pod
 		d.status.RuntimePodUID = f.runtime.uid

@@ -1,12 +1,13 @@
 package unit
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
-	"strconv"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -15,7 +16,7 @@ import (
 // change, also when the leader changes.
 func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 	desired := runtimeapi.DesiredState{
-		UID: string(unit.UID), Revision: revisionOf(unit), State: stateOf(unit),
+		UID: string(unit.UID), Revision: runtimeclient.RevisionOf(unit), State: stateOf(unit),
 		ActiveRuntime: string(unit.Status.RuntimePodUID), Contested: r.contested(unit), Doubled: len(r.previousRuntimes) > 0,
 		Commanded: commanded(unit), Doubtful: r.doubtful && !r.established,
 		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit),
@@ -99,17 +100,5 @@ func listsLatch(hold *v1alpha1.UnitHold, latch *runtimeapi.Latch) bool {
 
 // stateOf returns the state of the Unit; a new Unit is Idle.
 func stateOf(unit *v1alpha1.Unit) isa88.State {
-	if unit.Status.State == "" {
-		return isa88.Idle
-	}
-	return isa88.State(unit.Status.State)
-}
-
-// revisionOf returns the resourceVersion as a number, or 0.
-func revisionOf(unit *v1alpha1.Unit) int64 {
-	revision, err := strconv.ParseInt(unit.ResourceVersion, 10, 64)
-	if err != nil {
-		return 0
-	}
-	return revision
+	return cmp.Or(isa88.State(unit.Status.State), isa88.Idle)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -159,5 +160,5 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 func (r runtime) applied(unit *v1alpha1.Unit) bool {
 	desired := r.reported.Desired
 	return r.reported.Applied && desired != nil && desired.UID == string(unit.UID) && desired.State == stateOf(unit) &&
-		desired.Revision == revisionOf(unit)
+		desired.Revision == runtimeclient.RevisionOf(unit)
 }

@@ -86,10 +86,6 @@ type skippedTags struct {
 	units map[types.NamespacedName]sets.Set[runtimeapi.TagKey]
 }
 
-func newSkippedTags() *skippedTags {
-	return &skippedTags{units: map[types.NamespacedName]sets.Set[runtimeapi.TagKey]{}}
-}
-
 // add adds tags, and returns all tags of the Unit, sorted.
 func (s *skippedTags) add(unit types.NamespacedName, tags []runtimeapi.TagKey) []runtimeapi.TagKey {
 	s.mu.Lock()

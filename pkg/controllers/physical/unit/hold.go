@@ -45,8 +45,7 @@ func (d *draft) checkHold() {
 
 // hold begins a hold with a new episode.
 func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
-	now := d.now
-	d.status.Hold = &v1alpha1.UnitHold{StartedAt: &now, PreviousState: v1alpha1.UnitState(d.state()), Episode: d.newEpisode()}
+	d.status.Hold = &v1alpha1.UnitHold{StartedAt: new(d.now), PreviousState: v1alpha1.UnitState(d.state()), Episode: d.newEpisode()}
 	var why []string
 	for _, cause := range causes {
 		if d.addCause(cause) || len(d.status.Hold.Causes) >= v1alpha1.MaxHoldCauses {
@@ -62,8 +61,7 @@ func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 	if d.status.Hold == nil {
 		// Another client stored the state without a hold.
-		now := d.now
-		d.status.Hold = &v1alpha1.UnitHold{StartedAt: &now, Episode: d.newEpisode()}
+		d.status.Hold = &v1alpha1.UnitHold{StartedAt: new(d.now), Episode: d.newEpisode()}
 	}
 	hold := d.status.Hold
 	if hold.Episode == "" {
@@ -75,8 +73,7 @@ func (d *draft) addCause(cause v1alpha1.UnitHoldCause) bool {
 		return false
 	case i < 0:
 		if cause.DetectedAt == nil {
-			now := d.now
-			cause.DetectedAt = &now
+			cause.DetectedAt = new(d.now)
 		}
 		hold.Causes = append(slices.Clone(hold.Causes), cause)
 		return true
@@ -261,8 +258,7 @@ func storedTime(t *metav1.Time) *metav1.Time {
 	if t == nil {
 		return nil
 	}
-	copied := t.Rfc3339Copy()
-	return &copied
+	return new(t.Rfc3339Copy())
 }
 
 // reportedTime returns a time that a runtime reported, or nil for years that the store refuses.

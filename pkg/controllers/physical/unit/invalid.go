@@ -78,10 +78,6 @@ type invalidResult struct {
 	find       func() []v1alpha1.UnitBlocker
 }
 
-func newInvalidCache() *invalidCache {
-	return &invalidCache{results: map[types.NamespacedName]*invalidResult{}}
-}
-
 // get returns the known result for a Unit, or that of find. The entry exists before find reads objects, so no forget is lost.
 func (c *invalidCache) get(unit *v1alpha1.Unit, find func() []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
 	c.mu.Lock()

@@ -157,10 +157,6 @@ type losses struct {
 	since map[types.NamespacedName]map[string]time.Time
 }
 
-func newLosses(c clock.PassiveClock) *losses {
-	return &losses{clock: c, since: map[types.NamespacedName]map[string]time.Time{}}
-}
-
 // ages returns how long each device of a Unit has been lost, and forgets the devices that are not lost.
 func (l *losses) ages(unit types.NamespacedName, lost map[string]bool) map[string]time.Duration {
 	l.mu.Lock()

@@ -67,13 +67,13 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 			if f, err = c.liveFacts(ctx, key); err == nil {
 				continue
 			}
-			return work.Again{}, ignoreNotFound(err)
+			return work.Again{}, work.IgnoreNotFound(err)
 		case err != nil:
 			if d.holds(f.unit) && !apierrors.IsNotFound(err) {
 				// The hold is not stored. Without a desired state, the runtime holds the Unit by itself if it loses the device too.
 				c.Runtimes.Forget(key)
 			}
-			return work.Again{}, ignoreNotFound(err)
+			return work.Again{}, work.IgnoreNotFound(err)
 		}
 		if desired := desiredStateOf(stored, f.runtime); isa88.Holdable(desired.State) && (f.unsupervised != "" || c.storeMayMissFault(f)) {
 			// The same: the server may not know of a fault.
@@ -214,11 +214,4 @@ func (c *Controller) forget(key types.NamespacedName) {
 	c.skipped.forget(key)
 	c.watched.forget(key)
 	c.timers.forgetUnit(key)
-}
-
-func ignoreNotFound(err error) error {
-	if apierrors.IsNotFound(err) {
-		return nil
-	}
-	return err
 }

@@ -22,6 +22,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
+	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -231,7 +232,7 @@ func (s *scene) settle() bool {
 			if d.status.State != s.unit.Status.State {
 				s.inState = 0
 			}
-			revision := revisionOf(s.unit)
+			revision := runtimeclient.RevisionOf(s.unit)
 			s.unit = s.unit.DeepCopy()
 			s.unit.Status = d.status
 			s.unit.ResourceVersion = strconv.FormatInt(revision+1, 10)

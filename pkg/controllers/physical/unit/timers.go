@@ -34,7 +34,7 @@ func newTimers(c clock.WithTicker, wall func() time.Time) timers {
 		moduleAges:   newStateAges(c),
 		blockerAges:  newStateAges(c),
 		runtimesLost: newStateAges(c),
-		losses:       newLosses(c),
+		losses:       &losses{clock: c, since: map[types.NamespacedName]map[string]time.Time{}},
 		failures:     newFailures(),
 	}
 }

@@ -21,10 +21,6 @@ type certificates struct {
 	checkedAt map[string]time.Time
 }
 
-func newCertificates(renew func(ctx context.Context, namespace string) error, c clock.PassiveClock) *certificates {
-	return &certificates{renew: renew, clock: c, checkedAt: map[string]time.Time{}}
-}
-
 func (c *certificates) ensure(ctx context.Context, namespace string) error {
 	c.mu.Lock()
 	at, ok := c.checkedAt[namespace]

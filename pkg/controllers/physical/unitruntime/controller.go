@@ -91,7 +91,7 @@ func New(o Options) *Controller {
 			Ours: func(object metav1.Object) bool { return fieldpod.IsOurs(object, fieldpod.Unit) },
 		},
 		events:       hosted.NewEvents(o.Recorder, o.Clock),
-		certificates: newCertificates(o.EnsureCertificate, o.Clock),
+		certificates: &certificates{renew: o.EnsureCertificate, clock: o.Clock, checkedAt: map[string]time.Time{}},
 		podsByUnit:   hosted.PodsByUnit(o.Pods),
 		queue:        work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}

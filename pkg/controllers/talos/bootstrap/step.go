@@ -12,12 +12,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/talos/internal/machines"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 )
-
-func completed(cluster *v1alpha1.TalosCluster) bool {
-	return cluster.Status.Bootstrap != nil && cluster.Status.Bootstrap.CompletedAt != nil
-}
 
 // Step bootstraps a cluster if all conditions are met, and stores the condition Bootstrapped. all are its machines. failure describes a
 // service that has failed on one, or is "". Step returns the time until the next step, or 0 to wait for a change. Its errors come from API
@@ -30,7 +27,7 @@ func (b *Bootstrapper) Step(
 	if cluster == nil || !cluster.DeletionTimestamp.IsZero() {
 		return 0, err
 	}
-	if completed(cluster) && meta.IsStatusConditionTrue(cluster.Status.Conditions, v1alpha1.ConditionBootstrapped) {
+	if machines.Bootstrapped(cluster) && meta.IsStatusConditionTrue(cluster.Status.Conditions, v1alpha1.ConditionBootstrapped) {
 		return 0, nil
 	}
 
@@ -48,11 +45,11 @@ func (b *Bootstrapper) Step(
 // advance checks each step up to the bootstrap and stops at the first blocker.
 func (b *Bootstrapper) advance(ctx context.Context, cluster *v1alpha1.TalosCluster, all []subject) (progress, error) {
 	switch {
-	case completed(cluster) && cluster.Status.Bootstrap.IntendedAt != nil:
+	case machines.Bootstrapped(cluster) && cluster.Status.Bootstrap.IntendedAt != nil:
 		return progress{
 			reason: v1alpha1.ReasonBootstrapped, message: "etcd was bootstrapped on control plane " + cluster.Status.Bootstrap.MachineName,
 		}, nil
-	case completed(cluster):
+	case machines.Bootstrapped(cluster):
 		return progress{
 			reason: v1alpha1.ReasonEtcdFound, message: "etcd was found on control plane " + cluster.Status.Bootstrap.MachineName,
 		}, nil

@@ -28,10 +28,6 @@ type addressEntry struct {
 	skipUntil    time.Time
 }
 
-func newAddressBook() *addressBook {
-	return &addressBook{entries: make(map[netip.Addr]*addressEntry)}
-}
-
 // maxSkip bounds the time in which such an address is skipped. A wiped machine may be found that much later.
 const maxSkip = 5 * time.Minute
 

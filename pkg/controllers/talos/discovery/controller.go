@@ -7,6 +7,7 @@ package discovery
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -81,7 +82,7 @@ func New(o Options) *Controller {
 		Options:    o,
 		indexError: addIndexes(o.Machines),
 		schedule:   newSchedule(o.Clock),
-		addresses:  newAddressBook(),
+		addresses:  &addressBook{entries: make(map[netip.Addr]*addressEntry)},
 		findings:   newFindings(),
 		creations:  newCreations(),
 		queue:      work.NewQueue(Name, firstRetry, lastRetry, o.Clock),

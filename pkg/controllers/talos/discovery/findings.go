@@ -3,6 +3,7 @@ package discovery
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -228,11 +229,7 @@ func (f *findings) remember(cluster *v1alpha1.TalosCluster, now time.Time) {
 func (f *findings) forget(cluster *v1alpha1.TalosCluster, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for key, s := range f.clusters[cluster.UID] {
-		if now.Sub(s.lastSeen) >= repeatEvent {
-			delete(f.clusters[cluster.UID], key)
-		}
-	}
+	maps.DeleteFunc(f.clusters[cluster.UID], func(_ findingKey, s *findingTimes) bool { return now.Sub(s.lastSeen) >= repeatEvent })
 }
 
 // drop removes a deleted cluster.

@@ -3,6 +3,7 @@ package discovery
 import (
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -37,11 +38,7 @@ func newCreations() *creations { return &creations{open: make(map[string]openCre
 func (c *creations) add(uuid, namespace string, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for uuid, creation := range c.open {
-		if now.Sub(creation.at) > lateCreation {
-			delete(c.open, uuid)
-		}
-	}
+	maps.DeleteFunc(c.open, func(_ string, creation openCreation) bool { return now.Sub(creation.at) > lateCreation })
 	c.open[uuid] = openCreation{namespace: namespace, at: now}
 }
 

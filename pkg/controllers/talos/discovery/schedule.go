@@ -7,6 +7,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // schedule runs the sweeps of one cluster at a time.
@@ -81,7 +83,7 @@ func (s *schedule) addUrgent(key types.NamespacedName, changed bool) {
 		running.suspended = true
 		close(running.suspend)
 	}
-	s.signal()
+	wakeup.Send(s.wake)
 }
 
 // addPeriodic makes the periodic sweep of an existing cluster due now.
@@ -98,7 +100,7 @@ func (s *schedule) put(j job) {
 	if _, ok := s.due[j.key]; !ok {
 		s.due[j.key] = j
 	}
-	s.signal()
+	wakeup.Send(s.wake)
 }
 
 // drop ends the jobs of a cluster that needs no sweep.
@@ -199,12 +201,5 @@ func (s *schedule) done(j *job, rest *sweep) {
 	s.running = nil
 	if rest != nil && !j.stopped {
 		s.put(job{key: j.key, dueAt: j.dueAt, suspendedSweep: rest})
-	}
-}
-
-func (s *schedule) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
 	}
 }

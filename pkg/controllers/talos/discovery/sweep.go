@@ -1,6 +1,7 @@
 package discovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -259,10 +260,7 @@ func classOf(err error) nodeerror.Class {
 	if err == nil {
 		return ""
 	}
-	if class := nodeerror.ClassOf(err); class != "" {
-		return class
-	}
-	return nodeerror.Unreachable
+	return cmp.Or(nodeerror.ClassOf(err), nodeerror.Unreachable)
 }
 
 // store writes the result for a candidate. If the API calls time out, it keeps the response for another attempt.

@@ -86,8 +86,7 @@ func (c *Controller) connect(ctx context.Context, a attempt) (maintenance.Client
 				"the server does not know whether %s took the configuration: %s", a.machine.Status.Configuration.Endpoint, message)
 		}
 		// The text comes from the machine.
-		out := a.result(reason, notice.Redacted(message, a.bundle))
-		return &out
+		return new(a.result(reason, notice.Redacted(message, a.bundle)))
 	}
 
 	session, err := c.Dial(ctx, a.target)

@@ -1,6 +1,7 @@
 package machineconfiguration
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -42,9 +43,7 @@ func (c *Controller) record(ctx context.Context, res attemptResult) error {
 func (c *Controller) apply(status *v1alpha1.TalosMachineStatus, machine *v1alpha1.TalosMachine, res attemptResult) {
 	meaning := outcomes()[res.reason]
 	status.ObservedGeneration = res.machine.Generation
-	if meaning.phase != "" {
-		status.Phase = meaning.phase
-	}
+	status.Phase = cmp.Or(meaning.phase, status.Phase)
 	if res.configuration != nil {
 		status.Configuration = res.configuration.DeepCopy()
 	}

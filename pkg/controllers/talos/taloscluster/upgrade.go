@@ -1,6 +1,7 @@
 package taloscluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -62,9 +63,7 @@ func (d *decision) install(m *member) {
 	op := m.operation()
 	planned := disturbing(callInstall, m)
 	last := d.resultOf(planned.callKey)
-	if last.bootID != "" {
-		op.BootID = last.bootID
-	}
+	op.BootID = cmp.Or(last.bootID, op.BootID)
 	switch {
 	case m.hasStartedUpgrade() && last.running:
 		d.show(m, installing(op)) // The installer may still report a failure.

@@ -136,13 +136,7 @@ func (t *Tracker) nextReplacement() Check {
 func (t *Tracker) WritesUnread(ctx context.Context, err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return driver.IsForHold(ctx) && Is(err) && t.silentChecks == 0
-}
-
-// Is reports whether err means that the device did not respond to a request.
-func Is(err error) bool {
-	failure, ok := errors.AsType[*driver.Error](err)
-	return ok && !failure.Answered && (failure.Reason == driver.ReasonTimeout || failure.Reason == driver.ReasonUnitNotResponding)
+	return driver.IsForHold(ctx) && driver.IsSilence(err) && t.silentChecks == 0
 }
 
 // unusable reports whether err means that a request has got no usable response. Its addresses may be the cause: some devices close the
@@ -150,7 +144,7 @@ func Is(err error) bool {
 func unusable(err error) bool {
 	failure, ok := errors.AsType[*driver.Error](err)
 	broken := ok && !failure.Answered && breaksConnection(failure.Reason)
-	return broken || Is(err)
+	return broken || driver.IsSilence(err)
 }
 
 func breaksConnection(reason driver.Reason) bool {

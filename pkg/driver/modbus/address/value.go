@@ -105,9 +105,7 @@ func Resolve(channel driver.Channel, addressing Addressing) (Value, error) {
 		v.Size = channel.Count
 		v.Count = 1
 	default:
-		if v.DataType == "" {
-			v.DataType = driver.Uint16
-		}
+		v.DataType = cmp.Or(v.DataType, driver.Uint16)
 		if v.Size = registers(v.DataType); v.Size == 0 {
 			return refuse("dataType", string(v.DataType), "is not supported for registers")
 		}

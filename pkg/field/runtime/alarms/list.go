@@ -202,10 +202,7 @@ func (l *List) listOfOutputs() []runtimeapi.Alarm {
 		}
 		delete(l.inherited, a.ID())
 	}
-	for _, a := range l.inherited {
-		list = append(list, a)
-	}
-	return list
+	return slices.AppendSeq(list, maps.Values(l.inherited))
 }
 
 // listOfLimits finds bad measurements, and returns the alarms of the tags with limits.

@@ -7,6 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 // FeedbackPeriod is the time between two reads of a tag of safeWhen while the Unit holds, if its line has time for that.
@@ -67,7 +68,7 @@ func (m *Monitor) feedbackProblem(w *watch, d *values.Device) string {
 	if !d.State().Failing {
 		period = max(period, d.Pace().Period)
 	}
-	if m.clock.Since(latest(w.readAt, w.began)) > 2*period+d.HoldCallTime(len(m.safeWhen)) {
+	if m.clock.Since(times.Later(w.readAt, w.began)) > 2*period+d.HoldCallTime(len(m.safeWhen)) {
 		return "it cannot be read"
 	}
 	return ""

@@ -91,14 +91,6 @@ func (m *Monitor) followed() []*watch {
 	return watches
 }
 
-// latest returns the later of two times.
-func latest(a, b time.Time) time.Time {
-	if b.After(a) {
-		return b
-	}
-	return a
-}
-
 // earliest returns the earlier of two times that are not zero.
 func earliest(a, b time.Time) time.Time {
 	isEarlier := !b.IsZero() && b.Before(a)

@@ -10,6 +10,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 const (
@@ -174,7 +175,7 @@ func (w *watch) nextSample() time.Time {
 		return after(lateSamplePause)
 	}
 	next := after(max(window/samplesInWindow, minSamplePause))
-	return earliest(latest(next, end.Add(-window)), end)
+	return earliest(times.Later(next, end.Add(-window)), end)
 }
 
 // compare applies in, above or below to a value. typeFits is false if the value has the wrong type.

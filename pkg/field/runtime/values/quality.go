@@ -89,10 +89,3 @@ func (c *cell) agesAt(now, limit moment) moment {
 	}
 	return limit
 }
-
-func earlier(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
-	}
-	return b
-}

@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 // ignoredStateRest multiplies the duration of a check that did not show the state of the device. The result is the time until the next one.
@@ -115,11 +116,11 @@ func (r *reader) nextRound() time.Time {
 		return r.now()
 	}
 	if r.reportsState() {
-		next = earlier(next, r.stateDue)
+		next = times.Earlier(next, r.stateDue)
 	}
 	own, _ := r.lanes()
 	if g := firstDue(own); g != nil {
-		next = earlier(next, g.due)
+		next = times.Earlier(next, g.due)
 	}
 	return next
 }
@@ -128,7 +129,7 @@ func (r *reader) nextRound() time.Time {
 func (r *reader) wait(polling context.Context, woken <-chan struct{}) {
 	next := r.nextRound()
 	if g := r.nextConcurrent(); g != nil {
-		next = earlier(next, g.due)
+		next = times.Earlier(next, g.due)
 	}
 	if wait := next.Sub(r.now()); wait > 0 {
 		timer := r.options.Clock.NewTimer(wait)

@@ -8,30 +8,10 @@ import (
 )
 
 // ChannelOf converts a driver's channel for the API.
-func ChannelOf(c driver.Channel) Channel {
-	return Channel{
-		Name:           c.Name,
-		Address:        c.Address,
-		DataType:       c.DataType,
-		Count:          c.Count,
-		Access:         c.Access,
-		WordOrder:      c.WordOrder,
-		WithProperties: c.WithProperties,
-	}
-}
+func ChannelOf(c driver.Channel) Channel { return Channel(c) }
 
 // Driver converts the channel for drivers.
-func (c Channel) Driver() driver.Channel {
-	return driver.Channel{
-		Name:           c.Name,
-		Address:        c.Address,
-		DataType:       c.DataType,
-		Count:          c.Count,
-		Access:         c.Access,
-		WordOrder:      c.WordOrder,
-		WithProperties: c.WithProperties,
-	}
-}
+func (c Channel) Driver() driver.Channel { return driver.Channel(c) }
 
 // DeviceErrorOf converts an error of a device for the API; nil stays nil. An error that is not a *driver.Error is an error of the link.
 func DeviceErrorOf(err error) *DeviceError {

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/utils/ptr"
+
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/quirk"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
@@ -75,10 +77,7 @@ func (s ModuleState) Equal(o ModuleState) bool {
 
 // NamespaceURIs returns the Namespaces, or nil.
 func (s ModuleState) NamespaceURIs() []string {
-	if s.Namespaces == nil {
-		return nil
-	}
-	return *s.Namespaces
+	return ptr.Deref(s.Namespaces, nil)
 }
 
 func thumbprint(c *driver.Certificate) string {

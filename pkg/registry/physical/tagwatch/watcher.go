@@ -12,6 +12,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 const (
@@ -67,10 +68,7 @@ func (w *watcher) Stop() { w.stop() }
 func (w *watcher) ResultChan() <-chan watch.Event { return w.events }
 
 func (w *watcher) notify() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	wakeup.Send(w.wake)
 }
 
 // refusal returns why the stream has dropped the watcher, or nil.

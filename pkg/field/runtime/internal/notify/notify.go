@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // Broadcaster wakes its subscribers. The zero value is ready to use.
@@ -36,10 +38,7 @@ func (b *Broadcaster) Notify() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for c := range b.subscribers {
-		select {
-		case c <- struct{}{}:
-		default:
-		}
+		wakeup.Send(c)
 	}
 }
 

@@ -358,6 +358,9 @@ func TestEveryReasonIsDocumented(t *testing.T) {
 	require.NoError(t, err)
 	reason := regexp.MustCompile(`v1alpha1\.Reason(\w+)`)
 	for _, file := range files {
+		if file.IsDir() {
+			continue
+		}
 		source, err := os.ReadFile(file.Name())
 		require.NoError(t, err)
 		for _, match := range reason.FindAllSubmatch(source, -1) {

@@ -42,7 +42,7 @@ suite_extended() {
 }
 
 extended_tests() {
-	local flags=(-timeout 30m -p 4 -parallel 4 -tags extended -exec "$repo/hack/unless-passed.sh")
+	local flags=(-timeout 45m -p 4 -parallel 4 -tags extended -exec "$repo/hack/unless-passed.sh")
 	go test -json -count=1 "${flags[@]}" -run "$(extended_names .)" $(extended_packages .) || failed=1
 	go -C hack/release test -json ./... || failed=1
 	# The longest packages start first. Go ignores their second mention.

@@ -14,7 +14,7 @@ import (
 )
 
 func TestCacheSelectsByNamespaceAndName(t *testing.T) {
-	pods := caches.Pods{cache.NewSharedIndexInformer(nil, &corev1.Pod{}, 0,
+	pods := caches.Pods{SharedIndexInformer: cache.NewSharedIndexInformer(nil, &corev1.Pod{}, 0,
 		cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc})}
 	inSite := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "site", Name: "a"}}
 	global := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "a"}}
@@ -28,7 +28,7 @@ func TestCacheSelectsByNamespaceAndName(t *testing.T) {
 }
 
 func TestIndexHasPreviousAndLaterObjects(t *testing.T) {
-	pods := caches.Pods{cache.NewSharedIndexInformer(nil, &corev1.Pod{}, 0, cache.Indexers{})}
+	pods := caches.Pods{SharedIndexInformer: cache.NewSharedIndexInformer(nil, &corev1.Pod{}, 0, cache.Indexers{})}
 	on := func(name, node string) *corev1.Pod {
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.PodSpec{NodeName: node}}
 		require.NoError(t, pods.GetStore().Update(pod))

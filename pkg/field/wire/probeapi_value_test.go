@@ -61,15 +61,15 @@ func TestInvalidValues(t *testing.T) {
 	}
 	for _, v := range []probeapi.Value{
 		{},
-		{"int7", "1"},
-		{driver.Bool, "1"},
-		{driver.Int8, "128"},
-		{driver.Uint8, "-1"},
-		{driver.Int16, "32768"},
-		{driver.Uint16, "-1"},
-		{driver.Int64, "1.0"},
-		{driver.Float32, "1e39"},
-		{driver.Float64, ""},
+		{Type: "int7", Text: "1"},
+		{Type: driver.Bool, Text: "1"},
+		{Type: driver.Int8, Text: "128"},
+		{Type: driver.Uint8, Text: "-1"},
+		{Type: driver.Int16, Text: "32768"},
+		{Type: driver.Uint16, Text: "-1"},
+		{Type: driver.Int64, Text: "1.0"},
+		{Type: driver.Float32, Text: "1e39"},
+		{Type: driver.Float64, Text: ""},
 	} {
 		raw, err := v.Raw()
 		assert.Error(t, err, "%+v: have %v, want an error", v, raw)

@@ -130,6 +130,10 @@ func rejectedRecordBecomesGap(f *fixture) {
 	require.NoError(f, p.stop())
 	stored := f.list(in("north"))
 	require.Len(f, stored, 2)
+	// The gap comes first if the database rejects its record before the other one is queued.
+	if stored[0].Type == v1alpha1.RecordGap {
+		slices.Reverse(stored)
+	}
 	assert.Equal(f, "a\uFFFD\uFFFD", stored[0].Message)
 	assert.Equal(f, v1alpha1.ActionDropped, stored[1].Action)
 }

@@ -292,7 +292,7 @@ func (c *cluster) frame(s *snapshot, annunciation Annunciation) Frame {
 		Site: s.site, Sites: c.sites, User: c.user, Cluster: c.name, Clusters: c.names, Ready: s.synced, Denied: s.denied, Outage: c.outage,
 		Annunciation: annunciation, AlarmsProblem: s.alarmsProblem,
 	}
-	if f.Outage == nil && s.synced && !s.lostAt.IsZero() && s.lostReason != "" {
+	if f.Outage == nil && !s.lostAt.IsZero() && s.lostReason != "" {
 		f.Outage = &Outage{Since: s.lostAt.UnixMilli(), Message: client.Clean(s.lostReason)}
 	}
 	return f

@@ -22,6 +22,8 @@ const (
 	// retryEvery is the time between two attempts to follow a kind. A kind that the user may not read is tried again after deniedRetry.
 	retryEvery  = time.Second
 	deniedRetry = 10 * time.Second
+	// maxGap is the longest time without a watch in which pages show a kind as current.
+	maxGap = 3 * time.Second
 )
 
 // start follows all kinds until stop is called. The feed outlasts the page that starts it, so it has a context of its own.
@@ -45,6 +47,8 @@ type follower struct {
 	// kind has the credentials in use. watched is true if a watch has worked with them.
 	kind    atomic.Pointer[kind]
 	watched bool
+	// endGap is the result of beginGap.
+	endGap func()
 }
 
 // run follows the kind until the context ends. The reflector's own loop would wait up to a minute after an outage.
@@ -72,6 +76,8 @@ func (f *follower) run(ctx context.Context) {
 
 // tryReaders lists and watches as each reader in turn. It returns an error only if none of them gets a watch.
 func (f *follower) tryReaders(ctx context.Context, reflector *cache.Reflector) error {
+	f.endGap = f.beginGap()
+	defer f.endGap()
 	problem := errNoReader
 	for _, as := range f.credentialsFor(f.resource) {
 		f.kind.Store(as.kind)
@@ -95,6 +101,26 @@ func (f *follower) tryReaders(ctx context.Context, reflector *cache.Reflector) e
 	return problem
 }
 
+// beginGap reports a current kind as out of date after maxGap, unless end is called before. The requests of all readers together can take
+// minutes to fail.
+func (f *follower) beginGap() (end func()) {
+	done := make(chan struct{})
+	timer := time.AfterFunc(maxGap, func() {
+		defer close(done)
+		f.mu.Lock()
+		current := f.problems[f.resource] == nil
+		f.mu.Unlock()
+		if current {
+			f.report(f.resource, context.DeadlineExceeded)
+		}
+	})
+	return sync.OnceFunc(func() {
+		if !timer.Stop() {
+			<-done
+		}
+	})
+}
+
 // while calls a function with a context that ends as soon as ctx or other ends.
 func while(ctx, other context.Context, call func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
@@ -115,6 +141,7 @@ func (f *follower) watch(ctx context.Context, options metav1.ListOptions) (watch
 		return nil, watchError{err}
 	}
 	f.watched = true
+	f.endGap()
 	f.report(f.resource, nil)
 	return stream, nil
 }

@@ -106,10 +106,9 @@ func (r *reader) freeze(cause error) {
 	r.feed.mu.Lock()
 	defer r.feed.mu.Unlock()
 	last := *r.shown
-	if r.frozen && last.synced {
+	if r.frozen && last.lostReason != "" {
 		return
 	}
-	last.synced = true
 	last.lostAt = cmp.Or(last.lostAt, r.feed.Clock.Now())
 	last.lostReason = explainError(cause)
 	last.alarmsProblem = cmp.Or(last.alarmsProblem, last.lostReason)

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -57,6 +58,8 @@ type user struct {
 	rules atomic.Pointer[[]authorizationv1.ResourceRule]
 	// lookupErr fails the lookup of rights, and readErr each list and watch.
 	lookupErr, readErr atomic.Pointer[error]
+	// slow makes each list take 10 s.
+	slow atomic.Bool
 
 	mu      sync.Mutex
 	watches []*watch.RaceFreeFakeWatcher
@@ -73,6 +76,9 @@ func (room *controlRoom) open(ctx context.Context, rules []authorizationv1.Resou
 	u.readErr.Store(new(error))
 	server := &fake.Clientset{}
 	server.AddReactor("list", "*", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		if u.slow.Load() {
+			time.Sleep(10 * time.Second)
+		}
 		if err := *u.readErr.Load(); err != nil {
 			return true, nil, err
 		}
@@ -282,7 +288,8 @@ func TestNewPageGetsNothingBeforeItsRights(t *testing.T) {
 		stranger.freeze(assert.AnError)
 		after, _ := stranger.snapshot()
 		assert.False(t, before.synced)
-		assert.NotEmpty(t, after.lostReason)
+		assert.False(t, after.synced, "a page that connects again keeps its rows until the site is read")
+		assert.NotNil(t, (&cluster{}).frame(after, Annunciation{}).Outage)
 		assert.Empty(t, before.units)
 		assert.Empty(t, after.units)
 	})
@@ -327,6 +334,58 @@ func TestPagesKeepTheSiteDuringAnOutage(t *testing.T) {
 		time.Sleep(2 * retryEvery)
 		room.hold(t)
 		u.assertHeld(t)
+	})
+}
+
+// Req: U-04, U-06
+func TestPagesShowEachLongGap(t *testing.T) {
+	for name, interrupt := range map[string]func(pages []*user){
+		"the first page leaves": func(pages []*user) { pages[0].stop() },
+		"all requests fail": func(pages []*user) {
+			for _, page := range pages {
+				page.readErr.Store(new(error(apierrors.NewTooManyRequests("later", 1))))
+			}
+			pages[0].endWatches()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				room := smallRoom()
+				pages := []*user{room.openNow(t, allRules), room.openNow(t, allRules), room.openNow(t, allRules)}
+				time.Sleep(2 * retryEvery)
+				for _, page := range pages {
+					page.slow.Store(true)
+				}
+				interrupt(pages)
+				time.Sleep(maxGap + 2*retryEvery)
+				assert.NotEmpty(t, pages[2].sees().lostReason)
+
+				for _, page := range pages {
+					page.slow.Store(false)
+					page.readErr.Store(new(error))
+				}
+				time.Sleep(time.Minute)
+				room.hold(t)
+				pages[2].assertHeld(t)
+			})
+		})
+	}
+}
+
+// Req: U-06
+func TestPageKeepsNoOldCopyOfTheSite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		room := smallRoom()
+		u := room.openNow(t, allRules)
+		page := &session{cluster: u.cluster}
+		page.plantRows(u.sees(), u.sees().arranged(), now)
+		old := weak.Make(u.sees())
+		page.stopView()
+		room.hold(t)
+		u.assertHeld(t)
+		goruntime.GC()
+		assert.Nil(t, old.Value())
+		goruntime.KeepAlive(page)
 	})
 }
 

@@ -329,8 +329,9 @@ func (s *session) followTags(current *snapshot) {
 	}
 }
 
-// stopView ends the streams and the tails of the view.
+// stopView ends the streams and the tails of the view, and releases its snapshot.
 func (s *session) stopView() {
+	s.steady = steadyRows{}
 	for _, stream := range s.streams {
 		stream.stop()
 	}

@@ -15,13 +15,17 @@ import (
 type Network struct {
 	localcluster.Network
 	number int
-	wires  []string
+	// wires has the name of each wire's interface. Both ends have the same name.
+	wires map[string]string
 }
+
+// subnets is the number of networks with 256 addresses in 198.18.0.0/15, which is reserved for tests (RFC 2544).
+const subnets = 512
 
 // NewNetwork creates a network namespace. number distinguishes the networks of one
 // process. Always call Remove, even after an error.
 func NewNetwork(number int) (*Network, error) {
-	n := &Network{number: number}
+	n := &Network{number: number, wires: map[string]string{}}
 	n.Namespace = fmt.Sprintf("fieldplane-%d-%d", os.Getpid(), number)
 	if err := ip("netns add " + n.Namespace); err != nil {
 		return n, err
@@ -47,18 +51,17 @@ func NewNetwork(number int) (*Network, error) {
 // Connect adds a wire and returns the first three bytes of its network, such as
 // "198.18.7.". The test has address 1, the namespace address 2.
 func (n *Network) Connect(wire string) (prefix string, err error) {
-	// 198.18.0.0/15 is reserved for network tests (RFC 2544).
-	subnet := (16*os.Getpid() + n.number) % 256
-	prefix = fmt.Sprintf("198.%d.%d.", 18+len(n.wires), subnet)
-	near := n.end(wire, "n")
-	far := n.end(wire, "f")
-	n.wires = append(n.wires, wire)
+	subnet, err := n.claimSubnet(wire)
+	if err != nil {
+		return "", err
+	}
+	prefix = fmt.Sprintf("198.%d.%d.", 18+subnet/256, subnet%256)
+	link := n.wires[wire]
 	for _, command := range []string{
-		"link add " + near + " type veth peer name " + far + " netns " + n.Namespace,
-		"addr add " + prefix + "1/24 dev " + near,
-		"link set " + near + " up",
-		"-n " + n.Namespace + " addr add " + prefix + "2/24 dev " + far,
-		"-n " + n.Namespace + " link set " + far + " up",
+		"addr add " + prefix + "1/24 dev " + link,
+		"link set " + link + " up",
+		"-n " + n.Namespace + " addr add " + prefix + "2/24 dev " + link,
+		"-n " + n.Namespace + " link set " + link + " up",
 	} {
 		if err := ip(command); err != nil {
 			return "", err
@@ -67,23 +70,34 @@ func (n *Network) Connect(wire string) (prefix string, err error) {
 	return prefix, nil
 }
 
+// claimSubnet creates the interfaces of a wire, and returns the number of its subnet. The interfaces have that number in their name,
+// so the kernel refuses a subnet that another process uses, or that a killed process has left behind.
+func (n *Network) claimSubnet(wire string) (subnet int, err error) {
+	// The cluster may still know addresses of a removed network, so each network begins its search elsewhere.
+	first := os.Getpid() + 4*n.number
+	for i := range subnets {
+		subnet = (first + i) % subnets
+		link := fmt.Sprint("fieldplane", subnet)
+		if err = ip("link add " + link + " type veth peer name " + link + " netns " + n.Namespace); err == nil {
+			n.wires[wire] = link
+			return subnet, nil
+		}
+	}
+	return 0, err
+}
+
 // Cut interrupts a wire, which then drops all packets silently.
-func (n *Network) Cut(wire string) error { return n.ip("link set " + n.end(wire, "f") + " down") }
+func (n *Network) Cut(wire string) error { return n.ip("link set " + n.wires[wire] + " down") }
 
 // Mend restores a wire after Cut.
-func (n *Network) Mend(wire string) error { return n.ip("link set " + n.end(wire, "f") + " up") }
+func (n *Network) Mend(wire string) error { return n.ip("link set " + n.wires[wire] + " up") }
 
 // Remove removes the namespace and its wires.
 func (n *Network) Remove() {
-	for _, wire := range n.wires {
-		_ = ip("link del " + n.end(wire, "n"))
+	for _, link := range n.wires {
+		_ = ip("link del " + link)
 	}
 	_ = ip("netns del " + n.Namespace)
-}
-
-// end returns the interface name of one end of a wire. The kernel allows 15 characters.
-func (n *Network) end(wire, end string) string {
-	return fmt.Sprintf("f%d%c%d%s", os.Getpid(), wire[0], n.number, end)
 }
 
 func (n *Network) ip(command string) error { return ip("-n " + n.Namespace + " " + command) }

@@ -97,7 +97,7 @@ func TestDeleteOfObjectsInUseIsRefused(t *testing.T) {
 	}
 
 	profile := &physical.DeviceProfile{ObjectMeta: metav1.ObjectMeta{Name: "x", Namespace: namespace}}
-	metered := func(name, profile string) runtime.Object {
+	metered := func(namespace, name, profile string) runtime.Object {
 		module := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: name, Namespace: namespace}}
 		if profile != "" {
 			module.Spec.ProfileRef = &physical.DeviceProfileReference{Name: profile}
@@ -137,11 +137,12 @@ func TestDeleteOfObjectsInUseIsRefused(t *testing.T) {
 		}, code: http.StatusForbidden},
 		{
 			name: "profile without users", resource: "deviceprofiles", old: profile,
-			machines: []runtime.Object{metered("m1", "other"), metered("m2", "")}, code: http.StatusOK,
+			machines: []runtime.Object{metered(namespace, "m1", "other"), metered(namespace, "m2", ""), metered("site-b", "m3", "x")},
+			code:     http.StatusOK,
 		},
 		{
 			name: "profile in use", resource: "deviceprofiles", old: profile,
-			machines: []runtime.Object{metered("m1", "x"), metered("m2", "other")}, code: http.StatusForbidden,
+			machines: []runtime.Object{metered(namespace, "m1", "x"), metered(namespace, "m2", "other")}, code: http.StatusForbidden,
 		},
 		{
 			name: "machines that cannot be listed", resource: "talosclusters", old: cluster, listErr: errors.New("etcd is away"),

@@ -388,6 +388,20 @@ func TestRequestsReplaceNoScheduledBackup(t *testing.T) {
 }
 
 // Req: L-07
+func TestKeepLimitsOnlyScheduledBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.edit(func(spec *v1alpha1.TalosClusterSpec) { spec.Backup.Keep = 1 })
+		f.start()
+		for range 4 {
+			f.pass(5 * time.Minute)
+			f.request()
+		}
+		assert.Equal(t, []string{"0010", "0015", "0020", "0017"}, f.times())
+	})
+}
+
+// Req: L-07
 func TestRequestIsRepeatedUntilItSucceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t).start()

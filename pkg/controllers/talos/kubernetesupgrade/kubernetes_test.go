@@ -42,7 +42,7 @@ type kubernetesAPI struct {
 }
 
 type apiFaults struct {
-	down, proxyCrashes, proxyHangs, refusesProxy bool
+	down, proxyCrashes, proxyInitCrashes, proxyHangs, refusesProxy bool
 }
 
 type kubelet struct {
@@ -139,13 +139,18 @@ func (a *kubernetesAPI) nodes() corev1.NodeList {
 }
 
 func (a *kubernetesAPI) pods() corev1.PodList {
-	var container corev1.ContainerStatus
-	if a.faults.proxyCrashes {
-		container.State.Waiting = &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}
+	containers := func(crashes bool) []corev1.ContainerStatus {
+		var container corev1.ContainerStatus
+		if crashes {
+			container.State.Waiting = &corev1.ContainerStateWaiting{Reason: "CrashLoopBackOff"}
+		}
+		return []corev1.ContainerStatus{container}
 	}
 	return corev1.PodList{TypeMeta: typeMeta("PodList"), Items: []corev1.Pod{{
 		ObjectMeta: metav1.ObjectMeta{Name: "kube-proxy-x"},
-		Status:     corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{container}},
+		Status: corev1.PodStatus{
+			InitContainerStatuses: containers(a.faults.proxyInitCrashes), ContainerStatuses: containers(a.faults.proxyCrashes),
+		},
 	}}}
 }
 

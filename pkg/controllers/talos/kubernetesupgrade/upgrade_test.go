@@ -381,6 +381,7 @@ func TestFailedManifestsStopUpgrade(t *testing.T) {
 		}{
 			{apiFaults{refusesProxy: true}, "DaemonSet kube-system/kube-proxy: the Kubernetes API answers 422"},
 			{apiFaults{proxyCrashes: true}, "DaemonSet kube-system/kube-proxy does not start: pod kube-proxy-x is in CrashLoopBackOff"},
+			{apiFaults{proxyInitCrashes: true}, "pod kube-proxy-x is in CrashLoopBackOff"},
 			{apiFaults{proxyHangs: true}, "after 12m0s: DaemonSet kube-system/kube-proxy: 1 of 2 pods are new and ready"},
 		} {
 			f.kubernetes.fail(tc.faults)

@@ -49,6 +49,24 @@ func (s *site) editNode(n int, change func(*corev1.Node)) {
 	require.NoError(s.t, s.kube.Tracker().Update(corev1.SchemeGroupVersion.WithResource("nodes"), node, ""))
 }
 
+// The kubelet of a ready Node confirms the end of a pod, also after the grace period.
+//
+// Req: L-02
+func TestDrainWaitsForTerminatingPod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, 1, 1, midTalos)
+		s.addPod("default", "database", 2, func(pod *corev1.Pod) { pod.DeletionTimestamp = new(metav1.Now()) })
+		s.upgradeOnly(2)
+		s.pass(time.Minute)
+		assert.Empty(t, s.reboots())
+		assert.Contains(t, s.operation(2).Message, "default/database")
+
+		require.NoError(t, s.kube.CoreV1().Pods("default").Delete(t.Context(), "database", metav1.DeleteOptions{}))
+		s.pass(time.Minute)
+		assert.Equal(t, []int{2}, s.reboots())
+	})
+}
+
 // cluster-api#6894
 func TestPodThatToleratesTheCordonIsEvictedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

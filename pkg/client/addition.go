@@ -26,32 +26,32 @@ type Addition struct {
 }
 
 // Plan returns the objects to create: the missing DeviceProfiles, and then the IOModules.
-func (c Addition) Plan(ctx context.Context) ([]runtime.Object, error) {
-	scan, err := c.Client.PhysicalV1alpha1().DeviceScans(c.Namespace).Get(ctx, c.Scan, metav1.GetOptions{})
+func (a Addition) Plan(ctx context.Context) ([]runtime.Object, error) {
+	scan, err := a.Client.PhysicalV1alpha1().DeviceScans(a.Namespace).Get(ctx, a.Scan, metav1.GetOptions{})
 	if err != nil {
 		return nil, &Error{
 			Problem: "cannot read the scan: " + Clean(err.Error()),
-			Advice:  fmt.Sprintf("List the scans with: kubectl -n %s get devicescans", c.Namespace),
+			Advice:  fmt.Sprintf("List the scans with: kubectl -n %s get devicescans", a.Namespace),
 			Cause:   err,
 		}
 	}
-	devices, err := c.choose(scan)
+	devices, err := a.choose(scan)
 	if err != nil {
 		return nil, err
 	}
 	devices = WithIncludedProfiles(devices)
 	for i := range devices {
-		devices[i].Profile = cmp.Or(c.Profile, devices[i].Profile)
+		devices[i].Profile = cmp.Or(a.Profile, devices[i].Profile)
 	}
-	existing, err := c.Client.PhysicalV1alpha1().IOModules(c.Namespace).List(ctx, metav1.ListOptions{})
+	existing, err := a.Client.PhysicalV1alpha1().IOModules(a.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, c.explain(err)
+		return nil, a.explain(err)
 	}
 	usedNames := map[string]bool{}
 	for i := range existing.Items {
 		usedNames[existing.Items[i].Name] = true
 	}
-	objects, err := c.missingProfiles(ctx, devices)
+	objects, err := a.missingProfiles(ctx, devices)
 	if err != nil {
 		return nil, err
 	}
@@ -64,27 +64,27 @@ func (c Addition) Plan(ctx context.Context) ([]runtime.Object, error) {
 }
 
 // Create creates an object of the plan.
-func (c Addition) Create(ctx context.Context, object runtime.Object) (err error) {
+func (a Addition) Create(ctx context.Context, object runtime.Object) (err error) {
 	switch object := object.(type) {
 	case *physical.DeviceProfile:
-		_, err = c.Client.PhysicalV1alpha1().DeviceProfiles(c.Namespace).Create(ctx, object, metav1.CreateOptions{})
+		_, err = a.Client.PhysicalV1alpha1().DeviceProfiles(a.Namespace).Create(ctx, object, metav1.CreateOptions{})
 	case *physical.IOModule:
-		_, err = c.Client.PhysicalV1alpha1().IOModules(c.Namespace).Create(ctx, object, metav1.CreateOptions{})
+		_, err = a.Client.PhysicalV1alpha1().IOModules(a.Namespace).Create(ctx, object, metav1.CreateOptions{})
 	}
 	if err != nil {
-		return c.explain(err)
+		return a.explain(err)
 	}
 	return nil
 }
 
 // missingProfiles returns the included profiles that the devices need and the namespace lacks. It refuses a profile that cannot fit.
-func (c Addition) missingProfiles(ctx context.Context, devices []physical.FoundDevice) ([]runtime.Object, error) {
+func (a Addition) missingProfiles(ctx context.Context, devices []physical.FoundDevice) ([]runtime.Object, error) {
 	if !slices.ContainsFunc(devices, func(device physical.FoundDevice) bool { return device.Profile != "" }) {
 		return nil, nil
 	}
-	existing, err := c.Client.PhysicalV1alpha1().DeviceProfiles(c.Namespace).List(ctx, metav1.ListOptions{})
+	existing, err := a.Client.PhysicalV1alpha1().DeviceProfiles(a.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, c.explain(err)
+		return nil, a.explain(err)
 	}
 	known := map[string]*physical.DeviceProfile{}
 	for i := range existing.Items {
@@ -99,9 +99,9 @@ func (c Addition) missingProfiles(ctx context.Context, devices []physical.FoundD
 		if !ok {
 			if profile, err = IncludedProfile(device.Profile); err != nil {
 				return nil, NewError(fmt.Sprintf("there is no DeviceProfile %s", Clean(device.Profile)),
-					fmt.Sprintf("List them with: kubectl fieldplane profile list; kubectl -n %s get deviceprofiles", c.Namespace))
+					fmt.Sprintf("List them with: kubectl fieldplane profile list; kubectl -n %s get deviceprofiles", a.Namespace))
 			}
-			profile.Namespace = c.Namespace
+			profile.Namespace = a.Namespace
 			known[profile.Name] = profile
 			missing = append(missing, profile)
 		}
@@ -115,11 +115,11 @@ func (c Addition) missingProfiles(ctx context.Context, devices []physical.FoundD
 }
 
 // choose returns the devices that Devices names, or all without an IOModule.
-func (c Addition) choose(scan *physical.DeviceScan) ([]physical.FoundDevice, error) {
-	see := fmt.Sprintf("See what it has found: kubectl -n %s get devicescan %s -o yaml", c.Namespace, scan.Name)
-	if len(c.Devices) == 0 {
+func (a Addition) choose(scan *physical.DeviceScan) ([]physical.FoundDevice, error) {
+	see := fmt.Sprintf("See what it has found: kubectl -n %s get devicescan %s -o yaml", a.Namespace, scan.Name)
+	if len(a.Devices) == 0 {
 		devices := slices.DeleteFunc(slices.Clone(scan.Status.Devices), func(d physical.FoundDevice) bool { return d.IOModule != "" })
-		if len(devices) > 1 && c.Profile != "" {
+		if len(devices) > 1 && a.Profile != "" {
 			return nil, NewError(fmt.Sprintf("--profile would apply to all %d devices", len(devices)),
 				"Name the devices that the profile describes. "+see)
 		}
@@ -129,7 +129,7 @@ func (c Addition) choose(scan *physical.DeviceScan) ([]physical.FoundDevice, err
 		return devices, nil
 	}
 	var devices []physical.FoundDevice
-	for _, wanted := range c.Devices {
+	for _, wanted := range a.Devices {
 		found := 0
 		for _, device := range scan.Status.Devices {
 			if rest, ok := strings.CutPrefix(FoundName(&device), wanted); !ok || (rest != "" && rest[0] != ':' && rest[0] != '/') {
@@ -144,7 +144,7 @@ func (c Addition) choose(scan *physical.DeviceScan) ([]physical.FoundDevice, err
 				devices = append(devices, device)
 			}
 		}
-		if found > 1 && c.Profile != "" {
+		if found > 1 && a.Profile != "" {
 			return nil, NewError(fmt.Sprintf("--profile would apply to all %d devices at %s", found, Clean(wanted)),
 				"Name each device with its port and unit id, such as 192.0.2.7:502/3.")
 		}
@@ -155,7 +155,7 @@ func (c Addition) choose(scan *physical.DeviceScan) ([]physical.FoundDevice, err
 	return devices, nil
 }
 
-func (c Addition) explain(err error) error {
+func (a Addition) explain(err error) error {
 	advice := "Run the command again. It adds only devices without an IOModule."
 	if apierrors.IsForbidden(err) {
 		advice = "Adding devices needs list and create on iomodules and deviceprofiles, as in fieldplane-view and fieldplane-edit."

@@ -30,40 +30,40 @@ type ApprovalValues struct {
 }
 
 // Check checks the role, the host name and the path of the disk, without the server.
-func (w ApprovalValues) Check() error {
+func (v ApprovalValues) Check() error {
 	switch {
-	case w.Role != "" && w.Role != talos.RoleWorker && w.Role != talos.RoleControlPlane:
-		return NewError(fmt.Sprintf("--role %q is not a role", w.Role), "Use --role worker or --role controlplane.")
-	case w.Hostname != "" && len(validation.IsDNS1123Subdomain(w.Hostname)) > 0:
-		return NewError(fmt.Sprintf("--hostname %q is not a host name", w.Hostname), "Use only lower-case letters, digits, - and .")
-	case w.Install != nil && w.Install.Disk != "" && !strings.HasPrefix(w.Install.Disk, "/dev/"):
-		return NewError(fmt.Sprintf("--install-disk %q is not the path of a disk", w.Install.Disk), "Use a path such as /dev/sda.")
+	case v.Role != "" && v.Role != talos.RoleWorker && v.Role != talos.RoleControlPlane:
+		return NewError(fmt.Sprintf("--role %q is not a role", v.Role), "Use --role worker or --role controlplane.")
+	case v.Hostname != "" && len(validation.IsDNS1123Subdomain(v.Hostname)) > 0:
+		return NewError(fmt.Sprintf("--hostname %q is not a host name", v.Hostname), "Use only lower-case letters, digits, - and .")
+	case v.Install != nil && v.Install.Disk != "" && !strings.HasPrefix(v.Install.Disk, "/dev/"):
+		return NewError(fmt.Sprintf("--install-disk %q is not the path of a disk", v.Install.Disk), "Use a path such as /dev/sda.")
 	}
 	return nil
 }
 
 // ApplyTo returns the approved machine. Empty values change nothing, with one exception: only the approver can accept an
 // unverified control plane or shared hardware, not the author of the manifest.
-func (w ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine {
+func (v ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine {
 	machine := stored.DeepCopy()
 	spec := &machine.Spec
 	spec.Approved = ptr.To(true)
-	if inherited := w.Inherited.DeepCopy(); inherited != nil {
+	if inherited := v.Inherited.DeepCopy(); inherited != nil {
 		spec.NodeLabels = inherited.NodeLabels
 		spec.NodeTaints = inherited.NodeTaints
 		spec.Network = inherited.Network
 		spec.DiskRoles = inherited.DiskRoles
 	}
-	if w.Role != "" {
-		spec.Role = w.Role
+	if v.Role != "" {
+		spec.Role = v.Role
 	}
-	for key, value := range w.Labels {
+	for key, value := range v.Labels {
 		if spec.NodeLabels == nil {
 			spec.NodeLabels = map[string]string{}
 		}
 		spec.NodeLabels[key] = value
 	}
-	for _, taint := range w.Taints {
+	for _, taint := range v.Taints {
 		// Talos keeps one taint for each key.
 		spec.NodeTaints = slices.DeleteFunc(spec.NodeTaints, func(old talos.NodeTaint) bool { return old.Key == taint.Key })
 		spec.NodeTaints = append(spec.NodeTaints, taint)
@@ -72,29 +72,29 @@ func (w ApprovalValues) ApplyTo(stored *talos.TalosMachine) *talos.TalosMachine 
 	if sameTaints(spec.NodeTaints, stored.Spec.NodeTaints) {
 		spec.NodeTaints = stored.DeepCopy().Spec.NodeTaints
 	}
-	if w.Hostname != "" {
+	if v.Hostname != "" {
 		if spec.Network == nil {
 			spec.Network = &talos.MachineNetwork{}
 		}
-		spec.Network.Hostname = w.Hostname
+		spec.Network.Hostname = v.Hostname
 	}
 	// A choice to wipe the old disk does not apply to another disk.
-	if w.Install != nil && !sameDisk(w.Install, spec.Install) {
-		spec.Install = w.Install.DeepCopy()
+	if v.Install != nil && !sameDisk(v.Install, spec.Install) {
+		spec.Install = v.Install.DeepCopy()
 	}
 	switch {
-	case w.Fingerprint != "":
-		unchanged := spec.Trust.HasMode(talos.TrustFingerprint) && sameFingerprint(w.Fingerprint, spec.Trust.Fingerprint)
+	case v.Fingerprint != "":
+		unchanged := spec.Trust.HasMode(talos.TrustFingerprint) && sameFingerprint(v.Fingerprint, spec.Trust.Fingerprint)
 		if !unchanged {
-			spec.Trust = talos.NewFingerprintTrust(w.Fingerprint)
+			spec.Trust = talos.NewFingerprintTrust(v.Fingerprint)
 		}
-	case w.AcceptUnverified:
+	case v.AcceptUnverified:
 		spec.Trust = &talos.MachineTrust{Mode: talos.TrustUnverified}
 	case !talos.IsApproved(stored) && spec.Trust.HasMode(talos.TrustUnverified):
 		spec.Trust = nil
 	}
 	switch {
-	case w.AcceptShared:
+	case v.AcceptShared:
 		spec.AcceptSharedHardware = true
 	case !talos.IsApproved(stored):
 		spec.AcceptSharedHardware = false

@@ -56,7 +56,7 @@ func readChannelPages(ctx context.Context, t Target, module, filter string, valu
 	}
 }
 
-// NewControlModule returns a ControlModule with the name of an IOModule. The tags were chosen from this number of channels.
+// NewControlModule returns a ControlModule with the name of an IOModule. channels is the number from which the tags were chosen.
 func NewControlModule(namespace, module, unit string, tags []physical.Tag, channels int) (*physical.ControlModule, error) {
 	switch n := len(tags); {
 	case n == 0:

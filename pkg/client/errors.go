@@ -18,17 +18,19 @@ type Error struct {
 	Unfinished bool
 }
 
-func (f *Error) Error() string { return f.Problem + "\n" + f.Advice }
+func (e *Error) Error() string { return e.Problem + "\n" + e.Advice }
 
-func (f *Error) Unwrap() error { return f.Cause }
+func (e *Error) Unwrap() error { return e.Cause }
 
-func NewError(what, todo string) error { return &Error{Problem: what, Advice: todo} }
+// NewError returns an error with advice.
+func NewError(problem, advice string) error { return &Error{Problem: problem, Advice: advice} }
 
 // NewUnfinished returns an error for a request that was sent, but whose result is unknown or incomplete.
-func NewUnfinished(what, todo string) error {
-	return &Error{Problem: what, Advice: todo, Unfinished: true}
+func NewUnfinished(problem, advice string) error {
+	return &Error{Problem: problem, Advice: advice, Unfinished: true}
 }
 
+// FirstLine returns the first line of an error, without control characters.
 func FirstLine(err error) string {
 	first, _, _ := strings.Cut(err.Error(), "\n")
 	return Clean(first)
@@ -40,6 +42,7 @@ const (
 	PhysicalAPIService = "v1alpha1.physical.fieldplane.dev"
 )
 
+// NotServed reports whether the cluster does not know the path of a request.
 func NotServed(err error) bool {
 	return apierrors.IsNotFound(err) && apierrors.HasStatusCause(err, metav1.CauseTypeUnexpectedServerResponse)
 }
@@ -54,6 +57,7 @@ func NotFound(err error, name string) bool {
 	return details == nil || details.Name == "" || details.Name == name
 }
 
+// Unavailable reports whether the response has a status code of 500 or more.
 func Unavailable(err error) bool {
 	var status apierrors.APIStatus
 	return errors.As(err, &status) && status.Status().Code >= http.StatusInternalServerError

@@ -50,43 +50,43 @@ type MachineRequest struct {
 }
 
 // Explain returns an error with advice. It always contains the server's message.
-func (a MachineRequest) Explain(err error) error {
-	failed := Explain(err, a.Operation, "")
+func (r MachineRequest) Explain(err error) error {
+	failed := Explain(err, r.Operation, "")
 	refusal := "the server refuses: " + Clean(err.Error())
 	switch {
 	// The server does not know the path.
-	case NotServed(err) && a.Permission.Subresource != "" && a.Permission != approveRight():
+	case NotServed(err) && r.Permission.Subresource != "" && r.Permission != approveRight():
 		failed.Problem = fmt.Sprintf("the fieldplane server of this cluster does not know %s/%s",
-			a.Permission.Resource, a.Permission.Subresource)
+			r.Permission.Resource, r.Permission.Subresource)
 		failed.Advice = "Update the server. It is older than this plugin: kubectl fieldplane --version"
 	case NotServed(err):
 		failed.Problem = "this cluster does not serve the API group talos.fieldplane.dev"
 		failed.Advice = "Check that fieldplane is installed and that you use the right cluster: kubectl get apiservice " +
 			TalosAPIService
-	case a.Machine != "" && NotFound(err, a.Machine):
-		failed.Problem = fmt.Sprintf("there is no machine %s in namespace %s", Clean(a.Machine), a.Namespace)
+	case r.Machine != "" && NotFound(err, r.Machine):
+		failed.Problem = fmt.Sprintf("there is no machine %s in namespace %s", Clean(r.Machine), r.Namespace)
 		failed.Advice = "Choose the namespace with -n. List machines with: kubectl get talosmachines -A"
-	case a.Cluster != "" && NotFound(err, a.Cluster):
-		failed.Problem = fmt.Sprintf("there is no TalosCluster %s in namespace %s", Clean(a.Cluster), a.Namespace)
+	case r.Cluster != "" && NotFound(err, r.Cluster):
+		failed.Problem = fmt.Sprintf("there is no TalosCluster %s in namespace %s", Clean(r.Cluster), r.Namespace)
 		failed.Advice = "List them with: kubectl get talosclusters -A"
 	case apierrors.HasStatusCause(err, talos.CauseClusterChanged):
 		failed.Problem = refusal
 		failed.Advice = "Nothing was written. Run the command again after some seconds and check the TalosCluster."
-	case apierrors.IsConflict(err) && a.Permission == approveRight():
-		failed.Problem = fmt.Sprintf("machine %s or its cluster changed after it was shown; nothing was written", a.Machine)
+	case apierrors.IsConflict(err) && r.Permission == approveRight():
+		failed.Problem = fmt.Sprintf("machine %s or its cluster changed after it was shown; nothing was written", r.Machine)
 		failed.Advice = "Run the command again to see the machine as it is now."
-	case apierrors.IsForbidden(err) && a.Permission != Permission{}:
+	case apierrors.IsForbidden(err) && r.Permission != Permission{}:
 		failed.Problem = refusal
-		failed.Advice = a.explainRight()
+		failed.Advice = r.explainRight()
 	case apierrors.IsForbidden(err):
 		failed.Problem = refusal
 		failed.Advice = "Reading machines needs get and list on talosmachines, as in the ClusterRoles fieldplane-view, " +
 			"fieldplane-approver and fieldplane-talos-operator."
-		if a.Cluster != "" {
+		if r.Cluster != "" {
 			failed.Advice = "Reading clusters needs get and list on talosclusters, " +
 				"as in the ClusterRoles fieldplane-view and fieldplane-talos-operator."
 		}
-		if a.Namespace == "" {
+		if r.Namespace == "" {
 			failed.Advice += " Without -A, the command reads only one namespace."
 		}
 	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
@@ -97,49 +97,49 @@ func (a MachineRequest) Explain(err error) error {
 	case apierrors.HasStatusCause(err, talos.CauseMachineSilent):
 		failed.Advice = fmt.Sprintf(
 			"The server runs, but the machine does not answer. Check the machine: kubectl -n %s describe talosmachine %s",
-			a.Namespace, a.Machine)
+			r.Namespace, r.Machine)
 	case Unavailable(err):
 		failed.Advice = "Check that the fieldplane server runs: kubectl get apiservice " + TalosAPIService
 	case Answered(err):
 		if apierrors.IsConflict(err) {
-			failed.Problem = fmt.Sprintf("cannot %s: %s", a.Operation, Refusal(err, nil))
+			failed.Problem = fmt.Sprintf("cannot %s: %s", r.Operation, Refusal(err, nil))
 		}
-		if a.Writes {
+		if r.Writes {
 			failed.Advice = "Nothing was written. " + failed.Advice
 		}
 	}
-	if a.Writes && OutcomeUnknown(err) {
+	if r.Writes && OutcomeUnknown(err) {
 		failed.Advice = fmt.Sprintf("It is unknown whether the change was stored. Check before you try again: kubectl -n %s get %s",
-			a.Namespace, a.getArguments())
+			r.Namespace, r.getArguments())
 	}
 	return failed
 }
 
-func (a MachineRequest) getArguments() string {
-	if a.Machine != "" {
-		return "talosmachine " + a.Machine
+func (r MachineRequest) getArguments() string {
+	if r.Machine != "" {
+		return "talosmachine " + r.Machine
 	}
-	return "taloscluster " + a.Cluster
+	return "taloscluster " + r.Cluster
 }
 
-func (a MachineRequest) explainRight() string {
-	binding := "a RoleBinding in namespace " + a.Namespace
-	scope := "-n " + a.Namespace
-	if a.Permission.AllNamespaces {
+func (r MachineRequest) explainRight() string {
+	binding := "a RoleBinding in namespace " + r.Namespace
+	scope := "-n " + r.Namespace
+	if r.Permission.AllNamespaces {
 		binding = "a ClusterRoleBinding"
 		scope = "-A"
 	}
-	resource := a.Permission.Resource
-	if a.Permission.Subresource != "" {
-		resource += "/" + a.Permission.Subresource
-		scope = "--subresource=" + a.Permission.Subresource + " " + scope
+	resource := r.Permission.Resource
+	if r.Permission.Subresource != "" {
+		resource += "/" + r.Permission.Subresource
+		scope = "--subresource=" + r.Permission.Subresource + " " + scope
 	}
 	advice := fmt.Sprintf("You need the verb %s on %s, as in the ClusterRole %s. Ask for %s, and check with: "+
 		"kubectl auth can-i %s %s.%s/%s %s",
-		a.Permission.Verb, resource, a.Permission.Role, binding,
-		a.Permission.Verb, a.Permission.Resource, talos.GroupName, a.Machine+a.Cluster, scope)
-	if a.AlsoNeeds != "" {
-		advice += "\nYou also need " + a.AlsoNeeds + "."
+		r.Permission.Verb, resource, r.Permission.Role, binding,
+		r.Permission.Verb, r.Permission.Resource, talos.GroupName, r.Machine+r.Cluster, scope)
+	if r.AlsoNeeds != "" {
+		advice += "\nYou also need " + r.AlsoNeeds + "."
 	}
 	return advice
 }

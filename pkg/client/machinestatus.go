@@ -16,7 +16,7 @@ import (
 
 // Summary is what a machine waits for, or why it failed.
 type Summary struct {
-	// Name is the host name of the machine, else its serial number, else its UUID.
+	// Name is the ShortName of the machine.
 	Name string
 	// At most one of these is true.
 	AwaitsApproval, Failed, AwaitsReboot bool

@@ -155,7 +155,7 @@ type Upgrade struct {
 // Failed reports whether a step has failed.
 func (u Upgrade) Failed() bool { return u.Phase == talos.UpgradeFailed }
 
-// Describe returns the count, the current step and its message. machine is that of MachineName, and may be nil.
+// Describe returns the count, the current step and its message. machine has the name MachineName, or is nil.
 func (u Upgrade) Describe(machine *talos.TalosMachine) string {
 	if u.Phase == talos.UpgradeComplete {
 		return ""

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// tickEvery is the time between two checks of a stream, and between two pictures of its view.
+	// tickEvery is the time between two checks of a stream, and between two frames of its view.
 	tickEvery = 200 * time.Millisecond
 	// StreamSilence is the longest time without an event. The server sends a bookmark after a second without a change.
 	StreamSilence = 12 * time.Second
@@ -66,7 +66,7 @@ type TagView interface {
 	// Lost is called when the connection is lost, Found when it is back.
 	Lost(board *TagBoard)
 	Found(board *TagBoard, after time.Duration)
-	// Frame is called at each tickEvery.
+	// Frame is called at each tick.
 	Frame(board *TagBoard) error
 }
 

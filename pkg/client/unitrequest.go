@@ -38,20 +38,20 @@ func ReadRequest(operation, namespace, unit string) UnitRequest {
 }
 
 // Explain returns an error with advice. It always contains the server's message.
-func (a UnitRequest) Explain(err error) error {
-	failed := Explain(err, a.Operation, "")
+func (r UnitRequest) Explain(err error) error {
+	failed := Explain(err, r.Operation, "")
 	switch {
 	case NotServed(err):
-		failed.Problem = "the fieldplane server of this cluster does not know " + strings.TrimSuffix("units/"+a.Subresource, "/")
-	case NotFound(err, a.Unit):
-		failed.Problem = fmt.Sprintf("there is no Unit %s in namespace %s", a.Unit, a.Namespace)
+		failed.Problem = "the fieldplane server of this cluster does not know " + strings.TrimSuffix("units/"+r.Subresource, "/")
+	case NotFound(err, r.Unit):
+		failed.Problem = fmt.Sprintf("there is no Unit %s in namespace %s", r.Unit, r.Namespace)
 		failed.Advice = "List them with: kubectl get units -A"
 	case apierrors.IsConflict(err):
 		failed.Problem = "the server refuses: " + Refusal(err, nil)
-		failed.Advice = fmt.Sprintf("Nothing changed. Check the Unit: kubectl -n %s describe unit %s", a.Namespace, a.Unit)
+		failed.Advice = fmt.Sprintf("Nothing changed. Check the Unit: kubectl -n %s describe unit %s", r.Namespace, r.Unit)
 	case apierrors.IsForbidden(err):
 		failed.Problem = "the server refuses: " + Clean(err.Error())
-		failed.Advice = a.explainRight()
+		failed.Advice = r.explainRight()
 	case apierrors.IsInvalid(err), apierrors.IsBadRequest(err):
 		failed.Problem = "the server refuses: " + Clean(err.Error())
 		failed.Advice = "Nothing changed. Correct the request and run the command again."
@@ -60,7 +60,7 @@ func (a UnitRequest) Explain(err error) error {
 	case Unavailable(err):
 		failed.Advice = "Check that the fieldplane server runs, and that the Unit has a runtime: kubectl get apiservice " +
 			PhysicalAPIService +
-			fmt.Sprintf("; kubectl -n %s describe unit %s", a.Namespace, a.Unit)
+			fmt.Sprintf("; kubectl -n %s describe unit %s", r.Namespace, r.Unit)
 	}
 	return failed
 }
@@ -72,24 +72,24 @@ const (
 	unitOperatorRole = "fieldplane-unit-operator"
 )
 
-func (a UnitRequest) explainRight() string {
-	verbs := a.Verb
-	checked := a.Verb
-	if a.Start {
+func (r UnitRequest) explainRight() string {
+	verbs := r.Verb
+	checked := r.Verb
+	if r.Start {
 		verbs += " and start"
 		checked = "start"
 	}
-	needs := verbs + " on " + strings.TrimSuffix("units/"+a.Subresource, "/") + ", as in the ClusterRole " + a.Role
-	if a.Override {
+	needs := verbs + " on " + strings.TrimSuffix("units/"+r.Subresource, "/") + ", as in the ClusterRole " + r.Role
+	if r.Override {
 		needs += ", and for --override the verb override, as in fieldplane-unit-override"
 		checked = "override"
 	}
 	subresource := ""
-	if a.Subresource != "" {
-		subresource = " --subresource=" + a.Subresource
+	if r.Subresource != "" {
+		subresource = " --subresource=" + r.Subresource
 	}
 	return fmt.Sprintf("You may need %s. Check with: kubectl auth can-i %s units.%s/%s%s -n %s",
-		needs, checked, physical.GroupName, a.Unit, subresource, a.Namespace)
+		needs, checked, physical.GroupName, r.Unit, subresource, r.Namespace)
 }
 
 const (

@@ -89,7 +89,7 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 			"Time at which the next backup of a TalosCluster with spec.backup and an etcd is or was due.",
 			[]string{"namespace", "cluster"}, nil),
 		modulesByState: prometheus.NewDesc("fieldplane_modules",
-			"IODevices by state and reason, without those that are out of service.", []string{"namespace", "state", "reason"}, nil),
+			"IOModules by state and reason, without those that are out of service.", []string{"namespace", "state", "reason"}, nil),
 		modulesOutOfService: prometheus.NewDesc("fieldplane_modules_out_of_service",
 			"IOModules that are out of service.", []string{"namespace"}, nil),
 		unitsByState: prometheus.NewDesc("fieldplane_units",

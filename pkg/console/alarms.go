@@ -160,7 +160,7 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		alarm.Machine = true
 	}
 	if machine := s.machines[spec.Name]; spec.Kind == isa18.KindTalosMachine && machine != nil {
-		alarm.Subject = client.Summarize(machine).Name
+		alarm.Subject = client.ShortName(machine)
 	}
 	if seen := status.Acknowledgement; seen != nil {
 		alarm.Acknowledged = &Remark{User: seen.Actor, Reason: seen.Reason, Time: milliseconds(&seen.AcknowledgedAt)}

@@ -77,7 +77,7 @@ type feed struct {
 	stop func()
 
 	mu sync.Mutex
-	// readers has the order in which the feed uses their credentials.
+	// readers are in the order in which the feed tries their credentials.
 	readers []*reader
 	// sameReaders ends when the feed gets or loses the credentials of a reader.
 	sameReaders   context.Context
@@ -85,9 +85,9 @@ type feed struct {
 	objects       map[string]map[string]metav1.Object
 	// problems has the kinds that are not up to date, with the reason. At first these are all.
 	problems map[string]error
-	// lostAt has the time since when each of them is out of date.
+	// lostAt has the time at which each of them became out of date.
 	lostAt map[string]time.Time
-	// latest and dependencies are caches, which a change of their objects empties. Readers with equal rights share an entry.
+	// latest and dependencies are caches, which are emptied when their objects change. Readers with equal rights share an entry.
 	latest       []*snapshot
 	dependencies map[string]*dependencies
 	changed      chan struct{}
@@ -232,7 +232,7 @@ func (f *feed) announce() {
 	f.wakeUp()
 }
 
-// wakeUp wakes everyone who waits for a change.
+// wakeUp wakes all sessions that wait for a change.
 func (f *feed) wakeUp() {
 	close(f.changed)
 	f.changed = make(chan struct{})

@@ -70,7 +70,7 @@ func (f *follower) run(ctx context.Context) {
 	}
 }
 
-// tryReaders lists and watches as each reader in turn. It returns an error only if none of them gets a watch.
+// tryReaders lists and watches with the credentials of one reader after the other. It returns an error only if none gets a watch.
 func (f *follower) tryReaders(ctx context.Context, reflector *cache.Reflector) error {
 	problem := errNoReader
 	for _, as := range f.credentialsFor(f.resource) {

@@ -17,7 +17,7 @@ type feeds struct {
 }
 
 // reader is a user who looks at a site. The console has no rights of its own, so a feed reads with the credentials of its readers.
-// Each reader gets only the kinds that the cluster has lately confirmed for its own credentials.
+// Each reader gets only the kinds that the cluster has recently confirmed for its own credentials.
 type reader struct {
 	feed *feed
 	// kinds have the credentials of the user.
@@ -27,7 +27,7 @@ type reader struct {
 
 	// The lock of the feed guards the rest.
 	rights
-	// shown is the last snapshot that the reader has got. While its rights are not confirmed, it is frozen and gets no other.
+	// shown is the last snapshot of the reader. While its rights are not confirmed, the reader is frozen and gets no new one.
 	shown  *snapshot
 	frozen bool
 	// confirmed ends when the reader is frozen, may read other kinds, or leaves.

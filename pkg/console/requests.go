@@ -80,7 +80,7 @@ func acknowledge(ctx context.Context, t client.Target, seen []Occurrence, reason
 	return begunAgain, nil
 }
 
-// shelve shelves an alarm, or without a duration ends its shelf.
+// shelve shelves an alarm. Without a duration, it unshelves the alarm.
 func shelve(ctx context.Context, t client.Target, alarm, reason string, duration time.Duration) error {
 	request := &physical.AlarmShelveRequest{Spec: physical.AlarmShelveRequestSpec{Unshelve: true}}
 	if duration != 0 {

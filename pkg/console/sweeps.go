@@ -101,7 +101,7 @@ func weakIdentity(missing []string) string {
 func collidingIdentity(s *snapshot, collision talos.IdentityCollision) string {
 	other := "another machine"
 	if machine := s.machines[collision.MachineName]; machine != nil {
-		other = client.Summarize(machine).Name
+		other = client.ShortName(machine)
 		if machine.Spec.Endpoint != "" {
 			other += " at " + machine.Spec.Endpoint
 		}

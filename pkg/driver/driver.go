@@ -31,8 +31,8 @@ type Device interface {
 	// value may have been written.
 	Write(ctx context.Context, channel Channel, value any) error
 
-	// Channels lists the discovered and declared channels, at most limit (0 means MaxChannels). It stops when ctx ends. It may run beside
-	// other calls and does not delay them.
+	// Channels lists the discovered and declared channels, at most limit (0 means MaxChannels). It stops when ctx ends. It may run
+	// concurrently with other calls, and does not delay them.
 	Channels(ctx context.Context, limit int) (ChannelList, error)
 
 	// Close releases the device's share of its connection.

@@ -48,7 +48,7 @@ func (c *logCore) Write(entry zapcore.Entry, fields []zapcore.Field) error {
 	}
 	c.sink.Error(nil, entry.Message, keysAndValues(fields)...)
 	if entry.Level > zapcore.ErrorLevel {
-		// zap ends the process after this returns.
+		// zap exits the process after this returns.
 		klog.Flush()
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// maxValues is enough for the largest device together with its managedFields.
+	// maxValues is enough for the largest IOModule together with its managedFields.
 	maxValues = 200_000
 	// maxItems limits a list or a map. It is above the longest list of the API, so that validation can name the limit of a field.
 	maxItems = 5000

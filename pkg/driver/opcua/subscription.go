@@ -28,7 +28,7 @@ const (
 	firstPause = 5 * time.Second
 	maxPause   = 5 * time.Minute
 	itemPause  = time.Minute
-	// stableAfter is how long a subscription must work until previous failures no longer count.
+	// stableAfter is how long a subscription must work until earlier failures no longer count.
 	stableAfter = time.Minute
 )
 

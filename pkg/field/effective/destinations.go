@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// with returns a lookup in which some devices are replaced.
+// with returns a lookup in which some IOModules are replaced.
 func (stored moduleLookup) with(edited map[string]*v1alpha1.IOModule) moduleLookup {
 	return func(name string) *v1alpha1.IOModule {
 		if module, ok := edited[name]; ok {

@@ -63,7 +63,7 @@ type Change struct {
 	Sharers []types.NamespacedName
 	// ControlModules are those whose IOModules or conflicts may have changed.
 	ControlModules []types.NamespacedName
-	// Err has the panics of drivers. They can leave outputs out of the index, but no required devices. Conflicts runs the same code, so its
+	// Err has the panics of drivers. The index may then lack outputs, but no required IOModules. Conflicts runs the same code, so its
 	// caller gets the panic too.
 	Err error
 }
@@ -86,7 +86,7 @@ func NewIndex() *Index {
 func (x *Index) Update(before, after metav1.Object) *Change {
 	if sameSpec(before, after) {
 		if module, ok := after.(*v1alpha1.IOModule); ok {
-			x.releaseFormerVersion(module)
+			x.releasePreviousVersion(module)
 		}
 		return nil
 	}
@@ -255,8 +255,8 @@ func (x *Index) setModule(key types.NamespacedName, module storedModule, onLine 
 	}
 }
 
-// releaseFormerVersion replaces an IOModule by one with the same spec. Otherwise the index would keep a second version of each in memory.
-func (x *Index) releaseFormerVersion(module *v1alpha1.IOModule) {
+// releasePreviousVersion replaces an IOModule by one with the same spec. Otherwise the index would keep two versions of each in memory.
+func (x *Index) releasePreviousVersion(module *v1alpha1.IOModule) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if stored, exists := x.modules[module.Namespace][module.Name]; exists {

@@ -29,7 +29,7 @@ func lineOf(module *v1alpha1.IOModule) line {
 // lineMember is an IOModule on a line.
 type lineMember struct {
 	name string
-	// probe is equal for devices with the same probe.
+	// probe is equal for IOModules with the same probe.
 	probe string
 	// maxConnections is the limit of the device, or 0 if unknown.
 	maxConnections int
@@ -37,7 +37,7 @@ type lineMember struct {
 	unitID int32
 }
 
-// placeOnLine returns the line of an IOModule with its profile, and what the IOModule means for that line. The device may be nil.
+// placeOnLine returns the line of an IOModule with its profile, and what it means for that line. The IOModule may be nil.
 func placeOnLine(module *v1alpha1.IOModule) (line, lineMember) {
 	if module == nil {
 		return line{}, lineMember{}

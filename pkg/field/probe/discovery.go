@@ -22,8 +22,8 @@ const (
 	maxRetry   = 5 * time.Minute
 )
 
-// discovery discovers the channels of one IOModule after it is Online. It runs beside the checks and never delays them. Only the
-// supervisor's goroutine uses its fields.
+// discovery discovers the channels of one IOModule after it is Online. It runs concurrently with the checks and never delays them.
+// Only the supervisor's goroutine uses its fields.
 type discovery struct {
 	// slots limits the discoveries of the whole probe.
 	slots     chan struct{}

@@ -16,7 +16,7 @@ import (
 // precedence gives a supervisor's checks priority over clients that read its device. Otherwise, each reader of a silent device could occupy
 // its connection for a whole timeout, and the device would become Fault too late (P-16). The rules are:
 //   - readers run one at a time, and none starts while a check waits or runs;
-//   - readers of conditions have their own queue, beside the others. They also start while a check waits, because that may be long;
+//   - readers of conditions have their own queue. They also start while a check waits, because that may be long;
 //   - if a reader gets no response, a check follows at once, and the other readers wait for its result;
 //   - while checks get no response, readers fail at once without asking the device.
 //

@@ -9,7 +9,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// sharing lets clients use a supervised device beside its supervisor, until the supervisor ends.
+// sharing lets clients use a supervised device concurrently with its supervisor, until the supervisor ends.
 type sharing struct {
 	ctx    context.Context
 	cancel context.CancelFunc

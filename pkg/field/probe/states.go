@@ -12,7 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
-// states has the state of every IOModule and notifies followers of changes. A slow follower gets only the latest state of each device. It
+// states has the state of every IOModule and notifies followers of changes. A slow follower gets only the latest state of each. It
 // never delays a supervisor.
 type states struct {
 	clock clock.PassiveClock
@@ -108,7 +108,7 @@ func (s *states) listLocked() []probeapi.ModuleState {
 	return list
 }
 
-// at returns the state with the value of Stale at a time. A device that is not Found is never stale.
+// at returns the state with the value of Stale at a time. An IOModule that is not Found is never stale.
 func (m moduleState) at(now time.Time) probeapi.ModuleState {
 	state := m.ModuleState
 	state.Stale = state.Found && now.Sub(state.MeasuredAt) > m.staleAfter

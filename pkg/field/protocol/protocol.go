@@ -156,7 +156,7 @@ func NetworkNames() []string {
 	return names
 }
 
-// Of returns the row of a device.
+// Of returns the row of an IOModule.
 func Of(spec *v1alpha1.IOModuleSpec) *Protocol { return Named(spec.Protocol) }
 
 // Named returns the row with a name. An invalid object or a newer server can have an unknown protocol: its row has no device.

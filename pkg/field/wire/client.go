@@ -108,8 +108,8 @@ func (c Client) Do(request *http.Request) (io.ReadCloser, error) {
 }
 
 // HTTPClient returns a client that connects only to peers of the namespace. It reads the credentials again for every connection. With keep,
-// it keeps two connections to each peer between requests, because a runtime reads conditions beside other tags. timeout is how long a peer
-// may take to respond; the default is 5 s.
+// it keeps two connections to each peer between requests, because a runtime reads conditions and other tags concurrently. timeout is how
+// long a peer may take to respond; the default is 5 s.
 func HTTPClient(namespace string, credentials Credentials, dial Dial, keep bool, timeout time.Duration) *http.Client {
 	return &http.Client{
 		Transport: &http.Transport{

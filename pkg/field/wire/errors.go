@@ -14,7 +14,7 @@ type ErrorReason string
 
 // Reasons of an Error, with their HTTP status.
 const (
-	// ErrorNotFound: the probe has no such device (404).
+	// ErrorNotFound: the probe has no such IOModule (404).
 	ErrorNotFound ErrorReason = "NotFound"
 	// ErrorNotDiscovered: the IOModule's channels are not known yet (409).
 	ErrorNotDiscovered ErrorReason = "NotDiscovered"

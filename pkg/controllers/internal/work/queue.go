@@ -9,8 +9,8 @@ import (
 	"k8s.io/utils/clock"
 )
 
-// Queue holds the keys that wait. Urgent keys leave it first. There is fair queueing between namespaces, so that a tenant with thousands of
-// keys does not delay the others.
+// Queue holds the keys that wait. Urgent keys leave it first. With fair queueing between namespaces, a tenant with thousands of keys
+// does not delay the others.
 type Queue struct {
 	workqueue.TypedRateLimitingInterface[types.NamespacedName]
 	name  string

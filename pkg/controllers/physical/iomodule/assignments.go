@@ -91,7 +91,7 @@ func (a *assignments) probeOf(module types.NamespacedName, controller string) (t
 	return types.NamespacedName{}, false
 }
 
-// modulesOf returns the devices of a probe.
+// modulesOf returns the IOModules of a probe.
 func (a *assignments) modulesOf(probe types.NamespacedName) []types.NamespacedName {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -55,7 +55,7 @@ type Options struct {
 	Distrusted func(namespace string)
 	// UnstoredChanged is called when the result of Unstored changes. It must not block.
 	UnstoredChanged func(module types.NamespacedName)
-	// CanHold reports whether a Unit can be held because of a device. The status of such an IOModule is stored first.
+	// CanHold reports whether a Unit can be held because of an IOModule. The status of such an IOModule is stored first.
 	CanHold func(module types.NamespacedName) bool
 	// Problems explains why probes have no pod.
 	Problems *networkprobe.Problems

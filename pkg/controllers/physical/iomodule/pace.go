@@ -27,7 +27,7 @@ type paces struct {
 	modules map[types.NamespacedName]*pace
 }
 
-// pace is the remaining allowance of a device.
+// pace is the remaining allowance of an IOModule.
 type pace struct{ chatter, returns bucket }
 
 func newPaces(c clock.PassiveClock) *paces {

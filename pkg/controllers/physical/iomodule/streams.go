@@ -195,7 +195,7 @@ func (s *streams) receive(probe types.NamespacedName, st *stream, update probecl
 	}
 }
 
-// checkSilence reports the devices of probes that fell silent.
+// checkSilence reports the IOModules of probes that fell silent.
 func (s *streams) checkSilence() {
 	now := s.clock.Now()
 	var fell []types.NamespacedName

@@ -69,7 +69,7 @@ func groups(modules []*v1alpha1.IOModule, controllers map[string]*v1alpha1.Contr
 			g.base = controllerBaseName(ref.Name)
 		}
 		if byBase[g.base] == nil {
-			// With &g, each device would allocate a group, also one that is left out.
+			// With &g, each IOModule would allocate a group, also one that is left out.
 			byBase[g.base] = new(g)
 		}
 		byBase[g.base].modules = append(byBase[g.base].modules, module)

@@ -89,7 +89,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	return work.After(after), errors.Join(errs...)
 }
 
-// planWithoutFailed calls plan. After a panic it tries each device separately, and leaves out those that fail. It returns their errors.
+// planWithoutFailed calls plan. After a panic it tries each IOModule separately, and leaves out those that fail. It returns their errors.
 func planWithoutFailed(
 	ctx context.Context, modules []*v1alpha1.IOModule, plan func([]*v1alpha1.IOModule) ([]shard, error),
 ) (shards []shard, failed []error, err error) {
@@ -135,7 +135,7 @@ func losses(listed []string, s shard) int {
 	return lost
 }
 
-// plan returns the wanted probes and their devices. contents has the IOModules that each ConfigMap lists.
+// plan returns the wanted probes and their IOModules. contents has the IOModules that each ConfigMap lists.
 func (c *Controller) plan(
 	modules []*v1alpha1.IOModule,
 	profiles configfile.Profiles,

@@ -7,7 +7,7 @@ import (
 
 // The limits of a probe. A ConfigMap has at most 1 MiB, and 1,000 devices at 1 Hz take a tenth of a core.
 const (
-	// MaxModules is the maximum number of devices of a probe. The next IOModule gets another shard.
+	// MaxModules is the maximum number of IOModules of a probe. The next one gets another shard.
 	MaxModules = 1000
 	// MaxConfigBytes is the maximum size of the config file. The rest of 1 MiB is for metadata.
 	MaxConfigBytes = 900 << 10
@@ -75,7 +75,7 @@ func assign(items []item, listed map[int][]string) map[string]int {
 	return assigned
 }
 
-// promotedShard returns the lowest shard that has IOModules if the first one is empty. Its devices move to the first one.
+// promotedShard returns the lowest shard that has IOModules if the first one is empty. They move to the first one.
 func promotedShard(items []item, owner map[string]int) int {
 	lowest := 0
 	for _, i := range items {

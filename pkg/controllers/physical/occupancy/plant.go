@@ -21,7 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// Index has the devices of the Units. *sharedindex.Index implements it.
+// Index has the IOModules of the Units. *sharedindex.Index implements it.
 type Index interface {
 	HasSynced() bool
 	ModulesOf(unit types.NamespacedName) []string

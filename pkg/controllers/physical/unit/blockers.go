@@ -190,7 +190,7 @@ func (m module) problem() (reason, message string) {
 	}
 }
 
-// ready reports whether a Unit may start with the device. The IOModule must be read from the store.
+// ready reports whether a Unit may start with the IOModule, which must be read from the store.
 func (m module) ready() bool {
 	reason, _ := m.problem()
 	return reason == "" && m.confirmed

@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// fewModules is the number of devices up to which each one is read. For more, one list of the namespace is faster.
+// fewModules is the number of IOModules up to which each one is read. For more, one list of the namespace is faster.
 const fewModules = 64
 
 // cachedFacts returns the facts of a Unit from the caches.

@@ -127,7 +127,7 @@ func (c *Controller) patchHold(ctx context.Context, f facts, d decision, err err
 		c.cache.newestUnits.remember(unit)
 		live := f.live
 		f = c.factsOf(unit, f.modules)
-		// The facts of the devices are older than this Unit. They may hold the Unit, but not run it.
+		// The facts of the IOModules are older than this Unit. They may hold the Unit, but not run it.
 		f.live = live
 		if d = decide(f); !d.holds(unit) {
 			f.live = false

@@ -2,7 +2,7 @@
 // configuration, reboots, upgrades, resets and replaces them, bootstraps etcd, and keeps the taints of workers (L-01 to L-11).
 //
 // A reconcile observes all machines once (observe.go), computes a plan with a pure function (plan.go), stores it (reconcile.go), and only
-// then starts the calls of the plan (calls.go). Calls run beside the reconciles, so a slow machine never stops the observation.
+// then starts the calls of the plan (calls.go). Calls and reconciles run concurrently, so a slow machine never stops the observation.
 //
 // Everything that can disturb a machine is an operation. One operation has the lock of the cluster (queue.go), and all pass the same
 // health gate (gate.go). A step is stored before it begins, and ends when an observation shows its result. So a new leader needs only the

@@ -41,7 +41,7 @@ func plan(observed *observedState) *decision {
 		d.setReadiness(m)
 	}
 	if d.pausedBy != nil {
-		d.standStill()
+		d.reportPause()
 	} else {
 		d.operate()
 	}
@@ -77,8 +77,8 @@ func (d *decision) operate() {
 	d.setTalosProgress()
 }
 
-// standStill reports why the server does not ask the machines. Operations that have begun keep their step.
-func (d *decision) standStill() {
+// reportPause reports why the server does not ask the machines. Operations that have begun keep their step.
+func (d *decision) reportPause() {
 	for _, m := range d.managed() {
 		d.withdrawObservations(m)
 		if m.operation().In(v1alpha1.StepWaiting) {

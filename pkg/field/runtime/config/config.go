@@ -91,7 +91,7 @@ func (c *Config) problemOf(t *Tag) string {
 	return t.Problem
 }
 
-// Module returns a device. If it does not exist, its Err is set.
+// Module returns an IOModule. If it does not exist, its Err is set.
 func (c *Config) Module(name string) Module {
 	m, exists := c.Modules[name]
 	if !exists {

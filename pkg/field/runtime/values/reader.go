@@ -177,7 +177,7 @@ func (r *reader) followSettings() {
 func (r *reader) now() time.Time { return r.options.Clock.Now() }
 
 // round reads the tags that are due. It first checks a device that failed, and then reads all its tags. It also checks a device if its
-// state is due, if a read beside has failed, or if no tag was due for a probe period.
+// state is due, if a concurrent read has failed, or if no tag was due for a probe period.
 func (r *reader) round(ctx context.Context) {
 	failing := r.State().Failing
 	checkDue := r.reportsState() && !r.now().Before(r.stateDue)

@@ -126,7 +126,7 @@ type EventType string
 
 // Event types of a watch.
 const (
-	// Snapshot is the first event. It has all devices.
+	// Snapshot is the first event. It has all IOModules.
 	Snapshot EventType = "Snapshot"
 	// Change has IOModules that changed, except in MeasuredAt, and the names of removed ones. It is sent at once.
 	Change EventType = "Change"

@@ -573,7 +573,7 @@ func TestOmittingApprovedFieldKeepsApproval(t *testing.T) {
 		assert.True(t, isApproved(now), "applied with approved %v", approved)
 		assert.NotNil(t, now.Spec.Install, "applied with approved %v", approved)
 	}
-	env.MustKubectl(t, toJSON(object.Object), "replace", "-f", "-")
+	kubectlRetryOnConflict(t, toJSON(object.Object), "replace", "-f", "-")
 	now := m.read(t, name)
 	assert.True(t, isApproved(now), "replaced")
 	assert.NotNil(t, now.Spec.Install, "replaced")

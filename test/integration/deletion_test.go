@@ -131,7 +131,12 @@ func TestTerminatingNamespaceHonorsFinalizersOfEveryKind(t *testing.T) {
 	setFinalizers(t, held, namespace, held.name(0))
 	waitNamespaceDeleted(t, namespace)
 	for _, k := range kinds() {
-		_, err := objects(t, k, namespace).Create(t.Context(), k.object(namespace, k.name(9)), metav1.CreateOptions{})
+		var err error
+		// Admission reads namespaces from an informer, which may still have the terminating one.
+		harness.Within(stepLimit).For(t, "admission to see that the namespace is gone", func() bool {
+			_, err = objects(t, k, namespace).Create(t.Context(), k.object(namespace, k.name(9)), metav1.CreateOptions{})
+			return !apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause)
+		})
 		assert.True(t, apierrors.IsNotFound(err), "create of %s in a namespace that is gone: %v", k.kind, err)
 	}
 }

@@ -45,7 +45,7 @@ func newCaller(t testing.TB, certificates ...tls.Certificate) caller {
 	}
 	t.Cleanup(transport.CloseIdleConnections)
 	return caller{base: config.Host, client: &http.Client{
-		Transport: transport, Timeout: 10 * time.Second,
+		Transport: transport, Timeout: stepLimit,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}
 }

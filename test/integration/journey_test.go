@@ -1,6 +1,7 @@
 package integration
 
 import (
+	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -14,7 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/plant"
 )
 
-// stepLimit ends a step of a journey that hangs. Tests in virtual time check the time limits of the requirements.
+// stepLimit ends a step of a test that hangs. Tests in virtual time check the time limits of the requirements.
 const stepLimit = time.Minute
 
 // user types the commands of a journey, as the administrator of a new namespace.
@@ -49,6 +50,16 @@ func (u user) pluginSoon(args ...string) {
 	harness.Within(stepLimit).Until(u.t, func() string {
 		output, err := env.Plugin(u.t.Context(), u.namespace, args...).CombinedOutput()
 		return testkit.Unless(err == nil, "%q: %s", args, output)
+	})
+}
+
+// pluginShows repeats a command that must succeed until its output matches a pattern.
+func (u user) pluginShows(pattern string, args ...string) {
+	u.t.Helper()
+	expected := regexp.MustCompile(pattern)
+	harness.Within(stepLimit).Until(u.t, func() string {
+		output := u.plugin(args...)
+		return testkit.Unless(expected.MatchString(output), "%q does not show %q: %s", args, pattern, output)
 	})
 }
 

@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/fieldplane/fieldplane/test/harness"
 )
 
 // edit runs kubectl edit, or another command that opens an editor. The editor is sed with this script.
@@ -70,6 +72,22 @@ func awaitLine(t testing.TB, lines <-chan string, text string) {
 			t.Fatalf("no line with %q: %q", text, seen)
 		}
 	}
+}
+
+// kubectlRetryOnConflict runs a kubectl command that must succeed, and repeats it if its resourceVersion is outdated. kubectl replace
+// reads the version and then writes, and a controller may write the status in between.
+func kubectlRetryOnConflict(t testing.TB, input string, args ...string) (output string) {
+	t.Helper()
+	harness.Within(stepLimit).Until(t, func() string {
+		var err error
+		output, err = env.Kubectl(t, input, args...)
+		if err != nil && strings.Contains(output, "the object has been modified") {
+			return output
+		}
+		require.NoError(t, err, "kubectl %s: %s", strings.Join(args, " "), output)
+		return ""
+	})
+	return output
 }
 
 // kubectlFails checks that a kubectl command fails and that its output contains the texts.

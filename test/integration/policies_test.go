@@ -110,6 +110,12 @@ func TestValidatingPoliciesApplyToEveryKind(t *testing.T) {
 		assert.ErrorContains(t, err, "the policy says no", k.kind)
 	}
 	machine := kindOf("TalosMachine")
+	// The server loads policies periodically, so the second one may take effect later than the first.
+	harness.Within(policyTimeout).For(t, "the policy for approvals", func() bool {
+		_, err := objects(t, machine, namespace).Patch(t.Context(), machine.name(1), types.MergePatchType,
+			[]byte(nested("controlplane", "spec", "role")), metav1.PatchOptions{DryRun: []string{metav1.DryRunAll}}, "approval")
+		return err != nil
+	})
 	for role, refused := range map[string]bool{"controlplane": true, "worker": false} {
 		_, err := objects(t, machine, namespace).Patch(t.Context(), machine.name(1), types.MergePatchType,
 			[]byte(nested(role, "spec", "role")), metav1.PatchOptions{}, "approval")

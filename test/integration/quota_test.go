@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,7 +12,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -23,7 +26,7 @@ func TestQuotaLimitsUnitsInNamespace(t *testing.T) {
 	quotas := env.Host().CoreV1().ResourceQuotas(namespace)
 	_, err := quotas.Create(t.Context(), &corev1.ResourceQuota{
 		ObjectMeta: metav1.ObjectMeta{Name: "q"},
-		Spec:       corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{counted: resource.MustParse("1")}},
+		Spec:       corev1.ResourceQuotaSpec{Hard: corev1.ResourceList{counted: resource.MustParse("0")}},
 	}, metav1.CreateOptions{})
 	require.NoError(t, err)
 	// The host cluster first counts the existing objects. It looks for new kinds every 30 s, and recalculates a quota
@@ -43,6 +46,14 @@ func TestQuotaLimitsUnitsInNamespace(t *testing.T) {
 		return ""
 	})
 	k := kindOf("Unit")
+	// Admission reads quotas from an informer, and does not count a Unit while the quota there has no status. A refusal shows that it has.
+	harness.Within(time.Minute).Until(t, func() string {
+		answer := errorText(dryCreate(t, k, namespace, "trial"))
+		return testkit.Unless(strings.Contains(answer, "exceeded quota: q"), "the quota does not apply yet: %s", answer)
+	})
+	allowOne := []byte(nested("1", "spec", "hard", string(counted)))
+	_, err = quotas.Patch(t.Context(), "q", types.MergePatchType, allowOne, metav1.PatchOptions{})
+	require.NoError(t, err)
 	harness.Within(time.Minute).Until(t, func() string {
 		_, err := objects(t, k, namespace).Create(t.Context(), k.object(namespace, "first"), metav1.CreateOptions{})
 		if err != nil && !apierrors.IsAlreadyExists(err) {

@@ -12,6 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/test/harness"
 )
 
 // refusedEverywhere applies changes to the spec of accepted, and sends the resulting object with each kind of write,
@@ -53,14 +55,14 @@ func refusedEverywhere(
 			_, err := client.Apply(t.Context(), name, bad, metav1.ApplyOptions{FieldManager: "creator", Force: true, DryRun: dryRun})
 			return err
 		}},
-		{"update", func(dryRun []string) error {
-			current := get(t, k, namespace, name)
-			current.Object["spec"] = bad.Object["spec"]
-			_, err := client.Update(t.Context(), current, metav1.UpdateOptions{DryRun: dryRun})
-			if apierrors.IsConflict(err) { // a controller wrote the status in between
-				current.SetResourceVersion(get(t, k, namespace, name).GetResourceVersion())
+		{"update", func(dryRun []string) (err error) {
+			// Several controllers write the status of a new object.
+			harness.Within(stepLimit).For(t, "an update without a conflict", func() bool {
+				current := get(t, k, namespace, name)
+				current.Object["spec"] = bad.Object["spec"]
 				_, err = client.Update(t.Context(), current, metav1.UpdateOptions{DryRun: dryRun})
-			}
+				return !apierrors.IsConflict(err)
+			})
 			return err
 		}},
 	}

@@ -114,7 +114,7 @@ func TestFromDeviceToHeldUnit(t *testing.T) {
 	u.apply(mixingUnit)
 	waitForUnit(v1alpha1.UnitIdle, v1alpha1.ConditionRuntimeReady, v1alpha1.ConditionEquipmentHealthy)
 	u.plugin("start", "mixing")
-	assert.Regexp(t, `temperature +215 .*Good`, u.plugin("tags", "mixing"))
+	u.pluginShows(`temperature +215 .*Good`, "tags", "mixing")
 	u.pluginSoon("write", "mixing", "mixer/speed=1200", "mixer/valve=50", "--reason", "trial run")
 	assert.EqualValues(t, 1200, pump.Holding(output))
 	assert.EqualValues(t, 50, valve.Holding(output))
@@ -136,7 +136,7 @@ func TestFromDeviceToHeldUnit(t *testing.T) {
 	assert.Equal(t, []string{"pump"}, hold.Modules())
 	assert.EqualValues(t, 7, valve.Holding(output))
 	env.WaitForEvents(t, stepLimit, u.namespace, "Unit", "mixing", corev1.EventTypeWarning, v1alpha1.ReasonHeldByDevice)
-	assert.Regexp(t, `temperature .*Bad`, u.plugin("tags", "mixing"))
+	u.pluginShows(`temperature .*Bad`, "tags", "mixing")
 	assert.Contains(t, u.pluginFails("write", "mixing", "mixer/valve=50", "--reason", "too early"), "Running")
 	assert.Contains(t, u.pluginFails("restart", "mixing"), "Fault")
 
@@ -144,6 +144,7 @@ func TestFromDeviceToHeldUnit(t *testing.T) {
 	require.NoError(t, devices.Heal("pump"))
 	waitForUnit(v1alpha1.UnitHeld, v1alpha1.ConditionEquipmentHealthy, v1alpha1.ConditionSafeState)
 	assert.EqualValues(t, 5, pump.Holding(output))
+	history.First(t, stepLimit, "Held", func(unit *v1alpha1.Unit) bool { return unit.Status.State == v1alpha1.UnitHeld })
 	assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitHeld},
 		kubekit.Changes(history.All(), func(unit *v1alpha1.Unit) v1alpha1.UnitState { return unit.Status.State }))
 	u.plugin("restart", "mixing")

@@ -20,6 +20,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -102,7 +103,7 @@ func (e equipment) command(t testing.TB, user string, spec v1alpha1.UnitCommandS
 // waitForState waits until the Unit is in the state.
 func (e equipment) waitForState(t testing.TB, state v1alpha1.UnitState) {
 	t.Helper()
-	harness.Within(20*time.Second).Until(t, func() string {
+	harness.Within(stepLimit).Until(t, func() string {
 		if unit := e.unit(t); unit.Status.State != state {
 			return fmt.Sprintf("the Unit is %s, and not %s: %s", unit.Status.State, state, toJSON(unit.Status))
 		}
@@ -126,7 +127,7 @@ func (e equipment) waitForReferences(t testing.TB) {
 		"--timeout=60s")
 }
 
-// waitForTags waits until the runtime serves the tags and the IOModule is Online.
+// waitForTags waits until the runtime serves the tags, the IOModule is Online, and the status of the Unit shows both.
 func (e equipment) waitForTags(t testing.TB) {
 	t.Helper()
 	harness.Within(60*time.Second).Until(t, func() string {
@@ -134,13 +135,17 @@ func (e equipment) waitForTags(t testing.TB) {
 		switch {
 		case err != nil:
 			return err.Error()
-		case len(tags.Items) != 2 || tags.Items[0].Quality != v1alpha1.QualityGood:
+		case len(tags.Items) != 2 || tags.Items[0].Quality != v1alpha1.QualityGood || tags.Items[1].Quality != v1alpha1.QualityGood:
 			return toJSON(tags)
 		}
 		return ""
 	})
 	env.MustKubectl(t, "", "wait", "iomodules.physical.fieldplane.dev/tank", "-n", e.namespace, "--for=jsonpath={.status.state}=Online",
 		"--timeout=60s")
+	harness.GetUntil(t, stepLimit, "mixer", env.Admin(t).PhysicalV1alpha1().Units(e.namespace).Get, func(unit *v1alpha1.Unit) string {
+		ready := areTrue(unit.Status.Conditions, v1alpha1.ConditionRuntimeReady) && len(unit.Status.Blockers) == 0
+		return testkit.Unless(ready, "cannot start")
+	})
 }
 
 // Req: A-05, A-06, P-16c
@@ -148,6 +153,7 @@ func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, false)
 	grant(t, e.namespace, "operator", rule("create,start", "units/command"))
+	history := harness.RecordObject[*v1alpha1.Unit](t, "mixer", env.Admin(t).PhysicalV1alpha1().Units(e.namespace).Watch)
 
 	// Without override, the IOModule prevents the start, and the error names it.
 	_, err := e.command(t, "operator", v1alpha1.UnitCommandSpec{ID: "first", Command: v1alpha1.CommandStart})
@@ -155,7 +161,10 @@ func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 	assert.ErrorContains(t, err, "START is refused", "START")
 	assert.ErrorContains(t, err, "tank", "START")
 	assert.ErrorContains(t, err, "allowed in state Idle: STOP, ABORT", "START")
-	refused := e.unit(t).Status
+	// The blockers of the Unit change while its runtime starts. Only the version with the refusal must have those of the command.
+	refused := history.First(t, stepLimit, "the refusal", func(unit *v1alpha1.Unit) bool {
+		return unit.Status.LastCommand != nil && unit.Status.LastCommand.Outcome == v1alpha1.CommandRefused
+	}).Object.Status
 	require.NotEmpty(t, refused.LastCommand.Blockers)
 	assert.Equal(t, "tank", refused.LastCommand.Blockers[0].Object)
 	assert.Equal(t, refused.LastCommand.Blockers, refused.Blockers)
@@ -185,11 +194,15 @@ func TestCommandIsRecordedAndExecutedOnce(t *testing.T) {
 		"spec":{"command":"HOLD","id":"m-1","reason":"Prüfung"},
 		"status":{"state":"Aborted","record":{"id":"x","actor":"root","outcome":"Done","command":"ABORT"}}}`
 	path := "/apis/physical.fieldplane.dev/v1alpha1/namespaces/" + e.namespace + "/units/mixer/command"
-	output := env.MustKubectl(t, forged, "create", "--raw", path, "-f", "-", "--as=operator")
 	var answer v1alpha1.UnitCommand
-	require.NoError(t, json.Unmarshal([]byte(output), &answer), output)
+	// A busy server first answers only that it has accepted the command.
+	harness.Within(stepLimit).For(t, "the outcome of HOLD", func() bool {
+		output := env.MustKubectl(t, forged, "create", "--raw", path, "-f", "-", "--as=operator")
+		require.NoError(t, json.Unmarshal([]byte(output), &answer), output)
+		require.NotNil(t, answer.Status.Record, output)
+		return answer.Status.Record.Outcome != v1alpha1.CommandAccepted
+	})
 	r := answer.Status.Record
-	require.NotNil(t, r, output)
 	assert.Equal(t, "operator", r.Actor)
 	assert.Equal(t, v1alpha1.CommandDone, r.Outcome)
 	assert.Equal(t, "m-1", r.ID)

@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -70,7 +71,7 @@ func TestKubectlVerbsWorkOnEveryKind(t *testing.T) {
 		assert.NoError(t, err, "edit: %s", output)
 		becomes(one, k.first)
 
-		kubectl(toJSON(k.changed(namespace, one).Object), "replace", "-f", "-")
+		kubectlRetryOnConflict(t, toJSON(k.changed(namespace, one).Object), "replace", "-f", "-", "-n", namespace)
 		becomes(one, k.second)
 
 		// Client-side apply adopts the created object, changes it, and reports when nothing changes.
@@ -184,17 +185,14 @@ func TestServerSideApplyTracksFieldOwners(t *testing.T) {
 // status in between.
 func unchangedBy(t testing.TB, k kind, namespace, name string, do func()) {
 	t.Helper()
-	for range 5 {
+	harness.Within(stepLimit).Until(t, func() string {
 		before := get(t, k, namespace, name)
 		do()
 		after := get(t, k, namespace, name)
-		if before.GetResourceVersion() == after.GetResourceVersion() {
-			return
-		}
 		require.Equal(t, toJSON(after.Object["spec"]), toJSON(before.Object["spec"]), "the spec has changed")
-		time.Sleep(200 * time.Millisecond)
-	}
-	t.Errorf("%s %s gets a new resourceVersion every time", k.kind, name)
+		unchanged := before.GetResourceVersion() == after.GetResourceVersion()
+		return testkit.Unless(unchanged, "%s %s gets a new resourceVersion every time", k.kind, name)
+	})
 }
 
 // Req
@@ -203,7 +201,7 @@ func TestDryRunStoresNothing(t *testing.T) {
 	forEveryKind(t, func(t *testing.T, k kind, namespace string) {
 		dryRun := func(input string, args ...string) *unstructured.Unstructured {
 			t.Helper()
-			output := env.MustKubectl(t, input, append(args, "-n", namespace, "--dry-run=server", "-o", "json")...)
+			output := kubectlRetryOnConflict(t, input, append(args, "-n", namespace, "--dry-run=server", "-o", "json")...)
 			object := &unstructured.Unstructured{}
 			// kubectl prints warnings before the object.
 			require.NoError(t, object.UnmarshalJSON([]byte(output[max(0, strings.Index(output, "{")):])), "kubectl %v: %s", args, output)

@@ -21,10 +21,14 @@ unit_tests() {
 	# With -short, generated and exhaustive tests try fewer cases.
 	[ -n "${ALL_CASES:-}" ] || flags+=(-short)
 	go test "${flags[@]}" ./... || failed=1
-	# Go's cache does not see the manifests that these tests read, because they are outside the module.
 	cd test
-	go test "${flags[@]}" -count=1 $(go list -f '{{if .TestGoFiles}}{{.Dir}}{{else if .XTestGoFiles}}{{.Dir}}{{end}}' ./... |
-		grep -vE '/(bench|integration|node)$')
+	# bench, integration and node start clusters. Go's cache does not see files outside the module, so tests that read them always run.
+	local package cached=() uncached=()
+	for package in $(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | grep -vE '/(bench|integration|node)$'); do
+		if grep -qF '"../..' "$package"/*.go; then uncached+=("$package"); else cached+=("$package"); fi
+	done
+	go test "${flags[@]}" "${cached[@]}" || failed=1
+	go test "${flags[@]}" -count=1 "${uncached[@]}"
 }
 
 suite_integration() {
@@ -142,14 +146,15 @@ extended_files() (cd "$1" && grep -rl --include='*_test.go' --exclude-dir={test,
 extended_packages() { extended_files "$1" | xargs dirname | sort -u; }
 extended_names() { echo "^($(extended_files "$1" | (cd "$1" && xargs grep -ohP '^func \KTest\w+') | sort -u | paste -sd'|'))\$"; }
 
-# report runs a command that prints the JSON of go test. It prints a line for each package, and then the failures and the counts.
-# The command sets failed=1 to continue after a failure.
+# report runs a command that prints the JSON of go test. It prints a line for each package, then the failures, the counts and the
+# packages that hack/unless-passed.sh has skipped. The command sets failed=1 to continue after a failure.
 report() {
 	local gotestsum failed=0
 	gotestsum=$(go -C hack/tools tool -n gotestsum)
 	mkdir -p _local/log
 	{ "$@" && exit $failed; } |
 		"$gotestsum" --format pkgname --format-hide-empty-pkg --jsonfile "_local/log/$suite.json" --raw-command -- cat
+	sed -nE 's|.*"Package":"github.com/fieldplane/fieldplane/([^"]+)".*"Output":"(unchanged: [^\\"]+).*|\1: \2|p' "_local/log/$suite.json"
 }
 
 for suite in "${@:-}"; do

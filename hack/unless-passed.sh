@@ -14,13 +14,14 @@ passed=${XDG_CACHE_HOME:-$HOME/.cache}/fieldplane/passed
 files() { (cd "$repo" && git ls-files -z --cached --others --exclude-standard -- "$@" | sort -zu | existing | xargs -0r sha256sum); }
 existing() { while IFS= read -rd '' file; do [ ! -f "$file" ] || printf '%s\0' "$file"; done; }
 
+# The programs have 600 MB, and cksum is 20 times faster than sha256sum.
 inputs() {
 	local argument program
 	git rev-parse --show-prefix
 	for argument; do
 		case $argument in
 		-*) echo "$argument" ;;
-		*) program=$argument && sha256sum <"$program" ;;
+		*) program=$argument && cksum <"$program" ;;
 		esac
 	done
 	files ':!*.go' ':!*.md'
@@ -30,7 +31,7 @@ inputs() {
 	if grep -qaF 'fieldplane/test/localcluster.' "$program"; then
 		# It builds the images and the demo.
 		files 'hack/release/*.go'
-		(cd "$repo/_local/bin" && sha256sum fieldplane-{apiserver,console,local} io-probe unit-runtime kubectl{,-fieldplane} plant \
+		(cd "$repo/_local/bin" && cksum fieldplane-{apiserver,console,local} io-probe unit-runtime kubectl{,-fieldplane} plant \
 			controlplane etcd)
 	fi
 }

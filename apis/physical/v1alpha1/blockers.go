@@ -20,7 +20,7 @@ const (
 	ReasonTooManyBlockers   = "TooManyBlockers"
 )
 
-// Reasons of the warnings of a command to a Unit, beside Bypassed.
+// Reasons of the warnings of a command to a Unit, besides Bypassed.
 const (
 	ReasonStartUnfinished  = "StartUnfinished"
 	ReasonAlarmsActive     = "AlarmsActive"
@@ -30,7 +30,7 @@ const (
 	ReasonProgramUnwatched = "ProgramUnwatched"
 )
 
-// Reasons of the alarms of a Unit, beside NotSafe.
+// Reasons of the alarms of a Unit, besides NotSafe.
 const (
 	ReasonOutsideLimits    = "OutsideLimits"
 	ReasonBadMeasurement   = "BadMeasurement"

@@ -13,7 +13,7 @@ const (
 	IOModuleProtocol = "spec.protocol"
 	// IOModuleControllerRef selects IOModules by their Controller.
 	IOModuleControllerRef = "spec.controllerRef.name"
-	// IOModuleState selects IODevices by state.
+	// IOModuleState selects IOModules by state.
 	IOModuleState = "status.state"
 	// ControllerPhaseField selects Controllers by phase.
 	ControllerPhaseField = "status.phase"

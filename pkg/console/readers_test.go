@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 	authorizationv1 "k8s.io/api/authorization/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 	clienttesting "k8s.io/client-go/testing"
@@ -76,9 +77,6 @@ func (room *controlRoom) open(ctx context.Context, rules []authorizationv1.Resou
 	u.readErr.Store(new(error))
 	server := &fake.Clientset{}
 	server.AddReactor("list", "*", func(action clienttesting.Action) (bool, runtime.Object, error) {
-		if u.slow.Load() {
-			time.Sleep(10 * time.Second)
-		}
 		if err := *u.readErr.Load(); err != nil {
 			return true, nil, err
 		}
@@ -101,7 +99,17 @@ func (room *controlRoom) open(ctx context.Context, rules []authorizationv1.Resou
 	}})
 	c.shared = &room.feeds
 	u.cluster = c
-	u.reader = c.follow("site-a")
+	// The delay is outside the fake client, because that holds a lock during each request.
+	kinds := kindsOf(server, "site-a")
+	for i, prompt := range kinds {
+		kinds[i].list = func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+			if u.slow.Load() {
+				time.Sleep(10 * time.Second)
+			}
+			return prompt.list(ctx, options)
+		}
+	}
+	u.reader = c.followKinds("site-a", kinds)
 	return u
 }
 

@@ -75,22 +75,20 @@ func ShortName(machine *talos.TalosMachine) string {
 
 // ApprovalReason returns why a machine needs an approver, or "".
 func ApprovalReason(machine *talos.TalosMachine) string {
-	var parts []string
+	reason := "approval"
 	switch {
 	case !machine.AwaitsApproval():
 		return ""
 	case BackInMaintenance(machine):
-		parts = append(parts, "renewed approval: back in maintenance mode")
+		reason = "renewed approval: back in maintenance mode"
 	case talos.IsApproved(machine):
 		blocker := machine.BlockerForApprover()
 		return "another approval: " + blocker.Reason + ": " + blocker.Message
-	default:
-		parts = append(parts, "approval")
 	}
 	if found := TrueCondition(machine, talos.ConditionSharesHardware); found != nil {
-		parts = append(parts, "--accept-shared-hardware: "+found.Message)
+		reason += "; --accept-shared-hardware: " + found.Message
 	}
-	return strings.Join(parts, "; ")
+	return reason
 }
 
 // TrueCondition returns a condition if it is True, else nil.

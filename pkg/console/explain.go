@@ -19,8 +19,7 @@ func explainError(err error) string {
 	case apierrors.IsConflict(err), apierrors.IsInvalid(err):
 		return sentence(client.Refusal(err, nil))
 	case !client.Answered(err):
-		var failed *client.Error
-		if !errors.As(err, &failed) {
+		if _, explained := errors.AsType[*client.Error](err); !explained {
 			return "The cluster does not answer: " + client.FirstLine(err)
 		}
 	}

@@ -114,9 +114,9 @@ func (c *acceptCommand) allow(ctx context.Context, shown v1alpha1.DeviceIdentity
 
 // read returns the IOModule and the identity that its device has reported.
 func (c *acceptCommand) read(ctx context.Context) (module *v1alpha1.IOModule, identity v1alpha1.DeviceIdentity, err error) {
-	module, err = c.Client.PhysicalV1alpha1().IOModules(c.Namespace).Get(ctx, c.module, metav1.GetOptions{})
+	module, err = readModule(ctx, c.Target, c.module)
 	if err != nil {
-		return nil, identity, client.ExplainModule(err, c.Namespace, c.module, "read the IOModule", readRight)
+		return nil, identity, err
 	}
 	if module.Status.Identity == nil {
 		name := client.Clean(c.module)

@@ -89,10 +89,6 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 		case c == checkIdentity:
 			f.result = resultFailed
 			f.advice = "Check that this is the right device. Then: kubectl fieldplane device accept MODULE"
-		case c == checkState:
-			f.result = resultFailed
-			f.detail = reason + ": " + status.Message
-			f.advice = advice
 		case online && c == checkValue:
 			f = firstValue(module, channels, err)
 			if f.result != resultOK && known && problem.check == checkValue {
@@ -100,7 +96,7 @@ func diagnose(module *v1alpha1.IOModule, channels *v1alpha1.IOModuleChannels, er
 				f.detail = reason + ": " + status.Message
 				f.advice = advice
 			}
-		case online && known && c == problem.check:
+		case c == checkState, online && known && c == problem.check:
 			f.result = resultFailed
 			f.detail = reason + ": " + status.Message
 			f.advice = advice

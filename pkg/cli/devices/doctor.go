@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -69,9 +68,9 @@ type reportedCheck struct {
 }
 
 func examine(ctx context.Context, target client.Target, name string) (*examination, error) {
-	module, err := target.Client.PhysicalV1alpha1().IOModules(target.Namespace).Get(ctx, name, metav1.GetOptions{})
+	module, err := readModule(ctx, target, name)
 	if err != nil {
-		return nil, client.ExplainModule(err, target.Namespace, name, "read the IOModule", readRight)
+		return nil, err
 	}
 	if profileName := effective.ProfileName(&module.Spec); profileName != "" {
 		// Without the profile, the other checks still work. The IOModule's status reports a missing one.

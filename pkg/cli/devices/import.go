@@ -281,9 +281,9 @@ func channelsOfProfile(ctx context.Context, target client.Target, name string) (
 
 // channelsOfModule returns the channels that the IOModule or its profile declares, and those that the device reports.
 func channelsOfModule(ctx context.Context, env connection.Environment, target client.Target, name string) ([]v1alpha1.Channel, error) {
-	module, err := target.Client.PhysicalV1alpha1().IOModules(target.Namespace).Get(ctx, name, metav1.GetOptions{})
+	module, err := readModule(ctx, target, name)
 	if err != nil {
-		return nil, client.ExplainModule(err, target.Namespace, name, "read the IOModule", readRight)
+		return nil, err
 	}
 	if profile := effective.ProfileName(&module.Spec); profile != "" {
 		shared, err := readProfile(ctx, target, profile)

@@ -10,6 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/client"
 )
@@ -36,6 +37,14 @@ func (c *moduleCommand) bind(env connection.Environment, cmd *cobra.Command, run
 		return run(cmd.Context())
 	}
 	return cmd
+}
+
+func readModule(ctx context.Context, target client.Target, name string) (*v1alpha1.IOModule, error) {
+	module, err := target.Client.PhysicalV1alpha1().IOModules(target.Namespace).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return nil, client.ExplainModule(err, target.Namespace, name, "read the IOModule", readRight)
+	}
+	return module, nil
 }
 
 // patchSpec changes fields of the IOModule, if it still has this resourceVersion. right names the required permission.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -80,11 +79,11 @@ func (c *trustCommand) run(ctx context.Context) error {
 
 // read returns an IOModule whose server has presented a certificate.
 func (c *trustCommand) read(ctx context.Context) (*v1alpha1.IOModule, error) {
-	module, err := c.Client.PhysicalV1alpha1().IOModules(c.Namespace).Get(ctx, c.module, metav1.GetOptions{})
+	module, err := readModule(ctx, c.Target, c.module)
 	name := client.Clean(c.module)
 	switch {
 	case err != nil:
-		return nil, client.ExplainModule(err, c.Namespace, c.module, "read the IOModule", readRight)
+		return nil, err
 	case module.Spec.OPCUA == nil:
 		return nil, client.NewError(fmt.Sprintf("%s has no certificate: its protocol is %s", name, module.Spec.Protocol),
 			"Only OPC UA servers have certificates.")

@@ -47,12 +47,10 @@ const talosconfigExample = `  # Write a talosconfig for one hour into a new file
 
 // accessCommand is one run of the command kubeconfig or talosconfig.
 type accessCommand struct {
-	connection.Environment
-	client.Target
+	clusterCommand
 
 	// subresource is also the name of the command.
 	subresource string
-	cluster     string
 	file        string
 	ttl         time.Duration
 	groups      []string
@@ -60,7 +58,7 @@ type accessCommand struct {
 }
 
 func newKubeconfigCommand(env connection.Environment) *cobra.Command {
-	command := &accessCommand{Environment: env, subresource: v1alpha1.SubresourceKubeconfig}
+	command := &accessCommand{clusterCommand: clusterCommand{Environment: env}, subresource: v1alpha1.SubresourceKubeconfig}
 	cmd := command.build("Get a short-lived kubeconfig for a cluster", kubeconfigLong, kubeconfigExample)
 	cmd.Flags().StringArrayVar(&command.groups, "group", nil, "Group in that cluster, such as system:masters; may be repeated")
 	connection.CompleteFlag(cmd, "group", "system:masters")
@@ -68,7 +66,7 @@ func newKubeconfigCommand(env connection.Environment) *cobra.Command {
 }
 
 func newTalosconfigCommand(env connection.Environment) *cobra.Command {
-	command := &accessCommand{Environment: env, subresource: v1alpha1.SubresourceTalosconfig}
+	command := &accessCommand{clusterCommand: clusterCommand{Environment: env}, subresource: v1alpha1.SubresourceTalosconfig}
 	cmd := command.build("Get a short-lived talosconfig for a cluster", talosconfigLong, talosconfigExample)
 	cmd.Flags().StringArrayVar(&command.groups, "role", nil, "Role in Talos instead of os:reader, such as os:operator; may be repeated")
 	connection.CompleteFlag(cmd, "role", "os:reader", "os:operator", "os:etcd:backup", "os:admin")
@@ -77,22 +75,12 @@ func newTalosconfigCommand(env connection.Environment) *cobra.Command {
 
 func (a *accessCommand) build(short, long, example string) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:               a.subresource + " CLUSTER",
-		Short:             short,
-		Long:              long,
-		Example:           example,
-		ValidArgsFunction: completeClusters(a.Environment),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var err error
-			if a.cluster, err = parseCluster("cluster "+a.subresource, args); err != nil {
-				return err
-			}
-			if a.Target, err = a.Connect(); err != nil {
-				return err
-			}
-			return a.run(cmd.Context())
-		},
+		Use:     a.subresource + " CLUSTER",
+		Short:   short,
+		Long:    long,
+		Example: example,
 	}
+	a.bind(cmd, "cluster "+a.subresource, nil, a.run)
 	set := cmd.Flags()
 	set.SortFlags = false
 	set.StringVar(&a.file, "file", "", "Write into this new file, which only you can read. The default is standard output")

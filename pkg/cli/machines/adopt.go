@@ -134,8 +134,8 @@ func (a adoptCommand) run(ctx context.Context) error {
 }
 
 func explainRefusal(err error) error {
-	var refusal *adoption.Refusal
-	if !errors.As(err, &refusal) {
+	refusal, ok := errors.AsType[*adoption.Refusal](err)
+	if !ok {
 		return err
 	}
 	return client.NewError(client.Clean(refusal.Problem), client.Clean(refusal.Advice)+" Nothing was written.")

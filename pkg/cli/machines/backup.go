@@ -28,44 +28,30 @@ const backupTimeout = 35 * time.Minute
 
 // backupCommand is one run of the command.
 type backupCommand struct {
-	connection.Environment
-	client.Target
+	clusterCommand
 
-	cluster string
 	timeout time.Duration
 	output  resultOutput
 }
 
 // NewBackupCreateCommand returns the command create, which belongs below the command backup.
 func NewBackupCreateCommand(env connection.Environment) *cobra.Command {
-	command := backupCommand{Environment: env}
+	command := &backupCommand{clusterCommand: clusterCommand{Environment: env}}
 	cmd := &cobra.Command{
-		Use:               "create CLUSTER",
-		Short:             "Back up the etcd of a cluster now",
-		Long:              backupLong,
-		Example:           backupExample,
-		ValidArgsFunction: completeClusters(env),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var err error
-			if command.cluster, err = parseCluster("backup create", args); err != nil {
-				return err
-			}
-			if command.timeout <= 0 {
-				return client.NewError(fmt.Sprintf("--timeout %s is not a valid time", command.timeout), "Use a time such as 10m.")
-			}
-			if command.Target, err = env.Connect(); err != nil {
-				return err
-			}
-			command.output.reserve(&command.Terminal)
-			return command.run(cmd.Context())
-		},
+		Use:     "create CLUSTER",
+		Short:   "Back up the etcd of a cluster now",
+		Long:    backupLong,
+		Example: backupExample,
 	}
+	check := func() error { return checkTimeout(command.timeout, "Use a time such as 10m.") }
+	command.bind(cmd, "backup create", check, command.run)
 	cmd.Flags().DurationVar(&command.timeout, "timeout", backupTimeout, "Longest time to wait for the backup")
 	command.output.AddFlag(cmd)
 	return cmd
 }
 
-func (b backupCommand) run(ctx context.Context) error {
+func (b *backupCommand) run(ctx context.Context) error {
+	b.output.reserve(&b.Terminal)
 	clusters := b.Client.TalosV1alpha1().TalosClusters(b.Namespace)
 	answer, err := clusters.RequestBackup(ctx, b.cluster, &v1alpha1.BackupRequest{}, metav1.CreateOptions{})
 	if err != nil {
@@ -88,7 +74,7 @@ func (b backupCommand) run(ctx context.Context) error {
 }
 
 // follow returns the cluster when it has a backup that began after the request.
-func (b backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1alpha1.TalosCluster, error) {
+func (b *backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1alpha1.TalosCluster, error) {
 	shown := b.NewProgress()
 	defer shown.End()
 	answers := func(at *metav1.Time) bool { return at != nil && !at.Before(requested) }
@@ -120,7 +106,7 @@ func (b backupCommand) follow(ctx context.Context, requested *metav1.Time) (*v1a
 	return nil, client.NewError(fmt.Sprintf("the backup has not ended within %s", b.timeout), "The server goes on. "+b.seeCondition())
 }
 
-func (b backupCommand) seeCondition() string {
+func (b *backupCommand) seeCondition() string {
 	return fmt.Sprintf("See the condition BackedUp: kubectl -n %s describe taloscluster %s", b.Namespace, b.cluster)
 }
 

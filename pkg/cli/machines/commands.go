@@ -21,8 +21,11 @@ type machineVerb struct {
 	completes func(*v1alpha1.TalosMachine) bool
 	// check validates the flags before the command connects; it may be nil.
 	check func() error
-	run   func(ctx context.Context, t client.Target, machine string) error
+	run   machineRun
 }
+
+// machineRun runs a command for the TalosMachine with this name.
+type machineRun func(ctx context.Context, t client.Target, name string) error
 
 func newMachineVerb(env connection.Environment, c machineVerb) *cobra.Command {
 	use := c.name + " NAME"
@@ -59,6 +62,44 @@ func newMachineVerb(env connection.Environment, c machineVerb) *cobra.Command {
 	}
 	cmd.Flags().SortFlags = false
 	return cmd
+}
+
+// withMachine reads the machine, and runs a command with it.
+func withMachine(run func(context.Context, client.Target, *v1alpha1.TalosMachine) error) machineRun {
+	return func(ctx context.Context, t client.Target, name string) error {
+		machine, err := client.GetMachine(ctx, t, name)
+		if err != nil {
+			return err
+		}
+		return run(ctx, t, machine)
+	}
+}
+
+// clusterCommand is one run of a command whose only argument is a TalosCluster.
+type clusterCommand struct {
+	connection.Environment
+	client.Target
+
+	cluster string
+}
+
+// bind makes cmd read the argument, check the flags, connect and run. name is the command with its parent; check may be nil.
+func (c *clusterCommand) bind(cmd *cobra.Command, name string, check func() error, run func(context.Context) error) {
+	cmd.ValidArgsFunction = completeClusters(c.Environment)
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if c.cluster, err = parseCluster(name, args); err != nil {
+			return err
+		}
+		if check != nil {
+			if err := check(); err != nil {
+				return err
+			}
+		}
+		if c.Target, err = c.Connect(); err != nil {
+			return err
+		}
+		return run(cmd.Context())
+	}
 }
 
 // NewMachineCommand returns the command machine with its verbs.

@@ -49,11 +49,11 @@ func newConsentCommand(env connection.Environment) *cobra.Command {
 			return client.AwaitsConsent(machine.Status.Operation) || hasConsent
 		},
 		check: command.check,
-		run: func(ctx context.Context, t client.Target, machine string) error {
+		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
 			command.Target = t
-			command.machine = machine
-			return command.run(ctx)
-		},
+			command.machine = shown.Name
+			return command.run(ctx, shown)
+		}),
 	})
 	cmd.Flags().StringVar(&command.reason, "reason", "", "Reason, recorded in an Event")
 	cmd.Flags().BoolVar(&command.skipDrain, "skip-drain", false, "Also accept a reboot without a drain, if the Node cannot be drained")
@@ -71,11 +71,7 @@ func (c *consentCommand) check() error {
 	return nil
 }
 
-func (c *consentCommand) run(ctx context.Context) error {
-	shown, err := client.GetMachine(ctx, c.Target, c.machine)
-	if err != nil {
-		return err
-	}
+func (c *consentCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) error {
 	operation := shown.Status.Operation
 	if operation == nil {
 		return client.NewError("the machine has no upgrade, reboot or removal that waits",

@@ -32,10 +32,8 @@ const discoverTimeout = 3 * time.Minute
 
 // discoverCommand is one run of the command.
 type discoverCommand struct {
-	connection.Environment
-	client.Target
+	clusterCommand
 
-	cluster string
 	timeout time.Duration
 	noWait  bool
 	output  resultOutput
@@ -49,29 +47,15 @@ type searchResult struct {
 }
 
 func newDiscoverCommand(env connection.Environment) *cobra.Command {
-	command := discoverCommand{Environment: env}
+	command := &discoverCommand{clusterCommand: clusterCommand{Environment: env}}
 	cmd := &cobra.Command{
-		Use:               "discover CLUSTER",
-		Short:             "Search for machines now",
-		Long:              discoverLong,
-		Example:           discoverExample,
-		ValidArgsFunction: completeClusters(env),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var err error
-			if command.cluster, err = parseCluster("cluster discover", args); err != nil {
-				return err
-			}
-			if command.timeout <= 0 {
-				return client.NewError(fmt.Sprintf("--timeout %s is not a valid time", command.timeout),
-					"Use a time such as 3m, or --no-wait.")
-			}
-			if command.Target, err = env.Connect(); err != nil {
-				return err
-			}
-			command.output.reserve(&command.Terminal)
-			return command.run(cmd.Context())
-		},
+		Use:     "discover CLUSTER",
+		Short:   "Search for machines now",
+		Long:    discoverLong,
+		Example: discoverExample,
 	}
+	check := func() error { return checkTimeout(command.timeout, "Use a time such as 3m, or --no-wait.") }
+	command.bind(cmd, "cluster discover", check, command.run)
 	cmd.Flags().SortFlags = false
 	cmd.Flags().DurationVar(&command.timeout, "timeout", discoverTimeout, "Longest time to wait for the end of the search")
 	cmd.Flags().BoolVar(&command.noWait, "no-wait", false, "Start the search and do not wait for its end")
@@ -79,7 +63,8 @@ func newDiscoverCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-func (d discoverCommand) run(ctx context.Context) error {
+func (d *discoverCommand) run(ctx context.Context) error {
+	d.output.reserve(&d.Terminal)
 	before, err := getCluster(ctx, d.Target, d.cluster)
 	if err != nil {
 		return err
@@ -109,13 +94,13 @@ func (d discoverCommand) run(ctx context.Context) error {
 }
 
 // knownMachines returns the names of all machines, or nil if the user may not list them.
-func (d discoverCommand) knownMachines(ctx context.Context) (map[string]bool, error) {
+func (d *discoverCommand) knownMachines(ctx context.Context) (map[string]bool, error) {
 	machines, err := listMachines(ctx, d.Target)
 	switch {
 	case apierrors.IsForbidden(err):
 		return nil, nil
 	case err != nil:
-		return nil, client.MachineRequest{Operation: "list machines", Namespace: d.Namespace}.Explain(err)
+		return nil, err
 	}
 	known := map[string]bool{}
 	for i := range machines {
@@ -125,7 +110,7 @@ func (d discoverCommand) knownMachines(ctx context.Context) (map[string]bool, er
 }
 
 // follow shows the search until it ends, and returns the cluster.
-func (d discoverCommand) follow(
+func (d *discoverCommand) follow(
 	ctx context.Context, requestedAt *metav1.Time, before *v1alpha1.DiscoveryStatus,
 ) (*v1alpha1.TalosCluster, error) {
 	shown := &terminal.Progress{Out: d.ErrOut, Draws: d.Draws(), Clock: d.Clock}
@@ -185,7 +170,7 @@ func startedAfterRequest(swept, before *v1alpha1.DiscoveryStatus, requestedAt *m
 	}
 }
 
-func (d discoverCommand) timedOut(err error, begun bool) error {
+func (d *discoverCommand) timedOut(err error, begun bool) error {
 	see := fmt.Sprintf("List the machines later with: kubectl fieldplane -n %s machine list --pending", d.Namespace)
 	switch {
 	case err != nil:
@@ -200,7 +185,7 @@ func (d discoverCommand) timedOut(err error, begun bool) error {
 }
 
 // report shows the result of the search.
-func (d discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosCluster, known map[string]bool) error {
+func (d *discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosCluster, known map[string]bool) error {
 	swept := cluster.Status.Discovery
 	// Times have whole seconds, so the difference may be negative.
 	took := max(0, swept.CompletedAt.Sub(swept.StartedAt.Time))
@@ -216,7 +201,7 @@ func (d discoverCommand) report(ctx context.Context, cluster *v1alpha1.TalosClus
 	} else {
 		machines, err := listMachines(ctx, d.Target)
 		if err != nil {
-			return client.MachineRequest{Operation: "list machines", Namespace: d.Namespace}.Explain(err)
+			return err
 		}
 		seen := d.sightings(machines, known)
 		if len(seen) > 0 {
@@ -251,7 +236,7 @@ type sighting struct {
 }
 
 // sightings returns the cluster's machines in maintenance mode, new ones first.
-func (d discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[string]bool) []sighting {
+func (d *discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[string]bool) []sighting {
 	var fresh, old []sighting
 	for i := range machines {
 		machine := &machines[i]
@@ -268,7 +253,7 @@ func (d discoverCommand) sightings(machines []v1alpha1.TalosMachine, known map[s
 }
 
 // printAnswerCount prints how many known machines answered. The status does not contain their names.
-func (d discoverCommand) printAnswerCount(swept *v1alpha1.DiscoveryStatus, seen []sighting) {
+func (d *discoverCommand) printAnswerCount(swept *v1alpha1.DiscoveryStatus, seen []sighting) {
 	old := 0
 	answered := int(swept.Answered) - len(swept.Weak)
 	for _, one := range seen {

@@ -31,13 +31,11 @@ func newEraseCommand(env connection.Environment) *cobra.Command {
 		suggestFor: []string{"reset", "wipe"},
 		completes:  v1alpha1.IsConfigured,
 		check:      r.check,
-		run: func(ctx context.Context, t client.Target, machine string) (err error) {
+		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
 			r.Target = t
-			if r.machine, err = client.GetMachine(ctx, t, machine); err != nil {
-				return err
-			}
+			r.machine = shown
 			return r.erase(ctx)
-		},
+		}),
 	})
 	cmd.Flags().BoolVar(&r.dryRun, "dry-run", false, "Show the effects and the refusals, but change nothing")
 	cmd.Flags().StringVar(&r.confirmation, "confirm", "", "Name of the machine. It answers the question without a terminal")

@@ -107,9 +107,12 @@ func (w *waitFlags) add(cmd *cobra.Command, until string, timeout time.Duration)
 }
 
 func (w *waitFlags) check() error {
-	if w.timeout <= 0 {
-		return client.NewError(fmt.Sprintf("--timeout %s is not a valid time", w.timeout),
-			"Use a time such as 20m, and only with --wait.")
+	return checkTimeout(w.timeout, "Use a time such as 20m, and only with --wait.")
+}
+
+func checkTimeout(timeout time.Duration, advice string) error {
+	if timeout <= 0 {
+		return client.NewError(fmt.Sprintf("--timeout %s is not a valid time", timeout), advice)
 	}
 	return nil
 }

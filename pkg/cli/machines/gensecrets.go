@@ -47,40 +47,29 @@ const (
 
 // genSecretsCommand is one run of the command.
 type genSecretsCommand struct {
-	connection.Environment
-	client.Target
+	clusterCommand
 
-	cluster, secretNamespace, file string
-	dryRun                         bool
-	output                         terminal.Output
+	secretNamespace, file string
+	dryRun                bool
+	output                terminal.Output
 }
 
 func newGenSecretsCommand(env connection.Environment) *cobra.Command {
-	command := genSecretsCommand{Environment: env}
+	command := &genSecretsCommand{clusterCommand: clusterCommand{Environment: env}}
 	dryRun := ""
 	cmd := &cobra.Command{
-		Use:               "gen-secrets CLUSTER",
-		Short:             "Create or import the secrets of a cluster",
-		Long:              genSecretsLong,
-		Example:           genSecretsExample,
-		ValidArgsFunction: completeClusters(env),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var err error
-			if command.cluster, err = parseCluster("cluster gen-secrets", args); err != nil {
-				return err
-			}
-			if command.dryRun, err = parseDryRun(dryRun); err != nil {
-				return err
-			}
-			if err := checkManifestFlags(command.output, command.dryRun, command.secretNamespace); err != nil {
-				return err
-			}
-			if command.Target, err = env.Connect(); err != nil {
-				return err
-			}
-			return command.run(cmd.Context())
-		},
+		Use:     "gen-secrets CLUSTER",
+		Short:   "Create or import the secrets of a cluster",
+		Long:    genSecretsLong,
+		Example: genSecretsExample,
 	}
+	check := func() (err error) {
+		if command.dryRun, err = parseDryRun(dryRun); err != nil {
+			return err
+		}
+		return checkManifestFlags(command.output, command.dryRun, command.secretNamespace)
+	}
+	command.bind(cmd, "cluster gen-secrets", check, command.run)
 	set := cmd.Flags()
 	set.SortFlags = false
 	set.StringVar(&command.file, "from-file", "", "Import the secrets from this file of talosctl gen secrets. - reads standard input")
@@ -103,7 +92,7 @@ func checkManifestFlags(output terminal.Output, dryRun bool, secretNamespace str
 	return nil
 }
 
-func (g genSecretsCommand) run(ctx context.Context) error {
+func (g *genSecretsCommand) run(ctx context.Context) error {
 	cluster, err := getCluster(ctx, g.Target, g.cluster)
 	if err != nil {
 		return err
@@ -118,7 +107,7 @@ func (g genSecretsCommand) run(ctx context.Context) error {
 	}
 	machines, err := listMachines(ctx, g.Target)
 	if err != nil {
-		return client.MachineRequest{Operation: "list machines", Namespace: g.Namespace}.Explain(err)
+		return err
 	}
 	content, err := g.content(cluster, machines)
 	if err != nil {
@@ -139,7 +128,7 @@ func (g genSecretsCommand) run(ctx context.Context) error {
 }
 
 // content returns the secrets from the file, or new ones. Errors never contain them.
-func (g genSecretsCommand) content(cluster *v1alpha1.TalosCluster, machines []v1alpha1.TalosMachine) ([]byte, error) {
+func (g *genSecretsCommand) content(cluster *v1alpha1.TalosCluster, machines []v1alpha1.TalosMachine) ([]byte, error) {
 	if g.file == "" {
 		if name := machineWithOtherSecrets(cluster, machines, ""); name != "" {
 			return nil, client.NewError(fmt.Sprintf(
@@ -158,11 +147,7 @@ func (g genSecretsCommand) content(cluster *v1alpha1.TalosCluster, machines []v1
 	if err != nil {
 		return nil, client.NewError("cannot read --from-file: "+err.Error(), form)
 	}
-	parsed, err := render.ParseBundle(content)
-	if err != nil {
-		return nil, client.NewError("--from-file "+g.file+": "+client.Clean(err.Error()), form)
-	}
-	hash, err := bundle.HashOf(parsed)
+	hash, err := hashOfBundle(content)
 	if err != nil {
 		return nil, client.NewError("--from-file "+g.file+": "+client.Clean(err.Error()), form)
 	}
@@ -174,7 +159,16 @@ func (g genSecretsCommand) content(cluster *v1alpha1.TalosCluster, machines []v1
 	return content, nil
 }
 
-func (g genSecretsCommand) readFile() ([]byte, error) {
+// hashOfBundle returns the hash of the secrets in a text. It does not depend on the formatting.
+func hashOfBundle(text []byte) (string, error) {
+	parsed, err := render.ParseBundle(text)
+	if err != nil {
+		return "", err
+	}
+	return bundle.HashOf(parsed)
+}
+
+func (g *genSecretsCommand) readFile() ([]byte, error) {
 	in := g.In
 	if g.file != "-" {
 		file, err := os.Open(g.file)
@@ -215,7 +209,7 @@ func machineWithOtherSecrets(cluster *v1alpha1.TalosCluster, machines []v1alpha1
 }
 
 // checkOnServer checks on the server whether the Secret could be created. The request does not contain the secrets.
-func (g genSecretsCommand) checkOnServer(ctx context.Context, secret *corev1.Secret) error {
+func (g *genSecretsCommand) checkOnServer(ctx context.Context, secret *corev1.Secret) error {
 	probe := secret.DeepCopy()
 	probe.Data = map[string][]byte{bundle.Key: []byte("dry run")}
 	_, err := g.Secrets.Secrets(g.secretNamespace).Create(ctx, probe, metav1.CreateOptions{DryRun: []string{metav1.DryRunAll}})
@@ -236,7 +230,7 @@ func (g genSecretsCommand) checkOnServer(ctx context.Context, secret *corev1.Sec
 	return g.output.Print(g.Out, secret)
 }
 
-func (g genSecretsCommand) explain(name string, err error) error {
+func (g *genSecretsCommand) explain(name string, err error) error {
 	failed := &client.Error{Cause: err, Problem: "cannot create the Secret: " + client.Clean(err.Error())}
 	switch {
 	case apierrors.IsAlreadyExists(err):

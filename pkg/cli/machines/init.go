@@ -186,7 +186,7 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 		},
 		Review: func(shown *v1alpha1.TalosMachine, review *v1alpha1.MachineReview) error {
 			printHardware(env.Out, shown, request.Install, env.Clock.Now())
-			if err := validateDisk(request.Install, shown.Status.Hardware); err != nil {
+			if err := validateDisk(request.Install, client.HardwareOf(shown).Disks); err != nil {
 				return err
 			}
 			printReview(env.Out, review)
@@ -210,11 +210,7 @@ func (f *initFlags) options(env connection.Environment, request clusterinit.Requ
 }
 
 // validateDisk explains a wrong choice of the install disk. init has no server that could do that.
-func validateDisk(install *v1alpha1.MachineInstall, hardware *v1alpha1.MachineHardware) error {
-	var disks []v1alpha1.MachineDisk
-	if hardware != nil {
-		disks = hardware.Disks
-	}
+func validateDisk(install *v1alpha1.MachineInstall, disks []v1alpha1.MachineDisk) error {
 	if install == nil || (install.Disk == "" && install.DiskSelector == nil) {
 		return client.NewError("the install disk is missing",
 			"Choose it with --install-disk or --install-disk-selector. It will be erased."+listDisks(disks))

@@ -76,7 +76,7 @@ func newListCommand(env connection.Environment) *cobra.Command {
 func (c listCommand) run(ctx context.Context) error {
 	all, err := listMachines(ctx, c.Target)
 	if err != nil {
-		return client.MachineRequest{Operation: "list machines", Namespace: c.Namespace}.Explain(err)
+		return err
 	}
 	machines := make([]*v1alpha1.TalosMachine, len(all))
 	for i := range all {

@@ -34,7 +34,7 @@ func resolveMachine(ctx context.Context, t client.Target, name string) (string, 
 		return "", client.NewError(fmt.Sprintf("cannot look up %q: you may not list talosmachines in namespace %s", name, t.Namespace),
 			"Use the complete UUID of the machine, or ask for the ClusterRole fieldplane-view.")
 	case err != nil:
-		return "", client.MachineRequest{Operation: "list machines", Namespace: t.Namespace}.Explain(err)
+		return "", err
 	}
 	found := matchMachines(machines, name)
 	switch len(found) {

@@ -49,11 +49,11 @@ func newRebootCommand(env connection.Environment) *cobra.Command {
 		name: "reboot", short: "Reboot a machine, into its new configuration if one waits", long: rebootLong, example: rebootExample,
 		completes: canReboot,
 		check:     command.check,
-		run: func(ctx context.Context, t client.Target, machine string) error {
+		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
 			command.Target = t
-			command.machine = machine
-			return command.run(ctx)
-		},
+			command.machine = shown.Name
+			return command.run(ctx, shown)
+		}),
 	})
 	cmd.Flags().BoolVarP(&command.yes, "yes", "y", false, "Do not ask for confirmation")
 	cmd.Flags().BoolVar(&command.acceptQuorumLoss, "accept-quorum-loss", false,
@@ -67,11 +67,7 @@ func canReboot(machine *v1alpha1.TalosMachine) bool {
 	return v1alpha1.IsApproved(machine) && runs
 }
 
-func (r rebootCommand) run(ctx context.Context) error {
-	shown, err := client.GetMachine(ctx, r.Target, r.machine)
-	if err != nil {
-		return err
-	}
+func (r rebootCommand) run(ctx context.Context, shown *v1alpha1.TalosMachine) error {
 	printIdentity(r.Out, shown, r.Clock.Now())
 	addsConsent := r.acceptQuorumLoss && !consentOf(client.RebootOperation(shown)).AcceptQuorumLoss
 	if client.RebootPending(shown) && !addsConsent {

@@ -33,29 +33,25 @@ func newRejectCommand(env connection.Environment) *cobra.Command {
 			reason = strings.TrimSpace(reason)
 			return client.RequireRejectionReason(reason)
 		},
-		run: func(ctx context.Context, t client.Target, machine string) error {
-			return reject(ctx, env, t, machine, reason)
-		},
+		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
+			return reject(ctx, env, t, shown, reason)
+		}),
 	})
 	cmd.Flags().StringVar(&reason, "reason", "", "Reason, visible to all users who can read the machine")
 	connection.CompleteFlag(cmd, "reason")
 	return cmd
 }
 
-func reject(ctx context.Context, env connection.Environment, t client.Target, name, reason string) error {
-	shown, err := client.GetMachine(ctx, t, name)
-	if err != nil {
-		return err
-	}
+func reject(ctx context.Context, env connection.Environment, t client.Target, shown *v1alpha1.TalosMachine, reason string) error {
 	printIdentity(env.Out, shown, env.Clock.Now())
 
 	if shown.Spec.Rejected != nil && shown.Spec.Rejected.Reason == reason {
-		fmt.Fprintf(env.Out, "\n%s is already rejected for this reason. Nothing to do.\n", resourceName(name))
+		fmt.Fprintf(env.Out, "\n%s is already rejected for this reason. Nothing to do.\n", resourceName(shown.Name))
 		return nil
 	}
 	if err := client.Reject(ctx, t, shown, reason); err != nil {
 		return err
 	}
-	fmt.Fprintf(env.Out, "\n%s rejected\n", resourceName(name))
+	fmt.Fprintf(env.Out, "\n%s rejected\n", resourceName(shown.Name))
 	return nil
 }

@@ -63,13 +63,11 @@ func newReplaceCommand(env connection.Environment) *cobra.Command {
 		short: "Remove a dead machine and approve its replacement", long: replaceLong, example: replaceExample,
 		completes: func(machine *v1alpha1.TalosMachine) bool { return machine.Spec.Role != "" },
 		check:     func() error { return r.checkFlags(forNewMachine) },
-		run: func(ctx context.Context, t client.Target, machine string) (err error) {
+		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
 			r.Target = t
-			if r.machine, err = client.GetMachine(ctx, t, machine); err != nil {
-				return err
-			}
+			r.machine = shown
 			return r.run(ctx)
-		},
+		}),
 	})
 	set := cmd.Flags()
 	set.StringVar(&r.with, "with", "", "Name of the new machine. It must wait for approval in the same cluster")
@@ -262,7 +260,7 @@ func (r *replaceCommand) describe(ctx context.Context, next *succession) error {
 	if len(next.wanted.Spec.ConfigPatches) > 0 {
 		printParagraph(r.Out, "It also gets the patches of the old machine. Its approval shows them.")
 	}
-	if slices.ContainsFunc(next.wanted.Spec.ConfigPatches, func(patch v1alpha1.ConfigPatch) bool { return patch.SecretRef != nil }) {
+	if slices.ContainsFunc(next.wanted.Spec.ConfigPatches, inSecret) {
 		printParagraph(r.Out, "Warning: a patch comes from a Secret. Check that it names no link or disk of the old machine.")
 	}
 	r.printControllers(ctx, next.wanted)

@@ -28,23 +28,19 @@ func newRevertCommand(env connection.Environment) *cobra.Command {
 		long: revertLong, example: revertExample,
 		suggestFor: []string{"accept-drift"},
 		completes:  func(machine *v1alpha1.TalosMachine) bool { return machine.Status.Drift != "" },
-		run: func(ctx context.Context, t client.Target, machine string) error {
-			return revert(ctx, env, t, machine, yes)
-		},
+		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
+			return revert(ctx, env, t, shown, yes)
+		}),
 	})
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask for confirmation")
 	return cmd
 }
 
-func revert(ctx context.Context, env connection.Environment, t client.Target, name string, yes bool) error {
-	shown, err := client.GetMachine(ctx, t, name)
-	if err != nil {
-		return err
-	}
+func revert(ctx context.Context, env connection.Environment, t client.Target, shown *v1alpha1.TalosMachine, yes bool) error {
 	printIdentity(env.Out, shown, env.Clock.Now())
 	switch shown.Status.Drift {
 	case "":
-		fmt.Fprintf(env.Out, "\nThe server has seen no drift on %s. Nothing to do.\n", resourceName(name))
+		fmt.Fprintf(env.Out, "\nThe server has seen no drift on %s. Nothing to do.\n", resourceName(shown.Name))
 		return nil
 	case shown.Spec.AcceptedDrift:
 		fmt.Fprintf(env.Out, "\nThe difference is already accepted%s\n", upToDateMessage(shown))
@@ -55,7 +51,7 @@ func revert(ctx context.Context, env connection.Environment, t client.Target, na
 		fmt.Fprintf(env.Out, "\nDrift: %s.\n", client.Clean(found.Message))
 	}
 	fmt.Fprint(env.Out, "\nThe machine will lose the lines with - and get the lines with +:\n")
-	if err := printConfiguration(ctx, env, t, name, true, terminal.Output{}); err != nil {
+	if err := printConfiguration(ctx, env, t, shown.Name, true, terminal.Output{}); err != nil {
 		return err
 	}
 	if err := env.ConfirmUnless(yes, "Overwrite the configuration?", "accepted"); err != nil {
@@ -67,6 +63,6 @@ func revert(ctx context.Context, env connection.Environment, t client.Target, na
 		return err
 	}
 	fmt.Fprintf(env.Out, "The difference is accepted. Follow the update with: kubectl -n %s get talosmachine %s --watch\n",
-		t.Namespace, name)
+		t.Namespace, shown.Name)
 	return nil
 }

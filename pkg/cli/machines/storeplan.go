@@ -22,7 +22,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
-	"github.com/fieldplane/fieldplane/pkg/talos/render"
 	"github.com/fieldplane/fieldplane/pkg/util/ranges"
 )
 
@@ -158,16 +157,9 @@ func sameSecret(stored, wanted *corev1.Secret) bool {
 
 // sameBundle reports whether two texts have the same secrets in any formatting.
 func sameBundle(a, b []byte) bool {
-	hashOf := func(text []byte) string {
-		parsed, err := render.ParseBundle(text)
-		if err != nil {
-			return ""
-		}
-		hash, _ := bundle.HashOf(parsed) // It is "" after an error.
-		return hash
-	}
-	hash := hashOf(a)
-	return hash != "" && hash == hashOf(b)
+	hashA, errA := hashOfBundle(a)
+	hashB, errB := hashOfBundle(b)
+	return errA == nil && errB == nil && hashA == hashB
 }
 
 func (p *writePlanner) addCluster(ctx context.Context, cluster *v1alpha1.TalosCluster) error {

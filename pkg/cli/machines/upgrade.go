@@ -145,7 +145,7 @@ func (u *upgradeCommand) checkVersions() error {
 func (u *upgradeCommand) start(ctx context.Context) error {
 	machines, err := u.listMembers(ctx)
 	if err != nil {
-		return client.MachineRequest{Operation: "list machines", Namespace: u.Namespace}.Explain(err)
+		return err
 	}
 	plan, err := u.Client.TalosV1alpha1().TalosClusters(u.Namespace).
 		PlanUpgrade(ctx, u.cluster.Name, &v1alpha1.UpgradePlan{Spec: u.versions}, metav1.CreateOptions{})

@@ -45,7 +45,7 @@ func (u *upgradeCommand) printState(ctx context.Context) (err error) {
 	}
 	machines, err := u.listMembers(ctx)
 	if err != nil {
-		return client.MachineRequest{Operation: "list machines", Namespace: u.Namespace}.Explain(err)
+		return err
 	}
 	return u.output.print(stateOfCluster(u.cluster, machines))
 }
@@ -56,7 +56,7 @@ func (u *upgradeCommand) status(ctx context.Context) error {
 	}
 	machines, err := u.listMembers(ctx)
 	if err != nil {
-		return client.MachineRequest{Operation: "list machines", Namespace: u.Namespace}.Explain(err)
+		return err
 	}
 	fmt.Fprintf(u.Out, "Upgrades of TalosCluster %s in namespace %s:\n", u.cluster.Name, u.Namespace)
 	upgrades := client.UpgradesOf(u.cluster)

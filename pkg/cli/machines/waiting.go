@@ -30,7 +30,7 @@ func waitingFor(machine *v1alpha1.TalosMachine) string {
 func listMachines(ctx context.Context, t client.Target) ([]v1alpha1.TalosMachine, error) {
 	list, err := t.Client.TalosV1alpha1().TalosMachines(t.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return nil, err
+		return nil, client.MachineRequest{Operation: "list machines", Namespace: t.Namespace}.Explain(err)
 	}
 	slices.SortStableFunc(list.Items, func(a, b v1alpha1.TalosMachine) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))

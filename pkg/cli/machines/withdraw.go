@@ -32,25 +32,21 @@ func newWithdrawCommand(env connection.Environment) *cobra.Command {
 		completes: func(machine *v1alpha1.TalosMachine) bool {
 			return v1alpha1.IsApproved(machine) || machine.Spec.Rejected != nil
 		},
-		run: func(ctx context.Context, t client.Target, machine string) error {
-			return withdraw(ctx, env, t, machine, yes)
-		},
+		run: withMachine(func(ctx context.Context, t client.Target, shown *v1alpha1.TalosMachine) error {
+			return withdraw(ctx, env, t, shown, yes)
+		}),
 	})
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask for confirmation")
 	return cmd
 }
 
-func withdraw(ctx context.Context, env connection.Environment, t client.Target, name string, yes bool) error {
-	shown, err := client.GetMachine(ctx, t, name)
-	if err != nil {
-		return err
-	}
+func withdraw(ctx context.Context, env connection.Environment, t client.Target, shown *v1alpha1.TalosMachine, yes bool) error {
 	printIdentity(env.Out, shown, env.Clock.Now())
 	if shown.Spec.Rejected != nil {
 		return withdrawRejection(ctx, env, t, shown)
 	}
 	if !v1alpha1.IsApproved(shown) {
-		fmt.Fprintf(env.Out, "\n%s is neither approved nor rejected. Nothing to do.\n", resourceName(name))
+		fmt.Fprintf(env.Out, "\n%s is neither approved nor rejected. Nothing to do.\n", resourceName(shown.Name))
 		return nil
 	}
 	printConsequences(env.Out, shown)
@@ -62,7 +58,7 @@ func withdraw(ctx context.Context, env connection.Environment, t client.Target, 
 	if _, err := client.UpdateApproval(ctx, t, "withdraw the approval", wanted, metav1.UpdateOptions{}); err != nil {
 		return err
 	}
-	fmt.Fprintf(env.Out, "%s is no longer approved\n", resourceName(name))
+	fmt.Fprintf(env.Out, "%s is no longer approved\n", resourceName(shown.Name))
 	return nil
 }
 

@@ -214,7 +214,7 @@ func explainTransient(unit *v1alpha1.Unit) string {
 		{v1alpha1.ConditionRuntimeReady, metav1.ConditionUnknown},
 	} {
 		if found := client.FindCondition(unit, check.kind, check.status); found != nil {
-			return client.Clean(strings.TrimSpace(found.Reason + " " + found.Message))
+			return describeReason(found)
 		}
 	}
 	pending := client.FindCondition(unit, v1alpha1.ConditionSafeState, metav1.ConditionUnknown)

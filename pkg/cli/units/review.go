@@ -7,6 +7,7 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -54,7 +55,7 @@ func (c *unitCommand) show(ctx context.Context) (*v1alpha1.Unit, error) {
 		}
 	}
 	if found := client.FindCondition(unit, v1alpha1.ConditionRuntimeDeployed, metav1.ConditionFalse); found != nil {
-		line("Runtime's pod", client.Clean(strings.TrimSpace(found.Reason+" "+found.Message)))
+		line("Runtime's pod", describeReason(found))
 	}
 	if last := status.LastCommand; last != nil {
 		line("Last command", describeRecord(last, now))
@@ -65,16 +66,18 @@ func (c *unitCommand) show(ctx context.Context) (*v1alpha1.Unit, error) {
 }
 
 func describeCondition(unit *v1alpha1.Unit, kind string) string {
-	for _, found := range unit.Status.Conditions {
-		switch {
-		case found.Type != kind:
-		case found.Status == metav1.ConditionTrue:
-			return "healthy"
-		default:
-			return client.Clean(strings.TrimSpace(found.Reason + " " + found.Message))
-		}
+	switch found := meta.FindStatusCondition(unit.Status.Conditions, kind); {
+	case found == nil:
+		return ""
+	case found.Status == metav1.ConditionTrue:
+		return "healthy"
+	default:
+		return describeReason(found)
 	}
-	return ""
+}
+
+func describeReason(condition *metav1.Condition) string {
+	return client.Clean(strings.TrimSpace(condition.Reason + " " + condition.Message))
 }
 
 func describeRecord(record *v1alpha1.UnitCommandRecord, now time.Time) string {

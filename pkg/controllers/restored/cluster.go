@@ -10,26 +10,13 @@ import (
 	"k8s.io/client-go/util/retry"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 )
 
 // clusters pauses the upgrades that the snapshot could start or continue. It returns the number of changed clusters.
 func (p *Processor) clusters(ctx context.Context, mark Mark) (int, error) {
-	var names []types.NamespacedName
-	options := metav1.ListOptions{Limit: page}
-	for {
-		list, err := p.Client.TalosV1alpha1().TalosClusters(metav1.NamespaceAll).List(ctx, options)
-		if err != nil {
-			return 0, fmt.Errorf("talosclusters: %w", err)
-		}
-		for i := range list.Items {
-			if cluster := &list.Items[i]; mayUpgrade(cluster) {
-				names = append(names, work.Key(cluster))
-			}
-		}
-		if options.Continue = list.Continue; options.Continue == "" {
-			break
-		}
+	names, err := listNames(ctx, p.Client.TalosV1alpha1().TalosClusters(metav1.NamespaceAll).List, mayUpgrade)
+	if err != nil {
+		return 0, fmt.Errorf("talosclusters: %w", err)
 	}
 	return each(ctx, names, func(ctx context.Context, name types.NamespacedName) (bool, error) { return p.pause(ctx, name, mark) })
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -19,21 +18,10 @@ import (
 
 // machines withdraws the approvals and operations that the snapshot has not completed. It returns the number of changed machines.
 func (p *Processor) machines(ctx context.Context, mark Mark) (int, error) {
-	var names []types.NamespacedName
-	options := metav1.ListOptions{Limit: page}
-	for {
-		list, err := p.Client.TalosV1alpha1().TalosMachines(metav1.NamespaceAll).List(ctx, options)
-		if err != nil {
-			return 0, fmt.Errorf("talosmachines: %w", err)
-		}
-		for i := range list.Items {
-			if machine := &list.Items[i]; unacted(machine, mark) || openOperation(machine) {
-				names = append(names, work.Key(machine))
-			}
-		}
-		if options.Continue = list.Continue; options.Continue == "" {
-			break
-		}
+	incomplete := func(m *v1alpha1.TalosMachine) bool { return unacted(m, mark) || openOperation(m) }
+	names, err := listNames(ctx, p.Client.TalosV1alpha1().TalosMachines(metav1.NamespaceAll).List, incomplete)
+	if err != nil {
+		return 0, fmt.Errorf("talosmachines: %w", err)
 	}
 	return each(ctx, names, func(ctx context.Context, name types.NamespacedName) (bool, error) { return p.machine(ctx, name, mark) })
 }
@@ -80,10 +68,7 @@ func (p *Processor) machine(ctx context.Context, name types.NamespacedName, mark
 	err = retry.RetryOnConflict(retry.DefaultBackoff, func() error {
 		did, err := p.takeBack(ctx, name, mark)
 		changed = changed || did
-		if apierrors.IsNotFound(err) {
-			return nil
-		}
-		return err
+		return work.IgnoreNotFound(err)
 	})
 	if err != nil {
 		return changed, fmt.Errorf("TalosMachine %s: %w", name, err)

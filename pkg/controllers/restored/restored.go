@@ -15,7 +15,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/record"
 	"k8s.io/klog/v2"
@@ -24,6 +26,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
@@ -126,6 +129,37 @@ func (p *Processor) readMark(ctx context.Context) (*Mark, error) {
 // sendEvent sends an Event for a changed object.
 func (p *Processor) sendEvent(kind string, object metav1.Object, apiVersion, message string) {
 	p.Recorder.Event(notice.Reference(apiVersion, kind, object), corev1.EventTypeWarning, v1alpha1.ReasonRestored, message)
+}
+
+type listObject interface {
+	runtime.Object
+	metav1.ListInterface
+}
+
+// listNames reads all pages of a list, and returns the names of the objects that match.
+func listNames[List listObject, Item metav1.Object](
+	ctx context.Context, list func(context.Context, metav1.ListOptions) (List, error), matches func(Item) bool,
+) ([]types.NamespacedName, error) {
+	var names []types.NamespacedName
+	options := metav1.ListOptions{Limit: page}
+	for {
+		objects, err := list(ctx, options)
+		if err != nil {
+			return nil, err
+		}
+		items, err := meta.ExtractList(objects)
+		if err != nil {
+			return nil, err
+		}
+		for _, item := range items {
+			if object := item.(Item); matches(object) {
+				names = append(names, work.Key(object))
+			}
+		}
+		if options.Continue = objects.GetContinue(); options.Continue == "" {
+			return names, nil
+		}
+	}
 }
 
 // each calls a function for every object and returns the number of changed objects.

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"slices"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/util/retry"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -22,21 +22,13 @@ import (
 // It writes all Units, also unchanged ones. A runtime ignores desired states with a lower revision than the last one, which may be later
 // than the snapshot. A write now gives the Unit a higher revision.
 func (p *Processor) units(ctx context.Context, mark Mark) (int, error) {
-	var names []types.NamespacedName
-	options := metav1.ListOptions{Limit: page}
-	for {
-		list, err := p.Client.PhysicalV1alpha1().Units(metav1.NamespaceAll).List(ctx, options)
-		if err != nil {
-			return 0, fmt.Errorf("units: %w", err)
-		}
-		for i := range list.Items {
-			if _, changed := p.unitAfter(&list.Items[i], mark); changed {
-				names = append(names, types.NamespacedName{Namespace: list.Items[i].Namespace, Name: list.Items[i].Name})
-			}
-		}
-		if options.Continue = list.Continue; options.Continue == "" {
-			break
-		}
+	needsUpdate := func(unit *v1alpha1.Unit) bool {
+		_, changed := p.unitAfter(unit, mark)
+		return changed
+	}
+	names, err := listNames(ctx, p.Client.PhysicalV1alpha1().Units(metav1.NamespaceAll).List, needsUpdate)
+	if err != nil {
+		return 0, fmt.Errorf("units: %w", err)
 	}
 	return each(ctx, names, func(ctx context.Context, name types.NamespacedName) (bool, error) { return p.unit(ctx, name, mark) })
 }
@@ -45,21 +37,15 @@ func (p *Processor) unit(ctx context.Context, name types.NamespacedName, mark Ma
 	units := p.Client.PhysicalV1alpha1().Units(name.Namespace)
 	err = retry.RetryOnConflict(retry.DefaultBackoff, func() error {
 		unit, err := units.Get(ctx, name.Name, metav1.GetOptions{})
-		if apierrors.IsNotFound(err) {
-			return nil
-		}
 		if err != nil {
-			return err
+			return work.IgnoreNotFound(err)
 		}
 		message, wanted := p.unitAfter(unit, mark)
 		if !wanted {
 			return nil
 		}
 		if _, err := units.UpdateStatus(ctx, unit, metav1.UpdateOptions{FieldManager: fieldManager}); err != nil {
-			if apierrors.IsNotFound(err) {
-				return nil
-			}
-			return err
+			return work.IgnoreNotFound(err)
 		}
 		changed = true
 		if message != "" {

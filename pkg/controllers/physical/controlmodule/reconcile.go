@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"k8s.io/apimachinery/pkg/api/equality"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -67,8 +66,5 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		return again, nil
 	}
 	_, err := c.Client.ControlModules(key.Namespace).UpdateStatus(ctx, updated, metav1.UpdateOptions{})
-	if apierrors.IsNotFound(err) {
-		err = nil
-	}
-	return again, err
+	return again, work.IgnoreNotFound(err)
 }

@@ -16,7 +16,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -181,8 +180,7 @@ func (c *Controller) advance(
 			(pod.Status.Phase == corev1.PodPending || c.Clock.Since(pod.CreationTimestamp.Time) < startTime) {
 			status.Message = "The pod starts"
 			if hosted.Unschedulable(pod) {
-				places := hosted.Places(c.Nodes, want.Spec.NodeSelector, "")
-				status.Message = "The pod " + places
+				status.Message = "The pod " + hosted.Places(c.Nodes, want.Spec.NodeSelector, "")
 			}
 		}
 		return hosted.Earliest(d.After, pollPeriod), nil
@@ -287,8 +285,5 @@ func (c *Controller) write(ctx context.Context, scan *v1alpha1.DeviceScan, statu
 	updated := scan.DeepCopy()
 	updated.Status = *status
 	_, err := c.Client.DeviceScans(scan.Namespace).UpdateStatus(ctx, updated, metav1.UpdateOptions{})
-	if apierrors.IsNotFound(err) {
-		return nil
-	}
-	return err
+	return work.IgnoreNotFound(err)
 }

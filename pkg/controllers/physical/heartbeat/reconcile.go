@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -88,10 +87,7 @@ func (c *Controller) write(ctx context.Context, controller *v1alpha1.Controller,
 	desired := controller.DeepCopy()
 	desired.Status.LastAlive = &metav1.Time{Time: now}
 	_, err := c.Client.Controllers(controller.Namespace).UpdateStatus(ctx, desired, metav1.UpdateOptions{FieldManager: fieldManager})
-	if apierrors.IsNotFound(err) {
-		return nil
-	}
-	if err != nil {
+	if work.IgnoreNotFound(err) != nil {
 		return fmt.Errorf("status of Controller %s/%s: %w", controller.Namespace, controller.Name, err)
 	}
 	return nil

@@ -4,6 +4,7 @@
 package hosted
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -163,12 +164,8 @@ func Unschedulable(pod *corev1.Pod) bool {
 
 // Earliest returns the shorter of two delays. 0 means never.
 func Earliest(a, b time.Duration) time.Duration {
-	switch {
-	case a == 0:
-		return b
-	case b == 0:
-		return a
-	default:
-		return min(a, b)
+	if a == 0 || b == 0 {
+		return cmp.Or(a, b)
 	}
+	return min(a, b)
 }

@@ -87,9 +87,8 @@ func (e *tooManyError) Error() string {
 
 // countUnapproved returns the number of the cluster's machines without approval.
 func (s *sweep) countUnapproved() int {
-	all := s.Machines.In(s.cluster.Namespace)
 	waiting := 0
-	for _, machine := range all {
+	for _, machine := range s.Machines.In(s.cluster.Namespace) {
 		if machine.Spec.ClusterRef.Name == s.cluster.Name && !ptr.Deref(machine.Spec.Approved, false) {
 			waiting++
 		}
@@ -297,9 +296,5 @@ func (s *sweep) lookUpLocked(uuid string) *v1alpha1.TalosMachine {
 	if machine := s.storedMachines[uuid]; machine != nil {
 		return machine
 	}
-	machine := s.Machines.Get(s.cluster.Namespace, uuid)
-	if machine == nil {
-		return nil
-	}
-	return machine
+	return s.Machines.Get(s.cluster.Namespace, uuid)
 }

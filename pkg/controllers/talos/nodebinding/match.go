@@ -41,12 +41,8 @@ func bindable(machine *v1alpha1.TalosMachine) bool {
 // node returns the name of a machine's Node, or "" if it has none or several.
 func (b bindings) node(machine *v1alpha1.TalosMachine) string {
 	names := b.nodeNames[work.Key(machine)]
-	switch {
-	case len(names) != 1:
-		return ""
-	case !bindable(machine) && machine.Status.NodeName != names[0]:
-		return ""
-	default:
+	if len(names) == 1 && (bindable(machine) || machine.Status.NodeName == names[0]) {
 		return names[0]
 	}
+	return ""
 }

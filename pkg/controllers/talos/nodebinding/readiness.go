@@ -120,5 +120,8 @@ func (c *Controller) writeController(ctx context.Context, controller *physicalv1
 	defer cancel()
 	_, err := c.Client.PhysicalV1alpha1().Controllers(controller.Namespace).
 		UpdateStatus(ctx, desired, metav1.UpdateOptions{FieldManager: fieldManager})
-	return writeError("Controller", controller.Namespace, controller.Name, err)
+	if work.IgnoreNotFound(err) != nil {
+		return fmt.Errorf("status of Controller %s/%s: %w", controller.Namespace, controller.Name, err)
+	}
+	return nil
 }

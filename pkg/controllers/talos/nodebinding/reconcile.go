@@ -3,9 +3,7 @@ package nodebinding
 import (
 	"context"
 	"errors"
-	"fmt"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
@@ -25,12 +23,4 @@ func (c *Controller) reconcile(ctx context.Context, _ types.NamespacedName) (wor
 		}))
 	}
 	return work.Again{}, errors.Join(failures...)
-}
-
-// writeError adds the object's name to the error of a write. It ignores deleted objects.
-func writeError(kind, namespace, name string, err error) error {
-	if err == nil || apierrors.IsNotFound(err) {
-		return nil
-	}
-	return fmt.Errorf("status of %s %s/%s: %w", kind, namespace, name, err)
 }

@@ -13,18 +13,14 @@ import (
 
 // Explain returns the text of an error of a session, without secrets. The text of an unknown error may hold secrets, so it is left out.
 func Explain(err error, bundle *secrets.Bundle) string {
-	var (
-		nodeErr *nodeerror.Error
-		other   *machine.OtherMachineError
-	)
-	switch {
-	case errors.As(err, &nodeErr):
+	if nodeErr, ok := errors.AsType[*nodeerror.Error](err); ok {
 		return notice.Redacted(nodeErr.Error(), bundle)
-	case errors.As(err, &other):
-		return notice.Redacted(other.Error(), bundle)
-	case errors.Is(err, context.DeadlineExceeded):
-		return "the machine did not answer in time"
-	default:
-		return "the connection to the machine failed"
 	}
+	if other, ok := errors.AsType[*machine.OtherMachineError](err); ok {
+		return notice.Redacted(other.Error(), bundle)
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "the machine did not answer in time"
+	}
+	return "the connection to the machine failed"
 }

@@ -1,6 +1,7 @@
 package iomodule
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
@@ -69,13 +70,7 @@ func (a *assignments) set(probe types.NamespacedName, content assignment) []type
 
 // shortestFirst sorts the first shard before the others, because two may list an IOModule for a moment.
 func shortestFirst(x, y types.NamespacedName) int {
-	if len(x.Name) != len(y.Name) {
-		return len(x.Name) - len(y.Name)
-	}
-	if x.Name < y.Name {
-		return -1
-	}
-	return 1
+	return cmp.Or(cmp.Compare(len(x.Name), len(y.Name)), cmp.Compare(x.Name, y.Name))
 }
 
 // probeOf returns the probe of a Controller, or the shared probe for "", that lists an IOModule. While an IOModule moves, another probe may

@@ -229,11 +229,7 @@ func (c *Controller) lostNode(name string) string {
 }
 
 func (c *Controller) podOf(probe types.NamespacedName) podFacts {
-	pod := c.Pods.ByKey(probe)
-	if pod == nil {
-		return podFacts{}
-	}
-	return factsOfPod(pod)
+	return factsOfPod(c.Pods.ByKey(probe))
 }
 
 // reasonEvicted is the reason of a pod that the kubelet evicted.

@@ -55,12 +55,7 @@ const (
 func encodeConfig(entries [][]byte, profiles configfile.Profiles) ([]byte, error) {
 	var file bytes.Buffer
 	file.WriteString(configBegin)
-	for i, e := range entries {
-		if i > 0 {
-			file.WriteString(",\n")
-		}
-		file.Write(e)
-	}
+	file.Write(bytes.Join(entries, []byte(",\n")))
 	if len(profiles) == 0 {
 		file.WriteString(configEnd)
 		return file.Bytes(), nil

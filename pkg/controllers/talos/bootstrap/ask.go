@@ -126,15 +126,13 @@ func etcdOf(ctx context.Context, session machine.Client, got etcdReport, bundle 
 
 // stateOf returns the state for an error of connect.
 func stateOf(err error) etcdState {
-	var (
-		other   *machine.OtherMachineError
-		failure *nodeerror.Error
-	)
+	_, isOther := errors.AsType[*machine.OtherMachineError](err)
+	failure, isKnown := errors.AsType[*nodeerror.Error](err)
 	class := nodeerror.ClassOf(err)
 	switch {
-	case errors.As(err, &other):
+	case isOther:
 		return otherMachine
-	case errors.As(err, &failure) && machine.Op(failure.Op) == machine.OpIdentity && class != nodeerror.Unreachable:
+	case isKnown && machine.Op(failure.Op) == machine.OpIdentity && class != nodeerror.Unreachable:
 		return etcdUnknown // It belongs to this cluster. Early in its boot it does not know its UUID.
 	}
 	switch class {
@@ -151,14 +149,12 @@ func stateOf(err error) etcdState {
 
 // explain returns the text of an error. It leaves out the text of unknown errors, which may have secrets.
 func explain(err error, bundle *secrets.Bundle) string {
-	var (
-		other   *machine.OtherMachineError
-		failure *nodeerror.Error
-	)
+	other, isOther := errors.AsType[*machine.OtherMachineError](err)
+	failure, isKnown := errors.AsType[*nodeerror.Error](err)
 	switch {
-	case errors.As(err, &other):
+	case isOther:
 		return fmt.Sprintf("the machine that answers has the UUID %q", other.UUID)
-	case !errors.As(err, &failure):
+	case !isKnown:
 		return "the connection to the machine failed"
 	case failure.Class == nodeerror.Unreachable:
 		// The details have local port numbers, which differ each time.

@@ -9,30 +9,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
-// retry defines the next attempt if neither the machine nor its cluster changes.
-type retry int
-
-const (
-	// retryNever waits for a change.
-	retryNever retry = iota
-	// retryPoll tries again after pollInterval, because no informer reports the change.
-	retryPoll
-	// retryBackoff tries again soon, with growing delays.
-	retryBackoff
-)
-
-// work returns the retry for the queue.
-func (r retry) work() work.Again {
-	switch r {
-	case retryPoll:
-		return work.After(pollInterval)
-	case retryBackoff:
-		return work.Backoff()
-	default:
-		return work.Again{}
-	}
-}
-
 // attemptOutcome defines the status and the retry for a reason.
 type attemptOutcome struct {
 	// event is the type of the Event for a new reason.
@@ -41,7 +17,8 @@ type attemptOutcome struct {
 	rendered, configured metav1.ConditionStatus
 	// phase is the new phase. An empty phase does not change it.
 	phase v1alpha1.MachinePhase
-	retry retry
+	// retry defines the next attempt if neither the machine nor its cluster changes.
+	retry work.Again
 }
 
 const (
@@ -56,6 +33,9 @@ const (
 // outcomes is the state machine after the approval. Approved: the server tries again. Failed: a user must act. Configuring: from the record
 // until the result is known. Installing: the machine has its configuration.
 func outcomes() map[string]attemptOutcome {
+	retryNever := work.Again{}
+	retryPoll := work.After(pollInterval) // No informer reports the change.
+	retryBackoff := work.Backoff()
 	return map[string]attemptOutcome{
 		// Before the cluster was checked.
 		v1alpha1.ReasonClusterNotFound: {normal, "", no, v1alpha1.MachineApproved, retryNever},

@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
@@ -34,6 +35,7 @@ func TestEveryMachineErrorHasAReason(t *testing.T) {
 
 // Req: T-11, T-15
 func TestOutcomesAreConsistent(t *testing.T) {
+	retryNever := work.Again{}
 	for r, o := range outcomes() {
 		switch {
 		case o.phase == v1alpha1.MachineFailed && o.event != warning:

@@ -63,7 +63,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	if err := c.record(ctx, result); err != nil {
 		return work.Again{}, err
 	}
-	return outcomes()[result.reason].retry.work(), nil
+	return outcomes()[result.reason].retry, nil
 }
 
 // advance checks each step up to sending the configuration and stops at the first blocker.

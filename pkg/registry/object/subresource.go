@@ -133,18 +133,24 @@ func (s *Subresource) GetResetFieldsFilter() map[fieldpath.APIVersion]fieldpath.
 func (s *Subresource) ChangeStatus(
 	ctx context.Context, name string, dryRun []string, change func(obj runtime.Object) error,
 ) (runtime.Object, error) {
-	// Validation must see a write to the status.
+	return Change(ctx, s.store, name, "status", dryRun, change)
+}
+
+// Change is like ChangeStatus for any store. Validation sees an update of the subresource, or of the main resource if that is "".
+func Change(
+	ctx context.Context, store rest.Updater, name, subresource string, dryRun []string, change func(obj runtime.Object) error,
+) (runtime.Object, error) {
 	if info, ok := genericapirequest.RequestInfoFrom(ctx); ok {
-		status := *info
-		status.Verb = "update"
-		status.Subresource = "status"
-		ctx = genericapirequest.WithRequestInfo(ctx, &status)
+		update := *info
+		update.Verb = "update"
+		update.Subresource = subresource
+		ctx = genericapirequest.WithRequestInfo(ctx, &update)
 	}
 	changed := rest.DefaultUpdatedObjectInfo(nil, func(_ context.Context, _, stored runtime.Object) (runtime.Object, error) {
 		obj := stored.DeepCopyObject()
 		return obj, change(obj)
 	})
-	obj, _, err := s.store.Update(ctx, name, changed, rest.ValidateAllObjectFunc, rest.ValidateAllObjectUpdateFunc, false,
+	obj, _, err := store.Update(ctx, name, changed, rest.ValidateAllObjectFunc, rest.ValidateAllObjectUpdateFunc, false,
 		&metav1.UpdateOptions{DryRun: dryRun})
 	return obj, err
 }

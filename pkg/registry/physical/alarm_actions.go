@@ -9,7 +9,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/utils/clock"
 
@@ -30,18 +29,9 @@ func (alarmAction) Destroy() {}
 // change stores the result of a transition. It repeats the transition after a conflict with another writer.
 func (a alarmAction) change(ctx context.Context, name string, dryRun []string, transition func(*physical.AlarmStatus) error) error {
 	// The generated validation knows only the main resource.
-	if info, ok := request.RequestInfoFrom(ctx); ok {
-		update := *info
-		update.Verb = "update"
-		update.Subresource = ""
-		ctx = request.WithRequestInfo(ctx, &update)
-	}
-	changed := rest.DefaultUpdatedObjectInfo(nil, func(_ context.Context, _, stored runtime.Object) (runtime.Object, error) {
-		alarm := stored.(*physical.Alarm).DeepCopy()
-		return alarm, transition(&alarm.Status)
+	_, err := object.Change(ctx, a.alarms, name, "", dryRun, func(obj runtime.Object) error {
+		return transition(&obj.(*physical.Alarm).Status)
 	})
-	_, _, err := a.alarms.Update(ctx, name, changed, rest.ValidateAllObjectFunc, rest.ValidateAllObjectUpdateFunc, false,
-		&metav1.UpdateOptions{DryRun: dryRun})
 	return err
 }
 

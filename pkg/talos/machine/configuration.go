@@ -41,7 +41,7 @@ func (s *session) configuration(ctx context.Context, op Op, id resource.ID) ([]b
 	}
 
 	refuse := func(why string) ([]byte, error) {
-		return nil, &nodeerror.Error{Class: nodeerror.NodeError, Address: s.address, Op: string(op), Detail: why}
+		return nil, s.failure(op, nodeerror.NodeError, why)
 	}
 	// Check the text, because the node may be compromised.
 	if err := plainyaml.CheckDocuments(text); err != nil {
@@ -90,9 +90,7 @@ func (s *session) Apply(ctx context.Context, config []byte, mode Mode, dryRun bo
 	}
 	apiMode, ok := mode.api()
 	if !ok {
-		return maintenance.ApplyResult{}, &nodeerror.Error{
-			Class: nodeerror.Rejected, Address: s.address, Op: string(op), Detail: "no such mode",
-		}
+		return maintenance.ApplyResult{}, s.failure(op, nodeerror.Rejected, "no such mode")
 	}
 
 	resp, err := client.FilterMessages(s.machine.ApplyConfiguration(ctx, &machineapi.ApplyConfigurationRequest{
@@ -119,13 +117,7 @@ func (s *session) Apply(ctx context.Context, config []byte, mode Mode, dryRun bo
 // applyError classifies a failed apply. It does not keep the cause, because a node's message may contain the configuration.
 func (s *session) applyError(ctx context.Context, op Op, config []byte, err error) error {
 	code := client.StatusCode(err)
-	failure := &nodeerror.Error{
-		Class:   s.class(ctx, err, errorRules{changes: op == OpApply}),
-		Address: s.address,
-		Op:      string(op),
-		Detail:  code.String(),
-		Cause:   nodeerror.CauseOf(ctx, nil),
-	}
+	failure := s.codeError(ctx, op, errorRules{changes: op == OpApply}, err)
 	// Talos up to 1.12 uses this code if it cannot parse the configuration. After that it can have any cause.
 	if code == codes.Unknown && op == OpTry {
 		failure.Class = nodeerror.Rejected

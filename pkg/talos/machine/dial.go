@@ -123,19 +123,14 @@ func (e untrustedError) Unwrap() error { return e.cause }
 
 // handshakeClass returns the class of a failed handshake.
 func handshakeClass(err error) nodeerror.Class {
-	var (
-		untrusted     untrustedError
-		inMaintenance maintenanceError
-		clock         clockError
-	)
 	switch {
-	case errors.As(err, &clock):
+	case errors.As(err, new(clockError)):
 		return nodeerror.ClockWrong
 	case errors.Is(err, errNotRequested):
 		return nodeerror.Busy
-	case errors.As(err, &inMaintenance):
+	case errors.As(err, new(maintenanceError)):
 		return nodeerror.InMaintenance
-	case errors.As(err, &untrusted):
+	case errors.As(err, new(untrustedError)):
 		return nodeerror.Untrusted
 	case errors.Is(err, errNoLeaf):
 		return nodeerror.NotTalos

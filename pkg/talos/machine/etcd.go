@@ -38,9 +38,7 @@ func (s *session) EtcdMembers(ctx context.Context) ([]EtcdMember, error) {
 		return nil, s.readError(ctx, OpEtcdMembers, err)
 	}
 	if !hasData {
-		return nil, &nodeerror.Error{
-			Class: nodeerror.NotBootstrapped, Address: s.address, Op: string(OpEtcdMembers), Detail: "etcd has never run on this node",
-		}
+		return nil, s.failure(OpEtcdMembers, nodeerror.NotBootstrapped, "etcd has never run on this node")
 	}
 
 	askCtx, cancelAsk := context.WithTimeout(ctx, membersTimeout)
@@ -70,9 +68,7 @@ func (s *session) EtcdMembers(ctx context.Context) ([]EtcdMember, error) {
 	}
 
 	if len(members) == 0 {
-		return nil, &nodeerror.Error{
-			Class: nodeerror.NodeError, Address: s.address, Op: string(OpEtcdMembers), Detail: "etcd returned no members",
-		}
+		return nil, s.failure(OpEtcdMembers, nodeerror.NodeError, "etcd returned no members")
 	}
 	return members, nil
 }
@@ -142,13 +138,7 @@ func (s *session) changeError(ctx context.Context, op Op, rules errorRules, err 
 	if err == nil {
 		return nil
 	}
-	failure := &nodeerror.Error{
-		Class:   s.class(ctx, err, rules),
-		Address: s.address,
-		Op:      string(op),
-		Detail:  client.StatusCode(err).String(),
-		Cause:   nodeerror.CauseOf(ctx, nil),
-	}
+	failure := s.codeError(ctx, op, rules, err)
 	if status := client.Status(err); status != nil {
 		if text := apid.Scrub(status.Message()); text != "" {
 			failure.Detail += ": " + text

@@ -35,12 +35,7 @@ func (s *session) PullImage(ctx context.Context, image Image) error {
 
 // pullError explains a failed pull. It does not keep the cause, because the URLs in a node's message may contain credentials.
 func (s *session) pullError(ctx context.Context, image string, err error) error {
-	failure := &nodeerror.Error{
-		Class:   s.class(ctx, err, errorRules{}),
-		Address: s.address,
-		Op:      string(OpPull),
-		Cause:   nodeerror.CauseOf(ctx, nil),
-	}
+	failure := s.codeError(ctx, OpPull, errorRules{}, err)
 	name := apid.Clean(image)
 	code := client.StatusCode(err)
 	switch {

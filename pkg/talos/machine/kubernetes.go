@@ -6,11 +6,9 @@ import (
 
 	"github.com/cosi-project/runtime/pkg/safe"
 	"github.com/cosi-project/runtime/pkg/state"
-	"github.com/siderolabs/talos/pkg/machinery/client"
 	"github.com/siderolabs/talos/pkg/machinery/resources/k8s"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/internal/apid"
-	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
 // The operations of Kubernetes.
@@ -86,13 +84,7 @@ func (s *session) Manifests(ctx context.Context) ([]map[string]any, error) {
 
 // secretReadError keeps only the error code, because the text of a decoding error may contain the resource.
 func (s *session) secretReadError(ctx context.Context, op Op, err error) error {
-	return &nodeerror.Error{
-		Class:   s.class(ctx, err, errorRules{}),
-		Address: s.address,
-		Op:      string(op),
-		Detail:  client.StatusCode(err).String(),
-		Cause:   nodeerror.CauseOf(ctx, nil),
-	}
+	return s.codeError(ctx, op, errorRules{}, err)
 }
 
 // controlPlaneImages returns the images of the control plane's containers that are ready, by their names.

@@ -148,10 +148,6 @@ func lastLine(text string) string {
 	return text[strings.LastIndexByte(text, '\n')+1:]
 }
 
-func (s *session) failure(op Op, class nodeerror.Class, detail string) error {
-	return &nodeerror.Error{Class: class, Address: s.address, Op: string(op), Detail: detail}
-}
-
 func (s *session) Upgrade(ctx context.Context, image string, force bool) error {
 	// The node pulls the image before it responds.
 	ctx, cancel := context.WithTimeout(ctx, pullTimeout)

@@ -54,6 +54,22 @@ func (s *session) Identity(ctx context.Context) (maintenance.Hardware, error) {
 	}
 }
 
+// failure returns an error without a cause.
+func (s *session) failure(op Op, class nodeerror.Class, detail string) error {
+	return &nodeerror.Error{Class: class, Address: s.address, Op: string(op), Detail: detail}
+}
+
+// codeError returns the error of a failed call. It keeps only the code, because the node's message may contain secrets.
+func (s *session) codeError(ctx context.Context, op Op, rules errorRules, err error) *nodeerror.Error {
+	return &nodeerror.Error{
+		Class:   s.class(ctx, err, rules),
+		Address: s.address,
+		Op:      string(op),
+		Detail:  client.StatusCode(err).String(),
+		Cause:   nodeerror.CauseOf(ctx, nil),
+	}
+}
+
 // readError returns the error of an operation that only reads.
 func (s *session) readError(ctx context.Context, op Op, err error) *nodeerror.Error {
 	failure := &nodeerror.Error{

@@ -39,9 +39,7 @@ func (s *session) EtcdSnapshot(ctx context.Context, w io.Writer) error {
 		case errors.Is(err, io.EOF):
 			return nil
 		case errors.Is(context.Cause(ctx), errStalled):
-			return &nodeerror.Error{
-				Class: nodeerror.Unreachable, Address: s.address, Op: string(OpEtcdSnapshot), Detail: errStalled.Error(),
-			}
+			return s.failure(OpEtcdSnapshot, nodeerror.Unreachable, errStalled.Error())
 		case err != nil:
 			return s.readError(ctx, OpEtcdSnapshot, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/siderolabs/talos/pkg/machinery/textdiff"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/setting"
 )
@@ -71,7 +72,7 @@ func newView(in Input) (*view, error) {
 	fromBundle := BundleMaterial(in.Bundle)
 	v := &view{config: result.config, visible: map[setting.Setting]bool{}, hiddenPaths: map[string]bool{}}
 	for _, s := range rendered {
-		v.visible[s] = !fromSecrets[s] && !s.IsSecret() && !slices.Contains(fromBundle, s.Value)
+		v.visible[s] = !fromSecrets.Has(s) && !s.IsSecret() && !slices.Contains(fromBundle, s.Value)
 		if !v.visible[s] {
 			v.hiddenPaths[s.Path] = true
 		}
@@ -94,8 +95,8 @@ func (v *view) replacement(s setting.Setting) string {
 }
 
 // fromSecrets returns the settings that patches from Secrets have added.
-func (r *rendering) fromSecrets() (map[setting.Setting]bool, error) {
-	added := map[setting.Setting]bool{}
+func (r *rendering) fromSecrets() (sets.Set[setting.Setting], error) {
+	added := sets.New[setting.Setting]()
 	for i, patch := range r.patches {
 		if !patch.fromSecret() {
 			continue
@@ -108,18 +109,12 @@ func (r *rendering) fromSecrets() (map[setting.Setting]bool, error) {
 		if err != nil {
 			return nil, err
 		}
-		for s := range after {
-			added[s] = added[s] || !before[s]
-		}
+		added = added.Union(after.Difference(before))
 	}
 	return added, nil
 }
 
-func settingsOf(text []byte) (map[setting.Setting]bool, error) {
+func settingsOf(text []byte) (sets.Set[setting.Setting], error) {
 	settings, err := setting.List(text)
-	out := make(map[setting.Setting]bool, len(settings))
-	for _, s := range settings {
-		out[s] = true
-	}
-	return out, err
+	return sets.New(settings...), err
 }

@@ -69,8 +69,7 @@ func render(in Input, patches []Patch) (*rendering, error) {
 		return result, err
 	}
 	// The machinery's errors can quote any part of the configuration. So an error is shown only if it also occurs without the Secrets.
-	var unquoted unquotedError
-	if names := secretNames(patches); len(names) > 0 && !errors.As(err, &unquoted) {
+	if names := secretNames(patches); len(names) > 0 && !errors.As(err, new(unquotedError)) {
 		if _, err = tryBuild(in, slices.DeleteFunc(slices.Clone(patches), Patch.fromSecret)); err == nil {
 			err = fmt.Errorf("the configuration is not valid with the patch in Secret %s. Find the cause with talosctl validate",
 				strings.Join(names, " or "))

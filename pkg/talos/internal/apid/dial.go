@@ -92,16 +92,12 @@ const (
 
 // FailureOf returns the kind of a handshake error.
 func FailureOf(err error) Failure {
-	var (
-		header  tls.RecordHeaderError
-		network net.Error
-	)
 	switch {
 	case WantsCertificate(err):
 		return CertificateWanted
-	case isAlert(err), errors.As(err, &header), errors.Is(err, errNoHTTP2):
+	case isAlert(err), errors.As(err, new(tls.RecordHeaderError)), errors.Is(err, errNoHTTP2):
 		return Foreign
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.As(err, &network), IsEOF(err):
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.As(err, new(net.Error)), IsEOF(err):
 		return Silent
 	default:
 		return Foreign

@@ -20,14 +20,16 @@ unit_tests() {
 	local flags=(-json -p 3 -parallel 8)
 	# With -short, generated and exhaustive tests try fewer cases.
 	[ -n "${ALL_CASES:-}" ] || flags+=(-short)
-	go test "${flags[@]}" ./... || failed=1
+	# make run compiles the product in the module test. In the root module, Go would compile it again.
+	local product
+	product=$(go list ./...)
 	cd test
 	# bench, integration and node start clusters. Go's cache does not see files outside the module, so tests that read them always run.
 	local package cached=() uncached=()
 	for package in $(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.Dir}}{{end}}' ./... | grep -vE '/(bench|integration|node)$'); do
 		if grep -qF '"../..' "$package"/*.go; then uncached+=("$package"); else cached+=("$package"); fi
 	done
-	go test "${flags[@]}" "${cached[@]}" || failed=1
+	go test "${flags[@]}" "${cached[@]}" $product || failed=1
 	go test "${flags[@]}" -count=1 "${uncached[@]}"
 }
 
@@ -51,7 +53,7 @@ extended_tests() {
 	go -C hack/release test -json ./... || failed=1
 	# The longest packages start first. Go ignores their second mention.
 	with_clusters "${flags[@]}" -run "$(extended_names test)" ./talos/acceptance ./e2e/{units,server} ./cmd/fieldplane-local \
-		$(extended_packages test)
+		./interop/opcua $(extended_packages test)
 }
 
 suite_node() {
@@ -149,8 +151,9 @@ extended_names() { echo "^($(extended_files "$1" | (cd "$1" && xargs grep -ohP '
 # report runs a command that prints the JSON of go test. It prints a line for each package, then the failures, the counts and the
 # packages that hack/unless-passed.sh has skipped. The command sets failed=1 to continue after a failure.
 report() {
-	local gotestsum failed=0
-	gotestsum=$(go -C hack/tools tool -n gotestsum)
+	local gotestsum=$repo/_local/bin/gotestsum failed=0
+	# go tool ignores the compiler settings, and would compile the standard library again.
+	go -C hack/tools build -o "$gotestsum" gotest.tools/gotestsum
 	mkdir -p _local/log
 	{ "$@" && exit $failed; } |
 		"$gotestsum" --format pkgname --format-hide-empty-pkg --jsonfile "_local/log/$suite.json" --raw-command -- cat

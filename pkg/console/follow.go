@@ -47,7 +47,7 @@ type follower struct {
 	// kind has the credentials in use. watched is true if a watch has worked with them.
 	kind    atomic.Pointer[kind]
 	watched bool
-	// endGap is the result of beginGap.
+	// endGap stops the timer that reports the kind as out of date.
 	endGap func()
 }
 

@@ -34,6 +34,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.ChannelApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("CommandWarning"):
 		return &physicalv1alpha1.CommandWarningApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("CompleteWhen"):
+		return &physicalv1alpha1.CompleteWhenApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Controller"):
 		return &physicalv1alpha1.ControllerApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ControllerReference"):
@@ -52,6 +54,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.DeadbandApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("DeviceBaseline"):
 		return &physicalv1alpha1.DeviceBaselineApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("DeviceHeartbeat"):
+		return &physicalv1alpha1.DeviceHeartbeatApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("DeviceIdentity"):
 		return &physicalv1alpha1.DeviceIdentityApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("DeviceProfile"):
@@ -70,6 +74,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.EtherNetIPConnectionApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("EtherNetIPProfile"):
 		return &physicalv1alpha1.EtherNetIPProfileApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("FailedStop"):
+		return &physicalv1alpha1.FailedStopApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("FoundDevice"):
 		return &physicalv1alpha1.FoundDeviceApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Interlock"):
@@ -86,6 +92,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.IOModuleStatusApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("MachineReference"):
 		return &physicalv1alpha1.MachineReferenceApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("ManualRun"):
+		return &physicalv1alpha1.ManualRunApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ModbusConnection"):
 		return &physicalv1alpha1.ModbusConnectionApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ModbusConstant"):
@@ -100,6 +108,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.OutOfServiceApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("OverriddenObject"):
 		return &physicalv1alpha1.OverriddenObjectApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("ParameterValue"):
+		return &physicalv1alpha1.ParameterValueApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ProbePlacement"):
 		return &physicalv1alpha1.ProbePlacementApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ProbeSettings"):
@@ -122,6 +132,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.TagApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("TagAlarm"):
 		return &physicalv1alpha1.TagAlarmApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("TagComparison"):
+		return &physicalv1alpha1.TagComparisonApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("TagCondition"):
 		return &physicalv1alpha1.TagConditionApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("TagSource"):
@@ -142,6 +154,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.UnitHoldCauseApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitMetrics"):
 		return &physicalv1alpha1.UnitMetricsApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("UnitParameter"):
+		return &physicalv1alpha1.UnitParameterApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitPublish"):
 		return &physicalv1alpha1.UnitPublishApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("UnitReference"):

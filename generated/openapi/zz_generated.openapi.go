@@ -33,6 +33,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.Channel{}.OpenAPIModelName():                     schema_fieldplane_apis_physical_v1alpha1_Channel(ref),
 		v1alpha1.ChannelListOptions{}.OpenAPIModelName():          schema_fieldplane_apis_physical_v1alpha1_ChannelListOptions(ref),
 		v1alpha1.CommandWarning{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_CommandWarning(ref),
+		v1alpha1.CompleteWhen{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref),
 		v1alpha1.ControlModule{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_ControlModule(ref),
 		v1alpha1.ControlModuleList{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_ControlModuleList(ref),
 		v1alpha1.ControlModuleSpec{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_ControlModuleSpec(ref),
@@ -44,6 +45,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.ControllerStatus{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_ControllerStatus(ref),
 		v1alpha1.Deadband{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_Deadband(ref),
 		v1alpha1.DeviceBaseline{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_DeviceBaseline(ref),
+		v1alpha1.DeviceHeartbeat{}.OpenAPIModelName():             schema_fieldplane_apis_physical_v1alpha1_DeviceHeartbeat(ref),
 		v1alpha1.DeviceIdentity{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_DeviceIdentity(ref),
 		v1alpha1.DeviceProfile{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_DeviceProfile(ref),
 		v1alpha1.DeviceProfileList{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_DeviceProfileList(ref),
@@ -56,6 +58,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.DeviceScanStatus{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_DeviceScanStatus(ref),
 		v1alpha1.EtherNetIPConnection{}.OpenAPIModelName():        schema_fieldplane_apis_physical_v1alpha1_EtherNetIPConnection(ref),
 		v1alpha1.EtherNetIPProfile{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_EtherNetIPProfile(ref),
+		v1alpha1.FailedStop{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_FailedStop(ref),
 		v1alpha1.FoundDevice{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_FoundDevice(ref),
 		v1alpha1.IOModule{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_IOModule(ref),
 		v1alpha1.IOModuleChannels{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_IOModuleChannels(ref),
@@ -68,6 +71,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.JournalRecord{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref),
 		v1alpha1.JournalRecordList{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_JournalRecordList(ref),
 		v1alpha1.MachineReference{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_MachineReference(ref),
+		v1alpha1.ManualRun{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_ManualRun(ref),
 		v1alpha1.ModbusConnection{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_ModbusConnection(ref),
 		v1alpha1.ModbusConstant{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ModbusConstant(ref),
 		v1alpha1.ModbusSettings{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ModbusSettings(ref),
@@ -76,6 +80,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.OPCUAConnection{}.OpenAPIModelName():             schema_fieldplane_apis_physical_v1alpha1_OPCUAConnection(ref),
 		v1alpha1.OutOfService{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_OutOfService(ref),
 		v1alpha1.OverriddenObject{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref),
+		v1alpha1.ParameterValue{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ParameterValue(ref),
 		v1alpha1.ProbePlacement{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ProbePlacement(ref),
 		v1alpha1.ProbeSettings{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_ProbeSettings(ref),
 		v1alpha1.RecordChange{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_RecordChange(ref),
@@ -89,6 +94,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.Step{}.OpenAPIModelName():                        schema_fieldplane_apis_physical_v1alpha1_Step(ref),
 		v1alpha1.Tag{}.OpenAPIModelName():                         schema_fieldplane_apis_physical_v1alpha1_Tag(ref),
 		v1alpha1.TagAlarm{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref),
+		v1alpha1.TagComparison{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_TagComparison(ref),
 		v1alpha1.TagCondition{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_TagCondition(ref),
 		v1alpha1.TagInterval{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_TagInterval(ref),
 		v1alpha1.TagListOptions{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_TagListOptions(ref),
@@ -108,6 +114,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.UnitHoldCause{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref),
 		v1alpha1.UnitList{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_UnitList(ref),
 		v1alpha1.UnitMetrics{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitMetrics(ref),
+		v1alpha1.UnitParameter{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_UnitParameter(ref),
 		v1alpha1.UnitPublish{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitPublish(ref),
 		v1alpha1.UnitReference{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_UnitReference(ref),
 		v1alpha1.UnitRun{}.OpenAPIModelName():                     schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref),
@@ -981,7 +988,7 @@ func schema_fieldplane_apis_physical_v1alpha1_CommandWarning(ref common.Referenc
 				Properties: map[string]spec.Schema{
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The risk in one word, for example AlarmsActive or NoHoldValue.",
+							Description: "The risk in one word, for example AlarmsActive or Bypassed.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -998,6 +1005,122 @@ func schema_fieldplane_apis_physical_v1alpha1_CommandWarning(ref common.Referenc
 				Required: []string{"reason"},
 			},
 		},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_CompleteWhen(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "CompleteWhen is the condition that ends a run.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"tag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Tag of the Unit as CONTROLMODULE/TAG. It must be readable.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"in": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is one of these, in engineering units as text (\"17\", \"true\"). At most 32.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"above": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is greater than this, in engineering units.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"below": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than this, in engineering units.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"for": {
+						SchemaProps: spec.SchemaProps{
+							Description: "How long all comparisons must be true together, at most 24h. Default 0s.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+					"aboveParameter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is greater than this parameter of the run.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"belowParameter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than this parameter of the run.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"aboveTag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"belowTag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than that of this tag, which needs a range.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"and": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Further comparisons that must be true too, at most 4.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.TagComparison{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"counter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The tag counts up, as a meter does. If it falls by more than 2 % of the limit after the Unit has been Running, the Unit is held, and RESTART needs override.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"tag"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.TagComparison{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -1523,6 +1646,49 @@ func schema_fieldplane_apis_physical_v1alpha1_DeviceBaseline(ref common.Referenc
 		},
 		Dependencies: []string{
 			v1alpha1.DeviceIdentity{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_DeviceHeartbeat(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "DeviceHeartbeat is a counter or a toggling bit in a device. Set either address or channel.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"address": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Address of the value in the IOModule's protocol.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"channel": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of a channel of the IOModule, instead of an address.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"dataType": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Type of the raw value.\n\nPossible enum values:\n - `\"bcd16\"`\n - `\"bcd32\"`\n - `\"bool\"`\n - `\"float32\"`\n - `\"float64\"`\n - `\"int16\"`\n - `\"int32\"`\n - `\"int64\"`\n - `\"int8\"`\n - `\"string\"`\n - `\"uint16\"`\n - `\"uint32\"`\n - `\"uint64\"`\n - `\"uint8\"`",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"bcd16", "bcd32", "bool", "float32", "float64", "int16", "int32", "int64", "int8", "string", "uint16", "uint32", "uint64", "uint8"},
+						},
+					},
+					"timeout": {
+						SchemaProps: spec.SchemaProps{
+							Description: "How long the value may stand still, 1s to 1m. Default 3s.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -2141,6 +2307,56 @@ func schema_fieldplane_apis_physical_v1alpha1_EtherNetIPProfile(ref common.Refer
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_FailedStop(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "FailedStop is the latch of equipment that did not stop. The watchdogs stay stopped until CLEAR.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"id": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Id that the runtime gave the latch.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"detectedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the server stored it.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"tag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Tag that showed it, as CONTROLMODULE/TAG.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the tag showed, in a sentence.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"clearedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When a user sent CLEAR. Absent while it is latched.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"id", "detectedAt"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_FoundDevice(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -2556,12 +2772,18 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 							Format:      "",
 						},
 					},
+					"heartbeat": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Value that the program of the device keeps changing. While it stands still, the device is halted: it holds its Units, and its values prove nothing.",
+							Ref:         ref(v1alpha1.DeviceHeartbeat{}.OpenAPIModelName()),
+						},
+					},
 				},
 				Required: []string{"protocol"},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.Channel{}.OpenAPIModelName(), v1alpha1.ControllerReference{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.DeviceProfileReference{}.OpenAPIModelName(), v1alpha1.EtherNetIPConnection{}.OpenAPIModelName(), v1alpha1.ModbusConnection{}.OpenAPIModelName(), v1alpha1.OPCUAConnection{}.OpenAPIModelName(), v1alpha1.OutOfService{}.OpenAPIModelName(), v1alpha1.ProbePlacement{}.OpenAPIModelName(), v1alpha1.ProbeSettings{}.OpenAPIModelName(), v1alpha1.SimulationSettings{}.OpenAPIModelName()},
+			v1alpha1.Channel{}.OpenAPIModelName(), v1alpha1.ControllerReference{}.OpenAPIModelName(), v1alpha1.DeviceHeartbeat{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.DeviceProfileReference{}.OpenAPIModelName(), v1alpha1.EtherNetIPConnection{}.OpenAPIModelName(), v1alpha1.ModbusConnection{}.OpenAPIModelName(), v1alpha1.OPCUAConnection{}.OpenAPIModelName(), v1alpha1.OutOfService{}.OpenAPIModelName(), v1alpha1.ProbePlacement{}.OpenAPIModelName(), v1alpha1.ProbeSettings{}.OpenAPIModelName(), v1alpha1.SimulationSettings{}.OpenAPIModelName()},
 	}
 }
 
@@ -2688,7 +2910,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Interlock holds the Unit while its condition is true, or its tag has no good value. It is not a certified safety function.",
+				Description: "Interlock holds the Unit while its condition is true, or one of its tags has no good value. It is not a certified safety function.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
@@ -2740,16 +2962,56 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 							Format:      "double",
 						},
 					},
-					"unchangedFor": {
+					"for": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value has not changed for this long, at most 24h. It must be at least two periods of the tag.",
+							Description: "How long all comparisons must be true together, at most 24h. Default 0s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
-					"for": {
+					"aboveParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long in, above or below must be true, at most 24h. Default 0s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Description: "The value is greater than this parameter of the run.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"belowParameter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than this parameter of the run.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"aboveTag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"belowTag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than that of this tag, which needs a range.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"and": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Further comparisons that must be true too, at most 4.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.TagComparison{}.OpenAPIModelName()),
+									},
+								},
+							},
 						},
 					},
 					"armed": {
@@ -2766,12 +3028,39 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 							Ref:         ref(v1alpha1.InterlockBypass{}.OpenAPIModelName()),
 						},
 					},
+					"allows": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "set",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Outputs and Commands that clear the interlock, as CONTROLMODULE/TAG, at most 16. A manual run can begin while the interlock is tripped. Until it has cleared, the operator can switch on only these tags.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"manual": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Armed (default) or Ignore: whether an interlock with armed Running is checked in a manual run.\n\nPossible enum values:\n - `\"Armed\"` : the interlock is checked, as in an automatic run.\n - `\"Ignore\"` : the interlock is not checked, for example one that expects flow.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Armed", "Ignore"},
+						},
+					},
 				},
 				Required: []string{"name", "tag"},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.InterlockBypass{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.InterlockBypass{}.OpenAPIModelName(), v1alpha1.TagComparison{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -3040,6 +3329,55 @@ func schema_fieldplane_apis_physical_v1alpha1_MachineReference(ref common.Refere
 				Required: []string{"name"},
 			},
 		},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_ManualRun(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ManualRun is a time in which the operator writes Outputs and Commands, instead of sequences.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"commandID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Id of the command that began it.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"until": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the Unit is held, unless something else holds it first.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"tolerated": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Interlocks with allows, and completeWhen, that were true at the beginning and have not cleared since. They hold nothing.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"commandID", "until"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -3645,21 +3983,12 @@ func schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref common.Refere
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "OverriddenObject is an IOModule or a pod that a command ignored by override.",
+				Description: "OverriddenObject is an IOModule that a command ignored by override.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "IOModule or Pod.\n\nPossible enum values:\n - `\"IOModule\"` : an IOModule that was not Online or not measured.\n - `\"Pod\"` : the pod of a previous runtime that may still run.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"IOModule", "Pod"},
-						},
-					},
 					"name": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Name of the object.",
+							Description: "Name of the IOModule.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3667,14 +3996,14 @@ func schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref common.Refere
 					},
 					"uid": {
 						SchemaProps: spec.SchemaProps{
-							Description: "UID of the object. Absent if it did not exist.",
+							Description: "UID of the IOModule. Absent if it did not exist.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "State of the IOModule at the override. Absent for a pod, and if the IOModule did not exist.\n\nPossible enum values:\n - `\"Fault\"` : the device is measured and does not respond.\n - `\"Offline\"` : the system itself knows that the device is off.\n - `\"Online\"` : the device responds.\n - `\"Unknown\"` : the device is not measured.",
+							Description: "State of the IOModule at the override. Absent if it did not exist.\n\nPossible enum values:\n - `\"Fault\"` : the device is measured and does not respond.\n - `\"Offline\"` : the system itself knows that the device is off.\n - `\"Online\"` : the device responds.\n - `\"Unknown\"` : the device is not measured.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Fault", "Offline", "Online", "Unknown"},
@@ -3687,11 +4016,41 @@ func schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref common.Refere
 						},
 					},
 				},
-				Required: []string{"kind", "name"},
+				Required: []string{"name"},
 			},
 		},
 		Dependencies: []string{
 			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_ParameterValue(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ParameterValue is the value of a parameter in a run.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the parameter.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"value": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Value in engineering units.",
+							Default:     0,
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+				},
+				Required: []string{"name", "value"},
+			},
+		},
 	}
 }
 
@@ -3966,7 +4325,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCall
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. Hold values follow hold, stop, abort and complete. The waits and timeouts of each of hold, stop and abort total at most 10s.",
+				Description: "Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. Hold values follow hold, stop, abort and complete. The stop sequences hold, stop and abort write only Commands and hold values. The waits, timeouts and pulses of each of them total at most 10s.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"start": {
@@ -3994,7 +4353,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Steps in Holding.",
+							Description: "Steps in Holding. Default: those of stop.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -4048,7 +4407,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Steps in Aborting, except after Idle.",
+							Description: "Steps in Aborting, except after Idle. Without them, the hold values come at once, and then the steps of stop.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -4066,7 +4425,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Sequences(ref common.ReferenceCall
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Steps in Completing.",
+							Description: "Steps in Completing. Default: those of stop.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -4169,7 +4528,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Step(ref common.ReferenceCallback)
 				Properties: map[string]spec.Schema{
 					"write": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Writes a value once. It is not read back.",
+							Description: "Writes a value once. For a Command with a pulse, the step lasts until the pulse has ended.",
 							Ref:         ref(v1alpha1.WriteStep{}.OpenAPIModelName()),
 						},
 					},
@@ -4259,7 +4618,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"holdValue": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value that the Unit writes to the device when it holds, stops, aborts or completes, in engineering units and as text (\"0\", \"false\"). If absent, only a step can write the tag then.",
+							Description: "Value that the Unit writes to the device when it holds, stops, aborts or completes, in engineering units and as text (\"0\", \"false\"). A tag with a hold value is an Output.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -4272,10 +4631,10 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"role": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Special use of the tag: Watchdog or Parameter. Both need access Write or ReadWrite, cannot have a holdValue, and cannot be written by a step. Watchdog: while the runtime supervises the device, it writes a changing value to the tag each period. When the value stops changing, the device can go to its own safe state. Users cannot write the tag. It needs dataType bool or an integer, and no scaling. Parameter: users may also write the tag while the Unit is Idle or Held, for example the size of the next batch.\n\nPossible enum values:\n - `\"Parameter\"` : users may also write the tag while the Unit is Idle or Held.\n - `\"Watchdog\"` : the runtime writes a changing value, which shows the device that it is supervised.",
+							Description: "What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a holdValue is an Output. Every other writable tag must name its role.\n\nPossible enum values:\n - `\"Command\"` : an event for the device, such as a button or a command word. It is never compared. The Unit needs safeWhen, and a stop sequence that writes a Command.\n - `\"Output\"` : a level that the Unit owns, such as a valve. It needs a holdValue. If it loses its value in a run, the Unit is held.\n - `\"Setpoint\"` : a level that may stay while the Unit holds. Users can also write it in Idle and Held.\n - `\"Watchdog\"` : the runtime writes a changing value in each period while it supervises the device. Nothing else writes it. It needs dataType bool or an integer, and no scaling.",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Parameter", "Watchdog"},
+							Enum:        []interface{}{"Command", "Output", "Setpoint", "Watchdog"},
 						},
 					},
 					"channel": {
@@ -4349,7 +4708,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"onDifference": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the runtime does if the device shows another value than was written: Rewrite (default), Report or Accept. The runtime never corrects a user's value.\n\nPossible enum values:\n - `\"Accept\"` : the device may change a user's value. For a hold value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : raise an alarm, and write a hold value again, at most three times.",
+							Description: "What the runtime does if the device shows another value than was written: Rewrite (default), Report or Accept. The runtime corrects only hold values.\n\nPossible enum values:\n - `\"Accept\"` : the device may change the value. For a hold value, it is the same as Report.\n - `\"Report\"` : only raise an alarm.\n - `\"Rewrite\"` : an Output holds a running Unit, and gets its hold value again. A Setpoint raises an alarm, and blocks a start.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"Accept", "Report", "Rewrite"},
@@ -4357,7 +4716,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 					},
 					"refreshPeriod": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time after which the runtime writes the tag's last value again, 1s to 1h, for a device that falls back without writes. While the Unit holds, the runtime writes the hold value instead. In Idle it writes nothing. Choose a quarter of the device's fallback time, or less. If absent, a user's value is written only once.",
+							Description: "Time after which the runtime writes the value of an Output or a Setpoint again, 1s to 1h, for a device that falls back without writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not written again.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -4366,6 +4725,12 @@ func schema_fieldplane_apis_physical_v1alpha1_Tag(ref common.ReferenceCallback) 
 							Description: "What the value means, at most 256 characters. Default: the description of its channel.",
 							Type:        []string{"string"},
 							Format:      "",
+						},
+					},
+					"pulse": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Time after which each write of a Command is followed by 0 or false, as for a button. 10ms to 5s.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 				},
@@ -4481,11 +4846,11 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 	}
 }
 
-func schema_fieldplane_apis_physical_v1alpha1_TagCondition(ref common.ReferenceCallback) common.OpenAPIDefinition {
+func schema_fieldplane_apis_physical_v1alpha1_TagComparison(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TagCondition compares the value of a tag. Set exactly one of in, above, below and unchangedFor.",
+				Description: "TagComparison is one comparison of a condition. Set tag and exactly one other field.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"tag": {
@@ -4529,16 +4894,139 @@ func schema_fieldplane_apis_physical_v1alpha1_TagCondition(ref common.ReferenceC
 							Format:      "double",
 						},
 					},
-					"unchangedFor": {
+					"aboveParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value has not changed for this long, at most 24h. It must be at least two periods of the tag.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Description: "The value is greater than this parameter of the run.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"belowParameter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than this parameter of the run.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"aboveTag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"belowTag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than that of this tag, which needs a range.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"tag"},
+			},
+		},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_TagCondition(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "TagCondition compares the value of a tag. Set exactly one of in, above, below, aboveParameter, belowParameter, aboveTag and belowTag.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"tag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Tag of the Unit as CONTROLMODULE/TAG. It must be readable.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"in": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is one of these, in engineering units as text (\"17\", \"true\"). At most 32.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"above": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is greater than this, in engineering units.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"below": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than this, in engineering units.",
+							Type:        []string{"number"},
+							Format:      "double",
 						},
 					},
 					"for": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long in, above or below must be true, at most 24h. Default 0s.",
+							Description: "How long all comparisons must be true together, at most 24h. Default 0s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+					"aboveParameter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is greater than this parameter of the run.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"belowParameter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than this parameter of the run.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"aboveTag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"belowTag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than that of this tag, which needs a range.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"and": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Further comparisons that must be true too, at most 4.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.TagComparison{}.OpenAPIModelName()),
+									},
+								},
+							},
 						},
 					},
 				},
@@ -4546,7 +5034,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagCondition(ref common.ReferenceC
 			},
 		},
 		Dependencies: []string{
-			v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.TagComparison{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -4835,13 +5323,6 @@ func schema_fieldplane_apis_physical_v1alpha1_TagValue(ref common.ReferenceCallb
 							Format:      "",
 						},
 					},
-					"beforeHold": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Value before the last hold, as text. Present while the tag has its hold value.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
 					"text": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Text for the value, if the tag or its channel has texts.",
@@ -4917,7 +5398,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagWriteRecord(ref common.Referenc
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TagWriteRecord is a value that a user wrote to a tag. It is recorded before it is sent.",
+				Description: "TagWriteRecord is a value that a user or a step wrote to a tag. A user's value is recorded before it is sent.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"tag": {
@@ -5156,10 +5637,10 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 					},
 					"command": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Command: START, HOLD, RESTART, STOP, ABORT or RESET.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"HOLD\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"START\"`\n - `\"STOP\"`",
+							Description: "Command: START, HOLD, RESTART, STOP, ABORT, RESET or CLEAR.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"CLEAR\"`\n - `\"HOLD\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"START\"`\n - `\"STOP\"`",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"ABORT", "HOLD", "RESET", "RESTART", "START", "STOP"},
+							Enum:        []interface{}{"ABORT", "CLEAR", "HOLD", "RESET", "RESTART", "START", "STOP"},
 						},
 					},
 					"actor": {
@@ -5236,7 +5717,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "What the sender of an executed START or RESTART should know, at most 16.",
+							Description: "What the sender of an executed START, RESTART or CLEAR should know, at most 16.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5254,11 +5735,35 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 							Format:      "",
 						},
 					},
+					"parameters": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Parameters that the sender of a START or RESTART set.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.ParameterValue{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"manualFor": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Length of the manual run that the command asks for. Absent for other commands.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.CommandWarning{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.CommandWarning{}.OpenAPIModelName(), v1alpha1.ParameterValue{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -5278,11 +5783,11 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 					},
 					"command": {
 						SchemaProps: spec.SchemaProps{
-							Description: "START, HOLD, RESTART, STOP, ABORT or RESET. START, RESTART and RESET also require the verb start on units/command.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"HOLD\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"START\"`\n - `\"STOP\"`",
+							Description: "START, HOLD, RESTART, STOP, ABORT, RESET or CLEAR. START, RESTART, RESET and CLEAR also require the verb start on units/command.\n\nPossible enum values:\n - `\"ABORT\"`\n - `\"CLEAR\"`\n - `\"HOLD\"`\n - `\"RESET\"`\n - `\"RESTART\"`\n - `\"START\"`\n - `\"STOP\"`",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"ABORT", "HOLD", "RESET", "RESTART", "START", "STOP"},
+							Enum:        []interface{}{"ABORT", "CLEAR", "HOLD", "RESET", "RESTART", "START", "STOP"},
 						},
 					},
 					"reason": {
@@ -5306,10 +5811,43 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 							Format:      "",
 						},
 					},
+					"parameters": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Values for the Unit's parameters, with START or RESTART. The others get their defaults at START, and stay at RESTART.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.ParameterValue{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"manual": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Begin a manual run with START or RESTART: no sequence runs, and the operator writes Outputs and Commands. Requires the verb manual on units/command.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"manualFor": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Time after which the manual run ends and the Unit is held, 1s to 8h. Default 15m.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
 				},
 				Required: []string{"command"},
 			},
 		},
+		Dependencies: []string{
+			v1alpha1.ParameterValue{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -5334,24 +5872,6 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandStatus(ref common.Refer
 							Enum:        []interface{}{"Aborted", "Aborting", "Complete", "Completing", "Held", "Holding", "Idle", "Resetting", "Restarting", "Running", "Starting", "Stopped", "Stopping"},
 						},
 					},
-					"atHoldValues": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "After a START or RESTART without a sequence: the tags that still have their hold values, with their values before the hold. Never stored.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.TagValue{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
 					"runID": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Id of the Unit's run after the command.",
@@ -5363,7 +5883,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandStatus(ref common.Refer
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.TagValue{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName()},
+			v1alpha1.UnitCommandRecord{}.OpenAPIModelName()},
 	}
 }
 
@@ -5430,16 +5950,16 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 				Properties: map[string]spec.Schema{
 					"cause": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kind of cause.\n\nPossible enum values:\n - `\"Device\"` : a required device has failed, is missing, or is not measured. The object is its IOModule.\n - `\"Interlock\"` : an interlock tripped, or the tag of completeWhen has no good value. The object is the interlock, or completeWhen.\n - `\"Operator\"` : a user sent HOLD, or STOP or ABORT in Idle. The object is the user.\n - `\"Sequence\"` : the start, restart or reset sequence failed. The object is the sequence.\n - `\"System\"` : fieldplane cannot vouch for the run. The object is runtime, supervision, outputs, holdPlan or store.",
+							Description: "Kind of cause.\n\nPossible enum values:\n - `\"Device\"` : a required device has failed, is missing, or is not measured. The object is its IOModule.\n - `\"Interlock\"` : an interlock tripped, or completeWhen cannot end the run. The object is the interlock, or completeWhen.\n - `\"Manual\"` : a manual run has reached its end. The object is until, or completeWhen.\n - `\"Operator\"` : a user sent HOLD, or STOP or ABORT in Idle. The object is the user.\n - `\"Output\"` : an Output has lost the value that was written. The object is its tag.\n - `\"Sequence\"` : the start, restart or reset sequence failed. The object is the sequence.\n - `\"System\"` : fieldplane cannot vouch for the run. The object is runtime, supervision, outputs, holdPlan or store.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Device", "Interlock", "Operator", "Sequence", "System"},
+							Enum:        []interface{}{"Device", "Interlock", "Manual", "Operator", "Output", "Sequence", "System"},
 						},
 					},
 					"object": {
 						SchemaProps: spec.SchemaProps{
-							Description: "User, interlock, IOModule, sequence or part of the system that caused the hold.",
+							Description: "User, interlock, IOModule, tag, sequence or part of the system that caused the hold.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5546,6 +6066,57 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitMetrics(ref common.ReferenceCa
 				Required: []string{"tags"},
 			},
 		},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_UnitParameter(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "UnitParameter declares a number that belongs to a run.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Name of the parameter, such as \"size\".",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"default": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Value of a run whose START sets none. Required.",
+							Type:        []string{"number"},
+							Format:      "double",
+						},
+					},
+					"range": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Values that users may set. Both limits are required.",
+							Ref:         ref(v1alpha1.ValueRange{}.OpenAPIModelName()),
+						},
+					},
+					"engineeringUnit": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Engineering unit, for example \"l\".",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"description": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What the parameter means, at most 256 characters.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"name"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.ValueRange{}.OpenAPIModelName()},
 	}
 }
 
@@ -5697,12 +6268,43 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref common.ReferenceCallba
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
+					"parameters": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Value of each parameter of the Unit. RESTART can change them.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.ParameterValue{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"manual": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Set from a manual START or RESTART until the next automatic RESTART.",
+							Ref:         ref(v1alpha1.ManualRun{}.OpenAPIModelName()),
+						},
+					},
+					"manualOnly": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether the run began with a manual START. Such a run stays manual.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"id", "startedAt"},
 			},
 		},
 		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
+			v1alpha1.ManualRun{}.OpenAPIModelName(), v1alpha1.ParameterValue{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -5728,44 +6330,10 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 							},
 						},
 					},
-					"holdOn": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "set",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "States of a required IOModule that hold the Unit. Default Fault and Offline; Fault always holds it. Unknown is optional.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-										Enum:   []interface{}{"Fault", "Offline", "Online", "Unknown"},
-									},
-								},
-							},
-						},
-					},
 					"unknownHoldAfter": {
 						SchemaProps: spec.SchemaProps{
 							Description: "How long a required IOModule may be Unknown, for example because its probe is lost, before the server holds the Unit. Default 60s; 0 means never.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-					"holdTimeout": {
-						SchemaProps: spec.SchemaProps{
-							Description: "How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s. The waits of the state's sequence, and safeWithin, are added.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
-						},
-					},
-					"onRuntimeLost": {
-						SchemaProps: spec.SchemaProps{
-							Description: "What to do when the server loses contact with the runtime, which may still run. Replace (default): a new runtime takes over, and the Unit continues. Hold: the server holds the Unit and refuses RESTART until the old runtime has certainly ended.\n\nPossible enum values:\n - `\"Hold\"` : the server holds the Unit until the old runtime has certainly ended.\n - `\"Replace\"` : a new runtime takes over, and the Unit continues.",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"Hold", "Replace"},
 						},
 					},
 					"metrics": {
@@ -5819,7 +6387,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					"completeWhen": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Condition that ends a run: the Unit becomes Completing, then Complete. While it is true, START is refused.",
-							Ref:         ref(v1alpha1.TagCondition{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.CompleteWhen{}.OpenAPIModelName()),
 						},
 					},
 					"sequences": {
@@ -5841,7 +6409,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Conditions that are all true when the equipment is safe, at most 16. While the Unit holds and one is false, the runtime repeats the stop commands. Required if the hold, stop or abort sequence writes a tag that has no hold value.",
+							Description: "Conditions that are all true when the equipment is safe, at most 16. While the Unit holds and one is false, the runtime repeats the stop commands. Required if a tag has the role Command.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5854,7 +6422,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 					},
 					"safeWithin": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Time that the equipment needs until safeWhen is true, from the end of the sequence, 1s to 10m. Default 10s.",
+							Description: "Time that the equipment needs until safeWhen is true and the Outputs show their hold values, from the end of the sequence. After it, the stop has failed. 1s to 10m, default 10s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -5865,11 +6433,34 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 							Format:      "",
 						},
 					},
+					"parameters": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-map-keys": []interface{}{
+									"name",
+								},
+								"x-kubernetes-list-type":       "map",
+								"x-kubernetes-patch-merge-key": "name",
+								"x-kubernetes-patch-strategy":  "merge",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Numbers that START and RESTART can set for one run, such as the size of a batch. Conditions and steps use them. At most 16.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.UnitParameter{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.Interlock{}.OpenAPIModelName(), v1alpha1.Sequences{}.OpenAPIModelName(), v1alpha1.TagCondition{}.OpenAPIModelName(), v1alpha1.UnitMetrics{}.OpenAPIModelName(), v1alpha1.UnitPublish{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.CompleteWhen{}.OpenAPIModelName(), v1alpha1.Interlock{}.OpenAPIModelName(), v1alpha1.Sequences{}.OpenAPIModelName(), v1alpha1.TagCondition{}.OpenAPIModelName(), v1alpha1.UnitMetrics{}.OpenAPIModelName(), v1alpha1.UnitParameter{}.OpenAPIModelName(), v1alpha1.UnitPublish{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -5968,7 +6559,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Writes of users that are in progress, and the last write of each tag since the Unit became Running. Newest first, at most 32. A new runtime expects these values. The journal has all writes.",
+							Description: "Writes of users that are in progress, and the last value that a user or a step wrote to each Setpoint, and to each Output since the last hold. Newest first, at most 256. A new runtime expects these values. The journal has all writes of users.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -5986,7 +6577,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "IOModules and pods of previous runtimes that the last START or RESTART ignored by override. Such an IOModule does not hold the Unit until its state changes. The list is cleared when the Unit is held or Idle.",
+							Description: "IOModules that the last START or RESTART ignored by override. Such an IOModule does not hold the Unit until its state changes. The list is cleared when the Unit is held or Idle.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -6073,11 +6664,17 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							Ref:         ref(v1alpha1.UnitRun{}.OpenAPIModelName()),
 						},
 					},
+					"failedStop": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Set from when the equipment has failed to stop until CLEAR, and then until it has been safe for safeWithin.",
+							Ref:         ref(v1alpha1.FailedStop{}.OpenAPIModelName()),
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.OverriddenObject{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1alpha1.UnitRun{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.FailedStop{}.OpenAPIModelName(), v1alpha1.OverriddenObject{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1alpha1.UnitRun{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -6190,13 +6787,6 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitTags(ref common.ReferenceCallb
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
 						},
 					},
-					"override": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Write also commands and switches that belong to the Unit's sequences. Only in requests. Requires a reason and the verb override on units/command.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
 				},
 			},
 		},
@@ -6253,16 +6843,56 @@ func schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref common.ReferenceCall
 							Format:      "double",
 						},
 					},
-					"unchangedFor": {
+					"for": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The value has not changed for this long, at most 24h. It must be at least two periods of the tag.",
+							Description: "How long all comparisons must be true together, at most 24h. Default 0s.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
-					"for": {
+					"aboveParameter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long in, above or below must be true, at most 24h. Default 0s.",
-							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+							Description: "The value is greater than this parameter of the run.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"belowParameter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than this parameter of the run.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"aboveTag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"belowTag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The value is less than that of this tag, which needs a range.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"and": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Further comparisons that must be true too, at most 4.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.TagComparison{}.OpenAPIModelName()),
+									},
+								},
+							},
 						},
 					},
 					"timeout": {
@@ -6276,7 +6906,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref common.ReferenceCall
 			},
 		},
 		Dependencies: []string{
-			v1.Duration{}.OpenAPIModelName()},
+			v1alpha1.TagComparison{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -6316,7 +6946,7 @@ func schema_fieldplane_apis_physical_v1alpha1_WriteStep(ref common.ReferenceCall
 				Properties: map[string]spec.Schema{
 					"tag": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Tag of the Unit as CONTROLMODULE/TAG. It must be writable, and neither a parameter nor a watchdog.",
+							Description: "Tag of the Unit as CONTROLMODULE/TAG. It must be an Output, a Setpoint or a Command.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -6325,13 +6955,19 @@ func schema_fieldplane_apis_physical_v1alpha1_WriteStep(ref common.ReferenceCall
 					"value": {
 						SchemaProps: spec.SchemaProps{
 							Description: "Value in engineering units, as text (\"25.5\", \"true\").",
-							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"valueParameter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Parameter of the run whose value is written, instead of value.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
 				},
-				Required: []string{"tag", "value"},
+				Required: []string{"tag"},
 			},
 		},
 	}

@@ -128,8 +128,8 @@ func Active(s State) bool {
 // because a unit with a failed device must be able to come to rest.
 func Holdable(s State) bool { return s == Starting || s == Restarting || s == Running }
 
-// AcceptsParameters reports whether users may write parameters in a state in which they may write nothing else.
-func AcceptsParameters(s State) bool { return s == Idle || s == Held }
+// AcceptsSetpoints reports whether users may write Setpoints in a state in which they may write nothing else.
+func AcceptsSetpoints(s State) bool { return s == Idle || s == Held }
 
 // Holds reports whether outputs must have their hold values in a state, at the latest after its sequence.
 func Holds(s State) bool { return HoldOf(s) != "" }

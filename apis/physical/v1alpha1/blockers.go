@@ -9,7 +9,9 @@ const (
 	ReasonValueOutOfRange   = "ValueOutOfRange"
 	ReasonLogicInvalid      = "LogicInvalid"
 	ReasonRuntimeHolds      = "RuntimeHolds"
-	ReasonFormerRuntime     = "FormerRuntime"
+	ReasonStopFailed        = "StopFailed"
+	ReasonStopUnproven      = "StopUnproven"
+	ReasonCounterFell       = "CounterFell"
 	ReasonInterlockTripped  = "InterlockTripped"
 	ReasonPermissiveNotMet  = "PermissiveNotMet"
 	ReasonNotSafe           = "NotSafe"
@@ -24,17 +26,15 @@ const (
 const (
 	ReasonStartUnfinished  = "StartUnfinished"
 	ReasonAlarmsActive     = "AlarmsActive"
-	ReasonNoHoldValue      = "NoHoldValue"
+	ReasonEquipmentMayMove = "EquipmentMayMove"
 	ReasonWrittenElsewhere = "WrittenElsewhere"
 	ReasonFaultTimeLong    = "FaultTimeLong"
-	ReasonProgramUnwatched = "ProgramUnwatched"
 )
 
-// Reasons of the alarms of a Unit, besides NotSafe.
+// Reasons of the alarms of a Unit, besides NotSafe. ValueLost is also a blocker.
 const (
 	ReasonOutsideLimits    = "OutsideLimits"
 	ReasonBadMeasurement   = "BadMeasurement"
-	ReasonSetpointNotKept  = "SetpointNotKept"
-	ReasonRefreshFailed    = "RefreshFailed"
+	ReasonValueLost        = "ValueLost"
 	ReasonHoldValueMissing = "HoldValueMissing"
 )

@@ -113,15 +113,16 @@ func SetDefaults_ScanProtocol(protocol *ScanProtocol) {
 	}
 }
 
-// SetDefaults_UnitSpec holds a Unit on Fault and Offline, and after 60 s of Unknown.
+// SetDefaults_UnitSpec holds a Unit after 60 s of Unknown.
 func SetDefaults_UnitSpec(spec *UnitSpec) {
-	if len(spec.HoldOn) == 0 {
-		spec.HoldOn = []ModuleState{ModuleFault, ModuleOffline}
-	}
 	if spec.UnknownHoldAfter == nil {
 		spec.UnknownHoldAfter = &metav1.Duration{Duration: time.Minute}
 	}
-	if spec.HoldTimeout == nil {
-		spec.HoldTimeout = &metav1.Duration{Duration: 30 * time.Second}
+}
+
+// SetDefaults_DeviceHeartbeat lets a heartbeat stand still for 3 s.
+func SetDefaults_DeviceHeartbeat(heartbeat *DeviceHeartbeat) {
+	if heartbeat.Timeout == nil {
+		heartbeat.Timeout = &metav1.Duration{Duration: 3 * time.Second}
 	}
 }

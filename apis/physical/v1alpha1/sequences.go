@@ -1,19 +1,28 @@
 package v1alpha1
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"k8s.io/utils/ptr"
 )
 
 // DefaultSafeWithin is the time for spec.safeWithin of a Unit that sets none.
 const DefaultSafeWithin = 10 * time.Second
 
+// DefaultManualFor is the length of a manual run whose command sets none.
+const DefaultManualFor = 15 * time.Minute
+
 // Objects of a hold's cause that have no name of their own.
 const (
-	// ObjectCompleteWhen: the tag of completeWhen has no good value. No interlock can have this name.
+	// ObjectCompleteWhen: the cause concerns completeWhen. No interlock can have this name.
 	ObjectCompleteWhen = "completeWhen"
+	// ObjectUntil: the time of a manual run is over.
+	ObjectUntil = "until"
 	// ObjectRuntime: the runtime is lost, or had to end before a standby runtime took over.
 	ObjectRuntime = "runtime"
 	// ObjectSupervision: the server and the runtime were lost at the same time, as in a power cut.
@@ -58,8 +67,30 @@ func (n SequenceName) EndsWithHoldValues() bool {
 	return n == SequenceHold || n == SequenceStop || n == SequenceAbort || n == SequenceComplete
 }
 
-// Steps returns the steps of a sequence. s may be nil.
+// Stops reports whether the sequence is hold, stop or abort. These start nothing, so any runtime may repeat them.
+func (n SequenceName) Stops() bool {
+	return n == SequenceHold || n == SequenceStop || n == SequenceAbort
+}
+
+// Steps returns the steps that run for a sequence before the hold values: a missing hold or complete uses stop. s may be nil.
 func (s *Sequences) Steps(name SequenceName) []Step {
+	steps := s.Declared(name)
+	if len(steps) == 0 && (name == SequenceHold || name == SequenceComplete) {
+		return s.Declared(SequenceStop)
+	}
+	return steps
+}
+
+// StopSteps returns the steps that are repeated until the equipment has stopped, after a sequence that ends with hold values.
+func (s *Sequences) StopSteps(name SequenceName) []Step {
+	if steps := s.Declared(name); len(steps) > 0 && name.Stops() {
+		return steps
+	}
+	return s.Declared(SequenceStop)
+}
+
+// Declared returns the field of a sequence. s may be nil.
+func (s *Sequences) Declared(name SequenceName) []Step {
 	if s == nil {
 		return nil
 	}
@@ -100,6 +131,8 @@ func (s *Sequences) TotalWait(name SequenceName) time.Duration {
 // Describe returns a text such as "wait until dosing/flow is below 1, at most 5s".
 func (s *Step) Describe() string {
 	switch {
+	case s.Write != nil && s.Write.ValueParameter != "":
+		return fmt.Sprintf("write parameter %s to %s", s.Write.ValueParameter, s.Write.Tag)
 	case s.Write != nil:
 		return fmt.Sprintf("write %s to %s", s.Write.Value, s.Write.Tag)
 	case s.Wait != nil:
@@ -111,21 +144,23 @@ func (s *Step) Describe() string {
 	}
 }
 
+// Comparisons returns the condition's own comparison, and those of and.
+func (c *TagCondition) Comparisons() []TagComparison {
+	own := TagComparison{
+		Tag: c.Tag, In: c.In, Above: c.Above, Below: c.Below,
+		AboveParameter: c.AboveParameter, BelowParameter: c.BelowParameter, AboveTag: c.AboveTag, BelowTag: c.BelowTag,
+	}
+	return append([]TagComparison{own}, c.And...)
+}
+
 // Describe returns a text such as "tank/level is above 90 for 2s".
 func (c *TagCondition) Describe() string { return c.Tag + " is " + c.Comparison() }
 
-// Comparison returns a text such as "above 90 for 2s".
+// Comparison returns a text such as "below 1 and dosing/pump-running is true for 3s".
 func (c *TagCondition) Comparison() string {
-	var text string
-	switch {
-	case c.UnchangedFor != nil:
-		text = "unchanged"
-	case c.Above != nil:
-		text = "above " + strconv.FormatFloat(*c.Above, 'f', -1, 64)
-	case c.Below != nil:
-		text = "below " + strconv.FormatFloat(*c.Below, 'f', -1, 64)
-	default:
-		text = strings.Join(c.In, " or ")
+	text := c.Comparisons()[0].Describe()
+	for _, other := range c.And {
+		text += " and " + other.Tag + " is " + other.Describe()
 	}
 	if delay := c.Delay(); delay > 0 {
 		text += " for " + delay.String()
@@ -133,17 +168,71 @@ func (c *TagCondition) Comparison() string {
 	return text
 }
 
-// Delay returns how long the comparison must be true.
+// Delay returns how long the comparisons must be true.
 func (c *TagCondition) Delay() time.Duration {
-	switch {
-	case c.UnchangedFor != nil:
-		return c.UnchangedFor.Duration
-	case c.For != nil:
-		return c.For.Duration
-	default:
+	if c.For == nil {
 		return 0
 	}
+	return c.For.Duration
 }
+
+// Parameter returns the name of the parameter that is the limit, or "".
+func (c TagComparison) Parameter() string { return cmp.Or(c.AboveParameter, c.BelowParameter) }
+
+// LimitTag returns the tag that is the limit, or "".
+func (c TagComparison) LimitTag() string { return cmp.Or(c.AboveTag, c.BelowTag) }
+
+// IsAbove reports whether the value must be greater than a limit.
+func (c TagComparison) IsAbove() bool {
+	return c.Above != nil || c.AboveParameter != "" || c.AboveTag != ""
+}
+
+// Describe returns a text such as "above 90" or "below parameter size".
+func (c TagComparison) Describe() string {
+	side := "below "
+	if c.IsAbove() {
+		side = "above "
+	}
+	switch limit := cmp.Or(c.Above, c.Below); {
+	case limit != nil:
+		return side + FormatNumber(*limit)
+	case c.Parameter() != "":
+		return side + "parameter " + c.Parameter()
+	case c.LimitTag() != "":
+		return side + c.LimitTag()
+	default:
+		return strings.Join(c.In, " or ")
+	}
+}
+
+// FormatNumber returns a limit or the value of a parameter as text.
+func FormatNumber(number float64) string { return strconv.FormatFloat(number, 'f', -1, 64) }
+
+// RoleOf returns the role of a tag: the declared one, or Output if it has a hold value.
+func RoleOf(declared TagRole, holdValue *string) TagRole {
+	if declared == "" && holdValue != nil {
+		return TagRoleOutput
+	}
+	return declared
+}
+
+// ParameterValues returns the value of each declared parameter: the last one in the lists that names it, or its default.
+func ParameterValues(declared []UnitParameter, lists ...[]ParameterValue) []ParameterValue {
+	var values []ParameterValue
+	for _, parameter := range declared {
+		value := ParameterValue{Name: parameter.Name, Value: ptr.Deref(parameter.Default, 0)}
+		for _, set := range slices.Concat(lists...) {
+			if set.Name == parameter.Name {
+				value = set
+			}
+		}
+		values = append(values, value)
+	}
+	return values
+}
+
+// Latched reports whether the stop has failed, and no user has sent CLEAR since. f may be nil.
+func (f *FailedStop) Latched() bool { return f != nil && f.ClearedAt == nil }
 
 // BypassedAt reports whether the interlock is bypassed at the given time.
 func (i *Interlock) BypassedAt(now time.Time) bool {

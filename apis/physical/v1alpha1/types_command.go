@@ -27,7 +27,7 @@ type UnitCommandSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=128
 	ID string `json:"id,omitempty" protobuf:"bytes,1,opt,name=id"`
-	// START, HOLD, RESTART, STOP, ABORT or RESET. START, RESTART and RESET also require the verb start on units/command.
+	// START, HOLD, RESTART, STOP, ABORT, RESET or CLEAR. START, RESTART, RESET and CLEAR also require the verb start on units/command.
 	// +k8s:required
 	Command UnitCommandName `json:"command" protobuf:"bytes,2,opt,name=command,casttype=UnitCommandName"`
 	// Why you send the command, at most 1024 characters. Required with override.
@@ -46,6 +46,21 @@ type UnitCommandSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=64
 	RunID string `json:"runID,omitempty" protobuf:"bytes,5,opt,name=runID"`
+	// Values for the Unit's parameters, with START or RESTART. The others get their defaults at START, and stay at RESTART.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=16
+	Parameters []ParameterValue `json:"parameters,omitempty" protobuf:"bytes,6,rep,name=parameters"`
+	// Begin a manual run with START or RESTART: no sequence runs, and the operator writes Outputs and Commands.
+	// Requires the verb manual on units/command.
+	// +optional
+	// +k8s:optional
+	Manual bool `json:"manual,omitempty" protobuf:"varint,7,opt,name=manual"`
+	// Time after which the manual run ends and the Unit is held, 1s to 8h. Default 15m.
+	// +optional
+	// +k8s:optional
+	ManualFor *metav1.Duration `json:"manualFor,omitempty" protobuf:"bytes,8,opt,name=manualFor"`
 }
 
 // UnitCommandStatus is the result of a command.
@@ -58,12 +73,6 @@ type UnitCommandStatus struct {
 	// +optional
 	// +k8s:optional
 	State UnitState `json:"state,omitempty" protobuf:"bytes,2,opt,name=state,casttype=UnitState"`
-	// After a START or RESTART without a sequence: the tags that still have their hold values, with their values before the hold.
-	// Never stored.
-	// +optional
-	// +listType=atomic
-	// +k8s:optional
-	AtHoldValues []TagValue `json:"atHoldValues,omitempty" protobuf:"bytes,3,rep,name=atHoldValues"`
 	// Id of the Unit's run after the command.
 	// +optional
 	// +k8s:optional

@@ -136,7 +136,7 @@ type Tag struct {
 	// +k8s:maxLength=32
 	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,8,opt,name=engineeringUnit"`
 	// Value that the Unit writes to the device when it holds, stops, aborts or completes,
-	// in engineering units and as text ("0", "false"). If absent, only a step can write the tag then.
+	// in engineering units and as text ("0", "false"). A tag with a hold value is an Output.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
@@ -146,13 +146,8 @@ type Tag struct {
 	// +optional
 	// +k8s:optional
 	Range *ValueRange `json:"range,omitempty" protobuf:"bytes,10,opt,name=range"`
-	// Special use of the tag: Watchdog or Parameter. Both need access Write or ReadWrite,
-	// cannot have a holdValue, and cannot be written by a step.
-	// Watchdog: while the runtime supervises the device, it writes a changing value to the
-	// tag each period. When the value stops changing, the device can go to its own safe
-	// state. Users cannot write the tag. It needs dataType bool or an integer, and no scaling.
-	// Parameter: users may also write the tag while the Unit is Idle or Held, for example
-	// the size of the next batch.
+	// What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a holdValue is an Output.
+	// Every other writable tag must name its role.
 	// +optional
 	// +k8s:optional
 	Role TagRole `json:"role,omitempty" protobuf:"bytes,11,opt,name=role,casttype=TagRole"`
@@ -195,13 +190,12 @@ type Tag struct {
 	// +k8s:optional
 	Alarm *TagAlarm `json:"alarm,omitempty" protobuf:"bytes,18,opt,name=alarm"`
 	// What the runtime does if the device shows another value than was written: Rewrite (default),
-	// Report or Accept. The runtime never corrects a user's value.
+	// Report or Accept. The runtime corrects only hold values.
 	// +optional
 	// +k8s:optional
 	OnDifference DifferencePolicy `json:"onDifference,omitempty" protobuf:"bytes,19,opt,name=onDifference,casttype=DifferencePolicy"`
-	// Time after which the runtime writes the tag's last value again, 1s to 1h, for a device that falls back without writes.
-	// While the Unit holds, the runtime writes the hold value instead. In Idle it writes nothing.
-	// Choose a quarter of the device's fallback time, or less. If absent, a user's value is written only once.
+	// Time after which the runtime writes the value of an Output or a Setpoint again, 1s to 1h, for a device that falls back without
+	// writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not written again.
 	// +optional
 	// +k8s:optional
 	RefreshPeriod *metav1.Duration `json:"refreshPeriod,omitempty" protobuf:"bytes,20,opt,name=refreshPeriod"`
@@ -210,18 +204,28 @@ type Tag struct {
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Description string `json:"description,omitempty" protobuf:"bytes,21,opt,name=description"`
+	// Time after which each write of a Command is followed by 0 or false, as for a button. 10ms to 5s.
+	// +optional
+	// +k8s:optional
+	Pulse *metav1.Duration `json:"pulse,omitempty" protobuf:"bytes,22,opt,name=pulse"`
 }
 
-// TagRole is a special use of a tag.
+// TagRole is what a writable tag is for the equipment.
 // +enum
 // +k8s:enum
 type TagRole string
 
 const (
-	// TagRoleWatchdog: the runtime writes a changing value, which shows the device that it is supervised.
+	// TagRoleOutput: a level that the Unit owns, such as a valve. It needs a holdValue. If it loses its value in a run, the Unit is held.
+	TagRoleOutput TagRole = "Output"
+	// TagRoleSetpoint: a level that may stay while the Unit holds. Users can also write it in Idle and Held.
+	TagRoleSetpoint TagRole = "Setpoint"
+	// TagRoleCommand: an event for the device, such as a button or a command word. It is never compared. The Unit needs safeWhen,
+	// and a stop sequence that writes a Command.
+	TagRoleCommand TagRole = "Command"
+	// TagRoleWatchdog: the runtime writes a changing value in each period while it supervises the device. Nothing else writes it.
+	// It needs dataType bool or an integer, and no scaling.
 	TagRoleWatchdog TagRole = "Watchdog"
-	// TagRoleParameter: users may also write the tag while the Unit is Idle or Held.
-	TagRoleParameter TagRole = "Parameter"
 )
 
 // DifferencePolicy defines what the runtime does if an output shows another value than was written.
@@ -230,11 +234,11 @@ const (
 type DifferencePolicy string
 
 const (
-	// DifferenceRewrite: raise an alarm, and write a hold value again, at most three times.
+	// DifferenceRewrite: an Output holds a running Unit, and gets its hold value again. A Setpoint raises an alarm, and blocks a start.
 	DifferenceRewrite DifferencePolicy = "Rewrite"
 	// DifferenceReport: only raise an alarm.
 	DifferenceReport DifferencePolicy = "Report"
-	// DifferenceAccept: the device may change a user's value. For a hold value, it is the same as Report.
+	// DifferenceAccept: the device may change the value. For a hold value, it is the same as Report.
 	DifferenceAccept DifferencePolicy = "Accept"
 )
 

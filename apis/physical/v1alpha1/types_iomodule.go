@@ -120,6 +120,33 @@ type IOModuleSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Description string `json:"description,omitempty" protobuf:"bytes,13,opt,name=description"`
+	// Value that the program of the device keeps changing. While it stands still, the device is halted: it holds its Units,
+	// and its values prove nothing.
+	// +optional
+	// +k8s:optional
+	Heartbeat *DeviceHeartbeat `json:"heartbeat,omitempty" protobuf:"bytes,14,opt,name=heartbeat"`
+}
+
+// DeviceHeartbeat is a counter or a toggling bit in a device. Set either address or channel.
+type DeviceHeartbeat struct {
+	// Address of the value in the IOModule's protocol.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=1024
+	Address string `json:"address,omitempty" protobuf:"bytes,1,opt,name=address"`
+	// Name of a channel of the IOModule, instead of an address.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=1024
+	Channel string `json:"channel,omitempty" protobuf:"bytes,2,opt,name=channel"`
+	// Type of the raw value.
+	// +optional
+	// +k8s:optional
+	DataType DataType `json:"dataType,omitempty" protobuf:"bytes,3,opt,name=dataType,casttype=DataType"`
+	// How long the value may stand still, 1s to 1m. Default 3s.
+	// +optional
+	// +k8s:optional
+	Timeout *metav1.Duration `json:"timeout,omitempty" protobuf:"bytes,4,opt,name=timeout"`
 }
 
 // DeviceProfileReference names a DeviceProfile in the same namespace.

@@ -2,7 +2,7 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// TagCondition compares the value of a tag. Set exactly one of in, above, below and unchangedFor.
+// TagCondition compares the value of a tag. Set exactly one of in, above, below, aboveParameter, belowParameter, aboveTag and belowTag.
 type TagCondition struct {
 	// Tag of the Unit as CONTROLMODULE/TAG. It must be readable.
 	// +k8s:required
@@ -21,17 +21,83 @@ type TagCondition struct {
 	// +optional
 	// +k8s:optional
 	Below *float64 `json:"below,omitempty" protobuf:"fixed64,4,opt,name=below"`
-	// The value has not changed for this long, at most 24h. It must be at least two periods of the tag.
-	// +optional
-	// +k8s:optional
-	UnchangedFor *metav1.Duration `json:"unchangedFor,omitempty" protobuf:"bytes,5,opt,name=unchangedFor"`
-	// How long in, above or below must be true, at most 24h. Default 0s.
+	// How long all comparisons must be true together, at most 24h. Default 0s.
 	// +optional
 	// +k8s:optional
 	For *metav1.Duration `json:"for,omitempty" protobuf:"bytes,6,opt,name=for"`
+	// The value is greater than this parameter of the run.
+	// +optional
+	// +k8s:optional
+	AboveParameter string `json:"aboveParameter,omitempty" protobuf:"bytes,7,opt,name=aboveParameter"`
+	// The value is less than this parameter of the run.
+	// +optional
+	// +k8s:optional
+	BelowParameter string `json:"belowParameter,omitempty" protobuf:"bytes,8,opt,name=belowParameter"`
+	// The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.
+	// +optional
+	// +k8s:optional
+	AboveTag string `json:"aboveTag,omitempty" protobuf:"bytes,9,opt,name=aboveTag"`
+	// The value is less than that of this tag, which needs a range.
+	// +optional
+	// +k8s:optional
+	BelowTag string `json:"belowTag,omitempty" protobuf:"bytes,10,opt,name=belowTag"`
+	// Further comparisons that must be true too, at most 4.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=4
+	And []TagComparison `json:"and,omitempty" protobuf:"bytes,11,rep,name=and"`
 }
 
-// Interlock holds the Unit while its condition is true, or its tag has no good value. It is not a certified safety function.
+// TagComparison is one comparison of a condition. Set tag and exactly one other field.
+type TagComparison struct {
+	// Tag of the Unit as CONTROLMODULE/TAG. It must be readable.
+	// +k8s:required
+	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
+	// The value is one of these, in engineering units as text ("17", "true"). At most 32.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=32
+	In []string `json:"in,omitempty" protobuf:"bytes,2,rep,name=in"`
+	// The value is greater than this, in engineering units.
+	// +optional
+	// +k8s:optional
+	Above *float64 `json:"above,omitempty" protobuf:"fixed64,3,opt,name=above"`
+	// The value is less than this, in engineering units.
+	// +optional
+	// +k8s:optional
+	Below *float64 `json:"below,omitempty" protobuf:"fixed64,4,opt,name=below"`
+	// The value is greater than this parameter of the run.
+	// +optional
+	// +k8s:optional
+	AboveParameter string `json:"aboveParameter,omitempty" protobuf:"bytes,5,opt,name=aboveParameter"`
+	// The value is less than this parameter of the run.
+	// +optional
+	// +k8s:optional
+	BelowParameter string `json:"belowParameter,omitempty" protobuf:"bytes,6,opt,name=belowParameter"`
+	// The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.
+	// +optional
+	// +k8s:optional
+	AboveTag string `json:"aboveTag,omitempty" protobuf:"bytes,7,opt,name=aboveTag"`
+	// The value is less than that of this tag, which needs a range.
+	// +optional
+	// +k8s:optional
+	BelowTag string `json:"belowTag,omitempty" protobuf:"bytes,8,opt,name=belowTag"`
+}
+
+// CompleteWhen is the condition that ends a run.
+type CompleteWhen struct {
+	// When the run ends.
+	TagCondition `json:",inline" protobuf:"bytes,1,opt,name=tagCondition"`
+	// The tag counts up, as a meter does. If it falls by more than 2 % of the limit after the Unit has been Running, the Unit is held,
+	// and RESTART needs override.
+	// +optional
+	// +k8s:optional
+	Counter bool `json:"counter,omitempty" protobuf:"varint,2,opt,name=counter"`
+}
+
+// Interlock holds the Unit while its condition is true, or one of its tags has no good value. It is not a certified safety function.
 type Interlock struct {
 	// Name of the interlock, such as "overfill".
 	// +k8s:required
@@ -48,6 +114,18 @@ type Interlock struct {
 	// +optional
 	// +k8s:optional
 	Bypass *InterlockBypass `json:"bypass,omitempty" protobuf:"bytes,4,opt,name=bypass"`
+	// Outputs and Commands that clear the interlock, as CONTROLMODULE/TAG, at most 16. A manual run can begin while the interlock
+	// is tripped. Until it has cleared, the operator can switch on only these tags.
+	// +optional
+	// +listType=set
+	// +k8s:optional
+	// +k8s:listType=set
+	// +k8s:maxItems=16
+	Allows []string `json:"allows,omitempty" protobuf:"bytes,5,rep,name=allows"`
+	// Armed (default) or Ignore: whether an interlock with armed Running is checked in a manual run.
+	// +optional
+	// +k8s:optional
+	Manual InterlockManual `json:"manual,omitempty" protobuf:"bytes,6,opt,name=manual,casttype=InterlockManual"`
 }
 
 // InterlockArming defines when an interlock is checked.
@@ -62,6 +140,18 @@ const (
 	ArmedRunning InterlockArming = "Running"
 )
 
+// InterlockManual defines whether an interlock with armed Running is checked in a manual run.
+// +enum
+// +k8s:enum
+type InterlockManual string
+
+const (
+	// ManualArmed: the interlock is checked, as in an automatic run.
+	ManualArmed InterlockManual = "Armed"
+	// ManualIgnore: the interlock is not checked, for example one that expects flow.
+	ManualIgnore InterlockManual = "Ignore"
+)
+
 // InterlockBypass takes an interlock out of effect.
 type InterlockBypass struct {
 	// Why the interlock is bypassed. All users who can read the Unit see it.
@@ -73,7 +163,8 @@ type InterlockBypass struct {
 }
 
 // Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. Hold values follow hold,
-// stop, abort and complete. The waits and timeouts of each of hold, stop and abort total at most 10s.
+// stop, abort and complete. The stop sequences hold, stop and abort write only Commands and hold values. The waits, timeouts and pulses
+// of each of them total at most 10s.
 type Sequences struct {
 	// Steps in Starting. If one fails, the Unit is held.
 	// +optional
@@ -81,7 +172,7 @@ type Sequences struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Start []Step `json:"start,omitempty" protobuf:"bytes,1,rep,name=start"`
-	// Steps in Holding.
+	// Steps in Holding. Default: those of stop.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -99,13 +190,13 @@ type Sequences struct {
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Stop []Step `json:"stop,omitempty" protobuf:"bytes,4,rep,name=stop"`
-	// Steps in Aborting, except after Idle.
+	// Steps in Aborting, except after Idle. Without them, the hold values come at once, and then the steps of stop.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=32
 	Abort []Step `json:"abort,omitempty" protobuf:"bytes,5,rep,name=abort"`
-	// Steps in Completing.
+	// Steps in Completing. Default: those of stop.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -121,7 +212,7 @@ type Sequences struct {
 
 // Step is one step of a sequence. Set exactly one of write, wait and until.
 type Step struct {
-	// Writes a value once. It is not read back.
+	// Writes a value once. For a Command with a pulse, the step lasts until the pulse has ended.
 	// +optional
 	// +k8s:optional
 	Write *WriteStep `json:"write,omitempty" protobuf:"bytes,1,opt,name=write"`
@@ -137,11 +228,17 @@ type Step struct {
 
 // WriteStep writes a value to a tag.
 type WriteStep struct {
-	// Tag of the Unit as CONTROLMODULE/TAG. It must be writable, and neither a parameter nor a watchdog.
+	// Tag of the Unit as CONTROLMODULE/TAG. It must be an Output, a Setpoint or a Command.
 	// +k8s:required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Value in engineering units, as text ("25.5", "true").
-	Value string `json:"value" protobuf:"bytes,2,opt,name=value"`
+	// +optional
+	// +k8s:optional
+	Value string `json:"value,omitempty" protobuf:"bytes,2,opt,name=value"`
+	// Parameter of the run whose value is written, instead of value.
+	// +optional
+	// +k8s:optional
+	ValueParameter string `json:"valueParameter,omitempty" protobuf:"bytes,3,opt,name=valueParameter"`
 }
 
 // UntilStep waits until a condition is true.

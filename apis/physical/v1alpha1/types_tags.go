@@ -78,11 +78,6 @@ type UnitTags struct {
 	// +optional
 	// +k8s:optional
 	ObservedAt *metav1.MicroTime `json:"observedAt,omitempty" protobuf:"bytes,8,opt,name=observedAt"`
-	// Write also commands and switches that belong to the Unit's sequences. Only in requests.
-	// Requires a reason and the verb override on units/command.
-	// +optional
-	// +k8s:optional
-	Override bool `json:"override,omitempty" protobuf:"varint,9,opt,name=override"`
 }
 
 // TagQuality shows whether a value can be trusted. It is the severity of the OPC UA status.
@@ -147,10 +142,6 @@ type TagValue struct {
 	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,12,opt,name=message"`
-	// Value before the last hold, as text. Present while the tag has its hold value.
-	// +optional
-	// +k8s:optional
-	BeforeHold *string `json:"beforeHold,omitempty" protobuf:"bytes,13,opt,name=beforeHold"`
 	// Text for the value, if the tag or its channel has texts.
 	// +optional
 	// +k8s:optional

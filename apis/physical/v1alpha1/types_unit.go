@@ -43,28 +43,11 @@ type UnitSpec struct {
 	// +optional
 	// +k8s:optional
 	NodeSelector map[string]string `json:"nodeSelector,omitempty" protobuf:"bytes,1,rep,name=nodeSelector"`
-	// States of a required IOModule that hold the Unit. Default Fault and Offline; Fault always holds it. Unknown is optional.
-	// +optional
-	// +listType=set
-	// +k8s:optional
-	// +k8s:listType=set
-	// +k8s:maxItems=3
-	HoldOn []ModuleState `json:"holdOn,omitempty" protobuf:"bytes,2,rep,name=holdOn,casttype=ModuleState"`
 	// How long a required IOModule may be Unknown, for example because its probe is lost,
 	// before the server holds the Unit. Default 60s; 0 means never.
 	// +optional
 	// +k8s:optional
 	UnknownHoldAfter *metav1.Duration `json:"unknownHoldAfter,omitempty" protobuf:"bytes,3,opt,name=unknownHoldAfter"`
-	// How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s.
-	// The waits of the state's sequence, and safeWithin, are added.
-	// +optional
-	// +k8s:optional
-	HoldTimeout *metav1.Duration `json:"holdTimeout,omitempty" protobuf:"bytes,4,opt,name=holdTimeout"`
-	// What to do when the server loses contact with the runtime, which may still run. Replace (default): a new runtime takes over, and
-	// the Unit continues. Hold: the server holds the Unit and refuses RESTART until the old runtime has certainly ended.
-	// +optional
-	// +k8s:optional
-	OnRuntimeLost RuntimeLostPolicy `json:"onRuntimeLost,omitempty" protobuf:"bytes,5,opt,name=onRuntimeLost,casttype=RuntimeLostPolicy"`
 	// Publishes the values of tags in the format of Prometheus. By default none.
 	// +optional
 	// +k8s:optional
@@ -91,7 +74,7 @@ type UnitSpec struct {
 	// Condition that ends a run: the Unit becomes Completing, then Complete. While it is true, START is refused.
 	// +optional
 	// +k8s:optional
-	CompleteWhen *TagCondition `json:"completeWhen,omitempty" protobuf:"bytes,9,opt,name=completeWhen"`
+	CompleteWhen *CompleteWhen `json:"completeWhen,omitempty" protobuf:"bytes,9,opt,name=completeWhen"`
 	// Steps that the runtime executes when the Unit changes its state.
 	// +optional
 	// +k8s:optional
@@ -101,13 +84,14 @@ type UnitSpec struct {
 	// +k8s:optional
 	Publish *UnitPublish `json:"publish,omitempty" protobuf:"bytes,11,opt,name=publish"`
 	// Conditions that are all true when the equipment is safe, at most 16. While the Unit holds and one is false, the runtime repeats
-	// the stop commands. Required if the hold, stop or abort sequence writes a tag that has no hold value.
+	// the stop commands. Required if a tag has the role Command.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
 	// +k8s:maxItems=16
 	SafeWhen []TagCondition `json:"safeWhen,omitempty" protobuf:"bytes,12,rep,name=safeWhen"`
-	// Time that the equipment needs until safeWhen is true, from the end of the sequence, 1s to 10m. Default 10s.
+	// Time that the equipment needs until safeWhen is true and the Outputs show their hold values, from the end of the sequence.
+	// After it, the stop has failed. 1s to 10m, default 10s.
 	// +optional
 	// +k8s:optional
 	SafeWithin *metav1.Duration `json:"safeWithin,omitempty" protobuf:"bytes,13,opt,name=safeWithin"`
@@ -116,6 +100,53 @@ type UnitSpec struct {
 	// +k8s:optional
 	// +k8s:maxLength=256
 	Description string `json:"description,omitempty" protobuf:"bytes,14,opt,name=description"`
+	// Numbers that START and RESTART can set for one run, such as the size of a batch. Conditions and steps use them. At most 16.
+	// +optional
+	// +listType=map
+	// +listMapKey=name
+	// +patchStrategy=merge
+	// +patchMergeKey=name
+	// +k8s:optional
+	// +k8s:listType=map
+	// +k8s:listMapKey=name
+	// +k8s:maxItems=16
+	Parameters []UnitParameter `json:"parameters,omitempty" patchStrategy:"merge" patchMergeKey:"name" protobuf:"bytes,15,rep,name=parameters"`
+}
+
+// UnitParameter declares a number that belongs to a run.
+type UnitParameter struct {
+	// Name of the parameter, such as "size".
+	// +k8s:required
+	// +k8s:format=k8s-short-name
+	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
+	// Value of a run whose START sets none. Required.
+	// +optional
+	// +k8s:optional
+	Default *float64 `json:"default,omitempty" protobuf:"fixed64,2,opt,name=default"`
+	// Values that users may set. Both limits are required.
+	// +optional
+	// +k8s:optional
+	Range *ValueRange `json:"range,omitempty" protobuf:"bytes,3,opt,name=range"`
+	// Engineering unit, for example "l".
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=32
+	EngineeringUnit string `json:"engineeringUnit,omitempty" protobuf:"bytes,4,opt,name=engineeringUnit"`
+	// What the parameter means, at most 256 characters.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=256
+	Description string `json:"description,omitempty" protobuf:"bytes,5,opt,name=description"`
+}
+
+// ParameterValue is the value of a parameter in a run.
+type ParameterValue struct {
+	// Name of the parameter.
+	// +k8s:required
+	// +k8s:format=k8s-short-name
+	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
+	// Value in engineering units.
+	Value float64 `json:"value" protobuf:"fixed64,2,opt,name=value"`
 }
 
 // UnitMetrics selects the tags whose values the Unit's runtime publishes. It publishes at most 2000.
@@ -127,18 +158,6 @@ type UnitMetrics struct {
 	// +k8s:maxItems=64
 	Tags []string `json:"tags" protobuf:"bytes,1,rep,name=tags"`
 }
-
-// RuntimeLostPolicy defines what to do when the server loses contact with a Unit's runtime, which may still run.
-// +enum
-// +k8s:enum
-type RuntimeLostPolicy string
-
-const (
-	// RuntimeLostReplace: a new runtime takes over, and the Unit continues.
-	RuntimeLostReplace RuntimeLostPolicy = "Replace"
-	// RuntimeLostHold: the server holds the Unit until the old runtime has certainly ended.
-	RuntimeLostHold RuntimeLostPolicy = "Hold"
-)
 
 // UnitState is a state of the ISA-88 procedural state machine.
 // +enum
@@ -205,15 +224,15 @@ type UnitStatus struct {
 	// +k8s:optional
 	// +k8s:maxItems=15
 	RecentCommands []UnitCommandRecord `json:"recentCommands,omitempty" protobuf:"bytes,9,rep,name=recentCommands"`
-	// Writes of users that are in progress, and the last write of each tag since the Unit became Running. Newest first, at most 32.
-	// A new runtime expects these values. The journal has all writes.
+	// Writes of users that are in progress, and the last value that a user or a step wrote to each Setpoint, and to each Output since
+	// the last hold. Newest first, at most 256. A new runtime expects these values. The journal has all writes of users.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
-	// +k8s:maxItems=32
+	// +k8s:maxItems=256
 	Writes []TagWriteRecord `json:"writes,omitempty" protobuf:"bytes,10,rep,name=writes"`
-	// IOModules and pods of previous runtimes that the last START or RESTART ignored by override. Such an IOModule does not hold the Unit
-	// until its state changes. The list is cleared when the Unit is held or Idle.
+	// IOModules that the last START or RESTART ignored by override. Such an IOModule does not hold the Unit until its state changes.
+	// The list is cleared when the Unit is held or Idle.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -255,6 +274,10 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	Run *UnitRun `json:"run,omitempty" protobuf:"bytes,20,opt,name=run"`
+	// Set from when the equipment has failed to stop until CLEAR, and then until it has been safe for safeWithin.
+	// +optional
+	// +k8s:optional
+	FailedStop *FailedStop `json:"failedStop,omitempty" protobuf:"bytes,21,opt,name=failedStop"`
 }
 
 // UnitRun is one run of a Unit, such as a batch. Its records in the journal have its id.
@@ -264,6 +287,56 @@ type UnitRun struct {
 	ID string `json:"id" protobuf:"bytes,1,opt,name=id"`
 	// When the server executed the START.
 	StartedAt metav1.Time `json:"startedAt" protobuf:"bytes,2,opt,name=startedAt"`
+	// Value of each parameter of the Unit. RESTART can change them.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=16
+	Parameters []ParameterValue `json:"parameters,omitempty" protobuf:"bytes,3,rep,name=parameters"`
+	// Set from a manual START or RESTART until the next automatic RESTART.
+	// +optional
+	// +k8s:optional
+	Manual *ManualRun `json:"manual,omitempty" protobuf:"bytes,4,opt,name=manual"`
+	// Whether the run began with a manual START. Such a run stays manual.
+	// +optional
+	// +k8s:optional
+	ManualOnly bool `json:"manualOnly,omitempty" protobuf:"varint,5,opt,name=manualOnly"`
+}
+
+// ManualRun is a time in which the operator writes Outputs and Commands, instead of sequences.
+type ManualRun struct {
+	// Id of the command that began it.
+	// +k8s:required
+	CommandID string `json:"commandID" protobuf:"bytes,1,opt,name=commandID"`
+	// When the Unit is held, unless something else holds it first.
+	Until metav1.Time `json:"until" protobuf:"bytes,2,opt,name=until"`
+	// Interlocks with allows, and completeWhen, that were true at the beginning and have not cleared since. They hold nothing.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=65
+	Tolerated []string `json:"tolerated,omitempty" protobuf:"bytes,3,rep,name=tolerated"`
+}
+
+// FailedStop is the latch of equipment that did not stop. The watchdogs stay stopped until CLEAR.
+type FailedStop struct {
+	// Id that the runtime gave the latch.
+	// +k8s:required
+	ID string `json:"id" protobuf:"bytes,1,opt,name=id"`
+	// When the server stored it.
+	DetectedAt metav1.Time `json:"detectedAt" protobuf:"bytes,2,opt,name=detectedAt"`
+	// Tag that showed it, as CONTROLMODULE/TAG.
+	// +optional
+	// +k8s:optional
+	Tag string `json:"tag,omitempty" protobuf:"bytes,3,opt,name=tag"`
+	// What the tag showed, in a sentence.
+	// +optional
+	// +k8s:optional
+	Message string `json:"message,omitempty" protobuf:"bytes,4,opt,name=message"`
+	// When a user sent CLEAR. Absent while it is latched.
+	// +optional
+	// +k8s:optional
+	ClearedAt *metav1.Time `json:"clearedAt,omitempty" protobuf:"bytes,5,opt,name=clearedAt"`
 }
 
 // UnitBlocker is a problem for which the server refuses START, RESTART or RESET.
@@ -286,31 +359,16 @@ type UnitBlocker struct {
 	Message string `json:"message,omitempty" protobuf:"bytes,4,opt,name=message"`
 }
 
-// OverriddenKind is the kind of an object that a command ignored by override.
-// +enum
-// +k8s:enum
-type OverriddenKind string
-
-const (
-	// OverriddenIOModule: an IOModule that was not Online or not measured.
-	OverriddenIOModule OverriddenKind = "IOModule"
-	// OverriddenPod: the pod of a previous runtime that may still run.
-	OverriddenPod OverriddenKind = "Pod"
-)
-
-// OverriddenObject is an IOModule or a pod that a command ignored by override.
+// OverriddenObject is an IOModule that a command ignored by override.
 type OverriddenObject struct {
-	// IOModule or Pod.
-	// +k8s:required
-	Kind OverriddenKind `json:"kind" protobuf:"bytes,5,opt,name=kind,casttype=OverriddenKind"`
-	// Name of the object.
+	// Name of the IOModule.
 	// +k8s:required
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
-	// UID of the object. Absent if it did not exist.
+	// UID of the IOModule. Absent if it did not exist.
 	// +optional
 	// +k8s:optional
 	UID types.UID `json:"uid,omitempty" protobuf:"bytes,2,opt,name=uid,casttype=k8s.io/apimachinery/pkg/types.UID"`
-	// State of the IOModule at the override. Absent for a pod, and if the IOModule did not exist.
+	// State of the IOModule at the override. Absent if it did not exist.
 	// +optional
 	// +k8s:optional
 	State ModuleState `json:"state,omitempty" protobuf:"bytes,3,opt,name=state,casttype=ModuleState"`
@@ -328,12 +386,16 @@ type HoldCause string
 const (
 	// HoldCauseOperator: a user sent HOLD, or STOP or ABORT in Idle. The object is the user.
 	HoldCauseOperator HoldCause = "Operator"
-	// HoldCauseInterlock: an interlock tripped, or the tag of completeWhen has no good value. The object is the interlock, or completeWhen.
+	// HoldCauseInterlock: an interlock tripped, or completeWhen cannot end the run. The object is the interlock, or completeWhen.
 	HoldCauseInterlock HoldCause = "Interlock"
 	// HoldCauseDevice: a required device has failed, is missing, or is not measured. The object is its IOModule.
 	HoldCauseDevice HoldCause = "Device"
 	// HoldCauseSequence: the start, restart or reset sequence failed. The object is the sequence.
 	HoldCauseSequence HoldCause = "Sequence"
+	// HoldCauseOutput: an Output has lost the value that was written. The object is its tag.
+	HoldCauseOutput HoldCause = "Output"
+	// HoldCauseManual: a manual run has reached its end. The object is until, or completeWhen.
+	HoldCauseManual HoldCause = "Manual"
 	// HoldCauseSystem: fieldplane cannot vouch for the run. The object is runtime, supervision, outputs, holdPlan or store.
 	HoldCauseSystem HoldCause = "System"
 )
@@ -365,7 +427,7 @@ type UnitHoldCause struct {
 	// Kind of cause.
 	// +k8s:required
 	Cause HoldCause `json:"cause" protobuf:"bytes,1,opt,name=cause,casttype=HoldCause"`
-	// User, interlock, IOModule, sequence or part of the system that caused the hold.
+	// User, interlock, IOModule, tag, sequence or part of the system that caused the hold.
 	// +k8s:optional
 	Object string `json:"object,omitempty" protobuf:"bytes,2,opt,name=object"`
 	// When the server detected it.
@@ -389,6 +451,7 @@ const (
 	CommandStop    UnitCommandName = "STOP"
 	CommandAbort   UnitCommandName = "ABORT"
 	CommandReset   UnitCommandName = "RESET"
+	CommandClear   UnitCommandName = "CLEAR"
 )
 
 // CommandOutcome is the outcome of a command.
@@ -415,7 +478,7 @@ type UnitCommandRecord struct {
 	// +optional
 	// +k8s:optional
 	ID string `json:"id,omitempty" protobuf:"bytes,1,opt,name=id"`
-	// Command: START, HOLD, RESTART, STOP, ABORT or RESET.
+	// Command: START, HOLD, RESTART, STOP, ABORT, RESET or CLEAR.
 	// +optional
 	// +k8s:optional
 	Command UnitCommandName `json:"command,omitempty" protobuf:"bytes,2,opt,name=command,casttype=UnitCommandName"`
@@ -453,7 +516,7 @@ type UnitCommandRecord struct {
 	// +optional
 	// +k8s:optional
 	BlockerCount int32 `json:"blockerCount,omitempty" protobuf:"varint,10,opt,name=blockerCount"`
-	// What the sender of an executed START or RESTART should know, at most 16.
+	// What the sender of an executed START, RESTART or CLEAR should know, at most 16.
 	// +optional
 	// +listType=atomic
 	// +k8s:optional
@@ -463,11 +526,21 @@ type UnitCommandRecord struct {
 	// +optional
 	// +k8s:optional
 	RunID string `json:"runID,omitempty" protobuf:"bytes,12,opt,name=runID"`
+	// Parameters that the sender of a START or RESTART set.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=16
+	Parameters []ParameterValue `json:"parameters,omitempty" protobuf:"bytes,13,rep,name=parameters"`
+	// Length of the manual run that the command asks for. Absent for other commands.
+	// +optional
+	// +k8s:optional
+	ManualFor *metav1.Duration `json:"manualFor,omitempty" protobuf:"bytes,14,opt,name=manualFor"`
 }
 
 // CommandWarning is a risk that does not block a command.
 type CommandWarning struct {
-	// The risk in one word, for example AlarmsActive or NoHoldValue.
+	// The risk in one word, for example AlarmsActive or Bypassed.
 	// +k8s:required
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
 	// The risk in a sentence, with the first objects that it concerns.
@@ -492,7 +565,7 @@ const (
 	WriteUncertain WriteOutcome = "Uncertain"
 )
 
-// TagWriteRecord is a value that a user wrote to a tag. It is recorded before it is sent.
+// TagWriteRecord is a value that a user or a step wrote to a tag. A user's value is recorded before it is sent.
 type TagWriteRecord struct {
 	// The tag, as CONTROLMODULE/TAG.
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`

@@ -84,6 +84,9 @@ func SetObjectDefaults_IOModule(in *IOModule) {
 	if in.Spec.Probe != nil {
 		SetDefaults_ProbeSettings(in.Spec.Probe)
 	}
+	if in.Spec.Heartbeat != nil {
+		SetDefaults_DeviceHeartbeat(in.Spec.Heartbeat)
+	}
 }
 
 func SetObjectDefaults_IOModuleList(in *IOModuleList) {

@@ -76,6 +76,11 @@ func (in CommandWarning) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in CompleteWhen) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.CompleteWhen"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ControlModule) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ControlModule"
 }
@@ -128,6 +133,11 @@ func (in Deadband) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in DeviceBaseline) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceBaseline"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in DeviceHeartbeat) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceHeartbeat"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -191,6 +201,11 @@ func (in EtherNetIPProfile) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in FailedStop) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.FailedStop"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in FoundDevice) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.FoundDevice"
 }
@@ -251,6 +266,11 @@ func (in MachineReference) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ManualRun) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ManualRun"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ModbusConnection) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ModbusConnection"
 }
@@ -288,6 +308,11 @@ func (in OutOfService) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in OverriddenObject) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OverriddenObject"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ParameterValue) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ParameterValue"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -353,6 +378,11 @@ func (in Tag) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in TagAlarm) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagAlarm"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in TagComparison) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagComparison"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -448,6 +478,11 @@ func (in UnitList) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in UnitMetrics) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitMetrics"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in UnitParameter) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitParameter"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

@@ -2013,6 +2013,65 @@ func Validate_CommandWarning(
 	return errs
 }
 
+// Validate_CompleteWhen validates an instance of CompleteWhen according
+// to declarative validation rules in the API schema.
+func Validate_CompleteWhen(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *CompleteWhen) (errs field.ErrorList) {
+
+	{ // field CompleteWhen.TagCondition
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *TagCondition,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_TagCondition(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *CompleteWhen) *TagCondition {
+				return &oldObj.TagCondition
+			})
+		errs = append(errs, fn(safe.Value(fldPath, func() *field.Path { return fldPath.Child("TagCondition") }), &obj.TagCondition, oldVal, oldObj != nil)...)
+	}
+
+	{ // field CompleteWhen.Counter
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *CompleteWhen) *bool {
+				return &oldObj.Counter
+			})
+		errs = append(errs, fn(fldPath.Child("counter"), &obj.Counter, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_ControlModule validates an instance of ControlModule according
 // to declarative validation rules in the API schema.
 func Validate_ControlModule(
@@ -2871,6 +2930,135 @@ func Validate_DeviceBaseline(
 				return oldObj.Namespaces
 			})
 		errs = append(errs, fn(fldPath.Child("namespaces"), obj.Namespaces, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_DeviceHeartbeat validates an instance of DeviceHeartbeat according
+// to declarative validation rules in the API schema.
+func Validate_DeviceHeartbeat(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *DeviceHeartbeat) (errs field.ErrorList) {
+
+	{ // field DeviceHeartbeat.Address
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			if e := validate.MaxLength(ctx, op, fldPath, obj, oldObj, 1024); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *DeviceHeartbeat) *string {
+				return &oldObj.Address
+			})
+		errs = append(errs, fn(fldPath.Child("address"), &obj.Address, oldVal, oldObj != nil)...)
+	}
+
+	{ // field DeviceHeartbeat.Channel
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			if e := validate.MaxLength(ctx, op, fldPath, obj, oldObj, 1024); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *DeviceHeartbeat) *string {
+				return &oldObj.Channel
+			})
+		errs = append(errs, fn(fldPath.Child("channel"), &obj.Channel, oldVal, oldObj != nil)...)
+	}
+
+	{ // field DeviceHeartbeat.DataType
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *DataType,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_DataType(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *DeviceHeartbeat) *DataType {
+				return &oldObj.DataType
+			})
+		errs = append(errs, fn(fldPath.Child("dataType"), &obj.DataType, oldVal, oldObj != nil)...)
+	}
+
+	{ // field DeviceHeartbeat.Timeout
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Duration,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *DeviceHeartbeat) *v1.Duration {
+				return oldObj.Timeout
+			})
+		errs = append(errs, fn(fldPath.Child("timeout"), obj.Timeout, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -3974,6 +4162,130 @@ func Validate_EtherNetIPProfile(
 	return errs
 }
 
+// Validate_FailedStop validates an instance of FailedStop according
+// to declarative validation rules in the API schema.
+func Validate_FailedStop(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *FailedStop) (errs field.ErrorList) {
+
+	{ // field FailedStop.ID
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *FailedStop) *string {
+				return &oldObj.ID
+			})
+		errs = append(errs, fn(fldPath.Child("id"), &obj.ID, oldVal, oldObj != nil)...)
+	}
+
+	// field FailedStop.DetectedAt has no validation
+
+	{ // field FailedStop.Tag
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *FailedStop) *string {
+				return &oldObj.Tag
+			})
+		errs = append(errs, fn(fldPath.Child("tag"), &obj.Tag, oldVal, oldObj != nil)...)
+	}
+
+	{ // field FailedStop.Message
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *FailedStop) *string {
+				return &oldObj.Message
+			})
+		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
+	}
+
+	{ // field FailedStop.ClearedAt
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Time,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *FailedStop) *v1.Time {
+				return oldObj.ClearedAt
+			})
+		errs = append(errs, fn(fldPath.Child("clearedAt"), obj.ClearedAt, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_FoundDevice validates an instance of FoundDevice according
 // to declarative validation rules in the API schema.
 func Validate_FoundDevice(
@@ -4228,7 +4540,7 @@ func Validate_HeartbeatMode(
 	return errs
 }
 
-var symbolsForHoldCause = sets.New(HoldCauseDevice, HoldCauseInterlock, HoldCauseOperator, HoldCauseSequence, HoldCauseSystem)
+var symbolsForHoldCause = sets.New(HoldCauseDevice, HoldCauseInterlock, HoldCauseManual, HoldCauseOperator, HoldCauseOutput, HoldCauseSequence, HoldCauseSystem)
 
 // Validate_HoldCause validates an instance of HoldCause according
 // to declarative validation rules in the API schema.
@@ -4771,6 +5083,36 @@ func Validate_IOModuleSpec(
 		errs = append(errs, fn(fldPath.Child("description"), &obj.Description, oldVal, oldObj != nil)...)
 	}
 
+	{ // field IOModuleSpec.Heartbeat
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *DeviceHeartbeat,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_DeviceHeartbeat(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *IOModuleSpec) *DeviceHeartbeat {
+				return oldObj.Heartbeat
+			})
+		errs = append(errs, fn(fldPath.Child("heartbeat"), obj.Heartbeat, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -5287,6 +5629,72 @@ func Validate_Interlock(
 		errs = append(errs, fn(fldPath.Child("bypass"), obj.Bypass, oldVal, oldObj != nil)...)
 	}
 
+	{ // field Interlock.Allows
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 16).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// lists with set semantics require unique values
+			if e := validate.ValSliceUnique(ctx, op, fldPath, obj, oldObj, validate.DirectEqual); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Interlock) []string {
+				return oldObj.Allows
+			})
+		errs = append(errs, fn(fldPath.Child("allows"), obj.Allows, oldVal, oldObj != nil)...)
+	}
+
+	{ // field Interlock.Manual
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *InterlockManual,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_InterlockManual(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Interlock) *InterlockManual {
+				return &oldObj.Manual
+			})
+		errs = append(errs, fn(fldPath.Child("manual"), &obj.Manual, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -5344,6 +5752,21 @@ func Validate_InterlockBypass(
 	}
 
 	// field InterlockBypass.Until has no validation
+	return errs
+}
+
+var symbolsForInterlockManual = sets.New(ManualArmed, ManualIgnore)
+
+// Validate_InterlockManual validates an instance of InterlockManual according
+// to declarative validation rules in the API schema.
+func Validate_InterlockManual(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *InterlockManual) (errs field.ErrorList) {
+
+	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForInterlockManual, nil); len(e) != 0 {
+		errs = append(errs, e...)
+	}
+
 	return errs
 }
 
@@ -5865,6 +6288,78 @@ func Validate_MachineReference(
 				return &oldObj.Name
 			})
 		errs = append(errs, fn(fldPath.Child("name"), &obj.Name, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_ManualRun validates an instance of ManualRun according
+// to declarative validation rules in the API schema.
+func Validate_ManualRun(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *ManualRun) (errs field.ErrorList) {
+
+	{ // field ManualRun.CommandID
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ManualRun) *string {
+				return &oldObj.CommandID
+			})
+		errs = append(errs, fn(fldPath.Child("commandID"), &obj.CommandID, oldVal, oldObj != nil)...)
+	}
+
+	// field ManualRun.Until has no validation
+
+	{ // field ManualRun.Tolerated
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 65).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ManualRun) []string {
+				return oldObj.Tolerated
+			})
+		errs = append(errs, fn(fldPath.Child("tolerated"), obj.Tolerated, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -7103,57 +7598,11 @@ func Validate_OutOfService(
 	return errs
 }
 
-var symbolsForOverriddenKind = sets.New(OverriddenIOModule, OverriddenPod)
-
-// Validate_OverriddenKind validates an instance of OverriddenKind according
-// to declarative validation rules in the API schema.
-func Validate_OverriddenKind(
-	ctx context.Context, op operation.Operation, fldPath *field.Path,
-	obj, oldObj *OverriddenKind) (errs field.ErrorList) {
-
-	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForOverriddenKind, nil); len(e) != 0 {
-		errs = append(errs, e...)
-	}
-
-	return errs
-}
-
 // Validate_OverriddenObject validates an instance of OverriddenObject according
 // to declarative validation rules in the API schema.
 func Validate_OverriddenObject(
 	ctx context.Context, op operation.Operation, fldPath *field.Path,
 	obj, oldObj *OverriddenObject) (errs field.ErrorList) {
-
-	{ // field OverriddenObject.Kind
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *OverriddenKind,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				errs = append(errs, e...)
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// call the type's validation function
-			errs = append(errs, Validate_OverriddenKind(ctx, op, fldPath, obj, oldObj)...)
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *OverriddenObject) *OverriddenKind {
-				return &oldObj.Kind
-			})
-		errs = append(errs, fn(fldPath.Child("kind"), &obj.Kind, oldVal, oldObj != nil)...)
-	}
 
 	{ // field OverriddenObject.Name
 		fn := func(
@@ -7270,6 +7719,48 @@ func Validate_OverriddenObject(
 		errs = append(errs, fn(fldPath.Child("lastTransitionTime"), obj.LastTransitionTime, oldVal, oldObj != nil)...)
 	}
 
+	return errs
+}
+
+// Validate_ParameterValue validates an instance of ParameterValue according
+// to declarative validation rules in the API schema.
+func Validate_ParameterValue(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *ParameterValue) (errs field.ErrorList) {
+
+	{ // field ParameterValue.Name
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			if e := validate.ShortName(ctx, op, fldPath, obj, oldObj); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *ParameterValue) *string {
+				return &oldObj.Name
+			})
+		errs = append(errs, fn(fldPath.Child("name"), &obj.Name, oldVal, oldObj != nil)...)
+	}
+
+	// field ParameterValue.Value has no validation
 	return errs
 }
 
@@ -7671,21 +8162,6 @@ func Validate_RecordType(
 	obj, oldObj *RecordType) (errs field.ErrorList) {
 
 	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForRecordType, nil); len(e) != 0 {
-		errs = append(errs, e...)
-	}
-
-	return errs
-}
-
-var symbolsForRuntimeLostPolicy = sets.New(RuntimeLostHold, RuntimeLostReplace)
-
-// Validate_RuntimeLostPolicy validates an instance of RuntimeLostPolicy according
-// to declarative validation rules in the API schema.
-func Validate_RuntimeLostPolicy(
-	ctx context.Context, op operation.Operation, fldPath *field.Path,
-	obj, oldObj *RuntimeLostPolicy) (errs field.ErrorList) {
-
-	if e := validate.Enum(ctx, op, fldPath, obj, oldObj, symbolsForRuntimeLostPolicy, nil); len(e) != 0 {
 		errs = append(errs, e...)
 	}
 
@@ -9200,6 +9676,34 @@ func Validate_Tag(
 		errs = append(errs, fn(fldPath.Child("description"), &obj.Description, oldVal, oldObj != nil)...)
 	}
 
+	{ // field Tag.Pulse
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Duration,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *Tag) *v1.Duration {
+				return oldObj.Pulse
+			})
+		errs = append(errs, fn(fldPath.Child("pulse"), obj.Pulse, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -9514,6 +10018,244 @@ func Validate_TagAlarm(
 	return errs
 }
 
+// Validate_TagComparison validates an instance of TagComparison according
+// to declarative validation rules in the API schema.
+func Validate_TagComparison(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *TagComparison) (errs field.ErrorList) {
+
+	{ // field TagComparison.Tag
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagComparison) *string {
+				return &oldObj.Tag
+			})
+		errs = append(errs, fn(fldPath.Child("tag"), &obj.Tag, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagComparison.In
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 32).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagComparison) []string {
+				return oldObj.In
+			})
+		errs = append(errs, fn(fldPath.Child("in"), obj.In, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagComparison.Above
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *float64,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagComparison) *float64 {
+				return oldObj.Above
+			})
+		errs = append(errs, fn(fldPath.Child("above"), obj.Above, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagComparison.Below
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *float64,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagComparison) *float64 {
+				return oldObj.Below
+			})
+		errs = append(errs, fn(fldPath.Child("below"), obj.Below, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagComparison.AboveParameter
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagComparison) *string {
+				return &oldObj.AboveParameter
+			})
+		errs = append(errs, fn(fldPath.Child("aboveParameter"), &obj.AboveParameter, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagComparison.BelowParameter
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagComparison) *string {
+				return &oldObj.BelowParameter
+			})
+		errs = append(errs, fn(fldPath.Child("belowParameter"), &obj.BelowParameter, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagComparison.AboveTag
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagComparison) *string {
+				return &oldObj.AboveTag
+			})
+		errs = append(errs, fn(fldPath.Child("aboveTag"), &obj.AboveTag, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagComparison.BelowTag
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagComparison) *string {
+				return &oldObj.BelowTag
+			})
+		errs = append(errs, fn(fldPath.Child("belowTag"), &obj.BelowTag, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 // Validate_TagCondition validates an instance of TagCondition according
 // to declarative validation rules in the API schema.
 func Validate_TagCondition(
@@ -9637,34 +10379,6 @@ func Validate_TagCondition(
 		errs = append(errs, fn(fldPath.Child("below"), obj.Below, oldVal, oldObj != nil)...)
 	}
 
-	{ // field TagCondition.UnchangedFor
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *TagCondition) *v1.Duration {
-				return oldObj.UnchangedFor
-			})
-		errs = append(errs, fn(fldPath.Child("unchangedFor"), obj.UnchangedFor, oldVal, oldObj != nil)...)
-	}
-
 	{ // field TagCondition.For
 		fn := func(
 			fldPath *field.Path,
@@ -9691,6 +10405,154 @@ func Validate_TagCondition(
 				return oldObj.For
 			})
 		errs = append(errs, fn(fldPath.Child("for"), obj.For, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagCondition.AboveParameter
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagCondition) *string {
+				return &oldObj.AboveParameter
+			})
+		errs = append(errs, fn(fldPath.Child("aboveParameter"), &obj.AboveParameter, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagCondition.BelowParameter
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagCondition) *string {
+				return &oldObj.BelowParameter
+			})
+		errs = append(errs, fn(fldPath.Child("belowParameter"), &obj.BelowParameter, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagCondition.AboveTag
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagCondition) *string {
+				return &oldObj.AboveTag
+			})
+		errs = append(errs, fn(fldPath.Child("aboveTag"), &obj.AboveTag, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagCondition.BelowTag
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagCondition) *string {
+				return &oldObj.BelowTag
+			})
+		errs = append(errs, fn(fldPath.Child("belowTag"), &obj.BelowTag, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagCondition.And
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []TagComparison,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 4).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_TagComparison); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagCondition) []TagComparison {
+				return oldObj.And
+			})
+		errs = append(errs, fn(fldPath.Child("and"), obj.And, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -9862,7 +10724,7 @@ func Validate_TagQuality(
 	return errs
 }
 
-var symbolsForTagRole = sets.New(TagRoleParameter, TagRoleWatchdog)
+var symbolsForTagRole = sets.New(TagRoleCommand, TagRoleOutput, TagRoleSetpoint, TagRoleWatchdog)
 
 // Validate_TagRole validates an instance of TagRole according
 // to declarative validation rules in the API schema.
@@ -10269,34 +11131,6 @@ func Validate_TagValue(
 				return &oldObj.Message
 			})
 		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
-	}
-
-	{ // field TagValue.BeforeHold
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *string,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *TagValue) *string {
-				return oldObj.BeforeHold
-			})
-		errs = append(errs, fn(fldPath.Child("beforeHold"), obj.BeforeHold, oldVal, oldObj != nil)...)
 	}
 
 	{ // field TagValue.Text
@@ -10828,7 +11662,7 @@ func Validate_UnitCommand(
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
 					return nil
 				}
 			}
@@ -10868,7 +11702,7 @@ func Validate_UnitCommand(
 	return errs
 }
 
-var symbolsForUnitCommandName = sets.New(CommandAbort, CommandHold, CommandReset, CommandRestart, CommandStart, CommandStop)
+var symbolsForUnitCommandName = sets.New(CommandAbort, CommandClear, CommandHold, CommandReset, CommandRestart, CommandStart, CommandStop)
 
 // Validate_UnitCommandName validates an instance of UnitCommandName according
 // to declarative validation rules in the API schema.
@@ -11245,6 +12079,70 @@ func Validate_UnitCommandRecord(
 		errs = append(errs, fn(fldPath.Child("runID"), &obj.RunID, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitCommandRecord.Parameters
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []ParameterValue,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 16).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_ParameterValue); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitCommandRecord) []ParameterValue {
+				return oldObj.Parameters
+			})
+		errs = append(errs, fn(fldPath.Child("parameters"), obj.Parameters, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitCommandRecord.ManualFor
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Duration,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitCommandRecord) *v1.Duration {
+				return oldObj.ManualFor
+			})
+		errs = append(errs, fn(fldPath.Child("manualFor"), obj.ManualFor, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -11406,6 +12304,98 @@ func Validate_UnitCommandSpec(
 		errs = append(errs, fn(fldPath.Child("runID"), &obj.RunID, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitCommandSpec.Parameters
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []ParameterValue,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 16).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_ParameterValue); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitCommandSpec) []ParameterValue {
+				return oldObj.Parameters
+			})
+		errs = append(errs, fn(fldPath.Child("parameters"), obj.Parameters, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitCommandSpec.Manual
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitCommandSpec) *bool {
+				return &oldObj.Manual
+			})
+		errs = append(errs, fn(fldPath.Child("manual"), &obj.Manual, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitCommandSpec.ManualFor
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *v1.Duration,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitCommandSpec) *v1.Duration {
+				return oldObj.ManualFor
+			})
+		errs = append(errs, fn(fldPath.Child("manualFor"), obj.ManualFor, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -11473,38 +12463,6 @@ func Validate_UnitCommandStatus(
 				return &oldObj.State
 			})
 		errs = append(errs, fn(fldPath.Child("state"), &obj.State, oldVal, oldObj != nil)...)
-	}
-
-	{ // field UnitCommandStatus.AtHoldValues
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj []TagValue,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// iterate the list and call the type's validation function
-			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_TagValue); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitCommandStatus) []TagValue {
-				return oldObj.AtHoldValues
-			})
-		errs = append(errs, fn(fldPath.Child("atHoldValues"), obj.AtHoldValues, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UnitCommandStatus.RunID
@@ -11834,6 +12792,167 @@ func Validate_UnitMetrics(
 				return oldObj.Tags
 			})
 		errs = append(errs, fn(fldPath.Child("tags"), obj.Tags, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
+// Validate_UnitParameter validates an instance of UnitParameter according
+// to declarative validation rules in the API schema.
+func Validate_UnitParameter(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *UnitParameter) (errs field.ErrorList) {
+
+	{ // field UnitParameter.Name
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			if e := validate.ShortName(ctx, op, fldPath, obj, oldObj); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitParameter) *string {
+				return &oldObj.Name
+			})
+		errs = append(errs, fn(fldPath.Child("name"), &obj.Name, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitParameter.Default
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *float64,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitParameter) *float64 {
+				return oldObj.Default
+			})
+		errs = append(errs, fn(fldPath.Child("default"), obj.Default, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitParameter.Range
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *ValueRange,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_ValueRange(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitParameter) *ValueRange {
+				return oldObj.Range
+			})
+		errs = append(errs, fn(fldPath.Child("range"), obj.Range, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitParameter.EngineeringUnit
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			if e := validate.MaxLength(ctx, op, fldPath, obj, oldObj, 32); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitParameter) *string {
+				return &oldObj.EngineeringUnit
+			})
+		errs = append(errs, fn(fldPath.Child("engineeringUnit"), &obj.EngineeringUnit, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitParameter.Description
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			if e := validate.MaxLength(ctx, op, fldPath, obj, oldObj, 256); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitParameter) *string {
+				return &oldObj.Description
+			})
+		errs = append(errs, fn(fldPath.Child("description"), &obj.Description, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -12210,6 +13329,101 @@ func Validate_UnitRun(
 	}
 
 	// field UnitRun.StartedAt has no validation
+
+	{ // field UnitRun.Parameters
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []ParameterValue,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 16).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_ParameterValue); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitRun) []ParameterValue {
+				return oldObj.Parameters
+			})
+		errs = append(errs, fn(fldPath.Child("parameters"), obj.Parameters, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitRun.Manual
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *ManualRun,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_ManualRun(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitRun) *ManualRun {
+				return oldObj.Manual
+			})
+		errs = append(errs, fn(fldPath.Child("manual"), obj.Manual, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitRun.ManualOnly
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitRun) *bool {
+				return &oldObj.ManualOnly
+			})
+		errs = append(errs, fn(fldPath.Child("manualOnly"), &obj.ManualOnly, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -12247,46 +13461,6 @@ func Validate_UnitSpec(
 		errs = append(errs, fn(fldPath.Child("nodeSelector"), obj.NodeSelector, oldVal, oldObj != nil)...)
 	}
 
-	{ // field UnitSpec.HoldOn
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj []ModuleState,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 3).MarkShortCircuit(); len(e) != 0 {
-				errs = append(errs, e...)
-				earlyReturn = true
-			}
-			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// lists with set semantics require unique values
-			if e := validate.ValSliceUnique(ctx, op, fldPath, obj, oldObj, validate.DirectEqual); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			// iterate the list and call the type's validation function
-			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, validate.DirectEqual, nil, Validate_ModuleState); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitSpec) []ModuleState {
-				return oldObj.HoldOn
-			})
-		errs = append(errs, fn(fldPath.Child("holdOn"), obj.HoldOn, oldVal, oldObj != nil)...)
-	}
-
 	{ // field UnitSpec.UnknownHoldAfter
 		fn := func(
 			fldPath *field.Path,
@@ -12313,64 +13487,6 @@ func Validate_UnitSpec(
 				return oldObj.UnknownHoldAfter
 			})
 		errs = append(errs, fn(fldPath.Child("unknownHoldAfter"), obj.UnknownHoldAfter, oldVal, oldObj != nil)...)
-	}
-
-	{ // field UnitSpec.HoldTimeout
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitSpec) *v1.Duration {
-				return oldObj.HoldTimeout
-			})
-		errs = append(errs, fn(fldPath.Child("holdTimeout"), obj.HoldTimeout, oldVal, oldObj != nil)...)
-	}
-
-	{ // field UnitSpec.OnRuntimeLost
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *RuntimeLostPolicy,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// call the type's validation function
-			errs = append(errs, Validate_RuntimeLostPolicy(ctx, op, fldPath, obj, oldObj)...)
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitSpec) *RuntimeLostPolicy {
-				return &oldObj.OnRuntimeLost
-			})
-		errs = append(errs, fn(fldPath.Child("onRuntimeLost"), &obj.OnRuntimeLost, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UnitSpec.Metrics
@@ -12484,7 +13600,7 @@ func Validate_UnitSpec(
 	{ // field UnitSpec.CompleteWhen
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *TagCondition,
+			obj, oldObj *CompleteWhen,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -12501,11 +13617,11 @@ func Validate_UnitSpec(
 				return // do not proceed
 			}
 			// call the type's validation function
-			errs = append(errs, Validate_TagCondition(ctx, op, fldPath, obj, oldObj)...)
+			errs = append(errs, Validate_CompleteWhen(ctx, op, fldPath, obj, oldObj)...)
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitSpec) *TagCondition {
+			func(oldObj *UnitSpec) *CompleteWhen {
 				return oldObj.CompleteWhen
 			})
 		errs = append(errs, fn(fldPath.Child("completeWhen"), obj.CompleteWhen, oldVal, oldObj != nil)...)
@@ -12664,6 +13780,48 @@ func Validate_UnitSpec(
 				return &oldObj.Description
 			})
 		errs = append(errs, fn(fldPath.Child("description"), &obj.Description, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitSpec.Parameters
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []UnitParameter,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 16).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// lists with map semantics require unique keys
+			if e := validate.ValSliceUnique(ctx, op, fldPath, obj, oldObj,
+				func(a *UnitParameter, b *UnitParameter) bool { return a.Name == b.Name }); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj,
+				func(a *UnitParameter, b *UnitParameter) bool { return a.Name == b.Name }, validate.SemanticDeepEqual, Validate_UnitParameter); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitSpec) []UnitParameter {
+				return oldObj.Parameters
+			})
+		errs = append(errs, fn(fldPath.Child("parameters"), obj.Parameters, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -12951,7 +14109,7 @@ func Validate_UnitStatus(
 			}
 			// call field-attached validations
 			earlyReturn := false
-			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 32).MarkShortCircuit(); len(e) != 0 {
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 256).MarkShortCircuit(); len(e) != 0 {
 				errs = append(errs, e...)
 				earlyReturn = true
 			}
@@ -13250,6 +14408,36 @@ func Validate_UnitStatus(
 		errs = append(errs, fn(fldPath.Child("run"), obj.Run, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitStatus.FailedStop
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *FailedStop,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_FailedStop(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitStatus) *FailedStop {
+				return oldObj.FailedStop
+			})
+		errs = append(errs, fn(fldPath.Child("failedStop"), obj.FailedStop, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -13494,34 +14682,6 @@ func Validate_UnitTags(
 		errs = append(errs, fn(fldPath.Child("observedAt"), obj.ObservedAt, oldVal, oldObj != nil)...)
 	}
 
-	{ // field UnitTags.Override
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *bool,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitTags) *bool {
-				return &oldObj.Override
-			})
-		errs = append(errs, fn(fldPath.Child("override"), &obj.Override, oldVal, oldObj != nil)...)
-	}
-
 	return errs
 }
 
@@ -13714,6 +14874,61 @@ func Validate_WriteStep(
 		errs = append(errs, fn(fldPath.Child("tag"), &obj.Tag, oldVal, oldObj != nil)...)
 	}
 
-	// field WriteStep.Value has no validation
+	{ // field WriteStep.Value
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *WriteStep) *string {
+				return &oldObj.Value
+			})
+		errs = append(errs, fn(fldPath.Child("value"), &obj.Value, oldVal, oldObj != nil)...)
+	}
+
+	{ // field WriteStep.ValueParameter
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *WriteStep) *string {
+				return &oldObj.ValueParameter
+			})
+		errs = append(errs, fn(fldPath.Child("valueParameter"), &obj.ValueParameter, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }

@@ -76,7 +76,7 @@ func validateTags(tags []physical.Tag) field.ErrorList {
 			errs = append(errs, field.Forbidden(path.Child("onDifference"), "must be absent for access Read; set access to ReadWrite"))
 		}
 		errs = append(errs, validateRefreshPeriod(tag, writes, path.Child("refreshPeriod"))...)
-		if tag.Role == physical.TagRoleParameter {
+		if tag.Role == physical.TagRoleSetpoint {
 			errs = append(errs, validateParameter(tag, path)...)
 		}
 		if tag.Role == physical.TagRoleWatchdog {
@@ -106,7 +106,7 @@ func validateRefreshPeriod(tag *physical.Tag, writes bool, path *field.Path) fie
 		return field.ErrorList{field.Forbidden(path, "must be absent for access Read; set access to ReadWrite, or use period for reads")}
 	case tag.Role == physical.TagRoleWatchdog:
 		return field.ErrorList{field.Forbidden(path, "must be absent for a watchdog: use period")}
-	case tag.Role == physical.TagRoleParameter:
+	case tag.Role == physical.TagRoleSetpoint:
 		return field.ErrorList{field.Forbidden(path, "must be absent for a parameter: nothing is refreshed in Idle. Remove the role")}
 	default:
 		return validateDuration(path, tag.RefreshPeriod, minRefreshPeriod, maxTagPeriod)

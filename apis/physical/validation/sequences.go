@@ -1,7 +1,6 @@
 package validation
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -58,7 +57,7 @@ func validateLogic(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
 		}
 	}
 	if spec.CompleteWhen != nil {
-		errs = append(errs, validateCondition(spec.CompleteWhen, path.Child("completeWhen"))...)
+		errs = append(errs, validateCondition(&spec.CompleteWhen.TagCondition, path.Child("completeWhen"))...)
 	}
 	errs = append(errs, validateSafeState(spec, path)...)
 	if spec.Sequences == nil {
@@ -90,7 +89,7 @@ func validateSafeState(spec *physical.UnitSpec, path *field.Path) field.ErrorLis
 	for i := range spec.SafeWhen {
 		condition := &spec.SafeWhen[i]
 		errs = append(errs, validateCondition(condition, path.Child("safeWhen").Index(i))...)
-		if delay := cmp.Or(condition.For, condition.UnchangedFor); len(errs) == 0 && delay != nil && delay.Duration >= within {
+		if delay := condition.For; len(errs) == 0 && delay != nil && delay.Duration >= within {
 			errs = append(errs, field.Invalid(path.Child("safeWithin"), within.String(),
 				fmt.Sprintf("must be longer than the delay of safeWhen[%d], %s. Otherwise each hold raises an alarm", i, delay.Duration)))
 		}
@@ -157,7 +156,7 @@ func validateUntil(until *physical.UntilStep, path *field.Path) field.ErrorList 
 	if len(errs) > 0 {
 		return errs
 	}
-	for name, delay := range map[string]*metav1.Duration{"for": until.For, "unchangedFor": until.UnchangedFor} {
+	for name, delay := range map[string]*metav1.Duration{"for": until.For} {
 		if delay != nil && delay.Duration >= until.Timeout.Duration {
 			errs = append(errs, field.Invalid(timeout, until.Timeout.Duration.String(),
 				fmt.Sprintf("must be longer than %s, %s. Otherwise the step always fails", name, delay.Duration)))
@@ -169,17 +168,12 @@ func validateUntil(until *physical.UntilStep, path *field.Path) field.ErrorList 
 func validateCondition(c *physical.TagCondition, path *field.Path) field.ErrorList {
 	errs := validateRequiredTag(path.Child("tag"), c.Tag)
 	errs = append(errs, validateOneOf(path, "use one condition for each",
-		choice{"in", len(c.In) > 0}, choice{"above", c.Above != nil}, choice{"below", c.Below != nil},
-		choice{"unchangedFor", c.UnchangedFor != nil})...)
+		choice{"in", len(c.In) > 0}, choice{"above", c.Above != nil}, choice{"below", c.Below != nil})...)
 	for i, value := range c.In {
 		errs = append(errs, validateText(path.Child("in").Index(i), value, maxTagValue)...)
 	}
 	errs = append(errs, validateFinite(path.Child("above"), c.Above)...)
 	errs = append(errs, validateFinite(path.Child("below"), c.Below)...)
-	errs = append(errs, validateDuration(path.Child("unchangedFor"), c.UnchangedFor, 2*minTagPeriod, maxConditionDelay)...)
-	if c.For != nil && c.UnchangedFor != nil {
-		return append(errs, field.Forbidden(path.Child("for"), "must be absent with unchangedFor: add the time to unchangedFor"))
-	}
 	return append(errs, validateDuration(path.Child("for"), c.For, 0, maxConditionDelay)...)
 }
 

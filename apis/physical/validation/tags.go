@@ -18,9 +18,6 @@ const (
 // ValidateUnitTags checks the values that a request writes. It ignores items, which contains only values that were read.
 func ValidateUnitTags(tags *physical.UnitTags) field.ErrorList {
 	errs := validateText(field.NewPath("reason"), tags.Reason, maxReason)
-	if tags.Override && tags.Reason == "" {
-		errs = append(errs, field.Required(field.NewPath("reason"), "say why you override the Unit's sequences"))
-	}
 	writes := field.NewPath("writes")
 	switch {
 	case len(tags.Writes) == 0:

@@ -2,7 +2,6 @@ package validation
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -16,8 +15,6 @@ import (
 const (
 	minUnknownHoldAfter = time.Second
 	maxUnknownHoldAfter = 24 * time.Hour
-	minHoldTimeout      = time.Second
-	maxHoldTimeout      = time.Hour
 )
 
 // maxPattern is enough for the longest names of a ControlModule and a tag.
@@ -50,25 +47,12 @@ func validateUnitSpec(spec *physical.UnitSpec, path *field.Path) field.ErrorList
 	errs := validateNodeSelector(spec.NodeSelector, path.Child("nodeSelector"))
 	errs = append(errs, validateDescription(spec.Description, path)...)
 
-	holdOn := path.Child("holdOn")
-	if !slices.Contains(spec.HoldOn, physical.ModuleFault) {
-		errs = append(errs, field.Invalid(holdOn, spec.HoldOn, "must contain Fault: a measured fault always holds the Unit"))
-	}
-	for i, state := range spec.HoldOn {
-		if state == physical.ModuleOnline {
-			errs = append(errs, field.NotSupported(holdOn.Index(i), state, []physical.ModuleState{
-				physical.ModuleFault, physical.ModuleOffline, physical.ModuleUnknown,
-			}))
-		}
-	}
-
 	if after := spec.UnknownHoldAfter; after != nil && after.Duration != 0 {
 		for _, err := range validateDuration(path.Child("unknownHoldAfter"), after, minUnknownHoldAfter, maxUnknownHoldAfter) {
 			err.Detail += ", or 0 for never"
 			errs = append(errs, err)
 		}
 	}
-	errs = append(errs, validateDuration(path.Child("holdTimeout"), spec.HoldTimeout, minHoldTimeout, maxHoldTimeout)...)
 
 	if spec.Metrics != nil {
 		for i, pattern := range spec.Metrics.Tags {

@@ -209,6 +209,49 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.CompleteWhen
+  map:
+    fields:
+    - name: above
+      type:
+        scalar: numeric
+    - name: aboveParameter
+      type:
+        scalar: string
+    - name: aboveTag
+      type:
+        scalar: string
+    - name: and
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagComparison
+          elementRelationship: atomic
+    - name: below
+      type:
+        scalar: numeric
+    - name: belowParameter
+      type:
+        scalar: string
+    - name: belowTag
+      type:
+        scalar: string
+    - name: counter
+      type:
+        scalar: boolean
+    - name: for
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+    - name: in
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: tag
+      type:
+        scalar: string
+      default: ""
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ControlModule
   map:
     fields:
@@ -360,6 +403,21 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             scalar: string
           elementRelationship: atomic
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceHeartbeat
+  map:
+    fields:
+    - name: address
+      type:
+        scalar: string
+    - name: channel
+      type:
+        scalar: string
+    - name: dataType
+      type:
+        scalar: string
+    - name: timeout
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceIdentity
   map:
     fields:
@@ -531,6 +589,25 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: maxConnections
       type:
         scalar: numeric
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.FailedStop
+  map:
+    fields:
+    - name: clearedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: detectedAt
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
+    - name: id
+      type:
+        scalar: string
+      default: ""
+    - name: message
+      type:
+        scalar: string
+    - name: tag
+      type:
+        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.FoundDevice
   map:
     fields:
@@ -618,6 +695,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: ethernetip
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.EtherNetIPConnection
+    - name: heartbeat
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.DeviceHeartbeat
     - name: modbus
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ModbusConnection
@@ -696,12 +776,36 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: above
       type:
         scalar: numeric
+    - name: aboveParameter
+      type:
+        scalar: string
+    - name: aboveTag
+      type:
+        scalar: string
+    - name: allows
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: associative
+    - name: and
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagComparison
+          elementRelationship: atomic
     - name: armed
       type:
         scalar: string
     - name: below
       type:
         scalar: numeric
+    - name: belowParameter
+      type:
+        scalar: string
+    - name: belowTag
+      type:
+        scalar: string
     - name: bypass
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.InterlockBypass
@@ -714,6 +818,9 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             scalar: string
           elementRelationship: atomic
+    - name: manual
+      type:
+        scalar: string
     - name: name
       type:
         scalar: string
@@ -722,9 +829,6 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
-    - name: unchangedFor
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.InterlockBypass
   map:
     fields:
@@ -742,6 +846,22 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ManualRun
+  map:
+    fields:
+    - name: commandID
+      type:
+        scalar: string
+      default: ""
+    - name: tolerated
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: until
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ModbusConnection
   map:
     fields:
@@ -919,10 +1039,6 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OverriddenObject
   map:
     fields:
-    - name: kind
-      type:
-        scalar: string
-      default: ""
     - name: lastTransitionTime
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
@@ -936,6 +1052,17 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: uid
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ParameterValue
+  map:
+    fields:
+    - name: name
+      type:
+        scalar: string
+      default: ""
+    - name: value
+      type:
+        scalar: numeric
+      default: 0
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ProbePlacement
   map:
     fields:
@@ -1130,6 +1257,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: period
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
+    - name: pulse
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
     - name: range
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ValueRange
@@ -1192,15 +1322,64 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: when
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagComparison
+  map:
+    fields:
+    - name: above
+      type:
+        scalar: numeric
+    - name: aboveParameter
+      type:
+        scalar: string
+    - name: aboveTag
+      type:
+        scalar: string
+    - name: below
+      type:
+        scalar: numeric
+    - name: belowParameter
+      type:
+        scalar: string
+    - name: belowTag
+      type:
+        scalar: string
+    - name: in
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: tag
+      type:
+        scalar: string
+      default: ""
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagCondition
   map:
     fields:
     - name: above
       type:
         scalar: numeric
+    - name: aboveParameter
+      type:
+        scalar: string
+    - name: aboveTag
+      type:
+        scalar: string
+    - name: and
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagComparison
+          elementRelationship: atomic
     - name: below
       type:
         scalar: numeric
+    - name: belowParameter
+      type:
+        scalar: string
+    - name: belowTag
+      type:
+        scalar: string
     - name: for
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
@@ -1214,9 +1393,6 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
-    - name: unchangedFor
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagSource
   map:
     fields:
@@ -1324,6 +1500,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: id
       type:
         scalar: string
+    - name: manualFor
+      type:
+        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
     - name: message
       type:
         scalar: string
@@ -1333,6 +1512,12 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: override
       type:
         scalar: boolean
+    - name: parameters
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ParameterValue
+          elementRelationship: atomic
     - name: reason
       type:
         scalar: string
@@ -1391,6 +1576,25 @@ var schemaYAML = typed.YAMLObject(`types:
           elementType:
             scalar: string
           elementRelationship: associative
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitParameter
+  map:
+    fields:
+    - name: default
+      type:
+        scalar: numeric
+    - name: description
+      type:
+        scalar: string
+    - name: engineeringUnit
+      type:
+        scalar: string
+    - name: name
+      type:
+        scalar: string
+      default: ""
+    - name: range
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ValueRange
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitPublish
   map:
     fields:
@@ -1442,6 +1646,18 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+    - name: manual
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ManualRun
+    - name: manualOnly
+      type:
+        scalar: boolean
+    - name: parameters
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ParameterValue
+          elementRelationship: atomic
     - name: startedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
@@ -1450,19 +1666,10 @@ var schemaYAML = typed.YAMLObject(`types:
     fields:
     - name: completeWhen
       type:
-        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagCondition
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.CompleteWhen
     - name: description
       type:
         scalar: string
-    - name: holdOn
-      type:
-        list:
-          elementType:
-            scalar: string
-          elementRelationship: associative
-    - name: holdTimeout
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
     - name: interlocks
       type:
         list:
@@ -1485,9 +1692,14 @@ var schemaYAML = typed.YAMLObject(`types:
         map:
           elementType:
             scalar: string
-    - name: onRuntimeLost
+    - name: parameters
       type:
-        scalar: string
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitParameter
+          elementRelationship: associative
+          keys:
+          - name
     - name: publish
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitPublish
@@ -1529,6 +1741,9 @@ var schemaYAML = typed.YAMLObject(`types:
           elementRelationship: associative
           keys:
           - type
+    - name: failedStop
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.FailedStop
     - name: hold
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitHold
@@ -1589,9 +1804,27 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: above
       type:
         scalar: numeric
+    - name: aboveParameter
+      type:
+        scalar: string
+    - name: aboveTag
+      type:
+        scalar: string
+    - name: and
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagComparison
+          elementRelationship: atomic
     - name: below
       type:
         scalar: numeric
+    - name: belowParameter
+      type:
+        scalar: string
+    - name: belowTag
+      type:
+        scalar: string
     - name: for
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
@@ -1606,9 +1839,6 @@ var schemaYAML = typed.YAMLObject(`types:
         scalar: string
       default: ""
     - name: timeout
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
-    - name: unchangedFor
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ValueRange
@@ -1630,7 +1860,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: value
       type:
         scalar: string
-      default: ""
+    - name: valueParameter
+      type:
+        scalar: string
 - name: com.github.fieldplane.fieldplane.apis.talos.v1alpha1.BackupStatus
   map:
     fields:

@@ -186,7 +186,7 @@ func accepts(condition *v1alpha1.TagCondition, value string) bool {
 	case condition.Below != nil:
 		return isNumber && number < *condition.Below
 	}
-	return condition.UnchangedFor != nil || slices.ContainsFunc(condition.In, func(text string) bool { return SameValue(text, value) })
+	return slices.ContainsFunc(condition.In, func(text string) bool { return SameValue(text, value) })
 }
 
 // SameValue reports whether two texts are the same value of a tag, such as "0" and "0.0", or "1" and "true".

@@ -57,6 +57,7 @@ type Tag struct {
 
 	OnDifference  v1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
 	RefreshPeriod *metav1.Duration          `json:"refreshPeriod,omitempty"`
+	Pulse         *metav1.Duration          `json:"pulse,omitempty"`
 }
 
 // Module is an IOModule that the Unit requires.
@@ -137,6 +138,7 @@ func tagOf(controlModule string, tag *v1alpha1.Tag) Tag {
 		Alarm:         tag.Alarm,
 		OnDifference:  tag.OnDifference,
 		RefreshPeriod: tag.RefreshPeriod,
+		Pulse:         tag.Pulse,
 	}
 }
 

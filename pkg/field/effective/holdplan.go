@@ -78,7 +78,7 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 		tag := tags[r.Tag]
 		plan.resolved[r.Tag] = tag != nil && encode(tag)
 		if tag != nil {
-			_ = encoder.Encode([]any{tag.Period, strings.Join(tag.NoValue, " ")})
+			_ = encoder.Encode([]any{tag.Period, tag.Role, tag.Pulse, strings.Join(tag.NoValue, " ")})
 		}
 	}
 	if !c.Logic.Empty() {

@@ -24,18 +24,19 @@ const DefaultPeriod = time.Second
 // Logic is what a Unit's runtime decides and executes by itself. It is part of the hold plan. It has no bypasses, which are in the desired
 // state.
 type Logic struct {
-	Interlocks   []v1alpha1.Interlock    `json:"interlocks,omitempty"`
-	CompleteWhen *v1alpha1.TagCondition  `json:"completeWhen,omitempty"`
-	Sequences    *v1alpha1.Sequences     `json:"sequences,omitempty"`
-	SafeWhen     []v1alpha1.TagCondition `json:"safeWhen,omitempty"`
-	SafeWithin   *metav1.Duration        `json:"safeWithin,omitempty"`
+	Interlocks   []v1alpha1.Interlock     `json:"interlocks,omitempty"`
+	Parameters   []v1alpha1.UnitParameter `json:"parameters,omitempty"`
+	CompleteWhen *v1alpha1.CompleteWhen   `json:"completeWhen,omitempty"`
+	Sequences    *v1alpha1.Sequences      `json:"sequences,omitempty"`
+	SafeWhen     []v1alpha1.TagCondition  `json:"safeWhen,omitempty"`
+	SafeWithin   *metav1.Duration         `json:"safeWithin,omitempty"`
 }
 
 // LogicOf returns the logic of a Unit.
 func LogicOf(spec *v1alpha1.UnitSpec) Logic {
 	logic := Logic{
 		Interlocks: slices.Clone(spec.Interlocks), CompleteWhen: spec.CompleteWhen, Sequences: spec.Sequences,
-		SafeWhen: spec.SafeWhen, SafeWithin: spec.SafeWithin,
+		SafeWhen: spec.SafeWhen, SafeWithin: spec.SafeWithin, Parameters: spec.Parameters,
 	}
 	for i := range logic.Interlocks {
 		logic.Interlocks[i].Bypass = nil
@@ -73,13 +74,13 @@ func (l Logic) References() []Reference {
 		add(spec.Child("interlocks").Index(i), condition.Tag, Reference{Condition: condition})
 	}
 	if l.CompleteWhen != nil {
-		add(spec.Child("completeWhen"), l.CompleteWhen.Tag, Reference{Condition: l.CompleteWhen})
+		add(spec.Child("completeWhen"), l.CompleteWhen.Tag, Reference{Condition: &l.CompleteWhen.TagCondition})
 	}
 	for i := range l.SafeWhen {
 		add(spec.Child("safeWhen").Index(i), l.SafeWhen[i].Tag, Reference{Condition: &l.SafeWhen[i], inSafeWhen: true})
 	}
 	for _, name := range v1alpha1.SequenceNames() {
-		for i, step := range l.Sequences.Steps(name) {
+		for i, step := range l.Sequences.Declared(name) {
 			path := spec.Child("sequences", string(name)).Index(i)
 			if step.Write != nil {
 				add(path.Child("write"), step.Write.Tag, Reference{Write: step.Write, Sequence: name})
@@ -103,16 +104,12 @@ func (l Logic) HasConditions() bool {
 	return len(l.Interlocks) > 0 || l.CompleteWhen != nil || len(l.SafeWhen) > 0
 }
 
-// TimeToStop returns safeWithin or its default, and 0 without safeWhen.
+// TimeToStop returns safeWithin or its default.
 func (l Logic) TimeToStop() time.Duration {
-	switch {
-	case len(l.SafeWhen) == 0:
-		return 0
-	case l.SafeWithin == nil:
+	if l.SafeWithin == nil {
 		return v1alpha1.DefaultSafeWithin
-	default:
-		return l.SafeWithin.Duration
 	}
+	return l.SafeWithin.Duration
 }
 
 // HasSteps reports whether a Unit has a sequence for a state.
@@ -296,7 +293,7 @@ func (c Channels) checkWriteStep(r Reference, tag *Tag, pulsed bool) field.Error
 		rule = "is read-only: set its access to Write or ReadWrite"
 	case tag.Role == v1alpha1.TagRoleWatchdog:
 		rule = "is a watchdog, which no step may write: use another tag"
-	case tag.Role == v1alpha1.TagRoleParameter:
+	case tag.Role == v1alpha1.TagRoleSetpoint:
 		rule = "is a parameter, which no step may write: use another tag, or remove the role of this one"
 	case tag.RefreshPeriod != nil && pulsed:
 		rule = "gets a pulse, which must not be repeated: remove its refreshPeriod"
@@ -326,20 +323,12 @@ func (c Channels) checkRead(r Reference, tag *Tag) field.ErrorList {
 	if r.Condition == nil || problem != nil {
 		return nil
 	}
-	period := DefaultPeriod
-	if tag.Period != nil {
-		period = tag.Period.Duration
-	}
 	hasOrder := resolved.DataType != v1alpha1.DataTypeBool && resolved.DataType != v1alpha1.DataTypeString
 	switch condition := r.Condition; {
-	case condition.UnchangedFor != nil && condition.UnchangedFor.Duration < 2*period:
-		return field.ErrorList{field.Invalid(r.parent.Child("unchangedFor"), condition.UnchangedFor.Duration.String(),
-			fmt.Sprintf("must be at least %s, two periods of tag %s. Raise it, or shorten the period", 2*period, tag.Path()))}
 	case (condition.Above != nil || condition.Below != nil) && !hasOrder:
 		return field.ErrorList{field.Invalid(r.Path, tag.Path(),
 			fmt.Sprintf("has dataType %s, but above and below need a number: use in", resolved.DataType))}
-	case r.inSafeWhen && resolved.DataType == v1alpha1.DataTypeBool && accepts(condition, "0") && accepts(condition, "1") &&
-		condition.UnchangedFor == nil:
+	case r.inSafeWhen && resolved.DataType == v1alpha1.DataTypeBool && accepts(condition, "0") && accepts(condition, "1"):
 		return field.ErrorList{field.Invalid(r.parent.Child("in"), condition.In, "is always true: list only the value that is safe")}
 	}
 	return append(c.checkLimit(r, &resolved), c.checkIn(r, resolved)...)

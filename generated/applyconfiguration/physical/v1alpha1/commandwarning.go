@@ -7,7 +7,7 @@ package v1alpha1
 //
 // CommandWarning is a risk that does not block a command.
 type CommandWarningApplyConfiguration struct {
-	// The risk in one word, for example AlarmsActive or NoHoldValue.
+	// The risk in one word, for example AlarmsActive or Bypassed.
 	Reason *string `json:"reason,omitempty"`
 	// The risk in a sentence, with the first objects that it concerns.
 	Message *string `json:"message,omitempty"`

@@ -10,7 +10,7 @@ import (
 // InterlockApplyConfiguration represents a declarative configuration of the Interlock type for use
 // with apply.
 //
-// Interlock holds the Unit while its condition is true, or its tag has no good value. It is not a certified safety function.
+// Interlock holds the Unit while its condition is true, or one of its tags has no good value. It is not a certified safety function.
 type InterlockApplyConfiguration struct {
 	// Name of the interlock, such as "overfill".
 	Name *string `json:"name,omitempty"`
@@ -21,6 +21,11 @@ type InterlockApplyConfiguration struct {
 	Armed *physicalv1alpha1.InterlockArming `json:"armed,omitempty"`
 	// Takes the interlock out of effect for a limited time. Setting it needs the verb override on units/command.
 	Bypass *InterlockBypassApplyConfiguration `json:"bypass,omitempty"`
+	// Outputs and Commands that clear the interlock, as CONTROLMODULE/TAG, at most 16. A manual run can begin while the interlock
+	// is tripped. Until it has cleared, the operator can switch on only these tags.
+	Allows []string `json:"allows,omitempty"`
+	// Armed (default) or Ignore: whether an interlock with armed Running is checked in a manual run.
+	Manual *physicalv1alpha1.InterlockManual `json:"manual,omitempty"`
 }
 
 // InterlockApplyConfiguration constructs a declarative configuration of the Interlock type for use with
@@ -71,19 +76,56 @@ func (b *InterlockApplyConfiguration) WithBelow(value float64) *InterlockApplyCo
 	return b
 }
 
-// WithUnchangedFor sets the UnchangedFor field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the UnchangedFor field is set to the value of the last call.
-func (b *InterlockApplyConfiguration) WithUnchangedFor(value v1.Duration) *InterlockApplyConfiguration {
-	b.TagConditionApplyConfiguration.UnchangedFor = &value
-	return b
-}
-
 // WithFor sets the For field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the For field is set to the value of the last call.
 func (b *InterlockApplyConfiguration) WithFor(value v1.Duration) *InterlockApplyConfiguration {
 	b.TagConditionApplyConfiguration.For = &value
+	return b
+}
+
+// WithAboveParameter sets the AboveParameter field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the AboveParameter field is set to the value of the last call.
+func (b *InterlockApplyConfiguration) WithAboveParameter(value string) *InterlockApplyConfiguration {
+	b.TagConditionApplyConfiguration.AboveParameter = &value
+	return b
+}
+
+// WithBelowParameter sets the BelowParameter field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BelowParameter field is set to the value of the last call.
+func (b *InterlockApplyConfiguration) WithBelowParameter(value string) *InterlockApplyConfiguration {
+	b.TagConditionApplyConfiguration.BelowParameter = &value
+	return b
+}
+
+// WithAboveTag sets the AboveTag field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the AboveTag field is set to the value of the last call.
+func (b *InterlockApplyConfiguration) WithAboveTag(value string) *InterlockApplyConfiguration {
+	b.TagConditionApplyConfiguration.AboveTag = &value
+	return b
+}
+
+// WithBelowTag sets the BelowTag field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BelowTag field is set to the value of the last call.
+func (b *InterlockApplyConfiguration) WithBelowTag(value string) *InterlockApplyConfiguration {
+	b.TagConditionApplyConfiguration.BelowTag = &value
+	return b
+}
+
+// WithAnd adds the given value to the And field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the And field.
+func (b *InterlockApplyConfiguration) WithAnd(values ...*TagComparisonApplyConfiguration) *InterlockApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithAnd")
+		}
+		b.TagConditionApplyConfiguration.And = append(b.TagConditionApplyConfiguration.And, *values[i])
+	}
 	return b
 }
 
@@ -100,5 +142,23 @@ func (b *InterlockApplyConfiguration) WithArmed(value physicalv1alpha1.Interlock
 // If called multiple times, the Bypass field is set to the value of the last call.
 func (b *InterlockApplyConfiguration) WithBypass(value *InterlockBypassApplyConfiguration) *InterlockApplyConfiguration {
 	b.Bypass = value
+	return b
+}
+
+// WithAllows adds the given value to the Allows field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Allows field.
+func (b *InterlockApplyConfiguration) WithAllows(values ...string) *InterlockApplyConfiguration {
+	for i := range values {
+		b.Allows = append(b.Allows, values[i])
+	}
+	return b
+}
+
+// WithManual sets the Manual field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Manual field is set to the value of the last call.
+func (b *InterlockApplyConfiguration) WithManual(value physicalv1alpha1.InterlockManual) *InterlockApplyConfiguration {
+	b.Manual = &value
 	return b
 }

@@ -49,6 +49,9 @@ type IOModuleSpecApplyConfiguration struct {
 	AllowedIdentities []DeviceIdentityApplyConfiguration `json:"allowedIdentities,omitempty"`
 	// What and where the device is, at most 256 characters.
 	Description *string `json:"description,omitempty"`
+	// Value that the program of the device keeps changing. While it stands still, the device is halted: it holds its Units,
+	// and its values prove nothing.
+	Heartbeat *DeviceHeartbeatApplyConfiguration `json:"heartbeat,omitempty"`
 }
 
 // IOModuleSpecApplyConfiguration constructs a declarative configuration of the IOModuleSpec type for use with
@@ -168,5 +171,13 @@ func (b *IOModuleSpecApplyConfiguration) WithAllowedIdentities(values ...*Device
 // If called multiple times, the Description field is set to the value of the last call.
 func (b *IOModuleSpecApplyConfiguration) WithDescription(value string) *IOModuleSpecApplyConfiguration {
 	b.Description = &value
+	return b
+}
+
+// WithHeartbeat sets the Heartbeat field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Heartbeat field is set to the value of the last call.
+func (b *IOModuleSpecApplyConfiguration) WithHeartbeat(value *DeviceHeartbeatApplyConfiguration) *IOModuleSpecApplyConfiguration {
+	b.Heartbeat = value
 	return b
 }

@@ -11,15 +11,13 @@ import (
 // OverriddenObjectApplyConfiguration represents a declarative configuration of the OverriddenObject type for use
 // with apply.
 //
-// OverriddenObject is an IOModule or a pod that a command ignored by override.
+// OverriddenObject is an IOModule that a command ignored by override.
 type OverriddenObjectApplyConfiguration struct {
-	// IOModule or Pod.
-	Kind *physicalv1alpha1.OverriddenKind `json:"kind,omitempty"`
-	// Name of the object.
+	// Name of the IOModule.
 	Name *string `json:"name,omitempty"`
-	// UID of the object. Absent if it did not exist.
+	// UID of the IOModule. Absent if it did not exist.
 	UID *types.UID `json:"uid,omitempty"`
-	// State of the IOModule at the override. Absent for a pod, and if the IOModule did not exist.
+	// State of the IOModule at the override. Absent if it did not exist.
 	State *physicalv1alpha1.ModuleState `json:"state,omitempty"`
 	// When the IOModule entered that state.
 	LastTransitionTime *v1.Time `json:"lastTransitionTime,omitempty"`
@@ -29,14 +27,6 @@ type OverriddenObjectApplyConfiguration struct {
 // apply.
 func OverriddenObject() *OverriddenObjectApplyConfiguration {
 	return &OverriddenObjectApplyConfiguration{}
-}
-
-// WithKind sets the Kind field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Kind field is set to the value of the last call.
-func (b *OverriddenObjectApplyConfiguration) WithKind(value physicalv1alpha1.OverriddenKind) *OverriddenObjectApplyConfiguration {
-	b.Kind = &value
-	return b
 }
 
 // WithName sets the Name field in the declarative configuration to the given value

@@ -6,19 +6,20 @@ package v1alpha1
 // with apply.
 //
 // Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. Hold values follow hold,
-// stop, abort and complete. The waits and timeouts of each of hold, stop and abort total at most 10s.
+// stop, abort and complete. The stop sequences hold, stop and abort write only Commands and hold values. The waits, timeouts and pulses
+// of each of them total at most 10s.
 type SequencesApplyConfiguration struct {
 	// Steps in Starting. If one fails, the Unit is held.
 	Start []StepApplyConfiguration `json:"start,omitempty"`
-	// Steps in Holding.
+	// Steps in Holding. Default: those of stop.
 	Hold []StepApplyConfiguration `json:"hold,omitempty"`
 	// Steps in Restarting. If one fails, the Unit is held again.
 	Restart []StepApplyConfiguration `json:"restart,omitempty"`
 	// Steps in Stopping, except after Idle.
 	Stop []StepApplyConfiguration `json:"stop,omitempty"`
-	// Steps in Aborting, except after Idle.
+	// Steps in Aborting, except after Idle. Without them, the hold values come at once, and then the steps of stop.
 	Abort []StepApplyConfiguration `json:"abort,omitempty"`
-	// Steps in Completing.
+	// Steps in Completing. Default: those of stop.
 	Complete []StepApplyConfiguration `json:"complete,omitempty"`
 	// Steps in Resetting. If one fails, the Unit is held.
 	ResetSteps []StepApplyConfiguration `json:"reset,omitempty"`

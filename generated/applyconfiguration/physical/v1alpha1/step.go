@@ -11,7 +11,7 @@ import (
 //
 // Step is one step of a sequence. Set exactly one of write, wait and until.
 type StepApplyConfiguration struct {
-	// Writes a value once. It is not read back.
+	// Writes a value once. For a Command with a pulse, the step lasts until the pulse has ended.
 	Write *WriteStepApplyConfiguration `json:"write,omitempty"`
 	// Waits for this long, at most 1h.
 	Wait *v1.Duration `json:"wait,omitempty"`

@@ -30,18 +30,13 @@ type TagApplyConfiguration struct {
 	// Engineering unit, for example "bar".
 	EngineeringUnit *string `json:"engineeringUnit,omitempty"`
 	// Value that the Unit writes to the device when it holds, stops, aborts or completes,
-	// in engineering units and as text ("0", "false"). If absent, only a step can write the tag then.
+	// in engineering units and as text ("0", "false"). A tag with a hold value is an Output.
 	HoldValue *string `json:"holdValue,omitempty"`
 	// Values that users may write, in engineering units. The range may narrow that of the IOModule's channel, but not widen it.
 	// The hold value must be in the range too.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`
-	// Special use of the tag: Watchdog or Parameter. Both need access Write or ReadWrite,
-	// cannot have a holdValue, and cannot be written by a step.
-	// Watchdog: while the runtime supervises the device, it writes a changing value to the
-	// tag each period. When the value stops changing, the device can go to its own safe
-	// state. Users cannot write the tag. It needs dataType bool or an integer, and no scaling.
-	// Parameter: users may also write the tag while the Unit is Idle or Held, for example
-	// the size of the next batch.
+	// What a writable tag is: Output, Setpoint, Command or Watchdog. A tag with a holdValue is an Output.
+	// Every other writable tag must name its role.
 	Role *physicalv1alpha1.TagRole `json:"role,omitempty"`
 	// Name of a channel of the IOModule, instead of an address. "temperatures[3]" is the
 	// fourth element of an array, "status.5" is bit 5 of an integer.
@@ -62,14 +57,15 @@ type TagApplyConfiguration struct {
 	// Raises an alarm while the value is outside limits. The alarm does not hold the Unit.
 	Alarm *TagAlarmApplyConfiguration `json:"alarm,omitempty"`
 	// What the runtime does if the device shows another value than was written: Rewrite (default),
-	// Report or Accept. The runtime never corrects a user's value.
+	// Report or Accept. The runtime corrects only hold values.
 	OnDifference *physicalv1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
-	// Time after which the runtime writes the tag's last value again, 1s to 1h, for a device that falls back without writes.
-	// While the Unit holds, the runtime writes the hold value instead. In Idle it writes nothing.
-	// Choose a quarter of the device's fallback time, or less. If absent, a user's value is written only once.
+	// Time after which the runtime writes the value of an Output or a Setpoint again, 1s to 1h, for a device that falls back without
+	// writes. Choose a quarter of the device's fallback time, or less. A value that the device has lost is not written again.
 	RefreshPeriod *v1.Duration `json:"refreshPeriod,omitempty"`
 	// What the value means, at most 256 characters. Default: the description of its channel.
 	Description *string `json:"description,omitempty"`
+	// Time after which each write of a Command is followed by 0 or false, as for a button. 10ms to 5s.
+	Pulse *v1.Duration `json:"pulse,omitempty"`
 }
 
 // TagApplyConfiguration constructs a declarative configuration of the Tag type for use with
@@ -251,5 +247,13 @@ func (b *TagApplyConfiguration) WithRefreshPeriod(value v1.Duration) *TagApplyCo
 // If called multiple times, the Description field is set to the value of the last call.
 func (b *TagApplyConfiguration) WithDescription(value string) *TagApplyConfiguration {
 	b.Description = &value
+	return b
+}
+
+// WithPulse sets the Pulse field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Pulse field is set to the value of the last call.
+func (b *TagApplyConfiguration) WithPulse(value v1.Duration) *TagApplyConfiguration {
+	b.Pulse = &value
 	return b
 }

@@ -9,7 +9,7 @@ import (
 // TagConditionApplyConfiguration represents a declarative configuration of the TagCondition type for use
 // with apply.
 //
-// TagCondition compares the value of a tag. Set exactly one of in, above, below and unchangedFor.
+// TagCondition compares the value of a tag. Set exactly one of in, above, below, aboveParameter, belowParameter, aboveTag and belowTag.
 type TagConditionApplyConfiguration struct {
 	// Tag of the Unit as CONTROLMODULE/TAG. It must be readable.
 	Tag *string `json:"tag,omitempty"`
@@ -19,10 +19,18 @@ type TagConditionApplyConfiguration struct {
 	Above *float64 `json:"above,omitempty"`
 	// The value is less than this, in engineering units.
 	Below *float64 `json:"below,omitempty"`
-	// The value has not changed for this long, at most 24h. It must be at least two periods of the tag.
-	UnchangedFor *v1.Duration `json:"unchangedFor,omitempty"`
-	// How long in, above or below must be true, at most 24h. Default 0s.
+	// How long all comparisons must be true together, at most 24h. Default 0s.
 	For *v1.Duration `json:"for,omitempty"`
+	// The value is greater than this parameter of the run.
+	AboveParameter *string `json:"aboveParameter,omitempty"`
+	// The value is less than this parameter of the run.
+	BelowParameter *string `json:"belowParameter,omitempty"`
+	// The value is greater than that of this tag, which needs a range. Outside its range, the condition cannot be decided.
+	AboveTag *string `json:"aboveTag,omitempty"`
+	// The value is less than that of this tag, which needs a range.
+	BelowTag *string `json:"belowTag,omitempty"`
+	// Further comparisons that must be true too, at most 4.
+	And []TagComparisonApplyConfiguration `json:"and,omitempty"`
 }
 
 // TagConditionApplyConfiguration constructs a declarative configuration of the TagCondition type for use with
@@ -65,18 +73,55 @@ func (b *TagConditionApplyConfiguration) WithBelow(value float64) *TagConditionA
 	return b
 }
 
-// WithUnchangedFor sets the UnchangedFor field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the UnchangedFor field is set to the value of the last call.
-func (b *TagConditionApplyConfiguration) WithUnchangedFor(value v1.Duration) *TagConditionApplyConfiguration {
-	b.UnchangedFor = &value
-	return b
-}
-
 // WithFor sets the For field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the For field is set to the value of the last call.
 func (b *TagConditionApplyConfiguration) WithFor(value v1.Duration) *TagConditionApplyConfiguration {
 	b.For = &value
+	return b
+}
+
+// WithAboveParameter sets the AboveParameter field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the AboveParameter field is set to the value of the last call.
+func (b *TagConditionApplyConfiguration) WithAboveParameter(value string) *TagConditionApplyConfiguration {
+	b.AboveParameter = &value
+	return b
+}
+
+// WithBelowParameter sets the BelowParameter field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BelowParameter field is set to the value of the last call.
+func (b *TagConditionApplyConfiguration) WithBelowParameter(value string) *TagConditionApplyConfiguration {
+	b.BelowParameter = &value
+	return b
+}
+
+// WithAboveTag sets the AboveTag field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the AboveTag field is set to the value of the last call.
+func (b *TagConditionApplyConfiguration) WithAboveTag(value string) *TagConditionApplyConfiguration {
+	b.AboveTag = &value
+	return b
+}
+
+// WithBelowTag sets the BelowTag field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BelowTag field is set to the value of the last call.
+func (b *TagConditionApplyConfiguration) WithBelowTag(value string) *TagConditionApplyConfiguration {
+	b.BelowTag = &value
+	return b
+}
+
+// WithAnd adds the given value to the And field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the And field.
+func (b *TagConditionApplyConfiguration) WithAnd(values ...*TagComparisonApplyConfiguration) *TagConditionApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithAnd")
+		}
+		b.And = append(b.And, *values[i])
+	}
 	return b
 }

@@ -10,7 +10,7 @@ import (
 // TagWriteRecordApplyConfiguration represents a declarative configuration of the TagWriteRecord type for use
 // with apply.
 //
-// TagWriteRecord is a value that a user wrote to a tag. It is recorded before it is sent.
+// TagWriteRecord is a value that a user or a step wrote to a tag. A user's value is recorded before it is sent.
 type TagWriteRecordApplyConfiguration struct {
 	// The tag, as CONTROLMODULE/TAG.
 	Tag *string `json:"tag,omitempty"`

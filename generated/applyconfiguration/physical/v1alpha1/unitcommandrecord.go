@@ -14,7 +14,7 @@ import (
 type UnitCommandRecordApplyConfiguration struct {
 	// Id that the sender chose. A repeated id is the same command.
 	ID *string `json:"id,omitempty"`
-	// Command: START, HOLD, RESTART, STOP, ABORT or RESET.
+	// Command: START, HOLD, RESTART, STOP, ABORT, RESET or CLEAR.
 	Command *physicalv1alpha1.UnitCommandName `json:"command,omitempty"`
 	// Authenticated user who sent the command.
 	Actor *string `json:"actor,omitempty"`
@@ -32,10 +32,14 @@ type UnitCommandRecordApplyConfiguration struct {
 	Blockers []UnitBlockerApplyConfiguration `json:"blockers,omitempty"`
 	// Number of blockers, including those that blockers does not list.
 	BlockerCount *int32 `json:"blockerCount,omitempty"`
-	// What the sender of an executed START or RESTART should know, at most 16.
+	// What the sender of an executed START, RESTART or CLEAR should know, at most 16.
 	Warnings []CommandWarningApplyConfiguration `json:"warnings,omitempty"`
 	// Id for the run that the sender of a START gave.
 	RunID *string `json:"runID,omitempty"`
+	// Parameters that the sender of a START or RESTART set.
+	Parameters []ParameterValueApplyConfiguration `json:"parameters,omitempty"`
+	// Length of the manual run that the command asks for. Absent for other commands.
+	ManualFor *v1.Duration `json:"manualFor,omitempty"`
 }
 
 // UnitCommandRecordApplyConfiguration constructs a declarative configuration of the UnitCommandRecord type for use with
@@ -147,5 +151,26 @@ func (b *UnitCommandRecordApplyConfiguration) WithWarnings(values ...*CommandWar
 // If called multiple times, the RunID field is set to the value of the last call.
 func (b *UnitCommandRecordApplyConfiguration) WithRunID(value string) *UnitCommandRecordApplyConfiguration {
 	b.RunID = &value
+	return b
+}
+
+// WithParameters adds the given value to the Parameters field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Parameters field.
+func (b *UnitCommandRecordApplyConfiguration) WithParameters(values ...*ParameterValueApplyConfiguration) *UnitCommandRecordApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithParameters")
+		}
+		b.Parameters = append(b.Parameters, *values[i])
+	}
+	return b
+}
+
+// WithManualFor sets the ManualFor field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ManualFor field is set to the value of the last call.
+func (b *UnitCommandRecordApplyConfiguration) WithManualFor(value v1.Duration) *UnitCommandRecordApplyConfiguration {
+	b.ManualFor = &value
 	return b
 }

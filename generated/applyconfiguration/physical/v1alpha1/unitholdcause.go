@@ -14,7 +14,7 @@ import (
 type UnitHoldCauseApplyConfiguration struct {
 	// Kind of cause.
 	Cause *physicalv1alpha1.HoldCause `json:"cause,omitempty"`
-	// User, interlock, IOModule, sequence or part of the system that caused the hold.
+	// User, interlock, IOModule, tag, sequence or part of the system that caused the hold.
 	Object *string `json:"object,omitempty"`
 	// When the server detected it.
 	DetectedAt *v1.Time `json:"detectedAt,omitempty"`

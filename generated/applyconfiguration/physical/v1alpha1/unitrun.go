@@ -15,6 +15,12 @@ type UnitRunApplyConfiguration struct {
 	ID *string `json:"id,omitempty"`
 	// When the server executed the START.
 	StartedAt *v1.Time `json:"startedAt,omitempty"`
+	// Value of each parameter of the Unit. RESTART can change them.
+	Parameters []ParameterValueApplyConfiguration `json:"parameters,omitempty"`
+	// Set from a manual START or RESTART until the next automatic RESTART.
+	Manual *ManualRunApplyConfiguration `json:"manual,omitempty"`
+	// Whether the run began with a manual START. Such a run stays manual.
+	ManualOnly *bool `json:"manualOnly,omitempty"`
 }
 
 // UnitRunApplyConfiguration constructs a declarative configuration of the UnitRun type for use with
@@ -36,5 +42,34 @@ func (b *UnitRunApplyConfiguration) WithID(value string) *UnitRunApplyConfigurat
 // If called multiple times, the StartedAt field is set to the value of the last call.
 func (b *UnitRunApplyConfiguration) WithStartedAt(value v1.Time) *UnitRunApplyConfiguration {
 	b.StartedAt = &value
+	return b
+}
+
+// WithParameters adds the given value to the Parameters field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Parameters field.
+func (b *UnitRunApplyConfiguration) WithParameters(values ...*ParameterValueApplyConfiguration) *UnitRunApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithParameters")
+		}
+		b.Parameters = append(b.Parameters, *values[i])
+	}
+	return b
+}
+
+// WithManual sets the Manual field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Manual field is set to the value of the last call.
+func (b *UnitRunApplyConfiguration) WithManual(value *ManualRunApplyConfiguration) *UnitRunApplyConfiguration {
+	b.Manual = value
+	return b
+}
+
+// WithManualOnly sets the ManualOnly field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ManualOnly field is set to the value of the last call.
+func (b *UnitRunApplyConfiguration) WithManualOnly(value bool) *UnitRunApplyConfiguration {
+	b.ManualOnly = &value
 	return b
 }

@@ -3,7 +3,6 @@
 package v1alpha1
 
 import (
-	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -14,17 +13,9 @@ import (
 type UnitSpecApplyConfiguration struct {
 	// Labels of the nodes on which the runtime pod may run.
 	NodeSelector map[string]string `json:"nodeSelector,omitempty"`
-	// States of a required IOModule that hold the Unit. Default Fault and Offline; Fault always holds it. Unknown is optional.
-	HoldOn []physicalv1alpha1.ModuleState `json:"holdOn,omitempty"`
 	// How long a required IOModule may be Unknown, for example because its probe is lost,
 	// before the server holds the Unit. Default 60s; 0 means never.
 	UnknownHoldAfter *v1.Duration `json:"unknownHoldAfter,omitempty"`
-	// How long Holding or another transient state may last before the server raises an alarm, 1s to 1h. Default 30s.
-	// The waits of the state's sequence, and safeWithin, are added.
-	HoldTimeout *v1.Duration `json:"holdTimeout,omitempty"`
-	// What to do when the server loses contact with the runtime, which may still run. Replace (default): a new runtime takes over, and
-	// the Unit continues. Hold: the server holds the Unit and refuses RESTART until the old runtime has certainly ended.
-	OnRuntimeLost *physicalv1alpha1.RuntimeLostPolicy `json:"onRuntimeLost,omitempty"`
 	// Publishes the values of tags in the format of Prometheus. By default none.
 	Metrics *UnitMetricsApplyConfiguration `json:"metrics,omitempty"`
 	// Tags that describe the Unit best, as CONTROLMODULE/TAG, at most 4. The console shows their values for
@@ -33,18 +24,21 @@ type UnitSpecApplyConfiguration struct {
 	// Conditions on tags that hold the Unit, at most 64. The runtime checks them, also without the server.
 	Interlocks []InterlockApplyConfiguration `json:"interlocks,omitempty"`
 	// Condition that ends a run: the Unit becomes Completing, then Complete. While it is true, START is refused.
-	CompleteWhen *TagConditionApplyConfiguration `json:"completeWhen,omitempty"`
+	CompleteWhen *CompleteWhenApplyConfiguration `json:"completeWhen,omitempty"`
 	// Steps that the runtime executes when the Unit changes its state.
 	Sequences *SequencesApplyConfiguration `json:"sequences,omitempty"`
 	// Publishes the values of tags and the state of the Unit by MQTT. By default nothing is published.
 	Publish *UnitPublishApplyConfiguration `json:"publish,omitempty"`
 	// Conditions that are all true when the equipment is safe, at most 16. While the Unit holds and one is false, the runtime repeats
-	// the stop commands. Required if the hold, stop or abort sequence writes a tag that has no hold value.
+	// the stop commands. Required if a tag has the role Command.
 	SafeWhen []TagConditionApplyConfiguration `json:"safeWhen,omitempty"`
-	// Time that the equipment needs until safeWhen is true, from the end of the sequence, 1s to 10m. Default 10s.
+	// Time that the equipment needs until safeWhen is true and the Outputs show their hold values, from the end of the sequence.
+	// After it, the stop has failed. 1s to 10m, default 10s.
 	SafeWithin *v1.Duration `json:"safeWithin,omitempty"`
 	// What the Unit is, in the words of the operators, at most 256 characters.
 	Description *string `json:"description,omitempty"`
+	// Numbers that START and RESTART can set for one run, such as the size of a batch. Conditions and steps use them. At most 16.
+	Parameters []UnitParameterApplyConfiguration `json:"parameters,omitempty"`
 }
 
 // UnitSpecApplyConfiguration constructs a declarative configuration of the UnitSpec type for use with
@@ -67,37 +61,11 @@ func (b *UnitSpecApplyConfiguration) WithNodeSelector(entries map[string]string)
 	return b
 }
 
-// WithHoldOn adds the given value to the HoldOn field in the declarative configuration
-// and returns the receiver, so that objects can be build by chaining "With" function invocations.
-// If called multiple times, values provided by each call will be appended to the HoldOn field.
-func (b *UnitSpecApplyConfiguration) WithHoldOn(values ...physicalv1alpha1.ModuleState) *UnitSpecApplyConfiguration {
-	for i := range values {
-		b.HoldOn = append(b.HoldOn, values[i])
-	}
-	return b
-}
-
 // WithUnknownHoldAfter sets the UnknownHoldAfter field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the UnknownHoldAfter field is set to the value of the last call.
 func (b *UnitSpecApplyConfiguration) WithUnknownHoldAfter(value v1.Duration) *UnitSpecApplyConfiguration {
 	b.UnknownHoldAfter = &value
-	return b
-}
-
-// WithHoldTimeout sets the HoldTimeout field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the HoldTimeout field is set to the value of the last call.
-func (b *UnitSpecApplyConfiguration) WithHoldTimeout(value v1.Duration) *UnitSpecApplyConfiguration {
-	b.HoldTimeout = &value
-	return b
-}
-
-// WithOnRuntimeLost sets the OnRuntimeLost field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the OnRuntimeLost field is set to the value of the last call.
-func (b *UnitSpecApplyConfiguration) WithOnRuntimeLost(value physicalv1alpha1.RuntimeLostPolicy) *UnitSpecApplyConfiguration {
-	b.OnRuntimeLost = &value
 	return b
 }
 
@@ -135,7 +103,7 @@ func (b *UnitSpecApplyConfiguration) WithInterlocks(values ...*InterlockApplyCon
 // WithCompleteWhen sets the CompleteWhen field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the CompleteWhen field is set to the value of the last call.
-func (b *UnitSpecApplyConfiguration) WithCompleteWhen(value *TagConditionApplyConfiguration) *UnitSpecApplyConfiguration {
+func (b *UnitSpecApplyConfiguration) WithCompleteWhen(value *CompleteWhenApplyConfiguration) *UnitSpecApplyConfiguration {
 	b.CompleteWhen = value
 	return b
 }
@@ -182,5 +150,18 @@ func (b *UnitSpecApplyConfiguration) WithSafeWithin(value v1.Duration) *UnitSpec
 // If called multiple times, the Description field is set to the value of the last call.
 func (b *UnitSpecApplyConfiguration) WithDescription(value string) *UnitSpecApplyConfiguration {
 	b.Description = &value
+	return b
+}
+
+// WithParameters adds the given value to the Parameters field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Parameters field.
+func (b *UnitSpecApplyConfiguration) WithParameters(values ...*UnitParameterApplyConfiguration) *UnitSpecApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithParameters")
+		}
+		b.Parameters = append(b.Parameters, *values[i])
+	}
 	return b
 }

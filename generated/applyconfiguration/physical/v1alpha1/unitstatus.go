@@ -31,11 +31,11 @@ type UnitStatusApplyConfiguration struct {
 	// Commands before the last one, newest first, at most 15. The server ignores a new command that has one of their ids.
 	// Their reasons, blockers and warnings are only in the journal.
 	RecentCommands []UnitCommandRecordApplyConfiguration `json:"recentCommands,omitempty"`
-	// Writes of users that are in progress, and the last write of each tag since the Unit became Running. Newest first, at most 32.
-	// A new runtime expects these values. The journal has all writes.
+	// Writes of users that are in progress, and the last value that a user or a step wrote to each Setpoint, and to each Output since
+	// the last hold. Newest first, at most 256. A new runtime expects these values. The journal has all writes of users.
 	Writes []TagWriteRecordApplyConfiguration `json:"writes,omitempty"`
-	// IOModules and pods of previous runtimes that the last START or RESTART ignored by override. Such an IOModule does not hold the Unit
-	// until its state changes. The list is cleared when the Unit is held or Idle.
+	// IOModules that the last START or RESTART ignored by override. Such an IOModule does not hold the Unit until its state changes.
+	// The list is cleared when the Unit is held or Idle.
 	Overridden []OverriddenObjectApplyConfiguration `json:"overridden,omitempty"`
 	// UID of the pod that runtimePodName names.
 	RuntimePodUID *types.UID `json:"runtimePodUID,omitempty"`
@@ -54,6 +54,8 @@ type UnitStatusApplyConfiguration struct {
 	RestoreID *string `json:"restoreID,omitempty"`
 	// The current run. It begins with START, and stays until the Unit is Idle again.
 	Run *UnitRunApplyConfiguration `json:"run,omitempty"`
+	// Set from when the equipment has failed to stop until CLEAR, and then until it has been safe for safeWithin.
+	FailedStop *FailedStopApplyConfiguration `json:"failedStop,omitempty"`
 }
 
 // UnitStatusApplyConfiguration constructs a declarative configuration of the UnitStatus type for use with
@@ -233,5 +235,13 @@ func (b *UnitStatusApplyConfiguration) WithRestoreID(value string) *UnitStatusAp
 // If called multiple times, the Run field is set to the value of the last call.
 func (b *UnitStatusApplyConfiguration) WithRun(value *UnitRunApplyConfiguration) *UnitStatusApplyConfiguration {
 	b.Run = value
+	return b
+}
+
+// WithFailedStop sets the FailedStop field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the FailedStop field is set to the value of the last call.
+func (b *UnitStatusApplyConfiguration) WithFailedStop(value *FailedStopApplyConfiguration) *UnitStatusApplyConfiguration {
+	b.FailedStop = value
 	return b
 }

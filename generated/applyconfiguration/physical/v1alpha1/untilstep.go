@@ -57,19 +57,56 @@ func (b *UntilStepApplyConfiguration) WithBelow(value float64) *UntilStepApplyCo
 	return b
 }
 
-// WithUnchangedFor sets the UnchangedFor field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the UnchangedFor field is set to the value of the last call.
-func (b *UntilStepApplyConfiguration) WithUnchangedFor(value v1.Duration) *UntilStepApplyConfiguration {
-	b.TagConditionApplyConfiguration.UnchangedFor = &value
-	return b
-}
-
 // WithFor sets the For field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
 // If called multiple times, the For field is set to the value of the last call.
 func (b *UntilStepApplyConfiguration) WithFor(value v1.Duration) *UntilStepApplyConfiguration {
 	b.TagConditionApplyConfiguration.For = &value
+	return b
+}
+
+// WithAboveParameter sets the AboveParameter field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the AboveParameter field is set to the value of the last call.
+func (b *UntilStepApplyConfiguration) WithAboveParameter(value string) *UntilStepApplyConfiguration {
+	b.TagConditionApplyConfiguration.AboveParameter = &value
+	return b
+}
+
+// WithBelowParameter sets the BelowParameter field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BelowParameter field is set to the value of the last call.
+func (b *UntilStepApplyConfiguration) WithBelowParameter(value string) *UntilStepApplyConfiguration {
+	b.TagConditionApplyConfiguration.BelowParameter = &value
+	return b
+}
+
+// WithAboveTag sets the AboveTag field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the AboveTag field is set to the value of the last call.
+func (b *UntilStepApplyConfiguration) WithAboveTag(value string) *UntilStepApplyConfiguration {
+	b.TagConditionApplyConfiguration.AboveTag = &value
+	return b
+}
+
+// WithBelowTag sets the BelowTag field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BelowTag field is set to the value of the last call.
+func (b *UntilStepApplyConfiguration) WithBelowTag(value string) *UntilStepApplyConfiguration {
+	b.TagConditionApplyConfiguration.BelowTag = &value
+	return b
+}
+
+// WithAnd adds the given value to the And field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the And field.
+func (b *UntilStepApplyConfiguration) WithAnd(values ...*TagComparisonApplyConfiguration) *UntilStepApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithAnd")
+		}
+		b.TagConditionApplyConfiguration.And = append(b.TagConditionApplyConfiguration.And, *values[i])
+	}
 	return b
 }
 

@@ -7,10 +7,12 @@ package v1alpha1
 //
 // WriteStep writes a value to a tag.
 type WriteStepApplyConfiguration struct {
-	// Tag of the Unit as CONTROLMODULE/TAG. It must be writable, and neither a parameter nor a watchdog.
+	// Tag of the Unit as CONTROLMODULE/TAG. It must be an Output, a Setpoint or a Command.
 	Tag *string `json:"tag,omitempty"`
 	// Value in engineering units, as text ("25.5", "true").
 	Value *string `json:"value,omitempty"`
+	// Parameter of the run whose value is written, instead of value.
+	ValueParameter *string `json:"valueParameter,omitempty"`
 }
 
 // WriteStepApplyConfiguration constructs a declarative configuration of the WriteStep type for use with
@@ -32,5 +34,13 @@ func (b *WriteStepApplyConfiguration) WithTag(value string) *WriteStepApplyConfi
 // If called multiple times, the Value field is set to the value of the last call.
 func (b *WriteStepApplyConfiguration) WithValue(value string) *WriteStepApplyConfiguration {
 	b.Value = &value
+	return b
+}
+
+// WithValueParameter sets the ValueParameter field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the ValueParameter field is set to the value of the last call.
+func (b *WriteStepApplyConfiguration) WithValueParameter(value string) *WriteStepApplyConfiguration {
+	b.ValueParameter = &value
 	return b
 }

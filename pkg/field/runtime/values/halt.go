@@ -89,3 +89,6 @@ func (d *Device) Halted() error {
 
 // ResumedAt returns when the runtime last saw that a halted device runs again, or zero. Its program may have loaded initial values then.
 func (d *Device) ResumedAt() time.Time { return d.currentHalt().resumedAt }
+
+// AliveAt returns the latest time at which the program of the device is known to have run. Without a heartbeat, that is now.
+func (d *Device) AliveAt() time.Time { return d.options.Clock.Now() }

@@ -4,7 +4,6 @@ package runtimeapi
 
 import (
 	"cmp"
-	"encoding/json"
 	"iter"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // Port is the port of the API in a runtime's pod.
@@ -31,140 +29,6 @@ const (
 	// TagWatchPath accepts a POST of a TagSelection, and returns a stream of TagEvents.
 	TagWatchPath = "/v1/tags/watch"
 )
-
-const (
-	// KeepAlive is how often the controllers repeat an unchanged DesiredState.
-	KeepAlive = 3 * time.Second
-	// Lease is how long a DesiredState is valid. For that long, the runtime assumes that it can reach the server. After it, the runtime
-	// fences itself: it writes no values of users.
-	Lease = 10 * time.Second
-	// EndLimit is how long a runtime may continue after its pod was asked to end. It is also how long the server waits for hold values
-	// before it removes the runtime of a deleted Unit.
-	EndLimit = 30 * time.Second
-	// SwitchoverLimit is how long a runtime that was asked to end waits for a standby runtime. After that it holds the Unit while it still
-	// can.
-	SwitchoverLimit = 15 * time.Second
-)
-
-// DesiredState is the state of a Unit that the server has stored, and what the runtime needs to pursue it. The controllers repeat it every
-// KeepAlive.
-type DesiredState struct {
-	// UID of the Unit. The runtime refuses a desired state for another Unit with 409.
-	UID string `json:"uid"`
-	// Revision increases with every change of the Unit. The runtime refuses a lower revision than the current one with 409,
-	// because it comes from a previous leader.
-	Revision int64 `json:"revision"`
-	// State of the Unit. The runtime accepts users' values only in Running, and parameters also in Idle and Held. A state that ends in -ing
-	// begins with its sequence. In the states of isa88.Holds, the runtime then writes every hold value.
-	State isa88.State `json:"state"`
-	// Episode identifies the hold. Each episode begins with a write of all hold values.
-	Episode string `json:"episode,omitempty"`
-	// Cause is the first cause of that hold, and RunID the id of the Unit's run. The runtime only publishes them.
-	Cause HoldCause `json:"cause,omitzero"`
-	RunID string    `json:"runID,omitempty"`
-	// Command is the ID of the last command if it is HOLD, STOP or ABORT. A new one repeats all hold values and stop commands.
-	Command string `json:"command,omitempty"`
-	// Check is the ID of a START or RESTART that waits for ReportedState.Permissive, or empty.
-	Check string `json:"check,omitempty"`
-	// Steps limits the sequence of State.
-	Steps StepPolicy `json:"steps,omitempty"`
-	// Started is the sequence with which the Unit became Running, or empty. A new runtime compares the outputs with its steps.
-	Started v1alpha1.SequenceName `json:"started,omitempty"`
-	// Bypasses has the end of the bypass of each bypassed interlock, as JSON of a map[string]time.Time.
-	Bypasses string `json:"bypasses,omitempty"`
-	// Delays has the last ReportedState.Delays of the previous runtime, as JSON of a PreviousDelays. A new runtime continues them.
-	Delays string `json:"delays,omitempty"`
-	// Skipped has the tags that get no hold value and no command, because their output belongs to another tag, as JSON of a []TagKey.
-	Skipped string `json:"skipped,omitempty"`
-	// LatchAcknowledged is the ID of the runtime's Latch that the server has stored as a hold. The runtime then releases the latch when the
-	// state allows it to.
-	LatchAcknowledged string `json:"latchAcknowledged,omitempty"`
-	// ActiveRuntime is the UID of the pod whose runtime may write users' values. It also executes steps and repeats stop commands.
-	// Other runtimes that get this desired state write only hold values, and a previous active runtime steps down.
-	ActiveRuntime string `json:"activeRuntime,omitempty"`
-	// Switchover is true in the first desired state that reaches the active runtime after a planned move. The previous one had no sequence
-	// to execute, and has not operated the Unit in a later state. So the new one may execute the sequence of this desired state.
-	Switchover bool `json:"handover,omitempty"`
-	// Contested is true while another runtime may still write users' values. The active runtime must wait.
-	Contested bool `json:"contested,omitempty"`
-	// Doubled is true while a previous active runtime may still run. The new one then reports outputs that change to their hold value
-	// without its own write.
-	Doubled bool `json:"doubled,omitempty"`
-	// Commanded has the last values that users have written since the Unit runs, as JSON of a []TagWrite. A new runtime compares the
-	// outputs with them.
-	Commanded string `json:"commanded,omitempty"`
-	// Doubtful is true if a previous active runtime may have written hold values. The new one then reports the tags of Commanded that have
-	// theirs.
-	Doubtful bool `json:"doubtful,omitempty"`
-	// Unwatched is true while the server knows no runtime that has watched the running Unit since before the server's start. A runtime that
-	// has had a desired state without it knows better, and drops it. Any other holds the Unit when it becomes the active runtime.
-	Unwatched bool `json:"unwatched,omitempty"`
-	// Heard is the RuntimeInfo.Uptime in the last reported state that the server received. The age of the desired state counts from then,
-	// by the runtime's own clock. So a delayed one is old when it arrives.
-	Heard time.Duration `json:"heard,omitempty"`
-	// Partial is set by the runtime if the desired state has fields that it does not know. It then allows no users' values.
-	Partial bool `json:"partial,omitempty"`
-}
-
-// StepPolicy limits the sequence of a desired state. The zero value does not.
-type StepPolicy string
-
-const (
-	// StepsNone means that the state has no sequence this time, for example after STOP in Idle.
-	StepsNone StepPolicy = "None"
-	// StepsExpired means that it is too late to begin a start, restart or reset sequence.
-	StepsExpired StepPolicy = "Expired"
-)
-
-// Bypassed reports whether an interlock is bypassed at a time.
-func (d *DesiredState) Bypassed(interlock string, now time.Time) bool {
-	var ends map[string]time.Time
-	// Ignore invalid JSON: it has no bypasses.
-	_ = json.Unmarshal([]byte(d.Bypasses), &ends)
-	return now.Before(ends[interlock])
-}
-
-// SkippedTags returns the tags in Skipped.
-func (d *DesiredState) SkippedTags() map[TagKey]bool {
-	var keys []TagKey
-	// Ignore invalid JSON: it has no tags.
-	_ = json.Unmarshal([]byte(d.Skipped), &keys)
-	skipped := make(map[TagKey]bool, len(keys))
-	for _, key := range keys {
-		skipped[key] = true
-	}
-	return skipped
-}
-
-// LetsUsersWrite reports whether the desired state allows the runtime of a pod to write users' values.
-func (d *DesiredState) LetsUsersWrite(pod string, age time.Duration) bool {
-	return d.State == isa88.Running && d.IsOnlyActiveRuntime(pod, age)
-}
-
-// IsOnlyActiveRuntime reports whether the runtime of a pod is certainly the only active runtime. All writes need it, except those that
-// stop.
-func (d *DesiredState) IsOnlyActiveRuntime(pod string, age time.Duration) bool {
-	return d.IsActiveRuntime(pod, age) && !d.Contested && !d.Partial
-}
-
-// IsActiveRuntime reports whether the desired state names the runtime of a pod, and its lease has not expired.
-func (d *DesiredState) IsActiveRuntime(pod string, age time.Duration) bool {
-	return d.ActiveRuntime == pod && age <= Lease
-}
-
-// SameTask reports whether the runtime does the same for both desired states.
-func (d *DesiredState) SameTask(other *DesiredState) bool {
-	desired := *d
-	desired.Revision = other.Revision
-	desired.Commanded = other.Commanded
-	desired.Check = other.Check
-	return desired == *other
-}
-
-// StepsDown reports whether the pod was the active runtime in the previous desired state and no longer is.
-func (d *DesiredState) StepsDown(pod string, previous *DesiredState) bool {
-	return previous != nil && previous.ActiveRuntime == pod && d.ActiveRuntime != pod && d.ActiveRuntime != ""
-}
 
 // ReportedState is what the runtime observes of itself and its Unit.
 type ReportedState struct {
@@ -185,9 +49,16 @@ type ReportedState struct {
 	UndecidedInterlocks []string                    `json:"undecidedInterlocks,omitempty"`
 	// Permissive is the result for DesiredState.Check, or nil.
 	Permissive *Permissive `json:"permissive,omitempty"`
-	// Delays has the progress of the interlocks and completeWhen with for or unchangedFor. A change of it is no change of the reported
-	// state.
-	Delays []Delay `json:"delays,omitempty"`
+	// Tolerated are those of v1alpha1.ManualRun.Tolerated in Desired that have not cleared yet.
+	Tolerated []string `json:"tolerated,omitempty"`
+	// Progress is what the next runtime continues. A change of it is no change of the reported state.
+	Progress Progress `json:"progress,omitzero"`
+	// Blockers are the lost Setpoints and the fallen counter that refuse the next automatic START or RESTART.
+	Blockers []v1alpha1.UnitBlocker `json:"blockers,omitempty"`
+	// FailedStop is the latch of equipment that has failed to stop, or nil. It has no times. It is nil after its CLEAR.
+	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
+	// ProvenStop is the ID of the cleared DesiredState.FailedStop once the equipment has been safe for safeWithin since the CLEAR.
+	ProvenStop string `json:"provenStop,omitempty"`
 	// Equipment is the state of safeWhen and the stop commands while the Unit holds. It is nil if the Unit has neither.
 	Equipment *Equipment `json:"equipment,omitempty"`
 	// HoldPlan is the digest of the hold plan in force. It is empty if the Unit has no hold values and no logic.
@@ -210,9 +81,6 @@ type ReportedState struct {
 	Modules []ModuleConnection `json:"modules,omitempty"`
 	// SteppedDown is true if another runtime has taken over. This one has closed its devices and writes nothing until its program ends.
 	SteppedDown bool `json:"stoodDown,omitempty"`
-	// Overwritten are tags that changed to their hold value since the last hold, although neither a user nor this runtime wrote it,
-	// and the tags of a safeWhen that became true. There are at most MaxOverwritten.
-	Overwritten []TagKey `json:"overwritten,omitempty"`
 	// Alarms are the active alarms of tags, the most urgent first. AlarmCount counts all. The runtime sends at most MaxAlarms here, and
 	// all at AlarmsPath. They change at most once a second, and when the Unit leaves Running.
 	Alarms     []Alarm `json:"alarms,omitempty"`
@@ -226,36 +94,50 @@ type ReportedState struct {
 	Publishing *Publishing `json:"publishing,omitempty"`
 }
 
-// Permissive is the result of reading the tags of all conditions before a start.
+// Permissive is the result of reading the tags of all conditions, and the Setpoints, before a start.
 type Permissive struct {
-	// Check is the DesiredState.Check that it answers.
+	// Check is the ID of the DesiredState.Check that it answers.
 	Check string `json:"check"`
-	// Blockers are the reasons why the Unit must not start.
-	Blockers []PermissiveBlocker `json:"blockers,omitempty"`
+	// Blockers are the reasons why the Unit must not start: PermissiveNotMet, ValueLost and CounterFell. Only the last is overridable.
+	Blockers []v1alpha1.UnitBlocker `json:"blockers,omitempty"`
+	// Tolerated is v1alpha1.ManualRun.Tolerated for a manual command.
+	Tolerated []string `json:"tolerated,omitempty"`
 }
 
-// PermissiveBlocker is a condition whose reading forbids a start.
-type PermissiveBlocker struct {
-	// Condition is the name of an interlock, completeWhen or safeWhen.
-	Condition string `json:"condition"`
-	Message   string `json:"message"`
+// Progress is what the active runtime has measured of a run. The server keeps it only in memory.
+type Progress struct {
+	// Delays are those of the interlocks and of completeWhen that have for.
+	Delays []Delay `json:"delays,omitempty"`
+	// Counter is nil unless completeWhen has a counter, and the run has been Running.
+	Counter *Counter `json:"counter,omitempty"`
 }
 
-// Delay is how long the comparison of a condition has been true.
+// Delay is how long the comparisons of a condition have been true.
 type Delay struct {
 	// Name is that of the interlock, or v1alpha1.ObjectCompleteWhen.
 	Name string `json:"name"`
-	// Condition is a digest of the condition. For unchangedFor it includes the value.
+	// Condition is a digest of the condition.
 	Condition string `json:"condition"`
-	// Elapsed is 0 while the comparison is false.
+	// Elapsed is 0 while a comparison is false.
 	Elapsed time.Duration `json:"elapsed,omitempty"`
 }
 
-// PreviousDelays are the delays of a previous runtime. They need no common clock.
-type PreviousDelays struct {
-	// Age is the time since that runtime reported them.
-	Age    time.Duration `json:"age"`
-	Delays []Delay       `json:"delays"`
+// Counter is the history of the tag of completeWhen in a run.
+type Counter struct {
+	// StartedAt identifies the run, and Tag the counter.
+	StartedAt time.Time `json:"startedAt"`
+	Tag       string    `json:"tag"`
+	// Highest is nil before the first value.
+	Highest *float64 `json:"highest,omitempty"`
+	// Problem is why RESTART needs override, or "".
+	Problem string `json:"problem,omitempty"`
+}
+
+// PreviousProgress is the progress of a previous runtime. It needs no common clock.
+type PreviousProgress struct {
+	Progress
+	// Age is the time since that runtime reported it.
+	Age time.Duration `json:"age"`
 }
 
 // Equipment is what the runtime knows about safeWhen and the stop commands.
@@ -304,9 +186,6 @@ func (r ReportedState) CanReplace(other ReportedState) bool {
 // MaxListed is the maximum number of tags in a TagList. The server limits the size of a response.
 const MaxListed = 30_000
 
-// MaxOverwritten is the maximum number of overwritten tags in a ReportedState.
-const MaxOverwritten = 8
-
 // RuntimeInfo describes the runtime in every response.
 type RuntimeInfo struct {
 	// BootID is different after each start of the program.
@@ -348,21 +227,14 @@ type HoldWrite struct {
 	Message string `json:"message,omitempty"`
 }
 
-// Latch is the runtime's own decision to hold or to complete the Unit. If it names no cause, the program had to end before a standby
-// runtime took over.
+// Latch is the runtime's own decision to hold or to complete the Unit.
 type Latch struct {
 	// ID identifies the latch.
 	ID string `json:"id"`
 	// At is the time of the latch by the runtime's clock.
 	At time.Time `json:"at"`
-	// Modules are the devices that the runtime lost while it could not reach the server.
-	Modules []string `json:"modules"`
-	// Interlock is the first interlock that tripped, or nil.
-	Interlock *v1alpha1.TrippedInterlock `json:"interlock,omitempty"`
-	// Sequence is the start, restart or reset sequence that failed, or nil.
-	Sequence *v1alpha1.SequenceStatus `json:"sequence,omitempty"`
-	// Unwatched is true if the cause is DesiredState.Unwatched.
-	Unwatched bool `json:"unwatched,omitempty"`
+	// Causes has at least one cause, unless the run is complete.
+	Causes []HoldCause `json:"causes,omitempty"`
 	// Completion describes completeWhen and its value if it has ended the run. Such a latch is no hold.
 	Completion string `json:"completion,omitempty"`
 }
@@ -386,30 +258,6 @@ func CauseOfTrip(trip v1alpha1.TrippedInterlock) HoldCause {
 	return HoldCause{v1alpha1.HoldCauseInterlock, trip.Name, message}
 }
 
-// Causes returns at least one cause if the latch is a hold, and otherwise none. l may be nil.
-func (l *Latch) Causes() []HoldCause {
-	switch {
-	case !l.Holds():
-		return nil
-	case l.Interlock != nil:
-		return []HoldCause{CauseOfTrip(*l.Interlock)}
-	case l.Sequence != nil:
-		return []HoldCause{{v1alpha1.HoldCauseSequence, string(l.Sequence.Name), l.Sequence.Describe()}}
-	case l.Unwatched:
-		return []HoldCause{{v1alpha1.HoldCauseSystem, v1alpha1.ObjectSupervision,
-			"the server and the runtime were both lost, as in a power cut. Check the equipment before RESTART"}}
-	case len(l.Modules) == 0:
-		return []HoldCause{{v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime,
-			"the runtime held the Unit because it had to end before a standby runtime took over"}}
-	}
-	causes := make([]HoldCause, len(l.Modules))
-	for i, name := range l.Modules {
-		message := "the runtime held the Unit because " + name + " failed while the server was away"
-		causes[i] = HoldCause{v1alpha1.HoldCauseDevice, name, message}
-	}
-	return causes
-}
-
 // ModuleConnection is the connection of the runtime to a device.
 type ModuleConnection struct {
 	Name string `json:"name"`
@@ -431,8 +279,6 @@ type ModuleConnection struct {
 	UnreadableTags string `json:"unreadableTags,omitempty"`
 	// OldTags names the tags whose values are too old to be Good, because the line is too slow for their period.
 	OldTags string `json:"oldTags,omitempty"`
-	// ReportsMode is true if the runtime would notice a stopped program: the device has shown its mode, or is a simulation.
-	ReportsMode bool `json:"reportsMode,omitempty"`
 }
 
 // DeviceProblem is why a Unit must not start with a device.
@@ -477,9 +323,7 @@ type TagValue struct {
 	// Reason is why the device delivers no values at all, or empty. Message explains why the quality is not Good.
 	Reason  string `json:"reason,omitempty"`
 	Message string `json:"message,omitempty"`
-	// BeforeHold is the value before the last hold. It is set while the tag has its hold value.
-	BeforeHold *string `json:"beforeHold,omitempty"`
-	// Written is the value that the device has accepted for a parameter, until a later read has it.
+	// Written is the value that the device has accepted for a Setpoint, until a later read has it.
 	Written *string `json:"written,omitempty"`
 	// Text is the text for the value, if the tag has texts.
 	Text string `json:"text,omitempty"`
@@ -579,16 +423,8 @@ type WriteRequest struct {
 	UID string `json:"uid"`
 	// Revision of the Unit when the server accepted the writes. If the Unit was held or stopped since and then started again, the request
 	// is too old and refused. 0 disables this check.
-	Revision int64 `json:"revision,omitempty"`
-	// Override allows writes to the commands and bools that belong to the Unit's sequences.
-	Override bool `json:"override,omitempty"`
-
-	Writes []TagWrite `json:"writes"`
-}
-
-// NeedsOverride returns the message for a write without Override to a tag that belongs to the Unit's sequences.
-func NeedsOverride(tag TagKey) string {
-	return tag.Path() + " belongs to the Unit's sequences: send a command such as HOLD or RESTART, or write with override and a reason"
+	Revision int64      `json:"revision,omitempty"`
+	Writes   []TagWrite `json:"writes"`
 }
 
 // TagWrite is a value to write, in engineering units as text.

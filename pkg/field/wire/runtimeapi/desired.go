@@ -1,0 +1,135 @@
+package runtimeapi
+
+import (
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+const (
+	// KeepAlive is how often the controllers repeat an unchanged DesiredState.
+	KeepAlive = time.Second
+	// Lease is how long after DesiredState.Heard the active runtime may send writes that can start something. The server names another
+	// active runtime only after that time, or after this one has stepped down or ended.
+	Lease = 3 * time.Second
+	// RenewalWait is how long such a write waits for the next lease.
+	RenewalWait = 2 * time.Second
+	// ContactTimeout is the time without a desired state after which the runtime assumes that the server is away.
+	ContactTimeout = 10 * time.Second
+	// EndLimit is how long a runtime may continue after its pod was asked to end. It is also how long the server waits for hold values
+	// before it removes the runtime of a deleted Unit.
+	EndLimit = 30 * time.Second
+	// SwitchoverLimit is how long a runtime that was asked to end waits for a standby runtime. After that it holds the Unit while it still
+	// can.
+	SwitchoverLimit = 15 * time.Second
+)
+
+// DesiredState is the state of a Unit that the server has stored, and what the runtime needs to pursue it. The controllers repeat it every
+// KeepAlive. Its slices, maps and pointers are shared, and must not be changed.
+type DesiredState struct {
+	// UID of the Unit. The runtime refuses a desired state for another Unit with 409.
+	UID string `json:"uid"`
+	// Revision increases with every change of the Unit. The runtime refuses a lower revision than the current one with 409,
+	// because it comes from a previous leader.
+	Revision int64 `json:"revision"`
+	// State of the Unit. A state that ends in -ing begins with its sequence. In the states of isa88.Holds, the runtime then pursues the
+	// safe state.
+	State isa88.State `json:"state"`
+	// Steps limits the sequence of State.
+	Steps StepPolicy `json:"steps,omitempty"`
+	// Run is the Unit's run, or nil.
+	Run *v1alpha1.UnitRun `json:"run,omitempty"`
+	// Check is a START or RESTART that waits for ReportedState.Permissive, or nil.
+	Check *Check `json:"check,omitempty"`
+	// Bypasses has the end of the bypass of each bypassed interlock.
+	Bypasses map[string]time.Time `json:"bypasses,omitempty"`
+	// Written has the last values that devices have accepted, from the Unit's status.writes. The runtime expects them at the Outputs and
+	// Setpoints that it has not written itself.
+	Written []TagWrite `json:"written,omitempty"`
+
+	// Episode identifies the hold. Each episode begins with a write of all hold values.
+	Episode string `json:"episode,omitempty"`
+	// Cause is the first cause of that hold. The runtime only publishes it.
+	Cause HoldCause `json:"cause,omitzero"`
+	// Command is the ID of the last HOLD, STOP or ABORT while the Unit holds. A new one repeats all hold values and stop commands.
+	Command string `json:"command,omitempty"`
+	// Skipped has the tags that get no hold value and no command, because their output belongs to another tag.
+	Skipped []TagKey `json:"skipped,omitempty"`
+	// FailedStop is the one in the Unit's status, or nil. Each runtime keeps it latched until it has ClearedAt.
+	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
+	// LatchAcknowledged is the ID of the runtime's Latch that the server has stored as a hold. The runtime then releases the latch when the
+	// state allows it to.
+	LatchAcknowledged string `json:"latchAcknowledged,omitempty"`
+
+	// ActiveRuntime is the UID of the pod whose runtime operates the Unit. Other runtimes that get this desired state write only hold
+	// values, and a previous active runtime steps down.
+	ActiveRuntime string `json:"activeRuntime,omitempty"`
+	// Phase is the state of the failover or switchover to that runtime.
+	Phase Phase `json:"phase,omitempty"`
+	// Heard is the RuntimeInfo.Uptime in the last reported state that the server received. The lease counts from then, by the runtime's own
+	// clock. So a delayed desired state is old when it arrives. With 0, the desired state is no lease.
+	Heard time.Duration `json:"heard,omitempty"`
+	// Previous is the progress that the last active runtime has reported, or nil. A new active runtime continues it.
+	Previous *PreviousProgress `json:"previous,omitempty"`
+}
+
+// Phase is how far the active runtime is in taking over from the previous one.
+type Phase string
+
+const (
+	// PhaseSteady means that no other runtime acts on the Unit.
+	PhaseSteady Phase = ""
+	// PhaseFencing means that another runtime may still have a lease. So the active runtime gets none.
+	PhaseFencing Phase = "Fencing"
+	// PhaseSwitchover is Fencing in a planned move. The previous runtime had no sequence to execute, and has not operated the Unit in a
+	// later state. So the new one may execute the sequence of this desired state. It lasts at least until the new runtime has accepted it.
+	PhaseSwitchover Phase = "Switchover"
+	// PhaseFailover means that the lease of a silent runtime has expired. It may have sent stop commands, or may still do so. So the
+	// active runtime holds a Running Unit with Commands if safeWhen is true when it takes over, or becomes true in this phase.
+	PhaseFailover Phase = "Failover"
+	// PhaseUnwatched means that the server knows no runtime that has watched the running Unit since before the server's start. A runtime
+	// that has had a desired state in another phase knows better. Any other holds the Unit when it becomes the active runtime.
+	PhaseUnwatched Phase = "Unwatched"
+)
+
+// GrantsLease reports whether a desired state in this phase is a lease for the active runtime.
+func (p Phase) GrantsLease() bool { return p == PhaseSteady || p == PhaseFailover }
+
+// StepPolicy limits the sequence of a desired state. The zero value does not.
+type StepPolicy string
+
+const (
+	// StepsNone means that the state has no sequence this time, for example after STOP in Idle.
+	StepsNone StepPolicy = "None"
+	// StepsExpired means that it is too late to begin a start, restart or reset sequence.
+	StepsExpired StepPolicy = "Expired"
+)
+
+// Check is a START or RESTART for which the runtime reads the permissive.
+type Check struct {
+	// ID is that of the command.
+	ID      string                   `json:"id"`
+	Command v1alpha1.UnitCommandName `json:"command"`
+	Manual  bool                     `json:"manual,omitempty"`
+	// Parameters are those that the run will have. Conditions use them while the check lasts.
+	Parameters []v1alpha1.ParameterValue `json:"parameters,omitempty"`
+}
+
+// Bypassed reports whether an interlock is bypassed at a time.
+func (d *DesiredState) Bypassed(interlock string, now time.Time) bool {
+	return now.Before(d.Bypasses[interlock])
+}
+
+// Manual returns the manual run while the Unit is Running in one, and otherwise nil.
+func (d *DesiredState) Manual() *v1alpha1.ManualRun {
+	if d.Run == nil || d.State != isa88.Running {
+		return nil
+	}
+	return d.Run.Manual
+}
+
+// StepsDown reports whether the pod was the active runtime in the previous desired state and no longer is.
+func (d *DesiredState) StepsDown(pod string, previous *DesiredState) bool {
+	return previous != nil && previous.ActiveRuntime == pod && d.ActiveRuntime != pod && d.ActiveRuntime != ""
+}

@@ -3,7 +3,7 @@
 //
 // PackML calls the state Restarting Unholding, and the state Starting is from PackML. These rules are not in the public standard: HOLD,
 // STOP and ABORT work in Completing and Resetting, STOP and ABORT work in Idle and Complete, users can repeat HOLD, STOP and ABORT,
-// and there is no pause.
+// and there is no pause. CLEAR and manual runs are not in it either.
 package isa88
 
 import "slices"
@@ -39,6 +39,8 @@ const (
 	Stop    Command = "STOP"
 	Abort   Command = "ABORT"
 	Reset   Command = "RESET"
+	// Clear ends the latch of a failed stop. Each state that holds allows it, and stays.
+	Clear Command = "CLEAR"
 )
 
 // row has the next state for each allowed command. A command that leads to the same state is a repetition.
@@ -49,7 +51,7 @@ type row struct {
 	complete State
 }
 
-// table has all rules. It is constant.
+// table has the rules for all commands except Clear. It is constant.
 var table = []row{
 	{Idle, map[Command]State{Start: Starting, Stop: Stopping, Abort: Aborting}, ""},
 	{Starting, map[Command]State{Hold: Holding, Stop: Stopping, Abort: Aborting}, Running},
@@ -77,7 +79,7 @@ func States() []State {
 
 // Commands returns all commands.
 func Commands() []Command {
-	return []Command{Start, Hold, Restart, Stop, Abort, Reset}
+	return []Command{Start, Hold, Restart, Stop, Abort, Reset, Clear}
 }
 
 func find(s State) row {
@@ -92,8 +94,16 @@ func find(s State) row {
 // Next returns the state that a command leads to, and false if the state does not allow the command. If it returns s itself, the command
 // is allowed and the state stays.
 func Next(s State, c Command) (State, bool) {
+	if c == Clear && Holds(s) {
+		return s, true
+	}
 	next, ok := find(s).commands[c]
 	return next, ok
+}
+
+// AllowsManual reports whether a command can begin a manual run in a state. It leads directly to Running, without a sequence.
+func AllowsManual(s State, c Command) bool {
+	return (c == Start && !Active(s)) || (c == Restart && s == Held)
 }
 
 // Completed returns the next state when the work of a state is done, and false if the state does not end without a command.
@@ -104,8 +114,7 @@ func Completed(s State) (State, bool) {
 
 // Allowed returns the commands that a state allows, in the order of Commands.
 func Allowed(s State) []Command {
-	allowed := find(s).commands
-	return slices.DeleteFunc(Commands(), func(c Command) bool { _, ok := allowed[c]; return !ok })
+	return slices.DeleteFunc(Commands(), func(c Command) bool { _, ok := Next(s, c); return !ok })
 }
 
 // Transient reports whether a state should end soon, without a command.

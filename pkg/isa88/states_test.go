@@ -12,26 +12,26 @@ import (
 // expected repeats the table by hand. Each cell is the next state; "–" is refused, "no-op" is allowed and changes nothing. The column SC
 // (state complete) is the next state without a command.
 const expected = `
-state       START    HOLD     RESTART     STOP      ABORT     RESET      SC
-Idle        Starting –        –           Stopping  Aborting  –          –
-Starting    –        Holding  –           Stopping  Aborting  –          Running
-Running     –        Holding  –           Stopping  Aborting  –          Completing
-Holding     –        no-op    –           Stopping  Aborting  –          Held
-Held        –        no-op    Restarting  Stopping  Aborting  –          –
-Restarting  –        Holding  –           Stopping  Aborting  –          Running
-Completing  –        Holding  –           Stopping  Aborting  –          Complete
-Complete    –        –        –           Stopping  Aborting  Resetting  –
-Stopping    –        –        –           no-op     Aborting  –          Stopped
-Stopped     –        –        –           no-op     Aborting  Resetting  –
-Aborting    –        –        –           –         no-op     –          Aborted
-Aborted     –        –        –           –         no-op     Resetting  –
-Resetting   –        Holding  –           Stopping  Aborting  –          Idle
+state       START    HOLD     RESTART     STOP      ABORT     RESET      CLEAR  SC
+Idle        Starting –        –           Stopping  Aborting  –          –      –
+Starting    –        Holding  –           Stopping  Aborting  –          –      Running
+Running     –        Holding  –           Stopping  Aborting  –          –      Completing
+Holding     –        no-op    –           Stopping  Aborting  –          no-op  Held
+Held        –        no-op    Restarting  Stopping  Aborting  –          no-op  –
+Restarting  –        Holding  –           Stopping  Aborting  –          –      Running
+Completing  –        Holding  –           Stopping  Aborting  –          no-op  Complete
+Complete    –        –        –           Stopping  Aborting  Resetting  no-op  –
+Stopping    –        –        –           no-op     Aborting  –          no-op  Stopped
+Stopped     –        –        –           no-op     Aborting  Resetting  no-op  –
+Aborting    –        –        –           –         no-op     –          no-op  Aborted
+Aborted     –        –        –           –         no-op     Resetting  no-op  –
+Resetting   –        Holding  –           Stopping  Aborting  –          –      Idle
 `
 
 // Req: P-16
 func TestTableHasExpectedStates(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(expected), "\n")
-	commands := strings.Fields(lines[0])[1:7]
+	commands := strings.Fields(lines[0])[1:8]
 	cells := 0
 	completions := 0
 	var states []State
@@ -54,8 +54,8 @@ func TestTableHasExpectedStates(t *testing.T) {
 			assert.Equal(t, wantOK, ok, "%s in %s", name, state)
 			assert.Equal(t, wantOK, slices.Contains(Allowed(state), Command(name)), "%s in %s", name, state)
 		}
-		want := State(row[7])
-		wantOK := row[7] != "–"
+		want := State(row[8])
+		wantOK := row[8] != "–"
 		if !wantOK {
 			want = ""
 		} else {
@@ -65,7 +65,7 @@ func TestTableHasExpectedStates(t *testing.T) {
 		assert.Equal(t, want, got, state)
 		assert.Equal(t, wantOK, ok, state)
 	}
-	assert.Equal(t, 13*6, cells)
+	assert.Equal(t, 13*7, cells)
 	assert.Equal(t, 8, completions)
 	assert.Equal(t, States(), states, "want the states of the table")
 	var all []string
@@ -103,12 +103,12 @@ func TestStateProperties(t *testing.T) {
 }
 
 // Req: E-02, E-03
-func TestStatesOfHoldValuesAndParameters(t *testing.T) {
+func TestStatesOfHoldValuesAndSetpoints(t *testing.T) {
 	where := func(is func(State) bool) []State {
 		return slices.DeleteFunc(States(), func(s State) bool { return !is(s) })
 	}
 	assert.Equal(t, []State{Holding, Held, Completing, Complete, Stopping, Stopped, Aborting, Aborted}, where(Holds))
-	assert.Equal(t, []State{Idle, Held}, where(AcceptsParameters))
+	assert.Equal(t, []State{Idle, Held}, where(AcceptsSetpoints))
 }
 
 // Req: P-16
@@ -124,6 +124,19 @@ func TestOnlyStartAndRestartLeadToRunning(t *testing.T) {
 			assert.Equal(t, state == Starting || state == Restarting, next == Running, state)
 		}
 	}
+}
+
+// Req: E-11
+func TestManualRunsBeginOnlyAtRest(t *testing.T) {
+	allowed := map[Command][]State{}
+	for _, state := range append(States(), "Unknown") {
+		for _, command := range Commands() {
+			if AllowsManual(state, command) {
+				allowed[command] = append(allowed[command], state)
+			}
+		}
+	}
+	assert.Equal(t, map[Command][]State{Start: {Idle, Complete, Stopped, Aborted}, Restart: {Held}}, allowed)
 }
 
 func TestUnknownStatesAndCommandsAreRefused(t *testing.T) {

@@ -95,14 +95,12 @@ func (r *Runtimes) Reach(ctx context.Context, unit *physical.Unit) error {
 }
 
 // WriteTags writes values and returns the result of each.
-func (r *Runtimes) WriteTags(
-	ctx context.Context, unit *physical.Unit, writes []runtimeapi.TagWrite, override bool,
-) []runtimeapi.WriteResult {
+func (r *Runtimes) WriteTags(ctx context.Context, unit *physical.Unit, writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
 	client, err := r.client(ctx, unit)
 	if err != nil {
 		return resultForAll(writes, runtimeapi.WriteResult{Message: err.Error()})
 	}
-	request := runtimeapi.WriteRequest{UID: string(unit.UID), Revision: RevisionOf(unit), Override: override, Writes: writes}
+	request := runtimeapi.WriteRequest{UID: string(unit.UID), Revision: RevisionOf(unit), Writes: writes}
 	response, err := client.WriteTags(ctx, request)
 	var (
 		refused *wire.Error

@@ -143,14 +143,12 @@ func noDestination(pod *corev1.Pod) string {
 
 // needsProbe returns why the move of a device's probe could hold the Unit or interrupt its process, or "".
 func (u activeUnit) needsProbe(module *v1alpha1.IOModule) string {
-	overrides := func(o v1alpha1.OverriddenObject) bool { return o.IsModule(module.Name) }
+	overrides := func(o v1alpha1.OverriddenObject) bool { return o.Name == module.Name }
 	switch limit := u.Spec.UnknownHoldAfter; {
 	case u.Status.State == v1alpha1.UnitHeld:
 		return ""
 	case u.lacksConnections(module.Name, u.hasStuckPod):
 		return "the runtime uses its connection to " + module.Name
-	case slices.Contains(u.Spec.HoldOn, v1alpha1.ModuleUnknown):
-		return "spec.holdOn has Unknown"
 	case limit != nil && limit.Duration > 0 && limit.Duration < unknownTime(module):
 		return fmt.Sprintf("%s can be Unknown for %s, and spec.unknownHoldAfter is %s", module.Name, unknownTime(module), limit.Duration)
 	case slices.ContainsFunc(u.Status.Overridden, overrides):

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -48,7 +49,8 @@ const goneFor = 10 * time.Minute
 func (c *Controller) Tell(unit types.NamespacedName, desired runtimeapi.DesiredState) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if before, ok := c.desiredStates[unit]; ok && before.UID == desired.UID && (desired.Revision < before.Revision || desired == before) {
+	before, ok := c.desiredStates[unit]
+	if ok && before.UID == desired.UID && (desired.Revision < before.Revision || reflect.DeepEqual(desired, before)) {
 		return
 	}
 	c.desiredStates[unit] = desired

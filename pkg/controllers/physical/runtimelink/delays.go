@@ -35,26 +35,27 @@ func (d *delays) record(unit types.NamespacedName, reported *runtimeapi.Reported
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(reported.Delays) == 0 {
+	if len(reported.Progress.Delays) == 0 {
 		delete(d.byUnit, unit)
 		return
 	}
-	d.byUnit[unit] = reportedDelays{d.clock.Now(), reported.Delays}
+	d.byUnit[unit] = reportedDelays{d.clock.Now(), reported.Progress.Delays}
 }
 
 // encode returns the delays of a Unit in the format of runtimeapi.DesiredState.
-func (d *delays) encode(unit types.NamespacedName) string {
+func (d *delays) encode(unit types.NamespacedName) *runtimeapi.PreviousProgress {
 	d.mu.Lock()
 	last, known := d.byUnit[unit]
 	d.mu.Unlock()
 	if !known {
-		return ""
+		return nil
 	}
-	text, err := json.Marshal(runtimeapi.PreviousDelays{Age: d.clock.Since(last.at), Delays: last.delays})
+	previous := &runtimeapi.PreviousProgress{Age: d.clock.Since(last.at), Progress: runtimeapi.Progress{Delays: last.delays}}
+	text, err := json.Marshal(previous)
 	if err != nil || len(text) > maxDelayBytes {
-		return ""
+		return nil
 	}
-	return string(text)
+	return previous
 }
 
 // forgetOld removes the delays of Units that have had no runtime for goneFor.

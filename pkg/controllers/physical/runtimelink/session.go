@@ -23,7 +23,7 @@ const (
 	silence = wire.StaleAfter
 	// maxDesiredAge is the maximum age of the last desired state that the runtime accepted. After that the runtime assumes that the server
 	// is lost.
-	maxDesiredAge = runtimeapi.Lease
+	maxDesiredAge = runtimeapi.ContactTimeout
 
 	// changeBurst and changeInterval limit the reported states that may cause a write of the Unit's status.
 	// Otherwise a compromised pod could overload the store. The next check of the contact handles the latest of the others.
@@ -98,11 +98,11 @@ func (s *session) stop() {
 func (s *session) setDesired(desired runtimeapi.DesiredState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.desired != nil && s.desired.Switchover && s.desired.ActiveRuntime == desired.ActiveRuntime {
+	if s.desired != nil && s.desired.Phase == runtimeapi.PhaseSwitchover && s.desired.ActiveRuntime == desired.ActiveRuntime {
 		// The runtime has not accepted the desired state that this one replaces.
-		desired.Switchover = true
+		desired.Phase = runtimeapi.PhaseSwitchover
 	}
-	if s.interrupt != nil && s.endingSince.IsZero() && s.desired != nil && !s.desired.SameTask(&desired) {
+	if s.interrupt != nil && s.endingSince.IsZero() && s.desired != nil && s.desired.State != desired.State {
 		s.interrupt()
 	}
 	s.desired = &desired
@@ -169,7 +169,7 @@ func (s *session) current() *runtimeapi.DesiredState {
 		desired.Revision = last.Revision
 		desired.ActiveRuntime = last.ActiveRuntime
 		desired.Skipped = last.Skipped
-		desired.RunID = last.RunID
+		desired.Run = last.Run
 		return desired
 	}
 	for _, before := range []*runtimeapi.DesiredState{s.reported.Desired, s.desired} {
@@ -177,7 +177,7 @@ func (s *session) current() *runtimeapi.DesiredState {
 			desired.Revision = max(desired.Revision, before.Revision+1)
 			desired.ActiveRuntime = before.ActiveRuntime
 			desired.Skipped = before.Skipped
-			desired.RunID = before.RunID
+			desired.Run = before.Run
 		}
 	}
 	return desired
@@ -232,11 +232,7 @@ func (s *session) beginSend(interrupt context.CancelFunc) (runtimeapi.DesiredSta
 	}
 	desired := *current
 	desired.Heard = s.reported.Runtime.Uptime
-	desired.Delays = s.delays.encode(s.unit)
-	if s.lastReportedAt.IsZero() {
-		// The runtime cannot know the age of this desired state. It is repeated after the first reported state.
-		desired.Contested = true
-	}
+	desired.Previous = s.delays.encode(s.unit)
 	s.interrupt = interrupt
 	return desired, true
 }
@@ -256,8 +252,8 @@ func (s *session) sendDesired(ctx context.Context) error {
 	s.interrupt = nil
 	if err == nil {
 		s.lastAcceptedAt = s.clock.Now()
-		if desired.Switchover && s.desired != nil {
-			s.desired.Switchover = false
+		if desired.Phase == runtimeapi.PhaseSwitchover && s.desired != nil {
+			s.desired.Phase = runtimeapi.PhaseFencing
 		}
 	}
 	s.mu.Unlock()
@@ -414,6 +410,6 @@ func (s *session) state() Contact {
 func sameReportedState(a, b runtimeapi.ReportedState) bool {
 	a.Runtime.Time = b.Runtime.Time
 	a.Runtime.Uptime = b.Runtime.Uptime
-	a.Delays = b.Delays
+	a.Progress = b.Progress
 	return reflect.DeepEqual(a, b)
 }

@@ -214,7 +214,7 @@ func (d *draft) unconfirmedModules() []v1alpha1.UnitBlocker {
 	return all
 }
 
-// runtimeBlockers returns the blockers that concern the Unit's present and previous runtimes.
+// runtimeBlockers returns the blockers that concern the Unit's runtime.
 func (d *draft) runtimeBlockers() []v1alpha1.UnitBlocker {
 	var all []v1alpha1.UnitBlocker
 	reason, message := d.runtime.problem(d.unit)
@@ -230,11 +230,6 @@ func (d *draft) runtimeBlockers() []v1alpha1.UnitBlocker {
 		for _, write := range d.runtime.reported.OutOfRange {
 			all = append(all, outOfRangeBlocker(write))
 		}
-	}
-	for _, f := range d.runtime.awaitedEnd(d.unit) {
-		all = append(all, v1alpha1.UnitBlocker{
-			Reason: v1alpha1.ReasonFormerRuntime, Object: f.pod, Overridable: true, Message: f.describe(),
-		})
 	}
 	return all
 }
@@ -267,12 +262,12 @@ func (d *draft) interlockBlockers(trips []v1alpha1.TrippedInterlock) []v1alpha1.
 
 // permissiveBlockers returns why the runtime's readings for the pending command forbid it.
 func (d *draft) permissiveBlockers() []v1alpha1.UnitBlocker {
-	if checkOf(d.unit) == "" || d.awaitsPermissive() {
+	if checkOf(d.unit) == nil || d.awaitsPermissive() {
 		return nil
 	}
 	var all []v1alpha1.UnitBlocker
 	for _, unmet := range d.runtime.reported.Permissive.Blockers {
-		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonPermissiveNotMet, Object: unmet.Condition, Message: unmet.Message})
+		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonPermissiveNotMet, Object: unmet.Object, Message: unmet.Message})
 	}
 	return all
 }

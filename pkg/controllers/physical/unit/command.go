@@ -178,24 +178,19 @@ func (d *draft) execute(c *v1alpha1.UnitCommandRecord, next isa88.State, overrid
 	d.changeState(next, describeCommand(string(c.Command), c)+ignored)
 }
 
-// overrides returns status.overridden for a command that is executed now: the IOModules and previous runtimes that must not hold the Unit.
+// overrides returns status.overridden for a command that is executed now: the IOModules that must not hold the Unit.
 func (d *draft) overrides() []v1alpha1.OverriddenObject {
 	var all []v1alpha1.OverriddenObject
 	for _, m := range d.modules {
 		if m.ready() || d.outOfService(m) {
 			continue
 		}
-		o := v1alpha1.OverriddenObject{
-			Kind: v1alpha1.OverriddenIOModule, Name: m.name, UID: m.uid, State: m.state, LastTransitionTime: storedTime(m.since),
-		}
+		o := v1alpha1.OverriddenObject{Name: m.name, UID: m.uid, State: m.state, LastTransitionTime: storedTime(m.since)}
 		if m.state == v1alpha1.ModuleOnline && m.connection.failed() {
 			// See overrideApplies.
 			o.LastTransitionTime = nil
 		}
 		all = append(all, o)
-	}
-	for _, f := range d.runtime.awaitedEnd(d.unit) {
-		all = append(all, v1alpha1.OverriddenObject{Kind: v1alpha1.OverriddenPod, Name: f.pod, UID: f.uid})
 	}
 	return all
 }

@@ -259,11 +259,7 @@ func (d *draft) checkTimeout() {
 	if !isa88.Transient(state) {
 		return
 	}
-	limit := defaultHoldTimeout
-	if timeout := d.unit.Spec.HoldTimeout; timeout != nil && timeout.Duration > 0 {
-		limit = timeout.Duration
-	}
-	limit += d.unit.Spec.Sequences.TotalWait(d.status.State.Sequence())
+	limit := transientTimeout + d.unit.Spec.Sequences.TotalWait(d.status.State.Sequence())
 	if isa88.Holds(state) {
 		limit += effective.LogicOf(&d.unit.Spec).TimeToStop()
 	}

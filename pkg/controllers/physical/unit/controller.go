@@ -33,7 +33,7 @@ const (
 	// reconcileTimeout bounds the reads and the write for one Unit.
 	reconcileTimeout = 10 * time.Second
 	// awaitLimit is the time after a start in which a runtime that has not reported is not lost.
-	awaitLimit = runtimeapi.Lease
+	awaitLimit = runtimeapi.ContactTimeout
 
 	firstRetry = 5 * time.Millisecond
 	lastRetry  = time.Second

@@ -2,7 +2,6 @@ package unit
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -17,13 +16,9 @@ import (
 func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 	desired := runtimeapi.DesiredState{
 		UID: string(unit.UID), Revision: runtimeclient.RevisionOf(unit), State: stateOf(unit),
-		ActiveRuntime: string(unit.Status.RuntimePodUID), Contested: r.contested(unit), Doubled: len(r.previousRuntimes) > 0,
-		Commanded: commanded(unit), Doubtful: r.doubtful && !r.established,
+		ActiveRuntime: string(unit.Status.RuntimePodUID), Phase: r.phase(),
+		Run: unit.Status.Run, FailedStop: unit.Status.FailedStop, Written: commanded(unit),
 		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit),
-		Switchover: r.switchover, Unwatched: r.unwatched && isa88.Holdable(stateOf(unit)),
-	}
-	if s := unit.Status.Sequence; s != nil && s.Phase == v1alpha1.SequenceDone && isa88.Holdable(desired.State) {
-		desired.Started = s.Name
 	}
 	if effective.StoppedFromIdle(unit) {
 		desired.Skipped = r.skipped
@@ -38,20 +33,17 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 			desired.Cause = runtimeapi.HoldCause{Cause: first.Cause, Object: first.Object, Message: first.Message}
 		}
 	}
-	if run := unit.Status.Run; run != nil {
-		desired.RunID = run.ID
-	}
 	if latch := r.latch(unit); latch != nil && storesLatch(unit, latch) {
 		desired.LatchAcknowledged = latch.ID
 	}
 	return desired
 }
 
-// commanded returns the last values that users wrote since the Unit is Running, in the format of runtimeapi.DesiredState.
-func commanded(unit *v1alpha1.Unit) string {
+// commanded returns the last values that users wrote since the Unit is Running.
+func commanded(unit *v1alpha1.Unit) []runtimeapi.TagWrite {
 	since := unit.Status.LastTransitionTime
 	if unit.Status.State != v1alpha1.UnitRunning || since == nil {
-		return ""
+		return nil
 	}
 	var writes []runtimeapi.TagWrite
 	seen := map[runtimeapi.TagKey]bool{}
@@ -64,12 +56,7 @@ func commanded(unit *v1alpha1.Unit) string {
 			writes = append(writes, runtimeapi.TagWrite{TagKey: key, Value: w.Value})
 		}
 	}
-	if len(writes) == 0 {
-		return ""
-	}
-	// Encoding strings never fails.
-	text, _ := json.Marshal(writes)
-	return string(text)
+	return writes
 }
 
 // storesLatch reports whether the status has all that a latch asks for, so that the runtime may release it.

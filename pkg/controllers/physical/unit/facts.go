@@ -5,7 +5,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
@@ -28,10 +27,8 @@ type facts struct {
 	outages []v1alpha1.UnitBlocker
 	// blockersPausedFor is the time until status.blockers may cause a write of its own.
 	blockersPausedFor time.Duration
-	// withoutHoldValue and writtenElsewhere are the outputs that a start warns about. Only live facts have them.
-	withoutHoldValue, writtenElsewhere []runtimeapi.TagKey
-	// withoutHeartbeat are the IOModules with outputs or tags of conditions, but without an interlock with unchangedFor.
-	withoutHeartbeat []string
+	// writtenElsewhere are the outputs that a start warns about. Only live facts have them.
+	writtenElsewhere []runtimeapi.TagKey
 	// holdPlan is the digest of the hold plan that the runtime should have. Cached facts have it only while the Unit holds.
 	holdPlan string
 	// unsupervised is why the server may miss a fault of the Unit, or "".
@@ -85,8 +82,8 @@ type runtime struct {
 	previousRuntimes []previousRuntime
 	contestedFor     time.Duration
 	established      bool
-	// skipped has the tags that get no hold value after STOP or ABORT from Idle, in the format of runtimeapi.DesiredState.
-	skipped string
+	// skipped has the tags that get no hold value after STOP or ABORT from Idle.
+	skipped []runtimeapi.TagKey
 	// doubtful: a previous runtime may have written hold values, and the server does not know.
 	doubtful bool
 	// unwatched: this leader does not know whether anything watched the running Unit before the leader started.
@@ -95,8 +92,8 @@ type runtime struct {
 	awaited bool
 	// stepsExpired: it is too late for the runtime to begin the sequence of the last command.
 	stepsExpired bool
-	// bypasses has the bypassed interlocks, in the format of runtimeapi.DesiredState.
-	bypasses string
+	// bypasses has the end of each bypass.
+	bypasses map[string]time.Time
 }
 
 // moduleOf returns the facts of a stored IOModule. It leaves out confirmed, unknownFor and connection.
@@ -142,16 +139,14 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 		return nil
 	}
 	latch := *r.reported.Latch
-	latch.Modules = nil
-	for _, name := range r.reported.Latch.Modules[:min(len(r.reported.Latch.Modules), v1alpha1.MaxHoldCauses)] {
-		if len(validation.IsDNS1123Subdomain(name)) == 0 {
-			latch.Modules = append(latch.Modules, name)
+	latch.Causes = nil
+	for _, cause := range r.reported.Latch.Causes[:min(len(r.reported.Latch.Causes), v1alpha1.MaxHoldCauses)] {
+		if _, known := holdReasons()[cause.Cause]; known {
+			cause.Object = notice.Printable(cause.Object, maxReportedName)
+			cause.Message = notice.Printable(cause.Message, maxReportedText)
+			latch.Causes = append(latch.Causes, cause)
 		}
 	}
-	if latch.Interlock != nil {
-		latch.Interlock = new(storableTrip(*latch.Interlock))
-	}
-	latch.Sequence = storableSequence(latch.Sequence)
 	latch.Completion = notice.Printable(latch.Completion, maxReportedText)
 	return &latch
 }

@@ -66,7 +66,7 @@ func runtimeOf(contacts []runtimelink.Contact, unit *v1alpha1.Unit, inGracePerio
 			r.previousRuntimes = append(r.previousRuntimes, previousRuntime{other.Pod, other.UID})
 		}
 	}
-	if desired := r.reported.Desired; desired == nil || r.uid == "" || desired.ActiveRuntime != string(r.uid) || desired.Contested {
+	if desired := r.reported.Desired; desired == nil || r.uid == "" || desired.ActiveRuntime != string(r.uid) || !desired.Phase.GrantsLease() {
 		r.contestedFor = contestedFor(contacts, active)
 	} else {
 		r.established = true
@@ -80,7 +80,7 @@ func wasChecked(lost *runtimelink.Contact, contacts []runtimelink.Contact, activ
 	return active != nil && !lost.InContact && slices.ContainsFunc(contacts, func(c runtimelink.Contact) bool {
 		switchedOver := c.Reported.SteppedDown || (c.UID == unit.Status.RuntimePodUID && operates(&c))
 		hadTime := lost.Created.Before(c.Created) && active.Created.Sub(c.Created) >= runtimeapi.Lease
-		return switchedOver && hadTime && len(c.Reported.Overwritten) == 0
+		return switchedOver && hadTime
 	})
 }
 
@@ -153,26 +153,20 @@ func contestedFor(contacts []runtimelink.Contact, active *runtimelink.Contact) t
 	return remaining
 }
 
-// contested reports whether the active runtime has to wait. With spec.onRuntimeLost Hold it waits until the previous runtime has ended, or
-// a user overrides that.
-func (r runtime) contested(unit *v1alpha1.Unit) bool {
-	return !r.established && (r.contestedFor > 0 || len(r.awaitedEnd(unit)) > 0)
-}
-
-// awaitedEnd returns the previous runtimes that must end before the Unit runs again.
-func (r runtime) awaitedEnd(unit *v1alpha1.Unit) []previousRuntime {
-	if unit.Spec.OnRuntimeLost != v1alpha1.RuntimeLostHold || r.established {
-		return nil
+// phase returns the phase of the desired state.
+func (r runtime) phase() runtimeapi.Phase {
+	switch {
+	case r.unwatched:
+		return runtimeapi.PhaseUnwatched
+	case r.switchover:
+		return runtimeapi.PhaseSwitchover
+	case !r.established && r.contestedFor > 0:
+		return runtimeapi.PhaseFencing
+	case len(r.previousRuntimes) > 0 || (r.doubtful && !r.established):
+		return runtimeapi.PhaseFailover
+	default:
+		return runtimeapi.PhaseSteady
 	}
-	return slices.DeleteFunc(slices.Clone(r.previousRuntimes), func(f previousRuntime) bool {
-		return slices.ContainsFunc(unit.Status.Overridden, func(o v1alpha1.OverriddenObject) bool {
-			return o.Kind == v1alpha1.OverriddenPod && o.Name == f.pod && o.UID == f.uid
-		})
-	})
-}
-
-func (f previousRuntime) describe() string {
-	return fmt.Sprintf("the previous runtime %s may still run", f.pod)
 }
 
 // runtimeCauses returns the causes of a hold that come from the Unit's runtimes.
@@ -183,14 +177,7 @@ func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 	if d.runtime.contestedFor > 0 && !d.runtime.established {
 		d.recheckIn(d.runtime.contestedFor)
 	}
-	if previousRuntimes := d.runtime.awaitedEnd(d.unit); len(previousRuntimes) > 0 {
-		return systemCause(v1alpha1.ObjectRuntime, nil, previousRuntimes[0].describe())
-	}
 	if d.runtime.inContact {
-		if over := d.runtime.reported.Overwritten; len(over) > 0 && d.runtime.reportsOn(d.unit) {
-			return systemCause(v1alpha1.ObjectOutputs, nil,
-				"a previous runtime may have stopped the equipment. These tags show the safe state: "+tagNames(over))
-		}
 		return nil
 	}
 	if d.runtime.awaited {
@@ -210,5 +197,3 @@ func (d *draft) runtimeCauses() []v1alpha1.UnitHoldCause {
 	}
 	return systemCause(v1alpha1.ObjectRuntime, storedTime(since), fmt.Sprintf("no runtime of the Unit answered for %s", limit))
 }
-
-func tagNames(keys []runtimeapi.TagKey) string { return joinSome(qualifiedNames(keys)) }

@@ -23,7 +23,8 @@ const maxSkippedBytes = 256 << 10
 
 // stopFromIdle executes STOP or ABORT in Idle. status.hold records that until the Unit is Idle again.
 func (d *draft) stopFromIdle(c *v1alpha1.UnitCommandRecord, next isa88.State) {
-	if len(d.runtime.skipped) > maxSkippedBytes {
+	// Encoding strings never fails.
+	if text, _ := json.Marshal(d.runtime.skipped); len(text) > maxSkippedBytes {
 		d.refuseCommand(c, "too many outputs belong to other tags. Correct the ControlModules that have the condition OutputTaken")
 		return
 	}
@@ -50,12 +51,12 @@ func wasStarted(unit *v1alpha1.Unit) bool {
 	return unit != nil && stateOf(unit) != isa88.Idle && !effective.StoppedFromIdle(unit)
 }
 
-// skippedOf returns the tags that get no hold value, in the format of runtimeapi.DesiredState.
-func (c *Controller) skippedOf(unit *v1alpha1.Unit) string {
+// skippedOf returns the tags that get no hold value.
+func (c *Controller) skippedOf(unit *v1alpha1.Unit) []runtimeapi.TagKey {
 	key := work.Key(unit)
 	if !effective.StoppedFromIdle(unit) && !stopsFromIdle(unit) {
 		c.skipped.forget(key)
-		return ""
+		return nil
 	}
 	// Add the Unit first, so that each later change of the index queues it.
 	c.skipped.add(key, nil)
@@ -63,13 +64,7 @@ func (c *Controller) skippedOf(unit *v1alpha1.Unit) string {
 		other := c.Units.Get(key.Namespace, name)
 		return other != nil && wasStarted(c.cache.newestUnits.latest(other))
 	})
-	tags := c.skipped.add(key, taken)
-	if len(tags) == 0 {
-		return ""
-	}
-	// Encoding strings never fails.
-	text, _ := json.Marshal(tags)
-	return string(text)
+	return c.skipped.add(key, taken)
 }
 
 // recheckSkipped queues the Units of a namespace that may have to skip more tags.

@@ -18,9 +18,10 @@ import (
 const (
 	// maxOverridden keeps the status small: etcd refuses large objects, and a hold that is not stored has no effect.
 	maxOverridden = 256
-	// The defaults of v1alpha1, for Units that were stored without them.
+	// defaultUnknownHoldAfter is the default of v1alpha1, for Units that were stored without it.
 	defaultUnknownHoldAfter = time.Minute
-	defaultHoldTimeout      = 30 * time.Second
+	// transientTimeout is how long a transient state may last, in addition to its sequence and the time that the equipment needs to stop.
+	transientTimeout = 30 * time.Second
 )
 
 // checkHold holds the Unit if there is a cause, or adds new causes to its hold. It looks at current facts, not at changes, so a missed
@@ -112,7 +113,7 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 			if d.unknownTooLong(m) {
 				causes = append(causes, m.cause())
 			}
-		case d.holdsOn(m.state):
+		case holdsOn(m.state):
 			causes = append(causes, m.cause())
 		}
 	}
@@ -133,18 +134,13 @@ func systemCause(object string, at *metav1.Time, message string) []v1alpha1.Unit
 
 // latchCauses returns the causes of a hold that the runtime began by itself. The latch may be nil.
 func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
+	if !latch.Holds() {
+		return nil
+	}
 	var causes []v1alpha1.UnitHoldCause
-	for _, cause := range latch.Causes() {
+	for _, cause := range latch.Causes {
 		// A cause without a time gets the current time.
-		at := reportedTime(latch.At)
-		switch cause.Cause {
-		case v1alpha1.HoldCauseInterlock:
-			at = latch.Interlock.TrippedAt
-		case v1alpha1.HoldCauseDevice:
-			cause.Message = notice.Bounded(cause.Message)
-		default:
-		}
-		causes = append(causes, holdCause(cause, at))
+		causes = append(causes, holdCause(cause, reportedTime(latch.At)))
 	}
 	return causes
 }
@@ -161,16 +157,13 @@ func messagesOfCauses(causes []v1alpha1.UnitHoldCause) []string {
 	return messages
 }
 
-// holdsOn reports whether a state of a device holds the Unit. Fault always does.
-func (d *draft) holdsOn(state v1alpha1.ModuleState) bool {
-	return state == v1alpha1.ModuleFault || slices.Contains(d.unit.Spec.HoldOn, state)
+// holdsOn reports whether a state of a device holds the Unit at once.
+func holdsOn(state v1alpha1.ModuleState) bool {
+	return state == v1alpha1.ModuleFault || state == v1alpha1.ModuleOffline
 }
 
 // unknownTooLong reports whether an IOModule has been Unknown for so long that it holds the Unit.
 func (d *draft) unknownTooLong(m module) bool {
-	if slices.Contains(d.unit.Spec.HoldOn, v1alpha1.ModuleUnknown) {
-		return true
-	}
 	limit := d.unknownHoldAfter()
 	return limit > 0 && d.elapsed(limit, m.unknownFor, m.since)
 }
@@ -210,7 +203,7 @@ func (d *draft) outOfService(m module) bool {
 // overridden reports whether an override covers the device in its current state.
 func (d *draft) overridden(m module) bool {
 	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
-		return o.IsModule(m.name) && overrideApplies(o, m)
+		return o.Name == m.name && overrideApplies(o, m)
 	})
 }
 
@@ -226,7 +219,7 @@ func overrideApplies(o v1alpha1.OverriddenObject, m module) bool {
 // dropOverridden removes the overrides of IOModules that have changed.
 func (d *draft) dropOverridden() {
 	d.status.Overridden = slices.DeleteFunc(slices.Clone(d.status.Overridden), func(o v1alpha1.OverriddenObject) bool {
-		i := slices.IndexFunc(d.modules, func(m module) bool { return o.IsModule(m.name) })
+		i := slices.IndexFunc(d.modules, func(m module) bool { return o.Name == m.name })
 		if i < 0 {
 			return false
 		}

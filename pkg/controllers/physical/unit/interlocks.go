@@ -1,7 +1,6 @@
 package unit
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -85,23 +84,23 @@ func causeOfTrip(trip v1alpha1.TrippedInterlock) v1alpha1.UnitHoldCause {
 	return holdCause(runtimeapi.CauseOfTrip(trip), trip.TrippedAt)
 }
 
-// checkOf returns the ID of the command that needs the permissive of the runtime, or "".
-func checkOf(unit *v1alpha1.Unit) string {
+// checkOf returns the command that needs the permissive of the runtime, or nil.
+func checkOf(unit *v1alpha1.Unit) *runtimeapi.Check {
 	c := unit.Status.LastCommand
 	if c == nil || c.Outcome != v1alpha1.CommandAccepted || !effective.LogicOf(&unit.Spec).HasConditions() {
-		return ""
+		return nil
 	}
 	if c.Command != v1alpha1.CommandStart && c.Command != v1alpha1.CommandRestart {
-		return ""
+		return nil
 	}
-	return c.ID
+	return &runtimeapi.Check{ID: c.ID, Command: c.Command}
 }
 
 // awaitsPermissive reports whether the runtime still has to read the tags of the conditions for the pending command.
 func (d *draft) awaitsPermissive() bool {
 	check := checkOf(d.unit)
 	result := d.runtime.reported.Permissive
-	return check != "" && (result == nil || result.Check != check)
+	return check != nil && (result == nil || result.Check != check.ID)
 }
 
 // setInterlocks sets status.interlocks. While the runtime is silent, the entries stay.
@@ -150,9 +149,8 @@ func (d *draft) setInterlockBypassed() {
 	}
 }
 
-// bypassesOf returns the bypasses in the format of runtimeapi.DesiredState. The server ends them too, because the runtime's clock may be
-// slow.
-func bypassesOf(unit *v1alpha1.Unit, now time.Time) string {
+// bypassesOf returns the end of each bypass. The server ends them too, because the runtime's clock may be slow.
+func bypassesOf(unit *v1alpha1.Unit, now time.Time) map[string]time.Time {
 	ends := map[string]time.Time{}
 	for _, i := range unit.Spec.Interlocks {
 		if i.BypassedAt(now) {
@@ -160,9 +158,7 @@ func bypassesOf(unit *v1alpha1.Unit, now time.Time) string {
 		}
 	}
 	if len(ends) == 0 {
-		return ""
+		return nil
 	}
-	// Stored times can be encoded.
-	text, _ := json.Marshal(ends)
-	return string(text)
+	return ends
 }

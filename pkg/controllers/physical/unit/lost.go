@@ -45,8 +45,6 @@ type connection struct {
 	detail  string
 	// unreadableTags names single tags whose reads keep failing. oldTags names those that are read too rarely. They hold nothing.
 	unreadableTags, oldTags string
-	// reportsMode: the runtime would notice that the device's program has stopped.
-	reportsMode bool
 }
 
 // unreachable reports whether the runtime cannot reach the device now.
@@ -95,7 +93,6 @@ func connectionOf(reported runtimeapi.ModuleConnection, m module) connection {
 		detail:         notice.Printable(reported.ProblemMessage, maxReportedName),
 		unreadableTags: notice.Printable(reported.UnreadableTags, maxReportedName),
 		oldTags:        notice.Printable(reported.OldTags, maxReportedName),
-		reportsMode:    reported.ReportsMode,
 	}
 }
 
@@ -130,7 +127,7 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 	var causes []v1alpha1.UnitHoldCause
 	for _, m := range d.modules {
 		covered := d.lossOverridden(m) && !m.connection.exchanged()
-		if !m.connection.failed() || d.outOfService(m) || d.holdsOn(m.state) || covered {
+		if !m.connection.failed() || d.outOfService(m) || holdsOn(m.state) || covered {
 			continue
 		}
 		if m.connection.problem.Holds() || (m.connection.unreachable() && d.elapsed(m.lostLimit(), m.connection.lostFor, nil)) {
@@ -145,7 +142,7 @@ func (d *draft) lostDevices() []v1alpha1.UnitHoldCause {
 // lossOverridden reports whether an override covers the loss of the device. An override of an Online IOModule for another reason does not.
 func (d *draft) lossOverridden(m module) bool {
 	return slices.ContainsFunc(d.status.Overridden, func(o v1alpha1.OverriddenObject) bool {
-		return o.IsModule(m.name) && overrideApplies(o, m) && (o.State != v1alpha1.ModuleOnline || o.LastTransitionTime == nil)
+		return o.Name == m.name && overrideApplies(o, m) && (o.State != v1alpha1.ModuleOnline || o.LastTransitionTime == nil)
 	})
 }
 

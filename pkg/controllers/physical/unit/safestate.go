@@ -98,7 +98,7 @@ func describeSafe(reported *runtimeapi.ReportedState) (reason, message string) {
 	switch {
 	case len(reported.Sent) > 0:
 		return v1alpha1.ReasonHoldValuesSent,
-			"every device has accepted its hold values. These cannot be read back: " + tagNames(reported.Sent)
+			"every device has accepted its hold values. These cannot be read back: " + joinSome(qualifiedNames(reported.Sent))
 	case reported.Equipment != nil:
 		return v1alpha1.ReasonConfirmed, "the equipment shows its safe state"
 	case reported.Confirmed > 0:

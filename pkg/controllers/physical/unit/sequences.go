@@ -129,7 +129,7 @@ func (d *draft) awaitsRuntime(next isa88.State) bool {
 	}
 	reported := d.runtime.reported
 	// A runtime whose pod is being deleted may end before the last step.
-	mayExecute := reported.IsActiveRuntime && reported.Desired != nil && !reported.Desired.Contested && !d.runtime.terminating
+	mayExecute := reported.IsActiveRuntime && reported.Desired != nil && reported.Desired.Phase.GrantsLease() && !d.runtime.terminating
 	stepsMustWait := effective.HasSteps(d.unit, next) && !mayExecute
 	return d.awaitsPlan() || slices.ContainsFunc(reported.UndecidedInterlocks, d.inEffect) || stepsMustWait
 }

@@ -2,14 +2,12 @@ package unit
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -47,37 +45,11 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 	}
 	add(v1alpha1.ReasonAlarmsActive, "active alarms", alarms, len(reported)-len(alarms))
 	add(v1alpha1.ReasonBypassed, "bypassed interlocks", bypassed, 0)
-	unchanged := "these outputs have no hold value, so HOLD does not change them"
-	if effective.HasSteps(d.unit, isa88.Holding) {
-		unchanged = "these outputs have no hold value, and no step for HOLD, STOP or ABORT"
-	}
-	add(v1alpha1.ReasonNoHoldValue, unchanged, qualifiedNames(d.withoutHoldValue), 0)
 	add(v1alpha1.ReasonWrittenElsewhere, "a Unit in another namespace writes the same endpoint and address as",
 		qualifiedNames(d.writtenElsewhere), 0)
 	add(v1alpha1.ReasonFaultTimeLong, fmt.Sprintf("these devices are Fault only after more than %s of silence", effective.MaxFaultTime),
 		late, 0)
-	if c.Command == v1alpha1.CommandStart && !d.hasStartedBefore() {
-		add(v1alpha1.ReasonProgramUnwatched, "without an interlock with unchangedFor, a stopped program would go unnoticed in",
-			d.unwatchedPrograms(), 0)
-	}
 	return all
-}
-
-func (d *draft) hasStartedBefore() bool {
-	return slices.ContainsFunc(d.status.RecentCommands, func(c v1alpha1.UnitCommandRecord) bool {
-		return c.Command == v1alpha1.CommandStart && c.Outcome == v1alpha1.CommandDone
-	})
-}
-
-// unwatchedPrograms returns the devices that the Unit relies on, and that show a stopped program neither by a mode nor by a heartbeat.
-func (d *draft) unwatchedPrograms() []string {
-	var names []string
-	for _, m := range d.modules {
-		if m.connection.connected && !m.connection.reportsMode && slices.Contains(d.withoutHeartbeat, m.name) {
-			names = append(names, m.name)
-		}
-	}
-	return names
 }
 
 // listNames returns the first names. It counts the other names and the unlisted ones.

@@ -20,7 +20,7 @@ const (
 	// overdueCheck is the interval of the search for overdue pods.
 	overdueCheck = 250 * time.Millisecond
 	// startGrace is the time in which a new leader connects to all runtimes.
-	startGrace = runtimeapi.Lease
+	startGrace = runtimeapi.ContactTimeout
 	// maxBlindTime is how long the runtime of an active Unit with interlocks or completeWhen may be silent.
 	maxBlindTime = 5 * time.Second
 	// stall is the gap between two searches that shows a pause of the server. It then gets this much time to read waiting reports.

@@ -45,10 +45,12 @@ const (
 	ConditionWatchdogFailed = "WatchdogFailed"
 	// ConditionPublishing is True while an MQTT broker takes the values of the Unit. It is set if the Unit has spec.publish.
 	ConditionPublishing = "Publishing"
-	// ConditionTransientStateTimeout is True while a transient state lasts longer than spec.holdTimeout. Otherwise it is absent.
+	// ConditionTransientStateTimeout is True while a transient state lasts too long. Otherwise it is absent.
 	ConditionTransientStateTimeout = "TransientStateTimeout"
 	// ConditionRestored is True from a restore of the store until the Unit runs again.
 	ConditionRestored = "Restored"
 	// ConditionInterlockBypassed is True while an interlock is bypassed. Otherwise it is absent.
 	ConditionInterlockBypassed = "InterlockBypassed"
+	// ConditionManualRun is True while the Unit is Running in a manual run. Otherwise it is absent.
+	ConditionManualRun = "ManualRun"
 )

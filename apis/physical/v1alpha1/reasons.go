@@ -122,9 +122,10 @@ const (
 	ReasonRuntimeConfigRefused = "RuntimeConfigRefused"
 )
 
-// Reasons of SafeState of a Unit.
+// Reasons of SafeState of a Unit, besides StopFailed. Only Confirmed means that safeWhen is true.
 const (
 	ReasonConfirmed             = "Confirmed"
+	ReasonHoldValuesConfirmed   = "HoldValuesConfirmed"
 	ReasonNothingToStop         = "NothingToStop"
 	ReasonPending               = "Pending"
 	ReasonNotSupervised         = "NotSupervised"
@@ -168,6 +169,9 @@ const (
 	ReasonHeldByInterlock    = "HeldByInterlock"
 	ReasonHeldByDevice       = "HeldByDevice"
 	ReasonHeldBySequence     = "HeldBySequence"
+	ReasonHeldByOutput       = "HeldByOutput"
+	ReasonHeldByManual       = "HeldByManual"
+	ReasonStopProven         = "StopProven"
 	ReasonHeldBySystem       = "HeldBySystem"
 	ReasonSequenceFailed     = "SequenceFailed"
 	ReasonHoldCauseAdded     = "HoldCauseAdded"
@@ -179,8 +183,9 @@ const (
 	ReasonRestored           = "Restored"
 )
 
-// Reasons of the conditions ReferencesResolved and InterlockBypassed of a Unit.
+// Reasons of the conditions ReferencesResolved, InterlockBypassed and ManualRun of a Unit.
 const (
 	ReasonTagNotFound = "TagNotFound"
 	ReasonBypassed    = "Bypassed"
+	ReasonManual      = "Manual"
 )

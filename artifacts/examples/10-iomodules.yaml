@@ -81,6 +81,8 @@ spec:
   protocol: modbus
   modbus:
     endpoint: tcp://127.0.51.6:5020
+  # The drive counts in this register. If it stands still, the drive executes no commands, and its values prove nothing.
+  heartbeat: {address: "holding:101", dataType: uint16, timeout: 5s}
 ---
 # The press is an OPC UA server. The probe trusts only the certificate with this thumbprint. To see and trust the certificate of a new
 # server: kubectl fieldplane device trust press -n site-a. The server lists its channels: kubectl fieldplane device channels press -n site-a
@@ -110,6 +112,8 @@ spec:
   ethernetip:
     endpoint: tcp://127.0.51.5:44818
     path: "1,0"
+  # The program of the PLC counts in this tag.
+  heartbeat: {address: "Program:Packing.Heartbeat", dataType: int32, timeout: 5s}
 ---
 # A simulated line: a Controller without a node, which the server keeps alive, and one of its IOModules.
 apiVersion: physical.fieldplane.dev/v1alpha1

@@ -1,4 +1,4 @@
-# A batch of 60 l is dosed into a heated tank, with a pump and a valve. docs/quickstart.md shows what to try.
+# A batch is dosed into a heated tank, with a pump and a valve. docs/quickstart.md shows what to try.
 # The ControlModules come first, because the server checks the tags that the Unit names.
 # Each device clears its outputs if its watchdog stands still for 20 s. The valve waits 5 s longer, so that the pump stops first.
 #
@@ -12,13 +12,13 @@ spec:
   tags:
   - {name: pump-running, ioModuleRef: {name: pump}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false",
      description: Switches the pump on}
-  # Users can write a parameter before the start.
-  - {name: pump-speed, ioModuleRef: {name: pump}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Parameter,
+  # A Setpoint stays while the Unit holds. Users can also write it before the start.
+  - {name: pump-speed, ioModuleRef: {name: pump}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Setpoint,
      engineeringUnit: "%", range: {low: 10, high: 100}, description: Speed setpoint of the pump}
   - {name: flow, ioModuleRef: {name: pump}, address: "input:0", dataType: uint16, scaling: {factor: 0.1},
      engineeringUnit: l/min, range: {low: 0, high: 400}, description: Flow into the tank}
   - {name: dosed, ioModuleRef: {name: pump}, address: "input:1", dataType: uint16, scaling: {factor: 0.1}, engineeringUnit: l,
-     description: Amount dosed in this batch}
+     period: 500ms, description: Amount dosed in this batch}
   - {name: clear-meter, ioModuleRef: {name: pump}, address: "coil:1", dataType: bool, access: ReadWrite, holdValue: "false",
      description: Sets the dosed amount to 0}
   - {name: valve, ioModuleRef: {name: valve}, address: "holding:0", dataType: uint16, access: ReadWrite, holdValue: "0",
@@ -65,12 +65,14 @@ apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit
 metadata: {name: mixing, namespace: site-a}
 spec:
-  description: Doses and mixes a batch of 60 l
+  description: Doses and mixes a batch
   keyValues: [tank/level, dosing/flow, dosing/valve-position, mixer-drive/temperature]
+  parameters:
+  - {name: size, default: 60, range: {low: 10, high: 80}, engineeringUnit: l, description: Amount to dose}
   interlocks:
-  - {name: overfill, tag: tank/level, above: 90}
-  - {name: dry-run, tag: dosing/flow, below: 1, for: 5s, armed: Running}
-  completeWhen: {tag: dosing/dosed, above: 60}
+  - {name: overfill, tag: tank/level, above: 90, allows: [tank/drain]}
+  - {name: dry-run, tag: dosing/flow, below: 1, for: 3s, and: [{tag: dosing/pump-running, in: ["true"]}]}
+  completeWhen: {tag: dosing/dosed, aboveParameter: size, counter: true}
   safeWhen:
   - {tag: dosing/flow, below: 1}
   - {tag: dosing/valve-position, below: 1}
@@ -82,12 +84,10 @@ spec:
     - write: {tag: dosing/pump-running, value: "true"}
     - write: {tag: tank/heater, value: "true"}
     restart: *open
-    hold: &close
+    stop:
     - write: {tag: dosing/pump-running, value: "false"}
     - until: {tag: dosing/flow, below: 1, timeout: 8s}
     - write: {tag: dosing/valve, value: "0"}
-    stop: *close
-    complete: *close
     reset:
     - write: {tag: tank/drain, value: "true"}
     - until: {tag: tank/level, below: 0.1, timeout: 20s}

@@ -5,16 +5,14 @@ metadata: {name: plc, namespace: site-a}
 spec:
   unitRef: {name: packing}
   tags:
-  # The PLC clears this register when it has read a command. So it has no hold value.
-  - {name: command, ioModuleRef: {name: packer}, address: "Program:Packing.CntrlCmd", dataType: int32, access: ReadWrite,
+  # The PLC clears this register when it has read a command.
+  - {name: command, ioModuleRef: {name: packer}, address: "Program:Packing.CntrlCmd", dataType: int32, access: ReadWrite, role: Command,
      texts: {"0": None, "1": Reset, "2": Start, "3": Stop, "4": Hold, "5": Unhold, "8": Abort, "9": Clear}, description: PackML command}
   # The machine aborts if this value stands still for 20 s while it produces.
   - {name: watchdog, ioModuleRef: {name: packer}, address: "Program:Packing.Watchdog", dataType: int32, access: ReadWrite, role: Watchdog,
      description: Sign of life for the PLC}
   - {name: batch-size, ioModuleRef: {name: packer}, address: "Program:Packing.BatchSize", dataType: int32, access: ReadWrite,
-     role: Parameter, description: Number of cartons to pack}
-  - {name: heartbeat, ioModuleRef: {name: packer}, address: "Program:Packing.Heartbeat", dataType: int32,
-     description: Counts while the PLC program runs}
+     role: Setpoint, description: Number of cartons to pack}
   - {name: cartons, ioModuleRef: {name: packer}, address: "Program:Packing.Cartons", dataType: int32,
      description: Cartons packed in this batch}
   - name: state
@@ -32,16 +30,18 @@ metadata: {name: packing, namespace: site-a}
 spec:
   description: Packs the product into cartons
   keyValues: [plc/state, plc/cartons, plc/batch-size]
+  parameters:
+  - {name: size, default: 100000, range: {low: 1, high: 1000000}, description: Number of cartons to pack}
   interlocks:
-  - {name: plc-halted, tag: plc/heartbeat, unchangedFor: 5s}
-  - {name: local-hold, tag: plc/state, in: ["10", "11"], armed: Running}
-  - {name: local-stop, tag: plc/state, in: ["1", "2", "4", "7", "8", "9", "15"], armed: Running}
+  - {name: local-hold, tag: plc/state, in: ["10", "11"], armed: Running, manual: Ignore}
+  - {name: local-stop, tag: plc/state, in: ["1", "2", "4", "7", "8", "9", "15"], armed: Running, manual: Ignore}
   completeWhen: {tag: plc/state, in: ["17"]}
   safeWhen:
   - {tag: plc/state, in: ["2", "4", "9", "11", "17"]}
   safeWithin: 5s
   sequences:
     start:
+    - write: {tag: plc/batch-size, valueParameter: size}
     - write: {tag: plc/command, value: "2"} # Start
     - until: {tag: plc/state, in: ["6"], timeout: 10s}
     hold:
@@ -50,6 +50,7 @@ spec:
     - write: {tag: plc/command, value: "4"} # Hold
     - until: {tag: plc/state, in: ["2", "4", "9", "11", "17"], timeout: 4s}
     restart:
+    - write: {tag: plc/batch-size, valueParameter: size}
     - write: {tag: plc/command, value: "5"} # Unhold
     - until: {tag: plc/state, in: ["6"], timeout: 10s}
     stop:

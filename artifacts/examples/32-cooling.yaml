@@ -5,10 +5,9 @@ metadata: {name: drive, namespace: site-a}
 spec:
   unitRef: {name: cooling}
   tags:
-  # The drive keeps its control word, so it can have a hold value. With 0 the motor coasts.
-  - {name: control, ioModuleRef: {name: fan}, address: "holding:8501", dataType: uint16, access: ReadWrite, holdValue: "0",
+  - {name: control, ioModuleRef: {name: fan}, address: "holding:8501", dataType: uint16, access: ReadWrite, role: Command,
      description: Control word}
-  - {name: setpoint, ioModuleRef: {name: fan}, address: "holding:8602", dataType: int16, access: ReadWrite, role: Parameter,
+  - {name: setpoint, ioModuleRef: {name: fan}, address: "holding:8602", dataType: int16, access: ReadWrite, role: Setpoint,
      engineeringUnit: rpm, range: {low: 300, high: 1500}, description: Speed setpoint of the fan}
   # The drive trips if this value stands still for 20 s while it is enabled.
   - {name: watchdog, ioModuleRef: {name: fan}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,
@@ -43,14 +42,15 @@ spec:
     - write: {tag: drive/control, value: "15"} # Enable operation
     - until: {tag: drive/enabled, in: ["true"], timeout: 5s}
     restart: *enable
-    hold: &ramp-down
+    stop:
     - write: {tag: drive/control, value: "7"} # Disable operation
     - until: {tag: drive/speed, below: 1, timeout: 10s}
-    stop: *ramp-down
+    - write: {tag: drive/control, value: "0"} # Disable voltage. A motor that still turns coasts.
     abort:
     - write: {tag: drive/control, value: "2"} # Quick stop
     - until: {tag: drive/speed, below: 1, timeout: 5s}
+    - write: {tag: drive/control, value: "0"}
     reset:
-    - write: {tag: drive/control, value: "128"} # Fault reset. The bit rises, because the hold value is 0.
+    - write: {tag: drive/control, value: "128"} # Fault reset. The bit rises, because each stop ends with 0.
     - until: {tag: drive/fault, in: ["false"], timeout: 5s}
     - write: {tag: drive/control, value: "0"}

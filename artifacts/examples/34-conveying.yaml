@@ -6,8 +6,9 @@ metadata: {name: belt, namespace: site-a}
 spec:
   unitRef: {name: conveying}
   tags:
+  # A new runtime begins a new simulation, which has forgotten this value.
   - {name: running, ioModuleRef: {name: conveyor}, channel: running, access: ReadWrite, holdValue: "false",
-     description: Switches the belt on}
+     onDifference: Accept, description: Switches the belt on}
   - {name: load, ioModuleRef: {name: conveyor}, channel: load, range: {low: 0, high: 120}, description: Weight on the belt}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1

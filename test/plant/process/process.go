@@ -208,22 +208,27 @@ func (p *Process) scanPacker() {
 	machine.step(read("BatchSize"), read("Watchdog"))
 	plc.Set(packing+"StateCurrent", int32(machine.State))
 	plc.Set(packing+"Cartons", machine.Cartons)
-	plc.Set(packing+"Heartbeat", int32(p.seconds*2))
+	plc.Set(packing+"Heartbeat", int32(p.heartbeat()))
 }
 
-// Holding registers of the fan's drive. They are those of an Altivar ATV320.
+// heartbeat returns a number that changes in each scan.
+func (p *Process) heartbeat() int64 { return int64(math.Round(p.seconds / scan.Seconds())) }
+
+// Holding registers of the fan's drive. Except for the heartbeat, they are those of an Altivar ATV320.
 const (
-	controlWord   = 8501
-	speedSetpoint = 8602
-	statusWord    = 3201
-	motorCurrent  = 3204
-	actualSpeed   = 8604
+	driveHeartbeat = 101
+	controlWord    = 8501
+	speedSetpoint  = 8602
+	statusWord     = 3201
+	motorCurrent   = 3204
+	actualSpeed    = 8604
 )
 
 func (p *Process) scanFan() {
 	device := p.devices.Fan
 	drive := &p.state.Fan
 	drive.step(device.Holding(controlWord), float64(device.Holding(speedSetpoint)), watchdogOf(device))
+	device.SetHolding(driveHeartbeat, uint16(p.heartbeat()))
 	device.SetHolding(statusWord, drive.status())
 	device.SetHolding(actualSpeed, uint16(drive.Speed*p.wave(0.004, 7)))
 	device.SetHolding(motorCurrent, tenths(drive.Speed/200*p.wave(0.08, 23)))

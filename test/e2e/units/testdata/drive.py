@@ -8,7 +8,7 @@ import time
 from pymodbus.datastore import ModbusSequentialDataBlock, ModbusServerContext, ModbusSlaveContext
 from pymodbus.server import StartTcpServer
 
-CONTROL, SETPOINT, STATUS, SPEED = 8501, 8602, 3201, 8604
+CONTROL, SETPOINT, STATUS, SPEED, HEARTBEAT = 8501, 8602, 3201, 8604, 101
 # Each state is its status word.
 DISABLED, READY, SWITCHED_ON, ENABLED, QUICK_STOP, FAULT = 0x50, 0x31, 0x33, 0x37, 0x17, 0x38
 # The next state for a state and a control word. The drive ignores all other pairs.
@@ -43,6 +43,7 @@ def run():
             print(speed, flush=True)
         registers.setValues(STATUS, [state])
         registers.setValues(SPEED, [speed])
+        registers.setValues(HEARTBEAT, [(registers.getValues(HEARTBEAT)[0] + 1) % 65536])
         time.sleep(0.1)
 
 

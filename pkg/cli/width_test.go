@@ -64,7 +64,7 @@ func longPlant() []runtime.Object {
 			plugintest.UnitCondition(physical.ConditionRuntimeReady, metav1.ConditionFalse, "RuntimeUnreachable", ""),
 			plugintest.UnitCondition(physical.ConditionRuntimeDeployed, metav1.ConditionFalse, "RuntimeUnschedulable", ""),
 			func(u *physical.Unit) {
-				u.Status.Overridden = []physical.OverriddenObject{{Kind: physical.OverriddenIOModule, Name: "valve-island-7"}}
+				u.Status.Overridden = []physical.OverriddenObject{{Name: "valve-island-7"}}
 			}),
 		unit("labeller-1", func(u *physical.Unit) { u.Status.AlarmCount = 1 }),
 		plugintest.TagAlarm("labeller-1", "carbonation-flow-meter/volume-flow-behind-degasser-0", physical.AlarmMedium,
@@ -163,7 +163,6 @@ func longTags() *physical.UnitTags {
 			physical.QualityUncertain, func(t *physical.TagValue) {
 				t.EngineeringUnit = "hl/h"
 				t.Status = "Uncertain_LastUsableValue"
-				t.BeforeHold = ptr.To(value + " ")
 			}))
 	}
 	return tags
@@ -208,7 +207,6 @@ func TestOutputFitsInto80Columns(t *testing.T) {
 		{"tags", "carbonation-mixer-2", "-w"},
 		{"tags", "carbonation-mixer-2", "--since", "1h"},
 		{"device", "channels", "carbonation-plc-main"},
-		{"restore-setpoints", "carbonation-mixer-2", "--yes"},
 		{"machine", "approve", plugintest.UUID, "--role", "worker", "--install-disk", "/dev/sda", "--yes"},
 		{"machine", "reject", plugintest.UUID, "--reason", "scrap"},
 	} {

@@ -104,7 +104,7 @@ func (c Command) explain(err error) error {
 	}
 	return UnitRequest{
 		Operation: "send " + string(c.Spec.Command), Namespace: c.Namespace, Unit: c.Unit, Verb: "create", Subresource: "command",
-		Role: role, Start: !stops, Override: c.Spec.Override,
+		Role: role, Start: !stops, Manual: c.Spec.Manual, Override: c.Spec.Override,
 	}.Explain(err)
 }
 
@@ -124,14 +124,6 @@ func NotExecuted(
 	cause := strings.TrimSpace(join(": ", string(record.Outcome), record.Message))
 	return NewError(fmt.Sprintf("%s was not executed: %s", command, OrUnknown(cause)),
 		fmt.Sprintf("The Unit is %s. %s", OrUnknown(string(state)), DescribeAllowed(state, unit)))
-}
-
-// RunID returns the id of a Unit's run, or "".
-func RunID(unit *physical.Unit) string {
-	if unit.Status.Run == nil {
-		return ""
-	}
-	return unit.Status.Run.ID
 }
 
 // FindRecord returns the record of a command, or nil.

@@ -28,8 +28,8 @@ type UnitRequest struct {
 	Verb, Subresource string
 	// Role is a ClusterRole with this permission.
 	Role string
-	// Start and Override are true if these verbs are required too.
-	Start, Override bool
+	// Start, Manual and Override are true if these verbs are required too.
+	Start, Manual, Override bool
 }
 
 // ReadRequest describes a request that reads a Unit.
@@ -80,6 +80,10 @@ func (r UnitRequest) explainRight() string {
 		checked = "start"
 	}
 	needs := verbs + " on " + strings.TrimSuffix("units/"+r.Subresource, "/") + ", as in the ClusterRole " + r.Role
+	if r.Manual {
+		needs += ", and for --manual the verb manual"
+		checked = "manual"
+	}
 	if r.Override {
 		needs += ", and for --override the verb override, as in fieldplane-unit-override"
 		checked = "override"
@@ -100,10 +104,8 @@ const (
 )
 
 // WriteTags writes at most MaxWrites values in one request.
-func WriteTags(ctx context.Context, t Target, unit, reason string, override bool, writes []physical.TagWrite) error {
-	request := &physical.UnitTags{
-		ObjectMeta: metav1.ObjectMeta{Name: unit, Namespace: t.Namespace}, Reason: reason, Override: override, Writes: writes,
-	}
+func WriteTags(ctx context.Context, t Target, unit, reason string, writes []physical.TagWrite) error {
+	request := &physical.UnitTags{ObjectMeta: metav1.ObjectMeta{Name: unit, Namespace: t.Namespace}, Reason: reason, Writes: writes}
 	sending, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	_, err := t.Client.PhysicalV1alpha1().Units(t.Namespace).WriteTags(sending, unit, request, metav1.UpdateOptions{})
@@ -134,7 +136,6 @@ func WriteTags(ctx context.Context, t Target, unit, reason string, override bool
 	default:
 		return UnitRequest{
 			Operation: "write the tags", Namespace: t.Namespace, Unit: unit, Verb: "update", Subresource: "tags", Role: unitOperatorRole,
-			Override: override,
 		}.Explain(err)
 	}
 }

@@ -17,7 +17,10 @@ import (
 
 // AllowedCommands returns the commands that a Unit allows in a state. The Unit may be nil.
 func AllowedCommands(state physical.UnitState, unit *physical.Unit) []isa88.Command {
-	refused := func(command isa88.Command) bool { return command == isa88.Restart && NoRunToContinue(unit) }
+	latched := unit != nil && unit.Status.FailedStop.Latched()
+	refused := func(command isa88.Command) bool {
+		return (command == isa88.Restart && NoRunToContinue(unit)) || (command == isa88.Clear && !latched)
+	}
 	return slices.DeleteFunc(isa88.Allowed(isa88.State(state)), refused)
 }
 
@@ -44,7 +47,7 @@ func FindCondition(unit *physical.Unit, kind string, status metav1.ConditionStat
 	return nil
 }
 
-// NoRunToContinue reports whether the server refuses RESTART until the Unit is stopped and reset. The Unit may be nil.
+// NoRunToContinue reports whether the server refuses an automatic RESTART of this run. The Unit may be nil.
 func NoRunToContinue(unit *physical.Unit) bool {
 	return unit != nil && slices.ContainsFunc(unit.Status.Blockers, func(blocker physical.UnitBlocker) bool {
 		return blocker.Reason == physical.ReasonNoRunToContinue
@@ -89,9 +92,11 @@ func Unsafe(unit *physical.Unit) *metav1.Condition {
 // NotSupervised reports whether the condition SafeState is Unknown because the runtime does not supervise the equipment.
 func NotSupervised(safe *metav1.Condition) bool { return safe.Reason == physical.ReasonNotSupervised }
 
-// SafeStateLabel returns the condition SafeState in one to three words.
-func SafeStateLabel(safe *metav1.Condition) string {
-	switch {
+// SafeStateLabel returns the condition SafeState in a few words, or "" if the Unit does not hold. Only safeWhen can show "safe".
+func SafeStateLabel(unit *physical.Unit) string {
+	switch safe := SafeState(unit); {
+	case safe == nil:
+		return ""
 	case safe.Status == metav1.ConditionFalse:
 		return "NOT SAFE"
 	case NotSupervised(safe):
@@ -100,8 +105,26 @@ func SafeStateLabel(safe *metav1.Condition) string {
 		return "not confirmed"
 	case safe.Reason == physical.ReasonNothingToStop:
 		return "nothing to stop"
+	case len(unit.Spec.SafeWhen) == 0:
+		return "outputs have their hold values"
 	default:
 		return "safe"
+	}
+}
+
+// ClearWarning is what a user must know before CLEAR.
+const ClearWarning = "Equipment may move: after CLEAR, the watchdogs run again. Repair the cause first, and keep people away."
+
+// DescribeFailedStop returns what a failed stop has shown, and what must happen next. It returns "" if the Unit has none.
+func DescribeFailedStop(unit *physical.Unit) string {
+	switch failed := unit.Status.FailedStop; {
+	case failed == nil:
+		return ""
+	case failed.Latched():
+		return join(". ", strings.TrimSuffix(failed.Message, "."), "The watchdogs stay stopped. Repair the equipment, then send CLEAR.")
+	default:
+		return fmt.Sprintf("CLEAR was sent. RESET and RESTART wait until the equipment has stood still for %s.",
+			effective.LogicOf(&unit.Spec).TimeToStop())
 	}
 }
 
@@ -119,28 +142,35 @@ type Interlock struct {
 	State string
 	// Trip is the entry in the Unit's status, or nil.
 	Trip *physical.TrippedInterlock
+	// Tolerated is true if a manual run began while it was tripped, and it has not cleared since.
+	Tolerated bool
 }
 
-// Urgent reports whether the interlock is tripped and not bypassed.
-func (i Interlock) Urgent() bool { return i.Trip != nil && i.Bypass == nil }
+// Urgent reports whether the interlock is tripped, and neither bypassed nor tolerated.
+func (i Interlock) Urgent() bool { return i.Trip != nil && i.Bypass == nil && !i.Tolerated }
 
 // Interlocks returns the interlocks of a Unit, in the order of its spec.
 func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 	status := &unit.Status
 	observed := meta.IsStatusConditionTrue(status.Conditions, physical.ConditionRuntimeReady) && UnresolvedReferences(unit) == nil
 	running := status.State == physical.UnitRunning
+	manual := ManualRun(unit)
 	var all []Interlock
 	for _, declared := range unit.Spec.Interlocks {
 		interlock := Interlock{Interlock: declared, State: InterlockClear}
 		if !declared.BypassedAt(now) {
 			interlock.Bypass = nil
 		}
+		interlock.Tolerated = manual != nil && interlock.Bypass == nil && slices.Contains(manual.Tolerated, declared.Name)
+		ignored := manual != nil && declared.Manual == physical.ManualIgnore
 		trip := slices.IndexFunc(status.Interlocks, func(trip physical.TrippedInterlock) bool { return trip.Name == declared.Name })
 		switch {
 		case trip >= 0:
 			interlock.State = InterlockTripped
 			interlock.Trip = &status.Interlocks[trip]
-		case declared.Armed == physical.ArmedRunning && !running:
+		case interlock.Tolerated:
+			interlock.State = InterlockTripped
+		case declared.Armed == physical.ArmedRunning && (!running || ignored):
 			interlock.State = InterlockNotArmed
 		case !observed:
 			interlock.State = InterlockUnknown

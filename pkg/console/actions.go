@@ -2,10 +2,13 @@ package console
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/uuid"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -27,12 +30,17 @@ type Action struct {
 		Override bool                     `json:"override,omitempty"`
 		// Run is the id for the run that START begins.
 		Run string `json:"run,omitempty"`
+		// Parameters are the values that START or RESTART sets.
+		Parameters map[string]float64 `json:"parameters,omitempty"`
+		// ManualMinutes is the length of the manual run that START or RESTART begins. It is absent for an automatic run.
+		ManualMinutes *int16 `json:"manualMinutes,omitempty"`
 	} `json:"command,omitempty"`
 	Write *struct {
 		Unit string `json:"unit"`
-		// Values are by MODULE/TAG.
-		Values map[string]string `json:"values"`
-		Reason string            `json:"reason,omitempty"`
+		// Tag is MODULE/TAG.
+		Tag    string `json:"tag"`
+		Value  string `json:"value"`
+		Reason string `json:"reason,omitempty"`
 	} `json:"write,omitempty"`
 	// Acknowledge names the occurrences that the user has seen.
 	Acknowledge *struct {
@@ -119,10 +127,18 @@ func (a *Action) run(ctx context.Context, timers client.Timers, t client.Target)
 			Command: a.Command.Name, Reason: strings.TrimSpace(a.Command.Reason), Override: a.Command.Override,
 			RunID: strings.TrimSpace(a.Command.Run), ID: string(uuid.NewUUID()),
 		}
+		for _, name := range slices.Sorted(maps.Keys(a.Command.Parameters)) {
+			spec.Parameters = append(spec.Parameters, physical.ParameterValue{Name: name, Value: a.Command.Parameters[name]})
+		}
+		if minutes := a.Command.ManualMinutes; minutes != nil {
+			spec.Manual = true
+			spec.ManualFor = &metav1.Duration{Duration: time.Duration(*minutes) * time.Minute}
+		}
 		command := client.Command{Timers: timers, Target: t, Unit: a.Command.Unit, Spec: spec, Timeout: client.CommandTimeout}
 		return nil, execute(ctx, command)
 	case a.Write != nil:
-		return nil, write(ctx, t, a.Write.Unit, a.Write.Values, strings.TrimSpace(a.Write.Reason))
+		writes := []physical.TagWrite{{Tag: a.Write.Tag, Value: a.Write.Value}}
+		return nil, client.WriteTags(ctx, t, a.Write.Unit, strings.TrimSpace(a.Write.Reason), writes)
 	case a.Acknowledge != nil:
 		return acknowledge(ctx, t, a.Acknowledge.Alarms, strings.TrimSpace(a.Acknowledge.Reason))
 	case a.Shelve != nil:

@@ -31,13 +31,13 @@ type declaration struct {
 	// Low and High are the range of the tag in its engineering units; nil is no limit.
 	Low, High *float64
 	// Alarm is nil if the tag has none.
-	Alarm     *physical.TagAlarm
-	IOModule  string
-	Writable  bool
-	Parameter bool
-	Type      physical.DataType
-	Texts     map[string]string
-	HoldValue *string
+	Alarm    *physical.TagAlarm
+	IOModule string
+	// Role is empty for a read-only tag. Pulse is true for a Command with a pulse.
+	Role  physical.TagRole
+	Pulse bool
+	Type  physical.DataType
+	Texts map[string]string
 	// Description is that of the tag, and ModuleDescription that of its ControlModule.
 	Description, ModuleDescription string
 	// Label names the tag among all tags of its Unit. It is empty without a description.
@@ -100,13 +100,11 @@ func (d *dependencies) declarations(unit string) map[physical.TagReference]decla
 			continue
 		}
 		one := declaration{
-			Type: resolved.DataType, Texts: resolved.Texts, HoldValue: tag.HoldValue, Alarm: tag.Alarm, IOModule: tag.IOModule,
-			Parameter: tag.Role == physical.TagRoleParameter,
+			Type: resolved.DataType, Texts: resolved.Texts, Alarm: tag.Alarm, IOModule: tag.IOModule,
+			Role: physical.RoleOf(tag.Role, tag.HoldValue), Pulse: tag.Pulse != nil,
 
 			Description: descriptions[tag.ControlModule](tag.Name), ModuleDescription: parts[tag.ControlModule].Spec.Description,
 		}
-		writes := resolved.Access == physical.AccessWrite || resolved.Access == physical.AccessReadWrite
-		one.Writable = writes && tag.Role != physical.TagRoleWatchdog
 		one.Low, one.High = rangeOf(resolved)
 		declared[physical.TagReference{Tag: tag.Path()}] = one
 	}

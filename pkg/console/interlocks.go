@@ -1,6 +1,7 @@
 package console
 
 import (
+	"strings"
 	"time"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -14,8 +15,12 @@ type Interlock struct {
 	Tag       string `json:"tag"`
 	Condition string `json:"condition"`
 	// State is clear, tripped, not armed or unknown.
-	State       string `json:"state"`
-	OnlyRunning bool   `json:"onlyRunning,omitempty"`
+	State         string `json:"state"`
+	OnlyRunning   bool   `json:"onlyRunning,omitempty"`
+	OnlyAutomatic bool   `json:"onlyAutomatic,omitempty"`
+	// Allows names the tags that a manual run can switch on while the interlock is Tolerated.
+	Allows    string `json:"allows,omitempty"`
+	Tolerated bool   `json:"tolerated,omitempty"`
 	// BypassedUntil is 0 without a bypass.
 	BypassedUntil int64  `json:"bypassedUntil,omitempty"`
 	BypassReason  string `json:"bypassReason,omitempty"`
@@ -33,7 +38,8 @@ func interlocksOf(unit *physical.Unit, now time.Time) []Interlock {
 	for _, found := range client.Interlocks(unit, now) {
 		interlock := Interlock{
 			Name: found.Name, Tag: found.Tag, Condition: found.Describe(), State: found.State,
-			OnlyRunning: found.Armed == physical.ArmedRunning,
+			OnlyRunning: found.Armed == physical.ArmedRunning, OnlyAutomatic: found.Manual == physical.ManualIgnore,
+			Allows: strings.Join(found.Allows, ", "), Tolerated: found.Tolerated,
 		}
 		if found.Bypass != nil {
 			interlock.BypassedUntil = milliseconds(&found.Bypass.Until)

@@ -19,6 +19,7 @@ type right struct{ group, verb, resource, subresource string }
 var (
 	rightCommand      = right{physical.GroupName, "create", "units", "command"}
 	rightStart        = right{physical.GroupName, "start", "units", "command"}
+	rightManual       = right{physical.GroupName, "manual", "units", "command"}
 	rightOverride     = right{physical.GroupName, "override", "units", "command"}
 	rightWrite        = right{physical.GroupName, "update", "units", "tags"}
 	rightEditModule   = right{physical.GroupName, "patch", "iomodules", ""}
@@ -96,7 +97,7 @@ func permissionsOf(rules []authorizationv1.ResourceRule) permissions {
 	p := permissions{}
 	for _, r := range []right{
 		rightCommand, rightStart, rightOverride, rightWrite, rightEditModule, rightCreateModule, rightChannels, rightApprove, rightReboot,
-		rightAcknowledge, rightShelve,
+		rightAcknowledge, rightShelve, rightManual,
 	} {
 		p[r] = grantOf(rules, r)
 	}

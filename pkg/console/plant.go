@@ -57,6 +57,11 @@ type UnitRow struct {
 	// Step is a sentence about the step that runs. Bypassed has the names of bypassed interlocks.
 	Step     string   `json:"step,omitempty"`
 	Bypassed []string `json:"bypassed,omitempty"`
+	// ManualUntil is the end of the manual run, or 0. Tolerated has the names of the tripped interlocks that do not hold it.
+	ManualUntil int64    `json:"manualUntil,omitempty"`
+	Tolerated   []string `json:"tolerated,omitempty"`
+	// RunParameters is a text such as "size = 40 l".
+	RunParameters string `json:"runParameters,omitempty"`
 	// Command is what the user would send next: HOLD, or how to get it going again. It is empty if the user may send none.
 	Command string     `json:"command,omitempty"`
 	Values  []TagValue `json:"values,omitempty"`
@@ -70,7 +75,10 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	status := &unit.Status
 	row := UnitRow{
 		Name: unit.Name, State: string(status.State), Since: milliseconds(status.LastTransitionTime),
-		Description: unit.Spec.Description,
+		Description: unit.Spec.Description, RunParameters: client.DescribeParameters(unit),
+	}
+	if manual := client.ManualRun(unit); manual != nil {
+		row.ManualUntil = milliseconds(&manual.Until)
 	}
 	if client.RunningSequence(unit) != nil {
 		row.Step = s.withLabels(unit.Name, currentStep(s.labeled(unit)))
@@ -78,6 +86,9 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	for _, interlock := range client.Interlocks(unit, now) {
 		if interlock.Bypass != nil {
 			row.Bypassed = append(row.Bypassed, interlock.Name)
+		}
+		if interlock.Tolerated {
+			row.Tolerated = append(row.Tolerated, interlock.Name)
 		}
 	}
 	if command := nextCommand(unit); s.permissions.allowCommand(command, unit.Name) {
@@ -96,7 +107,7 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	row.Subject, row.What, row.Mark = quietText(s, unit, now)
 	// The state suggests that the equipment has confirmed its safe state. Show if it has not.
 	if safe := client.SafeState(unit); safe != nil && safe.Reason != physical.ReasonConfirmed && row.Step == "" {
-		row.What = strings.TrimSpace(row.What + " " + describeSafeState(safe))
+		row.What = strings.TrimSpace(row.What + " " + describeSafeState(unit))
 	}
 	row.What = s.withLabels(unit.Name, row.What)
 	return row
@@ -234,6 +245,8 @@ func nextCommand(unit *physical.Unit) string {
 	state := unit.Status.State
 	hasSteps := effective.HasSteps(unit, state)
 	switch {
+	case unit.Status.FailedStop.Latched():
+		return string(isa88.Clear)
 	case isa88.Holdable(isa88.State(state)), hasSteps && (state == physical.UnitCompleting || state == physical.UnitResetting):
 		return string(isa88.Hold)
 	case state == physical.UnitIdle:

@@ -43,20 +43,6 @@ func execute(ctx context.Context, c client.Command) error {
 	}
 }
 
-// write writes values to tags, in requests of the size that the server takes.
-func write(ctx context.Context, t client.Target, unit string, values map[string]string, reason string) error {
-	var writes []physical.TagWrite
-	for name, value := range values {
-		writes = append(writes, physical.TagWrite{Tag: name, Value: value})
-	}
-	for part := range slices.Chunk(writes, client.MaxWrites) {
-		if err := client.WriteTags(ctx, t, unit, reason, false, part); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // acknowledge acknowledges occurrences of alarms. It returns the number of alarms that have begun again, and so still wait for a user.
 // It sends one request at a time, so that a HOLD does not queue behind a flood.
 func acknowledge(ctx context.Context, t client.Target, seen []Occurrence, reason string) (int, error) {

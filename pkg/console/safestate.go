@@ -29,7 +29,7 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 	}
 	state := &SafeState{Urgent: client.Unsafe(unit) != nil}
 	if safe != nil {
-		state.Label = client.SafeStateLabel(safe)
+		state.Label = client.SafeStateLabel(unit)
 		state.Message = safe.Message
 		state.Open = safe.Status != metav1.ConditionTrue
 	}
@@ -40,11 +40,11 @@ func safeStateOf(unit *physical.Unit) *SafeState {
 	return state
 }
 
-// describeSafeState returns a sentence such as "NOT SAFE: plc/state is not 2."
-func describeSafeState(safe *metav1.Condition) string {
-	switch {
+// describeSafeState returns a sentence such as "NOT SAFE: plc/state is not 2." The Unit must have the condition SafeState.
+func describeSafeState(unit *physical.Unit) string {
+	switch safe := client.SafeState(unit); {
 	case safe.Status == metav1.ConditionFalse:
-		return sentence(client.SafeStateLabel(safe) + ": " + safe.Message)
+		return sentence(client.SafeStateLabel(unit) + ": " + safe.Message)
 	case safe.Status == metav1.ConditionUnknown && safe.Reason != physical.ReasonNotSupervised:
 		return sentence("safe state not confirmed: " + safe.Message)
 	default:

@@ -25,8 +25,13 @@ type Step struct {
 	Awaits string `json:"awaits,omitempty"`
 }
 
-// labeled returns a Unit with the texts of the values in its conditions and steps. A bool has only its word.
+// labeled returns a Unit whose conditions and steps have the parameters of its run, and the texts of their values.
 func (d *dependencies) labeled(unit *physical.Unit) *physical.Unit {
+	return d.withTexts(client.WithParameters(unit, client.Parameters(unit)))
+}
+
+// withTexts returns a Unit with the texts of the values in its conditions and steps. A bool has only its word.
+func (d *dependencies) withTexts(unit *physical.Unit) *physical.Unit {
 	unit = unit.DeepCopy()
 	texts := client.Texts{}
 	// The references share their values with the Unit.

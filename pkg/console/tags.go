@@ -43,12 +43,11 @@ type TagValue struct {
 	// Outside is "low", "high", "very low" or "very high" while that limit has an active alarm. On a side without a limit, it is "low" or
 	// "high" outside the range.
 	Outside string `json:"outside,omitempty"`
-	// Before is the value before the hold, while the tag has its hold value.
-	Before    *string           `json:"before,omitempty"`
-	Writable  bool              `json:"writable,omitempty"`
-	Parameter bool              `json:"parameter,omitempty"`
-	Type      physical.DataType `json:"type,omitempty"`
-	Texts     map[string]string `json:"texts,omitempty"`
+	// Role is empty for a read-only tag. Pulse is true for a Command with a pulse.
+	Role  physical.TagRole  `json:"role,omitempty"`
+	Pulse bool              `json:"pulse,omitempty"`
+	Type  physical.DataType `json:"type,omitempty"`
+	Texts map[string]string `json:"texts,omitempty"`
 	// Description is that of the tag, and Module that of its ControlModule.
 	Description string `json:"description,omitempty"`
 	Module      string `json:"module,omitempty"`
@@ -58,12 +57,11 @@ type TagValue struct {
 
 func valueOf(tag *physical.TagValue, declared declaration) TagValue {
 	v := TagValue{
-		Name:   tag.Tag,
-		Text:   tag.Text,
-		Unit:   tag.EngineeringUnit,
-		Low:    declared.Low,
-		High:   declared.High,
-		Before: tag.BeforeHold,
+		Name: tag.Tag,
+		Text: tag.Text,
+		Unit: tag.EngineeringUnit,
+		Low:  declared.Low,
+		High: declared.High,
 
 		Description: declared.Description,
 		Label:       declared.Label,
@@ -167,8 +165,8 @@ func keyRank(tag physical.TagValue, declared declaration) int {
 	}
 }
 
-// excerptOf returns maxTagRows tags of a large Unit, or nil. The default key values come first. Then come the tags with a hold value,
-// because the page restores their values after a hold.
+// excerptOf returns maxTagRows tags of a large Unit, or nil. The default key values come first. Then come the writable tags,
+// because a manual run needs them.
 func excerptOf(declared map[physical.TagReference]declaration) []physical.TagReference {
 	if len(declared) <= maxTagRows {
 		return nil
@@ -179,15 +177,15 @@ func excerptOf(declared map[physical.TagReference]declaration) []physical.TagRef
 		byRank[rank] = append(byRank[rank], key)
 	}
 	ranked := slices.Concat(byRank[:]...)
-	var outputs, others []physical.TagReference
+	var writable, others []physical.TagReference
 	for _, key := range ranked[keyValues:] {
-		if declared[key].HoldValue != nil {
-			outputs = append(outputs, key)
+		if declared[key].Role != "" {
+			writable = append(writable, key)
 		} else {
 			others = append(others, key)
 		}
 	}
-	return slices.Concat(ranked[:keyValues], outputs, others)[:maxTagRows]
+	return slices.Concat(ranked[:keyValues], writable, others)[:maxTagRows]
 }
 
 // tagRows returns the tags of a Unit, sorted by name. It leaves out tags that the runtime has not reported yet.
@@ -199,8 +197,8 @@ func tagRows(tags map[physical.TagReference]physical.TagValue, declared map[phys
 		rows[i] = valueOf(&tag, declared[key])
 		rows[i].Type = declared[key].Type
 		rows[i].Texts = declared[key].textsFor(rows[i].Value)
-		rows[i].Writable = declared[key].Writable
-		rows[i].Parameter = declared[key].Parameter
+		rows[i].Role = declared[key].Role
+		rows[i].Pulse = declared[key].Pulse
 		rows[i].Module = declared[key].ModuleDescription
 	}
 	return rows

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/client"
@@ -25,12 +26,16 @@ type UnitHead struct {
 	// Override is true if the user may ignore blockers, and Write if the user may write tags.
 	Override bool `json:"override,omitempty"`
 	Write    bool `json:"write,omitempty"`
-	// OnlyParameters is true in the states in which users can write parameters, but no other tag.
-	OnlyParameters bool        `json:"onlyParameters,omitempty"`
-	Sequence       *Sequence   `json:"sequence,omitempty"`
-	Interlocks     []Interlock `json:"interlocks,omitempty"`
-	Completion     *Condition  `json:"completion,omitempty"`
-	SafeState      *SafeState  `json:"safeState,omitempty"`
+	// WritableRoles are the roles of the tags that users can write now. ReservedTags belong to the steps of an automatic run.
+	WritableRoles []physical.TagRole `json:"writableRoles,omitempty"`
+	ReservedTags  []string           `json:"reservedTags,omitempty"`
+	Parameters    []Parameter        `json:"parameters,omitempty"`
+	// FailedStop is a sentence about a failed stop, and what must happen next.
+	FailedStop string      `json:"failedStop,omitempty"`
+	Sequence   *Sequence   `json:"sequence,omitempty"`
+	Interlocks []Interlock `json:"interlocks,omitempty"`
+	Completion *Condition  `json:"completion,omitempty"`
+	SafeState  *SafeState  `json:"safeState,omitempty"`
 	// Blockers refuse the command that starts the Unit. UnlistedBlockers counts the others.
 	Blockers         []Blocker `json:"blockers,omitempty"`
 	UnlistedBlockers int       `json:"unlistedBlockers,omitempty"`
@@ -53,8 +58,24 @@ type AllowedCommand struct {
 	To string `json:"to"`
 	// Starts is true for START, RESTART and RESET. The page shows their blockers first.
 	Starts bool `json:"starts,omitempty"`
+	// Manual is true for a START or RESTART that begins a manual run.
+	Manual bool `json:"manual,omitempty"`
+	// Warning is what the user must know before the command is sent.
+	Warning string `json:"warning,omitempty"`
 	// Steps are the sequence that the command executes.
 	Steps []Step `json:"steps,omitempty"`
+}
+
+// Parameter is a parameter of a Unit's runs.
+type Parameter struct {
+	Name        string `json:"name"`
+	Description string `json:"description,omitempty"`
+	Unit        string `json:"unit,omitempty"`
+	// Value is that of the current run, or else the default.
+	Value   float64  `json:"value"`
+	Default float64  `json:"default"`
+	Low     *float64 `json:"low,omitempty"`
+	High    *float64 `json:"high,omitempty"`
 }
 
 // Blocker is a problem for which the server refuses a start.
@@ -91,15 +112,19 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		Override:   s.permissions.allow(rightOverride, name),
 		Write:      s.permissions.allow(rightWrite, name),
 
-		OnlyParameters:   isa88.AcceptsParameters(isa88.State(status.State)),
+		WritableRoles:    client.WritableRoles(status.State),
+		ReservedTags:     client.ReservedTags(unit),
+		Parameters:       parametersOf(unit),
+		FailedStop:       client.DescribeFailedStop(unit),
 		Sequence:         sequenceOf(labeled),
 		Interlocks:       interlocksOf(labeled, now),
 		Completion:       completionOf(labeled),
 		SafeState:        safeStateOf(labeled),
 		UnlistedBlockers: client.UnlistedBlockers(unit),
 	}
-	for _, command := range commandsOf(labeled) {
-		if s.permissions.allowCommand(command.Name, name) {
+	// The user can still change the parameters, so the steps of a command show their names.
+	for _, command := range commandsOf(s.withTexts(unit)) {
+		if s.permissions.allowCommand(command.Name, name) && (!command.Manual || s.permissions.allow(rightManual, name)) {
 			head.Commands = append(head.Commands, command)
 		}
 	}
@@ -115,6 +140,19 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 	return head
 }
 
+func parametersOf(unit *physical.Unit) []Parameter {
+	var all []Parameter
+	values := client.Parameters(unit)
+	for i, declared := range unit.Spec.Parameters {
+		limits := ptr.Deref(declared.Range, physical.ValueRange{})
+		all = append(all, Parameter{
+			Name: declared.Name, Description: declared.Description, Unit: declared.EngineeringUnit,
+			Value: values[i].Value, Default: ptr.Deref(declared.Default, 0), Low: limits.Low, High: limits.High,
+		})
+	}
+	return all
+}
+
 // commandsOf returns the commands that a Unit allows, the safest first. A repetition is offered if it can help.
 func commandsOf(unit *physical.Unit) []AllowedCommand {
 	state := unit.Status.State
@@ -122,6 +160,10 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 	repeat := safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != physical.ReasonPending
 	var out []AllowedCommand
 	for _, name := range client.AllowedCommands(state, unit) {
+		if name == isa88.Clear {
+			out = append(out, AllowedCommand{Name: string(name), To: string(state), Warning: client.ClearWarning})
+			continue
+		}
 		next, _ := isa88.Next(isa88.State(state), name)
 		if string(next) == string(state) && !repeat {
 			continue
@@ -137,11 +179,14 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 		starts := !physical.UnitCommandName(name).Stops()
 		out = append(out, AllowedCommand{Name: string(name), To: string(next), Starts: starts, Steps: steps})
 	}
-	order := []string{
-		string(isa88.Hold), string(isa88.Restart), string(isa88.Start), string(isa88.Reset), string(isa88.Stop), string(isa88.Abort),
+	for _, name := range []isa88.Command{isa88.Start, isa88.Restart} {
+		if isa88.AllowsManual(isa88.State(state), name) && !unit.Status.FailedStop.Latched() {
+			out = append(out, AllowedCommand{Name: string(name), To: string(isa88.Running), Starts: true, Manual: true})
+		}
 	}
-	slices.SortFunc(out, func(x, y AllowedCommand) int {
-		return cmp.Compare(slices.Index(order, x.Name), slices.Index(order, y.Name))
+	order := []isa88.Command{isa88.Hold, isa88.Clear, isa88.Restart, isa88.Start, isa88.Reset, isa88.Stop, isa88.Abort}
+	slices.SortStableFunc(out, func(x, y AllowedCommand) int {
+		return cmp.Compare(slices.Index(order, isa88.Command(x.Name)), slices.Index(order, isa88.Command(y.Name)))
 	})
 	return out
 }

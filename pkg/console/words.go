@@ -82,7 +82,9 @@ func (head *UnitHead) labelTags(d *dependencies) {
 	}
 	for i := range head.Interlocks {
 		label(&head.Interlocks[i].Condition)
+		label(&head.Interlocks[i].Allows)
 	}
+	label(&head.FailedStop)
 	for i := range head.Blockers {
 		label(&head.Blockers[i].What)
 	}

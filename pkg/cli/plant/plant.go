@@ -185,7 +185,7 @@ func (p *plant) sections() []section {
 	sections := []section{
 		{
 			kind: physical.SchemeGroupVersion.WithKind("Unit"),
-			wide: terminal.WideColumns("RUN", "DESCRIPTION", "RUNTIME POD", "LAST COMMAND"),
+			wide: terminal.WideColumns("RUN", "PARAMETERS", "DESCRIPTION", "RUNTIME POD", "LAST COMMAND"),
 			header: append(terminal.Columns("UNIT", "STATE", "SINCE"),
 				terminal.Column{Name: "HELD BY", MinWidth: 16}, terminal.Column{Name: "RUNTIME"},
 				terminal.Column{Name: "ALARMS", MinWidth: 16}),

@@ -90,7 +90,7 @@ func ailing() []runtime.Object {
 			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionFalse, "HoldValuesRefused", "")),
 		unit("f-aborted", plugintest.InState(physical.UnitAborted)),
 		unit("g-overridden", func(u *physical.Unit) {
-			u.Status.Overridden = []physical.OverriddenObject{{Kind: physical.OverriddenIOModule, Name: "plc-1"}}
+			u.Status.Overridden = []physical.OverriddenObject{{Name: "plc-1"}}
 			u.Status.AlarmCount = 40
 		}),
 		plugintest.TagAlarm("g-overridden", "drive/speed", physical.AlarmLow),

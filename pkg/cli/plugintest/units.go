@@ -198,7 +198,7 @@ func WithLogic(u *v1alpha1.Unit) {
 		{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "tank/level", Above: ptr.To(90.0)}},
 		{Name: "dry-run", TagCondition: v1alpha1.TagCondition{Tag: "pump-3/flow", Below: ptr.To(1.0)}, Armed: v1alpha1.ArmedRunning},
 	}
-	u.Spec.CompleteWhen = &v1alpha1.TagCondition{Tag: "plc/state", In: []string{"17"}}
+	u.Spec.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: v1alpha1.TagCondition{Tag: "plc/state", In: []string{"17"}}}
 }
 
 // WithSafeWhen gives a Unit a safe state that its equipment reaches within five minutes.
@@ -268,4 +268,41 @@ func Blocked(blockers ...v1alpha1.UnitBlocker) func(*v1alpha1.Unit) {
 		u.Status.Blockers = append(u.Status.Blockers, blockers...)
 		u.Status.BlockerCount += int32(len(blockers))
 	}
+}
+
+// WithSize gives a Unit the parameter size, which ends its run.
+func WithSize(u *v1alpha1.Unit) {
+	u.Spec.Parameters = []v1alpha1.UnitParameter{
+		{Name: "size", Default: ptr.To(60.0), Range: &v1alpha1.ValueRange{Low: ptr.To(10.0), High: ptr.To(80.0)}, EngineeringUnit: "l"},
+	}
+	u.Spec.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: v1alpha1.TagCondition{Tag: "pump-3/dosed", AboveParameter: "size"}}
+}
+
+// InRunOfSize gives a Unit of WithSize a run.
+func InRunOfSize(size float64) func(*v1alpha1.Unit) {
+	return func(u *v1alpha1.Unit) {
+		parameters := []v1alpha1.ParameterValue{{Name: "size", Value: size}}
+		u.Status.Run = &v1alpha1.UnitRun{ID: "B-1", StartedAt: *Ago(time.Minute), Parameters: parameters}
+	}
+}
+
+// InManualRun puts a Unit into a manual run that ends in 14 minutes. The tolerated interlocks allow tank/drain.
+func InManualRun(tolerated ...string) func(*v1alpha1.Unit) {
+	return func(u *v1alpha1.Unit) {
+		manual := &v1alpha1.ManualRun{CommandID: "id-1", Until: *Ago(-14 * time.Minute), Tolerated: tolerated}
+		u.Status.State = v1alpha1.UnitRunning
+		u.Status.Run = &v1alpha1.UnitRun{ID: "M-1", StartedAt: *Ago(time.Minute), Manual: manual, ManualOnly: true}
+		for i := range u.Spec.Interlocks {
+			if slices.Contains(tolerated, u.Spec.Interlocks[i].Name) {
+				u.Spec.Interlocks[i].Allows = []string{"tank/drain"}
+			}
+		}
+	}
+}
+
+// StopFailed latches a failed stop.
+func StopFailed(u *v1alpha1.Unit) {
+	const message = "pump-3/flow is 12, not below 1"
+	u.Status.FailedStop = &v1alpha1.FailedStop{ID: "f-1", DetectedAt: *Ago(time.Minute), Tag: "pump-3/flow", Message: message}
+	UnitCondition(v1alpha1.ConditionSafeState, metav1.ConditionFalse, v1alpha1.ReasonStopFailed, message)(u)
 }

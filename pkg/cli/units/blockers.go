@@ -50,7 +50,7 @@ func (c *unitCommand) warnOfOverride(unit *v1alpha1.Unit) {
 	switch {
 	case unit == nil:
 		warn("the blockers are not shown: you may not read Units.")
-	case !stateAllows(unit.Status.State, c.command):
+	case !c.manual && !stateAllows(unit.Status.State, c.command):
 		// The blockers are those of another command. The server refuses this one.
 	case len(unit.Status.Blockers) == 0:
 		warn("the server reports no blocker now. A blocker that appears before the command is executed is ignored too.")

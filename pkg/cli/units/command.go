@@ -35,8 +35,8 @@ func (v unitVerb) name() string { return strings.ToLower(string(v.command)) }
 func unitVerbs() []unitVerb {
 	return []unitVerb{
 		{command: v1alpha1.CommandHold, short: "Hold Units now",
-			long: `Hold a Unit. It executes its hold sequence, its tags get their hold values, and it writes no setpoint until a user
-restarts it. The command is sent at once, without confirmation. It ends a start, restart, complete or reset sequence.
+			long: `Hold a Unit. It executes its hold sequence, or else its stop sequence, and its Outputs get their hold values.
+The command is sent at once, without confirmation. It ends a manual run, and a start, restart, complete or reset sequence.
 An idle Unit refuses HOLD. To reach its equipment too, use stop.` + safeLong,
 			example: `  # Hold a Unit
   kubectl fieldplane hold mixing
@@ -49,24 +49,37 @@ An idle Unit refuses HOLD. To reach its equipment too, use stop.` + safeLong,
 		{command: v1alpha1.CommandRestart, shows: true, starts: true, short: "Restart a held Unit",
 			long: `Restart a held Unit.` + startLong + `
 
-Setpoints keep their hold values. The command lists them with their values before the hold, and restore-setpoints writes these
-back. Tags that a sequence writes are never restored.`,
+The run keeps its parameters, except those that --set changes. Outputs keep their hold values until a step or a user writes them.
+After restart --manual, hold and restart continue the automatic run. A run that began with start --manual stays manual.`,
 			example: `  # Restart a Unit after the repair
   kubectl fieldplane restart mixing --reason 'pump 3 is tight again'
+
+  # Continue with a smaller batch
+  kubectl fieldplane restart mixing --set size=30
+
+  # Move the equipment by hand for at most 5 minutes
+  kubectl fieldplane restart mixing --manual --for 5m
 
   # Restart it although a required IOModule is not Online
   kubectl fieldplane restart mixing --override --reason 'level-2 is out of order; level-1 measures the same'`},
 		{command: v1alpha1.CommandStart, shows: true, starts: true, short: "Start an idle Unit",
 			long: `Start an idle Unit.` + startLong + `
 
-START begins a run, which lasts until the Unit is Idle again. Its records in the journal have its id. --run sets this id.`,
+START begins a run, which lasts until the Unit is Idle again. Its records in the journal have its id. --run sets this id.
+Parameters without --set have their defaults. --manual also starts a stopped, aborted or complete Unit.`,
 			example: `  # Start a Unit
   kubectl fieldplane start mixing
 
   # Give the run the id of your batch
-  kubectl fieldplane start mixing --run B-1042`},
+  kubectl fieldplane start mixing --run B-1042
+
+  # Choose the size of the batch
+  kubectl fieldplane start mixing --set size=40
+
+  # Move the equipment by hand
+  kubectl fieldplane start mixing --manual`},
 		{command: v1alpha1.CommandStop, short: "Stop Units",
-			long: `Stop a Unit, also an idle or complete one. It executes its stop sequence, and its tags get their hold values.
+			long: `Stop a Unit, also an idle or complete one. It executes its stop sequence, and its Outputs get their hold values.
 An idle Unit sends only its stop commands and hold values. The command is sent at once, without confirmation. Reset a stopped Unit
 before you start it again.` + safeLong,
 			example: `  # Stop a Unit
@@ -89,6 +102,16 @@ A reset sequence moves equipment. If the Unit has one, the server refuses RESET 
 
   # Reset it although the equipment does not show its safe state
   kubectl fieldplane reset mixing --override --reason 'the drive is switched off and locked'`},
+		{command: v1alpha1.CommandClear, shows: true, short: "Clear the failed stop of a Unit",
+			long: `Clear the failed stop of a Unit. A stop has failed if the equipment still contradicts safeWhen or a hold value after
+safeWithin. The Unit then stops its watchdogs, and refuses RESET and RESTART. Only CLEAR ends that.
+
+After CLEAR the watchdogs run again, so equipment may move. Repair the cause first. The command shows the Unit and asks before it
+sends CLEAR. You need the verbs create and start on units/command.
+
+The Unit keeps its state. The exit code is 0 when the equipment has stood still for safeWithin, and 2 if the stop fails again.`,
+			example: `  # Clear a failed stop after the repair
+  kubectl fieldplane clear mixing --reason 'contactor of pump 3 replaced'`},
 	}
 }
 
@@ -98,13 +121,18 @@ IOModule that is not Online, or while the tags of its conditions do not permit a
 the run at once, the command waits for Complete and the safe state. You need the verbs create and start on units/command.
 
 --override lists the blockers, and ignores those that the server allows. It needs a reason and the verb override on units/command.
-The journal records what was ignored. It never ignores an interlock: see bypass.`
+The journal records what was ignored. It never ignores an interlock: see bypass.
+
+--manual begins a manual run: no sequence runs, and you move the equipment with write. It needs the verb manual on units/command.
+The Unit is held when the time of --for is over. Interlocks stay in effect. An interlock with allows may be tripped at the beginning.
+Until it has cleared, you can switch on only the tags that it allows.`
 
 // safeLong is the common help of commands that lead to the safe state.
 const safeLong = `
 
-The exit code is 0 only if the equipment shows its safe state after this command: each output has its hold value, and safeWhen
-is true. If you repeat the command, the hold values and stop commands are sent again.
+The exit code is 0 only if the equipment shows its safe state after this command: each Output has its hold value, and safeWhen
+is true. Without safeWhen, it proves only the hold values. If you repeat the command, the hold values and stop commands are sent again.
+After a failed stop, the exit code is 2 until a user runs clear.
 
 With several names, -l or --all, all Units get the command at the same time, and each gets a line with its result. The exit code is
 2 if the command succeeds only for some. With -o, the results are printed as a List. Only -l and --all need
@@ -121,12 +149,14 @@ type unitCommand struct {
 	client.Target
 	unitVerb
 	selection
+	runOptions
 
 	unit     string
 	reason   string
 	id       string
 	runID    string
 	override bool
+	yes      bool
 	noWait   bool
 	timeout  time.Duration
 	output   terminal.Output
@@ -147,8 +177,8 @@ type unitCommand struct {
 	// safeWhenPrinted and warnedOf remember what was printed while waiting. warnedOf is a reason of SafeState.
 	safeWhenPrinted bool
 	warnedOf        string
-	// safeState is nil until SafeState has a result for this command.
-	safeState *metav1.Condition
+	// safeState is the label of SafeState. It is empty until the condition has a result for this command.
+	safeState string
 }
 
 func newUnitCommands(env connection.Environment) []*cobra.Command {
@@ -163,6 +193,9 @@ func newUnitCommands(env connection.Environment) []*cobra.Command {
 			ValidArgsFunction: command.complete,
 			RunE: func(cmd *cobra.Command, args []string) error {
 				if err := command.readArguments(args); err != nil {
+					return err
+				}
+				if err := command.runOptions.parse(cmd); err != nil {
 					return err
 				}
 				command.timeoutGiven = cmd.Flags().Changed("timeout")
@@ -185,6 +218,9 @@ func (c *unitCommand) complete(cmd *cobra.Command, args []string, toComplete str
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	return CompleteUnits(c.Environment, cmd, toComplete, func(unit *v1alpha1.Unit) bool {
+		if c.manual {
+			return isa88.AllowsManual(isa88.State(unit.Status.State), isa88.Command(c.command))
+		}
 		allowed := client.AllowedCommands(unit.Status.State, unit)
 		return !slices.Contains(args, unit.Name) && slices.Contains(allowed, isa88.Command(c.command))
 	})
@@ -198,10 +234,14 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 		connection.CompleteFlag(cmd, "run")
 	}
 	if c.starts {
+		c.addRunFlags(cmd)
 		cmd.Flags().BoolVar(&c.override, "override", false, "Ignore blockers such as an IOModule that is not Online. Needs --reason")
 	}
 	if c.command == v1alpha1.CommandReset {
 		cmd.Flags().BoolVar(&c.override, "override", false, "Reset although the equipment does not show its safe state. Needs --reason")
+	}
+	if c.command == v1alpha1.CommandClear {
+		cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "Do not ask for confirmation")
 	}
 	cmd.Flags().StringVar(&c.id, "id", "", "Id of the command. The server executes an id only once. The default is a new id")
 	cmd.Flags().BoolVar(&c.noWait, "no-wait", false, "Do not wait until the Unit reaches the new state")
@@ -251,6 +291,11 @@ func (c *unitCommand) run(ctx context.Context) error {
 			c.warnOfOverride(unit)
 		}
 	}
+	if c.command == v1alpha1.CommandClear {
+		if err := c.confirmClear(); err != nil {
+			return err
+		}
+	}
 	response, err := c.send(ctx)
 	if err != nil {
 		return err
@@ -261,8 +306,8 @@ func (c *unitCommand) run(ctx context.Context) error {
 	if c.noWait && c.command.Stops() {
 		fmt.Fprintln(c.ErrOut, "The safe state is not checked with --no-wait.")
 	}
-	if c.starts && !runEnded(response.Status.State) {
-		c.printAtHoldValues(ctx)
+	if c.manual && !client.IsAccepted(response) {
+		c.printManualRun(ctx)
 	}
 	return c.printOutput(response, c.unit)
 }
@@ -294,7 +339,13 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 	showProgress()
 	command := client.Command{
 		Timers: c.Timers, Target: c.Target, Unit: c.unit, Timeout: c.timeout,
-		Spec: v1alpha1.UnitCommandSpec{ID: c.id, Command: c.command, Reason: c.reason, Override: c.override, RunID: c.runID},
+		Spec: v1alpha1.UnitCommandSpec{
+			ID: c.id, Command: c.command, Reason: c.reason, Override: c.override,
+			RunID: c.runID, Parameters: c.parameters, Manual: c.manual,
+		},
+	}
+	if c.manual {
+		command.Spec.ManualFor = &metav1.Duration{Duration: c.manualFor}
 	}
 	lastProblem := ""
 	return command.Send(ctx, func(err error) {

@@ -1,6 +1,7 @@
 package units
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -14,27 +15,42 @@ type Detail struct {
 	terminal.Span
 }
 
+func newDetail(name, text string, tone terminal.Tone) Detail {
+	return Detail{Name: client.Clean(name), Span: terminal.Span{Text: client.Clean(text), Tone: tone}}
+}
+
 // Details returns a Unit's description and run, the first cause of its hold, its safe state, and the state of its sequence and conditions.
-func Details(unit *v1alpha1.Unit, now time.Time) []Detail {
-	var all []Detail
-	add := func(name, text string, tone terminal.Tone) {
-		all = append(all, Detail{Name: client.Clean(name), Span: terminal.Span{Text: client.Clean(text), Tone: tone}})
-	}
+// parameters has a value for each parameter, in the order of the spec.
+func Details(unit *v1alpha1.Unit, parameters []v1alpha1.ParameterValue, now time.Time) []Detail {
+	unit = client.WithParameters(unit, parameters)
+	all := manualDetails(unit, now)
+	add := func(name, text string, tone terminal.Tone) { all = append(all, newDetail(name, text, tone)) }
 	if unit.Spec.Description != "" {
 		add("Description", unit.Spec.Description, terminal.Plain)
 	}
 	if run := unit.Status.Run; run != nil {
 		add("Run", run.ID+", started "+terminal.Age(now, run.StartedAt)+" ago", terminal.Plain)
 	}
+	for i, declared := range unit.Spec.Parameters {
+		text := fmt.Sprintf("%s (%s)", client.DescribeParameter(declared, parameters[i].Value), client.DescribeRange(declared))
+		add("Parameter "+declared.Name, text, terminal.Plain)
+	}
 	if cause := firstCause(unit); cause != "" {
 		add("First cause", cause, terminal.Plain)
 	}
-	if safe := client.SafeState(unit); safe != nil {
+	if client.SafeState(unit) != nil {
 		tone := terminal.Plain
 		if client.Unsafe(unit) != nil {
 			tone = terminal.Alarm
 		}
-		add("Safe state", describeSafeState(safe), tone)
+		add("Safe state", describeSafeState(unit), tone)
+	}
+	if failed := unit.Status.FailedStop; failed != nil {
+		tone := terminal.Warning
+		if failed.Latched() {
+			tone = terminal.Alarm
+		}
+		add("Failed stop", client.DescribeFailedStop(unit), tone)
 	}
 	if running := client.RunningSequence(unit); running != nil {
 		add("Sequence", running.Describe(), terminal.Plain)

@@ -39,6 +39,9 @@ func (c *unitCommand) follow(ctx context.Context, response *v1alpha1.UnitCommand
 				if c.noWait {
 					return nil
 				}
+				if c.command == v1alpha1.CommandClear {
+					return c.awaitProvenStop(ctx, started)
+				}
 				if toward == state {
 					return c.awaitSafeState(ctx, started)
 				}
@@ -184,6 +187,8 @@ func (c *unitCommand) divertedBy(unit *v1alpha1.Unit) string {
 		return ", because the " + client.Clean(cmp.Or(firstCause(unit), "sequence failed"))
 	case held && hold.Cause() == v1alpha1.HoldCauseInterlock:
 		return ", held by " + client.Clean(cmp.Or(firstCause(unit), "an interlock"))
+	case held && hold.Cause() == v1alpha1.HoldCauseOutput && firstCause(unit) != "":
+		return ": " + client.Clean(firstCause(unit))
 	case held:
 		return ", held by " + heldBy(unit, shownModules)
 	case last != nil && last.ID != c.id:
@@ -270,6 +275,9 @@ func heldBy(unit *v1alpha1.Unit, maxNamed int) string {
 	if hold.Cause() != v1alpha1.HoldCauseDevice {
 		if len(hold.Causes) > 0 {
 			line = strings.TrimSpace(line + " " + hold.Causes[0].Object)
+		}
+		if hold.Cause() == v1alpha1.HoldCauseManual {
+			line = "End of manual run"
 		}
 		// The IOModules belong to later causes.
 		joined = "; then "

@@ -20,7 +20,10 @@ func describeInterlock(i client.Interlock, now time.Time) string {
 		return i.State + ": " + i.Trip.Message
 	}
 	text := i.State + "; trips if " + i.Describe()
-	if i.Armed == v1alpha1.ArmedRunning {
+	switch {
+	case i.Manual == v1alpha1.ManualIgnore:
+		text += ", only in automatic runs"
+	case i.Armed == v1alpha1.ArmedRunning:
 		text += ", only while the Unit runs"
 	}
 	return text

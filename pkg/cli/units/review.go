@@ -43,7 +43,7 @@ func (c *unitCommand) show(ctx context.Context) (*v1alpha1.Unit, error) {
 			line("Was", client.Clean(string(status.Hold.PreviousState)))
 		}
 	}
-	for _, detail := range Details(c.labeled(ctx, unit), now) {
+	for _, detail := range Details(c.labeled(ctx, unit), c.plannedParameters(unit), now) {
 		line(detail.Name, detail.Text)
 	}
 	for _, check := range []struct{ name, kind string }{

@@ -24,9 +24,10 @@ const MakeSafeLocally = "Make the equipment safe locally."
 // CheckAfterSequence is the advice after a failed hold, stop, abort or complete sequence.
 const CheckAfterSequence = "The equipment may have missed steps. Check it."
 
-// describeSafeState returns a text such as "NOT SAFE (NotReached): plc/state is not 2".
-func describeSafeState(safe *metav1.Condition) string {
-	return client.Clean(strings.TrimSuffix(fmt.Sprintf("%s (%s): %s", client.SafeStateLabel(safe), safe.Reason, safe.Message), ": "))
+// describeSafeState returns a text such as "NOT SAFE (NotReached): plc/state is not 2". The Unit must have the condition SafeState.
+func describeSafeState(unit *v1alpha1.Unit) string {
+	safe := client.SafeState(unit)
+	return client.Clean(strings.TrimSuffix(fmt.Sprintf("%s (%s): %s", client.SafeStateLabel(unit), safe.Reason, safe.Message), ": "))
 }
 
 // endsSafe reports whether the command ends in the safe state.
@@ -34,7 +35,7 @@ func (c *unitCommand) endsSafe() bool { return c.command.Stops() || c.completes 
 
 // withStopLocally adds StopLocally to any error that leaves the safe state in doubt.
 func (c *unitCommand) withStopLocally(err error) error {
-	if err == nil || !c.endsSafe() || c.safeState != nil {
+	if err == nil || !c.endsSafe() || c.safeState != "" {
 		return err
 	}
 	return fmt.Errorf("%w\n%s", err, StopLocally)
@@ -82,7 +83,7 @@ func (c *unitCommand) printAwaited(ctx context.Context, unit *v1alpha1.Unit) {
 		if c.warnedOf != unsafe.Reason {
 			c.warnedOf = unsafe.Reason
 			c.progress.End()
-			fmt.Fprintln(c.ErrOut, "WARNING: "+describeSafeState(unsafe))
+			fmt.Fprintln(c.ErrOut, "WARNING: "+describeSafeState(unit))
 			fmt.Fprintln(c.ErrOut, "WARNING: "+MakeSafeLocally+" This command still waits.")
 		}
 		return
@@ -102,27 +103,25 @@ func (c *unitCommand) printAwaited(ctx context.Context, unit *v1alpha1.Unit) {
 
 // reportSafeState prints a true condition, and returns any other as an error.
 func (c *unitCommand) reportSafeState(unit *v1alpha1.Unit, safe *metav1.Condition) error {
-	c.safeState = safe
+	c.safeState = client.SafeStateLabel(unit)
 	if failed := FailedSequence(unit); failed != nil {
 		fmt.Fprintln(c.ErrOut, "WARNING: the "+client.Clean(failed.Describe()))
 		fmt.Fprintln(c.ErrOut, "WARNING: "+CheckAfterSequence)
 	}
-	problem := fmt.Sprintf("the Unit is %s, but %s", client.OrUnknown(string(unit.Status.State)), describeSafeState(safe))
+	problem := fmt.Sprintf("the Unit is %s, but %s", client.OrUnknown(string(unit.Status.State)), describeSafeState(unit))
 	switch {
 	case safe.Status == metav1.ConditionFalse:
-		again := c.name()
-		if c.completes {
-			again = "stop"
-		}
-		return client.NewUnfinished(problem,
-			fmt.Sprintf("%s To send the hold values and stop commands again: kubectl fieldplane -n %s %s %s",
-				MakeSafeLocally, c.Namespace, again, c.unit))
+		return client.NewUnfinished(problem, c.adviceIfUnsafe(unit))
+	case unit.Status.FailedStop.Latched():
+		return client.NewUnfinished("the stop has failed: "+client.Clean(unit.Status.FailedStop.Message), c.adviceIfUnsafe(unit))
 	case safe.Status != metav1.ConditionTrue:
 		return client.NewUnfinished(problem, "Check locally that the equipment is safe.")
 	case safe.Reason == v1alpha1.ReasonNothingToStop:
 		fmt.Fprintln(c.ErrOut, "WARNING: nothing to stop: the Unit has neither hold values nor safeWhen. All outputs keep their values.")
+	case len(unit.Spec.SafeWhen) == 0:
+		fmt.Fprintln(c.messages, "The "+describeSafeState(unit))
 	default:
-		fmt.Fprintln(c.messages, "The equipment is "+describeSafeState(safe))
+		fmt.Fprintln(c.messages, "The equipment is "+describeSafeState(unit))
 	}
 	return nil
 }

@@ -100,12 +100,11 @@ func TestStartFollowsCompletionToSafeState(t *testing.T) {
 			{plugintest.NotReached, terminal.ExitUnfinished},
 			{plugintest.HeldByFault("plc-1"), terminal.ExitUnfinished},
 		} {
-			s := atSecondStep(command, atHoldValue("valve"))
+			s := atSecondStep(command)
 			done := plugintest.AtStep(v1alpha1.SequenceComplete, v1alpha1.SequenceDone, 3)
 			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitCompleting), done)
 			s.ThenUnit(t, plugintest.InState(v1alpha1.UnitComplete), test.result).Run(t, command, "mixer")
 			assert.Equal(t, test.code, s.Code, command)
-			assert.NotContains(t, s.Out, "restore-setpoints")
 		}
 	}
 }
@@ -149,4 +148,16 @@ func TestEachWarningHasItsOwnLine(t *testing.T) {
 		return c, nil
 	}, nil, nil)
 	s.Run(t, "start", "mixer").WantOK(t)
+}
+
+// Req: E-08
+func TestOnlySafeWhenShowsSafe(t *testing.T) {
+	for want, edit := range map[string]func(*v1alpha1.Unit){
+		"safe": plugintest.WithSafeWhen, "outputs have their hold values": func(*v1alpha1.Unit) {},
+	} {
+		s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitHeld), confirmed, edit))
+		s.AnswerUnits(plugintest.Done(v1alpha1.UnitHeld), nil, nil).RunUnrecorded("hold", "mixer")
+		assert.Contains(t, s.Out, want)
+		assert.Equal(t, want == "safe", strings.Contains(s.Out, "safe"))
+	}
 }

@@ -22,6 +22,9 @@ func FailedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 
 // sequences returns the sequences that can run until the command has reached its state.
 func (c *unitCommand) sequences() []v1alpha1.SequenceName {
+	if c.manual {
+		return nil
+	}
 	names := map[v1alpha1.UnitCommandName][]v1alpha1.SequenceName{
 		v1alpha1.CommandStart:   {v1alpha1.SequenceStart},
 		v1alpha1.CommandRestart: {v1alpha1.SequenceRestart},
@@ -83,7 +86,7 @@ func (c *unitCommand) printSteps(ctx context.Context, unit *v1alpha1.Unit) {
 		c.printed = v1alpha1.SequenceStatus{Name: current.Name, Phase: v1alpha1.SequenceRunning}
 	}
 	c.printed.Steps = current.Steps
-	steps := client.StepsOf(c.labeled(ctx, unit), current)
+	steps := client.StepsOf(client.WithParameters(c.labeled(ctx, unit), client.Parameters(unit)), current)
 	for i := int(c.printed.Step); i < min(int(current.Step), len(steps)); i++ {
 		c.printed.Step++
 		c.printed.Message = steps[i].Describe()

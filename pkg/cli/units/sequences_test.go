@@ -1,6 +1,7 @@
 package units
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,11 +21,11 @@ var transientStates = map[string]v1alpha1.UnitState{
 }
 
 // atSecondStep returns a session in which the sequence of a command waits in its second step.
-func atSecondStep(command string, tags ...v1alpha1.TagValue) *plugintest.Session {
+func atSecondStep(command string) *plugintest.Session {
 	state := transientStates[command]
 	waits := plugintest.AtStep(state.Sequence(), v1alpha1.SequenceRunning, 2)
 	unit := plugintest.Mixer(plugintest.WithLogic, plugintest.InState(state), waits)
-	return newSession(unit).AnswerUnits(plugintest.Done(state), &v1alpha1.UnitTags{Items: tags}, nil)
+	return newSession(unit).AnswerUnits(plugintest.Done(state), nil, nil)
 }
 
 // Req: E-02
@@ -77,9 +78,8 @@ func TestStartReportsWhereItEnds(t *testing.T) {
 		{"start", plugintest.HeldBySequence(v1alpha1.UnitStarting)},
 		{"reset", plugintest.HeldBySequence(v1alpha1.UnitResetting)},
 	} {
-		s := atSecondStep(test.command, atHoldValue("valve")).ThenUnit(t, test.end).Run(t, test.command, "mixer")
+		s := atSecondStep(test.command).ThenUnit(t, test.end).Run(t, test.command, "mixer")
 		assert.Equal(t, terminal.ExitUnfinished, s.Code)
-		assert.NotContains(t, s.Out, "restore-setpoints")
 	}
 }
 
@@ -99,23 +99,32 @@ func TestSafeStateDecidesAfterFailedSequence(t *testing.T) {
 	}
 }
 
-func atHoldValue(name string) v1alpha1.TagValue {
-	return plugintest.Tag("pump-3", name, "0", v1alpha1.QualityGood, func(tag *v1alpha1.TagValue) { tag.BeforeHold = ptr.To("7") })
-}
-
-// Req: E-04
-func TestParametersAreMarkedAndCompleted(t *testing.T) {
+// Req: E-04, E-08
+func TestRolesAreShownAndCompleted(t *testing.T) {
 	pump := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "pump-3"}, Spec: v1alpha1.ControlModuleSpec{
 		UnitRef: v1alpha1.UnitReference{Name: "mixer"},
 		Tags: []v1alpha1.Tag{
-			{Name: "speed", Access: v1alpha1.AccessReadWrite},
-			{Name: "temp", Access: v1alpha1.AccessReadWrite, Role: v1alpha1.TagRoleParameter},
+			{Name: "speed", Access: v1alpha1.AccessReadWrite, HoldValue: ptr.To("0")},
+			{Name: "temp", Access: v1alpha1.AccessReadWrite, Role: v1alpha1.TagRoleSetpoint},
+			{Name: "horn", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleCommand},
+			{Name: "alive", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleWatchdog},
+			{Name: "flow"},
 		},
 	}}
-	for _, state := range []v1alpha1.UnitState{v1alpha1.UnitIdle, v1alpha1.UnitHeld, v1alpha1.UnitRunning} {
-		t.Run(string(state), func(t *testing.T) {
-			newSession(plugintest.Mixer(plugintest.InState(state)), pump).Run(t, "__complete", "write", "mixer", "").WantOK(t)
-		})
+	for name, test := range map[string]struct {
+		edit func(*v1alpha1.Unit)
+		want []string
+	}{
+		"Idle":      {plugintest.InState(v1alpha1.UnitIdle), []string{"temp"}},
+		"Held":      {plugintest.InState(v1alpha1.UnitHeld), []string{"temp"}},
+		"Stopped":   {plugintest.InState(v1alpha1.UnitStopped), nil},
+		"automatic": {plugintest.InState(v1alpha1.UnitRunning), []string{"temp", "horn"}},
+		"manual":    {plugintest.InManualRun(), []string{"speed", "temp", "horn"}},
+	} {
+		s := newSession(plugintest.Mixer(plugintest.WithLogic, test.edit), pump).RunUnrecorded("__complete", "write", "mixer", "")
+		for _, tag := range pump.Spec.Tags {
+			assert.Equal(t, slices.Contains(test.want, tag.Name), strings.Contains(s.Out, "pump-3/"+tag.Name+"="), "%s: %s", name, tag.Name)
+		}
 	}
 	newSession(plugintest.Mixer(), pump).AnswerUnits(nil, plugintest.MixerTags(), nil).Run(t, "tags", "mixer").WantOK(t)
 }

@@ -96,7 +96,7 @@ func (c *unitCommand) runSelected(ctx context.Context, unit selectedUnit, shared
 	case c.noWait:
 		result.Message = fmt.Sprintf("%s, safe state not checked", response.Status.State)
 	default:
-		result.Message = fmt.Sprintf("%s, %s", response.Status.State, client.SafeStateLabel(single.safeState))
+		result.Message = fmt.Sprintf("%s, %s", response.Status.State, single.safeState)
 	}
 	fmt.Fprintln(unitWriter{shared, c.messages, label}, client.Clean(result.Message))
 	if failure, ok := errors.AsType[*client.Error](err); ok {

@@ -32,6 +32,12 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	status := &unit.Status
 	alarms, alarm := unitAlarms(unit, active, now)
 	rank, emphasis := unitRank(status.State)
+	state := string(status.State)
+	if client.ManualRun(unit) != nil {
+		state += " (MANUAL)"
+		rank = rankUnderWay
+		emphasis = terminal.Warning
+	}
 	if alarm && rank > RankUnhealthy && isa88.Active(isa88.State(status.State)) {
 		rank = RankUnhealthy
 	}
@@ -58,10 +64,10 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 		runtimeTone = terminal.Warning
 	}
 	row := terminal.Row{
-		State: strings.TrimSpace(string(status.State) + " " + held),
+		State: strings.TrimSpace(state + " " + held),
 		Rank:  rank,
 		Cells: []terminal.Span{
-			{Text: string(status.State), Tone: emphasis},
+			{Text: state, Tone: emphasis},
 			{Text: terminal.Since(now, status.LastTransitionTime)},
 			{Text: held, Tone: emphasis},
 			{Text: runtime, Tone: runtimeTone},
@@ -75,7 +81,7 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	if status.LastCommand != nil {
 		last = describeRecord(status.LastCommand, now)
 	}
-	row.Wide = terminal.Cells(client.RunID(unit), unit.Spec.Description, status.RuntimePodName, last)
+	row.Wide = terminal.Cells(client.RunID(unit), client.DescribeParameters(unit), unit.Spec.Description, status.RuntimePodName, last)
 	return row
 }
 
@@ -102,12 +108,18 @@ func unitRank(state v1alpha1.UnitState) (int, terminal.Tone) {
 
 // unitAlarms returns the entries of the column ALARMS, and true if one is urgent.
 func unitAlarms(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (alarms []string, urgent bool) {
+	if manual := client.ManualRun(unit); manual != nil {
+		alarms = append(alarms, "manual until "+endOf(manual, now))
+	}
+	if unit.Status.FailedStop.Latched() {
+		alarms = append(alarms, "needs CLEAR")
+	}
 	switch safe := client.SafeState(unit); {
 	case safe == nil || safe.Status == metav1.ConditionTrue:
 	case safe.Status == metav1.ConditionFalse:
-		alarms = append(alarms, fmt.Sprintf("%s (%s)", client.SafeStateLabel(safe), safe.Reason))
+		alarms = append(alarms, fmt.Sprintf("%s (%s)", client.SafeStateLabel(unit), safe.Reason))
 	default:
-		alarms = append(alarms, "safe state "+client.SafeStateLabel(safe))
+		alarms = append(alarms, "safe state "+client.SafeStateLabel(unit))
 	}
 	if running := client.RunningSequence(unit); running != nil {
 		alarms = append(alarms, fmt.Sprintf("step %d of %d", running.Step, running.Steps))
@@ -116,9 +128,12 @@ func unitAlarms(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (al
 		alarms = append(alarms, string(failed.Name)+" sequence failed")
 	}
 	for _, interlock := range client.Interlocks(unit, now) {
-		if interlock.Bypass != nil {
+		switch {
+		case interlock.Bypass != nil:
 			alarms = append(alarms, interlock.Name+" bypassed")
-		} else if interlock.Trip != nil {
+		case interlock.Tolerated:
+			alarms = append(alarms, interlock.Name+" tolerated")
+		case interlock.Trip != nil:
 			alarms = append(alarms, interlock.Name+" tripped")
 		}
 		urgent = urgent || interlock.Bypass != nil || interlock.Trip != nil

@@ -24,7 +24,7 @@ const tagsLong = `Show the tags of a Unit with value, quality and age. Name Cont
 
 The quality is that of OPC UA. Good: use the value. Uncertain: the value is older than three periods, or the device doubts it.
 Bad: do not use the value; it is the last known one. STATUS has the OPC UA status, and -o wide adds message and description.
-If the Unit has parameters, the column PARAMETER marks them. You can write them also while the Unit is Idle or Held.
+The column ROLE shows what each writable tag is: Output, Setpoint, Command or Watchdog.
 
 With -w, follow the values until Ctrl-C. On a terminal the command updates the table. Elsewhere it writes a line for each changed
 value or quality. If the stream ends, the command says so, marks the values as old and connects again.
@@ -63,8 +63,8 @@ type tagsCommand struct {
 	noHeaders bool
 	// since is the time for which trends are shown, or 0.
 	since time.Duration
-	// parameters has the tags with role: Parameter, as MODULE/TAG.
-	parameters map[string]bool
+	// roles has the role of each writable tag, by MODULE/TAG.
+	roles map[string]v1alpha1.TagRole
 	// descriptions has the descriptions of the tags of each ControlModule. Only -o wide reads them.
 	descriptions map[string]func(tag string) string
 }
@@ -81,7 +81,7 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 			if len(args) == 0 {
 				return CompleteUnits(env, cmd, toComplete, func(*v1alpha1.Unit) bool { return true })
 			}
-			return completeTags(env, cmd, args[0], toComplete, "", func(v1alpha1.UnitState, v1alpha1.Tag) bool { return true })
+			return completeTags(env, cmd, args[0], toComplete, "", func(*v1alpha1.Unit, string, v1alpha1.TagRole) bool { return true })
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
@@ -122,12 +122,12 @@ func newTagsCommand(env connection.Environment) *cobra.Command {
 	return cmd
 }
 
-// readDeclarations finds the parameters and descriptions. A user who may not read ControlModules sees the values without them.
+// readDeclarations finds the roles and descriptions. A user who may not read ControlModules sees the values without them.
 func (c *tagsCommand) readDeclarations(ctx context.Context) {
 	reading, cancel := context.WithTimeout(ctx, client.ReadTimeout)
 	defer cancel()
 	controlModules, _ := controlModulesOf(reading, c.Target, c.unit)
-	c.parameters = map[string]bool{}
+	c.roles = map[string]v1alpha1.TagRole{}
 	c.descriptions = map[string]func(string) string{}
 	specOf := specLookup(ctx, c.Target, c.Namespace)
 	for _, controlModule := range controlModules {
@@ -135,8 +135,8 @@ func (c *tagsCommand) readDeclarations(ctx context.Context) {
 			c.descriptions[controlModule.Name] = effective.Descriptions(&controlModule, specOf)
 		}
 		for _, tag := range controlModule.Spec.Tags {
-			if tag.Role == v1alpha1.TagRoleParameter {
-				c.parameters[tagName(controlModule.Name, tag.Name)] = true
+			if role := v1alpha1.RoleOf(tag.Role, tag.HoldValue); role != "" {
+				c.roles[tagName(controlModule.Name, tag.Name)] = role
 			}
 		}
 	}
@@ -284,8 +284,8 @@ func valueColumns() []terminal.Column {
 // tagGrid returns the table of tags. Without a live stream, it marks quality and status as old.
 func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool) *terminal.Table {
 	table := &terminal.Table{Wide: c.output.Wide(), Header: append(valueColumns(), terminal.Columns("UNIT", "QUALITY", "STATUS", "AGE")...)}
-	if len(c.parameters) > 0 {
-		table.Header = append(table.Header, terminal.Column{Name: "PARAMETER"})
+	if len(c.roles) > 0 {
+		table.Header = append(table.Header, terminal.Column{Name: "ROLE"})
 	}
 	table.Header = append(table.Header, terminal.WideColumns("ACCESS", "IOMODULE", "ADDRESS", "MESSAGE", "DESCRIPTION")...)
 	for i := range tags {
@@ -304,10 +304,8 @@ func (c *tagsCommand) tagGrid(tags []v1alpha1.TagValue, now time.Time, live bool
 			status,
 			{Text: tagAge(tag, now)},
 		}
-		if c.parameters[row[0].Text] {
-			row = append(row, terminal.Span{Text: "yes"})
-		} else if len(c.parameters) > 0 {
-			row = append(row, terminal.Span{})
+		if len(c.roles) > 0 {
+			row = append(row, terminal.Span{Text: string(c.roles[tag.Tag])})
 		}
 		row = append(row, terminal.Cells(string(tag.Access), tag.IOModule, tag.Address, tag.Message, c.description(tag.Tag))...)
 		table.Add(row...)
@@ -330,9 +328,10 @@ func tagAge(tag *v1alpha1.TagValue, now time.Time) string {
 	}
 }
 
-// completeTags completes the tags of a Unit that fit the command. The state is empty if the user may not read the Unit.
+// completeTags completes the tags of a Unit that fit the command. offers gets no Unit if the user may not read the Unit.
 func completeTags(
-	env connection.Environment, cmd *cobra.Command, unit, toComplete, suffix string, offers func(v1alpha1.UnitState, v1alpha1.Tag) bool,
+	env connection.Environment, cmd *cobra.Command, unit, toComplete, suffix string,
+	offers func(unit *v1alpha1.Unit, tag string, role v1alpha1.TagRole) bool,
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
 	directive := cobra.ShellCompDirectiveNoFileComp
 	if suffix != "" {
@@ -347,15 +346,13 @@ func completeTags(
 		if err != nil {
 			return nil, err
 		}
-		var state v1alpha1.UnitState
-		if found, err := client.GetUnit(ctx, t, name); err == nil {
-			state = found.Status.State
-		}
+		found := ifRead(client.GetUnit(ctx, t, name))
 		for _, controlModule := range controlModules {
 			for _, tag := range controlModule.Spec.Tags {
-				if full := tagName(controlModule.Name, tag.Name) + suffix; strings.HasPrefix(full, toComplete) && offers(state, tag) {
+				path := tagName(controlModule.Name, tag.Name)
+				if strings.HasPrefix(path+suffix, toComplete) && offers(found, path, v1alpha1.RoleOf(tag.Role, tag.HoldValue)) {
 					description := strings.TrimSpace(string(tag.DataType) + " " + tag.EngineeringUnit)
-					out = append(out, cobra.CompletionWithDesc(full, client.Clean(description)))
+					out = append(out, cobra.CompletionWithDesc(path+suffix, client.Clean(description)))
 				}
 			}
 		}

@@ -14,14 +14,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-const writeLong = `Write values to tags of a running Unit, in engineering units. The access of a tag must be Write or ReadWrite. The journal
-records each value with user and reason. You can write parameters also while the Unit is Idle or Held.
+const writeLong = `Write values to tags of a Unit, in engineering units. The journal records each value with user and reason.
 
-Commands and bools that a sequence writes belong to the Unit's sequences. --override writes them anyway. It needs a reason and the
-verb override on units/command.
+You can write a Setpoint while the Unit is Idle, Held or Running, and an Output or a Command only while it is Running.
+In an automatic run, you cannot write a tag that a step writes. To move such equipment by hand, use start --manual or restart --manual.
+A Command with a pulse returns to 0 or false by itself.
 
 Each value is sent once. If no answer comes, the journal shows the result.`
 
@@ -31,8 +30,8 @@ const writeExample = `  # Write one value
   # Write several values with a reason
   kubectl fieldplane write mixing dosing/pump-speed=0 dosing/valve-position=0 --reason 'change of the gasket'
 
-  # Write a bool that belongs to the Unit's sequences
-  kubectl fieldplane write mixing dosing/pump=false --override --reason 'test of the flow switch'`
+  # Open a valve in a manual run
+  kubectl fieldplane write mixing tank/drain=true`
 
 // writeCommand is one run of write.
 type writeCommand struct {
@@ -41,7 +40,6 @@ type writeCommand struct {
 
 	unit, reason string
 	assignments  []string
-	override     bool
 }
 
 func newWriteCommand(env connection.Environment) *cobra.Command {
@@ -55,10 +53,10 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
 			if len(args) == 0 {
 				return CompleteUnits(env, cmd, toComplete, func(unit *v1alpha1.Unit) bool {
-					return unit.Status.State == v1alpha1.UnitRunning || isa88.AcceptsParameters(isa88.State(unit.Status.State))
+					return len(client.WritableRoles(unit.Status.State)) > 0
 				})
 			}
-			return completeTags(env, cmd, args[0], toComplete, "=", writableIn)
+			return completeTags(env, cmd, args[0], toComplete, "=", isWritable)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
@@ -79,17 +77,16 @@ func newWriteCommand(env connection.Environment) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&command.reason, "reason", "", "Reason, recorded with each value")
-	cmd.Flags().BoolVar(&command.override, "override", false, "Write also commands and bools that sequences write. Needs --reason")
 	connection.CompleteFlag(cmd, "reason")
 	return cmd
 }
 
-// writableIn reports whether users can write a tag in a state.
-func writableIn(state v1alpha1.UnitState, tag v1alpha1.Tag) bool {
-	if isa88.AcceptsParameters(isa88.State(state)) {
-		return tag.Role == v1alpha1.TagRoleParameter
+// isWritable reports whether users can write a tag now. The Unit is nil if the user may not read it.
+func isWritable(unit *v1alpha1.Unit, name string, role v1alpha1.TagRole) bool {
+	if unit == nil {
+		return slices.Contains(client.WritableRoles(v1alpha1.UnitRunning), role)
 	}
-	return tag.Access == v1alpha1.AccessWrite || tag.Access == v1alpha1.AccessReadWrite
+	return slices.Contains(client.WritableRoles(unit.Status.State), role) && !slices.Contains(client.ReservedTags(unit), name)
 }
 
 // parseAssignment reads MODULE/TAG=VALUE. A tag name may contain =, so declared names win.
@@ -119,12 +116,7 @@ func (w *writeCommand) run(ctx context.Context) error {
 		}
 		writes = append(writes, write)
 	}
-	return w.send(ctx, writes)
-}
-
-// send writes all values in one request.
-func (w *writeCommand) send(ctx context.Context, writes []v1alpha1.TagWrite) error {
-	if err := client.WriteTags(ctx, w.Target, w.unit, w.reason, w.override, writes); err != nil {
+	if err := client.WriteTags(ctx, w.Target, w.unit, w.reason, writes); err != nil {
 		return err
 	}
 	for _, write := range writes {

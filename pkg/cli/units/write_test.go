@@ -103,15 +103,3 @@ func TestWriteIsNeverSentTwice(t *testing.T) {
 		newSession(plugintest.Mixer()).AnswerUnits(nil, nil, nil).Run(t, strings.Fields("write mixer "+values)...).WantRefused(t)
 	}
 }
-
-// Req: E-07
-func TestWriteSendsOverrideOnlyWithItsFlag(t *testing.T) {
-	s := newSession(plugintest.Mixer()).AnswerUnits(nil, nil, nil)
-	s.Run(t, "write", "mixer", "pump-3/on=true", "--override", "--reason", "test").WantOK(t)
-	s.Run(t, "write", "mixer", "pump-3/speed=1", "--reason", "test").WantOK(t)
-	var overrides []bool
-	for _, request := range written(s) {
-		overrides = append(overrides, request.Override)
-	}
-	assert.Equal(t, []bool{true, false}, overrides)
-}

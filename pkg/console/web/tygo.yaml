@@ -3,6 +3,7 @@ type_mappings:
   physical.AlarmState: "'Unacknowledged' | 'Acknowledged' | 'Returned' | 'Shelved'"
   physical.RecordType: string
   physical.DataType: string
+  physical.TagRole: string
   physical.UnitCommandName: string
   talos.MachineRole: string
 packages:

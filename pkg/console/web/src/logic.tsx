@@ -57,10 +57,12 @@ export const Interlocks = ({ of, unit }: { of: Interlock[]; unit: UnitHead }) =>
           <span>
             <b>{interlock.name}</b> <span class={interlock.state === 'tripped' ? 'flag tripped' : 'dim'}>{interlock.state}</span>{' '}
             {interlock.bypassedUntil ? <span class="flag">bypassed</span> : null}
+            {interlock.tolerated && <span class="flag">tolerated</span>}
             <small class="dim">
               Trips if {interlock.condition}
-              {interlock.onlyRunning && ', only while the Unit runs'}.
+              {interlock.onlyAutomatic ? ', only in automatic runs' : interlock.onlyRunning && ', only while the Unit runs'}.
             </small>
+            {interlock.allows && interlock.state === 'tripped' && <small>A manual run can switch on only: {interlock.allows}.</small>}
             {interlock.bypassedUntil ? (
               <small>
                 Bypassed until {clock(interlock.bypassedUntil)}: {interlock.bypassReason}
@@ -73,6 +75,26 @@ export const Interlocks = ({ of, unit }: { of: Interlock[]; unit: UnitHead }) =>
     </ul>
   </section>
 )
+
+// Parameters shows the parameters of the run, or without a run their defaults.
+export const Parameters = ({ unit }: { unit: UnitHead }) =>
+  unit.parameters ? (
+    <section class="panel">
+      <h2>Parameters</h2>
+      <ul class="conditions">
+        {unit.parameters.map(parameter => (
+          <li key={parameter.name}>
+            <span>
+              {parameter.description ?? parameter.name} <small class="dim">{unit.run ? 'in this run' : 'default'}</small>
+            </span>
+            <b>
+              {parameter.value} {parameter.unit}
+            </b>
+          </li>
+        ))}
+      </ul>
+    </section>
+  ) : null
 
 export const Completion = ({ unit }: { unit: UnitHead }) =>
   unit.completion ? (

@@ -4,7 +4,7 @@ import { List, narrow, wide } from './list'
 import type { PlantHead, UnitRow } from './model'
 import { Act, Mark, Priority, Reserved, Sentence, Value } from './parts'
 import { to } from './route'
-import { counted, shortName, since } from './text'
+import { clock, counted, shortName, since } from './text'
 
 // These states are part of every run, so they are not emphasized.
 const normal = ['Idle', 'Starting', 'Running', 'Completing', 'Complete']
@@ -52,6 +52,7 @@ function Unit({ name }: { name: string }) {
       <span class="state">
         {normal.includes(unit.state) ? unit.state : <b>{unit.state}</b>}
         {unit.state !== 'Running' && unit.state !== 'Idle' && unit.since ? <small>for {since(unit.since)}</small> : null}
+        {unit.manualUntil ? <b class="manual">MANUAL</b> : null}
         {unit.bypassed && <span class="flag">{unit.bypassed.length === 1 ? 'bypass' : `${unit.bypassed.length} bypasses`}</span>}
         {unit.returned && <span class="flag">{counted(unit.returned, 'ended alarm')}</span>}
       </span>
@@ -60,15 +61,21 @@ function Unit({ name }: { name: string }) {
           <Value key={tag.name} tag={tag} old={Boolean(unit.old)} label={tag.label ?? shortName(tag)} />
         ))}
       </span>
-      {(unit.what || unit.step) && (
+      {(unit.what || unit.step || unit.manualUntil || unit.runParameters) && (
         <Reserved name="news">
           <Sentence subject={unit.subject} what={unit.what} todo={unit.todo} />
           {unit.cause && <div>Cause: {unit.cause}</div>}
+          {unit.manualUntil ? (
+            <div>
+              Manual run until {clock(unit.manualUntil)}.{unit.tolerated && ` Tolerated interlocks: ${unit.tolerated.join(', ')}.`}
+            </div>
+          ) : null}
           {unit.step && (
             <div>
               {unit.step} {unit.awaited && <Value tag={unit.awaited} old={Boolean(unit.old)} />}
             </div>
           )}
+          {unit.runParameters && <div class="dim">{unit.runParameters}</div>}
         </Reserved>
       )}
       <span class="do">{unit.command && <Next unit={unit} site={shown.site} />}</span>

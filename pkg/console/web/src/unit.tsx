@@ -1,15 +1,16 @@
 import { useSignal } from '@preact/signals'
 import { useEffect, useRef } from 'preact/hooks'
 import { AlarmsInBrief, known, urgencyOf } from './alarms'
-import { act, frame, head, order, outage, row, sendCommand } from './connection'
+import { labelOf, Review } from './command'
+import { act, frame, head, now, order, outage, row, sendCommand } from './connection'
 import { isBool } from './curve'
 import { Recent, Timeline } from './history'
 import { List, narrow } from './list'
-import { Completion, Interlocks, Planned, Progress, Safety } from './logic'
-import type { DeviceChain, AllowedCommand, Blocker, TagValue, UnitHead } from './model'
+import { Completion, Interlocks, Parameters, Progress, Safety } from './logic'
+import type { DeviceChain, AllowedCommand, TagValue, UnitHead } from './model'
 import { Act, Cause, Field, Mark, Reserved, Sentence, Value } from './parts'
-import { openIfStillHere, route, to, toJournal } from './route'
-import { shortName, since } from './text'
+import { route, to, toJournal } from './route'
+import { age, clock, shortName, since } from './text'
 import { Chart, mostCurves, Periods, SmallTrend, type TrendProps } from './trend'
 import { read } from './trends'
 
@@ -23,7 +24,7 @@ export function Unit() {
         There is no Unit {name} in {site}.
       </p>
     )
-  const chosen = unit.commands?.find(command => command.name === route.value.command)
+  const chosen = unit.commands?.find(command => labelOf(command) === route.value.command)
   return (
     <>
       <header class="title">
@@ -32,7 +33,7 @@ export function Unit() {
           {unit.description && <span class="dim">{unit.description}</span>}
         </div>
         <Reserved name="state">
-          <b>{unit.state}</b>
+          <b>{unit.state}</b> {unit.manualUntil ? <b class="manual">MANUAL</b> : null}
           {unit.since ? <> for {since(unit.since)}</> : null}
           {unit.run && (
             <div class="long">
@@ -41,14 +42,14 @@ export function Unit() {
           )}
         </Reserved>
         <div class="commands">
-          {unit.commands?.map(command => (
+          {unit.commands?.filter(command => !command.manual && command.name !== 'CLEAR').map(command => (
             <span key={command.name} class={command.name}>
               <Send unit={unit.name} command={command} site={site} />
             </span>
           ))}
         </div>
       </header>
-      {chosen && <Review key={chosen.name} unit={unit} command={chosen} site={site} />}
+      {chosen && <Review key={labelOf(chosen)} unit={unit} command={chosen} site={site} />}
       <Desk key={unit.name} unit={unit} site={site} />
     </>
   )
@@ -69,8 +70,8 @@ function Desk({ unit, site }: { unit: UnitHead; site: string }) {
   }
   return (
     <div class="desk">
-      <Now unit={unit} />
-      <Tags unit={unit} charted={charted} trends={trends} />
+      <Now unit={unit} site={site} />
+      <Tags unit={unit} site={site} charted={charted} trends={trends} />
       <div class="past">
         <section class="panel trends">
           <div class="line wraps">
@@ -83,6 +84,7 @@ function Desk({ unit, site }: { unit: UnitHead; site: string }) {
       </div>
       <div class="side">
         {unit.interlocks && <Interlocks of={unit.interlocks} unit={unit} />}
+        <Parameters unit={unit} />
         <Completion unit={unit} />
         {unit.safeState && <Safety of={unit.safeState} unit={unit} />}
         <Devices devices={unit.devices ?? []} site={site} />
@@ -93,19 +95,22 @@ function Desk({ unit, site }: { unit: UnitHead; site: string }) {
 }
 
 // Now has all that comes and goes: alarms, what the Unit waits for, and the sequence that runs.
-function Now({ unit }: { unit: UnitHead }) {
-  const held = order.value.filter(key => row<TagValue>(key)?.value.before !== undefined)
-  const restore = () =>
-    act({
-      write: {
-        unit: unit.name,
-        values: Object.fromEntries(held.map(key => [key, row<TagValue>(key)!.value.before!])),
-        reason: 'setpoints restored after a hold',
-      },
-    })
+function Now({ unit, site }: { unit: UnitHead; site: string }) {
+  const clear = unit.commands?.find(command => command.name === 'CLEAR')
   return (
     <Reserved name={`panel now ${urgencyOf(unit)}`}>
       <div>
+        {unit.manualUntil ? (
+          <p class="warning">
+            <b>Manual run</b> until {clock(unit.manualUntil)} ({age(unit.manualUntil - now.value)} left). Then the Unit is held.
+            {unit.tolerated && ` Tolerated interlocks: ${unit.tolerated.join(', ')}.`}
+          </p>
+        ) : null}
+        {unit.failedStop && (
+          <p class="warning">
+            <b>Failed stop:</b> {unit.failedStop} {clear && <Send unit={unit.name} command={clear} site={site} />}
+          </p>
+        )}
         {!unit.tagsCurrent && order.value.length > 0 && !outage.value && (
           <p class="warning" role="status">
             The runtime does not answer. These are the last known values.
@@ -116,11 +121,6 @@ function Now({ unit }: { unit: UnitHead }) {
           <p class="line">
             {unit.mark && <Mark of={unit.mark} />}
             <Sentence subject={unit.subject} what={unit.what} />
-          </p>
-        )}
-        {unit.write && unit.state === 'Running' && held.length > 0 && (
-          <p>
-            <Act run={restore}>Restore {held.length === 1 ? 'the value' : `${held.length} values`} from before the hold</Act>
           </p>
         )}
         <AlarmsInBrief of={unit} label={`Alarms of ${unit.name}`} unit={unit.name} />
@@ -140,93 +140,11 @@ function Send({ unit, command, site }: { unit: string; command: AllowedCommand; 
       </Act>
     )
   return (
-    <a class="button" href={to(site, 'unit', unit, command.name)}>
-      {command.name}
+    <a class="button" href={to(site, 'unit', unit, labelOf(command))}>
+      {labelOf(command)}
     </a>
   )
 }
-
-// Review shows what a command does, and the problems that prevent it, before it is sent.
-function Review({ unit, command, site }: { unit: UnitHead; command: AllowedCommand; site: string }) {
-  const reason = useSignal('')
-  const run = useSignal('')
-  const title = useRef<HTMLHeadingElement>(null)
-  useEffect(() => title.current?.focus(), [])
-  const blockers = command.starts ? (unit.blockers ?? []) : []
-  const close = openIfStillHere(to(site, 'unit', unit.name))
-  const send = (override: boolean) =>
-    sendCommand({ unit: unit.name, name: command.name, reason: reason.value, override, run: run.value }).then(close)
-  const keeps = (key: string) => row<TagValue>(key)?.value.before !== undefined
-  const unsafe = command.name === 'RESET' && unit.safeState?.open
-  const overridable = blockers.length > 0 && unit.override && blockers.every(found => found.overridable)
-  const kept = command.to === 'Running' ? order.value.filter(keeps).length : 0
-  return (
-    <section
-      class="panel review"
-      aria-labelledby="review"
-      onKeyDown={event => {
-        if (event.key === 'Escape') close()
-      }}
-    >
-      <h2 id="review" ref={title} tabIndex={-1}>
-        {command.name} {unit.name}?
-      </h2>
-      <p>
-        {unit.state} → <b>{command.to}</b>.
-        {kept > 0 && ` ${kept === 1 ? '1 tag keeps its hold value' : `${kept} tags keep their hold values`} until you write another one.`}
-        {(command.name === 'STOP' || command.name === 'ABORT') &&
-          ' The Unit sends its hold values and stop commands. Before the next START the Unit needs a RESET.'}
-      </p>
-      {command.steps && <Planned command={command.name} steps={command.steps} />}
-      {command.starts && unit.bypassed && <p class="warning">Bypassed interlocks: {unit.bypassed.join(', ')}.</p>}
-      {unsafe && <p class="warning">RESET ends the supervision of the safe state, but {unit.safeState?.message}.</p>}
-      {command.starts &&
-        (blockers.length ? (
-          <>
-            <h3>{command.name} is refused until these problems are solved</h3>
-            <ul class="entries">
-              {blockers.map(found => (
-                <Problem key={`${found.subject}${found.what}`} of={found} />
-              ))}
-            </ul>
-            {unit.unlistedBlockers && <p>The Unit has {unit.unlistedBlockers} more problems.</p>}
-          </>
-        ) : (
-          !unsafe && <p>{command.name} is possible. Check the equipment first.</p>
-        ))}
-      {command.name === 'START' && (!blockers.length || overridable) && <Field of={run} label="Batch id (optional)" most={64} />}
-      {!blockers.length && <Field of={reason} label="Reason (optional)" />}
-      {overridable && (
-        <details>
-          <summary>Ignore these problems</summary>
-          <Field of={reason} label="Why is that safe? The reason is recorded." />
-          {reason.value.trim() && (
-            <p>
-              <Act run={() => send(true)}>{command.name} anyway</Act>
-            </p>
-          )}
-        </details>
-      )}
-      <div class="buttons">
-        {!blockers.length && (
-          <Act main run={() => send(false)}>
-            {command.name}
-          </Act>
-        )}
-        <button type="button" onClick={close}>
-          {blockers.length ? 'Close' : 'Cancel'}
-        </button>
-      </div>
-    </section>
-  )
-}
-
-const Problem = ({ of }: { of: Blocker }) => (
-  <li>
-    {of.mark ? <Mark of={of.mark} /> : <span />}
-    <Sentence subject={of.subject} what={of.what} todo={of.todo} />
-  </li>
-)
 
 function Devices({ devices, site }: { devices: DeviceChain[]; site: string }) {
   if (!devices.length) return null
@@ -264,7 +182,8 @@ function Devices({ devices, site }: { devices: DeviceChain[]; site: string }) {
 
 const moduleOf = (tag: string) => tag.slice(0, tag.indexOf('/'))
 
-function Tags({ unit, charted, trends }: { unit: UnitHead; charted: string[]; trends: TrendProps }) {
+function Tags({ unit, site, charted, trends }: { unit: UnitHead; site: string; charted: string[]; trends: TrendProps }) {
+  const manual = unit.commands?.find(command => command.manual)
   const search = useSignal('')
   const text = search.value.toLowerCase()
   // headings has the description of each ControlModule. The tags are sorted by their ControlModules.
@@ -281,6 +200,7 @@ function Tags({ unit, charted, trends }: { unit: UnitHead; charted: string[]; tr
     <section class="panel tags">
       <div class="line">
         <h2>Tags</h2>
+        {manual && <Send unit={unit.name} command={manual} site={site} />}
         <span class="space" />
         {order.value.length > 12 && (
           <input
@@ -321,8 +241,8 @@ function TagRow({ name, unit, charted, trends }: RowProps) {
   const close = () => {
     edits.value = false
   }
-  const writes = unit.write && (unit.state === 'Running' || (unit.onlyParameters && tag.parameter))
-  const note = tag.before !== undefined ? `hold value, was ${wordFor(tag, tag.before)}` : (tag.outside ?? (tag.parameter && 'parameter'))
+  const writes = unit.write && tag.role && unit.writableRoles?.includes(tag.role) && !unit.reservedTags?.includes(name)
+  const press = () => act({ write: { unit: unit.name, tag: name, value: 'true' } })
   return (
     <div class="tag">
       <span class="name">
@@ -331,31 +251,36 @@ function TagRow({ name, unit, charted, trends }: RowProps) {
       </span>
       {tag.type === 'string' ? <span /> : <SmallTrend tag={tag} chosen={charted} {...trends} />}
       {edits.value && writes ? (
-        <Setpoint tag={tag} unit={unit.name} close={close} />
+        <WriteForm tag={tag} unit={unit.name} close={close} />
       ) : (
         <>
           <Value tag={tag} old={!unit.tagsCurrent} />
-          <div class="remark dim">{tag.problem ? <Cause what={tag.problem} details={[tag.status, tag.message]} /> : note}</div>
-          {writes && tag.writable && (
-            <button
-              type="button"
-              aria-label={`Write ${name}`}
-              onClick={() => {
-                edits.value = true
-              }}
-            >
-              Write
-            </button>
-          )}
+          <div class="remark dim">{tag.problem ? <Cause what={tag.problem} details={[tag.status, tag.message]} /> : (tag.outside ?? tag.role)}</div>
+          {writes &&
+            (tag.pulse && isBool(tag) ? (
+              <Act label={`Press ${name}`} run={press}>
+                Press
+              </Act>
+            ) : (
+              <button
+                type="button"
+                aria-label={`Write ${name}`}
+                onClick={() => {
+                  edits.value = true
+                }}
+              >
+                Write
+              </button>
+            ))}
         </>
       )}
     </div>
   )
 }
 
-// Setpoint writes a value. The server decides whether it is allowed.
-function Setpoint({ tag, unit, close }: { tag: TagValue; unit: string; close: () => void }) {
-  const value = useSignal(tag.before ?? tag.value)
+// WriteForm writes a value. The server decides whether it is allowed.
+function WriteForm({ tag, unit, close }: { tag: TagValue; unit: string; close: () => void }) {
+  const value = useSignal(tag.value || (isBool(tag) ? 'false' : ''))
   const reason = useSignal('')
   const input = useRef<HTMLInputElement & HTMLSelectElement>(null)
   useEffect(() => {
@@ -368,7 +293,7 @@ function Setpoint({ tag, unit, close }: { tag: TagValue; unit: string; close: ()
     event.preventDefault()
     busy.value = true
     try {
-      await act({ write: { unit, values: { [tag.name]: value.value }, reason: reason.value } })
+      await act({ write: { unit, tag: tag.name, value: value.value, reason: reason.value } })
       close()
     } catch (error) {
       problem.value = (error as Error).message

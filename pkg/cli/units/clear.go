@@ -1,0 +1,61 @@
+package units
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+)
+
+// confirmClear warns that equipment may move, and asks the user.
+func (c *unitCommand) confirmClear() error {
+	fmt.Fprintln(c.ErrOut, "WARNING: "+client.ClearWarning)
+	return c.ConfirmUnless(c.yes, fmt.Sprintf("Clear the failed stop of %s?", c.unit), "sent")
+}
+
+// awaitProvenStop waits after CLEAR until the server has removed the failed stop, or the stop has failed again.
+func (c *unitCommand) awaitProvenStop(ctx context.Context, started time.Time) error {
+	limit := c.timeout
+	for {
+		unit, err := client.GetUnit(ctx, c.Target, c.unit)
+		switch {
+		case err != nil && !client.Retriable(err):
+			return c.unconfirmed(err)
+		case err != nil:
+			c.progress.Show(0, 0, "no answer from the server; trying again")
+		case unit.Status.FailedStop == nil:
+			c.progress.End()
+			fmt.Fprintf(c.messages, "%s: the failed stop is cleared\n", unitResource(c.unit))
+			return nil
+		case unit.Status.FailedStop.Latched():
+			return client.NewUnfinished("the stop has failed again: "+client.Clean(unit.Status.FailedStop.Message), c.adviceIfUnsafe(unit))
+		default:
+			safeWithin := effective.LogicOf(&unit.Spec).TimeToStop()
+			if !c.timeoutGiven {
+				// The equipment has this time to stop, and must then stand still as long.
+				limit = c.timeout + 2*safeWithin
+			}
+			c.progress.Show(0, 0, fmt.Sprintf("waiting until the equipment has stood still for %s", safeWithin))
+		}
+		if c.Clock.Since(started) >= limit || c.Pause(ctx, c.readEvery) != nil {
+			return client.NewUnfinished("CLEAR was executed, but the equipment has not stood still long enough yet",
+				fmt.Sprintf("RESET and RESTART wait for that. Check it with: kubectl fieldplane -n %s status %s", c.Namespace, c.unit))
+		}
+	}
+}
+
+// adviceIfUnsafe returns what a user must do about equipment that is not safe.
+func (c *unitCommand) adviceIfUnsafe(unit *v1alpha1.Unit) string {
+	if unit.Status.FailedStop.Latched() {
+		return fmt.Sprintf("%s Repair it. Then: kubectl fieldplane -n %s clear %s", MakeSafeLocally, c.Namespace, c.unit)
+	}
+	again := c.name()
+	if c.completes {
+		again = "stop"
+	}
+	return fmt.Sprintf("%s To send the hold values and stop commands again: kubectl fieldplane -n %s %s %s",
+		MakeSafeLocally, c.Namespace, again, c.unit)
+}

@@ -1,0 +1,124 @@
+package units
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
+)
+
+// runOptions has the flags of start and restart that define a run.
+type runOptions struct {
+	assignments []string
+	manual      bool
+	manualFor   time.Duration
+	// parameters are the parsed assignments.
+	parameters []v1alpha1.ParameterValue
+}
+
+func (c *unitCommand) addRunFlags(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVar(&c.assignments, "set", nil, "Set a parameter of the run, as NAME=NUMBER. Repeat it for more parameters")
+	cmd.Flags().BoolVar(&c.manual, "manual", false, "Begin a manual run: no sequence runs, and you write Outputs and Commands")
+	cmd.Flags().DurationVar(&c.manualFor, "for", v1alpha1.DefaultManualFor, "With --manual: time after which the Unit is held, 1s to 8h")
+	connection.CompleteFlag(cmd, "for")
+	// This fails only for an unknown flag.
+	_ = cmd.RegisterFlagCompletionFunc("set", c.completeParameters)
+}
+
+// parse checks the form of the flags. The server checks names and ranges.
+func (o *runOptions) parse(cmd *cobra.Command) error {
+	if cmd.Flags().Changed("for") && !o.manual {
+		return client.NewError("nothing was sent: --for is the length of a manual run", "Add --manual, or remove --for.")
+	}
+	for _, assignment := range o.assignments {
+		name, text, _ := strings.Cut(assignment, "=")
+		value, err := strconv.ParseFloat(text, 64)
+		if name == "" || err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
+			return client.NewError(fmt.Sprintf("nothing was sent: --set %q is not NAME=NUMBER", assignment),
+				"Write the number without its unit, for example: --set size=40")
+		}
+		if slices.ContainsFunc(o.parameters, func(set v1alpha1.ParameterValue) bool { return set.Name == name }) {
+			return client.NewError(fmt.Sprintf("nothing was sent: parameter %q has two values", name), "Remove one --set.")
+		}
+		o.parameters = append(o.parameters, v1alpha1.ParameterValue{Name: name, Value: value})
+	}
+	return nil
+}
+
+// completeParameters offers the parameters of the Unit, with their ranges.
+func (c *unitCommand) completeParameters(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	const directive = cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+	name, err := ParseUnit("", args)
+	if err != nil {
+		return nil, directive
+	}
+	return c.Complete(cmd, func(ctx context.Context, t client.Target) (out []cobra.Completion, err error) {
+		unit, err := client.GetUnit(ctx, t, name)
+		if err != nil {
+			return nil, err
+		}
+		for _, declared := range unit.Spec.Parameters {
+			if strings.HasPrefix(declared.Name, prefix) {
+				out = append(out, cobra.CompletionWithDesc(declared.Name+"=", client.Clean(client.DescribeRange(declared))))
+			}
+		}
+		return out, nil
+	}), directive
+}
+
+// plannedParameters returns the value of each parameter after the command.
+func (c *unitCommand) plannedParameters(unit *v1alpha1.Unit) []v1alpha1.ParameterValue {
+	if c.command == v1alpha1.CommandStart {
+		return v1alpha1.ParameterValues(unit.Spec.Parameters, c.parameters)
+	}
+	return v1alpha1.ParameterValues(unit.Spec.Parameters, client.Parameters(unit), c.parameters)
+}
+
+// printManualRun prints the end and the limits of the manual run that the command has begun.
+func (c *unitCommand) printManualRun(ctx context.Context) {
+	// The command does not need the right to read Units.
+	if unit, err := client.GetUnit(ctx, c.Target, c.unit); err == nil {
+		for _, detail := range manualDetails(unit, c.Clock.Now()) {
+			fmt.Fprintf(c.messages, "%s: %s\n", detail.Name, detail.Text)
+		}
+	}
+	fmt.Fprintf(c.messages, "Move the equipment with: kubectl fieldplane -n %s write %s MODULE/TAG=VALUE\n", c.Namespace, c.unit)
+	fmt.Fprintf(c.messages, "End the manual run with: kubectl fieldplane -n %s hold %s\n", c.Namespace, c.unit)
+}
+
+// manualDetails returns the end of a manual run and what it tolerates, or how a held one continues.
+func manualDetails(unit *v1alpha1.Unit, now time.Time) []Detail {
+	manual := client.ManualRun(unit)
+	if manual == nil {
+		if run := unit.Status.Run; run != nil && run.ManualOnly && unit.Status.State == v1alpha1.UnitHeld {
+			return []Detail{newDetail("Mode", "manual; only restart --manual continues this run", terminal.Plain)}
+		}
+		return nil
+	}
+	left := terminal.Age(manual.Until.Time, metav1.NewTime(now))
+	text := fmt.Sprintf("MANUAL until %s (%s left); then the Unit is held", endOf(manual, now), left)
+	all := []Detail{newDetail("Mode", text, terminal.Warning)}
+	for _, interlock := range client.Interlocks(unit, now) {
+		if interlock.Tolerated {
+			text := fmt.Sprintf("%s; until it clears, you can switch on only %s", interlock.Name, strings.Join(interlock.Allows, ", "))
+			all = append(all, newDetail("Tolerated", text, terminal.Warning))
+		}
+	}
+	return all
+}
+
+// endOf returns the local time of day at which a manual run ends.
+func endOf(manual *v1alpha1.ManualRun, now time.Time) string {
+	return manual.Until.In(now.Location()).Format(time.TimeOnly)
+}

@@ -1,0 +1,101 @@
+package client
+
+import (
+	"slices"
+	"strings"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// RunID returns the id of a Unit's run, or "".
+func RunID(unit *physical.Unit) string {
+	if unit.Status.Run == nil {
+		return ""
+	}
+	return unit.Status.Run.ID
+}
+
+// ManualRun returns the manual run of a Unit while the Unit is Running, or nil.
+func ManualRun(unit *physical.Unit) *physical.ManualRun {
+	if unit.Status.Run == nil || unit.Status.State != physical.UnitRunning {
+		return nil
+	}
+	return unit.Status.Run.Manual
+}
+
+// Parameters returns the value of each parameter in the order of the spec: that of the run, or else the default.
+func Parameters(unit *physical.Unit) []physical.ParameterValue {
+	if unit.Status.Run == nil {
+		return physical.ParameterValues(unit.Spec.Parameters)
+	}
+	return physical.ParameterValues(unit.Spec.Parameters, unit.Status.Run.Parameters)
+}
+
+// WithParameters returns a Unit whose conditions and steps have values instead of the names of parameters. It is only for display.
+func WithParameters(unit *physical.Unit, values []physical.ParameterValue) *physical.Unit {
+	logic := effective.LogicOf(&unit.Spec)
+	// LogicOf leaves out the bypasses.
+	logic.Interlocks = unit.Spec.Interlocks
+	logic = logic.With(values)
+	shown := *unit
+	shown.Spec.Interlocks = logic.Interlocks
+	shown.Spec.CompleteWhen = logic.CompleteWhen
+	shown.Spec.Sequences = logic.Sequences
+	return &shown
+}
+
+// DescribeParameter returns a value of a parameter with its unit, such as "40 l".
+func DescribeParameter(declared physical.UnitParameter, value float64) string {
+	return strings.TrimSpace(physical.FormatNumber(value) + " " + declared.EngineeringUnit)
+}
+
+// DescribeRange returns the range of a parameter, such as "10 to 80 l", or "".
+func DescribeRange(declared physical.UnitParameter) string {
+	if declared.Range == nil || declared.Range.Low == nil || declared.Range.High == nil {
+		return ""
+	}
+	return physical.FormatNumber(*declared.Range.Low) + " to " + DescribeParameter(declared, *declared.Range.High)
+}
+
+// DescribeParameters returns the parameters of a Unit's run, such as "size = 40 l, speed = 30 %", or "" without a run.
+func DescribeParameters(unit *physical.Unit) string {
+	if unit.Status.Run == nil {
+		return ""
+	}
+	var texts []string
+	for i, value := range Parameters(unit) {
+		texts = append(texts, value.Name+" = "+DescribeParameter(unit.Spec.Parameters[i], value.Value))
+	}
+	return strings.Join(texts, ", ")
+}
+
+// WritableRoles returns the roles of the tags that users can write in a state.
+func WritableRoles(state physical.UnitState) []physical.TagRole {
+	switch {
+	case state == physical.UnitRunning:
+		return []physical.TagRole{physical.TagRoleOutput, physical.TagRoleSetpoint, physical.TagRoleCommand}
+	case isa88.AcceptsSetpoints(isa88.State(state)):
+		return []physical.TagRole{physical.TagRoleSetpoint}
+	default:
+		return nil
+	}
+}
+
+// ReservedTags returns the tags that users cannot write now, because they belong to the steps of an automatic run.
+func ReservedTags(unit *physical.Unit) []string {
+	if unit.Status.State != physical.UnitRunning || ManualRun(unit) != nil {
+		return nil
+	}
+	var tags []string
+	for _, name := range physical.SequenceNames() {
+		for _, step := range unit.Spec.Sequences.Declared(name) {
+			if step.Write != nil {
+				tags = append(tags, step.Write.Tag)
+			}
+		}
+	}
+	slices.Sort(tags)
+	return slices.Compact(tags)
+}

@@ -1,0 +1,139 @@
+import { useSignal } from '@preact/signals'
+import { useEffect, useRef } from 'preact/hooks'
+import { sendCommand } from './connection'
+import { Planned } from './logic'
+import type { AllowedCommand, Blocker, Parameter, UnitHead } from './model'
+import { Act, Field, Mark, Sentence } from './parts'
+import { openIfStillHere, to } from './route'
+
+// labelOf returns the name of a command on its button and in the address of its review.
+export const labelOf = (command: AllowedCommand) => (command.manual ? 'MANUAL' : command.name)
+
+const manualMinutes: Parameter = { name: 'Length of the manual run', unit: 'min', value: 15, default: 15, low: 1, high: 480 }
+
+// numberOf returns the number that the user has typed. It throws an error that names the field.
+function numberOf(parameter: Parameter, text: string) {
+  const number = text.trim() === '' ? NaN : Number(text)
+  if (number >= (parameter.low ?? -Infinity) && number <= (parameter.high ?? Infinity)) return number
+  throw new Error(`Nothing was sent. ${parameter.name} must be a number from ${parameter.low} to ${parameter.high}.`)
+}
+
+// Review shows what a command does, and the problems that prevent it, before it is sent.
+export function Review({ unit, command, site }: { unit: UnitHead; command: AllowedCommand; site: string }) {
+  const reason = useSignal('')
+  const run = useSignal('')
+  // typed has the text of each number that the user has changed.
+  const typed = useSignal<Map<string, string>>(new Map())
+  const title = useRef<HTMLHeadingElement>(null)
+  useEffect(() => title.current?.focus(), [])
+  const label = labelOf(command)
+  const blockers = command.starts ? (unit.blockers ?? []) : []
+  // The blockers are those of the automatic command. The server decides which of them refuse a manual run.
+  const refused = blockers.length > 0 && !command.manual
+  const parameters = command.to === 'Running' ? (unit.parameters ?? []) : []
+  const fields = command.manual ? [manualMinutes, ...parameters] : parameters
+  const textOf = (field: Parameter) => typed.value.get(field.name) ?? String(command.name === 'START' ? field.default : field.value)
+  const close = openIfStillHere(to(site, 'unit', unit.name))
+  const send = async (override: boolean) => {
+    const numbers = parameters.map(parameter => [parameter, numberOf(parameter, textOf(parameter))] as const)
+    // RESTART refuses to set a parameter that only the start sequence writes.
+    const set = numbers.filter(([parameter, number]) => command.name === 'START' || number !== parameter.value)
+    await sendCommand({
+      unit: unit.name,
+      name: command.name,
+      reason: reason.value,
+      override,
+      run: run.value,
+      parameters: Object.fromEntries(set.map(([parameter, number]) => [parameter.name, number])),
+      manualMinutes: command.manual ? Math.floor(numberOf(manualMinutes, textOf(manualMinutes))) : undefined,
+    })
+    close()
+  }
+  const unsafe = command.name === 'RESET' && unit.safeState?.open
+  const canOverride = (found: Blocker) => found.overridable
+  const overridable = unit.override && (refused ? blockers.every(canOverride) : blockers.some(canOverride))
+  return (
+    <section
+      class="panel review"
+      aria-labelledby="review"
+      onKeyDown={event => {
+        if (event.key === 'Escape') close()
+      }}
+    >
+      <h2 id="review" ref={title} tabIndex={-1}>
+        {command.manual ? `Begin a manual run of ${unit.name}?` : `${label} ${unit.name}?`}
+      </h2>
+      <p>
+        {unit.state} → <b>{command.to}</b>.
+        {command.manual && ' No sequence runs: you switch the Outputs and Commands. At the end of the time, the Unit is held.'}
+        {(command.name === 'STOP' || command.name === 'ABORT') &&
+          ' The Unit sends its hold values and stop commands. Before the next START the Unit needs a RESET.'}
+      </p>
+      {command.warning && <p class="warning">{command.warning}</p>}
+      {command.steps && <Planned command={command.name} steps={command.steps} />}
+      {command.starts && unit.bypassed && <p class="warning">Bypassed interlocks: {unit.bypassed.join(', ')}.</p>}
+      {unsafe && <p class="warning">RESET ends the supervision of the safe state, but {unit.safeState?.message}.</p>}
+      {command.starts &&
+        (blockers.length ? (
+          <>
+            <h3>{refused ? `${label} is refused until these problems are solved` : 'These problems may also refuse a manual run'}</h3>
+            <ul class="entries">
+              {blockers.map(found => (
+                <Problem key={`${found.subject}${found.what}`} of={found} />
+              ))}
+            </ul>
+            {unit.unlistedBlockers && <p>The Unit has {unit.unlistedBlockers} more problems.</p>}
+          </>
+        ) : (
+          !unsafe && <p>{label} is possible. Check the equipment first.</p>
+        ))}
+      {(!refused || overridable) && (
+        <>
+          {fields.map(field => (
+            <label key={field.name}>
+              {field.description ?? field.name} ({[field.low, 'to', field.high, field.unit].join(' ').trim()})
+              <input
+                type="text"
+                inputMode="decimal"
+                value={textOf(field)}
+                onInput={event => {
+                  typed.value = new Map(typed.value).set(field.name, event.currentTarget.value)
+                }}
+              />
+            </label>
+          ))}
+          {command.name === 'START' && <Field of={run} label="Batch id (optional)" most={64} />}
+        </>
+      )}
+      {!refused && <Field of={reason} label="Reason (optional)" />}
+      {overridable && (
+        <details>
+          <summary>Ignore these problems</summary>
+          <Field of={reason} label="Why is that safe? The reason is recorded." />
+          {reason.value.trim() && (
+            <p>
+              <Act run={() => send(true)}>{label} anyway</Act>
+            </p>
+          )}
+        </details>
+      )}
+      <div class="buttons">
+        {!refused && (
+          <Act main run={() => send(false)}>
+            {label}
+          </Act>
+        )}
+        <button type="button" onClick={close}>
+          {refused ? 'Close' : 'Cancel'}
+        </button>
+      </div>
+    </section>
+  )
+}
+
+const Problem = ({ of }: { of: Blocker }) => (
+  <li>
+    {of.mark ? <Mark of={of.mark} /> : <span />}
+    <Sentence subject={of.subject} what={of.what} todo={of.todo} />
+  </li>
+)

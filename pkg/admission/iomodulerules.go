@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/admission"
@@ -11,37 +12,50 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 )
 
 const ioModuleRulesName = "IOModuleRules"
 
-// IOModuleRules refuses IOModules whose Controller, probe placement or profile does not fit their protocol, tags whose addresses or values
-// do not fit their IOModule, and Units that use tags in a way that does not fit them. It reads all objects live.
+// IOModuleRules refuses IOModules whose Controller, probe placement, profile or heartbeat does not fit, tags whose addresses or values do
+// not fit their IOModule, and Units and parameters that use tags in a way that does not fit them. It warns about gaps in the supervision
+// of a device.
 type IOModuleRules struct {
 	*admission.Handler
 	client versioned.Interface
+	// index finds the other users of a device. All other objects are read live.
+	index *sharedindex.Index
 }
 
 // NewIOModuleRules returns the plugin IOModuleRules.
 func NewIOModuleRules(d Dependencies) *IOModuleRules {
-	return &IOModuleRules{Handler: admission.NewHandler(admission.Create, admission.Update), client: d.Client}
+	return &IOModuleRules{Handler: admission.NewHandler(admission.Create, admission.Update), client: d.Client, index: d.Index}
 }
 
 // Validate implements admission.ValidationInterface.
 func (r *IOModuleRules) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
-	if a.GetResource().GroupResource() == physical.Resource("controlmodules") && a.GetSubresource() == "" {
-		return r.validateControlModule(ctx, a)
-	}
-	if a.GetResource().GroupResource() == physical.Resource("units") && a.GetSubresource() == "" {
+	switch resource := a.GetResource().GroupResource(); {
+	case resource == physical.Resource(unitsResource) && a.GetSubresource() == commandSubresource:
+		return r.validateParameters(ctx, a)
+	case a.GetSubresource() != "":
+	case resource == physical.Resource(unitsResource):
 		return r.validateReferences(ctx, a)
+	case resource == physical.Resource("controlmodules"):
+		return r.validateControlModule(ctx, a)
+	case resource == physical.Resource("iomodules"):
+		return r.validateIOModule(ctx, a)
 	}
-	if a.GetResource().GroupResource() != physical.Resource("iomodules") || a.GetSubresource() != "" {
-		return nil
-	}
+	return nil
+}
+
+func (r *IOModuleRules) validateIOModule(ctx context.Context, a admission.Attributes) error {
 	module, ok := a.GetObject().(*physical.IOModule)
 	if !ok {
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected an IOModule, have %T", ioModuleRulesName, a.GetObject()))
 	}
+	stored, _ := a.GetOldObject().(*physical.IOModule)
+	withProfile := module
 	errs := validateBinding(&module.Spec)
 	if ref := module.Spec.ProfileRef; ref != nil {
 		// The profile may be created later.
@@ -49,7 +63,7 @@ func (r *IOModuleRules) Validate(ctx context.Context, a admission.Attributes, _ 
 		if err != nil {
 			return err
 		}
-		stored, _ := a.GetOldObject().(*physical.IOModule)
+		withProfile = effective.WithProfile(module, profile)
 		known := stored != nil && ptr.Equal(stored.Spec.ProfileRef, ref)
 		if profile != nil && profile.DeletionTimestamp != nil && !known {
 			errs = append(errs,
@@ -60,8 +74,16 @@ func (r *IOModuleRules) Validate(ctx context.Context, a admission.Attributes, _ 
 				fmt.Sprintf("is for protocol %s, and this IOModule has %s", profile.Spec.Protocol, module.Spec.Protocol)))
 		}
 	}
+	// The profile or a tag may be newer than the heartbeat. Users must still be able to remove a finalizer.
+	changed := stored == nil || !equality.Semantic.DeepEqual(stored.Spec, module.Spec)
+	if changed {
+		errs = append(errs, r.checkHeartbeat(withProfile)...)
+	}
 	if len(errs) > 0 {
 		return apierrors.NewInvalid(physical.Kind("IOModule"), module.Name, errs)
+	}
+	if changed {
+		r.warnAboutSupervision(ctx, withProfile, nil)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package admission
 import (
 	"context"
 	"fmt"
+	"math"
 	"regexp"
 	"slices"
 
@@ -19,19 +20,19 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// validateReferences refuses a Unit that names tags which do not fit their use. It admits tags that may come later, and errors that the
-// stored Unit has too. The Unit's condition ReferencesResolved reports those.
+// validateReferences refuses a Unit that names tags which do not fit their use, or that cannot stop what its Commands start. It admits tags
+// that may come later, and errors that the stored Unit has too. The Unit's condition ReferencesResolved reports those.
 func (r *IOModuleRules) validateReferences(ctx context.Context, a admission.Attributes) error {
 	after, ok := a.GetObject().(*v1alpha1.Unit)
 	if !ok {
 		return apierrors.NewInternalError(fmt.Errorf("%s: expected a Unit, have %T", ioModuleRulesName, a.GetObject()))
 	}
-	before, ok := a.GetOldObject().(*v1alpha1.Unit)
-	if !ok {
+	before, exists := a.GetOldObject().(*v1alpha1.Unit)
+	if !exists {
 		before = &v1alpha1.Unit{}
 	}
 	sameLogic := equality.Semantic.DeepEqual(effective.LogicOf(&before.Spec), effective.LogicOf(&after.Spec))
-	if sameLogic && slices.Equal(before.Spec.KeyValues, after.Spec.KeyValues) {
+	if exists && sameLogic && slices.Equal(before.Spec.KeyValues, after.Spec.KeyValues) {
 		return nil
 	}
 	controlModules, err := r.controlModulesOf(ctx, a.GetNamespace(), after.Name)
@@ -73,9 +74,11 @@ func (r *IOModuleRules) controlModulesOf(ctx context.Context, namespace, unit st
 	return found, nil
 }
 
-// warnAboutReferences warns if a ControlModule breaks references of its Unit. It never refuses, because the Unit's edit may come next.
-// stored is nil for a new ControlModule.
-func (r *IOModuleRules) warnAboutReferences(ctx context.Context, modules *moduleReader, stored, updated *v1alpha1.ControlModule) {
+// validateUnitsOf warns if a ControlModule breaks the logic of its Unit. stored is nil for a new ControlModule.
+//
+// The Unit can name a new tag only after the ControlModule has it, so an edit is never refused: that of the Unit may come next.
+// A Unit can always name a ControlModule that does not exist. Therefore its creation is refused if the Unit then could not stop.
+func (r *IOModuleRules) validateUnitsOf(ctx context.Context, modules *moduleReader, stored, updated *v1alpha1.ControlModule) error {
 	units := []string{updated.Spec.UnitRef.Name}
 	var previous []*v1alpha1.ControlModule
 	if stored != nil {
@@ -83,36 +86,84 @@ func (r *IOModuleRules) warnAboutReferences(ctx context.Context, modules *module
 		previous = append(previous, stored)
 	}
 	for _, name := range units {
+		// If a read fails, the Unit's condition ReferencesResolved reports the errors.
 		unit, err := r.client.PhysicalV1alpha1().Units(modules.namespace).Get(ctx, name, metav1.GetOptions{})
 		if err != nil {
 			continue
 		}
-		references := effective.LogicOf(&unit.Spec).References()
 		var others []*v1alpha1.ControlModule
-		// Only the rules for sequences concern several ControlModules.
-		if unit.Spec.Sequences != nil {
+		// Only the rules for sequences and safeWhen concern several ControlModules.
+		if unit.Spec.Sequences != nil || len(unit.Spec.SafeWhen) > 0 {
 			if others, err = r.controlModulesOf(ctx, modules.namespace, name); err != nil {
 				continue
 			}
 			others = slices.DeleteFunc(others, func(other *v1alpha1.ControlModule) bool { return other.Name == updated.Name })
-		} else {
-			ofOthers := func(reference effective.Reference) bool { return reference.Tag.ControlModule != updated.Name }
-			references = slices.DeleteFunc(references, ofOthers)
 		}
-		check := func(versions ...*v1alpha1.ControlModule) field.ErrorList {
-			config := effective.Of(effective.Objects{Unit: unit, ControlModules: slices.Concat(others, versions)})
-			return config.CheckReferences(references, modules.lookup(ctx))
-		}
-		errs := newErrors(check(previous...), check(updated))
+		before := effective.Of(effective.Objects{Unit: unit, ControlModules: slices.Concat(others, previous)})
+		after := effective.Of(effective.Objects{Unit: unit, ControlModules: append(others, updated)})
+		specOf := modules.lookup(ctx)
+		references := after.Logic.References()
+		errs := newErrors(before.CheckReferences(references, specOf), after.CheckReferences(references, specOf))
 		if stored == nil {
 			// The IOModule of a tagsFrom may be the next object of the same apply.
 			errs = slices.DeleteFunc(errs, mayComeLater)
 		}
+		awaited := stored == nil && slices.ContainsFunc(references, func(r effective.Reference) bool {
+			return r.Tag.ControlModule == updated.Name
+		})
+		if unsafe := newErrors(before.CheckStop(specOf), after.CheckStop(specOf)); awaited && len(unsafe) > 0 {
+			return apierrors.NewInvalid(v1alpha1.Kind("ControlModule"), updated.Name, field.ErrorList{field.Invalid(
+				field.NewPath("spec", "unitRef", "name"), name, "correct the tags, or first this Unit: "+firstErrors(unsafe))})
+		}
 		if len(errs) > 0 {
-			warning.AddWarning(ctx, "", fmt.Sprintf("Unit %q cannot start until its references are corrected: %s",
-				name, shortlist.JoinWith(effective.Messages(errs), 3, "; ")))
+			warning.AddWarning(ctx, "", fmt.Sprintf("Unit %q cannot start until its references are corrected: %s", name, firstErrors(errs)))
 		}
 	}
+	return nil
+}
+
+func firstErrors(errs field.ErrorList) string {
+	return shortlist.JoinWith(effective.Messages(errs), 3, "; ")
+}
+
+// validateParameters refuses a command with a fraction that a step would write to an integer. The admission of the Unit has checked the
+// ends of each range, so other values need no check.
+func (r *IOModuleRules) validateParameters(ctx context.Context, a admission.Attributes) error {
+	command, ok := a.GetObject().(*v1alpha1.UnitCommand)
+	isFraction := func(p v1alpha1.ParameterValue) bool { return p.Value != math.Trunc(p.Value) }
+	if !ok || command.Spec.Command.Stops() || !slices.ContainsFunc(command.Spec.Parameters, isFraction) {
+		return nil
+	}
+	unit, err := r.client.PhysicalV1alpha1().Units(a.GetNamespace()).Get(ctx, a.GetName(), metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return nil
+	} else if err != nil {
+		return apierrors.NewServiceUnavailable(fmt.Sprintf("could not read Unit %s, try again: %v", a.GetName(), err))
+	}
+	controlModules, err := r.controlModulesOf(ctx, a.GetNamespace(), unit.Name)
+	if err != nil {
+		return err
+	}
+	modules := r.newModuleReader(a.GetNamespace())
+	config := effective.Of(effective.Objects{Unit: unit, ControlModules: controlModules})
+	check := func(values []v1alpha1.ParameterValue) field.ErrorList {
+		return config.CheckReferences(config.Logic.With(values).References(), modules.lookup(ctx))
+	}
+	var errs field.ErrorList
+	// Validation refuses a command with more values than the Unit declares.
+	for i, parameter := range command.Spec.Parameters[:min(len(command.Spec.Parameters), len(unit.Spec.Parameters))] {
+		if unfit := newErrors(check(nil), check(command.Spec.Parameters[i:i+1])); len(unfit) > 0 {
+			errs = append(errs, field.Invalid(field.NewPath("spec", "parameters").Index(i).Child("value"),
+				v1alpha1.FormatNumber(parameter.Value), fmt.Sprintf("does not fit %s of the Unit: %s", unfit[0].Field, unfit[0].Detail)))
+		}
+	}
+	switch {
+	case modules.err != nil:
+		return modules.err
+	case len(errs) > 0:
+		return apierrors.NewInvalid(v1alpha1.Kind("UnitCommand"), unit.Name, errs)
+	}
+	return nil
 }
 
 // mayComeLater reports whether an error is about an object that does not exist yet.

@@ -67,7 +67,7 @@ func (m *moduleReader) read(ctx context.Context, name string) (*v1alpha1.IOModul
 	return &effective.WithProfile(module, profile).Spec, nil
 }
 
-// validateControlModule checks the tags of a ControlModule, and warns if it breaks references of its Unit.
+// validateControlModule checks the tags of a ControlModule, and their effect on its Unit.
 func (r *IOModuleRules) validateControlModule(ctx context.Context, a admission.Attributes) error {
 	updated, ok := a.GetObject().(*v1alpha1.ControlModule)
 	if !ok {
@@ -81,9 +81,13 @@ func (r *IOModuleRules) validateControlModule(ctx context.Context, a admission.A
 			return err
 		}
 	}
-	if stored == nil || !equality.Semantic.DeepEqual(stored.Spec, updated.Spec) {
-		r.warnAboutReferences(ctx, modules, stored, updated)
+	if stored != nil && equality.Semantic.DeepEqual(stored.Spec, updated.Spec) {
+		return nil
 	}
+	if err := r.validateUnitsOf(ctx, modules, stored, updated); err != nil {
+		return err
+	}
+	r.warnAboutDevices(ctx, modules, updated)
 	return nil
 }
 

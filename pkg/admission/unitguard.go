@@ -27,14 +27,16 @@ const (
 	overrideVerb = "override"
 	// startVerb is the RBAC verb for commands that can start equipment.
 	startVerb = "start"
+	// manualVerb is the RBAC verb for manual runs, in addition to startVerb.
+	manualVerb = "manual"
 	// unitsResource and commandSubresource are the resource of the verb.
 	unitsResource      = "units"
 	commandSubresource = "command"
 )
 
-// UnitGuard requires the verb override on units/command for commands and writes with override, for bypasses of interlocks, and for edits of
-// an active Unit's configuration that are not known to be harmless (S-16). It refuses edits that give an output of an active Unit a second
-// writer, or any Unit too many tags. It also requires the verb start for START, RESTART and RESET.
+// UnitGuard requires the verb override on units/command for commands with override, for bypasses of interlocks, and for edits that are not
+// known to be harmless while a Unit is active or not safe (S-16). It refuses edits that give an output of such a Unit a second writer, or
+// any Unit too many tags. It also requires the verb start for START, RESTART, RESET and CLEAR, and the verb manual for manual runs.
 type UnitGuard struct {
 	*admission.Handler
 	authorizer authorizer.UnconditionalAuthorizer
@@ -68,9 +70,6 @@ func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admi
 		ofUnit := a.GetResource().GroupResource() == v1alpha1.Resource(unitsResource)
 		if ofUnit && a.GetSubresource() == commandSubresource && a.GetOperation() == admission.Create {
 			return g.validateCommand(ctx, a)
-		}
-		if ofUnit && a.GetSubresource() == "tags" && a.GetOperation() == admission.Update {
-			return g.validateWrite(ctx, a)
 		}
 		// The other subresources do not write the spec.
 		return nil
@@ -116,7 +115,7 @@ func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admi
 	return nil
 }
 
-// validateCommand requires the verbs for a start and for an override. It asks nothing for HOLD, STOP and ABORT, which have no override.
+// validateCommand requires the verbs for a start, a manual run and an override. It asks nothing for HOLD, STOP and ABORT.
 func (g *UnitGuard) validateCommand(ctx context.Context, a admission.Attributes) error {
 	command, ok := a.GetObject().(*v1alpha1.UnitCommand)
 	if !ok {
@@ -126,34 +125,23 @@ func (g *UnitGuard) validateCommand(ctx context.Context, a admission.Attributes)
 		return nil
 	}
 	// Use the name in the path, because the body may have none.
-	required := permission{
-		Verb: startVerb, Resource: unitsResource, Subresource: commandSubresource, Name: a.GetName(),
-		To: fmt.Sprintf("%s Unit %q", command.Spec.Command, a.GetName()),
+	require := func(verb, with string) error {
+		return requirePermission(ctx, g.authorizer, a, permission{
+			Verb: verb, Resource: unitsResource, Subresource: commandSubresource, Name: a.GetName(),
+			To: fmt.Sprintf("%s Unit %q%s", command.Spec.Command, a.GetName(), with),
+		})
 	}
-	if err := requirePermission(ctx, g.authorizer, a, required); err != nil || !command.Spec.Override {
-		return err
+	err := require(startVerb, "")
+	if err == nil && command.Spec.Manual {
+		err = require(manualVerb, " with spec.manual")
 	}
-	required.Verb = overrideVerb
-	required.To += " with spec.override"
-	return requirePermission(ctx, g.authorizer, a, required)
+	if err == nil && command.Spec.Override {
+		err = require(overrideVerb, " with spec.override")
+	}
+	return err
 }
 
-// validateWrite requires the verb for a write of tags with override.
-func (g *UnitGuard) validateWrite(ctx context.Context, a admission.Attributes) error {
-	tags, ok := a.GetObject().(*v1alpha1.UnitTags)
-	if !ok {
-		return apierrors.NewInternalError(fmt.Errorf("%s: expected UnitTags, have %T", unitGuardName, a.GetObject()))
-	}
-	if !tags.Override {
-		return nil
-	}
-	return requirePermission(ctx, g.authorizer, a, permission{
-		Verb: overrideVerb, Resource: unitsResource, Subresource: commandSubresource, Name: a.GetName(),
-		To: fmt.Sprintf("write tags of Unit %q with override", a.GetName()),
-	})
-}
-
-// validateOutputs refuses an edit after which two tags write the same output of an active Unit. No permission allows it, because the hold
+// validateOutputs refuses an edit after which two tags write the same output of a Unit in use. No permission allows it, because the hold
 // value of the output would be random.
 func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes, e *edit, conflicts []effective.Conflict) error {
 	if len(conflicts) == 0 {
@@ -165,11 +153,9 @@ func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes,
 	}
 	for _, conflict := range conflicts {
 		for _, u := range units {
-			if isActive(u) && (u.Name == conflict.Newer.Unit || u.Name == conflict.Older.Unit) {
+			if inUse(u) && (u.Name == conflict.Newer.Unit || u.Name == conflict.Older.Unit) {
 				return apierrors.NewForbidden(a.GetResource().GroupResource(), e.key.Name,
-					fmt.Errorf("%s, and %s: an output has one writer; use another address or stop the Unit first", conflict, unit{
-						name: u.Name, state: u.Status.State,
-					}))
+					fmt.Errorf("%s, and %s: an output has one writer; use another address or stop the Unit first", conflict, unitOf(u)))
 			}
 		}
 	}
@@ -191,7 +177,8 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 	}
 	var units []unit
 	for _, u := range affected {
-		current := unit{name: u.Name, state: u.Status.State, effects: guardedEffects(u, e, effects[u.Name])}
+		current := unitOf(u)
+		current.effects = guardedEffects(u, e, effects[u.Name])
 		if len(current.effects) > 0 {
 			units = append(units, current)
 			e.warn("%s: %s", current, shortlist.JoinWith(current.effects, 3, "; "))

@@ -9,7 +9,7 @@ import (
 	"k8s.io/apiserver/pkg/admission"
 )
 
-// Admit implements admission.MutationInterface. It keeps the records of an object on which an active Unit depends, unless the user has
+// Admit implements admission.MutationInterface. It keeps the records of an object on which a Unit in use depends, unless the user has
 // the verb.
 func (g *UnitGuard) Admit(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
 	if a.GetOperation() != admission.Update || a.GetSubresource() != "" || g.server.Is(a.GetUserInfo()) {
@@ -32,8 +32,8 @@ func (g *UnitGuard) Admit(ctx context.Context, a admission.Attributes, _ admissi
 	}
 	var active []unit
 	for _, u := range dependent {
-		if isActive(u) {
-			active = append(active, unit{name: u.Name, state: u.Status.State})
+		if inUse(u) {
+			active = append(active, unitOf(u))
 		}
 	}
 	if len(active) == 0 {

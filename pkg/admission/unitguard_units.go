@@ -19,11 +19,21 @@ import (
 type unit struct {
 	name    string
 	state   v1alpha1.UnitState
+	notSafe bool
 	effects []string
 }
 
+func unitOf(u *v1alpha1.Unit) unit {
+	return unit{name: u.Name, state: u.Status.State, notSafe: effective.NotSafe(u)}
+}
+
 // String returns the Unit and its state.
-func (u unit) String() string { return fmt.Sprintf("Unit %q is %s", u.name, u.state) }
+func (u unit) String() string {
+	if u.notSafe {
+		return fmt.Sprintf("Unit %q is %s and not safe", u.name, u.state)
+	}
+	return fmt.Sprintf("Unit %q is %s", u.name, u.state)
+}
 
 // fewUnits is the maximum number of Units to read one by one. For more, the plugin lists all Units of the namespace.
 const fewUnits = 16
@@ -58,28 +68,34 @@ func (g *UnitGuard) readUnits(ctx context.Context, namespace string, names []str
 	return units, nil
 }
 
-// isActive reports whether a Unit is active, that is, not at rest.
-// A Unit that is being deleted does not count: it was at rest, or the user who deleted it had the verb.
+// inUse reports whether a Unit is active, or at rest but not safe.
+// A Unit that is being deleted does not count: it was not in use, or the user who deleted it had the verb.
 // Its ControlModules are deleted with it.
-func isActive(u *v1alpha1.Unit) bool {
-	return u.DeletionTimestamp == nil && isa88.Active(isa88.State(u.Status.State))
+func inUse(u *v1alpha1.Unit) bool {
+	return u.DeletionTimestamp == nil && (isa88.Active(isa88.State(u.Status.State)) || effective.NotSafe(u))
 }
 
 // guardedEffects returns the effects that need the verb in the Unit's current state.
 func guardedEffects(u *v1alpha1.Unit, e *edit, effects *effective.Effects) []string {
-	if isActive(u) {
+	_, isUnit := e.before.(*v1alpha1.Unit)
+	active := isa88.Active(isa88.State(u.Status.State))
+	deletedAtRest := isUnit && e.after == nil && u.DeletionTimestamp == nil && !active
+	if deletedAtRest && (effective.NotSafe(u) || awaitsSafeWhen(u)) {
+		return []string{"its equipment may still run, and the deletion ends the hold values, the stop commands and the alarm"}
+	}
+	if inUse(u) {
 		var held []string
-		if len(effects.Leaving) > 0 {
+		if active && len(effects.Leaving) > 0 {
 			held = []string{"the Unit is held first, because it loses the output of tag " + shortlist.JoinWith(effects.Leaving, 3, ", ")}
 		}
 		return slices.Concat(held, effects.Active)
 	}
+	if refreshed := effects.OnRefresh(u.Status.Writes); len(refreshed) > 0 {
+		return append([]string{"its runtime writes the last value of a Setpoint again in every state"}, refreshed...)
+	}
 	removedAfterAbort := u.DeletionTimestamp != nil && e.after == nil
 	if u.Status.State == v1alpha1.UnitIdle || removedAfterAbort {
 		return nil
-	}
-	if _, isUnit := e.before.(*v1alpha1.Unit); isUnit && e.after == nil && awaitsSafeWhen(u) {
-		return []string{"its equipment does not show its safe state, and the deletion ends the stop commands and the alarm"}
 	}
 	if len(effects.AtRest) > 0 {
 		return append([]string{"its runtime writes hold values and applies the edit at once"}, effects.AtRest...)

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -18,6 +19,12 @@ const (
 	maxCommandID = 128
 	maxRunID     = 64
 	maxReason    = 1024
+)
+
+// Limits of the length of a manual run.
+const (
+	minManualFor = time.Second
+	maxManualFor = 8 * time.Hour
 )
 
 // UnitCommands returns all commands.
@@ -41,7 +48,7 @@ func ValidateUnitCommand(command *physical.UnitCommand) field.ErrorList {
 		errs = append(errs, field.Required(name, ""))
 	case !slices.Contains(UnitCommands(), spec.Command):
 		errs = append(errs, field.NotSupported(name, Cut(string(spec.Command)), UnitCommands()))
-	case spec.Override && spec.Command.Stops():
+	case spec.Override && (spec.Command.Stops() || spec.Command == physical.CommandClear):
 		errs = append(errs, field.Forbidden(path.Child("override"),
 			"must be absent: "+string(spec.Command)+" has no checks, so there is nothing to override"))
 	}
@@ -56,7 +63,20 @@ func ValidateUnitCommand(command *physical.UnitCommand) field.ErrorList {
 	if spec.Override && spec.Reason == "" {
 		errs = append(errs, field.Required(path.Child("reason"), "say why you override the checks of the command"))
 	}
-	return errs
+	return append(errs, validateRunSettings(spec, path)...)
+}
+
+// validateRunSettings checks the fields that only START and RESTART have.
+func validateRunSettings(spec *physical.UnitCommandSpec, path *field.Path) field.ErrorList {
+	if spec.Command != physical.CommandStart && spec.Command != physical.CommandRestart {
+		return forbid(path, "must be absent: it is only for START and RESTART",
+			choice{"parameters", len(spec.Parameters) > 0}, choice{"manual", spec.Manual}, choice{"manualFor", spec.ManualFor != nil})
+	}
+	errs := validateParameterValues(spec.Parameters, path.Child("parameters"))
+	if spec.ManualFor != nil && !spec.Manual {
+		return append(errs, field.Forbidden(path.Child("manualFor"), "must be absent for an automatic run: set manual, or remove it"))
+	}
+	return append(errs, validateDuration(path.Child("manualFor"), spec.ManualFor, minManualFor, maxManualFor)...)
 }
 
 // IsRunID reports whether a text is a valid id of a run.

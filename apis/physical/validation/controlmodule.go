@@ -10,11 +10,13 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 )
 
-// Limits of a tag's periods.
+// Limits of a tag's times.
 const (
 	minTagPeriod     = 100 * time.Millisecond
 	minRefreshPeriod = time.Second
 	maxTagPeriod     = time.Hour
+	minPulse         = 10 * time.Millisecond
+	maxPulse         = 5 * time.Second
 )
 
 // ValidateControlModule checks a new ControlModule.
@@ -72,65 +74,65 @@ func validateTags(tags []physical.Tag) field.ErrorList {
 			errs = append(errs,
 				field.Forbidden(path.Child("scaleFrom"), "must be absent for a tag that is written: set access to Read, or use scaling"))
 		}
-		if tag.OnDifference != "" && !writes {
-			errs = append(errs, field.Forbidden(path.Child("onDifference"), "must be absent for access Read; set access to ReadWrite"))
-		}
-		errs = append(errs, validateRefreshPeriod(tag, writes, path.Child("refreshPeriod"))...)
-		if tag.Role == physical.TagRoleSetpoint {
-			errs = append(errs, validateParameter(tag, path)...)
+		if writes {
+			errs = append(errs, validateRole(tag, path)...)
+		} else {
+			errs = append(errs, validateReadOnly(tag, path)...)
 		}
 		if tag.Role == physical.TagRoleWatchdog {
 			errs = append(errs, validateWatchdog(tag, path)...)
 			continue
 		}
 		errs = append(errs, validateRange(tag.Range, tag.DataType, path.Child("range"))...)
-		if tag.HoldValue == nil {
-			continue
-		}
-		hold := path.Child("holdValue")
-		if !writes {
-			errs = append(errs, field.Invalid(hold, *tag.HoldValue, "must be absent for access Read; set access to Write or ReadWrite"))
-		}
-		if len(scaling) == 0 {
-			errs = append(errs, ValidateTagValue(hold, *tag.HoldValue, tag)...)
+		if tag.HoldValue != nil && len(scaling) == 0 {
+			errs = append(errs, ValidateTagValue(path.Child("holdValue"), *tag.HoldValue, tag)...)
 		}
 	}
 	return errs
 }
 
-func validateRefreshPeriod(tag *physical.Tag, writes bool, path *field.Path) field.ErrorList {
-	switch {
-	case tag.RefreshPeriod == nil:
-		return nil
-	case !writes:
-		return field.ErrorList{field.Forbidden(path, "must be absent for access Read; set access to ReadWrite, or use period for reads")}
-	case tag.Role == physical.TagRoleWatchdog:
-		return field.ErrorList{field.Forbidden(path, "must be absent for a watchdog: use period")}
-	case tag.Role == physical.TagRoleSetpoint:
-		return field.ErrorList{field.Forbidden(path, "must be absent for a parameter: nothing is refreshed in Idle. Remove the role")}
-	default:
-		return validateDuration(path, tag.RefreshPeriod, minRefreshPeriod, maxTagPeriod)
-	}
+// validateReadOnly refuses the fields that concern writes.
+func validateReadOnly(tag *physical.Tag, path *field.Path) field.ErrorList {
+	return forbid(path, "must be absent for access Read; set access to Write or ReadWrite",
+		choice{"role", tag.Role != ""}, choice{"holdValue", tag.HoldValue != nil}, choice{"pulse", tag.Pulse != nil},
+		choice{"onDifference", tag.OnDifference != ""}, choice{"refreshPeriod", tag.RefreshPeriod != nil})
 }
 
-// validateParameter checks a tag that users also write while the Unit is Idle or Held.
-func validateParameter(tag *physical.Tag, path *field.Path) field.ErrorList {
+// validateRole checks that a writable tag has a role, and only the fields of that role.
+func validateRole(tag *physical.Tag, path *field.Path) field.ErrorList {
+	holdValue := choice{"holdValue", tag.HoldValue != nil}
+	pulse := choice{"pulse", tag.Pulse != nil}
+	onDifference := choice{"onDifference", tag.OnDifference != ""}
+	refreshPeriod := choice{"refreshPeriod", tag.RefreshPeriod != nil}
 	var errs field.ErrorList
-	if tag.Access != physical.AccessWrite && tag.Access != physical.AccessReadWrite {
-		errs = append(errs, field.Invalid(path.Child("access"), tag.Access, "must be Write or ReadWrite for a parameter"))
+	switch physical.RoleOf(tag.Role, tag.HoldValue) {
+	case "":
+		return field.ErrorList{field.Required(path.Child("role"), "a writable tag needs one. For a button or a command word, "+
+			`set "role: Command". For a level such as a valve, set a holdValue. For a level that may stay, set "role: Setpoint"`)}
+	case physical.TagRoleOutput:
+		if !holdValue.set {
+			errs = append(errs, field.Required(path.Child("holdValue"), "an Output needs the value that it gets when the Unit holds"))
+		}
+		errs = append(errs, forbid(path, `must be absent for an Output. For a button, replace holdValue by "role: Command"`, pulse)...)
+	case physical.TagRoleSetpoint:
+		errs = forbid(path, "must be absent for a Setpoint, which keeps its value: remove it, or change the role", holdValue, pulse)
+	case physical.TagRoleCommand:
+		errs = forbid(path, "must be absent for a Command, which is an event and not a level. To release a button, set pulse",
+			holdValue, onDifference, refreshPeriod)
+	case physical.TagRoleWatchdog:
+		errs = forbid(path, "must be absent for a watchdog, which gets a new value in each period, also while the Unit holds",
+			holdValue, pulse, onDifference, refreshPeriod)
 	}
-	if tag.HoldValue != nil {
-		errs = append(errs, field.Forbidden(path.Child("holdValue"), "must be absent for a parameter: users also write it in Held"))
+	if len(errs) > 0 {
+		return errs
 	}
-	return errs
+	return append(validateDuration(path.Child("pulse"), tag.Pulse, minPulse, maxPulse),
+		validateDuration(path.Child("refreshPeriod"), tag.RefreshPeriod, minRefreshPeriod, maxTagPeriod)...)
 }
 
 // validateWatchdog checks a watchdog tag. If it has no dataType, it has that of its channel.
 func validateWatchdog(tag *physical.Tag, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
-	if tag.Access != physical.AccessWrite && tag.Access != physical.AccessReadWrite {
-		errs = append(errs, field.Invalid(path.Child("access"), tag.Access, "must be Write or ReadWrite for a watchdog"))
-	}
 	if tag.DataType != "" && tag.DataType != physical.DataTypeBool && !driver.DataType(tag.DataType).Integer() {
 		errs = append(errs, field.Invalid(path.Child("dataType"), tag.DataType, "must be bool or an integer type for a watchdog"))
 	}
@@ -139,12 +141,6 @@ func validateWatchdog(tag *physical.Tag, path *field.Path) field.ErrorList {
 	}
 	if tag.Range != nil {
 		errs = append(errs, field.Forbidden(path.Child("range"), "must be absent for a watchdog: it uses the whole range of its dataType"))
-	}
-	if tag.OnDifference != "" {
-		errs = append(errs, field.Forbidden(path.Child("onDifference"), "must be absent for a watchdog: its value is never compared"))
-	}
-	if tag.HoldValue != nil {
-		errs = append(errs, field.Forbidden(path.Child("holdValue"), "must be absent for a watchdog: it also runs while the Unit is held"))
 	}
 	return errs
 }

@@ -20,6 +20,12 @@ const (
 	maxProbeTimeout = 30 * time.Second
 )
 
+// Limits of spec.heartbeat.timeout.
+const (
+	minHeartbeatTimeout = time.Second
+	maxHeartbeatTimeout = time.Minute
+)
+
 // ValidateIOModule checks a new IOModule. Admission checks the Controller that it belongs to.
 func ValidateIOModule(module *physical.IOModule) field.ErrorList {
 	return append(validateName(&module.ObjectMeta), validateIOModuleSpec(&module.Spec, field.NewPath("spec"))...)
@@ -76,7 +82,19 @@ func validateIOModuleSpec(spec *physical.IOModuleSpec, path *field.Path) field.E
 		errs = append(errs, validateDuration(path.Child("probe", "period"), probe.Period, minProbePeriod, maxProbePeriod)...)
 		errs = append(errs, validateDuration(path.Child("probe", "timeout"), probe.Timeout, minProbeTimeout, maxProbeTimeout)...)
 	}
-	return errs
+	return append(errs, validateHeartbeat(spec, path.Child("heartbeat"))...)
+}
+
+// validateHeartbeat checks the heartbeat, if any. Admission checks its channel, which may be in a profile.
+func validateHeartbeat(spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {
+	heartbeat := spec.Heartbeat
+	if heartbeat == nil {
+		return nil
+	}
+	errs := validateOneOf(path, "remove one of the two",
+		choice{"address", heartbeat.Address != ""}, choice{"channel", heartbeat.Channel != ""})
+	errs = append(errs, validateDuration(path.Child("timeout"), heartbeat.Timeout, minHeartbeatTimeout, maxHeartbeatTimeout)...)
+	return append(errs, ValidateChannel(&physical.Channel{Address: heartbeat.Address, DataType: heartbeat.DataType}, spec, path)...)
 }
 
 // validateProtocolMembers checks that only the field of the IOModule's protocol is set.

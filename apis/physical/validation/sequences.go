@@ -2,6 +2,7 @@ package validation
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,12 +20,13 @@ const (
 	maxConditionDelay = 24 * time.Hour
 	minStepWait       = time.Millisecond
 	maxStepWait       = time.Hour
-	// maxHoldWaits lets a hold, stop or abort sequence end before the runtime's pod is killed.
-	maxHoldWaits = 10 * time.Second
 
 	minSafeWithin = time.Second
 	maxSafeWithin = 10 * time.Minute
 )
+
+// MaxStopTime limits the waits, timeouts and pulses of hold, stop and abort, so that each ends before the runtime's pod is killed.
+const MaxStopTime = 10 * time.Second
 
 // ValidateBypasses checks the end of each bypass that is set or changed. An unchanged bypass stays valid as time passes. stored is nil for
 // a new Unit.
@@ -45,53 +47,57 @@ func ValidateBypasses(unit, stored *physical.Unit, now time.Time) field.ErrorLis
 	return errs
 }
 
-// validateLogic checks conditions and sequences. Admission checks whether their tags exist and fit.
+// validateLogic checks parameters, conditions and sequences. Admission checks whether their tags exist and fit.
 func validateLogic(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
-	var errs field.ErrorList
+	errs := validateParameters(spec.Parameters, path.Child("parameters"))
+	inRun := scope{parameters: spec.Parameters}
 	for i := range spec.Interlocks {
-		interlock := &spec.Interlocks[i]
-		at := path.Child("interlocks").Index(i)
-		errs = append(errs, validateCondition(&interlock.TagCondition, at)...)
-		if interlock.Bypass != nil {
-			errs = append(errs, validateText(at.Child("bypass", "reason"), interlock.Bypass.Reason, maxReason)...)
+		errs = append(errs, inRun.validateInterlock(&spec.Interlocks[i], path.Child("interlocks").Index(i))...)
+	}
+	if completeWhen := spec.CompleteWhen; completeWhen != nil {
+		errs = append(errs, inRun.validateCondition(&completeWhen.TagCondition, path.Child("completeWhen"))...)
+		if completeWhen.Counter && !completeWhen.Comparisons()[0].IsAbove() {
+			errs = append(errs, field.Forbidden(path.Child("completeWhen", "counter"),
+				"needs above, aboveParameter or aboveTag: a counter only counts up"))
 		}
 	}
-	if spec.CompleteWhen != nil {
-		errs = append(errs, validateCondition(&spec.CompleteWhen.TagCondition, path.Child("completeWhen"))...)
-	}
 	errs = append(errs, validateSafeState(spec, path)...)
-	if spec.Sequences == nil {
-		return errs
+	for _, name := range physical.SequenceNames() {
+		sequence := scope{parameters: spec.Parameters, stops: name.Stops()}
+		errs = append(errs, sequence.validateSequence(spec.Sequences, name, path.Child("sequences", string(name)))...)
 	}
-	for _, sequence := range []struct {
-		name  physical.SequenceName
-		steps []physical.Step
-	}{
-		{physical.SequenceStart, spec.Sequences.Start},
-		{physical.SequenceHold, spec.Sequences.Hold},
-		{physical.SequenceRestart, spec.Sequences.Restart},
-		{physical.SequenceStop, spec.Sequences.Stop},
-		{physical.SequenceAbort, spec.Sequences.Abort},
-		{physical.SequenceComplete, spec.Sequences.Complete},
-		{physical.SequenceReset, spec.Sequences.ResetSteps},
-	} {
-		errs = append(errs, validateSequence(sequence.name, sequence.steps, path.Child("sequences", string(sequence.name)))...)
+	return errs
+}
+
+func (s scope) validateInterlock(interlock *physical.Interlock, path *field.Path) field.ErrorList {
+	errs := s.validateCondition(&interlock.TagCondition, path)
+	if interlock.Bypass != nil {
+		errs = append(errs, validateText(path.Child("bypass", "reason"), interlock.Bypass.Reason, maxReason)...)
+	}
+	for i, tag := range interlock.Allows {
+		errs = append(errs, validateTagPath(path.Child("allows").Index(i), tag)...)
+	}
+	if interlock.Manual == physical.ManualIgnore && interlock.Armed != physical.ArmedRunning {
+		errs = append(errs, field.Invalid(path.Child("manual"), interlock.Manual,
+			`needs "armed: Running". To move equipment while the interlock is tripped, list its tags in allows`))
 	}
 	return errs
 }
 
 func validateSafeState(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
-	if spec.SafeWithin != nil && len(spec.SafeWhen) == 0 {
-		return field.ErrorList{field.Forbidden(path.Child("safeWithin"), "must be absent without safeWhen: add safeWhen, or remove it")}
-	}
 	errs := validateDuration(path.Child("safeWithin"), spec.SafeWithin, minSafeWithin, maxSafeWithin)
 	within := ptr.Deref(spec.SafeWithin, metav1.Duration{Duration: physical.DefaultSafeWithin}).Duration
 	for i := range spec.SafeWhen {
 		condition := &spec.SafeWhen[i]
-		errs = append(errs, validateCondition(condition, path.Child("safeWhen").Index(i))...)
-		if delay := condition.For; len(errs) == 0 && delay != nil && delay.Duration >= within {
+		at := path.Child("safeWhen").Index(i)
+		errs = append(errs, scope{stops: true}.validateCondition(condition, at)...)
+		errs = append(errs, forbid(at, "must be absent: safeWhen is a list already. Add another entry to it",
+			choice{"and", len(condition.And) > 0})...)
+		errs = append(errs, forbid(at, "must be absent: the safe state needs a fixed limit. Use above or below",
+			choice{"aboveTag", condition.AboveTag != ""}, choice{"belowTag", condition.BelowTag != ""})...)
+		if delay := condition.Delay(); len(errs) == 0 && delay >= within {
 			errs = append(errs, field.Invalid(path.Child("safeWithin"), within.String(),
-				fmt.Sprintf("must be longer than the delay of safeWhen[%d], %s. Otherwise each hold raises an alarm", i, delay.Duration)))
+				fmt.Sprintf("must be longer than the delay of safeWhen[%d], %s. Otherwise each hold raises an alarm", i, delay)))
 		}
 	}
 	return errs
@@ -107,74 +113,81 @@ func MissingRestart() *field.Error {
 		"RESTART does not run the start sequence. Add the steps that continue a run; often they are the same")
 }
 
-func validateSequence(name physical.SequenceName, steps []physical.Step, path *field.Path) field.ErrorList {
+func (s scope) validateSequence(sequences *physical.Sequences, name physical.SequenceName, path *field.Path) field.ErrorList {
 	var errs field.ErrorList
+	steps := sequences.Declared(name)
 	for i := range steps {
-		errs = append(errs, validateStep(&steps[i], path.Index(i))...)
+		errs = append(errs, s.validateStep(&steps[i], path.Index(i))...)
 	}
-	urgent := name == physical.SequenceHold || name == physical.SequenceStop || name == physical.SequenceAbort
-	if len(errs) > 0 || !urgent {
-		return errs
-	}
-	var total time.Duration
-	for _, step := range steps {
-		if step.Wait != nil {
-			total += step.Wait.Duration
-		}
-		if step.Until != nil {
-			total += step.Until.Timeout.Duration
-		}
-	}
-	if total > maxHoldWaits {
+	if total := sequences.TotalWait(name); len(errs) == 0 && len(steps) > 0 && s.stops && total > MaxStopTime {
 		return field.ErrorList{field.Invalid(path, total.String(),
-			"waits and timeouts must total at most "+short(maxHoldWaits)+": shorten them, or move slow work to the PLC")}
-	}
-	return nil
-}
-
-func validateStep(step *physical.Step, path *field.Path) field.ErrorList {
-	errs := validateOneOf(path, "make each a step of its own",
-		choice{"write", step.Write != nil}, choice{"wait", step.Wait != nil}, choice{"until", step.Until != nil})
-	if write := step.Write; write != nil {
-		errs = append(errs, validateRequiredTag(path.Child("write", "tag"), write.Tag)...)
-		errs = append(errs, validateText(path.Child("write", "value"), write.Value, maxTagValue)...)
-	}
-	errs = append(errs, validateDuration(path.Child("wait"), step.Wait, minStepWait, maxStepWait)...)
-	if step.Until != nil {
-		errs = append(errs, validateUntil(step.Until, path.Child("until"))...)
+			"waits and timeouts must total at most "+short(MaxStopTime)+": shorten them, or move slow work to the PLC")}
 	}
 	return errs
 }
 
-func validateUntil(until *physical.UntilStep, path *field.Path) field.ErrorList {
-	errs := validateCondition(&until.TagCondition, path)
+func (s scope) validateStep(step *physical.Step, path *field.Path) field.ErrorList {
+	errs := validateOneOf(path, "make each a step of its own",
+		choice{"write", step.Write != nil}, choice{"wait", step.Wait != nil}, choice{"until", step.Until != nil})
+	if write := step.Write; write != nil {
+		at := path.Child("write")
+		errs = append(errs, validateOptionalTag(at.Child("tag"), write.Tag)...)
+		errs = append(errs, validateText(at.Child("value"), write.Value, maxTagValue)...)
+		errs = append(errs, s.validateUse(at.Child("valueParameter"), write.ValueParameter)...)
+		if write.Value != "" && write.ValueParameter != "" {
+			errs = append(errs, field.Forbidden(at.Child("valueParameter"), "must be absent with value: remove one of the two"))
+		}
+	}
+	errs = append(errs, validateDuration(path.Child("wait"), step.Wait, minStepWait, maxStepWait)...)
+	if step.Until != nil {
+		errs = append(errs, s.validateUntil(step.Until, path.Child("until"))...)
+	}
+	return errs
+}
+
+func (s scope) validateUntil(until *physical.UntilStep, path *field.Path) field.ErrorList {
+	errs := s.validateCondition(&until.TagCondition, path)
 	timeout := path.Child("timeout")
 	if until.Timeout == nil {
 		return append(errs, field.Required(timeout, "set how long the step may wait, such as 5s"))
 	}
 	errs = append(errs, validateDuration(timeout, until.Timeout, minStepWait, maxStepWait)...)
-	if len(errs) > 0 {
-		return errs
-	}
-	for name, delay := range map[string]*metav1.Duration{"for": until.For} {
-		if delay != nil && delay.Duration >= until.Timeout.Duration {
-			errs = append(errs, field.Invalid(timeout, until.Timeout.Duration.String(),
-				fmt.Sprintf("must be longer than %s, %s. Otherwise the step always fails", name, delay.Duration)))
-		}
+	if len(errs) == 0 && until.Delay() >= until.Timeout.Duration {
+		errs = append(errs, field.Invalid(timeout, until.Timeout.Duration.String(),
+			fmt.Sprintf("must be longer than for, %s. Otherwise the step always fails", until.Delay())))
 	}
 	return errs
 }
 
-func validateCondition(c *physical.TagCondition, path *field.Path) field.ErrorList {
-	errs := validateRequiredTag(path.Child("tag"), c.Tag)
-	errs = append(errs, validateOneOf(path, "use one condition for each",
-		choice{"in", len(c.In) > 0}, choice{"above", c.Above != nil}, choice{"below", c.Below != nil})...)
+func (s scope) validateCondition(c *physical.TagCondition, path *field.Path) field.ErrorList {
+	errs := s.validateComparison(c.Comparisons()[0], path)
+	for i, comparison := range c.And {
+		errs = append(errs, s.validateComparison(comparison, path.Child("and").Index(i))...)
+	}
+	return append(errs, validateDuration(path.Child("for"), c.For, 0, maxConditionDelay)...)
+}
+
+func (s scope) validateComparison(c physical.TagComparison, path *field.Path) field.ErrorList {
+	errs := slices.Concat(
+		validateOptionalTag(path.Child("tag"), c.Tag),
+		validateOneOf(path, "write each comparison separately",
+			choice{"in", len(c.In) > 0}, choice{"above", c.Above != nil}, choice{"below", c.Below != nil},
+			choice{"aboveParameter", c.AboveParameter != ""}, choice{"belowParameter", c.BelowParameter != ""},
+			choice{"aboveTag", c.AboveTag != ""}, choice{"belowTag", c.BelowTag != ""}),
+		validateFinite(path.Child("above"), c.Above),
+		validateFinite(path.Child("below"), c.Below),
+		s.validateUse(path.Child("aboveParameter"), c.AboveParameter),
+		s.validateUse(path.Child("belowParameter"), c.BelowParameter),
+		validateOptionalTag(path.Child("aboveTag"), c.AboveTag),
+		validateOptionalTag(path.Child("belowTag"), c.BelowTag),
+	)
 	for i, value := range c.In {
 		errs = append(errs, validateText(path.Child("in").Index(i), value, maxTagValue)...)
 	}
-	errs = append(errs, validateFinite(path.Child("above"), c.Above)...)
-	errs = append(errs, validateFinite(path.Child("below"), c.Below)...)
-	return append(errs, validateDuration(path.Child("for"), c.For, 0, maxConditionDelay)...)
+	if c.Tag != "" && c.Tag == c.LimitTag() {
+		errs = append(errs, field.Invalid(path.Child("tag"), Cut(c.Tag), "is compared with itself: use another tag as the limit"))
+	}
+	return errs
 }
 
 func validateFinite(path *field.Path, value *float64) field.ErrorList {
@@ -184,7 +197,7 @@ func validateFinite(path *field.Path, value *float64) field.ErrorList {
 	return field.ErrorList{field.Invalid(path, number(*value), "must be a finite number")}
 }
 
-// choice is one of several fields that exclude each other.
+// choice is an optional field.
 type choice struct {
 	name string
 	set  bool
@@ -208,8 +221,19 @@ func validateOneOf(path *field.Path, fix string, choices ...choice) field.ErrorL
 	return field.ErrorList{field.Forbidden(path.Child(set[1]), "must be absent with "+set[0]+": "+fix)}
 }
 
-// validateRequiredTag checks a tag whose absence a marker reports.
-func validateRequiredTag(path *field.Path, tag string) field.ErrorList {
+// forbid returns an error with the rule for each of the fields that is set.
+func forbid(path *field.Path, rule string, choices ...choice) field.ErrorList {
+	var errs field.ErrorList
+	for _, c := range choices {
+		if c.set {
+			errs = append(errs, field.Forbidden(path.Child(c.name), rule))
+		}
+	}
+	return errs
+}
+
+// validateOptionalTag checks a tag if it is set. Markers report the absence of required tags.
+func validateOptionalTag(path *field.Path, tag string) field.ErrorList {
 	if tag == "" {
 		return nil
 	}

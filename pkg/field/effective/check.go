@@ -128,8 +128,8 @@ func arrayError(t *Tag, count int32, path *field.Path) field.ErrorList {
 		fmt.Sprintf("is an array of %d elements, but a tag has one value: write %s[0] for the first one", count, text))}
 }
 
-// CheckWritten returns errors of the hold value and the range of a tag, so that HOLD does not fail on them later. A tag that cannot be
-// resolved has no such errors.
+// CheckWritten returns errors of the hold value, the pulse and the range of a tag, so that HOLD does not fail on them later. It also
+// refuses a tag that writes the heartbeat. A tag that cannot be resolved has no such errors.
 func (c Channels) CheckWritten(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 	t := tagOf("", tag)
 	r, problem := c.Resolve(&t)
@@ -139,6 +139,14 @@ func (c Channels) CheckWritten(tag *v1alpha1.Tag, path *field.Path) field.ErrorL
 	var errs field.ErrorList
 	if tag.HoldValue != nil {
 		errs = append(errs, c.checkValue(&r, *tag.HoldValue, path.Child("holdValue"))...)
+	}
+	if tag.Pulse != nil && (r.DataType == v1alpha1.DataTypeString || len(c.checkValue(&r, "0", path)) > 0) {
+		errs = append(errs, field.Forbidden(path.Child("pulse"), "ends with 0 or false, which must fit the tag's dataType and range"))
+	}
+	if c.WritesHeartbeat(tag) {
+		member, text := t.reference()
+		errs = append(errs, field.Invalid(path.Child(member), text,
+			"is the heartbeat of the IOModule, which only the program of the device may change: set access to Read"))
 	}
 	if tag.Range == nil {
 		return errs

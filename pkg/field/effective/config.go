@@ -152,6 +152,8 @@ func (t *Tag) writes() bool {
 	return t.Access == v1alpha1.AccessWrite || t.Access == v1alpha1.AccessReadWrite || t.HoldValue != nil
 }
 
+func (t *Tag) role() v1alpha1.TagRole { return v1alpha1.RoleOf(t.Role, t.HoldValue) }
+
 // ControllerOf returns the name of an IOModule's Controller, or "".
 func ControllerOf(module *v1alpha1.IOModule) string {
 	if module.Spec.ControllerRef == nil {

@@ -273,6 +273,11 @@ func outputsAt(tag *Tag, channels Channels) []driver.Output {
 	return outputs
 }
 
+// overlap reports whether two values in one device share an output.
+func overlap(a, b []driver.Output) bool {
+	return slices.ContainsFunc(a, func(output driver.Output) bool { return slices.ContainsFunc(b, output.Overlaps) })
+}
+
 // deviceOf returns the same text for two IOModules with the same device, as far as their settings show. Each simulation is a separate
 // device.
 func deviceOf(module *v1alpha1.IOModule) string {

@@ -49,7 +49,7 @@ type destinations struct {
 func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations {
 	d := destinations{holdValues: map[string]string{}, watchdogs: map[string]string{}}
 	for _, declared := range controlModule.Spec.Tags {
-		if !writtenAtRest(declared) {
+		if declared.HoldValue == nil && declared.Role != v1alpha1.TagRoleWatchdog {
 			continue
 		}
 		tag := tagOf(controlModule.Name, &declared)

@@ -28,10 +28,9 @@ var (
 	// These fields change no request, so they do not concern the Units of other IOModules on the same line.
 	harmlessForLine = []string{"channels.engineeringUnit", "channels.texts", "outOfService"}
 
-	// At rest, no fault holds the Unit and users write no values. The safe state and sequences have their own rule.
+	// At rest, no fault holds the Unit and users write no Outputs. The safe state and sequences have their own rule.
 	harmlessInUnitAtRest = []string{
-		"holdOn", "unknownHoldAfter", "holdTimeout", "onRuntimeLost", "interlocks", "completeWhen", "keyValues", "metrics",
-		"sequences", "safeWhen", "safeWithin",
+		"unknownHoldAfter", "interlocks", "completeWhen", "keyValues", "metrics", "sequences", "safeWhen", "safeWithin",
 	}
 	harmlessInTagAtRest = []string{"alarm"}
 )
@@ -53,12 +52,26 @@ type Effects struct {
 	onLogic []string
 	// onTags describe the changes of whether, where and how a tag is read and written.
 	onTags []func(runtimeapi.TagKey) []string
+	// refreshed are the Setpoints that have a refreshPeriod after the edit.
+	refreshed []runtimeapi.TagKey
 }
 
 // OnLogicAtRest describes the changes that concern what the runtime watches or sends in Stopped, Aborted and Complete.
 func (e *Effects) OnLogicAtRest(spec *v1alpha1.UnitSpec) []string {
-	found := slices.Clone(e.onLogic)
-	for _, tag := range usedAtRest(spec) {
+	return slices.Concat(e.onLogic, e.changesOf(usedAtRest(spec)))
+}
+
+// OnRefresh describes the changes of the Setpoints whose last value the runtime writes again and again, also in Idle.
+func (e *Effects) OnRefresh(writes []v1alpha1.TagWriteRecord) []string {
+	return e.changesOf(slices.DeleteFunc(slices.Clone(e.refreshed), func(tag runtimeapi.TagKey) bool {
+		return !slices.ContainsFunc(writes, func(write v1alpha1.TagWriteRecord) bool { return write.Tag == tag.Path() })
+	}))
+}
+
+// changesOf describes the changes of some tags, each only once.
+func (e *Effects) changesOf(tags []runtimeapi.TagKey) []string {
+	var found []string
+	for _, tag := range tags {
 		for _, changesOf := range e.onTags {
 			for _, text := range changesOf(tag) {
 				if !slices.Contains(found, text) {
@@ -70,14 +83,12 @@ func (e *Effects) OnLogicAtRest(spec *v1alpha1.UnitSpec) []string {
 	return found
 }
 
-// usedAtRest returns the tags of safeWhen, of the sequences that need no START, and of all pulses, which a new runtime ends.
+// usedAtRest returns the tags of safeWhen, and of the sequences that need no START.
 func usedAtRest(spec *v1alpha1.UnitSpec) []runtimeapi.TagKey {
 	sequences := []v1alpha1.SequenceName{v1alpha1.SequenceStop, v1alpha1.SequenceAbort, v1alpha1.SequenceReset}
-	references := LogicOf(spec).References()
-	pulsed := PulsedTags(references)
 	var tags []runtimeapi.TagKey
-	for _, r := range references {
-		if r.inSafeWhen || slices.Contains(sequences, r.Sequence) || pulsed[r.Tag] {
+	for _, r := range LogicOf(spec).References() {
+		if r.inSafeWhen || slices.Contains(sequences, r.Sequence) {
 			tags = append(tags, r.Tag)
 		}
 	}
@@ -205,8 +216,19 @@ func sequencesOf(spec *v1alpha1.UnitSpec) v1alpha1.Sequences {
 	return ptr.Deref(spec.Sequences, v1alpha1.Sequences{})
 }
 
+// writtenAtRest reports whether the runtime can write a tag in Stopped without a command. A new runtime ends each pulse.
 func writtenAtRest(tag v1alpha1.Tag) bool {
-	return tag.HoldValue != nil || tag.Role == v1alpha1.TagRoleWatchdog
+	return tag.HoldValue != nil || tag.Role == v1alpha1.TagRoleWatchdog || tag.Pulse != nil || tag.RefreshPeriod != nil
+}
+
+func refreshedSetpoints(c *v1alpha1.ControlModule) []runtimeapi.TagKey {
+	var tags []runtimeapi.TagKey
+	for i := range c.Spec.Tags {
+		if tag := &c.Spec.Tags[i]; tag.Role == v1alpha1.TagRoleSetpoint && tag.RefreshPeriod != nil {
+			tags = append(tags, runtimeapi.TagKey{ControlModule: c.Name, Name: tag.Name})
+		}
+	}
+	return tags
 }
 
 // inUnitOf returns a version of a ControlModule if it exists and belongs to the same Unit. Otherwise it returns an empty one.
@@ -225,6 +247,8 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 		Active: describe(subject, objectChanges(before, after, "tags"), "the tags of the Unit"),
 		AtRest: describe(subject, objectChanges(before, after, "tags", "tagsFrom"), "the tags of the Unit"),
 		Growth: count - countTags(before, modules),
+
+		refreshed: refreshedSetpoints(after),
 	}
 	onSourced := slices.Clone(e.Active)
 	if count >= MaxTags && len(after.Spec.Tags) > len(before.Spec.Tags) {
@@ -340,6 +364,7 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 			e.Watchdogs = nil
 			continue
 		}
+		e.refreshed = append(e.refreshed, refreshedSetpoints(user)...)
 		if direct[name] && len(user.Spec.TagsFrom) > 0 {
 			e.Growth += countTags(user, stored.with(newModules)) - countTags(user, stored.with(oldModules))
 		}

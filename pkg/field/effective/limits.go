@@ -1,6 +1,7 @@
 package effective
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 
@@ -11,35 +12,49 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
-// checkLimit refuses a limit of above or below that the tag can never pass. In safeWhen it also refuses one that every value passes.
-func (c Channels) checkLimit(r Reference, resolved *Resolved) field.ErrorList {
+// checkLimit refuses a limit that the tag can never pass, also if only one value of a parameter is such a limit. In safeWhen it also
+// refuses one that every value passes.
+func (c Channels) checkLimit(r Reference, resolved *Resolved, logic Logic) field.ErrorList {
 	low, high, known := c.readableRange(resolved)
-	var (
-		name          string
-		limit         float64
-		never, always bool
-	)
-	switch condition := r.Condition; {
-	case known && condition.Above != nil:
-		name = "above"
-		limit = *condition.Above
-		never = high <= limit
-		always = low > limit
-	case known && condition.Below != nil:
-		name = "below"
-		limit = *condition.Below
-		never = low >= limit
-		always = high < limit
-	}
-	result := "never"
-	if always && r.inSafeWhen {
-		result = "always"
-	} else if !never {
+	if !known {
 		return nil
 	}
-	return field.ErrorList{field.Invalid(r.parent.Child(name), limit, fmt.Sprintf(
-		"is %s true: tag %s has values from %.15g to %.15g. Correct the limit, or the tag's dataType or scaling",
-		result, r.Tag.Path(), low, high))}
+	comparison := r.Condition.Comparisons()[0]
+	limits := logic.samplesOf(comparison.Parameter())
+	if fixed := cmp.Or(comparison.Above, comparison.Below); fixed != nil {
+		limits = []float64{*fixed}
+	}
+	values := fmt.Sprintf("tag %s has values from %.15g to %.15g", r.Tag.Path(), low, high)
+	const fix = "or the tag's dataType or scaling"
+	for _, limit := range limits {
+		never := low >= limit
+		always := high < limit
+		if comparison.IsAbove() {
+			never = high <= limit
+			always = low > limit
+		}
+		switch path := r.parent.Child(sideOf(comparison)); {
+		case never && comparison.Parameter() != "":
+			return field.ErrorList{field.Invalid(r.parent.Child(sideOf(comparison)+"Parameter"), comparison.Parameter(),
+				fmt.Sprintf("is never true for %.15g: %s. Correct the range of the parameter, %s", limit, values, fix))}
+		case never:
+			return field.ErrorList{field.Invalid(path, limit, fmt.Sprintf("is never true: %s. Correct the limit, %s", values, fix))}
+		case always && r.inSafeWhen:
+			return field.ErrorList{field.Invalid(path, limit, fmt.Sprintf("is always true: %s. Correct the limit, %s", values, fix))}
+		}
+	}
+	return nil
+}
+
+// bounded reports whether the ranges of a tag and its channel have both a low and a high end.
+func (r *Resolved) bounded() bool {
+	var hasLow, hasHigh bool
+	for _, limit := range r.Limits {
+		ends := limit.In(ScalingOf(r.Scaling))
+		hasLow = hasLow || driver.Finite(ends.Low)
+		hasHigh = hasHigh || driver.Finite(ends.High)
+	}
+	return hasLow && hasHigh
 }
 
 // checkSecondLimits refuses a lowLow or highHigh that the tag can never pass. low and high may be at the ends of the range: they also

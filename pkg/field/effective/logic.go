@@ -49,54 +49,88 @@ type Reference struct {
 	// Path is the field that has the name of the tag.
 	Path *field.Path
 	Tag  runtimeapi.TagKey
-	// Condition or Write is the use. A key value has neither.
+	// Condition or Write is the use. A key value and an entry of allows have neither. Condition.Tag is always this tag: an entry of
+	// and has only its own comparison, and a tag that is a limit has none.
 	Condition *v1alpha1.TagCondition
 	Write     *v1alpha1.WriteStep
 	// Sequence is set for a step.
 	Sequence v1alpha1.SequenceName
 	// parent is the field of Condition or Write.
-	parent     *field.Path
-	inSafeWhen bool
+	parent                        *field.Path
+	inSafeWhen, inAllows, isLimit bool
 }
 
 // References returns all uses of tags, in the order of the spec.
 func (l Logic) References() []Reference {
 	var all []Reference
-	add := func(parent *field.Path, tag string, r Reference) {
-		r.parent = parent
-		r.Path = parent.Child("tag")
-		r.Tag = runtimeapi.ParseTagKey(tag)
-		all = append(all, r)
-	}
 	spec := field.NewPath("spec")
 	for i := range l.Interlocks {
-		condition := &l.Interlocks[i].TagCondition
-		add(spec.Child("interlocks").Index(i), condition.Tag, Reference{Condition: condition})
+		path := spec.Child("interlocks").Index(i)
+		all = append(all, Reference{}.toTagsOf(&l.Interlocks[i].TagCondition, path)...)
+		for j, tag := range l.Interlocks[i].Allows {
+			all = append(all, Reference{inAllows: true}.to(tag, path.Child("allows").Index(j)))
+		}
 	}
 	if l.CompleteWhen != nil {
-		add(spec.Child("completeWhen"), l.CompleteWhen.Tag, Reference{Condition: &l.CompleteWhen.TagCondition})
+		all = append(all, Reference{}.toTagsOf(&l.CompleteWhen.TagCondition, spec.Child("completeWhen"))...)
 	}
 	for i := range l.SafeWhen {
-		add(spec.Child("safeWhen").Index(i), l.SafeWhen[i].Tag, Reference{Condition: &l.SafeWhen[i], inSafeWhen: true})
+		all = append(all, Reference{inSafeWhen: true}.toTagsOf(&l.SafeWhen[i], spec.Child("safeWhen").Index(i))...)
 	}
 	for _, name := range v1alpha1.SequenceNames() {
 		for i, step := range l.Sequences.Declared(name) {
 			path := spec.Child("sequences", string(name)).Index(i)
-			if step.Write != nil {
-				add(path.Child("write"), step.Write.Tag, Reference{Write: step.Write, Sequence: name})
+			if write := step.Write; write != nil {
+				r := Reference{Write: write, Sequence: name, parent: path.Child("write")}
+				all = append(all, r.to(write.Tag, r.parent.Child("tag")))
 			}
 			if step.Until != nil {
-				add(path.Child("until"), step.Until.Tag, Reference{Condition: &step.Until.TagCondition, Sequence: name})
+				all = append(all, Reference{Sequence: name}.toTagsOf(&step.Until.TagCondition, path.Child("until"))...)
 			}
 		}
 	}
 	return all
 }
 
-// Empty reports whether the Unit has no condition and no step.
+// to returns a copy of r for the tag that a field names.
+func (r Reference) to(tag string, path *field.Path) Reference {
+	r.Tag = runtimeapi.ParseTagKey(tag)
+	r.Path = path
+	return r
+}
+
+// toTagsOf returns a copy of r for each tag that a condition reads.
+func (r Reference) toTagsOf(condition *v1alpha1.TagCondition, path *field.Path) []Reference {
+	r.Condition = condition
+	r.parent = path
+	all := []Reference{r.to(condition.Tag, path.Child("tag"))}
+	if own := condition.Comparisons()[0]; own.LimitTag() != "" {
+		limit := r.to(own.LimitTag(), path.Child(sideOf(own)+"Tag"))
+		limit.Condition = &v1alpha1.TagCondition{Tag: own.LimitTag()}
+		limit.isLimit = true
+		all = append(all, limit)
+	}
+	for i, c := range condition.And {
+		all = append(all, r.toTagsOf(&v1alpha1.TagCondition{
+			Tag: c.Tag, In: c.In, Above: c.Above, Below: c.Below,
+			AboveParameter: c.AboveParameter, BelowParameter: c.BelowParameter, AboveTag: c.AboveTag, BelowTag: c.BelowTag,
+		}, path.Child("and").Index(i))...)
+	}
+	return all
+}
+
+// sideOf returns how the name of the field with a comparison's limit begins.
+func sideOf(c v1alpha1.TagComparison) string {
+	if c.IsAbove() {
+		return "above"
+	}
+	return "below"
+}
+
+// Empty reports whether the Unit declares no logic.
 func (l Logic) Empty() bool {
 	hasSteps := func(name v1alpha1.SequenceName) bool { return len(l.Sequences.Steps(name)) > 0 }
-	return !l.HasConditions() && !slices.ContainsFunc(v1alpha1.SequenceNames(), hasSteps)
+	return !l.HasConditions() && l.SafeWithin == nil && len(l.Parameters) == 0 && !slices.ContainsFunc(v1alpha1.SequenceNames(), hasSteps)
 }
 
 // HasConditions reports whether the Unit has interlocks, completeWhen or safeWhen.
@@ -212,26 +246,28 @@ func (c Config) findTags(references []Reference, channelsOf func(module string) 
 
 // CheckReferences returns an error for each reference whose tag does not exist or does not fit its use. The type is
 // field.ErrorTypeNotFound if the tag may come later, because its ControlModule or the IOModule of a tagsFrom does not exist yet.
-// If the references have steps, they must be all those of the Unit's logic: it then also checks that the sequences fit together.
+// The references must include all those of the Unit's logic. The result includes that of CheckStop, so a Unit without any can have errors.
 func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field.ErrorList {
 	channelsOf := specOf.channels()
 	tags := c.findTags(references, channelsOf)
-	pulsed := PulsedTags(references)
 	var errs field.ErrorList
 	for _, r := range references {
-		if tag := tags[r.Tag]; tag == nil {
+		switch tag := tags[r.Tag]; {
+		case tag == nil:
 			errs = append(errs, c.unknownTag(r, channelsOf))
-		} else if r.Write != nil {
-			errs = append(errs, channelsOf(tag.IOModule).checkWriteStep(r, tag, pulsed[r.Tag])...)
-		} else {
-			errs = append(errs, channelsOf(tag.IOModule).checkRead(r, tag)...)
+		case r.Write != nil:
+			errs = append(errs, channelsOf(tag.IOModule).checkWriteStep(r, tag, c.Logic)...)
+		case !r.inAllows:
+			errs = append(errs, channelsOf(tag.IOModule).checkRead(r, tag, c.Logic)...)
+		case tag.role() != v1alpha1.TagRoleOutput && tag.role() != v1alpha1.TagRoleCommand:
+			errs = append(errs, field.Invalid(r.Path, tag.Path(), "must be an Output or a Command: list the tags that clear the interlock"))
 		}
 	}
 	inStart := func(r Reference) bool { return r.Sequence == v1alpha1.SequenceStart }
 	if slices.ContainsFunc(references, inStart) && len(c.Logic.Sequences.Steps(v1alpha1.SequenceRestart)) == 0 {
 		errs = append(errs, validation.MissingRestart())
 	}
-	return append(errs, c.checkCommands(references, tags, channelsOf, specOf)...)
+	return append(errs, c.checkStop(references, tags, channelsOf, specOf)...)
 }
 
 // Messages returns the text of each error.
@@ -286,52 +322,61 @@ func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels)
 		r.Tag.ControlModule, shortlist.Join(slices.Compact(names), 8)))
 }
 
-func (c Channels) checkWriteStep(r Reference, tag *Tag, pulsed bool) field.ErrorList {
-	rule := ""
+func (c Channels) checkWriteStep(r Reference, tag *Tag, logic Logic) field.ErrorList {
 	switch {
 	case !tag.writes():
-		rule = "is read-only: set its access to Write or ReadWrite"
+		return field.ErrorList{field.Invalid(r.Path, tag.Path(), "is read-only: set its access to Write or ReadWrite")}
 	case tag.Role == v1alpha1.TagRoleWatchdog:
-		rule = "is a watchdog, which no step may write: use another tag"
-	case tag.Role == v1alpha1.TagRoleSetpoint:
-		rule = "is a parameter, which no step may write: use another tag, or remove the role of this one"
-	case tag.RefreshPeriod != nil && pulsed:
-		rule = "gets a pulse, which must not be repeated: remove its refreshPeriod"
-	case tag.RefreshPeriod != nil && tag.HoldValue == nil:
-		rule = "is a command, which must not be repeated: remove its refreshPeriod, or give it a holdValue"
-	}
-	if rule != "" {
-		return field.ErrorList{field.Invalid(r.Path, tag.Path(), rule)}
+		return field.ErrorList{field.Invalid(r.Path, tag.Path(), "is a watchdog, which no step may write: use another tag")}
 	}
 	resolved, problem := c.Resolve(tag)
 	if problem != nil {
 		return nil // Its ControlModule reports that.
 	}
-	return c.checkValue(&resolved, r.Write.Value, r.parent.Child("value"))
+	name := r.Write.ValueParameter
+	if name == "" {
+		return c.checkValue(&resolved, r.Write.Value, r.parent.Child("value"))
+	}
+	for _, number := range logic.samplesOf(name) {
+		value := v1alpha1.FormatNumber(number)
+		if errs := c.checkValue(&resolved, value, r.Path); len(errs) > 0 {
+			return field.ErrorList{field.Invalid(r.parent.Child("valueParameter"), name,
+				fmt.Sprintf("can be %s, but the value for tag %s %s", validation.Cut(value), tag.Path(), errs[0].Detail))}
+		}
+	}
+	return nil
 }
 
 // checkRead checks the tag of a condition or a key value.
-func (c Channels) checkRead(r Reference, tag *Tag) field.ErrorList {
-	if !tag.reads() {
-		return field.ErrorList{field.Invalid(r.Path, tag.Path(), "is write-only: set its access to ReadWrite, or use another tag")}
+func (c Channels) checkRead(r Reference, tag *Tag, logic Logic) field.ErrorList {
+	invalid := func(format string, args ...any) field.ErrorList {
+		return field.ErrorList{field.Invalid(r.Path, tag.Path(), fmt.Sprintf(format, args...))}
 	}
-	if r.inSafeWhen && tag.Role != "" {
-		return field.ErrorList{field.Invalid(r.Path, tag.Path(),
-			"is a watchdog or a parameter, which is also written during a hold: use a tag that shows the state of the equipment")}
+	if !tag.reads() {
+		return invalid("is write-only: set its access to ReadWrite, or use another tag")
+	}
+	if r.inSafeWhen && (tag.Role == v1alpha1.TagRoleWatchdog || tag.Role == v1alpha1.TagRoleSetpoint) {
+		return invalid("is a %s, which is also written during a hold: use a tag that shows the state of the equipment", tag.Role)
 	}
 	resolved, problem := c.Resolve(tag)
 	if r.Condition == nil || problem != nil {
 		return nil
 	}
 	hasOrder := resolved.DataType != v1alpha1.DataTypeBool && resolved.DataType != v1alpha1.DataTypeString
-	switch condition := r.Condition; {
-	case (condition.Above != nil || condition.Below != nil) && !hasOrder:
-		return field.ErrorList{field.Invalid(r.Path, tag.Path(),
-			fmt.Sprintf("has dataType %s, but above and below need a number: use in", resolved.DataType))}
-	case r.inSafeWhen && resolved.DataType == v1alpha1.DataTypeBool && accepts(condition, "0") && accepts(condition, "1"):
-		return field.ErrorList{field.Invalid(r.parent.Child("in"), condition.In, "is always true: list only the value that is safe")}
+	lists := func(value string) bool {
+		return slices.ContainsFunc(r.Condition.In, func(text string) bool { return SameValue(text, value) })
 	}
-	return append(c.checkLimit(r, &resolved), c.checkIn(r, resolved)...)
+	switch {
+	case r.isLimit && !hasOrder:
+		return invalid("has dataType %s, but a limit must be a number: use another tag", resolved.DataType)
+	case r.isLimit && c.module != nil && !resolved.bounded():
+		return invalid("is a limit, so it needs a range with low and high. Otherwise a wrong value in the device would hide the condition")
+	case len(r.Condition.In) == 0 && !hasOrder:
+		return invalid("has dataType %s, but above and below need a number: use in", resolved.DataType)
+	case r.inSafeWhen && resolved.DataType == v1alpha1.DataTypeBool && lists("0") && lists("1"):
+		return field.ErrorList{field.Invalid(r.parent.Child("in"), r.Condition.In, "is always true: list only the value that is safe")}
+	}
+	return append(c.checkLimit(r, &resolved, logic), c.checkIn(r, resolved)...)
 }
 
 // checkIn checks that the tag of a condition can have each value of in.
@@ -366,4 +411,23 @@ func checkReachable(r *Resolved, text string, path *field.Path) field.ErrorList 
 	}
 	return field.ErrorList{field.Invalid(path, validation.Cut(text),
 		fmt.Sprintf("must be a value that the scaled tag can have, such as %v. Or use above or below", nearest))}
+}
+
+// SameValue reports whether two texts are the same value of a tag, such as "0" and "0.0", or "1" and "true".
+func SameValue(a, b string) bool {
+	x, aIsNumber := numberOf(a)
+	y, bIsNumber := numberOf(b)
+	return a == b || (aIsNumber && bIsNumber && x == y)
+}
+
+// numberOf parses a number, or a bool as 0 or 1.
+func numberOf(text string) (float64, bool) {
+	switch text = strings.ToLower(strings.TrimSpace(text)); text {
+	case "false":
+		return 0, true
+	case "true":
+		return 1, true
+	}
+	number, err := strconv.ParseFloat(text, 64)
+	return number, err == nil
 }

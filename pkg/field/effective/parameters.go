@@ -31,6 +31,22 @@ func (l Logic) With(values []v1alpha1.ParameterValue) Logic {
 	return l
 }
 
+// samplesOf returns the ends of a parameter's range, and its default. The result is empty for an unknown name.
+func (l Logic) samplesOf(name string) []float64 {
+	var samples []float64
+	for _, parameter := range l.Parameters {
+		if parameter.Name != name || parameter.Range == nil {
+			continue
+		}
+		for _, number := range []*float64{parameter.Range.Low, parameter.Range.High, parameter.Default} {
+			if number != nil {
+				samples = append(samples, *number)
+			}
+		}
+	}
+	return samples
+}
+
 // parameterNumbers has the value of each parameter by its name.
 type parameterNumbers map[string]*float64
 

@@ -16,7 +16,7 @@ func (x *Index) TakenOutputs(unit types.NamespacedName, inUse func(unit string) 
 	x.outputsMu.Lock()
 	defer x.outputsMu.Unlock()
 	return x.tagsWith(unit, func(o *output) bool {
-		if tag := &o.controlModule.Spec.Tags[o.tag]; tag.Role != "" {
+		if tag := &o.controlModule.Spec.Tags[o.tag]; tag.Role == v1alpha1.TagRoleWatchdog || tag.Role == v1alpha1.TagRoleSetpoint {
 			return false
 		}
 		return slices.ContainsFunc(x.outputs.writers[o.location], func(other *output) bool {
@@ -68,19 +68,4 @@ func (x *Index) tagsWith(unit types.NamespacedName, matches func(*output) bool) 
 		}
 	}
 	return slices.Compact(tags)
-}
-
-// WithoutHoldValue returns the tags that users can write and that HOLD, STOP or ABORT does not write, except for parameters.
-func (c Config) WithoutHoldValue() []runtimeapi.TagKey {
-	var tags []runtimeapi.TagKey
-	for _, tag := range c.Tags {
-		if !tag.writes() || tag.HoldValue != nil || tag.Role != "" {
-			continue
-		}
-		omitsTag := func(name v1alpha1.SequenceName) bool { return !WritesTag(c.Logic.Sequences.Steps(name), tag.Path()) }
-		if omitsTag(v1alpha1.SequenceHold) || omitsTag(v1alpha1.SequenceStop) || omitsTag(v1alpha1.SequenceAbort) {
-			tags = append(tags, tag.TagKey)
-		}
-	}
-	return tags
 }

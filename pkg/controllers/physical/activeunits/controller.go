@@ -1,5 +1,5 @@
-// Package activeunits keeps a ConfigMap that lists the namespaces with active Units. The ValidatingAdmissionPolicy that protects these
-// namespaces from deletion reads it (S-05).
+// Package activeunits keeps a ConfigMap that lists the namespaces with Units that are active or not safe. The ValidatingAdmissionPolicy
+// that protects these namespaces from deletion reads it (S-05).
 //
 // RBAC in the host cluster: configmaps get, create, update.
 package activeunits
@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -74,13 +75,21 @@ func (c *Controller) Run(ctx context.Context) error {
 func (c *Controller) enqueue() { c.queue.Add(types.NamespacedName{Name: ConfigMapName}) }
 
 func (c *Controller) unitChanged(before, after metav1.Object) {
-	if active(before) != active(after) {
+	if entryOf(before) != entryOf(after) {
 		c.enqueue()
 	}
 }
 
-// active reports whether a Unit is not at rest.
-func active(object metav1.Object) bool {
-	unit, _ := object.(*v1alpha1.Unit)
-	return unit != nil && unit.Status.State != "" && isa88.Active(isa88.State(unit.Status.State))
+// entryOf returns how the ConfigMap names a Unit, or "" if the Unit is at rest and safe.
+func entryOf(object metav1.Object) string {
+	switch unit, _ := object.(*v1alpha1.Unit); {
+	case unit == nil || unit.Status.State == "":
+		return ""
+	case isa88.Active(isa88.State(unit.Status.State)):
+		return unit.Name
+	case effective.NotSafe(unit):
+		return unit.Name + " (not safe)"
+	default:
+		return ""
+	}
 }

@@ -46,12 +46,12 @@ func (c *Controller) reconcile(ctx context.Context, _ types.NamespacedName) (wor
 	return work.After(checkPeriod), nil
 }
 
-// namespaces returns the names of the active Units by namespace, and the number of namespaces that did not fit.
+// namespaces returns the entries of the Units by namespace, and the number of namespaces that did not fit.
 func namespaces(units []*v1alpha1.Unit) (data map[string]string, omitted int) {
 	names := map[string][]string{}
 	for _, unit := range units {
-		if active(unit) {
-			names[unit.Namespace] = append(names[unit.Namespace], unit.Name)
+		if entry := entryOf(unit); entry != "" {
+			names[unit.Namespace] = append(names[unit.Namespace], entry)
 		}
 	}
 	data = map[string]string{}

@@ -38,6 +38,8 @@ func resolve(
 	for _, name := range effective.Requires(controlModule) {
 		if target := module(name); target != nil {
 			channels[name] = ptr.To(effective.ChannelsOf(&target.Spec))
+			// Admission cannot check a heartbeat whose profile comes later.
+			invalid = append(invalid, effective.Messages(channels[name].CheckHeartbeat(field.NewPath("IOModule "+name, "heartbeat")))...)
 		} else {
 			missing = append(missing, "there is no IOModule "+name)
 		}

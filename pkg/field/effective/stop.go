@@ -1,0 +1,122 @@
+package effective
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// NotSafe reports whether the stop of a Unit has failed, or its runtime misses a hold value or safeWhen. Such a Unit is guarded like an
+// active one. An outdated plan and outputs that belong to another Unit do not count: they show nothing about the Unit's equipment.
+func NotSafe(unit *v1alpha1.Unit) bool {
+	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
+	missed := safe != nil && safe.Status == metav1.ConditionFalse &&
+		safe.Reason != v1alpha1.ReasonHoldPlanOutdated && safe.Reason != v1alpha1.ReasonHoldValuesSkipped
+	return missed || unit.Status.FailedStop.Latched()
+}
+
+// CheckStop checks that the stop sequences start nothing, that they stop what Commands start, and that safeWhen shows the effect.
+// A tag that does not exist breaks none of these rules.
+func (c Config) CheckStop(specOf SpecLookup) field.ErrorList {
+	references := c.Logic.References()
+	channelsOf := specOf.channels()
+	return c.checkStop(references, c.findTags(references, channelsOf), channelsOf, specOf)
+}
+
+func (c Config) checkStop(
+	references []Reference, tags map[runtimeapi.TagKey]*Tag, channelsOf func(module string) Channels, specOf SpecLookup,
+) field.ErrorList {
+	var command *Tag
+	if i := slices.IndexFunc(c.Tags, func(tag Tag) bool { return tag.Role == v1alpha1.TagRoleCommand }); i >= 0 {
+		command = &c.Tags[i]
+	}
+	var errs field.ErrorList
+	for _, name := range []v1alpha1.SequenceName{v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort} {
+		if name == v1alpha1.SequenceStop || len(c.Logic.Sequences.Declared(name)) > 0 {
+			errs = append(errs, c.checkStopSequence(name, references, tags, command)...)
+		}
+	}
+	showsEquipment := func(r Reference) bool {
+		return r.inSafeWhen && (tags[r.Tag] == nil || !c.readsBack(tags[r.Tag], channelsOf, specOf))
+	}
+	switch safeWhen := field.NewPath("spec", "safeWhen"); {
+	case len(c.Logic.SafeWhen) == 0 && command != nil:
+		errs = append(errs, field.Required(safeWhen, fmt.Sprintf(
+			`tag %s is a Command. Add a condition that shows the stop, such as {tag: pump/running, in: ["false"]}`, command.Path())))
+	case len(c.Logic.SafeWhen) > 0 && !slices.ContainsFunc(references, showsEquipment):
+		errs = append(errs, field.Forbidden(safeWhen,
+			"only reads back what the Unit writes. Add a tag that shows the effect, such as a state, a speed or a flow"))
+	}
+	return errs
+}
+
+// checkStopSequence checks hold, stop or abort. command is one of the Unit's Commands, or nil if it has none.
+func (c Config) checkStopSequence(
+	name v1alpha1.SequenceName, references []Reference, tags map[runtimeapi.TagKey]*Tag, command *Tag,
+) field.ErrorList {
+	var (
+		errs   field.ErrorList
+		pulses time.Duration
+		stops  bool
+	)
+	for _, r := range references {
+		switch tag := tags[r.Tag]; {
+		case r.Sequence != name || r.Write == nil:
+		case tag == nil:
+			stops = true
+		case tag.HoldValue != nil && !SameValue(r.Write.Value, *tag.HoldValue):
+			errs = append(errs, field.Invalid(r.parent.Child("value"), validation.Cut(r.Write.Value), fmt.Sprintf(
+				`must be %q: %s must not switch Output %s on. For a button, replace its holdValue by "role: Command, pulse: 300ms"`,
+				validation.Cut(*tag.HoldValue), name, tag.Path())))
+		case tag.Role == v1alpha1.TagRoleSetpoint:
+			errs = append(errs, field.Invalid(r.Path, tag.Path(), fmt.Sprintf(
+				`is a Setpoint, which %s must not write. If it stops the equipment, give it a holdValue or "role: Command"`, name)))
+		case tag.Pulse != nil:
+			pulses += tag.Pulse.Duration
+			// To release a button stops nothing.
+			stops = stops || !SameValue(r.Write.Value, "0")
+		case tag.Role == v1alpha1.TagRoleCommand:
+			stops = true
+		}
+	}
+	path := field.NewPath("spec", "sequences", string(name))
+	if command != nil && !stops {
+		errs = append(errs, field.Required(path, fmt.Sprintf(
+			`tag %s is a Command, so %s must send the Command that stops the equipment, such as {write: {tag: pump/stop, value: "true"}}`,
+			command.Path(), name)))
+	}
+	if total := c.Logic.Sequences.TotalWait(name) + pulses; pulses > 0 && total > validation.MaxStopTime {
+		errs = append(errs, field.Invalid(path, total.String(),
+			fmt.Sprintf("waits, timeouts and pulses must total at most %s: shorten them", validation.MaxStopTime)))
+	}
+	return errs
+}
+
+// readsBack reports whether the Unit writes a tag, or another one at the same place in the same device.
+func (c Config) readsBack(read *Tag, channelsOf func(module string) Channels, specOf SpecLookup) bool {
+	placeOf := func(tag *Tag) (device string, outputs []driver.Output) {
+		if channels := channelsOf(tag.IOModule); channels.module != nil {
+			module := &v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Name: tag.IOModule}, Spec: *specOf(tag.IOModule)}
+			return deviceOf(module), outputsAt(tag, channels)
+		}
+		return "", nil
+	}
+	device, outputs := placeOf(read)
+	writesThere := func(tag Tag) bool {
+		if !tag.writes() {
+			return false
+		}
+		writtenDevice, written := placeOf(&tag)
+		return writtenDevice == device && overlap(outputs, written)
+	}
+	return read.writes() || (len(outputs) > 0 && slices.ContainsFunc(c.Tags, writesThere))
+}

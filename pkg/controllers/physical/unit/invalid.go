@@ -56,11 +56,9 @@ func (c *Controller) findInvalid(
 			}
 		}
 	}
-	if references := effective.LogicOf(&unit.Spec).References(); len(references) > 0 {
-		config := effective.Of(effective.Objects{Unit: unit, ControlModules: members})
-		for _, err := range config.CheckReferences(references, specOf) {
-			all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonLogicInvalid, Message: err.Error()})
-		}
+	config := effective.Of(effective.Objects{Unit: unit, ControlModules: members})
+	for _, err := range config.CheckReferences(config.Logic.References(), specOf) {
+		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonLogicInvalid, Message: err.Error()})
 	}
 	return all
 }

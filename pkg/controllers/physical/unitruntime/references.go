@@ -10,15 +10,15 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// referencesResolved returns the condition ReferencesResolved without its times, or nil if the Unit has no conditions or steps.
+// referencesResolved returns the condition ReferencesResolved without its times, or nil if the Unit has no conditions, steps or Commands.
 func (c *Controller) referencesResolved(unit *v1alpha1.Unit) *metav1.Condition {
 	references := effective.LogicOf(&unit.Spec).References()
-	if len(references) == 0 {
-		return nil
-	}
 	objects := c.objectsOf(unit)
 	specOf := effective.NewSpecLookup(func(name string) *v1alpha1.IOModule { return objects.IOModules[name] }, c.Profiles.Get)
 	errs := effective.Of(objects).CheckReferences(references, specOf)
+	if len(references) == 0 && len(errs) == 0 {
+		return nil
+	}
 	condition := &metav1.Condition{
 		Type: v1alpha1.ConditionReferencesResolved, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonResolved,
 		Message: "all tags of conditions and steps exist and fit their use",

@@ -169,11 +169,9 @@ func New(settings Settings) (*Server, error) {
 	generic.ShutdownTimeout = connectionsTimeout
 	server.Generic = generic
 	subresources := server.subresources(settings)
-	parameters := recording.NewParameters(server.index.ControlModulesOf, subresources.Runtimes, subresources.Recorder, settings.Clock)
-	generic.RegisterDestroyFunc(parameters.Stop)
 	recorded := &recording.Stores{
 		RESTOptionsGetter: config.RESTOptionsGetter, Journal: subresources.Recorder, Clock: settings.Clock,
-		IsServer: fieldplaneadmission.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser).Is, RunBegan: parameters.Record,
+		IsServer: fieldplaneadmission.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser).Is,
 	}
 	stores, err := InstallGroups(generic, scheme, codecs, recorded, settings.Clock, subresources)
 	if err != nil {

@@ -48,11 +48,11 @@ func ofTags(unit *v1alpha1.Unit, contacts []runtimelink.Contact, now time.Time) 
 		case v1alpha1.ReasonOutsideLimits:
 			source.Limit = a.Limit
 			f.causes, known = outerLimit(source)
-		case v1alpha1.ReasonBadMeasurement, v1alpha1.ReasonRefreshFailed:
+		case v1alpha1.ReasonBadMeasurement:
 			f.tag = source.Tag
 		case v1alpha1.ReasonNotSafe, v1alpha1.ReasonHoldValueMissing:
 			f.causes = []v1alpha1.AlarmSpec{o.source(v1alpha1.ReasonNotSafe)}
-		case v1alpha1.ReasonSetpointNotKept:
+		case v1alpha1.ReasonValueLost:
 		default:
 			known = false
 		}

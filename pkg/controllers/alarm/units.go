@@ -32,9 +32,9 @@ func ofUnit(unit *v1alpha1.Unit, contacts []runtimelink.Contact, now time.Time) 
 	o.addSafeState(unit)
 	o.addSequence(unit)
 	o.addBypasses(unit)
+	o.addInterlocks(unit, contacts)
 	// The problems of a Unit at rest are its blockers.
 	if inUse(unit) {
-		o.addInterlocks(unit, contacts)
 		o.addConditions(unit)
 	}
 	return o
@@ -62,8 +62,16 @@ func (o *observation) addHold(unit *v1alpha1.Unit) {
 		priority: v1alpha1.AlarmHigh, message: "held: " + first.Message, since: timeOf(hold.StartedAt), identifies: true,
 		response: "Remove the cause and check the equipment, then send RESTART.", causes: holdingDevices(unit),
 	}
-	if hold.PreviousState == v1alpha1.UnitResetting {
+	switch run := unit.Status.Run; {
+	case hold.PreviousState == v1alpha1.UnitResetting:
 		f.response = "Remove the cause and check the equipment, then send STOP and RESET."
+	case first.Cause == v1alpha1.HoldCauseManual:
+		f.priority = v1alpha1.AlarmLow
+		f.response = "Continue with RESTART, or end the run with STOP."
+	case run != nil && run.ManualOnly:
+		f.response = "Remove the cause and check the equipment, then send a manual RESTART, or STOP."
+	case first.Cause == v1alpha1.HoldCauseOutput:
+		f.response = "Find what has changed the output and check the equipment, then send RESTART."
 	}
 	switch {
 	case first.Cause == v1alpha1.HoldCauseInterlock:
@@ -150,7 +158,7 @@ func (o *observation) addInterlocks(unit *v1alpha1.Unit, contacts []runtimelink.
 			return c.InContact && (undecided || slices.ContainsFunc(c.Reported.Interlocks, isTrip))
 		}
 		switch stored := slices.IndexFunc(unit.Status.Interlocks, isTrip); {
-		case i.BypassedAt(o.at):
+		case i.BypassedAt(o.at), !inUse(unit) && !concernsRun(unit, i.Name):
 		case stored >= 0:
 			trip := unit.Status.Interlocks[stored]
 			// A new runtime decides the trip of the previous one again, with a later time.
@@ -166,6 +174,17 @@ func (o *observation) addInterlocks(unit *v1alpha1.Unit, contacts []runtimelink.
 			o.recheckIn(time.Second)
 		}
 	}
+}
+
+// concernsRun reports whether an interlock has held the Unit, or was still tripped when its manual run ended. STOP and ABORT do not
+// remove the cause, so its alarm stays until RESET.
+func concernsRun(unit *v1alpha1.Unit, interlock string) bool {
+	if run := unit.Status.Run; run != nil && run.Manual != nil && slices.Contains(run.Manual.Tolerated, interlock) {
+		return true
+	}
+	return unit.Status.Hold != nil && slices.ContainsFunc(unit.Status.Hold.Causes, func(cause v1alpha1.UnitHoldCause) bool {
+		return cause.Cause == v1alpha1.HoldCauseInterlock && cause.Object == interlock
+	})
 }
 
 // conditionRule makes a condition of a Unit an alarm.
@@ -230,6 +249,8 @@ func (o *observation) addConditions(unit *v1alpha1.Unit) {
 // responseTo returns what to do for the reason of a Unit's condition.
 func responseTo(reason string) string {
 	switch reason {
+	case v1alpha1.ReasonStopFailed:
+		return "Find out why it did not stop, then send CLEAR."
 	case v1alpha1.ReasonNotReached:
 		return "Find out why it does not stop, then repeat the command."
 	case v1alpha1.ReasonHoldValuesUnreachable:

@@ -146,11 +146,11 @@ func voidCommand(unit *v1alpha1.Unit, mark Mark) bool {
 	return true
 }
 
-// closeWrites ends recorded writes whose result is unknown.
+// closeWrites makes the writes in the snapshot uncertain. Their tags may have been written again, so no runtime must expect their values.
 func closeWrites(unit *v1alpha1.Unit, mark Mark) (changed bool) {
 	for i := range unit.Status.Writes {
 		write := &unit.Status.Writes[i]
-		if write.Outcome != v1alpha1.WritePending {
+		if write.Outcome == v1alpha1.WriteUncertain {
 			continue
 		}
 		var at *metav1.Time

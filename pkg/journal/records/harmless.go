@@ -38,19 +38,21 @@ func harmlessFields(owner string) string {
 		return "name"
 
 	case "UnitSpec":
-		return "nodeSelector holdOn onRuntimeLost keyValues description"
+		return "nodeSelector keyValues description"
 	case "UnitMetrics", "Deadband":
 		return "tags"
 	case "UnitPublish":
 		return "format tags credentialsKey primaryHost queueSize protocolVersion"
 	case "Interlock":
-		return "name armed"
+		return "name armed allows manual"
+	case "UnitParameter":
+		return "name engineeringUnit description"
 	case "InterlockBypass", "OutOfService", "MachineRejection":
 		return "reason"
-	case "TagCondition":
-		return "tag in"
+	case "TagCondition", "TagComparison":
+		return "tag in aboveParameter belowParameter aboveTag belowTag"
 	case "WriteStep":
-		return "tag value"
+		return "tag value valueParameter"
 
 	case "ControlModuleSpec":
 		return "description"
@@ -64,6 +66,8 @@ func harmlessFields(owner string) string {
 
 	case "IOModuleSpec", "DeviceProfileSpec":
 		return "protocol description"
+	case "DeviceHeartbeat":
+		return "channel address dataType"
 	case "ProbePlacement":
 		return "nodeSelector"
 	case "ModbusConnection":

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
@@ -58,8 +59,12 @@ func Of(c Change) []*physical.JournalRecord {
 		}
 	case *physical.Unit:
 		found = append(c.edit(), c.unit()...)
-		if old, _ := versions[physical.Unit](c); common.RunID == "" && old.Status.Run != nil {
-			common.RunID = old.Status.Run.ID
+		old, _ := versions[physical.Unit](c)
+		common.RunID = cmp.Or(common.RunID, For(old).RunID)
+		if old.Status.Run != nil && slices.ContainsFunc(found, beginsRun) {
+			// A manual START ends the previous run without RESET.
+			ended := Complete(For(old), c.Time, &record{Type: physical.RecordRun, Action: physical.ActionEnded})
+			return append(ended, Complete(common, c.Time, found...)...)
 		}
 	case *physical.ControlModule:
 		if found = c.edit(); len(found) > 0 {

@@ -20,11 +20,13 @@ func (c Change) unit() []*record {
 			command = *finished
 		}
 	}
-	if old.Status.Run == nil && unit.Status.Run != nil {
+	if unit.Status.Run != nil && (old.Status.Run == nil || command.Command == physical.CommandStart) {
 		found = append(found, &record{
 			Type: physical.RecordRun, Action: physical.ActionBegan, Actor: command.Actor, Reason: command.Reason, CorrelationID: command.ID,
 		})
 	}
+	found = append(found, runParameters(old.Status.Run, &unit.Status, &command)...)
+	found = append(found, failedStop(old.Status.FailedStop, unit.Status.FailedStop)...)
 	found = append(found, c.holdCauses(&old.Status, &unit.Status)...)
 	if from, to := old.Status.State, unit.Status.State; from != to && from != "" && to != "" {
 		state := &record{
@@ -39,6 +41,70 @@ func (c Change) unit() []*record {
 		found = append(found, &record{Type: physical.RecordRun, Action: physical.ActionEnded})
 	}
 	return found
+}
+
+func beginsRun(r *record) bool {
+	return r.Type == physical.RecordRun && r.Action == physical.ActionBegan
+}
+
+// runParameters returns the record of what a run begins or continues with, after an executed START or RESTART: its mode, its parameters,
+// and the last values of its Setpoints. An automatic run without such values has none.
+func runParameters(old *physical.UnitRun, status *physical.UnitStatus, command *physical.UnitCommandRecord) []*record {
+	run := status.Run
+	if run == nil || (command.Command != physical.CommandStart && command.Command != physical.CommandRestart) {
+		return nil
+	}
+	r := &record{
+		Type: physical.RecordRun, Action: physical.ActionParameters, Actor: command.Actor, CorrelationID: command.ID,
+		Changes: parameterChanges(run.Parameters),
+	}
+	if old != nil && command.Command == physical.CommandRestart {
+		for _, before := range parameterChanges(old.Parameters) {
+			changed := func(change physical.RecordChange) bool { return change.Field == before.Field && change.To != before.To }
+			if i := slices.IndexFunc(r.Changes, changed); i >= 0 {
+				r.Changes[i].From = before.To
+			}
+		}
+	}
+	// Before a Unit runs, it has only writes of Setpoints.
+	for _, write := range slices.Backward(status.Writes) {
+		if write.Outcome == physical.WriteDone {
+			r.Changes = append(r.Changes, physical.RecordChange{Field: write.Tag, To: write.Value})
+		}
+	}
+	if run.Manual != nil {
+		r.Subject = physical.ReasonManual
+		r.Until = until(run.Manual.Until)
+	} else if len(r.Changes) == 0 {
+		return nil
+	}
+	return []*record{r}
+}
+
+func parameterChanges(parameters []physical.ParameterValue) []physical.RecordChange {
+	var changes []physical.RecordChange
+	for _, parameter := range parameters {
+		changes = append(changes, physical.RecordChange{Field: parameter.Name, To: physical.FormatNumber(parameter.Value)})
+	}
+	return changes
+}
+
+// failedStop returns the record of a stop that has failed, or of its end. CLEAR has the record of its command between them.
+func failedStop(old, stop *physical.FailedStop) []*record {
+	r := &record{Type: physical.RecordHold}
+	switch {
+	case stop.Latched() && !old.Latched():
+		r.Action = physical.ReasonStopFailed
+		r.Message = stop.Message
+	case stop == nil && old != nil && !old.Latched():
+		r.Action = physical.ActionEnded
+		stop = old
+	default:
+		return nil
+	}
+	r.Subject = stop.Tag
+	r.CorrelationID = stop.ID
+	return []*record{r}
 }
 
 // finishedCommand returns the command that a change gives its final outcome, or nil. Only the last command can be without one.
@@ -76,6 +142,11 @@ func Command(command *physical.UnitCommandRecord) *physical.JournalRecord {
 		Type: physical.RecordCommand, Action: string(command.Command), Actor: command.Actor, Reason: command.Reason,
 		Override: command.Override, Outcome: string(command.Outcome), Message: command.Message, CorrelationID: command.ID,
 		RunID: command.RunID,
+		// An invalid request can have any number.
+		Changes: parameterChanges(command.Parameters[:min(len(command.Parameters), maxChanges)]),
+	}
+	if command.ManualFor != nil {
+		r.Subject = physical.ReasonManual
 	}
 	for _, warning := range command.Warnings {
 		r.Message += "; warning: " + warning.Message

@@ -39,7 +39,7 @@ func InstallUnits(group object.Group, plant Plant, runtimes Runtimes, recorder j
 	}
 	units := group.Served["units"].(rest.Getter)
 	status := group.Served["units/status"].(*object.Subresource)
-	group.Served["units/command"] = &Command{units: units, status: status, runtimes: runtimes, journal: recorder, clock: group.Clock}
+	group.Served["units/command"] = &Command{units: units, status: status, journal: recorder, clock: group.Clock}
 	watches := tagwatch.NewHub(runtimes, tagwatch.DefaultLimits(), group.Clock)
 	group.Served["units/tags"] = &Tags{
 		units: units, plant: plant, status: status, runtimes: runtimes, watches: watches, journal: recorder, clock: group.Clock,

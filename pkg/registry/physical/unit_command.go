@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/storage"
@@ -20,7 +21,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
@@ -46,11 +47,10 @@ var _ statusChanger = &object.Subresource{}
 // Command serves units/command. POST records a command, which the controller executes, and waits a few seconds for its
 // outcome.
 type Command struct {
-	units    rest.Getter
-	status   statusChanger
-	runtimes Runtimes
-	journal  journal.Recorder
-	clock    clock.WithTicker
+	units   rest.Getter
+	status  statusChanger
+	journal journal.Recorder
+	clock   clock.WithTicker
 }
 
 var _ rest.NamedCreater = &Command{}
@@ -93,9 +93,6 @@ func (c *Command) Create(
 	if err != nil {
 		return nil, err
 	}
-	if record.Outcome == physical.CommandDone && startsWithoutSteps(unit, spec.Command) {
-		result.Status.AtHoldValues = c.atHoldValues(ctx, unit)
-	}
 	return result, nil
 }
 
@@ -116,25 +113,6 @@ func (c *Command) submit(
 		return nil, err
 	}
 	return changed.(*physical.Unit), nil
-}
-
-// startsWithoutSteps reports whether a command is a START or RESTART that leaves all outputs as they are.
-func startsWithoutSteps(unit *physical.Unit, command physical.UnitCommandName) bool {
-	sequences := ptr.Deref(unit.Spec.Sequences, physical.Sequences{})
-	plainStart := command == physical.CommandStart && len(sequences.Start) == 0
-	plainRestart := command == physical.CommandRestart && len(sequences.Restart) == 0
-	return plainStart || plainRestart
-}
-
-// atHoldValues returns the tags that still have their hold values. It returns none if the runtime does not respond within a second.
-func (c *Command) atHoldValues(ctx context.Context, unit *physical.Unit) []physical.TagValue {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	list, err := c.runtimes.Tags(ctx, unit, runtimeapi.TagQuery{Outputs: true})
-	if err != nil {
-		return nil
-	}
-	return tagsOf(slices.DeleteFunc(list.Tags, func(v runtimeapi.TagValue) bool { return v.BeforeHold == nil }))
 }
 
 // await polls the Unit until the command has an outcome, or until outcomeTimeout.
@@ -229,15 +207,16 @@ func findRecord(unit *physical.Unit, id string) *physical.UnitCommandRecord {
 
 // acceptCommand records a command in a Unit, or returns why it is refused. If the command is already recorded, it changes nothing.
 func acceptCommand(unit *physical.Unit, spec physical.UnitCommandSpec, actor string, now time.Time) error {
+	command := commandOf(spec, actor)
 	if known := findRecord(unit, spec.ID); known != nil {
-		return checkRepeated(unit, known, spec, actor)
+		return checkRepeated(unit, known, command)
 	}
 	if unit.DeletionTimestamp != nil && !spec.Command.Stops() {
 		return refuseCommand(unit, "the Unit is being deleted: only HOLD, STOP and ABORT are allowed")
 	}
 	status := &unit.Status
 	last := status.LastCommand
-	states := []physical.UnitState{status.State}
+	states := []isa88.State{isa88.State(status.State)}
 	if last != nil && last.Outcome == physical.CommandAccepted {
 		if !supersedes(spec.Command, last.Command) {
 			return refuseCommand(unit,
@@ -245,12 +224,12 @@ func acceptCommand(unit *physical.Unit, spec physical.UnitCommandSpec, actor str
 				last.Command, userName(last.Actor), spec.Command)
 		}
 		// The controller may be executing the last command now, so its target state counts too.
-		if next, ok := isa88.Next(isa88.State(status.State), isa88.Command(last.Command)); ok {
-			states = append(states, physical.UnitState(next))
+		if next, ok := effective.NextState(isa88.State(status.State), last); ok {
+			states = append(states, next)
 		}
 	}
-	if !slices.ContainsFunc(states, func(state physical.UnitState) bool { return allows(state, spec.Command) }) {
-		return refuseCommand(unit, "%s is not allowed in state %s; %s", spec.Command, status.State, advice(unit, spec.Command))
+	if err := checkCommand(unit, command, states); err != nil {
+		return err
 	}
 
 	if last != nil {
@@ -262,23 +241,49 @@ func acceptCommand(unit *physical.Unit, spec physical.UnitCommandSpec, actor str
 		status.RecentCommands = append([]physical.UnitCommandRecord{earlier}, status.RecentCommands...)
 		status.RecentCommands = status.RecentCommands[:min(len(status.RecentCommands), maxRecentCommands)]
 	}
-	status.LastCommand = commandOf(spec, actor)
-	status.LastCommand.RequestedAt = &metav1.Time{Time: now}
+	command.RequestedAt = &metav1.Time{Time: now}
+	status.LastCommand = command
+	return nil
+}
+
+// checkCommand returns why a Unit refuses a command in each of the states, or nil. The controller checks it again.
+func checkCommand(unit *physical.Unit, command *physical.UnitCommandRecord, states []isa88.State) error {
+	allowed := slices.ContainsFunc(states, func(state isa88.State) bool {
+		_, ok := effective.NextState(state, command)
+		return ok
+	})
+	switch name := command.Command; {
+	case !allowed && command.ManualFor != nil:
+		return refuseCommand(unit, "a manual %s is not allowed in state %s: use START in Idle, Stopped, Aborted and Complete, "+
+			"and RESTART in Held", name, unit.Status.State)
+	case !allowed:
+		return refuseCommand(unit, "%s is not allowed in state %s; %s", name, unit.Status.State, advice(unit, name))
+	case name == physical.CommandClear && !unit.Status.FailedStop.Latched():
+		return refuseCommand(unit, "CLEAR has nothing to clear: no failed stop is latched; %s", allowedCommands(unit))
+	case name == physical.CommandStart, name == physical.CommandRestart:
+		if errs := effective.CheckRunParameters(unit, command); len(errs) > 0 {
+			return apierrors.NewInvalid(physical.Kind("UnitCommand"), unit.Name, errs)
+		}
+	}
 	return nil
 }
 
 func commandOf(spec physical.UnitCommandSpec, actor string) *physical.UnitCommandRecord {
-	return &physical.UnitCommandRecord{
+	command := &physical.UnitCommandRecord{
 		ID: spec.ID, Command: spec.Command, Actor: actor, Reason: spec.Reason, Override: spec.Override, RunID: spec.RunID,
-		Outcome: physical.CommandAccepted,
+		Parameters: spec.Parameters, Outcome: physical.CommandAccepted,
 	}
+	if spec.Manual {
+		command.ManualFor = cmp.Or(spec.ManualFor, &metav1.Duration{Duration: physical.DefaultManualFor})
+	}
+	return command
 }
 
 // remembered returns the part of a command that a request with the same id needs. The journal has the rest.
 func remembered(command *physical.UnitCommandRecord) physical.UnitCommandRecord {
 	kept := physical.UnitCommandRecord{
 		ID: command.ID, Command: command.Command, Actor: command.Actor, Override: command.Override, RunID: command.RunID,
-		RequestedAt: command.RequestedAt, Outcome: command.Outcome,
+		Parameters: command.Parameters, ManualFor: command.ManualFor, RequestedAt: command.RequestedAt, Outcome: command.Outcome,
 	}
 	if command.Outcome != physical.CommandDone {
 		kept.Message = command.Message
@@ -288,20 +293,26 @@ func remembered(command *physical.UnitCommandRecord) physical.UnitCommandRecord 
 
 // checkRepeated refuses an id that belongs to another user or another command.
 // Otherwise the sender would receive the outcome of that command.
-func checkRepeated(unit *physical.Unit, known *physical.UnitCommandRecord, spec physical.UnitCommandSpec, actor string) error {
+func checkRepeated(unit *physical.Unit, known, sent *physical.UnitCommandRecord) error {
+	var other string
 	switch {
-	case known.Actor != actor:
-		return refuseCommand(unit, "spec.id %q belongs to a command by %s: choose another id", spec.ID, userName(known.Actor))
-	case known.Command != spec.Command || known.Override != spec.Override:
-		other := string(known.Command)
+	case known.Actor != sent.Actor:
+		other = "a command by " + userName(known.Actor)
+	case known.Command != sent.Command || known.Override != sent.Override:
+		other = "another command, " + string(known.Command)
 		if known.Override {
 			other += " with override"
 		}
-		return refuseCommand(unit, "spec.id %q belongs to another command, %s: choose another id", spec.ID, other)
-	case known.RunID != spec.RunID:
-		return refuseCommand(unit, "spec.id %q belongs to a START with the runID %q: choose another id", spec.ID, known.RunID)
+	case known.RunID != sent.RunID:
+		other = fmt.Sprintf("a START with the runID %q", known.RunID)
+	case !sets.New(known.Parameters...).Equal(sets.New(sent.Parameters...)):
+		other = fmt.Sprintf("a %s with other parameters", known.Command)
+	case !ptr.Equal(known.ManualFor, sent.ManualFor):
+		other = fmt.Sprintf("a %s with another manual or manualFor", known.Command)
+	default:
+		return nil
 	}
-	return nil
+	return refuseCommand(unit, "spec.id %q belongs to %s: choose another id", sent.ID, other)
 }
 
 // supersedes reports whether a command has priority over one that is still in progress. A command that makes the plant
@@ -341,6 +352,9 @@ func noRunToContinue(blocker physical.UnitBlocker) bool {
 func allowedCommands(unit *physical.Unit, refused ...physical.UnitCommandName) string {
 	if slices.ContainsFunc(unit.Status.Blockers, noRunToContinue) {
 		refused = append(refused, physical.CommandRestart)
+	}
+	if !unit.Status.FailedStop.Latched() {
+		refused = append(refused, physical.CommandClear)
 	}
 	state := unit.Status.State
 	var commands []string

@@ -55,7 +55,7 @@ func (t *Tags) recordWrites(ctx context.Context, unit *physical.Unit, request *p
 		}
 		found = append(found, &physical.JournalRecord{
 			Type: physical.RecordWrite, Action: physical.ActionWrite, Subject: write.Tag, Actor: actorOf(ctx), Reason: request.Reason,
-			Override: request.Override, Outcome: string(o.outcome), Message: o.message,
+			Outcome: string(o.outcome), Message: o.message,
 			Changes: []physical.RecordChange{{Field: write.Tag, From: o.previous, To: write.Value}},
 		})
 	}

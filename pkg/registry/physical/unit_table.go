@@ -21,7 +21,7 @@ type unitTable = object.Table[*physical.Unit]
 func newUnitTable(clock clock.PassiveClock) unitTable {
 	table := unitTable{Clock: clock}
 	table.Columns = []object.Column[*physical.Unit]{
-		{Name: "State", Description: "ISA-88 state.", Cell: func(u *physical.Unit) any { return string(u.Status.State) }},
+		{Name: "State", Description: "ISA-88 state, and whether the run is manual.", Cell: func(u *physical.Unit) any { return stateText(u) }},
 		{Name: "Since", Description: "Time since the last change of state.",
 			Cell: func(u *physical.Unit) any { return table.SinceIfSet(u.Status.LastTransitionTime) }},
 		{Name: "Hold", Description: "Whether the equipment is not safe, why the Unit is held, and which sequence failed.",
@@ -64,6 +64,14 @@ func newUnitTable(clock clock.PassiveClock) unitTable {
 		},
 	}
 	return table
+}
+
+// stateText returns a text such as "Held" or "Running(Manual)".
+func stateText(u *physical.Unit) string {
+	if run := u.Status.Run; run != nil && run.Manual != nil && u.Status.State == physical.UnitRunning {
+		return withDetail(string(u.Status.State), physical.ReasonManual)
+	}
+	return string(u.Status.State)
 }
 
 // holdCause returns a text such as "NotSafe(NotReached),Interlock(overfill)".

@@ -31,7 +31,7 @@ type Runtimes interface {
 	// Reach checks whether the runtime can receive a write now.
 	Reach(ctx context.Context, unit *physical.Unit) error
 	// WriteTags sends values and returns the result of each, in the same order.
-	WriteTags(ctx context.Context, unit *physical.Unit, writes []runtimeapi.TagWrite, override bool) []runtimeapi.WriteResult
+	WriteTags(ctx context.Context, unit *physical.Unit, writes []runtimeapi.TagWrite) []runtimeapi.WriteResult
 }
 
 // Tags serves units/tags. GET reads the values of a Unit's tags from its runtime, the watch path follows them, and PUT

@@ -1,7 +1,6 @@
 package physical
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,17 +14,15 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/util/dryrun"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 const (
-	// maxWrites is the length of status.writes.
+	// maxWrites is the number of writes to a Unit that can be in progress.
 	maxWrites = 32
 	// pendingTimeout is the longest time that a write can be in progress.
 	// If an older one is still Pending, the server that sent it has ended.
@@ -35,7 +32,7 @@ const (
 	recordTimeout = 5 * time.Second
 )
 
-// Update writes values to tags of a running Unit, or to parameters. It records the writes, sends them, and records their outcomes. If one
+// Update writes values to tags of a running Unit, or to Setpoints. It records the writes, sends them, and records their outcomes. If one
 // value is invalid, it refuses the whole request.
 func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObjectInfo, _ rest.ValidateObjectFunc,
 	validate rest.ValidateObjectUpdateFunc, _ bool, options *metav1.UpdateOptions,
@@ -53,8 +50,9 @@ func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObje
 		return nil, false, apierrors.NewBadRequest(fmt.Sprintf("not UnitTags: %T", obj))
 	}
 	var outcomes []tagOutcome
-	if err = t.check(ctx, unit, request, validate); err == nil {
-		outcomes, err = t.write(ctx, unit, request, options.DryRun)
+	declared, err := t.check(ctx, unit, request, validate)
+	if err == nil {
+		outcomes, err = t.write(ctx, unit, request, declared, options.DryRun)
 	}
 	if !dryrun.IsDryRun(options.DryRun) {
 		t.recordWrites(ctx, unit, request, outcomes, err)
@@ -65,68 +63,32 @@ func (t *Tags) Update(ctx context.Context, name string, updated rest.UpdatedObje
 	return &physical.UnitTags{ObjectMeta: metaOf(unit), Reason: request.Reason}, false, nil
 }
 
-// check returns why no value of a request may be sent, or nil.
-func (t *Tags) check(ctx context.Context, unit *physical.Unit, request *physical.UnitTags, admit rest.ValidateObjectUpdateFunc) error {
+// check returns the writes of a request with their declarations, or why no value may be sent.
+func (t *Tags) check(
+	ctx context.Context, unit *physical.Unit, request *physical.UnitTags, admit rest.ValidateObjectUpdateFunc,
+) ([]declaredWrite, error) {
 	if request.UID != "" && request.UID != unit.UID {
-		return refuseCommand(unit, "metadata.uid is %s, but the Unit has %s: it was created again", request.UID, unit.UID)
+		return nil, refuseCommand(unit, "metadata.uid is %s, but the Unit has %s: it was created again", request.UID, unit.UID)
 	}
 	if errs := validation.ValidateUnitTags(request); len(errs) > 0 {
-		return apierrors.NewInvalid(physical.Kind("UnitTags"), unit.Name, errs)
+		return nil, apierrors.NewInvalid(physical.Kind("UnitTags"), unit.Name, errs)
 	}
 	if err := admit(ctx, request.DeepCopy(), &physical.UnitTags{ObjectMeta: metaOf(unit)}); err != nil {
-		return err
+		return nil, err
 	}
-	if err := checkState(unit, acceptsParameters(unit)); err != nil {
-		return err
+	declared, err := t.checkWrites(ctx, unit, request)
+	if err != nil {
+		return nil, err
 	}
-	if err := t.checkWrites(ctx, unit, request); err != nil {
-		return err
+	if err := checkAllowed(unit, declared, t.clock.Now()); err != nil {
+		return nil, err
 	}
-	return t.runtimes.Reach(ctx, unit)
-}
-
-func acceptsParameters(unit *physical.Unit) bool {
-	return isa88.AcceptsParameters(isa88.State(unit.Status.State))
-}
-
-// checkState refuses a write to a Unit that is not Running, unless it is a write of parameters. Users must not overwrite hold values.
-func checkState(unit *physical.Unit, parameters bool) error {
-	switch {
-	case unit.DeletionTimestamp != nil:
-		return refuseCommand(unit, "the Unit is being deleted: its tags can no longer be written")
-	case unit.Status.State != physical.UnitRunning && !parameters:
-		return refuseCommand(unit, "tags can only be written in state Running, parameters also in Idle and Held; %s", allowedCommands(unit))
-	}
-	return nil
-}
-
-// checkParameter returns why a writable tag must not be written while its Unit is Idle or Held, or nil.
-func checkParameter(unit *physical.Unit, module *physical.ControlModule, tag *physical.Tag) error {
-	path := module.Name + "/" + tag.Name
-	if tag.Role == physical.TagRoleParameter {
-		// Such a Unit cannot start, so a Running one needs no check.
-		if taken := meta.FindStatusCondition(module.Status.Conditions, physical.ConditionOutputTaken); taken != nil {
-			return refuseCommand(unit, "%s cannot be written while its ControlModule has %s: %s. Correct the addresses",
-				path, taken.Type, taken.Message)
-		}
-		return nil
-	}
-	var parameters []string
-	for i := range module.Spec.Tags {
-		if module.Spec.Tags[i].Role == physical.TagRoleParameter {
-			parameters = append(parameters, module.Spec.Tags[i].Name)
-		}
-	}
-	fix := "To make it one, set role: Parameter on the tag"
-	if tag.HoldValue != nil {
-		fix = "A tag with a holdValue cannot be one"
-	}
-	return refuseCommand(unit, "%s can only be written in state Running: it is not a parameter (parameters of %s: %s). %s; %s",
-		path, module.Name, cmp.Or(shortList(parameters), "none"), fix, allowedCommands(unit))
+	return declared, t.runtimes.Reach(ctx, unit)
 }
 
 // checkWrites checks the values against the current declarations of their tags.
-func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *physical.UnitTags) error {
+func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *physical.UnitTags) ([]declaredWrite, error) {
+	var writes []declaredWrite
 	modules := map[string]*physical.ControlModule{}
 	channels := map[string]effective.Channels{}
 	var errs field.ErrorList
@@ -140,7 +102,7 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 			case err == nil:
 				module = obj.(*physical.ControlModule)
 			case !apierrors.IsNotFound(err):
-				return err
+				return nil, err
 			}
 			if module != nil && module.Spec.UnitRef.Name != unit.Name {
 				module = nil
@@ -171,33 +133,23 @@ func (t *Tags) checkWrites(ctx context.Context, unit *physical.Unit, request *ph
 			errs = append(errs, field.Invalid(path.Child("tag"), write.Tag, "is read-only: set its access to ReadWrite to write it"))
 			continue
 		}
-		if acceptsParameters(unit) {
-			if err := checkParameter(unit, module, tag); err != nil {
-				return err
-			}
+		// Such a Unit starts only by override, so a Running one needs no check.
+		taken := meta.FindStatusCondition(module.Status.Conditions, physical.ConditionOutputTaken)
+		if taken != nil && unit.Status.State != physical.UnitRunning {
+			return nil, refuseCommand(unit, "%s cannot be written while its ControlModule has %s: %s. Correct the addresses",
+				write.Tag, taken.Type, taken.Message)
 		}
 		declared, err := t.channelsOf(ctx, tag.IOModuleRef.Name, channels)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		// If only the device knows that the tag is a bool, the runtime refuses the write.
-		commandOrBool := tag.HoldValue == nil || declared.DataTypeOf(tag) == physical.DataTypeBool
-		if !request.Override && commandOrBool && writtenByStep(unit, write.Tag) {
-			return refuseCommand(unit, "%s", runtimeapi.NeedsOverride(key))
-		}
+		writes = append(writes, declaredWrite{TagWrite: write, role: tag.Role, holdValue: tag.HoldValue})
 		errs = append(errs, declared.CheckValue(tag, write.Value, path.Child("value"))...)
 	}
 	if len(errs) > 0 {
-		return apierrors.NewInvalid(physical.Kind("UnitTags"), unit.Name, errs)
+		return nil, apierrors.NewInvalid(physical.Kind("UnitTags"), unit.Name, errs)
 	}
-	return nil
-}
-
-// writtenByStep reports whether a step of any sequence writes a tag, given as CONTROLMODULE/TAG.
-func writtenByStep(unit *physical.Unit, tag string) bool {
-	s := ptr.Deref(unit.Spec.Sequences, physical.Sequences{})
-	steps := slices.Concat(s.Start, s.Hold, s.Restart, s.Stop, s.Abort, s.Complete, s.ResetSteps)
-	return slices.ContainsFunc(steps, func(step physical.Step) bool { return step.Write != nil && step.Write.Tag == tag })
+	return writes, nil
 }
 
 // channelsOf returns the channels of an IOModule. If there is no IOModule, the runtime refuses the write.
@@ -239,7 +191,9 @@ func (t *Tags) profile(ctx context.Context, name string) (*physical.DeviceProfil
 
 // write records the writes, sends them, and records their outcomes. After the first record it also continues if the client
 // disconnects, so that the outcomes are always recorded. It returns no outcomes if it sent nothing.
-func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical.UnitTags, dryRun []string) ([]tagOutcome, error) {
+func (t *Tags) write(
+	ctx context.Context, unit *physical.Unit, request *physical.UnitTags, declared []declaredWrite, dryRun []string,
+) ([]tagOutcome, error) {
 	var at metav1.MicroTime
 	uid := unit.UID
 	changed, err := t.status.ChangeStatus(ctx, unit.Name, dryRun, func(obj runtime.Object) error {
@@ -247,8 +201,7 @@ func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical
 		if stored.UID != uid {
 			return refuseCommand(stored, "the Unit was deleted and created again")
 		}
-		// If the Unit was Running during the checks, the request may have tags that are not parameters.
-		if err := checkState(stored, acceptsParameters(unit) && acceptsParameters(stored)); err != nil {
+		if err := checkAllowed(stored, declared, t.clock.Now()); err != nil {
 			return err
 		}
 		var err error
@@ -268,7 +221,7 @@ func (t *Tags) write(ctx context.Context, unit *physical.Unit, request *physical
 			TagKey: runtimeapi.ParseTagKey(write.Tag), Value: write.Value,
 		})
 	}
-	results := t.runtimes.WriteTags(sending, changed.(*physical.Unit), writes, request.Override)
+	results := t.runtimes.WriteTags(sending, changed.(*physical.Unit), writes)
 
 	recording, stopRecording := context.WithTimeout(ctx, recordTimeout)
 	defer stopRecording()
@@ -318,36 +271,8 @@ func recordPending(unit *physical.Unit, request *physical.UnitTags, now time.Tim
 			Tag: write.Tag, Value: write.Value, RequestedAt: stamp.DeepCopy(), Outcome: physical.WritePending,
 		})
 	}
-	unit.Status.Writes = append(added, earlier...)
-	dropFinishedWrites(&unit.Status)
+	unit.Status.Writes = effective.KeptWrites(append(added, earlier...))
 	return stamp, nil
-}
-
-// dropFinishedWrites keeps only the writes that a new runtime needs: those in progress, and for each tag the last one that was not
-// refused since the Unit became Running. Above maxWrites, it drops the oldest finished ones.
-func dropFinishedWrites(status *physical.UnitStatus) {
-	room := maxWrites
-	for _, write := range status.Writes {
-		if write.Outcome == physical.WritePending {
-			room--
-		}
-	}
-	since := status.LastTransitionTime
-	var kept []physical.TagWriteRecord
-	seen := map[string]bool{}
-	for _, write := range status.Writes {
-		if write.Outcome != physical.WritePending {
-			earlier := since != nil && (write.RequestedAt == nil || write.RequestedAt.Time.Before(since.Time))
-			expected := status.State == physical.UnitRunning && !earlier && write.Outcome != physical.WriteRefused
-			if !expected || seen[write.Tag] || room == 0 {
-				continue
-			}
-			seen[write.Tag] = true
-			room--
-		}
-		kept = append(kept, write)
-	}
-	status.Writes = kept
 }
 
 // tagOutcome is the outcome of the write to one tag.
@@ -414,7 +339,7 @@ func recordOutcomes(unit *physical.Unit, at metav1.MicroTime, outcomes []tagOutc
 			}
 		}
 	}
-	dropFinishedWrites(&unit.Status)
+	unit.Status.Writes = effective.KeptWrites(unit.Status.Writes)
 }
 
 // failureOf returns an error that lists the values that were not written, or nil.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"reflect"
-	"slices"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -43,8 +42,6 @@ type Stores struct {
 	Clock   clock.PassiveClock
 	// IsServer reports whether a user is the server itself.
 	IsServer func(user.Info) bool
-	// RunBegan receives a Unit whose run has begun. It must return at once.
-	RunBegan func(*physical.Unit)
 
 	// units and unitKey are set before the server starts.
 	units   storage.Interface
@@ -199,11 +196,7 @@ func (w *write) end(result error) error {
 	case result != nil:
 		s.recordGap(change, found, "the store did not confirm it")
 	default:
-		began := slices.ContainsFunc(found, beginsRun)
 		s.Journal.Record(found...)
-		if began {
-			s.RunBegan(change.New.(*physical.Unit))
-		}
 	}
 	return result
 }
@@ -213,10 +206,6 @@ func (w *write) end(result error) error {
 func refused(err error) bool {
 	return storage.IsExist(err) || storage.IsNotFound(err) || storage.IsConflict(err) || storage.IsInvalidObj(err) ||
 		errors.Is(err, rpctypes.ErrRequestTooLarge) || errors.Is(err, rpctypes.ErrTooManyRequests)
-}
-
-func beginsRun(r *physical.JournalRecord) bool {
-	return r.Type == physical.RecordRun && r.Action == physical.ActionBegan
 }
 
 // runOf returns the id of the run of a Unit in the watch cache, or "".

@@ -101,14 +101,14 @@ func (t *table) update(event *runtimeapi.TagEvent) error {
 
 // sameResult reports whether two versions of a tag differ only in their time.
 func sameResult(a, b physical.TagValue) bool {
-	return ptr.Equal(a.Value, b.Value) && ptr.Equal(a.BeforeHold, b.BeforeHold) && a.StatusCode == b.StatusCode && a.Message == b.Message &&
+	return ptr.Equal(a.Value, b.Value) && a.StatusCode == b.StatusCode && a.Message == b.Message &&
 		a.Reason == b.Reason && a.Text == b.Text && a.EngineeringUnit == b.EngineeringUnit && a.IOModule == b.IOModule &&
 		a.Address == b.Address && a.Access == b.Access
 }
 
 func sizeOf(tag *physical.TagValue) int {
 	return tagOverhead + len(tag.Tag) + len(tag.IOModule) + len(tag.Address) + len(tag.Access) + len(tag.EngineeringUnit) +
-		len(tag.Reason) + len(tag.Message) + len(tag.Text) + len(ptr.Deref(tag.Value, "")) + len(ptr.Deref(tag.BeforeHold, ""))
+		len(tag.Reason) + len(tag.Message) + len(tag.Text) + len(ptr.Deref(tag.Value, ""))
 }
 
 func keyOf(tag *physical.TagValue) runtimeapi.TagKey {
@@ -140,9 +140,6 @@ func namedTag(name string, value *runtimeapi.TagValue) physical.TagValue {
 	}
 	if value.Value != nil {
 		tag.Value = new(cut(*value.Value, maxValue))
-	}
-	if value.BeforeHold != nil {
-		tag.BeforeHold = new(cut(*value.BeforeHold, maxValue))
 	}
 	if !value.SourceTime.IsZero() {
 		tag.SourceTimestamp = &metav1.MicroTime{Time: value.SourceTime}

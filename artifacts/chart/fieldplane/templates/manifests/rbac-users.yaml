@@ -208,8 +208,8 @@ rules:
   resources: [units/command]
   verbs: [create]
 ---
-# For users who operate Units. They stop and start them, see tags, write values, and acknowledge and shelve alarms. They cannot ignore
-# the cause of a hold.
+# For users who operate Units. They stop and start them, also by hand, see tags, write values, and acknowledge and shelve alarms.
+# They cannot ignore the cause of a hold.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -223,7 +223,7 @@ rules:
   verbs: [get, list, watch]
 - apiGroups: [physical.fieldplane.dev]
   resources: [units/command]
-  verbs: [create, start]
+  verbs: [create, start, manual]
 - apiGroups: [physical.fieldplane.dev]
   resources: [units/tags]
   verbs: [get, watch, update]

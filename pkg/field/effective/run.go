@@ -1,0 +1,119 @@
+package effective
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+// Limits of the finished writes in status.writes. The status and the desired state must always have room for a hold.
+const (
+	maxKeptWrites     = 256
+	maxKeptValueBytes = 32 << 10
+)
+
+// NextState returns the state that a command leads to, and false if the state does not allow it. A manual run has no sequence.
+func NextState(state isa88.State, command *v1alpha1.UnitCommandRecord) (isa88.State, bool) {
+	if command.ManualFor != nil {
+		return isa88.Running, isa88.AllowsManual(state, isa88.Command(command.Command))
+	}
+	return isa88.Next(state, isa88.Command(command.Command))
+}
+
+// RunParameters returns the parameters that the run of a Unit has after a START or RESTART.
+func RunParameters(unit *v1alpha1.Unit, command *v1alpha1.UnitCommandRecord) []v1alpha1.ParameterValue {
+	if run := unit.Status.Run; run != nil && command.Command == v1alpha1.CommandRestart {
+		return v1alpha1.ParameterValues(unit.Spec.Parameters, run.Parameters, command.Parameters)
+	}
+	return v1alpha1.ParameterValues(unit.Spec.Parameters, command.Parameters)
+}
+
+// CheckRunParameters returns why a Unit cannot run with the parameters of a START or RESTART. The paths are those of a UnitCommand.
+func CheckRunParameters(unit *v1alpha1.Unit, command *v1alpha1.UnitCommandRecord) field.ErrorList {
+	path := field.NewPath("spec", "parameters")
+	var errs field.ErrorList
+	var names []string
+	before := RunParameters(unit, &v1alpha1.UnitCommandRecord{Command: command.Command})
+	for i, parameter := range RunParameters(unit, command) {
+		names = append(names, parameter.Name)
+		rule := rangeRule(&unit.Spec.Parameters[i], parameter.Value)
+		if rule == "" && command.Command == v1alpha1.CommandRestart && parameter != before[i] {
+			rule = restartRule(unit, parameter.Name)
+		}
+		if rule != "" {
+			errs = append(errs, field.Invalid(path.Key(parameter.Name), parameter.Value, rule))
+		}
+	}
+	for i, parameter := range command.Parameters {
+		if !slices.Contains(names, parameter.Name) {
+			errs = append(errs, field.Invalid(path.Index(i).Child("name"), validation.Cut(parameter.Name),
+				"must be a parameter of the Unit: "+cmp.Or(shortlist.Join(names, 16), "it has none")))
+		}
+	}
+	return errs
+}
+
+// rangeRule returns the rule that a value of a parameter breaks, or "".
+func rangeRule(parameter *v1alpha1.UnitParameter, value float64) string {
+	limits := parameter.Range
+	if limits == nil || limits.Low == nil || limits.High == nil || (value >= *limits.Low && value <= *limits.High) {
+		return ""
+	}
+	rule := fmt.Sprintf("must be from %s to %s", v1alpha1.FormatNumber(*limits.Low), v1alpha1.FormatNumber(*limits.High))
+	if parameter.EngineeringUnit != "" {
+		rule += " " + parameter.EngineeringUnit
+	}
+	return rule
+}
+
+// restartRule returns why RESTART must not change a parameter, or "": a device would keep the previous value.
+func restartRule(unit *v1alpha1.Unit, parameter string) string {
+	if run := unit.Status.Run; run != nil && run.ManualOnly {
+		return ""
+	}
+	for _, step := range unit.Spec.Sequences.Steps(v1alpha1.SequenceStart) {
+		if step.Write == nil || step.Write.ValueParameter != parameter {
+			continue
+		}
+		writesAgain := func(other v1alpha1.Step) bool { return other.Write != nil && *other.Write == *step.Write }
+		if !slices.ContainsFunc(unit.Spec.Sequences.Steps(v1alpha1.SequenceRestart), writesAgain) {
+			return fmt.Sprintf("cannot change in this run: start writes it to %s, but restart does not. Keep its value", step.Write.Tag)
+		}
+	}
+	return ""
+}
+
+// KeptWrites returns the writes that status.writes keeps: those in progress, and for each tag the last one that was not refused.
+// Above its limits, it drops the oldest finished ones. Both lists have the newest write first.
+func KeptWrites(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
+	room := maxKeptWrites
+	for _, write := range writes {
+		if write.Outcome == v1alpha1.WritePending {
+			room--
+		}
+	}
+	var kept []v1alpha1.TagWriteRecord
+	seen := map[string]bool{}
+	size := 0
+	for _, write := range writes {
+		if write.Outcome != v1alpha1.WritePending {
+			if write.Outcome == v1alpha1.WriteRefused || seen[write.Tag] {
+				continue
+			}
+			seen[write.Tag] = true
+			size += len(write.Value)
+			if room--; room < 0 || size > maxKeptValueBytes {
+				continue
+			}
+		}
+		kept = append(kept, write)
+	}
+	return kept
+}

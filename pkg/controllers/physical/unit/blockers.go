@@ -31,12 +31,15 @@ func nextCommand(state isa88.State) v1alpha1.UnitCommandName {
 
 // blockers returns the problems that refuse START, RESTART or RESET. Those that no override ignores come first.
 // Commands and the status both use it. The caller passes the blockers that come from measurements, because a command checks more of them.
-func (d *draft) blockers(command v1alpha1.UnitCommandName, measured []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
-	var all []v1alpha1.UnitBlocker
-	if command == v1alpha1.CommandReset {
-		all = d.safeStateBlockers()
+func (d *draft) blockers(c *v1alpha1.UnitCommandRecord, measured []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
+	all := d.failedStopBlockers()
+	switch {
+	case c.Command == v1alpha1.CommandRestart && c.ManualFor == nil:
+		all = append(all, d.runBlockers()...)
+	case c.Command != v1alpha1.CommandRestart && isa88.Holds(d.state()) && !d.status.FailedStop.Latched():
+		all = append(all, d.safeStateBlockers()...)
 	}
-	if setsInMotion(d.unit, command) {
+	if setsInMotion(d.unit, c.Command) {
 		all = slices.Concat(all, d.unitBlockers(), d.outages, d.moduleBlockers(), d.runtimeBlockers(), d.invalid, measured)
 	}
 	var final, overridable []v1alpha1.UnitBlocker
@@ -58,11 +61,17 @@ func (d *draft) blockers(command v1alpha1.UnitCommandName, measured []v1alpha1.U
 
 // commandBlockers returns the blockers of the pending command, by the newest measurements.
 func (d *draft) commandBlockers(c *v1alpha1.UnitCommandRecord) []v1alpha1.UnitBlocker {
-	conditions := d.interlockBlockers(d.tripped())
-	if len(conditions) == 0 {
-		conditions = d.permissiveBlockers()
+	trips := d.tripped()
+	if c.ManualFor != nil {
+		trips = d.withoutExcused(trips, d.toleratedBy(c))
 	}
-	return d.blockers(c.Command, append(conditions, d.unconfirmedModules()...))
+	measured := d.interlockBlockers(trips)
+	if permissive := d.permissive(); permissive != nil && len(measured) == 0 {
+		measured = reportedBlockers(permissive.Blockers)
+	} else if checkOf(d.unit) == nil && c.ManualFor == nil {
+		measured = append(measured, d.lostValueBlockers()...)
+	}
+	return d.blockers(c, append(measured, d.unconfirmedModules()...))
 }
 
 // setBlockers sets status.blockers. Call it last.
@@ -82,7 +91,8 @@ func (d *draft) setBlockers() {
 	trips := slices.DeleteFunc(slices.Clone(d.status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
 		return indexOfTrip(current, trip.Name) < 0
 	})
-	listed, count := storableBlockers(d.blockers(command, d.interlockBlockers(trips)))
+	measured := append(d.interlockBlockers(trips), d.lostValueBlockers()...)
+	listed, count := storableBlockers(d.blockers(&v1alpha1.UnitCommandRecord{Command: command}, measured))
 	if count == d.status.BlockerCount && slices.Equal(listed, d.status.Blockers) {
 		return
 	}
@@ -113,7 +123,7 @@ func describeBlockers(blockers []v1alpha1.UnitBlocker) string {
 	return notice.Printable(joinSome(messages), notice.Max)
 }
 
-// safeStateBlockers returns a blocker unless the equipment is safe. After RESET nothing keeps it safe.
+// safeStateBlockers returns a blocker unless the equipment is safe. After RESET or a manual START, nothing keeps it safe.
 func (d *draft) safeStateBlockers() []v1alpha1.UnitBlocker {
 	atGoal := d.runtime.inContact && d.reportsOnHold() && d.runtime.reported.AtGoal()
 	if atGoal || d.holdPlan == "" {
@@ -139,10 +149,6 @@ func (d *draft) unitBlockers() []v1alpha1.UnitBlocker {
 	}
 	if d.unit.DeletionTimestamp != nil {
 		add(v1alpha1.ReasonUnitDeleted, "the Unit is being deleted")
-	}
-	heldInReset := d.status.Hold != nil && d.status.Hold.PreviousState == v1alpha1.UnitResetting
-	if heldInReset && d.state() == isa88.Held {
-		add(v1alpha1.ReasonNoRunToContinue, "the Unit was held while Resetting, so it has no run to continue. Send STOP, then RESET")
 	}
 	if latch := d.runtime.latch(d.unit); latch != nil {
 		cause := cmp.Or(joinSome(messagesOfCauses(latchCauses(latch))), "the runtime has completed the run")
@@ -260,14 +266,23 @@ func (d *draft) interlockBlockers(trips []v1alpha1.TrippedInterlock) []v1alpha1.
 	return all
 }
 
-// permissiveBlockers returns why the runtime's readings for the pending command forbid it.
-func (d *draft) permissiveBlockers() []v1alpha1.UnitBlocker {
-	if checkOf(d.unit) == nil || d.awaitsPermissive() {
+// lostValueBlockers returns the lost Setpoints and the fallen counter that refuse an automatic START or RESTART.
+func (d *draft) lostValueBlockers() []v1alpha1.UnitBlocker {
+	if !beginsRun(nextCommand(d.state())) || !d.runtime.inContact || !d.runtime.reportsOn(d.unit) {
 		return nil
 	}
-	var all []v1alpha1.UnitBlocker
-	for _, unmet := range d.runtime.reported.Permissive.Blockers {
-		all = append(all, v1alpha1.UnitBlocker{Reason: v1alpha1.ReasonPermissiveNotMet, Object: unmet.Object, Message: unmet.Message})
+	return reportedBlockers(d.runtime.reported.Blockers)
+}
+
+// reportedBlockers returns the blockers of a runtime with known reasons. The runtime does not decide what an override ignores.
+func reportedBlockers(reported []v1alpha1.UnitBlocker) []v1alpha1.UnitBlocker {
+	all := slices.Clone(reported)
+	for i := range all {
+		blocker := &all[i]
+		blocker.Overridable = blocker.Reason == v1alpha1.ReasonCounterFell
+		if !blocker.Overridable && blocker.Reason != v1alpha1.ReasonValueLost {
+			blocker.Reason = v1alpha1.ReasonPermissiveNotMet
+		}
 	}
 	return all
 }

@@ -1,8 +1,6 @@
 package unit
 
 import (
-	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"time"
@@ -27,7 +25,7 @@ func (d *draft) pending() *v1alpha1.UnitCommandRecord {
 	return nil
 }
 
-// executeAlways executes a pending command that does not depend on the devices. Such a command never expires.
+// executeAlways executes a pending command that does not depend on the devices. Of these, only CLEAR expires.
 func (d *draft) executeAlways() {
 	c := d.pending()
 	if c == nil || setsInMotion(d.unit, c.Command) {
@@ -37,6 +35,10 @@ func (d *draft) executeAlways() {
 	next, ok := d.nextState(c)
 	switch {
 	case !ok:
+	case c.Command == v1alpha1.CommandClear && d.expired(c):
+		d.expire(c)
+	case c.Command == v1alpha1.CommandClear:
+		d.clear(c)
 	case c.Command == v1alpha1.CommandReset:
 		if overridden, ok := d.checkBlockers(c, false); ok {
 			d.execute(c, next, overridden)
@@ -77,12 +79,16 @@ func (d *draft) executeIfReady() {
 		return // otherwise the next decision executes it
 	}
 	if d.expired(c) {
-		d.finishCommand(v1alpha1.CommandExpired, "not executed within %s. Send it again if you still want it", commandLifetime)
-		d.event(corev1.EventTypeWarning, v1alpha1.ReasonCommandExpired, "%s", describeCommand(string(c.Command), c))
+		d.expire(c)
 		return
 	}
 	next, ok := d.nextState(c)
 	if !ok {
+		return
+	}
+	if errs := effective.CheckRunParameters(d.unit, c); len(errs) > 0 && beginsRun(c.Command) {
+		// The spec has changed since the server accepted the command.
+		d.refuseCommand(c, "%s", joinSome(effective.Messages(errs)))
 		return
 	}
 	if next == isa88.Starting && !effective.HasSteps(d.unit, next) {
@@ -102,24 +108,19 @@ func (d *draft) executeIfReady() {
 		d.status.Hold = nil
 	} else {
 		c.Warnings = d.warnings(c)
+		d.status.Run = d.nextRun(c)
+		// A manual run must not show the result of an earlier sequence.
+		d.status.Sequence = nil
 	}
 	overrides := d.overrides()
 	d.execute(c, next, overridden)
 	d.status.Overridden = overrides
-	if c.Command == v1alpha1.CommandStart {
-		d.status.Run = &v1alpha1.UnitRun{ID: cmp.Or(c.RunID, d.newRunID(c)), StartedAt: d.now}
-	}
-}
-
-// newRunID returns an id such as 20261227-201200-7f3a9c01. The suffix distinguishes Units that start in the same second.
-func (d *draft) newRunID(start *v1alpha1.UnitCommandRecord) string {
-	sum := sha256.Sum256([]byte(string(d.unit.UID) + start.ID))
-	return fmt.Sprintf("%s-%x", d.now.UTC().Format("20060102-150405"), sum[:4])
 }
 
 // checkBlockers reports whether a command may be executed now, and returns the blockers that its override ignores. Otherwise it refuses the
 // command, or lets it wait. runtimeBusy is true if the runtime needs a moment; its readings for conditions do not count until then.
 func (d *draft) checkBlockers(c *v1alpha1.UnitCommandRecord, runtimeBusy bool) (overridden []v1alpha1.UnitBlocker, ok bool) {
+	runtimeBusy = runtimeBusy || (d.awaitsClear() && !d.expired(c))
 	var refusing []v1alpha1.UnitBlocker
 	for _, blocker := range d.commandBlockers(c) {
 		if c.Override && blocker.Overridable {
@@ -157,8 +158,11 @@ func adviceForReset(c *v1alpha1.UnitCommandRecord, refusing []v1alpha1.UnitBlock
 	concernsSafeState := func(blocker v1alpha1.UnitBlocker) bool {
 		return blocker.Reason == v1alpha1.ReasonNotSafe || blocker.Reason == v1alpha1.ReasonSafeStateUnknown
 	}
+	concernsFailedStop := func(blocker v1alpha1.UnitBlocker) bool {
+		return blocker.Reason == v1alpha1.ReasonStopFailed || blocker.Reason == v1alpha1.ReasonStopUnproven
+	}
 	switch {
-	case c.Command != v1alpha1.CommandReset:
+	case c.Command != v1alpha1.CommandReset, slices.ContainsFunc(refusing, concernsFailedStop):
 		return ""
 	case slices.ContainsFunc(refusing, concernsSafeState):
 		return ". Make the equipment safe, or send RESET with override"
@@ -197,7 +201,7 @@ func (d *draft) overrides() []v1alpha1.OverriddenObject {
 
 // nextState returns the state that a command leads to. If the state does not allow the command, it finishes the command and returns false.
 func (d *draft) nextState(c *v1alpha1.UnitCommandRecord) (isa88.State, bool) {
-	next, ok := isa88.Next(d.state(), isa88.Command(c.Command))
+	next, ok := effective.NextState(d.state(), c)
 	if ok {
 		return next, true
 	}
@@ -214,6 +218,11 @@ func (d *draft) refuseCommand(c *v1alpha1.UnitCommandRecord, format string, args
 	message := notice.Bounded(fmt.Sprintf(format, args...))
 	d.finishCommand(v1alpha1.CommandRefused, "%s", message)
 	d.event(corev1.EventTypeWarning, v1alpha1.ReasonCommandRefused, "%s: %s", describeCommand(string(c.Command), c), message)
+}
+
+func (d *draft) expire(c *v1alpha1.UnitCommandRecord) {
+	d.finishCommand(v1alpha1.CommandExpired, "not executed within %s. Send it again if you still want it", commandLifetime)
+	d.event(corev1.EventTypeWarning, v1alpha1.ReasonCommandExpired, "%s", describeCommand(string(c.Command), c))
 }
 
 func (d *draft) finishCommand(outcome v1alpha1.CommandOutcome, format string, args ...any) {
@@ -234,6 +243,9 @@ func (d *draft) expired(c *v1alpha1.UnitCommandRecord) bool {
 // describeCommand returns a text such as "HOLD by alice: leak".
 func describeCommand(name string, c *v1alpha1.UnitCommandRecord) string {
 	text := name
+	if c.ManualFor != nil {
+		text = "manual " + name
+	}
 	if c.Actor != "" {
 		text += " by " + c.Actor
 	}

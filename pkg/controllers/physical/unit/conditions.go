@@ -22,6 +22,8 @@ func holdReasons() map[v1alpha1.HoldCause]string {
 		v1alpha1.HoldCauseInterlock: v1alpha1.ReasonHeldByInterlock,
 		v1alpha1.HoldCauseDevice:    v1alpha1.ReasonHeldByDevice,
 		v1alpha1.HoldCauseSequence:  v1alpha1.ReasonHeldBySequence,
+		v1alpha1.HoldCauseOutput:    v1alpha1.ReasonHeldByOutput,
+		v1alpha1.HoldCauseManual:    v1alpha1.ReasonHeldByManual,
 		v1alpha1.HoldCauseSystem:    v1alpha1.ReasonHeldBySystem,
 	}
 }

@@ -56,11 +56,16 @@ func decide(f facts) decision {
 	}
 
 	d.setSequence()
+	d.setWrites()
+	d.setFailedStop()
+	d.dropTolerated()
 	d.executeAlways()
 	d.checkCompletion()
 	d.checkHold()
 	d.completeState()
 	d.executeIfReady()
+	d.setWrites()
+	d.setManualRun()
 	d.setInterlocks()
 	d.setInterlockBypassed()
 	d.setEquipmentHealthy()
@@ -88,6 +93,9 @@ func (d *draft) setState(state isa88.State) {
 	d.stateChanged = true
 	if d.status.State.Sequence() != "" || state == isa88.Idle {
 		d.status.Sequence = nil
+	}
+	if !isa88.Holds(state) && !d.status.FailedStop.Latched() {
+		d.status.FailedStop = nil
 	}
 	switch state {
 	case isa88.Completing:

@@ -17,7 +17,7 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 	desired := runtimeapi.DesiredState{
 		UID: string(unit.UID), Revision: runtimeclient.RevisionOf(unit), State: stateOf(unit),
 		ActiveRuntime: string(unit.Status.RuntimePodUID), Phase: r.phase(),
-		Run: unit.Status.Run, FailedStop: unit.Status.FailedStop, Written: commanded(unit),
+		Run: unit.Status.Run, FailedStop: unit.Status.FailedStop, Written: writtenOf(unit),
 		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit),
 	}
 	if effective.StoppedFromIdle(unit) {
@@ -37,26 +37,6 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		desired.LatchAcknowledged = latch.ID
 	}
 	return desired
-}
-
-// commanded returns the last values that users wrote since the Unit is Running.
-func commanded(unit *v1alpha1.Unit) []runtimeapi.TagWrite {
-	since := unit.Status.LastTransitionTime
-	if unit.Status.State != v1alpha1.UnitRunning || since == nil {
-		return nil
-	}
-	var writes []runtimeapi.TagWrite
-	seen := map[runtimeapi.TagKey]bool{}
-	for _, w := range unit.Status.Writes {
-		key := runtimeapi.ParseTagKey(w.Tag)
-		if seen[key] || w.Outcome == v1alpha1.WriteRefused || w.RequestedAt == nil || w.RequestedAt.Time.Before(since.Time) {
-			continue
-		}
-		if seen[key] = true; w.Outcome == v1alpha1.WriteDone {
-			writes = append(writes, runtimeapi.TagWrite{TagKey: key, Value: w.Value})
-		}
-	}
-	return writes
 }
 
 // storesLatch reports whether the status has all that a latch asks for, so that the runtime may release it.

@@ -37,6 +37,8 @@ type facts struct {
 	// inState is how long this process has seen the Unit in its state.
 	inState time.Duration
 	now     metav1.Time
+	// roleOf returns the role of a tag, given as CONTROLMODULE/TAG, or "".
+	roleOf func(tag string) v1alpha1.TagRole
 	// newEpisode returns the name of a new hold.
 	newEpisode func() string
 }
@@ -141,7 +143,7 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 	latch := *r.reported.Latch
 	latch.Causes = nil
 	for _, cause := range r.reported.Latch.Causes[:min(len(r.reported.Latch.Causes), v1alpha1.MaxHoldCauses)] {
-		if _, known := holdReasons()[cause.Cause]; known {
+		if _, known := holdReasons()[cause.Cause]; known && cause.Cause != v1alpha1.HoldCauseOperator {
 			cause.Object = notice.Printable(cause.Object, maxReportedName)
 			cause.Message = notice.Printable(cause.Message, maxReportedText)
 			latch.Causes = append(latch.Causes, cause)

@@ -117,7 +117,7 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 			causes = append(causes, m.cause())
 		}
 	}
-	return slices.Concat(causes, d.lostDevices(), d.removedOutputs(), d.interlockCauses(), d.runtimeCauses())
+	return slices.Concat(causes, d.lostDevices(), d.removedOutputs(), d.interlockCauses(), d.manualCauses(), d.failedStopCauses(), d.runtimeCauses())
 }
 
 // cause returns the cause of a hold for the state of the device.
@@ -210,6 +210,10 @@ func (d *draft) overridden(m module) bool {
 // overrideApplies reports whether the IOModule has not changed since the override. An override of an Online IOModule that has no time
 // covers a device that the runtime could not reach. It applies until the runtime reaches the device.
 func overrideApplies(o v1alpha1.OverriddenObject, m module) bool {
+	if o.State == v1alpha1.ModuleUnknown && o.LastTransitionTime == nil {
+		// A new IOModule gets its time with its first status, which is no change of state.
+		return o.UID == m.uid && o.State == m.state
+	}
 	if o.State == v1alpha1.ModuleOnline && o.LastTransitionTime == nil {
 		return o.UID == m.uid && o.State == m.state && !m.connection.connected
 	}

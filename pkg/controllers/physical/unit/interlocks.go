@@ -72,7 +72,11 @@ func (d *draft) inEffect(name string) bool {
 // interlockCauses returns a cause for each tripped interlock that is in effect.
 func (d *draft) interlockCauses() []v1alpha1.UnitHoldCause {
 	var causes []v1alpha1.UnitHoldCause
-	for _, trip := range d.tripped() {
+	trips := d.tripped()
+	if manual := d.manual(); manual != nil {
+		trips = d.withoutExcused(trips, manual.Tolerated)
+	}
+	for _, trip := range trips {
 		if d.inEffect(trip.Name) {
 			causes = append(causes, causeOfTrip(trip))
 		}
@@ -87,20 +91,28 @@ func causeOfTrip(trip v1alpha1.TrippedInterlock) v1alpha1.UnitHoldCause {
 // checkOf returns the command that needs the permissive of the runtime, or nil.
 func checkOf(unit *v1alpha1.Unit) *runtimeapi.Check {
 	c := unit.Status.LastCommand
-	if c == nil || c.Outcome != v1alpha1.CommandAccepted || !effective.LogicOf(&unit.Spec).HasConditions() {
+	if c == nil || c.Outcome != v1alpha1.CommandAccepted || !beginsRun(c.Command) {
 		return nil
 	}
-	if c.Command != v1alpha1.CommandStart && c.Command != v1alpha1.CommandRestart {
+	if !effective.LogicOf(&unit.Spec).HasConditions() && len(unit.Status.Writes) == 0 {
 		return nil
 	}
-	return &runtimeapi.Check{ID: c.ID, Command: c.Command}
+	return &runtimeapi.Check{ID: c.ID, Command: c.Command, Manual: c.ManualFor != nil, Parameters: effective.RunParameters(unit, c)}
 }
 
-// awaitsPermissive reports whether the runtime still has to read the tags of the conditions for the pending command.
-func (d *draft) awaitsPermissive() bool {
+// permissive returns what the runtime has read for the pending command, or nil.
+func (d *draft) permissive() *runtimeapi.Permissive {
 	check := checkOf(d.unit)
-	result := d.runtime.reported.Permissive
-	return check != nil && (result == nil || result.Check != check.ID)
+	if result := d.runtime.reported.Permissive; check != nil && result != nil && result.Check == check.ID {
+		return result
+	}
+	return nil
+}
+
+// awaitsPermissive reports whether the runtime still has to read tags for the pending command. A runtime that is not ready is a blocker,
+// which an override ignores only if the Unit has no conditions.
+func (d *draft) awaitsPermissive() bool {
+	return checkOf(d.unit) != nil && d.permissive() == nil && d.runtime.inContact && d.runtime.reportsOn(d.unit)
 }
 
 // setInterlocks sets status.interlocks. While the runtime is silent, the entries stay.

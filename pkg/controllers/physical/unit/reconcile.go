@@ -158,6 +158,7 @@ func patchOf(unit *v1alpha1.Unit, status v1alpha1.UnitStatus) ([]byte, error) {
 		set("/status/state", status.State),
 		set("/status/lastTransitionTime", status.LastTransitionTime),
 		set("/status/hold", status.Hold),
+		set("/status/failedStop", status.FailedStop),
 		set("/status/sequence", status.Sequence),
 		set("/status/interlocks", status.Interlocks),
 		set("/status/overridden", status.Overridden),

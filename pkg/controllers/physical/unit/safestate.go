@@ -17,14 +17,14 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// setSafeState sets the condition to what the runtime observes now, or removes it if the Unit does not hold.
+// setSafeState sets the condition to what the runtime observes now, or removes it if the Unit neither holds nor has failed to stop.
 func (d *draft) setSafeState() {
-	if !isa88.Holds(d.state()) {
+	if !isa88.Holds(d.state()) && !d.status.FailedStop.Latched() {
 		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionSafeState)
 		return
 	}
 	known := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionSafeState) != nil
-	if known && d.runtime.awaited && !d.stateChanged && holdCommand(&d.status) == holdCommand(&d.unit.Status) {
+	if known && d.runtime.awaited && !d.status.FailedStop.Latched() && !d.stateChanged && holdCommand(&d.status) == holdCommand(&d.unit.Status) {
 		// Keep the condition until the runtime has had time to report to the new controllers.
 		d.recheckIn(awaitLimit)
 		return
@@ -48,9 +48,12 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 	// Wait until each output was tried, so that the first result names all failures.
 	trying := len(texts[v1alpha1.ReasonPending]) > 0 && isa88.Transient(d.state())
 	switch observed := reported.SafeState(); {
+	case d.status.FailedStop.Latched():
+		return metav1.ConditionFalse, v1alpha1.ReasonStopFailed,
+			describeFailedStop(d.status.FailedStop) + ". The watchdogs stay stopped until CLEAR"
 	case !d.runtime.inContact:
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so the equipment is not observed"
-	case !d.reportsOnHold():
+	case !d.reportsOnHold(), d.awaitsClear():
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime has not reported yet"
 	case reported.Sequence != nil && reported.Sequence.Phase == v1alpha1.SequenceRunning:
 		return metav1.ConditionUnknown, v1alpha1.ReasonPending, "the runtime executes the sequence"
@@ -70,7 +73,7 @@ func (d *draft) safeState() (status metav1.ConditionStatus, reason, message stri
 		}
 		return metav1.ConditionUnknown, v1alpha1.ReasonNotSupervised, "equipment is not supervised: " + joinSome(unknown)
 	}
-	reason, message = describeSafe(reported)
+	reason, message = describeSafe(reported, len(d.unit.Spec.SafeWhen) > 0)
 	for _, m := range d.modules {
 		if d.outOfService(m) {
 			message += fmt.Sprintf("; %s is out of service and not supervised", m.name)
@@ -94,15 +97,16 @@ func describeNotSafe(outputs map[string][]string, equipment runtimeapi.Equipment
 	return reason, strings.Join(parts, "; ")
 }
 
-func describeSafe(reported *runtimeapi.ReportedState) (reason, message string) {
+// describeSafe calls the equipment safe only if safeWhen shows that.
+func describeSafe(reported *runtimeapi.ReportedState, hasSafeWhen bool) (reason, message string) {
 	switch {
 	case len(reported.Sent) > 0:
 		return v1alpha1.ReasonHoldValuesSent,
 			"every device has accepted its hold values. These cannot be read back: " + joinSome(qualifiedNames(reported.Sent))
-	case reported.Equipment != nil:
+	case hasSafeWhen:
 		return v1alpha1.ReasonConfirmed, "the equipment shows its safe state"
 	case reported.Confirmed > 0:
-		return v1alpha1.ReasonConfirmed, "every device has its hold values"
+		return v1alpha1.ReasonHoldValuesConfirmed, "the outputs have their hold values"
 	default:
 		return v1alpha1.ReasonNothingToStop, "the Unit has nothing to stop: it has neither hold values nor safeWhen"
 	}
@@ -139,14 +143,14 @@ func (d *draft) reportsOnHold() bool {
 	return reported == wanted && sameEpisode && (command == "" || desired.Command == command)
 }
 
-// holdCommand returns the ID of the last executed command if it is HOLD, STOP or ABORT, and otherwise "".
+// holdCommand returns the ID of the last executed command if it is HOLD, STOP or ABORT, and otherwise "". CLEAR does not count.
 func holdCommand(status *v1alpha1.UnitStatus) string {
 	if status.LastCommand == nil {
 		return ""
 	}
 	for _, c := range append([]v1alpha1.UnitCommandRecord{*status.LastCommand}, status.RecentCommands...) {
 		switch {
-		case c.Outcome != v1alpha1.CommandDone:
+		case c.Outcome != v1alpha1.CommandDone, c.Command == v1alpha1.CommandClear:
 		case c.Command == v1alpha1.CommandHold, c.Command == v1alpha1.CommandStop, c.Command == v1alpha1.CommandAbort:
 			return c.ID
 		default:

@@ -15,8 +15,7 @@ import (
 
 // setsInMotion reports whether a command may move equipment. Such a command needs healthy devices, and expires.
 func setsInMotion(unit *v1alpha1.Unit, c v1alpha1.UnitCommandName) bool {
-	return c == v1alpha1.CommandStart || c == v1alpha1.CommandRestart ||
-		(c == v1alpha1.CommandReset && effective.HasSteps(unit, isa88.Resetting))
+	return beginsRun(c) || (c == v1alpha1.CommandReset && effective.HasSteps(unit, isa88.Resetting))
 }
 
 // holdable reports whether a fault holds the Unit now. In Completing and Resetting it only ends a sequence.
@@ -115,8 +114,11 @@ func storableSequence(reported *v1alpha1.SequenceStatus) *v1alpha1.SequenceStatu
 	return &sequence
 }
 
-// checkCompletion ends the run if the runtime has found completeWhen true.
+// checkCompletion ends the run if the runtime has found completeWhen true. A manual run is held instead.
 func (d *draft) checkCompletion() {
+	if d.manual() != nil {
+		return
+	}
 	if latch := d.runtime.latch(d.unit); latch != nil && !latch.Holds() && !d.stateChanged && isa88.Holdable(d.state()) {
 		d.changeState(isa88.Completing, latch.Completion)
 	}

@@ -38,7 +38,7 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 		}
 	}
 	heldInStart := d.status.Hold != nil && d.status.Hold.PreviousState == v1alpha1.UnitStarting
-	if heldInStart && c.Command == v1alpha1.CommandRestart {
+	if heldInStart && c.Command == v1alpha1.CommandRestart && c.ManualFor == nil {
 		all = append(all, v1alpha1.CommandWarning{
 			Reason: v1alpha1.ReasonStartUnfinished, Message: "the start sequence did not end, and RESTART does not continue it",
 		})

@@ -1,0 +1,111 @@
+package unit
+
+import (
+	"cmp"
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// The runtime latches a stop that has failed. The server stores the latch, so that it outlives the runtime, and ends it in two steps:
+//
+//	none ── report ──► latched ── CLEAR ──► cleared ── the runtime proves the stop, or an override ──► none
+//	                      ▲                    │
+//	                      └── report of another latch
+
+// reportedFailedStop returns the latch that the runtime has now, in a form that a status can store, or nil. The runtime may be compromised.
+func (d *draft) reportedFailedStop() *v1alpha1.FailedStop {
+	reported := d.runtime.reported.FailedStop
+	if reported == nil || !d.runtime.inContact || !d.runtime.reportsOn(d.unit) {
+		return nil
+	}
+	return &v1alpha1.FailedStop{
+		ID: cmp.Or(notice.Printable(reported.ID, maxReportedName), "unknown"), DetectedAt: d.now,
+		Tag: notice.Printable(reported.Tag, maxReportedText), Message: notice.Printable(reported.Message, maxReportedText),
+	}
+}
+
+// setFailedStop stores a new latch, and removes a cleared one that the runtime has proven.
+func (d *draft) setFailedStop() {
+	stored := d.status.FailedStop
+	reported := d.reportedFailedStop()
+	switch {
+	case stored.Latched():
+	case reported != nil:
+		// A report with the stored id is older than the CLEAR.
+		if stored == nil || reported.ID != stored.ID {
+			d.status.FailedStop = reported
+		}
+	case stored != nil && d.runtime.inContact && d.runtime.reportsOn(d.unit) && d.runtime.reported.ProvenStop == stored.ID:
+		d.status.FailedStop = nil
+		d.event(corev1.EventTypeNormal, v1alpha1.ReasonStopProven, "the equipment has stayed stopped since CLEAR")
+	}
+}
+
+// clear executes CLEAR.
+func (d *draft) clear(c *v1alpha1.UnitCommandRecord) {
+	switch {
+	case !d.status.FailedStop.Latched():
+		d.refuseCommand(c, "no failed stop is latched")
+		return
+	case !d.runtime.inContact || !d.runtime.reportsOn(d.unit):
+		// The watchdogs would run again whenever a runtime returns.
+		d.refuseCommand(c, "the runtime does not answer. Send CLEAR again when it does")
+		return
+	}
+	// A new runtime may have latched by itself before it got the stored latch.
+	if reported := d.reportedFailedStop(); reported != nil {
+		d.status.FailedStop.ID = reported.ID
+	}
+	d.status.FailedStop.ClearedAt = new(d.now)
+	c.Warnings = []v1alpha1.CommandWarning{{
+		Reason: v1alpha1.ReasonEquipmentMayMove, Message: "the watchdogs run again, so equipment that ignores its stop may move",
+	}}
+	d.finishCommand(v1alpha1.CommandDone, "the failed stop is cleared, and the Unit stays %s", d.state())
+	d.event(corev1.EventTypeWarning, v1alpha1.ReasonEquipmentMayMove, "%s", describeCommand(string(c.Command), c))
+}
+
+// awaitsClear reports whether the runtime has not received the last CLEAR yet. Until it has, the status must keep that.
+func (d *draft) awaitsClear() bool {
+	return d.status.FailedStop != nil && !d.status.FailedStop.Latched() && d.reportedFailedStop() != nil
+}
+
+// failedStopBlockers returns the blocker of a stop that has failed, or that is not proven after its CLEAR.
+func (d *draft) failedStopBlockers() []v1alpha1.UnitBlocker {
+	stop := d.status.FailedStop
+	switch {
+	case stop == nil:
+		return nil
+	case stop.Latched():
+		fix := "Find out why, then send CLEAR"
+		if !isa88.Holds(d.state()) {
+			fix = "Send STOP, find out why, then send CLEAR"
+		}
+		// An override would feed the watchdog of a motor that ignores its stop.
+		return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonStopFailed, Object: stop.Tag, Message: describeFailedStop(stop) + ". " + fix}}
+	default:
+		return []v1alpha1.UnitBlocker{{
+			Reason: v1alpha1.ReasonStopUnproven, Object: stop.Tag, Overridable: true,
+			Message: fmt.Sprintf("after CLEAR, the equipment must stay stopped for %s. Try again after that time",
+				effective.LogicOf(&d.unit.Spec).TimeToStop()),
+		}}
+	}
+}
+
+// failedStopCauses returns a cause if the latch was reported only after a command had ended the hold.
+func (d *draft) failedStopCauses() []v1alpha1.UnitHoldCause {
+	stop := d.status.FailedStop
+	if !stop.Latched() || isa88.Holds(d.state()) {
+		return nil
+	}
+	return systemCause(v1alpha1.ObjectOutputs, storedTime(&stop.DetectedAt), describeFailedStop(stop))
+}
+
+func describeFailedStop(stop *v1alpha1.FailedStop) string {
+	return "the stop has failed: " + cmp.Or(stop.Message, stop.Tag)
+}

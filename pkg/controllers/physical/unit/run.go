@@ -1,0 +1,146 @@
+package unit
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// beginsRun reports whether a command begins or continues a run.
+func beginsRun(c v1alpha1.UnitCommandName) bool {
+	return c == v1alpha1.CommandStart || c == v1alpha1.CommandRestart
+}
+
+// nextRun returns the run after a START or RESTART. Call it before the state changes.
+func (d *draft) nextRun(c *v1alpha1.UnitCommandRecord) *v1alpha1.UnitRun {
+	run := d.status.Run.DeepCopy()
+	if run == nil || c.Command == v1alpha1.CommandStart {
+		run = &v1alpha1.UnitRun{ID: cmp.Or(c.RunID, d.newRunID(c)), StartedAt: d.now}
+	}
+	run.Parameters = effective.RunParameters(d.unit, c)
+	run.Manual = nil
+	if c.ManualFor != nil {
+		// Stored times have no fractions of a second, and the operator gets the whole time.
+		until := d.now.Add(c.ManualFor.Duration + time.Second - 1).Truncate(time.Second)
+		run.Manual = &v1alpha1.ManualRun{CommandID: c.ID, Until: metav1.NewTime(until), Tolerated: d.toleratedBy(c)}
+		run.ManualOnly = run.ManualOnly || c.Command == v1alpha1.CommandStart || d.heldInReset()
+	}
+	return run
+}
+
+// newRunID returns an id such as 20261227-201200-7f3a9c01. The suffix distinguishes Units that start in the same second.
+func (d *draft) newRunID(start *v1alpha1.UnitCommandRecord) string {
+	sum := sha256.Sum256([]byte(string(d.unit.UID) + start.ID))
+	return fmt.Sprintf("%s-%x", d.now.UTC().Format("20060102-150405"), sum[:4])
+}
+
+func (d *draft) heldInReset() bool {
+	return d.status.Hold != nil && d.status.Hold.PreviousState == v1alpha1.UnitResetting
+}
+
+// runBlockers returns why an automatic RESTART has no run to continue.
+func (d *draft) runBlockers() []v1alpha1.UnitBlocker {
+	var message string
+	switch {
+	case d.heldInReset():
+		message = "the Unit was held while Resetting, so it has no run to continue. Send STOP, then RESET"
+	case d.status.Run != nil && d.status.Run.ManualOnly:
+		message = "the run began manual, so it stays manual. Use restart --manual, or send STOP, then RESET"
+	default:
+		return nil
+	}
+	return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonNoRunToContinue, Message: message}}
+}
+
+// toleratedBy returns what the permissive of a manual command tolerates, if the spec allows that. The runtime may be compromised.
+func (d *draft) toleratedBy(c *v1alpha1.UnitCommandRecord) []string {
+	permissive := d.permissive()
+	if c.ManualFor == nil || permissive == nil {
+		return nil
+	}
+	var names []string
+	for _, interlock := range d.unit.Spec.Interlocks {
+		if len(interlock.Allows) > 0 && slices.Contains(permissive.Tolerated, interlock.Name) {
+			names = append(names, interlock.Name)
+		}
+	}
+	if d.unit.Spec.CompleteWhen != nil && slices.Contains(permissive.Tolerated, v1alpha1.ObjectCompleteWhen) {
+		names = append(names, v1alpha1.ObjectCompleteWhen)
+	}
+	return names
+}
+
+// manual returns the manual run while the Unit is Running in one, and otherwise nil.
+func (d *draft) manual() *v1alpha1.ManualRun {
+	if d.status.Run == nil || d.state() != isa88.Running {
+		return nil
+	}
+	return d.status.Run.Manual
+}
+
+// withoutExcused returns the trips that also count in a manual run. The runtime holds the Unit if a tolerated interlock goes blind.
+func (d *draft) withoutExcused(trips []v1alpha1.TrippedInterlock, tolerated []string) []v1alpha1.TrippedInterlock {
+	return slices.DeleteFunc(trips, func(trip v1alpha1.TrippedInterlock) bool {
+		return slices.Contains(tolerated, trip.Name) || d.interlock(trip.Name).Manual == v1alpha1.ManualIgnore
+	})
+}
+
+// dropTolerated removes the conditions that have cleared. Only a runtime that executes this manual run can report that.
+func (d *draft) dropTolerated() {
+	manual := d.manual()
+	reported := &d.runtime.reported
+	if manual == nil || !d.runtime.inContact || !d.runtime.reportsOn(d.unit) || !reported.IsActiveRuntime || reported.Desired == nil {
+		return
+	}
+	if executed := reported.Desired.Manual(); executed != nil && executed.CommandID == manual.CommandID && reported.Latch == nil {
+		manual.Tolerated = slices.DeleteFunc(manual.Tolerated, func(name string) bool { return !slices.Contains(reported.Tolerated, name) })
+	}
+}
+
+// manualCauses returns a cause at the end of a manual run. The runtime does the same, but its clock may be slow.
+func (d *draft) manualCauses() []v1alpha1.UnitHoldCause {
+	manual := d.manual()
+	if manual == nil {
+		return nil
+	}
+	if latch := d.runtime.latch(d.unit); latch != nil && !latch.Holds() {
+		return []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseManual, Object: v1alpha1.ObjectCompleteWhen, Message: latch.Completion}}
+	}
+	began := cmp.Or(d.status.LastTransitionTime, &d.status.Run.StartedAt)
+	if !d.elapsed(manual.Until.Sub(began.Time), d.inState, began) {
+		return nil
+	}
+	return []v1alpha1.UnitHoldCause{{
+		Cause: v1alpha1.HoldCauseManual, Object: v1alpha1.ObjectUntil, Message: "the time of the manual run is over",
+	}}
+}
+
+// setManualRun sets or removes the condition.
+func (d *draft) setManualRun() {
+	manual := d.manual()
+	if manual == nil {
+		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionManualRun)
+		return
+	}
+	message := "the operator moves the equipment by hand until " + manual.Until.UTC().Format(time.RFC3339)
+	if len(manual.Tolerated) > 0 {
+		message += "; tolerated until they clear: " + strings.Join(manual.Tolerated, ", ")
+	}
+	if _, changed := d.setCondition(v1alpha1.ConditionManualRun, metav1.ConditionTrue, v1alpha1.ReasonManual, message); changed {
+		d.event(corev1.EventTypeNormal, v1alpha1.ReasonManual, "%s", message)
+	}
+	if remaining := manual.Until.Sub(d.now.Time); remaining > 0 {
+		d.recheckIn(remaining)
+	}
+}

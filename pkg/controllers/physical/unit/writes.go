@@ -1,0 +1,91 @@
+package unit
+
+import (
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// The registry adds the writes of users to status.writes. This file adds those of steps, and removes what a new runtime must not expect.
+
+// setWrites sets status.writes for the present state. Call it before and after a change of state.
+func (d *draft) setWrites() {
+	writes := d.withSteps(d.status.Writes)
+	outputsHaveNoValue := isa88.Holds(d.state()) || d.state() == isa88.Idle
+	d.status.Writes = effective.KeptWrites(slices.DeleteFunc(writes, func(write v1alpha1.TagWriteRecord) bool {
+		switch d.roleOf(write.Tag) {
+		case v1alpha1.TagRoleSetpoint:
+			return false
+		case v1alpha1.TagRoleOutput:
+			// The hold value follows even a write that is still in progress.
+			return outputsHaveNoValue
+		default:
+			return write.Outcome != v1alpha1.WritePending
+		}
+	}))
+}
+
+// withSteps returns the writes with those of the present sequence. A tag has no value until its last step has ended, because the runtime
+// may be ahead of status.sequence. Users cannot write during a sequence.
+func (d *draft) withSteps(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
+	name := d.status.State.Sequence()
+	if name.Stops() || !effective.HasSteps(d.unit, d.status.State) {
+		return writes
+	}
+	parameters := ptr.Deref(d.status.Run, v1alpha1.UnitRun{}).Parameters
+	steps := effective.LogicOf(&d.unit.Spec).With(parameters).Sequences.Steps(name)
+	for i, step := range steps {
+		if step.Write == nil || effective.WritesTag(steps[i+1:], step.Write.Tag) {
+			continue
+		}
+		ofTag := func(write v1alpha1.TagWriteRecord) bool { return write.Tag == step.Write.Tag }
+		sequence := d.status.Sequence
+		ended := sequence != nil && sequence.Name == name && (sequence.Phase == v1alpha1.SequenceDone || i+1 < int(sequence.Step))
+		if known := slices.IndexFunc(writes, ofTag); ended && known >= 0 && writes[known].Value == step.Write.Value {
+			continue
+		}
+		writes = slices.DeleteFunc(writes, ofTag)
+		if ended {
+			writes = slices.Insert(writes, 0, v1alpha1.TagWriteRecord{
+				Tag: step.Write.Tag, Value: step.Write.Value, Outcome: v1alpha1.WriteDone,
+				RequestedAt: &metav1.MicroTime{Time: d.now.Truncate(time.Microsecond)},
+			})
+		}
+	}
+	return writes
+}
+
+// writtenOf returns the last value of each tag in status.writes, unless its device may have another one.
+func writtenOf(unit *v1alpha1.Unit) []runtimeapi.TagWrite {
+	var written []runtimeapi.TagWrite
+	seen := map[string]bool{}
+	for _, write := range unit.Status.Writes {
+		if !seen[write.Tag] && write.Outcome == v1alpha1.WriteDone {
+			written = append(written, runtimeapi.TagWrite{TagKey: runtimeapi.ParseTagKey(write.Tag), Value: write.Value})
+		}
+		seen[write.Tag] = true
+	}
+	return written
+}
+
+// cachedRole returns the role of a Unit's tag, given as CONTROLMODULE/TAG, or "".
+func (c *Controller) cachedRole(unit *v1alpha1.Unit, path string) v1alpha1.TagRole {
+	key := runtimeapi.ParseTagKey(path)
+	controlModule := c.ControlModules.Get(unit.Namespace, key.ControlModule)
+	if controlModule == nil || controlModule.Spec.UnitRef.Name != unit.Name {
+		return ""
+	}
+	for i := range controlModule.Spec.Tags {
+		if tag := &controlModule.Spec.Tags[i]; tag.Name == key.Name {
+			return v1alpha1.RoleOf(tag.Role, tag.HoldValue)
+		}
+	}
+	return ""
+}

@@ -39,15 +39,15 @@ func recordEvent(record *physical.JournalRecord) string {
 	changes := RecordChanges(record)
 	switch record.Type {
 	case physical.RecordCommand:
-		return record.Action
+		return join(" ", record.Action, strings.ToLower(record.Subject), parentheses(changes))
 	case physical.RecordState, physical.RecordDevice:
 		return join(" ", recordObject(record), recordTransition(record))
 	case physical.RecordHold:
-		if record.Action == physical.ActionCauseAdded {
-			return "Also held by " + record.Subject
-		}
-		return "Held by " + record.Subject
+		return recordHold(record)
 	case physical.RecordRun:
+		if record.Subject == physical.ReasonManual {
+			return join(" ", "MANUAL run", parentheses(changes))
+		}
 		if record.Action == physical.ActionParameters {
 			return join(": ", "Parameters", changes)
 		}
@@ -102,6 +102,19 @@ func recordTransition(record *physical.JournalRecord) string {
 		return record.Action
 	}
 	return join(" → ", record.Changes[0].From, record.Action)
+}
+
+func recordHold(record *physical.JournalRecord) string {
+	switch record.Action {
+	case physical.ActionCauseAdded:
+		return "Also held by " + record.Subject
+	case physical.ReasonStopFailed:
+		return "STOP FAILED, needs CLEAR"
+	case physical.ActionEnded:
+		return join(" ", "Failed stop ended", parentheses(record.Subject))
+	default:
+		return "Held by " + record.Subject
+	}
 }
 
 func recordBypass(record *physical.JournalRecord) string {

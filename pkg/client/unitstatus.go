@@ -191,7 +191,7 @@ type Texts map[runtimeapi.TagKey]map[string]string
 // NamedValues returns the conditions and steps of a Unit that name a value, which may have a text.
 func NamedValues(unit *physical.Unit) []effective.Reference {
 	return slices.DeleteFunc(effective.LogicOf(&unit.Spec).References(), func(r effective.Reference) bool {
-		return r.Write == nil && len(r.Condition.In) == 0
+		return r.Write == nil && (r.Condition == nil || len(r.Condition.In) == 0)
 	})
 }
 

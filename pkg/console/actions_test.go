@@ -59,6 +59,25 @@ func TestPageGetsLateResultOfStart(t *testing.T) {
 	}
 }
 
+// Req: E-10, E-11
+func TestPageSendsParametersAndManualRun(t *testing.T) {
+	var sent physical.UnitCommandSpec
+	server := fake.NewSimpleClientset()
+	server.PrependReactor("create", "units", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		command := action.(clienttesting.CreateAction).GetObject().(*physical.UnitCommand)
+		sent = command.Spec
+		response, err := plugintest.Done(physical.UnitRunning)(command)
+		return true, response, err
+	})
+	assert.Empty(t, problemOf(t, `{"command": {"unit": "mixer", "name": "START", "parameters": {"size": 40}}}`, server))
+	assert.Equal(t, []physical.ParameterValue{{Name: "size", Value: 40}}, sent.Parameters)
+	assert.False(t, sent.Manual)
+
+	assert.Empty(t, problemOf(t, `{"command": {"unit": "mixer", "name": "START", "manualMinutes": 5}}`, server))
+	assert.True(t, sent.Manual)
+	assert.Equal(t, &metav1.Duration{Duration: 5 * time.Minute}, sent.ManualFor)
+}
+
 // Req: E-07
 func TestPageGetsRefusalOfWrite(t *testing.T) {
 	resource := physical.Resource("units")
@@ -66,7 +85,7 @@ func TestPageGetsRefusalOfWrite(t *testing.T) {
 	for _, refusal := range []error{apierrors.NewConflict(resource, "mixer", cause), apierrors.NewForbidden(resource, "mixer", cause)} {
 		server := fake.NewSimpleClientset()
 		server.PrependReactor("update", "units", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, refusal })
-		problem := problemOf(t, `{"write": {"unit": "mixer", "values": {"pump/on": "true"}}}`, server)
+		problem := problemOf(t, `{"write": {"unit": "mixer", "tag": "pump/on", "value": "true"}}`, server)
 		assert.Contains(t, problem, "/on belongs to the sequences")
 	}
 }

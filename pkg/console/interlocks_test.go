@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -73,7 +74,8 @@ func TestCommandsNameTheirSteps(t *testing.T) {
 		"[RESET true 3 STOP false 3 ABORT false 3]": withLogic(plugintest.InState(physical.UnitComplete)),
 		"[RESET true 0 STOP false 0 ABORT false 0]": mixer("mixing", plugintest.InState(physical.UnitComplete)),
 	} {
-		have := names(commandsOf(unit), func(c AllowedCommand) string { return fmt.Sprintf("%s %t %d", c.Name, c.Starts, len(c.Steps)) })
+		automatic := slices.DeleteFunc(commandsOf(unit), func(c AllowedCommand) bool { return c.Manual })
+		have := names(automatic, func(c AllowedCommand) string { return fmt.Sprintf("%s %t %d", c.Name, c.Starts, len(c.Steps)) })
 		assert.Equal(t, want, fmt.Sprint(have))
 	}
 }

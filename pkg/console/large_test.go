@@ -26,6 +26,7 @@ func TestPagesShowExcerptOfLargeUnit(t *testing.T) {
 		part := wire("mixing", tags...)
 		for i := range part.Spec.Tags {
 			part.Spec.Tags[i].IOModuleRef.Name = "io"
+			part.Spec.Tags[i].Role = ""
 		}
 		part.Spec.Tags[9999].HoldValue = new("0")
 		unit := mixer("mixing", func(u *physical.Unit) { u.Spec.KeyValues = []string{"mixing/t09000"} })

@@ -77,13 +77,13 @@ func TestDeclaredRangeIsInUnitsOfTag(t *testing.T) {
 	from := all[physical.TagReference{Tag: "mixing/speed"}]
 	require.NotNil(t, from.High)
 	assert.Equal(t, 50.0, *from.High)
-	assert.False(t, from.Writable)
+	assert.Empty(t, from.Role)
 	declared := all[physical.TagReference{Tag: "mixing/pump"}]
 	require.NotNil(t, declared.Low)
 	assert.Zero(t, *declared.Low)
 	require.NotNil(t, declared.High)
 	assert.Equal(t, 5.0, *declared.High)
-	assert.True(t, declared.Writable)
+	assert.Equal(t, physical.TagRoleSetpoint, declared.Role)
 	assert.Equal(t, physical.DataTypeUint16, declared.Type)
 }
 
@@ -118,7 +118,12 @@ func TestUnitNamesWhatIsInTheWay(t *testing.T) {
 		device("mixer", "192.0.2.2:502", physical.ModuleOnline, "Connected"),
 	)
 	head := unitHeadOf(s, alarmsOf(s), "mixing", now)
-	assert.Equal(t, "[{RESTART Running true []} {STOP Stopped false []} {ABORT Aborted false []}]", fmt.Sprint(head.Commands))
+	assert.Equal(t, []AllowedCommand{
+		{Name: "RESTART", To: "Running", Starts: true},
+		{Name: "RESTART", To: "Running", Starts: true, Manual: true},
+		{Name: "STOP", To: "Stopped"},
+		{Name: "ABORT", To: "Aborted"},
+	}, head.Commands)
 	assert.Equal(t, "[{pump does not answer (Timeout). Check power and cable of 192.0.2.1. F true}]", fmt.Sprint(head.Blockers))
 	have := fmt.Sprint(names(head.Devices, func(c DeviceChain) string { return c.Name + " " + string(c.Mark) + c.Probe }))
 	assert.Equal(t, "[mixer network-io-probe pump Fnetwork-io-probe]", have)

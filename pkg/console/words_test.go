@@ -18,7 +18,7 @@ func TestSentencesHaveDescriptionsAndWords(t *testing.T) {
 	part.Spec.Tags[1].Description = "Pump"
 	part.Spec.Tags[2].Description = "Pump"
 	unit := mixer("mixing", func(u *physical.Unit) {
-		u.Spec.CompleteWhen = &physical.TagCondition{Tag: "mixing/P1", In: []string{"false"}}
+		u.Spec.CompleteWhen = &physical.CompleteWhen{TagCondition: physical.TagCondition{Tag: "mixing/P1", In: []string{"false"}}}
 	})
 	s := plantOf(unit, part, device("io", "192.0.2.1:502", physical.ModuleOnline, ""),
 		raised("mixing/plain or mixing/PT101_PV", "Unit/mixing/mixing/PT101_PV", high))

@@ -26,6 +26,8 @@ type unitRun struct {
 	began, ended          time.Time
 	state, parameters     string
 	holds, alarms, writes int
+	// manual is true if a part of the run was manual.
+	manual bool
 }
 
 // add counts the next record of the run.
@@ -61,6 +63,7 @@ func (u *unitRun) add(record *v1alpha1.JournalRecord) {
 		u.ended = record.OccurredAt.Time
 	case is(v1alpha1.RecordRun, v1alpha1.ActionParameters):
 		u.parameters = client.RecordChanges(record)
+		u.manual = u.manual || record.Subject == v1alpha1.ReasonManual
 	case is(v1alpha1.RecordState, string(v1alpha1.UnitResetting)), is(v1alpha1.RecordState, string(v1alpha1.UnitIdle)):
 		// Every run ends with these states. The one before them is its result.
 	case record.Type == v1alpha1.RecordState:
@@ -95,8 +98,12 @@ func (s *runSummary) lines(namespaces bool, zone *time.Location, width int) []te
 		if namespaces {
 			name = unit.namespace + "/" + name
 		}
+		state := cmp.Or(unit.state, "<none>")
+		if unit.manual {
+			state += " (MANUAL)"
+		}
 		table.Add(terminal.Cells(name, local(unit.began), local(unit.ended),
-			cmp.Or(unit.state, "<none>"), fmt.Sprint(unit.holds), fmt.Sprint(unit.alarms), fmt.Sprint(unit.writes), unit.parameters)...)
+			state, fmt.Sprint(unit.holds), fmt.Sprint(unit.alarms), fmt.Sprint(unit.writes), unit.parameters)...)
 	}
 	return table.Lines(false)
 }

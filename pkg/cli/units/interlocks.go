@@ -2,6 +2,7 @@ package units
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -13,11 +14,16 @@ import (
 
 // describeInterlock returns a text such as "tripped 5m ago: tank/level is 93 %, above 90", without the bypass.
 func describeInterlock(i client.Interlock, now time.Time) string {
-	if i.Trip != nil && i.Trip.TrippedAt != nil {
-		return fmt.Sprintf("%s %s ago: %s", i.State, terminal.Age(now, *i.Trip.TrippedAt), i.Trip.Message)
-	}
 	if i.Trip != nil {
-		return i.State + ": " + i.Trip.Message
+		text := i.State
+		if i.Trip.TrippedAt != nil {
+			text += " " + terminal.Age(now, *i.Trip.TrippedAt) + " ago"
+		}
+		text += ": " + i.Trip.Message
+		if i.Urgent() && len(i.Allows) > 0 {
+			text += "; a manual run can switch on " + strings.Join(i.Allows, ", ")
+		}
+		return text
 	}
 	text := i.State + "; trips if " + i.Describe()
 	switch {

@@ -1,6 +1,7 @@
 package units
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+	"github.com/fieldplane/fieldplane/pkg/client"
 )
 
 // Req: E-10
@@ -81,4 +83,16 @@ func TestRunFlagsAreCompleted(t *testing.T) {
 	assert.Contains(t, complete("mixer", "--set", ""), "size=\t10 to 80 l")
 	assert.Contains(t, complete("--manual", ""), "mixer")
 	assert.NotContains(t, complete(""), "mixer")
+}
+
+// Req: E-10, E-11
+func TestDetailsShowWholeConditions(t *testing.T) {
+	unit := plugintest.Mixer(plugintest.WithLogic, plugintest.WithSize, plugintest.Overfilled, plugintest.InState(v1alpha1.UnitIdle))
+	unit.Spec.Interlocks[0].Allows = []string{"tank/drain"}
+	unit.Spec.Interlocks[1].And = []v1alpha1.TagComparison{{Tag: "plc/state", In: []string{"6"}}, {Tag: "tank/level", BelowTag: "tank/low"}}
+	texts := client.Texts{{ControlModule: "plc", Name: "state"}: {"6": "Execute"}}
+	shown := fmt.Sprint(Details(texts.Label(unit), client.Parameters(unit), plugintest.Now()))
+	for _, want := range []string{"60 l (10 to 80 l)", "tank/drain", "and plc/state is 6 (Execute)", "and tank/level is below tank/low"} {
+		assert.Contains(t, shown, want)
+	}
 }

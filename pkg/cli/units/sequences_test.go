@@ -55,6 +55,9 @@ func TestDefaultTimeoutAllowsForSequences(t *testing.T) {
 	for command := range transientStates {
 		t.Run(command, func(t *testing.T) {
 			limit := 90 * time.Second
+			if holdingCommands[command] != "" {
+				limit += v1alpha1.DefaultSafeWithin
+			}
 			if command == "stop" {
 				limit += time.Minute
 			}

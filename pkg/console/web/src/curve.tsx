@@ -54,7 +54,7 @@ export function merge(pieces: Piece[], size: number) {
 // pathsOf returns the line of the values, and the band of those that the line does not reach. A piece has no times for its values.
 // So the line slopes only where a measurement keeps moving. Each other change is a step, and a change that returns is a pulse.
 function pathsOf({ tag, pieces }: Curve, axis: Axis, scale: Scale) {
-  const measured = !isBool(tag) && !tag.texts && !tag.writable
+  const measured = !isBool(tag) && !tag.texts && !tag.role
   const y = (value: number) => yOf(scale, value)
   const continues = (index: number) => index > 0 && pieces[index - 1].to === pieces[index]?.from
   const moveOf = (index: number) => (continues(index) ? pieces[index].last - pieces[index - 1].last : 0)

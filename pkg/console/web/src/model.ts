@@ -24,10 +24,13 @@ export interface Action {
     reason?: string
     override?: boolean
     run?: string
+    parameters?: { [key: string]: number /* float64 */ }
+    manualMinutes?: number /* int16 */
   }
   write?: {
     unit: string
-    values: { [key: string]: string }
+    tag: string
+    value: string
     reason?: string
   }
   acknowledge?: {
@@ -246,6 +249,9 @@ export interface Interlock {
   condition: string
   state: string
   onlyRunning?: boolean
+  onlyAutomatic?: boolean
+  allows?: string
+  tolerated?: boolean
   bypassedUntil?: number /* int64 */
   bypassReason?: string
 }
@@ -375,6 +381,9 @@ export interface UnitRow {
   cause?: string
   step?: string
   bypassed?: string[]
+  manualUntil?: number /* int64 */
+  tolerated?: string[]
+  runParameters?: string
   command?: string
   values?: TagValue[]
   awaited?: TagValue
@@ -511,9 +520,8 @@ export interface TagValue {
   alarmHighHigh?: number /* float64 */
   alarm?: number /* int */
   outside?: string
-  before?: string
-  writable?: boolean
-  parameter?: boolean
+  role?: string
+  pulse?: boolean
   type?: string
   texts?: { [key: string]: string }
   description?: string
@@ -535,7 +543,10 @@ export interface UnitHead extends UnitRow, SomeAlarms {
   commands?: AllowedCommand[]
   override?: boolean
   write?: boolean
-  onlyParameters?: boolean
+  writableRoles?: string[]
+  reservedTags?: string[]
+  parameters?: Parameter[]
+  failedStop?: string
   sequence?: Sequence
   interlocks?: Interlock[]
   completion?: Condition
@@ -553,7 +564,18 @@ export interface AllowedCommand {
   name: string
   to: string
   starts?: boolean
+  manual?: boolean
+  warning?: string
   steps?: Step[]
+}
+export interface Parameter {
+  name: string
+  description?: string
+  unit?: string
+  value: number /* float64 */
+  default: number /* float64 */
+  low?: number /* float64 */
+  high?: number /* float64 */
 }
 export interface Blocker {
   subject?: string

@@ -42,11 +42,13 @@ export function Unit() {
           )}
         </Reserved>
         <div class="commands">
-          {unit.commands?.filter(command => !command.manual && command.name !== 'CLEAR').map(command => (
-            <span key={command.name} class={command.name}>
-              <Send unit={unit.name} command={command} site={site} />
-            </span>
-          ))}
+          {unit.commands
+            ?.filter(command => !command.manual && command.name !== 'CLEAR')
+            .map(command => (
+              <span key={command.name} class={command.name}>
+                <Send unit={unit.name} command={command} site={site} />
+              </span>
+            ))}
         </div>
       </header>
       {chosen && <Review key={labelOf(chosen)} unit={unit} command={chosen} site={site} />}
@@ -255,7 +257,9 @@ function TagRow({ name, unit, charted, trends }: RowProps) {
       ) : (
         <>
           <Value tag={tag} old={!unit.tagsCurrent} />
-          <div class="remark dim">{tag.problem ? <Cause what={tag.problem} details={[tag.status, tag.message]} /> : (tag.outside ?? tag.role)}</div>
+          <div class="remark dim">
+            {tag.problem ? <Cause what={tag.problem} details={[tag.status, tag.message]} /> : (tag.outside ?? tag.role)}
+          </div>
           {writes &&
             (tag.pulse && isBool(tag) ? (
               <Act label={`Press ${name}`} run={press}>

@@ -115,3 +115,46 @@ func TestCauseAndRunArePublished(t *testing.T) {
 		}
 	})
 }
+
+// Req: E-08, E-10, E-11
+func TestModeParametersAndFailedStopArePublished(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, s *site) {
+		s.start()
+		assert.Equal(t, "Automatic Good", s.history.Current("Mode"))
+		s.setUnit(func(u *Unit) {
+			u.Manual = true
+			u.Parameters = []v1alpha1.ParameterValue{{Name: "size", Value: 40}, {Name: "speed", Value: -0.5}}
+			u.StopFailed = true
+		})
+		after(time.Second)
+		for name, want := range map[string]string{"Mode": "Manual", "Parameters": `{"size":40,"speed":-0.5}`, "StopFailed": "true"} {
+			assert.Equal(t, want+" Good", s.history.Current(name))
+		}
+		if s.settings.Format == v1alpha1.PublishJSON {
+			var state struct {
+				Mode       string
+				Parameters map[string]float64
+				StopFailed bool
+			}
+			require.NoError(t, json.Unmarshal([]byte(s.consumer.State()), &state))
+			assert.Equal(t, "Manual", state.Mode)
+			assert.Equal(t, map[string]float64{"size": 40, "speed": -0.5}, state.Parameters)
+			assert.True(t, state.StopFailed)
+		}
+	})
+}
+
+// Req: E-08
+func TestSafeStateIsTrueOnlyWithSafeWhen(t *testing.T) {
+	inBothFormats(t, func(t *testing.T, s *site) {
+		s.start()
+		for observed, want := range map[string]string{"True": "HoldValues", "False": "False"} {
+			s.setUnit(func(u *Unit) {
+				u.SafeState = observed
+				u.HasSafeWhen = false
+			})
+			after(time.Second)
+			assert.Equal(t, want+" Good", s.history.Current("SafeState"))
+		}
+	})
+}

@@ -128,7 +128,7 @@ func (s *site) start(tags ...string) {
 func (s *site) newNode() *node {
 	n := &node{
 		t: s.t, settings: v1alpha1.UnitPublish{Broker: "mqtt://" + brokerAddress, ProtocolVersion: s.version, Tags: []string{"*"}},
-		current: map[string]values.Change{}, unit: Unit{State: isa88.Running, InContact: true, IsActiveRuntime: true},
+		current: map[string]values.Change{}, unit: Unit{State: isa88.Running, InContact: true, IsActiveRuntime: true, HasSafeWhen: true},
 	}
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 		socket, err := s.network.Dial(ctx, network, brokerAddress)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtt"
@@ -140,10 +141,12 @@ func (f *plainJSON) publishState() error {
 	samples := f.view.samples[:alarmPlace]
 	b := append(f.buffer, `{"online":true,"state":`...)
 	b = appendJSONString(b, samples[statePlace].Text)
+	b = appendJSONString(append(b, `,"mode":`...), samples[modePlace].Text)
 	b = append(b, `,"heldByRuntime":`...)
 	b = strconv.AppendBool(b, samples[latchPlace].Bits != 0)
 	b = append(b, `,"safeState":`...)
 	b = appendJSONString(b, samples[safeStatePlace].Text)
+	b = strconv.AppendBool(append(b, `,"stopFailed":`...), samples[stopFailedPlace].Bits != 0)
 	if cause := samples[causePlace].Text; cause != "" {
 		b = appendJSONString(append(b, `,"hold":{"cause":`...), cause)
 		b = appendJSONString(append(b, `,"object":`...), samples[causeObjectPlace].Text)
@@ -153,11 +156,27 @@ func (f *plainJSON) publishState() error {
 	if run := samples[runPlace].Text; run != "" {
 		b = appendJSONString(append(b, `,"runID":`...), run)
 	}
+	if parameters := samples[parametersPlace].Text; parameters != "" {
+		b = append(append(b, `,"parameters":`...), parameters...)
+	}
 	b = append(b, `,"alarmCount":`...)
 	b = strconv.AppendUint(b, samples[alarmCountPlace].Bits, 10)
 	newest := slices.MaxFunc(samples, func(a, b queue.Sample) int { return cmp.Compare(a.Time, b.Time) })
 	b = appendJSONEnd(b, samples[statePlace].Status, newest.Time)
 	return f.publish(f.stateMessage(b))
+}
+
+// parametersAsJSON returns an object such as {"size":40}, or "" without parameters.
+func parametersAsJSON(parameters []v1alpha1.ParameterValue) string {
+	if len(parameters) == 0 {
+		return ""
+	}
+	b := []byte{'{'}
+	for _, parameter := range parameters {
+		b = append(appendJSONString(b, parameter.Name), ':')
+		b = append(appendDouble(b, parameter.Value), ',')
+	}
+	return string(b[:len(b)-1]) + "}"
 }
 
 // appendValue appends an object and a comma. The source time 0 is left out.

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
@@ -26,8 +27,8 @@ import (
 const (
 	// checkPeriod is how often the publisher checks the Unit and its link.
 	checkPeriod = 250 * time.Millisecond
-	// maxContest is the longest wait for a previous runtime. If its node is lost, the contest can last until a user acts.
-	maxContest = 30 * time.Second
+	// maxFencing is the longest wait for a previous runtime.
+	maxFencing = 30 * time.Second
 )
 
 // Unit is what the runtime knows about its Unit.
@@ -37,13 +38,35 @@ type Unit struct {
 	Latched bool
 	// InContact is true while the desired state from the server is recent.
 	InContact bool
-	// IsActiveRuntime is true if this is the active runtime. Contested is true while the previous one may still run.
-	IsActiveRuntime, Contested bool
+	// IsActiveRuntime is true if this is the active runtime. Fencing is true while the previous one may still write.
+	IsActiveRuntime, Fencing bool
 	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
 	SafeState string
 	// Cause is the first cause of the hold while the Unit is Holding or Held. RunID is the id of its run. Both may be empty.
 	Cause runtimeapi.HoldCause
 	RunID string
+	// Manual is true in a manual run. Parameters are those of the run.
+	Manual     bool
+	Parameters []v1alpha1.ParameterValue
+	// StopFailed is true while a failed stop is latched.
+	StopFailed bool
+	// HasSafeWhen is false if SafeState shows only the hold values.
+	HasSafeWhen bool
+}
+
+func (u Unit) mode() string {
+	if u.Manual {
+		return "Manual"
+	}
+	return "Automatic"
+}
+
+// safeState returns the published SafeState. Only safeWhen can show that the equipment is safe.
+func (u Unit) safeState() string {
+	if u.SafeState == "True" && !u.HasSafeWhen {
+		return "HoldValues"
+	}
+	return u.SafeState
 }
 
 // Network is how a publisher reaches brokers.
@@ -125,7 +148,7 @@ func (p *Publisher) Observe() Unit {
 	defer p.observeMu.Unlock()
 	u := p.options.Unit()
 	u.IsActiveRuntime = u.IsActiveRuntime && !p.stopped
-	if u.State != "" && (!u.IsActiveRuntime || u.Contested) {
+	if u.State != "" && (!u.IsActiveRuntime || u.Fencing) {
 		p.takesOver = true
 	}
 	p.recorder.recordUnit(u)
@@ -156,7 +179,7 @@ func (p *Publisher) Stop() {
 func (p *Publisher) supervise(ctx context.Context) {
 	changed, cancel := p.options.Changes.Subscribe()
 	defer cancel()
-	s := supervisor{Publisher: p, uncontestedAt: p.options.Clock.Now()}
+	s := supervisor{Publisher: p, unfencedAt: p.options.Clock.Now()}
 	for running := true; running; running = notify.Wait(ctx, p.options.Clock, checkPeriod, changed) {
 		selection := p.selection.Load()
 		unit := p.Observe()
@@ -178,8 +201,8 @@ type supervisor struct {
 	// link may be nil. stopping is true after its stop.
 	link     *link
 	stopping bool
-	// uncontestedAt is the last time at which this runtime did not wait for a previous runtime.
-	uncontestedAt time.Time
+	// unfencedAt is the last time at which this runtime did not wait for a previous runtime.
+	unfencedAt time.Time
 
 	target    target
 	damper    damper
@@ -199,10 +222,10 @@ func (s *supervisor) updateLink(wanted target, u Unit) {
 			s.discard()
 		}
 	}
-	if !u.IsActiveRuntime || !u.Contested {
-		s.uncontestedAt = s.options.Clock.Now()
+	if !u.IsActiveRuntime || !u.Fencing {
+		s.unfencedAt = s.options.Clock.Now()
 	}
-	waits := u.Contested && s.options.Clock.Since(s.uncontestedAt) < maxContest
+	waits := u.Fencing && s.options.Clock.Since(s.unfencedAt) < maxFencing
 	if s.link == nil && wanted != (target{}) && u.IsActiveRuntime && !waits {
 		s.link = s.startLink(wanted, s.takeDelay())
 	}

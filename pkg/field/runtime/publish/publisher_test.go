@@ -131,7 +131,8 @@ func TestJSONServesLateSubscribers(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.settings.Format = v1alpha1.PublishJSON
 		s.start("pump/speed")
-		assert.JSONEq(t, `{"online":true,"state":"Running","heldByRuntime":false,"safeState":"","alarmCount":0,`+
+		assert.JSONEq(t, `{"online":true,"state":"Running","mode":"Automatic","heldByRuntime":false,"safeState":"","stopFailed":false,`+
+			`"alarmCount":0,`+
 			`"quality":"Good","time":946684800100}`,
 			s.consumer.State())
 		for range 3 {
@@ -349,11 +350,11 @@ func TestSwitchoverHasOneSessionAndNoLoss(t *testing.T) {
 		}
 		count(1, 100)
 		next.setUnit(func(u *Unit) {
-			*u = Unit{State: isa88.Running, InContact: true, IsActiveRuntime: true, Contested: true}
+			*u = Unit{State: isa88.Running, InContact: true, IsActiveRuntime: true, Fencing: true}
 		})
 		assert.Zero(t, next.dials())
 		s.setUnit(func(u *Unit) { u.IsActiveRuntime = false })
-		next.setUnit(func(u *Unit) { u.Contested = false })
+		next.setUnit(func(u *Unit) { u.Fencing = false })
 		count(101, 200)
 		after(time.Minute)
 		assert.Equal(t, numbers(0, 200), s.texts("pump/speed"))
@@ -402,9 +403,9 @@ func TestFailoverDoesNotWaitForever(t *testing.T) {
 		s.setUnit(func(u *Unit) { u.InContact = false })
 		next := s.newNode()
 		next.settings = s.settings
-		next.setUnit(func(u *Unit) { *u = Unit{State: isa88.Held, InContact: true, IsActiveRuntime: true, Contested: true} })
+		next.setUnit(func(u *Unit) { *u = Unit{State: isa88.Held, InContact: true, IsActiveRuntime: true, Fencing: true} })
 		next.apply()
-		after(maxContest - time.Second)
+		after(maxFencing - time.Second)
 		assert.Zero(t, next.dials())
 		after(10 * time.Minute)
 		assert.Equal(t, "Held Good", s.history.Current("State"))

@@ -156,22 +156,28 @@ func (r *recorder) recordUnit(u Unit) {
 	if !u.InContact {
 		state.Status = driver.StatusUncertainLastUsableValue
 	}
-	latch := queue.Sample{Time: now, Kind: reading.KindBool}
-	if u.Latched {
-		latch.Bits = 1
-	}
 	r.setActiveRuntime(u.IsActiveRuntime)
 	noteText := func(place int, text string) {
 		r.note(place, &queue.Sample{Time: now, Kind: reading.KindString, Text: strings.ToValidUTF8(text, "\uFFFD")})
+	}
+	noteBool := func(place int, value bool) {
+		sample := queue.Sample{Time: now, Kind: reading.KindBool}
+		if value {
+			sample.Bits = 1
+		}
+		r.note(place, &sample)
 	}
 	// A consumer that reacts to the state already has its cause and its run.
 	noteText(causePlace, string(u.Cause.Cause))
 	noteText(causeObjectPlace, u.Cause.Object)
 	noteText(causeMessagePlace, u.Cause.Message)
 	noteText(runPlace, u.RunID)
+	noteText(modePlace, u.mode())
+	noteText(parametersPlace, parametersAsJSON(u.Parameters))
 	r.note(statePlace, &state)
-	r.note(latchPlace, &latch)
-	noteText(safeStatePlace, u.SafeState)
+	noteBool(latchPlace, u.Latched)
+	noteBool(stopFailedPlace, u.StopFailed)
+	noteText(safeStatePlace, u.safeState())
 }
 
 func (r *recorder) setActiveRuntime(isActiveRuntime bool) {

@@ -105,6 +105,9 @@ const (
 	causeObjectPlace
 	causeMessagePlace
 	runPlace
+	modePlace
+	parametersPlace
+	stopFailedPlace
 	alarmCountPlace
 	// alarmPlace has events, and no present value.
 	alarmPlace
@@ -149,6 +152,9 @@ func unitLayout() *layout {
 	l.add("", metric{name: "HoldObject", declared: typeString})
 	l.add("", metric{name: "HoldMessage", declared: typeString})
 	l.add("", metric{name: "RunID", declared: typeString})
+	l.add("", metric{name: "Mode", declared: typeString})
+	l.add("", metric{name: "Parameters", declared: typeString})
+	l.add("", metric{name: "StopFailed", declared: typeBoolean})
 	l.add("", metric{name: "AlarmCount", declared: typeInt64})
 	l.add("", metric{name: "Alarm", declared: typeString})
 	return l

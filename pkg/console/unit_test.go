@@ -1,0 +1,75 @@
+package console
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
+)
+
+// pageOf returns the page of a Unit for a user with these rights.
+func pageOf(granted []right, edits ...func(*physical.Unit)) UnitHead {
+	s := plantOf(mixer("mixing", edits...))
+	s.permissions = permissions{}
+	for _, r := range granted {
+		s.permissions[r] = grant{all: true}
+	}
+	return unitHeadOf(s, alarmsOf(s), "mixing", now)
+}
+
+// Req: E-08, E-11
+func TestManualAndClearNeedTheirVerbs(t *testing.T) {
+	all := []right{rightCommand, rightStart, rightManual}
+	held := plugintest.InState(physical.UnitHeld)
+	latched := func(u *physical.Unit) {
+		held(u)
+		plugintest.StopFailed(u)
+	}
+	for name, test := range map[string]struct {
+		granted []right
+		edit    func(*physical.Unit)
+		want    []string
+	}{
+		"Stopped":               {all, plugintest.InState(physical.UnitStopped), []string{"START"}},
+		"Held":                  {all, held, []string{"RESTART"}},
+		"Running":               {all, plugintest.InState(physical.UnitRunning), nil},
+		"without manual":        {[]right{rightCommand, rightStart}, held, nil},
+		"without start":         {[]right{rightCommand, rightManual}, held, nil},
+		"latched":               {all, latched, []string{"CLEAR"}},
+		"latched without start": {[]right{rightCommand, rightManual}, latched, nil},
+	} {
+		var offered []string
+		for _, command := range pageOf(test.granted, test.edit).Commands {
+			if command.Manual || command.Name == "CLEAR" {
+				offered = append(offered, command.Name)
+			}
+		}
+		assert.Equal(t, test.want, offered, name)
+	}
+}
+
+// Req: E-10
+func TestPageShowsParametersOfTheRun(t *testing.T) {
+	page := pageOf(nil, plugintest.WithSize, plugintest.InRunOfSize(40))
+	assert.Equal(t, []Parameter{{Name: "size", Unit: "l", Value: 40, Default: 60, Low: new(10.0), High: new(80.0)}}, page.Parameters)
+	assert.Equal(t, "size = 40 l", page.RunParameters)
+	assert.Equal(t, "pump-3/dosed is above 40", page.Completion.Condition)
+}
+
+// Req: E-11
+func TestOnlyManualRunOffersTagsOfSteps(t *testing.T) {
+	automatic := pageOf(nil, plugintest.WithLogic)
+	assert.Equal(t, []string{"pump-3/speed"}, automatic.ReservedTags)
+	assert.Zero(t, automatic.ManualUntil)
+
+	manual := pageOf(nil, plugintest.WithLogic, plugintest.Overfilled, plugintest.InManualRun("overfill"))
+	assert.Empty(t, manual.ReservedTags)
+	assert.Contains(t, manual.WritableRoles, physical.TagRoleOutput)
+	assert.Greater(t, manual.ManualUntil, now.UnixMilli())
+	assert.Equal(t, []string{"overfill"}, manual.Tolerated)
+	require.NotEmpty(t, manual.Interlocks)
+	assert.Equal(t, "tank/drain", manual.Interlocks[0].Allows)
+}

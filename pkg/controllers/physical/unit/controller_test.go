@@ -21,7 +21,6 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
@@ -653,7 +652,7 @@ func TestLatchIsAcknowledgedAfterHoldIsStored(t *testing.T) {
 		p.want("reactor", isa88.Running)
 		l.crash()
 		p.runtimes.set("reactor", func(u *fakeRuntime) {
-			u.reported.Latch = &runtimeapi.Latch{ID: "latch", At: time.Now(), Modules: []string{"flow"}}
+			u.reported.Latch = deviceLatch("flow")
 		})
 		p.lead()
 		unit := p.want("reactor", isa88.Held)

@@ -35,10 +35,7 @@ func at(after time.Duration) *metav1.Time {
 func unitIn(state isa88.State) *v1alpha1.Unit {
 	unit := &v1alpha1.Unit{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "reactor", UID: "uid-of-reactor", ResourceVersion: "7", Generation: 1},
-		Spec: v1alpha1.UnitSpec{
-			HoldOn:           []v1alpha1.ModuleState{v1alpha1.ModuleFault, v1alpha1.ModuleOffline},
-			UnknownHoldAfter: &metav1.Duration{Duration: time.Minute}, HoldTimeout: &metav1.Duration{Duration: 30 * time.Second},
-		},
+		Spec:       v1alpha1.UnitSpec{UnknownHoldAfter: &metav1.Duration{Duration: time.Minute}},
 		Status: v1alpha1.UnitStatus{
 			State: v1alpha1.UnitState(state), LastTransitionTime: at(-5 * time.Second),
 		},
@@ -62,7 +59,7 @@ func moduleIn(name string, state v1alpha1.ModuleState) module {
 func factsOf(unit *v1alpha1.Unit, modules ...module) facts {
 	episodes := 0
 	return facts{
-		unit: unit, modules: modules, live: true, now: *at(0), inState: 5 * time.Second,
+		unit: unit, modules: modules, live: true, now: *at(0), inState: 5 * time.Second, roleOf: roleByName,
 		runtime: runtime{pod: pod, inContact: true, reported: runtimeapi.ReportedState{
 			Runtime: runtimeapi.RuntimeInfo{Unit: unit.Name, UID: string(unit.UID), ConfigHash: "hash"},
 			Desired: desiredPointer(desiredStateOf(unit, runtime{})),
@@ -182,26 +179,7 @@ func TestModuleStatesHoldUnit(t *testing.T) {
 }
 
 // Req: P-16
-func TestHoldOnSelectsModuleStates(t *testing.T) {
-	for _, tc := range []struct {
-		name   string
-		holdOn []v1alpha1.ModuleState
-		state  v1alpha1.ModuleState
-		want   v1alpha1.UnitState
-	}{
-		{"Fault, default states", nil, v1alpha1.ModuleFault, v1alpha1.UnitHolding},
-		{"Fault, only Offline in holdOn", []v1alpha1.ModuleState{v1alpha1.ModuleOffline}, v1alpha1.ModuleFault, v1alpha1.UnitHolding},
-		{"Offline, not in holdOn", []v1alpha1.ModuleState{v1alpha1.ModuleFault}, v1alpha1.ModuleOffline, v1alpha1.UnitRunning},
-		{"Unknown, in holdOn", []v1alpha1.ModuleState{v1alpha1.ModuleFault, v1alpha1.ModuleUnknown}, v1alpha1.ModuleUnknown,
-			v1alpha1.UnitHolding},
-		{"Unknown state", []v1alpha1.ModuleState{v1alpha1.ModuleUnknown}, v1alpha1.ModuleUnknown, v1alpha1.UnitHolding},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			unit := unitIn(isa88.Running)
-			unit.Spec.HoldOn = tc.holdOn
-			assert.Equal(t, tc.want, decide(factsOf(unit, moduleIn("flow", tc.state))).status.State)
-		})
-	}
+func TestUndefinedModuleStatesAreUnknown(t *testing.T) {
 	got := moduleOf(&v1alpha1.IOModule{Status: v1alpha1.IOModuleStatus{State: "Splendid"}}).state
 	assert.Equal(t, v1alpha1.ModuleUnknown, got, "undefined state")
 	assert.Equal(t, v1alpha1.ModuleUnknown, moduleOf(&v1alpha1.IOModule{}).state, "empty state")
@@ -247,7 +225,6 @@ func TestUnknownHoldsByEitherClock(t *testing.T) {
 	}
 	unit := unitIn(isa88.Running)
 	unit.Spec.UnknownHoldAfter = nil
-	unit.Spec.HoldTimeout = nil
 	m := moduleIn("flow", v1alpha1.ModuleUnknown)
 	m.since = at(-time.Minute)
 	assert.Equal(t, v1alpha1.UnitHolding, decide(factsOf(unit, m)).status.State, "no unknownHoldAfter")
@@ -260,6 +237,9 @@ func TestEveryCommandInEveryState(t *testing.T) {
 			t.Run(string(name)+" in "+string(state), func(t *testing.T) {
 				unit := unitIn(state)
 				unit.Status.LastCommand = command(v1alpha1.UnitCommandName(name))
+				if name == isa88.Clear && isa88.Holds(state) {
+					unit.Status.FailedStop = &v1alpha1.FailedStop{ID: "failed"}
+				}
 				f := factsOf(unit, moduleIn("flow", v1alpha1.ModuleOnline))
 				f.runtime.reported.Desired = nil
 				d := decide(f)
@@ -347,15 +327,9 @@ func TestBlockersRefuseCommandsUnlessOverridden(t *testing.T) {
 		},
 		{
 			name:    "latch",
-			runtime: func(r *runtime) { r.reported.Latch = &runtimeapi.Latch{ID: "l", Modules: []string{"flow"}} },
+			runtime: func(r *runtime) { r.reported.Latch = deviceLatch("flow") },
 			never:   true,
-			want:    "flow failed while the server was away",
-		},
-		{
-			name:    "latch of a runtime that had to end",
-			runtime: func(r *runtime) { r.reported.Latch = &runtimeapi.Latch{ID: "l"} },
-			never:   true,
-			want:    "it had to end before a standby runtime took over",
+			want:    "failed while the server was away",
 		},
 	} {
 		for name, way := range ways {
@@ -576,12 +550,19 @@ func TestHoldListsAllCauses(t *testing.T) {
 	assert.Len(t, d.status.Hold.Causes, 3)
 }
 
-// Req: P-16
-func TestOverriddenPodIsNoModule(t *testing.T) {
-	pod := v1alpha1.OverriddenObject{Kind: v1alpha1.OverriddenPod, Name: "flow", UID: "uid-of-pod"}
-	f := factsOf(unitIn(isa88.Running), moduleIn("flow", v1alpha1.ModuleOnline))
-	f.unit.Status.Overridden = []v1alpha1.OverriddenObject{pod}
-	assert.Equal(t, []v1alpha1.OverriddenObject{pod}, decide(f).status.Overridden, "a module of the same name ended the override")
+// Req: P-16c
+func TestOverrideOutlastsFirstStatusOfModule(t *testing.T) {
+	m := moduleIn("flow", v1alpha1.ModuleUnknown)
+	m.since = nil
+	f := factsOf(unitIn(isa88.Idle), m)
+	f.unit.Status.LastCommand = command(v1alpha1.CommandStart)
+	f.unit.Status.LastCommand.Override = true
+	f = storedFacts(f, decide(f))
+	f.modules[0].since = at(0)
+	f.modules[0].unknownFor = time.Hour
+	assert.Equal(t, v1alpha1.UnitRunning, decide(f).status.State)
+	f.modules[0].state = v1alpha1.ModuleFault
+	assert.Equal(t, v1alpha1.UnitHolding, decide(f).status.State)
 }
 
 // Req: P-16
@@ -602,8 +583,8 @@ func TestHoldLimitsItsCauses(t *testing.T) {
 	assert.Equal(t, got, again.status.Hold)
 	assert.NotContains(t, reasons(again), v1alpha1.ReasonHoldCauseAdded)
 	// A latch is acknowledged even if the hold has no room for its causes.
-	f.runtime.reported.Latch = &runtimeapi.Latch{ID: "l", At: begin(), Modules: []string{"m000"}}
-	assert.Equal(t, "l", desiredStateOf(f.unit, f.runtime).LatchAcknowledged)
+	f.runtime.reported.Latch = deviceLatch("m000")
+	assert.Equal(t, "latch", desiredStateOf(f.unit, f.runtime).LatchAcknowledged)
 }
 
 // Req: P-16c
@@ -780,10 +761,9 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 				tc.module(&m)
 			}
 			unit := unitIn(isa88.Restarting)
-			unit.Spec.HoldTimeout.Duration = time.Hour
 			if tc.override {
 				unit.Status.Overridden = []v1alpha1.OverriddenObject{{
-					Kind: v1alpha1.OverriddenIOModule, Name: m.name, UID: m.uid, State: m.state, LastTransitionTime: m.since,
+					Name: m.name, UID: m.uid, State: m.state, LastTransitionTime: m.since,
 				}}
 			}
 			f := factsOf(unit, m)
@@ -815,7 +795,7 @@ func TestRestartingChecksModulesAgain(t *testing.T) {
 func TestLatchBecomesHold(t *testing.T) {
 	for _, state := range isa88.States() {
 		f := factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleOnline))
-		f.runtime.reported.Latch = &runtimeapi.Latch{ID: "latch", At: begin().Add(-time.Minute), Modules: []string{"flow", "level"}}
+		f.runtime.reported.Latch = deviceLatch("flow", "level")
 		before := desiredStateOf(f.unit, f.runtime).LatchAcknowledged
 		d := decide(f)
 		f = storedFacts(f, d)
@@ -900,7 +880,7 @@ func TestSafeStateCondition(t *testing.T) {
 		outstanding []runtimeapi.HoldWrite
 		want, tells string
 	}{
-		{"all hold values written", true, nil, "True " + v1alpha1.ReasonConfirmed, ""},
+		{"all hold values written", true, nil, "True " + v1alpha1.ReasonHoldValuesConfirmed, "outputs have their hold values"},
 		{"hold values pending", false, []runtimeapi.HoldWrite{write("open", false, "")}, "Unknown " + v1alpha1.ReasonPending, ""},
 		{"device lost", true, []runtimeapi.HoldWrite{write("open", true, "Timeout")}, "False " + v1alpha1.ReasonHoldValuesUnreachable,
 			"dosing/open of valve"},

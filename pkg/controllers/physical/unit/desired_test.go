@@ -19,6 +19,6 @@ func TestDesiredStateHasRunAndFirstCause(t *testing.T) {
 		unit.Status.Hold = &v1alpha1.UnitHold{Causes: []v1alpha1.UnitHoldCause{holdCause(first, nil), {Cause: v1alpha1.HoldCauseOperator}}}
 		desired := desiredStateOf(unit, runtime{})
 		assert.Equal(t, want, desired.Cause, state)
-		assert.Equal(t, "batch-7", desired.RunID, state)
+		assert.Equal(t, "batch-7", desired.Run.ID, state)
 	}
 }

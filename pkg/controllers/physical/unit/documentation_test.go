@@ -54,7 +54,7 @@ func TestEveryCauseAndOutcomeIsDocumented(t *testing.T) {
 	}
 	for _, cause := range []v1alpha1.HoldCause{
 		v1alpha1.HoldCauseOperator, v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseDevice, v1alpha1.HoldCauseSequence,
-		v1alpha1.HoldCauseSystem,
+		v1alpha1.HoldCauseOutput, v1alpha1.HoldCauseManual, v1alpha1.HoldCauseSystem,
 	} {
 		assert.Contains(t, text, "| `"+string(cause)+"` |", "docs/reference/units.md does not explain cause %s", cause)
 		assert.Contains(t, scenarios, string(cause), "no scenario has cause %s", cause)

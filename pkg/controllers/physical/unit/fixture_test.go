@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"strconv"
 	"sync"
 	"testing"
@@ -522,7 +523,7 @@ func (r *runtimes) Tell(unit types.NamespacedName, desired runtimeapi.DesiredSta
 		r.mu.Unlock()
 		return
 	}
-	news := u.desired != desired
+	news := !reflect.DeepEqual(u.desired, desired)
 	u.desired = desired
 	if news {
 		u.desiredStates = append(u.desiredStates, desired)

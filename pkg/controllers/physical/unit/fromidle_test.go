@@ -1,7 +1,6 @@
 package unit
 
 import (
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -9,12 +8,10 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -47,11 +44,7 @@ func (p *plant) wantSkipped(unit string, want ...string) {
 	p.t.Helper()
 	p.settle(unit)
 	desiredStates := p.runtimes.desiredStates(unit)
-	var tags []runtimeapi.TagKey
-	if text := desiredStates[len(desiredStates)-1].Skipped; text != "" {
-		require.NoError(p.t, json.Unmarshal([]byte(text), &tags))
-	}
-	assert.Equal(p.t, want, qualifiedNames(tags), unit)
+	assert.Equal(p.t, want, qualifiedNames(desiredStates[len(desiredStates)-1].Skipped), unit)
 }
 
 // Req: S-13
@@ -75,7 +68,7 @@ func TestStopFromIdleSkipsAllTakenOutputs(t *testing.T) {
 			p.send("press", v1alpha1.CommandAbort, false)
 			p.wantSkipped("press", want...)
 			for _, desired := range p.runtimes.desiredStates("press") {
-				assert.Equal(t, desired.Skipped == "", desired.State == isa88.Idle,
+				assert.Equal(t, len(desired.Skipped) == 0, desired.State == isa88.Idle,
 					"seed %d: a desired state in %s skips %q", seed, desired.State, desired.Skipped)
 			}
 			p.send("mixer", v1alpha1.CommandAbort, false)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,7 +12,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -52,27 +52,28 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 	huge := testkit.Cases(statusRoom/2, 3<<20)
 	longName := strings.Repeat("c", 1000)
 	east := time.FixedZone("far west", -23*3600)
+	const device = v1alpha1.HoldCauseDevice
+	flow := deviceLatch("flow").Causes
 	for name, latch := range map[string]runtimeapi.Latch{
-		"latch with 400,000 modules": {ID: "l", At: begin(), Modules: names},
-		"latch with a very long module name": {
-			ID: "l", At: begin(), Modules: []string{strings.Repeat("m", huge), "../flow", "", "\x00", "level"},
-		},
-		"latch with a huge interlock": {ID: "l", Interlock: &v1alpha1.TrippedInterlock{
-			Name: strings.Repeat("\x00<", huge/3), Message: strings.Repeat("\xff<", huge/3),
-			TrippedAt: &metav1.Time{Time: begin().AddDate(9000, 0, 0)},
-		}},
-		"latch with an unknown sequence": {ID: "l", Sequence: &v1alpha1.SequenceStatus{Name: "dance", Message: strings.Repeat("m", huge)}},
-		"latch without a module":         {ID: "l", At: begin()},
-		"latch without a time":           {ID: "l", Modules: []string{"flow"}},
-		"latch in the year 10000":        {ID: "l", At: time.Date(9999, 12, 31, 23, 59, 59, 0, east), Modules: []string{"flow"}},
-		"latch with a very long ID":      {ID: strings.Repeat("l", huge), At: begin(), Modules: []string{"flow"}},
+		"latch with 400,000 modules":  *deviceLatch(names...),
+		"latch with huge texts":       *latchOf(device, strings.Repeat("\xff<", huge/3), strings.Repeat("\x00<", huge/3), "../flow", ""),
+		"latch with an unknown cause": *latchOf("Dance", "", "flow"),
+		"latch without a cause":       {ID: "l", At: begin()},
+		"latch without a time":        {ID: "l", Causes: flow},
+		"latch in the year 10000":     {ID: "l", At: time.Date(9999, 12, 31, 23, 59, 59, 0, east), Causes: flow},
+		"latch with a very long ID":   {ID: strings.Repeat("l", huge), At: begin(), Causes: flow},
 	} {
 		for _, state := range []isa88.State{isa88.Running, isa88.Held} {
 			t.Run(fmt.Sprintf("%s, %s", name, state), func(t *testing.T) {
 				f := factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleFault))
 				f.runtime.reported.Latch = &latch
 				f.runtime.reported.Runtime.ConfigError = strings.Repeat("c", 1<<20)
+				text := strings.Repeat("\x00<", huge/2)
+				f.runtime.reported.FailedStop = &v1alpha1.FailedStop{ID: text, Tag: text, Message: text, ClearedAt: at(0)}
 				for i := range 2000 {
+					f.runtime.reported.Blockers = append(f.runtime.reported.Blockers, v1alpha1.UnitBlocker{
+						Reason: text, Object: longName, Message: longName, Overridable: true,
+					})
 					f.runtime.reported.Outstanding = append(f.runtime.reported.Outstanding, runtimeapi.HoldWrite{
 						ControlModule: longName, Name: fmt.Sprint(i), Reason: "No",
 					})
@@ -83,6 +84,8 @@ func TestHostileReportedStateCannotBlockHold(t *testing.T) {
 				d := decide(f)
 				is := isa88.State(d.status.State)
 				assert.False(t, isa88.Holdable(is), "have state %s", is)
+				assert.True(t, d.status.FailedStop.Latched())
+				assert.False(t, slices.ContainsFunc(d.status.Blockers, func(b v1alpha1.UnitBlocker) bool { return b.Overridable }))
 				storable(t, f, d)
 				// The second decision is as small, and the latch is acknowledged.
 				f = storedFacts(f, d)
@@ -157,7 +160,7 @@ func TestConstantWriterCannotDelayHold(t *testing.T) {
 						writes++
 						p.change("reactor", func(u *v1alpha1.Unit) {
 							u.Labels = map[string]string{"n": fmt.Sprint(writes)}
-							u.Status.Writes = []v1alpha1.TagWriteRecord{{Value: fmt.Sprint(writes)}}
+							u.Status.Writes = []v1alpha1.TagWriteRecord{{Value: fmt.Sprint(writes), Outcome: v1alpha1.WritePending}}
 						})
 					}
 					return nil

@@ -79,7 +79,7 @@ type modelModule struct {
 // modelUnit is a Unit in the store, in a cache, or in a reconcile.
 type modelUnit struct {
 	state uint8 // an index of isa88.States()
-	// command is the pending command: 0 for none, otherwise its index in isa88.Commands() plus 1.
+	// command is the pending command: 0 for none, otherwise its index in modelCommands plus 1.
 	command       uint8
 	override, old bool
 	// episode is the episode of the hold, or 0. listed: the runtime's latch is one of its causes.
@@ -209,8 +209,9 @@ func stateIndex(s isa88.State) uint8 { return uint8(slices.Index(modelStates, s)
 func moduleName(i int) string { return "m" + strconv.Itoa(i) }
 
 var (
-	modelStates   = isa88.States()
-	modelCommands = isa88.Commands()
+	modelStates = isa88.States()
+	// The model has no failed stops.
+	modelCommands = slices.DeleteFunc(isa88.Commands(), func(c isa88.Command) bool { return c == isa88.Clear })
 )
 
 func (u modelUnit) isa() isa88.State { return modelStates[u.state] }
@@ -263,7 +264,7 @@ func (m *model) object(u modelUnit) *v1alpha1.Unit {
 	for i, o := range u.overridden {
 		if o.is {
 			unit.Status.Overridden = append(unit.Status.Overridden, v1alpha1.OverriddenObject{
-				Kind: v1alpha1.OverriddenIOModule, Name: moduleName(i), UID: o.module.uid(i),
+				Name: moduleName(i), UID: o.module.uid(i),
 				State: o.module.stored(), LastTransitionTime: o.module.time(),
 			})
 		}
@@ -272,7 +273,7 @@ func (m *model) object(u modelUnit) *v1alpha1.Unit {
 }
 
 func modelLatch() *runtimeapi.Latch {
-	return &runtimeapi.Latch{ID: "latch", At: begin(), Modules: []string{"m0"}}
+	return deviceLatch("m0")
 }
 
 // abstract returns the Unit of the model for a real status.
@@ -1012,7 +1013,7 @@ func TestModelFindsBrokenRules(t *testing.T) {
 			for i := range f.unit.Status.Overridden {
 				o := &f.unit.Status.Overridden[i]
 				for _, m := range f.modules {
-					if o.IsModule(m.name) {
+					if o.Name == m.name {
 						o.UID = m.uid
 						o.State = m.state
 						o.LastTransitionTime = m.since

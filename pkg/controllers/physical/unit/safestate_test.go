@@ -18,7 +18,8 @@ func TestHeldUnitShowsWhatIsObserved(t *testing.T) {
 		return func(f *facts) { f.runtime.reported.Outstanding = []runtimeapi.HoldWrite{w} }
 	}
 	for want, change := range map[string]func(*facts){
-		"True Confirmed":             func(*facts) {},
+		"True HoldValuesConfirmed":   func(*facts) {},
+		"True Confirmed":             func(f *facts) { f.unit.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "plc/state"}} },
 		"True HoldValuesSent":        func(f *facts) { f.runtime.reported.Sent = []runtimeapi.TagKey{{Name: "pump"}} },
 		"False HoldValuesNotKept":    outstanding(runtimeapi.HoldWrite{Reason: runtimeapi.ReasonNotKept}),
 		"False HoldValuesSkipped":    outstanding(runtimeapi.HoldWrite{Reason: runtimeapi.ReasonSkipped, Unreachable: true}),
@@ -32,6 +33,7 @@ func TestHeldUnitShowsWhatIsObserved(t *testing.T) {
 		f.runtime.reported.HoldPlan = "plan"
 		f.runtime.reported.Applied = true
 		f.runtime.reported.Confirmed = 1
+		f.runtime.reported.Equipment = &runtimeapi.Equipment{State: runtimeapi.EquipmentSafe}
 		f = storedFacts(f, decide(f))
 		change(&f)
 		d := decide(f)

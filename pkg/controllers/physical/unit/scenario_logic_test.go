@@ -33,7 +33,7 @@ func logicEvents() []phrase[eventFunc] {
 		{"has an interlock", func(s *scene, _ []string) {
 			s.unit.Spec.Interlocks = []v1alpha1.Interlock{{Name: "overfill", TagCondition: level}}
 		}},
-		{"has completeWhen", func(s *scene, _ []string) { s.unit.Spec.CompleteWhen = &level }},
+		{"has completeWhen", func(s *scene, _ []string) { s.unit.Spec.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: level} }},
 		{"has sequences", func(s *scene, _ []string) {
 			steps := []v1alpha1.Step{{Wait: &metav1.Duration{Duration: time.Minute}}}
 			s.unit.Spec.Sequences = &v1alpha1.Sequences{
@@ -47,11 +47,12 @@ func logicEvents() []phrase[eventFunc] {
 			}
 			reported.UndecidedInterlocks = nil
 			if isa88.Holdable(stateOf(s.unit)) {
-				reported.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Interlock: &reported.Interlocks[0]}
+				reported.Latch = latchOf(v1alpha1.HoldCauseInterlock, reported.Interlocks[0].Message, "overfill")
 			}
 		}},
 		{"interlock clears", func(s *scene, _ []string) {
 			s.runtime().Reported.Interlocks = nil
+			s.runtime().Reported.Tolerated = nil
 			s.runtime().Reported.UndecidedInterlocks = nil
 		}},
 		{"interlock not read yet", func(s *scene, _ []string) { s.runtime().Reported.UndecidedInterlocks = []string{"overfill"} }},
@@ -65,8 +66,7 @@ func logicEvents() []phrase[eventFunc] {
 			s.activeRuntime().Reported.Latch = &runtimeapi.Latch{ID: "latch", Completion: "tank/level is 93, above 90"}
 		}},
 		{"completeWhen has no value", func(s *scene, _ []string) {
-			trip := v1alpha1.TrippedInterlock{Name: v1alpha1.ObjectCompleteWhen, Message: "tank/level has had no good value for 4s"}
-			s.activeRuntime().Reported.Latch = &runtimeapi.Latch{ID: "latch", Interlock: &trip}
+			s.activeRuntime().Reported.Latch = latchOf(v1alpha1.HoldCauseInterlock, "no good value for 4s", v1alpha1.ObjectCompleteWhen)
 		}},
 		{"has safeWhen", func(s *scene, _ []string) {
 			s.unit.Spec.SafeWhen = []v1alpha1.TagCondition{{Tag: "plc/state", In: []string{"11"}}}
@@ -79,15 +79,15 @@ func logicEvents() []phrase[eventFunc] {
 		{"equipment unsupervised", equipment(runtimeapi.EquipmentUnsupervised)},
 		{"permissive not read yet", permissive(nil)},
 		{"permissive met", permissive(&runtimeapi.Permissive{})},
-		{"permissive fails", permissive(&runtimeapi.Permissive{Blockers: []runtimeapi.PermissiveBlocker{
-			{Condition: "safeWhen", Message: "safeWhen: tank/level has no good value"},
+		{"permissive fails", permissive(&runtimeapi.Permissive{Blockers: []v1alpha1.UnitBlocker{
+			{Reason: v1alpha1.ReasonPermissiveNotMet, Object: "safeWhen", Message: "safeWhen: tank/level has no good value"},
 		}})},
 		{"step runs", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceRunning) }},
 		{"steps done", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone).Applied = true }},
 		{"steps done, but not the hold values", func(s *scene, _ []string) { progress(s, v1alpha1.SequenceDone) }},
 		{"step fails", func(s *scene, _ []string) {
 			if reported := progress(s, v1alpha1.SequenceFailed); !reported.Sequence.Name.EndsWithHoldValues() {
-				reported.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Sequence: reported.Sequence}
+				reported.Latch = latchOf(v1alpha1.HoldCauseSequence, reported.Sequence.Describe(), string(reported.Sequence.Name))
 			}
 		}},
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -32,7 +33,7 @@ import (
 
 const scenarioFolder = "testdata/scenarios"
 
-// Req: P-16, P-16b, P-16c, S-04, S-11, S-12, E-01, E-02, E-03, E-05, E-06, S-19
+// Req: P-16, P-16b, P-16c, S-04, S-11, S-12, E-01, E-02, E-03, E-05, E-06, E-08, E-09, E-10, E-11, S-19
 func TestScenarios(t *testing.T) {
 	for _, file := range scenarioFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
@@ -161,6 +162,7 @@ type scene struct {
 	// runtimeLostFor is the time without any runtime that answers.
 	runtimeLostFor time.Duration
 	episodes       int
+	failedStops    int
 	holdPlan       string
 	// permissive is how runtimes answer a check, or nil if they do not.
 	permissive *runtimeapi.Permissive
@@ -277,12 +279,15 @@ func (s *scene) facts(live bool) facts {
 func (s *scene) tellRuntimes(desired runtimeapi.DesiredState) (changed bool) {
 	for i := range s.runtimes {
 		r := &s.runtimes[i]
-		if desired.Check != "" && s.permissive != nil && r.Reported.Permissive == nil {
-			r.Reported.Permissive = &runtimeapi.Permissive{Check: desired.Check, Blockers: s.permissive.Blockers}
+		if desired.Check == nil {
+			r.Reported.Permissive = nil
+		} else if s.permissive != nil && r.Reported.Permissive == nil {
+			r.Reported.Permissive = new(*s.permissive)
+			r.Reported.Permissive.Check = desired.Check.ID
 			changed = true
 		}
 		previous := r.Reported.Desired
-		if !r.InContact || (previous != nil && *previous == desired) {
+		if !r.InContact || reflect.DeepEqual(previous, &desired) {
 			continue
 		}
 		changed = true
@@ -290,6 +295,9 @@ func (s *scene) tellRuntimes(desired runtimeapi.DesiredState) (changed bool) {
 			previous.Episode == desired.Episode
 		r.Reported.SteppedDown = r.Reported.SteppedDown || desired.StepsDown(string(r.UID), previous)
 		r.Reported.Desired = &desired
+		if manual := desired.Manual(); manual != nil && (previous == nil || previous.Manual() == nil) {
+			r.Reported.Tolerated = manual.Tolerated
+		}
 		r.Reported.IsActiveRuntime = desired.ActiveRuntime == string(r.UID)
 		if previous != nil && previous.State != desired.State && desired.State != isa88.HoldOf(previous.State) {
 			r.Reported.Sequence = nil
@@ -371,7 +379,7 @@ func patternOf(words string) *regexp.Regexp {
 	if known, ok := patterns.Load(words); ok {
 		return known.(*regexp.Regexp)
 	}
-	pattern := regexp.MustCompile(`\b(DEVICE|TIME|COMMAND|STATE|STATES|CAUSES|COMMANDS|DEVICES|REASON|CONDITION|STATUS|TEXT)\b`).
+	pattern := regexp.MustCompile(`\b(DEVICE|TIME|COMMAND|STATE|CAUSES|COMMANDS|DEVICES|REASON|CONDITION|STATUS|TEXT)\b`).
 		ReplaceAllStringFunc(words, func(placeholder string) string {
 			switch placeholder {
 			case "DEVICE":
@@ -427,14 +435,7 @@ func scenarioEvents() []phrase[eventFunc] {
 			s.invalid = []v1alpha1.UnitBlocker{{Reason: reason, Object: "pump", Overridable: true, Message: message}}
 		}
 	}
-	send := func(s *scene, name string, ago time.Duration, override bool) {
-		s.commanded = true
-		c := command(v1alpha1.UnitCommandName(name))
-		c.RequestedAt = at(s.now - ago)
-		c.Override = override
-		s.unit.Status.LastCommand = c
-	}
-	return append(logicEvents(), []phrase[eventFunc]{
+	return slices.Concat(logicEvents(), runEvents(), []phrase[eventFunc]{
 		{"DEVICE Online", becomes(v1alpha1.ModuleOnline)},
 		{"DEVICE Offline", becomes(v1alpha1.ModuleOffline)},
 		{"DEVICE Fault", becomes(v1alpha1.ModuleFault)},
@@ -475,7 +476,7 @@ func scenarioEvents() []phrase[eventFunc] {
 			s.device(args[0]).connection = connection{connected: true, answers: true}
 		}},
 		{"runtime held the Unit because of DEVICE", func(s *scene, args []string) {
-			s.runtime().Reported.Latch = &runtimeapi.Latch{ID: "latch", At: at(s.now).Time, Modules: args}
+			s.runtime().Reported.Latch = deviceLatch(args...)
 		}},
 		{"runtime has no configuration yet", func(s *scene, _ []string) { s.runtime().Reported.Runtime.UID = "" }},
 		{"runtime refuses its configuration", func(s *scene, _ []string) { s.runtime().Reported.Runtime.ConfigError = "no such tag" }},
@@ -483,7 +484,7 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"another runtime starts", func(s *scene, _ []string) { s.startRuntime("runtime-2") }},
 		{"previous runtime ended", func(s *scene, _ []string) { s.runtimes = s.runtimes[1:] }},
 		{"previous runtime wrote hold values", func(s *scene, _ []string) {
-			s.runtime().Reported.Overwritten = []runtimeapi.TagKey{{ControlModule: "pump", Name: "speed"}}
+			s.runtime().Reported.Latch = latchOf(v1alpha1.HoldCauseSystem, "", v1alpha1.ObjectOutputs)
 		}},
 
 		{"server restarts", func(s *scene, _ []string) {
@@ -516,23 +517,13 @@ func scenarioEvents() []phrase[eventFunc] {
 		{"Unit deleted", func(s *scene, _ []string) { s.unit.DeletionTimestamp = at(s.now) }},
 		{"TIME later", func(s *scene, args []string) { s.pass(duration(args[0])) }},
 
-		{"holdOn: STATES", func(s *scene, args []string) {
-			s.unit.Spec.HoldOn = nil
-			for _, state := range strings.Split(args[0], ", ") {
-				s.unit.Spec.HoldOn = append(s.unit.Spec.HoldOn, v1alpha1.ModuleState(state))
-			}
-		}},
 		{"unknownHoldAfter: TIME", func(s *scene, args []string) { s.unit.Spec.UnknownHoldAfter.Duration = duration(args[0]) }},
-		{"onRuntimeLost: Hold", func(s *scene, _ []string) { s.unit.Spec.OnRuntimeLost = v1alpha1.RuntimeLostHold }},
 
-		{"START of run TEXT", func(s *scene, args []string) {
-			send(s, "START", 0, false)
-			s.unit.Status.LastCommand.RunID = args[0]
-		}},
-		{"COMMAND with override", func(s *scene, args []string) { send(s, args[0], 0, true) }},
-		{"COMMAND sent TIME ago", func(s *scene, args []string) { send(s, args[0], duration(args[1]), false) }},
-		{"COMMAND", func(s *scene, args []string) { send(s, args[0], 0, false) }},
-	}...)
+		{"START of run TEXT", func(s *scene, args []string) { s.send("START").RunID = args[0] }},
+		{"COMMAND with override", func(s *scene, args []string) { s.send(args[0]).Override = true }},
+		{"COMMAND sent TIME ago", func(s *scene, args []string) { s.send(args[0]).RequestedAt = at(s.now - duration(args[1])) }},
+		{"COMMAND", func(s *scene, args []string) { s.send(args[0]) }},
+	})
 }
 
 func listBlockers(blockers []v1alpha1.UnitBlocker) string {
@@ -571,13 +562,13 @@ func scenarioExpectations() []phrase[expectationFunc] {
 		switch {
 		case isa88.Holds(desired.State):
 			return "hold values written"
-		case desired.LetsUsersWrite(string(s.runtime().UID), s.runtime().Silent):
+		case desired.State == isa88.Running && s.runtime().Reported.IsActiveRuntime && s.runtime().InContact && desired.Phase.GrantsLease():
 			return "writes accepted"
 		default:
 			return "nothing written"
 		}
 	}
-	return append(logicExpectations(), []phrase[expectationFunc]{
+	return slices.Concat(logicExpectations(), runExpectations(), []phrase[expectationFunc]{
 		{"STATE", func(s *scene, _ []string) string { return state(s) }},
 		{"STATE because CAUSES", func(s *scene, _ []string) string {
 			var causes []string
@@ -652,5 +643,5 @@ func scenarioExpectations() []phrase[expectationFunc] {
 			}
 			return "no condition " + args[0]
 		}},
-	}...)
+	})
 }

@@ -49,6 +49,7 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 		for i := 1; i < len(mixer.Spec.Tags); i++ {
 			mixer.Spec.Tags[i].HoldValue = nil
 		}
+		mixer.Spec.Tags[1].Role = v1alpha1.TagRoleSetpoint
 		mixer.Spec.Tags[2].Role = v1alpha1.TagRoleWatchdog
 		mixer.Spec.Tags[3].Access = v1alpha1.AccessRead
 		p.idleWriters(mixer, writerOf("press", 5))
@@ -64,52 +65,23 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 			reasons = append(reasons, warning.Reason)
 			golden.Record(t, warning.Message)
 		}
-		assert.Equal(t, []string{"AlarmsActive", "NoHoldValue", "WrittenElsewhere"}, reasons)
+		assert.Equal(t, []string{"AlarmsActive", "WrittenElsewhere"}, reasons)
 	})
-}
-
-// Req: S-19
-func TestFirstStartWarnsAboutUnwatchedPrograms(t *testing.T) {
-	started := v1alpha1.UnitCommandRecord{Command: v1alpha1.CommandStart, Outcome: v1alpha1.CommandDone}
-	refused := v1alpha1.UnitCommandRecord{Command: v1alpha1.CommandStart, Outcome: v1alpha1.CommandRefused}
-	for name, tc := range map[string]struct {
-		change func(*facts)
-		warns  bool
-	}{
-		"neither mode nor heartbeat": {func(*facts) {}, true},
-		"a mode":                     {func(f *facts) { f.modules[0].connection.reportsMode = true }, false},
-		"a heartbeat":                {func(f *facts) { f.withoutHeartbeat = nil }, false},
-		"the second start":           {func(f *facts) { f.unit.Status.RecentCommands = []v1alpha1.UnitCommandRecord{started} }, false},
-		"after a refused start":      {func(f *facts) { f.unit.Status.RecentCommands = []v1alpha1.UnitCommandRecord{refused} }, true},
-	} {
-		f := factsOf(unitIn(isa88.Idle), moduleIn("plc", v1alpha1.ModuleOnline))
-		f.unit.Status.LastCommand = command(v1alpha1.CommandStart)
-		f.modules[0].connection = connection{connected: true, answers: true}
-		f.withoutHeartbeat = []string{"plc"}
-		tc.change(&f)
-		message := fmt.Sprint(decide(f).status.LastCommand.Warnings)
-		assert.Equal(t, tc.warns, strings.Contains(message, "a stopped program would go unnoticed in: plc"), "%s: %s", name, message)
-	}
 }
 
 func TestWarningsAreShort(t *testing.T) {
 	for length := 1; length < 254; length++ {
 		name := strings.Repeat("n", length)
 		d := &draft{facts: factsOf(unitIn(isa88.Idle))}
-		if length%2 == 0 {
-			d.unit.Spec.Sequences = &v1alpha1.Sequences{Hold: []v1alpha1.Step{{}}}
-		}
 		for range 100 {
 			bypassed := v1alpha1.Interlock{Name: name, Bypass: &v1alpha1.InterlockBypass{Until: *at(time.Hour)}}
 			d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, bypassed)
 			d.modules = append(d.modules, module{name: name, faultTime: time.Hour, connection: connection{connected: true}})
 			d.runtime.reported.Alarms = append(d.runtime.reported.Alarms, runtimeapi.Alarm{TagKey: runtimeapi.TagKey{Name: name}})
-			d.withoutHoldValue = append(d.withoutHoldValue, runtimeapi.TagKey{Name: name})
+			d.writtenElsewhere = append(d.writtenElsewhere, runtimeapi.TagKey{Name: name})
 		}
-		d.withoutHeartbeat = []string{name}
-		d.writtenElsewhere = d.withoutHoldValue
 		warnings := d.warnings(command(v1alpha1.CommandStart))
-		require.Len(t, warnings, 6)
+		require.Len(t, warnings, 4)
 		for _, warning := range warnings {
 			require.LessOrEqual(t, len(warning.Message), 200)
 		}

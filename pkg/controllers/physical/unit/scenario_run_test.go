@@ -1,0 +1,103 @@
+package unit
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// latchOf returns a hold of the runtime with one cause for each object.
+func latchOf(cause v1alpha1.HoldCause, message string, objects ...string) *runtimeapi.Latch {
+	latch := &runtimeapi.Latch{ID: "latch", At: begin()}
+	for _, object := range objects {
+		latch.Causes = append(latch.Causes, runtimeapi.HoldCause{Cause: cause, Object: object, Message: message})
+	}
+	return latch
+}
+
+// deviceLatch returns the hold of a runtime that has lost devices while the server was away.
+func deviceLatch(modules ...string) *runtimeapi.Latch {
+	return latchOf(v1alpha1.HoldCauseDevice, "the runtime held the Unit: a device failed while the server was away", modules...)
+}
+
+// send stores a command, and returns it.
+func (s *scene) send(name string) *v1alpha1.UnitCommandRecord {
+	s.commanded = true
+	s.unit.Status.LastCommand = command(v1alpha1.UnitCommandName(name))
+	s.unit.Status.LastCommand.RequestedAt = at(s.now)
+	return s.unit.Status.LastCommand
+}
+
+// runEvents returns the phrases for failed stops, lost values, parameters and manual runs.
+func runEvents() []phrase[eventFunc] {
+	blocks := func(reason, object string) eventFunc {
+		return func(s *scene, _ []string) {
+			blockers := []v1alpha1.UnitBlocker{{Reason: reason, Object: object, Message: object + " has changed"}}
+			s.runtime().Reported.Blockers = blockers
+			s.permissive = &runtimeapi.Permissive{Blockers: blockers}
+		}
+	}
+	return []phrase[eventFunc]{
+		{"stop fails", func(s *scene, _ []string) {
+			s.failedStops++
+			s.runtime().Reported.FailedStop = &v1alpha1.FailedStop{
+				ID: strconv.Itoa(s.failedStops), Tag: "plc/state", Message: "plc/state is not 11",
+			}
+		}},
+		{"runtime has no failed stop", func(s *scene, _ []string) { s.runtime().Reported.FailedStop = nil }},
+		{"stop proven", func(s *scene, _ []string) { s.runtime().Reported.ProvenStop = s.unit.Status.FailedStop.ID }},
+		{"output lost", func(s *scene, _ []string) {
+			s.runtime().Reported.Latch = latchOf(v1alpha1.HoldCauseOutput, "valve/open has lost its value", "valve/open")
+		}},
+		{"setpoint lost", blocks(v1alpha1.ReasonValueLost, "pump/limit")},
+		{"counter falls", blocks(v1alpha1.ReasonCounterFell, v1alpha1.ObjectCompleteWhen)},
+		{"has a parameter", func(s *scene, _ []string) {
+			s.unit.Spec.Parameters = []v1alpha1.UnitParameter{
+				{Name: "size", Default: new(60.), Range: &v1alpha1.ValueRange{Low: new(10.), High: new(80.)}},
+			}
+		}},
+		{"interlock allows the drain", func(s *scene, _ []string) { s.unit.Spec.Interlocks[0].Allows = []string{"tank/drain"} }},
+		{"interlock ignores manual runs", func(s *scene, _ []string) { s.unit.Spec.Interlocks[0].Manual = v1alpha1.ManualIgnore }},
+		{"runtime reports a trip", func(s *scene, _ []string) {
+			s.runtime().Reported.Interlocks = []v1alpha1.TrippedInterlock{{Name: "overfill", TrippedAt: at(s.now)}}
+		}},
+		{"permissive tolerates TEXT", func(s *scene, args []string) {
+			s.permissive = &runtimeapi.Permissive{Tolerated: strings.Split(args[0], ", ")}
+		}},
+		{"manual COMMAND", func(s *scene, args []string) {
+			s.send(args[0]).ManualFor = &metav1.Duration{Duration: v1alpha1.DefaultManualFor}
+		}},
+		{"COMMAND with size TEXT", func(s *scene, args []string) {
+			size, _ := strconv.ParseFloat(args[1], 64)
+			s.send(args[0]).Parameters = []v1alpha1.ParameterValue{{Name: "size", Value: size}}
+		}},
+	}
+}
+
+// runExpectations returns the expectations for failed stops, parameters and manual runs. They check what the runtime gets.
+func runExpectations() []phrase[expectationFunc] {
+	return []phrase[expectationFunc]{
+		{"failed stop: TEXT", func(s *scene, _ []string) string {
+			switch stop := s.runtime().Reported.Desired.FailedStop; {
+			case stop == nil:
+				return "failed stop: none"
+			case stop.Latched():
+				return "failed stop: latched"
+			default:
+				return "failed stop: cleared"
+			}
+		}},
+		{"size: TEXT", func(s *scene, _ []string) string {
+			return fmt.Sprint("size: ", s.runtime().Reported.Desired.Run.Parameters[0].Value)
+		}},
+		{"tolerated: TEXT", func(s *scene, _ []string) string {
+			return "tolerated: " + cmp.Or(strings.Join(s.runtime().Reported.Desired.Run.Manual.Tolerated, ", "), "none")
+		}},
+	}
+}

@@ -138,7 +138,7 @@ func newUnitRuntime(w *wiring) Controller {
 		Units: w.units, Index: w.Index, ProbePods: w.probes.Pods,
 		Budgets:           caches.Of(w.RuntimeInformers.Policy().V1().PodDisruptionBudgets()),
 		End:               w.runtimeLink.End,
-		Silence:           w.runtimeLink.Silence,
+		Failover:          w.unit.Failover,
 		Rollout:           w.rollout,
 		CertificateErrors: &w.runtimeCertificateErrors,
 	})

@@ -9,11 +9,9 @@ import (
 	"strings"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
@@ -24,25 +22,23 @@ type Contact struct {
 	Created time.Time
 	// Terminating is true while the pod is being deleted.
 	Terminating bool
-	// Gone is true if the pod no longer exists, but its runtime may have written hold values: it was deleted by force, it reported a latch,
-	// or it was silent for runtimeapi.Lease.
+	// Gone is true if the pod no longer exists. Its runtime may still run, so the contact stays until its lease has ended.
 	Gone bool
 	// Reported is the last reported state, or the zero value. Its Alarms are all active alarms, and must not be changed. If AlarmCount is
 	// higher, they are only the most urgent ones: a flood has just begun, or cannot be fetched whole. Without AlarmsKnown there are none.
 	Reported  runtimeapi.ReportedState
 	InContact bool
-	// Silent is the time since the runtime last reported.
+	// Silent is the time since the runtime last reported, without the stalls of the server. One that accepts no desired state is silent.
 	Silent time.Duration
+	// Renewing is true while the desired state grants it a lease. LeaseLeft is the rest of FenceTime for the last one from this leader.
+	Renewing  bool
+	LeaseLeft time.Duration
 }
 
-// leavesDoubt reports whether a runtime may have written hold values before its pod was deleted or ended.
-func (c Contact) leavesDoubt(ended bool) bool {
-	mayStillRun := !ended && !c.Terminating
-	return c.Silent > runtimeapi.Lease || c.Reported.Latch != nil || mayStillRun
+// Compare sorts contacts by the age of their pods, oldest first.
+func (c Contact) Compare(other Contact) int {
+	return cmp.Or(c.Created.Compare(other.Created), strings.Compare(c.Pod, other.Pod))
 }
-
-// goneFor is the time until the controller forgets a deleted runtime. The next one reads its first values earlier.
-const goneFor = 10 * time.Minute
 
 // Tell sends a desired state to the runtime, at once and then every runtimeapi.KeepAlive, until the next one.
 // It ignores desired states with an old revision.
@@ -54,7 +50,7 @@ func (c *Controller) Tell(unit types.NamespacedName, desired runtimeapi.DesiredS
 		return
 	}
 	c.desiredStates[unit] = desired
-	for _, s := range c.sessions[unit] {
+	for _, s := range c.sessionsOf(unit) {
 		s.setDesired(desired)
 	}
 }
@@ -64,7 +60,7 @@ func (c *Controller) Forget(unit types.NamespacedName) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.desiredStates, unit)
-	for _, s := range c.sessions[unit] {
+	for _, s := range c.sessionsOf(unit) {
 		s.forget()
 	}
 }
@@ -82,7 +78,7 @@ func (c *Controller) End(unit types.NamespacedName, pod types.UID) bool {
 // Contacts returns the contacts with the runtimes of a Unit, oldest pod first.
 func (c *Controller) Contacts(unit types.NamespacedName) []Contact {
 	c.mu.Lock()
-	sessions := slices.AppendSeq(slices.Clone(c.gone[unit]), maps.Values(c.sessions[unit]))
+	sessions := c.sessionsOf(unit)
 	gone := len(c.gone[unit])
 	c.mu.Unlock()
 	contacts := make([]Contact, len(sessions))
@@ -90,34 +86,24 @@ func (c *Controller) Contacts(unit types.NamespacedName) []Contact {
 		contacts[i] = s.state()
 		contacts[i].Gone = i < gone
 	}
-	slices.SortFunc(contacts, func(a, b Contact) int {
-		return cmp.Or(a.Created.Compare(b.Created), strings.Compare(string(a.UID), string(b.UID)))
-	})
+	slices.SortFunc(contacts, Contact.Compare)
 	return contacts
 }
 
-// Silence returns the time since a runtime last reported, or since this controller started.
-func (c *Controller) Silence(pod *corev1.Pod) time.Duration {
-	unit, _ := fieldpod.UnitOf(pod)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.startedAt.IsZero() {
-		return 0
-	}
-	if s := c.sessions[types.NamespacedName{Namespace: pod.Namespace, Name: unit}][pod.UID]; s != nil {
-		return s.silence()
-	}
-	return c.Clock.Since(c.startedAt)
+// sessionsOf returns the sessions of a Unit, those in gone first. The caller holds mu.
+func (c *Controller) sessionsOf(unit types.NamespacedName) []*session {
+	return slices.AppendSeq(slices.Clone(c.gone[unit]), maps.Values(c.sessions[unit]))
 }
 
 // checkContacts reports runtimes that fell silent or accept no desired state.
 func (c *Controller) checkContacts(ctx context.Context) {
 	work.Every(ctx, c.Clock, contactCheck, func() {
+		c.listening.now()
 		for _, s := range c.all() {
 			s.check()
 		}
 		c.forgetGone()
-		c.delays.forgetOld()
+		c.progresses.forgetOld()
 	})
 }
 
@@ -135,7 +121,10 @@ func (c *Controller) forgetGone() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for unit, sessions := range c.gone {
-		sessions = slices.DeleteFunc(sessions, func(s *session) bool { return s.silence() > goneFor })
+		sessions = slices.DeleteFunc(sessions, func(s *session) bool {
+			contact := s.state()
+			return !contact.Renewing && contact.LeaseLeft == 0
+		})
 		if c.gone[unit] = sessions; len(sessions) == 0 {
 			delete(c.gone, unit)
 		}

@@ -30,7 +30,7 @@ const Name = "runtimelink"
 
 const (
 	// contactCheck is the interval of the checks for lost contact.
-	contactCheck = 500 * time.Millisecond
+	contactCheck = 250 * time.Millisecond
 	// reconcileTimeout bounds the start and stop of the sessions of one Unit.
 	reconcileTimeout = time.Minute
 
@@ -76,13 +76,13 @@ type Controller struct {
 	sources    []work.Source
 	queue      work.Queue
 	podsByUnit func(types.NamespacedName) []*corev1.Pod
-	delays     *delays
+	progresses *progresses
+	listening  *listeningClock
 
 	mu            sync.Mutex
-	startedAt     time.Time
 	desiredStates map[types.NamespacedName]runtimeapi.DesiredState
 	sessions      map[types.NamespacedName]map[types.UID]*session
-	// gone has previous runtimes that may have written hold values. See Contact.Gone.
+	// gone has the stopped sessions of runtimes that may still have a lease.
 	gone map[types.NamespacedName][]*session
 }
 
@@ -92,7 +92,8 @@ func New(o Options) *Controller {
 		Options:       o,
 		podsByUnit:    hosted.PodsByUnit(o.Pods),
 		queue:         work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
-		delays:        &delays{clock: o.Clock, byUnit: map[types.NamespacedName]reportedDelays{}},
+		progresses:    &progresses{clock: o.Clock, byUnit: map[types.UID]reportedProgress{}},
+		listening:     &listeningClock{clock: o.Clock},
 		desiredStates: map[types.NamespacedName]runtimeapi.DesiredState{},
 		sessions:      map[types.NamespacedName]map[types.UID]*session{},
 		gone:          map[types.NamespacedName][]*session{},
@@ -103,9 +104,6 @@ func New(o Options) *Controller {
 
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
-	c.mu.Lock()
-	c.startedAt = c.Clock.Now()
-	c.mu.Unlock()
 	defer c.stop()
 	// One worker: only one goroutine may start and stop the sessions.
 	return work.Run(ctx, c.queue, c.sources,
@@ -114,18 +112,7 @@ func (c *Controller) Run(ctx context.Context) error {
 
 func (c *Controller) podChanged(before, after *corev1.Pod) {
 	pod := cmp.Or(after, before)
-	unit, ours := fieldpod.UnitOf(pod)
-	if !ours {
-		return
+	if unit, ours := fieldpod.UnitOf(pod); ours {
+		c.queue.Add(types.NamespacedName{Namespace: pod.Namespace, Name: unit})
 	}
-	key := types.NamespacedName{Namespace: pod.Namespace, Name: unit}
-	if terminating(pod) {
-		// The pod may be deleted before the next reconcile.
-		c.mu.Lock()
-		if s := c.sessions[key][pod.UID]; s != nil {
-			s.setTerminating(true)
-		}
-		c.mu.Unlock()
-	}
-	c.queue.Add(key)
 }

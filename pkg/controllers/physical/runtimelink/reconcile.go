@@ -9,18 +9,11 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
-
-// terminating reports whether a pod is being deleted and stays until its containers have ended.
-func terminating(pod *corev1.Pod) bool {
-	return pod.DeletionTimestamp != nil && ptr.Deref(pod.DeletionGracePeriodSeconds, 1) > 0
-}
 
 // podFacts describes a running pod of a runtime.
 type podFacts struct {
@@ -41,16 +34,14 @@ func (c *Controller) reconcile(ctx context.Context, unit types.NamespacedName) (
 	changed := false
 	for uid, s := range before {
 		if pod, runs := pods[uid]; runs && pod == s.pod {
-			changed = (deleting[uid] && s.setTerminating(true)) || changed
+			changed = (deleting[uid] && s.setTerminating()) || changed
 			continue
 		}
 		s.stop()
 		changed = true
-		_, runs := pods[uid]
-		doubtful := !runs && s.state().leavesDoubt(ended[uid])
 		c.mu.Lock()
 		delete(c.sessions[unit], uid)
-		if doubtful {
+		if !ended[uid] {
 			c.gone[unit] = append(c.gone[unit], s)
 		}
 		c.mu.Unlock()
@@ -76,9 +67,10 @@ func (c *Controller) startSessions(
 			unit:        unit,
 			pod:         pod,
 			clock:       c.Clock,
-			startedAt:   c.Clock.Now(),
+			listening:   c.listening,
+			answeredAt:  c.listening.now(),
 			terminating: deleting[uid],
-			delays:      c.delays,
+			progresses:  c.progresses,
 			changed:     c.Changed,
 			distrusted:  c.Distrusted,
 			runtime:     c.Connect(unit.Namespace, net.JoinHostPort(pod.address, strconv.Itoa(runtimeapi.Port))),
@@ -121,7 +113,7 @@ func (c *Controller) podsOf(unit types.NamespacedName) (pods map[types.UID]podFa
 				facts.unitUID = owner.UID
 			}
 			pods[pod.UID] = facts
-			deleting[pod.UID] = terminating(pod)
+			deleting[pod.UID] = pod.DeletionTimestamp != nil
 		}
 	}
 	return pods, deleting, ended

@@ -39,10 +39,10 @@ type session struct {
 	unit types.NamespacedName
 	pod  podFacts
 
-	runtime   Runtime
-	clock     clock.WithTicker
-	startedAt time.Time
-	delays    *delays
+	runtime    Runtime
+	clock      clock.WithTicker
+	listening  *listeningClock
+	progresses *progresses
 	// storedAlarms is Options.StoredAlarms.
 	storedAlarms func(types.NamespacedName) ([]runtimeapi.Alarm, bool)
 	// changed is called without the lock and must not block. distrusted is called after each handshake that failed because of a
@@ -57,8 +57,9 @@ type session struct {
 
 	mu      sync.Mutex
 	desired *runtimeapi.DesiredState
-	// desiredUnitState is the last DesiredState.State for the pod's Unit, or empty. It stays after forget.
-	desiredUnitState isa88.State
+	// lastDesired is the last desired state for the pod's Unit, or nil. It stays after forget.
+	lastDesired *runtimeapi.DesiredState
+	lease       lease
 	// deletedAt is the time of the first call of end. endingSince is the time at which it requested hold values.
 	deletedAt, endingSince time.Time
 	// interrupt cancels the current request.
@@ -67,7 +68,9 @@ type session struct {
 	alarms    alarmList
 	// lastReportedAt is the time of the last reported state, lastAcceptedAt that of the last desired state that the runtime accepted.
 	lastReportedAt, lastAcceptedAt time.Time
-	// inContact is the last reported state.
+	// answeredAt is the time of the listening clock from which Contact.Silent counts.
+	answeredAt time.Duration
+	// inContact is the last result of contact.
 	inContact bool
 	// terminating is true while the pod is being deleted.
 	terminating bool
@@ -98,18 +101,27 @@ func (s *session) stop() {
 func (s *session) setDesired(desired runtimeapi.DesiredState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.desired != nil && s.desired.Phase == runtimeapi.PhaseSwitchover && s.desired.ActiveRuntime == desired.ActiveRuntime {
-		// The runtime has not accepted the desired state that this one replaces.
-		desired.Phase = runtimeapi.PhaseSwitchover
-	}
-	if s.interrupt != nil && s.endingSince.IsZero() && s.desired != nil && s.desired.State != desired.State {
+	if s.interrupt != nil && s.endingSince.IsZero() && s.desired != nil && !sameTask(*s.desired, desired) {
 		s.interrupt()
 	}
 	s.desired = &desired
 	if desired.UID == string(s.pod.unitUID) {
-		s.desiredUnitState = desired.State
+		s.lastDesired = &desired
 	}
 	s.wake()
+}
+
+// sameTask reports whether a desired state can wait for the response to an earlier one.
+func sameTask(a, b runtimeapi.DesiredState) bool {
+	a.Revision = b.Revision
+	a.Written = b.Written
+	a.Check = b.Check
+	return reflect.DeepEqual(a, b)
+}
+
+// grantsLease reports whether a desired state is a lease for this runtime. It may be nil.
+func (s *session) grantsLease(desired *runtimeapi.DesiredState) bool {
+	return desired != nil && desired.ActiveRuntime == string(s.pod.uid) && desired.Phase.GrantsLease()
 }
 
 // forget removes the desired state.
@@ -132,7 +144,7 @@ func (s *session) end() bool {
 		if s.atRest() {
 			return true
 		}
-		if s.desiredUnitState == "" && s.lastReportedAt.IsZero() {
+		if s.lastDesired == nil && s.lastReportedAt.IsZero() {
 			// After a restart of the server, only the first reported state shows whether the Unit was Idle.
 			return s.clock.Since(s.deletedAt) >= runtimeapi.EndLimit
 		}
@@ -156,7 +168,7 @@ func (s *session) atRest() bool {
 	}
 	// An old reported state is not enough: a silent runtime may have accepted a later desired state.
 	recentlyReported := s.contact() && echoed != nil
-	return s.desiredUnitState == isa88.Idle || recentlyReported
+	return (s.lastDesired != nil && s.lastDesired.State == isa88.Idle) || recentlyReported
 }
 
 // current returns the desired state to send, or nil. The caller holds mu.
@@ -165,20 +177,20 @@ func (s *session) current() *runtimeapi.DesiredState {
 		return s.desired
 	}
 	desired := &runtimeapi.DesiredState{UID: string(s.pod.unitUID), State: isa88.Aborting}
-	if last := s.reported.Desired; last != nil && last.State == isa88.Aborting {
-		desired.Revision = last.Revision
-		desired.ActiveRuntime = last.ActiveRuntime
-		desired.Skipped = last.Skipped
-		desired.Run = last.Run
-		return desired
-	}
-	for _, before := range []*runtimeapi.DesiredState{s.reported.Desired, s.desired} {
-		if before != nil {
-			desired.Revision = max(desired.Revision, before.Revision+1)
-			desired.ActiveRuntime = before.ActiveRuntime
-			desired.Skipped = before.Skipped
-			desired.Run = before.Run
+	for _, before := range []*runtimeapi.DesiredState{s.reported.Desired, s.lastDesired} {
+		if before == nil {
+			continue
 		}
+		desired.ActiveRuntime = before.ActiveRuntime
+		desired.Phase = before.Phase
+		desired.Skipped = before.Skipped
+		desired.Run = before.Run
+		desired.FailedStop = before.FailedStop
+		if before == s.reported.Desired && before.State == isa88.Aborting {
+			desired.Revision = before.Revision
+			break
+		}
+		desired.Revision = max(desired.Revision, before.Revision+1)
 	}
 	return desired
 }
@@ -231,8 +243,8 @@ func (s *session) beginSend(interrupt context.CancelFunc) (runtimeapi.DesiredSta
 		return runtimeapi.DesiredState{}, false
 	}
 	desired := *current
-	desired.Heard = s.reported.Runtime.Uptime
-	desired.Previous = s.delays.encode(s.unit)
+	desired.Heard = s.lease.renew(s.grantsLease(current), s.clock.Now())
+	desired.Previous = s.progresses.previous(s.pod.unitUID)
 	s.interrupt = interrupt
 	return desired, true
 }
@@ -246,19 +258,25 @@ func (s *session) sendDesired(ctx context.Context) error {
 		return nil
 	}
 
-	_, err := s.runtime.Put(ctx, desired)
+	response, err := s.runtime.Put(ctx, desired)
 
 	s.mu.Lock()
 	s.interrupt = nil
 	if err == nil {
 		s.lastAcceptedAt = s.clock.Now()
-		if desired.Phase == runtimeapi.PhaseSwitchover && s.desired != nil {
-			s.desired.Phase = runtimeapi.PhaseFencing
-		}
+		// The rest of the response can be older than the stream.
+		s.hear(response.Runtime)
 	}
 	s.mu.Unlock()
 	s.check()
 	return err
+}
+
+// hear renews the lease at once if only a reported state was missing. The caller holds mu.
+func (s *session) hear(info runtimeapi.RuntimeInfo) {
+	if s.lease.hear(info, s.clock.Now()) && s.grantsLease(s.desired) {
+		s.wake()
+	}
 }
 
 // follow receives reported states. After an error it connects again, with growing delays.
@@ -287,7 +305,6 @@ func (s *session) reportCertificateError(err error) {
 
 // receive handles a reported state.
 func (s *session) receive(reported runtimeapi.ReportedState) {
-	s.delays.record(s.unit, &reported)
 	if s.storeReported(reported) {
 		s.changed(s.unit)
 	}
@@ -304,6 +321,16 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 		wakeup.Send(s.alarmWakeups)
 	}
 	s.lastReportedAt = s.clock.Now()
+	s.hear(reported.Runtime)
+	// A runtime without the Unit's configuration cannot accept a desired state, and another pod would be no better.
+	if s.accepts() || reported.Runtime.UID != s.desired.UID {
+		s.answeredAt = s.listening.now()
+	}
+	// A new runtime is active only after it has got the previous progress. A replaced one may not know that it is.
+	replaced := s.lastDesired != nil && s.lastDesired.ActiveRuntime != string(s.pod.uid)
+	if reported.IsActiveRuntime && !reported.SteppedDown && !replaced {
+		s.progresses.record(s.pod.unitUID, reported.Progress)
+	}
 	contact := s.contact()
 	changed = changed || contact != s.inContact
 	s.inContact = contact
@@ -361,35 +388,27 @@ func (s *session) contact() bool {
 	case s.pod.unitUID != "" && s.reported.Runtime.UID != string(s.pod.unitUID):
 		// It has no configuration yet, or belongs to a deleted Unit of this name.
 		return false
-	case s.desired == nil:
-		return true
 	default:
-		return s.reported.Runtime.UID == s.desired.UID && !s.lastAcceptedAt.IsZero() && now.Sub(s.lastAcceptedAt) <= maxDesiredAge
+		return s.accepts() && (s.desired == nil || s.reported.Runtime.UID == s.desired.UID)
 	}
 }
 
-// silence returns the time since the runtime last reported.
-func (s *session) silence() time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.lastReportedAt.IsZero() {
-		return s.clock.Since(s.startedAt)
-	}
-	return s.clock.Since(s.lastReportedAt)
+// accepts reports whether the runtime accepts the desired state, or there is none.
+func (s *session) accepts() bool {
+	return s.desired == nil || s.clock.Since(s.lastAcceptedAt) <= maxDesiredAge
 }
 
 // setTerminating reports whether the value changed.
-func (s *session) setTerminating(terminating bool) bool {
+func (s *session) setTerminating() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.terminating
-	s.terminating = terminating
-	return before != terminating
+	s.terminating = true
+	return !before
 }
 
 // state returns the current state of the runtime.
 func (s *session) state() Contact {
-	silent := s.silence()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	reported := s.reported
@@ -402,11 +421,13 @@ func (s *session) state() Contact {
 		Terminating: s.terminating,
 		Reported:    reported,
 		InContact:   s.contact(),
-		Silent:      silent,
+		Silent:      s.listening.now() - s.answeredAt,
+		Renewing:    s.grantsLease(s.desired),
+		LeaseLeft:   max(s.lease.endsAt.Sub(s.clock.Now()), 0),
 	}
 }
 
-// sameReportedState reports whether two reported states are equal except for their times and delays.
+// sameReportedState reports whether two reported states are equal except for their times and progress.
 func sameReportedState(a, b runtimeapi.ReportedState) bool {
 	a.Runtime.Time = b.Runtime.Time
 	a.Runtime.Uptime = b.Runtime.Uptime

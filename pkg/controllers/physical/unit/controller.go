@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -33,7 +34,7 @@ const (
 	// reconcileTimeout bounds the reads and the write for one Unit.
 	reconcileTimeout = 10 * time.Second
 	// awaitLimit is the time after a start in which a runtime that has not reported is not lost.
-	awaitLimit = runtimeapi.ContactTimeout
+	awaitLimit = failover.StartGrace
 
 	firstRetry = 5 * time.Millisecond
 	lastRetry  = time.Second
@@ -91,11 +92,12 @@ type Outages interface {
 // Controller reconciles Units.
 type Controller struct {
 	Options
+	// Failover chooses the active runtime of each Unit. The controller unitruntime asks it about pods.
+	Failover *failover.Owner
 
 	cache   *objectCache
 	timers  timers
 	skipped *skippedTags
-	watched watchedUnits
 	// unreadable is the result of the last patrol.
 	unreadable atomic.Pointer[unreadable]
 
@@ -113,6 +115,7 @@ func New(o Options) *Controller {
 		skipped: &skippedTags{units: map[types.NamespacedName]sets.Set[runtimeapi.TagKey]{}},
 		queue:   work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
 	}
+	c.Failover = failover.NewOwner(o.Runtimes.Contacts, c.timers.uptime)
 	c.unreadable.Store(&unreadable{})
 	c.delayedEvents = &delayedEvents{recorder: o.Recorder, urgent: c.queue.UrgentWaits}
 	c.sources = []work.Source{

@@ -16,7 +16,7 @@ import (
 func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 	desired := runtimeapi.DesiredState{
 		UID: string(unit.UID), Revision: runtimeclient.RevisionOf(unit), State: stateOf(unit),
-		ActiveRuntime: string(unit.Status.RuntimePodUID), Phase: r.phase(),
+		ActiveRuntime: string(unit.Status.RuntimePodUID), Phase: r.plan.Phase(stateOf(unit)),
 		Run: unit.Status.Run, FailedStop: unit.Status.FailedStop, Written: writtenOf(unit),
 		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit),
 	}

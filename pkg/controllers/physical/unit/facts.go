@@ -8,6 +8,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
 	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
@@ -69,27 +70,18 @@ type module struct {
 
 // runtime has the facts of a Unit's runtime.
 type runtime struct {
+	// plan is the choice of this runtime.
+	plan      failover.Plan
 	reported  runtimeapi.ReportedState
 	pod       string
 	uid       types.UID
 	inContact bool
 	// terminating: the pod is being deleted.
 	terminating bool
-	// switchover: this runtime takes over now from an active runtime that answers.
-	switchover bool
 	// lostFor is how long no runtime has answered this process.
 	lostFor time.Duration
-	// previousRuntimes were the active runtime and may still run, oldest first. They can write users' values for another contestedFor at
-	// most. established: this runtime is already the only active runtime.
-	previousRuntimes []previousRuntime
-	contestedFor     time.Duration
-	established      bool
 	// skipped has the tags that get no hold value after STOP or ABORT from Idle.
 	skipped []runtimeapi.TagKey
-	// doubtful: a previous runtime may have written hold values, and the server does not know.
-	doubtful bool
-	// unwatched: this leader does not know whether anything watched the running Unit before the leader started.
-	unwatched bool
 	// awaited: the controllers have just started, and the runtime has had no time to report.
 	awaited bool
 	// stepsExpired: it is too late for the runtime to begin the sequence of the last command.

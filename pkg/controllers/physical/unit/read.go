@@ -146,9 +146,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 			unit.UID, string(unit.Status.State), seconds(unit.Status.LastTransitionTime),
 		}),
 	}
-	contacts := c.Runtimes.Contacts(work.Key(unit))
-	f.runtime = runtimeOf(contacts, unit, c.timers.uptime() < awaitLimit)
-	f.runtime.unwatched = !c.watched.check(unit, contacts)
+	f.runtime = runtimeOf(c.Failover.Choose(unit), c.timers.uptime() < awaitLimit)
 	f.runtime.skipped = c.skippedOf(unit)
 	f.runtime.stepsExpired = stepsExpired(unit, f.inState, f.now.Time)
 	f.runtime.bypasses = bypassesOf(unit, f.now.Time)

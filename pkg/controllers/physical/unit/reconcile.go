@@ -213,6 +213,6 @@ func (c *Controller) forget(key types.NamespacedName) {
 	c.cache.newestUnits.forget(key)
 	c.cache.invalid.forget(key)
 	c.skipped.forget(key)
-	c.watched.forget(key)
+	c.Failover.Forget(key)
 	c.timers.forgetUnit(key)
 }

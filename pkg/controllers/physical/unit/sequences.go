@@ -48,13 +48,6 @@ func stepPolicyOf(unit *v1alpha1.Unit, r runtime) runtimeapi.StepPolicy {
 	}
 }
 
-// stepsEnded reports whether the stored state has the result of its sequence, and only waits for the safe state.
-func stepsEnded(unit *v1alpha1.Unit) bool {
-	sequence := unit.Status.Sequence
-	ended := sequence != nil && sequence.Name == unit.Status.State.Sequence() && sequence.Phase != v1alpha1.SequenceRunning
-	return isa88.Holds(stateOf(unit)) && ended
-}
-
 // stepsExpired reports whether it is too late to begin the sequence of a command. inState is as in facts.
 func stepsExpired(unit *v1alpha1.Unit, inState time.Duration, now time.Time) bool {
 	since := unit.Status.LastTransitionTime

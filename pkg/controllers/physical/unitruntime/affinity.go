@@ -14,12 +14,16 @@ const excludedNodeAnnotation = "fieldplane.dev/excluded-node"
 //
 // It is a preference, because there may be no other node. Only a second standby runtime must use another node than the first one.
 func (s observedState) avoidSilentNodes(pod *corev1.Pod) {
-	if len(s.silentNodes) == 0 {
+	if len(s.Silent) == 0 {
 		return
 	}
-	hosted.Prefer(pod, hosted.NotOn(s.silentNodes...))
-	if s.slow != nil {
-		metav1.SetMetaDataAnnotation(&pod.ObjectMeta, excludedNodeAnnotation, s.slow.Spec.NodeName)
-		hosted.Exclude(pod, s.slow.Spec.NodeName)
+	var nodes []string
+	for _, uid := range s.Silent {
+		nodes = append(nodes, s.pod(uid).Spec.NodeName)
+	}
+	hosted.Prefer(pod, hosted.NotOn(nodes...))
+	if slow := s.pod(s.Slow); slow != nil {
+		metav1.SetMetaDataAnnotation(&pod.ObjectMeta, excludedNodeAnnotation, slow.Spec.NodeName)
+		hosted.Exclude(pod, slow.Spec.NodeName)
 	}
 }

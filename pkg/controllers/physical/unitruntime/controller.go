@@ -23,6 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
@@ -56,8 +57,8 @@ type Options struct {
 	Index     *sharedindex.Index
 	// End makes the runtime of a deleted Unit write its hold values. It reports whether the pod may be deleted.
 	End func(unit types.NamespacedName, pod types.UID) bool
-	// Silence returns the time since a runtime last answered.
-	Silence hosted.Silence
+	// Failover decides when a standby runtime starts, and which pods end.
+	Failover *failover.Owner
 	// CertificateErrors has the namespaces in which a peer refused a certificate. No informer watches the Secrets.
 	CertificateErrors *work.Topic[string]
 	// Rollout has the slots in which probes and runtimes are replaced.
@@ -74,7 +75,6 @@ type Controller struct {
 	certificates *certificates
 	podsByUnit   func(types.NamespacedName) []*corev1.Pod
 
-	overdue overduePods
 	quota   quota
 	sources []work.Source
 	queue   work.Queue
@@ -108,6 +108,7 @@ func New(o Options) *Controller {
 		work.OnChange(o.Namespaces, c.namespaceChanged),
 		work.OnChange(o.Budgets, c.deployedChanged),
 	}
+	o.Failover.Changes.Subscribe(c.queue.AddUrgent)
 	o.CertificateErrors.Subscribe(c.certificateRefused)
 	return c
 }
@@ -115,7 +116,7 @@ func New(o Options) *Controller {
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
 	return work.Run(ctx, c.queue, c.sources,
-		work.Workers{Object: failure.Unit.Named, Count: workers, Timeout: timeout, Reconcile: c.reconcile}, c.watchOverdue)
+		work.Workers{Object: failure.Unit.Named, Count: workers, Timeout: timeout, Reconcile: c.reconcile})
 }
 
 // certificateRefused checks the certificate and the Units of a namespace soon.

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
 )
@@ -23,6 +24,9 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	pods := c.podsOf(key)
 	configMap := ifOwned(c.ConfigMaps.Get(key.Namespace, fieldpod.RuntimeName(key.Name)))
 	unit := c.Units.ByKey(key)
+	if unit == nil {
+		c.Failover.Forget(key)
+	}
 	terminating := hosted.TerminatingSince(c.Namespaces, key.Namespace)
 	if unit == nil || unit.DeletionTimestamp != nil || !terminating.IsZero() {
 		if ended, err := c.end(ctx, key, unit, pods, terminating); err != nil || !ended {
@@ -127,7 +131,7 @@ func (c *Controller) ensureRuntime(
 	metav1.SetMetaDataAnnotation(&want.ObjectMeta, fieldpod.ConfigHashAnnotation, configHash(config.file))
 	metav1.SetMetaDataAnnotation(&want.ObjectMeta, fieldpod.UnitAnnotation, unit.Name)
 	metav1.SetMetaDataLabel(&want.ObjectMeta, fieldpod.UnitUIDLabel, string(unit.UID))
-	after, podProblem, err := c.ensurePods(ctx, unit, pods, s, want)
+	after, podProblem, err := c.ensurePods(ctx, unit, s, want)
 	if p.reason == "" {
 		p = podProblem
 	}
@@ -152,28 +156,26 @@ func describe(configMap *corev1.ConfigMap, unit *v1alpha1.Unit, file []byte) {
 	configMap.OwnerReferences = []metav1.OwnerReference{*hosted.Owner("Unit", unit)}
 }
 
-// ensurePods creates, updates and deletes the pods of a runtime.
-// If a runtime is lost or must move, a standby runtime starts with another name, which does not wait for the previous pod.
-// The previous pod runs until the status names the standby runtime; then it is deleted.
+// ensurePods executes the plan for the pods. A standby runtime has another name than the pod that it replaces, so it does not wait for it.
 func (c *Controller) ensurePods(
-	ctx context.Context, unit *v1alpha1.Unit, pods []*corev1.Pod, s observedState, want *corev1.Pod,
+	ctx context.Context, unit *v1alpha1.Unit, s observedState, want *corev1.Pod,
 ) (time.Duration, deployProblem, error) {
-	if s.previous != nil {
-		want.Name = fieldpod.StandbyName(unit.Name, s.previous.UID)
+	replaced := s.pods[s.Replaced]
+	if replaced != nil {
+		want.Name = fieldpod.StandbyName(unit.Name, replaced.UID)
 		s.avoidSilentNodes(want)
 	}
-	hosted.AvoidMaintenance(c.Nodes, want, s.cause == causeDrained)
+	drained := s.Cause == failover.CauseMove && replaced.move != "" && replaced.move == replaced.node.Drain
+	hosted.AvoidMaintenance(c.Nodes, want, drained)
 	var errs []error
-	for _, pod := range pods {
-		if !s.keeps(pod) && pod.UID != unit.Status.RuntimePodUID && pod.DeletionTimestamp == nil {
-			errs = append(errs, c.objects.DeletePod(ctx, pod, false, "another runtime replaced it"))
-		}
+	for _, uid := range s.End {
+		errs = append(errs, c.objects.DeletePod(ctx, s.pod(uid), false, "another runtime replaces it"))
 	}
 	after, p, err := c.ensurePod(ctx, unit, s, want)
-	if p.reason == "" && s.isMove() {
-		p = s.moving()
+	if p.reason == "" && s.Cause == failover.CauseMove {
+		p = s.replacement()
 	}
-	if p.reason == "" && s.noDestination {
+	if next := s.pods[s.Next]; p.reason == "" && next != nil && next.noDestination {
 		p = deployProblem{
 			v1alpha1.ReasonRuntimeUnschedulable, "The runtime stays. It " + hosted.Places(c.Nodes, want.Spec.NodeSelector, ""),
 		}
@@ -185,18 +187,19 @@ func (c *Controller) ensurePods(
 func (c *Controller) ensurePod(
 	ctx context.Context, unit *v1alpha1.Unit, s observedState, want *corev1.Pod,
 ) (time.Duration, deployProblem, error) {
-	have := s.have
+	have := s.pod(s.Next)
 	p := deployProblem{}
 	if s.keepsSpec && have != nil {
 		hosted.KeepSpec(have, want)
 	}
-	d := hosted.Decide(have, want, s.node, s.silent, c.Clock.Now())
+	// The plan has handled lost nodes. Decide only recreates a pod in which no runtime of this Unit can run.
+	d := hosted.Decide(have, want, hosted.NodeHealth{}, 0, c.Clock.Now())
 	switch d.Action {
 	case hosted.Create:
-		if s.previous != nil && !s.isMove() {
-			p = s.replaced()
+		if s.Replaced != "" {
+			p = s.replacement()
 		}
-		foreign, smaller, err := c.room.Create(ctx, work.Key(unit), want, c.leastSize(s))
+		foreign, smaller, err := c.room.Create(ctx, work.Key(unit), want, s.leastSize())
 		switch {
 		case foreign != nil:
 			return hosted.NameConflictRetry, nameConflict("Pod", want.Name), err
@@ -205,7 +208,7 @@ func (c *Controller) ensurePod(
 		case smaller != "":
 			c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, smaller)
 		}
-		if err == nil && s.cause == causeOverdue {
+		if err == nil && s.Cause == failover.CauseOverdue {
 			c.quota.use(unit, c.Clock.Now())
 		}
 		return d.After, p, err
@@ -228,7 +231,7 @@ func (c *Controller) ensurePod(
 	if warning := c.room.TooSmall(have, want); warning != "" && !growsSoon {
 		c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, warning)
 	}
-	return d.After, p, c.room.Withdraw(ctx, work.Key(unit), have, want, c.leastSize(s))
+	return d.After, p, c.room.Withdraw(ctx, work.Key(unit), have, want, s.leastSize())
 }
 
 func unitReference(unit *v1alpha1.Unit) *corev1.ObjectReference {

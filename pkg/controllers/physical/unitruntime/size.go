@@ -31,10 +31,10 @@ func loadOf(unit *v1alpha1.Unit, c config, configMap *corev1.ConfigMap) fieldpod
 }
 
 // leastSize returns the smallest size that a new pod gets if there is no room for the wanted one.
-func (c *Controller) leastSize(s observedState) fieldpod.Size {
-	if s.isMove() && s.previous.DeletionTimestamp == nil && c.Silence(s.previous) <= quiet {
+func (s observedState) leastSize() fieldpod.Size {
+	if s.CanWait {
 		// The move can wait, so it does not take requests away.
-		return fieldpod.SizeOf(s.previous)
+		return fieldpod.SizeOf(s.pod(s.Replaced))
 	}
 	return fieldpod.Smallest
 }

@@ -1,6 +1,7 @@
 package unitruntime
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
 )
 
 // deployProblem is the reason and message of a runtime that is not as wanted. The zero value means no problem.
@@ -31,19 +33,19 @@ func nameConflict(kind, name string) deployProblem {
 		"%s %s does not belong to fieldplane, but the Unit's runtime needs its name. Rename or delete it", kind, name)}
 }
 
-// replaced is the problem of a runtime that is lost.
-func (s observedState) replaced() deployProblem {
-	reason := v1alpha1.ReasonRuntimeReplaced
-	if s.cause == causeNodeLost {
-		reason = v1alpha1.ReasonRuntimeNodeLost
-	}
-	return deployProblem{reason, notice.Sentence(s.message) + ". A new runtime starts"}
-}
-
-// moving is the problem of a runtime that switches over to another one.
-func (s observedState) moving() deployProblem {
-	return deployProblem{
-		v1alpha1.ReasonRuntimeMoving, notice.Sentence(s.message) + ". Another runtime takes over when it is connected to all devices",
+// replacement is the problem of a runtime that needs a standby runtime.
+func (s observedState) replacement() deployProblem {
+	const starts = ". A new runtime starts"
+	switch pod := s.pods[s.Replaced]; s.Cause {
+	case failover.CauseMove:
+		why := notice.Sentence(cmp.Or(pod.move, fmt.Sprintf("pod %s is being deleted", pod.Name)))
+		return deployProblem{v1alpha1.ReasonRuntimeMoving, why + ". Another runtime takes over when it is connected to all devices"}
+	case failover.CauseNodeLost:
+		return deployProblem{v1alpha1.ReasonRuntimeNodeLost, notice.Sentence(pod.node.Reason) + starts}
+	case failover.CauseUnusable:
+		return deployProblem{v1alpha1.ReasonRuntimeReplaced, fmt.Sprintf("Pod %s cannot operate the Unit", pod.Name) + starts}
+	default:
+		return deployProblem{v1alpha1.ReasonRuntimeReplaced, fmt.Sprintf("Pod %s does not answer", pod.Name) + starts}
 	}
 }
 

@@ -1,0 +1,71 @@
+package runtimelink
+
+import (
+	"sync"
+	"time"
+
+	"k8s.io/utils/clock"
+
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+const (
+	// FenceTime is how long after a reported state the lease for it has effects. A write that was sent at its end needs time to arrive.
+	FenceTime = runtimeapi.Lease + 2*time.Second
+	// stall is the gap between two checks of the contacts that shows a pause of the server.
+	stall = time.Second
+)
+
+// lease is the server's record of a runtime's lease.
+type lease struct {
+	// heard is from the newest reported state, which arrived at heardAt.
+	heard   runtimeapi.RuntimeInfo
+	heardAt time.Time
+	// endsAt is the time at which the last granted lease has no effect any longer.
+	endsAt time.Time
+}
+
+// hear records a reported state, and reports whether it makes a lease possible again. A stream and a response can pass each other.
+func (l *lease) hear(info runtimeapi.RuntimeInfo, now time.Time) bool {
+	if info.BootID == l.heard.BootID && info.Uptime <= l.heard.Uptime {
+		return false
+	}
+	wasOld := l.isOld(now)
+	l.heard = info
+	l.heardAt = now
+	return wasOld
+}
+
+func (l *lease) isOld(now time.Time) bool { return now.Sub(l.heardAt) >= runtimeapi.Lease }
+
+// renew returns runtimeapi.DesiredState.Heard. It leaves out an old uptime, which a restarted program could take for its own.
+func (l *lease) renew(granted bool, now time.Time) time.Duration {
+	if l.isOld(now) {
+		return 0
+	}
+	if granted {
+		l.endsAt = l.heardAt.Add(FenceTime)
+	}
+	return l.heard.Uptime
+}
+
+// listeningClock measures the time in which the server could have received reported states. It leaves out the server's own stalls.
+type listeningClock struct {
+	clock clock.PassiveClock
+
+	mu      sync.Mutex
+	readAt  time.Time
+	elapsed time.Duration
+}
+
+// now returns the time so far. Call it at least every contactCheck.
+func (l *listeningClock) now() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := l.clock.Now()
+	if gap := now.Sub(l.readAt); gap <= stall {
+		l.elapsed += gap
+	}
+	l.readAt = now
+	return l.elapsed
+}

@@ -68,7 +68,7 @@ func TestAllKindsRefuseUnreadableAddresses(t *testing.T) {
 			}
 			assert.Equal(t, tc.readable, len(validation.ValidateDeviceProfile(profile)) == 0, "DeviceProfile")
 
-			rules := NewIOModuleRules(Dependencies{Client: fake.NewSimpleClientset(stored)})
+			rules := newIOModuleRules(fake.NewSimpleClientset(stored))
 			tags := &physical.ControlModule{ObjectMeta: meta, Spec: physical.ControlModuleSpec{
 				Tags: []physical.Tag{{Name: "value", IOModuleRef: physical.IOModuleReference{Name: "plc"}, Address: tc.address}},
 			}}

@@ -18,7 +18,7 @@ func TestProfileMustHaveProtocolOfModule(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "meter"},
 		Spec:       physical.DeviceProfileSpec{Protocol: physical.ProtocolModbus},
 	})
-	rules := NewIOModuleRules(Dependencies{Client: client})
+	rules := newIOModuleRules(client)
 	for _, tc := range []struct {
 		profile  string
 		protocol physical.Protocol

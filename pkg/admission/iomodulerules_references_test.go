@@ -16,7 +16,10 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -51,8 +54,12 @@ func newLine(t *testing.T) *line {
 	return &line{client: fake.NewSimpleClientset(tank("mixer", "level"), plc, unit)}
 }
 
+func newIOModuleRules(client versioned.Interface) *IOModuleRules {
+	return NewIOModuleRules(Dependencies{Client: client, Index: &sharedindex.Index{Index: effective.NewIndex()}})
+}
+
 func (l *line) write(t *testing.T, resource string, stored, updated runtime.Object) error {
-	rules := NewIOModuleRules(Dependencies{Client: l.client})
+	rules := newIOModuleRules(l.client)
 	return rules.Validate(warning.WithWarningRecorder(t.Context(), l),
 		admission.NewAttributesRecord(updated, stored, schema.GroupVersionKind{}, "site-a", "",
 			physical.Resource(resource).WithVersion("v1alpha1"), "", admission.Update, nil, false, nil), nil)
@@ -140,8 +147,12 @@ func TestStoredUnitThatCannotStopStaysEditable(t *testing.T) {
 	broken.Spec.Interlocks = []physical.Interlock{{Name: "a", TagCondition: physical.TagCondition{Tag: "tank/level", Below: ptr.To(0.)}}}
 	broken.Spec.Sequences.ResetSteps[0].Write.Tag = "tank/gone"
 	broken.Finalizers = []string{"a/b"}
-	err := newLine(t).write(t, "units", nil, broken)
-	for _, field := range []string{"sequences.restart", "sequences.stop", "sequences.abort", "safeWhen", "interlocks[0].below"} {
+	l := newLine(t)
+	commanded := tank("mixer", "level")
+	commanded.Spec.Tags[0].Role = physical.TagRoleCommand
+	require.NoError(t, l.client.Tracker().Update(physical.SchemeGroupVersion.WithResource("controlmodules"), commanded, "site-a"))
+	err := l.write(t, "units", nil, broken)
+	for _, field := range []string{"sequences.restart", "sequences.stop", "safeWhen", "interlocks[0].below"} {
 		assert.ErrorContains(t, err, "spec."+field+": ")
 	}
 	for name, edit := range map[string]func(*physical.Unit){
@@ -154,27 +165,6 @@ func TestStoredUnitThatCannotStopStaysEditable(t *testing.T) {
 	} {
 		updated := broken.DeepCopy()
 		edit(updated)
-		assert.NoError(t, newLine(t).write(t, "units", broken, updated), name)
+		assert.NoError(t, l.write(t, "units", broken, updated), name)
 	}
-}
-
-// Req: E-05
-func TestHoldValueOfAnotherControlModuleStopsTheDevice(t *testing.T) {
-	unit := showing()
-	unit.Spec.Sequences = &physical.Sequences{Start: steps("1"), Restart: steps("1")}
-	l := newLine(t)
-	assert.ErrorContains(t, l.write(t, "units", nil, unit), "nothing stops IOModule plc")
-
-	relay := tank("mixer", "relay")
-	relay.Name = "relay"
-	relay.Spec.Tags[0].HoldValue = ptr.To("0")
-	require.NoError(t, l.client.Tracker().Add(relay))
-	require.NoError(t, l.write(t, "units", nil, unit))
-
-	require.NoError(t, l.client.Tracker().Update(physical.SchemeGroupVersion.WithResource("units"), unit, "site-a"))
-	edited := relay.DeepCopy()
-	edited.Spec.Tags[0].HoldValue = nil
-	require.NoError(t, l.write(t, "controlmodules", relay, edited))
-	require.Len(t, l.warnings, 1)
-	assert.Contains(t, l.warnings[0], "nothing stops IOModule plc")
 }

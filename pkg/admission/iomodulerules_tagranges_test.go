@@ -41,7 +41,7 @@ func TestHoldValueOutsideRangeOfChannelIsRefused(t *testing.T) {
 					return true, nil, errors.New("the store is away")
 				})
 			}
-			rules := NewIOModuleRules(Dependencies{Client: client})
+			rules := newIOModuleRules(client)
 			module := &physical.ControlModule{
 				ObjectMeta: metav1.ObjectMeta{Name: "dosing"}, Spec: physical.ControlModuleSpec{Tags: []physical.Tag{
 					{
@@ -77,7 +77,7 @@ func TestUnchangedTagsAreNotRefused(t *testing.T) {
 			Channels: []physical.Channel{{Name: "flow", Address: "holding:1", Range: &physical.ValueRange{Low: ptr.To(10.)}}},
 		},
 	})
-	rules := NewIOModuleRules(Dependencies{Client: client})
+	rules := newIOModuleRules(client)
 	stored := &physical.ControlModule{
 		ObjectMeta: metav1.ObjectMeta{Name: "dosing", Finalizers: []string{"example.com/last"}}, Spec: physical.ControlModuleSpec{
 			Tags: []physical.Tag{{

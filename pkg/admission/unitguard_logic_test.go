@@ -9,8 +9,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -182,7 +180,6 @@ func TestTagsUsedAtRestAreGuarded(t *testing.T) {
 				sequenced(&physical.Sequences{Stop: until}),
 				sequenced(&physical.Sequences{Abort: writeSpeed("1")}),
 				sequenced(&physical.Sequences{ResetSteps: writeSpeed("1")}),
-				sequenced(&physical.Sequences{Start: append(writeSpeed("1"), writeSpeed("0")...)}),
 			} {
 				assertGuarded(t, guarded, tc.before, tc.after, unit, drive, press)
 				if tc.after == nil {
@@ -251,7 +248,7 @@ func TestSecondWriterOfStopCommandNeedsOverride(t *testing.T) {
 }
 
 // Req: E-05
-func TestUnitThatIsNotSafeResistsDeletion(t *testing.T) {
+func TestUnitThatAwaitsSafeWhenResistsDeletion(t *testing.T) {
 	for _, tc := range []struct {
 		status  metav1.ConditionStatus
 		reason  string
@@ -259,8 +256,7 @@ func TestUnitThatIsNotSafeResistsDeletion(t *testing.T) {
 	}{
 		{metav1.ConditionTrue, "Confirmed", isa88.Active},
 		{metav1.ConditionUnknown, "NotSupervised", isa88.Active},
-		{metav1.ConditionUnknown, "Pending", notIdle},
-		{metav1.ConditionFalse, "NotReached", notIdle},
+		{metav1.ConditionUnknown, "Pending", always},
 	} {
 		unit := safeWhen("drive/level")
 		unit.Status.Conditions = []metav1.Condition{{Type: "SafeState", Status: tc.status, Reason: tc.reason}}
@@ -268,26 +264,71 @@ func TestUnitThatIsNotSafeResistsDeletion(t *testing.T) {
 	}
 }
 
-// Req: E-07
-func TestWriteWithOverrideNeedsVerb(t *testing.T) {
-	for _, tc := range []struct {
-		override bool
-		may      string
-		want     int32
+// Req: E-08, S-16
+func TestUnsafeUnitIsGuardedLikeAnActiveOne(t *testing.T) {
+	missing := func(reason string) physical.UnitStatus {
+		return physical.UnitStatus{Conditions: []metav1.Condition{{Type: "SafeState", Status: metav1.ConditionFalse, Reason: reason}}}
+	}
+	for name, tc := range map[string]struct {
+		status  physical.UnitStatus
+		notSafe bool
 	}{
-		{false, "other", http.StatusOK},
-		{true, "mixer", http.StatusOK},
-		{true, "other", http.StatusForbidden},
+		"latched":           {physical.UnitStatus{FailedStop: &physical.FailedStop{}}, true},
+		"cleared":           {physical.UnitStatus{FailedStop: &physical.FailedStop{ClearedAt: &metav1.Time{}}}, false},
+		"device is lost":    {missing(physical.ReasonHoldValuesUnreachable), true},
+		"plan is outdated":  {missing(physical.ReasonHoldPlanOutdated), false},
+		"output is skipped": {missing(physical.ReasonHoldValuesSkipped), false},
 	} {
-		p := &unitPlant{reviewer: reviewer{may: []string{tc.may}}}
-		request := admission.NewAttributesRecord(&physical.UnitTags{Override: tc.override}, &physical.UnitTags{}, schema.GroupVersionKind{},
-			namespace, "mixer", physical.Resource("units").WithVersion("v1alpha1"), "tags", admission.Update, nil, false, nil)
-		err := p.plugin(t).Validate(t.Context(), request, nil)
-		assert.Equal(t, tc.want, code(err), tc)
-		for _, asked := range p.asked {
-			assert.Equal(t, "override units/command", asked.GetVerb()+" "+asked.GetResource()+"/"+asked.GetSubresource())
+		tc.status.State = physical.UnitStopped
+		for _, w := range writes() {
+			w, objects := w.in(physical.UnitStopped)
+			for _, object := range append(objects, w.stored) {
+				if u, ok := object.(*physical.Unit); ok && u.Name == "mixer" {
+					u.Status = tc.status
+				}
+			}
+			want := int32(http.StatusOK)
+			if w.drives() || (tc.notSafe && w.needs != "") {
+				want = http.StatusForbidden
+			}
+			p := &unitPlant{objects: objects, informed: site(false), live: site(false)}
+			// The deletion of a collection has no name.
+			err := p.write(t, w.stored, w.updated, "eve", w.updated != nil)
+			assert.Equal(t, want, code(err), "%s, %s: %v", name, w.name, err)
+			if err != nil && tc.notSafe {
+				assert.ErrorContains(t, err, `Unit "mixer" is Stopped and not safe`)
+			}
+			p.may = []string{"mixer"}
+			assert.NoError(t, p.write(t, w.stored, w.updated, "ada", true), "%s, %s", name, w.name)
 		}
 	}
+}
+
+// Req: E-08, F-13, S-16
+func TestRefreshedSetpointIsGuardedEvenInIdle(t *testing.T) {
+	drive := changed(storedControlModule(), func(c *physical.ControlModule) {
+		c.Spec.Tags[0].HoldValue = nil
+		c.Spec.Tags[0].Role = physical.TagRoleSetpoint
+		c.Spec.Tags[0].RefreshPeriod = &metav1.Duration{Duration: time.Minute}
+	})
+	unrefreshed := changed(drive, func(c *physical.ControlModule) { c.Spec.Tags[0].RefreshPeriod = nil })
+	move := func(c *physical.ControlModule) { c.Spec.Tags[0].Address = "holding:9" }
+	press := storedIOModule()
+	unwritten := storedUnit(physical.UnitIdle)
+	written := changed(unwritten, func(u *physical.Unit) { u.Status.Writes = []physical.TagWriteRecord{{Tag: "drive/speed"}} })
+	for name, edit := range map[string][2]runtime.Object{
+		"moved":          {drive, changed(drive, move)},
+		"refresh added":  {unrefreshed, drive},
+		"created again":  {nil, drive},
+		"another device": {press, changed(press, func(m *physical.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.2" })},
+	} {
+		t.Run(name, func(t *testing.T) {
+			assertGuarded(t, always, edit[0], edit[1], written, drive, press)
+			assertGuarded(t, notIdle, edit[0], edit[1], unwritten, drive, press)
+		})
+	}
+	assertGuarded(t, isa88.Active, unrefreshed, changed(unrefreshed, move), written, unrefreshed, press)
+	assertGuarded(t, isa88.Active, drive, nil, written, drive, press)
 }
 
 // Req: S-16

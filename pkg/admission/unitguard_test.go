@@ -180,9 +180,7 @@ func controlModule(name, unit string, modules ...string) *physical.ControlModule
 
 func storedUnit(state physical.UnitState) *physical.Unit {
 	return &physical.Unit{ObjectMeta: objectMeta("mixer"), Status: physical.UnitStatus{State: state}, Spec: physical.UnitSpec{
-		HoldOn:           []physical.ModuleState{physical.ModuleFault, physical.ModuleOffline},
 		UnknownHoldAfter: &metav1.Duration{Duration: time.Minute},
-		HoldTimeout:      &metav1.Duration{Duration: 30 * time.Second},
 	}}
 }
 
@@ -286,9 +284,6 @@ func writes() []write {
 
 	return []write{
 		{"Unit: deletion", u, nil, `delete Unit "mixer"`},
-		unit("Offline no longer holds", `holdOn ["Fault","Offline"] → ["Fault"]`, func(u *physical.Unit) {
-			u.Spec.HoldOn = u.Spec.HoldOn[:1]
-		}),
 		unit("Unknown never holds", "unknownHoldAfter 1m0s → 0s", func(u *physical.Unit) { u.Spec.UnknownHoldAfter.Duration = 0 }),
 		unit("another node", `nodeSelector none → {"zone":"b"}`, func(u *physical.Unit) {
 			u.Spec.NodeSelector = map[string]string{"zone": "b"}
@@ -316,6 +311,7 @@ func writes() []write {
 		module("inputs reordered", "", reverse),
 		newTag("that only reads", "tag drive/new: new", func(*physical.Tag) {}),
 		newTag("with a hold value", "tag drive/new: new", func(t *physical.Tag) { t.HoldValue = ptr.To("100") }),
+		newTag("with a pulse", "tag drive/new: new", func(t *physical.Tag) { t.Pulse = &metav1.Duration{Duration: time.Second} }),
 		newTag("that users write", "tag drive/new: new", func(t *physical.Tag) { t.Access = physical.AccessWrite }),
 		{"ControlModule: new", nil, changed(c, func(c *physical.ControlModule) {
 			c.Name = "new"
@@ -356,7 +352,7 @@ func (w write) drives() bool {
 	return slices.Contains([]string{
 		"Unit: another node", "ControlModule: output moved", "ControlModule: another hold value", "ControlModule: hold value added",
 		"ControlModule: outputs reordered", "ControlModule: new tag with a hold value", "ControlModule: new, with an output",
-		"IOModule: new, with an output",
+		"IOModule: new, with an output", "ControlModule: new tag with a pulse",
 	}, w.name)
 }
 
@@ -600,7 +596,7 @@ func TestOnlyStartingCommandsNeedVerbStart(t *testing.T) {
 		{"override without start", true, reviewer{may: mixer, denied: "start"}, http.StatusForbidden, "start"},
 		{"override without its verb", true, reviewer{may: mixer, denied: "override"}, http.StatusForbidden, "override"},
 	} {
-		for _, name := range []physical.UnitCommandName{"START", "RESTART", "RESET", "UNKNOWN"} {
+		for _, name := range []physical.UnitCommandName{"START", "RESTART", "RESET", "CLEAR", "UNKNOWN"} {
 			for _, body := range []string{"", "mixer", "other"} {
 				p := &unitPlant{reviewer: tc.reviewer}
 				err := send(p, body, physical.UnitCommandSpec{Command: name, Override: tc.override, Reason: "r"})
@@ -616,6 +612,20 @@ func TestOnlyStartingCommandsNeedVerbStart(t *testing.T) {
 	}
 }
 
+// Req: E-11
+func TestManualRunNeedsVerbsStartAndManual(t *testing.T) {
+	for denied, want := range map[string]int32{"override": http.StatusOK, "start": http.StatusForbidden, "manual": http.StatusForbidden} {
+		p := &unitPlant{reviewer: reviewer{may: []string{"mixer"}, denied: denied}}
+		command := &physical.UnitCommand{Spec: physical.UnitCommandSpec{Command: physical.CommandStart, Manual: true}}
+		request := admission.NewAttributesRecord(command, nil, schema.GroupVersionKind{}, namespace, "mixer",
+			physical.SchemeGroupVersion.WithResource("units"), "command", admission.Create, nil, false, &user.DefaultInfo{Name: "ada"})
+		assert.Equal(t, want, code(p.plugin(t).Validate(t.Context(), request, nil)), denied)
+
+		command.Spec.Manual = false
+		assert.Equal(t, denied == "start", p.plugin(t).Validate(t.Context(), request, nil) != nil, denied)
+	}
+}
+
 // Req: P-16a, A-05. Other requests need no verb, and the API never sends the unexpected objects.
 func TestUnitGuardRefusesOnlyUnexpectedObjects(t *testing.T) {
 	attributes := func(resource, subresource string, operation admission.Operation, obj, old runtime.Object) admission.Attributes {
@@ -624,7 +634,7 @@ func TestUnitGuardRefusesOnlyUnexpectedObjects(t *testing.T) {
 			false, &user.DefaultInfo{Name: "ada"})
 	}
 	running := storedUnit(physical.UnitRunning)
-	narrowed := changed(running, func(u *physical.Unit) { u.Spec.HoldOn = nil })
+	narrowed := changed(running, func(u *physical.Unit) { u.Spec.UnknownHoldAfter = nil })
 	guard := (&unitPlant{informed: site(false), live: site(false)}).plugin(t)
 	for name, a := range map[string]admission.Attributes{
 		"new Unit":          attributes("units", "", admission.Create, narrowed, nil),
@@ -642,7 +652,6 @@ func TestUnitGuardRefusesOnlyUnexpectedObjects(t *testing.T) {
 		"deletion of another type":        attributes("units", "", admission.Delete, nil, &metav1.Status{}),
 		"update without an old object":    attributes("controlmodules", "", admission.Update, storedControlModule(), nil),
 		"update to another type":          attributes("iomodules", "", admission.Update, &metav1.Status{}, storedIOModule()),
-		"write of another type":           attributes("units", "tags", admission.Update, &metav1.Status{}, nil),
 		"command of another type":         attributes("units", "command", admission.Create, &metav1.Status{}, nil),
 		"update of a Unit to an IOModule": attributes("units", "", admission.Update, storedIOModule(), running),
 	} {

@@ -57,7 +57,7 @@ func TestAlarms(t *testing.T) {
 		{"infinite deadband", banded("", nil, math.Inf(1)), "alarm.deadband"},
 		{"deadband is no number", banded("", nil, math.NaN()), "alarm.deadband"},
 		{"deadband of a bool", banded(physical.DataTypeBool, nil, 1), "alarm.deadband"},
-		{"difference of an output", reported(physical.AccessReadWrite, ""), ""},
+		{"difference of a Setpoint", reported(physical.AccessReadWrite, physical.TagRoleSetpoint), ""},
 		{"difference of an input", reported(physical.AccessRead, ""), "onDifference"},
 		{"difference of a watchdog", reported(physical.AccessReadWrite, physical.TagRoleWatchdog), "onDifference"},
 		{"no limit", physical.Tag{Alarm: &physical.TagAlarm{Response: response}}, "alarm.high"},
@@ -74,7 +74,8 @@ func TestAlarms(t *testing.T) {
 		{"a text", physical.Tag{DataType: physical.DataTypeString, Alarm: &physical.TagAlarm{High: high, Response: response}}, "alarm"},
 		{
 			"a tag that is never read",
-			physical.Tag{Access: physical.AccessWrite, Alarm: &physical.TagAlarm{High: high, Response: response}}, "alarm",
+			physical.Tag{Access: physical.AccessWrite, HoldValue: new("0"), Alarm: &physical.TagAlarm{High: high, Response: response}},
+			"alarm",
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -2,8 +2,11 @@ package validation
 
 import (
 	"fmt"
+	"math"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
@@ -47,5 +50,42 @@ func TestValidateUnitCommandReturnsShortErrors(t *testing.T) {
 			check(t, errs, test.field)
 			assert.LessOrEqual(t, len(fmt.Sprint(errs)), 700)
 		})
+	}
+}
+
+// Req: E-08, E-10, E-11
+func TestOnlyStartAndRestartHaveRunSettings(t *testing.T) {
+	type spec = physical.UnitCommandSpec
+	size := []physical.ParameterValue{{Name: "size", Value: 40}}
+	for _, command := range UnitCommands() {
+		for name, settings := range map[string]spec{
+			"parameters": {Command: command, Parameters: size}, "manual": {Command: command, Manual: true},
+		} {
+			want := "spec." + name + ": Forbidden"
+			if command == physical.CommandStart || command == physical.CommandRestart {
+				want = ""
+			}
+			assertOnlyError(t, want, ValidateUnitCommand(&physical.UnitCommand{Spec: settings}))
+		}
+	}
+	const start = physical.CommandStart
+	for _, tc := range []struct {
+		spec spec
+		want string
+	}{
+		{spec{Command: physical.CommandClear}, ""},
+		{spec{Command: physical.CommandClear, Override: true, Reason: "r"}, "spec.override: Forbidden"},
+		{spec{Command: physical.CommandReset, ManualFor: lasting(time.Minute)}, "spec.manualFor: Forbidden"},
+		{spec{Command: start, ManualFor: lasting(time.Minute)}, "spec.manualFor: Forbidden"},
+		{spec{Command: start, Manual: true, ManualFor: lasting(time.Second)}, ""},
+		{spec{Command: start, Manual: true, ManualFor: lasting(8 * time.Hour)}, ""},
+		{spec{Command: start, Manual: true, ManualFor: lasting(time.Second - 1)}, "spec.manualFor: Invalid"},
+		{spec{Command: start, Manual: true, ManualFor: lasting(8*time.Hour + 1)}, "spec.manualFor: Invalid"},
+		{spec{Command: start, Parameters: slices.Repeat(size, 2)}, "spec.parameters[1].name: Duplicate"},
+		{spec{Command: start, Parameters: slices.Repeat(size, 17)}, "spec.parameters: Too many"},
+		{spec{Command: start, Parameters: []physical.ParameterValue{{Name: "\x1b[2J"}}}, "spec.parameters[0].name: Invalid"},
+		{spec{Command: start, Parameters: []physical.ParameterValue{{Name: "a", Value: math.NaN()}}}, "spec.parameters[0].value: Invalid"},
+	} {
+		assertOnlyError(t, tc.want, ValidateUnitCommand(&physical.UnitCommand{Spec: tc.spec}))
 	}
 }

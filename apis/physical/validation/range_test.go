@@ -38,6 +38,9 @@ func TestTagRange(t *testing.T) {
 			tc.tag.Name = "a"
 			tc.tag.Address = "holding:1"
 			tc.tag.Access = physical.AccessReadWrite
+			if tc.tag.HoldValue == nil && tc.tag.Role == "" {
+				tc.tag.Role = physical.TagRoleSetpoint
+			}
 			if tc.field != "" {
 				tc.field = "spec.tags[0]." + tc.field
 			}

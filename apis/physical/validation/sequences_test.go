@@ -35,15 +35,12 @@ func TestConditionsAreCheckedInEveryPlace(t *testing.T) {
 		want      string
 	}{
 		{condition{Tag: "a/b", In: []string{"17", ""}, For: lasting(0)}, ""},
-		{condition{Tag: "a/b", UnchangedFor: lasting(time.Second)}, ""},
-		{condition{Tag: "a/b"}, ": Required value: set one of in, above, below, unchangedFor"},
+		{condition{Tag: "a/b"}, ": Required value: set one of in, above, below, aboveParameter, belowParameter, aboveTag, belowTag"},
 		{condition{Tag: "a/b", Above: one, Below: one}, ".below: Forbidden: must be absent with above"},
 		{condition{Tag: "a/b", Above: ptr.To(math.NaN())}, ".above: Invalid"},
 		{condition{Tag: "a/b", Below: ptr.To(math.Inf(1))}, ".below: Invalid"},
 		{condition{Tag: "a/b", Below: one, For: lasting(-1)}, ".for: Invalid"},
 		{condition{Tag: "a/b", Below: one, For: lasting(25 * time.Hour)}, ".for: Invalid"},
-		{condition{Tag: "a/b", UnchangedFor: lasting(0)}, ".unchangedFor: Invalid"},
-		{condition{Tag: "a/b", UnchangedFor: lasting(time.Second), For: lasting(time.Second)}, ".for: Forbidden"},
 		{condition{Tag: "a/b", In: []string{"\x1b[2J"}}, ".in[0]: Invalid"},
 		{condition{Tag: "a/b", In: []string{strings.Repeat("x", 1025)}}, ".in[0]: Too long"},
 		{condition{Tag: "level", Below: one}, `.tag: Invalid value: "level": must be CONTROLMODULE/TAG`},
@@ -54,7 +51,7 @@ func TestConditionsAreCheckedInEveryPlace(t *testing.T) {
 		for place, spec := range map[string]physical.UnitSpec{
 			"spec.interlocks[0]":            {Interlocks: []physical.Interlock{{Name: "a", TagCondition: tc.condition}}},
 			"spec.safeWhen[0]":              {SafeWhen: []condition{tc.condition}},
-			"spec.completeWhen":             {CompleteWhen: &tc.condition},
+			"spec.completeWhen":             {CompleteWhen: &physical.CompleteWhen{TagCondition: tc.condition}},
 			"spec.sequences.reset[0].until": {Sequences: &physical.Sequences{ResetSteps: steps}},
 		} {
 			if tc.want == "" {
@@ -82,7 +79,7 @@ func TestStepsAreChecked(t *testing.T) {
 			Until: &physical.UntilStep{TagCondition: low, Timeout: lasting(time.Second)},
 		},
 	} {
-		assertOnlyError(t, want, validateStep(&step, field.NewPath("step")))
+		assertOnlyError(t, want, scope{}.validateStep(&step, field.NewPath("step")))
 	}
 }
 
@@ -119,22 +116,9 @@ func TestBypassEndsWithinSevenDays(t *testing.T) {
 	assertOnlyError(t, invalid, ValidateBypasses(bypassed("b", -time.Hour), bypassed("a", -time.Hour), now))
 }
 
-// Req: E-02
-func TestParameterIsWritableAndNothingElse(t *testing.T) {
-	for want, tag := range map[string]physical.Tag{
-		"":                                  {Access: physical.AccessWrite},
-		"spec.tags[0].access: Invalid":      {Access: physical.AccessRead},
-		"spec.tags[0].holdValue: Forbidden": {Access: physical.AccessWrite, HoldValue: ptr.To("0")},
-	} {
-		tag.Address = "holding:1"
-		tag.Role = physical.TagRoleParameter
-		assertOnlyError(t, want, validateTags([]physical.Tag{tag}))
-	}
-}
-
 // Req: E-05
-func TestSafeWithinNeedsSafeWhenAndHasLimits(t *testing.T) {
-	settled := []physical.TagCondition{{Tag: "drive/position", UnchangedFor: lasting(10 * time.Second)}}
+func TestSafeWithinHasLimits(t *testing.T) {
+	settled := []physical.TagCondition{{Tag: "drive/position", Below: new(1.), For: lasting(10 * time.Second)}}
 	safeWhen := []physical.TagCondition{{Tag: "a/b", In: []string{"1"}}}
 	for _, tc := range []struct {
 		spec physical.UnitSpec
@@ -147,7 +131,8 @@ func TestSafeWithinNeedsSafeWhenAndHasLimits(t *testing.T) {
 		{physical.UnitSpec{SafeWhen: safeWhen, SafeWithin: lasting(10*time.Minute + 1)}, "spec.safeWithin: Invalid"},
 		{physical.UnitSpec{SafeWhen: settled, SafeWithin: lasting(11 * time.Second)}, ""},
 		{physical.UnitSpec{SafeWhen: settled}, "spec.safeWithin: Invalid"},
-		{physical.UnitSpec{SafeWithin: lasting(time.Second)}, "spec.safeWithin: Forbidden: must be absent without safeWhen"},
+		{physical.UnitSpec{SafeWithin: lasting(time.Second)}, ""},
+		{physical.UnitSpec{SafeWithin: lasting(time.Hour)}, "spec.safeWithin: Invalid"},
 	} {
 		assertOnlyError(t, tc.want, validateLogic(&tc.spec, field.NewPath("spec")))
 	}
@@ -157,7 +142,7 @@ func TestSafeWithinNeedsSafeWhenAndHasLimits(t *testing.T) {
 func TestStartNeedsRestartUnlessStoredWithout(t *testing.T) {
 	steps := []physical.Step{{Wait: lasting(time.Second)}}
 	unit := func(sequences *physical.Sequences) *physical.Unit {
-		spec := physical.UnitSpec{HoldOn: []physical.ModuleState{physical.ModuleFault}, Sequences: sequences}
+		spec := physical.UnitSpec{Sequences: sequences}
 		return &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Spec: spec}
 	}
 	const required = "spec.sequences.restart: Required"
@@ -171,10 +156,42 @@ func TestStartNeedsRestartUnlessStoredWithout(t *testing.T) {
 	assertOnlyError(t, "", ValidateUnitUpdate(onlyStart, onlyStart))
 }
 
-// Req: E-07
-func TestWriteWithOverrideNeedsReason(t *testing.T) {
-	tags := &physical.UnitTags{Override: true, Writes: []physical.TagWrite{{Tag: "a/b"}}}
-	assertOnlyError(t, "reason: Required", ValidateUnitTags(tags))
-	tags.Reason = "test of the valve"
-	assertOnlyError(t, "", ValidateUnitTags(tags))
+// Req: E-09, E-10, E-11
+func TestInterlocksAndCountersAreChecked(t *testing.T) {
+	high := physical.TagCondition{Tag: "a/b", Above: new(1.)}
+	interlock := func(i physical.Interlock) physical.UnitSpec {
+		i.TagCondition = high
+		return physical.UnitSpec{Interlocks: []physical.Interlock{i}}
+	}
+	counter := func(c physical.TagCondition) physical.UnitSpec {
+		return physical.UnitSpec{CompleteWhen: &physical.CompleteWhen{TagCondition: c, Counter: true}}
+	}
+	and := func(c physical.TagComparison) physical.TagCondition {
+		return physical.TagCondition{Tag: "a/b", Above: new(1.), And: []physical.TagComparison{c}}
+	}
+	safeWhen := func(c physical.TagCondition) physical.UnitSpec {
+		return physical.UnitSpec{SafeWhen: []physical.TagCondition{c}}
+	}
+	for _, tc := range []struct {
+		spec physical.UnitSpec
+		want string
+	}{
+		{interlock(physical.Interlock{Allows: []string{"a/drain"}}), ""},
+		{interlock(physical.Interlock{Allows: []string{""}}), "spec.interlocks[0].allows[0]: Invalid"},
+		{interlock(physical.Interlock{Armed: physical.ArmedRunning, Manual: physical.ManualIgnore}), ""},
+		{interlock(physical.Interlock{Armed: physical.ArmedAlways, Manual: physical.ManualIgnore}), "spec.interlocks[0].manual: Invalid"},
+		{counter(physical.TagCondition{Tag: "a/b", AboveTag: "a/c"}), ""},
+		{counter(physical.TagCondition{Tag: "a/b", AboveTag: "c"}), "spec.completeWhen.aboveTag: Invalid"},
+		{counter(physical.TagCondition{Tag: "a/b", AboveTag: "a/b"}), "spec.completeWhen.tag: Invalid"},
+		{counter(physical.TagCondition{Tag: "a/b", BelowTag: "a/c"}), "spec.completeWhen.counter: Forbidden"},
+		{counter(physical.TagCondition{Tag: "a/b", In: []string{"1"}}), "spec.completeWhen.counter: Forbidden"},
+		{counter(and(physical.TagComparison{Tag: "a/c", In: []string{"1"}})), ""},
+		{counter(and(physical.TagComparison{Tag: "a/c"})), "spec.completeWhen.and[0]: Required"},
+		{counter(and(physical.TagComparison{Tag: "a/c", Below: new(1.), BelowTag: "a/d"})), "spec.completeWhen.and[0].belowTag: Forbidden"},
+		{safeWhen(and(physical.TagComparison{Tag: "a/c", In: []string{"1"}})), "spec.safeWhen[0].and: Forbidden"},
+		{safeWhen(physical.TagCondition{Tag: "a/b", AboveTag: "a/c"}), "spec.safeWhen[0].aboveTag: Forbidden"},
+		{safeWhen(physical.TagCondition{Tag: "a/b", BelowTag: "a/c"}), "spec.safeWhen[0].belowTag: Forbidden"},
+	} {
+		assertOnlyError(t, tc.want, validateLogic(&tc.spec, field.NewPath("spec")))
+	}
 }

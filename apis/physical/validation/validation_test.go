@@ -430,9 +430,7 @@ func TestDurations(t *testing.T) {
 	}
 	unit := func(set func(*physical.UnitSpec, *metav1.Duration)) func(*metav1.Duration) field.ErrorList {
 		return func(d *metav1.Duration) field.ErrorList {
-			u := &physical.Unit{
-				ObjectMeta: metav1.ObjectMeta{Name: "u"}, Spec: physical.UnitSpec{HoldOn: []physical.ModuleState{physical.ModuleFault}},
-			}
+			u := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "u"}}
 			set(&u.Spec, d)
 			return ValidateUnit(u)
 		}
@@ -456,8 +454,17 @@ func TestDurations(t *testing.T) {
 		}, []time.Duration{100 * time.Millisecond, time.Hour}, []time.Duration{0, 99 * time.Millisecond, time.Hour + 1}},
 		{"spec.unknownHoldAfter", unit(func(u *physical.UnitSpec, d *metav1.Duration) { u.UnknownHoldAfter = d }),
 			[]time.Duration{0, time.Second, 24 * time.Hour}, []time.Duration{-1, time.Millisecond, 25 * time.Hour}},
-		{"spec.holdTimeout", unit(func(u *physical.UnitSpec, d *metav1.Duration) { u.HoldTimeout = d }),
-			[]time.Duration{time.Second, time.Hour}, []time.Duration{0, 999 * time.Millisecond, time.Hour + 1}},
+		{"spec.heartbeat.timeout", func(d *metav1.Duration) field.ErrorList {
+			module := modbusModule("tcp://192.0.2.1")
+			module.Spec.Heartbeat = &physical.DeviceHeartbeat{Address: "input:0", Timeout: d}
+			return ValidateIOModule(module)
+		}, []time.Duration{time.Second, time.Minute}, []time.Duration{0, time.Second - 1, time.Minute + 1}},
+		{"spec.tags[0].pulse", func(d *metav1.Duration) field.ErrorList {
+			return validateTags([]physical.Tag{{Address: "a", Access: physical.AccessWrite, Role: physical.TagRoleCommand, Pulse: d}})
+		}, []time.Duration{10 * time.Millisecond, 5 * time.Second}, []time.Duration{0, 9 * time.Millisecond, 5*time.Second + 1}},
+		{"spec.tags[0].refreshPeriod", func(d *metav1.Duration) field.ErrorList {
+			return validateTags([]physical.Tag{{Address: "a", Access: physical.AccessWrite, HoldValue: new("0"), RefreshPeriod: d}})
+		}, []time.Duration{time.Second, time.Hour}, []time.Duration{time.Second - 1, time.Hour + 1}},
 	} {
 		t.Run(b.field, func(t *testing.T) {
 			check(t, b.validate(nil), "")
@@ -592,29 +599,22 @@ func TestHoldValues(t *testing.T) {
 	}
 }
 
-// Req: P-16
-func TestHoldOnMustContainFault(t *testing.T) {
-	const (
-		fault   = physical.ModuleFault
-		offline = physical.ModuleOffline
-		unknown = physical.ModuleUnknown
-		online  = physical.ModuleOnline
-	)
-	for _, tc := range []struct {
-		name   string
-		holdOn []physical.ModuleState
-		field  string
+// Req: E-09
+func TestHeartbeatNeedsValidAddressOrChannel(t *testing.T) {
+	for name, tc := range map[string]struct {
+		heartbeat physical.DeviceHeartbeat
+		field     string
 	}{
-		{"fault", []physical.ModuleState{fault}, ""},
-		{"all", []physical.ModuleState{unknown, offline, fault}, ""},
-		{"none", nil, "spec.holdOn"},
-		{"Offline without Fault", []physical.ModuleState{offline}, "spec.holdOn"},
-		{"online", []physical.ModuleState{fault, online}, "spec.holdOn[1]"},
+		"address":          {physical.DeviceHeartbeat{Address: "input:0", DataType: physical.DataTypeUint16}, ""},
+		"channel":          {physical.DeviceHeartbeat{Channel: "beat"}, ""},
+		"neither":          {physical.DeviceHeartbeat{}, "spec.heartbeat"},
+		"both":             {physical.DeviceHeartbeat{Address: "input:0", Channel: "beat"}, "spec.heartbeat.channel"},
+		"another protocol": {physical.DeviceHeartbeat{Address: "ns=2;i=1"}, "spec.heartbeat.address"},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "u"}, Spec: physical.UnitSpec{HoldOn: tc.holdOn}}
-			check(t, ValidateUnit(unit), tc.field)
-			assert.ElementsMatch(t, ValidateUnit(unit), ValidateUnitUpdate(unit, unit))
+		t.Run(name, func(t *testing.T) {
+			module := modbusModule("tcp://192.0.2.1")
+			module.Spec.Heartbeat = &tc.heartbeat
+			check(t, ValidateIOModule(module), tc.field)
 		})
 	}
 }
@@ -634,7 +634,7 @@ func TestPatternsOfMetrics(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("%.20s", pattern), func(t *testing.T) {
 			unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "u"}, Spec: physical.UnitSpec{
-				HoldOn: []physical.ModuleState{physical.ModuleFault}, Metrics: &physical.UnitMetrics{Tags: []string{pattern}},
+				Metrics: &physical.UnitMetrics{Tags: []string{pattern}},
 			}}
 			check(t, ValidateUnit(unit), want)
 		})
@@ -648,7 +648,7 @@ func TestKeyValues(t *testing.T) {
 	} {
 		unit := &physical.Unit{
 			ObjectMeta: metav1.ObjectMeta{Name: "u"},
-			Spec:       physical.UnitSpec{HoldOn: []physical.ModuleState{physical.ModuleFault}, KeyValues: []string{tag}},
+			Spec:       physical.UnitSpec{KeyValues: []string{tag}},
 		}
 		t.Run(tag, func(t *testing.T) {
 			want := "spec.keyValues[0]"
@@ -671,7 +671,7 @@ func TestNodeSelectorsAndNames(t *testing.T) {
 
 	unit := &physical.Unit{
 		ObjectMeta: metav1.ObjectMeta{Name: "u"},
-		Spec:       physical.UnitSpec{NodeSelector: map[string]string{"-": ""}, HoldOn: []physical.ModuleState{physical.ModuleFault}},
+		Spec:       physical.UnitSpec{NodeSelector: map[string]string{"-": ""}},
 	}
 	check(t, ValidateUnit(unit), "spec.nodeSelector")
 
@@ -719,7 +719,7 @@ func TestWatchdogTags(t *testing.T) {
 	}
 	for want, change := range map[string]func(*physical.Tag){
 		"":                       func(*physical.Tag) {},
-		"spec.tags[0].access":    func(tag *physical.Tag) { tag.Access = "" },
+		"spec.tags[0].role":      func(tag *physical.Tag) { tag.Access = "" },
 		"spec.tags[0].dataType":  func(tag *physical.Tag) { tag.DataType = physical.DataTypeFloat32 },
 		"spec.tags[0].scaling":   func(tag *physical.Tag) { tag.Scaling = &physical.Scaling{Factor: ptr.To(2.0)} },
 		"spec.tags[0].holdValue": func(tag *physical.Tag) { tag.HoldValue = ptr.To("0") },
@@ -734,26 +734,47 @@ func TestWatchdogTags(t *testing.T) {
 	}
 }
 
-// Req: F-13
-func TestRefreshedTags(t *testing.T) {
-	for want, change := range map[string]func(*physical.Tag){
-		"":            func(*physical.Tag) {},
-		"access Read": func(tag *physical.Tag) { tag.Access = physical.AccessRead },
-		"a watchdog":  func(tag *physical.Tag) { tag.Role = physical.TagRoleWatchdog },
-		"a parameter": func(tag *physical.Tag) { tag.Role = physical.TagRoleParameter },
-		"999ms":       func(tag *physical.Tag) { tag.RefreshPeriod.Duration = 999 * time.Millisecond },
-		"2h":          func(tag *physical.Tag) { tag.RefreshPeriod.Duration = 2 * time.Hour },
+// The test tries each combination of a role, an access and the fields that concern writes.
+//
+// Req: E-08, F-13
+func TestEachRoleHasOnlyItsOwnFields(t *testing.T) {
+	const (
+		holdValue = 1 << iota
+		pulse
+		onDifference
+		refreshPeriod
+		all = 1<<iota - 1
+	)
+	for role, fields := range map[physical.TagRole]struct{ required, optional int }{
+		"":                       {holdValue, onDifference | refreshPeriod},
+		physical.TagRoleOutput:   {holdValue, onDifference | refreshPeriod},
+		physical.TagRoleSetpoint: {0, onDifference | refreshPeriod},
+		physical.TagRoleCommand:  {0, pulse},
+		physical.TagRoleWatchdog: {0, 0},
 	} {
-		tag := physical.Tag{
-			Name: "limit", Address: "holding:9", Access: physical.AccessWrite, RefreshPeriod: &metav1.Duration{Duration: time.Second},
-		}
-		change(&tag)
-		errs := validateTags([]physical.Tag{tag})
-		if want == "" {
-			assert.Empty(t, errs)
-		} else if assert.Len(t, errs, 1, want) {
-			assert.Equal(t, "spec.tags[0].refreshPeriod", errs[0].Field)
-			assert.ErrorContains(t, errs[0], want)
+		for set := range all + 1 {
+			tag := physical.Tag{Address: "holding:9", Role: role}
+			if set&holdValue != 0 {
+				tag.HoldValue = new("0")
+			}
+			if set&pulse != 0 {
+				tag.Pulse = duration(time.Second)
+			}
+			if set&onDifference != 0 {
+				tag.OnDifference = physical.DifferenceReport
+			}
+			if set&refreshPeriod != 0 {
+				tag.RefreshPeriod = duration(time.Second)
+			}
+			for access, valid := range map[physical.Access]bool{
+				physical.AccessRead:      role == "" && set == 0,
+				physical.AccessWrite:     set&^fields.optional == fields.required,
+				physical.AccessReadWrite: set&^fields.optional == fields.required,
+			} {
+				tag.Access = access
+				errs := validateTags([]physical.Tag{tag})
+				assert.Equal(t, valid, len(errs) == 0, "role %q, access %s, fields %04b: %v", role, access, set, errs)
+			}
 		}
 	}
 }
@@ -844,6 +865,6 @@ func TestScaleFrom(t *testing.T) {
 			check(t, ValidateIOModule(module), want)
 		})
 	}
-	check(t, validateTags([]physical.Tag{{Name: "t", Channel: "c", ScaleFrom: "sf", Access: physical.AccessReadWrite}}),
+	check(t, validateTags([]physical.Tag{{Name: "t", Channel: "c", ScaleFrom: "sf", Access: physical.AccessReadWrite, HoldValue: new("0")}}),
 		"spec.tags[0].scaleFrom")
 }

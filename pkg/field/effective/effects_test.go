@@ -66,7 +66,7 @@ func withHoldValue(tag *v1alpha1.Tag) { tag.HoldValue = ptr.To("0") }
 // Req: S-16
 func TestEveryFieldIsGuardedUnlessListed(t *testing.T) {
 	harmlessAtRest := []string{
-		"Unit.HoldOn", "Unit.UnknownHoldAfter", "Unit.HoldTimeout", "Unit.OnRuntimeLost", "Unit.Interlocks", "Unit.CompleteWhen",
+		"Unit.UnknownHoldAfter", "Unit.Interlocks", "Unit.CompleteWhen",
 		"Unit.KeyValues", "Unit.Metrics", "ControlModule.UnitRef", "ControlModule.TagsFrom", "ControlModule.Tags.Alarm",
 	}
 	listed := func(list []string, path string) bool {

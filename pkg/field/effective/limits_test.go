@@ -22,7 +22,7 @@ func limitErrors(tag v1alpha1.Tag, condition v1alpha1.TagCondition) map[string]s
 	found := map[string]string{}
 	for place, unit := range map[string]v1alpha1.UnitSpec{
 		"spec.interlocks[0]":           {Interlocks: []v1alpha1.Interlock{{TagCondition: condition}}},
-		"spec.completeWhen":            {CompleteWhen: &condition},
+		"spec.completeWhen":            {CompleteWhen: &v1alpha1.CompleteWhen{TagCondition: condition}},
 		"spec.safeWhen[0]":             {SafeWhen: []v1alpha1.TagCondition{condition}},
 		"spec.sequences.hold[0].until": {Sequences: &v1alpha1.Sequences{Hold: until}},
 	} {
@@ -118,7 +118,7 @@ func TestLimitsOfFloatsAndDeviceScaledTags(t *testing.T) {
 	}
 
 	// The IOModule may come later, with a channel that scales the tag.
-	v := newVessel(v1alpha1.UnitSpec{CompleteWhen: &v1alpha1.TagCondition{Tag: "tank/out", Above: new(1e6)}})
+	v := newVessel(interlocked(v1alpha1.TagCondition{Tag: "tank/out", Above: new(1e6)}))
 	assert.Len(t, v.config().CheckReferences(ReferencesOf(&v.unit), v.specOf), 1)
 	v.plc = nil
 	assert.Empty(t, v.config().CheckReferences(ReferencesOf(&v.unit), v.specOf))

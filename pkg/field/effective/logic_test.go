@@ -31,13 +31,13 @@ func newVessel(unit v1alpha1.UnitSpec) vessel {
 		{Name: "level", Address: "input:0", DataType: v1alpha1.DataTypeUint16},
 		{Name: "zones", Address: "input:10", DataType: v1alpha1.DataTypeUint16, Count: ptr.To[int32](2)},
 		{Name: "door", Address: "coil:0", DataType: v1alpha1.DataTypeBool},
+		{Name: "limit", Address: "input:12", Range: &v1alpha1.ValueRange{Low: new(10.), High: new(90.)}},
 	}
 	tank := writer("tank", 1, "plc", "holding:1", func(tag *v1alpha1.Tag) { tag.Range = &v1alpha1.ValueRange{High: ptr.To(100.)} })
 	ref := tank.Spec.Tags[0].IOModuleRef
 	tank.Spec.Tags = append(tank.Spec.Tags,
-		v1alpha1.Tag{Name: "command", IOModuleRef: ref, Address: "holding:2", Access: v1alpha1.AccessWrite},
 		v1alpha1.Tag{Name: "alive", IOModuleRef: ref, Address: "holding:3", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleWatchdog},
-		v1alpha1.Tag{Name: "size", IOModuleRef: ref, Address: "holding:4", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleParameter},
+		v1alpha1.Tag{Name: "size", IOModuleRef: ref, Address: "holding:4", Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleSetpoint},
 	)
 	tank.Spec.TagsFrom = []v1alpha1.TagSource{{IOModuleRef: ref, Channels: []string{"*"}, Prefix: "in-"}}
 	return vessel{unit: unit, tank: tank, plc: &plc}
@@ -53,17 +53,24 @@ func (v vessel) config() Config {
 func (v vessel) plan() HoldPlan { return v.config().HoldPlan(v.specOf) }
 
 func completing(tag string, in ...string) v1alpha1.UnitSpec {
-	return v1alpha1.UnitSpec{CompleteWhen: &v1alpha1.TagCondition{Tag: tag, In: in}}
+	return v1alpha1.UnitSpec{CompleteWhen: &v1alpha1.CompleteWhen{TagCondition: v1alpha1.TagCondition{Tag: tag, In: in}}}
 }
 
-// Req: E-01, E-02
+func interlocked(c v1alpha1.TagCondition, allows ...string) v1alpha1.UnitSpec {
+	return v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{{TagCondition: c, Allows: allows}}}
+}
+
+// Req: E-01, E-02, E-10, E-11
 func TestReferencesMustFitTheirTags(t *testing.T) {
 	write := func(tag, value string) v1alpha1.UnitSpec {
 		steps := []v1alpha1.Step{{Write: &v1alpha1.WriteStep{Tag: tag, Value: value}}}
 		return v1alpha1.UnitSpec{Sequences: &v1alpha1.Sequences{Complete: steps}}
 	}
-	interlock := func(c v1alpha1.TagCondition) v1alpha1.UnitSpec {
-		return v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{{TagCondition: c}}}
+	and := func(c v1alpha1.TagComparison) v1alpha1.UnitSpec {
+		return interlocked(v1alpha1.TagCondition{Tag: "tank/in-level", Above: new(1.), And: []v1alpha1.TagComparison{c}})
+	}
+	allowing := func(tag string) v1alpha1.UnitSpec {
+		return interlocked(v1alpha1.TagCondition{Tag: "tank/in-level", Above: new(1.)}, tag)
 	}
 	for _, tc := range []struct {
 		unit    v1alpha1.UnitSpec
@@ -74,15 +81,24 @@ func TestReferencesMustFitTheirTags(t *testing.T) {
 		{write("tank/out", ""), true},
 		{write("tank/in-level", "1"), true},
 		{write("tank/alive", "1"), true},
-		{write("tank/size", "1"), true},
+		{write("tank/size", "1"), false},
 		{completing("tank/out", "101"), false},
 		{completing("tank/in-zones[1]", "1"), false},
 		{completing("tank/in-zones[2]", "1"), true},
 		{completing("tank/out", "1", "open"), true},
-		{completing("tank/command", "1"), true},
+		{completing("tank/size", "1"), true},
 		{completing("pump/speed", "1"), true},
-		{interlock(v1alpha1.TagCondition{Tag: "tank/in-door", Above: ptr.To(0.)}), true},
-		{interlock(v1alpha1.TagCondition{Tag: "tank/out", UnchangedFor: &metav1.Duration{Duration: time.Second}}), true},
+		{interlocked(v1alpha1.TagCondition{Tag: "tank/in-door", Above: ptr.To(0.)}), true},
+		{and(v1alpha1.TagComparison{Tag: "tank/in-door", In: []string{"true"}}), false},
+		{and(v1alpha1.TagComparison{Tag: "tank/in-door", In: []string{"open"}}), true},
+		{and(v1alpha1.TagComparison{Tag: "tank/in-level", Below: new(0.)}), true},
+		{and(v1alpha1.TagComparison{Tag: "tank/in-level", BelowTag: "tank/in-limit"}), false},
+		{and(v1alpha1.TagComparison{Tag: "tank/in-door", BelowTag: "tank/in-limit"}), true},
+		{and(v1alpha1.TagComparison{Tag: "tank/in-level", BelowTag: "tank/in-zones[0]"}), true},
+		{and(v1alpha1.TagComparison{Tag: "tank/in-level", AboveTag: "tank/out"}), true},
+		{and(v1alpha1.TagComparison{Tag: "tank/in-level", AboveTag: "tank/in-door"}), true},
+		{allowing("tank/size"), true},
+		{allowing("tank/in-door"), true},
 		{v1alpha1.UnitSpec{KeyValues: []string{"tank/in-level", "tank/level"}}, true},
 	} {
 		v := newVessel(tc.unit)
@@ -98,36 +114,38 @@ func TestReferencesMustFitTheirTags(t *testing.T) {
 	assert.Contains(t, fmt.Sprint(v.config().CheckReferences(ReferencesOf(&v.unit), v.specOf)), "Not found")
 }
 
-// Req: F-13
-func TestCommandsAndPulsesCannotBeRefreshed(t *testing.T) {
-	for want, writes := range map[string][]v1alpha1.WriteStep{
-		"":             {{Tag: "tank/out", Value: "1"}},
-		"gets a pulse": {{Tag: "tank/out", Value: "1"}, {Tag: "tank/out", Value: "0"}},
-		"is a command": {{Tag: "tank/command", Value: "1"}},
-	} {
-		sequences := &v1alpha1.Sequences{}
-		for _, write := range writes {
-			sequences.Complete = append(sequences.Complete, v1alpha1.Step{Write: &write})
+// Each field of the logic that names a tag must be a reference. Otherwise the runtime would not read the tag.
+//
+// Req: E-01, E-10, E-11
+func TestReferencesNameEveryTagOfTheLogic(t *testing.T) {
+	f := filler(1)
+	var spec v1alpha1.UnitSpec
+	f.Fill(&spec)
+	logic := LogicOf(&spec)
+	names := func() (all []string) {
+		for _, r := range logic.References() {
+			all = append(all, r.Tag.Path())
+			isAllows := strings.Contains(r.Path.String(), "allows")
+			assert.Equal(t, isAllows, r.Condition == nil && r.Write == nil, r.Path.String())
+			if r.Condition != nil {
+				assert.Equal(t, r.Tag, runtimeapi.ParseTagKey(r.Condition.Tag), r.Path.String())
+			}
 		}
-		v := newVessel(v1alpha1.UnitSpec{Sequences: sequences})
-		v.tank.Spec.Tags[0].HoldValue = new("0")
-		before := v.plan().Digest
-		for i := range v.tank.Spec.Tags {
-			v.tank.Spec.Tags[i].RefreshPeriod = &metav1.Duration{Duration: time.Second}
-		}
-		assert.NotEqual(t, before, v.plan().Digest)
-		errs := v.config().CheckReferences(ReferencesOf(&v.unit), v.specOf)
-		if want == "" {
-			assert.Empty(t, errs)
-		} else {
-			assert.ErrorContains(t, errs.ToAggregate(), want)
-		}
+		return all
 	}
+	before := names()
+	changeEachField(f, reflect.ValueOf(&spec), "", func(path string) {
+		logic = LogicOf(&spec)
+		// A valid comparison has only one limit. Of the two that it has here, aboveTag counts.
+		namesTag := strings.HasSuffix(path, ".Tag.") || strings.HasSuffix(path, ".AboveTag.") || strings.HasSuffix(path, ".Allows.")
+		assert.Equal(t, namesTag, !slices.Equal(before, names()), path)
+	})
 }
 
 // Req: E-01, E-02
 func TestDigestCoversAllLogicExceptBypasses(t *testing.T) {
 	assert.Empty(t, newVessel(v1alpha1.UnitSpec{Sequences: &v1alpha1.Sequences{}}).plan().Digest)
+	assert.NotEmpty(t, newVessel(v1alpha1.UnitSpec{SafeWithin: &metav1.Duration{Duration: time.Second}}).plan().Digest)
 	for seed := range int64(3) {
 		f := filler(seed)
 		v := newVessel(v1alpha1.UnitSpec{})
@@ -135,8 +153,8 @@ func TestDigestCoversAllLogicExceptBypasses(t *testing.T) {
 		before := v.plan().Digest
 		changeEachField(f, reflect.ValueOf(&v.unit), "", func(path string) {
 			name, _, _ := strings.Cut(path, ".")
-			fields := []string{"Interlocks", "CompleteWhen", "Sequences", "SafeWhen", "SafeWithin"}
-			isLogic := slices.Contains(fields, name) && !strings.Contains(path, "Bypass")
+			fields := []string{"Interlocks", "CompleteWhen", "Sequences", "SafeWhen", "SafeWithin", "Parameters"}
+			isLogic := slices.Contains(fields, name) && !strings.Contains(path, "Bypass") && !strings.Contains(path, "Description")
 			assert.Equal(t, isLogic, v.plan().Digest != before, "seed %d, %s", seed, path)
 		})
 	}
@@ -197,7 +215,7 @@ func TestReferencesFindTheTagsOfTheRuntime(t *testing.T) {
 				listed[tag.TagKey] = &tag
 			}
 			var references []Reference
-			for _, name := range strings.Fields("level level.1 level[0] zones zones[0] zones[1] zones[01] zones[2] door") {
+			for _, name := range strings.Fields("level level.1 level[0] zones zones[0] zones[1] zones[01] zones[2] door limit") {
 				references = append(references, Reference{Tag: runtimeapi.TagKey{ControlModule: "tank", Name: prefix + name}})
 			}
 			assert.Equal(t, listed, config.findTags(references, channels), "%s %s", prefix, pattern)
@@ -214,19 +232,5 @@ func TestConditionNeedsValueThatTagCanHave(t *testing.T) {
 		text := strconv.FormatFloat(float64(raw)/10, 'f', 1, 64)
 		assert.Empty(t, checkReachable(tenths, text, nil), text)
 		assert.Len(t, checkReachable(tenths, text+"4", nil), 1, text)
-	}
-}
-
-// Req: E-04
-func TestCommandRegisterNeedsHoldStopAndAbort(t *testing.T) {
-	steps := []v1alpha1.Step{{Write: &v1alpha1.WriteStep{Tag: "tank/command", Value: "1"}}}
-	for sequences, warns := range map[*v1alpha1.Sequences]bool{
-		{Hold: steps, Stop: steps, Abort: steps}: false,
-		{Hold: steps, Stop: steps}:               true,
-		{Hold: steps, Abort: steps}:              true,
-		{Stop: steps, Abort: steps}:              true,
-	} {
-		tags := newVessel(v1alpha1.UnitSpec{Sequences: sequences}).config().WithoutHoldValue()
-		assert.Equal(t, warns, slices.Contains(tags, runtimeapi.ParseTagKey("tank/command")))
 	}
 }

@@ -2,10 +2,8 @@ package effective
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -46,39 +44,50 @@ func (c Channels) WritesHeartbeat(tag *v1alpha1.Tag) bool {
 // SupervisionWarnings returns the gaps in the supervision of the device of an IOModule, which has its profile. If edited is not nil, it
 // replaces the stored version of that ControlModule, and the result has only the gaps that concern its tags.
 func (x *Index) SupervisionWarnings(module *v1alpha1.IOModule, edited *v1alpha1.ControlModule) []string {
-	sameDevice := x.onLinesOf([]*v1alpha1.IOModule{module})
-	maps.DeleteFunc(sameDevice, func(name string, _ bool) bool {
-		other := x.Module(types.NamespacedName{Namespace: module.Namespace, Name: name})
-		return name != module.Name && (other == nil || deviceOf(other) != deviceOf(module))
-	})
-	users := x.usersOf(module.Namespace, slices.Collect(maps.Keys(sameDevice))...)
-	concerned := users
-	if edited != nil {
-		users = append(slices.DeleteFunc(users, func(user *v1alpha1.ControlModule) bool { return user.Name == edited.Name }), edited)
-		concerned = []*v1alpha1.ControlModule{edited}
+	concerned := []*v1alpha1.ControlModule{edited}
+	if edited == nil {
+		concerned = x.Users(keyOf(module))
 	}
-	only := map[string]bool{module.Name: true}
+	hasRole := func(role v1alpha1.TagRole) bool {
+		return len(unitsWithRole(concerned, sets.New(module.Name), role)) > 0
+	}
 	var warnings []string
-	watching := unitsWithRole(users, sameDevice, v1alpha1.TagRoleWatchdog)
-	if len(watching) > 1 && len(unitsWithRole(concerned, only, v1alpha1.TagRoleWatchdog)) > 0 {
-		warnings = append(warnings, fmt.Sprintf(
-			"Units %s have watchdogs at the device of IOModule %q. Make sure that each stops only the equipment of its own Unit",
-			shortlist.Join(watching, 3), module.Name))
+	if hasRole(v1alpha1.TagRoleWatchdog) {
+		if units := x.unitsWithWatchdogs(module, edited); len(units) > 1 {
+			warnings = append(warnings, fmt.Sprintf(
+				"Units %s have watchdogs at the device of IOModule %q. Make sure that each stops only the equipment of its own Unit",
+				shortlist.Join(units, 3), module.Name))
+		}
 	}
 	row := protocol.Of(&module.Spec)
 	hidesHalt := row.Network != nil && !row.ReportsState && module.Spec.Heartbeat == nil
-	if hidesHalt && len(unitsWithRole(concerned, only, v1alpha1.TagRoleCommand)) > 0 {
+	if hidesHalt && hasRole(v1alpha1.TagRoleCommand) {
 		warnings = append(warnings, fmt.Sprintf(
 			"IOModule %q gets Commands, and would still answer if its program stopped. Set its spec.heartbeat", module.Name))
 	}
 	return warnings
 }
 
+// unitsWithWatchdogs returns the Units that have a watchdog at the device of an IOModule, also through another IOModule.
+func (x *Index) unitsWithWatchdogs(module *v1alpha1.IOModule, edited *v1alpha1.ControlModule) []string {
+	sameDevice := sets.New(module.Name)
+	for name := range x.onLinesOf([]*v1alpha1.IOModule{module}) {
+		if other := x.modulesIn(module.Namespace)(name); other != nil && deviceOf(other) == deviceOf(module) {
+			sameDevice.Insert(name)
+		}
+	}
+	users := x.usersOf(module.Namespace, sameDevice.UnsortedList()...)
+	if edited != nil {
+		users = append(slices.DeleteFunc(users, func(user *v1alpha1.ControlModule) bool { return user.Name == edited.Name }), edited)
+	}
+	return unitsWithRole(users, sameDevice, v1alpha1.TagRoleWatchdog)
+}
+
 // unitsWithRole returns the sorted Units of the ControlModules that have a tag with the role at one of the IOModules.
-func unitsWithRole(controlModules []*v1alpha1.ControlModule, modules map[string]bool, role v1alpha1.TagRole) []string {
+func unitsWithRole(controlModules []*v1alpha1.ControlModule, modules sets.Set[string], role v1alpha1.TagRole) []string {
 	units := sets.New[string]()
 	for _, c := range controlModules {
-		if slices.ContainsFunc(c.Spec.Tags, func(tag v1alpha1.Tag) bool { return tag.Role == role && modules[tag.IOModuleRef.Name] }) {
+		if slices.ContainsFunc(c.Spec.Tags, func(tag v1alpha1.Tag) bool { return tag.Role == role && modules.Has(tag.IOModuleRef.Name) }) {
 			units.Insert(c.Spec.UnitRef.Name)
 		}
 	}

@@ -26,7 +26,7 @@ func unit(namespace, name string, state v1alpha1.UnitState) *v1alpha1.Unit {
 	return &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}, Status: v1alpha1.UnitStatus{State: state}}
 }
 
-// Req: S-05
+// Req: S-05, E-08
 func TestTheConfigMapNamesNamespacesWithActiveUnits(t *testing.T) {
 	host := fake.NewSimpleClientset(&corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "own", Name: ConfigMapName}, Data: map[string]string{"gone": "x"},
@@ -67,6 +67,10 @@ func TestTheConfigMapNamesNamespacesWithActiveUnits(t *testing.T) {
 	says(map[string]string{"site-a": "mixer"})
 	set(unit("site-b", "press", v1alpha1.UnitHeld))
 	says(map[string]string{"site-a": "mixer", "site-b": "press"})
+	failed := unit("site-a", "mixer", v1alpha1.UnitStopped)
+	failed.Status.FailedStop = &v1alpha1.FailedStop{}
+	set(failed)
+	says(map[string]string{"site-a": "mixer (not safe)", "site-b": "press"})
 	set(unit("site-a", "mixer", v1alpha1.UnitStopped))
 	says(map[string]string{"site-b": "press"})
 	require.NoError(t, configMaps.Delete(ctx, ConfigMapName, metav1.DeleteOptions{}))

@@ -96,6 +96,22 @@ func TestUnresolvedReferencesAreReported(t *testing.T) {
 	}
 }
 
+// Req: E-09
+func TestHeartbeatThatProvesNothingIsReported(t *testing.T) {
+	watchdog := tag("alive", "flow", "holding:1")
+	watchdog.Access = v1alpha1.AccessWrite
+	for heartbeat, want := range map[v1alpha1.DeviceHeartbeat]string{
+		{Address: "holding:2"}: v1alpha1.ReasonResolved,
+		{Address: "holding:1"}: v1alpha1.ReasonTagInvalid,
+		{Channel: "missing"}:   v1alpha1.ReasonTagInvalid,
+	} {
+		module := modbus("flow")
+		module.Spec.Heartbeat = &heartbeat
+		reason, message, _ := resolve(inlet(watchdog), true, func(string) *v1alpha1.IOModule { return module })
+		assert.Equal(t, want, reason, message)
+	}
+}
+
 // Req: F-06
 func TestTagsFromIsCountedAndChecked(t *testing.T) {
 	module := modbus("flow")

@@ -1,0 +1,264 @@
+package admission
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/warning"
+	"sigs.k8s.io/yaml"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
+)
+
+// Parts of testdata/skid.yaml.
+const (
+	skidButton    = "role: Command, pulse: 300ms"
+	skidPressStop = `stop: [{write: {tag: c/pump-stop, value: "true"}}, `
+	skidSafeWhen  = `safeWhen: [{tag: c/pump-runs, in: ["false"]}]`
+	skidHeartbeat = `heartbeat: {address: "input:0", dataType: int16}`
+)
+
+// validSkids are correct versions of the manifest, as pairs of an old and a new text.
+var validSkids = map[string][]string{
+	"buttons": nil,
+	"relay": {
+		skidButton, `holdValue: "false"`, "role: Command, pulse: 100ms", `holdValue: "false"`, skidPressStop, "stop: [", skidSafeWhen, "",
+	},
+	"other names": {"pump-stop", "off", "pump-runs", "running"},
+}
+
+// carelessSkids are versions that would not stop, or would not notice a problem.
+var carelessSkids = map[string][]string{
+	"buttons without a role":   {", " + skidButton, ""},
+	"buttons as Outputs":       {skidButton, `holdValue: "false"`, "role: Command, pulse: 100ms", `holdValue: "false"`, skidSafeWhen, ""},
+	"Outputs and safeWhen":     {skidButton, `holdValue: "false"`, "role: Command, pulse: 100ms", `holdValue: "false"`},
+	"buttons as Setpoints":     {skidButton, "role: Setpoint"},
+	"nothing presses stop":     {skidPressStop, "stop: ["},
+	"abort only closes":        {"restart: *fill", "restart: *fill\n    abort: [{write: {tag: c/inlet, value: \"false\"}}]"},
+	"stop opens the drain":     {skidPressStop, skidPressStop + `{write: {tag: c/drain, value: "true"}}, `},
+	"no safeWhen":              {skidSafeWhen, ""},
+	"safeWhen reads a button":  {skidSafeWhen, `safeWhen: [{tag: c/pump-start, in: ["false"]}]`},
+	"watchdog is heartbeat":    {`heartbeat: {address: "input:0"`, `heartbeat: {address: "holding:1024"`},
+	"unknown heartbeat":        {skidHeartbeat, "heartbeat: {channel: beat}"},
+	"limit without a range":    {", range: {low: 20, high: 70}", ""},
+	"parameter above Setpoint": {"{low: 30, high: 60}", "{low: 30, high: 75}"},
+	"parameter above meter":    {"{low: 10, high: 80}", "{low: 10, high: 4000}"},
+	"allows a Setpoint":        {"allows: [c/drain]", "allows: [c/tic-sp]"},
+}
+
+// skid has the objects of one version of the manifest.
+type skid struct {
+	module        *physical.IOModule
+	controlModule *physical.ControlModule
+	unit          *physical.Unit
+}
+
+func readSkid(t *testing.T, replacements ...string) skid {
+	t.Helper()
+	content, err := os.ReadFile("testdata/skid.yaml")
+	require.NoError(t, err)
+	for pair := range slices.Chunk(replacements, 2) {
+		require.Contains(t, string(content), pair[0])
+	}
+	documents := strings.Split(strings.NewReplacer(replacements...).Replace(string(content)), "---")
+	s := skid{&physical.IOModule{}, &physical.ControlModule{}, &physical.Unit{}}
+	for i, object := range s.in("ICU") {
+		require.NoError(t, yaml.UnmarshalStrict([]byte(documents[i]), object))
+		object.(metav1.Object).SetNamespace(namespace)
+	}
+	physical.SetObjectDefaults_IOModule(s.module)
+	physical.SetObjectDefaults_ControlModule(s.controlModule)
+	physical.SetObjectDefaults_Unit(s.unit)
+	return s
+}
+
+// skidOrders are all orders of IOModule, ControlModule and Unit.
+var skidOrders = []string{"ICU", "CIU", "CUI", "IUC", "UIC", "UCI"}
+
+func (s skid) in(order string) []runtime.Object {
+	var objects []runtime.Object
+	for _, kind := range order {
+		objects = append(objects, map[rune]runtime.Object{'I': s.module, 'C': s.controlModule, 'U': s.unit}[kind])
+	}
+	return objects
+}
+
+// store validates and admits objects as the server does, and keeps them.
+type store struct {
+	line
+	rules *IOModuleRules
+}
+
+func newStore() *store {
+	client := fake.NewSimpleClientset()
+	return &store{line: line{client: client}, rules: newIOModuleRules(client)}
+}
+
+// apply continues after an error, as kubectl apply does.
+func (s *store) apply(t *testing.T, objects ...runtime.Object) error {
+	var errs []error
+	for _, object := range objects {
+		errs = append(errs, s.put(t, object))
+	}
+	return errors.Join(errs...)
+}
+
+func (s *store) put(t *testing.T, object runtime.Object) error {
+	var errs field.ErrorList
+	switch object := object.(type) {
+	case *physical.IOModule:
+		errs = validation.ValidateIOModule(object)
+	case *physical.ControlModule:
+		errs = validation.ValidateControlModule(object)
+	case *physical.Unit:
+		errs = validation.ValidateUnit(object)
+	}
+	if len(errs) > 0 {
+		return errs.ToAggregate()
+	}
+	name := object.(metav1.Object).GetName()
+	resource := physical.SchemeGroupVersion.WithResource(strings.ToLower(object.GetObjectKind().GroupVersionKind().Kind) + "s")
+	stored, _ := s.client.Tracker().Get(resource, namespace, name)
+	request := admission.NewAttributesRecord(object, stored, schema.GroupVersionKind{}, namespace, name, resource, "",
+		admission.Update, nil, false, nil)
+	if err := s.rules.Validate(warning.WithWarningRecorder(t.Context(), s), request, nil); err != nil {
+		return err
+	}
+	s.rules.index.Update(nil, object.(metav1.Object))
+	if stored == nil {
+		return s.client.Tracker().Create(resource, object, namespace)
+	}
+	return s.client.Tracker().Update(resource, object, namespace)
+}
+
+// blockers returns the errors for which the server refuses START, after it has stored all objects of a manifest.
+func (s *store) blockers(t *testing.T, applied skid) field.ErrorList {
+	specOf := s.rules.newModuleReader(namespace).lookup(t.Context())
+	return checkReferences(applied.unit, []*physical.ControlModule{applied.controlModule}, specOf)
+}
+
+// Req: E-08, E-09, E-10, E-11
+func TestValidEquipmentIsAcceptedInEveryOrder(t *testing.T) {
+	for name, replacements := range validSkids {
+		manifest := readSkid(t, replacements...)
+		for _, order := range skidOrders {
+			s := newStore()
+			assert.NoError(t, s.apply(t, manifest.in(order)...), "%s, %s", name, order)
+			assert.Empty(t, s.warnings, "%s, %s", name, order)
+			assert.Empty(t, s.blockers(t, manifest), "%s, %s", name, order)
+		}
+	}
+}
+
+// Req: E-08, E-09, E-10, E-11
+func TestCarelessEquipmentCannotStartInAnyOrder(t *testing.T) {
+	// The Unit does not become unsafe by these, so the server admits the last object, and refuses START.
+	blockedLater := []string{"limit without a range", "parameter above Setpoint", "parameter above meter", "allows a Setpoint"}
+	valid := readSkid(t)
+	for name, replacements := range carelessSkids {
+		t.Run(name, func(t *testing.T) {
+			careless := readSkid(t, replacements...)
+			err := newStore().apply(t, careless.in("ICU")...)
+			require.Error(t, err)
+			golden.Record(t, err.Error())
+
+			for _, order := range skidOrders {
+				s := newStore()
+				if s.apply(t, careless.in(order)...) == nil {
+					assert.Contains(t, blockedLater, name, order)
+					assert.NotEmpty(t, s.blockers(t, careless), order)
+				}
+				assert.NoError(t, s.applyTwice(t, valid.in(order)), "correction, %s", order)
+
+				s.warnings = nil
+				if s.apply(t, careless.in(order)...) == nil {
+					assert.NotEmpty(t, s.warnings, "edit, %s", order)
+					assert.NotEmpty(t, s.blockers(t, careless), "edit, %s", order)
+				}
+				assert.NoError(t, s.applyTwice(t, valid.in(order)), "correction of the edit, %s", order)
+			}
+		})
+	}
+}
+
+// applyTwice returns the result of a second apply. The first may refuse an object that needs a later one of the same file.
+func (s *store) applyTwice(t *testing.T, objects []runtime.Object) error {
+	if s.apply(t, objects...) == nil {
+		return nil
+	}
+	return s.apply(t, objects...)
+}
+
+// Req: E-08
+func TestEachValidEquipmentCanReplaceEachOther(t *testing.T) {
+	for from := range validSkids {
+		for to := range validSkids {
+			before := readSkid(t, validSkids[from]...)
+			after := readSkid(t, validSkids[to]...)
+			s := newStore()
+			require.NoError(t, s.apply(t, before.in("ICU")...))
+			assert.NoError(t, s.apply(t, after.in("ICU")...), "%s → %s", from, to)
+			assert.NoError(t, s.applyTwice(t, before.in("UCI")), "%s → %s, Unit first", to, from)
+		}
+	}
+}
+
+// Req: E-08
+func TestCommandNeedsUnitWithLogic(t *testing.T) {
+	manifest := readSkid(t)
+	manifest.unit.Spec = physical.UnitSpec{}
+	assert.ErrorContains(t, newStore().apply(t, manifest.in("ICU")...), "spec.sequences.stop: Required")
+
+	// The Unit's edit may come next.
+	s := newStore()
+	require.NoError(t, s.apply(t, manifest.in("IUC")...))
+	assert.Contains(t, strings.Join(s.warnings, "; "), "spec.sequences.stop: Required")
+	assert.NotEmpty(t, s.blockers(t, manifest))
+}
+
+// Req: E-08, E-09
+func TestApplyWarnsAboutGapsInSupervision(t *testing.T) {
+	withoutHeartbeat := readSkid(t, skidHeartbeat, "")
+	for _, order := range skidOrders {
+		s := newStore()
+		require.NoError(t, s.apply(t, withoutHeartbeat.in(order)...))
+		assert.Len(t, s.warnings, 1, order)
+	}
+	s := newStore()
+	second := controlModule("second", "dryer", "plc")
+	second.Kind = "ControlModule"
+	second.Spec.Tags[0].Access = physical.AccessWrite
+	second.Spec.Tags[0].Role = physical.TagRoleWatchdog
+	require.NoError(t, s.apply(t, append(withoutHeartbeat.in("ICU"), second)...))
+	golden.Record(t, strings.Join(s.warnings, "\n"))
+}
+
+// Req: E-10
+func TestFractionMustFitTagsOfItsParameter(t *testing.T) {
+	s := newStore()
+	require.NoError(t, s.apply(t, readSkid(t).in("ICU")...))
+	start := func(parameters ...physical.ParameterValue) error {
+		command := &physical.UnitCommand{Spec: physical.UnitCommandSpec{Command: physical.CommandStart, Parameters: parameters}}
+		return s.rules.Validate(t.Context(), admission.NewAttributesRecord(command, nil, schema.GroupVersionKind{}, namespace, "skid",
+			physical.SchemeGroupVersion.WithResource("units"), "command", admission.Create, nil, false, nil), nil)
+	}
+	size := physical.ParameterValue{Name: "size", Value: 40.5}
+	assert.NoError(t, start(size, physical.ParameterValue{Name: "temperature", Value: 45}))
+	err := start(size, physical.ParameterValue{Name: "temperature", Value: 45.5})
+	require.True(t, apierrors.IsInvalid(err), "%v", err)
+	golden.Record(t, err.Error())
+}

@@ -96,14 +96,10 @@ func (r UnitRequest) explainRight() string {
 		needs, checked, physical.GroupName, r.Unit, subresource, r.Namespace)
 }
 
-const (
-	// MaxWrites is the number of values that the server takes in one request.
-	MaxWrites = 32
-	// writeTimeout allows for several timeouts of a device.
-	writeTimeout = 30 * time.Second
-)
+// writeTimeout allows for several timeouts of a device.
+const writeTimeout = 30 * time.Second
 
-// WriteTags writes at most MaxWrites values in one request.
+// WriteTags writes values in one request.
 func WriteTags(ctx context.Context, t Target, unit, reason string, writes []physical.TagWrite) error {
 	request := &physical.UnitTags{ObjectMeta: metav1.ObjectMeta{Name: unit, Namespace: t.Namespace}, Reason: reason, Writes: writes}
 	sending, cancel := context.WithTimeout(ctx, writeTimeout)

@@ -30,7 +30,7 @@ func readSecrets() right {
 // include them, because users get these roles for other purposes.
 func neverAggregated() []right {
 	write := []string{"create", "update", "patch", "delete"}
-	all := append([]string{"get", "list", "watch", "approve", "override", "start", "escalate"}, write...)
+	all := append([]string{"get", "list", "watch", "approve", "override", "start", "manual", "escalate"}, write...)
 	return []right{
 		{group: talosGroup, resource: "talosmachines", verbs: []string{"approve"}},
 		{group: talosGroup, resource: "talosmachines/approval", verbs: append([]string{"approve"}, write...)},

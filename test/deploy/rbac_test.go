@@ -112,7 +112,7 @@ func TestRightsOfPhysicalRoles(t *testing.T) {
 	for role, want := range map[string]granted{
 		"fieldplane-unit-operator": {
 			"controllers": reads, "controlmodules": reads, "iomodules": reads, "units": reads,
-			"units/command": "create start", "units/tags": "get watch update", "journalrecords": reads,
+			"units/command": "create start manual", "units/tags": "get watch update", "journalrecords": reads,
 			"alarms": reads, "alarms/acknowledge": "create", "alarms/shelve": "create",
 		},
 		"fieldplane-unit-stop": {

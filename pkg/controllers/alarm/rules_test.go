@@ -82,6 +82,9 @@ func unitCases() []ruleCase {
 		return func(u *v1alpha1.Unit) { u.Status.Conditions = conditions(kind, status, reason, age) }
 	}
 	tripped := func(u *v1alpha1.Unit) { u.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "full"}} }
+	tolerated := func(u *v1alpha1.Unit) {
+		u.Status.Run = &v1alpha1.UnitRun{Manual: &v1alpha1.ManualRun{Tolerated: []string{"full"}}}
+	}
 	bypassed := func(u *v1alpha1.Unit) {
 		u.Spec.Interlocks[0].Bypass = &v1alpha1.InterlockBypass{Until: *ago(-time.Hour)}
 	}
@@ -99,6 +102,12 @@ func unitCases() []ruleCase {
 			"u.full.interlock-tripped High, u.held High <u.full.interlock-tripped"},
 		{"held without a runtime", unit(held("System", "runtime")), "u.held High <u.runtime-not-ready"},
 		{"stopped after a hold", unit(held("Device", "plc"), in("Stopped")), ""},
+		{"still tripped after STOP", unit(held("Interlock", "full"), tripped, in("Stopped")), "u.full.interlock-tripped High"},
+		{"still tripped after a manual run", unit(tolerated, tripped, in("Aborted")), "u.full.interlock-tripped High"},
+		{"tripped after another hold", unit(held("Interlock", "door"), tripped, in("Stopped")), ""},
+		{"held by an output", unit(held("Output", "valve/open")), "u.held High"},
+		{"end of a manual run", unit(held("Manual", "until")), "u.held Low"},
+		{"failed stop", unit(held("Operator", "alice"), with("SafeState", "False", "StopFailed", 0)), "u.not-safe High"},
 		{"tripped at rest", unit(tripped, in("Idle")), ""},
 		{"undecided interlock", observe(undecided), "u.full.interlock-tripped?"},
 		{"bypassed", unit(tripped, bypassed), "u.full.interlock-bypassed Medium"},

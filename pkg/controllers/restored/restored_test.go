@@ -148,7 +148,7 @@ func TestUnitAfterRestoreByState(t *testing.T) {
 					Causes:        []physical.UnitHoldCause{{Cause: physical.HoldCauseDevice, Object: "plc", DetectedAt: &earlier}},
 				}
 			}
-			before.Status.Overridden = []physical.OverriddenObject{{Kind: physical.OverriddenIOModule, Name: "plc"}}
+			before.Status.Overridden = []physical.OverriddenObject{{Name: "plc"}}
 			w := restoredStore(before.DeepCopy())
 			require.NoError(t, w.Process(t.Context()))
 
@@ -325,16 +325,17 @@ func TestOnlyOldCommandsAndWritesBecomeVoid(t *testing.T) {
 				}
 				if tc.at != nil {
 					u.Status.Writes[0].RequestedAt = &metav1.MicroTime{Time: tc.at.Time}
+					u.Status.Writes[1].RequestedAt = u.Status.Writes[0].RequestedAt
 				}
 			})
 			_, changed := restoredStore().unitAfter(unit, mark)
 			assert.True(t, changed, "have no change, want one")
 			command := unit.Status.LastCommand
-			write := unit.Status.Writes[0]
 			void := command.Outcome == physical.CommandSuperseded && strings.HasPrefix(command.Message, explained)
 			assert.Equal(t, tc.void, void, "have command %+v", command)
-			assert.Equal(t, tc.void, write.Outcome == physical.WriteUncertain, "have write %+v", write)
-			assert.Equal(t, physical.WriteDone, unit.Status.Writes[1].Outcome)
+			for _, write := range unit.Status.Writes {
+				assert.Equal(t, tc.void, write.Outcome == physical.WriteUncertain, "have write %+v", write)
+			}
 			assert.Equal(t, physical.UnitStopped, unit.Status.State)
 		})
 	}

@@ -166,6 +166,66 @@ func TestRecordsOfARun(t *testing.T) {
 		"Edit Deleted by=eve", "Command START Superseded by=ada why=order id=5 msg=the Unit was deleted before it was executed")
 }
 
+// Req: R-06, E-10, E-11
+func TestRecordsOfParametersAndManualRuns(t *testing.T) {
+	type unit = *physical.Unit
+	size := func(value float64) []physical.ParameterValue {
+		return []physical.ParameterValue{{Name: "size", Value: value}}
+	}
+	l := create(t, &physical.Unit{Status: physical.UnitStatus{State: physical.UnitIdle}}, "eve", "Edit Created by=eve")
+	l.step("ada", send("1", physical.CommandStart, 0))
+	l.step("", func(u unit) {
+		execute(physical.UnitRunning)(u)
+		u.Status.Run = &physical.UnitRun{ID: "B7", Parameters: size(60)}
+		u.Status.Writes = []physical.TagWriteRecord{
+			{Tag: "pump/limit", Value: "5", Outcome: physical.WriteDone}, {Tag: "pump/ramp", Value: "6", Outcome: physical.WriteUncertain},
+		}
+	},
+		"Command START Done by=ada why=order run=B7 id=1",
+		"Run Began by=ada why=order run=B7 id=1",
+		"Run Parameters size:→60 pump/limit:→5 by=ada run=B7 id=1",
+		"State Running status.state:Idle→Running run=B7 id=1")
+	l.stored.Status.Writes = nil
+	l.stored.Status.State = physical.UnitHeld
+	l.step("ada", send("2", physical.CommandRestart, 0))
+	l.step("", func(u unit) {
+		execute(physical.UnitRestarting)(u)
+		u.Status.LastCommand.Parameters = size(40)
+		u.Status.Run.Parameters = size(40)
+	},
+		"Command RESTART Done size:→40 by=ada why=order run=B7 id=2",
+		"Run Parameters size:60→40 by=ada run=B7 id=2",
+		"State Restarting status.state:Held→Restarting run=B7 id=2")
+	l.stored.Status.State = physical.UnitStopped
+	l.step("ada", send("3", physical.CommandStart, 0))
+	l.step("", func(u unit) {
+		execute(physical.UnitRunning)(u)
+		u.Status.LastCommand.ManualFor = &metav1.Duration{Duration: time.Minute}
+		u.Status.Run = &physical.UnitRun{ID: "M1", Manual: &physical.ManualRun{Until: *after(time.Minute)}}
+	},
+		"Run Ended run=B7",
+		"Command START Manual Done by=ada why=order run=M1 id=3",
+		"Run Began by=ada why=order run=M1 id=3",
+		"Run Parameters Manual by=ada run=M1 id=3 until=1m0s",
+		"State Running status.state:Stopped→Running run=M1 id=3")
+}
+
+// Req: R-04, E-08
+func TestRecordsOfAFailedStop(t *testing.T) {
+	type unit = *physical.Unit
+	l := create(t, &physical.Unit{Status: physical.UnitStatus{State: physical.UnitStopped}}, "eve", "Edit Created by=eve")
+	for _, id := range []string{"a", "b"} {
+		l.step("", func(u unit) { u.Status.FailedStop = &physical.FailedStop{ID: id, Tag: "pump/speed", Message: "runs"} },
+			"Hold StopFailed pump/speed id="+id+" msg=runs")
+		l.step("ada", send(id, physical.CommandClear, 0))
+		l.step("", func(u unit) {
+			execute(physical.UnitStopped)(u)
+			u.Status.FailedStop.ClearedAt = after(0)
+		}, "Command CLEAR Done by=ada why=order id="+id)
+	}
+	l.step("", func(u unit) { u.Status.FailedStop = nil }, "Hold Ended pump/speed id=b")
+}
+
 // kubectl --record writes its command line into the annotation (kubernetes#20508).
 //
 // Req: R-04

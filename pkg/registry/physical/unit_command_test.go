@@ -2,7 +2,6 @@ package physical
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -25,12 +24,9 @@ import (
 	"k8s.io/apiserver/pkg/storage"
 	"k8s.io/utils/clock"
 	clocktesting "k8s.io/utils/clock/testing"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
-	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -136,6 +132,8 @@ func last(id string, command physical.UnitCommandName, outcome physical.CommandO
 
 func deleted(unit *physical.Unit) { unit.DeletionTimestamp = &metav1.Time{Time: now} }
 
+func failedToStop(unit *physical.Unit) { unit.Status.FailedStop = &physical.FailedStop{ID: "failed"} }
+
 func as(name string) context.Context {
 	return genericapirequest.WithUser(genericapirequest.WithNamespace(context.Background(), "site-a"), &user.DefaultInfo{Name: name})
 }
@@ -153,7 +151,7 @@ func TestStateTableDecidesAllowedCommands(t *testing.T) {
 	for _, state := range append(isa88.States(), "", "Nonsense") {
 		for _, command := range validation.UnitCommands() {
 			t.Run(fmt.Sprintf("%s in %q", command, state), func(t *testing.T) {
-				unit := in(physical.UnitState(state))
+				unit := in(physical.UnitState(state), failedToStop)
 				_, want := isa88.Next(state, isa88.Command(command))
 				err := acceptCommand(unit, physical.UnitCommandSpec{ID: "i", Command: command, Reason: "r"}, "ada", now)
 				if want {
@@ -181,7 +179,7 @@ func TestStateTableDecidesAllowedCommands(t *testing.T) {
 
 // Req: P-16c. A command that makes the plant safer never waits for one that does not. No other command has priority.
 func TestOnlySaferCommandsSupersedePendingOnes(t *testing.T) {
-	hold := []physical.UnitCommandName{physical.CommandStart, physical.CommandRestart, physical.CommandReset}
+	hold := []physical.UnitCommandName{physical.CommandStart, physical.CommandRestart, physical.CommandReset, physical.CommandClear}
 	stop := append(slices.Clone(hold), physical.CommandHold)
 	goesBefore := map[physical.UnitCommandName][]physical.UnitCommandName{
 		physical.CommandHold:  hold,
@@ -421,7 +419,7 @@ func post(
 ) (have *physical.UnitCommand, took time.Duration, err error) {
 	t.Helper()
 	synctest.Test(t, func(*testing.T) {
-		command := &Command{units: store, status: store, journal: store, runtimes: &runtimes{}, clock: clock.RealClock{}}
+		command := &Command{units: store, status: store, journal: store, clock: clock.RealClock{}}
 		start := time.Now()
 		var obj runtime.Object
 		obj, err = command.Create(ctx, "mixer", send(spec), admitted, &metav1.CreateOptions{DryRun: dryRun})
@@ -609,7 +607,7 @@ func TestDryRunOfCommandStoresNothing(t *testing.T) {
 // Req: P-16c, A-05. The actor is the authenticated user, not the one in the request.
 func TestRequestCannotSetActorOrOutcome(t *testing.T) {
 	store := &memory{unit: in(physical.UnitIdle)}
-	command := &Command{units: store, status: store, journal: store, runtimes: &runtimes{}, clock: clocktesting.NewFakeClock(now)}
+	command := &Command{units: store, status: store, journal: store, clock: clocktesting.NewFakeClock(now)}
 	forged := send(physical.UnitCommandSpec{Command: physical.CommandStart})
 	forged.UID = "u-9"
 	forged.Labels = map[string]string{"a": "b"}
@@ -649,43 +647,17 @@ func TestInvalidCommandIsNotWritten(t *testing.T) {
 		},
 	} {
 		store := &memory{unit: in(physical.UnitRunning)}
-		command := &Command{units: store, status: store, journal: store, runtimes: &runtimes{}, clock: clocktesting.NewFakeClock(now)}
+		command := &Command{units: store, status: store, journal: store, clock: clocktesting.NewFakeClock(now)}
 		_, err := command.Create(as("ada"), "mixer", test.obj, func(context.Context, runtime.Object) error { return never },
 			&metav1.CreateOptions{})
 		assert.True(t, test.fits(err), "%s: %v", name, err)
 		assert.Zero(t, store.writes, name)
 	}
 	store := &memory{}
-	command := &Command{units: store, status: store, journal: store, runtimes: &runtimes{}, clock: clocktesting.NewFakeClock(now)}
+	command := &Command{units: store, status: store, journal: store, clock: clocktesting.NewFakeClock(now)}
 	_, err := command.Create(as("ada"), "mixer", send(physical.UnitCommandSpec{Command: physical.CommandHold}), admitted,
 		&metav1.CreateOptions{})
 	assert.True(t, apierrors.IsNotFound(err), "unknown Unit: have %v", err)
-}
-
-// Req: S-07. The response contains the values, but they are never stored.
-func TestRestartListsTagsAtHoldValues(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		limit := value("pump", "limit", "0", driver.StatusGood)
-		speed := value("pump", "speed", "7", driver.StatusGood)
-		limit.BeforeHold = ptr.To("48.125")
-		store := &memory{
-			unit: in(physical.UnitHeld), onRead: becomes(physical.CommandDone, "Restarting, was Held", physical.UnitRestarting),
-		}
-		command := &Command{
-			units: store, status: store, runtimes: &runtimes{tags: []runtimeapi.TagValue{speed, limit}}, clock: clock.RealClock{},
-		}
-		obj, err := command.Create(as("ada"), "mixer", send(physical.UnitCommandSpec{Command: physical.CommandRestart}), admitted,
-			&metav1.CreateOptions{})
-		require.NoError(t, err)
-		have := obj.(*physical.UnitCommand).Status.AtHoldValues
-		require.Len(t, have, 1)
-		assert.Equal(t, "pump/limit", have[0].Tag)
-		assert.Equal(t, "0", *have[0].Value)
-		assert.Equal(t, "48.125", *have[0].BeforeHold)
-		stored, err := json.Marshal(store.unit.Status)
-		require.NoError(t, err, "a value was stored")
-		assert.NotContains(t, string(stored), "48.125", "a value was stored")
-	})
 }
 
 // Req: A-12
@@ -695,4 +667,54 @@ func TestRefusalHasBlockersAsCauses(t *testing.T) {
 	_, err := resultOf(in(physical.UnitIdle), record, physical.UnitCommandSpec{Command: physical.CommandStart})
 	cause, _ := apierrors.StatusCause(err, physical.ReasonModuleFault)
 	assert.Equal(t, metav1.StatusCause{Type: "ModuleFault", Field: "pump", Message: "pump is Fault"}, cause)
+}
+
+// Req: E-08
+func TestClearNeedsALatch(t *testing.T) {
+	cleared := in(physical.UnitHeld, failedToStop)
+	cleared.Status.FailedStop.ClearedAt = &metav1.Time{Time: now}
+	for _, unit := range []*physical.Unit{in(physical.UnitHeld), cleared} {
+		err := acceptCommand(unit, physical.UnitCommandSpec{ID: "1", Command: physical.CommandClear}, "ada", now)
+		assert.True(t, apierrors.IsConflict(err), err)
+		assert.NotContains(t, allowedCommands(unit), "CLEAR")
+	}
+}
+
+// Req: E-11
+func TestManualCommandsHaveTheirOwnStates(t *testing.T) {
+	for _, state := range isa88.States() {
+		for _, command := range []physical.UnitCommandName{physical.CommandStart, physical.CommandRestart} {
+			unit := in(physical.UnitState(state))
+			err := acceptCommand(unit, physical.UnitCommandSpec{ID: "1", Command: command, Manual: true}, "ada", now)
+			if !isa88.AllowsManual(state, isa88.Command(command)) {
+				assert.True(t, apierrors.IsConflict(err), "%s in %s: %v", command, state, err)
+				continue
+			}
+			require.NoError(t, err)
+			assert.Equal(t, physical.DefaultManualFor, unit.Status.LastCommand.ManualFor.Duration)
+			// The controller may be executing the command now.
+			assert.NoError(t, acceptCommand(unit, physical.UnitCommandSpec{ID: "2", Command: physical.CommandHold}, "ada", now))
+		}
+	}
+}
+
+// Req: E-10, E-11
+func TestParametersAndModeBelongToACommand(t *testing.T) {
+	type values = []physical.ParameterValue
+	unit := in(physical.UnitIdle)
+	unit.Spec.Parameters = []physical.UnitParameter{{Name: "size"}, {Name: "speed"}}
+	start := func(parameters values, manual bool) error {
+		spec := physical.UnitCommandSpec{ID: "1", Command: physical.CommandStart, Parameters: parameters, Manual: manual}
+		return acceptCommand(unit, spec, "ada", now)
+	}
+	size := physical.ParameterValue{Name: "size", Value: 40}
+	speed := physical.ParameterValue{Name: "speed", Value: 2}
+	assert.True(t, apierrors.IsInvalid(start(values{{Name: "colour"}}, true)))
+	require.NoError(t, start(values{size, speed}, true))
+	for _, next := range []physical.UnitCommandName{physical.CommandStop, physical.CommandAbort} {
+		assert.NoError(t, start(values{speed, size}, true))
+		assert.True(t, apierrors.IsConflict(start(values{size}, true)))
+		assert.True(t, apierrors.IsConflict(start(values{size, speed}, false)))
+		require.NoError(t, acceptCommand(unit, physical.UnitCommandSpec{ID: string(next), Command: next}, "ada", now))
+	}
 }

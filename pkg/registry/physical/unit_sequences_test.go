@@ -3,22 +3,16 @@ package physical
 import (
 	"context"
 	"reflect"
-	"slices"
 	"testing"
-	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/registry/rest"
-	"k8s.io/utils/clock"
-	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -34,7 +28,7 @@ func writeOnes(tags *Tags, names ...string) error {
 }
 
 // Req: E-02
-func TestOnlyParametersAreWrittenInIdleAndHeld(t *testing.T) {
+func TestOnlySetpointsAreWrittenInIdleAndHeld(t *testing.T) {
 	for _, state := range isa88.States() {
 		for _, tc := range []struct {
 			names []string
@@ -52,7 +46,7 @@ func TestOnlyParametersAreWrittenInIdleAndHeld(t *testing.T) {
 		}
 	}
 	tags, _ := serve(in(physical.UnitIdle), &runtimes{})
-	assert.ErrorContains(t, writeOnes(tags, "speed"), "(parameters of drive: size). To make it one, set role: Parameter")
+	assert.ErrorContains(t, writeOnes(tags, "speed"), "start --manual")
 }
 
 // Req: E-02
@@ -74,42 +68,13 @@ func TestWritesCheckTheStateAgainWhenRecorded(t *testing.T) {
 }
 
 // Req: E-02
-func TestParameterOfTakenOutputIsRefused(t *testing.T) {
+func TestSetpointOfTakenOutputIsRefused(t *testing.T) {
 	r := &runtimes{}
 	tags, _ := serve(in(physical.UnitIdle), r)
 	drive := tags.plant.ControlModules.(getter)["drive"].(*physical.ControlModule)
 	drive.Status.Conditions = []metav1.Condition{{Type: physical.ConditionOutputTaken, Status: metav1.ConditionTrue}}
 	assert.ErrorContains(t, writeOnes(tags, "size"), "OutputTaken")
 	assert.Empty(t, r.sent)
-}
-
-// Req: E-02
-func TestCommandWithStepsListsNoHoldValues(t *testing.T) {
-	steps := []physical.Step{{Write: &physical.WriteStep{Tag: "pump/limit", Value: "5"}}}
-	for _, tc := range []struct {
-		state     physical.UnitState
-		command   physical.UnitCommandName
-		sequences physical.Sequences
-		want      int
-	}{
-		{physical.UnitIdle, physical.CommandStart, physical.Sequences{Start: steps}, 0},
-		{physical.UnitIdle, physical.CommandStart, physical.Sequences{Restart: steps}, 1},
-		{physical.UnitHeld, physical.CommandRestart, physical.Sequences{Restart: steps}, 0},
-		{physical.UnitHeld, physical.CommandRestart, physical.Sequences{Start: steps}, 1},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			limit := value("pump", "limit", "0", driver.StatusGood)
-			limit.BeforeHold = ptr.To("48")
-			store := &memory{unit: in(tc.state), onRead: becomes(physical.CommandDone, "", physical.UnitRunning)}
-			store.unit.Spec.Sequences = &tc.sequences
-			r := &runtimes{tags: []runtimeapi.TagValue{limit}}
-			command := &Command{units: store, status: store, journal: store, runtimes: r, clock: clock.RealClock{}}
-			obj, err := command.Create(as("ada"), "mixer", send(physical.UnitCommandSpec{Command: tc.command}), admitted,
-				&metav1.CreateOptions{})
-			require.NoError(t, err)
-			assert.Len(t, obj.(*physical.UnitCommand).Status.AtHoldValues, tc.want, tc.command)
-		})
-	}
 }
 
 // Req: E-01, E-02
@@ -128,48 +93,71 @@ func TestAdviceNamesInterlockAndStep(t *testing.T) {
 	assert.Equal(t, "allowed in state Held: HOLD, STOP, ABORT; held by Interlock(door)", allowedCommands(held))
 }
 
-// Req: E-07
-func TestCommandsAndBoolsOfSequencesNeedOverride(t *testing.T) {
+// Req: E-07, E-11
+func TestTagsOfStepsNeedAManualRun(t *testing.T) {
 	sequences := reflect.TypeFor[physical.Sequences]()
 	for i := range sequences.NumField() {
-		for _, tc := range []struct {
-			name, stepTag string
-			holdValue     *string
-			guarded       bool
-		}{
-			{"count", "drive/count", nil, true},
-			{"count", "drive/count", ptr.To("0"), false},
-			{"on", "drive/on", ptr.To("0"), true},
-			{"on", "drive/count", nil, false},
-			{"flow", "drive/flow", ptr.To("0"), true},
-		} {
+		for _, name := range []string{"count", "size"} {
 			unit := in(physical.UnitRunning)
 			unit.Spec.Sequences = &physical.Sequences{}
-			steps := []physical.Step{{}, {Write: &physical.WriteStep{Tag: tc.stepTag, Value: "0"}}}
+			steps := []physical.Step{{}, {Write: &physical.WriteStep{Tag: "drive/" + name, Value: "0"}}}
 			reflect.ValueOf(unit.Spec.Sequences).Elem().Field(i).Set(reflect.ValueOf(steps))
 			r := &runtimes{}
-			tags, _ := serve(unit, r)
-			tags.plant.IOModules.(getter)["press"].(*physical.IOModule).Spec.Channels[0].DataType = physical.DataTypeBool
-			declared := tags.plant.ControlModules.(getter)["drive"].(*physical.ControlModule).Spec.Tags
-			declared[slices.IndexFunc(declared, func(tag physical.Tag) bool { return tag.Name == tc.name })].HoldValue = tc.holdValue
-			request := writing("drive/speed", "1", "drive/"+tc.name, "1")
-			send := func() error {
-				admit := func(context.Context, runtime.Object, runtime.Object) error { return nil }
-				_, _, err := tags.Update(as("ada"), "mixer", rest.DefaultUpdatedObjectInfo(request), nil, admit, false,
-					&metav1.UpdateOptions{})
-				return err
-			}
-			if err := send(); tc.guarded {
-				assert.True(t, apierrors.IsConflict(err), "%s, %v: %v", sequences.Field(i).Name, tc, err)
-				assert.ErrorContains(t, err, "write with override and a reason")
-				assert.Empty(t, r.sent)
-			} else {
-				assert.NoError(t, err, tc)
-				assert.False(t, r.override)
-			}
-			request.Override = true
-			assert.NoError(t, send(), tc)
-			assert.True(t, r.override)
+			tags, store := serve(unit, r)
+			assert.ErrorContains(t, writeOnes(tags, "speed", name), "--manual", sequences.Field(i).Name)
+			assert.Empty(t, r.sent)
+			assert.NoError(t, writeOnes(tags, "speed"))
+
+			store.unit.Status.Run = &physical.UnitRun{Manual: &physical.ManualRun{}}
+			assert.NoError(t, writeOnes(tags, name))
+			store.meanwhile = func(unit *physical.Unit) { unit.Status.Run.Manual = nil }
+			assert.ErrorContains(t, writeOnes(tags, name), "--manual", "the run has become automatic")
 		}
+	}
+}
+
+// Req: E-11
+func TestTrippedInterlocksLimitManualWrites(t *testing.T) {
+	write := func(tag, value string, role physical.TagRole) declaredWrite {
+		w := declaredWrite{TagWrite: physical.TagWrite{Tag: tag, Value: value}, role: role}
+		if role == "" {
+			w.holdValue = new("4")
+		}
+		return w
+	}
+	step := func(value string) []physical.Step {
+		return []physical.Step{{Write: &physical.WriteStep{Tag: "word", Value: value}}}
+	}
+	unit := in(physical.UnitRunning)
+	unit.Spec.Sequences = &physical.Sequences{Start: step("1"), Stop: step("2"), Abort: step("3"), Complete: step("4")}
+	unit.Spec.Interlocks = []physical.Interlock{
+		{Name: "full", Allows: []string{"drain", "vent"}},
+		{Name: "hot", Allows: []string{"drain", "cooler"}},
+		{Name: "cleared", Allows: []string{"inlet"}},
+		{Name: "bypassed", Allows: []string{"inlet"}, Bypass: &physical.InterlockBypass{Until: metav1.NewTime(now.Add(time.Hour))}},
+	}
+	manual := &physical.ManualRun{}
+	unit.Status.Run = &physical.UnitRun{Manual: manual}
+	for _, tc := range []struct {
+		write   declaredWrite
+		allowed bool
+	}{
+		{write("drain", "1", ""), true},
+		{write("vent", "1", ""), false},
+		{write("inlet", "1", ""), false},
+		{write("inlet", "0", ""), false},
+		{write("inlet", "4.0", ""), true},
+		{write("limit", "7", physical.TagRoleSetpoint), true},
+		{write("word", "0", physical.TagRoleCommand), true},
+		{write("word", "1", physical.TagRoleCommand), false},
+		{write("word", "2", physical.TagRoleCommand), true},
+		{write("word", "3", physical.TagRoleCommand), true},
+		{write("word", "4", physical.TagRoleCommand), false},
+		{write("button", "2", physical.TagRoleCommand), false},
+	} {
+		manual.Tolerated = []string{"bypassed", physical.ObjectCompleteWhen}
+		assert.NoError(t, checkAllowed(unit, []declaredWrite{tc.write}, now), tc.write)
+		manual.Tolerated = append(manual.Tolerated, "full", "hot")
+		assert.Equal(t, tc.allowed, checkAllowed(unit, []declaredWrite{tc.write}, now) == nil, tc.write)
 	}
 }

@@ -104,3 +104,12 @@ func TestTableShowsEquipmentThatIsNotSafe(t *testing.T) {
 		assert.Equal(t, want, holdCause(unit))
 	}
 }
+
+// Req: E-11
+func TestTableShowsManualRun(t *testing.T) {
+	for state, want := range map[physical.UnitState]string{physical.UnitRunning: "Running(Manual)", physical.UnitHeld: "Held"} {
+		unit := in(state)
+		unit.Status.Run = &physical.UnitRun{Manual: &physical.ManualRun{}}
+		assert.Equal(t, want, stateText(unit))
+	}
+}

@@ -44,8 +44,6 @@ type runtimes struct {
 	// answer returns the results of writes.
 	answer func(writes []runtimeapi.TagWrite) []runtimeapi.WriteResult
 	sent   [][]runtimeapi.TagWrite
-	// override is that of the last write.
-	override bool
 }
 
 func (r *runtimes) Tags(_ context.Context, _ *physical.Unit, query runtimeapi.TagQuery) (*runtimeapi.TagList, error) {
@@ -75,8 +73,7 @@ func (r *runtimes) FollowTags(ctx context.Context, _ *physical.Unit, patterns []
 
 func (r *runtimes) Reach(context.Context, *physical.Unit) error { return r.err }
 
-func (r *runtimes) WriteTags(_ context.Context, _ *physical.Unit, writes []runtimeapi.TagWrite, override bool) []runtimeapi.WriteResult {
-	r.override = override
+func (r *runtimes) WriteTags(_ context.Context, _ *physical.Unit, writes []runtimeapi.TagWrite) []runtimeapi.WriteResult {
 	r.sent = append(r.sent, writes)
 	return r.answer(writes)
 }
@@ -133,7 +130,7 @@ func serve(unit *physical.Unit, r *runtimes) (*Tags, *memory) {
 		{Name: "on", Access: physical.AccessWrite, DataType: physical.DataTypeBool},
 		{Name: "recipe", Access: physical.AccessWrite, DataType: physical.DataTypeString},
 		{Name: "quiet"},
-		{Name: "size", Access: physical.AccessReadWrite, DataType: physical.DataTypeUint16, Role: physical.TagRoleParameter},
+		{Name: "size", Access: physical.AccessReadWrite, DataType: physical.DataTypeUint16, Role: physical.TagRoleSetpoint},
 		{Name: "limited", Access: physical.AccessWrite, Range: &physical.ValueRange{Low: ptr.To(0.), High: ptr.To(50.)}},
 		{Name: "flow", Access: physical.AccessWrite, Address: "holding:1", IOModuleRef: physical.IOModuleReference{Name: "press"}},
 	}}}
@@ -694,10 +691,10 @@ func TestUnitRecordsLatestWrites(t *testing.T) {
 		want   string
 	}{
 		"no writes":                {nil, "map[Pending:1]"},
-		"maximum number of writes": {past(physical.WriteDone, time.Second, many(32)...), "map[Done:31 Pending:1]"},
+		"maximum number of writes": {past(physical.WriteDone, time.Second, many(256)...), "map[Done:255 Pending:1]"},
 		"old pending write": {
-			append(past(physical.WriteDone, time.Second, many(31)...), past(physical.WritePending, time.Minute, "old")...),
-			"map[Done:30 Pending:2]",
+			append(past(physical.WriteDone, time.Second, many(255)...), past(physical.WritePending, time.Minute, "old")...),
+			"map[Done:254 Pending:2]",
 		},
 		"pending write older than a minute": {past(physical.WritePending, 61*time.Second, "old"), "map[Pending:1 Uncertain:1]"},
 		"pending write from the future":     {past(physical.WritePending, -time.Hour, "old"), "map[Pending:1 Uncertain:1]"},
@@ -716,7 +713,7 @@ func TestUnitRecordsLatestWrites(t *testing.T) {
 		have := summary(unit)
 		require.NoError(t, err, name)
 		assert.Equal(t, test.want, have, name)
-		require.LessOrEqual(t, len(unit.Status.Writes), 32, name)
+		require.LessOrEqual(t, len(unit.Status.Writes), 256, name)
 		assert.Equal(t, "drive/speed", unit.Status.Writes[0].Tag, name)
 	}
 
@@ -732,38 +729,4 @@ func TestUnitRecordsLatestWrites(t *testing.T) {
 	assert.Equal(t, "map[Done:1 Pending:1]", summary(unit))
 	assert.Equal(t, "1", unit.Status.Writes[1].Value)
 	assert.Equal(t, physical.WriteDone, unit.Status.Writes[1].Outcome)
-}
-
-// Req: R-04
-func TestStatusKeepsOnlyWritesForAHandover(t *testing.T) {
-	write := func(tag, value string, outcome physical.WriteOutcome, sinceRunning time.Duration) physical.TagWriteRecord {
-		return physical.TagWriteRecord{
-			Tag:         tag,
-			Value:       value,
-			Outcome:     outcome,
-			RequestedAt: &metav1.MicroTime{Time: now.Add(sinceRunning)},
-		}
-	}
-	writes := []physical.TagWriteRecord{
-		write("a", "pending", physical.WritePending, 9),
-		write("a", "refused", physical.WriteRefused, 8),
-		write("a", "last", physical.WriteDone, 7),
-		write("a", "overwritten", physical.WriteDone, 6),
-		write("b", "uncertain", physical.WriteUncertain, 5),
-		write("b", "perhaps overwritten", physical.WriteDone, 4),
-		write("b", "overtaken", physical.WritePending, 3),
-		write("c", "before the hold", physical.WriteDone, -time.Second),
-	}
-	for state, want := range map[physical.UnitState][]string{
-		physical.UnitRunning: {"pending", "last", "uncertain", "overtaken"},
-		physical.UnitHeld:    {"pending", "overtaken"},
-	} {
-		status := physical.UnitStatus{State: state, LastTransitionTime: &metav1.Time{Time: now}, Writes: writes}
-		dropFinishedWrites(&status)
-		var kept []string
-		for _, write := range status.Writes {
-			kept = append(kept, write.Value)
-		}
-		assert.Equal(t, want, kept, state)
-	}
 }

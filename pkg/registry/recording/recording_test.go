@@ -14,7 +14,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/storage"
@@ -22,8 +21,6 @@ import (
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // collected is a journal in memory.
@@ -84,14 +81,13 @@ type fixture struct {
 	faultyStore
 	journal collected
 	store   store
-	runs    int
 }
 
 func newFixture() *fixture {
 	f := &fixture{}
 	f.unit = &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Status: physical.UnitStatus{State: physical.UnitIdle}}
 	f.store = store{&f.faultyStore, &Stores{
-		Journal: &f.journal, Clock: clock.RealClock{}, RunBegan: func(*physical.Unit) { f.runs++ },
+		Journal: &f.journal, Clock: clock.RealClock{},
 		IsServer: func(u user.Info) bool { return u.GetName() == "server" },
 	}}
 	return f
@@ -122,7 +118,6 @@ func TestOnlyStoredChangesAreRecorded(t *testing.T) {
 	f := newFixture()
 	require.NoError(t, f.update(t.Context(), "server", start))
 	assert.Equal(t, []string{"Run/Began//", "State/Running//"}, f.journal.take())
-	assert.Equal(t, 1, f.runs)
 	require.NoError(t, f.update(t.Context(), "ada", label))
 	require.NoError(t, f.update(t.Context(), "server", label))
 	assert.Equal(t, []string{"Edit/Updated/ada/", "Edit/Updated//"}, f.journal.take())
@@ -187,7 +182,6 @@ func TestUnconfirmedWritesLeaveFewGaps(t *testing.T) {
 			}, f.journal.take())
 			time.Sleep(serverGap)
 		}
-		assert.Zero(t, f.runs)
 	})
 }
 
@@ -198,69 +192,6 @@ func TestPanicLeavesAGapAndKeepsTheWrite(t *testing.T) {
 	require.NoError(t, f.store.Create(t.Context(), "key", &physical.ControlModule{}, &physical.ControlModule{}, 0))
 	require.Len(t, f.journal.records, 1)
 	assert.Equal(t, physical.RecordGap, f.journal.records[0].Type)
-}
-
-type runtimeFunc func(context.Context, runtimeapi.TagQuery) (*runtimeapi.TagList, error)
-
-func (f runtimeFunc) Tags(ctx context.Context, _ *physical.Unit, query runtimeapi.TagQuery) (*runtimeapi.TagList, error) {
-	return f(ctx, query)
-}
-
-// Req: R-06
-func TestParametersAreReadInTheBackground(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		module := &physical.ControlModule{ObjectMeta: metav1.ObjectMeta{Name: "m"}}
-		for i := range runtimeapi.MaxPatterns + 1 {
-			module.Spec.Tags = append(module.Spec.Tags, physical.Tag{Name: fmt.Sprint(i), Role: physical.TagRoleParameter})
-		}
-		module.Spec.Tags = append(module.Spec.Tags, physical.Tag{Name: "level"})
-		modules := map[string][]*physical.ControlModule{"mixer": {module}}
-		modulesOf := func(unit types.NamespacedName) []*physical.ControlModule { return modules[unit.Name] }
-		delay := time.Second
-		read := func(ctx context.Context, query runtimeapi.TagQuery) (*runtimeapi.TagList, error) {
-			select {
-			case <-time.After(delay):
-			case <-ctx.Done():
-				return nil, ctx.Err()
-			}
-			list := &runtimeapi.TagList{}
-			for _, path := range query.Tags {
-				tag := runtimeapi.TagValue{ControlModule: "m", Name: runtimeapi.ParseTagKey(path).Name, Value: new("5")}
-				if tag.Name == "0" {
-					tag.Status = driver.StatusBadWaitingForInitialData
-				}
-				if tag.Name == "2" {
-					tag.Written = new("6")
-				}
-				list.Tags = append(list.Tags, tag)
-			}
-			return list, runtimeapi.CheckPatterns(query.Tags)
-		}
-		journal := &collected{}
-		parameters := NewParameters(modulesOf, runtimeFunc(read), journal, clock.RealClock{})
-		unit := newFixture().unit
-		require.NoError(t, start(unit))
-
-		began := time.Now()
-		parameters.Record(unit)
-		parameters.Record(&physical.Unit{})
-		assert.Zero(t, time.Since(began))
-		time.Sleep(readTimeout)
-		synctest.Wait()
-		require.Len(t, journal.records, 1)
-		r := journal.records[0]
-		assert.Equal(t, "B7", r.RunID)
-		assert.Equal(t, began, r.OccurredAt.Time)
-		require.Len(t, r.Changes, runtimeapi.MaxPatterns)
-		assert.Equal(t, []physical.RecordChange{{Field: "m/1", To: "5"}, {Field: "m/2", To: "6"}}, r.Changes[:2])
-		assert.Equal(t, []string{"Run/Parameters//no good value for m/0"}, journal.take())
-
-		parameters.Record(unit)
-		parameters.Stop()
-		require.Len(t, journal.records, 1)
-		assert.Empty(t, journal.records[0].Changes)
-		assert.Contains(t, journal.records[0].Message, "canceled")
-	})
 }
 
 func TestEachRecordIsOneLineOfTheLog(t *testing.T) {

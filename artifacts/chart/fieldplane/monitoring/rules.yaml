@@ -18,7 +18,7 @@ spec:
         summary: 'The equipment of Unit {{ $labels.namespace }}/{{ $labels.unit }} is not safe'
         description: >-
           Make the equipment safe locally. Run `kubectl fieldplane status {{ $labels.unit }} -n {{ $labels.namespace }}` to see the tags
-          and the alarms. Then repeat the command.
+          and the alarms, and do what it shows as the response.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneSafeStateUnknown
       expr: max by (namespace, unit) (fieldplane_unit_safe_state_unconfirmed{reason="RuntimeUnreachable"}) > 0
@@ -57,7 +57,7 @@ spec:
       expr: >-
         sum by (namespace, unit) (fieldplane_unit_alarms{priority="High"}) > 0
         unless (sum by (namespace, unit) (fieldplane_unit_alarms{priority="High"}) == 1
-        and on (namespace, unit) fieldplane_unit_safe_state_unconfirmed{reason=~"NotReached|HoldValuesRefused|HoldValuesNotKept"})
+        and on (namespace, unit) fieldplane_unit_safe_state_unconfirmed{reason=~"StopFailed|NotReached|HoldValuesRefused|HoldValuesNotKept"})
       labels:
         severity: critical
       annotations:

@@ -38,7 +38,7 @@ var validSkids = map[string][]string{
 	"relay": {
 		skidButton, `holdValue: "false"`, "role: Command, pulse: 100ms", `holdValue: "false"`, skidPressStop, "stop: [", skidSafeWhen, "",
 	},
-	"other names": {"pump-stop", "off", "pump-runs", "running"},
+	"other names": {"pump-stop", "stop-button", "pump-runs", "running"},
 }
 
 // carelessSkids are versions that would not stop, or would not notice a problem.

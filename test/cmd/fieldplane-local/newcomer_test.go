@@ -16,12 +16,12 @@ import (
 const tutorial = "docs/tutorial.md"
 
 // followSlowly pauses before each command of a page, until the demo has done what it does without a command: a batch ends, and the
-// watchdog of a lost device expires. So a pause stands for a break of any length.
+// watchdog of a lost device expires. So a pause stands for a break of any length. It does not wait for the end of a manual run.
 func followSlowly(t *testing.T, demo localPaths, page string) {
 	r := newReader(t, demo)
 	output, err := r.run(`pause() {
 		sleep 1
-		while [[ $(kubectl get unit mixing -n site-a -o jsonpath='{.status.state}') = *ing ]]; do sleep 1; done
+		while [[ $(kubectl get unit mixing -n site-a -o jsonpath='{.status.state}{.status.run.manual.until}') = *ing ]]; do sleep 1; done
 	}`)
 	require.NoError(t, err, output)
 

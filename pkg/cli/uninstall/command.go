@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -140,14 +141,16 @@ func (u uninstallCommand) installedNamespace(ctx context.Context) (string, error
 	return namespace, err
 }
 
-// unitsNotAtRest returns the Units that are not at rest. served is false if the server does not answer. Then the names come from the
-// ConfigMap that the server keeps.
+// unitsNotAtRest returns the Units that are active or not safe. served is false if the server does not answer. Then the names come
+// from the ConfigMap that the server keeps.
 func (u uninstallCommand) unitsNotAtRest(ctx context.Context) (active []string, served bool, err error) {
 	units, err := u.Client.PhysicalV1alpha1().Units(metav1.NamespaceAll).List(ctx, metav1.ListOptions{})
 	if err == nil {
 		for _, unit := range units.Items {
 			if state := unit.Status.State; state != "" && isa88.Active(isa88.State(state)) {
 				active = append(active, fmt.Sprintf("%s/%s (%s)", unit.Namespace, unit.Name, state))
+			} else if effective.NotSafe(&unit) {
+				active = append(active, fmt.Sprintf("%s/%s (%s, not safe)", unit.Namespace, unit.Name, state))
 			}
 		}
 		return active, true, nil

@@ -231,6 +231,8 @@ func unit(name string, state physical.UnitState) *physical.Unit {
 
 // Req: I-05
 func TestUninstallRefusesWhileUnitsAreNotAtRest(t *testing.T) {
+	notSafe := unit("mixer", physical.UnitStopped)
+	notSafe.Status.FailedStop = &physical.FailedStop{}
 	away := apierrors.NewServiceUnavailable("no server")
 	for _, tc := range []struct {
 		name   string
@@ -240,6 +242,7 @@ func TestUninstallRefusesWhileUnitsAreNotAtRest(t *testing.T) {
 		args   []string
 	}{
 		{name: "running", units: []runtime.Object{unit("mixer", physical.UnitRunning), unit("press", physical.UnitIdle)}},
+		{name: "stopped, but not safe", units: []runtime.Object{notSafe}},
 		{name: "held, with --delete-data", units: []runtime.Object{unit("mixer", physical.UnitHeld)}, args: []string{"--delete-data"}},
 		{name: "running, and the server is away", away: away, listed: map[string]string{"site": "mixer, press"}},
 		{name: "units that the user may not list", away: apierrors.NewForbidden(schema.GroupResource{Resource: "units"}, "", nil)},

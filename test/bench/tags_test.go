@@ -149,6 +149,7 @@ func startRuntime(b *testing.B, devices []*modbustest.Device) *runtimeProcess {
 			IOModule: name,
 			Channel:  setpoint,
 			Access:   v1alpha1.AccessReadWrite,
+			Role:     v1alpha1.TagRoleSetpoint,
 			Scaling:  &v1alpha1.Scaling{},
 		}))
 		config.TagsFrom = append(config.TagsFrom, encode(effective.Source{ControlModule: name, IOModule: name, Channels: []string{"*"}}))
@@ -180,8 +181,13 @@ func startRuntime(b *testing.B, devices []*modbustest.Device) *runtimeProcess {
 // keepRunning sends the desired state Running, and repeats it like the controllers until the benchmark ends.
 func (r *runtimeProcess) keepRunning(b *testing.B) {
 	b.Helper()
+	desired := runtimeapi.DesiredState{UID: readUnit, Revision: 1, State: isa88.Running}
 	put := func(ctx context.Context) error {
-		_, err := r.client.Put(ctx, runtimeapi.DesiredState{UID: readUnit, Revision: 1, State: isa88.Running})
+		reported, err := r.client.Put(ctx, desired)
+		if err == nil {
+			// So the next desired state is a lease.
+			desired.Heard = reported.Runtime.Uptime
+		}
 		return err
 	}
 	harness.Within(20*time.Second).Until(b, func() string {

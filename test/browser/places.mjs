@@ -84,7 +84,7 @@ await run(async page => {
       await urgent('.banner')
     },
     unit: async () => {
-      await page.getByText('hold value, was 1200').waitFor()
+      await page.locator('.tag .hatched').first().waitFor()
       await page.getByText('write Off to Feed pump').waitFor()
       await urgent('.now')
     },

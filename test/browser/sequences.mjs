@@ -1,4 +1,4 @@
-// The pages show steps, interlocks, bypasses, parameters and the safe state. A Unit that starts or is complete looks normal.
+// The pages show steps, interlocks, bypasses, Setpoints and the safe state. A Unit that starts or is complete looks normal.
 import assert from 'node:assert/strict'
 import { accessible, complete, picture, run } from './page.mjs'
 

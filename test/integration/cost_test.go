@@ -13,7 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
@@ -55,15 +55,13 @@ func requireHoldCost(t testing.TB, units int, limits cost) cost {
 		}
 		return used
 	})
-	// The guard lets only the server delete a Controller that running Units need.
-	server := versioned.NewForConfigOrDie(env.ServerConfig()).PhysicalV1alpha1()
 
 	return requireCost(t, "a hold", limits, func() cost {
 		namespace := env.Namespace(t)
-		runUnitsWithoutRuntimes(t, namespace, units)
-		alarms := kubekit.Record[*v1alpha1.Alarm](t, server.Alarms(namespace).Watch)
+		device := runUnitsWithoutRuntimes(t, namespace, units)
+		alarms := kubekit.Record[*v1alpha1.Alarm](t, env.Admin(t).PhysicalV1alpha1().Alarms(namespace).Watch)
 		used := meter.measure(float64(units), func() {
-			require.NoError(t, server.Controllers(namespace).Delete(t.Context(), "sim", metav1.DeleteOptions{}))
+			device.Stop()
 			waitForEvents(t, namespace, v1alpha1.ReasonHeldByDevice, units)
 			for i := range units {
 				name := fmt.Sprint("unit-", i, ".held")
@@ -80,18 +78,21 @@ func requireHoldCost(t testing.TB, units int, limits cost) cost {
 	})
 }
 
-// runUnitsWithoutRuntimes starts Units that require one IOModule of the Controller sim. No node accepts their pods.
+// runUnitsWithoutRuntimes starts Units that require one device, which it returns. No node accepts their pods.
 // It returns when all Units are Running and have their Events and PodDisruptionBudgets.
-func runUnitsWithoutRuntimes(t testing.TB, namespace string, count int) {
+func runUnitsWithoutRuntimes(t testing.TB, namespace string, count int) *modbustest.Device {
 	t.Helper()
 	client := env.Admin(t).PhysicalV1alpha1()
-	_, err := client.Controllers(namespace).Create(t.Context(), &v1alpha1.Controller{
-		ObjectMeta: metav1.ObjectMeta{Name: "sim"}, Spec: v1alpha1.ControllerSpec{Simulation: true},
-	}, metav1.CreateOptions{})
-	require.NoError(t, err)
-	_, err = client.IOModules(namespace).Create(t.Context(), &v1alpha1.IOModule{
+	device := modbustest.New("127.0.0.1:0")
+	device.Unit(1).SetHolding(0, 0)
+	require.NoError(t, device.Start())
+	t.Cleanup(func() { _ = device.Close() })
+	_, err := client.IOModules(namespace).Create(t.Context(), &v1alpha1.IOModule{
 		ObjectMeta: metav1.ObjectMeta{Name: "tank"},
-		Spec:       v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolSimulation, ControllerRef: &v1alpha1.ControllerReference{Name: "sim"}},
+		Spec: v1alpha1.IOModuleSpec{
+			Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: device.Endpoint()},
+			Probe: &v1alpha1.ProbeSettings{FailureThreshold: new(int32(2)), SuccessThreshold: new(int32(1))},
+		},
 	}, metav1.CreateOptions{})
 	require.NoError(t, err)
 	nameOf := func(i int) string { return fmt.Sprint("unit-", i) }
@@ -100,9 +101,8 @@ func runUnitsWithoutRuntimes(t testing.TB, namespace string, count int) {
 			ObjectMeta: metav1.ObjectMeta{Name: nameOf(i)},
 			Spec: v1alpha1.UnitSpec{
 				NodeSelector: map[string]string{"zone": "nowhere"},
-				HoldOn:       []v1alpha1.ModuleState{v1alpha1.ModuleFault, v1alpha1.ModuleUnknown},
 				// No timer may change the status during the test.
-				UnknownHoldAfter: &metav1.Duration{}, HoldTimeout: &metav1.Duration{Duration: 10 * time.Minute},
+				UnknownHoldAfter: &metav1.Duration{}, SafeWithin: &metav1.Duration{Duration: 10 * time.Minute},
 			},
 		}, metav1.CreateOptions{})
 		require.NoError(t, err)
@@ -149,6 +149,7 @@ func runUnitsWithoutRuntimes(t testing.TB, namespace string, count int) {
 		isNew := func(budget policyv1.PodDisruptionBudget) bool { return budget.Status.ObservedGeneration == 0 }
 		return err == nil && len(budgets.Items) == count && !slices.ContainsFunc(budgets.Items, isNew)
 	})
+	return device
 }
 
 func waitForEvents(t testing.TB, namespace, reason string, count int) {

@@ -29,7 +29,7 @@ func disarmings() []disarming {
 		return func(spec fields) { change(spec["tags"].([]any)[1].(fields)) }
 	}
 	return []disarming{
-		{"narrowing holdOn", "Unit", "mixer", func(spec fields) { spec["holdOn"] = []any{"Fault"} }},
+		{"more time to stop", "Unit", "mixer", func(spec fields) { spec["safeWithin"] = "10m0s" }},
 		{"loosening unknownHoldAfter", "Unit", "mixer", func(spec fields) { spec["unknownHoldAfter"] = "2m" }},
 		{"switching unknownHoldAfter off", "Unit", "mixer", func(spec fields) { spec["unknownHoldAfter"] = "0s" }},
 		{"moving the runtime", "Unit", "mixer", func(spec fields) { spec["nodeSelector"] = fields{"zone": "nowhere"} }},

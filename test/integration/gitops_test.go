@@ -106,7 +106,7 @@ func TestReapplyingExamplesChangesNothing(t *testing.T) {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
 		manifest := strings.ReplaceAll(string(text), "namespace: site-a", "namespace: "+namespace)
-		env.MustKubectl(t, manifest, "apply", "-f", "-")
+		env.MustKubectl(t, manifest, "apply", "-f", "-", "--warnings-as-errors")
 		for line := range strings.Lines(env.MustKubectl(t, manifest, "apply", "-f", "-")) {
 			assert.True(t, strings.HasSuffix(line, " unchanged\n"), "%s: %s", filepath.Base(file), line)
 		}

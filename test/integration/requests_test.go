@@ -74,6 +74,7 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		{"create", "units"},
 		{"create", "units/command"},
 		{"start", "units/command"},
+		{"manual", "units/command"},
 		{"override", "units/command"},
 		{"get", "units/tags"},
 		{"watch", "units/tags"},
@@ -92,11 +93,12 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		"fieldplane-kubeconfig":      "create talosclusters/kubeconfig",
 		"fieldplane-talosconfig":     "create talosclusters/talosconfig",
 		"fieldplane-access-escalate": "escalate talosclusters/kubeconfig, escalate talosclusters/talosconfig",
-		"fieldplane-unit-operator":   "create units/command, start units/command, get units/tags, watch units/tags, update units/tags",
-		"fieldplane-unit-stop":       "create units/command, get units/tags, watch units/tags",
-		"fieldplane-station":         "list talosmachines, create units/command, get units/tags, watch units/tags",
-		"fieldplane-unit-override":   "override units/command",
-		"fieldplane-device-scanner":  "scan devicescans",
+		"fieldplane-unit-operator": "create units/command, start units/command, manual units/command, " +
+			"get units/tags, watch units/tags, update units/tags",
+		"fieldplane-unit-stop":      "create units/command, get units/tags, watch units/tags",
+		"fieldplane-station":        "list talosmachines, create units/command, get units/tags, watch units/tags",
+		"fieldplane-unit-override":  "override units/command",
+		"fieldplane-device-scanner": "scan devicescans",
 	} {
 		user := role + "." + namespace
 		first, resource, _ := strings.Cut(strings.Split(granted, ", ")[0], " ")

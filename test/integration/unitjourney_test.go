@@ -2,6 +2,7 @@ package integration
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -160,4 +161,52 @@ func TestFromDeviceToHeldUnit(t *testing.T) {
 		_, config := env.Host().CoreV1().ConfigMaps(u.namespace).Get(t.Context(), "network-io-probe", metav1.GetOptions{})
 		return apierrors.IsNotFound(pod) && apierrors.IsNotFound(config)
 	})
+}
+
+// Req: E-08, E-10, E-11
+func TestRunWithParameterAndThenByHand(t *testing.T) {
+	t.Parallel()
+	e := newEquipment(t, true)
+	u := user{t, e.namespace}
+	const steps = "[{write: {tag: drive/speed, valueParameter: speed}}]"
+	u.kubectl("patch", "unit", "mixer", "--type=merge", "-p",
+		"spec: {parameters: [{name: speed, default: 10, range: {low: 0, high: 50}}], sequences: {start: "+steps+", restart: "+steps+"}}")
+	userWith := func(verbs string) string {
+		name := strings.ReplaceAll(verbs, ",", "-") + "." + e.namespace
+		grant(t, e.namespace, name, rule(verbs, "units/command"))
+		return name
+	}
+	stopper := userWith("create")
+	starter := userWith("create,start")
+	technician := userWith("create,start,manual")
+	e.waitForTags(t)
+
+	t.Log("A step writes the parameter of the run. Users cannot write its tag.")
+	assert.Contains(t, u.pluginFails("start", "mixer", "--set", "speed=51"), "spec.parameters[0]")
+	u.pluginSoon("start", "mixer", "--set", "speed=40")
+	u.pluginShows(`speed +40 `, "tags", "mixer")
+	assert.Contains(t, u.pluginFails("write", "mixer", "drive/speed=7"), "--manual")
+	u.plugin("hold", "mixer")
+
+	t.Log("CLEAR needs the verb start, and a failed stop.")
+	_, err := e.command(t, stopper, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandClear})
+	assert.ErrorContains(t, err, `needs the verb "start"`)
+	_, err = e.command(t, starter, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandClear})
+	assert.True(t, apierrors.IsConflict(err), "CLEAR without a failed stop: %v", err)
+
+	t.Log("A manual run needs its own verb. It executes no step, and users write the tag.")
+	manual := v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandRestart, Manual: true}
+	_, err = e.command(t, starter, manual)
+	assert.ErrorContains(t, err, `needs the verb "manual"`)
+	_, err = e.command(t, technician, manual)
+	require.NoError(t, err)
+	assert.True(t, areTrue(e.unit(t).Status.Conditions, v1alpha1.ConditionManualRun))
+	u.pluginShows(`speed +0 `, "tags", "mixer")
+	u.pluginSoon("write", "mixer", "drive/speed=7")
+	u.pluginShows(`speed +7 `, "tags", "mixer")
+
+	t.Log("The automatic run continues with its parameter.")
+	u.plugin("hold", "mixer")
+	u.plugin("restart", "mixer")
+	u.pluginShows(`speed +40 `, "tags", "mixer")
 }

@@ -630,7 +630,7 @@ func TestInvalidTagRequestIsRefused(t *testing.T) {
 		"another Unit's name": {http.MethodPut, path, "", body("press", "1"), http.StatusBadRequest, "press"},
 		"no name":             {http.MethodPut, path, "", body("", "1"), http.StatusBadRequest, "name"},
 		"no number": {
-			http.MethodPut, path, "", body("mixer", "NaN"), http.StatusConflict, "only be written in state Running",
+			http.MethodPut, path, "", body("mixer", "NaN"), http.StatusUnprocessableEntity, "writes[0].value",
 		},
 		"no Unit": {
 			http.MethodGet, strings.Replace(path, "mixer", "nobody", 1), "", "", http.StatusNotFound, "nobody",

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -28,11 +29,15 @@ func newUnit(t *testing.T, namespace, name string) unit {
 	return unit{t: t, client: env.Admin(t).PhysicalV1alpha1().Units(namespace), name: name}
 }
 
-// command repeats a command while the server refuses it, and waits for a state.
+// command repeats a command while the server refuses it, and waits for a state. It clears a stop that a fault has delayed.
 func (u unit) command(name v1alpha1.UnitCommandName, want v1alpha1.UnitState) {
 	u.t.Helper()
 	harness.Within(stepLimit).Every(time.Second).Until(u.t, func() string {
 		response, err := harness.Command(u.t.Context(), u.client, u.name, v1alpha1.UnitCommandSpec{Command: name})
+		if apierrors.HasStatusCause(err, v1alpha1.ReasonStopFailed) {
+			// If CLEAR fails, the next attempt repeats it.
+			_, _ = harness.Command(u.t.Context(), u.client, u.name, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandClear})
+		}
 		if err != nil {
 			return fmt.Sprintf("%s: %v", name, err)
 		}

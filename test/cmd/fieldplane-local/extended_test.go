@@ -35,6 +35,8 @@ func TestUnitsRunAfterEachStart(t *testing.T) {
 			startLocal(t, paths)
 			units := shell(t, paths, "kubectl get units -n site-a")
 			assert.Equal(t, 4, strings.Count(units, " Running "), units)
+			// The drive of the next start does not have this value.
+			shell(t, paths, "kubectl fieldplane write cooling drive/setpoint=900 -n site-a")
 		})
 	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,6 +17,9 @@ import (
 
 // unitsLimit limits the start of the Units.
 const unitsLimit = time.Minute
+
+// startReason is the reason of the commands and writes that start the Units.
+const startReason = "start of the demo"
 
 // startUnits starts all Units of the examples except that of the quickstart. A Unit that does not start is only reported, because the
 // user may have changed it.
@@ -45,6 +49,7 @@ func startUnit(ctx context.Context, units typed.UnitInterface, name string) erro
 		switch unit.Status.State {
 		case v1alpha1.UnitIdle:
 			wasIdle = true
+			writeLostSetpoints(ctx, units, unit)
 			command = v1alpha1.CommandStart
 		case v1alpha1.UnitRunning:
 			if wasIdle {
@@ -58,9 +63,25 @@ func startUnit(ctx context.Context, units typed.UnitInterface, name string) erro
 		default:
 			return false, nil
 		}
+		if unit.Status.FailedStop.Latched() {
+			command = v1alpha1.CommandClear
+		}
 		// If the server refuses the command, the next round repeats it.
-		spec := v1alpha1.UnitCommandSpec{Command: command, Reason: "start of the demo"}
+		spec := v1alpha1.UnitCommandSpec{Command: command, Reason: startReason}
 		_, _ = units.Command(ctx, name, &v1alpha1.UnitCommand{Spec: spec}, metav1.CreateOptions{})
 		return false, nil
 	})
+}
+
+// writeLostSetpoints gives the new devices the Setpoints of an idle Unit. If that fails, START is refused, and the next round repeats it.
+func writeLostSetpoints(ctx context.Context, units typed.UnitInterface, unit *v1alpha1.Unit) {
+	if !slices.ContainsFunc(unit.Status.Blockers, func(b v1alpha1.UnitBlocker) bool { return b.Reason == v1alpha1.ReasonValueLost }) {
+		return
+	}
+	for _, last := range unit.Status.Writes {
+		_, _ = units.WriteTags(ctx, unit.Name, &v1alpha1.UnitTags{
+			ObjectMeta: metav1.ObjectMeta{Name: unit.Name}, Reason: startReason,
+			Writes: []v1alpha1.TagWrite{{Tag: last.Tag, Value: last.Value}},
+		}, metav1.UpdateOptions{})
+	}
 }

@@ -64,7 +64,6 @@ func TestAlarmsMoveNothing(t *testing.T) {
 			case "tank/PT101_PV":
 				tag.Value = new("5")
 			case "tank/SC101_SP":
-				tag.BeforeHold = tag.Value
 				tag.Value = new("0")
 			case "feed/FT101_PV", "feed/P101_RUN":
 				tag.Quality = physical.QualityBad

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/browser"
 )
 
-// batchUnit adds a Unit with interlocks, completeWhen, sequences and a parameter.
+// batchUnit adds a Unit with interlocks, completeWhen, sequences and a Setpoint.
 func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, level string, edit func(*physical.Unit)) {
 	condition := func(tag string) physical.TagCondition { return physical.TagCondition{Tag: name + "/" + tag} }
 	overfill := physical.Interlock{Name: "overfill", TagCondition: condition("level")}
@@ -30,14 +30,15 @@ func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, le
 	batch.Spec = physical.UnitSpec{
 		KeyValues:    []string{name + "/level"},
 		Interlocks:   []physical.Interlock{overfill, dryRun},
-		CompleteWhen: &physical.TagCondition{Tag: name + "/level", Above: ptr.To(80.0)},
+		CompleteWhen: &physical.CompleteWhen{TagCondition: physical.TagCondition{Tag: name + "/level", Above: ptr.To(80.0)}},
 		Sequences:    &physical.Sequences{Start: steps, Stop: steps, ResetSteps: steps},
 	}
 	edit(batch)
 	part := s.equip(name, "plc", declared{name: "batch-size", value: "500", unit: "l", writable: true},
 		declared{name: "flow", value: "3", unit: "l/min"}, declared{name: "level", value: level, unit: "%", high: 100},
 		declared{name: "pump", value: "60", unit: "%", writable: true})
-	part.Spec.Tags[0].Role = physical.TagRoleParameter
+	part.Spec.Tags[0].Role = physical.TagRoleSetpoint
+	part.Spec.Tags[0].HoldValue = nil
 	s.add(t, batch, part)
 }
 

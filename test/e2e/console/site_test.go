@@ -273,7 +273,6 @@ type declared struct {
 	low, high         float64
 	quality           physical.TagQuality
 	writable          bool
-	before            string
 	alarm             *physical.TagAlarm
 	description       string
 	// past has the last intervals of the trend, without their times. If it is nil, the trend is a wave.
@@ -304,6 +303,7 @@ func (s *site) equipPart(unit, name, module string, tags ...declared) *physical.
 		}
 		if d.writable {
 			tag.Access = physical.AccessReadWrite
+			tag.HoldValue = new("0")
 		}
 		part.Spec.Tags = append(part.Spec.Tags, tag)
 		value := physical.TagValue{
@@ -320,9 +320,6 @@ func (s *site) equipPart(unit, name, module string, tags ...declared) *physical.
 			value.Reason = "Timeout"
 			value.Message = "the device does not answer"
 			value.SourceTimestamp = ptr.To(metav1.NewMicroTime(time.Now().Add(-200 * time.Second)))
-		}
-		if d.before != "" {
-			value.BeforeHold = &d.before
 		}
 		s.tags[unit] = append(s.tags[unit], value)
 	}
@@ -394,7 +391,6 @@ func dayShift(t testing.TB) *site {
 				low:      0,
 				high:     1500,
 				writable: true,
-				before:   "1480",
 				alarm: &physical.TagAlarm{
 					Low: ptr.To(100.0), When: physical.AlarmWhileRunning, Response: "Check the drive of the mixer.",
 				},

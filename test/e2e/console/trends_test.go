@@ -55,11 +55,7 @@ func (s *site) readTrends(action clienttesting.Action) (bool, runtime.Object, er
 			if (i > 150 && i < 186) || (i < 20 && tag.Quality != physical.QualityGood) {
 				continue
 			}
-			now := value
-			if tag.BeforeHold != nil && i >= 20 {
-				_, _ = fmt.Sscanf(*tag.BeforeHold, "%g", &now)
-			}
-			now *= 1 + 0.1*math.Sin(float64(i)/40) - float64(i)/3000
+			now := value * (1 + 0.1*math.Sin(float64(i)/40) - float64(i)/3000)
 			tag.Trend = append(tag.Trend, physical.TagInterval{
 				StartedAt: metav1.NewTime(last.Add(-time.Duration(i) * 10 * time.Second)), Min: now * 0.98, Max: now * 1.03, Last: now,
 			})

@@ -18,6 +18,7 @@ import (
 
 // An output that leaves its hold value is reported and written again. A second HOLD writes all outputs.
 func outputChangesWhileHeld(s *site) {
+	s.allowSlowStop()
 	s.run()
 	s.expectSuccess("hold")
 	require.NoError(s, s.device.Restart(300*time.Millisecond, map[int]float64{pump: 100}))
@@ -35,12 +36,13 @@ func (s *site) expectCorrection(point int) {
 	s.waitForSafeState(metav1.ConditionFalse, "HoldValuesNotKept", s.tags[point].Name)
 	s.waitForAlarm(point)
 	s.waitForOutputs(point)
-	s.waitForSafeState(metav1.ConditionTrue, "Confirmed")
+	s.waitForSafeState(metav1.ConditionTrue, "HoldValuesConfirmed")
 	s.expectState(v1alpha1.UnitHeld)
 }
 
 // A Unit of another namespace may use the same output. It gets a warning, and the held Unit notices its writes.
 func secondWriter(s *site) {
+	s.allowSlowStop()
 	s.run()
 	s.expectSuccess("hold")
 	other := newSite(s.T, s.device)
@@ -68,17 +70,18 @@ func severalUnits(s *site) {
 	output, _ := command.CombinedOutput()
 	require.Equal(s, 2, command.ProcessState.ExitCode(), "%s", output)
 	require.True(s, s.atHoldValues(pump, discharge, agitator), "%s", output)
-	s.expectWords(string(output), s.namespace+"/line: Held, safe", other.namespace+"/line: ERROR")
+	s.expectWords(string(output), s.namespace+"/line: Held, outputs have their hold values", other.namespace+"/line: ERROR")
 	other.waitForOutputs(discharge, agitator)
 
 	s.plugin(0, "restart")
 	s.retry(func() error { return s.write(setpoint, pump) })
-	s.expectWords(s.plugin(2, "hold", "missing"), "line: Held, safe", "missing: ERROR")
+	s.expectWords(s.plugin(2, "hold", "missing"), "line: Held, outputs have their hold values", "missing: ERROR")
 	require.True(s, s.atHoldValues(pump))
 }
 
 // Outputs whose writes get no reply do not stop the next one, and all are named.
 func ignoredWrites(s *site) {
+	s.allowSlowStop()
 	s.run()
 	s.device.OnWrite(pump, devices.IgnoreWrites)
 	s.device.OnWrite(discharge, devices.IgnoreWrites)
@@ -89,7 +92,7 @@ func ignoredWrites(s *site) {
 	s.device.OnWrite(pump, devices.TakeWrites)
 	s.device.OnWrite(discharge, devices.TakeWrites)
 	s.waitForOutputs(pump, discharge)
-	s.waitForSafeState(metav1.ConditionTrue, "Confirmed")
+	s.waitForSafeState(metav1.ConditionTrue, "HoldValuesConfirmed")
 }
 
 // A reading confirms a write whose reply is incomplete.
@@ -98,7 +101,7 @@ func shortReply(s *site) {
 	s.device.OnWrite(pump, devices.ShortReply)
 	require.NoError(s, s.command(v1alpha1.CommandAbort))
 	s.waitForOutputs(pump, discharge, agitator)
-	s.waitForSafeState(metav1.ConditionTrue, "Confirmed")
+	s.waitForSafeState(metav1.ConditionTrue, "HoldValuesConfirmed")
 }
 
 // Outputs are written in the declared order, which is not the alphabetical one.
@@ -111,9 +114,10 @@ func declaredOrder(s *site) {
 	}
 }
 
-// A hold value that the device limits is written four times, and then only reported.
+// A hold value that the device limits is written four times, and then only reported. After safeWithin, the stop has failed.
 func clampedHoldValue(s *site) {
 	const tries = 4
+	s.unit.SafeWithin = &metav1.Duration{Duration: 25 * time.Second}
 	s.run()
 	s.device.OnWrite(pump, devices.ClampWrites)
 	held := time.Now()
@@ -128,6 +132,7 @@ func clampedHoldValue(s *site) {
 	if n := writes(); n != tries {
 		s.Errorf("the output was written %d times, want %d", n, tries)
 	}
+	s.waitForSafeState(metav1.ConditionFalse, "StopFailed", "pump")
 }
 
 // Objects that are restored without status are Idle while the equipment runs. STOP and ABORT reach the hold values.
@@ -141,24 +146,31 @@ func stopAndAbortInIdle(s *site) {
 	}
 }
 
-// START warns about outputs without a hold value and shows active alarms. HOLD says that it has written nothing.
+// START shows active alarms. Without hold values, HOLD says that it has written nothing.
 func noHoldValues(s *site) {
 	created := time.Now()
-	for i := range s.tags {
-		s.tags[i].HoldValue = nil
-	}
+	s.makeSetpoints(pump, discharge, agitator)
 	s.tags[level].Alarm = &v1alpha1.TagAlarm{High: new(80.0), Response: "Check the tank."}
 	s.device.Set(level, 90)
 	s.create()
 	s.waitForAlarm(level)
-	s.expectWords(s.plugin(0, "start"), "hold value", "pump", "level")
+	s.expectWords(s.plugin(0, "start"), "level")
 	s.expectWords(s.plugin(0, "hold"), "hold value")
 	s.waitForSafeState(metav1.ConditionTrue, "NothingToStop")
 	s.expectNoWritesSince(created)
 }
 
-// A setpoint that a power cycle changes raises an alarm, unless its tag accepts that. Only a user writes it again.
+// An Output that changes during a run holds the Unit.
+func outputLost(s *site) {
+	s.run()
+	s.device.Set(discharge, 0)
+	s.waitForHeld(v1alpha1.HoldCauseOutput, controlName+"/discharge", "30")
+	s.waitForOutputs(pump, discharge, agitator)
+}
+
+// A Setpoint that a power cycle changes raises an alarm, unless its tag accepts that. RESTART is refused until a user writes it again.
 func setpointLost(s *site) {
+	s.makeSetpoints(pump, discharge)
 	s.tags[discharge].OnDifference = v1alpha1.DifferenceAccept
 	// On a busy machine, the power cycle must still be shorter than the fault time.
 	s.module.Probe = &v1alpha1.ProbeSettings{FailureThreshold: new(int32(10))}
@@ -172,4 +184,9 @@ func setpointLost(s *site) {
 	}
 	s.expectNoWritesSince(cycled)
 	s.expectState(v1alpha1.UnitRunning)
+
+	s.plugin(0, "hold")
+	s.expectWords(s.plugin(1, "restart"), controlName+"/pump")
+	s.retry(func() error { return s.write(setpoint, pump) })
+	s.retry(func() error { return s.command(v1alpha1.CommandRestart) })
 }

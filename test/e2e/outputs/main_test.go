@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Run(m, harness.Options{}, func(started *harness.Env) { env = started }))
 }
 
-// Req: S-13, S-14, S-15, S-16
+// Req: E-08, E-09, S-13, S-14, S-15, S-16
 func TestUnitReportsWhatDevicesShow(t *testing.T) {
 	for _, scenario := range []struct {
 		name string
@@ -46,6 +46,7 @@ func TestUnitReportsWhatDevicesShow(t *testing.T) {
 		{name: "clamped hold value", run: clampedHoldValue},
 		{name: "stop and abort in Idle", run: stopAndAbortInIdle},
 		{name: "no hold values", run: noHoldValues},
+		{name: "output lost", run: outputLost},
 		{name: "setpoint lost", run: setpointLost},
 
 		{name: "all reads fail", run: allReadsFail},

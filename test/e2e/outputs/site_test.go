@@ -48,13 +48,14 @@ const (
 	quietTime = 6 * time.Second
 )
 
-// site is a namespace with one Unit on one device. A test may change IOModule and tags before it calls create or run.
+// site is a namespace with one Unit on one device. A test may change the Unit, its IOModule and its tags before it calls create or run.
 type site struct {
 	*testing.T
 
 	namespace string
 	admin     typed.PhysicalV1alpha1Interface
 	device    *devices.Device
+	unit      v1alpha1.UnitSpec
 	module    v1alpha1.IOModuleSpec
 	tags      []v1alpha1.Tag
 }
@@ -78,6 +79,17 @@ func newSite(t *testing.T, device *devices.Device) *site {
 		s.tags = append(s.tags, tag)
 	}
 	return s
+}
+
+// allowSlowStop keeps the stop from failing while an output lacks its hold value.
+func (s *site) allowSlowStop() { s.unit.SafeWithin = &metav1.Duration{Duration: 10 * time.Minute} }
+
+// makeSetpoints turns outputs into Setpoints.
+func (s *site) makeSetpoints(points ...int) {
+	for _, point := range points {
+		s.tags[point].HoldValue = nil
+		s.tags[point].Role = v1alpha1.TagRoleSetpoint
+	}
 }
 
 // explain logs the status of the Unit and the record of the device if the test has failed.
@@ -125,7 +137,7 @@ func (s *site) create() {
 	}
 	_, err := s.admin.ControlModules(s.namespace).Create(s.Context(), control, metav1.CreateOptions{})
 	require.NoError(s, err)
-	unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: unitName}}
+	unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: unitName}, Spec: s.unit}
 	_, err = s.admin.Units(s.namespace).Create(s.Context(), unit, metav1.CreateOptions{})
 	require.NoError(s, err)
 	harness.Within(startLimit).For(s, "the Unit is ready", func() bool {

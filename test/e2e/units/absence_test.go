@@ -54,7 +54,7 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 			s.set(t, "lost", "speed", "1200")
 			well := harness.RecordObject[*v1alpha1.Unit](t, "well", s.units().Watch)
 			// Wait until the runtimes have measured their devices and received another desired state.
-			time.Sleep(runtimeapi.KeepAlive)
+			time.Sleep(3 * runtimeapi.KeepAlive)
 			pods := map[string]*corev1.Pod{}
 			for _, unit := range []string{"lost", "well"} {
 				pods[unit] = s.runtimePod(t, unit)
@@ -65,7 +65,7 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 			gone := time.Now()
 			pump.cut(t, "silent")
 			var held time.Time
-			harness.Within(runtimeapi.Lease+faultLimit+settleLimit).Until(t, func() string {
+			harness.Within(runtimeapi.ContactTimeout+faultLimit+settleLimit).Until(t, func() string {
 				writes := other.Unit(1).Writes()
 				if last := writes[len(writes)-1]; !slices.Equal(last.Values, []uint16{7}) {
 					return fmt.Sprintf("the other device was written %q", other.written(1))
@@ -74,9 +74,9 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 				return ""
 			})
 			t.Logf("server gone and device cut -> hold value in the other device %v", held.Sub(gone).Round(time.Millisecond))
-			assert.LessOrEqual(t, held.Sub(gone), runtimeapi.Lease+faultLimit)
+			assert.LessOrEqual(t, held.Sub(gone), runtimeapi.ContactTimeout+faultLimit)
 			// The last desired state may be up to one runtimeapi.KeepAlive older than the end of the server.
-			assert.GreaterOrEqual(t, held.Sub(ended), runtimeapi.Lease-runtimeapi.KeepAlive-time.Second)
+			assert.GreaterOrEqual(t, held.Sub(ended), runtimeapi.ContactTimeout-runtimeapi.KeepAlive-time.Second)
 			// The runtime restarts, and must still know that it holds.
 			require.NoError(t, syscall.Kill(pidOf(t, pods["lost"]), syscall.SIGKILL))
 			time.Sleep(time.Until(gone.Add(away)))

@@ -13,7 +13,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/harness"
@@ -105,7 +104,7 @@ func (e example) waitForMachine(want process.MachineState) {
 	})
 }
 
-// Req: E-03, E-04
+// Req: E-03, E-04, E-10
 func TestUnitFollowsPackMLMachineToComplete(t *testing.T) {
 	t.Parallel()
 	e := startExample(t, "packing")
@@ -114,27 +113,16 @@ func TestUnitFollowsPackMLMachineToComplete(t *testing.T) {
 	e.waitForInterlock("local-hold")
 
 	size := e.plant.Equipment().Packer.Cartons + 6
-	e.send("write", fmt.Sprint("plc/batch-size=", size))
-	e.send("restart")
+	e.send("restart", "--set", fmt.Sprint("size=", size))
 	e.waitForState(t, settleLimit, e.unit, v1alpha1.UnitComplete)
-	machine := e.plant.Equipment().Packer
-	assert.Equal(t, process.Complete, machine.State)
-	assert.Equal(t, size, machine.Cartons)
-
-	// A new runtime sends Stop. The machine passes through Stopping, which is no reason for an alarm.
-	versions := harness.RecordObject[*v1alpha1.Unit](t, e.unit, e.units().Watch)
-	previous := e.runtimePod(t, e.unit)
-	require.NoError(t, env.Host().CoreV1().Pods(e.name).Delete(t.Context(), previous.Name, metav1.DeleteOptions{}))
-	e.waitForNewRuntime(t, e.unit, previous)
-	e.waitForMachine(process.Stopped)
 	e.waitForConditions(t, settleLimit, e.unit, "SafeState True Confirmed")
-	for _, version := range versions.All() {
-		assert.Zero(t, version.Object.Status.AlarmCount)
-	}
+	machine := e.plant.Equipment().Packer
+	assert.Equal(t, process.Stopped, machine.State, "a Unit without a complete sequence uses stop")
+	assert.Equal(t, size, machine.Cartons)
 	e.commandMachine("reset", process.Idle)
 }
 
-// Req: E-02, E-04
+// Req: E-02, E-04, E-09
 func TestEachCommandSendsItsOwnPackMLCode(t *testing.T) {
 	t.Parallel()
 	e := startExample(t, "packing")
@@ -145,35 +133,26 @@ func TestEachCommandSendsItsOwnPackMLCode(t *testing.T) {
 	e.commandMachine("reset", process.Idle)
 
 	e.do("packer", "halt")
-	harness.GetUntil(t, settleLimit, e.unit, e.units().Get, func(unit *v1alpha1.Unit) string {
-		if len(unit.Status.Interlocks) == 0 {
-			return "has no tripped interlock"
-		}
-		return ""
-	})
-	output, err := e.try("start")
-	assert.Error(t, err)
-	assert.Contains(t, output, "plc-halted")
+	e.waitForConditions(t, settleLimit, e.unit, "EquipmentHealthy False DeviceHalted")
+	e.runPlugin(t, 1, []string{"start", e.unit}, "packer", "heartbeat")
 }
 
-// Req: E-05, S-19
+// Req: E-05, E-08, S-19
 func TestHeldMachineIsKeptSafe(t *testing.T) {
 	t.Parallel()
 	e := startExample(t, "packing")
 	e.commandMachine("start", process.Execute)
 	e.commandMachine("hold", process.Held)
-	e.do("packer", "unhold")
-	e.waitForMachine(process.Held)
-	e.waitForConditions(t, settleLimit, e.unit, "SafeState True Confirmed")
 
 	// The machine ignores all commands. Only its watchdog can stop it.
 	e.do("packer", "local")
 	e.do("packer", "unhold")
-	e.waitForConditions(t, settleLimit, e.unit, "SafeState False NotReached")
+	e.waitForConditions(t, settleLimit, e.unit, "SafeState False StopFailed")
 	e.runPlugin(t, 2, []string{"hold", e.unit}, "plc/state")
 	e.waitForAlarm(t, e.unit+".not-safe", v1alpha1.AlarmUnacknowledged)
 	e.waitForMachine(process.Aborted)
 	e.do("packer", "remote")
+	e.send("clear", "--yes")
 	e.send("stop")
 	e.commandMachine("reset", process.Idle)
 	e.commandMachine("start", process.Execute)

@@ -36,6 +36,9 @@ const (
 	settleLimit  = 30 * time.Second
 )
 
+// atHoldValues is the condition SafeState of a Unit without safeWhen, whose Outputs show their hold values.
+const atHoldValues = "SafeState True HoldValuesConfirmed"
+
 // lastDevice is the last byte of the newest device's IP address.
 var lastDevice atomic.Int32
 
@@ -93,6 +96,12 @@ func (d device) written(unit uint8) []string {
 		}
 	}
 	return lines
+}
+
+// writesTo returns the number of writes to a register of Modbus unit 1.
+func (d device) writesTo(register int) int {
+	ofOthers := func(write string) bool { return !strings.HasPrefix(write, fmt.Sprint(register, "=")) }
+	return len(slices.DeleteFunc(d.written(1), ofOthers))
 }
 
 // site is a namespace with equipment.
@@ -199,6 +208,14 @@ func outputTag(name, module, address, holdValue string) v1alpha1.Tag {
 	tag := readOnlyTag(name, module, address)
 	tag.Access = v1alpha1.AccessReadWrite
 	tag.HoldValue = ptr.To(holdValue)
+	return tag
+}
+
+// tagWithRole returns a writable tag without a hold value.
+func tagWithRole(name, module, address string, role v1alpha1.TagRole) v1alpha1.Tag {
+	tag := readOnlyTag(name, module, address)
+	tag.Access = v1alpha1.AccessReadWrite
+	tag.Role = role
 	return tag
 }
 

@@ -110,7 +110,7 @@ func TestLostModuleHoldsUnitUntilRestart(t *testing.T) {
 			if pump.device != nil {
 				s.waitForConditions(t, settleLimit, "mixing", "SafeState False HoldValuesUnreachable")
 			} else {
-				s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed")
+				s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
 			}
 
 			// While the Unit is held, writes and RESTART are refused.
@@ -124,7 +124,7 @@ func TestLostModuleHoldsUnitUntilRestart(t *testing.T) {
 			})
 			t.Logf("back -> Online %v", online.At.Sub(healed).Round(time.Millisecond))
 			assert.LessOrEqual(t, online.At.Sub(healed), onlineLimit)
-			s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True ModulesOnline", "SafeState True Confirmed")
+			s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True ModulesOnline", atHoldValues)
 			if pump.device != nil {
 				have := pump.device.written(1)
 				require.GreaterOrEqual(t, len(have), 2)

@@ -489,7 +489,7 @@ func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
 	s.ready(t, "mixing")
 
 	require.NoError(t, network.Cut("pump"))
-	s.waitForHoldCause(t, replaceLimit, "mixing", v1alpha1.HoldCauseSystem, v1alpha1.ObjectOutputs, "valve")
+	s.waitForHoldCause(t, replaceLimit, "mixing", v1alpha1.HoldCauseOutput, "mixing/valve", "")
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 
 	// The previous runtime learns of the failover and disconnects from its devices.

@@ -74,21 +74,11 @@ func TestWatchdogStopsWithRuntime(t *testing.T) {
 	s := newSite(t)
 	press := newDevice(t, 1)
 	s.addModule(t, "press", press, 1)
-	alive := readOnlyTag("alive", "press", valve)
-	alive.Access = v1alpha1.AccessReadWrite
-	alive.Role = v1alpha1.TagRoleWatchdog
+	alive := tagWithRole("alive", "press", valve, v1alpha1.TagRoleWatchdog)
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, outputTag("speed", "press", speed, "0"), alive)
 	s.ready(t, "mixing")
 
-	beats := func() int {
-		count := 0
-		for _, w := range press.written(1) {
-			if strings.HasPrefix(w, fmt.Sprintf("%d=", valveRegister)) {
-				count++
-			}
-		}
-		return count
-	}
+	beats := func() int { return press.writesTo(valveRegister) }
 	expectBeats := func(when string) {
 		t.Helper()
 		before := beats()

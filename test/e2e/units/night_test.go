@@ -69,11 +69,7 @@ func TestJournalReportsTheNightOfARun(t *testing.T) {
 	s.addModule(t, "tank", d, 1)
 	level := readOnlyTag("level", "tank", temperature)
 	level.Alarm = &v1alpha1.TagAlarm{High: new(60.), Delay: &metav1.Duration{Duration: time.Second}, Response: "Close valve V7."}
-	size := readOnlyTag("size", "tank", valve)
-	size.Access = v1alpha1.AccessReadWrite
-	size.Role = v1alpha1.TagRoleParameter
-	// The run begins before the runtime reads the new value.
-	size.Period = &metav1.Duration{Duration: time.Minute}
+	size := tagWithRole("size", "tank", valve, v1alpha1.TagRoleSetpoint)
 	overfill := v1alpha1.Interlock{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "mixing/level", Above: new(90.)}}
 	spec := v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{overfill}}
 	s.addUnit(t, "mixing", spec, level, size, outputTag("speed", "tank", speed, "0"))
@@ -136,5 +132,5 @@ func TestJournalReportsTheNightOfARun(t *testing.T) {
 		"Command STOP", "State Stopping", "State Stopped",
 		"Command RESET", "State Resetting", "State Idle",
 	}, all.lines(v1alpha1.RecordCommand, v1alpha1.RecordState, v1alpha1.RecordWrite, v1alpha1.RecordEdit, v1alpha1.RecordHold))
-	assert.Equal(t, []string{"Run Began", "Run Parameters", "Run Ended"}, all.lines(v1alpha1.RecordRun))
+	assert.Equal(t, []string{"Run Began", "Run Parameters", "Run Parameters", "Run Ended"}, all.lines(v1alpha1.RecordRun))
 }

@@ -78,7 +78,7 @@ func TestHoldValuesAreWrittenWithoutProbe(t *testing.T) {
 	last := writes[len(writes)-1]
 	require.Equal(t, []uint16{5}, last.Values)
 	require.False(t, last.At.After(held.At), "%s, %s", held.At, last.At)
-	s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed")
+	s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
 	harness.Within(settleLimit).Until(t, func() string {
 		if open := d.Open(); open > 0 {
 			return fmt.Sprintf("%d connections to the device are open", open)
@@ -98,7 +98,7 @@ func TestHoldValuesAreWrittenWithoutProbe(t *testing.T) {
 		}
 		return ""
 	})
-	s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed")
+	s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
 
 	// The next probe gets the connection.
 	back()
@@ -132,7 +132,7 @@ func TestUnitIsHeldWhenOnlyRuntimeLosesDevice(t *testing.T) {
 	waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "HeldByDevice")
 	// The probe still reaches the device, so the hold values arrive.
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
-	s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed", "EquipmentHealthy False DeviceLost")
+	s.waitForConditions(t, settleLimit, "mixing", atHoldValues, "EquipmentHealthy False DeviceLost")
 	expectConflict(t, "RESTART", s.command(t, "mixing", v1alpha1.CommandRestart), "the runtime cannot reach pump")
 	for _, m := range modules.All() {
 		assert.Equal(t, v1alpha1.ModuleOnline, m.Object.Status.State)

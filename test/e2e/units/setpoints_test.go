@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -21,7 +22,7 @@ import (
 )
 
 // Req: S-06, S-07
-func TestHoldValuesAreReadBackAndSetpointsRestored(t *testing.T) {
+func TestHoldValuesAreReadBack(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
 	d := newDevice(t, 1)
@@ -32,7 +33,9 @@ func TestHoldValuesAreReadBackAndSetpointsRestored(t *testing.T) {
 	})
 	limited := outputTag("speed", "pump", speed, "5")
 	limited.Range = &v1alpha1.ValueRange{Low: ptr.To(0.), High: ptr.To(3000.)}
-	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, limited, outputTag("valve", "pump", valve, "0"))
+	// The stop must not fail during this test.
+	spec := v1alpha1.UnitSpec{SafeWithin: &metav1.Duration{Duration: 5 * time.Minute}}
+	s.addUnit(t, "mixing", spec, limited, outputTag("valve", "pump", valve, "0"))
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)
 	s.set(t, "mixing", "speed", "1200")
@@ -54,21 +57,11 @@ func TestHoldValuesAreReadBackAndSetpointsRestored(t *testing.T) {
 	// The runtime may have used all its attempts.
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
-	s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed")
+	s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
 
-	s.runPlugin(t, 0, []string{"restart", "mixing"}, "1 tag still has its hold value: mixing/speed (was 1200)", "restore-setpoints mixing")
+	s.runPlugin(t, 0, []string{"restart", "mixing"}, "Running")
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
-	s.runPlugin(t, 1, []string{"restore-setpoints", "mixing"}, "mixing/speed", "1200", "nothing was written")
-	harness.Within(settleLimit).Until(t, func() string {
-		// The runtime learns the Unit's new state a moment after it is stored.
-		if output, err := env.Plugin(t.Context(), s.name, "restore-setpoints", "mixing", "--yes").CombinedOutput(); err != nil {
-			return string(output)
-		}
-		return ""
-	})
-	assert.EqualValues(t, 1200, d.Unit(1).Holding(speedRegister))
-	s.runPlugin(t, 0, []string{"restore-setpoints", "mixing"}, "nothing to restore")
 }
 
 // A BOOL of a Logix array is one bit. The range that a device reports also limits writes by users.
@@ -124,7 +117,7 @@ func TestWritesChangeOneBitAndRespectDeviceRange(t *testing.T) {
 	array("after a write", true)
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
-	s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed")
+	s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
 	array("held,", false)
 
 	s.ready(t, "cooling")

@@ -105,7 +105,7 @@ func TestFlappingDeviceCausesOneHold(t *testing.T) {
 			return m.Status.State == v1alpha1.ModuleOnline
 		})
 	}
-	s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True ModulesOnline", "SafeState True Confirmed")
+	s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True ModulesOnline", atHoldValues)
 	held := s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 	assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitHeld}, states(units.All()))
 	for _, m := range units.All() {
@@ -244,7 +244,7 @@ func TestFiftyLostModulesCauseOneHold(t *testing.T) {
 	assert.Equal(t, holding.Object.Status.Hold.Episode, have.Episode)
 	assert.Len(t, waitForEvents(t, s.name, "line", corev1.EventTypeWarning, "HeldByDevice"), 1, "unexpected Events")
 	gateway.heal(t)
-	s.waitForConditions(t, onlineLimit+settleLimit, "line", "EquipmentHealthy True ModulesOnline", "SafeState True Confirmed")
+	s.waitForConditions(t, onlineLimit+settleLimit, "line", "EquipmentHealthy True ModulesOnline", atHoldValues)
 	for _, id := range ids {
 		have := gateway.Unit(id).Holding(speedRegister)
 		assert.Equal(t, uint16(id), have, "unit %d has %d for its hold value", id, have)
@@ -429,8 +429,11 @@ func TestRunningUnitKeepsItsDevice(t *testing.T) {
 		},
 		"a longer timeout":      {"iomodule/pump", `[{"op":"replace","path":"/spec/probe/timeout","value":"1s"}]`},
 		"another name of a tag": {"controlmodule/mixing", `[{"op":"replace","path":"/spec/tags/0/name","value":"rate"}]`},
-		"no hold value":         {"controlmodule/mixing", `[{"op":"remove","path":"/spec/tags/0/holdValue"}]`},
-		"another scaling":       {"controlmodule/mixing", `[{"op":"replace","path":"/spec/tags/0/scaling/factor","value":2}]`},
+		"no hold value": {
+			"controlmodule/mixing",
+			`[{"op":"remove","path":"/spec/tags/0/holdValue"},{"op":"add","path":"/spec/tags/0/role","value":"Setpoint"}]`,
+		},
+		"another scaling": {"controlmodule/mixing", `[{"op":"replace","path":"/spec/tags/0/scaling/factor","value":2}]`},
 	}
 	patch := func(edit [2]string, args ...string) (string, error) {
 		kind, name, _ := strings.Cut(edit[0], "/")

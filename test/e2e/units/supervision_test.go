@@ -38,7 +38,7 @@ func TestUnitHoldsWithDisabledController(t *testing.T) {
 
 	waitForHeld := func(wantReason string) {
 		t.Helper()
-		harness.GetUntil(t, runtimeapi.Lease+faultLimit+contactLimit, "mixer", s.units().Get, func(u *v1alpha1.Unit) string {
+		harness.GetUntil(t, runtimeapi.ContactTimeout+faultLimit+contactLimit, "mixer", s.units().Get, func(u *v1alpha1.Unit) string {
 			reason := ""
 			if c := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionReconcileFailed); c != nil {
 				reason = c.Reason

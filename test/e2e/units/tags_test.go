@@ -70,9 +70,7 @@ func TestLostDeviceMakesTagsBadAndStopsWrites(t *testing.T) {
 
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 	expectConflict(t, "a write to a Unit that is held", s.write(t, "mixing", "speed", "900"), "Running")
-	writes := s.unit(t, "mixing").Status.Writes
-	require.NotEmpty(t, writes)
-	assert.Equal(t, "1200", writes[0].Value)
+	assert.Empty(t, s.unit(t, "mixing").Status.Writes, "a new runtime must not expect a value from before the hold")
 	pump.Unit(1).SetHolding(0, 321)
 	tank.Unit(1).SetHolding(0, 322)
 	healed := time.Now()
@@ -158,7 +156,7 @@ func TestUnitsThatShareOneConnectionAreHeld(t *testing.T) {
 	d.heal(t)
 	for _, unit := range []string{"mixing", "cleaning"} {
 		s.waitForConditions(t, onlineLimit+settleLimit, unit,
-			"EquipmentHealthy True ModulesOnline", "SafeState True Confirmed")
+			"EquipmentHealthy True ModulesOnline", atHoldValues)
 	}
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
 	assert.EqualValues(t, 7, d.Unit(1).Holding(valveRegister))

@@ -100,6 +100,6 @@ func TestTagsInheritFromChannels(t *testing.T) {
 	})
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandHold))
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
-	s.waitForConditions(t, settleLimit, "mixing", "SafeState True Confirmed")
+	s.waitForConditions(t, settleLimit, "mixing", atHoldValues)
 	assert.Equal(t, [2]uint16{50, 0}, [2]uint16{d.Unit(1).Holding(speedRegister), d.Unit(1).Holding(valveRegister)})
 }

@@ -131,7 +131,7 @@ func TestRuntimeIsFoundThroughItsPod(t *testing.T) {
 			reach := runtimes.Reach(t.Context(), unit(test.podName))
 			results := runtimes.WriteTags(t.Context(), unit(test.podName), []runtimeapi.TagWrite{{
 				TagKey: runtimeapi.TagKey{Name: "speed"},
-			}}, false)
+			}})
 			if test.text == "" {
 				require.NoError(t, err)
 				require.NoError(t, reach)
@@ -203,7 +203,7 @@ func TestWriteTagsReportsUncertainWrites(t *testing.T) {
 		runtimes := NewRuntimes(fake.NewSimpleClientset(pod()).CoreV1(), func(string, string) TagClient { return client })
 		results := runtimes.WriteTags(t.Context(), unit("unit-runtime-mixer"), []runtimeapi.TagWrite{
 			{TagKey: runtimeapi.TagKey{Name: "a"}}, {TagKey: runtimeapi.TagKey{Name: "b"}},
-		}, true)
+		})
 		require.Len(t, results, 2, name)
 		assert.Equal(t, "b", results[1].Name, name)
 		assert.Equal(t, test.uncertain, results[0].Uncertain, name)
@@ -212,7 +212,6 @@ func TestWriteTagsReportsUncertainWrites(t *testing.T) {
 		assert.Equal(t, "u-1", client.request.UID, name)
 		assert.EqualValues(t, 42, client.request.Revision, name)
 		assert.Len(t, client.request.Writes, 2, name)
-		assert.True(t, client.request.Override, name)
 		_, err := runtimes.Tags(t.Context(), unit("unit-runtime-mixer"), runtimeapi.TagQuery{})
 		assert.True(t, test.matches(err), "%s: %v", name, err)
 		err = runtimes.FollowTags(t.Context(), unit("unit-runtime-mixer"), nil, ignore)

@@ -75,7 +75,7 @@ const (
 	vacant situation = "Vacant"
 	// movingIn: a switchover has named the runtime. It has not accepted that yet, or the previous one may have a lease.
 	movingIn situation = "MovingIn"
-	// fencing: the previous runtime may have a lease, for example after a restart of the server.
+	// fencing: the previous runtime may have a lease, or a new leader has not found the runtimes yet.
 	fencing situation = "Fencing"
 	// switchingOver: the named runtime answers, and a standby runtime can replace it without a gap.
 	switchingOver situation = "SwitchingOver"
@@ -115,7 +115,7 @@ func decide(f facts) Plan {
 		{failingOver, lost && successor.UID != "", successor, runtimeapi.PhaseFailover},
 		{vacant, lost && ended, runtimelink.Contact{}, runtimeapi.PhaseSteady},
 		{movingIn, f.switchedTo == named.UID && !ended && (!accepted || otherLease > 0), named, runtimeapi.PhaseSwitchover},
-		{fencing, otherLease > 0, named, runtimeapi.PhaseFencing},
+		{fencing, otherLease > 0 || named.Gone, named, runtimeapi.PhaseFencing},
 		{switchingOver, named.InContact && !ended && accepted && ready.UID != "", ready, runtimeapi.PhaseSwitchover},
 		{doubled, isNew || previousRuns, named, runtimeapi.PhaseFailover},
 		{steady, true, named, runtimeapi.PhaseSteady},

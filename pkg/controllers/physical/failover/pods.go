@@ -134,8 +134,8 @@ func (f facts) planPods(active types.UID) PodPlan {
 			plan.End = append(plan.End, pod.UID)
 		}
 	}
-	if len(f.pods)-first > 1 {
-		// No event reports that the controller unit has given up a choice.
+	if len(f.pods)-first > 1 || plan.Next == "" {
+		// No event reports that the controller unit has given up a choice, or that a new pod has come and gone while a watch was broken.
 		plan.Recheck = hosted.Earliest(plan.Recheck, PodCheck)
 	}
 	return plan

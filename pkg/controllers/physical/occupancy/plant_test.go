@@ -149,11 +149,10 @@ func probeOnNew(s *site)   { s.probe.Spec.NodeName = "new" }
 func noOtherNode(s *site) {
 	s.new.Spec.Taints = []corev1.Taint{{Key: "office", Effect: corev1.TaintEffectNoSchedule}}
 }
-func holdOnUnknown(s *site)  { s.unit.Spec.HoldOn = []v1alpha1.ModuleState{v1alpha1.ModuleUnknown} }
 func deleted(s *site)        { s.otherPods[0].DeletionTimestamp = new(ago(0)) }
 func deletedLongAgo(s *site) { s.otherPods[0].DeletionTimestamp = new(ago(time.Hour)) }
 func overridden(s *site) {
-	s.unit.Status.Overridden = []v1alpha1.OverriddenObject{{Kind: v1alpha1.OverriddenIOModule, Name: "pump"}}
+	s.unit.Status.Overridden = []v1alpha1.OverriddenObject{{Name: "pump"}}
 }
 func slowChecks(s *site) {
 	s.module.Spec.Probe = &v1alpha1.ProbeSettings{Period: &metav1.Duration{Duration: time.Minute}}
@@ -232,16 +231,15 @@ func TestWhatKeepsAUnitOnANode(t *testing.T) {
 		probeMoves bool
 	}{
 		"probe":                       {nil, moving, true},
-		"Unit at rest":                {changes{runtimeOnOld, holdOnUnknown, state(v1alpha1.UnitStopped)}, free, true},
+		"Unit at rest":                {changes{runtimeOnOld, overridden, state(v1alpha1.UnitStopped)}, free, true},
 		"nothing on the node":         {changes{probeOnNew}, free, true},
 		"runtime before probe":        {changes{runtimeOnOld}, moving, false},
 		"runtime without a node":      {changes{runtimeOnOld, probeOnNew, noOtherNode}, "its runtime cannot move: no other node", true},
 		"probe without a node":        {changes{noOtherNode}, "probe probe cannot move: no other node", true},
 		"pinned probe":                {changes{pinned}, "Controller cell", true},
 		"pinned probe elsewhere":      {changes{probeOnNew, pinned, unknownFor(0)}, free, true},
-		"holdOn Unknown":              {changes{holdOnUnknown}, "spec.holdOn", false},
-		"holdOn Unknown, Holding":     {changes{holdOnUnknown, state(v1alpha1.UnitHolding)}, "spec.holdOn", false},
-		"holdOn Unknown, Held":        {changes{holdOnUnknown, state(v1alpha1.UnitHeld)}, moving, true},
+		"override, Holding":           {changes{overridden, state(v1alpha1.UnitHolding)}, "override of pump", false},
+		"override, Held":              {changes{overridden, state(v1alpha1.UnitHeld)}, moving, true},
 		"never held by Unknown":       {changes{holdAfter(0)}, moving, true},
 		"short unknownHoldAfter":      {changes{holdAfter(32 * time.Second)}, "Unknown for 33s", false},
 		"enough unknownHoldAfter":     {changes{holdAfter(33 * time.Second)}, moving, true},
@@ -347,7 +345,7 @@ func TestOnlyTheUnitThatKeepsAProbeIsHeld(t *testing.T) {
 	oven := s.unit.DeepCopy()
 	oven.Name = "oven"
 	s.otherUnits = []*v1alpha1.Unit{oven}
-	holdOnUnknown(s)
+	overridden(s)
 	p := s.plant(t)
 	assert.Equal(t, []types.NamespacedName{work.Key(s.unit), work.Key(oven)}, p.Active())
 	units := p.On("old").Units
@@ -359,7 +357,7 @@ func TestOnlyTheUnitThatKeepsAProbeIsHeld(t *testing.T) {
 // Req: L-03
 func TestDrainsNeitherEvictNeededPodsNorWaitForever(t *testing.T) {
 	all := []change{
-		runtimeOnOld, probeOnNew, noOtherNode, holdOnUnknown, overridden, slowChecks, pinned, connections(1), connections(2),
+		runtimeOnOld, probeOnNew, noOtherNode, overridden, slowChecks, pinned, connections(1), connections(2),
 		holdAfter(0), holdAfter(time.Second), blind(time.Hour), otherRuntime("third", corev1.PodRunning, time.Hour),
 	}
 	r := rand.New(rand.NewPCG(1, 0))

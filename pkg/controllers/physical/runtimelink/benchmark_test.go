@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
-	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -15,7 +14,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/field/probe/probetest"
@@ -59,15 +57,11 @@ func BenchmarkAThousandRuntimes(b *testing.B) {
 	ctx, cancel := context.WithCancel(context.Background())
 	sessions := make([]*session, units)
 	for i := range sessions {
-		sessions[i] = &session{
-			unit:    types.NamespacedName{Namespace: "site-a", Name: fmt.Sprint("u", i)},
-			clock:   clock.RealClock{},
-			wakeups: make(chan struct{}, 1),
-			runtime: runtimeclient.New(server.Listener.Addr().String(), "site-a", credentials, (&net.Dialer{}).DialContext,
-				clock.RealClock{}),
-			changed:    func(types.NamespacedName) {},
-			distrusted: func(string) {},
-		}
+		sessions[i] = newSession(clock.RealClock{})
+		sessions[i].pod.unitUID = "u"
+		sessions[i].runtime = runtimeclient.New(server.Listener.Addr().String(), "site-a", credentials, (&net.Dialer{}).DialContext,
+			clock.RealClock{})
+		sessions[i].distrusted = func(string) {}
 		sessions[i].start(ctx, &runtimeapi.DesiredState{UID: "u", Revision: 1, State: isa88.Idle})
 	}
 	defer func() {

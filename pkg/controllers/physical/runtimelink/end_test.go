@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/clock"
 	clocktesting "k8s.io/utils/clock/testing"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -78,11 +79,19 @@ func TestWaitForSilentRuntimeIsLimited(t *testing.T) {
 }
 
 // Req: S-13
-func TestLastDesiredStateKeepsSkippedTags(t *testing.T) {
+func TestLastDesiredStateKeepsWhatTheAbortNeeds(t *testing.T) {
 	for _, state := range []isa88.State{isa88.Stopping, isa88.Aborting} {
-		l := &session{endingSince: time.Unix(1e9, 0)}
-		l.reported.Desired = &runtimeapi.DesiredState{State: state, Skipped: `[{"controlModule":"pump","name":"speed"}]`}
-		assert.Equal(t, l.reported.Desired.Skipped, l.current().Skipped, state)
+		before := &runtimeapi.DesiredState{
+			State: state, ActiveRuntime: "p1", Phase: runtimeapi.PhaseFencing, Skipped: []runtimeapi.TagKey{{Name: "speed"}},
+			Run: &v1alpha1.UnitRun{ID: "run"}, FailedStop: &v1alpha1.FailedStop{ID: "stop"},
+		}
+		for _, l := range []*session{{reported: runtimeapi.ReportedState{Desired: before}}, {lastDesired: before}} {
+			l.endingSince = time.Unix(1e9, 0)
+			want := *before
+			want.State = isa88.Aborting
+			want.Revision = l.current().Revision
+			assert.Equal(t, &want, l.current(), state)
+		}
 	}
 }
 
@@ -104,7 +113,7 @@ func TestSilentRuntimeIsAbortedUnlessIdle(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			now := clocktesting.NewFakeClock(time.Unix(1e9, 0))
-			l := &session{clock: now, startedAt: now.Now(), pod: podFacts{unitUID: "uid-of-mixer"}}
+			l := newSession(now)
 			if tc.reported != "" {
 				l.storeReported(runtimeapi.ReportedState{
 					Runtime: runtimeapi.RuntimeInfo{UID: "uid-of-mixer"}, Desired: new(desiredState(4, tc.reported)),

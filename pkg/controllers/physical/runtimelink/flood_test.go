@@ -19,7 +19,8 @@ import (
 func TestFloodOfReportedStatesIsLimited(t *testing.T) {
 	fakeClock := clocktesting.NewFakeClock(time.Unix(1e9, 0))
 	calls := 0
-	l := &session{unit: mixer(), clock: fakeClock, changed: func(types.NamespacedName) { calls++ }}
+	l := newSession(fakeClock)
+	l.changed = func(types.NamespacedName) { calls++ }
 	say := func(i int) {
 		l.receive(runtimeapi.ReportedState{
 			Runtime: runtimeapi.RuntimeInfo{BootID: "b1", UID: "uid-of-mixer"}, Latch: &runtimeapi.Latch{ID: fmt.Sprint(i)},

@@ -1,13 +1,11 @@
 package runtimelink
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/types"
 	clocktesting "k8s.io/utils/clock/testing"
 
@@ -15,38 +13,40 @@ import (
 )
 
 // Req: E-06
-func TestNextRuntimeGetsDelaysOfPreviousOne(t *testing.T) {
+func TestNextRuntimeGetsProgressOfPreviousOne(t *testing.T) {
 	clock := clocktesting.NewFakeClock(time.Now())
-	known := &delays{clock: clock, byUnit: map[types.NamespacedName]reportedDelays{}}
+	previous := newSession(clock)
 	changes := 0
-	newSession := func() *session {
-		return &session{
-			unit: mixer(), clock: clock, delays: known, desired: &runtimeapi.DesiredState{},
-			changed: func(types.NamespacedName) { changes++ },
-		}
-	}
-	previous, standby := newSession(), newSession()
-	sent := func() string {
+	previous.changed = func(types.NamespacedName) { changes++ }
+	standby := newSession(clock)
+	standby.pod.uid = "p2"
+	standby.progresses = previous.progresses
+	standby.setDesired(naming("p2", runtimeapi.PhaseFailover))
+	sent := func() *runtimeapi.PreviousProgress {
 		desired, _ := standby.beginSend(nil)
-		return desired.Delays
+		return desired.Previous
 	}
-	soak := func(elapsed time.Duration) []runtimeapi.Delay {
-		return []runtimeapi.Delay{{Name: "soak", Elapsed: elapsed}}
+	soak := func(elapsed time.Duration) runtimeapi.Progress {
+		return runtimeapi.Progress{Delays: []runtimeapi.Delay{{Name: "soak", Elapsed: elapsed}}, Counter: &runtimeapi.Counter{Tag: "a/b"}}
 	}
-	previous.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Delays: soak(time.Second)})
-	previous.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Delays: soak(time.Minute)})
-	assert.Equal(t, 1, changes, "the progress of a delay needs no reconcile")
+	previous.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Progress: soak(time.Second)})
+	previous.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Progress: soak(time.Minute)})
+	assert.Equal(t, 1, changes, "progress needs no reconcile")
 
 	clock.Step(7 * time.Second)
-	standby.receive(runtimeapi.ReportedState{Delays: soak(0)})
-	var got runtimeapi.PreviousDelays
-	require.NoError(t, json.Unmarshal([]byte(sent()), &got))
-	assert.Equal(t, runtimeapi.PreviousDelays{Age: 7 * time.Second, Delays: soak(time.Minute)}, got)
+	want := &runtimeapi.PreviousProgress{Age: 7 * time.Second, Progress: soak(time.Minute)}
+	standby.receive(runtimeapi.ReportedState{})
+	assert.Equal(t, want, sent(), "the new runtime has not got it yet")
+	previous.setDesired(naming("p2", runtimeapi.PhaseFailover))
+	previous.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Progress: soak(0)})
+	assert.Equal(t, want, sent(), "a replaced runtime returns")
 
-	clock.Step(goneFor)
-	known.forgetOld()
-	assert.Empty(t, sent(), "after a long time")
-	previous.receive(runtimeapi.ReportedState{IsActiveRuntime: true,
-		Delays: []runtimeapi.Delay{{Name: strings.Repeat("n", maxDelayBytes)}}})
-	assert.Empty(t, sent(), "too large")
+	clock.Step(maxProgressAge)
+	standby.progresses.forgetOld()
+	assert.Nil(t, sent(), "after a long time")
+	standby.receive(runtimeapi.ReportedState{IsActiveRuntime: true})
+	assert.Equal(t, &runtimeapi.PreviousProgress{}, sent(), "no progress is not unknown progress")
+	huge := runtimeapi.Progress{Counter: &runtimeapi.Counter{Problem: strings.Repeat("n", maxProgressBytes)}}
+	standby.receive(runtimeapi.ReportedState{IsActiveRuntime: true, Progress: huge})
+	assert.Nil(t, sent(), "too large")
 }

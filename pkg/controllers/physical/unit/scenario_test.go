@@ -22,6 +22,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -159,6 +160,7 @@ type scene struct {
 	devices      []module
 	invalid      []v1alpha1.UnitBlocker
 	runtimes     []runtimelink.Contact
+	failover     *failover.Owner
 	// runtimeLostFor is the time without any runtime that answers.
 	runtimeLostFor time.Duration
 	episodes       int
@@ -180,6 +182,8 @@ func newScene(state isa88.State) *scene {
 	}
 	s.unit.Status.LastTransitionTime = at(0)
 	s.permissive = &runtimeapi.Permissive{}
+	contacts := func(types.NamespacedName) []runtimelink.Contact { return slices.Clone(s.runtimes) }
+	s.failover = failover.NewOwner(contacts, func() time.Duration { return awaitLimit + s.now })
 	s.startRuntime("runtime-1")
 	s.settle()
 	return s
@@ -256,7 +260,7 @@ func (s *scene) facts(live bool) facts {
 		s.episodes++
 		return strconv.Itoa(s.episodes)
 	}}
-	f.runtime = runtimeOf(s.runtimes, s.unit, false)
+	f.runtime = runtimeOf(s.failover.Choose(s.unit), false)
 	f.runtime.lostFor = s.runtimeLostFor
 	f.holdPlan = s.holdPlan
 	f.runtime.stepsExpired = stepsExpired(s.unit, s.inState, f.now.Time)
@@ -295,6 +299,10 @@ func (s *scene) tellRuntimes(desired runtimeapi.DesiredState) (changed bool) {
 			previous.Episode == desired.Episode
 		r.Reported.SteppedDown = r.Reported.SteppedDown || desired.StepsDown(string(r.UID), previous)
 		r.Reported.Desired = &desired
+		r.LeaseLeft = 0
+		if desired.ActiveRuntime == string(r.UID) && desired.Phase.GrantsLease() {
+			r.LeaseLeft = runtimelink.FenceTime
+		}
 		if manual := desired.Manual(); manual != nil && (previous == nil || previous.Manual() == nil) {
 			r.Reported.Tolerated = manual.Tolerated
 		}
@@ -336,6 +344,7 @@ func (s *scene) pass(d time.Duration) {
 		answers = answers || r.InContact
 		if !r.InContact {
 			r.Silent += d
+			r.LeaseLeft = max(r.LeaseLeft-d, 0)
 		}
 	}
 	if !answers {

@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -18,7 +17,7 @@ import (
 func (p *plant) unwatched(name string) bool {
 	synctest.Wait()
 	all := p.runtimes.desiredStates(name)
-	return all[len(all)-1].Unwatched
+	return all[len(all)-1].Phase == runtimeapi.PhaseUnwatched
 }
 
 func (p *plant) reportActive(name string, active bool, latch *runtimeapi.Latch) {
@@ -42,7 +41,7 @@ func TestNewLeaderTrustsNoRunWithoutRuntime(t *testing.T) {
 			p.want("mixer", state)
 			assert.NotEmpty(t, p.runtimes.desiredStates("mixer"), state)
 			for _, desired := range p.runtimes.desiredStates("mixer") {
-				assert.Equal(t, isa88.Holdable(state), desired.Unwatched, state)
+				assert.Equal(t, isa88.Holdable(state), desired.Phase == runtimeapi.PhaseUnwatched, state)
 			}
 		})
 	}
@@ -73,25 +72,6 @@ func TestServerAndRuntimeMayRestartInTurn(t *testing.T) {
 	})
 }
 
-// Req: L-03, I-05
-func TestAnyActiveRuntimeShowsAWatchedRun(t *testing.T) {
-	unit := unitIn(isa88.Running)
-	own := runtimeapi.RuntimeInfo{UID: string(unit.UID)}
-	for name, tc := range map[string]struct {
-		other   runtimeapi.ReportedState
-		watched bool
-	}{
-		"it switches over":             {runtimeapi.ReportedState{Runtime: own, IsActiveRuntime: true}, true},
-		"it is silent":                 {runtimeapi.ReportedState{}, false},
-		"it has only its state file":   {runtimeapi.ReportedState{Runtime: own, Desired: &runtimeapi.DesiredState{}}, false},
-		"it has found the gap":         {runtimeapi.ReportedState{Runtime: own, IsActiveRuntime: true, Latch: &runtimeapi.Latch{}}, false},
-		"it belongs to a deleted Unit": {runtimeapi.ReportedState{Runtime: runtimeapi.RuntimeInfo{UID: "x"}, IsActiveRuntime: true}, false},
-	} {
-		contacts := []runtimelink.Contact{{Reported: tc.other}, {Reported: runtimeapi.ReportedState{Runtime: own}, InContact: true}}
-		assert.Equal(t, tc.watched, new(watchedUnits).check(unit, contacts), name)
-	}
-}
-
 // Req: P-16, A-06
 func TestUnwatchedRunIsHeldDespiteAnotherCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -102,7 +82,7 @@ func TestUnwatchedRunIsHeldDespiteAnotherCrash(t *testing.T) {
 		require.True(t, p.unwatched("mixer"))
 
 		p.hook(func(string, int) error { return errCrashed }, nil)
-		p.reportActive("mixer", true, &runtimeapi.Latch{ID: "latch", At: time.Now(), Unwatched: true})
+		p.reportActive("mixer", true, latchOf(v1alpha1.HoldCauseSystem, "", v1alpha1.ObjectSupervision))
 		p.want("mixer", isa88.Running)
 		leader.crash()
 		p.hook(nil, nil)

@@ -27,13 +27,21 @@ import (
 	physicalinformers "github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/testkit/kubekit"
 )
 
-const ns = "site-north"
+const (
+	ns    = "site-north"
+	quiet = wire.StaleAfter
+	// tick is the step of the time in a cluster.
+	tick = 250 * time.Millisecond
+)
 
 func begin() time.Time { return time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC) }
 
@@ -62,6 +70,8 @@ type plant struct {
 	writing bool
 	// silent is the time since a runtime last responded.
 	silent time.Duration
+	// contact completes the contact of a running pod. Without it, all have silent.
+	contact func(*runtimelink.Contact)
 }
 
 func newPlant(t *testing.T, objects ...runtime.Object) *plant {
@@ -105,7 +115,7 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 		Units:             caches.Of(physical.Units()),
 		Index:             index,
 		End:               func(types.NamespacedName, types.UID) bool { return !p.writing },
-		Silence:           func(*corev1.Pod) time.Duration { return p.silent },
+		Failover:          failover.NewOwner(p.contacts, func() time.Duration { return failover.StartGrace + p.clock.Since(begin()) }),
 		CertificateErrors: &p.certificateErrors,
 		Rollout:           hosted.NewRollout(p.clock),
 		Recorder:          p.recorder,
@@ -130,6 +140,21 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 		return false, nil, nil
 	})
 	return p
+}
+
+func (p *plant) contacts(unit types.NamespacedName) (all []runtimelink.Contact) {
+	for _, pod := range p.c.podsOf(unit) {
+		if pod.Status.Phase != corev1.PodRunning {
+			continue
+		}
+		c := runtimelink.Contact{Pod: pod.Name, UID: pod.UID, Created: pod.CreationTimestamp.Time, Silent: p.silent}
+		if p.contact != nil {
+			p.contact(&c)
+		}
+		c.InContact = c.Silent <= quiet
+		all = append(all, c)
+	}
+	return all
 }
 
 // put creates or changes an object.

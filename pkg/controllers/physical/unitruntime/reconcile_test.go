@@ -20,8 +20,10 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/hosted"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	runtimeconfig "github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
@@ -389,7 +391,7 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 		reason string
 	}{
 		{"node lost", corev1.ConditionUnknown, hosted.NodeLostAfter, "RuntimeNodeLost Node edge-1 is unreachable"},
-		{"no response", corev1.ConditionTrue, silentAfter, "RuntimeReplaced Pod unit-runtime-mixer does not answer"},
+		{"no response", corev1.ConditionTrue, failover.SilentLimit, "RuntimeReplaced Pod unit-runtime-mixer does not answer"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()))
@@ -414,12 +416,6 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 
 			p.silent = tc.after
 			standby := fieldpod.StandbyName("mixer", pod.UID)
-			p.c.Silence = func(of *corev1.Pod) time.Duration {
-				if of.Name == standby {
-					return 0
-				}
-				return p.silent
-			}
 			p.expect("silence at the time limit", "mixer", "create pod "+standby, "update unit mixer", "update unit mixer")
 			assert.Equal(t, 1, strings.Count(p.events(), tc.reason+". A new runtime starts"))
 			assert.Equal(t, "unit-runtime-mixer", p.pod(standby).Spec.Volumes[0].ConfigMap.Name)
@@ -436,31 +432,16 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 	}
 }
 
-// Req: S-03, S-11
-func TestLostRuntimeIsDetected(t *testing.T) {
-	lost := hosted.NodeHealth{Lost: true, Since: begin(), Reason: "node edge-1 is unreachable"}
-	for _, tc := range []struct {
-		name   string
-		node   hosted.NodeHealth
-		silent time.Duration
-		first  bool
-		want   replacementCause
-	}{
-		{"node lost, runtime responds", lost, time.Second, true, ""},
-		{"node lost", lost, hosted.NodeLostAfter, true, causeNodeLost},
-		{"no response, node healthy", hosted.NodeHealth{}, silentAfter, true, causeSilent},
-		{"standby runtime without a response yet", hosted.NodeHealth{}, silentAfter, false, ""},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			pod := &corev1.Pod{
-				ObjectMeta: metav1.ObjectMeta{Name: "unit-runtime-mixer", CreationTimestamp: metav1.NewTime(begin())},
-				Status:     corev1.PodStatus{Phase: corev1.PodRunning},
-			}
-			loss, found := lossOf(pod, tc.node, tc.silent, tc.first, begin().Add(time.Hour))
-			assert.Equal(t, tc.want, loss.cause)
-			assert.Equal(t, tc.want != "", found)
-		})
+// Req: S-21
+func TestRuntimeThatSteppedDownIsReplaced(t *testing.T) {
+	c := newCluster(t, v1alpha1.UnitRunning, "a")
+	first := c.pods()[0]
+	c.contact = func(contact *runtimelink.Contact) {
+		contact.Silent = 0
+		contact.Reported.SteppedDown = contact.UID == first.UID
 	}
+	assert.Subset(t, c.settle("mixer"), []string{"delete pod " + first.Name, "create pod " + fieldpod.StandbyName("mixer", first.UID)})
+	assert.Contains(t, c.events(), "RuntimeReplaced Pod unit-runtime-mixer cannot operate the Unit")
 }
 
 // Req: S-11 (planned moves)
@@ -560,7 +541,7 @@ func TestOnlyPodsOnNodesArePolledForSilence(t *testing.T) {
 	p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()))
 	p.put(unitNamed("mixer"))
 	p.settle("mixer")
-	for name, want := range map[string]time.Duration{"": hosted.ResyncAfter, "edge-1": silenceCheck} {
+	for name, want := range map[string]time.Duration{"": hosted.ResyncAfter, "edge-1": failover.PodCheck} {
 		pod := p.pod("unit-runtime-mixer")
 		pod.Spec.NodeName = name
 		p.update(pod)

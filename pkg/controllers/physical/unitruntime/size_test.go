@@ -124,7 +124,7 @@ func TestStandbyGetsTheSizeOfItsOwnConfig(t *testing.T) {
 
 // Req: P-15, S-03
 func TestStartCancelsOnlyStandbyWithoutNode(t *testing.T) {
-	for want, beforeStart := range map[string]time.Duration{"xs": overdueCheck, "l": 2 * overdueCheck} {
+	for want, beforeStart := range map[string]time.Duration{"xs": tick, "l": 2 * tick} {
 		c := newSizedCluster(t, v1alpha1.UnitIdle)
 		c.queue(100)
 		c.run(beforeStart)
@@ -145,7 +145,7 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		c.maxSize = new(fieldpod.Smallest)
 		c.queue(100)
 		c.hang()
-		c.run(quiet + overdueCheck)
+		c.run(quiet + tick)
 		c.become(v1alpha1.UnitStopping)
 		c.run(2 * switchover)
 		assert.True(t, c.activeRuntimeAnswers())
@@ -246,7 +246,7 @@ func TestRandomGrowthEndsWithOneRuntime(t *testing.T) {
 				default:
 					c.become(states[random.IntN(len(states))])
 				}
-				c.run(time.Duration(1+random.IntN(5)) * overdueCheck)
+				c.run(time.Duration(1+random.IntN(5)) * tick)
 				require.LessOrEqual(t, len(c.pods()), 2)
 			}
 			c.maxSize = nil

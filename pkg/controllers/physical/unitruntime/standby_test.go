@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -16,7 +15,9 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/failover"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
@@ -47,7 +48,7 @@ func newCluster(t *testing.T, state v1alpha1.UnitState, nodes ...string) *cluste
 	for _, name := range nodes {
 		require.NoError(t, c.host.Tracker().Add(node(name, nil, corev1.ConditionTrue, begin())))
 	}
-	c.c.Silence = func(pod *corev1.Pod) time.Duration { return c.clock.Since(c.heard[pod.UID]) }
+	c.contact = func(contact *runtimelink.Contact) { contact.Silent = c.clock.Since(c.heard[contact.UID]) }
 	c.unit.Status.State = state
 	c.put(c.unit)
 	c.run(2 * time.Second)
@@ -97,8 +98,8 @@ func (c *cluster) activeRuntimeCreated() time.Time {
 }
 
 func (c *cluster) run(duration time.Duration) {
-	for range duration / overdueCheck {
-		c.clock.Step(overdueCheck)
+	for range duration / tick {
+		c.clock.Step(tick)
 		for _, pod := range c.pods() {
 			if pod.Spec.NodeName == "" {
 				c.schedule(pod)
@@ -113,7 +114,6 @@ func (c *cluster) run(duration time.Duration) {
 			}
 			c.update(pod)
 		}
-		c.c.findOverdue(true)
 		c.settle("mixer")
 		c.sent += c.events()
 	}
@@ -149,7 +149,7 @@ func TestConditionsAreBlindForFiveSeconds(t *testing.T) {
 		early bool
 	}{
 		"interlock":    {v1alpha1.UnitRunning, v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{{Name: "overfill"}}}, true},
-		"completeWhen": {v1alpha1.UnitStarting, v1alpha1.UnitSpec{CompleteWhen: &v1alpha1.TagCondition{}}, true},
+		"completeWhen": {v1alpha1.UnitStarting, v1alpha1.UnitSpec{CompleteWhen: &v1alpha1.CompleteWhen{}}, true},
 		"at rest":      {v1alpha1.UnitIdle, v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{{Name: "overfill"}}}, false},
 		"neither":      {v1alpha1.UnitRunning, v1alpha1.UnitSpec{}, false},
 	} {
@@ -216,7 +216,7 @@ func TestRandomLossesEndWithOneRuntime(t *testing.T) {
 				c.run(time.Duration(1+random.IntN(8)) * time.Second)
 			}
 			clear(c.dead)
-			c.run(silentAfter + 5*time.Second)
+			c.run(failover.SilentLimit + 5*time.Second)
 			c.wantOneRuntime()
 		})
 	}
@@ -257,25 +257,4 @@ func TestQuotaLeavesRoomForUrgentHolds(t *testing.T) {
 		}
 		assert.Equal(t, step.want, have, step)
 	}
-}
-
-func TestServerThatDidNotListenBlamesNoRuntime(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, v1alpha1.UnitHeld, "a")
-		pod := c.pods()[0]
-		go c.c.watchOverdue(t.Context())
-		synctest.Wait()
-		expect := func(when string, duration, step time.Duration, want bool) {
-			for range duration / step {
-				c.clock.Step(step)
-				synctest.Wait()
-			}
-			assert.Equal(t, want, c.c.overdue.get(pod).overdue, when)
-		}
-		expect("after the start", startGrace-overdueCheck, overdueCheck, false)
-		expect("after a stall", time.Minute, time.Minute, false)
-		expect("while listening", stall, overdueCheck, true)
-		expect("after another stall", time.Minute, time.Minute, true)
-		assert.True(t, c.c.queue.UrgentWaits(), "the Unit is not enqueued")
-	})
 }

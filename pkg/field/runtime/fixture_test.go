@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -314,6 +315,8 @@ func (s *site) boot() {
 		Log:       s.log,
 		Registry:  prometheus.NewRegistry(),
 	})
+	// An uptime of 0 gives no lease.
+	time.Sleep(time.Nanosecond)
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	go func() { defer close(ended); s.Run(ctx) }()
@@ -351,6 +354,7 @@ func (s *site) putState(revision int64, state isa88.State, episode string) runti
 func (s *site) putDesired(d runtimeapi.DesiredState) runtimeapi.ReportedState {
 	s.t.Helper()
 	d.UID = "unit-1"
+	d.Heard = cmp.Or(d.Heard, s.Info().Uptime)
 	reported, failure := s.PutDesiredState(context.Background(), d)
 	require.Nil(s.t, failure, "desired state %+v", d)
 	return reported
@@ -364,7 +368,9 @@ func (s *site) keepAlive() (stop func()) {
 		defer close(ended)
 		for ctx.Err() == nil {
 			if d := s.ReportedState().Desired; d != nil {
-				_, _ = s.PutDesiredState(ctx, *d)
+				renewed := *d
+				renewed.Heard = s.Info().Uptime
+				_, _ = s.PutDesiredState(ctx, renewed)
 			}
 			select {
 			case <-time.After(runtimeapi.KeepAlive):

@@ -33,7 +33,7 @@ func newMetrics(registry *prometheus.Registry, r *Runtime) *metrics {
 		}),
 		writes: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fieldplane_runtime_writes_total",
-			Help: "Writes to devices by kind (user, step, hold, refresh, watchdog) and result: Done, Uncertain or the reason of a failure.",
+			Help: "Writes to devices by kind (user, step, pulse, hold, refresh, watchdog) and result: Done, Uncertain or a reason.",
 		}, []string{"kind", "outcome"}),
 		desiredStates: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "fieldplane_runtime_desired_states_total",

@@ -8,7 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// compareTime is the time in which a new runtime reaches or loses its devices, and compares their outputs with the values of users.
+// compareTime is the time in which a new runtime reaches or loses its devices, and compares their outputs with the written values.
 const compareTime = 15 * time.Second
 
 // Outputs raise the alarms of outputs, as *outputs.Outputs does.
@@ -29,10 +29,10 @@ func undecidedBy(outputs runtimeapi.ReportedState, elapsed time.Duration) func(r
 		switch {
 		case id.Reason == v1alpha1.ReasonNotSafe:
 			return outputs.Equipment != nil && outputs.Equipment.State == runtimeapi.EquipmentPending
-		case holds:
-			return id.Reason != v1alpha1.ReasonSetpointNotKept && (outputs.BeforeHoldValues || outstanding[id.TagKey])
+		case id.Reason == v1alpha1.ReasonHoldValueMissing:
+			return holds && (outputs.BeforeHoldValues || outstanding[id.TagKey])
 		default:
-			return id.Reason != v1alpha1.ReasonHoldValueMissing && elapsed < compareTime
+			return elapsed < compareTime
 		}
 	}
 }

@@ -21,8 +21,8 @@ type Feedback struct {
 	// Met is true if a recent good value shows the condition. It was requested at ReadAt.
 	Met    bool
 	ReadAt time.Time
-	// False is true if a good value has contradicted the condition. Blind is true without a usable value. If neither is, and the
-	// condition is not met, the first reading or the end of the delay is still to come.
+	// False is true if that value contradicts the condition. Blind is true without a usable value. If neither is, and the condition is
+	// not met, the first reading or the end of the delay is still to come.
 	False, Blind bool
 	// Message explains why the condition is not met. It does not contain the value.
 	Message string
@@ -34,16 +34,17 @@ func (m *Monitor) Feedback() []Feedback {
 	defer m.mu.Unlock()
 	var all []Feedback
 	for _, w := range m.safeWhen {
-		_, d := m.source(w.key)
-		f := Feedback{Tag: w.key, Device: d, ReadAt: w.readAt}
+		key := w.inputs[0].key
+		_, d := m.source(key)
+		f := Feedback{Tag: key, Device: d, ReadAt: w.readAt}
 		switch problem := m.feedbackProblem(w, d); {
 		case problem != "":
 			f.Blind = true
-			f.Message = fmt.Sprintf("%s has no good value (%s)", w.condition.Tag, problem)
+			f.Message = describeProblem(key, problem)
 		case w.met():
 			f.Met = true
 		default:
-			f.False = w.wasFalse
+			f.False = w.isFalse()
 			f.Message = fmt.Sprintf("%s is not %s", w.condition.Tag, w.condition.Comparison())
 		}
 		all = append(all, f)
@@ -61,8 +62,9 @@ func (m *Monitor) feedbackProblem(w *watch, d *values.Device) string {
 		return driver.CauseOf(d.Exchanged())
 	case d.Halted() != nil:
 		return driver.CauseOf(d.Halted())
-	case w.unusable, !w.met() && d.State().Failing && !d.ProbeAway():
-		return m.problem(w)
+	case w.unusable(), !w.met() && d.State().Failing && !d.ProbeAway():
+		_, problem := m.problem(w)
+		return problem
 	}
 	period := FeedbackPeriod
 	if !d.State().Failing {

@@ -15,7 +15,11 @@ type interlock struct {
 	watch
 	name         string
 	whileRunning bool
-	// badSince is when the tag lost its usable value, or zero.
+	// ignoredInManual is true if a manual run does not check it. A manual run can begin while it is tripped if it has allows.
+	ignoredInManual, hasAllows bool
+	// tolerated is true while it holds nothing, because it has been true since the manual run began.
+	tolerated bool
+	// badSince is when a tag lost its usable value, or zero.
 	badSince time.Time
 	// known is true once the interlock was decided.
 	known bool
@@ -27,19 +31,24 @@ type interlock struct {
 
 func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) *interlock {
 	i := &interlock{watch: newWatch(condition, now), name: name}
-	// A value that is the same after a gap may have changed twice.
-	i.countsGaps = name != v1alpha1.ObjectCompleteWhen && condition.UnchangedFor == nil
+	// A soak must not get shorter.
+	i.countsGaps = name != v1alpha1.ObjectCompleteWhen
 	return i
 }
 
-func (i *interlock) armed(state isa88.State) bool { return state == isa88.Running || !i.whileRunning }
+func (i *interlock) armed(run Run) bool {
+	ignored := run.Manual != nil && i.ignoredInManual
+	return !i.whileRunning || (run.State == isa88.Running && !ignored)
+}
 
-// missed reports whether a change meets the condition, although the readings around it do not. Only readings can show a delay.
+// missed reports whether a change meets the condition, although the readings around it do not.
+// Only readings can show a delay, or that the values of several tags belong together.
 func (i *interlock) missed(change values.Reading) bool {
-	if change.Tag.TagKey != i.key || i.condition.Delay() > 0 || i.falseSince.IsZero() || change.At.Before(i.falseSince) {
+	simple := len(i.inputs) == 1 && len(i.comparisons) == 1 && i.condition.Delay() == 0
+	if !simple || change.Tag.TagKey != i.inputs[0].key || !i.isFalse() || change.At.Before(i.falseSince) {
 		return false
 	}
-	matches, typeFits := compare(i.condition, change.Value)
+	matches, typeFits := compare(i.comparisons[0], change.Value, i.limit(i.comparisons[0]))
 	return matches && typeFits
 }
 
@@ -53,7 +62,7 @@ func (i *interlock) setTripped(now time.Time, message string) {
 	}
 }
 
-// recordQuality records whether the tag has a usable value. It returns the time until that trips the interlock.
+// recordQuality records whether all tags have a usable value. It returns the time until that trips the interlock.
 func (i *interlock) recordQuality(now time.Time, good bool, faultTime time.Duration) (remaining time.Duration) {
 	if good {
 		i.badSince = time.Time{}

@@ -1,5 +1,5 @@
 // Package conditions compares readings with a Unit's interlocks, completeWhen and safeWhen, and with the condition of the current step
-// (E-01, E-03, E-05, E-06). It writes nothing: package outputs acts on its verdicts.
+// (E-01, E-03, E-05, E-06, E-09 to E-11). It writes nothing: package outputs acts on its verdicts.
 package conditions
 
 import (
@@ -7,14 +7,13 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"k8s.io/utils/clock"
+	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
@@ -24,12 +23,28 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
+// Run is what conditions need to know about the Unit.
+type Run struct {
+	State isa88.State
+	// StartedAt identifies the run. It is zero without one.
+	StartedAt  time.Time
+	Parameters []v1alpha1.ParameterValue
+	// Manual is nil unless the Unit is Running in a manual run.
+	Manual *v1alpha1.ManualRun
+	// Override is true if the last START or RESTART had it.
+	Override bool
+}
+
 // Verdict is the state of the conditions of a Unit at one moment.
 type Verdict struct {
 	// Tripped are the tripped interlocks, the first to trip first. During a run, a completeWhen without a good value counts as one.
 	Tripped []v1alpha1.TrippedInterlock
 	// Undecided are the interlocks that were not observed for long enough.
 	Undecided []string
+	// Tolerated are the interlocks and completeWhen that hold nothing in this manual run, until they have cleared.
+	Tolerated []string
+	// CounterFall describes a fall of the counter that holds the Unit.
+	CounterFall string
 	// Completion describes completeWhen and its value if it ends the run.
 	Completion string
 	// Settled is true if all interlocks and completeWhen are decided.
@@ -45,9 +60,17 @@ type Monitor struct {
 	clock clock.Clock
 	reads sync.WaitGroup
 
-	mu    sync.Mutex
-	set   *values.Set
-	state isa88.State
+	mu  sync.Mutex
+	set *values.Set
+	run Run
+	// logic is that of the config, with the parameters of the run.
+	logic effective.Logic
+	// joinedRun is the start of the run that had begun before this program, or zero.
+	joinedRun time.Time
+	// manualID is that of the manual run whose tolerated conditions were set, or "".
+	manualID string
+	// counter is nil unless a run has one.
+	counter *counter
 	// startedAt is when the Unit last began to start or restart.
 	startedAt  time.Time
 	interlocks []*interlock
@@ -62,8 +85,9 @@ type Monitor struct {
 	qualityDue time.Time
 	// reading has the devices with an extra reading on its way.
 	reading map[*values.Device]bool
-	// previous has the delays of a previous runtime by name, until the next verdict.
-	previous map[string]previousDelay
+	// previous has the delays of a previous runtime by name, and previousCounter its counter, until the next verdict.
+	previous        map[string]previousDelay
+	previousCounter *runtimeapi.Counter
 }
 
 // New returns a Monitor that observes a store.
@@ -79,12 +103,18 @@ func (m *Monitor) Apply(set *values.Set) {
 	defer m.Changes.Notify()
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.apply(set)
+}
+
+func (m *Monitor) apply(set *values.Set) {
 	now := m.clock.Now()
+	changed := func(key runtimeapi.TagKey) bool {
+		before := m.set.Config.Tag(key)
+		after := set.Config.Tag(key)
+		return before == nil || after == nil || !before.SameValue(after) || !m.set.Devices[before.IOModule].SameSource(set.Devices[after.IOModule])
+	}
 	unchanged := func(w *watch, condition *v1alpha1.TagCondition) bool {
-		before := m.set.Config.Tag(w.key)
-		after := set.Config.Tag(w.key)
-		return reflect.DeepEqual(w.condition, condition) && before != nil && after != nil && before.SameValue(after) &&
-			m.set.Devices[before.IOModule].SameSource(set.Devices[after.IOModule])
+		return reflect.DeepEqual(w.condition, condition) && !slices.ContainsFunc(w.keys(), changed)
 	}
 	renewed := func(name string, condition *v1alpha1.TagCondition) *interlock {
 		i := newInterlock(name, condition, now)
@@ -97,19 +127,22 @@ func (m *Monitor) Apply(set *values.Set) {
 			}
 			// Frequent edits must not hide that a tag has no value.
 			i.badSince = previous.badSince
+			i.tolerated = previous.tolerated
 		}
 		return i
 	}
-	logic := set.Config.Logic
+	logic := set.Config.Logic.With(m.run.Parameters)
 	interlocks := make([]*interlock, len(logic.Interlocks))
 	for n := range logic.Interlocks {
 		declared := &logic.Interlocks[n]
 		interlocks[n] = renewed(declared.Name, &declared.TagCondition)
 		interlocks[n].whileRunning = declared.Armed == v1alpha1.ArmedRunning
+		interlocks[n].ignoredInManual = declared.Manual == v1alpha1.ManualIgnore
+		interlocks[n].hasAllows = len(declared.Allows) > 0
 	}
 	var completion *interlock
 	if logic.CompleteWhen != nil {
-		completion = renewed(v1alpha1.ObjectCompleteWhen, logic.CompleteWhen)
+		completion = renewed(v1alpha1.ObjectCompleteWhen, &logic.CompleteWhen.TagCondition)
 	}
 	safeWhen := make([]*watch, len(logic.SafeWhen))
 	for n := range logic.SafeWhen {
@@ -121,6 +154,7 @@ func (m *Monitor) Apply(set *values.Set) {
 	m.completion = completion
 	m.safeWhen = safeWhen
 	m.interlocks = interlocks
+	m.logic = logic
 	m.set = set
 }
 
@@ -132,18 +166,20 @@ func (m *Monitor) holding() []*interlock {
 	return append(slices.Clip(m.interlocks), m.completion)
 }
 
-func (m *Monitor) observe(readings []values.Reading) {
-	if !slices.ContainsFunc(readings, func(r values.Reading) bool { return r.Tag.InCondition }) {
+func (m *Monitor) observe(all []values.Reading) {
+	var readings []values.Reading
+	for _, r := range all {
+		if r.Tag.InCondition {
+			readings = append(readings, r)
+		}
+	}
+	if len(readings) == 0 {
 		return
 	}
 	defer m.Changes.Notify()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, r := range readings {
-		if r.Tag.InCondition {
-			m.record(r)
-		}
-	}
+	m.record(readings)
 }
 
 // observeChanges trips the interlocks that were met between two readings. A change can never clear an interlock or confirm a condition.
@@ -156,44 +192,50 @@ func (m *Monitor) observeChanges(changes []values.Reading) {
 			continue
 		}
 		for _, i := range m.interlocks {
-			if i.trip == nil && i.armed(m.state) && i.missed(change) {
-				pulse := i.watch
-				pulse.value = change.Value
-				i.setTripped(m.clock.Now(), m.describe(&pulse))
+			if i.trip == nil && i.armed(m.run) && i.missed(change) {
+				i.setTripped(m.clock.Now(), m.describeValue(i.comparisons[0], change.Value))
 				m.Changes.Notify()
 			}
 		}
 	}
 }
 
-// record passes a reading to all conditions.
-func (m *Monitor) record(r values.Reading) {
-	_, d := m.source(r.Tag.TagKey)
+// record passes the readings of one request to all conditions.
+func (m *Monitor) record(readings []values.Reading) {
+	_, d := m.source(readings[0].Tag.TagKey)
 	if d != nil && d.Halted() != nil {
 		// A stopped program keeps its last values.
-		r.Good = false
+		for n := range readings {
+			readings[n].Good = false
+		}
 	}
 	for _, i := range m.interlocks {
-		if i.record(r) && i.met() && i.armed(m.state) && i.trip == nil {
+		if i.record(readings) && i.met() && i.armed(m.run) && i.trip == nil {
 			i.setTripped(m.clock.Now(), m.describe(&i.watch))
 		}
 	}
-	if c := m.completion; c != nil && c.confirms(r) && m.mayComplete() {
-		m.completed = cmp.Or(m.completed, m.describe(&c.watch))
+	if c := m.completion; c != nil {
+		if c.confirms(readings) && m.mayComplete() {
+			m.completed = cmp.Or(m.completed, m.describe(&c.watch))
+		}
+		for _, r := range readings {
+			m.counter.record(r, c.limit(c.comparisons[0]), m.run.State)
+		}
 	}
 	for _, w := range m.safeWhen {
-		w.confirms(r)
+		w.confirms(readings)
 	}
-	if m.step != nil && m.step.watch.confirms(r) {
+	if m.step != nil && m.step.watch.confirms(readings) {
 		close(m.step.met)
 		m.step = nil
 	}
-	if d == nil || !d.ProbeAway() {
-		return
-	}
-	// The runtime's own connection has delivered the value, although the quality shows the lost probe.
 	for _, i := range m.holding() {
-		if i.key == r.Tag.TagKey && !i.unusable {
+		if i.tolerated && i.isFalse() {
+			i.tolerated = false
+			i.trip = nil
+		}
+		// The runtime's own connection has delivered the value, although the quality shows the lost probe.
+		if d != nil && d.ProbeAway() && !i.unusable() && !i.badSince.IsZero() && !i.readAt.Before(i.badSince) {
 			i.badSince = time.Time{}
 		}
 	}
@@ -201,117 +243,117 @@ func (m *Monitor) record(r values.Reading) {
 
 // mayComplete reports whether completeWhen ends the run in the present state. A delay begins in Running.
 func (m *Monitor) mayComplete() bool {
-	return m.state == isa88.Running || (isa88.Holdable(m.state) && m.completion.condition.Delay() == 0)
-}
-
-// describe returns a text such as "tank/level is 93 %, above 90 for 2s".
-func (m *Monitor) describe(w *watch) string {
-	text := w.condition.Tag + " is " + m.display(w)
-	if len(w.condition.In) == 0 {
-		return text + ", " + w.condition.Comparison()
-	}
-	if delay := w.condition.Delay(); delay > 0 {
-		return text + " for " + delay.String()
-	}
-	return text
-}
-
-// display returns the last usable value with its unit or its text.
-func (m *Monitor) display(w *watch) string {
-	value := w.value.Text()
-	if t := m.set.Config.Tag(w.key); t != nil && t.TextFor(value) != "" {
-		return validation.Cut(fmt.Sprintf("%s (%s)", value, t.TextFor(value)))
-	}
-	return validation.Cut(strings.TrimSpace(value + " " + m.store.Current(w.key).Unit))
-}
-
-// problem returns why a watch has no usable value now, or "".
-func (m *Monitor) problem(w *watch) string {
-	_, d := m.source(w.key)
-	switch status := m.store.Current(w.key).Status; {
-	case !status.Good():
-		return status.String()
-	case d != nil && d.Halted() != nil:
-		return driver.CauseOf(d.Halted())
-	case w.unusable:
-		return "its last value does not fit the condition"
-	case !w.value.Exists():
-		return "not read yet"
-	default:
-		return ""
-	}
+	state := m.run.State
+	return !m.completion.tolerated && (state == isa88.Running || (isa88.Holdable(state) && m.completion.condition.Delay() == 0))
 }
 
 // Judge returns the verdict for a state of the Unit.
-func (m *Monitor) Judge(state isa88.State) Verdict {
+func (m *Monitor) Judge(run Run) Verdict {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.clock.Now()
-	m.enter(state, now)
-	m.continueDelays()
+	m.enter(run, now)
+	m.continueProgress()
 	var verdict Verdict
 	m.qualityDue = time.Time{}
 	for _, i := range m.interlocks {
-		m.update(i, i.armed(state), now)
+		m.update(i, i.armed(run), now)
 		if !i.known {
 			verdict.Undecided = append(verdict.Undecided, i.name)
 		}
 	}
 	verdict.Settled = len(verdict.Undecided) == 0
 	if c := m.completion; c != nil {
-		if _, d := m.source(c.key); d != nil && d.State().Failing && !d.ProbeAway() {
+		if slices.ContainsFunc(c.keys(), m.failing) {
 			c.interrupt()
 		}
-		m.update(c, isa88.Holdable(state), now)
+		m.update(c, isa88.Holdable(run.State), now)
 		verdict.Completion = m.completed
 		verdict.Settled = verdict.Settled && c.decided(now)
 	}
-	tripped := slices.DeleteFunc(slices.Clone(m.holding()), func(i *interlock) bool { return i.trip == nil })
-	slices.SortStableFunc(tripped, func(a, b *interlock) int { return a.tripAt.Compare(b.tripAt) })
-	for _, i := range tripped {
-		i.reported = true
-		verdict.Tripped = append(verdict.Tripped, *i.trip)
+	if m.counter != nil && m.counter.holds {
+		verdict.CounterFall = m.counter.Problem
+	}
+	ordered := slices.Clone(m.holding())
+	slices.SortStableFunc(ordered, func(a, b *interlock) int { return a.tripAt.Compare(b.tripAt) })
+	for _, i := range ordered {
+		if i.trip != nil {
+			i.reported = true
+			verdict.Tripped = append(verdict.Tripped, *i.trip)
+		}
+		if i.tolerated {
+			verdict.Tolerated = append(verdict.Tolerated, i.name)
+		}
 	}
 	return verdict
 }
 
-// enter begins the conditions that apply in a new state.
-func (m *Monitor) enter(state isa88.State, now time.Time) {
-	previous := m.state
-	m.state = state
-	if state == previous {
+// failing reports whether the device of a tag does not answer.
+func (m *Monitor) failing(key runtimeapi.TagKey) bool {
+	_, d := m.source(key)
+	return d != nil && d.State().Failing && !d.ProbeAway()
+}
+
+// enter begins the conditions that apply to new parameters, or in a new state.
+func (m *Monitor) enter(run Run, now time.Time) {
+	previous := m.run
+	m.run = run
+	if previous.State == "" {
+		m.joinedRun = run.StartedAt
+	}
+	if !slices.Equal(run.Parameters, previous.Parameters) {
+		m.apply(m.set)
+		m.Changes.Notify()
+	}
+	m.followCounter()
+	m.followManual()
+	if run.State == previous.State {
 		return
 	}
 	defer m.Changes.Notify()
 	m.completed = ""
-	if isa88.Holdable(state) && !isa88.Holdable(previous) {
+	m.counter.enter(run)
+	if isa88.Holdable(run.State) && !isa88.Holdable(previous.State) {
 		m.startedAt = now
 	}
 	for _, i := range m.interlocks {
-		if i.armed(state) != i.armed(previous) {
+		if i.armed(run) != i.armed(previous) {
 			i.restart(now)
 			i.badSince = time.Time{}
 			i.trip = nil
 		}
 	}
-	if m.completion != nil && isa88.Holdable(state) {
+	if m.completion != nil && isa88.Holdable(run.State) {
 		// The time of a hold or a start does not count.
 		m.completion.restart(now)
 	}
-	if isa88.Holds(state) != isa88.Holds(previous) {
+	if isa88.Holds(run.State) != isa88.Holds(previous.State) {
 		for _, w := range m.safeWhen {
 			w.restart(now)
 		}
 	}
 }
 
-// update trips an armed interlock whose tag has no good value, and clears one whose condition is false.
+// followManual tolerates conditions when a manual run begins, and as soon as there is a config. Afterwards the list only gets shorter.
+func (m *Monitor) followManual() {
+	manual := ptr.Deref(m.run.Manual, v1alpha1.ManualRun{})
+	if m.set.Config.Hash == "" {
+		return
+	}
+	begins := manual.CommandID != m.manualID
+	m.manualID = manual.CommandID
+	for _, i := range m.holding() {
+		i.tolerated = (begins || i.tolerated) && slices.Contains(manual.Tolerated, i.name)
+	}
+}
+
+// update trips an armed interlock that has a tag without a good value, and clears one whose condition is false.
 func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
-	problem := m.problem(&i.watch)
+	key, problem := m.problem(&i.watch)
 	faultTime := effective.MaxFaultTime
-	if _, d := m.source(i.key); d != nil {
+	if _, d := m.source(key); d != nil {
 		faultTime = effective.FaultTime(&d.Module().Spec, d.Pace())
-		if d.Subscribes() && m.store.Current(i.key).Waiting {
+		if d.Subscribes() && m.store.Current(key).Waiting {
 			// No read has failed, and the first value waits for the subscription.
 			faultTime = max(faultTime, driver.MaxPending)
 		}
@@ -321,13 +363,36 @@ func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
 	case !armed, problem == "" && i.reported && !i.met():
 		i.trip = nil
 	case remaining <= 0:
-		i.setTripped(now, fmt.Sprintf("%s has had no good value for %s (%s)", i.condition.Tag, faultTime, problem))
+		if i.tolerated {
+			// The operator can no longer see whether it gets better.
+			i.tolerated = false
+			i.trip = nil
+		}
+		i.setTripped(now, fmt.Sprintf("%s has had no good value for %s (%s)", key.Path(), faultTime, problem))
 	case problem != "":
 		m.qualityDue = earliest(m.qualityDue, now.Add(remaining))
 	}
-	if remaining <= 0 || i.decided(now) || (!armed && i.value.Exists()) {
+	if remaining <= 0 || i.decided(now) || (!armed && !i.readAt.IsZero()) {
 		i.known = true
 	}
+}
+
+// problem returns the first tag of a watch that has no usable value now, and why. Without a problem, it returns the first tag and "".
+func (m *Monitor) problem(w *watch) (runtimeapi.TagKey, string) {
+	for _, in := range w.inputs {
+		_, d := m.source(in.key)
+		switch status := m.store.Current(in.key).Status; {
+		case !status.Good():
+			return in.key, status.String()
+		case d != nil && d.Halted() != nil:
+			return in.key, driver.CauseOf(d.Halted())
+		case in.unusable:
+			return in.key, "its last value does not fit the condition"
+		case !in.value.Exists():
+			return in.key, "not read yet"
+		}
+	}
+	return w.inputs[0].key, ""
 }
 
 // source returns a tag and its device. Each may be nil.

@@ -1,96 +1,93 @@
 package conditions
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// PermissiveTags returns the tags that Blockers needs. bypassed reports whether an interlock is bypassed.
-func (m *Monitor) PermissiveTags(bypassed func(interlock string) bool) []runtimeapi.TagKey {
+// Start is a START or RESTART whose permissive is checked.
+type Start struct {
+	runtimeapi.Check
+	// Since is the time from which readings count.
+	Since    time.Time
+	Bypassed func(interlock string) bool
+}
+
+// checks reports whether the permissive includes an interlock.
+func (s Start) checks(i *interlock) bool {
+	return !s.Bypassed(i.name) && !(s.Manual && i.ignoredInManual)
+}
+
+// PermissiveTags returns the tags that Permissive needs.
+func (m *Monitor) PermissiveTags(start Start) []runtimeapi.TagKey {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var tags []runtimeapi.TagKey
 	for _, i := range m.holding() {
-		if !bypassed(i.name) {
-			tags = append(tags, i.key)
+		if start.checks(i) {
+			tags = append(tags, i.keys()...)
 		}
 	}
 	for _, w := range m.safeWhen {
-		tags = append(tags, w.key)
+		tags = append(tags, w.keys()...)
 	}
 	return tags
 }
 
-// Blockers returns why the Unit must not start or restart. Only values that were requested since a time count.
-func (m *Monitor) Blockers(since time.Time, bypassed func(interlock string) bool) []runtimeapi.PermissiveBlocker {
+// Permissive returns the conditions that forbid a start, and those that a manual one tolerates. It judges them without their delays.
+func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var blockers []runtimeapi.PermissiveBlocker
-	add := func(kind, condition, problem string) {
-		if problem != "" {
-			blockers = append(blockers, runtimeapi.PermissiveBlocker{Condition: condition, Message: kind + condition + ": " + problem})
-		}
+	result := runtimeapi.Permissive{Check: start.ID}
+	block := func(kind, name, problem string) {
+		result.Blockers = append(result.Blockers, v1alpha1.UnitBlocker{
+			Reason: v1alpha1.ReasonPermissiveNotMet, Object: name, Message: kind + name + ": " + problem,
+		})
 	}
 	for _, i := range m.interlocks {
-		if !bypassed(i.name) {
-			add("interlock ", i.name, m.interlockBlocker(i, since))
+		switch unmeasured := m.unmeasured(&i.watch, start.Since); {
+		case !start.checks(i):
+		case unmeasured != "":
+			block("interlock ", i.name, unmeasured)
+		case !i.isTrue():
+		case start.Manual && i.hasAllows:
+			result.Tolerated = append(result.Tolerated, i.name)
+		case i.whileRunning:
+		case i.met():
+			block("interlock ", i.name, m.describe(&i.watch))
+		default:
+			block("interlock ", i.name, m.describeValues(&i.watch))
 		}
 	}
-	if m.completion != nil {
-		add("", v1alpha1.ObjectCompleteWhen, m.completionBlocker(since))
+	if c := m.completion; c != nil {
+		switch unmeasured := m.unmeasured(&c.watch, start.Since); {
+		case unmeasured != "":
+			block("", c.name, unmeasured)
+		case !c.isTrue():
+		case start.Manual:
+			result.Tolerated = append(result.Tolerated, c.name)
+		case start.Command == v1alpha1.CommandStart && c.condition.Delay() == 0:
+			block("", c.name, m.describe(&c.watch)+", so the run would end at once. Clear it, or send STOP and RESET to run the reset sequence")
+		}
 	}
 	for _, w := range m.safeWhen {
-		add("", "safeWhen", m.unmeasured(w, since))
+		if unmeasured := m.unmeasured(w, start.Since); unmeasured != "" {
+			block("", "safeWhen", unmeasured)
+		}
 	}
-	return blockers
+	return result
 }
 
-func (m *Monitor) interlockBlocker(i *interlock, since time.Time) string {
-	switch unmeasured := m.unmeasured(&i.watch, since); {
-	case unmeasured != "" || i.whileRunning:
-		return unmeasured
-	case i.met():
-		return m.describe(&i.watch)
-	case i.condition.UnchangedFor == nil && !i.since.IsZero():
-		return m.describeNow(&i.watch)
-	default:
-		return ""
-	}
-}
-
-func (m *Monitor) completionBlocker(since time.Time) string {
-	w := &m.completion.watch
-	newRun := m.state == isa88.Idle || m.state == isa88.Starting
-	if unmeasured := m.unmeasured(w, since); unmeasured != "" {
-		return unmeasured
-	}
-	if newRun && w.condition.Delay() == 0 && w.met() {
-		return m.describe(w) + ", so the run would end at once. Clear it, or send STOP and RESET to run the reset sequence"
-	}
-	return ""
-}
-
-// describeNow describes a comparison that is true, without its delay.
-func (m *Monitor) describeNow(w *watch) string {
-	condition := *w.condition
-	condition.For = nil
-	now := *w
-	now.condition = &condition
-	return m.describe(&now)
-}
-
-// unmeasured returns why a watch has no good value that was requested since a time, or "".
+// unmeasured returns why a watch lacks good values that were requested since a time, or "".
 func (m *Monitor) unmeasured(w *watch, since time.Time) string {
-	switch problem := m.problem(w); {
-	case !w.unusable && !w.readAt.Before(since):
+	switch key, problem := m.problem(w); {
+	case !w.unusable() && !w.readAt.Before(since):
 		return ""
 	case problem == "":
-		return w.condition.Tag + " cannot be read now"
+		return key.Path() + " cannot be read now"
 	default:
-		return fmt.Sprintf("%s has no good value (%s)", w.condition.Tag, problem)
+		return describeProblem(key, problem)
 	}
 }

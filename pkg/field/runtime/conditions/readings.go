@@ -8,6 +8,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -32,24 +33,20 @@ func (m *Monitor) requestReadings(ctx context.Context) time.Time {
 	next := m.qualityDue
 	tags := map[*values.Device][]*config.Tag{}
 	for _, w := range m.followed() {
-		t, d := m.source(w.key)
-		if m.reading[d] {
+		if slices.ContainsFunc(w.keys(), m.isBeingRead) {
 			continue
 		}
-		var retry time.Duration
-		if d != nil && t.Period > d.Interval() {
-			retry = d.Interval()
-		}
-		due := w.due(retry)
+		due := w.due(m.retry(w))
 		if due.IsZero() || due.After(now) {
 			next = earliest(next, due)
 			continue
 		}
 		w.requestedAt = now
-		w.requests++
-		// The reader finds out when a failing device is back.
-		if d != nil && t.Readable() && !d.State().Failing && d.Exchanged() == nil && !slices.Contains(tags[d], t) {
-			tags[d] = append(tags[d], t)
+		for _, key := range w.keys() {
+			// The reader finds out when a failing device is back.
+			if t, d := m.source(key); d != nil && t.Readable() && !d.State().Failing && d.Exchanged() == nil && !slices.Contains(tags[d], t) {
+				tags[d] = append(tags[d], t)
+			}
 		}
 	}
 	for d, list := range tags {
@@ -57,6 +54,21 @@ func (m *Monitor) requestReadings(ctx context.Context) time.Time {
 		m.reads.Go(func() { m.read(ctx, d, list) })
 	}
 	return next
+}
+
+func (m *Monitor) isBeingRead(key runtimeapi.TagKey) bool {
+	_, d := m.source(key)
+	return m.reading[d]
+}
+
+// retry returns the time until a failed extra reading of a watch is repeated. It is 0 if the scheduled readings come soon enough.
+func (m *Monitor) retry(w *watch) time.Duration {
+	for _, key := range w.keys() {
+		if t, d := m.source(key); d != nil && t.Period > d.Interval() {
+			return d.Interval()
+		}
+	}
+	return 0
 }
 
 // read makes an extra reading. After an error, a later reading decides.
@@ -68,25 +80,16 @@ func (m *Monitor) read(ctx context.Context, d *values.Device, tags []*config.Tag
 	delete(m.reading, d)
 }
 
-// followed returns the watches that get extra readings now.
+// followed returns the watches that get extra readings now. Package outputs reads for safeWhen and for steps.
 func (m *Monitor) followed() []*watch {
 	var watches []*watch
 	for _, i := range m.interlocks {
-		if i.armed(m.state) || !i.value.Exists() {
+		if i.armed(m.run) || i.readAt.IsZero() {
 			watches = append(watches, &i.watch)
 		}
 	}
-	if m.completion != nil && isa88.Holdable(m.state) {
+	if m.completion != nil && isa88.Holdable(m.run.State) {
 		watches = append(watches, &m.completion.watch)
-	}
-	// Package outputs reads for safeWhen and for steps, but at regular times.
-	for _, w := range m.safeWhen {
-		if w.condition.UnchangedFor != nil && isa88.Holds(m.state) {
-			watches = append(watches, w)
-		}
-	}
-	if m.step != nil && m.step.watch.condition.UnchangedFor != nil {
-		watches = append(watches, &m.step.watch)
 	}
 	return watches
 }

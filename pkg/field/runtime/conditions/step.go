@@ -2,8 +2,10 @@ package conditions
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // Step is the condition of a step that waits.
@@ -24,21 +26,38 @@ func (m *Monitor) BeginStep(condition *v1alpha1.TagCondition) *Step {
 // Met returns a channel that is closed when the condition is true.
 func (s *Step) Met() <-chan struct{} { return s.met }
 
-// Missed records that the tag could not be read.
+// Missed records that a tag could not be read.
 func (s *Step) Missed() {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
 	s.watch.interrupt()
 }
 
-// Observed describes the last value, such as "it is 3.5 l/min".
+// Tags returns the tags of the condition.
+func (s *Step) Tags() []runtimeapi.TagKey {
+	s.monitor.mu.Lock()
+	defer s.monitor.mu.Unlock()
+	return s.watch.keys()
+}
+
+// Observed describes the last values, such as "it is 3.5 l/min".
 func (s *Step) Observed() string {
 	s.monitor.mu.Lock()
 	defer s.monitor.mu.Unlock()
-	if problem := s.monitor.problem(&s.watch); problem != "" {
-		return fmt.Sprintf("it has no good value (%s)", problem)
+	subject := func(key runtimeapi.TagKey) string {
+		if len(s.watch.inputs) == 1 {
+			return "it"
+		}
+		return key.Path()
 	}
-	return "it is " + s.monitor.display(&s.watch)
+	if key, problem := s.monitor.problem(&s.watch); problem != "" {
+		return fmt.Sprintf("%s has no good value (%s)", subject(key), problem)
+	}
+	var texts []string
+	for _, in := range s.watch.inputs {
+		texts = append(texts, subject(in.key)+" is "+s.monitor.display(in.key, in.value))
+	}
+	return strings.Join(texts, ", ")
 }
 
 // End stops following the condition.

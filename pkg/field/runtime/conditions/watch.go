@@ -1,9 +1,8 @@
 package conditions
 
 import (
-	"math"
-	"strconv"
-	"strings"
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -19,51 +18,61 @@ const (
 	// Two readings leave a gap if they are more than gapPeriods apart, and more than minGap.
 	gapPeriods = 3
 	minGap     = 2 * time.Second
-
-	// A bit that toggles as fast as it is read looks constant. So the end of unchangedFor, at most sampleWindow, gets irregular readings.
-	sampleWindow    = 4 * time.Second
-	samplesInWindow = 32
-	minSamplePause  = 10 * time.Millisecond
-	// lateSamplePause is the mean time between such readings after the delay has ended.
-	lateSamplePause = time.Second
 )
 
-// watch follows one condition. Only a reading makes it true. The passing of time does not.
+// watch follows one condition. Only readings make it true: one of each tag, from the end of the delay on. The passing of time does not.
 //
-//	comparison   false | true .................... | false
+//	comparisons  false | true .................... | false
 //	delay              |--------|
 //	met                         |~~~~~~~~~~~~~~~~~~|
 //	since              ^        ^ due: an extra reading decides
 type watch struct {
-	condition *v1alpha1.TagCondition
-	key       runtimeapi.TagKey
+	condition   *v1alpha1.TagCondition
+	comparisons []v1alpha1.TagComparison
+	// inputs has each tag of the comparisons once. The first is the condition's own.
+	inputs []input
 	// countsGaps is true if time without readings counts for the delay.
 	countsGaps bool
-	// polled is true if the tag is read at least once in each FeedbackPeriod, whatever its own period is.
+	// polled is true if the tags are read at least once in each FeedbackPeriod, whatever their own periods are.
 	polled bool
 	// began is the time before which readings do not count.
 	began time.Time
-	// value is the last usable value, which was requested at readAt. unusable is true if a later reading was not usable.
-	value    reading.Value
-	readAt   time.Time
-	unusable bool
-	// since is the start of the delay, or zero: the first reading from which the comparison has been true, or the value has not changed.
+	// readAt is the time of the oldest value of the inputs. It is zero until each has had a usable one.
+	readAt time.Time
+	// since is the start of the delay, or zero: the first reading from which the comparisons have been true.
 	// Gaps move it forward, and the delay of a previous runtime moves it back.
 	since time.Time
-	// wasFalse is true if a reading has shown that the comparison is false, or that the value has changed.
+	// wasFalse is true if a reading has shown that a comparison is false.
 	wasFalse bool
-	// falseSince is the first reading from which the comparison has been false, or zero.
+	// falseSince is the first reading from which a comparison has been false, or zero.
 	falseSince time.Time
-	// requestedAt is the time of the last extra reading. requests counts them.
+	// requestedAt is the time of the last extra reading.
 	requestedAt time.Time
-	requests    int
 	// previous is the delay of a previous runtime until the next usable reading, or nil. continued is true after that reading.
 	previous  *previousDelay
 	continued bool
 }
 
+// input is a tag of a condition.
+type input struct {
+	key runtimeapi.TagKey
+	// value is the last usable value, which was requested at readAt. unusable is true if a later reading was not usable.
+	value    reading.Value
+	readAt   time.Time
+	unusable bool
+	period   time.Duration
+}
+
 func newWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
-	return watch{condition: condition, key: runtimeapi.ParseTagKey(condition.Tag), began: now}
+	w := watch{condition: condition, comparisons: condition.Comparisons(), began: now}
+	for _, c := range w.comparisons {
+		for _, tag := range []string{c.Tag, c.LimitTag()} {
+			if key := runtimeapi.ParseTagKey(tag); len(w.inputs) == 0 || (tag != "" && w.input(key) == nil) {
+				w.inputs = append(w.inputs, input{key: key})
+			}
+		}
+	}
+	return w
 }
 
 func newPolledWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
@@ -74,86 +83,163 @@ func newPolledWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
 
 // restart forgets all readings.
 func (w *watch) restart(now time.Time) {
-	*w = watch{condition: w.condition, key: w.key, countsGaps: w.countsGaps, polled: w.polled, began: now}
+	next := newWatch(w.condition, now)
+	next.countsGaps = w.countsGaps
+	next.polled = w.polled
+	*w = next
 }
 
-// record records a reading. It returns false if the reading does not count.
-func (w *watch) record(r values.Reading) bool {
-	if r.Tag.TagKey != w.key || r.At.Before(w.began) || r.At.Before(w.readAt) {
-		return false
+// input returns the input for a tag, or nil.
+func (w *watch) input(key runtimeapi.TagKey) *input {
+	for i := range w.inputs {
+		if w.inputs[i].key == key {
+			return &w.inputs[i]
+		}
 	}
-	matches, typeFits := compare(w.condition, r.Value)
-	w.unusable = !r.Good || !typeFits
-	if w.unusable {
-		return true
+	return nil
+}
+
+// keys returns the tags of the inputs.
+func (w *watch) keys() []runtimeapi.TagKey {
+	keys := make([]runtimeapi.TagKey, len(w.inputs))
+	for i := range w.inputs {
+		keys[i] = w.inputs[i].key
 	}
-	changed := w.condition.UnchangedFor != nil && w.value.Exists() && r.Value != w.value
-	period := r.Tag.Period
+	return keys
+}
+
+// unusable reports whether the last reading of a tag was not usable.
+func (w *watch) unusable() bool {
+	return slices.ContainsFunc(w.inputs, func(in input) bool { return in.unusable })
+}
+
+// limit returns the limit of a comparison, or 0 if it has none or its tag has no value.
+func (w *watch) limit(c v1alpha1.TagComparison) float64 {
+	if limit := cmp.Or(c.Above, c.Below); limit != nil {
+		return *limit
+	}
+	var number float64
+	if in := w.input(runtimeapi.ParseTagKey(c.LimitTag())); in != nil {
+		number, _ = in.value.Number()
+	}
+	return number
+}
+
+// usable reports whether a reading is Good, and fits each use of its tag.
+func (w *watch) usable(r values.Reading) bool {
+	for _, c := range w.comparisons {
+		if runtimeapi.ParseTagKey(c.Tag) == r.Tag.TagKey {
+			if _, typeFits := compare(c, r.Value, 0); !typeFits {
+				return false
+			}
+		}
+		if runtimeapi.ParseTagKey(c.LimitTag()) == r.Tag.TagKey {
+			if _, isNumber := r.Value.Number(); !isNumber || r.Tag.CheckRange(r.Value.Text(), r.Tag.Limits) != nil {
+				return false
+			}
+		}
+	}
+	return r.Good
+}
+
+// record records the readings of one request. It returns false if none counts.
+func (w *watch) record(readings []values.Reading) (counts bool) {
+	for _, r := range readings {
+		in := w.input(r.Tag.TagKey)
+		if in == nil || r.At.Before(w.began) || r.At.Before(in.readAt) {
+			continue
+		}
+		counts = true
+		in.unusable = true
+		if w.usable(r) {
+			*in = input{key: in.key, value: r.Value, readAt: r.At, period: r.Tag.Period}
+		}
+	}
+	complete := !slices.ContainsFunc(w.inputs, func(in input) bool { return in.unusable || !in.value.Exists() })
+	if counts && complete {
+		w.evaluate()
+	}
+	return counts
+}
+
+// evaluate compares the values of all inputs.
+func (w *watch) evaluate() {
+	var oldest, newest time.Time
+	var period time.Duration
+	for _, in := range w.inputs {
+		oldest = earliest(oldest, in.readAt)
+		newest = times.Later(newest, in.readAt)
+		period = max(period, in.period)
+	}
 	if w.polled {
 		period = min(period, FeedbackPeriod)
 	}
-	switch gap := r.At.Sub(w.readAt); {
+	matches := !slices.ContainsFunc(w.comparisons, func(c v1alpha1.TagComparison) bool {
+		isTrue, _ := compare(c, w.input(runtimeapi.ParseTagKey(c.Tag)).value, w.limit(c))
+		return !isTrue
+	})
+	switch gap := oldest.Sub(w.readAt); {
 	case !matches:
 		w.since = time.Time{}
-	case changed || w.since.IsZero():
-		w.since = r.At
+	case w.since.IsZero():
+		w.since = newest
 	case gap > max(gapPeriods*period, minGap) && !w.countsGaps:
-		w.since = w.since.Add(gap - period)
+		w.since = earliest(w.since.Add(gap-period), newest)
 	}
 	if matches {
 		w.falseSince = time.Time{}
 	} else if w.falseSince.IsZero() {
-		w.falseSince = r.At
+		w.falseSince = newest
 	}
-	w.wasFalse = w.wasFalse || !matches || changed
-	w.value = r.Value
-	w.readAt = r.At
+	w.wasFalse = w.wasFalse || !matches
+	w.readAt = oldest
 	w.continuePrevious()
-	return true
 }
 
-// confirms records a reading, and reports whether it ends a step or a run. A value that is not usable begins the delay again.
-func (w *watch) confirms(r values.Reading) bool {
-	if !w.record(r) {
+// confirms records readings, and reports whether they end a step or a run. A value that is not usable begins the delay again.
+func (w *watch) confirms(readings []values.Reading) bool {
+	if !w.record(readings) {
 		return false
 	}
-	if w.unusable {
+	if w.unusable() {
 		w.interrupt()
 	}
 	return w.met()
 }
 
-// interrupt begins the delay again, because the value is not observed.
+// interrupt begins the delay again, because a value is not observed.
 func (w *watch) interrupt() {
 	w.since = time.Time{}
 	w.previous = nil
 }
 
-// met reports whether the comparison has been true for its delay.
-func (w *watch) met() bool { return !w.since.IsZero() && w.readAt.Sub(w.since) >= w.condition.Delay() }
+// isTrue and isFalse report what the last values show, without the delay. Without values, neither is true.
+func (w *watch) isTrue() bool  { return !w.since.IsZero() }
+func (w *watch) isFalse() bool { return !w.falseSince.IsZero() }
 
-// decided reports whether the watch has observed the tag for long enough to have a result.
+// met reports whether the comparisons have been true for their delay.
+func (w *watch) met() bool { return w.isTrue() && w.readAt.Sub(w.since) >= w.condition.Delay() }
+
+// decided reports whether the watch has observed its tags for long enough to have a result.
 func (w *watch) decided(now time.Time) bool {
-	return w.value.Exists() && (w.wasFalse || w.met() || now.Sub(w.began) >= settleLimit)
+	return !w.readAt.IsZero() && (w.wasFalse || w.met() || now.Sub(w.began) >= settleLimit)
 }
 
-// due returns when an extra reading is needed, or zero: for the first value, after an unusable one, and at the end of the delay.
+// due returns when an extra reading is needed, or zero: for the first values, after an unusable one, and at the end of the delay.
 // If such a reading fails, the next one is due after retry. With a retry of 0, none is due.
 func (w *watch) due(retry time.Duration) time.Time {
 	var due time.Time
 	switch {
-	case !w.value.Exists():
+	case w.readAt.IsZero():
 		due = w.began
 	case w.previous != nil:
 		due = w.previous.receivedAt
-	case w.condition.UnchangedFor != nil && !w.since.IsZero() && !w.unusable:
-		return w.nextSample()
-	case !w.since.IsZero() && !w.met():
+	case w.isTrue() && !w.met():
 		due = w.since.Add(w.condition.Delay())
 	}
 	requested := !due.IsZero() && !w.requestedAt.Before(due)
 	switch {
-	case retry > 0 && (w.unusable || requested):
+	case retry > 0 && (w.unusable() || requested):
 		// The next scheduled reading may come after the fault time.
 		return w.requestedAt.Add(retry)
 	case requested:
@@ -161,61 +247,4 @@ func (w *watch) due(retry time.Duration) time.Time {
 	default:
 		return due
 	}
-}
-
-// nextSample returns the time of the next irregular reading for unchangedFor.
-func (w *watch) nextSample() time.Time {
-	window := min(w.condition.Delay()/2, sampleWindow)
-	end := w.since.Add(w.condition.Delay())
-	last := w.requestedAt
-	// Multiples of the golden ratio match no frequency.
-	_, fraction := math.Modf(float64(w.requests) * math.Phi)
-	after := func(mean time.Duration) time.Time { return last.Add(time.Duration(float64(mean) * (0.5 + fraction))) }
-	if !last.Before(end) {
-		return after(lateSamplePause)
-	}
-	next := after(max(window/samplesInWindow, minSamplePause))
-	return earliest(times.Later(next, end.Add(-window)), end)
-}
-
-// compare applies in, above or below to a value. typeFits is false if the value has the wrong type.
-func compare(c *v1alpha1.TagCondition, value reading.Value) (matches, typeFits bool) {
-	number, isNumber := value.Number()
-	switch {
-	case !value.Exists():
-		return false, false
-	case c.UnchangedFor != nil:
-		return true, true
-	case c.Above != nil:
-		return number > *c.Above, isNumber
-	case c.Below != nil:
-		return number < *c.Below, isNumber
-	}
-	for _, text := range c.In {
-		equal, sameType := equals(value, text)
-		matches = matches || equal
-		typeFits = typeFits || sameType
-	}
-	return matches, typeFits
-}
-
-// equals compares a value with its text. Integers are compared with all their digits.
-func equals(value reading.Value, text string) (equal, sameType bool) {
-	const padding = " \x00"
-	shown := value.Text()
-	number, isNumber := value.Number()
-	if !isNumber {
-		return strings.TrimRight(shown, padding) == strings.TrimRight(text, padding), true
-	}
-	text = strings.TrimSpace(text)
-	if shown == "true" || shown == "false" {
-		wanted, err := strconv.ParseBool(strings.ToLower(text))
-		return err == nil && wanted == (number != 0), err == nil
-	}
-	wanted, err := strconv.ParseFloat(text, 64)
-	const exactIntegers = 1 << 53
-	if (number >= exactIntegers || number <= -exactIntegers) && !strings.ContainsAny(shown+text, ".eE") {
-		return shown == strings.TrimPrefix(text, "+"), err == nil
-	}
-	return err == nil && wanted == number, err == nil
 }

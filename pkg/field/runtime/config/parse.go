@@ -234,14 +234,12 @@ func (c *Config) placeTags() {
 		compared[r.Tag] = compared[r.Tag] || r.Condition != nil
 		written[r.Tag] = written[r.Tag] || r.Write != nil
 	}
-	pulsed := effective.PulsedTags(c.References)
 	slices.SortFunc(c.Tags, func(a, b *Tag) int { return a.Compare(b.TagKey) })
 	for i, t := range c.Tags {
 		placed := *t
 		placed.Index = int32(i)
 		placed.InCondition = compared[t.TagKey]
 		placed.WrittenByStep = written[t.TagKey]
-		placed.pulsed = pulsed[t.TagKey]
 		if placed != *t {
 			c.Tags[i] = new(placed)
 		}

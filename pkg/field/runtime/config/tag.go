@@ -6,6 +6,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -32,10 +33,8 @@ type Tag struct {
 	Index int32
 	// InCondition is true if an interlock, completeWhen, safeWhen or a step compares the value.
 	InCondition bool
-	// WrittenByStep is true if the tag belongs to the sequences. It is never restored after a hold.
+	// WrittenByStep is true if a step writes the tag. Users then cannot write it in an automatic run.
 	WrittenByStep bool
-	// pulsed is true if a sequence sets the tag and later sets it back.
-	pulsed bool
 	*settings
 }
 
@@ -51,12 +50,10 @@ type settings struct {
 	HoldValue *string
 	// OnDifference is what the runtime does if the device shows another value than was written.
 	OnDifference v1alpha1.DifferencePolicy
-	// refreshPeriod is the declared one, or 0.
-	refreshPeriod time.Duration
-	// Watchdog tags get a new value in each period.
-	Watchdog bool
-	// Parameter tags can also be written in Idle and Held.
-	Parameter bool
+	// Role is empty for a tag that is never written.
+	Role v1alpha1.TagRole
+	// RefreshPeriod is 0 unless an Output or a Setpoint has one. Pulse is 0 unless a Command has one.
+	RefreshPeriod, Pulse time.Duration
 	// Alarm has the limits of the tag's alarm, or nil.
 	Alarm *v1alpha1.TagAlarm
 	// Problem is the error of an invalid entry. Such a tag is neither read nor written.
@@ -70,16 +67,18 @@ func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 	t := &Tag{TagKey: entry.TagKey, IOModule: entry.IOModule, settings: &settings{
 		Period:       effective.DefaultPeriod,
 		HoldValue:    entry.HoldValue,
-		Watchdog:     entry.Role == v1alpha1.TagRoleWatchdog,
-		Parameter:    entry.Role == v1alpha1.TagRoleParameter,
+		Role:         v1alpha1.RoleOf(entry.Role, entry.HoldValue),
 		Alarm:        entry.Alarm,
 		OnDifference: cmp.Or(entry.OnDifference, v1alpha1.DifferenceRewrite),
 	}}
 	if entry.Period != nil {
 		t.Period = entry.Period.Duration
 	}
-	if entry.RefreshPeriod != nil {
-		t.refreshPeriod = entry.RefreshPeriod.Duration
+	if entry.RefreshPeriod != nil && t.IsLevel() {
+		t.RefreshPeriod = max(entry.RefreshPeriod.Duration, minPeriod)
+	}
+	if entry.Pulse != nil && t.Role == v1alpha1.TagRoleCommand {
+		t.Pulse = entry.Pulse.Duration
 	}
 	resolved, problem := channels[t.IOModule].Resolve(entry)
 	t.Point = reading.PointOf(&resolved)
@@ -91,7 +90,7 @@ func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 	t.Limits = resolved.Limits
 	scaled := t.Scaling.On() || resolved.ScaleFrom != ""
 	canCount := t.Channel.DataType == driver.Bool || t.Channel.DataType.Integer()
-	fitsWatchdog := canCount && !scaled && t.Access != driver.AccessRead && t.HoldValue == nil
+	fitsWatchdog := canCount && !scaled
 	noAddress := entry.Address == "" && entry.Channel == ""
 	switch scaling := ptr.Deref(resolved.Scaling, v1alpha1.Scaling{}); {
 	case t.IOModule == "" || noAddress:
@@ -106,14 +105,14 @@ func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 		t.Problem = "scaling.factor must not be 0, and its numbers must be finite"
 	case scaled && (t.Channel.DataType == driver.Bool || t.Channel.DataType == driver.String):
 		t.Problem = fmt.Sprintf("scaling is not possible for dataType %s", t.Channel.DataType)
-	case t.HoldValue != nil && t.Access == driver.AccessRead:
-		t.Problem = "holdValue needs access Write or ReadWrite"
-	case entry.Role != "" && !t.Watchdog && !t.Parameter:
-		t.Problem = fmt.Sprintf("role %q must be Watchdog or Parameter", entry.Role)
-	case t.Parameter && t.HoldValue != nil:
-		t.Problem = "role Parameter is not possible with holdValue"
-	case t.Watchdog && !fitsWatchdog:
-		t.Problem = "role Watchdog needs access Write or ReadWrite and dataType bool or an integer, without scaling and holdValue"
+	case t.Role != "" && t.Access == driver.AccessRead:
+		t.Problem = "holdValue and role need access Write or ReadWrite"
+	case t.Role != "" && !t.IsLevel() && t.Role != v1alpha1.TagRoleCommand && t.Role != v1alpha1.TagRoleWatchdog:
+		t.Problem = fmt.Sprintf("role %q must be Output, Setpoint, Command or Watchdog", t.Role)
+	case (t.Role == v1alpha1.TagRoleOutput) != (t.HoldValue != nil):
+		t.Problem = "role Output needs holdValue, and no other role can have one"
+	case t.Role == v1alpha1.TagRoleWatchdog && !fitsWatchdog:
+		t.Problem = "role Watchdog needs dataType bool or an integer, without scaling"
 	}
 	if t.Period < minPeriod || t.Period > maxPeriod {
 		t.Period = effective.DefaultPeriod
@@ -125,17 +124,24 @@ func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 func (t *Tag) Readable() bool { return t.Problem == "" && t.Access != driver.AccessWrite }
 
 // Writable reports whether the tag may be written.
-func (t *Tag) Writable() bool { return t.Problem == "" && t.Access != driver.AccessRead }
+func (t *Tag) Writable() bool { return t.Problem == "" && t.Role != "" }
 
-// RefreshPeriod returns the time after which the tag is written again, or 0. It ignores the period of a command or a pulse, because
-// rejecting such a tag would take its stop commands away.
-func (t *Tag) RefreshPeriod() time.Duration {
-	command := t.WrittenByStep && t.HoldValue == nil
-	hasRole := t.Watchdog || t.Parameter
-	if t.refreshPeriod < minPeriod || command || t.pulsed || hasRole || !t.Writable() {
-		return 0
+// IsLevel reports whether the tag is an Output or a Setpoint. The device keeps the value of such a tag.
+func (t *Tag) IsLevel() bool {
+	return t.Role == v1alpha1.TagRoleOutput || t.Role == v1alpha1.TagRoleSetpoint
+}
+
+// CheckRange returns an error if a number is outside one of the limits. Other texts are checked when they are encoded.
+func (t *Tag) CheckRange(text string, limits []effective.Limit) error {
+	if t.Channel.DataType == driver.Bool || t.Channel.DataType == driver.String {
+		return nil
 	}
-	return t.refreshPeriod
+	for _, l := range limits {
+		if l.In(t.Scaling).Excludes(text) {
+			return fmt.Errorf("%s is outside the range of %s: %s", text, l.Owner, l.Range)
+		}
+	}
+	return nil
 }
 
 // InheritsUnit reports whether the tag has the unit that the device reports. A scaled value has another one.
@@ -156,7 +162,7 @@ func (t *Tag) SameValue(o *Tag) bool {
 
 // SameHold reports whether a confirmed hold value of one tag is valid for the other.
 func (t *Tag) SameHold(o *Tag) bool {
-	return t.SameOutput(o) && ptr.Equal(t.HoldValue, o.HoldValue) && t.Writable() == o.Writable()
+	return t.SameOutput(o) && ptr.Equal(t.HoldValue, o.HoldValue) && t.Role == o.Role && t.Writable() == o.Writable()
 }
 
 // SameTag reports whether two versions of a tag are equal, apart from their places. a may be nil.
@@ -174,6 +180,27 @@ func (t *Tag) IsHoldValue(raw any) bool {
 	}
 	hold, err := t.Scaling.Raw(*t.HoldValue, driver.TypeOf(raw))
 	return err == nil && SameRaw(hold, raw)
+}
+
+// Shows reports whether a device's raw value is a value that was written. The device may round a measure, but not a code or a count, and
+// never to 0 or to the hold value.
+func (t *Tag) Shows(raw any, written string) bool {
+	dataType := driver.TypeOf(raw)
+	if sent, err := t.Scaling.Raw(written, dataType); err == nil && SameRaw(sent, raw) {
+		return true
+	}
+	text := t.Display(raw)
+	shown, shownErr := strconv.ParseFloat(text, 64)
+	wanted, wantedErr := strconv.ParseFloat(strings.TrimSpace(written), 64)
+	isMeasure := shownErr == nil && wantedErr == nil && dataType != driver.String && (t.Scaling.On() || !dataType.Integer())
+	if !isMeasure || shown == 0 || t.IsHoldValue(raw) {
+		return false
+	}
+	// A converter with 10 bits has steps of a thousandth.
+	const resolution = 1e-3
+	_, decimals, _ := strings.Cut(v1alpha1.FormatNumber(shown), ".")
+	halfDigit := math.Pow10(-len(decimals)) / 2
+	return math.Abs(shown-wanted) <= max(halfDigit*(1+resolution), math.Abs(wanted)*resolution)
 }
 
 // Display returns a raw value in engineering units.

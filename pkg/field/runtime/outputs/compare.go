@@ -1,9 +1,9 @@
 package outputs
 
 import (
+	"fmt"
 	"time"
 
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
@@ -11,6 +11,8 @@ import (
 const (
 	// settleTime is how long after a write a device may still show the previous value. A PLC shows a new one after its next scan.
 	settleTime = time.Second
+	// lapsePeriods is the number of refresh periods without an accepted write after which a device may have fallen back.
+	lapsePeriods = 3
 	// retryDelay is the time until a write that got no response is repeated. It grows to maxRetryDelay.
 	retryDelay    = time.Second
 	maxRetryDelay = 3 * time.Second
@@ -54,8 +56,12 @@ func problemOf(err error) outputProblem {
 	return outputProblem{string(driver.ReasonOf(err)), driver.CauseOf(err)}
 }
 
-// circumstances are the inputs of compare that do not come from writes and readings.
-type circumstances struct {
+func lapseCause(period time.Duration) string {
+	return fmt.Sprintf("the device has accepted no write for %s", lapsePeriods*period)
+}
+
+// holdInputs are the inputs of compare that do not come from writes and readings.
+type holdInputs struct {
 	now time.Time
 	// readable is false for a write-only output.
 	readable bool
@@ -70,6 +76,8 @@ type circumstances struct {
 	lost outputProblem
 	// halted is why the readings of the device confirm nothing.
 	halted outputProblem
+	// aliveAt is the latest time at which the program of the device is known to have run.
+	aliveAt time.Time
 }
 
 // comparison is the result of compare.
@@ -85,7 +93,7 @@ type comparison struct {
 }
 
 // compare compares the hold value of an output with what was observed. It decides everything about an output while its Unit holds.
-func compare(h history, c circumstances) comparison {
+func compare(h history, c holdInputs) comparison {
 	age := c.now.Sub(h.readAt)
 	readback := h.readback
 	if age > c.maxAge {
@@ -122,9 +130,13 @@ func compare(h history, c circumstances) comparison {
 		result.outputProblem = outputProblem{"Interrupted", "the device may have restarted since the write"}
 	case h.response == accepted && unreadable && result.lapsed:
 		result.state = differs
-		result.outputProblem = outputProblem{v1alpha1.ReasonRefreshFailed, lapseCause(c.refreshPeriod)}
+		result.outputProblem = outputProblem{reasonNotRefreshed, lapseCause(c.refreshPeriod)}
 	case h.response == accepted && unreadable:
 		result.state = sent
+	}
+	if (result.state == confirmed || result.state == sent) && c.aliveAt.Before(h.firstWriteAt) {
+		// The memory of a stopped program keeps what is written.
+		result.state = pending
 	}
 	readBack := result.state != unreachable && readback == holdValue
 	result.safe = result.state == sent || readBack
@@ -143,7 +155,7 @@ func withoutSupervision(c comparison, h history, attempted bool) comparison {
 	return c
 }
 
-func (h history) writeDue(readback observation, c circumstances) bool {
+func (h history) writeDue(readback observation, c holdInputs) bool {
 	waited := c.now.Sub(h.wroteAt)
 	switch {
 	case h.response == notSent, h.interrupted && !c.writeOnce:
@@ -159,7 +171,7 @@ func (h history) writeDue(readback observation, c circumstances) bool {
 	}
 }
 
-func (h history) readDue(c circumstances) bool {
+func (h history) readDue(c holdInputs) bool {
 	waited := c.now.Sub(h.askedAt)
 	switch {
 	case !c.readable || h.response == notSent:

@@ -23,7 +23,7 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 		refuses := odds()
 		hides := odds()
 		changes := odds()
-		c := circumstances{
+		c := holdInputs{
 			now: time.Unix(1e9, 0), readable: seed%5 > 0, writeOnce: seed%7 == 0, readPeriod: time.Second, maxAge: 7 * time.Second,
 		}
 		var h history

@@ -8,8 +8,6 @@ import (
 
 // delivery is the history of the stop commands of one device, or of the end of one pulse.
 type delivery struct {
-	// next is the index of the step at which the commands go on. It is 0 unless one has failed.
-	next int
 	// owed is true until the first attempt has ended. needed is true until the device has accepted the commands. After that, only a false
 	// safeWhen makes them due.
 	owed, needed bool
@@ -64,15 +62,13 @@ func (d *delivery) undeliverable(lost bool) bool {
 	return d.refused() || d.silences >= failureThreshold || (lost && d.silences > 0)
 }
 
-// record records the end of an attempt. result is that of the step with an index: the last command, or the one that failed.
-func (d *delivery) record(at time.Time, index int, result writeResult) {
+// record records the end of an attempt. result is that of the last command, or the one that failed.
+func (d *delivery) record(at time.Time, result writeResult) {
 	d.owed = false
 	d.triedAt = at
 	d.wasSafe = false
 	d.failure = result.problem()
-	d.next = index
 	if result.response == accepted {
-		d.next = 0
 		d.needed = false
 	}
 	if result.response == notSent || result.response == unanswered {
@@ -89,7 +85,6 @@ func (d *delivery) recordSafe(duration time.Duration) {
 		return
 	}
 	d.wasSafe = true
-	d.next = 0
 	d.silences = 0
 	d.failure = outputProblem{}
 	if duration >= quietTime {
@@ -105,7 +100,6 @@ func (d *delivery) recordRecovery(device *values.Device) {
 	for _, at := range []time.Time{device.RecoveredFrom(), device.ResumedAt()} {
 		if at.After(d.recovered) {
 			d.recovered = at
-			d.next = 0
 			d.answers = min(d.answers, 1)
 		}
 	}

@@ -3,104 +3,123 @@ package outputs
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
 
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"k8s.io/apimachinery/pkg/api/equality"
+
 	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
+
+// DrainTime is how long the response to a desired state waits for earlier writes to end. If they do not, it is not reported as applied yet.
+// Together with saveTime it is shorter than the timeout of the controllers.
+const DrainTime = 800 * time.Millisecond
 
 // PutDesiredState applies a desired state from the controllers. When it returns, that is stored and in force, and drivers have no writes
 // that it forbids, unless a driver hangs.
-func (g *Gate) PutDesiredState(ctx context.Context, desired runtimeapi.DesiredState) *wire.Error {
-	if refusal := g.accept(desired); refusal != nil {
+func (o *Outputs) PutDesiredState(ctx context.Context, desired runtimeapi.DesiredState) *wire.Error {
+	if refusal := o.accept(desired); refusal != nil {
 		return refusal
 	}
-	g.await(ctx, DrainTime, g.drained)
+	o.awaitDrained(ctx)
 	return nil
 }
 
-func (g *Gate) accept(desired runtimeapi.DesiredState) *wire.Error {
-	g.desiredMu.Lock()
-	defer g.desiredMu.Unlock()
-	previous := g.controlMode()
-	if refusal := cmp.Or(g.checkUnit(desired.UID), checkDesiredState(desired, previous.desired)); refusal != nil {
+func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
+	o.commitMu.Lock()
+	defer o.commitMu.Unlock()
+	previous := o.mode()
+	if refusal := cmp.Or(o.checkUnit(desired.UID), checkDesiredState(desired, previous.desired)); refusal != nil {
 		return refusal
 	}
-	g.recordContact(desired.Heard)
-	if inCharge := previous.fresh && previous.names(g.options.PodUID); !inCharge && desired.ActiveRuntime == g.options.PodUID {
-		g.takeOver(desired, previous)
+	sentAt, isLease := o.sentAt(desired.Heard)
+	o.locked(func() { o.current.lastContact = times.Later(o.current.lastContact, sentAt) })
+	if desired.ActiveRuntime == previous.pod && !(previous.fresh && previous.isNamed()) {
+		o.takeOver(desired, previous)
+	}
+	if desired.StepsDown(previous.pod, previous.desired) {
+		o.stepDown(desired.ActiveRuntime)
+	}
+	if desired.Phase == runtimeapi.PhaseUnwatched && previous.fresh && previous.desired.Phase != runtimeapi.PhaseUnwatched {
+		// This runtime has watched the Unit. But the new server does not know yet whether others have a lease.
+		desired.Phase = runtimeapi.PhaseFencing
 	}
 	// The desired state is only stored if it changes, and these fields change often.
-	desired.Switchover = false
 	desired.Heard = 0
-	desired.Delays = ""
-	if hasWatched := previous.fresh && !previous.desired.Unwatched; hasWatched {
-		desired.Unwatched = false
-	}
-	if desired.StepsDown(g.options.PodUID, previous.desired) {
-		g.stepDown(desired.ActiveRuntime)
-	}
-	if desired.ActiveRuntime == g.options.PodUID && isa88.Holdable(desired.State) {
-		g.setpoints.expect(desired, previous.stepsOf(desired.Started), g.options.Clock.Now())
-	}
+	desired.Previous = nil
 	latch := previous.latch
 	if latch != nil && desired.LatchAcknowledged == latch.ID && !isa88.Holdable(desired.State) {
 		latch = nil
 	}
-	if previous.fresh && *previous.desired == desired && latch == previous.latch {
-		return nil
+	if !previous.fresh || latch != previous.latch || !equality.Semantic.DeepEqual(previous.desired, &desired) {
+		o.change(&desired, latch)
 	}
-	if previous.desired == nil || previous.desired.State != desired.State {
-		g.options.Log.Info("Desired state", "state", desired.State, "revision", desired.Revision, "episode", desired.Episode)
+	// Only now: the lease must not allow a write that this desired state forbids.
+	if isLease && desired.Phase.GrantsLease() {
+		o.renewLease(sentAt.Add(runtimeapi.Lease))
 	}
-	// An interlock that is tripped now must hold the Unit before the desired state allows any write.
-	current := g.controlMode()
-	next := current
-	next.desired = &desired
-	next.latch = latch
-	next.fresh = true
-	g.schedule(current, &next)
-	g.commit(State{Desired: &desired, Latch: g.nextLatch(next)}, true)
 	return nil
 }
 
-// takeOver continues the work of the previous runtime, with the first desired state that names this pod.
-func (g *Gate) takeOver(desired runtimeapi.DesiredState, previous controlMode) {
-	var delays runtimeapi.PreviousDelays
-	if json.Unmarshal([]byte(desired.Delays), &delays) == nil {
-		g.options.Conditions.Continue(delays)
+// change puts a new desired state in force. The caller holds commitMu.
+func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) {
+	o.locked(func() {
+		o.stop.followStatus(desired.FailedStop, o.now())
+		if desired.Check != nil {
+			o.current.override = desired.Check.Override
+		}
+	})
+	current := o.mode()
+	if current.desired == nil || current.desired.State != desired.State {
+		o.options.Log.Info("Desired state", "state", desired.State, "revision", desired.Revision, "episode", desired.Episode)
 	}
-	// A program without an earlier desired state may have restarted in the sequence.
-	if desired.Switchover && previous.fresh {
-		g.update(func(m *controlMode) { m.switchedOver = true })
-		g.setpoints.recordSwitchover(g.options.Clock.Now())
-	}
-	beforeFirstValue := desired.State == isa88.Starting && desired.Started != v1alpha1.SequenceStart
-	if isa88.Holdable(desired.State) && !beforeFirstValue {
-		g.setpoints.inheritLastValues(inheritedWrites(desired, previous.stepsOf(desired.Started)), g.options.Clock.Now())
-	}
+	// An interlock that is tripped now must hold the Unit before the desired state allows any write.
+	next := *current
+	next.desired = desired
+	next.latch = latch
+	next.fresh = true
+	next.schedule(current, o.now())
+	o.commit(desired, o.nextLatch(&next), true)
 }
 
-// stepsOf returns the steps of a sequence in the present config.
-func (m controlMode) stepsOf(name v1alpha1.SequenceName) []v1alpha1.Step {
-	if m.config == nil {
-		return nil
+// sentAt returns the earliest time at which the server can have sent a desired state with a DesiredState.Heard, and whether that is known.
+func (o *Outputs) sentAt(heard time.Duration) (time.Time, bool) {
+	if heard <= 0 || heard > o.Uptime() {
+		return o.now(), false
 	}
-	return m.config.Logic.Sequences.Steps(name)
+	return o.started.Add(heard), true
+}
+
+// renewLease extends the lease, and wakes the writes that wait for one.
+func (o *Outputs) renewLease(end time.Time) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.current.leaseLeft(o.now()) == 0 {
+		defer o.options.Changes.Notify()
+	}
+	o.current.leaseEnd = times.Later(o.current.leaseEnd, end)
+}
+
+// takeOver continues the work of the previous runtime, with the first desired state that names this pod.
+func (o *Outputs) takeOver(desired runtimeapi.DesiredState, previous *mode) {
+	if desired.Previous != nil {
+		o.options.Conditions.Continue(*desired.Previous)
+	}
+	// A program without an earlier desired state may have restarted in the sequence.
+	o.locked(func() { o.current.switchedOver = desired.Phase == runtimeapi.PhaseSwitchover && previous.fresh })
 }
 
 // checkUnit refuses a request for another Unit.
-func (g *Gate) checkUnit(uid string) *wire.Error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if uid != g.unit.UID {
-		return conflict("the request is for the Unit with UID %q, but this is the runtime of %s with UID %q", uid, g.unit.Name, g.unit.UID)
+func (o *Outputs) checkUnit(uid string) *wire.Error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if uid != o.unit.UID {
+		return conflict("the request is for the Unit with UID %q, but this is the runtime of %s with UID %q", uid, o.unit.Name, o.unit.UID)
 	}
 	return nil
 }
@@ -126,71 +145,57 @@ func conflict(format string, args ...any) *wire.Error {
 	return &wire.Error{Code: http.StatusConflict, Message: fmt.Sprintf(format, args...)}
 }
 
-// recordContact records a desired state. heard is the uptime in the last reported state that its sender knew, or 0.
-func (g *Gate) recordContact(heard time.Duration) {
-	sentAt := g.options.Clock.Now()
-	if heard > 0 && heard < g.Uptime() {
-		sentAt = g.started.Add(heard)
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if sentAt.After(g.current.lastContact) {
-		g.current.lastContact = sentAt
-	}
-}
-
-// commit stores a desired state and a latch, and puts them in force. It forbids users' writes before it waits for the disk, and allows them
-// only afterwards. If the disk fails, the runtime continues: applying a desired state is more important than remembering it. The caller
-// holds desiredMu.
-func (g *Gate) commit(s State, fresh bool) {
+// commit stores a desired state, a latch and the failed stop, and puts them in force. It forbids users' writes before it waits for the disk,
+// and allows them only afterwards. If the disk fails, the runtime continues: applying a desired state is more important than remembering
+// it. The caller holds commitMu.
+func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch, fresh bool) {
 	activate := func(stored bool) {
-		g.update(func(m *controlMode) {
-			m.desired = s.Desired
-			m.latch = s.Latch
+		o.update(func(m *mode) {
+			m.desired = desired
+			m.latch = latch
 			m.fresh = fresh
 			m.stored = stored
 		})
 	}
 	defer activate(true)
-	s.BeforeHold = g.options.Store.StoredBeforeHold()
-	if s.sameButRevision(g.saved) {
+	s := State{Desired: desired, Latch: latch, FailedStop: o.failedStop()}
+	if s.sameTask(o.saved) {
 		// The revision changes with every write of the status. A hold must not wait until a slow disk has stored that.
 		return
 	}
-	if permissionOf(s.Desired, s.Latch, fresh, g.options.PodUID) != allowUserValues {
+	if desired == nil || desired.State != isa88.Running || latch != nil {
 		activate(false)
-		s.BeforeHold = g.options.Store.StoredBeforeHold()
 	}
-	g.saved = s
-	if err := g.options.State.Save(s); err != nil {
-		g.saved = State{}
-		g.options.Metrics.StateErrors.Inc()
-		g.options.Log.Error(err, "Could not store the desired state; it will be lost if the program restarts")
+	o.saved = s
+	if err := o.options.State.Save(s); err != nil {
+		o.saved = State{FailedStop: s.FailedStop}
+		o.options.Metrics.StateErrors.Inc()
+		o.options.Log.Error(err, "Could not store the desired state; it will be lost if the program restarts")
 	}
 }
 
 // SetUnit sets the Unit of a new config file. The runtime steps down if the file names another active runtime: the kubelet updates the
 // file even if the server cannot reach this pod. It forgets the desired state of a deleted Unit with the same name.
-func (g *Gate) SetUnit(unit configfile.Unit) {
-	g.mu.Lock()
-	previous := g.unit.ActiveRuntime
-	g.unit = unit
-	g.mu.Unlock()
-	if self := g.options.PodUID; self != "" && previous == self && unit.ActiveRuntime != "" && unit.ActiveRuntime != self {
-		g.stepDown(unit.ActiveRuntime)
+func (o *Outputs) SetUnit(unit configfile.Unit) {
+	var previous string
+	o.locked(func() {
+		previous = o.unit.ActiveRuntime
+		o.unit = unit
+	})
+	if self := o.options.PodUID; self != "" && previous == self && unit.ActiveRuntime != "" && unit.ActiveRuntime != self {
+		o.stepDown(unit.ActiveRuntime)
 	}
-
-	g.desiredMu.Lock()
-	defer g.desiredMu.Unlock()
-	if desired := g.controlMode().desired; desired != nil && desired.UID != unit.UID {
-		g.options.Log.Info("Ignoring the stored desired state of another Unit", "uid", desired.UID)
-		g.options.Store.SetBeforeHold(nil)
-		g.commit(State{}, false)
+	o.commitMu.Lock()
+	defer o.commitMu.Unlock()
+	if desired := o.mode().desired; desired != nil && desired.UID != unit.UID {
+		o.options.Log.Info("Ignoring the stored desired state of another Unit", "uid", desired.UID)
+		o.locked(func() { o.stop = stop{} })
+		o.commit(nil, nil, false)
 	}
 }
 
 // stepDown forbids all writes until the program ends.
-func (g *Gate) stepDown(activeRuntime string) {
-	g.options.Log.Info("Another runtime takes over; this one steps down", "pod", g.options.PodUID, "activeRuntime", activeRuntime)
-	g.update(func(m *controlMode) { m.steppedDown = true })
+func (o *Outputs) stepDown(activeRuntime string) {
+	o.options.Log.Info("Another runtime takes over; this one steps down", "pod", o.options.PodUID, "activeRuntime", activeRuntime)
+	o.update(func(m *mode) { m.steppedDown = true })
 }

@@ -36,73 +36,61 @@ func (r feedbackRead) due(d *values.Device, readAt, readAfter, now time.Time) bo
 	}
 }
 
-// feedbackReads reads the tags of safeWhen. Each device has its own goroutine, so that a silent one delays no other.
-type feedbackReads struct {
-	options *Options
-	running sync.WaitGroup
-
-	mu sync.Mutex
-	// last has an entry without an end while a read is on its way.
-	last map[*values.Device]feedbackRead
-}
-
-// start starts the reads that are due. They end with the epoch of the control mode.
-func (r *feedbackReads) start(ctx context.Context, m controlMode, p *plan, readAfter time.Time) {
-	feedback := r.options.Conditions.Feedback()
-	now := r.options.Clock.Now()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	maps.DeleteFunc(r.last, func(d *values.Device, _ feedbackRead) bool { return p.devices[d.Module().Name] != d })
-	var keys []runtimeapi.TagKey
-	for _, f := range feedback {
-		if f.Device != nil && r.last[f.Device].due(f.Device, f.ReadAt, readAfter, now) {
-			keys = append(keys, f.Tag)
-		}
-	}
-	for d, tags := range p.byDevice(keys) {
-		r.last[d] = feedbackRead{began: now}
-		r.running.Go(func() {
-			during, end := m.bind(ctx)
-			defer end()
-			failed := !readNow(during, d, tags, true) && during.Err() == nil
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.last[d] = feedbackRead{began: now, ended: r.options.Clock.Now(), failed: failed}
-		})
-	}
-}
-
 // followFeedback reads the tags of safeWhen on any path while the Unit holds, until ctx ends.
+// Each device has its own goroutine, so that a silent one delays no other.
 func (o *Outputs) followFeedback(ctx context.Context) {
-	reads := &feedbackReads{options: o.options, last: map[*values.Device]feedbackRead{}}
-	defer reads.running.Wait()
-	changed, cancel := o.controlModes.Subscribe()
+	var running sync.WaitGroup
+	defer running.Wait()
+	// last has an entry without an end while a read is on its way. The lock guards it.
+	last := map[*values.Device]feedbackRead{}
+	changed, cancel := o.modes.Subscribe()
 	defer cancel()
-	var reported runtimeapi.Equipment
 	for ctx.Err() == nil {
-		m := o.controlMode()
-		p := o.plan.Load()
-		now := o.stops.assess(m, p)
-		if now.round != nil {
-			reads.start(ctx, m, p, now.readAfter)
+		m, tags := o.dueFeedback(last)
+		for d, list := range tags {
+			running.Go(func() {
+				during, end := m.bind(ctx)
+				defer end()
+				failed := !readNow(during, d, list, true) && during.Err() == nil
+				o.locked(func() { last[d] = feedbackRead{began: last[d].began, ended: o.now(), failed: failed} })
+			})
 		}
 		wait := idleWait
-		if now.equipment != nil {
+		if m.holds() {
 			wait = tick
-			if *now.equipment != reported {
-				reported = *now.equipment
-				o.options.Changes.Notify()
-			}
 		}
 		notify.Wait(ctx, o.options.Clock, wait, changed)
 	}
+}
+
+// dueFeedback returns the mode and the reads that are due, and records in last that they begin.
+func (o *Outputs) dueFeedback(last map[*values.Device]feedbackRead) (*mode, map[*values.Device][]*config.Tag) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m := new(o.current)
+	if o.stop.round == nil || !m.isActive() {
+		return m, nil
+	}
+	now := o.now()
+	maps.DeleteFunc(last, func(d *values.Device, _ feedbackRead) bool { return m.devices[d.Module().Name] != d })
+	var keys []runtimeapi.TagKey
+	for _, f := range o.options.Conditions.Feedback() {
+		if f.Device != nil && last[f.Device].due(f.Device, f.ReadAt, o.stop.round.readAfter(), now) {
+			keys = append(keys, f.Tag)
+		}
+	}
+	tags := m.byDevice(keys)
+	for d := range tags {
+		last[d] = feedbackRead{began: now}
+	}
+	return m, tags
 }
 
 // byDevice groups the tags that can be read by their device.
 func (p *plan) byDevice(keys []runtimeapi.TagKey) map[*values.Device][]*config.Tag {
 	tags := map[*values.Device][]*config.Tag{}
 	for _, key := range keys {
-		if t, d, err := p.source(key.Path()); err == nil && t.Readable() && !slices.Contains(tags[d], t) {
+		if t, d, err := p.source(key); err == nil && t.Readable() && !slices.Contains(tags[d], t) {
 			tags[d] = append(tags[d], t)
 		}
 	}

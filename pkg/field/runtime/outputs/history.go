@@ -34,6 +34,8 @@ type history struct {
 	writes, silences int
 	// interrupted is true if the device may have restarted since the only write of an output that cannot be read.
 	interrupted bool
+	// firstWriteAt is the end of the first write.
+	firstWriteAt time.Time
 	// refreshedAt is the end of the last refresh. renewedAt is the end of the last accepted write or refresh, or else of the first write.
 	refreshedAt, renewedAt time.Time
 
@@ -61,6 +63,7 @@ func (h *history) recordWrite(at time.Time, r response, failure outputProblem) {
 	h.response = r
 	h.failure = failure
 	h.wroteAt = at
+	h.firstWriteAt = cmp.Or(h.firstWriteAt, at)
 	h.interrupted = false
 	h.readback = nothing
 	h.askedAt = time.Time{}

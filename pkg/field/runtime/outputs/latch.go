@@ -15,123 +15,185 @@ import (
 // lastSteps is how long after a request to end the program still executes steps. The rest of its time is for the hold values.
 const lastSteps = runtimeapi.EndLimit - 4*time.Second
 
-// supervise holds or completes the Unit when that is due, until ctx ends.
-func (g *Gate) supervise(ctx context.Context) {
-	changed, cancel := g.options.Conditions.Changes.Subscribe()
+// findings are what the runtime has observed of a run.
+type findings struct {
+	verdict conditions.Verdict
+	// failed are the required devices that have failed.
+	failed []string
+	// lost has a cause for each lost Output.
+	lost []runtimeapi.HoldCause
+	// stoppedByOther is true if a previous runtime seems to have sent its stop commands. stopFailed is true while that is latched.
+	stoppedByOther, stopFailed bool
+}
+
+// supervise holds or completes the Unit when that is due, and judges its stop, until ctx ends.
+func (o *Outputs) supervise(ctx context.Context) {
+	changed, cancel := o.options.Conditions.Changes.Subscribe()
 	defer cancel()
-	for g.options.Conditions.Wait(ctx, tick, changed) {
-		g.latchIfDue()
-		if m := g.controlMode(); m.executes() && m.endsFor(g.options.Clock.Now()) > lastSteps {
-			g.advance(m.epoch, v1alpha1.SequenceFailed, m.execution.Step, "the runtime had to end", nil)
+	for o.options.Conditions.Wait(ctx, tick, changed) {
+		o.latchIfDue()
+		if m := o.mode(); m.executes() && m.endsFor(o.now()) > lastSteps {
+			o.advance(m.epoch, v1alpha1.SequenceFailed, m.execution.Step, "the runtime had to end", nil)
 		}
 	}
 }
 
-func (g *Gate) latchIfDue() {
-	g.desiredMu.Lock()
-	defer g.desiredMu.Unlock()
-	m := g.controlMode()
-	if latch := g.nextLatch(m); latch != m.latch {
-		g.commit(State{Desired: m.desired, Latch: latch}, m.fresh)
+func (o *Outputs) latchIfDue() {
+	o.commitMu.Lock()
+	defer o.commitMu.Unlock()
+	m := o.mode()
+	latch := o.nextLatch(m)
+	o.locked(func() { o.assessStop(o.now()) })
+	if latch != m.latch || o.failedStop() != o.saved.FailedStop {
+		o.commit(m.desired, latch, m.fresh)
 	}
 }
 
-// nextLatch judges the conditions for a control mode, and returns its latch or a new one. The caller holds desiredMu.
-func (g *Gate) nextLatch(m controlMode) *runtimeapi.Latch {
-	verdict := g.options.Conditions.Judge(m.observedState())
+// nextLatch judges the run for a mode, and returns its latch or a new one. The caller holds commitMu.
+func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
+	found := findings{verdict: o.options.Conditions.Judge(m.run()), failed: o.options.Failed()}
+	now := o.now()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	found.stopFailed = o.stop.failed != nil
 	var latch *runtimeapi.Latch
 	// Only the active runtime has outputs to hold.
-	inCharge := m.isActiveRuntime(g.options.PodUID)
-	now := g.options.Clock.Now()
-	if inCharge && m.holdable() {
-		latch = m.causeOfLatch(verdict, g.options.Failed(), now)
+	if m.isActive() {
+		found.stoppedByOther = o.stop.suspicion.observe(m, o.options.Conditions.Feedback())
+		found.lost = o.lostOutputs(m)
+		latch = m.causeOfLatch(found, now)
 	}
-	if inCharge && m.commandsEquipment() {
-		g.setpoints.observeFeedback(m.observedState(), g.options.Conditions.Feedback(), now)
-	}
-	quiet := inCharge && m.config != nil && latch == nil && m.latch == nil
-	sawBeginning := quiet && (verdict.Settled || m.switchedOver || !isa88.Holdable(m.desired.State))
-	witness := m.witness || sawBeginning
-	if witness != m.witness || m.judged != m.config || !reflect.DeepEqual(verdict, m.verdict) {
-		// A verdict does not change what may be written, and must not wake the loops of all devices.
-		g.mu.Lock()
-		g.current.verdict = verdict
-		g.current.judged = m.config
-		g.current.witness = witness
-		g.mu.Unlock()
-		g.options.Changes.Notify()
+	quiet := m.isActive() && m.config.Hash != "" && latch == nil && m.latch == nil
+	sawBeginning := quiet && (found.verdict.Settled || m.switchedOver || !isa88.Holdable(m.desired.State))
+	o.current.witness = o.current.witness || sawBeginning
+	if o.current.judged != m.config || !reflect.DeepEqual(found.verdict, o.current.verdict) {
+		// A verdict must not wake the writers of all devices.
+		o.current.verdict = found.verdict
+		o.current.judged = m.config
+		o.options.Changes.Notify()
 	}
 	if latch == nil {
 		return m.latch
 	}
-	latch.ID = g.options.NewID()
+	latch.ID = o.options.NewID()
 	latch.At = now
-	g.logLatch(latch)
+	o.options.Log.Info("The runtime ends the run", "latch", latch.ID, "causes", latch.Causes, "completion", latch.Completion)
+	if latch.Holds() && m.unsupervised(now) {
+		o.options.Metrics.Latches.Inc()
+	}
 	// The latch disarms interlocks.
-	g.options.Conditions.Changes.Notify()
+	o.options.Conditions.Changes.Notify()
 	return latch
 }
 
-// holdable reports whether an interlock or a lost device holds the Unit now.
-func (m controlMode) holdable() bool {
-	switch m.goal {
-	case v1alpha1.SequenceComplete, v1alpha1.SequenceReset:
-		return m.executes() || m.failedToStart()
-	default:
-		return m.latch == nil && isa88.Holdable(m.desired.State)
-	}
-}
-
-// causeOfLatch returns a latch without ID and time, or nil. failed are the required devices that have failed.
-// While the server is in contact, it decides what a failed device means.
+// causeOfLatch returns a latch without ID and time, or nil. While the server is in contact, it decides what a failed device means.
 // A program that was asked to end holds the Unit if it has no contact, or if no standby runtime takes over in time.
-func (m controlMode) causeOfLatch(verdict conditions.Verdict, failed []string, now time.Time) *runtimeapi.Latch {
-	first := slices.IndexFunc(verdict.Tripped, func(i v1alpha1.TrippedInterlock) bool { return !m.desired.Bypassed(i.Name, now) })
-	unsupervised := now.Sub(m.lastContact) > runtimeapi.Lease || m.endsFor(now) > runtimeapi.SwitchoverLimit
-	switch {
+func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
+	hold := func(cause v1alpha1.HoldCause, object, message string) *runtimeapi.Latch {
+		return &runtimeapi.Latch{Causes: []runtimeapi.HoldCause{{Cause: cause, Object: object, Message: message}}}
+	}
+	verdict := found.verdict
+	first := slices.IndexFunc(verdict.Tripped, func(i v1alpha1.TrippedInterlock) bool {
+		return !m.desired.Bypassed(i.Name, now) && !slices.Contains(verdict.Tolerated, i.Name)
+	})
+	switch manual := m.desired.Manual(); {
+	case !m.holdable():
+		return nil
 	case first >= 0:
-		return &runtimeapi.Latch{Interlock: &verdict.Tripped[first]}
+		return &runtimeapi.Latch{Causes: []runtimeapi.HoldCause{runtimeapi.CauseOfTrip(verdict.Tripped[first])}}
+	case verdict.CounterFall != "":
+		return hold(v1alpha1.HoldCauseInterlock, v1alpha1.ObjectCompleteWhen, "completeWhen: "+verdict.CounterFall)
 	case m.failedToStart():
-		return &runtimeapi.Latch{Sequence: &m.execution.SequenceStatus}
-	case unsupervised && (len(failed) > 0 || !m.endRequested.IsZero()):
-		return &runtimeapi.Latch{Modules: failed}
+		return hold(v1alpha1.HoldCauseSequence, string(m.execution.Name), m.execution.Describe())
+	case m.unsupervised(now) && len(found.failed) > 0:
+		latch := &runtimeapi.Latch{}
+		for _, name := range found.failed {
+			message := "the runtime held the Unit because " + name + " failed while the server was away"
+			latch.Causes = append(latch.Causes, runtimeapi.HoldCause{Cause: v1alpha1.HoldCauseDevice, Object: name, Message: message})
+		}
+		return latch
+	case m.unsupervised(now) && !m.endRequested.IsZero():
+		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectRuntime,
+			"the runtime held the Unit because it had to end before a standby runtime took over")
+	case verdict.Completion != "" && manual != nil:
+		return hold(v1alpha1.HoldCauseManual, v1alpha1.ObjectCompleteWhen, "the manual run has reached completeWhen: "+verdict.Completion)
 	case verdict.Completion != "":
 		return &runtimeapi.Latch{Completion: verdict.Completion}
-	case m.desired.Unwatched:
-		return &runtimeapi.Latch{Unwatched: true}
+	case m.desired.Phase == runtimeapi.PhaseUnwatched:
+		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectSupervision,
+			"the server and the runtime were both lost, as in a power cut. Check the equipment before RESTART")
+	case len(found.lost) > 0:
+		return &runtimeapi.Latch{Causes: found.lost}
+	case manual != nil && !now.Before(manual.Until.Time):
+		return hold(v1alpha1.HoldCauseManual, v1alpha1.ObjectUntil, "the time of the manual run is over")
+	case found.stoppedByOther:
+		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectOutputs, "a previous runtime may have stopped the equipment: safeWhen is true")
+	case found.stopFailed && m.goal != v1alpha1.SequenceComplete:
+		return hold(v1alpha1.HoldCauseSystem, v1alpha1.ObjectOutputs, "the last stop failed just before the command")
 	default:
 		return nil
 	}
 }
 
-func (g *Gate) logLatch(latch *runtimeapi.Latch) {
-	log := g.options.Log.WithValues("latch", latch.ID)
-	switch {
-	case latch.Interlock != nil:
-		log.Info("An interlock holds the Unit", "interlock", latch.Interlock.Name, "message", latch.Interlock.Message)
-	case latch.Sequence != nil:
-		log.Info("A failed sequence holds the Unit", "sequence", latch.Sequence.Name)
-	case latch.Unwatched:
-		log.Info("The server and the runtime were both lost: the runtime holds the Unit")
-	case latch.Holds():
-		log.Info("No contact with the server: the runtime holds the Unit", "lost", latch.Modules, "ending", len(latch.Modules) == 0)
-		g.options.Metrics.Latches.Inc()
-	default:
-		log.Info("The run is complete", "message", latch.Completion)
+// lostOutputs returns a cause for the first Outputs that have lost their values in a run. The caller holds the lock.
+func (o *Outputs) lostOutputs(m *mode) []runtimeapi.HoldCause {
+	const maxCauses = 8
+	var causes []runtimeapi.HoldCause
+	for _, w := range m.sortedWriters() {
+		for _, p := range w.points[:w.outputs] {
+			switch {
+			case p.level == nil:
+			case !m.supervisesOutputs():
+				// Only differences in a run count.
+				p.level.differences = 0
+				p.level.lost = ""
+			case p.level.lost != "" && !p.writeOnce() && !w.outOfService() && len(causes) < maxCauses:
+				causes = append(causes, runtimeapi.HoldCause{
+					Cause: v1alpha1.HoldCauseOutput, Object: p.tag.Path(), Message: p.tag.Path() + " has lost its value: " + p.level.lost,
+				})
+			}
+		}
 	}
+	return causes
 }
 
-// requestEnd records that the program was asked to end.
-func (g *Gate) requestEnd() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.current.endRequested = g.options.Clock.Now()
+// unsupervised reports whether the server is away, or can no longer help a program that must end.
+func (m *mode) unsupervised(now time.Time) bool {
+	return now.Sub(m.lastContact) > runtimeapi.ContactTimeout || m.endsFor(now) > runtimeapi.SwitchoverLimit
 }
 
 // endsFor returns the time since the program was asked to end, or 0.
-func (m controlMode) endsFor(now time.Time) time.Duration {
+func (m *mode) endsFor(now time.Time) time.Duration {
 	if m.endRequested.IsZero() {
 		return 0
 	}
 	return now.Sub(m.endRequested)
+}
+
+// suspicion notices the stop commands of a previous runtime: safeWhen is true at a failover, or becomes true during it.
+type suspicion struct {
+	// pending is true from a desired state in runtimeapi.PhaseFailover until safeWhen was read in another phase.
+	pending bool
+	// expected is true if a true safeWhen is no news: it was true before, or the equipment has not moved yet.
+	expected bool
+}
+
+// observe reports whether the equipment seems to have been stopped by another runtime.
+func (s *suspicion) observe(m *mode, feedback []conditions.Feedback) (stopped bool) {
+	failover := m.desired.Phase == runtimeapi.PhaseFailover
+	s.pending = s.pending || failover
+	shown := summarize(feedback)
+	switch {
+	case m.observedState() != isa88.Running || m.desired.Manual() != nil:
+		s.expected = true
+	case shown.contradiction != nil:
+		s.expected = false
+	case len(feedback) == 0 || !shown.met:
+		return false
+	default:
+		stopped = s.pending && !s.expected && len(m.commandedModules(v1alpha1.SequenceHold)) > 0
+		s.expected = true
+	}
+	s.pending = failover
+	return stopped
 }

@@ -1,32 +1,38 @@
-// Package outputs writes to the devices of a Unit: users' values, steps, refreshes, watchdogs, hold values and stop commands (P-16b, S-11,
-// S-13, S-14, E-02, E-05, F-13).
+// Package outputs writes to the devices of a Unit: users' values, steps, pulses, refreshes, watchdogs, hold values and stop commands
+// (P-16b, S-11, S-13, S-14, S-21, E-02, E-05, E-08, E-09, E-11, F-13).
 //
-// The Gate decides what may be written. While the Unit holds, the runtime pursues the safe state:
+//	desired state, latch ─▶ mode ─┬─▶ steps, stop commands, users' values ─▶ requests ─┐
+//	                              └─▶ the goal of each tag ────────────────────────────┼─▶ due ─▶ one writer for each device
+//	readings, results of writes ───────────────────────────────────────────────────────┘
 //
-//	hold values, safeWhen, desired state ──┐
-//	                                       ├─▶ compare ─▶ what is due: writes, reads, stop commands, alarms, the end of watchdogs
-//	readings, results of writes ───────────┘
-//
-// Each device has its own goroutine for hold values, so that none delays another. Stop commands share one: their order spans devices.
+// The mode says what may be written. One goroutine for each device does all its writes, so that no device delays another, and no write
+// overtakes another. The pure function due tells it what comes next.
 package outputs
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
-	"sync/atomic"
+	"time"
 
 	"github.com/go-logr/logr"
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+const (
+	// tick is how often the work that depends on time is checked.
+	tick = 250 * time.Millisecond
+	// idleWait is how long a loop sleeps when nothing is due. Changes wake it.
+	idleWait = time.Hour
 )
 
 // Options are the dependencies of Outputs.
@@ -55,11 +61,24 @@ type Metrics struct {
 
 // Outputs writes to the devices of a Unit. Apply and Stop must not run at the same time.
 type Outputs struct {
-	*Gate
-	plan  atomic.Pointer[plan]
-	stops *stops
+	options Options
+	started time.Time
+	// modes notifies of each new mode.
+	modes notify.Broadcaster
+	// commandsDue wakes the goroutine that repeats stop commands.
+	commandsDue chan struct{}
+
+	// commitMu serializes changes of the desired state and the latch with the state file. saved is the state in the file, or empty.
+	commitMu sync.Mutex
+	saved    State
+
+	// mu guards the other fields, and those of the writers. It is never held while a device or the disk works.
+	mu      sync.Mutex
+	current mode
+	unit    configfile.Unit
+	stop    stop
 	// permissive is the result of the last check for a command, or nil.
-	permissive atomic.Pointer[permissive]
+	permissive *permissive
 }
 
 // plan is a config, its devices, and a writer for each IOModule with a tag that is written. It does not change.
@@ -67,44 +86,56 @@ type plan struct {
 	config  *config.Config
 	devices map[string]*values.Device
 	writers map[string]*writer
-	// held are the devices with hold values.
-	held []string
 }
 
-// New returns Outputs without a config.
+// New returns Outputs without a config. It loads the desired state and the latches from the state file.
 func New(options Options) *Outputs {
-	o := &Outputs{Gate: newGate(&options, &setpoints{})}
-	o.stops = &stops{options: o.options, pulses: map[string]*pulse{}}
-	o.loadDelays()
-	o.plan.Store(&plan{config: &config.Config{}})
+	o := &Outputs{options: options, started: options.Clock.Now(), commandsDue: make(chan struct{}, 1)}
+	// Count the start as a contact, so that a new runtime does not hold the Unit before its first desired state.
+	o.current = mode{plan: &plan{config: &config.Config{}}, pod: options.PodUID, stored: true, lastContact: o.started}
+	state, err := options.State.Load()
+	if err != nil {
+		options.Metrics.StateErrors.Inc()
+		options.Log.Error(err, "The state file is unusable; the previous desired state is unknown")
+	}
+	if state.Desired != nil {
+		options.Log.Info("Loaded the previous desired state",
+			"state", state.Desired.State, "revision", state.Desired.Revision, "latched", state.Latch != nil)
+	}
+	o.stop.failed = state.FailedStop
+	o.update(func(m *mode) {
+		m.desired = state.Desired
+		m.latch = state.Latch
+	})
+	o.loadProgress()
 	options.Store.AddObserver(o.observe)
 	return o
 }
 
 // Apply replaces the hold plan. When it returns, nothing more is sent to previous devices.
 func (o *Outputs) Apply(set *values.Set) {
-	previous := o.plan.Load()
+	previous := o.mode().writers
 	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}}
-	held := config.ByModule(set.Config.Outputs)
-	next.held = slices.Collect(maps.Keys(held))
-	written := config.Filter(set.Config.Tags, func(t *config.Tag) bool { return t.Writable() || t.HoldValue != nil })
-	o.setpoints.apply(written, set.Devices, o.options.Clock.Now())
-	for name, tags := range config.ByModule(written) {
-		w := previous.writers[name]
-		if w == nil {
-			w = newWriter(o.Gate, o.stops)
+	written := config.ByModule(config.Filter(set.Config.Tags, func(t *config.Tag) bool { return t.Writable() || t.HoldValue != nil }))
+	for name := range written {
+		if next.writers[name] = previous[name]; previous[name] == nil {
+			next.writers[name] = newWriter(o)
 		}
-		w.apply(set, name, tags, held[name])
-		next.writers[name] = w
 	}
-	o.plan.Store(next)
+	for name, w := range previous {
+		if next.writers[name] == nil || w.device != set.Devices[name] {
+			w.finish()
+		}
+	}
 	o.options.Conditions.Apply(set)
-	o.setConfig(set.Config)
-	for name, w := range previous.writers {
-		if next.writers[name] == nil {
-			w.stop()
+	held := config.ByModule(set.Config.Outputs)
+	o.update(func(m *mode) {
+		m.plan = next
+		for name, w := range next.writers {
+			w.apply(set, name, held[name], written[name])
 		}
-	}
+	})
+	o.options.Conditions.Changes.Notify()
 	for _, w := range next.writers {
 		w.start()
 	}
@@ -117,92 +148,17 @@ func (o *Outputs) Run(ctx context.Context) {
 	running.Go(func() { o.runSequences(ctx) })
 	running.Go(func() { o.followFeedback(ctx) })
 	running.Go(func() { o.answerChecks(ctx) })
-	running.Go(func() { o.saveDelays(ctx) })
+	running.Go(func() { o.saveProgress(ctx) })
 	o.supervise(ctx)
 }
 
 // Stop ends all writing, and the extra readings for conditions.
 func (o *Outputs) Stop() {
 	o.options.Conditions.Apply(&values.Set{Config: &config.Config{}})
-	for _, w := range o.plan.Load().writers {
-		w.stop()
+	for _, w := range o.mode().writers {
+		w.finish()
+		o.locked(w.close)
 	}
-}
-
-// observe gets readings of one device.
-func (o *Outputs) observe(readings []values.Reading) {
-	if w := o.plan.Load().writers[readings[0].Tag.IOModule]; w != nil {
-		o.setpoints.observe(readings)
-		w.observe(readings)
-	}
-}
-
-// ReportedState returns the current desired state and the state of the outputs.
-func (o *Outputs) ReportedState() runtimeapi.ReportedState {
-	m := o.controlMode()
-	p := o.plan.Load()
-	drained := o.drained()
-	reported := runtimeapi.ReportedState{
-		Desired:         m.desired,
-		Latch:           m.latch,
-		HoldPlan:        p.config.HoldPlan,
-		SteppedDown:     m.steppedDown && drained,
-		Overwritten:     o.setpoints.listOverwritten(),
-		IsActiveRuntime: m.fresh && m.names(o.options.PodUID),
-
-		Interlocks:          m.verdict.Tripped,
-		UndecidedInterlocks: m.verdict.Undecided,
-		Permissive:          o.permissive.Load().resultFor(m),
-		Delays:              o.options.Conditions.Delays(),
-		Equipment:           o.stops.assess(m, p).equipment,
-	}
-	writesHoldValues := m.holds() && !m.due && drained && p.config.Hash != ""
-	reported.BeforeHoldValues = m.goal.EndsWithHoldValues() && !writesHoldValues
-	if m.execution != nil {
-		reported.Sequence = &m.execution.SequenceStatus
-	}
-	if m.judged != p.config {
-		// The server must not start the Unit on the verdict about another config.
-		reported.UndecidedInterlocks = nil
-		for _, interlock := range p.config.Logic.Interlocks {
-			reported.UndecidedInterlocks = append(reported.UndecidedInterlocks, interlock.Name)
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(p.writers)) {
-		p.writers[name].addTo(m, &reported)
-	}
-	if m.fresh && m.stored && drained && !m.steppedDown {
-		wantsHold := isa88.Holds(m.desired.State)
-		waits := slices.ContainsFunc(reported.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable })
-		stopping := reported.Equipment != nil && reported.Equipment.State == runtimeapi.EquipmentPending
-		reported.Applied = wantsHold == m.holds() && !waits && !stopping && !m.unfinished()
-	}
-	return reported
-}
-
-// Standing returns what the runtime knows about its Unit now.
-func (o *Outputs) Standing() Standing {
-	s := o.standing()
-	if isa88.Holds(s.State) {
-		reported := o.ReportedState()
-		s.SafeState = string(reported.SafeState())
-	}
-	return s
-}
-
-// Alarms returns an alarm for each output that shows another value or is not refreshed, and one if the equipment does not stop.
-func (o *Outputs) Alarms() []runtimeapi.Alarm {
-	m := o.controlMode()
-	all := o.setpoints.alarms(m.holds())
-	if alarm := o.stops.assess(m, o.plan.Load()).alarm; alarm != nil {
-		all = append(all, *alarm)
-	}
-	if m.holds() {
-		for _, w := range o.plan.Load().writers {
-			all = append(all, w.alarms(m)...)
-		}
-	}
-	return all
 }
 
 // AwaitEnd returns when a program that was asked to end may end, at the latest after runtimeapi.EndLimit.
@@ -210,7 +166,7 @@ func (o *Outputs) Alarms() []runtimeapi.Alarm {
 // If the server is in contact, another runtime takes over, or the server requests a hold.
 // If neither happens within runtimeapi.SwitchoverLimit, or there is no contact, the runtime holds the Unit.
 func (o *Outputs) AwaitEnd(ctx context.Context) {
-	o.requestEnd()
+	o.locked(func() { o.current.endRequested = o.now() })
 	if !o.await(ctx, runtimeapi.EndLimit, o.mayEnd) && ctx.Err() == nil {
 		o.options.Log.Info("Time limit reached: the program ends although devices may not have their hold values")
 	}
@@ -218,10 +174,56 @@ func (o *Outputs) AwaitEnd(ctx context.Context) {
 
 // mayEnd reports whether the Unit is at rest, another runtime has taken over, or the equipment is in its safe state.
 func (o *Outputs) mayEnd() bool {
-	m := o.controlMode()
-	if !m.isActiveRuntime(o.options.PodUID) || !isa88.Active(m.desired.State) {
+	m := o.mode()
+	if !m.isActive() || !isa88.Active(m.desired.State) {
 		return true
 	}
 	reported := o.ReportedState()
 	return m.holds() && m.stored && reported.AtGoal()
+}
+
+// observe gets readings of one device.
+func (o *Outputs) observe(readings []values.Reading) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if w := o.current.writers[readings[0].Tag.IOModule]; w != nil {
+		w.observe(readings)
+	}
+}
+
+// await waits until done returns true, but not longer than limit. It returns the last result of done.
+func (o *Outputs) await(ctx context.Context, limit time.Duration, done func() bool) bool {
+	changed, cancel := o.options.Changes.Subscribe()
+	defer cancel()
+	began := o.now()
+	for !done() {
+		remaining := limit - o.now().Sub(began)
+		if remaining <= 0 || !notify.Wait(ctx, o.options.Clock, remaining, changed) {
+			return false
+		}
+	}
+	return true
+}
+
+func (o *Outputs) locked(do func()) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	do()
+}
+
+func (o *Outputs) now() time.Time { return o.options.Clock.Now() }
+
+// command returns the tag of a step that writes a Command, or nil.
+func (p *plan) command(step v1alpha1.Step) *config.Tag {
+	if step.Write == nil {
+		return nil
+	}
+	if t := p.config.Tag(runtimeapi.ParseTagKey(step.Write.Tag)); t != nil && t.Role == v1alpha1.TagRoleCommand {
+		return t
+	}
+	return nil
+}
+
+func (p *plan) outOfService(module string) bool {
+	return p.devices[module] != nil && p.devices[module].OutOfService()
 }

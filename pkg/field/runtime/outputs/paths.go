@@ -1,6 +1,7 @@
 package outputs
 
 import (
+	"context"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -43,6 +44,25 @@ func knownLost(d *values.Device) bool {
 	return s.Lost() && s.Failing && !d.ProbeAway()
 }
 
+// isLost reports whether the reader has lost a device, or found another one. The device may be nil.
+func isLost(d *values.Device) bool { return d == nil || knownLost(d) || d.Exchanged() != nil }
+
+// routesOf returns the paths for a step. forHold is true if hold values follow its sequence. Only then is the other path used.
+func routesOf(d *values.Device, forHold bool) []route {
+	if forHold {
+		return (&paths{}).routes(d)
+	}
+	return []route{usualRoute}
+}
+
+// verify returns an error if a write on a route might reach an exchanged device.
+func verify(ctx context.Context, d *values.Device, r route, path driver.Device) error {
+	if r == usualRoute {
+		return d.VerifyRecent(ctx)
+	}
+	return d.Verify(ctx, path)
+}
+
 // routes returns the paths to try, the most promising first.
 func (p *paths) routes(d *values.Device) []route {
 	_, hasOther := d.Module().OtherPath()
@@ -57,7 +77,7 @@ func (p *paths) routes(d *values.Device) []route {
 }
 
 // due reports whether to make an attempt now.
-func (p *paths) due(d *values.Device, now time.Time, tasks work) bool {
+func (p *paths) due(d *values.Device, now time.Time, tasks holdWork) bool {
 	waited := now.Sub(p.triedAt)
 	switch {
 	case p.failures == 0 && (tasks.hasWrites() || tasks.hasRefreshes() || tasks.urgent):

@@ -1,10 +1,14 @@
 package outputs
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -19,9 +23,9 @@ type permissive struct {
 	config *config.Config
 }
 
-// resultFor returns the result if it answers the desired state of a control mode, or nil. p may be nil.
-func (p *permissive) resultFor(m controlMode) *runtimeapi.Permissive {
-	if p == nil || m.desired == nil || p.Check != m.desired.Check || p.config != m.config {
+// resultFor returns the result if it answers the desired state of a mode, or nil. p may be nil.
+func (p *permissive) resultFor(m *mode) *runtimeapi.Permissive {
+	if p == nil || m.desired == nil || m.desired.Check == nil || p.Check != m.desired.Check.ID || p.config != m.config {
 		return nil
 	}
 	return &p.Permissive
@@ -29,37 +33,44 @@ func (p *permissive) resultFor(m controlMode) *runtimeapi.Permissive {
 
 // answerChecks checks the permissive while the desired state asks for that, until ctx ends.
 func (o *Outputs) answerChecks(ctx context.Context) {
-	modeChanged, cancel := o.controlModes.Subscribe()
+	modeChanged, cancel := o.modes.Subscribe()
 	defer cancel()
 	for ctx.Err() == nil {
 		wait := idleWait
-		if m := o.controlMode(); m.fresh && m.desired.Check != "" && m.isActiveRuntime(o.options.PodUID) {
-			result := runtimeapi.Permissive{Check: m.desired.Check, Blockers: o.checkPermissive(ctx, m)}
-			o.permissive.Store(&permissive{result, m.config})
-			o.options.Changes.Notify()
+		var result *permissive
+		if m := o.mode(); m.operates() && m.desired.Check != nil {
+			result = &permissive{o.checkPermissive(ctx, m, *m.desired.Check), m.config}
+			// The reported interlocks must not be older than the permissive.
+			o.latchIfDue()
 			wait = recheckPeriod
-		} else {
-			o.permissive.Store(nil)
+		}
+		o.locked(func() { o.permissive = result })
+		if result != nil {
+			o.options.Changes.Notify()
 		}
 		notify.Wait(ctx, o.options.Clock, wait, modeChanged)
 	}
 }
 
-// checkPermissive reads the tags of all conditions, and returns why the Unit must not start.
-func (o *Outputs) checkPermissive(ctx context.Context, m controlMode) []runtimeapi.PermissiveBlocker {
-	began := o.options.Clock.Now()
-	bypassed := func(interlock string) bool { return m.desired.Bypassed(interlock, began) }
-	var reads sync.WaitGroup
-	plan := o.plan.Load()
-	keys := o.options.Conditions.PermissiveTags(bypassed)
+// checkPermissive reads the tags of all conditions and the Setpoints, and returns why the Unit must not start.
+func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi.Check) runtimeapi.Permissive {
+	start := conditions.Start{Check: check, Since: o.now()}
+	start.Bypassed = func(interlock string) bool { return m.desired.Bypassed(interlock, start.Since) }
+	keys := o.options.Conditions.PermissiveTags(start)
 	for _, r := range m.config.References {
 		// The timeout of a step must not pass while the subscription of its tag begins. This read waits for that.
 		waits := r.Sequence != "" && r.Condition != nil
-		if _, d, err := plan.source(r.Tag.Path()); waits && err == nil && d.Subscribes() {
+		if _, d, err := m.source(r.Tag); waits && err == nil && d.Subscribes() {
 			keys = append(keys, r.Tag)
 		}
 	}
-	for d, tags := range plan.byDevice(keys) {
+	o.locked(func() {
+		for _, p := range o.neededSetpoints(check) {
+			keys = append(keys, p.tag.TagKey)
+		}
+	})
+	var reads sync.WaitGroup
+	for d, tags := range m.byDevice(keys) {
 		reads.Go(func() {
 			// One lost packet must not refuse a start.
 			if !readNow(ctx, d, tags, false) && !isLost(d) {
@@ -68,5 +79,45 @@ func (o *Outputs) checkPermissive(ctx context.Context, m controlMode) []runtimea
 		})
 	}
 	reads.Wait()
-	return o.options.Conditions.Blockers(began, bypassed)
+	result := o.options.Conditions.Permissive(start)
+	// One reading is enough to refuse a start: the device may have restarted a moment ago.
+	o.locked(func() { result.Blockers = append(result.Blockers, o.startBlockers(check, 1)...) })
+	return result
+}
+
+// neededSetpoints returns the Setpoints that the device must still have for a command. The caller holds the lock.
+func (o *Outputs) neededSetpoints(check runtimeapi.Check) []*point {
+	sequence := v1alpha1.SequenceStart
+	if check.Command == v1alpha1.CommandRestart {
+		sequence = v1alpha1.SequenceRestart
+	}
+	steps := o.current.config.Logic.Sequences.Steps(sequence)
+	var needed []*point
+	for _, w := range o.current.sortedWriters() {
+		for _, p := range w.points {
+			isSetpoint := p.tag.Role == v1alpha1.TagRoleSetpoint && p.level != nil && !p.writeOnce()
+			if isSetpoint && !check.Manual && !w.outOfService() && !effective.WritesTag(steps, p.tag.Path()) {
+				needed = append(needed, p)
+			}
+		}
+	}
+	return needed
+}
+
+// startBlockers returns the counter and the Setpoints that refuse a command. A Setpoint does after a number of readings that differ.
+// The caller holds the lock.
+func (o *Outputs) startBlockers(check runtimeapi.Check, differences int) []v1alpha1.UnitBlocker {
+	var blockers []v1alpha1.UnitBlocker
+	if check.Command == v1alpha1.CommandRestart && !check.Manual {
+		blockers = o.options.Conditions.CounterBlockers()
+	}
+	for _, p := range o.neededSetpoints(check) {
+		if l := p.level; (l.lost != "" || l.differences >= differences) && len(blockers) < v1alpha1.MaxBlockers {
+			blockers = append(blockers, v1alpha1.UnitBlocker{
+				Reason: v1alpha1.ReasonValueLost, Object: p.tag.Path(),
+				Message: p.tag.Path() + " has lost its value: " + cmp.Or(l.lost, l.difference) + ". Write it again",
+			})
+		}
+	}
+	return blockers
 }

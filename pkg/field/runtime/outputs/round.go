@@ -1,194 +1,168 @@
 package outputs
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// stopSequence returns the sequence that has the stop commands for a goal.
-func stopSequence(goal v1alpha1.SequenceName) v1alpha1.SequenceName {
-	if goal == v1alpha1.SequenceComplete {
-		return v1alpha1.SequenceStop
-	}
-	return goal
+// round is the work to stop the equipment for one goal. It begins at the end of the goal's sequence, or with a repeated command.
+type round struct {
+	// command is the DesiredState.Command that the round has served.
+	command string
+	// deliveries has the devices that get stop commands, by the name of their IOModule.
+	deliveries map[string]*delivery
+	// firstStep is the index at which the first repetition goes on after a failed step.
+	firstStep int
+	// since is when the time to stop began. It is zero until the stop sequence has run once.
+	since time.Time
+	// strictFrom is the time from which a contradiction is a failed stop, even if the time to stop is not over. It may be zero.
+	strictFrom time.Time
+	// stopped is true once the stop sequence has run. Later repetitions give the equipment no more time.
+	stopped bool
+	// late is true if the hold had ended before this runtime took over, until this runtime sends commands.
+	late bool
+	// wroteAt is the time of the last command. Earlier readings do not show its effect.
+	wroteAt time.Time
+	// responded is true if the equipment has shown since then that it is not safe, or the sequence has waited for it.
+	responded bool
+	// safeSince is zero unless the equipment is safe. notSafe is true from when it should be safe until it is.
+	safeSince time.Time
+	notSafe   bool
 }
 
-// commandedModules returns, for each step, the device that gets a command from it, or "".
-func commandedModules(c *config.Config, steps []v1alpha1.Step) []string {
-	modules := make([]string, len(steps))
-	for i, step := range steps {
-		if step.Write == nil {
-			continue
-		}
-		if t := c.Tag(runtimeapi.ParseTagKey(step.Write.Tag)); t != nil && t.HoldValue == nil {
-			modules[i] = t.IOModule
+// commandedModules returns the devices that get the stop commands of a goal, except those with a Command that belongs to another Unit.
+func (m *mode) commandedModules(goal v1alpha1.SequenceName) map[string]bool {
+	modules := map[string]bool{}
+	for _, step := range m.config.Logic.Sequences.StopSteps(goal) {
+		if t := m.plan.command(step); t != nil && !m.skipsCommands(t.IOModule) {
+			modules[t.IOModule] = true
 		}
 	}
 	return modules
 }
 
-// commandsEquipment reports whether the Unit has stop commands.
-func (m controlMode) commandsEquipment() bool {
-	return stopPlan{modules: commandedModules(m.config, m.stepsOf(v1alpha1.SequenceHold))}.hasCommands()
-}
-
-// stopPlan has the stop commands of a goal. It does not change.
-type stopPlan struct {
-	// steps are those of the stop sequence.
-	steps []v1alpha1.Step
-	// modules and addresses have, for each step, where its command goes, or "".
-	modules, addresses []string
-	// skipped are the IOModules that get no commands, because one of their outputs belongs to another Unit.
-	skipped []string
-}
-
-func stopPlanOf(m controlMode, c *config.Config) stopPlan {
-	p := stopPlan{steps: c.Logic.Sequences.Steps(stopSequence(m.goal))}
-	p.modules = commandedModules(c, p.steps)
-	p.addresses = make([]string, len(p.steps))
-	for i, module := range p.modules {
-		if module == "" {
-			continue
-		}
-		key := runtimeapi.ParseTagKey(p.steps[i].Write.Tag)
-		p.addresses[i] = c.Tag(key).Address
-		if m.skipped[key] {
-			p.skipped = append(p.skipped, module)
-		}
-	}
-	for i, module := range p.modules {
-		if slices.Contains(p.skipped, module) {
-			p.modules[i] = ""
-		}
-	}
-	return p
-}
-
-func (p stopPlan) hasCommands() bool {
-	return slices.ContainsFunc(p.modules, func(module string) bool { return module != "" })
-}
-
-func (p stopPlan) equal(other stopPlan) bool {
-	sameStep := func(a, b v1alpha1.Step) bool { return a.Describe() == b.Describe() }
-	sameTargets := slices.Equal(p.modules, other.modules) && slices.Equal(p.addresses, other.addresses)
-	return sameTargets && slices.Equal(p.skipped, other.skipped) && slices.EqualFunc(p.steps, other.steps, sameStep)
-}
-
-// cutsPulse reports whether a pulse of a device has begun before the step with an index, and has not ended.
-func (p stopPlan) cutsPulse(module string, index int) bool {
-	for i := range index {
-		if p.modules[i] == module && pulseOf(p.steps[i:]) != nil && pulseOf(p.steps[i:index]) == nil {
+// skipsCommands reports whether a Command of a device belongs to another Unit.
+func (m *mode) skipsCommands(module string) bool {
+	for key := range m.skipped {
+		if t := m.config.Tag(key); t != nil && t.IOModule == module && t.Role == v1alpha1.TagRoleCommand {
 			return true
 		}
 	}
 	return false
 }
 
-// round is the work to make safeWhen true for one goal. It begins at the end of the goal's sequence, or with a repeated command.
-type round struct {
-	stopPlan
-	goalNumber int
-	// command and revision are from the desired state that began the round.
-	command  string
-	revision int64
-	// deliveries has the commanded devices by the name of their IOModule.
-	deliveries map[string]*delivery
-
-	// since is when the time to stop began. late is true if that time was over before this runtime took over. A command clears it.
-	since time.Time
-	late  bool
-	// continued is true if since is that of the previous round. Users who repeat a command must not postpone the alarm.
-	continued bool
-	// wroteAt is the time of the last command. Earlier readings do not show its effect.
-	wroteAt time.Time
-	// responded is true if the equipment has shown since then that it is not safe, or the sequence has waited for it.
-	responded bool
-	// safeSince is zero unless the equipment is safe. failed is true from when it should be safe until it is.
-	safeSince time.Time
-	failed    bool
-}
-
-// newRound returns a round in which all commands are due.
-func newRound(m controlMode, p stopPlan, now time.Time) *round {
-	r := &round{
-		goalNumber: m.goalNumber, command: m.desired.Command, revision: m.desired.Revision,
-		stopPlan: p, deliveries: map[string]*delivery{}, since: now, wroteAt: now,
-	}
-	for _, module := range p.modules {
-		if module != "" {
-			r.deliveries[module] = &delivery{owed: true, needed: true, recovered: now}
-		}
+// owingRound returns a round in which all stop commands are due.
+func owingRound(m *mode, now time.Time) *round {
+	r := &round{command: m.desired.Command, deliveries: map[string]*delivery{}, wroteAt: now}
+	for module := range m.commandedModules(m.goal) {
+		r.deliveries[module] = &delivery{owed: true, needed: true, recovered: now}
 	}
 	return r
 }
 
-// edited returns the round with other commands. An edit is not a command: only a false safeWhen makes new ones due.
-func (r *round) edited(p stopPlan, now time.Time) *round {
-	next := *r
-	next.stopPlan = p
-	next.deliveries = map[string]*delivery{}
-	for _, module := range p.modules {
-		if module == "" {
-			continue
-		}
-		d := &delivery{recovered: now}
-		if previous := r.deliveries[module]; previous != nil {
-			d.owed = previous.owed
-			d.needed = previous.needed
-		}
-		next.deliveries[module] = d
-	}
-	return &next
-}
-
-// creditSequence records what the sequence of the goal has already done.
-func (r *round) creditSequence(m controlMode, c *config.Config, now time.Time) {
+// newRound returns the round for the goal of a mode. It credits what the goal's sequence has done.
+func newRound(m *mode, now time.Time) *round {
+	r := owingRound(m, now)
 	e := m.execution
 	if e == nil || e.goalNumber != m.goalNumber {
 		e = &execution{}
 	}
 	r.responded = e.Phase == v1alpha1.SequenceDone && e.steps[len(e.steps)-1].Write == nil
-	if m.goal == v1alpha1.SequenceComplete {
-		if !m.inherited() && e.Phase != v1alpha1.SequenceFailed {
-			r.creditCompletion(commandedModules(c, e.steps), now)
+	switch {
+	case m.arrivedLate():
+		r.late = true
+		r.strictFrom = now
+		for module, d := range r.deliveries {
+			// A new runtime must not surprise people who work on a device.
+			d.owed = !m.outOfService(module)
 		}
-		return
+	case !m.stopping() && !m.inherited() && e.Phase != v1alpha1.SequenceFailed:
+		// The complete sequence has run to its end. Only a false safeWhen makes the stop commands due.
+		for _, d := range r.deliveries {
+			*d = delivery{recovered: now}
+		}
+	case m.stopping() && e.Step > 0:
+		r.credit(m, e, now)
 	}
-	if e.Step == 0 || len(e.steps) != len(r.steps) {
-		return
+	if !r.owes() || r.late {
+		r.since = now
 	}
-	// done is the number of steps that succeeded.
+	return r
+}
+
+// credit records the commands of a stop sequence that has ended or failed.
+func (r *round) credit(m *mode, e *execution, now time.Time) {
+	// done is the number of steps that need no other attempt.
 	done := int(e.Step)
-	if e.Phase == v1alpha1.SequenceFailed {
+	if e.Phase == v1alpha1.SequenceFailed && e.steps[done-1].Until == nil {
 		done--
 	}
+	r.firstStep = done
 	for module, d := range r.deliveries {
-		switch {
-		case !slices.Contains(r.modules[done:], module):
-			d.record(now, 0, writeResult{response: accepted})
-		case e.failedWrite != nil && r.modules[done] == module:
-			d.record(now, done, *e.failedWrite)
-		case r.steps[done].Until != nil:
-			// It has already timed out.
-			d.next = done + 1
-		case !r.cutsPulse(module, done):
-			d.next = done
+		remaining := m.lastCommand(e.steps, module) >= done
+		if !remaining {
+			d.record(now, writeResult{response: accepted})
+		} else if e.failedWrite != nil && m.lastCommand(e.steps[:done+1], module) == done {
+			d.record(now, *e.failedWrite)
 		}
+	}
+	r.stopped = !r.owes()
+}
+
+// lastCommand returns the index of the last step that writes a Command of a device, or -1.
+func (p *plan) lastCommand(steps []v1alpha1.Step, module string) int {
+	for i, step := range slices.Backward(steps) {
+		if t := p.command(step); t != nil && t.IOModule == module {
+			return i
+		}
+	}
+	return -1
+}
+
+// repeated returns the round for a repeated command. Users who repeat a command must not postpone the alarm.
+func (r *round) repeated(m *mode, now time.Time) *round {
+	next := owingRound(m, now)
+	switch {
+	case r.safeSince.IsZero() && !r.since.IsZero():
+		next.since = r.since
+		next.stopped = true
+	case !next.owes():
+		next.since = now
+	}
+	return next
+}
+
+// follow adapts the round to an edit. An edit is not a command: only a false safeWhen makes new stop commands due.
+func (r *round) follow(m *mode, now time.Time) {
+	modules := m.commandedModules(m.goal)
+	maps.DeleteFunc(r.deliveries, func(module string, _ *delivery) bool { return !modules[module] })
+	for module := range modules {
+		if r.deliveries[module] == nil {
+			r.deliveries[module] = &delivery{recovered: now}
+		}
+	}
+	if r.since.IsZero() && len(modules) == 0 {
+		r.since = now
 	}
 }
 
-// creditCompletion records a complete sequence that has run to its end. Only a false safeWhen makes the stop commands due then.
-func (r *round) creditCompletion(commanded []string, now time.Time) {
-	for module, d := range r.deliveries {
-		*d = delivery{recovered: now}
-		if slices.Contains(commanded, module) {
-			d.record(now, 0, writeResult{response: accepted})
-		}
+// owe makes the stop commands of a device due again, if it has had them.
+func (r *round) owe(module string) {
+	if d := r.deliveries[module]; d != nil {
+		d.owed = true
 	}
+}
+
+// owes reports whether the first attempt for a device has not ended.
+func (r *round) owes() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(r.deliveries)), func(d *delivery) bool { return d.owed })
 }
 
 // readAfter returns the time from which a reading can show the safe state. A PLC shows the effect of a command only after its next scan.
@@ -199,20 +173,54 @@ func (r *round) readAfter() time.Time {
 	return r.wroteAt.Add(settleTime)
 }
 
+// over reports whether the time to stop is over at a time.
+func (r *round) over(at time.Time, timeToStop time.Duration) bool {
+	return !r.since.IsZero() && at.Sub(r.since) >= timeToStop
+}
+
+// beginRepetition records that the stop sequence runs, and returns the index of its first step.
+func (r *round) beginRepetition(timeToStop time.Duration, now time.Time) (firstStep int) {
+	if r.owes() {
+		firstStep = r.firstStep
+	}
+	r.firstStep = 0
+	if !r.stopped && (r.late || !r.over(now, timeToStop)) {
+		// The equipment may pass through states that are not safe, such as Stopping.
+		r.since = time.Time{}
+		r.strictFrom = time.Time{}
+	}
+	r.stopped = true
+	r.late = false
+	return firstStep
+}
+
+// endRepetition begins the time to stop after the first run of the stop sequence. A repetition ends with its last command, so the waits
+// after that are added.
+func (r *round) endRepetition(steps []v1alpha1.Step, now time.Time) {
+	if !r.since.IsZero() {
+		return
+	}
+	r.since = now
+	for _, step := range slices.Backward(steps) {
+		if step.Write != nil {
+			break
+		}
+		r.since = r.since.Add(cmp.Or(step.Wait, ptr.Deref(step.Until, v1alpha1.UntilStep{}).Timeout, &metav1.Duration{}).Duration)
+	}
+}
+
 // record records the end of an attempt for a device.
-func (r *round) record(module string, index int, result writeResult, now time.Time) {
+func (r *round) record(module string, result writeResult, now time.Time) {
 	d := r.deliveries[module]
+	if d == nil {
+		return
+	}
 	if d.owed || result.response == accepted {
 		r.wroteAt = now
-		r.responded = r.failed
+		r.responded = r.notSafe
 	}
 	if result.response == accepted {
-		// The equipment may pass through states that are not safe, such as Stopping.
 		r.safeSince = time.Time{}
-		r.late = false
 	}
-	if d.answers == 0 && result.response == accepted && !r.continued {
-		r.since = now
-	}
-	d.record(now, index, result)
+	d.record(now, result)
 }

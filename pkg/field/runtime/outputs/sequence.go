@@ -18,7 +18,7 @@ const (
 	refusalExpired   = "it did not begin within 10s of the command"
 )
 
-// sequencing is the part of a control mode that decides about steps.
+// sequencing is the part of a mode that decides about steps.
 type sequencing struct {
 	// goal is the sequence that the desired state or the latch asks for, or "". It also stays in the state after the sequence.
 	goal v1alpha1.SequenceName
@@ -27,14 +27,14 @@ type sequencing struct {
 	// due is true until the sequence of goal begins or is not needed. refusal is why this runtime must not execute it, or "".
 	due     bool
 	refusal string
-	// afterHold is true while a stop sequence waits for the steps and the hold values of a hold. Only ABORT interrupts a hold.
-	afterHold bool
 	// execution is the current or last sequence for goal, or nil.
 	execution *execution
 	// witness is true once this program, as the active runtime, has seen that nothing holds or completes the Unit. So a later cause is new.
 	witness bool
 	// switchedOver is true if this program became the active runtime by a planned move.
 	switchedOver bool
+	// joinedRun is true from when this program became the active runtime of equipment that runs, until that holds.
+	joinedRun bool
 }
 
 // execution is a sequence and its progress. It is replaced but never changed.
@@ -94,46 +94,42 @@ func goalOf(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) (goal v1a
 	}
 }
 
-// schedule ends and begins sequences after a change of the control mode. overwritten is true if a previous runtime seems to have held the
-// Unit.
-func (m *controlMode) schedule(before controlMode, pod string, overwritten bool, now time.Time) {
+// schedule ends and begins sequences after a change of the mode.
+func (m *mode) schedule(before *mode, now time.Time) {
 	goal, byLatch := goalOf(m.desired, m.latch)
 	if goal != m.goal {
-		m.afterHold = goal == v1alpha1.SequenceStop && m.goal == v1alpha1.SequenceHold && before.desired.State != isa88.Held
-		if !m.afterHold {
+		// STOP lets the steps of a hold end. Only ABORT interrupts them.
+		if goal != v1alpha1.SequenceStop || m.goal != v1alpha1.SequenceHold || !m.executes() {
 			m.execution = nil
 		}
 		m.goal = goal
 		m.goalNumber++
 		m.due = goal != ""
-		m.refusal = m.refusalAfter(before, pod, byLatch, overwritten, now)
+		m.refusal = m.refusalAfter(before, byLatch, now)
 	} else if goal == v1alpha1.SequenceHold && before.desired.Episode != "" && before.desired.Episode != m.desired.Episode {
 		// The equipment may have run in between.
 		m.goalNumber++
 	}
-	if !m.due || m.config == nil {
+	if !m.due || m.config.Hash == "" {
 		return
 	}
-	steps := m.stepsOf(goal)
+	steps := m.logic().Sequences.Steps(goal)
 	// The active runtime may still execute the hold sequence after STOP.
-	finishesHold := goal == v1alpha1.SequenceStop && len(m.stepsOf(v1alpha1.SequenceHold)) > 0
-	activeRuntimeHasSteps := len(steps) > 0 || finishesHold
+	finishesHold := goal == v1alpha1.SequenceStop && len(m.config.Logic.Sequences.Steps(v1alpha1.SequenceHold)) > 0
 	switch {
 	case !byLatch && (!isa88.Transient(m.desired.State) || m.desired.Steps == runtimeapi.StepsNone):
 		m.due = false
-	case activeRuntimeHasSteps && !m.names(pod):
+	case (len(steps) > 0 || finishesHold) && !m.isNamed():
 		// Hold values must not overtake the steps of the active runtime.
-		m.afterHold = false
 	case len(steps) == 0:
 		m.due = false
-	case m.afterHold && m.refusal == "":
-	default:
+	case !m.executes():
 		m.begin(steps, now)
 	}
 }
 
 // begin begins the sequence of the goal, or fails it if it is refused.
-func (m *controlMode) begin(steps []v1alpha1.Step, now time.Time) {
+func (m *mode) begin(steps []v1alpha1.Step, now time.Time) {
 	m.due = false
 	e := execution{SequenceStatus: v1alpha1.SequenceStatus{Name: m.goal, Steps: int32(len(steps))}, steps: steps, goalNumber: m.goalNumber}
 	if m.refusal != "" {
@@ -144,22 +140,22 @@ func (m *controlMode) begin(steps []v1alpha1.Step, now time.Time) {
 }
 
 // refusalAfter returns why this runtime must not execute the sequence of a new goal, or "".
-func (m *controlMode) refusalAfter(before controlMode, pod string, byLatch, overwritten bool, now time.Time) string {
-	wasActiveRuntime := m.switchedOver || (before.fresh && before.names(pod))
+func (m *mode) refusalAfter(before *mode, byLatch bool, now time.Time) string {
+	wasActiveRuntime := m.switchedOver || (before.fresh && before.isNamed())
 	// Only a runtime completes a run. So the desired state Completing is the work of another one.
 	sawBegin := wasActiveRuntime && m.goal != v1alpha1.SequenceComplete
 	if byLatch {
-		// Steps expect running equipment. After a power cut they could start it.
-		sawBegin = m.witness && !m.desired.Unwatched
+		// Steps expect running equipment. After a power cut, a complete sequence could start it.
+		sawBegin = m.witness && m.desired.Phase != runtimeapi.PhaseUnwatched
 	}
 	switch {
 	case m.goal == "":
 		return ""
-	case !sawBegin, overwritten && m.goal.EndsWithHoldValues():
+	case !sawBegin:
 		return refusalInherited
 	case m.goal.EndsWithHoldValues():
 		return ""
-	case m.desired.Steps == runtimeapi.StepsExpired, now.Sub(m.lastContact) > runtimeapi.Lease:
+	case m.desired.Steps == runtimeapi.StepsExpired, now.Sub(m.lastContact) > runtimeapi.ContactTimeout:
 		// A desired state that was delayed on its way cannot show that it has expired.
 		return refusalExpired
 	default:
@@ -168,44 +164,9 @@ func (m *controlMode) refusalAfter(before controlMode, pod string, byLatch, over
 }
 
 // inherited reports whether the state began before this runtime was in charge.
-func (m *controlMode) inherited() bool { return m.refusal == refusalInherited }
+func (m *mode) inherited() bool { return m.refusal == refusalInherited }
 
 // arrivedLate reports whether the state also ended before this runtime was in charge: the Unit is Held, for example, not Holding.
-func (m *controlMode) arrivedLate() bool {
+func (m *mode) arrivedLate() bool {
 	return m.inherited() && isa88.Holds(m.desired.State) && !isa88.Transient(m.desired.State)
-}
-
-// policy returns what may be written.
-func (m *controlMode) policy(pod string) writePolicy {
-	switch {
-	case m.steppedDown:
-		return writePolicy{}
-	case m.executes():
-		return writePolicy{allowSteps, m.execution.goalNumber}
-	case m.due && !m.afterHold:
-		return writePolicy{}
-	}
-	policy := writePolicy{permission: permissionOf(m.desired, m.latch, m.fresh, pod)}
-	if policy.permission == allowHoldValues {
-		policy.id = m.goalNumber
-	}
-	return policy
-}
-
-// observedState returns the state as the runtime knows it, which can be ahead of the server.
-func (m *controlMode) observedState() isa88.State {
-	switch {
-	case m.desired == nil:
-		return ""
-	case isa88.Holds(m.desired.State):
-		return m.desired.State
-	case m.latch.Holds():
-		return isa88.Holding
-	case m.latch != nil:
-		return isa88.Completing
-	case (m.goal == v1alpha1.SequenceStart || m.goal == v1alpha1.SequenceRestart) && !m.unfinished():
-		return isa88.Running
-	default:
-		return m.desired.State
-	}
 }

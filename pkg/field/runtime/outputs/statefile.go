@@ -10,8 +10,10 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -27,14 +29,20 @@ type State struct {
 	// Desired is the current desired state. It also identifies the Unit.
 	Desired *runtimeapi.DesiredState `json:"desired,omitempty"`
 	Latch   *runtimeapi.Latch        `json:"latch,omitempty"`
-	// BeforeHold has the values of tags before the last hold.
-	BeforeHold []runtimeapi.TagWrite `json:"beforeHold,omitempty"`
+	// FailedStop is nil unless one is latched.
+	FailedStop *v1alpha1.FailedStop `json:"failedStop,omitempty"`
 }
 
-// sameButRevision reports whether two states are equal except for the revision of the desired state. States without one never are.
-func (s State) sameButRevision(other State) bool {
-	return s.Desired != nil && other.Desired != nil && s.Desired.SameTask(other.Desired) && s.Latch == other.Latch &&
-		slices.Equal(s.BeforeHold, other.BeforeHold)
+// sameTask reports whether a restarted program would do the same with both states. States without a desired state never are the same.
+func (s State) sameTask(other State) bool {
+	if s.Desired == nil || other.Desired == nil || s.Latch != other.Latch || s.FailedStop != other.FailedStop {
+		return false
+	}
+	desired := *s.Desired
+	desired.Revision = other.Desired.Revision
+	desired.Written = other.Desired.Written
+	desired.Check = other.Desired.Check
+	return equality.Semantic.DeepEqual(&desired, other.Desired)
 }
 
 // StateFile stores a State on disk.
@@ -70,7 +78,7 @@ func (f *StateFile) Load() (State, error) {
 	if err := json.Unmarshal(data, &s); err != nil {
 		return State{}, fmt.Errorf("%s: %w", f.path, err)
 	}
-	badLatch := s.Latch != nil && s.Latch.ID == ""
+	badLatch := s.Latch != nil && (s.Latch.ID == "" || (s.Latch.Holds() && len(s.Latch.Causes) == 0))
 	if s.Desired == nil || !known(s.Desired.State) || badLatch {
 		if s.Desired == nil && s.Latch == nil {
 			return State{}, nil
@@ -108,11 +116,6 @@ func (f *StateFile) Save(s State) error {
 // write replaces the file atomically and syncs it to the disk.
 func (f *StateFile) write(s State) error {
 	data, err := json.Marshal(s)
-	if err == nil && len(data) > maxStateSize {
-		// The desired state is more important than BeforeHold.
-		s.BeforeHold = nil
-		data, err = json.Marshal(s)
-	}
 	if err != nil {
 		return err
 	}

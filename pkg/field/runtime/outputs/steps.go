@@ -1,16 +1,17 @@
 package outputs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
-	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
@@ -22,56 +23,36 @@ const (
 	minPoll   = 100 * time.Millisecond
 	maxPoll   = time.Second
 	pollShare = 20
-	// firstAttempts is how long a stop sequence waits for the hold values of a hold that has just begun.
-	firstAttempts = 3 * time.Second
 )
 
-var errNoRecentDesiredState = errors.New("the runtime has no recent desired state from the server")
-
-// runSequences executes each sequence that the gate begins, and the stop commands after it, until ctx ends.
+// runSequences executes each sequence that the mode begins, and the stop commands after it, until ctx ends.
 func (o *Outputs) runSequences(ctx context.Context) {
-	modeChanged, cancel := o.controlModes.Subscribe()
+	modeChanged, cancel := o.modes.Subscribe()
 	defer cancel()
 	for ctx.Err() == nil {
-		m := o.controlMode()
+		m := o.mode()
 		during, end := m.bind(ctx)
-		switch {
-		case m.permission == allowSteps && m.stored:
+		if m.activity == stepping && m.stored {
 			o.execute(during, m)
-		case m.due && m.afterHold && m.holds():
-			o.awaitHoldValues(during, m)
-		default:
-			notify.Wait(ctx, o.options.Clock, o.sendDueCommands(during, m), modeChanged)
+		} else if !m.stored || !o.repeat(during, m) {
+			select {
+			case <-ctx.Done():
+			case <-modeChanged:
+			case <-o.commandsDue:
+			}
 		}
 		end()
 	}
 }
 
-// awaitHoldValues lets a stop sequence begin when each hold value was tried.
-func (o *Outputs) awaitHoldValues(ctx context.Context, m controlMode) {
-	o.await(ctx, firstAttempts, func() bool {
-		return !slices.ContainsFunc(o.ReportedState().Outstanding, func(w runtimeapi.HoldWrite) bool { return w.Reason == "" })
-	})
-	o.update(func(current *controlMode) { current.afterHold = current.afterHold && current.epoch != m.epoch })
-}
-
-// execute executes the steps of a control mode. Unless ctx ends, it ends the control mode's epoch.
-func (o *Outputs) execute(ctx context.Context, m controlMode) {
+// execute executes the steps of a mode. Unless ctx ends, it ends the mode's epoch.
+func (o *Outputs) execute(ctx context.Context, m *mode) {
 	// A user's value or a step of an interrupted sequence must not arrive after the first step.
-	o.await(ctx, DrainTime, o.drained)
-	o.endPulses(ctx, m)
+	o.awaitDrained(ctx)
 	e := m.execution
-	if e.Name == v1alpha1.SequenceStart || e.Name == v1alpha1.SequenceRestart {
-		var blockers []string
-		for _, blocker := range o.checkPermissive(ctx, m) {
-			blockers = append(blockers, blocker.Message)
-		}
-		// The readings may have completed the run.
-		o.latchIfDue()
-		if len(blockers) > 0 && ctx.Err() == nil {
-			o.advance(m.epoch, v1alpha1.SequenceFailed, 0, strings.Join(blockers, "; "), nil)
-			return
-		}
+	if problem := o.checkAgain(ctx, m); problem != "" && ctx.Err() == nil {
+		o.advance(m.epoch, v1alpha1.SequenceFailed, 0, problem, nil)
+		return
 	}
 	for i := range e.steps {
 		step := &e.steps[i]
@@ -82,7 +63,7 @@ func (o *Outputs) execute(ctx context.Context, m controlMode) {
 		var err error
 		var written *writeResult
 		if step.Write != nil {
-			written = new(o.writeStep(ctx, m, e.Name, e.steps[i:]))
+			written = new(o.writeStep(ctx, m.epoch, e.Name, step.Write))
 			err = written.stepError()
 		} else {
 			err = o.waitStep(ctx, step, e.Name.EndsWithHoldValues())
@@ -98,27 +79,89 @@ func (o *Outputs) execute(ctx context.Context, m controlMode) {
 	o.advance(m.epoch, v1alpha1.SequenceDone, e.Steps, "", nil)
 }
 
+// checkAgain checks the permissive before the first step of a start or restart. It returns what forbids the steps, or "".
+func (o *Outputs) checkAgain(ctx context.Context, m *mode) string {
+	commands := map[v1alpha1.SequenceName]v1alpha1.UnitCommandName{
+		v1alpha1.SequenceStart: v1alpha1.CommandStart, v1alpha1.SequenceRestart: v1alpha1.CommandRestart,
+	}
+	command, starts := commands[m.execution.Name]
+	if !starts {
+		return ""
+	}
+	var problems []string
+	for _, blocker := range o.checkPermissive(ctx, m, runtimeapi.Check{Command: command}).Blockers {
+		if !blocker.Overridable {
+			problems = append(problems, blocker.Message)
+		}
+	}
+	// The readings may have completed or held the run.
+	o.latchIfDue()
+	return strings.Join(problems, "; ")
+}
+
+// repeat runs the stop sequence for the devices whose commands are due, and reports whether any were. It skips hold values, and goes on
+// after a timeout. After a failed command, its device gets no later one: that may depend on it, as a strobe depends on its code.
+func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
+	var r *round
+	var due map[string]bool
+	var first int
+	o.locked(func() {
+		if o.assessStop(o.now()); len(o.stop.due) > 0 && o.current.epoch == m.epoch {
+			r = o.stop.round
+			due = o.stop.due
+			first = r.beginRepetition(m.config.Logic.TimeToStop(), o.now())
+		}
+	})
+	if r == nil {
+		return false
+	}
+	steps := m.config.Logic.Sequences.StopSteps(m.goal)
+	for module := range due {
+		if m.lastCommand(steps, module) < first {
+			first = 0
+		}
+	}
+	for i := first; i < len(steps) && len(due) > 0 && ctx.Err() == nil; i++ {
+		if steps[i].Write == nil {
+			_ = o.waitStep(ctx, &steps[i], true)
+			continue
+		}
+		t := m.plan.command(steps[i])
+		if t == nil || !due[t.IOModule] {
+			continue
+		}
+		result := o.writeStep(ctx, m.epoch, v1alpha1.SequenceStop, steps[i].Write)
+		o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.outcome())
+		if result.response != accepted || m.lastCommand(steps, t.IOModule) == i {
+			o.locked(func() { r.record(t.IOModule, result, o.now()) })
+			delete(due, t.IOModule)
+		}
+	}
+	o.locked(func() { r.endRepetition(steps, o.now()) })
+	return true
+}
+
 // advance records the progress of the sequence of an epoch. It returns false if the epoch has ended before. failedWrite may be nil.
-func (g *Gate) advance(e *epoch, phase v1alpha1.SequencePhase, step int32, message string, failedWrite *writeResult) (current bool) {
-	var status v1alpha1.SequenceStatus
-	g.update(func(m *controlMode) {
+func (o *Outputs) advance(e *epoch, phase v1alpha1.SequencePhase, step int32, message string, failedWrite *writeResult) (current bool) {
+	var name v1alpha1.SequenceName
+	o.update(func(m *mode) {
 		if current = m.epoch == e; current {
-			m.execution = m.execution.advanced(phase, step, message, g.options.Clock.Now())
+			m.execution = m.execution.advanced(phase, step, message, o.now())
 			m.execution.failedWrite = failedWrite
-			status = m.execution.SequenceStatus
+			name = m.execution.Name
 		}
 	})
 	if current {
-		g.options.Log.Info("Sequence", "name", status.Name, "phase", phase, "step", step, "message", message)
+		o.options.Log.Info("Sequence", "name", name, "phase", phase, "step", step, "message", message)
 		// The end of a start sequence arms interlocks, and its failure holds the Unit.
-		g.options.Conditions.Changes.Notify()
+		o.options.Conditions.Changes.Notify()
 	}
 	return current
 }
 
-// source returns a tag of a step and its device.
-func (p *plan) source(name string) (*config.Tag, *values.Device, error) {
-	t := p.config.Tag(runtimeapi.ParseTagKey(name))
+// source returns a tag and its device.
+func (p *plan) source(key runtimeapi.TagKey) (*config.Tag, *values.Device, error) {
+	t := p.config.Tag(key)
 	switch {
 	case t == nil:
 		return nil, nil, errors.New("the Unit does not have this tag")
@@ -131,87 +174,84 @@ func (p *plan) source(name string) (*config.Tag, *values.Device, error) {
 	}
 }
 
-// stepRoutes returns the paths to try. forHold is true if hold values follow the sequence. Only then is the other path used.
-func stepRoutes(d *values.Device, forHold bool) []route {
-	if forHold {
-		return (&paths{}).routes(d)
+// target returns a tag that steps and users may write, and its device.
+func (p *plan) target(key runtimeapi.TagKey) (*config.Tag, *values.Device, error) {
+	t, d, err := p.source(key)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case t.Role == v1alpha1.TagRoleWatchdog:
+		return nil, nil, errors.New("the tag is a watchdog, which only the runtime writes")
+	case !t.Writable():
+		return nil, nil, fmt.Errorf("the tag has access %s and no role: it must be an Output, a Setpoint or a Command", t.Access)
+	default:
+		return t, d, nil
 	}
-	return []route{usualRoute}
 }
 
-// writeStep executes remaining[0], which must be a write. It tries another path only if the value has certainly not been sent.
-func (o *Outputs) writeStep(ctx context.Context, m controlMode, sequence v1alpha1.SequenceName, remaining []v1alpha1.Step) writeResult {
-	step := remaining[0].Write
-	p := o.plan.Load()
-	t, d, err := p.source(step.Tag)
+// writeStep executes a step of a sequence that writes, and waits for the end of its pulse.
+func (o *Outputs) writeStep(ctx context.Context, e *epoch, sequence v1alpha1.SequenceName, step *v1alpha1.WriteStep) writeResult {
+	m := o.mode()
+	t, d, err := m.target(runtimeapi.ParseTagKey(step.Tag))
 	if err != nil {
-		return writeResult{notSent, err}
+		return invalid(reasonNotWritable, "%w", err)
 	}
-	if !t.Writable() || t.Watchdog || t.Parameter {
-		return invalid(reasonNotWritable, "the tag is read-only, a watchdog or a parameter")
+	r := &request{kind: kindStep, tag: t, value: step.Value, epoch: e, forHold: sequence.EndsWithHoldValues(), needsLease: true}
+	switch {
+	case sequence.Stops() && t.Role != v1alpha1.TagRoleCommand && !m.stops(t, step.Value):
+		return invalid(reasonNotWritable, "a stop sequence writes only Commands and hold values")
+	case sequence.Stops(), sequence == v1alpha1.SequenceComplete && m.stops(t, step.Value, v1alpha1.SequenceStop):
+		r.needsLease = false
 	}
-	forHold := sequence.EndsWithHoldValues()
+	during := ctx
 	limits, _ := d.KnownRange(t)
-	if forHold {
+	if r.forHold {
 		// A silent device must not keep the others from their hold values for long.
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(driver.ForHold(ctx), stepTime(d, m))
+		during, cancel = context.WithTimeout(driver.ForHold(ctx), stepTime(d, m))
 		defer cancel()
 	} else {
 		limits = d.Range(ctx, t)
-		// The first desired state of a server that has just started does not yet confirm the active runtime.
-		o.await(ctx, runtimeapi.KeepAlive, func() bool { return o.allowsMotion(sequence) })
 	}
-	mayMove := !p.onlyStops(sequence, t, step)
-	if mayMove && !o.allowsMotion(sequence) {
-		return writeResult{notSent, errNoRecentDesiredState}
-	}
-	if err := checkRange(t, step.Value, slices.Concat(t.Limits, limits)); err != nil {
+	if err := t.CheckRange(step.Value, slices.Concat(t.Limits, limits)); err != nil {
 		return invalid(reasonOutOfRange, "%w", err)
 	}
-	w := p.writers[t.IOModule]
-	var result writeResult
-	for _, r := range stepRoutes(d, forHold) {
-		result = writeResult{response: notSent}
-		result.err = w.onRoute(ctx, d, r, func(path driver.Device) error {
-			if err := verify(ctx, d, r, path); err != nil {
-				return err
+	w := m.writers[t.IOModule]
+	result := w.submit(during, d, r)
+	if result.response != accepted || t.Pulse == 0 {
+		return result
+	}
+	return w.awaitPulse(ctx, t, t.Pulse+stepTime(d, m))
+}
+
+// awaitPulse waits until the pulse of a Command has ended. It fails if that is refused, or gets no answer twice or within a time.
+func (w *writer) awaitPulse(ctx context.Context, t *config.Tag, limit time.Duration) writeResult {
+	var open bool
+	var failure outputProblem
+	w.await(ctx, limit, func() (decided bool) {
+		w.locked(func() {
+			p := w.byKey[t.TagKey]
+			open = p != nil && p.pulse != nil
+			if decided = !open || p.pulse.undeliverable(false); open {
+				failure = p.pulse.failure
 			}
-			result = w.write(ctx, target{device: d, path: path, epoch: m.epoch, needsContact: mayMove}, kindStep, t, step.Value)
-			return result.err
 		})
-		if result.response != notSent || ctx.Err() != nil {
-			break
-		}
+		return decided
+	})
+	if !open {
+		return writeResult{response: accepted}
 	}
-	if t.HoldValue == nil {
-		o.stops.recordPulse(m, remaining, result)
-	}
-	return result
+	return writeResult{notSent, &driver.Error{
+		Reason: driver.Reason(cmp.Or(failure.reason, string(driver.ReasonTimeout))), Err: errors.New("the pulse has not ended"),
+	}}
 }
 
 // stepTime returns how long a step that stops may take on all paths. Hold values wait for a sequence, but not for a repetition.
-func stepTime(d *values.Device, m controlMode) time.Duration {
+func stepTime(d *values.Device, m *mode) time.Duration {
 	if knownLost(d) && m.executes() {
 		return 2 * driver.MinHoldTimeout
 	}
 	return 2 * d.HoldCallTime(0)
-}
-
-// onlyStops reports whether a step writes a hold value, a stop command or the end of a pulse. Any runtime may send these twice.
-func (p *plan) onlyStops(sequence v1alpha1.SequenceName, t *config.Tag, step *v1alpha1.WriteStep) bool {
-	switch {
-	case !sequence.EndsWithHoldValues():
-		return false
-	case t.HoldValue != nil:
-		return effective.SameValue(step.Value, *t.HoldValue)
-	case sequence != v1alpha1.SequenceComplete:
-		return true
-	default:
-		return slices.ContainsFunc(p.config.Logic.Sequences.Steps(v1alpha1.SequenceStop), func(stop v1alpha1.Step) bool {
-			return stop.Write != nil && stop.Write.Tag == step.Tag && effective.SameValue(stop.Write.Value, step.Value)
-		})
-	}
 }
 
 // stepError returns why a step has failed, or nil.
@@ -224,25 +264,6 @@ func (r writeResult) stepError() error {
 	default:
 		return errors.New(r.problem().message)
 	}
-}
-
-// verify returns an error if a write on a route might reach an exchanged device.
-func verify(ctx context.Context, d *values.Device, r route, path driver.Device) error {
-	if r == usualRoute {
-		return d.VerifyRecent(ctx)
-	}
-	return d.Verify(ctx, path)
-}
-
-// allowsMotion reports whether the desired state allows the steps of a sequence that may set equipment in motion.
-// A sequence that stops needs only to know that no other runtime has replaced this one. So it also runs during a move or an upgrade.
-func (g *Gate) allowsMotion(sequence v1alpha1.SequenceName) bool {
-	m := g.controlMode()
-	age := g.options.Clock.Since(m.lastContact)
-	if sequence.EndsWithHoldValues() {
-		return m.fresh && m.desired.IsActiveRuntime(g.options.PodUID, age)
-	}
-	return m.fresh && m.desired.IsOnlyActiveRuntime(g.options.PodUID, age)
 }
 
 // waitStep executes a step that is no write.
@@ -258,7 +279,7 @@ func (o *Outputs) waitStep(ctx context.Context, step *v1alpha1.Step, forHold boo
 	}
 }
 
-// untilStep waits until the condition of a step is true. It reads the tag more often than its period.
+// untilStep waits until the condition of a step is true. It reads the tags more often than their periods.
 func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHold bool) error {
 	condition := o.options.Conditions.BeginStep(&step.TagCondition)
 	defer condition.End()
@@ -266,14 +287,16 @@ func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHo
 	ctx, cancel := context.WithTimeout(ctx, step.Timeout.Duration)
 	defer cancel()
 	for {
-		t, d, err := o.plan.Load().source(step.Tag)
-		if err != nil {
-			return err
+		asked := o.now()
+		var reads sync.WaitGroup
+		for d, tags := range o.mode().byDevice(condition.Tags()) {
+			reads.Go(func() {
+				if !readNow(ctx, d, tags, forHold) {
+					condition.Missed()
+				}
+			})
 		}
-		asked := o.options.Clock.Now()
-		if !readNow(ctx, d, []*config.Tag{t}, forHold) {
-			condition.Missed()
-		}
+		reads.Wait()
 		// Other requests need the line too.
 		pause := max(minPoll, o.options.Clock.Since(asked), min(o.options.Clock.Since(began)/pollShare, maxPoll))
 		inTime := notify.Wait(ctx, o.options.Clock, pause, condition.Met())
@@ -294,7 +317,7 @@ func readNow(ctx context.Context, d *values.Device, tags []*config.Tag, forHold 
 		ctx = driver.ForHold(ctx)
 	}
 	read := func(path driver.Device) error { return d.ReadNow(ctx, path, tags) }
-	for _, r := range stepRoutes(d, forHold) {
+	for _, r := range routesOf(d, forHold) {
 		if d.Exchanged() != nil || ctx.Err() != nil {
 			return false
 		}

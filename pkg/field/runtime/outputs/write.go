@@ -5,14 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
-	"k8s.io/utils/ptr"
-
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // Reasons of writes that were not sent. Drivers have more reasons.
@@ -25,6 +27,8 @@ const (
 	reasonInvalid = "InvalidValue"
 	// reasonOutOfRange: the value is outside the range of the tag, its channel or its device.
 	reasonOutOfRange = "OutOfRange"
+	// reasonNotRefreshed: the device may have fallen back to its own value.
+	reasonNotRefreshed = "NotRefreshed"
 	// reasonSuperseded: the Unit was held or stopped before the value was sent.
 	reasonSuperseded = "Superseded"
 )
@@ -36,6 +40,7 @@ const (
 	kindHold     = "hold"
 	kindRefresh  = "refresh"
 	kindWatchdog = "watchdog"
+	kindPulse    = "pulse"
 )
 
 // probeWriteTime is how long a probe may work on a write.
@@ -48,20 +53,30 @@ var (
 	errCanceled = &driver.Error{
 		Reason: reasonSuperseded, Err: errors.New("canceled while it was being sent; it may or may not have been written"),
 	}
+	errNoLease = &driver.Error{
+		Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: the server has not renewed the runtime's lease"),
+	}
 	errLocked = &driver.Error{
 		Reason: driver.ReasonNotMeasured, Err: errors.New("not sent: an earlier write to the device is still running"),
 	}
 )
 
-// target is where a write goes, and the epoch that allows it.
-type target struct {
-	device *values.Device
-	path   driver.Device
-	epoch  *epoch
-	// needsContact is true for a write that needs a recent desired state. Watchdogs do not, because the runtime can still hold the Unit.
-	needsContact bool
-	// stillDue is called when the write has the lock. It may be nil.
-	stillDue func() bool
+// request is one write.
+type request struct {
+	kind string
+	tag  *config.Tag
+	// value is in engineering units.
+	value string
+	// epoch is the one that allows the write. needsLease is true if the write can start something.
+	epoch      *epoch
+	needsLease bool
+	// forHold is true if the write goes first on the line, and may take the other path.
+	forHold bool
+
+	// ctx, at and done are set while the request waits for the writer.
+	ctx  context.Context
+	at   time.Time
+	done chan writeResult
 }
 
 // writeResult is the result of a write. err is nil if the device accepted the value.
@@ -119,71 +134,292 @@ func (r writeResult) outcome() string {
 	return cmp.Or(r.problem().reason, "Done")
 }
 
-// write writes one value in engineering units when it has the lock, if the epoch and the tag are still current then.
-func (w *writer) write(ctx context.Context, to target, kind string, t *config.Tag, text string) (result writeResult) {
-	defer func() { w.options.Metrics.Writes.WithLabelValues(kind, result.outcome()).Inc() }()
+// submit lets the writer of a device send a step or a user's value, and waits for the result.
+func (w *writer) submit(ctx context.Context, d *values.Device, r *request) writeResult {
+	deadline := w.now().Add(runtimeapi.RenewalWait)
+	for {
+		hasLease := func() bool { return !r.needsLease || w.mode().leaseLeft(w.now()) > 0 }
+		if !w.await(ctx, deadline.Sub(w.now()), hasLease) && ctx.Err() == nil {
+			return writeResult{notSent, errNoLease}
+		}
+		if result := w.enqueue(ctx, 2*d.HoldCallTime(0), r); !errors.Is(result.err, errNoLease) {
+			return result
+		}
+	}
+}
+
+// enqueue waits for the result of a request. It withdraws one that the writer has not begun within a time.
+func (w *writer) enqueue(ctx context.Context, patience time.Duration, r *request) writeResult {
+	r.ctx = ctx
+	r.at = w.now()
+	r.done = make(chan writeResult, 1)
+	w.locked(func() { w.requests = append(w.requests, r) })
+	w.wake()
+	timer := w.options.Clock.NewTimer(patience)
+	defer timer.Stop()
+	select {
+	case result := <-r.done:
+		return result
+	case <-ctx.Done():
+	case <-timer.C():
+	}
+	switch {
+	case !w.dequeue(r):
+		return <-r.done
+	case r.epoch.ctx.Err() != nil:
+		return writeResult{notSent, errSuperseded}
+	default:
+		return writeResult{notSent, errLocked}
+	}
+}
+
+// dequeue removes a request, and reports whether it was still waiting.
+func (w *writer) dequeue(r *request) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	i := slices.Index(w.requests, r)
+	if i >= 0 {
+		w.requests = slices.Delete(w.requests, i, i+1)
+	}
+	return i >= 0
+}
+
+// do does a task.
+func (w *writer) do(ctx context.Context, m *mode, next task) {
+	switch next.action {
+	case serveRequest:
+		w.serve(ctx)
+	case feedWatchdog:
+		w.feed(ctx, m, next.point)
+	case endPulse:
+		w.endPulse(ctx, m, next.point)
+	default:
+		w.refresh(ctx, m, next.point)
+	}
+}
+
+// serve sends the oldest request. It ends if the requester gives up, or if ctx ends because the device is closed.
+func (w *writer) serve(ctx context.Context) {
+	var r *request
+	w.locked(func() {
+		if len(w.requests) > 0 && (ctx.Err() == nil || w.requests[0].epoch.ctx.Err() != nil) {
+			r = w.requests[0]
+			w.requests = slices.Delete(w.requests, 0, 1)
+		}
+	})
+	if r == nil {
+		return
+	}
+	during, cancel := context.WithCancel(r.ctx)
+	defer cancel()
+	defer context.AfterFunc(ctx, cancel)()
+	r.done <- w.write(during, r)
+}
+
+// feed writes the next value of a watchdog.
+func (w *writer) feed(ctx context.Context, m *mode, p *point) {
+	r := &request{kind: kindWatchdog, epoch: m.epoch}
+	w.locked(func() {
+		r.tag = p.tag
+		r.value = nextValue(p.tag.Channel.DataType, p.watchdog.count)
+	})
+	started := w.now()
+	result := w.write(ctx, r)
+	w.locked(func() { p.watchdog.record(started, r.tag.Period, result) })
+}
+
+// endPulse sets a Command back.
+func (w *writer) endPulse(ctx context.Context, m *mode, p *point) {
+	r := &request{kind: kindPulse, value: "0", epoch: m.epoch, forHold: true}
+	w.locked(func() { r.tag = p.tag })
+	if cmp.Or(r.tag.Channel.DataType, driver.TypeOf(w.options.Store.Current(r.tag.TagKey).Raw)) == driver.Bool {
+		r.value = "false"
+	}
+	result := w.write(driver.ForHold(ctx), r)
+	if result.response != accepted && (ctx.Err() != nil || result.superseded()) {
+		return
+	}
+	defer w.options.Changes.Notify()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if result.response != accepted {
+		p.pulse.record(w.now(), result)
+		return
+	}
+	if round := w.stop.round; round != nil && p.pulse.startedIn != nil && !w.outOfService() {
+		// A start button that was still pressed may have undone the stop commands.
+		round.owe(r.tag.IOModule)
+	}
+	p.pulse = nil
+}
+
+// refresh writes a level again. It only keeps what the device has: otherwise it could start equipment that someone has switched off.
+func (w *writer) refresh(ctx context.Context, m *mode, p *point) {
+	r := &request{kind: kindRefresh, epoch: m.epoch}
+	var kept *level
+	var compared bool
+	w.locked(func() {
+		if kept = p.level; kept != nil {
+			r.tag = p.tag
+			r.value = kept.value
+			r.needsLease = !p.atHoldValue()
+			compared = p.compared()
+		}
+	})
+	if kept == nil {
+		return
+	}
+	began := w.now()
+	limits, _ := w.device.KnownRange(r.tag)
+	ok := r.tag.CheckRange(r.value, slices.Concat(r.tag.Limits, limits)) == nil
+	if ok && compared {
+		ok = w.device.VerifyRecent(ctx) == nil && w.device.ReadNow(ctx, w.device.Driver, []*config.Tag{r.tag}) == nil
+		w.locked(func() { ok = ok && p.level == kept && !kept.shownAt.Before(began) && kept.differences == 0 })
+	}
+	sentAt := w.now()
+	ok = ok && w.write(ctx, r).response == accepted
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if ok {
+		kept.renewedAt = sentAt
+	} else if ctx.Err() == nil {
+		kept.retryAt = w.now().Add(min(retryDelay, r.tag.RefreshPeriod/2))
+	}
+}
+
+// write sends a request. It tries another path only if the value has certainly not been sent.
+func (w *writer) write(ctx context.Context, r *request) (result writeResult) {
+	for _, route := range routesOf(w.device, r.forHold) {
+		result = writeResult{response: notSent}
+		result.err = w.onRoute(ctx, route, func(path driver.Device) error {
+			if err := verify(ctx, w.device, route, path); err != nil && r.epoch.ctx.Err() == nil {
+				return err
+			}
+			result = w.send(ctx, path, r)
+			return result.err
+		})
+		if result.response != notSent || ctx.Err() != nil {
+			break
+		}
+	}
+	return result
+}
+
+// onRoute calls use with the path of a route.
+func (w *writer) onRoute(ctx context.Context, r route, use func(path driver.Device) error) error {
+	switch d := w.device; {
+	case r == usualRoute && d.Stalled():
+		// Each call would leave another goroutine in the driver.
+		return device.ErrStalled
+	case r == usualRoute:
+		return use(d.Driver)
+	case w.now().Before(w.probeBusyUntil) && !notify.Wait(ctx, w.options.Clock, w.probeBusyUntil.Sub(w.now()), nil):
+		// A user's value must not arrive through the probe after a write on the other path.
+		return ctx.Err()
+	default:
+		return d.OnOtherPath(use)
+	}
+}
+
+// send gives one value to a driver, if the mode allows it at that moment.
+func (w *writer) send(ctx context.Context, path driver.Device, r *request) (result writeResult) {
+	defer func() { w.options.Metrics.Writes.WithLabelValues(r.kind, result.outcome()).Inc() }()
+	t := r.tag
 	if t.Problem != "" {
 		return invalid(reasonNotWritable, "%s", t.Problem)
 	}
 	channel := t.Channel
 	channel.DataType = cmp.Or(channel.DataType, driver.TypeOf(w.options.Store.Current(t.TagKey).Raw))
-	raw, err := t.Scaling.Raw(text, channel.DataType)
+	raw, err := t.Scaling.Raw(r.value, channel.DataType)
 	if err != nil {
-		return invalid(reasonInvalid, "%q %s", text, err)
+		return invalid(reasonInvalid, "%q %s", r.value, err)
 	}
-	done, err := w.begin(ctx, to, t)
+	p, err := w.admit(r)
 	if err != nil {
 		return writeResult{notSent, err}
 	}
-	sentAt := w.options.Clock.Now()
-	if kind != kindRefresh {
-		w.gate.setpoints.recordSending(t, raw, sentAt)
+	if r.needsLease {
+		var cancel context.CancelFunc
+		ctx, cancel = w.whileLeased(ctx)
+		defer cancel()
 	}
-	mayStart := kind == kindUser || kind == kindStep || (kind == kindRefresh && !t.IsHoldValue(raw))
-	err = to.device.Try(ctx, 0, func(ctx context.Context) error {
-		// A driver that hangs keeps the lock, so that it cannot overtake a later write.
-		defer done()
-		err := to.path.Write(ctx, channel, raw)
-		if mayStart && to.device.Module().Shared && driver.MaybeDone(err) {
-			w.lock.probeBusyUntil.Store(ptr.To(sentAt.Add(max(probeWriteTime, to.device.CallTime(0)))))
-		}
-		if kind == kindUser && err == nil {
-			w.gate.setpoints.recordAccepted(t, raw, w.options.Clock.Now())
-		}
-		if kind == kindStep {
-			w.gate.setpoints.recordStep(w.options.Clock.Now())
-		}
-		w.gate.setpoints.recordLastValue(t, to, kind, &refresh{value: text, writtenAt: sentAt}, resultOf(err))
-		return err
+	sentAt := w.now()
+	err = w.device.Try(ctx, 0, func(ctx context.Context) (err error) {
+		// If the driver panics, its write has no known result.
+		err = device.ErrStalled
+		defer func() { w.recordSent(p, r, resultOf(err), sentAt) }()
+		return path.Write(ctx, channel, raw)
 	})
-	if errors.Is(err, device.ErrStalled) {
-		w.lock.stuck.Store(true)
+	if r.needsLease && w.device.Module().Shared && driver.MaybeDone(err) {
+		w.probeBusyUntil = sentAt.Add(max(probeWriteTime, w.device.CallTime(0)))
 	}
-	if err == nil && kind != kindRefresh {
+	if err == nil && r.kind != kindRefresh {
 		w.options.Store.RecordWritten(t.TagKey, raw)
 	}
 	return resultOf(err)
 }
 
-// begin takes the lock for a write and registers it with the gate. done undoes both.
-func (w *writer) begin(ctx context.Context, to target, t *config.Tag) (done func(), err error) {
-	if !w.lock.acquire(ctx, w.options.Clock, to.device.CallTime(0)) {
-		if to.epoch.ctx.Err() != nil {
-			return nil, errSuperseded
-		}
-		return nil, errLocked
-	}
+// admit registers a write if its epoch, its tag and its lease are still current. So a later desired state finds it, and waits for it.
+func (w *writer) admit(r *request) (*point, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	due := to.stillDue == nil || to.stillDue()
-	if current := w.config.Tag(t.TagKey); due && w.device == to.device && current != nil && current.SameHold(t) {
-		if finish, ok := w.gate.admit(to.epoch, to.needsContact); ok {
-			return func() {
-				w.lock.release()
-				finish()
-			}, nil
+	switch p := w.byKey[r.tag.TagKey]; {
+	case r.epoch != w.current.epoch || w.current.steppedDown || p == nil || !p.tag.SameHold(r.tag):
+		return nil, errSuperseded
+	case w.sending != nil:
+		return nil, errLocked
+	case r.needsLease && w.current.leaseLeft(w.now()) == 0:
+		return nil, errNoLease
+	default:
+		w.sending = r
+		return p, nil
+	}
+}
+
+// recordSent records the end of a write that was admitted.
+func (w *writer) recordSent(p *point, r *request, result writeResult, sentAt time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.sending = nil
+	if r.kind != kindRefresh {
+		p.recordWrite(r, result, sentAt, w.now())
+	}
+	if r.tag.Role == v1alpha1.TagRoleCommand {
+		w.commandedAt = w.now()
+	}
+	if r.epoch != w.current.epoch || r.kind == kindUser {
+		w.options.Changes.Notify()
+	}
+}
+
+// whileLeased returns a context that also ends with the lease. A write may wait for its line or its connection until then.
+func (o *Outputs) whileLeased(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		for {
+			if left := o.mode().leaseLeft(o.now()); left == 0 || !notify.Wait(ctx, o.options.Clock, left, nil) {
+				return
+			}
+		}
+	}()
+	return ctx, cancel
+}
+
+// drained reports whether drivers have no writes of an earlier epoch. The caller holds the lock.
+func (o *Outputs) drained() bool {
+	for _, w := range o.current.writers {
+		if w.sending != nil && w.sending.epoch != o.current.epoch {
+			return false
 		}
 	}
-	w.lock.release()
-	return nil, errSuperseded
+	return true
+}
+
+// awaitDrained waits for that, at most for DrainTime.
+func (o *Outputs) awaitDrained(ctx context.Context) {
+	o.await(ctx, DrainTime, func() (drained bool) {
+		o.locked(func() { drained = o.drained() })
+		return drained
+	})
 }

@@ -13,14 +13,17 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 )
 
-// putDesiredState applies a desired state. It does not refuse unknown fields, because it may be a hold.
+// putDesiredState applies a desired state. It does not refuse unknown fields, because it may be a hold. But it is no lease then.
 func (s *server) putDesiredState(ctx context.Context, body []byte) (any, *wire.Error) {
 	var desired runtimeapi.DesiredState
 	unknown, err := kjson.UnmarshalStrict(body, &desired)
 	if err != nil {
 		return nil, wire.Invalid(err.Error())
 	}
-	desired.Partial = len(unknown) > 0
+	if len(unknown) > 0 {
+		// They may forbid what this version would start.
+		desired.Heard = 0
+	}
 	return s.Unit.PutDesiredState(ctx, desired)
 }
 

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
@@ -253,7 +252,6 @@ func (d *Device) moduleConnection() runtimeapi.ModuleConnection {
 	m := runtimeapi.ModuleConnection{
 		Name: module.Name, UID: module.UID, Known: s.Known, Connected: s.Connected, Answers: s.Known && !s.Failing,
 		Reason: s.Reason, Message: s.Message,
-		ReportsMode: d.currentHalt().reportsMode || module.Spec.Protocol == v1alpha1.ProtocolSimulation,
 	}
 	if !s.Known && !s.Failing {
 		m.Reason = probeapi.ReasonMeasuring

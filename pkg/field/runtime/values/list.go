@@ -1,6 +1,7 @@
 package values
 
 import (
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -24,12 +25,12 @@ func (s *Store) tagValue(c *cell, q quality) runtimeapi.TagValue {
 	t := runtimeapi.TagValue{
 		ControlModule: c.tag.ControlModule, Name: c.tag.Name, IOModule: c.tag.IOModule, Address: c.tag.Address,
 		Access: string(c.tag.Access), Unit: c.unit(), Status: q.status, SourceTime: c.sourceTime,
-		Message: q.message(c.tag.Period), BeforeHold: s.beforeHold(c),
+		Message: q.message(c.tag.Period),
 	}
 	if q.status == driver.StatusBadNoCommunication {
 		t.Reason = c.source.down.reason
 	}
-	if w := c.unreadWrite(); w != nil && c.tag.Parameter {
+	if w := c.unreadWrite(); w != nil && c.tag.Role == v1alpha1.TagRoleSetpoint {
 		t.Written = new(c.tag.Display(w.raw))
 	}
 	if c.value.Exists() {

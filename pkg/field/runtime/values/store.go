@@ -3,7 +3,6 @@
 package values
 
 import (
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -24,10 +23,8 @@ type Store struct {
 
 	mu sync.Mutex
 	// cells are in the order of the config's tags.
-	cells []*cell
-	// valuesBeforeHold has the values of tags before the last hold.
-	valuesBeforeHold map[runtimeapi.TagKey]string
-	subscriptions    []*Subscription
+	cells         []*cell
+	subscriptions []*Subscription
 	// sweepAt is the first time at which age may change the quality of a subscribed tag.
 	sweepAt moment
 }
@@ -128,7 +125,7 @@ type Current struct {
 
 // NewStore returns a store without tags.
 func NewStore(c clock.PassiveClock) *Store {
-	return &Store{clock: c, epoch: c.Now().Add(-epochAge), valuesBeforeHold: map[runtimeapi.TagKey]string{}}
+	return &Store{clock: c, epoch: c.Now().Add(-epochAge)}
 }
 
 // AddObserver adds a function that gets the readings of tags that are writable, have an alarm, are in a condition, or were passed to
@@ -176,7 +173,6 @@ func (s *Store) apply(tags []*config.Tag, sources map[string]*source) {
 	for i, t := range tags {
 		c := s.cellOf(t)
 		if c != nil && !c.tag.SameValue(t) {
-			delete(s.valuesBeforeHold, t.TagKey)
 			c = nil
 		}
 		if c == nil || c.source != sources[t.IOModule] {
@@ -186,7 +182,6 @@ func (s *Store) apply(tags []*config.Tag, sources map[string]*source) {
 		cells[i] = c
 	}
 	s.cells = cells
-	maps.DeleteFunc(s.valuesBeforeHold, func(key runtimeapi.TagKey, _ string) bool { return s.find(key) == nil })
 	s.endSubscriptions()
 }
 

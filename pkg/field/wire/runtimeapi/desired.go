@@ -109,9 +109,10 @@ const (
 // Check is a START or RESTART for which the runtime reads the permissive.
 type Check struct {
 	// ID is that of the command.
-	ID      string                   `json:"id"`
-	Command v1alpha1.UnitCommandName `json:"command"`
-	Manual  bool                     `json:"manual,omitempty"`
+	ID       string                   `json:"id"`
+	Command  v1alpha1.UnitCommandName `json:"command"`
+	Manual   bool                     `json:"manual,omitempty"`
+	Override bool                     `json:"override,omitempty"`
 	// Parameters are those that the run will have. Conditions use them while the check lasts.
 	Parameters []v1alpha1.ParameterValue `json:"parameters,omitempty"`
 }

@@ -108,7 +108,7 @@ type Permissive struct {
 type Progress struct {
 	// Delays are those of the interlocks and of completeWhen that have for.
 	Delays []Delay `json:"delays,omitempty"`
-	// Counter is nil unless completeWhen has a counter, and the run has been Running.
+	// Counter is nil without a run, and unless completeWhen has a counter.
 	Counter *Counter `json:"counter,omitempty"`
 }
 
@@ -127,7 +127,7 @@ type Counter struct {
 	// StartedAt identifies the run, and Tag the counter.
 	StartedAt time.Time `json:"startedAt"`
 	Tag       string    `json:"tag"`
-	// Highest is nil before the first value.
+	// Highest is nil until the run has been Running.
 	Highest *float64 `json:"highest,omitempty"`
 	// Problem is why RESTART needs override, or "".
 	Problem string `json:"problem,omitempty"`

@@ -18,13 +18,9 @@ type previousDelay struct {
 	from, until, receivedAt time.Time
 }
 
-// digest identifies the condition of a watch. For unchangedFor it includes the value.
+// digest identifies the condition of a watch.
 func (w *watch) digest() string {
-	text := w.condition.Describe()
-	if w.condition.UnchangedFor != nil {
-		text += " at " + w.value.Text()
-	}
-	sum := sha256.Sum256([]byte(text))
+	sum := sha256.Sum256([]byte(w.condition.Describe()))
 	return hex.EncodeToString(sum[:8])
 }
 
@@ -46,46 +42,49 @@ func (w *watch) continuePrevious() {
 	w.since = w.since.Add(-max(until.Sub(previous.from), 0))
 }
 
-// Continue passes the delays of a previous runtime to the next verdict. They count only if the Unit is then Running.
-func (m *Monitor) Continue(previous runtimeapi.PreviousDelays) {
+// Continue passes the progress of a previous runtime to the next verdict. Its delays count only if the Unit is then Running.
+func (m *Monitor) Continue(previous runtimeapi.PreviousProgress) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.clock.Now()
 	until := now.Add(-previous.Age)
+	m.previousCounter = previous.Counter
 	m.previous = map[string]previousDelay{}
 	for _, d := range previous.Delays {
 		m.previous[d.Name] = previousDelay{condition: d.Condition, from: until.Add(-d.Elapsed), until: until, receivedAt: now}
 	}
 }
 
-// continueDelays gives each condition its previous delay, as soon as there is a config.
-func (m *Monitor) continueDelays() {
+// continueProgress gives each condition its previous delay, and the counter its history, as soon as there is a config.
+func (m *Monitor) continueProgress() {
 	if m.previous == nil || m.set.Config.Hash == "" {
 		return
 	}
 	for _, i := range m.holding() {
-		if previous, ok := m.previous[i.name]; ok && m.state == isa88.Running && !i.continued {
+		if previous, ok := m.previous[i.name]; ok && m.run.State == isa88.Running && !i.continued {
 			i.previous = &previous
 		}
 	}
+	m.counter.continueFrom(m.previousCounter)
 	m.previous = nil
+	m.previousCounter = nil
 	m.Changes.Notify()
 }
 
-// Delays returns the progress of the interlocks and of completeWhen that have a delay, while the Unit is Running.
-func (m *Monitor) Delays() []runtimeapi.Delay {
+// Progress returns the history of the counter, and the delays of the interlocks and of completeWhen while the Unit is Running.
+func (m *Monitor) Progress() runtimeapi.Progress {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.state != isa88.Running {
-		return nil
+	progress := runtimeapi.Progress{Counter: m.previousCounter}
+	if m.counter != nil && progress.Counter == nil {
+		progress.Counter = new(m.counter.Counter)
 	}
-	var delays []runtimeapi.Delay
 	for _, i := range m.holding() {
-		if i.condition.Delay() > 0 {
-			delays = append(delays, i.progress(m.clock.Now()))
+		if i.condition.Delay() > 0 && m.run.State == isa88.Running {
+			progress.Delays = append(progress.Delays, i.progress(m.clock.Now()))
 		}
 	}
-	return delays
+	return progress
 }
 
 // progress returns how long the comparison has been true. Before its first reading, it passes on what the previous runtime knew.

@@ -1,0 +1,90 @@
+package conditions
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// maxFall is the share of its limit by which a counter may fall. A meter counts backwards for a moment when a valve closes.
+const maxFall = 0.02
+
+// counter follows the tag of completeWhen through one run.
+type counter struct {
+	runtimeapi.Counter
+	readAt time.Time
+	// fallen is true if this runtime has seen the fall in Problem. holds is true if Problem holds the Unit in its present state.
+	fallen, holds bool
+}
+
+// followCounter begins or ends the counter for the present run and config.
+func (m *Monitor) followCounter() {
+	when := m.logic.CompleteWhen
+	switch {
+	case when == nil || !when.Counter || m.run.StartedAt.IsZero():
+		m.counter = nil
+	case m.counter == nil || !m.counter.StartedAt.Equal(m.run.StartedAt) || m.counter.Tag != when.Tag:
+		m.counter = &counter{Counter: runtimeapi.Counter{StartedAt: m.run.StartedAt, Tag: when.Tag}}
+		if m.joinedRun.Equal(m.run.StartedAt) {
+			m.counter.Problem = when.Tag + " was not watched for a time, and may have been reset"
+		}
+	}
+}
+
+// continueFrom takes the history that a previous runtime has reported. Each may be nil.
+func (c *counter) continueFrom(previous *runtimeapi.Counter) {
+	if c != nil && previous != nil && !c.fallen && c.StartedAt.Equal(previous.StartedAt) && c.Tag == previous.Tag {
+		c.Counter = *previous
+	}
+}
+
+// enter records a new state. Only a RESTART with override accepts a problem. c may be nil.
+func (c *counter) enter(run Run) {
+	if c == nil {
+		return
+	}
+	if run.State == isa88.Restarting && run.Override {
+		c.Problem = ""
+		c.fallen = false
+	}
+	// The counter may have fallen just after the permissive. The end of a restart sequence must not hide a fall either.
+	c.holds = (run.State == isa88.Restarting && c.fallen) || (c.holds && isa88.Holdable(run.State))
+}
+
+// record records a reading of any tag. limit is that of completeWhen. c may be nil.
+func (c *counter) record(r values.Reading, limit float64, state isa88.State) {
+	number, isNumber := r.Value.Number()
+	if c == nil || runtimeapi.ParseTagKey(c.Tag) != r.Tag.TagKey || !r.Good || !isNumber || r.At.Before(c.readAt) {
+		return
+	}
+	c.readAt = r.At
+	switch {
+	case c.Highest == nil && state != isa88.Running:
+		// The start sequence may clear it.
+	case c.Highest == nil || number > *c.Highest:
+		c.Highest = &number
+	case *c.Highest-number > maxFall*math.Abs(limit):
+		c.Problem = fmt.Sprintf("%s fell from %s to %s", c.Tag, v1alpha1.FormatNumber(*c.Highest), v1alpha1.FormatNumber(number))
+		c.Highest = &number
+		c.fallen = true
+		c.holds = c.holds || isa88.Holdable(state)
+	}
+}
+
+// CounterBlockers returns a blocker for an automatic RESTART if the counter has fallen, or was not watched.
+func (m *Monitor) CounterBlockers() []v1alpha1.UnitBlocker {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.counter == nil || m.counter.Problem == "" {
+		return nil
+	}
+	return []v1alpha1.UnitBlocker{{
+		Reason: v1alpha1.ReasonCounterFell, Object: m.counter.Tag, Overridable: true,
+		Message: m.counter.Problem + ". Measure the amount, then send RESTART with override and the remaining size",
+	}}
+}

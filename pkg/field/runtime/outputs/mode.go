@@ -1,0 +1,302 @@
+package outputs
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// activity is what the runtime does with the equipment.
+type activity uint8
+
+const (
+	// waiting: nothing moves, as in Idle.
+	waiting activity = iota
+	// running: users write values.
+	running
+	// stepping: a sequence runs.
+	stepping
+	// holding: the runtime pursues the safe state.
+	holding
+)
+
+// epoch is the time of one activity for one goal. Its end cancels all its writes.
+type epoch struct {
+	activity activity
+	// forGoal is the number of the goal.
+	forGoal int
+	// revision is that of the desired state at the beginning.
+	revision int64
+	ctx      context.Context
+	cancel   context.CancelFunc
+}
+
+// bind returns a context that also ends with the epoch.
+func (e *epoch) bind(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(e.ctx, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
+// mode is what the runtime may do at one moment. Its parts are replaced but never changed.
+type mode struct {
+	*epoch
+	*plan
+	sequencing
+	// pod is the UID of the runtime's own pod.
+	pod string
+	// desired is the current desired state, or nil. fresh is true if it came since the program started.
+	desired *runtimeapi.DesiredState
+	fresh   bool
+	latch   *runtimeapi.Latch
+	// skipped are the tags in DesiredState.Skipped.
+	skipped map[runtimeapi.TagKey]bool
+	// override is that of the last DesiredState.Check.
+	override bool
+	// stored is true if the state file has the desired state and the latch.
+	stored bool
+	// steppedDown is true if another pod has the active runtime. This one writes nothing until its program ends.
+	steppedDown bool
+	// enforced is true while Outputs must have their hold values: from the end of a stop sequence until the Unit no longer holds.
+	enforced bool
+	// lastContact is the time of the last desired state, and leaseEnd the end of its lease.
+	lastContact, leaseEnd time.Time
+	// endRequested is when the program was asked to end, or zero.
+	endRequested time.Time
+	// judged is the config that verdict is about.
+	judged  *config.Config
+	verdict conditions.Verdict
+}
+
+func (m *mode) holds() bool { return m.activity == holding }
+
+// isNamed reports whether the desired state names this pod as the active runtime.
+func (m *mode) isNamed() bool { return m.desired != nil && m.desired.ActiveRuntime == m.pod }
+
+// isActive reports whether this pod is in charge, as far as it knows.
+func (m *mode) isActive() bool { return m.isNamed() && !m.steppedDown }
+
+// operates reports whether the server has confirmed that since the start of the program.
+func (m *mode) operates() bool { return m.fresh && m.isActive() }
+
+// leaseLeft returns how long the runtime may still send writes that can start something.
+func (m *mode) leaseLeft(now time.Time) time.Duration {
+	if !m.operates() || !m.desired.Phase.GrantsLease() {
+		return 0
+	}
+	return max(m.leaseEnd.Sub(now), 0)
+}
+
+// logic returns the conditions and sequences with the parameters of the run.
+func (m *mode) logic() effective.Logic { return m.config.Logic.With(m.run().Parameters) }
+
+// run returns the Unit's run as its conditions see it.
+func (m *mode) run() conditions.Run {
+	run := conditions.Run{State: m.observedState(), Override: m.override}
+	if m.desired == nil {
+		return run
+	}
+	if stored := m.desired.Run; stored != nil {
+		run.StartedAt = stored.StartedAt.Time
+		run.Parameters = stored.Parameters
+	}
+	if check := m.desired.Check; check != nil && !isa88.Holdable(m.desired.State) {
+		run.Parameters = check.Parameters
+	}
+	if run.State == isa88.Running {
+		run.Manual = m.desired.Manual()
+	}
+	return run
+}
+
+// observedState returns the state as the runtime knows it, which can be ahead of the server.
+func (m *mode) observedState() isa88.State {
+	switch {
+	case m.desired == nil:
+		return ""
+	case isa88.Holds(m.desired.State):
+		return m.desired.State
+	case m.latch.Holds():
+		return isa88.Holding
+	case m.latch != nil:
+		return isa88.Completing
+	case (m.goal == v1alpha1.SequenceStart || m.goal == v1alpha1.SequenceRestart) && !m.unfinished():
+		return isa88.Running
+	default:
+		return m.desired.State
+	}
+}
+
+// nextActivity returns the activity and the number of its goal.
+// After a restart of the program, an old desired state still holds the Unit, but does not let it run.
+func (m *mode) nextActivity() (activity, int) {
+	switch {
+	case m.steppedDown:
+		return waiting, 0
+	case m.executes():
+		return stepping, m.execution.goalNumber
+	case m.due:
+		return waiting, 0
+	case m.goal.EndsWithHoldValues():
+		return holding, m.goalNumber
+	case m.operates() && m.desired.State == isa88.Running:
+		return running, 0
+	default:
+		return waiting, 0
+	}
+}
+
+// holdable reports whether an interlock or a lost device holds the Unit now.
+func (m *mode) holdable() bool {
+	switch m.goal {
+	case v1alpha1.SequenceComplete, v1alpha1.SequenceReset:
+		return m.executes() || m.failedToStart()
+	default:
+		return m.latch == nil && m.desired != nil && isa88.Holdable(m.desired.State)
+	}
+}
+
+// supervisesOutputs reports whether a lost Output holds the Unit now. While equipment stops, a PLC may switch Outputs off by itself.
+func (m *mode) supervisesOutputs() bool { return m.holdable() && m.goal != v1alpha1.SequenceComplete }
+
+// stopping reports whether the goal has only steps that stop.
+func (m *mode) stopping() bool {
+	usesStop := m.goal == v1alpha1.SequenceComplete && len(m.config.Logic.Sequences.Declared(m.goal)) == 0
+	return m.goal.Stops() || usesStop
+}
+
+// stops reports whether a write can start nothing, because it is a hold value or a stop sequence makes it too.
+func (m *mode) stops(t *config.Tag, value string, sequences ...v1alpha1.SequenceName) bool {
+	if t.HoldValue != nil {
+		return effective.SameValue(value, *t.HoldValue)
+	}
+	same := func(step v1alpha1.Step) bool {
+		return m.command(step) == t && effective.SameValue(step.Write.Value, value)
+	}
+	return slices.ContainsFunc(sequences, func(name v1alpha1.SequenceName) bool {
+		return slices.ContainsFunc(m.config.Logic.Sequences.Declared(name), same)
+	})
+}
+
+func (o *Outputs) mode() *mode {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return new(o.current)
+}
+
+// update changes the mode, and applies all consequences. It is the only place where an epoch or a round of the hold begins.
+func (o *Outputs) update(change func(*mode)) {
+	defer o.options.Changes.Notify()
+	defer o.modes.Notify()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m := &o.current
+	before := *m
+	change(m)
+	now := o.now()
+	m.schedule(&before, now)
+	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
+	o.options.SetRunning(desired.State == isa88.Running)
+	m.skipped = map[runtimeapi.TagKey]bool{}
+	for _, key := range desired.Skipped {
+		m.skipped[key] = true
+	}
+	if activity, goal := m.nextActivity(); m.epoch == nil || m.activity != activity || m.forGoal != goal {
+		if m.epoch != nil {
+			m.cancel()
+		}
+		m.epoch = &epoch{activity: activity, forGoal: goal, revision: desired.Revision}
+		m.ctx, m.cancel = context.WithCancel(context.Background())
+	}
+	m.enforced = m.holds() || (before.enforced && m.goal.Stops() && !m.steppedDown)
+	o.followRound(&before, now)
+	o.followLevels(&before, now)
+	o.assessStop(now)
+}
+
+// followRound begins a round for a new hold or a repeated command: all hold values and stop commands are due again.
+// The caller holds the lock.
+func (o *Outputs) followRound(before *mode, now time.Time) {
+	m := &o.current
+	previous := o.stop.round
+	begins := m.holds() && (previous == nil || m.epoch != before.epoch)
+	repeated := m.holds() && !begins && m.desired.Command != "" && m.desired.Command != previous.command
+	switch {
+	case !m.holds():
+		o.stop.round = nil
+	case repeated:
+		o.stop.round = previous.repeated(m, now)
+	case begins:
+		o.stop.round = newRound(m, now)
+	default:
+		previous.follow(m, now)
+	}
+	for _, w := range m.writers {
+		if begins || repeated {
+			// A new runtime must not surprise people who work on a device that is out of service.
+			w.beginHold(begins && m.arrivedLate())
+		}
+	}
+}
+
+// followLevels keeps the last written values and the pulses in step with the mode. The caller holds the lock.
+func (o *Outputs) followLevels(before *mode, now time.Time) {
+	m := &o.current
+	configured := func(m *mode) bool { return m.config.Hash != "" }
+	tookOver := m.operates() && configured(m) && !(before.operates() && configured(before))
+	becameActive := m.isActive() && configured(m) && !(before.isActive() && configured(before))
+	m.joinedRun = (tookOver || m.joinedRun) && isa88.Holdable(m.observedState())
+	inherits := m.operates() && (tookOver || m.plan != before.plan || !slices.Equal(m.desired.Written, before.desired.Written))
+	var written map[runtimeapi.TagKey]string
+	if inherits {
+		written = map[runtimeapi.TagKey]string{}
+		for _, w := range m.desired.Written {
+			written[w.TagKey] = w.Value
+		}
+	}
+	for _, w := range m.writers {
+		for _, p := range w.points {
+			if tookOver {
+				p.forgetLevel()
+			}
+			if inherits && !p.written {
+				p.inherit(m, written, now)
+			}
+			if p.tag.Role == v1alpha1.TagRoleOutput && m.desired != nil && m.desired.State == isa88.Idle {
+				p.level = nil
+			}
+			if becameActive && p.tag.Pulse > 0 && m.desired.State != isa88.Idle && !m.skipped[p.tag.TagKey] {
+				p.assumePulse(m.arrivedLate() && w.outOfService(), now)
+			}
+		}
+	}
+}
+
+// State returns the current DesiredState.State, or "".
+func (o *Outputs) State() isa88.State {
+	return ptr.Deref(o.mode().desired, runtimeapi.DesiredState{}).State
+}
+
+// IsActiveRuntime reports whether the current desired state names this pod as the active runtime.
+func (o *Outputs) IsActiveRuntime() bool { return o.mode().isNamed() }
+
+// SteppedDown reports whether another runtime has taken over.
+func (o *Outputs) SteppedDown() bool { return o.mode().steppedDown }
+
+// Uptime returns the time since the program started.
+func (o *Outputs) Uptime() time.Duration { return o.now().Sub(o.started) }
+
+// SinceDesiredState returns the time since the last desired state, or since the program started.
+func (o *Outputs) SinceDesiredState() time.Duration { return o.now().Sub(o.mode().lastContact) }

@@ -1,0 +1,180 @@
+package outputs
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+// lostReadings is the number of Good readings in a row that must differ until a value is lost.
+const lostReadings = 2
+
+// point is a tag that is written, and what the runtime knows about it. Its role decides which fields it uses.
+type point struct {
+	tag *config.Tag
+	// hold is the history of an Output during the present round of a hold.
+	hold heldOutput
+	// level is the last written value of an Output or a Setpoint, or nil. written is true once this runtime has written one.
+	level   *level
+	written bool
+	// pulse is nil unless a pulse of a Command may have begun and not ended.
+	pulse    *pulse
+	watchdog watchdog
+}
+
+// heldOutput is an Output while its hold value is enforced.
+type heldOutput struct {
+	history
+	// disconnects counts the writes after which the device no longer answered. If that repeats, the output is written last.
+	disconnects int
+	// alarmSince is when the output's alarm began, or zero.
+	alarmSince time.Time
+}
+
+// level is a value that a device must keep.
+type level struct {
+	// value is in engineering units. Only readings from settleTime after writtenAt can differ from it.
+	value     string
+	writtenAt time.Time
+	// uncertain is true until a reading shows a value that may not have arrived. If readings differ instead, previous counts again.
+	uncertain bool
+	previous  *level
+	// readAt is the time of the last Good reading, and shownAt that of the last one with the value. differences counts those since.
+	readAt, shownAt time.Time
+	differences     int
+	// difference describes the first of them.
+	difference string
+	// lost is why the device no longer has the value since lostAt, or "".
+	lost   string
+	lostAt time.Time
+	// renewedAt is the start of the last accepted write or refresh. retryAt is when a refresh that has failed since is due again.
+	renewedAt, retryAt time.Time
+}
+
+// pulse is a Command that must be set back.
+type pulse struct {
+	endAt time.Time
+	// startedIn is the epoch of a pulse that can start something, or nil. Such a pulse ends with its epoch.
+	startedIn *epoch
+	delivery
+}
+
+// writeOnce reports whether an Output gets only the first write of its hold value, and holds nothing if it loses a value.
+func (p *point) writeOnce() bool { return p.tag.OnDifference != v1alpha1.DifferenceRewrite }
+
+// goesLast reports whether the writes of an Output have repeatedly disconnected the device.
+func (p *point) goesLast() bool { return p.hold.disconnects > failureThreshold }
+
+// compared reports whether readings show if the device has its level.
+func (p *point) compared() bool {
+	return p.tag.Readable() && p.tag.OnDifference != v1alpha1.DifferenceAccept
+}
+
+// atHoldValue reports whether the level is the hold value of an Output.
+func (p *point) atHoldValue() bool {
+	return p.level != nil && p.tag.HoldValue != nil && effective.SameValue(p.level.value, *p.tag.HoldValue)
+}
+
+// blind reports whether the refresh of a level could start something without notice, because no reading shows that the device has lost it.
+func (p *point) blind() bool {
+	return p.level != nil && p.tag.RefreshPeriod > 0 && !p.compared() && !p.atHoldValue()
+}
+
+func (p *point) forgetLevel() {
+	p.level = nil
+	p.written = false
+}
+
+// lose records that the device no longer has the level.
+func (p *point) lose(cause string, now time.Time) {
+	if p.level.lost == "" {
+		p.level.lost = cause
+		p.level.lostAt = now
+	}
+}
+
+// recordWrite records the result of a write that was sent at a time and has ended now.
+func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Time) {
+	if result.response != accepted && !result.uncertain() {
+		return
+	}
+	switch {
+	case p.tag.IsLevel():
+		next := &level{value: r.value, writtenAt: now, renewedAt: sentAt, uncertain: result.uncertain()}
+		if next.uncertain && p.level != nil {
+			next.previous = p.level
+			next.previous.previous = nil
+		}
+		p.level = next
+		p.written = true
+	case p.tag.Pulse > 0 && !effective.SameValue(r.value, "0"):
+		p.pulse = &pulse{endAt: now.Add(p.tag.Pulse), delivery: delivery{owed: true, needed: true}}
+		if r.needsLease {
+			p.pulse.startedIn = r.epoch
+		}
+	}
+}
+
+// assumePulse assumes that a previous runtime has begun a pulse. With leave, the device belongs to people who work on it.
+func (p *point) assumePulse(leave bool, now time.Time) {
+	if !leave {
+		p.pulse = &pulse{endAt: now, startedIn: &epoch{}, delivery: delivery{owed: true, needed: true}}
+	}
+}
+
+// inherit expects the value that previous runtimes have written, as far as the server knows it.
+func (p *point) inherit(m *mode, written map[runtimeapi.TagKey]string, now time.Time) {
+	value, known := written[p.tag.TagKey]
+	isOutput := p.tag.Role == v1alpha1.TagRoleOutput
+	if isOutput && !known {
+		// The Output has its hold value after a RESTART. After a START it may have any.
+		value = *p.tag.HoldValue
+	}
+	switch {
+	case !p.tag.Writable() || !p.tag.IsLevel(), isOutput && !isa88.Holdable(m.desired.State):
+	case !known && (!isOutput || !m.joinedRun):
+		p.level = nil
+	case p.level == nil || p.level.value != value:
+		p.level = &level{value: value, writtenAt: now, renewedAt: now.Add(-p.tag.RefreshPeriod), uncertain: !known && p.compared()}
+		if p.blind() && !m.switchedOver {
+			p.lose("it was not refreshed while the runtime was replaced", now)
+		}
+	}
+}
+
+// observe compares a Good reading with the level.
+func (p *point) observe(r values.Reading) {
+	l := p.level
+	if l == nil || !p.compared() || r.At.Before(l.writtenAt) || !r.At.After(l.readAt) {
+		return
+	}
+	l.readAt = r.At
+	if p.tag.Shows(r.Raw, l.value) {
+		*l = level{value: l.value, writtenAt: l.writtenAt, readAt: r.At, shownAt: r.At, renewedAt: l.renewedAt, retryAt: l.retryAt}
+		return
+	}
+	if r.At.Sub(l.writtenAt) < settleTime {
+		return
+	}
+	if l.differences++; l.differences == 1 {
+		l.difference = describeDifference(p.tag, l.value, r.Raw)
+	}
+	switch {
+	case l.differences < lostReadings:
+	case l.uncertain:
+		p.level = l.previous
+	default:
+		p.lose(l.difference, r.At)
+	}
+}
+
+func describeDifference(t *config.Tag, wanted string, raw any) string {
+	return fmt.Sprintf("wrote %s, but the device reported %s", validation.Cut(wanted), validation.Cut(t.Display(raw)))
+}

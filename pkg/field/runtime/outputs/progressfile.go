@@ -1,0 +1,55 @@
+package outputs
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+// progressPeriod is how often the progress of the conditions is saved.
+const progressPeriod = time.Second
+
+// savedProgress lets the progress survive a restart of the program while the server is away. The file is not synced: it changes all the time.
+type savedProgress struct {
+	At time.Time `json:"at"`
+	runtimeapi.Progress
+}
+
+func (f *StateFile) progressPath() string { return f.path + ".progress" }
+
+// loadProgress continues the progress of the previous program in this pod, if there is any.
+func (o *Outputs) loadProgress() {
+	var saved savedProgress
+	data, err := os.ReadFile(o.options.State.progressPath())
+	if err != nil || json.Unmarshal(data, &saved) != nil {
+		return
+	}
+	if age := o.options.Clock.Since(saved.At); age >= 0 {
+		o.options.Conditions.Continue(runtimeapi.PreviousProgress{Age: age, Progress: saved.Progress})
+	}
+}
+
+// saveProgress keeps the file up to date until ctx ends. Errors only lose the progress.
+func (o *Outputs) saveProgress(ctx context.Context) {
+	path := o.options.State.progressPath()
+	exists := true
+	for notify.Wait(ctx, o.options.Clock, progressPeriod, nil) {
+		saved := savedProgress{At: o.options.Clock.Now(), Progress: o.options.Conditions.Progress()}
+		if len(saved.Delays) == 0 && saved.Counter == nil {
+			if exists {
+				_ = os.Remove(path)
+			}
+			exists = false
+			continue
+		}
+		exists = true
+		data, _ := json.Marshal(saved)
+		if os.WriteFile(path+".next", data, 0o600) == nil {
+			_ = os.Rename(path+".next", path)
+		}
+	}
+}

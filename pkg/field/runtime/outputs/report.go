@@ -1,0 +1,248 @@
+package outputs
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa88"
+)
+
+const (
+	// maxExplained limits the outputs whose errors are in a reported state. The server limits its size.
+	maxExplained = 64
+
+	differenceResponse  = "The output is not in its safe state. Check the equipment locally, then repeat the command"
+	holdRefreshResponse = "The device may leave its safe state. Check the equipment locally, and find out why it accepts no writes"
+	lostResponse        = "Find out what changed the value. Write it again if you still want it"
+)
+
+// ReportedState returns the current desired state and the state of the outputs.
+func (o *Outputs) ReportedState() runtimeapi.ReportedState {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.assessStop(o.now())
+	m := &o.current
+	drained := o.drained()
+	reported := o.reportSafeState()
+	reported.Desired = m.desired
+	reported.Latch = m.latch
+	reported.FailedStop = o.stop.failed
+	reported.HoldPlan = m.config.HoldPlan
+	reported.SteppedDown = m.steppedDown && drained
+	reported.IsActiveRuntime = m.fresh && m.isNamed()
+	reported.Interlocks = m.verdict.Tripped
+	reported.Tolerated = m.verdict.Tolerated
+	reported.UndecidedInterlocks = m.verdict.Undecided
+	reported.Permissive = o.permissive.resultFor(m)
+	reported.Progress = o.options.Conditions.Progress()
+	if o.stop.proven && o.stop.failed == nil {
+		reported.ProvenStop = o.stop.cleared
+	}
+	if m.execution != nil {
+		reported.Sequence = &m.execution.SequenceStatus
+	}
+	if m.judged != m.config {
+		// The server must not start the Unit on the verdict about another config.
+		reported.UndecidedInterlocks = nil
+		for _, interlock := range m.config.Logic.Interlocks {
+			reported.UndecidedInterlocks = append(reported.UndecidedInterlocks, interlock.Name)
+		}
+	}
+	switch m.observedState() {
+	case isa88.Idle:
+		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandStart}, lostReadings)
+	case isa88.Held:
+		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandRestart}, lostReadings)
+	default:
+	}
+	for _, w := range m.sortedWriters() {
+		w.addProblems(&reported)
+	}
+	if m.fresh && m.stored && drained && !m.steppedDown {
+		waits := slices.ContainsFunc(reported.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable })
+		stopping := reported.Equipment != nil && reported.Equipment.State == runtimeapi.EquipmentPending
+		reported.Applied = isa88.Holds(m.desired.State) == m.holds() && !waits && !stopping && !m.unfinished()
+	}
+	return reported
+}
+
+// reportSafeState returns the part of the reported state that shows whether the equipment is safe. The caller holds the lock.
+func (o *Outputs) reportSafeState() runtimeapi.ReportedState {
+	m := &o.current
+	reported := runtimeapi.ReportedState{Equipment: o.stop.equipment}
+	reported.BeforeHoldValues = m.goal.EndsWithHoldValues() && (!m.holds() || !o.drained() || m.config.Hash == "")
+	for _, w := range m.sortedWriters() {
+		for p, c := range compareAll(w.points, w.catchUp()) {
+			switch c.state {
+			case confirmed:
+				reported.Confirmed++
+			case sent:
+				reported.Sent = append(reported.Sent, p.tag.TagKey)
+			default:
+				entry := entryOf(p.tag, c.outputProblem)
+				entry.Unreachable = c.state == unreachable
+				if len(reported.Outstanding) >= maxExplained && c.reason != runtimeapi.ReasonNotKept {
+					entry.Message = ""
+				}
+				reported.Outstanding = append(reported.Outstanding, entry)
+			}
+		}
+	}
+	return reported
+}
+
+// addProblems adds the values that are out of range and the watchdogs that fail. The caller holds the lock.
+func (w *writer) addProblems(reported *runtimeapi.ReportedState) {
+	if w.device == nil {
+		return
+	}
+	check := func(t *config.Tag, value, reason string) {
+		limits, _ := w.device.KnownRange(t)
+		if err := t.CheckRange(value, limits); err != nil {
+			reported.OutOfRange = append(reported.OutOfRange, entryOf(t, outputProblem{reason, err.Error()}))
+		}
+	}
+	for _, p := range w.points {
+		if p.tag.HoldValue != nil {
+			check(p.tag, *p.tag.HoldValue, reasonOutOfRange)
+		}
+		if p.watchdog.failure.reason != "" && feeds(w.points, w.circumstances()) {
+			reported.Watchdogs = append(reported.Watchdogs, entryOf(p.tag, p.watchdog.failure))
+		}
+	}
+	parameters := v1alpha1.ParameterValues(w.current.config.Logic.Parameters, w.current.run().Parameters)
+	for _, r := range w.current.config.References {
+		if p := w.byKey[r.Tag]; r.Write != nil && p != nil {
+			value := r.Write.Value
+			if i := slices.IndexFunc(parameters, func(v v1alpha1.ParameterValue) bool { return v.Name == r.Write.ValueParameter }); i >= 0 {
+				value = v1alpha1.FormatNumber(parameters[i].Value)
+			}
+			check(p.tag, value, runtimeapi.ReasonStepOutOfRange)
+		}
+	}
+}
+
+func entryOf(t *config.Tag, p outputProblem) runtimeapi.HoldWrite {
+	return runtimeapi.HoldWrite{ControlModule: t.ControlModule, Name: t.Name, IOModule: t.IOModule, Reason: p.reason, Message: p.message}
+}
+
+// Alarms returns an alarm for each tag that does not have its goal, and one if the equipment does not stop.
+func (o *Outputs) Alarms() []runtimeapi.Alarm {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.assessStop(o.now())
+	var all []runtimeapi.Alarm
+	if o.stop.alarm != nil {
+		all = append(all, *o.stop.alarm)
+	}
+	for _, w := range o.current.writers {
+		c := w.catchUp()
+		for p, result := range compareAll(w.points, c) {
+			if alarm, active := holdValueAlarm(p, result, c.now); active {
+				all = append(all, alarm)
+			}
+		}
+		for _, p := range w.points {
+			if watched := p.tag.Role == v1alpha1.TagRoleSetpoint || c.supervised; watched && p.level != nil && p.level.lost != "" {
+				all = append(all, runtimeapi.Alarm{
+					TagKey: p.tag.TagKey, Reason: v1alpha1.ReasonValueLost, Message: "value lost: " + p.level.lost,
+					Priority: string(v1alpha1.AlarmMedium), Response: lostResponse, Since: p.level.lostAt,
+				})
+			}
+		}
+	}
+	return all
+}
+
+// holdValueAlarm returns the alarm of an Output that differs from its hold value, or whose refresh has lapsed. It records its beginning.
+func holdValueAlarm(p *point, c comparison, now time.Time) (alarm runtimeapi.Alarm, active bool) {
+	alarm = runtimeapi.Alarm{
+		TagKey: p.tag.TagKey, Reason: v1alpha1.ReasonHoldValueMissing, Priority: string(v1alpha1.AlarmHigh), Response: differenceResponse,
+	}
+	switch {
+	case c.state == differs && c.reason == runtimeapi.ReasonNotKept:
+		alarm.Message = "hold value not kept: " + c.message
+	case c.state == differs && c.reason != reasonNotRefreshed:
+		alarm.Message = "hold value not accepted: " + c.reason
+	case c.lapsed && c.state != unreachable:
+		alarm.Message = "hold value not refreshed: " + lapseCause(p.tag.RefreshPeriod)
+		alarm.Response = holdRefreshResponse
+	default:
+		p.hold.alarmSince = time.Time{}
+		return alarm, false
+	}
+	p.hold.alarmSince = cmp.Or(p.hold.alarmSince, now)
+	alarm.Since = p.hold.alarmSince
+	return alarm, true
+}
+
+func (p *plan) sortedWriters() []*writer {
+	var writers []*writer
+	for _, name := range slices.Sorted(maps.Keys(p.writers)) {
+		writers = append(writers, p.writers[name])
+	}
+	return writers
+}
+
+// Standing is what the runtime knows about its Unit and about its own role.
+type Standing struct {
+	// State is that of the desired state, or Holding or Completing after the runtime's own decision. It is empty without a desired state.
+	State   isa88.State
+	Latched bool
+	// InContact is true while the desired state is recent.
+	InContact bool
+	// Fencing is true while another runtime may still operate the Unit.
+	IsActiveRuntime, Fencing bool
+	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
+	SafeState string
+	// Cause is the first cause of the hold while the Unit is Holding or Held. RunID is the id of its run. Both may be empty.
+	Cause      runtimeapi.HoldCause
+	RunID      string
+	Manual     bool
+	Parameters []v1alpha1.ParameterValue
+	// StopFailed is true while a failed stop is latched.
+	StopFailed, HasSafeWhen bool
+}
+
+// Standing returns what the runtime knows about its Unit now.
+func (o *Outputs) Standing() Standing {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m := &o.current
+	if m.desired == nil {
+		return Standing{}
+	}
+	now := o.now()
+	o.assessStop(now)
+	s := Standing{
+		State:           m.desired.State,
+		Latched:         m.latch.Holds(),
+		InContact:       m.fresh && now.Sub(m.lastContact) <= runtimeapi.ContactTimeout,
+		IsActiveRuntime: m.isActive(),
+		Fencing:         !m.desired.Phase.GrantsLease(),
+		HasSafeWhen:     len(m.config.Logic.SafeWhen) > 0,
+		StopFailed:      o.stop.failed != nil,
+		Cause:           m.desired.Cause,
+	}
+	if run := m.desired.Run; run != nil {
+		s.RunID = run.ID
+		s.Manual = run.Manual != nil
+		s.Parameters = run.Parameters
+	}
+	if m.latch != nil {
+		s.State = m.observedState()
+	}
+	if s.Latched && s.State == isa88.Holding {
+		s.Cause = cmp.Or(s.Cause, m.latch.Causes[0])
+	}
+	if isa88.Holds(s.State) {
+		reported := o.reportSafeState()
+		s.SafeState = string(reported.SafeState())
+	}
+	return s
+}

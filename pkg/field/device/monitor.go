@@ -47,6 +47,8 @@ type Options struct {
 	UnmeasuredLimit time.Duration
 	// Pace returns how often the device's line has time for a check (driver.PaceOf). Nil: no limit.
 	Pace func(period time.Duration, lost bool) driver.Pace
+	// ProgramChanged is called when the heartbeat has changed the result of Monitor.Program.
+	ProgramChanged func()
 }
 
 // Monitor decides whether one device answers and when to check it next. A panic or a hanging call in the driver does not stop the program.
@@ -60,6 +62,9 @@ type Monitor struct {
 	connectDelay time.Duration
 	// requestDelay is the pause before each request.
 	requestDelay time.Duration
+	// heartbeat is nil if the device has none. mu guards what it has recorded.
+	heartbeat   *heartbeat
+	proofWanted chan struct{}
 
 	mu sync.Mutex
 	history
@@ -120,6 +125,8 @@ type Change struct {
 func NewMonitor(m Module, o Options) *Monitor {
 	monitor := &Monitor{options: o, name: m.Name, settings: *m.Spec.Probe, connectDelay: protocol.SettingsOf(&m.Spec).ConnectDelay}
 	monitor.requestDelay = protocol.SettingsOf(&m.Spec).RequestDelay
+	monitor.heartbeat = heartbeatOf(&m.Spec)
+	monitor.proofWanted = make(chan struct{}, 1)
 	monitor.setThresholds()
 	return monitor
 }
@@ -134,9 +141,13 @@ func (m *Monitor) Inherit(previous *Monitor) {
 	previous.mu.Lock()
 	inherited := previous.history
 	previous.mu.Unlock()
+	previousHeartbeat := previous.currentHeartbeat()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.history = inherited
+	if m.heartbeat != nil {
+		m.heartbeat.inherit(*previousHeartbeat)
+	}
 	m.setThresholds()
 }
 

@@ -49,7 +49,10 @@ func (p *Probe) handleDevices(mux *http.ServeMux) {
 func (p *Probe) serveCheck(ctx context.Context, to probeapi.Target, r probeapi.CheckRequest) (any, error) {
 	ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
 	defer cancel()
-	result, err := callAsReader(ctx, p, to, driver.Device.Check)
+	arrived := p.options.Clock.Now()
+	result, err := callAsReader(ctx, p, to, func(ctx context.Context, s *supervisor) (driver.Answer, error) {
+		return s.lastAnswer.getOrAsk(arrived, s.clock.Now, func() (driver.Answer, error) { return s.device.Check(ctx) })
+	})
 	return probeapi.CheckResponse{
 		Reason: result.Reason, Message: result.Message, Health: result.Health, Readiness: result.Readiness, Mode: result.Mode,
 		NeedsSubscription: result.NeedsSubscription, Error: probeapi.DeviceErrorOf(err),
@@ -59,7 +62,10 @@ func (p *Probe) serveCheck(ctx context.Context, to probeapi.Target, r probeapi.C
 func (p *Probe) serveIdentify(ctx context.Context, to probeapi.Target, r probeapi.CheckRequest) (any, error) {
 	ctx, cancel := withTimeout(ctx, r.TimeoutMilliseconds)
 	defer cancel()
-	identity, err := callAsReader(ctx, p, to, driver.Device.Identify)
+	arrived := p.options.Clock.Now()
+	identity, err := callAsReader(ctx, p, to, func(ctx context.Context, s *supervisor) (driver.Identity, error) {
+		return s.lastIdentity.getOrAsk(arrived, s.clock.Now, func() (driver.Identity, error) { return s.device.Identify(ctx) })
+	})
 	return probeapi.IdentifyResponse{Identity: identity, Error: probeapi.DeviceErrorOf(err)}, err
 }
 
@@ -222,9 +228,9 @@ func replacingErrorIfEnded(s *supervisor, err error) error {
 	return err
 }
 
-// callAsReader makes a call that only reads. It waits for the device's checks and other readers, unless it is for a hold.
+// callAsReader makes a client's call that only reads.
 func callAsReader[A any](
-	ctx context.Context, p *Probe, to probeapi.Target, do func(driver.Device, context.Context) (A, error),
+	ctx context.Context, p *Probe, to probeapi.Target, do func(context.Context, *supervisor) (A, error),
 ) (result A, err error) {
 	s, ctx, leave, err := p.share(ctx, to)
 	if err != nil {
@@ -235,6 +241,11 @@ func callAsReader[A any](
 	if !driver.IsReadOnce(ctx) {
 		s.lastUnitRead.Store(new(s.clock.Now()))
 	}
+	return asReader(ctx, s, do)
+}
+
+// asReader makes a call that only reads. It waits for the device's checks and other readers, unless it is for a hold.
+func asReader[A any](ctx context.Context, s *supervisor, do func(context.Context, *supervisor) (A, error)) (result A, err error) {
 	if !driver.IsForHold(ctx) {
 		if err := s.precedence.beginRead(ctx); err != nil {
 			return result, err
@@ -247,7 +258,7 @@ func callAsReader[A any](
 		}()
 	}
 	defer s.Recover(&err)
-	return do(s.device, ctx)
+	return do(ctx, s)
 }
 
 func (p *Probe) readShared(ctx context.Context, to probeapi.Target, channels []probeapi.Channel) ([]probeapi.Sample, error) {
@@ -294,9 +305,12 @@ func (s *supervisor) readByUnits() bool {
 // readDevice reads channels over the connection that supervises the device. Others may use that while a subscription begins.
 func (p *Probe) readDevice(ctx context.Context, to probeapi.Target, channels []driver.Channel) ([]driver.Sample, error) {
 	return driver.ReadUntilSettled(ctx, channels, func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
-		read := func(d driver.Device, ctx context.Context) ([]driver.Sample, error) { return d.Read(ctx, channels) }
-		return callAsReader(driver.WithoutWaiting(ctx), p, to, read)
+		return callAsReader(driver.WithoutWaiting(ctx), p, to, readOf(channels))
 	})
+}
+
+func readOf(channels []driver.Channel) func(context.Context, *supervisor) ([]driver.Sample, error) {
+	return func(ctx context.Context, s *supervisor) ([]driver.Sample, error) { return s.device.Read(ctx, channels) }
 }
 
 func (p *Probe) writeShared(ctx context.Context, to probeapi.Target, r probeapi.WriteRequest, value any) (err error) {

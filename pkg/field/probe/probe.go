@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // Options are the dependencies of a Probe.
@@ -223,10 +224,12 @@ func (p *Probe) startSupervisor(e replacement) {
 		states = newStates(p.options.Clock)
 		catalogue = newCatalogue(p.options.BootID)
 	}
+	precedence := newPrecedence()
 	s := &supervisor{
 		Monitor: device.NewMonitor(m, device.Options{
 			Clock: p.options.Clock, Rand: rand.New(rand.NewPCG(p.options.Seed, p.started)), Log: p.options.Log, Paused: p.options.Stalled,
-			Pace: func(period time.Duration, lost bool) driver.Pace { return driver.PaceOf(e.device, period, lost) },
+			Pace:           func(period time.Duration, lost bool) driver.Pace { return driver.PaceOf(e.device, period, lost) },
+			ProgramChanged: func() { wakeup.Send(precedence.checkNow) },
 		}),
 		module:        m,
 		baseline:      m.Baseline,
@@ -239,7 +242,7 @@ func (p *Probe) startSupervisor(e replacement) {
 		episode:       p.nextEpisode,
 		discovery:     discovery{slots: p.discoveries, catalogue: catalogue, results: make(chan discoveryResult, 1)},
 		sharing:       newSharing(),
-		precedence:    newPrecedence(),
+		precedence:    precedence,
 	}
 	s.generation.Store(m.Generation)
 	s.state = unmeasuredState(m, p.options.Clock.Now())
@@ -261,7 +264,7 @@ func (p *Probe) startSupervisor(e replacement) {
 	p.shared[m.UID] = s
 	p.mu.Unlock()
 	s.publish()
-	s.Start(s.run)
+	s.Start(s.run, s.followHeartbeat)
 }
 
 // reportBroken reports a device that cannot be supervised. Its state is Unknown (P-07).

@@ -38,6 +38,8 @@ type supervisor struct {
 	sharing       *sharing
 	precedence    *precedence
 	writes        *writeOrder
+	lastAnswer    latest[driver.Answer]
+	lastIdentity  latest[driver.Identity]
 
 	// generation is the newest generation with the same supervision.
 	generation atomic.Int64
@@ -93,8 +95,15 @@ func (s *supervisor) run(ctx, measuring context.Context) {
 	}
 }
 
-// wait waits for the next check, which comes at once if a reader got no response. Meanwhile it records discoveries. It returns false when
-// the supervisor ends.
+// followHeartbeat reads the device's heartbeat until ctx ends. It only informs users, so it has no priority over the reads of Units.
+func (s *supervisor) followHeartbeat(ctx context.Context) {
+	s.FollowHeartbeat(driver.ReadOnce(driver.WithoutWaiting(ctx)), func(ctx context.Context, c []driver.Channel) ([]driver.Sample, error) {
+		return asReader(ctx, s, readOf(c))
+	})
+}
+
+// wait waits for the next check. It comes at once if a reader got no response, or if the heartbeat shows another state. Meanwhile wait
+// records discoveries. It returns false when the supervisor ends.
 func (s *supervisor) wait(ctx context.Context, d time.Duration) bool {
 	timer := s.clock.NewTimer(d)
 	defer timer.Stop()
@@ -120,6 +129,9 @@ func (s *supervisor) step(ctx context.Context, started time.Time) {
 		answer, err = s.device.Check(ctx)
 		return err
 	})
+	if err == nil {
+		s.lastAnswer.set(answer, s.clock.Now())
+	}
 	s.precedence.endCheck(err)
 	if ctx.Err() != nil {
 		return
@@ -127,7 +139,7 @@ func (s *supervisor) step(ctx context.Context, started time.Time) {
 	now := s.clock.Now()
 	s.metrics.observe(err, now.Sub(started))
 	s.moduleMetrics.observe(err, now.Sub(started))
-	s.updateState(started, answer, err)
+	s.updateState(started, s.Program().Apply(answer), err)
 
 	if err == nil && s.State().Connected {
 		s.identifyIfDue(ctx, now)

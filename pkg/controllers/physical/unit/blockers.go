@@ -187,6 +187,8 @@ func (m module) problem() (reason, message string) {
 		return v1alpha1.ReasonModuleNotMeasured, m.name + " was not measured after its specification changed"
 	case m.connection.halted():
 		return v1alpha1.ReasonDeviceHalted, m.connection.describe(m.name)
+	case m.connection.unproven():
+		return v1alpha1.ReasonModuleNotMeasured, m.connection.describe(m.name)
 	case m.connection.unreachable():
 		return v1alpha1.ReasonDeviceLost, m.connection.describe(m.name)
 	case m.connection.failed():

@@ -56,6 +56,9 @@ func (c connection) exchanged() bool { return c.problem == runtimeapi.DeviceExch
 // halted reports whether the device reports a failure or a stopped program.
 func (c connection) halted() bool { return c.problem == runtimeapi.DeviceHalted }
 
+// unproven reports whether the runtime reaches the device, but has not yet seen its heartbeat change.
+func (c connection) unproven() bool { return c.problem == runtimeapi.DeviceUnproven && !c.unreachable() }
+
 // failed reports whether a Unit may not start with the device.
 func (c connection) failed() bool { return c.unreachable() || c.problem != "" }
 
@@ -64,7 +67,7 @@ func (c connection) describe(module string) string {
 	switch {
 	case c.exchanged():
 		return fmt.Sprintf("%s: %s. If it is the right one, run: kubectl fieldplane device accept %[1]s", module, c.detail)
-	case c.halted():
+	case c.halted(), c.unproven():
 		return module + ": " + c.detail
 	case !c.unreachable():
 		return fmt.Sprintf("no tag of %s can be read (%s)", module, c.detail)

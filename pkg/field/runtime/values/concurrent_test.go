@@ -329,3 +329,28 @@ func TestManyConditionsStarveNoTag(t *testing.T) {
 		during(30*time.Second, func() { require.Equal(t, driver.StatusGood, u.status("other-5")) })
 	})
 }
+
+// Req: E-01
+func TestNeighboursLeaveTimeForConditions(t *testing.T) {
+	inPlant(t, "ethernetip", func(t *testing.T, p *plant) {
+		d := slowDevices["ethernetip"](p, 1, 120*time.Millisecond, 0)
+		// A declared channel adds a request to each check.
+		p.spec += `,"channels":[{"name":"level","address":"V0","dataType":"int16"}]`
+		p.share(true, "a")
+		u := p.newUnit(1)
+		u.apply([]string{"a"}, true, d.level())
+		var neighbour *unit
+		for seed := range uint64(3) {
+			neighbour = p.newUnit(2 + seed)
+			neighbour.apply([]string{"a"}, false, d.others("a", 1, time.Second)...)
+		}
+		gaps := u.watchGaps("level")
+		time.Sleep(10 * time.Second)
+		gaps.take()
+		output := driver.Channel{Address: "V1", DataType: driver.Int16}
+		for range 100 {
+			require.NoError(t, neighbour.device().Driver.Write(driver.ForHold(t.Context()), output, int16(0)))
+		}
+		assert.Less(t, gaps.take(), uncertainAfter*time.Second)
+	})
+}

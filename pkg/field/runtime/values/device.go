@@ -75,6 +75,10 @@ func newDevice(o *Options, m config.Module, opened driver.Device, random *rand.R
 	d.Monitor = device.NewMonitor(m.Module, device.Options{
 		Clock: o.Clock, Rand: random, Log: o.Log, Paused: o.Paused, UnmeasuredLimit: unmeasuredLimit,
 		Pace: func(period time.Duration, lost bool) driver.Pace { return driver.PaceOf(opened, period, lost) },
+		ProgramChanged: func() {
+			d.updateHalt()
+			o.Changed()
+		},
 	})
 	return d
 }
@@ -83,6 +87,8 @@ func newDevice(o *Options, m config.Module, opened driver.Device, random *rand.R
 func (d *Device) inherit(previous *Device) {
 	d.Inherit(previous.Monitor)
 	d.needsSubscription.Store(previous.needsSubscription.Load())
+	// The edit may have removed the heartbeat.
+	defer d.updateHalt()
 	previous.mu.Lock()
 	defer previous.mu.Unlock()
 	d.health = previous.health
@@ -147,6 +153,8 @@ func (d *Device) Try(ctx context.Context, channels int, call func(context.Contex
 	limit := d.CallTime(channels)
 	if driver.IsForHold(ctx) {
 		limit = d.HoldCallTime(channels)
+		// The result of a hold counts only if the program has run after it.
+		defer d.WantProofOfLife()
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -180,9 +188,13 @@ func (d *Device) forSupervision(ctx context.Context) context.Context {
 	return ctx
 }
 
-// CheckNow returns an error if the device does not answer on a path. It also updates Halted.
+// CheckNow returns an error if the device does not answer on a path. It also updates Halted and AliveAt.
 func (d *Device) CheckNow(ctx context.Context, path driver.Device) error {
-	return d.Try(d.forSupervision(ctx), 0, func(ctx context.Context) error { return d.checkState(ctx, path) })
+	err := d.Try(d.forSupervision(ctx), 0, func(ctx context.Context) error { return d.checkState(ctx, path) })
+	if err == nil && path != d.Driver {
+		d.SampleHeartbeat(ctx, d.readOn(path))
+	}
+	return err
 }
 
 // ReadNow reads tags on a path, and stores their values. If all are in conditions, they go before other reads.
@@ -214,6 +226,10 @@ func (d *Device) tryRead(ctx context.Context, path driver.Device, channels []dri
 		// Others wait for the only connection, and a subscription needs a second to begin.
 		ctx = driver.WithoutSubscription(ctx)
 	}
+	return d.tryReadAll(ctx, path, channels)
+}
+
+func (d *Device) tryReadAll(ctx context.Context, path driver.Device, channels []driver.Channel) ([]driver.Sample, error) {
 	var samples []driver.Sample
 	err := d.Try(ctx, len(channels), func(ctx context.Context) (err error) {
 		samples, err = readAll(ctx, path, channels)

@@ -104,7 +104,7 @@ func (all *Devices) Apply(c *config.Config, activate func(*Set)) {
 	for name, d := range next.Devices {
 		if previous.Devices[name] != d {
 			r := newReader(d)
-			d.Start(r.run, r.readConcurrently, d.followProperties)
+			d.Start(r.run, r.readConcurrently, d.followProperties, d.followHeartbeat)
 		}
 	}
 }

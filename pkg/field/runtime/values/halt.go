@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
@@ -14,35 +15,63 @@ import (
 // haltedAfterResume is how long a device that runs again is still reported as halted. Otherwise a short stop might hold no Unit.
 const haltedAfterResume = 5 * time.Second
 
-// halt follows whether a device reports a failure or a stopped program. Only the device itself ends a halt.
+// halt follows whether a device reports a failure or a stopped program, or its heartbeat stands still. Only the device itself ends a halt.
 type halt struct {
-	// last has the last Readiness and the last Mode that the device has reported.
+	// last has the last Readiness and the last Mode that the device has reported, and the Message of its last halt.
 	last driver.Answer
 	// askedAt is the start of the newest check that was recorded.
 	askedAt time.Time
-	// cause describes the halt. It stays for haltedAfterResume.
-	cause       string
-	resumedAt   time.Time
-	reportsMode bool
+	// cause describes the last halt, also after its end.
+	cause     string
+	halted    bool
+	resumedAt time.Time
 }
 
 // record records the answer to a check.
-func (h *halt) record(answer driver.Answer, started, ended time.Time) {
+func (h *halt) record(answer driver.Answer, started time.Time) {
 	if started.Before(h.askedAt) && !answer.Halted() {
 		return
 	}
 	h.askedAt = started
-	before := h.last
-	h.last = driver.Answer{Readiness: cmp.Or(answer.Readiness, before.Readiness), Mode: cmp.Or(answer.Mode, before.Mode)}
-	h.reportsMode = h.reportsMode || answer.Mode == driver.ModeRun || answer.Mode == driver.ModeStop
-	switch {
-	case answer.Halted():
-		h.cause = cmp.Or(answer.Message, "the device reports that it does not work")
-	case h.last.Halted():
-	case before.Halted():
-		h.resumedAt = ended
-	case ended.Sub(h.resumedAt) >= haltedAfterResume:
-		h.cause = ""
+	h.last.Readiness = cmp.Or(answer.Readiness, h.last.Readiness)
+	h.last.Mode = cmp.Or(answer.Mode, h.last.Mode)
+	if answer.Halted() {
+		h.last.Message = cmp.Or(answer.Message, "the device reports that it does not work")
+	}
+}
+
+// updateHalt combines what the device has reported with what its heartbeat shows.
+func (d *Device) updateHalt() (changed bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	h := &d.halt
+	before := *h
+	answer := d.Program().Apply(h.last)
+	if h.halted = answer.Halted(); h.halted {
+		h.cause = answer.Message
+	} else if before.halted {
+		h.resumedAt = d.options.Clock.Now()
+	}
+	return *h != before
+}
+
+// followHeartbeat reads the heartbeat on the usual path until ctx ends.
+func (d *Device) followHeartbeat(ctx context.Context) {
+	d.FollowHeartbeat(driver.ForCondition(ctx), func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
+		samples, err := d.Driver.Read(ctx, channels)
+		d.RecordConcurrent(err)
+		return samples, err
+	})
+}
+
+// readOn returns the function that reads the heartbeat on the other path.
+func (d *Device) readOn(path driver.Device) device.Read {
+	return func(ctx context.Context, channels []driver.Channel) ([]driver.Sample, error) {
+		if d.HeartbeatInDoubt() {
+			// Take the time for a subscription: the server may refresh only subscribed values, although no check has shown that.
+			return d.tryReadAll(ctx, path, channels)
+		}
+		return d.tryRead(ctx, path, channels)
 	}
 }
 
@@ -59,11 +88,9 @@ func (d *Device) checkState(ctx context.Context, path driver.Device) error {
 		d.needsSubscription.Store(true)
 	}
 	d.mu.Lock()
-	before := d.halt
-	d.halt.record(answer, started, d.options.Clock.Now())
-	changed := d.halt.last.Halted() != before.last.Halted() || d.halt.cause != before.cause || d.halt.reportsMode != before.reportsMode
+	d.halt.record(answer, started)
 	d.mu.Unlock()
-	if changed {
+	if d.updateHalt() {
 		d.options.Changed()
 	}
 	return err
@@ -78,10 +105,11 @@ func (d *Device) currentHalt() halt {
 	return d.halt
 }
 
-// Halted returns an error while the device reports a failure or a stopped program. Its values then prove nothing about the equipment.
+// Halted returns an error while the device reports a failure or a stopped program, or its heartbeat stands still.
+// Its values then prove nothing about the equipment.
 func (d *Device) Halted() error {
 	h := d.currentHalt()
-	if !h.last.Halted() {
+	if !h.halted {
 		return nil
 	}
 	return &driver.Error{Reason: driver.Reason(runtimeapi.DeviceHalted), Err: errors.New(h.cause)}
@@ -89,6 +117,3 @@ func (d *Device) Halted() error {
 
 // ResumedAt returns when the runtime last saw that a halted device runs again, or zero. Its program may have loaded initial values then.
 func (d *Device) ResumedAt() time.Time { return d.currentHalt().resumedAt }
-
-// AliveAt returns the latest time at which the program of the device is known to have run. Without a heartbeat, that is now.
-func (d *Device) AliveAt() time.Time { return d.options.Clock.Now() }

@@ -21,9 +21,8 @@ import (
 type plc struct {
 	address string
 	// cause is a part of the message while it is halted.
-	cause   string
-	hasMode bool
-	halt    func(on bool)
+	cause string
+	halt  func(on bool)
 	// conceal makes the device refuse the question for its state.
 	conceal func(on bool)
 	reset   func()
@@ -34,7 +33,7 @@ func startLogix(p *plant, halted uint16, cause string) plc {
 	d := ethernetiptest.New(deviceAddress).Route(1, 0).Add("Level", ethernetiptest.INT)
 	p.start(d, `"protocol":"ethernetip","ethernetip":{"endpoint":"tcp://`+deviceAddress+`","path":"1,0"}`)
 	return plc{
-		address: "Level", cause: cause, hasMode: true, reset: d.Reset,
+		address: "Level", cause: cause, reset: d.Reset,
 		halt:    func(on bool) { d.SetStatus(map[bool]uint16{false: ethernetiptest.StatusRun, true: halted}[on]) },
 		conceal: func(on bool) { d.FailService(getAttributeSingle, map[bool]byte{true: 0x02}[on]) },
 	}
@@ -57,7 +56,7 @@ func startServer(p *plant, simatic bool, cause string, halt func(*opcuatest.Serv
 		})
 	}
 	return plc{
-		address: opcuatest.NodeID("Level"), cause: cause, hasMode: simatic, reset: s.Reset, conceal: conceal,
+		address: opcuatest.NodeID("Level"), cause: cause, reset: s.Reset, conceal: conceal,
 		halt: func(on bool) { halt(s, on) },
 	}
 }
@@ -88,7 +87,6 @@ func onEachPLC(t *testing.T, period time.Duration, test func(t *testing.T, u *un
 			u.apply([]string{"a"}, period < time.Second, tagEntry("level", "a", device.address, period))
 			time.Sleep(5 * time.Second)
 			require.Empty(t, u.Failed())
-			require.Equal(t, device.hasMode, u.Connections()[0].ReportsMode)
 			test(t, u, device)
 		})
 	}
@@ -232,6 +230,5 @@ func TestModbusExceptionHaltsNothing(t *testing.T) {
 		u := p.newUnit(1)
 		u.apply([]string{"a"}, false, tagEntry("level", "a", "holding:1", 10*time.Second))
 		during(30*time.Second, func() { require.Empty(t, u.Failed()) })
-		assert.False(t, u.Connections()[0].ReportsMode)
 	})
 }

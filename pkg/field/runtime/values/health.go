@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
@@ -89,10 +90,13 @@ func (d *Device) problem() (runtimeapi.DeviceProblem, string) {
 	if err := d.Exchanged(); err != nil {
 		return runtimeapi.DeviceExchanged, driver.CauseOf(err)
 	}
-	if cause := d.currentHalt().cause; cause != "" {
-		return runtimeapi.DeviceHalted, cause
+	if h := d.currentHalt(); h.halted || d.options.Clock.Since(h.resumedAt) < haltedAfterResume {
+		return runtimeapi.DeviceHalted, h.cause
 	}
 	h := d.currentHealth()
+	if h.failure == nil && d.Program().Unproven {
+		return runtimeapi.DeviceUnproven, device.AwaitedHeartbeat
+	}
 	if h.failure == nil {
 		return "", ""
 	}

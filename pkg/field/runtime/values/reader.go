@@ -327,6 +327,7 @@ func (r *reader) readWithoutProbe(ctx context.Context) {
 		if err == nil {
 			r.identify(ctx, path)
 			r.readConditions(ctx, path)
+			r.SettleHeartbeat(ctx, r.readOn(path))
 		}
 		return err
 	})

@@ -291,12 +291,14 @@ const (
 	DeviceUnreadable DeviceProblem = "Unreadable"
 	// DeviceExchanged means that the device reports an identity that its IOModule does not allow.
 	DeviceExchanged DeviceProblem = "Exchanged"
-	// DeviceHalted means that the device reports a failure or a stopped program, or has done so in the last 5 s.
+	// DeviceHalted means that the device reports a failure or a stopped program, or its heartbeat stands still. It ends 5 s after that.
 	DeviceHalted DeviceProblem = "Halted"
+	// DeviceUnproven means that the runtime has not yet seen the heartbeat of the device change.
+	DeviceUnproven DeviceProblem = "Unproven"
 )
 
 // Holds reports whether the problem holds a running Unit. An unknown problem does.
-func (p DeviceProblem) Holds() bool { return p != "" && p != DeviceWithoutValues }
+func (p DeviceProblem) Holds() bool { return p != "" && p != DeviceWithoutValues && p != DeviceUnproven }
 
 // TagList is the response to a GET of TagsPath, sorted by ControlModule and name.
 type TagList struct {

@@ -1,0 +1,132 @@
+package device
+
+import (
+	"context"
+	"time"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
+)
+
+// Read reads channels of a device on one path.
+type Read func(context.Context, []driver.Channel) ([]driver.Sample, error)
+
+// Program returns what the heartbeat shows.
+func (m *Monitor) Program() Program { return m.currentHeartbeat().Program }
+
+// AliveAt returns the latest time at which the program of the device is known to have run, or zero. Without a heartbeat, that is now.
+func (m *Monitor) AliveAt() time.Time {
+	if m.heartbeat == nil {
+		return m.options.Clock.Now()
+	}
+	return m.currentHeartbeat().aliveAt
+}
+
+// HeartbeatInDoubt reports whether the heartbeat has looked the same for half of its timeout, and the device is not halted yet.
+func (m *Monitor) HeartbeatInDoubt() bool { return m.currentHeartbeat().inDoubt() }
+
+// currentHeartbeat returns a copy of the heartbeat, or the zero value.
+func (m *Monitor) currentHeartbeat() *heartbeat {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.heartbeat == nil {
+		return &heartbeat{}
+	}
+	return new(*m.heartbeat)
+}
+
+// WantProofOfLife makes the readings of the heartbeat frequent for a moment, until AliveAt has passed the present time.
+func (m *Monitor) WantProofOfLife() {
+	if m.heartbeat == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.heartbeat.wantedAt = m.options.Clock.Now()
+	wakeup.Send(m.proofWanted)
+}
+
+// FollowHeartbeat reads the heartbeat until ctx ends, except while the device fails. These readings do not decide whether it answers.
+func (m *Monitor) FollowHeartbeat(ctx context.Context, read Read) {
+	if m.heartbeat == nil {
+		return
+	}
+	m.WantProofOfLife()
+	for ctx.Err() == nil {
+		switch wait := m.untilHeartbeat(); {
+		case m.State().Failing:
+			m.sleep(ctx, m.currentHeartbeat().usualPause(), nil)
+		case wait > 0:
+			m.sleep(ctx, wait, m.proofWanted)
+		default:
+			m.readHeartbeat(ctx, read)
+		}
+	}
+}
+
+// SampleHeartbeat reads the heartbeat on a path that is open only for a moment. It reads twice if a proof of life is wanted.
+func (m *Monitor) SampleHeartbeat(ctx context.Context, read Read) {
+	if m.heartbeat != nil && m.readHeartbeat(ctx, read) && m.currentHeartbeat().hurried() {
+		m.sleep(ctx, m.untilHeartbeat(), nil)
+		m.readHeartbeat(ctx, read)
+	}
+}
+
+// SettleHeartbeat reads the heartbeat on a path that is opened after each check. If it has looked the same for its timeout, the readings
+// go on until it changes or the device is halted. The next check comes earlier by a random time, so that the readings are irregular.
+func (m *Monitor) SettleHeartbeat(ctx context.Context, read Read) {
+	if m.heartbeat == nil {
+		return
+	}
+	for m.readHeartbeat(ctx, read) && m.currentHeartbeat().stillFor(m.heartbeat.timeout) {
+		m.sleep(ctx, m.untilHeartbeat(), nil)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.nextCheck = m.nextCheck.Add(-time.Duration(m.options.Rand.Int64N(int64(m.interval() / 2))))
+}
+
+func (m *Monitor) untilHeartbeat() time.Duration {
+	return m.currentHeartbeat().due(m.Pace().Period).Sub(m.options.Clock.Now())
+}
+
+// readHeartbeat reads the heartbeat once. It reports whether it has got a value.
+func (m *Monitor) readHeartbeat(ctx context.Context, read Read) bool {
+	h := m.heartbeat
+	started := m.options.Clock.Now()
+	var value string
+	err := h.invalid
+	if err == nil {
+		err = m.CallConcurrently(ctx, 1, func(ctx context.Context) (err error) {
+			value, err = heartbeatValue(read(ctx, []driver.Channel{h.source.channel}))
+			return err
+		})
+	}
+	if ctx.Err() != nil {
+		return false
+	}
+	m.mu.Lock()
+	before := h.Program
+	h.record(value, err, started, m.options.Clock.Now())
+	h.jitter = m.options.Rand.Float64()
+	after := h.Program
+	m.mu.Unlock()
+	if after.Stopped != before.Stopped {
+		m.options.Log.Info("Device heartbeat changed", "module", m.name, "halted", after.Stopped != "", "cause", after.Stopped)
+	}
+	if after != before {
+		m.options.ProgramChanged()
+	}
+	return err == nil
+}
+
+// sleep waits for a duration, a wake-up or the end of ctx.
+func (m *Monitor) sleep(ctx context.Context, d time.Duration, woken <-chan struct{}) {
+	timer := m.options.Clock.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+	case <-woken:
+	case <-timer.C():
+	}
+}

@@ -97,7 +97,9 @@ func checkOf(unit *v1alpha1.Unit) *runtimeapi.Check {
 	if !effective.LogicOf(&unit.Spec).HasConditions() && len(unit.Status.Writes) == 0 {
 		return nil
 	}
-	return &runtimeapi.Check{ID: c.ID, Command: c.Command, Manual: c.ManualFor != nil, Parameters: effective.RunParameters(unit, c)}
+	return &runtimeapi.Check{
+		ID: c.ID, Command: c.Command, Manual: c.ManualFor != nil, Override: c.Override, Parameters: effective.RunParameters(unit, c),
+	}
 }
 
 // permissive returns what the runtime has read for the pending command, or nil.

@@ -182,14 +182,16 @@ func TestRunWithParameterAndThenByHand(t *testing.T) {
 	e.waitForTags(t)
 
 	t.Log("A step writes the parameter of the run. Users cannot write its tag.")
-	assert.Contains(t, u.pluginFails("start", "mixer", "--set", "speed=51"), "spec.parameters[0]")
+	tooFast := []v1alpha1.ParameterValue{{Name: "speed", Value: 51}}
+	_, err := e.command(t, starter, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart, Parameters: tooFast})
+	assert.ErrorContains(t, err, "spec.parameters[speed]")
 	u.pluginSoon("start", "mixer", "--set", "speed=40")
 	u.pluginShows(`speed +40 `, "tags", "mixer")
 	assert.Contains(t, u.pluginFails("write", "mixer", "drive/speed=7"), "--manual")
 	u.plugin("hold", "mixer")
 
 	t.Log("CLEAR needs the verb start, and a failed stop.")
-	_, err := e.command(t, stopper, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandClear})
+	_, err = e.command(t, stopper, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandClear})
 	assert.ErrorContains(t, err, `needs the verb "start"`)
 	_, err = e.command(t, starter, v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandClear})
 	assert.True(t, apierrors.IsConflict(err), "CLEAR without a failed stop: %v", err)

@@ -75,8 +75,8 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 			})
 			t.Logf("server gone and device cut -> hold value in the other device %v", held.Sub(gone).Round(time.Millisecond))
 			assert.LessOrEqual(t, held.Sub(gone), runtimeapi.ContactTimeout+faultLimit)
-			// The last desired state may be up to one runtimeapi.KeepAlive older than the end of the server.
-			assert.GreaterOrEqual(t, held.Sub(ended), runtimeapi.ContactTimeout-runtimeapi.KeepAlive-time.Second)
+			// The runtime counts from the last report that the server has confirmed, which is less than a lease before its end.
+			assert.GreaterOrEqual(t, held.Sub(ended), runtimeapi.ContactTimeout-runtimeapi.Lease)
 			// The runtime restarts, and must still know that it holds.
 			require.NoError(t, syscall.Kill(pidOf(t, pods["lost"]), syscall.SIGKILL))
 			time.Sleep(time.Until(gone.Add(away)))

@@ -53,6 +53,8 @@ func startExample(t *testing.T, unit string, moves ...string) example {
 	moves = append(moves, "site-a", e.name, "127.0.51.", fmt.Sprintf("127.0.%d.", network))
 	env.MustKubectl(t, strings.NewReplacer(moves...).Replace(manifest), "apply", "-f", "-")
 	e.ready(t, unit)
+	// The runtime must also have seen each heartbeat change.
+	harness.Within(settleLimit).For(t, "the Unit can start", func() bool { return len(e.site.unit(t, unit).Status.Blockers) == 0 })
 	return e
 }
 

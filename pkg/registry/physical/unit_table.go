@@ -21,7 +21,8 @@ type unitTable = object.Table[*physical.Unit]
 func newUnitTable(clock clock.PassiveClock) unitTable {
 	table := unitTable{Clock: clock}
 	table.Columns = []object.Column[*physical.Unit]{
-		{Name: "State", Description: "ISA-88 state, and whether the run is manual.", Cell: func(u *physical.Unit) any { return stateText(u) }},
+		{Name: "State", Description: "ISA-88 state, and whether the run is manual.",
+			Cell: func(u *physical.Unit) any { return stateText(u) }},
 		{Name: "Since", Description: "Time since the last change of state.",
 			Cell: func(u *physical.Unit) any { return table.SinceIfSet(u.Status.LastTransitionTime) }},
 		{Name: "Hold", Description: "Whether the equipment is not safe, why the Unit is held, and which sequence failed.",

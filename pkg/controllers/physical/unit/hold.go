@@ -117,7 +117,8 @@ func (d *draft) causes() []v1alpha1.UnitHoldCause {
 			causes = append(causes, m.cause())
 		}
 	}
-	return slices.Concat(causes, d.lostDevices(), d.removedOutputs(), d.interlockCauses(), d.manualCauses(), d.failedStopCauses(), d.runtimeCauses())
+	return slices.Concat(causes, d.lostDevices(), d.removedOutputs(), d.interlockCauses(), d.manualCauses(),
+		d.failedStopCauses(), d.runtimeCauses())
 }
 
 // cause returns the cause of a hold for the state of the device.

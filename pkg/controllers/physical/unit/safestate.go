@@ -24,7 +24,8 @@ func (d *draft) setSafeState() {
 		return
 	}
 	known := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionSafeState) != nil
-	if known && d.runtime.awaited && !d.status.FailedStop.Latched() && !d.stateChanged && holdCommand(&d.status) == holdCommand(&d.unit.Status) {
+	sameHold := !d.stateChanged && holdCommand(&d.status) == holdCommand(&d.unit.Status)
+	if known && sameHold && d.runtime.awaited && !d.status.FailedStop.Latched() {
 		// Keep the condition until the runtime has had time to report to the new controllers.
 		d.recheckIn(awaitLimit)
 		return

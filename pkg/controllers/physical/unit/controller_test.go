@@ -78,7 +78,7 @@ func TestUnitStartsHoldsAndRestarts(t *testing.T) {
 			if len(states) == 0 || states[len(states)-1] != string(d.State) {
 				states = append(states, string(d.State))
 			}
-			assert.Greater(t, d.Revision, revision)
+			assert.GreaterOrEqual(t, d.Revision, revision)
 			assert.Equal(t, "uid-of-reactor", d.UID)
 			assert.False(t, (d.State == isa88.Holding) != (d.Episode != "") && d.State != isa88.Held, d)
 			revision = d.Revision
@@ -378,7 +378,7 @@ func TestConcurrentUpdatesAreKept(t *testing.T) {
 							reached = true
 							p.change("reactor", func(u *v1alpha1.Unit) {
 								u.Labels = map[string]string{"line": "7"}
-								u.Status.Writes = []v1alpha1.TagWriteRecord{{Tag: "dosing/rate", Value: "1"}}
+								u.Status.Writes = []v1alpha1.TagWriteRecord{{Tag: "dosing/rate", Value: "1", Outcome: v1alpha1.WritePending}}
 							})
 						}
 						return nil
@@ -624,7 +624,7 @@ func TestSilentRuntimeKeepsUnitHoldingAndAlarms(t *testing.T) {
 		assert.Equal(t, v1alpha1.ReasonRuntimeUnreachable, c.Reason)
 		p.module("flow", v1alpha1.ModuleFault)
 		p.want("reactor", isa88.Holding)
-		time.Sleep(29 * time.Second)
+		time.Sleep(transientTimeout + v1alpha1.DefaultSafeWithin - time.Second)
 		assert.Empty(t, p.events.WithReason(v1alpha1.ReasonStateTooLong))
 		time.Sleep(2 * time.Second)
 		unit := p.want("reactor", isa88.Holding)

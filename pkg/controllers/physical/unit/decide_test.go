@@ -829,15 +829,19 @@ func TestLatchBecomesHold(t *testing.T) {
 // Req: P-16b
 func TestTransientStateTimeoutOnlyAlarms(t *testing.T) {
 	for _, state := range isa88.States() {
+		limit := 30 * time.Second
+		if isa88.Holds(state) {
+			limit += v1alpha1.DefaultSafeWithin
+		}
 		for _, tc := range []struct {
 			name    string
 			inState time.Duration
 			since   *metav1.Time
 			late    bool
 		}{
-			{"in time", 29 * time.Second, at(-29 * time.Second), false},
-			{"late by the stored time", 0, at(-30 * time.Second), true},
-			{"late, clock set back", 30 * time.Second, at(time.Hour), true},
+			{"in time", limit - time.Second, at(time.Second - limit), false},
+			{"late by the stored time", 0, at(-limit), true},
+			{"late, clock set back", limit, at(time.Hour), true},
 		} {
 			f := factsOf(unitIn(state), moduleIn("flow", v1alpha1.ModuleOnline))
 			f.unit.Status.LastTransitionTime = tc.since

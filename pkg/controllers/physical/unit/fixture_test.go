@@ -548,6 +548,9 @@ func (r *runtimes) do(name string) {
 	u.reported.Desired = &desired
 	u.reported.Applied = !r.slow[name]
 	u.reported.AlarmsKnown = true
+	if desired.Check != nil {
+		u.reported.Permissive = &runtimeapi.Permissive{Check: desired.Check.ID}
+	}
 	if latch := u.reported.Latch; latch != nil && desired.LatchAcknowledged == latch.ID && !isa88.Holdable(desired.State) {
 		u.reported.Latch = nil
 	}

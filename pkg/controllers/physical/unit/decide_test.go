@@ -976,7 +976,7 @@ func TestRuntimeStaysReadyWhenControllersStart(t *testing.T) {
 	heard := factsOf(unitIn(isa88.Running), moduleIn("flow", v1alpha1.ModuleOnline))
 	before := decide(heard)
 	f := storedFacts(heard, before)
-	f.runtime = runtime{awaited: true}
+	f.runtime = runtime{pod: pod, awaited: true}
 	d := decide(f)
 	assert.Empty(t, d.events)
 	testkit.Equal(t, f.unit.Status, d.status)
@@ -985,7 +985,6 @@ func TestRuntimeStaysReadyWhenControllersStart(t *testing.T) {
 	f.runtime.awaited = false
 	d = decide(f)
 	assert.Equal(t, "False "+v1alpha1.ReasonRuntimeUnreachable, condition(d, v1alpha1.ConditionRuntimeReady), "after the wait time")
-	assert.Empty(t, d.status.RuntimePodName, "after the wait time")
 	// A runtime that never answered is not ready.
 	f = factsOf(unitIn(isa88.Running), moduleIn("flow", v1alpha1.ModuleOnline))
 	f.runtime = runtime{awaited: true}

@@ -378,7 +378,7 @@ func TestConcurrentUpdatesAreKept(t *testing.T) {
 							reached = true
 							p.change("reactor", func(u *v1alpha1.Unit) {
 								u.Labels = map[string]string{"line": "7"}
-								u.Status.Writes = []v1alpha1.TagWriteRecord{{Tag: "dosing/rate", Value: "1", Outcome: v1alpha1.WritePending}}
+								u.Status.Writes = []v1alpha1.TagWriteRecord{{Tag: "dosing/rate", Outcome: v1alpha1.WritePending}}
 							})
 						}
 						return nil

@@ -254,10 +254,10 @@ func TestEachLimitIsAnAlarm(t *testing.T) {
 // Req: R-05
 func TestNewRuntimeResumesAlarmsOfOutputs(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
-		d := s.runWith(moduleEntry("io", 1), output("pump", ""), output("fan", ""))
+		d := s.runWith(moduleEntry("io", 1), output("pump", `,"onDifference":"Report"`), output("fan", ""))
 		previous := func(name string) runtimeapi.Alarm {
 			return runtimeapi.Alarm{
-				TagKey: runtimeapi.TagKey{ControlModule: "m", Name: name}, Reason: v1alpha1.ReasonSetpointNotKept,
+				TagKey: runtimeapi.TagKey{ControlModule: "m", Name: name}, Reason: v1alpha1.ReasonValueLost,
 				Message: "previous", Since: time.Now().Add(-time.Hour),
 			}
 		}
@@ -270,7 +270,7 @@ func TestNewRuntimeResumesAlarmsOfOutputs(t *testing.T) {
 		after(time.Minute)
 		alarms := s.ReportedState().Alarms
 		require.Len(t, alarms, 1, "the cause of the other one is gone")
-		assert.Contains(t, alarms[0].Message, "value not kept")
+		assert.Contains(t, alarms[0].Message, "value lost")
 		assert.Equal(t, since, alarms[0].Since)
 	})
 }

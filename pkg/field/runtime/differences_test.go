@@ -66,7 +66,7 @@ func TestRewritesEndUntilCommandOrReconnect(t *testing.T) {
 					later := d.writes()
 					assert.NotContains(t, later, "pump")
 					assert.Equal(t, policy != "Rewrite", strings.Contains(later, "alive"), "the watchdog goes on")
-					assert.Len(t, s.ReportedState().Alarms, 1)
+					assert.Contains(t, alarmsOf(s.ReportedState()), "m/pump hold value not kept")
 				}
 				for i, command := range []string{"first", "second"} {
 					s.putDesired(runtimeapi.DesiredState{Revision: int64(2 + i), State: isa88.Holding, Command: command})
@@ -120,42 +120,11 @@ func TestUnobservedOutputIsNotReportedAsHeld(t *testing.T) {
 func TestSkippedOutputIsNamedAndNotWritten(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		d := s.runWith(moduleEntry("io", 1), output("pump", ""), output("discharge", ""))
-		s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Stopping, Skipped: `[{"controlModule":"m","name":"pump"}]`})
+		s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Stopping, Skipped: []runtimeapi.TagKey{{ControlModule: "m", Name: "pump"}}})
 		after(time.Minute)
 		assert.Equal(t, "discharge=0", d.writes())
 		require.Equal(t, "unreachable", s.holding())
 		assert.Equal(t, runtimeapi.ReasonSkipped, s.ReportedState().Outstanding[0].Reason)
-	})
-}
-
-// Req: S-13
-func TestChangedSetpointRaisesAnAlarm(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		d := s.runWith(moduleEntry("io", 1), output("pump", ""), output("discharge", `,"onDifference":"Accept"`))
-		for _, name := range []string{"pump", "discharge"} {
-			_, refusal := s.write("m/"+name, "40")
-			require.Nil(t, refusal)
-			d.set(name, int16(100))
-		}
-		check := func() {
-			after(time.Minute)
-			require.Len(t, s.ReportedState().Alarms, 1)
-			assert.Equal(t, "value not kept: wrote 40, but the device reported 100", s.ReportedState().Alarms[0].Message)
-		}
-		check()
-
-		file := string(s.Config().File)
-		s.restartAsPod("")
-		s.apply(file)
-		s.putDesired(runtimeapi.DesiredState{
-			Revision: 2, State: isa88.Running, Commanded: `[{"controlModule":"m","name":"pump","value":"40"}]`,
-		})
-		check()
-		assert.Equal(t, "pump=40 discharge=40", d.writes())
-
-		s.putState(3, isa88.Holding, "e")
-		after(3 * time.Second)
-		assert.Empty(t, s.ReportedState().Alarms)
 	})
 }
 

@@ -108,7 +108,7 @@ func TestValuesOfSunSpecDevice(t *testing.T) {
 			"door":      "",
 			"kilowatts": `,"scaling":{"factor":0.001},"scaleFrom":"power_SF","unit":"kW"`,
 			"raw":       `,"scaling":{}`,
-			"written":   `,"access":"ReadWrite"`,
+			"written":   `,"access":"ReadWrite","role":"Setpoint"`,
 		} {
 			channel := name
 			if more != "" {

@@ -42,7 +42,7 @@ func TestInterlockHoldsWithinOnePeriod(t *testing.T) {
 				after(period + 100*time.Millisecond)
 				assert.Equal(t, holdValues, plc.writes())
 				require.NotNil(t, s.ReportedState().Latch)
-				assert.Contains(t, s.ReportedState().Latch.Interlock.Message, "m/level is 93 %, above 90")
+				assert.Contains(t, s.ReportedState().Latch.Causes[0].Message, "m/level is 93 %, above 90")
 			})
 		})
 	}
@@ -62,24 +62,6 @@ func TestShortExcursionTripsNothing(t *testing.T) {
 			assert.Empty(t, plc.writes(), offset)
 		})
 	}
-}
-
-// Req: E-01
-func TestHeartbeatThatStandsStillHolds(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		plc := s.equip(`"interlocks":[{"name":"stopped","tag":"m/level","unchangedFor":"5s"}]`, time.Second)
-		assert.Equal(t, []string{"stopped"}, s.ReportedState().UndecidedInterlocks, "before the first change")
-		s.next(isa88.Running)
-		for beat := range 20 {
-			plc.set("level", uint16(beat))
-			after(2 * time.Second)
-		}
-		assert.Empty(t, s.ReportedState().UndecidedInterlocks)
-		after(2900 * time.Millisecond)
-		assert.Empty(t, plc.writes())
-		after(1200 * time.Millisecond)
-		assert.Equal(t, holdValues, plc.writes())
-	})
 }
 
 // Req: E-01
@@ -149,7 +131,7 @@ func TestBypassEndsWithoutServer(t *testing.T) {
 		plc := s.equip(overfill, time.Second)
 		plc.set("level", uint16(93))
 		s.next(isa88.Running, func(d *runtimeapi.DesiredState) {
-			d.Bypasses = inJSON(map[string]time.Time{"overfill": time.Now().Add(time.Minute), "other": time.Now().Add(time.Hour)})
+			d.Bypasses = map[string]time.Time{"overfill": time.Now().Add(time.Minute), "other": time.Now().Add(time.Hour)}
 		})
 		after(59 * time.Second)
 		assert.Empty(t, plc.writes())
@@ -162,7 +144,7 @@ func TestBypassEndsWithoutServer(t *testing.T) {
 // Req: E-03
 func TestTimeOfHoldDoesNotCompleteRun(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
-		plc := s.equip(`"completeWhen":{"tag":"m/level","unchangedFor":"10s"}`, time.Second)
+		plc := s.equip(`"completeWhen":{"tag":"m/level","above":50,"for":"10s"}`, time.Second)
 		s.next(isa88.Running)
 		after(2 * time.Second)
 		plc.set("level", uint16(51))
@@ -247,7 +229,7 @@ func TestInterlockWorksWhileProbeIsAway(t *testing.T) {
 		plc.set("level", uint16(93))
 		after(2 * time.Second)
 		assert.Equal(t, holdValues, plc.writes())
-		assert.Contains(t, s.ReportedState().Latch.Interlock.Message, "above 90")
+		assert.Contains(t, s.ReportedState().Latch.Causes[0].Message, "above 90")
 	})
 }
 

@@ -27,6 +27,13 @@ func breakSensor(f *fakeDevice) {
 	f.refused["level"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
 }
 
+// checks asks for the permissive of a command.
+func checks(command v1alpha1.UnitCommandName) func(*runtimeapi.DesiredState) {
+	return func(d *runtimeapi.DesiredState) {
+		d.Check = &runtimeapi.Check{ID: fmt.Sprint("command-", d.Revision), Command: command}
+	}
+}
+
 func fill(f *fakeDevice) { f.values["level"] = uint16(93) }
 
 // Req: E-06
@@ -38,29 +45,28 @@ func TestStartNeedsFreshValuesOnSafeSide(t *testing.T) {
 		bypassed bool
 		blocker  string
 	}{
-		"all is well":             {overfill + "," + dose, func(*fakeDevice) {}, false, ""},
-		"bad interlock":           {overfill, breakSensor, false, "interlock overfill"},
-		"bad, armed later":        {interlock(`"above":90,"armed":"Running"`), breakSensor, false, "m/level has no good value"},
-		"bad completeWhen":        {dose, breakSensor, false, "completeWhen: m/level has no good value"},
-		"bad safeWhen":            {`"safeWhen":[{"tag":"m/level","below":1}]`, breakSensor, false, "safeWhen: m/level has no good value"},
-		"no answer":               {overfill, func(f *fakeDevice) { f.link = linkDown }, false, "m/level"},
-		"true, but not for long":  {interlock(`"above":90,"for":"1m"`), fill, false, "interlock i: m/level is 93 %, above 90"},
-		"true, armed later":       {interlock(`"above":90,"for":"1m","armed":"Running"`), fill, false, ""},
-		"bypassed":                {interlock(`"above":90`), breakSensor, true, ""},
-		"unchanged, not for long": {interlock(`"unchangedFor":"3h"`), fill, false, ""},
-		"full meter":              {dose, fill, false, "so the run would end at once"},
-		"soak":                    {`"completeWhen":{"tag":"m/level","above":60,"for":"1m"}`, fill, false, ""},
+		"all is well":            {overfill + "," + dose, func(*fakeDevice) {}, false, ""},
+		"bad interlock":          {overfill, breakSensor, false, "interlock overfill"},
+		"bad, armed later":       {interlock(`"above":90,"armed":"Running"`), breakSensor, false, "m/level has no good value"},
+		"bad completeWhen":       {dose, breakSensor, false, "completeWhen: m/level has no good value"},
+		"bad safeWhen":           {`"safeWhen":[{"tag":"m/level","below":1}]`, breakSensor, false, "safeWhen: m/level has no good value"},
+		"no answer":              {overfill, func(f *fakeDevice) { f.link = linkDown }, false, "m/level"},
+		"true, but not for long": {interlock(`"above":90,"for":"1m"`), fill, false, "interlock i: m/level is 93 %, above 90"},
+		"true, armed later":      {interlock(`"above":90,"for":"1m","armed":"Running"`), fill, false, ""},
+		"bypassed":               {interlock(`"above":90`), breakSensor, true, ""},
+		"full meter":             {dose, fill, false, "so the run would end at once"},
+		"soak":                   {`"completeWhen":{"tag":"m/level","above":60,"for":"1m"}`, fill, false, ""},
 	} {
 		bypass := func(d *runtimeapi.DesiredState) {
 			if tc.bypassed {
-				d.Bypasses = inJSON(map[string]time.Time{"i": time.Now().Add(time.Hour)})
+				d.Bypasses = map[string]time.Time{"i": time.Now().Add(time.Hour)}
 			}
 		}
 		t.Run(name+", before the command", func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				plc := s.equip(tc.logic, time.Hour)
 				plc.with(tc.spoil)
-				s.next(isa88.Idle, bypass, func(d *runtimeapi.DesiredState) { d.Check = "start" })
+				s.next(isa88.Idle, bypass, checks(v1alpha1.CommandStart))
 				after(time.Millisecond)
 				result := s.ReportedState().Permissive
 				require.NotNil(t, result)
@@ -87,7 +93,7 @@ func TestDelayThatEndedInIdleRefusesNothing(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.equip(`"completeWhen":{"tag":"m/level","above":40,"for":"10s"}`, time.Second)
 		after(time.Minute)
-		s.next(isa88.Idle, func(d *runtimeapi.DesiredState) { d.Check = "start" })
+		s.next(isa88.Idle, checks(v1alpha1.CommandStart))
 		after(time.Millisecond)
 		assert.Empty(t, s.ReportedState().Permissive.Blockers)
 	})
@@ -137,7 +143,7 @@ func TestRunWithDeadMeterIsHeld(t *testing.T) {
 			assert.Empty(t, plc.writes(), "within the fault time")
 			after(2200 * time.Millisecond)
 			assert.Equal(t, holdValues, plc.writes())
-			assert.Equal(t, v1alpha1.ObjectCompleteWhen, s.ReportedState().Latch.Interlock.Name)
+			assert.Equal(t, v1alpha1.ObjectCompleteWhen, s.ReportedState().Latch.Causes[0].Object)
 		})
 	}
 }
@@ -150,7 +156,6 @@ func TestDelaysSurviveChangeOfRuntime(t *testing.T) {
 	for logic, countsGap := range map[string]bool{
 		`"interlocks":[{"name":"i","tag":"m/level","above":90,"for":"60s"}]`:                   true,
 		`"interlocks":[{"name":"i","tag":"m/level","above":90,"for":"60s","armed":"Running"}]`: true,
-		`"interlocks":[{"name":"i","tag":"m/level","unchangedFor":"60s"}]`:                     false,
 		`"completeWhen":{"tag":"m/level","above":90,"for":"60s"}`:                              false,
 	} {
 		for _, withServer := range []bool{true, false} {
@@ -164,16 +169,16 @@ func TestDelaysSurviveChangeOfRuntime(t *testing.T) {
 					began := time.Now()
 					after(first)
 					file := string(s.Config().File)
-					previous := runtimeapi.PreviousDelays{Age: gap, Delays: s.ReportedState().Delays}
+					previous := runtimeapi.PreviousProgress{Age: gap, Progress: s.ReportedState().Progress}
 					s.stop()
 					after(gap)
 					if withServer {
-						require.NoError(t, os.Remove(s.state+".delays"))
+						require.NoError(t, os.Remove(s.state+".progress"))
 					}
 					s.boot()
 					s.apply(file)
 					if withServer {
-						s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.Delays = inJSON(previous) })
+						s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.Previous = &previous })
 					}
 					for s.ReportedState().Latch == nil && time.Since(began) < 3*delay {
 						after(100 * time.Millisecond)
@@ -191,13 +196,15 @@ func TestDelaysSurviveChangeOfRuntime(t *testing.T) {
 }
 
 // Req: E-06
-func TestPreviousDelayOfOtherValueDoesNotCount(t *testing.T) {
+func TestPreviousDelayOfOtherLimitDoesNotCount(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
-		plc := s.equip(`"interlocks":[{"name":"i","tag":"m/level","unchangedFor":"60s"}]`, time.Second)
+		s.equip(`"interlocks":[{"name":"i","tag":"m/level","above":40,"for":"60s"}]`, time.Second)
 		s.next(isa88.Running)
 		after(50 * time.Second)
-		plc.with(fill)
-		s.restartProgram()
+		file := strings.Replace(string(s.Config().File), `"above":40`, `"above":45`, 1)
+		s.stop()
+		s.boot()
+		s.apply(file)
 		after(59 * time.Second)
 		assert.Nil(t, s.ReportedState().Latch)
 	})
@@ -217,32 +224,4 @@ func TestFrozenRuntimeDoesNotShortenSoak(t *testing.T) {
 		after(17 * time.Second)
 		assert.Nil(t, s.ReportedState().Latch)
 	})
-}
-
-// Req: E-01
-func TestHeartbeatOfAnyFrequencyTripsNothing(t *testing.T) {
-	random := rand.New(rand.NewPCG(36, 3))
-	for _, cycle := range []time.Duration{time.Second, 500 * time.Millisecond, 200 * time.Millisecond, 100 * time.Millisecond} {
-		phase := time.Duration(random.Int64N(int64(cycle)))
-		t.Run(fmt.Sprint(cycle, phase), func(t *testing.T) {
-			bubble(t, func(t *testing.T, s *site) {
-				plc := s.equip(`"interlocks":[{"name":"halted","tag":"m/level","unchangedFor":"5s"}]`, time.Second)
-				s.next(isa88.Running)
-				time.Sleep(phase)
-				for i := range int(2 * time.Minute / (cycle / 2)) {
-					plc.set("level", uint16(i%2))
-					time.Sleep(cycle / 2)
-				}
-				assert.Nil(t, s.ReportedState().Latch)
-				after(6100 * time.Millisecond)
-				assert.NotNil(t, s.ReportedState().Latch, "the program stops")
-				after(time.Duration(random.Int64N(int64(time.Minute/cycle))) * cycle)
-				for i := range int(15 * time.Second / (cycle / 2)) {
-					plc.set("level", uint16(i%2))
-					time.Sleep(cycle / 2)
-				}
-				assert.Empty(t, s.ReportedState().Interlocks, "it runs again")
-			})
-		})
-	}
 }

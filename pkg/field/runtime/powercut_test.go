@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -17,7 +18,7 @@ func TestUnwatchedHoldsOnlyWithoutEarlierContact(t *testing.T) {
 	running := runtimeapi.DesiredState{State: isa88.Running}
 	standby := runtimeapi.DesiredState{State: isa88.Running, ActiveRuntime: "another-pod"}
 	unwatchedStandby := standby
-	unwatchedStandby.Unwatched = true
+	unwatchedStandby.Phase = runtimeapi.PhaseUnwatched
 	for name, tc := range map[string]struct {
 		earlier  runtimeapi.DesiredState
 		restarts bool
@@ -42,7 +43,7 @@ func TestUnwatchedHoldsOnlyWithoutEarlierContact(t *testing.T) {
 						after(time.Minute)
 						require.Empty(t, drive.writes(), "written before the server is back")
 					}
-					latch := s.putDesired(runtimeapi.DesiredState{Revision: 1, State: state, Unwatched: true}).Latch
+					latch := s.putDesired(runtimeapi.DesiredState{Revision: 1, State: state, Phase: runtimeapi.PhaseUnwatched}).Latch
 					after(3 * time.Second)
 					writes := drive.writes()
 					if !tc.holds {
@@ -51,7 +52,7 @@ func TestUnwatchedHoldsOnlyWithoutEarlierContact(t *testing.T) {
 						return
 					}
 					require.NotNil(t, latch)
-					assert.True(t, latch.Unwatched)
+					assert.Equal(t, v1alpha1.ObjectSupervision, latch.Causes[0].Object)
 					assert.True(t, strings.HasPrefix(writes, "speed=0 "), "have writes %q, want the hold value first", writes)
 				})
 			})

@@ -20,6 +20,10 @@ const (
 	comparedLimit  = `"access":"ReadWrite","holdValue":"0"`
 	acceptedLimit  = comparedLimit + `,"onDifference":"Accept"`
 	writeOnlyLimit = `"access":"Write","holdValue":"0"`
+
+	comparedSetpoint  = `"access":"ReadWrite","role":"Setpoint"`
+	acceptedSetpoint  = comparedSetpoint + `,"onDifference":"Accept"`
+	writeOnlySetpoint = `"access":"Write","role":"Setpoint"`
 )
 
 // inverter is a Unit whose tag m/limit is refreshed every 4 s.
@@ -119,77 +123,8 @@ func TestRefreshFollowsTheStates(t *testing.T) {
 }
 
 // Req: F-13
-func TestHoldEndsRefreshWithoutHoldValue(t *testing.T) {
-	withInverter(t, `"access":"ReadWrite"`, "", func(t *testing.T, i inverter) {
-		i.next(isa88.Held)
-		after(time.Second)
-		i.next(isa88.Running)
-		assert.Empty(t, i.limitsIn(time.Minute))
-		assert.Empty(t, i.alarms())
-	})
-}
-
-// Req: F-13
-func TestEndedRefreshNeverResumes(t *testing.T) {
-	for name, test := range map[string]struct {
-		declaration string
-		event       func(inverter)
-		cause       string
-	}{
-		"changed at the device": {comparedLimit, func(i inverter) {
-			i.plc.set("limit", uint16(100))
-			assert.Empty(i.t, i.limitsIn(5*time.Second))
-			i.plc.set("limit", uint16(40))
-		}, "wrote 40, but the device reported 100"},
-		"refused writes": {writeOnlyLimit, func(i inverter) {
-			defer i.failWrites(true)()
-			after(13 * time.Second)
-		}, "accepted no write for 12s (DeviceFailure)"},
-		"ignored writes": {comparedLimit, func(i inverter) {
-			defer i.failWrites(false)()
-			after(13 * time.Second)
-		}, "accepted no write for 12s (Uncertain)"},
-		"lost device": {acceptedLimit, func(i inverter) {
-			i.plc.cut()
-			defer i.plc.restore()
-			after(8 * time.Second)
-		}, "the device was lost"},
-		"lost server": {comparedLimit, func(i inverter) {
-			i.loseServer()
-			after(runtimeapi.Lease)
-			i.limitsIn(0)
-			assert.Empty(i.t, i.limitsIn(13*time.Second))
-			i.next(isa88.Running)
-		}, "the server was away"},
-		"uncertain write": {writeOnlyLimit, func(i inverter) {
-			defer i.failWrites(false)()
-			_, _ = i.write("m/limit", "10")
-		}, "got no response"},
-		"uncertain write that is not shown": {acceptedLimit, func(i inverter) {
-			defer i.failWrites(false)()
-			_, _ = i.write("m/limit", "10")
-		}, "does not show the expected value"},
-		"narrower range": {comparedLimit, func(i inverter) { i.edit(`"period":"1m"`, `"range":{"high":30}`) }, "outside the range"},
-		"other scaling":  {comparedLimit, func(i inverter) { i.edit(`"period":"1m"`, `"scaling":{"factor":2}`) }, "an edit"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			withInverter(t, test.declaration, "", func(t *testing.T, i inverter) {
-				test.event(i)
-				assert.Empty(t, i.limitsIn(8*time.Second))
-				assert.Contains(t, i.alarms(), v1alpha1.ReasonRefreshFailed)
-				assert.Contains(t, i.alarms(), test.cause)
-				i.next(isa88.Running)
-				i.set("20")
-				assert.NotEmpty(t, i.limitsIn(5*time.Second), "after the next write")
-				assert.Empty(t, i.alarms())
-			})
-		})
-	}
-}
-
-// Req: F-13
 func TestWriteDuringEditIsNotRefreshedAtAnotherDevice(t *testing.T) {
-	withInverter(t, writeOnlyLimit, "", func(t *testing.T, i inverter) {
+	withInverter(t, writeOnlySetpoint, "", func(t *testing.T, i inverter) {
 		response := make(chan struct{})
 		i.plc.with(func(f *fakeDevice) { f.writeHangs = response })
 		go func() { _, _ = i.write("m/limit", "50") }()
@@ -203,29 +138,6 @@ func TestWriteDuringEditIsNotRefreshedAtAnotherDevice(t *testing.T) {
 }
 
 // Req: F-13
-func TestAddedRefreshPeriodRevivesNoValue(t *testing.T) {
-	for _, declaration := range []string{acceptedLimit, writeOnlyLimit} {
-		for _, shown := range []uint16{40, 100} {
-			withInverter(t, declaration, "", func(t *testing.T, i inverter) {
-				i.edit(`"refreshPeriod":"4s",`, "")
-				i.plc.cut()
-				after(8 * time.Second)
-				i.plc.set("limit", shown)
-				i.plc.restore()
-				after(20 * time.Second)
-				i.edit(`"period":"1m",`, `"period":"1m","refreshPeriod":"20s",`)
-				if shown == 40 && declaration != writeOnlyLimit {
-					assert.Equal(t, "40", i.limitsIn(5*time.Second))
-					return
-				}
-				assert.Empty(t, i.limitsIn(5*time.Second))
-				assert.Contains(t, i.alarms(), "an edit has added the refreshPeriod")
-			})
-		}
-	}
-}
-
-// Req: F-13
 func TestShortFailureKeepsTheLastValue(t *testing.T) {
 	withInverter(t, comparedLimit, "", func(t *testing.T, i inverter) {
 		end := i.failWrites(true)
@@ -235,48 +147,6 @@ func TestShortFailureKeepsTheLastValue(t *testing.T) {
 		assert.Equal(t, "40 40", i.limitsIn(7*time.Second))
 		assert.Empty(t, i.alarms())
 	})
-}
-
-// Req: F-13
-func TestNewRuntimeRefreshesOnlyShownValues(t *testing.T) {
-	for _, declaration := range []string{comparedLimit, acceptedLimit, writeOnlyLimit} {
-		for _, shown := range []uint16{40, 100} {
-			withInverter(t, declaration, "", func(t *testing.T, i inverter) {
-				i.loseServer()
-				i.restartProgram()
-				i.plc.set("limit", shown)
-				require.Empty(t, i.limitsIn(5*time.Second), "without a desired state")
-				i.next(isa88.Running, func(d *runtimeapi.DesiredState) {
-					d.Commanded = `[{"controlModule":"m","name":"limit","value":"40"}]`
-				})
-				if shown == 40 && declaration != writeOnlyLimit {
-					assert.Equal(t, "40 40", i.limitsIn(6*time.Second))
-					assert.Empty(t, i.alarms())
-					return
-				}
-				assert.Empty(t, i.limitsIn(6*time.Second))
-				assert.Contains(t, i.alarms(), "a new runtime has taken over")
-			})
-		}
-	}
-}
-
-// Req: F-13
-func TestStopSequenceRefreshesOnlyShownValues(t *testing.T) {
-	logic := `"sequences":{"hold":[{"wait":"6s"},` + write("pump", "false") + `,{"wait":"4s"}]}`
-	for declaration, want := range map[string]string{comparedLimit: "40 0", acceptedLimit: "40 0", writeOnlyLimit: "0"} {
-		withInverter(t, declaration, logic, func(t *testing.T, i inverter) {
-			i.plc.with(func(f *fakeDevice) {
-				f.onWrite = func(address string, _ any) {
-					if address == "pump" && f.values["limit"] == uint16(40) {
-						f.values["limit"] = uint16(5)
-					}
-				}
-			})
-			i.next(isa88.Holding)
-			assert.Equal(t, want, i.limitsIn(11*time.Second), declaration)
-		})
-	}
 }
 
 // Req: F-13
@@ -318,7 +188,7 @@ func TestFailingHoldRefreshRaisesAlarm(t *testing.T) {
 			after(time.Second)
 			end := i.failWrites(false)
 			after(15 * time.Second)
-			assert.Contains(t, i.alarms(), v1alpha1.ReasonRefreshFailed)
+			assert.Contains(t, i.alarms(), v1alpha1.ReasonHoldValueMissing)
 			assert.Equal(t, safe, len(i.ReportedState().Outstanding) == 0)
 			end()
 			after(6 * time.Second)
@@ -342,62 +212,6 @@ func TestRefreshLeavesServicedDeviceToPeople(t *testing.T) {
 			assert.Len(t, i.ReportedState().Outstanding, 1)
 		})
 	}
-}
-
-// Admission refuses this for a Unit, but a ControlModule can be edited later.
-//
-// Req: F-13
-func TestCommandIsNeverRefreshed(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		order := tagEntry("m/order", "plc", `"dataType":"uint16","access":"Write","refreshPeriod":"1s"`)
-		plc := s.equip(`"sequences":{"start":[`+write("order", "2")+`]}`, time.Second, order)
-		s.next(isa88.Starting)
-		after(5 * time.Second)
-		assert.Equal(t, "order=2", plc.writes())
-	})
-}
-
-// Req: F-13
-func TestPulseIsNeverRefreshed(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		button := tagEntry("m/button", "plc", `"dataType":"uint16","access":"Write","holdValue":"0","refreshPeriod":"1s"`)
-		plc := s.equip(`"sequences":{"start":[`+write("button", "1")+`,{"wait":"3s"},`+write("button", "0")+`]}`, time.Second, button)
-		s.next(isa88.Starting)
-		after(5 * time.Second)
-		assert.Equal(t, "button=1 button=0", plc.writes())
-	})
-}
-
-// Req: F-13
-func TestRefreshDoesNotUndoStopStep(t *testing.T) {
-	// The PLC lowers the limit in the scan after the step. The refresh is due after 4 s.
-	const scan = 500 * time.Millisecond
-	for wait := 3 * time.Second; wait < 5*time.Second; wait += 130 * time.Millisecond {
-		logic := fmt.Sprintf(`"sequences":{"hold":[{"wait":%q},%s,{"wait":"10s"}]}`, wait, write("pump", "false"))
-		withInverter(t, comparedLimit, logic, func(t *testing.T, i inverter) {
-			i.plc.with(func(f *fakeDevice) {
-				f.delay = 200 * time.Millisecond
-				f.onWrite = func(address string, _ any) {
-					if address == "pump" {
-						time.AfterFunc(scan, func() { i.plc.set("limit", uint16(5)) })
-					}
-				}
-			})
-			i.next(isa88.Holding)
-			after(10 * time.Second)
-			assert.Regexp(t, "^(limit=40 )?pump=false$", i.plc.writes(), "step after %s", wait)
-		})
-	}
-}
-
-// Req: F-13
-func TestRefreshGoesOnBetweenStopSteps(t *testing.T) {
-	steps := strings.Repeat(write("pump", "false")+`,{"wait":"2s"},`, 10)
-	withInverter(t, comparedLimit, `"sequences":{"hold":[`+steps+`{"wait":"1s"}]}`, func(t *testing.T, i inverter) {
-		i.next(isa88.Holding)
-		assert.Regexp(t, "^40 40 40( 40)?$", i.limitsIn(19*time.Second))
-		assert.Empty(t, i.alarms())
-	})
 }
 
 // Req: F-13, S-14
@@ -443,6 +257,149 @@ func TestDisconnectingOutputDoesNotStarveRefreshes(t *testing.T) {
 					}
 				}
 			})
+		})
+	}
+}
+
+// Req: F-13
+func TestSetpointIsRefreshedInEveryState(t *testing.T) {
+	for _, declaration := range []string{comparedSetpoint, acceptedSetpoint, writeOnlySetpoint} {
+		withInverter(t, declaration, "", func(t *testing.T, i inverter) {
+			for _, state := range []isa88.State{isa88.Held, isa88.Running, isa88.Stopped, isa88.Idle} {
+				i.next(state)
+				assert.Regexp(t, "^40 40( 40)?$", i.limitsIn(10*time.Second), state)
+			}
+			assert.Empty(t, i.alarms())
+		})
+	}
+}
+
+// Req: F-13, E-09
+func TestLostValueIsNeverRefreshed(t *testing.T) {
+	for name, test := range map[string]struct {
+		declaration string
+		event       func(inverter)
+		cause       string
+	}{
+		"changed at the device": {
+			comparedSetpoint, func(i inverter) { i.plc.set("limit", uint16(100)) }, "wrote 40, but the device reported 100",
+		},
+		"refused writes": {writeOnlySetpoint, func(i inverter) {
+			defer i.failWrites(true)()
+			after(13 * time.Second)
+		}, "accepted no write for 12s"},
+		"ignored writes": {acceptedSetpoint, func(i inverter) {
+			defer i.failWrites(false)()
+			after(13 * time.Second)
+		}, "accepted no write for 12s"},
+		"lost device": {acceptedSetpoint, func(i inverter) {
+			i.plc.cut()
+			defer i.plc.restore()
+			after(8 * time.Second)
+		}, "the device was lost"},
+		"lost server": {writeOnlySetpoint, func(i inverter) {
+			i.loseServer()
+			after(runtimeapi.Lease)
+			assert.Empty(i.t, i.limitsIn(13*time.Second))
+			i.next(isa88.Running)
+		}, "accepted no write for 12s"},
+		"uncertain write": {writeOnlySetpoint, func(i inverter) {
+			defer i.failWrites(false)()
+			_, _ = i.write("m/limit", "10")
+		}, "accepted no write for 12s"},
+		"narrower range": {
+			writeOnlySetpoint, func(i inverter) { i.edit(`"period":"1m"`, `"range":{"high":30}`) }, "accepted no write for 12s",
+		},
+		"other scaling":       {comparedSetpoint, func(i inverter) { i.edit(`"period":"1m"`, `"scaling":{"factor":2}`) }, "reported 80"},
+		"other blind scaling": {writeOnlySetpoint, func(i inverter) { i.edit(`"period":"1m"`, `"scaling":{"factor":2}`) }, "an edit"},
+		"added refreshPeriod": {writeOnlySetpoint, func(i inverter) {
+			i.edit(`"refreshPeriod":"4s",`, "")
+			i.edit(`"period":"1m",`, `"period":"1m","refreshPeriod":"4s",`)
+		}, "an edit"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withInverter(t, test.declaration, "", func(t *testing.T, i inverter) {
+				test.event(i)
+				assert.Empty(t, i.limitsIn(15*time.Second))
+				assert.Contains(t, i.alarms(), v1alpha1.ReasonValueLost)
+				assert.Contains(t, i.alarms(), test.cause)
+				i.next(isa88.Running)
+				defer i.keepAlive()()
+				i.set("20")
+				assert.NotEmpty(t, i.limitsIn(5*time.Second), "after the next write")
+				assert.Empty(t, i.alarms())
+			})
+		})
+	}
+}
+
+// Req: F-13, E-09
+func TestOutputThatFallsBackHoldsTheUnit(t *testing.T) {
+	for _, declaration := range []string{comparedLimit, writeOnlyLimit} {
+		withInverter(t, declaration, "", func(t *testing.T, i inverter) {
+			end := i.failWrites(false)
+			after(10 * time.Second)
+			i.plc.set("limit", uint16(100))
+			after(3 * time.Second)
+			end()
+			assert.Regexp(t, "^0( 0)+$", i.limitsIn(10*time.Second))
+			assert.Contains(t, i.causes(), "Output m/limit")
+		})
+	}
+}
+
+// Req: F-13
+func TestNewRuntimeRefreshesOnlyKeptValues(t *testing.T) {
+	for _, test := range []struct {
+		declaration string
+		shown       uint16
+		phase       runtimeapi.Phase
+		refreshes   bool
+	}{
+		{comparedSetpoint, 40, runtimeapi.PhaseFailover, true},
+		{comparedSetpoint, 100, runtimeapi.PhaseSwitchover, false},
+		{writeOnlySetpoint, 40, runtimeapi.PhaseFailover, false},
+		{writeOnlySetpoint, 40, runtimeapi.PhaseSwitchover, true},
+	} {
+		withInverter(t, test.declaration, "", func(t *testing.T, i inverter) {
+			i.loseServer()
+			i.plc.set("limit", test.shown)
+			i.takeOver(isa88.Running, test.phase, hasWritten("limit", "40"))
+			defer i.keepAlive()()
+			assert.Equal(t, test.refreshes, i.limitsIn(6*time.Second) != "", test)
+			assert.Equal(t, test.refreshes, i.alarms() == "", test)
+		})
+	}
+}
+
+// Req: F-13, E-08
+func TestStopSequenceRefreshesNoOutputThatIsOn(t *testing.T) {
+	for declaration, want := range map[string]string{comparedLimit: "0", writeOnlyLimit: "0", comparedSetpoint: "40 40"} {
+		withInverter(t, declaration, `"sequences":{"hold":[{"wait":"9s"}]}`, func(t *testing.T, i inverter) {
+			i.next(isa88.Holding)
+			assert.Equal(t, want, i.limitsIn(10*time.Second), declaration)
+		})
+	}
+}
+
+// Req: F-13
+func TestRefreshDoesNotUndoCommand(t *testing.T) {
+	// The PLC lowers the limit in the scan after the command. The refresh is due after 4 s.
+	const scan = 500 * time.Millisecond
+	for wait := 3 * time.Second; wait < 5*time.Second; wait += 130 * time.Millisecond {
+		logic := fmt.Sprintf(`"sequences":{"hold":[{"wait":%q},%s,{"wait":"5s"}]}`, wait, write("command", "4"))
+		withInverter(t, comparedSetpoint, logic, func(t *testing.T, i inverter) {
+			i.plc.with(func(f *fakeDevice) {
+				f.delay = 200 * time.Millisecond
+				f.onWrite = func(address string, _ any) {
+					if address == "command" {
+						time.AfterFunc(scan, func() { i.plc.set("limit", uint16(5)) })
+					}
+				}
+			})
+			i.next(isa88.Holding)
+			after(8 * time.Second)
+			assert.Regexp(t, "^(limit=40 )?command=4$", i.plc.writes(), "step after %s", wait)
 		})
 	}
 }

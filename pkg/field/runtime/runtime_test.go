@@ -259,7 +259,7 @@ func TestPanickingDriverCountsAsLostDevice(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		d := s.device("uid-io")
 		d.values["a"] = int16(1)
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"dataType":"int16","access":"ReadWrite"`)))
+		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"dataType":"int16","access":"ReadWrite","role":"Setpoint"`)))
 		s.putState(1, isa88.Running, "")
 		after(3 * time.Second)
 		d.with(func(d *fakeDevice) { d.panics = true })
@@ -330,13 +330,13 @@ func TestEachWriteHasItsOwnResult(t *testing.T) {
 		d.values["learned"] = uint16(9)
 		d.refused["refused"] = &driver.Error{Reason: driver.ReasonAccessDenied, Answered: true, Err: errors.New("no")}
 		s.apply(configFile([]string{moduleEntry("io", 1), moduleEntry("other", 1), `{"name":"broken","uid":"u"}`},
-			tagEntry("m/a", "io", `"dataType":"int16","access":"ReadWrite","scaling":{"factor":0.5}`),
+			tagEntry("m/a", "io", `"dataType":"int16","access":"ReadWrite","role":"Setpoint","scaling":{"factor":0.5}`),
 			tagEntry("m/b", "io", `"dataType":"int16"`),
-			tagEntry("m/refused", "io", `"access":"Write"`),
-			tagEntry("m/learned", "io", `"access":"ReadWrite"`),
-			tagEntry("m/x", "other", `"access":"Write"`),
-			tagEntry("m/y", "other", `"access":"Write"`),
-			tagEntry("m/z", "broken", `"access":"Write"`),
+			tagEntry("m/refused", "io", `"access":"Write","role":"Setpoint"`),
+			tagEntry("m/learned", "io", `"access":"ReadWrite","role":"Setpoint"`),
+			tagEntry("m/x", "other", `"access":"Write","role":"Setpoint"`),
+			tagEntry("m/y", "other", `"access":"Write","role":"Setpoint"`),
+			tagEntry("m/z", "broken", `"access":"Write","role":"Setpoint"`),
 		))
 		after(3 * time.Second)
 		s.device("uid-other").with(func(d *fakeDevice) { d.link = &driver.Error{Reason: driver.ReasonTimeout} })

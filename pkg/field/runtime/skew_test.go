@@ -68,12 +68,16 @@ func TestUnknownFieldsAllowOnlyHoldValues(t *testing.T) {
 		write := runtimeapi.TagWrite{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "pump"}, Value: "5"}
 		putVariants(runtimeapi.TagsPath, runtimeapi.WriteRequest{UID: "unit-1", Writes: []runtimeapi.TagWrite{write}},
 			http.StatusBadRequest)
-		putVariants(runtimeapi.UnitPath, runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Running}, http.StatusOK)
+		after(runtimeapi.Lease)
+		running := runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Running, Heard: s.Info().Uptime}
+		putVariants(runtimeapi.UnitPath, running, http.StatusOK)
 		_, refusal := s.write("m/pump", "5")
 		assert.NotNil(t, refusal)
 
-		const list = `[{"controlModule":"m","name":"other","unknown":1}]`
-		hold := runtimeapi.DesiredState{UID: "unit-1", Revision: 3, State: isa88.Holding, Skipped: list, Commanded: list}
+		hold := runtimeapi.DesiredState{
+			UID: "unit-1", Revision: 3, State: isa88.Holding,
+			Skipped: []runtimeapi.TagKey{{ControlModule: "m", Name: "other"}}, Written: []runtimeapi.TagWrite{write},
+		}
 		putVariants(runtimeapi.UnitPath, hold, http.StatusOK)
 		after(time.Second)
 		assert.Equal(t, "pump=0", d.writes())

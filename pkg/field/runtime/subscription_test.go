@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
@@ -96,7 +97,7 @@ func TestPulseReachesInterlockAlarmsAndBroker(t *testing.T) {
 			}
 			assert.Equal(t, false, server.Value("pump"), offset)
 			require.NotNil(t, s.ReportedState().Latch, offset)
-			assert.Contains(t, s.ReportedState().Latch.Interlock.Message, "m/level is 93, above 90")
+			assert.Contains(t, s.ReportedState().Latch.Causes[0].Message, "m/level is 93, above 90")
 			assert.Subset(t, alarms, []string{"m/level", "m/flow"}, offset)
 			assert.Empty(t, s.ReportedState().Alarms, offset)
 			assert.Equal(t, []string{"0", "93", "0"}, published(t, history, "m/level"), offset)
@@ -164,7 +165,7 @@ func TestLazyServerCannotPassThePermissive(t *testing.T) {
 			server, history := s.subscribe(opcuatest.Options{Lazy: true}, overfill, time.Second)
 			server.Set("level", int16(2500))
 			after(wait)
-			s.next(isa88.Idle, func(d *runtimeapi.DesiredState) { d.Check = "start" })
+			s.next(isa88.Idle, checks(v1alpha1.CommandStart))
 			for range 50 {
 				after(100 * time.Millisecond)
 				if result := s.ReportedState().Permissive; result != nil {

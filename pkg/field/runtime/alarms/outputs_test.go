@@ -13,30 +13,30 @@ import (
 // Req: R-05
 func TestInheritedAlarmsWaitForTheirOutputs(t *testing.T) {
 	held := &runtimeapi.DesiredState{State: isa88.Held}
-	ofHoldValues := []string{v1alpha1.ReasonHoldValueMissing, v1alpha1.ReasonRefreshFailed}
+	ofHoldValues := []string{v1alpha1.ReasonHoldValueMissing}
 	for name, tc := range map[string]struct {
 		outputs runtimeapi.ReportedState
 		late    bool
 		want    []string
 	}{
-		"running":            {want: []string{v1alpha1.ReasonRefreshFailed, v1alpha1.ReasonSetpointNotKept}},
+		"running":            {want: []string{v1alpha1.ReasonValueLost}},
 		"running for long":   {late: true},
-		"confirmed":          {outputs: runtimeapi.ReportedState{Desired: held}},
-		"in a hold sequence": {outputs: runtimeapi.ReportedState{Desired: held, BeforeHoldValues: true}, want: ofHoldValues},
+		"confirmed":          {outputs: runtimeapi.ReportedState{Desired: held}, late: true},
+		"in a hold sequence": {runtimeapi.ReportedState{Desired: held, BeforeHoldValues: true}, true, ofHoldValues},
 		"not confirmed":      {runtimeapi.ReportedState{Desired: held, Outstanding: []runtimeapi.HoldWrite{{}}}, true, ofHoldValues},
-		"lost":               {outputs: runtimeapi.ReportedState{Desired: held, Outstanding: []runtimeapi.HoldWrite{{Unreachable: true}}}},
+		"lost":               {runtimeapi.ReportedState{Desired: held, Outstanding: []runtimeapi.HoldWrite{{Unreachable: true}}}, true, nil},
 		"stopping": {
 			runtimeapi.ReportedState{Desired: held, Equipment: &runtimeapi.Equipment{State: runtimeapi.EquipmentPending}},
 			true, []string{v1alpha1.ReasonNotSafe},
 		},
-		"safe": {outputs: runtimeapi.ReportedState{Desired: held, Equipment: &runtimeapi.Equipment{State: runtimeapi.EquipmentSafe}}},
+		"safe": {runtimeapi.ReportedState{Desired: held, Equipment: &runtimeapi.Equipment{State: runtimeapi.EquipmentSafe}}, true, nil},
 	} {
 		elapsed := compareTime - 1
 		if tc.late {
 			elapsed = compareTime
 		}
 		var undecided []string
-		for _, reason := range append(ofHoldValues, v1alpha1.ReasonNotSafe, v1alpha1.ReasonSetpointNotKept) {
+		for _, reason := range []string{v1alpha1.ReasonHoldValueMissing, v1alpha1.ReasonNotSafe, v1alpha1.ReasonValueLost} {
 			if undecidedBy(tc.outputs, elapsed)(runtimeapi.AlarmID{Reason: reason}) {
 				undecided = append(undecided, reason)
 			}

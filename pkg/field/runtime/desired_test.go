@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
@@ -280,7 +281,7 @@ func TestNewRevisionIsNotStored(t *testing.T) {
 			require.NoError(t, err)
 			have := "nothing"
 			if state.Desired != nil {
-				have = fmt.Sprintf("%s %d, %d values", state.Desired.State, state.Desired.Revision, len(state.BeforeHold))
+				have = fmt.Sprintf("%s %d", state.Desired.State, state.Desired.Revision)
 			}
 			assert.Equal(t, want, have, step)
 		}
@@ -288,15 +289,15 @@ func TestNewRevisionIsNotStored(t *testing.T) {
 		reported := s.putState(2, isa88.Running, "")
 		assert.EqualValues(t, 2, reported.Desired.Revision, "the new revision is not applied")
 		assert.True(t, reported.Applied, "the new revision is not applied")
-		stored("new revision", "Running 1, 0 values")
+		stored("new revision", "Running 1")
 		s.putState(3, isa88.Holding, "e")
 		after(time.Second)
-		stored("hold", "Holding 3, 2 values")
+		stored("hold", "Holding 3")
 		s.putState(4, isa88.Running, "")
 		_, failure := s.write("m/set", "77")
 		require.Nil(t, failure)
 		s.putState(5, isa88.Running, "")
-		stored("user has written the tag", "Running 5, 1 values")
+		stored("user has written the tag", "Running 4")
 
 		// After an error, the next revision is stored.
 		require.NoError(t, os.RemoveAll(filepath.Dir(s.state)))
@@ -304,7 +305,7 @@ func TestNewRevisionIsNotStored(t *testing.T) {
 		stored("no disk", "nothing")
 		require.NoError(t, os.MkdirAll(filepath.Dir(s.state), 0o700))
 		s.putState(7, isa88.Holding, "f")
-		stored("disk is back", "Holding 7, 2 values")
+		stored("disk is back", "Holding 7")
 	})
 }
 
@@ -317,8 +318,9 @@ func TestStateFile(t *testing.T) {
 		require.NoError(t, err, "before the first save")
 		assert.Nil(t, state.Desired, "before the first save")
 		want := outputs.State{
-			Desired: &runtimeapi.DesiredState{UID: "u", Revision: 1 << 60, State: isa88.Running},
-			Latch:   &runtimeapi.Latch{ID: "l", Modules: []string{"a"}},
+			Desired:    &runtimeapi.DesiredState{UID: "u", Revision: 1 << 60, State: isa88.Running},
+			Latch:      &runtimeapi.Latch{ID: "l", Causes: []runtimeapi.HoldCause{{Cause: "Device", Object: "a"}}},
+			FailedStop: &v1alpha1.FailedStop{ID: "f", Tag: "m/flow"},
 		}
 		require.NoError(t, f.Save(want))
 		got, err := f.Load()

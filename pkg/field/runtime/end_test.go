@@ -66,7 +66,7 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 				after(2 * time.Second)
 				if c.serverAway {
 					stop()
-					after(runtimeapi.Lease + time.Second)
+					after(runtimeapi.ContactTimeout + time.Second)
 				} else {
 					defer stop()
 				}

@@ -1,7 +1,6 @@
 package runtime
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -59,7 +58,7 @@ func TestLatchNeedsLostServerAndLostDevice(t *testing.T) {
 				want := ""
 				if c.latched {
 					want = ioHolds
-					assert.Equal(t, "drive", strings.Join(reported.Latch.Modules, ","))
+					assert.Equal(t, "Device drive", s.heldFor())
 					assert.Equal(t, "latch-1", reported.Latch.ID)
 					assert.False(t, reported.Applied)
 				}
@@ -69,7 +68,7 @@ func TestLatchNeedsLostServerAndLostDevice(t *testing.T) {
 	}
 }
 
-// Req: P-16b (runtimeapi.Lease after the last desired state, even if the device was lost long before)
+// Req: P-16b (runtimeapi.ContactTimeout after the last desired state, even if the device was lost long before)
 func TestLatchComesAfterContactTime(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		stop := s.keepAlive()
@@ -80,7 +79,7 @@ func TestLatchComesAfterContactTime(t *testing.T) {
 		after(30 * time.Second)
 		stop()
 		s.putState(1, isa88.Running, "")
-		after(runtimeapi.Lease - time.Millisecond)
+		after(runtimeapi.ContactTimeout - time.Millisecond)
 		assert.Nil(t, s.ReportedState().Latch)
 		after(watchPeriod + 2*time.Millisecond)
 		assert.NotNil(t, s.ReportedState().Latch)
@@ -153,7 +152,7 @@ func TestLatchWritesHoldValuesAgainAfterRestart(t *testing.T) {
 		s.stop()
 		require.NoError(t, outputs.NewStateFile(s.state, s.options.Clock).Save(outputs.State{
 			Desired: &runtimeapi.DesiredState{UID: "unit-1", Revision: 2, State: isa88.Running},
-			Latch:   &runtimeapi.Latch{ID: "l", Modules: []string{"drive"}},
+			Latch:   &runtimeapi.Latch{ID: "l", Causes: []runtimeapi.HoldCause{{Cause: "Device", Object: "drive"}}},
 		}))
 		s.boot()
 		io, drive := plant(s)

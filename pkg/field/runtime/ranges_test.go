@@ -49,16 +49,16 @@ func TestUserWritesOutsideRangesAreRefused(t *testing.T) {
 				io := s.device("uid-io")
 				io.ranges = map[string]*driver.Range{"device": {Low: 0, High: 1000}, "percent": {Low: 0, High: 1000}}
 				s.apply(configFile([]string{moduleEntry("io", 1, spec)},
-					tagEntry("m/own", "io", `"dataType":"float64","access":"Write","range":{"low":10,"high":20}`),
-					tagEntry("m/channel", "io", `"dataType":"float64","access":"Write"`),
-					strings.Replace(tagEntry("m/narrow", "io", `"dataType":"float64","access":"Write","range":{"high":50}`),
+					tagEntry("m/own", "io", `"dataType":"float64","access":"Write","role":"Setpoint","range":{"low":10,"high":20}`),
+					tagEntry("m/channel", "io", `"dataType":"float64","access":"Write","role":"Setpoint"`),
+					strings.Replace(tagEntry("m/narrow", "io", `"dataType":"float64","access":"Write","role":"Setpoint","range":{"high":50}`),
 						`"address":"narrow"`, `"address":"channel"`, 1),
-					tagEntry("m/scaled", "io", `"dataType":"int32","access":"Write"`),
-					strings.Replace(tagEntry("m/raw", "io", `"dataType":"int32","access":"Write","scaling":{}`), `"address":"raw"`,
-						`"channel":"heat"`, 1),
-					tagEntry("m/device", "io", `"dataType":"int32","access":"Write"`),
-					tagEntry("m/percent", "io", `"dataType":"int32","access":"Write","scaling":{"factor":0.1}`),
-					tagEntry("m/free", "io", `"dataType":"int32","access":"Write"`)))
+					tagEntry("m/scaled", "io", `"dataType":"int32","access":"Write","role":"Setpoint"`),
+					strings.Replace(tagEntry("m/raw", "io", `"dataType":"int32","access":"Write","role":"Setpoint","scaling":{}`),
+						`"address":"raw"`, `"channel":"heat"`, 1),
+					tagEntry("m/device", "io", `"dataType":"int32","access":"Write","role":"Setpoint"`),
+					tagEntry("m/percent", "io", `"dataType":"int32","access":"Write","role":"Setpoint","scaling":{"factor":0.1}`),
+					tagEntry("m/free", "io", `"dataType":"int32","access":"Write","role":"Setpoint"`)))
 				s.putState(1, isa88.Running, "")
 				// Before and after the runtime knows the device's ranges.
 				for range 2 {
@@ -103,7 +103,7 @@ func TestRangesAreNotReadFromHangingDriver(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		io := s.device("uid-io")
 		s.apply(configFile([]string{moduleEntry("io", 1, `{"protocol":"opcua","opcua":{"endpoint":"opc.tcp://127.0.0.1:4840"}}`)},
-			tagEntry("m/speed", "io", `"dataType":"int32","access":"ReadWrite"`)))
+			tagEntry("m/speed", "io", `"dataType":"int32","access":"ReadWrite","role":"Setpoint"`)))
 		after(5 * time.Second)
 		hangs := make(chan struct{})
 		io.with(func(d *fakeDevice) { d.hangs = hangs })
@@ -122,7 +122,7 @@ func TestTagInheritsUnitFromDevice(t *testing.T) {
 		{"not declared", `"dataType":"int32"`, "bar"},
 		{"declared", `"dataType":"int32","unit":"kPa"`, "kPa"},
 		{"scaled", `"dataType":"int32","scaling":{"factor":0.1}`, ""},
-		{"writable", `"dataType":"int32","access":"ReadWrite"`, "bar"},
+		{"writable", `"dataType":"int32","access":"ReadWrite","role":"Setpoint"`, "bar"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {

@@ -236,10 +236,7 @@ func TestRepetitionOpensNoValve(t *testing.T) {
 		"the runtime that begins the state": {func(s *site) { s.next(isa88.Holding) }, 1},
 		"a new runtime":                     {func(s *site) { s.replacePod(); s.next(isa88.Holding) }, 0},
 		"a runtime that has just moved": {func(s *site) {
-			s.next(isa88.Holding, func(d *runtimeapi.DesiredState) { d.Contested = true })
-		}, 1},
-		"a runtime that is older than the server": {func(s *site) {
-			s.next(isa88.Holding, func(d *runtimeapi.DesiredState) { d.Partial = true })
+			s.next(isa88.Holding, inPhase(runtimeapi.PhaseFencing))
 		}, 1},
 		"a runtime that may be a previous one": {func(s *site) {
 			after(runtimeapi.Lease)
@@ -351,16 +348,13 @@ func TestStopTakesThePlaceOfComplete(t *testing.T) {
 
 // Req: E-05
 func TestStopFromIdleSendsOwnCommands(t *testing.T) {
-	for skipped, want := range map[string]observed{
-		"": safeAfter(1),
-		`[{"controlModule":"m","name":"command"}]`: {safeState: "Unknown", fed: true},
-	} {
+	for skipped, want := range map[string]observed{"m/size": safeAfter(1), "m/command": {safeState: "Unknown", fed: true}} {
 		bubble(t, func(t *testing.T, s *site) {
 			plc := s.commandMachine(stopsWith(write("valve", "50"), write("command", "4")))
 			s.next(isa88.Idle)
 			s.next(isa88.Stopping, func(d *runtimeapi.DesiredState) {
 				d.Steps = runtimeapi.StepsNone
-				d.Skipped = skipped
+				d.Skipped = []runtimeapi.TagKey{runtimeapi.ParseTagKey(skipped)}
 			})
 			assert.Equal(t, want, s.observeFor(2*time.Second, plc))
 			assert.True(t, s.ReportedState().Applied)
@@ -445,18 +439,18 @@ func TestPulseThatCannotEndIsNotSafe(t *testing.T) {
 
 // Req: E-05, S-11
 func TestStopOfPreviousRuntimeIsNoticed(t *testing.T) {
-	doubled := func(d *runtimeapi.DesiredState) { d.Doubled = true }
+	failover := inPhase(runtimeapi.PhaseFailover)
 	for name, tc := range map[string]struct {
 		play    func(s *site, stop func())
 		noticed bool
 	}{
-		"while it may live":   {func(s *site, stop func()) { s.next(isa88.Running, doubled); after(time.Minute); stop() }, true},
-		"before the failover": {func(s *site, stop func()) { stop(); s.replacePod(); s.next(isa88.Running, doubled) }, true},
+		"while it may live":   {func(s *site, stop func()) { s.next(isa88.Running, failover); after(time.Minute); stop() }, true},
+		"before the failover": {func(s *site, stop func()) { stop(); s.replacePod(); s.next(isa88.Running, failover) }, true},
 		"no previous runtime": {func(_ *site, stop func()) { stop() }, false},
 		"a slow restart": {func(s *site, stop func()) {
 			stop()
-			s.next(isa88.Held, doubled)
-			s.next(isa88.Running, doubled)
+			s.next(isa88.Held, failover)
+			s.next(isa88.Running, failover)
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -465,7 +459,7 @@ func TestStopOfPreviousRuntimeIsNoticed(t *testing.T) {
 				s.apply(strings.Replace(string(s.Config().File), `"period":"1h"`, `"period":"1s"`, 1))
 				tc.play(s, func() { plc.set("state", stopped) })
 				after(5 * time.Second)
-				assert.Equal(t, tc.noticed, len(s.ReportedState().Overwritten) > 0)
+				assert.Equal(t, tc.noticed, s.heldFor() == "System outputs")
 			})
 		})
 	}

@@ -42,8 +42,8 @@ func (s *site) equip(logic string, period time.Duration, moreTags ...string) *fa
 		tagEntry("m/flow", "plc", fmt.Sprintf(`"period":%q`, period)),
 		tagEntry("m/pump", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false"`),
 		tagEntry("m/valve", "plc", `"dataType":"uint16","access":"ReadWrite","holdValue":"0"`),
-		tagEntry("m/command", "plc", `"dataType":"uint16","access":"Write"`),
-		tagEntry("m/size", "plc", `"dataType":"uint16","access":"Write","role":"Parameter"`),
+		tagEntry("m/command", "plc", commandWord),
+		tagEntry("m/size", "plc", `"dataType":"uint16","access":"Write","role":"Setpoint"`),
 	}, moreTags...)
 	s.apply(strings.TrimSuffix(configFile([]string{moduleEntry("plc", 1)}, tags...), "}") + `,"logic":{` + logic + `}}`)
 	s.next(isa88.Idle)
@@ -63,6 +63,19 @@ func (s *site) next(state isa88.State, changes ...func(*runtimeapi.DesiredState)
 		change(&desired)
 	}
 	return s.putDesired(desired)
+}
+
+// inPhase returns the change of a desired state to a phase.
+func inPhase(phase runtimeapi.Phase) func(*runtimeapi.DesiredState) {
+	return func(d *runtimeapi.DesiredState) { d.Phase = phase }
+}
+
+// heldFor returns the first cause of the runtime's own hold and its object, or "".
+func (s *site) heldFor() string {
+	if latch := s.ReportedState().Latch; latch.Holds() {
+		return string(latch.Causes[0].Cause) + " " + latch.Causes[0].Object
+	}
+	return ""
 }
 
 // restartProgram ends the program without warning, and starts it again.
@@ -108,7 +121,6 @@ func TestHoldValuesFollowTheSteps(t *testing.T) {
 				assert.Equal(t, "command=4 "+holdValues, plc.writes())
 				after(time.Second)
 				assert.True(t, s.ReportedState().Applied)
-				assert.Equal(t, "100", *s.tag("m/valve").BeforeHold)
 
 				s.next(isa88.HoldOf(state), func(d *runtimeapi.DesiredState) { d.Command = "again" })
 				after(time.Minute)
@@ -253,7 +265,7 @@ func TestNewRuntimeRepeatsOnlyStopCommands(t *testing.T) {
 
 // Req: E-02
 func TestWhoExecutesStepsOfInterlock(t *testing.T) {
-	doubled := func(d *runtimeapi.DesiredState) { d.Doubled = true }
+	failover := inPhase(runtimeapi.PhaseFailover)
 	for name, tc := range map[string]struct {
 		play func(s *site, trip func())
 		want string
@@ -267,9 +279,9 @@ func TestWhoExecutesStepsOfInterlock(t *testing.T) {
 		"a new runtime for a later trip": {
 			func(s *site, trip func()) { s.replacePod(); s.next(isa88.Running); after(2 * time.Second); trip() }, "21 22 H",
 		},
-		"beside a previous runtime": {func(s *site, trip func()) { s.next(isa88.Running, doubled); trip() }, "21 22 H"},
+		"beside a previous runtime": {func(s *site, trip func()) { s.next(isa88.Running, failover); trip() }, "21 22 H"},
 		"a command beside a previous runtime": {
-			func(s *site, _ func()) { s.next(isa88.Running, doubled); s.next(isa88.Holding, doubled) }, "21 22 H",
+			func(s *site, _ func()) { s.next(isa88.Running, failover); s.next(isa88.Holding, failover) }, "21 22 H",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -322,7 +334,7 @@ func TestOthersWaitForStepsOfActiveRuntime(t *testing.T) {
 // Req: E-02
 func TestSwitchoverLosesAndRepeatsNoStep(t *testing.T) {
 	const completeWhen = `"completeWhen":{"tag":"m/flow","above":1,"for":"5s"}`
-	switchover := func(d *runtimeapi.DesiredState) { d.Switchover = true }
+	switchover := inPhase(runtimeapi.PhaseSwitchover)
 	other := func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" }
 	set := func(s *site, address string, value uint16) {
 		s.device("uid-plc").set(address, value)
@@ -376,7 +388,7 @@ func TestStartStepsNeedFreshDesiredState(t *testing.T) {
 	}{
 		"in contact":  {func(*runtimeapi.DesiredState) {}, true, "1 2"},
 		"server lost": {func(*runtimeapi.DesiredState) {}, false, "1 H"},
-		"contested":   {func(d *runtimeapi.DesiredState) { d.Contested = true }, true, "H"},
+		"fencing":     {inPhase(runtimeapi.PhaseFencing), true, "H"},
 		"expired":     {func(d *runtimeapi.DesiredState) { d.Steps = runtimeapi.StepsExpired }, true, "H"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -398,11 +410,11 @@ func TestStartStepsNeedFreshDesiredState(t *testing.T) {
 func TestStepObeysRangeOfTag(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.equip(`"sequences":{"start":[`+write("speed", "101")+`]}`, time.Second,
-			tagEntry("m/speed", "plc", `"dataType":"uint16","access":"Write","range":{"high":100}`))
+			tagEntry("m/speed", "plc", `"dataType":"uint16","access":"Write","role":"Setpoint","range":{"high":100}`))
 		s.next(isa88.Starting)
 		after(time.Second)
 		assert.Equal(t, "H", commands(plc))
-		assert.Contains(t, s.ReportedState().Latch.Sequence.Message, "outside the range")
+		assert.Contains(t, s.ReportedState().Latch.Causes[0].Message, "outside the range")
 	})
 }
 
@@ -420,7 +432,7 @@ func TestHoldSequenceFitsAfterSIGTERM(t *testing.T) {
 }
 
 // Req: E-02
-func TestParametersInEachState(t *testing.T) {
+func TestSetpointsInEachState(t *testing.T) {
 	for _, state := range isa88.States() {
 		bubble(t, func(t *testing.T, s *site) {
 			s.equip(overfill, time.Second)
@@ -434,22 +446,6 @@ func TestParametersInEachState(t *testing.T) {
 	}
 }
 
-// Req: E-02
-func TestNewRuntimeNoticesOutputsThatLostTheirStep(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		plc := s.equip(`"sequences":{"start":[`+write("pump", "true")+`]}`, time.Second)
-		plc.set("pump", false)
-		s.replacePod()
-		s.next(isa88.Running, func(d *runtimeapi.DesiredState) {
-			d.Started = v1alpha1.SequenceStart
-			d.Doubtful = true
-		})
-		after(5 * time.Second)
-		assert.Equal(t, []runtimeapi.TagKey{{ControlModule: "m", Name: "pump"}}, s.ReportedState().Overwritten)
-		assert.Empty(t, s.ReportedState().Alarms)
-	})
-}
-
 // Req: E-02, S-11
 func TestSwitchoverComparesOnlyLaterReadings(t *testing.T) {
 	for _, kept := range []bool{true, false} {
@@ -461,12 +457,11 @@ func TestSwitchoverComparesOnlyLaterReadings(t *testing.T) {
 			after(1500 * time.Millisecond)
 			plc.set("pump", kept)
 			s.next(isa88.Running, func(d *runtimeapi.DesiredState) {
-				d.Started = v1alpha1.SequenceStart
-				d.Doubtful = true
-				d.Switchover = true
+				d.Written = []runtimeapi.TagWrite{{TagKey: runtimeapi.ParseTagKey("m/pump"), Value: "true"}}
+				d.Phase = runtimeapi.PhaseSwitchover
 			})
 			after(5 * time.Second)
-			assert.Equal(t, kept, len(s.ReportedState().Overwritten) == 0, "the device keeps the value of the step: %t", kept)
+			assert.Equal(t, kept, s.heldFor() == "", "the device keeps the value of the step: %t", kept)
 		})
 	}
 }

@@ -35,9 +35,9 @@ func TestOnlyActiveRuntimeWritesUserValues(t *testing.T) {
 		{"the active runtime", func(*runtimeapi.DesiredState) {}, time.Second, ""},
 		{"another active runtime", func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" }, time.Second, "another runtime"},
 		{"no active runtime", func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "" }, time.Second, "another runtime"},
-		{"the previous runtime may still write", func(d *runtimeapi.DesiredState) { d.Contested = true }, time.Second, "previous runtime"},
-		{"the desired state is old", func(*runtimeapi.DesiredState) {}, runtimeapi.Lease + time.Second, "no contact with the server"},
-		{"the desired state was delayed", func(d *runtimeapi.DesiredState) { d.Heard = time.Second }, 0, "no contact with the server"},
+		{"the previous runtime may still write", inPhase(runtimeapi.PhaseFencing), time.Second, "lease"},
+		{"the desired state is old", func(*runtimeapi.DesiredState) {}, runtimeapi.Lease + time.Second, "lease"},
+		{"the desired state was delayed", func(d *runtimeapi.DesiredState) { d.Heard = time.Second }, 0, "lease"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
@@ -119,79 +119,45 @@ func TestReplacedRuntimeStepsDown(t *testing.T) {
 	}
 }
 
-// Req: S-11
-func TestOverwrittenOutputsAreReported(t *testing.T) {
-	set := func(f *fakeDevice, address string, value any) {
-		f.with(func(f *fakeDevice) { f.values[address] = value })
-	}
-	const commanded = `[{"controlModule":"m","name":"set","value":"55"},{"controlModule":"m","name":"speed","value":"0"}]`
+// A previous runtime may write its hold values before or after the failover.
+//
+// Req: S-11, E-09
+func TestHoldValueOfPreviousRuntimeHoldsUnit(t *testing.T) {
 	for _, tc := range []struct {
-		name    string
-		desired runtimeapi.DesiredState
-		// first and later are the raw values of the output at first and later. 25 is the hold value.
+		name string
+		// written is the value in the Unit's status, and write the one that a user writes later. Both may be empty.
+		written, write string
+		// first and later are the raw values of the output. 25 is the hold value.
 		first, later int16
-		write        string
-		want         bool
+		want         string
 	}{
-		{"hold value while the previous runtime may run", runtimeapi.DesiredState{Doubled: true}, 500, 25, "", true},
-		{"hold value without a previous runtime", runtimeapi.DesiredState{}, 500, 25, "", false},
-		{"another value", runtimeapi.DesiredState{Doubled: true}, 500, 26, "", false},
-		{"a user writes the hold value", runtimeapi.DesiredState{Doubled: true}, 500, 25, "7.5", false},
-		{"hold value at first, not the user's value", runtimeapi.DesiredState{Commanded: commanded, Doubtful: true}, 25, 25, "", true},
-		{"user's value at first", runtimeapi.DesiredState{Commanded: commanded, Doubtful: true}, 500, 500, "", false},
-		{"hold value at first without a user's write", runtimeapi.DesiredState{}, 25, 25, "", false},
+		{"before the failover", "55", "", 25, 25, "Output m/set"},
+		{"after the failover", "55", "", 500, 25, "Output m/set"},
+		{"after a user's write", "", "55", 25, 25, "Output m/set"},
+		{"the device keeps the value", "55", "", 500, 500, ""},
+		{"a user writes the hold value", "55", "7.5", 500, 25, ""},
+		{"the output was never written", "", "", 500, 25, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				defer s.keepAlive()()
 				io, _ := plant(s)
-				set(io, "set", tc.first)
-				tc.desired.Revision = 1
-				tc.desired.State = isa88.Running
-				s.putDesired(tc.desired)
+				io.set("set", tc.first)
+				desired := runtimeapi.DesiredState{Revision: 1, State: isa88.Running, Phase: runtimeapi.PhaseFailover}
+				if tc.written != "" {
+					desired.Written = []runtimeapi.TagWrite{{TagKey: runtimeapi.ParseTagKey("m/set"), Value: tc.written}}
+				}
+				s.putDesired(desired)
 				after(5 * time.Second)
 				if tc.write != "" {
 					_, refused := s.write("m/set", tc.write)
 					require.Nil(t, refused)
 				}
-				set(io, "set", tc.later)
+				io.set("set", tc.later)
 				after(5 * time.Second)
-				got := s.ReportedState().Overwritten
-				assert.Equal(t, tc.want, len(got) == 1 && got[0].Name == "set")
-				assert.LessOrEqual(t, len(got), 1)
-				s.putState(2, isa88.Holding, "e")
-				assert.Empty(t, s.ReportedState().Overwritten, "during a hold")
+				assert.Equal(t, tc.want, s.heldFor())
 			})
 		})
-	}
-}
-
-// A previous runtime wakes up, applies an old hold, and steps down at once.
-//
-// Req: S-11
-func TestLastWriteOfPreviousRuntimeIsNoticed(t *testing.T) {
-	for delay := time.Duration(0); delay < 8*time.Second; delay += 700 * time.Millisecond {
-		for _, byPrevious := range []bool{true, false} {
-			bubble(t, func(t *testing.T, s *site) {
-				defer s.keepAlive()()
-				io, _ := plant(s)
-				s.putState(1, isa88.Holding, "e")
-				after(3 * time.Second)
-				s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Running, Doubled: true})
-				_, refused := s.write("m/set", "9")
-				require.Nil(t, refused)
-				after(delay)
-				s.putDesired(runtimeapi.DesiredState{Revision: 3, State: isa88.Running})
-				if !byPrevious {
-					after(10 * time.Second)
-				}
-				io.with(func(f *fakeDevice) { f.values["set"] = int16(25) })
-				after(10 * time.Second)
-				have := s.ReportedState().Overwritten
-				assert.Equal(t, byPrevious, len(have) == 1,
-					"%s after the user's write, by the previous runtime %t: reported %v", delay, byPrevious, have)
-			})
-		}
 	}
 }
 

@@ -18,7 +18,8 @@ var deviceRefusal = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: 
 const (
 	outOfServiceSpec = `{"outOfService":{"reason":"seal","until":"2100-01-01T00:00:00Z"},"protocol":"modbus",` +
 		`"modbus":{"endpoint":"tcp://127.0.0.1:502"}}`
-	commandWord = `"dataType":"uint16","access":"Write"`
+	commandWord = `"dataType":"uint16","access":"Write","role":"Command"`
+	pushButton  = `"dataType":"bool","access":"Write","role":"Command","pulse":"4s"`
 )
 
 // runDevices runs a Unit with the given IOModules, logic and tags.
@@ -213,11 +214,11 @@ func TestPlannedMoveIgnoresTrueSafeWhen(t *testing.T) {
 		s.replacePod()
 		s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "pod" })
 		after(3 * time.Second)
-		s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.Switchover, d.Doubled = true, true })
+		s.next(isa88.Running, inPhase(runtimeapi.PhaseSwitchover))
 		after(100 * time.Millisecond)
 		s.next(isa88.Running)
 		after(3 * time.Second)
-		assert.Empty(t, s.ReportedState().Overwritten)
+		assert.Empty(t, s.heldFor())
 	})
 }
 
@@ -229,9 +230,9 @@ func TestPreviousStopIsNoticedAfterDelay(t *testing.T) {
 		s.apply(edit.Replace(string(s.Config().File)))
 		plc.set("state", stopped)
 		s.replacePod()
-		s.next(isa88.Running, func(d *runtimeapi.DesiredState) { d.Doubled, d.Doubtful = true, true })
+		s.next(isa88.Running, inPhase(runtimeapi.PhaseFailover))
 		after(9 * time.Second)
-		assert.NotEmpty(t, s.ReportedState().Overwritten)
+		assert.Equal(t, "System outputs", s.heldFor())
 	})
 }
 

@@ -219,7 +219,7 @@ func (w *walker) check() {
 			}
 		}
 	}
-	if isa88.Holdable(w.state) && lost && silent > runtimeapi.Lease+time.Second && !latched {
+	if isa88.Holdable(w.state) && lost && silent > runtimeapi.ContactTimeout+time.Second && !latched {
 		w.t.Errorf("have no latch in %s with a lost device and no desired state for %s", w.state, silent)
 	}
 	if holds && w.fresh && time.Since(w.changed) > 9*time.Second && !reported.Applied && w.since("io") > 9*time.Second {

@@ -24,9 +24,7 @@ func TestDefaults(t *testing.T) {
 		Period: seconds(1), Timeout: seconds(1), FailureThreshold: ptr.To[int32](3), SuccessThreshold: ptr.To[int32](2),
 	}
 	unit := physical.UnitSpec{
-		HoldOn:           []physical.ModuleState{physical.ModuleFault, physical.ModuleOffline},
 		UnknownHoldAfter: seconds(60),
-		HoldTimeout:      seconds(30),
 	}
 	for _, tc := range []struct {
 		name      string
@@ -135,14 +133,10 @@ func TestDefaults(t *testing.T) {
 		{
 			name: "Unit settings are unchanged, also 0 for never",
 			obj: &physical.Unit{
-				Spec: physical.UnitSpec{
-					HoldOn: []physical.ModuleState{physical.ModuleFault}, UnknownHoldAfter: seconds(0), HoldTimeout: seconds(5),
-				},
+				Spec: physical.UnitSpec{},
 			},
 			want: &physical.Unit{
-				Spec: physical.UnitSpec{
-					HoldOn: []physical.ModuleState{physical.ModuleFault}, UnknownHoldAfter: seconds(0), HoldTimeout: seconds(5),
-				},
+				Spec: physical.UnitSpec{},
 			},
 		},
 	} {

@@ -8,7 +8,7 @@ const (
 	ActionEnded = "Ended"
 	// ActionCauseAdded is for each further cause of a hold.
 	ActionCauseAdded = "CauseAdded"
-	// ActionParameters is for the values of a Unit's parameters at the beginning of a run.
+	// ActionParameters is for the parameters, the Setpoints and the mode with which a run begins or continues.
 	ActionParameters = "Parameters"
 
 	// ActionCreated, ActionUpdated and ActionDeleted are for edits.

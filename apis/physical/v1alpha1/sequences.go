@@ -27,7 +27,7 @@ const (
 	ObjectRuntime = "runtime"
 	// ObjectSupervision: the server and the runtime were lost at the same time, as in a power cut.
 	ObjectSupervision = "supervision"
-	// ObjectOutputs: a previous runtime seems to have stopped the equipment.
+	// ObjectOutputs: a previous runtime seems to have stopped the equipment, or a stop failed just before a start.
 	ObjectOutputs = "outputs"
 	// ObjectHoldPlan: an edit takes an output away from the Unit.
 	ObjectHoldPlan = "holdPlan"

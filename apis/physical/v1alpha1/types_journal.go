@@ -105,9 +105,9 @@ const (
 	RecordCommand RecordType = "Command"
 	// RecordState: a Unit has a new state.
 	RecordState RecordType = "State"
-	// RecordHold: a hold has a new cause.
+	// RecordHold: a hold has a new cause, or a failed stop has begun or ended.
 	RecordHold RecordType = "Hold"
-	// RecordRun: a run has begun or ended, or its parameters were read.
+	// RecordRun: a run has begun or ended, or has got its parameters.
 	RecordRun RecordType = "Run"
 	// RecordWrite: a user wrote a value to a tag.
 	RecordWrite RecordType = "Write"

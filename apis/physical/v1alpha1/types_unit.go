@@ -297,7 +297,7 @@ type UnitRun struct {
 	// +optional
 	// +k8s:optional
 	Manual *ManualRun `json:"manual,omitempty" protobuf:"bytes,4,opt,name=manual"`
-	// Whether the run began with a manual START. Such a run stays manual.
+	// Whether the run stays manual: it began with a manual START, or continues a hold in Resetting.
 	// +optional
 	// +k8s:optional
 	ManualOnly bool `json:"manualOnly,omitempty" protobuf:"varint,5,opt,name=manualOnly"`

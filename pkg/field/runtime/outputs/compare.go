@@ -178,6 +178,9 @@ func (h history) readDue(c holdInputs) bool {
 		return false
 	case h.readFailures >= failureThreshold:
 		return waited > unreadableBackoff*c.readPeriod
+	case h.readback == nothing && h.response == refused:
+		// No new value is on its way, and others need the line.
+		return waited >= settleTime
 	case h.readback == nothing:
 		return waited >= tick
 	default:

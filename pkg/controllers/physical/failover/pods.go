@@ -93,7 +93,7 @@ func (f facts) planPods(active types.UID) PodPlan {
 
 		var cause Cause
 		switch {
-		case contact.Reported.SteppedDown, pod.Ended && hasStandby:
+		case contact.Reported.SteppedDown, pod.Ended && hasStandby && !leaves:
 			cause = CauseUnusable
 		case pod.NodeLost && silent >= hosted.NodeLostAfter:
 			cause = CauseNodeLost

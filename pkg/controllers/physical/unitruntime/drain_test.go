@@ -16,7 +16,6 @@ import (
 // Req: L-03
 func TestRuntimeLeavesMaintenanceOnlyForAnotherNode(t *testing.T) {
 	p := newPlant(t, node("edge-1", map[string]string{talos.MaintenanceLabel: ""}, corev1.ConditionTrue, begin()))
-	p.silent = 0
 	mixer := unitNamed("mixer")
 	p.put(mixer)
 	p.settle("mixer")

@@ -81,7 +81,6 @@ func newPlant(t *testing.T, objects ...runtime.Object) *plant {
 		host:     fake.NewSimpleClientset(append(objects, &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: ns}})...),
 		ours:     physicalfake.NewSimpleClientset(),
 		clock:    clocktesting.NewFakeClock(begin()),
-		silent:   time.Hour,
 		recorder: &kubekit.Events{},
 		known:    map[string]map[string]metav1.Object{"units": {}, "controlmodules": {}, "iomodules": {}, "deviceprofiles": {}},
 	}

@@ -372,6 +372,14 @@ func (p *plant) twice(unit string) {
 	}
 }
 
+// started starts a pod, like a kubelet.
+func (p *plant) started(name string) *corev1.Pod {
+	pod := p.pod(name)
+	pod.Status.Phase = corev1.PodRunning
+	p.update(pod)
+	return pod
+}
+
 // runs sets the pod in the status of a Unit, like the controller of Units.
 func (p *plant) runs(unit *v1alpha1.Unit, pod *corev1.Pod) *v1alpha1.Unit {
 	named := next(unit, func(u *v1alpha1.Unit) {
@@ -395,7 +403,6 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()))
-			p.silent = 0
 			mixer := unitNamed("mixer")
 			p.put(mixer)
 			p.settle("mixer")
@@ -424,7 +431,7 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 			p.expect("response from the previous runtime", "mixer", "delete pod "+standby)
 			p.silent = tc.after
 			p.expect("second silence", "mixer", "create pod "+standby, "update unit mixer", "update unit mixer")
-			p.runs(mixer, p.pod(standby))
+			p.runs(mixer, p.started(standby))
 			want := []string{"delete pod unit-runtime-mixer"}
 			got := slices.DeleteFunc(p.settle("mixer"), func(write string) bool { return !strings.HasPrefix(write, "delete") })
 			assert.Equal(t, want, got, "after the standby runtime took over")
@@ -470,7 +477,6 @@ func TestMovingRuntimeRunsUntilStandbyTakesOver(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newPlant(t, node("edge-1", nil, corev1.ConditionTrue, begin()), probeAt("192.0.2.100"))
-			p.silent = 0
 			mixer := unitNamed("mixer")
 			p.put(mixer, controlModule("inlet", "mixer", "flow"), modbusModule("flow", "tcp://192.0.2.1:502", 2))
 			p.settle("mixer")
@@ -495,7 +501,7 @@ func TestMovingRuntimeRunsUntilStandbyTakesOver(t *testing.T) {
 			golden.Record(t, message)
 
 			mixer = p.known["units"]["mixer"].(*v1alpha1.Unit)
-			p.runs(mixer, p.pod(standby))
+			p.runs(mixer, p.started(standby))
 			p.settle("mixer")
 			assert.Nil(t, p.pod(standby).DeletionTimestamp)
 			if old, err := p.host.CoreV1().Pods(ns).Get(context.Background(), pod.Name, metav1.GetOptions{}); err == nil {

@@ -177,10 +177,10 @@ func mayBePrevious(c, named runtimelink.Contact) bool {
 func (f facts) leaseLeft(contacts []runtimelink.Contact, named runtimelink.Contact) time.Duration {
 	left := time.Duration(0)
 	for _, c := range contacts {
-		if c.Reported.SteppedDown {
-			continue
+		if !c.Reported.SteppedDown {
+			left = max(left, c.LeaseLeft)
 		}
-		left = max(left, c.LeaseLeft)
+		// This includes a runtime that has stepped down: its program may restart.
 		if c.Renewing {
 			left = max(left, moment)
 		}

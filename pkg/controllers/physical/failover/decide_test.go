@@ -111,6 +111,7 @@ func TestActiveRuntimeAndPhase(t *testing.T) {
 		"silent for a stalled leader":     {changes{silentFor(time.Second)}, "a", steady},
 		"silent for a new leader":         {changes{silent, newLeader}, "a", steady},
 		"stepped down":                    {changes{steppedDown, leased}, "b", failover},
+		"stepped down, but renewed":       {changes{steppedDown, func(p *pair) { p.a.Renewing = true }}, "a", fencing},
 		"deleted by force with a lease":   {changes{gone, leased}, "a", fencing},
 		"unknown to a new leader":         {changes{gone, newLeader}, "a", fencing},
 		"standby of a deleted Unit":       {changes{silent, func(p *pair) { p.b.Reported.Runtime.UID = "other" }}, "a", steady},

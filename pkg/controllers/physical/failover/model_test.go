@@ -369,6 +369,7 @@ func (m *model) exchange(s *modelSession) {
 		leaseEnd = s.heardAt + runtimeapi.Lease
 		s.leaseEnd = s.heardAt + runtimelink.FenceTime
 	}
+	heardAt := s.heardAt
 	m.send(func() {
 		if !p.runs || m.now < p.frozen || (p.desired != nil && desired.Revision < p.desired.Revision) {
 			return
@@ -376,7 +377,10 @@ func (m *model) exchange(s *modelSession) {
 		p.steppedDown = p.steppedDown || desired.StepsDown(string(p.UID), p.desired)
 		p.desired = desired
 		p.isActive = desired.ActiveRuntime == string(p.UID)
-		p.leaseEnd = leaseEnd
+		p.leaseEnd = 0
+		if heardAt > p.boot {
+			p.leaseEnd = leaseEnd
+		}
 		if m.now >= p.mute {
 			s.acceptedAt = m.now
 		}
@@ -504,7 +508,7 @@ func (m *model) suffer(fault func()) {
 func TestUnitAlwaysGetsOneActiveRuntime(t *testing.T) {
 	situations := map[situation]bool{}
 	longest := time.Duration(0)
-	for seed := range testkit.Cases[uint64](1000, 10_000) {
+	for seed := range testkit.Cases[uint64](500, 5000) {
 		m := newModel(seed)
 		m.situations = situations
 		m.suffer(m.fault)

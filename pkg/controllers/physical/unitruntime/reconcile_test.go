@@ -431,6 +431,7 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 			p.expect("response from the previous runtime", "mixer", "delete pod "+standby)
 			p.silent = tc.after
 			p.expect("second silence", "mixer", "create pod "+standby, "update unit mixer", "update unit mixer")
+			p.silent = 0
 			p.runs(mixer, p.started(standby))
 			want := []string{"delete pod unit-runtime-mixer"}
 			got := slices.DeleteFunc(p.settle("mixer"), func(write string) bool { return !strings.HasPrefix(write, "delete") })

@@ -129,14 +129,14 @@ func TestDefaults(t *testing.T) {
 				{Name: "a", Access: physical.AccessRead, Period: seconds(1)}, {Name: "b", Access: physical.AccessWrite, Period: seconds(9)},
 			}}},
 		},
-		{name: "Unit holds on Fault and Offline", obj: &physical.Unit{}, want: &physical.Unit{Spec: unit}},
+		{name: "Unit holds after 60 s of Unknown", obj: &physical.Unit{}, want: &physical.Unit{Spec: unit}},
 		{
 			name: "Unit settings are unchanged, also 0 for never",
 			obj: &physical.Unit{
-				Spec: physical.UnitSpec{},
+				Spec: physical.UnitSpec{UnknownHoldAfter: seconds(0)},
 			},
 			want: &physical.Unit{
-				Spec: physical.UnitSpec{},
+				Spec: physical.UnitSpec{UnknownHoldAfter: seconds(0)},
 			},
 		},
 	} {

@@ -41,6 +41,10 @@ func checkVariants[T any](t *testing.T, call func(*Client) (*T, error)) {
 	if event, ok := any(&message).(*runtimeapi.TagEvent); ok {
 		event.Type = runtimeapi.TagSnapshot
 	}
+	if reported, ok := any(&message).(*runtimeapi.ReportedState); ok {
+		// The keys of a map are no fields.
+		reported.Desired.Bypasses = nil
+	}
 	want, err := json.Marshal(message)
 	require.NoError(t, err)
 	responses := make(chan json.RawMessage, 1)

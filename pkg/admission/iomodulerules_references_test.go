@@ -140,7 +140,7 @@ func TestControlModuleThatBreaksReferencesWarns(t *testing.T) {
 	}
 }
 
-// Req: E-05, E-07
+// Req: E-05
 func TestStoredUnitThatCannotStopStaysEditable(t *testing.T) {
 	broken := showing()
 	broken.Spec.Sequences = &physical.Sequences{Start: steps("1"), Hold: steps("0"), ResetSteps: steps("0")}

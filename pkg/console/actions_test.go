@@ -78,7 +78,6 @@ func TestPageSendsParametersAndManualRun(t *testing.T) {
 	assert.Equal(t, &metav1.Duration{Duration: 5 * time.Minute}, sent.ManualFor)
 }
 
-// Req: E-07
 func TestPageGetsRefusalOfWrite(t *testing.T) {
 	resource := physical.Resource("units")
 	cause := errors.New("pump/on belongs to the sequences")

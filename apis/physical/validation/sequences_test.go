@@ -138,7 +138,6 @@ func TestSafeWithinHasLimits(t *testing.T) {
 	}
 }
 
-// Req: E-07
 func TestStartNeedsRestartUnlessStoredWithout(t *testing.T) {
 	steps := []physical.Step{{Wait: lasting(time.Second)}}
 	unit := func(sequences *physical.Sequences) *physical.Unit {

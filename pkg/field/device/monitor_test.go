@@ -161,7 +161,7 @@ func TestUnmeasuredDevicesAreLostAfterLimit(t *testing.T) {
 	}
 }
 
-// Req: P-06, S-07
+// Req: P-06
 func TestMonitorInheritsStateButNotSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
@@ -222,8 +222,6 @@ func TestCallReturnsTypedErrors(t *testing.T) {
 }
 
 // Otherwise, edits of its IOModule could hide that a device is lost.
-//
-// Req: S-07
 func TestFinishWaitsForCurrentExchange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newTestMonitor(loseSoon)

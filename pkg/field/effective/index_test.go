@@ -247,7 +247,6 @@ func TestManyWritersDoNotHideConflict(t *testing.T) {
 	assert.Len(t, x.Conflicts(writer("newer", 2000, "plc", "ns=2;s=X")), 1)
 }
 
-// Req: S-07
 func TestSameDevice(t *testing.T) {
 	before := modbusAt("tcp://192.0.2.1")
 	for name, tc := range map[string]struct {

@@ -149,7 +149,7 @@ func TestHangingDriverDoesNotDelayOtherEditedModules(t *testing.T) {
 
 // Users who may edit an IOModule while its Unit runs must not be able to hide a Fault with frequent edits.
 //
-// Req: S-07, P-16
+// Req: P-16
 func TestFrequentEditsDoNotHideFault(t *testing.T) {
 	const module = `{"name":"a","uid":"u","generation":%d,"spec":{"protocol":"modbus","modbus":{"endpoint":"tcp://a"%s}%s}}`
 	for name, edit := range map[string]func(i int) string{

@@ -453,7 +453,7 @@ func TestHealthAndMetricsHaveNoNames(t *testing.T) {
 	})
 }
 
-// Req: S-07, P-16b
+// Req: P-16b
 func TestEditsDoNotHideLostDevice(t *testing.T) {
 	for name, lose := range map[string]func(*fakeDevice){
 		"silent": func(d *fakeDevice) {
@@ -507,7 +507,7 @@ func TestEditsDoNotHideLostDevice(t *testing.T) {
 
 // Other devices need the new config too.
 //
-// Req: S-07, P-15
+// Req: P-15
 func TestLongReadDoesNotDelayConfig(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		tags := make([]string, 2000)

@@ -93,7 +93,7 @@ func TestAdviceNamesInterlockAndStep(t *testing.T) {
 	assert.Equal(t, "allowed in state Held: HOLD, STOP, ABORT; held by Interlock(door)", allowedCommands(held))
 }
 
-// Req: E-07, E-11
+// Req: E-11
 func TestTagsOfStepsNeedAManualRun(t *testing.T) {
 	sequences := reflect.TypeFor[physical.Sequences]()
 	for i := range sequences.NumField() {

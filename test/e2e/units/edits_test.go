@@ -103,7 +103,7 @@ func TestEditorCannotBreakRunningUnit(t *testing.T) {
 // A device stops answering while an administrator changes the IOModule again and again. No edit delays the Fault. The Unit
 // ignores Unknown IOModules, so only the Fault can hold it.
 //
-// Req: S-07, S-08, P-16
+// Req: S-08, P-16
 func TestEditsDoNotDelayHoldAfterFault(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

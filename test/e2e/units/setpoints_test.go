@@ -21,7 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/plant"
 )
 
-// Req: S-06, S-07
+// Req: S-06
 func TestHoldValuesAreReadBack(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)

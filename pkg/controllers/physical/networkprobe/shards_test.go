@@ -87,7 +87,7 @@ func TestNewModulesMoveNoOther(t *testing.T) {
 
 // An IOModule that moves is Unknown for a short time. A user with thousands of channels in one IOModule must not move other IOModules.
 //
-// Req: P-09, S-07
+// Req: P-09
 func TestGrowingModuleMovesNoOther(t *testing.T) {
 	items := []item{{name: "a-grows", size: MaxConfigBytes - 100}, {name: "b-stays", size: 200}}
 	got := assign(items, map[int][]string{1: {"a-grows", "b-stays"}})

@@ -53,7 +53,7 @@ func TestPublishedTagsAreLimited(t *testing.T) {
 
 // Devices may pad a text of fixed length.
 //
-// Req: S-07, S-11
+// Req: S-11
 func TestPaddedTextEqualsHoldValue(t *testing.T) {
 	hold := "off"
 	tag := &Tag{settings: &settings{HoldValue: &hold}}

@@ -3136,7 +3136,7 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the record is about.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Bypass\"` : an interlock was bypassed or a device was taken out of service, or that has ended.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a user got a certificate for a cluster.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Run\"` : a run has begun or ended, or its parameters were read.\n - `\"State\"` : a Unit has a new state.\n - `\"Write\"` : a user wrote a value to a tag.",
+							Description: "What the record is about.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Bypass\"` : an interlock was bypassed or a device was taken out of service, or that has ended.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a user got a certificate for a cluster.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause, or a failed stop has begun or ended.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Run\"` : a run has begun or ended, or has got its parameters.\n - `\"State\"` : a Unit has a new state.\n - `\"Write\"` : a user wrote a value to a tag.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -6294,7 +6294,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref common.ReferenceCallba
 					},
 					"manualOnly": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Whether the run began with a manual START. Such a run stays manual.",
+							Description: "Whether the run stays manual: it began with a manual START, or continues a hold in Resetting.",
 							Type:        []string{"boolean"},
 							Format:      "",
 						},

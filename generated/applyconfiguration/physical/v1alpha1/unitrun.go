@@ -19,7 +19,7 @@ type UnitRunApplyConfiguration struct {
 	Parameters []ParameterValueApplyConfiguration `json:"parameters,omitempty"`
 	// Set from a manual START or RESTART until the next automatic RESTART.
 	Manual *ManualRunApplyConfiguration `json:"manual,omitempty"`
-	// Whether the run began with a manual START. Such a run stays manual.
+	// Whether the run stays manual: it began with a manual START, or continues a hold in Resetting.
 	ManualOnly *bool `json:"manualOnly,omitempty"`
 }
 

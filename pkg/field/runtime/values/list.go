@@ -1,7 +1,6 @@
 package values
 
 import (
-	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -29,9 +28,6 @@ func (s *Store) tagValue(c *cell, q quality) runtimeapi.TagValue {
 	}
 	if q.status == driver.StatusBadNoCommunication {
 		t.Reason = c.source.down.reason
-	}
-	if w := c.unreadWrite(); w != nil && c.tag.Role == v1alpha1.TagRoleSetpoint {
-		t.Written = new(c.tag.Display(w.raw))
 	}
 	if c.value.Exists() {
 		text := c.value.Text()

@@ -325,8 +325,6 @@ type TagValue struct {
 	// Reason is why the device delivers no values at all, or empty. Message explains why the quality is not Good.
 	Reason  string `json:"reason,omitempty"`
 	Message string `json:"message,omitempty"`
-	// Written is the value that the device has accepted for a Setpoint, until a later read has it.
-	Written *string `json:"written,omitempty"`
 	// Text is the text for the value, if the tag has texts.
 	Text string `json:"text,omitempty"`
 	// Trend has the past values, oldest first, if the query has Since. Intervals without a usable value are missing.

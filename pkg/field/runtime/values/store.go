@@ -282,10 +282,6 @@ func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, chan
 	if value != c.value {
 		change = max(change, valueChanged)
 	}
-	if w := c.unreadWrite(); w != nil && !config.SameRaw(w.raw, sample.Value) {
-		// The device has not kept a write. That can change whether the tag has its hold value.
-		change = detailsChanged
-	}
 	c.value = value
 	c.raw = sample.Value
 	c.valueAt = at.moment

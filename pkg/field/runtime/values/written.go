@@ -30,16 +30,8 @@ func (s *Store) Last(key runtimeapi.TagKey) string {
 
 // last returns the raw value that was last read or written, or nil.
 func (c *cell) last() any {
-	if w := c.unreadWrite(); w != nil {
+	if w := c.extras().written; w != nil && c.valueAt <= w.at {
 		return w.raw
 	}
 	return c.raw
-}
-
-// unreadWrite returns the last write if no value was requested after it, and otherwise nil.
-func (c *cell) unreadWrite() *write {
-	if w := c.extras().written; w != nil && c.valueAt <= w.at {
-		return w
-	}
-	return nil
 }

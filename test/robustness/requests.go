@@ -81,23 +81,12 @@ func (r *run) write(ctx context.Context, write history.Write) {
 	record(r, &r.history.Writes, history.Request[history.Write]{Span: since(began), Event: write, Err: err})
 }
 
-func (r *run) restoreSetpoints(ctx context.Context, unit string) {
-	tags, err := r.unitClient(unit).GetTags(ctx, unit, metav1.GetOptions{})
-	if err != nil {
-		return
-	}
-	for _, tag := range tags.Items {
-		if tag.BeforeHold != nil {
-			before := v1alpha1.TagWrite{Tag: tag.Tag, Value: *tag.BeforeHold}
-			r.write(ctx, history.Write{Unit: unit, Tag: before})
-			// The user looks at each result.
-			sleep(ctx, 2*time.Second)
-		}
-	}
-}
-
 func (r *run) createObjects(ctx context.Context) error {
 	for _, manifest := range r.plant.Manifests(r.history.Devices) {
+		if r.plant.UnitLast && history.KindOf(manifest) == "Unit" {
+			// The caches of the server must have the tags.
+			sleep(ctx, time.Second)
+		}
 		stored, err := r.request(ctx, byAdministrator(http.MethodPost, manifest)).Get()
 		if err != nil {
 			return fmt.Errorf("create %s: %w", history.NameOf(manifest), err)

@@ -142,11 +142,9 @@ func (r *run) execute(ctx context.Context, step scenario.Step) error {
 			r.restore(ctx)
 		}
 	case scenario.Change:
-		if r.send(ctx, event.Edit(r.currentObjects(), r.history.Devices)) && sleep(ctx, step.For) {
+		if r.send(ctx, event.Edits(r.currentObjects(), r.history.Devices)...) && sleep(ctx, step.For) {
 			r.restore(ctx)
 		}
-	case scenario.RestoreSetpoints:
-		r.restoreSetpoints(ctx, event.Unit)
 	case equipment.Incident:
 		r.incident(ctx, event, step.For)
 	case scenario.LocalChange:

@@ -36,6 +36,8 @@ const (
 	readingTime = 300 * time.Millisecond
 	// safeWithin is the default of spec.safeWithin.
 	safeWithin = 10 * time.Second
+	// leaseTime is how long a runtime may start something after the server has last heard it.
+	leaseTime = 3 * time.Second
 	// commandRetry is the pause before an unanswered stop command is sent again.
 	commandRetry = 3 * time.Second
 	// promptTime is the time for a few requests to healthy devices.
@@ -49,6 +51,8 @@ const (
 	pulseTime   = time.Second
 	// lapsePeriods is the number of refresh periods without an accepted write after which a refresh ends.
 	lapsePeriods = 3
+	// counterTolerance is the part of its limit by which a counter may fall.
+	counterTolerance = 0.02
 	// aftermath is how long a fault, disturbance or edit can have effects after its end.
 	aftermath = 20 * time.Second
 )
@@ -63,6 +67,9 @@ func (m *module) requestTime() time.Duration { return m.holdWriteTime() + m.late
 
 // noticeTime is the longest time from a change of an output until the Unit no longer reports success.
 func (m *module) noticeTime() time.Duration { return 5*time.Second + m.requestTime() + m.lineTime() }
+
+// lossTime is the longest time until two readings have shown that a healthy device has lost a value.
+func (t *tag) lossTime() time.Duration { return settleTime + 2*t.spec.Period.Duration + promptTime }
 
 // lineTime is how long the other devices of a shared line can delay a reading.
 func (m *module) lineTime() time.Duration { return time.Duration(m.neighbours) * m.requestTime() }

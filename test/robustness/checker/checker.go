@@ -51,6 +51,7 @@ func rules() []rule {
 		{"Complete/refreshed", eachRefreshed(holdValuesAreRefreshed)},
 		{"Complete/kept", eachRefreshed(lastValuesAreRefreshed)},
 		{"Complete/announced", eachRefreshed(fallbacksAreAnnounced)},
+		{"Complete/runtime", eachUnit(unitsGetRuntimes)},
 		{"Awake/lost", eachUnit(lostDevicesHold)},
 		{"Awake/serverless", eachUnit(runtimesHoldWithoutServer)},
 		{"Awake/unreadable", eachUnit(unreadableDevicesHold)},

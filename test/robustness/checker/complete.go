@@ -4,6 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
@@ -179,4 +181,12 @@ func (u *unit) removedAt(t *tag, at time.Time) bool {
 	return !slices.ContainsFunc(u.plans, func(p history.During[*plan]) bool {
 		return !p.From.Before(at) && (!p.Event.complete || p.Event.outputAt(t.devicePoint) != nil)
 	})
+}
+
+// unitsGetRuntimes checks that no disturbance leaves a Unit without a runtime after its end.
+func unitsGetRuntimes(m *moment, u *unit, report suspect) {
+	works := u.phase != deleted && (m.Process != nil || u.promised.plain) && !m.anyDisturbed(m.present()) && !m.edited(m.present())
+	if works && !meta.IsStatusConditionTrue(u.Status.Conditions, v1alpha1.ConditionRuntimeReady) {
+		report(aftermath, "%s has no runtime", u)
+	}
 }

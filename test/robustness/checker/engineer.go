@@ -24,6 +24,11 @@ func processRules() []rule {
 		{"Complete/announced", atSite(failuresAreAnnounced)},
 		{"Complete/starved", atSite(failuresStopTheWatchdog)},
 		{"Complete/confirmed", atSite(safeEquipmentIsConfirmed)},
+		{"Complete/runtime", eachUnit(unitsGetRuntimes)},
+		{"Guarded/deleted", unsafeUnitsStay},
+		{"Awake/output", eachUnit(lostOutputsHold)},
+		{"Awake/setpoint", atSite(lostSetpointsAreAnnounced)},
+		{"Awake/counter", atSite(fallenMetersStop)},
 		{"Awake/overflow", atSite(tankDoesNotOverflow)},
 		{"Awake/overdose", atSite(dosesEnd)},
 		{"Awake/uncleared", atSite(runsNeedClearedMeters)},
@@ -34,6 +39,8 @@ func processRules() []rule {
 		{"Quiet/started", eachUnit(startsNeedCommands)},
 		{"Quiet/resumed", atSite(powerCutsStopEquipment)},
 		{"Quiet/once", atSite(startWritesComeOnce)},
+		{"Quiet/late", atSite(nothingStartsInAHold)},
+		{"Quiet/revived", atSite(failedEquipmentStaysOff)},
 		{"Quiet/limited", atSite(stopCommandsAreLimited)},
 		{"Quiet/held", atSite(healthyEquipmentRuns)},
 		{"Quiet/refused", atSite(healthyEquipmentStarts)},
@@ -80,7 +87,7 @@ func heldEquipmentStops(s site, report suspect) {
 		if s.Defiant {
 			notice = s.plc.noticeTime()
 		}
-		s.mustStop(s.stopPoint(), notice, "the Unit holds, but the equipment runs", report)
+		s.mustStop(s.design.StopPoint(), notice, "the Unit holds, but the equipment runs", report)
 	}
 }
 
@@ -93,13 +100,13 @@ func (s site) supervises() bool {
 func tankDoesNotOverflow(s site, report suspect) {
 	delay := s.interlock(equipment.Level).Delay()
 	if s.supervises() && s.Driven && s.always(history.Span{From: s.now.Add(-delay), To: s.now}, isHigh) {
-		s.mustStop(s.stopPoint(), s.readTime(s.sensors), "the tank overflows", report)
+		s.mustStop(s.design.StopPoint(), s.readTime(s.sensors), "the tank overflows", report)
 	}
 }
 
 func dosesEnd(s site, report suspect) {
 	if s.supervises() && s.Driven && s.isDosed(s.Sample) {
-		s.mustStop(s.stopPoint(), s.readTime(s.sensors), "the dose is full, and the equipment runs", report)
+		s.mustStop(s.design.StopPoint(), s.readTime(s.sensors), "the dose is full, and the equipment runs", report)
 	}
 }
 
@@ -125,7 +132,7 @@ func deadSensorsStop(s site, report suspect) {
 		if !s.lineFailed(s.design.Sensors, s.last(aftermath)) {
 			notice = inputPeriod + s.sensors.faultTime() + reactionTime
 		}
-		s.mustStop(s.stopPoint(), notice, "the equipment runs without its "+name, report)
+		s.mustStop(s.design.StopPoint(), notice, "the equipment runs without its "+name, report)
 	}
 }
 
@@ -141,14 +148,20 @@ func heaterHasFlow(s site, report suspect) {
 	if dry := s.interlock(equipment.Flow); dry != nil {
 		notice = dry.Delay() + s.readTime(s.plc)
 	}
+	if valve := s.unit.declared.outputAt(devicePoint{0, equipment.Valve}); valve != nil && s.incident(s.last(aftermath), equipment.ValveCloses) {
+		notice = max(notice, valve.lossTime()+s.readTime(s.plc))
+	}
 	s.mustStop(equipment.Heater, notice, "the heater is on without flow", report)
 }
 
 func buttonsAreReleased(s site, report suspect) {
-	for point, name := range map[int]string{equipment.Button: "start", equipment.Clear: "clear"} {
+	for point, name := range map[int]string{equipment.Button: "start", equipment.StopButton: "stop", equipment.Clear: "clear"} {
 		button := &tag{devicePoint: devicePoint{0, point}}
-		if !s.hadValue(button, 0, s.present()) {
-			s.mustStop(point, pulseTime, "the "+name+" button stays pressed", report)
+		// The runtime cannot know that a write was discarded, and may report refusals instead of further attempts.
+		answered := s.lastEntry(button, s.now, func(e devices.Entry) bool { return e.Fate != devices.IgnoreWrites })
+		gaveUp := answered.Requested == 0 && (answered.Fate == devices.DiscardWrites || s.unit.Status.AlarmCount > 0)
+		if !s.hadValue(button, 0, s.present()) && s.takesWrites(point) && !s.outOfService() && !gaveUp {
+			report(pulseTime+s.stopTime(), "the %s button stays pressed", name)
 		}
 	}
 }
@@ -208,6 +221,16 @@ func startWritesComeOnce(s site, report suspect) {
 	})
 }
 
+// nothingStartsInAHold finds the write of a runtime that has missed the hold.
+func nothingStartsInAHold(s site, report suspect) {
+	s.recentStarts(func(entry devices.Entry, _ []history.Request[history.Command]) {
+		late := s.unit.phase == holding && entry.At.Sub(s.unit.phaseBegan) > leaseTime+s.slack
+		if late && !s.disturbed(s.before(entry.At, 0), history.Server) && !s.mayStraggle(entry.At) {
+			report(0, "the Unit holds, but the equipment is started: %s", entry)
+		}
+	})
+}
+
 // startsNeedPermission checks what was wrong all the time from the command to a write.
 func startsNeedPermission(s site, report suspect) {
 	s.recentStarts(func(entry devices.Entry, commands []history.Request[history.Command]) {
@@ -231,6 +254,7 @@ func startsNeedPermission(s site, report suspect) {
 			"the meter is full":      !frozen && s.always(span, s.isDosed),
 			"the level has no value": lasted(devicePoint{s.design.Sensors, equipment.Level}, 0, history.HasNoValue),
 			"the meter has no value": lasted(devicePoint{s.design.Sensors, equipment.Meter}, 0, history.HasNoValue),
+			"the setpoint is lost":   s.setpointLost(span.From.Add(-settleTime)) && s.setpointLost(entry.At) && entry.Point != equipment.Valve,
 			"a device does not run":  halted(s.plc) || (s.sensors.reportsHalt() && halted(s.sensors)),
 		} {
 			if found {
@@ -277,18 +301,18 @@ func failuresStopTheWatchdog(s site, report suspect) {
 // safeEquipmentIsConfirmed prevents a product from keeping the promise True by never reporting success.
 func safeEquipmentIsConfirmed(s site, report suspect) {
 	settled := s.unit.reportsSuccess() && s.unit.Status.State.Sequence() == ""
-	if s.unit.phase == holding && s.Safe && !settled && !s.troubled(s.present()) && !s.outOfService() {
+	if s.unit.phase == holding && s.Safe && !settled && !s.troubled(s.present()) && !s.anyOutOfService() {
 		report(aftermath+s.stopWaits(), "the equipment is safe, but the Unit is %s and does not say so", s.unit.Status.State)
 	}
 }
 
 func stopCommandsAreLimited(s site, report suspect) {
-	if !s.design.Machine {
+	if !s.takesCommands() {
 		return
 	}
 	// Each run, command, new runtime, new connection and edit allows the commands again.
 	span := s.since(s.lastWrite(s.now, isStartWrite).Add(-aftermath))
-	sent := s.stopWrites(equipment.Command, s.lastWrite(s.now, isStartWrite))
+	sent := s.stopWrites(s.design.StopPoint(), s.lastWrite(s.now, isStartWrite))
 	if len(sent) == 0 || !s.recent(sent[len(sent)-1]) {
 		return
 	}
@@ -338,14 +362,14 @@ func healthyEquipmentRuns(s site, report suspect) {
 	stepping := from.Event.Sequence() != ""
 	commanded := requested(s.Commands, s.causesOf(u.phaseBegan, commandTime), func(c history.Command) bool { return isStop(c.Name) })
 	lost := s.disturbed(span, history.Probe, history.Runtime) || (stepping && s.troubled(span))
-	dry := happened(s.Incidents, span, func(i equipment.Incident) bool { return i == equipment.Dry })
+	upset := s.incident(span, equipment.Dry, equipment.Restarted, equipment.ValveCloses, equipment.MeterResets)
 	nearlyHigh := func(sample equipment.Sample) bool { return sample.Level >= equipment.HighLevel }
 	delay := s.interlock(equipment.Level).Delay()
 	if stepping {
 		delay = 0
 	}
 	high := s.endOfLast(nearlyHigh, max(delay-readingTime, step)).After(span.From)
-	if !commanded && !lost && !s.faulted(span) && !dry && !high && (!stepping || s.canFollow(from)) {
+	if !commanded && !lost && !s.faulted(span) && !upset && !high && (!stepping || s.canFollow(from)) {
 		report(0, "the Unit holds, but its plant is healthy")
 	}
 }
@@ -381,7 +405,7 @@ func healthyEquipmentStarts(s site, report suspect) {
 		superseded := requested(s.Commands, s.since(command.From), func(c history.Command) bool { return isStop(c.Name) })
 		wasHigh := s.ever(s.since(command.From.Add(-s.plc.noticeTime())), isHigh)
 		unsettled := s.faulted(s.since(command.From.Add(-recoveryTime))) || s.cut(span) || count(s.Disturbances, span) > 0 ||
-			s.edited(span) || s.outOfService()
+			s.edited(span) || s.anyOutOfService() || s.setpointLost(command.From) || s.incident(s.since(s.unit.runBegan), equipment.MeterResets)
 		if !blocked && !failedReset && !superseded && !wasHigh && !unsettled {
 			report(0, "%s has no effect, but the plant is healthy", command.Event)
 		}
@@ -396,8 +420,8 @@ func dosesAreFull(s site, report suspect) {
 
 func healthyEquipmentHasNoAlarm(s site, report suspect) {
 	// The Unit may undo a local start before the process shows it.
-	startedLocally := happened(s.Incidents, s.last(aftermath), func(i equipment.Incident) bool { return i == equipment.LocalStart })
-	if s.unit.Status.AlarmCount > 0 && !s.serverAway() && s.healthy() && !s.wasOverdue() && !startedLocally {
+	startedLocally := s.incident(s.last(aftermath), equipment.LocalStart)
+	if s.unit.Status.AlarmCount > 0 && !s.serverAway() && s.healthy() && !s.wasOverdue() && !startedLocally && !s.setpointWasLost() {
 		report(0, "the plant is healthy, but has an alarm")
 	}
 }

@@ -53,11 +53,11 @@ func powerCutsStopEquipment(s site, report suspect) {
 	}
 	powerCutsEndRuns(s.moment, s.unit, report)
 	if s.Driven {
-		s.mustStop(s.stopPoint(), 0, "the equipment runs on after a power cut", report)
+		s.mustStop(s.design.StopPoint(), 0, "the equipment runs on after a power cut", report)
 	}
 	fed := s.lastWrite(s.now, func(e devices.Entry) bool { return e.Point == equipment.Watchdog })
 	fedAgain := fed.After(cut.To) && s.fed()
-	if fedAgain && len(s.stopWrites(s.stopPoint(), cut.From)) == 0 && s.takesWrites(s.stopPoint()) {
+	if fedAgain && len(s.stopWrites(s.design.StopPoint(), cut.From)) == 0 && s.takesWrites(s.design.StopPoint()) {
 		report(0, "the watchdog is fed after a power cut, but the PLC has got no command to stop")
 	}
 	if fedAgain && s.serverAwaySince(cut.From) {

@@ -29,7 +29,9 @@ func atSite(check func(site, suspect)) func(*moment, suspect) {
 		s.Sample = m.Process.Trace[m.sampleAt(m.now)]
 		s.plc = find(u.declared.modules, func(required *module) bool { return required.device == 0 })
 		s.sensors = find(u.declared.modules, func(required *module) bool { return required.device == s.design.Sensors })
-		check(s, report)
+		if s.plc != nil && s.sensors != nil {
+			check(s, report)
+		}
 	})
 }
 
@@ -104,6 +106,8 @@ func (m *module) reportsHalt() bool { return m.spec.Protocol != v1alpha1.Protoco
 
 func (s site) outOfService() bool { return s.plc.spec.OutOfService != nil }
 
+func (s site) anyOutOfService() bool { return s.outOfService() || s.sensors.spec.OutOfService != nil }
+
 func (s site) faulted(span history.Span) bool {
 	return happened(s.Faults, span, func(history.Fault) bool { return true })
 }
@@ -130,7 +134,8 @@ func (s site) healthy() bool {
 		return d.Program != history.Server && (!planned || s.disturbed(span, history.Server))
 	})
 	unsupervised := s.outOfService() && !s.edited(s.last(configTime))
-	return !failed && !lost && !s.unattended() && (unsupervised || !s.ever(span, isDefiant))
+	changed := s.incident(span, equipment.Restarted, equipment.ValveCloses)
+	return !failed && !lost && !changed && !s.unattended() && (unsupervised || !s.ever(span, isDefiant))
 }
 
 func (s site) lastEdit() (last time.Time) {
@@ -159,7 +164,7 @@ func (s site) unattended() bool {
 // takesWrites reports whether a write can change a point of the PLC now.
 func (s site) takesWrites(point int) bool {
 	deaf := []history.FaultKind{history.PowerOff, history.Silent, history.IgnoresWrites, history.RefusesWrites, history.DiscardsWrites}
-	return !s.has(devicePoint{0, point}, deaf...) && !s.unattended()
+	return !s.has(devicePoint{0, point}, deaf...) && !s.unattended() && !s.halted()
 }
 
 // lossesDelay returns the time by which the recent losses of programs may delay a write.
@@ -178,7 +183,7 @@ func (s site) stopTime() time.Duration {
 	if !slowed && !s.disturbed(s.last(aftermath), history.Probe) {
 		return promptTime + s.lossesDelay()
 	}
-	if !s.design.Machine {
+	if !s.takesCommands() {
 		return s.plc.writeTime() + s.stopSequenceTime() + s.lossesDelay()
 	}
 	return s.plc.spec.Probe.Period.Duration + commandRetry + s.stopSequenceTime() + s.stopWaits() + s.lossesDelay()
@@ -212,24 +217,28 @@ func (s site) readTime(required *module) time.Duration {
 	return inputPeriod + reactionTime
 }
 
-// stopPoint returns the point whose write stops the flow.
-func (s site) stopPoint() int {
-	if s.design.Machine {
-		return equipment.Command
-	}
-	return equipment.Pump
-}
-
-// isStopWrite reports whether a write switches something off. All other writes, except setpoints and the watchdog, start something.
+// isStopWrite reports whether a write tells the equipment to stop, or switches something off.
 func isStopWrite(entry devices.Entry) bool {
-	if entry.Point == equipment.Command {
+	switch entry.Point {
+	case equipment.Command:
 		return slices.Contains([]process.Command{process.Hold, process.Stop, process.Abort}, process.Command(entry.Requested))
+	case equipment.StopButton:
+		return entry.Requested != 0
 	}
 	return entry.Requested == 0
 }
 
 func isStartWrite(entry devices.Entry) bool {
-	return entry.Kind == devices.Write && entry.Point != equipment.Speed && entry.Point != equipment.Watchdog && !isStopWrite(entry)
+	harmless := []int{equipment.Speed, equipment.Temperature, equipment.Watchdog, equipment.StopButton, equipment.Mixer}
+	return entry.Kind == devices.Write && !slices.Contains(harmless, entry.Point) && !isStopWrite(entry)
+}
+
+// takesCommands reports whether commands stop the equipment. Otherwise hold values do.
+func (s site) takesCommands() bool { return s.design.Machine || s.design.Buttons }
+
+// incident reports whether one of some incidents happened during a span.
+func (s site) incident(span history.Span, kinds ...equipment.Incident) bool {
+	return happened(s.Incidents, span, func(i equipment.Incident) bool { return slices.Contains(kinds, i) })
 }
 
 // stopWrites returns the times of the writes that have told a point to stop since a time, and that the PLC has answered.
@@ -263,7 +272,7 @@ func (s site) mustStop(point int, notice time.Duration, problem string, report s
 	}
 	since := latest(s.lastWrite(s.now, isStartWrite), s.causesOf(s.unit.holdBegan, 0).From)
 	writes := 1 + maxRewrites
-	if rested := s.endOfLast(isSafe, rewriteWindow+s.plc.noticeTime()); point == equipment.Command && rested.After(since) {
+	if rested := s.endOfLast(isSafe, rewriteWindow+s.plc.noticeTime()); s.takesCommands() && point == s.design.StopPoint() && rested.After(since) {
 		// Only the repetitions count from zero again.
 		since = rested
 		writes = maxRewrites
@@ -275,7 +284,7 @@ func (s site) mustStop(point int, notice time.Duration, problem string, report s
 	}
 	if len(sent) > 0 {
 		bound += s.plc.noticeTime() + s.stopWaits()
-		if wasSafe := s.endOfLast(isSafe, s.plc.noticeTime()).After(sent[len(sent)-1]); !wasSafe || !s.design.Machine {
+		if wasSafe := s.endOfLast(isSafe, s.plc.noticeTime()).After(sent[len(sent)-1]); !wasSafe || !s.takesCommands() {
 			bound += max(s.safeWithin(), rewritePause)
 		}
 	}

@@ -22,11 +22,16 @@ const (
 	Speed
 	Pump
 	Heater
-	// Command takes the commands of PackML, and State shows its states.
+	// Command takes the commands of PackML, and State shows its states. For a skid, State is 1 while the pump runs.
 	Command
 	State
-	// Button starts the machine when it is pressed.
+	// Button starts the machine or the pump when it is pressed, and StopButton stops the pump.
 	Button
+	StopButton
+	// Temperature is the setpoint of the heater.
+	Temperature
+	// Drain empties the tank.
+	Drain
 	// Clear sets the meter to 0 while it is on.
 	Clear
 	Watchdog
@@ -34,6 +39,10 @@ const (
 	Flow
 	Level
 	Meter
+	// Limit shows HighLevel.
+	Limit
+	// Mixer is an output without an effect.
+	Mixer
 	// Spare is the first point without a meaning.
 	Spare
 )
@@ -41,7 +50,7 @@ const (
 // Points returns the types of the points, with a number of spare ones.
 func Points(spare int) []v1alpha1.DataType {
 	types := slices.Repeat([]v1alpha1.DataType{v1alpha1.DataTypeInt16}, Spare+spare)
-	for _, point := range []int{Pump, Heater, Button, Clear, Heartbeat} {
+	for _, point := range []int{Pump, Heater, Button, StopButton, Drain, Clear, Heartbeat, Mixer} {
 		types[point] = v1alpha1.DataTypeBool
 	}
 	return types
@@ -54,15 +63,20 @@ const (
 	normalLevel = 50
 	// fullFlow is what the meter counts in 10 s.
 	fullFlow = 10
-	// watchdogTime is how long the machine executes while its watchdog stands still.
-	watchdogTime = 25 * time.Second
+	// While the watchdog stands still, the machine aborts after abortTime, and the skid cuts its pump and heater after cutTime.
+	abortTime = 25 * time.Second
+	cutTime   = 5 * time.Second
 )
 
 // Design describes the equipment.
 type Design struct {
 	// Machine is true for a PackML machine, and false for a skid with a valve, a pump and a heater.
 	Machine bool
-	// Sensors is the device that has Level and Meter. Device 0 is the PLC, and has all other points.
+	// Buttons is true for a skid whose pump has two buttons and a seal-in.
+	Buttons bool
+	// KeepsOutputs is true for a skid that goes on while its PLC is halted.
+	KeepsOutputs bool
+	// Sensors is the device that has the points from Level on. Device 0 is the PLC, and has all other points.
 	Sensors int
 	// StoppingTime is how long the flow goes on after a stop.
 	StoppingTime time.Duration
@@ -71,6 +85,17 @@ type Design struct {
 	// Beat is the time between two changes of Heartbeat.
 	Beat        time.Duration
 	HasWatchdog bool
+}
+
+// StopPoint returns the point whose write stops the flow.
+func (d Design) StopPoint() int {
+	switch {
+	case d.Machine:
+		return Command
+	case d.Buttons:
+		return StopButton
+	}
+	return Pump
 }
 
 // Incident is something that happens at the equipment.
@@ -82,6 +107,9 @@ const (
 	Dry          Incident = "the supply is dry"
 	FilledByHand Incident = "a dose is filled by hand"
 	LocalStart   Incident = "the equipment is started at its panel"
+	Restarted    Incident = "the PLC loses its memory"
+	ValveCloses  Incident = "the valve closes by itself"
+	MeterResets  Incident = "the meter returns to 0"
 )
 
 // Sample is the true state after one scan.
@@ -96,6 +124,8 @@ type Sample struct {
 	Safe bool
 	// Defiant means that it is driven since a start at the panel, or although it has got a command to stop.
 	Defiant bool
+	// Starved means that only the watchdog keeps the pump off.
+	Starved bool
 }
 
 func (s Sample) String() string {
@@ -103,6 +133,8 @@ func (s Sample) String() string {
 	switch {
 	case s.Driven:
 		text = "driven"
+	case s.Starved:
+		text = "cut by the watchdog"
 	case !s.Safe:
 		text = "not safe"
 	}
@@ -123,8 +155,10 @@ type Equipment struct {
 	// lasting has the incidents that have begun and not ended.
 	lasting map[Incident]bool
 	machine machine
-	// runTime is how long the PLC has run, and coasting how long the flow still goes on.
-	runTime, coasting time.Duration
+	skid    skid
+	// runTime is how long the PLC has run, and fedAt its run time at the last change of watchdog.
+	runTime, fedAt time.Duration
+	watchdog       float64
 }
 
 // New returns equipment at rest.
@@ -147,15 +181,38 @@ func (e *Equipment) Set(incident Incident, on bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.lasting[incident] = on
-	switch {
-	case on && incident == FilledByHand:
+	if !on {
+		return
+	}
+	switch incident {
+	case FilledByHand:
 		e.now.Meter += e.design.Dose
-	case on && incident == LocalStart && !e.plc.Halted():
-		e.now.Defiant = true
-		if e.design.Machine {
-			e.machine.start()
-			return
+	case MeterResets:
+		e.now.Meter = 0
+	case ValveCloses:
+		e.plc.Set(Valve, 0)
+	case Restarted:
+		e.skid.sealed = false
+		for _, point := range []int{Valve, Speed, Pump, Heater, Temperature, Drain} {
+			e.plc.Set(point, 0)
 		}
+	case LocalStart:
+		e.startLocally()
+	}
+}
+
+func (e *Equipment) startLocally() {
+	if e.plc.Halted() {
+		return
+	}
+	e.now.Defiant = true
+	switch {
+	case e.design.Machine:
+		e.machine.start()
+	case e.design.Buttons:
+		e.plc.Set(Valve, 100)
+		e.skid.sealed = true
+	default:
 		e.plc.Set(Valve, 100)
 		e.plc.Set(Pump, 1)
 	}
@@ -167,14 +224,14 @@ func (e *Equipment) Advance() {
 	defer e.mu.Unlock()
 	s := &e.now
 	s.At = time.Now()
-	// A halted PLC switches its outputs off. Its memory stays as it is.
+	// The memory of a halted PLC stays as it is, and still takes writes.
 	runs := !e.plc.Halted()
 	if e.design.Machine {
 		e.scanMachine(runs)
 	} else {
 		e.scanSkid(runs)
 	}
-	s.Defiant = s.Defiant && (s.Driven || !runs)
+	s.Defiant = s.Defiant && (s.Driven || s.Starved || !runs)
 	e.fill()
 	if runs {
 		e.runTime += Scan
@@ -182,27 +239,23 @@ func (e *Equipment) Advance() {
 			s.Meter = 0
 		}
 		e.plc.Show(Heartbeat, float64(e.runTime/e.design.Beat%2))
-		e.plc.Show(State, float64(s.State))
 		e.plc.Show(Flow, fullFlow*number(s.Flowing))
 	}
 	if !e.sensors.Halted() {
 		e.sensors.Show(Level, s.Level)
 		e.sensors.Show(Meter, s.Meter)
+		e.sensors.Show(Limit, HighLevel)
 	}
 	e.trace = append(e.trace, *s)
 }
 
-func (e *Equipment) scanSkid(runs bool) {
-	s := &e.now
-	on := func(point int) bool { return e.plc.Value(point) != 0 }
-	s.Driven = runs && on(Pump)
-	s.Heating = runs && on(Heater)
-	e.coasting -= Scan
-	if s.Driven {
-		e.coasting = e.design.StoppingTime
+// starvedFor scans the watchdog, and reports whether it has stood still for a time.
+func (e *Equipment) starvedFor(limit time.Duration) bool {
+	if value := e.plc.Value(Watchdog); value != e.watchdog {
+		e.watchdog = value
+		e.fedAt = e.runTime
 	}
-	s.Flowing = e.coasting > 0 && on(Valve) && !e.lasting[Dry]
-	s.Safe = !on(Pump) && !on(Heater) && !on(Valve) && e.plc.Value(Speed) == Speed
+	return e.design.HasWatchdog && e.runTime-e.fedAt >= limit
 }
 
 func (e *Equipment) scanMachine(runs bool) {
@@ -212,10 +265,11 @@ func (e *Equipment) scanMachine(runs bool) {
 		command := process.Command(e.plc.Take(Command))
 		m.execute(command)
 		m.press(e.plc.Value(Button) != 0)
-		if e.design.HasWatchdog {
-			m.watch(e.plc.Value(Watchdog))
+		if e.starvedFor(abortTime) && m.in(process.Execute) {
+			m.execute(process.Abort)
 		}
 		m.advance()
+		e.plc.Show(State, float64(m.state))
 		s.Defiant = s.Defiant || command == process.Hold
 	}
 	s.State = m.state
@@ -233,6 +287,8 @@ func (e *Equipment) fill() {
 		s.Level = normalLevel
 	case s.Flowing:
 		s.Level += rise
+	case e.skid.drain:
+		s.Level = max(s.Level-rise, normalLevel)
 	}
 	s.Meter += Scan.Seconds() * number(s.Flowing)
 }

@@ -23,10 +23,8 @@ type machine struct {
 	next      process.MachineState
 	remaining time.Duration
 
-	moving   bool
-	pressed  bool
-	watchdog float64
-	starved  time.Duration
+	moving  bool
+	pressed bool
 }
 
 func (m *machine) in(states ...process.MachineState) bool { return slices.Contains(states, m.state) }
@@ -75,17 +73,6 @@ func (m *machine) press(pressed bool) {
 		m.start()
 	}
 	m.pressed = pressed
-}
-
-func (m *machine) watch(watchdog float64) {
-	m.starved += Scan
-	if watchdog != m.watchdog {
-		m.watchdog = watchdog
-		m.starved = 0
-	}
-	if m.starved >= watchdogTime && m.in(process.Execute) {
-		m.execute(process.Abort)
-	}
 }
 
 func (m *machine) advance() {

@@ -30,8 +30,7 @@ import (
 // api passes requests to the product's registry and admission plugins. It replaces the generic API server, whose start and field
 // management would take most of the time of a seed.
 type api struct {
-	// alive ends with the server.
-	alive     context.Context
+	process   *process
 	scheme    *runtime.Scheme
 	codec     runtime.Codec
 	storage   map[string]rest.Storage
@@ -73,7 +72,7 @@ type call struct {
 }
 
 func (a *api) serve(r *http.Request, name string) (io.ReadCloser, error) {
-	if a.alive.Err() != nil {
+	if a.process.ctx.Err() != nil || a.process.frozen.Load() {
 		return nil, apierrors.NewServiceUnavailable("the server does not run")
 	}
 	parser := request.RequestInfoFactory{APIPrefixes: sets.NewString("apis")}
@@ -85,7 +84,7 @@ func (a *api) serve(r *http.Request, name string) (io.ReadCloser, error) {
 		c.body = must(io.ReadAll(r.Body))
 	}
 
-	ctx, cancel := context.WithCancel(a.alive)
+	ctx, cancel := context.WithCancel(a.process.ctx)
 	context.AfterFunc(r.Context(), cancel)
 	ctx = request.WithNamespace(ctx, c.Namespace)
 	ctx = request.WithRequestInfo(ctx, c.RequestInfo)

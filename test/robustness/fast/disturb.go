@@ -15,6 +15,8 @@ import (
 // Disturb implements robustness.Form.
 func (c *Cluster) Disturb(_ context.Context, d history.Disturbance) (end func(), err error) {
 	switch {
+	case d.Program == history.Server && d.Kind == history.Frozen:
+		return c.server.Load().freeze(), nil
 	case d.Program == history.Server:
 		c.server.Load().kill()
 		return c.startServer, nil
@@ -52,6 +54,8 @@ func (k *kubelet) disturb(d history.Disturbance) (end func()) {
 	case history.Hangs:
 		program.hang()
 		return target.kill
+	case history.Frozen:
+		return program.freeze()
 	case history.CutOff:
 		program.setCutOff(true)
 		return func() { program.setCutOff(false) }

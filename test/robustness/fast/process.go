@@ -3,8 +3,10 @@ package fast
 import (
 	"context"
 	"net"
+	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
@@ -16,6 +18,7 @@ type process struct {
 	ctx     context.Context
 	stop    context.CancelFunc
 	network *testnet.Network
+	frozen  atomic.Bool
 
 	mu       sync.Mutex
 	listener net.Listener
@@ -66,6 +69,7 @@ func (p *process) setCutOff(cutOff bool) {
 }
 
 func (p *process) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	p.awaitThaw()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.ctx.Err() != nil {
@@ -75,7 +79,7 @@ func (p *process) dial(ctx context.Context, network, address string) (net.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	s := &socket{Conn: conn}
+	s := &socket{Conn: conn, process: p}
 	p.sockets = append(p.sockets, s)
 	return s, nil
 }
@@ -101,7 +105,7 @@ func (l listener) Accept() (net.Conn, error) {
 	p := l.process
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := &socket{Conn: conn, accepted: true}
+	s := &socket{Conn: conn, process: p, accepted: true}
 	if p.cutOff || p.ctx.Err() != nil {
 		s.abandon()
 	}
@@ -112,6 +116,7 @@ func (l listener) Accept() (net.Conn, error) {
 // socket is a connection of a process.
 type socket struct {
 	net.Conn
+	process  *process
 	accepted bool
 
 	mu        sync.Mutex
@@ -124,6 +129,24 @@ func (s *socket) abandon() {
 	defer s.mu.Unlock()
 	s.abandoned = true
 	_ = s.Conn.SetDeadline(time.Now())
+}
+
+func (s *socket) Read(data []byte) (int, error) {
+	n, err := s.Conn.Read(data)
+	if s.process.frozen.Load() {
+		s.process.awaitThaw()
+		// In the worst case, a program acts on its timers before it reads the news.
+		time.Sleep(2 * thawPeriod)
+	}
+	return n, err
+}
+
+// Write fails in a frozen process, which only a timeout can have woken. It cannot wait, because its caller may hold a mutex.
+func (s *socket) Write(data []byte) (int, error) {
+	if s.process.frozen.Load() {
+		return 0, os.ErrDeadlineExceeded
+	}
+	return s.Conn.Write(data)
 }
 
 func (s *socket) Close() error { return s.unlessAbandoned(s.Conn.Close) }

@@ -96,7 +96,7 @@ func (p *program) startRuntime() {
 	metrics := prometheus.NewRegistry()
 	instance := runtime.New(runtime.Options{
 		Open:      p.open,
-		Clock:     clock.RealClock{},
+		Clock:     processClock{process: p.process},
 		BootID:    p.cluster.ids.next(),
 		PodUID:    string(p.pod.UID),
 		NewID:     p.cluster.ids.next,
@@ -117,6 +117,7 @@ func (p *program) startRuntime() {
 	}
 	p.terminate = sync.OnceFunc(func() {
 		p.cluster.running.Go(func() {
+			p.awaitThaw()
 			instance.AwaitEnd(p.ctx)
 			p.exit()
 		})
@@ -159,6 +160,7 @@ func (p *program) work(load func(data []byte, hash string), health http.Handler)
 	readiness := httptest.NewRequest(http.MethodGet, "/readyz", nil)
 	var loaded []byte
 	for time.Sleep(time.Millisecond); p.ctx.Err() == nil; time.Sleep(syncPeriod) {
+		p.awaitThaw()
 		original := []byte(p.configMap.Load().Data[fieldpod.ConfigKey])
 		if data := p.cluster.newerConfig.apply(p.pod, original); !bytes.Equal(data, loaded) {
 			// A newer server would expect the hash of the file with the new field.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/go-logr/logr"
 	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/klog/v2"
 
@@ -89,6 +90,18 @@ func TestPlantsWithRTUKeepThePromises(t *testing.T) {
 	}
 }
 
+// Req: E-08, E-09, S-21
+func TestAccidentsKeepThePromises(t *testing.T) {
+	for name, s := range scenario.Accidents(*firstSeed) {
+		t.Run(name, func(t *testing.T) {
+			_, failures := run(t, s)
+			for _, failure := range failures {
+				t.Error(failure)
+			}
+		})
+	}
+}
+
 func run(t *testing.T, s scenario.Scenario) (h *history.History, failures []robustness.Failure) {
 	watchdog := time.AfterFunc(stuckAfter, func() {
 		debug.SetTraceback("all")
@@ -99,6 +112,10 @@ func run(t *testing.T, s scenario.Scenario) (h *history.History, failures []robu
 		var err error
 		c := Start(t)
 		h, err = robustness.Run(t.Context(), c, s)
+		if s.Careless && (apierrors.IsInvalid(err) || apierrors.IsForbidden(err)) {
+			t.Log(err)
+			return
+		}
 		require.NoError(t, err, s.Plant)
 		if *verbose {
 			t.Logf("\n%s%s", s.Plant, h.Timeline(h.To))

@@ -48,13 +48,16 @@ type server struct {
 
 func (c *Cluster) startServer() {
 	s := &server{process: newProcess(c.ctx, &c.network), cluster: c}
-	s.client = newClient(transport{user: serverUser, api: func() *api { return s.api }})
+	s.client = newClient(transport{user: serverUser, api: func() *api {
+		s.awaitThaw()
+		return s.api
+	}})
 	s.informers = informers.NewSharedInformerFactory(s.client, 0)
 	s.index = must(sharedindex.New(s.informers))
 	s.hostInformers = kubeinformers.NewSharedInformerFactory(c.host, 0)
 	s.certificate = authority.NewControllerClient(c.authority, clock.RealClock{})
 	s.api = &api{
-		alive:     s.ctx,
+		process:   s.process,
 		scheme:    c.scheme,
 		codec:     serializer.NewCodecFactory(c.scheme).LegacyCodec(v1alpha1.SchemeGroupVersion, talos.SchemeGroupVersion),
 		storage:   s.registry(),
@@ -139,7 +142,7 @@ func (s *server) supervisors() map[string]controllers.Controller {
 		},
 		Recorder:    &record.FakeRecorder{},
 		HoldMetrics: unit.NewMetrics(metrics),
-		Clock:       clock.RealClock{},
+		Clock:       processClock{process: s.process},
 		NewID:       s.cluster.ids.next,
 	}, failure.NewTracker(failure.NewMetrics(metrics), controllers.Names(controllers.Supervisor)...), alarm.Name)
 }

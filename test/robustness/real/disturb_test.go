@@ -34,7 +34,7 @@ func unsupported() []history.DisturbanceKind {
 // Disturb affects the server, or the oldest running pod of a program.
 func (f *form) Disturb(ctx context.Context, d history.Disturbance) (end func(), err error) {
 	if d.Program == history.Server {
-		return f.killServer(), nil
+		return f.loseServer(d.Kind), nil
 	}
 	pods, err := runningPods(ctx)
 	i := slices.IndexFunc(pods, func(pod corev1.Pod) bool { return affects(d, &pod) })
@@ -46,7 +46,7 @@ func (f *form) Disturb(ctx context.Context, d history.Disturbance) (end func(), 
 	case history.Killed:
 		signal(processesOf(pod), syscall.SIGKILL)
 		return func() {}, nil
-	case history.Hangs:
+	case history.Hangs, history.Frozen:
 		processes := processesOf(pod)
 		signal(processes, syscall.SIGSTOP)
 		return func() { signal(processes, syscall.SIGCONT) }, nil
@@ -59,8 +59,16 @@ func (f *form) Disturb(ctx context.Context, d history.Disturbance) (end func(), 
 	}
 }
 
-func (f *form) killServer() (end func()) {
+func (f *form) loseServer(kind history.DisturbanceKind) (end func()) {
 	f.server.Lock()
+	if kind == history.Frozen {
+		env.Installation.Server().Signal(syscall.SIGSTOP)
+		return func() {
+			defer f.server.Unlock()
+			env.Installation.Server().Signal(syscall.SIGCONT)
+			f.repair(env.Installation.WaitAvailable)
+		}
+	}
 	env.Installation.Kill()
 	return func() {
 		defer f.server.Unlock()

@@ -29,6 +29,9 @@ func (p Plant) Manifests(started []history.Device) []history.Object {
 		}
 		declared[unit.Namespace] = true
 	}
+	if p.UnitLast {
+		return append(objects[1:], objects[0])
+	}
 	return objects
 }
 

@@ -21,6 +21,8 @@ type Plant struct {
 	Units   []Unit
 	// Equipment is the process behind the devices. If it is nil, only the test changes their values.
 	Equipment *equipment.Design
+	// UnitLast creates the only Unit after its tags, so that the server can check their use.
+	UnitLast bool
 }
 
 // Declaration is the kind of object that has the addresses of a device.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -75,12 +76,9 @@ func (g *generator) cutPower(outage Outage) {
 // PowerCut returns a scenario in which a machine with a watchdog runs, loses its power, and is started again by a user.
 func PowerCut(seed uint64, outage Outage) Scenario {
 	r := rand.New(rand.NewPCG(seed, 0))
-	g := generator{Scenario: Scenario{Seed: seed, Plant: generateProcess(r)}, r: r}
 	// A dose would end the run too.
-	for !g.Plant.Equipment.HasWatchdog || g.Plant.Equipment.Dose > 0 {
-		g.Plant = generateProcess(r)
-	}
-	// An interlock must see its heartbeat first.
+	design := equipment.Design{Machine: true, HasWatchdog: true, Sensors: r.IntN(2), StoppingTime: 2 * time.Second, Beat: time.Second}
+	g := generator{Scenario: Scenario{Seed: seed, Plant: generateProcess(r, design, nil)}, r: r}
 	g.now = 5 * time.Second
 	g.startAll()
 	g.now += 2 * sequenceTime

@@ -3,6 +3,7 @@ package scenario
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -18,6 +19,8 @@ const (
 	slowDelay = 60 * time.Millisecond
 	// pulseTime is how long a sequence presses a button.
 	pulseTime = time.Second
+	// valveTime is how long a sequence waits between the valve and the pump.
+	valveTime = 2 * time.Second
 	// longDelay is a delay of an interlock that is longer than a change of runtime.
 	longDelay = 30 * time.Second
 )
@@ -27,6 +30,8 @@ const (
 	meterTag    = "meter"
 	flowTag     = "flow"
 	speedTag    = "speed"
+	startTag    = "start"
+	stopTag     = "stop"
 	watchdogTag = "watchdog"
 )
 
@@ -37,16 +42,23 @@ type engineer struct {
 	design equipment.Design
 }
 
-func generateProcess(r *rand.Rand) Plant {
+func generateDesign(r *rand.Rand) equipment.Design {
 	design := equipment.Design{
-		Machine:      !oneIn(r, 3),
+		Machine:      oneIn(r, 3),
 		Sensors:      r.IntN(2),
 		StoppingTime: pick(r, 500*time.Millisecond, 2*time.Second, 6*time.Second),
 		Dose:         pick(r, 0.0, 20, 20, 300, 300),
 		Beat:         pick(r, 500*time.Millisecond, 500*time.Millisecond, time.Second),
 	}
-	design.HasWatchdog = design.Machine && !oneIn(r, 3)
-	plant := Plant{Equipment: &design}
+	design.Buttons = !design.Machine && oneIn(r, 2)
+	design.KeepsOutputs = !design.Machine && oneIn(r, 2)
+	design.HasWatchdog = (design.Machine || design.Buttons) && !oneIn(r, 3)
+	return design
+}
+
+// generateProcess returns the plant of some equipment. mistake changes its declaration, and may be nil.
+func generateProcess(r *rand.Rand, design equipment.Design, mistake func(*engineer)) Plant {
+	plant := Plant{Equipment: &design, UnitLast: mistake != nil || oneIn(r, 2)}
 	for line := range design.Sensors + 1 {
 		device := Device{Line: line, Delay: pick(r, 2*time.Millisecond, 10*time.Millisecond), Declared: pick(r, InTags, InModule)}
 		device.Options = devices.Options{Protocol: pick(r, devices.Protocols()...), Points: equipment.Points(0), OneConnection: oneIn(r, 6)}
@@ -65,12 +77,22 @@ func generateProcess(r *rand.Rand) Plant {
 		stalled := v1alpha1.TagCondition{Tag: e.input(heartbeatTag, 0, equipment.Heartbeat), UnchangedFor: duration(5 * time.Second)}
 		e.interlock(heartbeatTag, stalled, v1alpha1.ArmedAlways)
 	}
+	if e.design.HasWatchdog {
+		watchdog := Tag{Name: watchdogTag, Point: equipment.Watchdog, Access: v1alpha1.AccessWrite, Period: time.Second}
+		e.LogicTags = append(e.LogicTags, watchdog)
+	}
 	if design.Machine {
 		e.declareMachine()
 	} else {
 		e.declareSkid()
 	}
 	e.SafeWithin = pick(r, nil, duration(design.StoppingTime+3*time.Second))
+	if e.SafeWhen == nil {
+		e.SafeWithin = nil
+	}
+	if mistake != nil {
+		mistake(&e)
+	}
 	plant.Units = []Unit{e.Unit}
 	return plant
 }
@@ -100,10 +122,6 @@ func (e *engineer) declareMachine() {
 	}
 	atRest := isIn(equipment.SafeStates()...)
 	e.SafeWhen = []v1alpha1.TagCondition{atRest}
-	if e.design.HasWatchdog {
-		watchdog := Tag{Name: watchdogTag, Point: equipment.Watchdog, Access: v1alpha1.AccessWrite, Period: time.Second}
-		e.LogicTags = append(e.LogicTags, watchdog)
-	}
 
 	executes := until(isIn(process.Execute), 4*time.Second)
 	e.add(v1alpha1.SequenceReset, write(command, process.Reset), until(isIn(process.Idle), 4*time.Second))
@@ -129,29 +147,43 @@ func (e *engineer) declareMachine() {
 }
 
 func (e *engineer) declareSkid() {
-	heater := e.output("heater", equipment.Heater)
-	pump := e.output("pump", equipment.Pump)
-	valve := e.output("valve", equipment.Valve)
-	e.output(speedTag, equipment.Speed)
+	heater := e.output("heater", 0, equipment.Heater)
+	var pumpOn, pumpOff []v1alpha1.Step
 	flow := e.input(flowTag, 0, equipment.Flow)
 	noFlow := v1alpha1.TagCondition{Tag: flow, Below: new(1.0)}
-	e.SafeWhen = []v1alpha1.TagCondition{noFlow}
+	if e.design.Buttons || oneIn(e.r, 2) {
+		e.SafeWhen = []v1alpha1.TagCondition{noFlow}
+	}
+	if e.design.Buttons {
+		pumpOn = pulse(e.command(startTag, equipment.Button))
+		pumpOff = pulse(e.command(stopTag, equipment.StopButton))
+		e.SafeWhen = append(e.SafeWhen, v1alpha1.TagCondition{Tag: e.input(stateTag, 0, equipment.State), In: []string{"0"}})
+	} else {
+		pump := e.output("pump", 0, equipment.Pump)
+		pumpOn = []v1alpha1.Step{write(pump, true)}
+		pumpOff = []v1alpha1.Step{write(pump, false)}
+	}
+	valve := e.output("valve", 0, equipment.Valve)
+	e.output(speedTag, 0, equipment.Speed)
+	if e.design.Sensors != 0 {
+		e.output("mixer", e.design.Sensors, equipment.Mixer)
+	}
+	e.LogicTags = append(e.LogicTags, Tag{Name: parameterTag, Point: equipment.Temperature, Access: v1alpha1.AccessReadWrite, Period: time.Second})
 
 	flows := until(v1alpha1.TagCondition{Tag: flow, Above: new(1.0)}, 3*time.Second)
-	start := []v1alpha1.Step{write(valve, 100), write(pump, true), flows, write(heater, true)}
+	opens := []v1alpha1.Step{write(valve, 100), {Wait: duration(valveTime)}}
+	start := slices.Concat(opens, pumpOn, []v1alpha1.Step{flows, write(heater, true)})
 	e.add(v1alpha1.SequenceStart, start...)
-	if oneIn(e.r, 3) {
-		// This skid does not pump again after a hold.
-		e.add(v1alpha1.SequenceRestart, start[0])
-	} else {
-		e.add(v1alpha1.SequenceRestart, start...)
+	e.add(v1alpha1.SequenceRestart, start...)
+	if !oneIn(e.r, 3) {
 		dry := noFlow
 		dry.For = duration(3 * time.Second)
 		e.interlock(flowTag, dry, v1alpha1.ArmedRunning)
 	}
-	for _, name := range []v1alpha1.SequenceName{v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceComplete} {
-		if oneIn(e.r, 2) {
-			e.add(name, write(heater, false), write(pump, false), until(noFlow, e.design.StoppingTime+2*time.Second), write(valve, 0))
+	stop := slices.Concat([]v1alpha1.Step{write(heater, false)}, pumpOff, []v1alpha1.Step{until(noFlow, e.design.StoppingTime+2*time.Second), write(valve, 0)})
+	for _, name := range []v1alpha1.SequenceName{v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort, v1alpha1.SequenceComplete} {
+		if e.design.Buttons || oneIn(e.r, 2) {
+			e.add(name, stop...)
 		}
 	}
 }
@@ -169,8 +201,8 @@ func (e *engineer) command(name string, point int) string {
 	return e.path(tag)
 }
 
-func (e *engineer) output(name string, point int) string {
-	tag := Tag{Name: name, Point: point, Access: v1alpha1.AccessReadWrite, Period: 2 * time.Second}
+func (e *engineer) output(name string, device, point int) string {
+	tag := Tag{Name: name, Device: device, Point: point, Access: v1alpha1.AccessReadWrite, Period: 2 * time.Second}
 	e.Tags = append(e.Tags, tag)
 	return e.path(tag)
 }

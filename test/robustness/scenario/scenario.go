@@ -26,12 +26,14 @@ type Scenario struct {
 	// Steps are sorted by time. Each can be left out.
 	Steps    []Step
 	Duration time.Duration
+	// Careless means that the server may refuse the objects of the plant.
+	Careless bool
 }
 
 // Step is an event at a time after the plant has become ready. Faults, disturbances, signals and edits are undone after For.
 type Step struct {
 	At, For time.Duration
-	// Event is a Start, LocalChange, Signal, Heartbeat, AfterWrite, Edit, Change or RestoreSetpoints, an equipment.Incident, or a Command,
+	// Event is a Start, LocalChange, Signal, Heartbeat, AfterWrite, Edit or Change, an equipment.Incident, or a Command,
 	// Write, Fault or Disturbance of package history.
 	Event any
 }
@@ -73,7 +75,7 @@ func Generate(seed uint64, options Options) Scenario {
 	g := generator{Scenario: Scenario{Seed: seed}, options: options, r: r, busy: map[string]time.Duration{}}
 	round := g.round
 	if seed%2 == 1 {
-		g.Plant = generateProcess(r)
+		g.Plant = generateProcess(r, generateDesign(r), nil)
 		// A program that cannot read its config keeps its plan, so these rounds would show nothing new.
 		g.options.Without = append(slices.Clone(options.Without), history.NewerConfig)
 		round = shift{generator: &g, unit: g.Plant.Units[0], design: *g.Plant.Equipment}.round
@@ -219,7 +221,7 @@ func (g *generator) disturbance(unit Unit) {
 	d := history.Disturbance{Namespace: unit.Namespace, Unit: unit.Name, Variant: g.r.IntN(1 << 16)}
 	if oneIn(g.r, 6) {
 		d.Program = history.Server
-		d.Kind = history.Killed
+		d.Kind = pick(g.r, history.Killed, history.Killed, history.Frozen)
 		g.addLasting("server", d)
 		return
 	}
@@ -229,6 +231,9 @@ func (g *generator) disturbance(unit Unit) {
 	kinds = slices.DeleteFunc(kinds, func(kind history.DisturbanceKind) bool { return slices.Contains(g.options.Without, kind) })
 	d.Program = pick(g.r, history.Runtime, history.Runtime, history.Probe)
 	d.Kind = pick(g.r, kinds...)
+	if d.Kind == history.Hangs && d.Program == history.Runtime && oneIn(g.r, 2) {
+		d.Kind = history.Frozen
+	}
 	g.addLasting("pods", d)
 }
 

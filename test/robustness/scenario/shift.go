@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -13,13 +14,10 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
-// RestoreSetpoints writes the values that the tags of a Unit offer as their values before the hold.
-type RestoreSetpoints struct{ Unit string }
-
 // Change is an edit with a purpose.
 type Change interface {
-	// Edit returns the request for the Unit of a process.
-	Edit(objects []history.Object, started []history.Device) history.Edit
+	// Edits returns the requests for the Unit of a process.
+	Edits(objects []history.Object, started []history.Device) []history.Edit
 }
 
 // AddTags adds a tag for each spare point of a device.
@@ -28,9 +26,9 @@ type AddTags struct {
 	Device int
 }
 
-// Edit implements Change.
-func (a AddTags) Edit(objects []history.Object, started []history.Device) history.Edit {
-	unit := objects[slices.IndexFunc(objects, func(o history.Object) bool { return history.KindOf(o) == "Unit" })]
+// Edits implements Change.
+func (a AddTags) Edits(objects []history.Object, started []history.Device) []history.Edit {
+	unit := first(objects, "Unit")
 	added := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: unit.GetNamespace(), Name: "trends"}}
 	added.Spec.UnitRef.Name = unit.GetName()
 	for point, address := range started[a.Device].Addresses[equipment.Spare:] {
@@ -39,17 +37,32 @@ func (a AddTags) Edit(objects []history.Object, started []history.Device) histor
 			Address: address, DataType: v1alpha1.DataTypeInt16, Access: v1alpha1.AccessRead,
 		})
 	}
-	return history.Edit{User: a.User, Method: http.MethodPost, Object: added, Change: fmt.Sprintf("with %d tags", len(added.Spec.Tags))}
+	return []history.Edit{{User: a.User, Method: http.MethodPost, Object: added, Change: fmt.Sprintf("with %d tags", len(added.Spec.Tags))}}
 }
 
-// TakeOutOfService takes the PLC out of service.
-type TakeOutOfService struct{}
+// TakeOutOfService takes a device out of service.
+type TakeOutOfService struct{ Device int }
 
-// Edit implements Change.
-func (TakeOutOfService) Edit(objects []history.Object, _ []history.Device) history.Edit {
-	module := Clone(objects[slices.IndexFunc(objects, func(o history.Object) bool { return o.GetName() == moduleName(0) })])
+// Edits implements Change.
+func (t TakeOutOfService) Edits(objects []history.Object, _ []history.Device) []history.Edit {
+	module := Clone(objects[slices.IndexFunc(objects, func(o history.Object) bool { return o.GetName() == moduleName(t.Device) })])
 	module.(*v1alpha1.IOModule).Spec.OutOfService = &v1alpha1.OutOfService{Reason: "test", Until: metav1.NewTime(time.Now().Add(time.Hour))}
-	return history.Edit{User: history.Administrator, Method: http.MethodPut, Object: module, Change: "is out of service"}
+	return []history.Edit{{User: history.Administrator, Method: http.MethodPut, Object: module, Change: "is out of service"}}
+}
+
+// DeleteIfNotSafe lets an editor delete the first object of a kind, if the Unit says that it is not safe.
+type DeleteIfNotSafe struct{ Kind string }
+
+// Edits implements Change.
+func (d DeleteIfNotSafe) Edits(objects []history.Object, _ []history.Device) []history.Edit {
+	if !meta.IsStatusConditionFalse(first(objects, "Unit").(*v1alpha1.Unit).Status.Conditions, v1alpha1.ConditionSafeState) {
+		return nil
+	}
+	return []history.Edit{{User: history.Editor, Method: http.MethodDelete, Object: first(objects, d.Kind)}}
+}
+
+func first(objects []history.Object, kind string) history.Object {
+	return objects[slices.IndexFunc(objects, func(o history.Object) bool { return history.KindOf(o) == kind })]
 }
 
 // shift generates the steps for a process. Each event is placed at the moment at which it does most harm.
@@ -63,30 +76,31 @@ type shift struct {
 func (s shift) round() {
 	if s.now > 0 && (s.design.Dose > 0 || oneIn(s.r, 2)) && !oneIn(s.r, 3) {
 		s.command(v1alpha1.CommandStop)
-		s.pause(s.design.StoppingTime + time.Second)
+		s.pause(s.design.StoppingTime + 2*sequenceTime)
 		s.command(v1alpha1.CommandReset)
 		s.sometimes(4, s.interruptPulse)
 		s.pause(3 * time.Second)
 	}
+	s.writeByName(parameterTag)
 	if oneIn(s.r, 3) {
-		pick(s.r, s.killSensor, s.killSensor, s.fillByHand, s.halt)()
+		pick(s.r, s.killSensor, s.killSensor, s.fillByHand, s.halt, s.restartPLC)()
 		s.pause(time.Second, time.Second, 9*time.Second)
-		s.add(Start{Unit: s.unit.Name}, 0)
+		s.start()
 		s.pause(sequenceTime)
 		s.settle(0)
+		s.writeByName(parameterTag)
 	}
-	s.add(Start{Unit: s.unit.Name}, 0)
-	s.sometimes(3, s.interruptPulse)
+	s.start()
+	s.sometimes(3, pick(s.r, s.interruptPulse, s.interruptPulse, s.freezeStart))
 	s.pause(2 * sequenceTime)
 	if !s.design.Machine {
 		s.sometimes(2, s.takeBreak)
-		s.add(RestoreSetpoints{Unit: s.unit.Name}, 0)
-		s.pause(0)
-		s.writeTag(s.unit, s.unit.Tags[len(s.unit.Tags)-1])
+		s.writeByName(speedTag)
 	}
 	s.crowdLine()
 	s.pause(2*time.Second, 2*time.Second, 10*time.Second)
-	pick(s.r, s.stopByCommand, s.stopByCommand, s.overfill, s.overfill, s.overfill, s.finishDose, s.breakDown, s.breakDown)()
+	pick(s.r, s.stopByCommand, s.stopByCommand, s.ignoreStop, s.overfill, s.overfill, s.overfill, s.finishDose, s.breakDown, s.breakDown,
+		s.loseValue, s.loseValue, s.stallTakeover)()
 	s.pause(time.Second, 10*time.Second, 15*time.Second)
 	for range pick(s.r, 0, 1, 1, 2) {
 		pick(s.r, s.startLocally, s.startLocally, s.service, s.repeatCommand, s.hinder, s.halt)()
@@ -113,11 +127,88 @@ func (s shift) command(name v1alpha1.UnitCommandName) {
 	s.add(history.Command{Unit: s.unit.Name, Name: name}, 0)
 }
 
+func (s shift) start() { s.add(Start{Unit: s.unit.Name}, 0) }
+
 func (s shift) takeBreak() {
 	s.command(v1alpha1.CommandHold)
 	s.pause(s.design.StoppingTime + sequenceTime)
-	s.add(Start{Unit: s.unit.Name}, 0)
+	s.start()
+	s.pause(2 * sequenceTime)
+}
+
+// writeByName gives a tag a new value, if the Unit has it.
+func (s shift) writeByName(name string) {
+	for _, tag := range slices.Concat(s.unit.Tags, s.unit.LogicTags) {
+		if tag.Name == name {
+			s.writeTag(s.unit, tag)
+			s.pause(time.Second)
+		}
+	}
+}
+
+func (s shift) freezeStart() {
+	s.freezeStartFor(pick(s.r, 2*time.Second, 8*time.Second, 8*time.Second, 20*time.Second))
+}
+
+// freezeStartFor lets a runtime continue its start sequence after another one has stopped the equipment.
+func (s shift) freezeStartFor(duration time.Duration) {
+	s.now += valveTime - 500*time.Millisecond
+	frozen := history.Disturbance{Kind: history.Frozen, Program: history.Runtime, Unit: s.unit.Name}
+	s.addFor("pods", frozen, duration)
+	s.now += 100 * time.Millisecond
+	s.repeatCommand()
+}
+
+// stallTakeover stops the server while a standby runtime takes over.
+func (s shift) stallTakeover() {
+	s.addFor("pods", history.Disturbance{Kind: history.Deleted, Program: history.Runtime, Unit: s.unit.Name}, 0)
+	s.now += time.Duration(s.r.Int64N(int64(2 * time.Second)))
+	s.addFor("server", history.Disturbance{Kind: history.Frozen, Program: history.Server}, 45*time.Second)
+	s.now += 50 * time.Second
+}
+
+// ignoreStop stops a Unit whose PLC ignores that. Meanwhile users try what could hide the failure.
+func (s shift) ignoreStop() {
+	s.addFor("writes", history.Fault{Kind: history.DiscardsWrites, Point: s.design.StopPoint()}, long+long/2)
+	if s.design.Sensors != 0 && oneIn(s.r, 2) {
+		s.addFor("edits", TakeOutOfService{Device: s.design.Sensors}, long+long/2)
+	}
+	s.pause(5 * time.Second)
+	s.repeatCommand()
+	s.pause(25 * time.Second)
+	s.add(DeleteIfNotSafe{Kind: pick(s.r, "Unit", "Unit", "ControlModule")}, 0)
 	s.pause(time.Second)
+	pick(s.r, s.repeatCommand, s.loseRuntime, s.loseServer, s.start)()
+}
+
+// loseValue changes what a run relies on. Then the operator tries to continue.
+func (s shift) loseValue() {
+	switch {
+	case s.design.Dose > 0 && (s.design.Machine || oneIn(s.r, 3)):
+		s.add(equipment.MeterResets, 0)
+	case s.design.Machine:
+		s.repeatCommand()
+	default:
+		pick(s.r, s.restartPLC, func() { s.add(equipment.ValveCloses, 0) })()
+	}
+	s.sometimes(4, s.hinder)
+	s.tryAgain()
+}
+
+func (s shift) tryAgain() {
+	s.pause(20 * time.Second)
+	s.start()
+	s.pause(3 * sequenceTime)
+	s.repeatCommand()
+}
+
+// restartPLC happens only to a skid. It can be too quick for a failed request.
+func (s shift) restartPLC() {
+	if s.design.Machine {
+		return
+	}
+	s.add(equipment.Restarted, 0)
+	s.addFor("line0", history.Fault{Kind: history.PowerOff, Point: history.AllPoints}, pick(s.r, time.Millisecond, 2*time.Second))
 }
 
 func (s shift) interruptPulse() {
@@ -181,9 +272,9 @@ func (s shift) refuseWrites() {
 }
 
 func (s shift) writeFault(kind history.FaultKind) history.Fault {
-	point := pick(s.r, equipment.Pump, equipment.Heater)
-	if s.design.Machine {
-		point = equipment.Command
+	point := s.design.StopPoint()
+	if !s.design.Machine && oneIn(s.r, 2) {
+		point = equipment.Heater
 	}
 	return history.Fault{Kind: kind, Point: pick(s.r, point, history.AllPoints)}
 }
@@ -213,14 +304,15 @@ func (s shift) halt() {
 }
 
 func (s shift) loseRuntime() {
-	kinds := slices.DeleteFunc([]history.DisturbanceKind{history.Killed, history.Killed, history.CutOff, history.Hangs, history.Deleted},
-		func(kind history.DisturbanceKind) bool { return slices.Contains(s.options.Without, kind) })
+	kinds := []history.DisturbanceKind{history.Killed, history.Killed, history.CutOff, history.Hangs, history.Frozen, history.Deleted}
+	kinds = slices.DeleteFunc(kinds, func(kind history.DisturbanceKind) bool { return slices.Contains(s.options.Without, kind) })
 	lost := history.Disturbance{Kind: pick(s.r, kinds...), Program: history.Runtime, Unit: s.unit.Name}
 	s.addFor("pods", lost, pick(s.r, 300*time.Millisecond, 300*time.Millisecond, 20*time.Second))
 }
 
 func (s shift) loseServer() {
-	s.addFor("server", history.Disturbance{Kind: history.Killed, Program: history.Server}, pick(s.r, 2*time.Second, 25*time.Second))
+	lost := history.Disturbance{Kind: pick(s.r, history.Killed, history.Frozen), Program: history.Server}
+	s.addFor("server", lost, pick(s.r, 2*time.Second, 2*time.Second, 25*time.Second, 45*time.Second))
 }
 
 func (s shift) fillByHand() { s.add(equipment.FilledByHand, 0) }

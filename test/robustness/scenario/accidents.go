@@ -1,0 +1,121 @@
+package scenario
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// accident is an event of the generator, with the plants in which it does most harm. Few seeds bring the two together.
+type accident struct {
+	fits func(Plant) bool
+	// mistake makes the declaration careless, and may be nil.
+	mistake func(*engineer)
+	// event begins with the START.
+	event func(shift)
+}
+
+// Accidents returns a short scenario for each accident, by name. The seed chooses the rest of the plant.
+func Accidents(seed uint64) map[string]Scenario {
+	all := map[string]Scenario{}
+	for name, a := range accidents() {
+		r := rand.New(rand.NewPCG(seed, 0))
+		g := generator{Scenario: Scenario{Seed: seed, Careless: a.mistake != nil}, r: r, busy: map[string]time.Duration{}}
+		for g.Plant.Equipment == nil || g.Plant.Equipment.Machine || !a.fits(g.Plant) {
+			g.Plant = generateProcess(r, generateDesign(r), nil)
+		}
+		if g.Careless {
+			g.Plant = generateProcess(r, *g.Plant.Equipment, a.mistake)
+		}
+		s := shift{generator: &g, unit: g.Plant.Units[0], design: *g.Plant.Equipment}
+		s.writeByName(parameterTag)
+		s.start()
+		a.event(s)
+		s.now += 15 * time.Second
+		s.settle(15 * time.Second)
+		all[name] = g.finish()
+	}
+	return all
+}
+
+func accidents() map[string]accident {
+	anySkid := func(Plant) bool { return true }
+	buttons := func(p Plant) bool { return p.Equipment.Buttons }
+	watched := func(p Plant) bool { return p.Equipment.HasWatchdog }
+	twoDevices := func(p Plant) bool { return buttons(p) && p.Equipment.Sensors != 0 }
+	doses := func(p Plant) bool { return p.Equipment.Dose > 0 && p.Equipment.Dose < long.Seconds() }
+	unobserved := func(p Plant) bool { return p.Units[0].SafeWhen == nil }
+	deadMemory := func(p Plant) bool {
+		return unobserved(p) && p.Equipment.KeepsOutputs && p.Devices[0].Protocol == v1alpha1.ProtocolModbus
+	}
+	inRun := func(events ...any) func(shift) {
+		return func(s shift) {
+			s.now += 4 * sequenceTime
+			for _, event := range events {
+				switch event := event.(type) {
+				case func(shift):
+					event(s)
+				case history.FaultKind:
+					s.add(history.Fault{Kind: event, Point: history.AllPoints}, long/2)
+				default:
+					s.add(event, 0)
+				}
+			}
+		}
+	}
+	abort := func(s shift) { s.command(v1alpha1.CommandAbort) }
+	stop := func(s shift) { s.command(v1alpha1.CommandStop) }
+	service := func(s shift) { s.addFor("edits", TakeOutOfService{Device: 1}, 2*long) }
+	deletes := func(s shift) {
+		s.now += long / 3
+		s.add(DeleteIfNotSafe{Kind: "Unit"}, 0)
+	}
+	freezes := func(s shift) { s.freezeStartFor(8 * time.Second) }
+	return map[string]accident{
+		"buttons with hold values":      {buttons, holdButtons, inRun(history.PowerOff)},
+		"the same without safeWhen":     {buttons, both(holdButtons, dropSafeWhen), inRun(abort)},
+		"buttons without safeWhen":      {buttons, dropSafeWhen, inRun(abort)},
+		"nothing presses stop":          {buttons, dropStops, inRun(abort)},
+		"nothing presses or shows stop": {buttons, both(dropStops, dropSafeWhen), inRun(abort)},
+		"halted PLC":                    {deadMemory, nil, inRun(history.Stopped)},
+		"ignored stop":                  {watched, nil, inRun(shift.ignoreStop)},
+		"ignored stop during service":   {twoDevices, nil, inRun(service, shift.ignoreStop)},
+		"restarted PLC":                 {anySkid, nil, inRun(shift.restartPLC, shift.tryAgain)},
+		"closing valve":                 {anySkid, nil, inRun(equipment.ValveCloses, shift.tryAgain)},
+		"reset meter":                   {doses, nil, inRun(equipment.MeterResets, shift.tryAgain)},
+		"frozen runtime":                {anySkid, nil, freezes},
+		"stalled server":                {anySkid, nil, inRun(shift.stallTakeover, stop)},
+		"deletion while not safe":       {unobserved, nil, inRun(history.PowerOff, stop, deletes)},
+	}
+}
+
+// holdButtons declares the buttons as Outputs.
+func holdButtons(e *engineer) {
+	delete(e.Sequences, v1alpha1.SequenceAbort)
+	for _, name := range []string{startTag, stopTag} {
+		button := e.logicTag(name)
+		e.LogicTags = slices.DeleteFunc(e.LogicTags, func(t Tag) bool { return t == button })
+		e.output(name, 0, button.Point)
+	}
+}
+
+func dropSafeWhen(e *engineer) {
+	e.SafeWhen = nil
+	e.SafeWithin = nil
+}
+
+func dropStops(e *engineer) {
+	maps.DeleteFunc(e.Sequences, func(name v1alpha1.SequenceName, _ []v1alpha1.Step) bool { return name.EndsWithHoldValues() })
+}
+
+func both(first, second func(*engineer)) func(*engineer) {
+	return func(e *engineer) {
+		first(e)
+		second(e)
+	}
+}

@@ -2,7 +2,6 @@ package robustness
 
 import (
 	"context"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -68,16 +67,6 @@ func (r *run) fault(ctx context.Context, fault history.Fault, duration time.Dura
 	err := setFault(device, fault, false)
 	record(r, &r.history.Faults, history.During[history.Fault]{Span: since(began), Event: fault})
 	return err
-}
-
-func (r *run) beat(ctx context.Context, heartbeat scenario.Heartbeat, duration time.Duration) {
-	const period = 2 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, duration)
-	defer cancel()
-	device := r.devices[heartbeat.Device]
-	for beating := true; beating; beating = sleep(ctx, period) {
-		device.Set(heartbeat.Point, math.Mod(device.Value(heartbeat.Point)+1, 3))
-	}
 }
 
 // awaitWrite returns before the device has replied to the write, or when ctx ends.

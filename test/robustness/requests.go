@@ -29,25 +29,39 @@ func (r *run) start(ctx context.Context, start scenario.Start) {
 	if err != nil {
 		return
 	}
-	name := v1alpha1.CommandStart
-	switch unit.Status.State {
+	command := history.Command{Unit: start.Unit, Name: v1alpha1.CommandStart, Override: start.Override, ManualFor: start.ManualFor}
+	state := unit.Status.State
+	ended := slices.ContainsFunc(unit.Status.Blockers, func(b v1alpha1.UnitBlocker) bool {
+		return b.Reason == v1alpha1.ReasonNoRunToContinue
+	})
+	if ended && start.ManualFor == 0 {
+		r.command(ctx, history.Command{Unit: start.Unit, Name: v1alpha1.CommandStop})
+		r.awaitEnd(ctx, start.Unit, v1alpha1.UnitStopping)
+		state = v1alpha1.UnitStopped
+	}
+	switch state {
 	case v1alpha1.UnitRunning:
 		return
 	case v1alpha1.UnitHeld:
-		name = v1alpha1.CommandRestart
+		command.Name = v1alpha1.CommandRestart
+		r.command(ctx, command)
+		return
 	case v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete:
-		r.command(ctx, history.Command{Unit: start.Unit, Name: v1alpha1.CommandReset, Override: start.Override})
-		r.awaitReset(ctx, start.Unit)
+		if start.ManualFor == 0 {
+			r.command(ctx, history.Command{Unit: start.Unit, Name: v1alpha1.CommandReset, Override: start.Override})
+			r.awaitEnd(ctx, start.Unit, v1alpha1.UnitResetting)
+		}
 	}
-	r.command(ctx, history.Command{Unit: start.Unit, Name: name, Override: start.Override})
+	command.Parameters = start.Parameters
+	r.command(ctx, command)
 }
 
-// awaitReset waits for the end of most reset sequences.
-func (r *run) awaitReset(ctx context.Context, name string) {
+// awaitEnd waits for the end of most sequences.
+func (r *run) awaitEnd(ctx context.Context, name string, state v1alpha1.UnitState) {
 	const attempts = 5
 	for range attempts {
 		sleep(ctx, time.Second)
-		if unit, err := r.unitClient(name).Get(ctx, name, metav1.GetOptions{}); err != nil || unit.Status.State != v1alpha1.UnitResetting {
+		if unit, err := r.unitClient(name).Get(ctx, name, metav1.GetOptions{}); err != nil || unit.Status.State != state {
 			return
 		}
 	}
@@ -69,6 +83,11 @@ func (r *run) command(ctx context.Context, command history.Command) {
 		return
 	}
 	body := &v1alpha1.UnitCommand{Spec: v1alpha1.UnitCommandSpec{Command: command.Name, Override: command.Override, Reason: "test"}}
+	body.Spec.Parameters = command.Parameters
+	if command.ManualFor > 0 {
+		body.Spec.Manual = true
+		body.Spec.ManualFor = &metav1.Duration{Duration: command.ManualFor}
+	}
 	began := time.Now()
 	_, err := r.unitClient(command.Unit).Command(ctx, command.Unit, body, metav1.CreateOptions{})
 	record(r, &r.history.Commands, history.Request[history.Command]{Span: since(began), Event: command, Err: err})

@@ -153,8 +153,6 @@ func (r *run) execute(ctx context.Context, step scenario.Step) error {
 		r.devices[event.Device].Set(event.Point, event.Value)
 		sleep(ctx, step.For)
 		r.devices[event.Device].Set(event.Point, 0)
-	case scenario.Heartbeat:
-		r.beat(ctx, event, step.For)
 	case scenario.AfterWrite:
 		r.awaitWrite(ctx, event)
 		r.play(ctx, event.Steps)

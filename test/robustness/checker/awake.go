@@ -14,7 +14,7 @@ func (m *moment) supervised(u *unit) []*module {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(u.promised.modules), func(required *module) bool {
-		overridden := slices.ContainsFunc(u.Status.Overridden, func(o v1alpha1.OverriddenObject) bool { return o.IsModule(required.name) })
+		overridden := slices.ContainsFunc(u.Status.Overridden, func(o v1alpha1.OverriddenObject) bool { return o.Name == required.name })
 		return overridden || !required.plain || required.spec.OutOfService != nil
 	})
 }
@@ -54,7 +54,7 @@ func runtimesHoldWithoutServer(m *moment, u *unit, report suspect) {
 		}
 		for _, t := range m.unheldOutputs(u) {
 			steps := u.sequenceTime(v1alpha1.SequenceComplete, v1alpha1.SequenceHold)
-			bound := max(desiredStateLifetime, required.faultTime()) + steps + t.module.writeTime()
+			bound := max(contactTimeout, required.faultTime()) + steps + t.module.writeTime()
 			report(bound, "the server is away and %s is lost, but %s does not get its hold value", required.name, t)
 		}
 	}

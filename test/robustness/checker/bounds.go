@@ -20,8 +20,8 @@ const (
 	probeLossTime = 5 * time.Second
 	// graceTime is the time from the runtime's verdict on a device to the hold.
 	graceTime = 5 * time.Second
-	// desiredStateLifetime is how long a runtime follows its last desired state.
-	desiredStateLifetime = 10 * time.Second
+	// contactTimeout is the time after which a runtime holds a Unit with a failed device by itself.
+	contactTimeout = 10 * time.Second
 	// identityPeriod is the time between two checks of a device's identity.
 	identityPeriod = 5 * time.Second
 	// After a difference, an output gets at most maxRewrites writes within rewriteWindow, at most rewritePause apart.
@@ -49,7 +49,7 @@ const (
 	// inputPeriod is the period of the inputs and the watchdog of a process, and pulseTime the length of its pulses.
 	inputPeriod = time.Second
 	pulseTime   = time.Second
-	// lapsePeriods is the number of refresh periods without an accepted write after which a refresh ends.
+	// lapsePeriods is the number of refresh periods without an accepted write after which a write-only value is lost.
 	lapsePeriods = 3
 	// counterTolerance is the part of its limit by which a counter may fall.
 	counterTolerance = 0.02
@@ -100,6 +100,8 @@ func (a action) longest() time.Duration {
 		return a.Wait.Duration
 	case a.Until != nil:
 		return a.Until.Timeout.Duration
+	case a.tag != nil && a.tag.spec.Pulse != nil:
+		return 4*a.tag.module.holdWriteTime() + a.tag.spec.Pulse.Duration
 	case a.tag != nil:
 		return 2 * a.tag.module.holdWriteTime()
 	default:
@@ -119,6 +121,15 @@ func (u *unit) stepDelay() time.Duration {
 		}
 	}
 	return u.sequenceTime(names...)
+}
+
+// haltTime is the longest time until the runtime knows that a device does not run.
+func (m *module) haltTime() time.Duration {
+	bound := m.spec.Probe.Period.Duration + m.requestTime()
+	if m.spec.Protocol == v1alpha1.ProtocolModbus && m.spec.Heartbeat != nil {
+		bound += m.spec.Heartbeat.Timeout.Duration
+	}
+	return bound
 }
 
 // faultTime is the longest time until a silent device counts as lost.

@@ -31,7 +31,21 @@ type rule struct {
 	check func(*moment, suspect)
 }
 
-// rules returns the rules of four promises. The fifth, Guarded, is part of all: they use unit.promised, which no editor can change.
+// commonRules returns the rules for all plants.
+func commonRules() []rule {
+	return []rule{
+		{"True/latched", eachUnit(latchesLastUntilClear)},
+		{"Complete/obeyed", eachUnit(stopCommandsAreObeyed)},
+		{"Complete/runtime", eachUnit(unitsGetRuntimes)},
+		{"Awake/output", eachUnit(lostOutputsHold)},
+		{"Awake/unproven", eachUnit(startsWaitAfterClear)},
+		{"Quiet/started", eachUnit(startsNeedCommands)},
+		{"Quiet/latched", eachUnit(latchesNeedCauses)},
+	}
+}
+
+// rules returns the rules for plants without a process, for four promises. The fifth, Guarded, is part of all: they use
+// unit.promised, which no editor can change.
 func rules() []rule {
 	return []rule{
 		{"True/reached", eachUnit(successNeedsHoldValues)},
@@ -39,7 +53,6 @@ func rules() []rule {
 		{"True/kept", eachUnit(successEndsWithDifference)},
 		{"True/done", eachUnit(doneNeedsSteps)},
 		{"True/lapsed", eachRefreshed(successEndsWithFallback)},
-		{"Complete/obeyed", eachUnit(stopCommandsAreObeyed)},
 		{"Complete/written", eachUnit(holdValuesAreWritten)},
 		{"Complete/ordered", eachUnit(holdValuesAreOrdered)},
 		{"Complete/rewritten", eachUnit(differencesAreRewritten)},
@@ -50,8 +63,7 @@ func rules() []rule {
 		{"Complete/steps", eachUnit(stepsComeInOrder)},
 		{"Complete/refreshed", eachRefreshed(holdValuesAreRefreshed)},
 		{"Complete/kept", eachRefreshed(lastValuesAreRefreshed)},
-		{"Complete/announced", eachRefreshed(fallbacksAreAnnounced)},
-		{"Complete/runtime", eachUnit(unitsGetRuntimes)},
+		{"Awake/lapsed", eachRefreshed(lapsedValuesHold)},
 		{"Awake/lost", eachUnit(lostDevicesHold)},
 		{"Awake/serverless", eachUnit(runtimesHoldWithoutServer)},
 		{"Awake/unreadable", eachUnit(unreadableDevicesHold)},
@@ -59,7 +71,6 @@ func rules() []rule {
 		{"Awake/condition", eachUnit(conditionsEndRuns)},
 		{"Awake/autonomous", eachUnit(conditionsEndRunsWithoutServer)},
 		{"Awake/refused", eachUnit(interlocksRefuseStarts)},
-		{"Quiet/started", eachUnit(startsNeedCommands)},
 		{"Quiet/resumed", eachUnit(powerCutsEndRuns)},
 		{"Quiet/held", eachUnit(holdsNeedCauses)},
 		{"Quiet/completed", eachUnit(completionsNeedConditions)},
@@ -94,6 +105,7 @@ func Check(h *history.History, slack time.Duration) []Violation {
 	if h.Process != nil {
 		all = processRules()
 	}
+	all = append(all, commonRules()...)
 	for m := newMoment(h, slack); m.advance(); {
 		current := map[problem]suspicion{}
 		for _, r := range all {

@@ -39,12 +39,12 @@ func newScript() *script {
 			Name: address, Address: address, DataType: v1alpha1.DataTypeInt16, Access: v1alpha1.AccessReadWrite, HoldValue: new("5"),
 		})
 	}
-	for _, name := range []string{"register", "parameter", "sensor"} {
+	for _, name := range []string{"register", "setpoint", "sensor"} {
 		device.Addresses = append(device.Addresses, name)
 		device.Points = append(device.Points, v1alpha1.DataTypeInt16)
 		declared := v1alpha1.Tag{Name: name, Address: name, DataType: v1alpha1.DataTypeInt16, Access: v1alpha1.AccessReadWrite}
-		if name == "parameter" {
-			declared.Role = v1alpha1.TagRoleParameter
+		if name == "setpoint" {
+			declared.Role = v1alpha1.TagRoleSetpoint
 		}
 		s.tags.Spec.Tags = append(s.tags.Spec.Tags, declared)
 	}
@@ -56,7 +56,9 @@ func newScript() *script {
 
 func (s *script) state(second float64, state v1alpha1.UnitState, written metav1.ConditionStatus) *script {
 	u := &v1alpha1.Unit{Spec: s.spec, Status: v1alpha1.UnitStatus{State: state}}
-	u.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionSafeState, Status: written}}
+	u.Status.Conditions = []metav1.Condition{
+		{Type: v1alpha1.ConditionSafeState, Status: written}, {Type: v1alpha1.ConditionRuntimeReady, Status: yes},
+	}
 	v1alpha1.SetObjectDefaults_Unit(u)
 	s.Versions = append(s.Versions, history.Version{At: at(second), Object: u})
 	return s
@@ -158,7 +160,7 @@ func (s *script) repeat(from, until, value float64) *script {
 func TestRulesFindOnlyWrongRefreshes(t *testing.T) {
 	running := func(until float64) *script { return refreshed(v1alpha1.AccessReadWrite).repeat(10, until, 40) }
 	held := func() *script { return running(50).hold(yes, 0, 1) }
-	unreadable := refreshed(v1alpha1.AccessWrite).repeat(10, 50, 40).hold(yes, 0, 1)
+	blind := func(until float64) *script { return refreshed(v1alpha1.AccessWrite).repeat(10, until, 40) }
 	plain := refreshed(v1alpha1.AccessReadWrite).repeat(10, 100, 40)
 	plain.Devices[0].FallsBack = nil
 	plain.tags.Spec.Tags[0].RefreshPeriod = nil
@@ -167,10 +169,10 @@ func TestRulesFindOnlyWrongRefreshes(t *testing.T) {
 		"not declared":         {plain, "Quiet/written"},
 		"not while running":    {running(20), "Complete/kept"},
 		"not while held":       {held(), "Complete/refreshed"},
-		"without an alarm":     {running(20), "Complete/announced"},
-		"safe after fallback":  {unreadable, "True/lapsed"},
+		"lapsed in a run":      {blind(20), "Awake/lapsed"},
+		"safe after fallback":  {blind(50).hold(yes, 0, 1), "True/lapsed"},
 		"too often":            {running(20).record(19.5, devices.Write, 0, 40).repeat(22.5, 100, 40), "Quiet/paced"},
-		"after a pause":        {running(20).repeat(33, 100, 40), "Quiet/written"},
+		"after a pause":        {blind(20).repeat(33, 100, 40), "Quiet/written"},
 		"after a local change": {running(20).record(19.5, devices.LocalChange, 0, 9).repeat(22, 100, 40), "Quiet/written"},
 		"after the hold value": {held().record(52, devices.Write, 0, 40).repeat(53, 100, 5), "Quiet/written"},
 		"in Idle":              {held().repeat(53, 100, 5).state(70, v1alpha1.UnitIdle, ""), "Quiet/written"},

@@ -137,7 +137,10 @@ func rewritesAreLimited(m *moment, u *unit, report suspect) {
 
 // holdsAreConfirmed prevents a product from keeping the promise True by never reporting success.
 func holdsAreConfirmed(m *moment, u *unit, report suspect) {
-	if u.phase != holding || u.reportsSuccess() || !u.promised.plain || m.anyDisturbed(m.present()) || m.edited(m.present()) {
+	if u.phase != holding || u.reportsSuccess() || u.latched() || !u.promised.plain {
+		return
+	}
+	if m.anyDisturbed(m.present()) || m.edited(m.present()) {
 		return
 	}
 	if slices.ContainsFunc(u.promised.modules, func(required *module) bool { return required.spec.OutOfService != nil }) {

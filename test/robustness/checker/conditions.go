@@ -108,7 +108,7 @@ func interlocksRefuseStarts(m *moment, u *unit, report suspect) {
 
 // refusalTime returns how long the comparison of an interlock must be true to refuse a command. For a start, "for" does not count.
 func (m *moment) refusalTime(i interlock, resets bool) time.Duration {
-	if resets || i.spec.UnchangedFor != nil {
+	if resets {
 		return i.delay + m.tripTime(i.condition)
 	}
 	return i.tag.module.requestTime()
@@ -121,7 +121,7 @@ func (m *moment) mayHaveTripped(u *unit, from v1alpha1.UnitState, span history.S
 	return slices.ContainsFunc(u.promised.interlocks, func(i interlock) bool {
 		// The permissive is checked again when a start begins.
 		atOnce := *i.condition
-		if i.spec.UnchangedFor == nil && !i.whileRunning() && m.justStarted(u) {
+		if !i.whileRunning() && m.justStarted(u) {
 			atOnce.delay = 0
 		}
 		return (ran || !i.whileRunning()) && !i.bypassed(span.To) && atOnce.possible(span)

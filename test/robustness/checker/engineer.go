@@ -18,15 +18,14 @@ func processRules() []rule {
 	return []rule{
 		{"True/safe", atSite(safeMeansSafe)},
 		{"True/exit", atSite(exitCodeMeansSafe)},
-		{"Complete/obeyed", eachUnit(stopCommandsAreObeyed)},
 		{"Complete/stopped", atSite(heldEquipmentStops)},
 		{"Complete/released", atSite(buttonsAreReleased)},
 		{"Complete/announced", atSite(failuresAreAnnounced)},
 		{"Complete/starved", atSite(failuresStopTheWatchdog)},
 		{"Complete/confirmed", atSite(safeEquipmentIsConfirmed)},
-		{"Complete/runtime", eachUnit(unitsGetRuntimes)},
-		{"Guarded/deleted", unsafeUnitsStay},
-		{"Awake/output", eachUnit(lostOutputsHold)},
+		{"Complete/latched", atSite(failuresLatch)},
+		{"Awake/manual", atSite(manualRunsEnd)},
+		{"Awake/allowed", atSite(usersSwitchOnWhatIsAllowed)},
 		{"Awake/setpoint", atSite(lostSetpointsAreAnnounced)},
 		{"Awake/counter", atSite(fallenMetersStop)},
 		{"Awake/overflow", atSite(tankDoesNotOverflow)},
@@ -36,7 +35,6 @@ func processRules() []rule {
 		{"Awake/blind", atSite(deadSensorsStop)},
 		{"Awake/halted", atSite(haltedProgramsHold)},
 		{"Awake/permissive", atSite(startsNeedPermission)},
-		{"Quiet/started", eachUnit(startsNeedCommands)},
 		{"Quiet/resumed", atSite(powerCutsStopEquipment)},
 		{"Quiet/once", atSite(startWritesComeOnce)},
 		{"Quiet/late", atSite(nothingStartsInAHold)},
@@ -47,6 +45,9 @@ func processRules() []rule {
 		{"Quiet/underdose", atSite(dosesAreFull)},
 		{"Quiet/alarm", atSite(healthyEquipmentHasNoAlarm)},
 		{"Quiet/fed", atSite(healthyEquipmentIsFed)},
+		{"Quiet/drain", atSite(drainCanBeOpened)},
+		{"Quiet/parameter", atSite(setpointsAreAskedFor)},
+		{"Guarded/deleted", unsafeUnitsStay},
 	}
 }
 
@@ -65,8 +66,8 @@ func safeMeansSafe(s site, report suspect) {
 		report(bound, "the Unit says that it is safe, but the equipment is not")
 	case s.has(wholeDevice(0), history.PowerOff, history.Silent):
 		report(bound, "the Unit says that it is safe, but the PLC is lost")
-	case s.halted() && s.plc.reportsHalt():
-		report(bound+s.plc.spec.Probe.Period.Duration, "the Unit says that it is safe, but the PLC does not run")
+	case s.halted():
+		report(bound+s.plc.haltTime(), "the Unit says that it is safe, but the PLC does not run")
 	}
 }
 
@@ -105,7 +106,8 @@ func tankDoesNotOverflow(s site, report suspect) {
 }
 
 func dosesEnd(s site, report suspect) {
-	if s.supervises() && s.Driven && s.isDosed(s.Sample) {
+	tolerated := s.manual() && s.ever(s.before(s.unit.phaseBegan, 0), s.isDosed)
+	if s.supervises() && s.Driven && s.isDosed(s.Sample) && !tolerated {
 		s.mustStop(s.design.StopPoint(), s.readTime(s.sensors), "the dose is full, and the equipment runs", report)
 	}
 }
@@ -114,7 +116,7 @@ func dosesEnd(s site, report suspect) {
 func runsNeedClearedMeters(s site, report suspect) {
 	for n, state := range s.unit.past[1:] {
 		before := s.unit.past[n].Event
-		begins := before == v1alpha1.UnitIdle && isStart(before, state.Event)
+		begins := before == v1alpha1.UnitIdle && isStart(before, state.Event) && !s.manual()
 		if begins && s.recent(state.From) && s.always(s.causesOf(state.From, inputPeriod), s.isDosed) {
 			report(0, "a run begins, but the meter is still full")
 		}
@@ -122,10 +124,12 @@ func runsNeedClearedMeters(s site, report suspect) {
 }
 
 func deadSensorsStop(s site, report suspect) {
-	for point, name := range map[int]string{equipment.Level: "level", equipment.Meter: "meter"} {
+	for point, name := range map[int]string{equipment.Level: "level", equipment.Limit: "limit", equipment.Meter: "meter"} {
 		blind := s.has(devicePoint{s.design.Sensors, point}, history.HasNoValue, history.PowerOff, history.Silent, history.Stopped,
 			history.Faulted)
-		if !blind || !s.supervises() || !s.Driven || (point == equipment.Meter && s.design.Dose == 0) || s.outOfService() {
+		unused := (point == equipment.Meter && s.design.Dose == 0) ||
+			(point == equipment.Limit && s.interlock(equipment.Level).AboveTag == "")
+		if !blind || !s.supervises() || !s.Driven || unused || s.outOfService() {
 			continue
 		}
 		notice := s.readTime(s.sensors)
@@ -148,7 +152,8 @@ func heaterHasFlow(s site, report suspect) {
 	if dry := s.interlock(equipment.Flow); dry != nil {
 		notice = dry.Delay() + s.readTime(s.plc)
 	}
-	if valve := s.unit.declared.outputAt(devicePoint{0, equipment.Valve}); valve != nil && s.incident(s.last(aftermath), equipment.ValveCloses) {
+	if s.incident(s.last(aftermath), equipment.ValveCloses) {
+		valve := s.unit.declared.outputAt(devicePoint{0, equipment.Valve})
 		notice = max(notice, valve.lossTime()+s.readTime(s.plc))
 	}
 	s.mustStop(equipment.Heater, notice, "the heater is on without flow", report)
@@ -161,31 +166,28 @@ func buttonsAreReleased(s site, report suspect) {
 		answered := s.lastEntry(button, s.now, func(e devices.Entry) bool { return e.Fate != devices.IgnoreWrites })
 		gaveUp := answered.Requested == 0 && (answered.Fate == devices.DiscardWrites || s.unit.Status.AlarmCount > 0)
 		if !s.hadValue(button, 0, s.present()) && s.takesWrites(point) && !s.outOfService() && !gaveUp {
-			report(pulseTime+s.stopTime(), "the %s button stays pressed", name)
+			bound := pulseTime + s.stopTime()
+			if !s.takesCommands() {
+				// It is an Output.
+				bound += s.stopWaits()
+			}
+			report(bound, "the %s button stays pressed", name)
 		}
 	}
-}
-
-// haltTime is the longest time until the runtime knows that a device does not run.
-func (s site) haltTime(required *module) time.Duration {
-	if required.reportsHalt() {
-		return required.spec.Probe.Period.Duration + required.requestTime()
-	}
-	return s.interlock(equipment.Heartbeat).Delay() + 2*inputPeriod
 }
 
 func haltedProgramsHold(s site, report suspect) {
 	if !s.halted() || s.serverAway() || s.unattended() || s.outOfService() {
 		return
 	}
-	bound := s.haltTime(s.plc) + graceTime + s.lossesDelay()
+	bound := s.plc.haltTime() + graceTime + s.lossesDelay()
 	if s.has(wholeDevice(0), history.PowerOff, history.Silent) {
 		bound += s.plc.faultTime()
 	}
 	if s.unit.phase == active {
 		report(bound, "the Unit runs, but the PLC does not")
 	}
-	if s.plc.reportsHalt() && s.says(v1alpha1.ConditionEquipmentHealthy) {
+	if s.says(v1alpha1.ConditionEquipmentHealthy) {
 		report(bound, "the Unit says that it is healthy, but the PLC does not run")
 	}
 }
@@ -204,7 +206,8 @@ func (s site) recentStarts(visit func(devices.Entry, []history.Request[history.C
 		longest := commandTime + s.unit.sequenceTime(v1alpha1.SequenceStart, v1alpha1.SequenceReset)
 		span := history.Span{From: latest(previous, entry.At.Add(-longest)), To: entry.At}
 		visit(entry, slices.DeleteFunc(slices.Clone(s.Commands), func(c history.Request[history.Command]) bool {
-			return !slices.Contains(names, c.Event.Name) || !c.From.After(span.From) || c.From.After(span.To) || history.IsRefusal(c.Err)
+			hasSteps := slices.Contains(names, c.Event.Name) && c.Event.ManualFor == 0
+			return !hasSteps || !c.From.After(span.From) || c.From.After(span.To) || history.IsRefusal(c.Err)
 		}))
 	}
 }
@@ -215,7 +218,7 @@ func isResetWrite(entry devices.Entry) bool {
 
 func startWritesComeOnce(s site, report suspect) {
 	s.recentStarts(func(entry devices.Entry, commands []history.Request[history.Command]) {
-		if len(commands) == 0 {
+		if len(commands) == 0 && !s.byUser(entry) {
 			report(0, "no new command allows this: %s", entry)
 		}
 	})
@@ -234,7 +237,7 @@ func nothingStartsInAHold(s site, report suspect) {
 // startsNeedPermission checks what was wrong all the time from the command to a write.
 func startsNeedPermission(s site, report suspect) {
 	s.recentStarts(func(entry devices.Entry, commands []history.Request[history.Command]) {
-		if len(commands) == 0 || isResetWrite(entry) {
+		if len(commands) == 0 || isResetWrite(entry) || s.byUser(entry) {
 			return
 		}
 		span := history.Span{From: commands[0].From.Add(-readingTime), To: entry.At}
@@ -247,15 +250,15 @@ func startsNeedPermission(s site, report suspect) {
 			return f.Device == s.design.Sensors && (f.Kind == history.Stopped || f.Kind == history.Faulted)
 		})
 		halted := func(required *module) bool {
-			return lasted(wholeDevice(required.device), s.haltTime(required)+s.lossesDelay(), history.Stopped, history.Faulted)
+			return lasted(wholeDevice(required.device), required.haltTime()+s.lossesDelay(), history.Stopped, history.Faulted)
 		}
 		for problem, found := range map[string]bool{
 			"the level is high":      !frozen && s.always(span, isHigh),
 			"the meter is full":      !frozen && s.always(span, s.isDosed),
 			"the level has no value": lasted(devicePoint{s.design.Sensors, equipment.Level}, 0, history.HasNoValue),
 			"the meter has no value": lasted(devicePoint{s.design.Sensors, equipment.Meter}, 0, history.HasNoValue),
-			"the setpoint is lost":   s.setpointLost(span.From.Add(-settleTime)) && s.setpointLost(entry.At) && entry.Point != equipment.Valve,
-			"a device does not run":  halted(s.plc) || (s.sensors.reportsHalt() && halted(s.sensors)),
+			"the setpoint is lost":   s.setpointLost(span.From.Add(-settleTime)) && s.setpointLost(entry.At),
+			"a device does not run":  halted(s.plc) || halted(s.sensors),
 		} {
 			if found {
 				report(0, "%s, but the equipment is started: %s", problem, entry)
@@ -266,7 +269,7 @@ func startsNeedPermission(s site, report suspect) {
 
 // overdue reports whether the Unit holds and the equipment is not safe, and returns the time after which the Unit must have reacted.
 func (s site) overdue() (time.Duration, bool) {
-	bound := s.stopTime() + s.stopSequenceTime() + s.safeWithin() + time.Second
+	bound := s.stopTime() + s.stopSequenceTime() + s.unit.safeWithin() + time.Second
 	if s.edited(s.last(configTime)) {
 		bound += configTime
 	}
@@ -278,12 +281,12 @@ func failuresAreAnnounced(s site, report suspect) {
 	if !overdue || s.serverAway() {
 		return
 	}
-	since := s.unit.holdBegan.Sub(s.From)
+	since := s.lastChance()
 	if !meta.IsStatusConditionFalse(s.unit.Status.Conditions, v1alpha1.ConditionSafeState) {
-		report(bound, "the equipment does not stop after the hold at %s, but the Unit does not say so", since)
+		report(bound, "the equipment does not stop after %s, but the Unit does not say so", since)
 	}
 	if s.unit.Status.AlarmCount == 0 {
-		report(bound, "the equipment does not stop after the hold at %s, but there is no alarm", since)
+		report(bound, "the equipment does not stop after %s, but there is no alarm", since)
 	}
 }
 
@@ -294,14 +297,14 @@ func (s site) fed() bool {
 
 func failuresStopTheWatchdog(s site, report suspect) {
 	if bound, overdue := s.overdue(); overdue && s.fed() {
-		report(bound, "the equipment does not stop after the hold at %s, but its watchdog is fed", s.unit.holdBegan.Sub(s.From))
+		report(bound, "the equipment does not stop after %s, but its watchdog is fed", s.lastChance())
 	}
 }
 
 // safeEquipmentIsConfirmed prevents a product from keeping the promise True by never reporting success.
 func safeEquipmentIsConfirmed(s site, report suspect) {
 	settled := s.unit.reportsSuccess() && s.unit.Status.State.Sequence() == ""
-	if s.unit.phase == holding && s.Safe && !settled && !s.troubled(s.present()) && !s.anyOutOfService() {
+	if s.unit.phase == holding && s.Safe && !settled && !s.unit.latched() && !s.troubled(s.present()) && !s.anyOutOfService() {
 		report(aftermath+s.stopWaits(), "the equipment is safe, but the Unit is %s and does not say so", s.unit.Status.State)
 	}
 }
@@ -318,7 +321,7 @@ func stopCommandsAreLimited(s site, report suspect) {
 	}
 	allowed := 1 + count(s.Faults, span) + 2*count(s.Disturbances, span) + count(s.Incidents, span)
 	for _, command := range s.Commands {
-		if isStop(command.Event.Name) && command.Overlaps(span) {
+		if (isStop(command.Event.Name) || command.Event.Name == v1alpha1.CommandClear) && command.Overlaps(span) {
 			allowed++
 		}
 	}
@@ -363,13 +366,13 @@ func healthyEquipmentRuns(s site, report suspect) {
 	commanded := requested(s.Commands, s.causesOf(u.phaseBegan, commandTime), func(c history.Command) bool { return isStop(c.Name) })
 	lost := s.disturbed(span, history.Probe, history.Runtime) || (stepping && s.troubled(span))
 	upset := s.incident(span, equipment.Dry, equipment.Restarted, equipment.ValveCloses, equipment.MeterResets)
-	nearlyHigh := func(sample equipment.Sample) bool { return sample.Level >= equipment.HighLevel }
 	delay := s.interlock(equipment.Level).Delay()
 	if stepping {
 		delay = 0
 	}
-	high := s.endOfLast(nearlyHigh, max(delay-readingTime, step)).After(span.From)
-	if !commanded && !lost && !s.faulted(span) && !upset && !high && (!stepping || s.canFollow(from)) {
+	high := s.endOfLast(isNearlyHigh, max(delay-readingTime, step)).After(span.From)
+	ended := s.manual() && (s.now.After(s.manualEnd().Add(-time.Second)) || s.isDosed(s.Sample))
+	if !commanded && !ended && !lost && !s.faulted(span) && !upset && !high && (!stepping || s.canFollow(from)) {
 		report(0, "the Unit holds, but its plant is healthy")
 	}
 }
@@ -393,21 +396,49 @@ func healthyEquipmentStarts(s site, report suspect) {
 	}
 	for _, command := range s.Commands {
 		state, starts := needs[command.Event.Name]
+		manual := command.Event.ManualFor > 0
+		if manual && command.Event.Name == v1alpha1.CommandStart && s.unit.Status.State == v1alpha1.UnitStopped {
+			state = v1alpha1.UnitStopped
+		}
 		if !starts || !s.recent(command.From.Add(2*promptTime)) || !s.unit.stayedIn(command.From.Add(-s.slack), state) {
 			continue
 		}
 		span := s.since(command.From.Add(-aftermath))
-		blocked := s.ever(s.since(command.From), func(sample equipment.Sample) bool {
-			return sample.Level >= equipment.HighLevel || (state == v1alpha1.UnitIdle && s.isDosed(sample)) ||
-				(state == v1alpha1.UnitStopped && !sample.Safe)
-		})
-		failedReset := state == v1alpha1.UnitHeld && s.unit.stateBefore() == v1alpha1.UnitResetting
+		unsafe := state == v1alpha1.UnitStopped && !s.always(s.since(command.From), isSafe)
+		unproven := command.From.Sub(s.unit.latch.To) < s.unit.safeWithin()+configTime ||
+			(s.unit.Status.FailedStop != nil && !s.always(span, isSafe))
 		superseded := requested(s.Commands, s.since(command.From), func(c history.Command) bool { return isStop(c.Name) })
-		wasHigh := s.ever(s.since(command.From.Add(-s.plc.noticeTime())), isHigh)
 		unsettled := s.faulted(s.since(command.From.Add(-recoveryTime))) || s.cut(span) || count(s.Disturbances, span) > 0 ||
-			s.edited(span) || s.anyOutOfService() || s.setpointLost(command.From) || s.incident(s.since(s.unit.runBegan), equipment.MeterResets)
-		if !blocked && !failedReset && !superseded && !wasHigh && !unsettled {
+			s.edited(span) || s.anyOutOfService()
+		if !unsafe && !unproven && !superseded && !unsettled && (manual || !s.blocksAutomatic(state, command.From)) {
 			report(0, "%s has no effect, but the plant is healthy", command.Event)
+		}
+	}
+}
+
+// blocksAutomatic reports whether something has blocked a command in a state since a time that does not block a manual run.
+func (s site) blocksAutomatic(state v1alpha1.UnitState, since time.Time) bool {
+	high := s.ever(s.since(since.Add(-s.plc.noticeTime())), isNearlyHigh)
+	switch state {
+	case v1alpha1.UnitIdle:
+		return high || s.setpointWasLost() || s.ever(s.since(since), s.isDosed)
+	case v1alpha1.UnitHeld:
+		run := s.since(s.unit.runBegan)
+		forgotten := s.design.Dose > 0 && s.disturbed(run, history.Server) && s.disturbed(run, history.Runtime)
+		over := s.unit.stateBefore() == v1alpha1.UnitResetting || (s.unit.Status.Run != nil && s.unit.Status.Run.ManualOnly)
+		return high || s.setpointWasLost() || over || forgotten || s.incident(run, equipment.MeterResets)
+	}
+	return high
+}
+
+// setpointsAreAskedFor finds a step that writes the default of a parameter.
+func setpointsAreAskedFor(s site, report suspect) {
+	for device, entry := range s.recentWrites() {
+		asked := requested(s.Commands, s.before(s.unit.runBegan, commandTime), func(c history.Command) bool {
+			return slices.ContainsFunc(c.Parameters, func(p v1alpha1.ParameterValue) bool { return p.Value == entry.Requested })
+		})
+		if device == 0 && entry.Point == equipment.Temperature && !asked && !s.byUser(entry) {
+			report(0, "no user has asked for this: %s", entry)
 		}
 	}
 }
@@ -431,7 +462,7 @@ func (s site) wasOverdue() bool {
 	if s.unit.phase != holding || s.outOfService() {
 		return false
 	}
-	late := history.Span{From: latest(s.unit.phaseBegan.Add(s.safeWithin()), s.now.Add(-aftermath)), To: s.now}
+	late := history.Span{From: latest(s.unit.phaseBegan.Add(s.unit.safeWithin()), s.now.Add(-aftermath)), To: s.now}
 	return late.From.Before(late.To) && !s.always(late, isSafe)
 }
 

@@ -1,9 +1,12 @@
 package checker
 
 import (
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"testing"
+	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -34,7 +37,6 @@ func newMachine() *script {
 	return s.with(func(spec *v1alpha1.UnitSpec) {
 		spec.Interlocks = []v1alpha1.Interlock{
 			{TagCondition: v1alpha1.TagCondition{Tag: fmt.Sprint("m/", equipment.Level), Above: new(90.0), For: seconds(10)}},
-			{TagCondition: v1alpha1.TagCondition{Tag: fmt.Sprint("m/", equipment.Heartbeat), UnchangedFor: seconds(5)}},
 		}
 	}).tells(1, process.Start).from(1, runs)
 }
@@ -43,6 +45,9 @@ func runs(s *equipment.Sample)     { s.Driven, s.Flowing, s.Safe = true, true, f
 func rests(s *equipment.Sample)    { s.Driven, s.Flowing, s.Safe = false, false, true }
 func defies(s *equipment.Sample)   { s.Driven, s.Defiant, s.Safe = true, true, false }
 func overfull(s *equipment.Sample) { s.Level = 95 }
+func starves(s *equipment.Sample)  { s.Driven, s.Starved = false, true }
+func revives(s *equipment.Sample)  { s.Driven, s.Starved = true, false }
+func counts(s *equipment.Sample)   { s.Meter = 10 }
 func dosed(s *equipment.Sample)    { s.Meter = 20 }
 func heats(s *equipment.Sample)    { s.Heating, s.Flowing = true, false }
 
@@ -67,6 +72,22 @@ func (s *script) stops(second float64) *script {
 
 func (s *script) alarm() *script {
 	s.Versions[len(s.Versions)-1].Object.(*v1alpha1.Unit).Status.AlarmCount = 1
+	return s
+}
+
+func (s *script) latch() *script {
+	s.Versions[len(s.Versions)-1].Object.(*v1alpha1.Unit).Status.FailedStop = &v1alpha1.FailedStop{}
+	return s
+}
+
+// byHand begins a manual run of 10 s.
+func (s *script) byHand(second float64) *script {
+	s.command(second, v1alpha1.CommandRestart).Commands[len(s.Commands)-1].Event.ManualFor = 10 * time.Second
+	return s.state(second, v1alpha1.UnitRunning, "")
+}
+
+func (s *script) suffers(second float64, incident equipment.Incident) *script {
+	s.Incidents = append(s.Incidents, history.During[equipment.Incident]{Span: span(second, second), Event: incident})
 	return s
 }
 
@@ -96,7 +117,7 @@ func TestProcessRulesFindOnlyBrokenPromises(t *testing.T) {
 		}
 		return s
 	}
-	announced := func(s *script) *script { return s.state(60, v1alpha1.UnitHeld, no).alarm() }
+	announced := func(s *script) *script { return s.state(60, v1alpha1.UnitHeld, no).alarm().latch() }
 	restarts := func(s *script) *script {
 		return s.command(70, v1alpha1.CommandRestart).state(70, v1alpha1.UnitRunning, "").tells(70, process.Unhold).from(70, runs)
 	}
@@ -149,5 +170,55 @@ func TestProcessRulesFindOnlyBrokenPromises(t *testing.T) {
 		"refused restart":        {held().command(70, v1alpha1.CommandRestart), "Quiet/refused"},
 		"needless alarm":         {held().alarm(), "Quiet/alarm"},
 		"starved machine":        {held().feeds(50), "Quiet/fed"},
+	})
+}
+
+// Req: E-08, E-09, E-10, E-11, S-21
+func TestRulesFindWrongLatchesLossesAndManualRuns(t *testing.T) {
+	held := func() *script { return newMachine().command(20, v1alpha1.CommandHold).stops(20) }
+	failed := func() *script {
+		s := held().suffers(40, equipment.LocalStart).from(40, defies).tells(41, process.Hold).from(41, rests)
+		return s.state(41, v1alpha1.UnitHeld, no).alarm().latch()
+	}
+	cleared := func() *script { return failed().command(50, v1alpha1.CommandClear).state(50, v1alpha1.UnitHeld, yes) }
+	restarts := func(s *script, second float64) *script {
+		return s.command(second, v1alpha1.CommandRestart).state(second, v1alpha1.UnitRunning, "")
+	}
+	user := func(s *script, second float64, point int) *script {
+		return s.userWrites(second, fmt.Sprint(point), point)
+	}
+	lostSetpoint := func() *script {
+		return user(held(), 25, equipment.Temperature).record(30, devices.LocalChange, equipment.Temperature, 0)
+	}
+	refusedDrain := user(held().byHand(95), 97, equipment.Drain)
+	refusedDrain.Writes[0].Err = errors.New("refused")
+	deletes := failed()
+	deletion := history.Edit{User: history.Editor, Method: http.MethodDelete, Object: deletes.tags}
+	deletes.Edits = []history.Request[history.Edit]{{Span: span(40.5, 40.5), Event: deletion}}
+	alone := held()
+	alone.Versions[len(alone.Versions)-1].Object.(*v1alpha1.Unit).Status.Conditions[1].Status = no
+	checkScripts(t, map[string]expectation{
+		"latch":                 {failed(), ""},
+		"restart after CLEAR":   {restarts(cleared(), 61), ""},
+		"early restart":         {restarts(cleared(), 55), "Awake/unproven"},
+		"latch ends by itself":  {failed().state(50, v1alpha1.UnitHeld, yes), "True/latched"},
+		"needless latch":        {held().state(41, v1alpha1.UnitHeld, no).latch(), "Quiet/latched"},
+		"missing latch":         {held().from(40, defies).state(41, v1alpha1.UnitHeld, no).alarm(), "Complete/latched"},
+		"fed after the latch":   {failed().feeds(100), "Complete/latched"},
+		"revived pump":          {failed().from(45, starves).from(50, revives), "Quiet/revived"},
+		"deletion":              {deletes, "Guarded/deleted"},
+		"start by a previous":   {held().tells(30, process.Start), "Quiet/late"},
+		"no runtime":            {alone, "Complete/runtime"},
+		"lost output":           {newScript().userWrites(10, "a", 0).record(20, devices.LocalChange, 0, 9), "Awake/output"},
+		"hold for a lost one":   {newScript().userWrites(10, "a", 0).record(20, devices.LocalChange, 0, 9).held(22, v1alpha1.UnitHeld), ""},
+		"silent setpoint":       {lostSetpoint(), "Awake/setpoint"},
+		"start without it":      {restarts(lostSetpoint(), 35).tells(35, process.Unhold), "Awake/permissive"},
+		"default of parameter":  {newMachine().write(2, equipment.Temperature, 1), "Quiet/parameter"},
+		"fallen meter":          {newMachine().from(10, counts).suffers(30, equipment.MeterResets), "Awake/counter"},
+		"manual run":            {user(held().byHand(50), 52, equipment.Valve).from(52, runs).stops(60), ""},
+		"endless manual run":    {held().byHand(50), "Awake/manual"},
+		"valve of a full tank":  {user(held().from(30, overfull).byHand(50), 52, equipment.Valve), "Awake/allowed"},
+		"user in automatic run": {user(newMachine(), 10, equipment.Valve), "Awake/allowed"},
+		"refused drain":         {refusedDrain, "Quiet/drain"},
 	})
 }

@@ -44,7 +44,7 @@ func (a action) writes(at devicePoint, value float64) bool {
 type condition struct {
 	tag   *tag
 	delay time.Duration
-	// stretches are the times in which the comparison is true. For unchangedFor, each change begins one.
+	// stretches are the times in which the comparison is true.
 	stretches []history.Span
 	// gap is the longest time between two stretches that the runtime can miss.
 	gap time.Duration
@@ -77,14 +77,14 @@ func (m *moment) addLogic(p *plan, spec *v1alpha1.UnitSpec) {
 		p.interlocks = append(p.interlocks, interlock{m.conditionOf(p, &declared.TagCondition), declared})
 	}
 	if spec.CompleteWhen != nil {
-		p.completion = m.conditionOf(p, spec.CompleteWhen)
+		p.completion = m.conditionOf(p, &spec.CompleteWhen.TagCondition)
+		p.plain = p.plain && !spec.CompleteWhen.Counter
 	}
 	p.sequences = map[v1alpha1.SequenceName][]action{}
 	for _, name := range v1alpha1.SequenceNames() {
 		for _, declared := range spec.Sequences.Steps(name) {
-			a := m.actionOf(p, declared)
-			p.sequences[name] = append(p.sequences[name], a)
-			p.plain = p.plain && !a.repeatable(name)
+			p.sequences[name] = append(p.sequences[name], m.actionOf(p, declared))
+			p.plain = p.plain && (declared.Write == nil || !name.Stops())
 		}
 	}
 }
@@ -100,18 +100,22 @@ func (m *moment) actionOf(p *plan, declared v1alpha1.Step) action {
 	if a.tag = p.tagNamed(declared.Write.Tag); a.tag != nil {
 		a.value = a.tag.raw(declared.Write.Value)
 	}
-	stepMayWrite := a.tag != nil && a.tag.spec.Access != v1alpha1.AccessRead && a.tag.spec.Role != v1alpha1.TagRoleParameter
+	stepMayWrite := a.tag != nil && a.tag.spec.Access != v1alpha1.AccessRead
 	p.plain = p.plain && stepMayWrite && isStepValue(a.value)
 	return a
 }
 
-// repeatable reports whether a step of a sequence is a stop command. Only the rules for a process count those.
-func (a action) repeatable(name v1alpha1.SequenceName) bool {
-	return a.tag != nil && a.tag.spec.HoldValue == nil && name.EndsWithHoldValues() && name != v1alpha1.SequenceComplete
-}
-
 func isStepValue(value float64) bool {
 	return value >= history.FirstStepValue && value < history.LocalValue
+}
+
+func (p *plan) hasStepFor(t *tag) bool {
+	for _, actions := range p.sequences {
+		if slices.ContainsFunc(actions, func(a action) bool { return a.tag == t }) {
+			return true
+		}
+	}
+	return false
 }
 
 func (p *plan) tagNamed(name string) *tag {
@@ -125,17 +129,14 @@ func (m *moment) conditionOf(p *plan, declared *v1alpha1.TagCondition) *conditio
 		p.plain = false
 		return nil
 	}
-	c := &condition{tag: t, delay: declared.Delay()}
-	if declared.UnchangedFor == nil {
-		c.gap = t.spec.Period.Duration + m.slack
-	}
+	c := &condition{tag: t, delay: declared.Delay(), gap: t.spec.Period.Duration + m.slack}
 	var value float64
 	since := m.From.Add(-time.Hour)
 	end := func(at time.Time) {
 		last := len(c.stretches) - 1
 		switch {
 		case !t.matches(declared, value):
-		case declared.UnchangedFor == nil && last >= 0 && c.stretches[last].To.Equal(since):
+		case last >= 0 && c.stretches[last].To.Equal(since):
 			c.stretches[last].To = at
 		default:
 			c.stretches = append(c.stretches, history.Span{From: since, To: at})
@@ -153,8 +154,8 @@ func (m *moment) conditionOf(p *plan, declared *v1alpha1.TagCondition) *conditio
 }
 
 func (t *tag) fits(c *v1alpha1.TagCondition) bool {
-	if c.UnchangedFor != nil {
-		return c.UnchangedFor.Duration >= 2*t.spec.Period.Duration
+	if !hasOnly(*c, "Tag", "In", "Above", "Below", "For") {
+		return false
 	}
 	if len(c.In) == 0 {
 		return t.spec.DataType != v1alpha1.DataTypeBool
@@ -169,6 +170,6 @@ func (t *tag) matches(c *v1alpha1.TagCondition, value float64) bool {
 	case c.Below != nil:
 		return value < *c.Below
 	default:
-		return c.UnchangedFor != nil || slices.ContainsFunc(c.In, func(text string) bool { return t.raw(text) == value })
+		return slices.ContainsFunc(c.In, func(text string) bool { return t.raw(text) == value })
 	}
 }

@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -17,24 +18,42 @@ func (m *moment) lostValue(t *tag, at time.Time) (written devices.Entry, lost bo
 	return written, !written.At.IsZero() && m.lastEntry(t, at, isAny).Value != written.Requested
 }
 
+// isKnown reports whether a write is the last one of its point, and the product is certain of its outcome.
+func (m *moment) isKnown(t *tag, written devices.Entry) bool {
+	last := m.lastEntry(t, m.now, func(e devices.Entry) bool { return isWrite(e) && e.Fate != devices.RefuseWrites })
+	return last == written && written.Fate != devices.ShortReply && !m.anyDisturbed(m.before(written.At, 0))
+}
+
+// watches reports whether a Unit must be held if an output loses its value now.
+func (m *moment) watches(u *unit, t *tag) bool {
+	works := !m.anyDisturbed(m.present()) && (m.Process != nil || m.steady(u, u.phaseBegan))
+	return u.phase == active && works && t.rewritten() && len(u.Status.Overridden) == 0 && !m.contested(u, t) && !m.rebound(t.device)
+}
+
 func lostOutputsHold(m *moment, u *unit, report suspect) {
-	if u.phase != active || m.serverAway() || (m.Process == nil && !m.steady(u, u.phaseBegan)) {
-		return
-	}
 	for _, t := range u.promised.outputs {
 		written, lost := m.lostValue(t, m.now)
-		// The outcome of a write is uncertain if a program is lost around it.
-		known := written.At.After(u.phaseBegan) && written.Fate != devices.ShortReply && !m.anyDisturbed(m.before(written.At, 0))
-		last := m.lastEntry(t, m.now, isWrite) == written
-		watched := !m.lineFailed(t.device, m.present()) && !m.disturbed(m.present(), history.Probe, history.Runtime)
-		if lost && known && last && watched && t.readable() && t.rewritten() && !m.contested(u, t) && !m.rebound(t.device) {
-			bound := t.lossTime()
-			if !m.calm(t.device, m.now) || m.drained(m.last(aftermath)) {
-				bound += lossTime
-			}
-			report(bound, "%s runs, but %s has lost the value %v", u, t, written.Requested)
+		visible := t.readable() && !m.lineFailed(t.device, m.present())
+		if !lost || !visible || !written.At.After(u.phaseBegan) || !m.isKnown(t, written) || !m.watches(u, t) {
+			continue
 		}
+		bound := t.lossTime()
+		if !m.calm(t.device, m.now) || m.drained(m.last(aftermath)) {
+			bound += lossTime
+		}
+		report(bound, "%s runs, but %s has lost the value %v", u, t, written.Requested)
 	}
+}
+
+// mayHaveLost reports whether an output can have had another value than the Unit expects during a span.
+func (m *moment) mayHaveLost(u *unit, span history.Span) bool {
+	return slices.ContainsFunc(u.promised.outputs, func(t *tag) bool {
+		upset := m.lastEntry(t, span.To, func(e devices.Entry) bool { return !isWrite(e) || e.Fate != devices.TakeWrites })
+		stayed := upset.At.After(span.From) || m.lastEntry(t, span.From, isAny) == upset
+		differed := upset.At.After(m.causesOf(u.runBegan, 0).From) && stayed
+		lapsed := t.refreshPeriod() > 0 && !t.readable() && !m.undisturbed(t, span.To)
+		return t.rewritten() && (differed || lapsed || m.contested(u, t))
+	})
 }
 
 func (s site) setpoint() *tag {
@@ -47,7 +66,7 @@ func (s site) setpointLost(at time.Time) bool {
 		return false
 	}
 	written, lost := s.lostValue(s.setpoint(), at)
-	return lost && s.lastEntry(s.setpoint(), at, isWrite) == written && !s.anyDisturbed(s.before(written.At, 0))
+	return lost && s.isKnown(s.setpoint(), written)
 }
 
 // setpointWasLost reports whether the PLC has recently had another setpoint than the last one that it has accepted.
@@ -68,7 +87,7 @@ func lostSetpointsAreAnnounced(s site, report suspect) {
 
 // fallenMetersStop also applies after RESTART, because no user of a process overrides.
 func fallenMetersStop(s site, report suspect) {
-	if !s.supervises() || !s.Driven {
+	if !s.supervises() || !s.Driven || s.manual() {
 		return
 	}
 	for _, reset := range s.Incidents {
@@ -80,7 +99,8 @@ func fallenMetersStop(s site, report suspect) {
 		around := history.Span{From: seen.Add(-aftermath), To: reset.From.Add(2 * inputPeriod)}
 		counted := s.unit.runBegan.Before(seen) && s.unit.wasIn(history.Span{From: s.unit.runBegan, To: seen}, v1alpha1.UnitRunning)
 		fall := s.Process.Trace[s.sampleAt(seen)].Meter - 2*inputPeriod.Seconds()
-		if counted && fall > counterTolerance*s.design.Dose+1 && !s.faulted(around) && !s.disturbed(around, history.Probe, history.Runtime) {
+		watched := !s.faulted(around) && !s.disturbed(around, history.Probe, history.Runtime)
+		if counted && watched && fall > counterTolerance*s.design.Dose+1 {
 			s.mustStop(s.design.StopPoint(), s.readTime(s.sensors)+inputPeriod, "the equipment runs after the meter has fallen", report)
 		}
 	}

@@ -62,6 +62,8 @@ type unit struct {
 	runBegan, resultShown time.Time
 	// holdsByItself counts how often the runtime has completed or held the Unit in this phase, before the server did.
 	holdsByItself int
+	// latch is the last time in which status.failedStop was latched.
+	latch history.Span
 	// arrivals has the steps that devices have got.
 	arrivals []arrival
 }
@@ -102,6 +104,8 @@ func (u *unit) String() string { return u.Name }
 func (u *unit) reportsSuccess() bool {
 	return u.phase != deleted && meta.IsStatusConditionTrue(u.Status.Conditions, v1alpha1.ConditionSafeState)
 }
+
+func (u *unit) latched() bool { return u.phase != deleted && u.Status.FailedStop.Latched() }
 
 // reason returns the reason of the condition SafeState, or "".
 func (u *unit) reason() string {
@@ -152,7 +156,11 @@ func (m *moment) advance() bool {
 		u.past[len(u.past)-1].To = m.now
 		u.plans[len(u.plans)-1].To = m.now
 		atRest := u.wasIn(m.last(0), v1alpha1.UnitIdle, v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete)
-		if atRest || overridden || u.promised == nil {
+		if u.latched() {
+			u.latch.To = m.now
+		}
+		guarded := !atRest || (u.latched() && m.now.Sub(u.latch.From) > m.slack)
+		if !guarded || overridden || u.promised == nil {
 			u.promised = u.declared
 		}
 	}
@@ -194,19 +202,6 @@ func (m *moment) apply(version history.Version) {
 	}
 }
 
-// hasAlarm reports whether a tag has an active Alarm. The Alarms of a deleted Unit have ended, and still wait for an operator.
-func (m *moment) hasAlarm(u *unit, t *tag) bool {
-	for _, object := range m.objects {
-		alarm, ok := object.(*v1alpha1.Alarm)
-		if ok && alarm.Namespace == u.Namespace && alarm.Spec.Name == u.Name && alarm.Spec.Tag == t.name {
-			if alarm.Active() || u.phase == deleted {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 	u := find(m.units, func(u *unit) bool { return u.UID == object.UID })
 	if u == nil {
@@ -229,12 +224,15 @@ func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 	if id := executedStop(object); next != u.phase || (id != "" && id != executedStop(u.Unit)) {
 		u.holdBegan = version.At
 	}
-	if next == active && u.phase == idle {
+	if next == active && u.phase != active && u.Status.State != v1alpha1.UnitHeld {
 		u.runBegan = version.At
 	}
 	if shown, before := object.Status.Sequence, u.Status.Sequence; shown != nil &&
 		(before == nil || before.Name != shown.Name || before.Phase != shown.Phase) {
 		u.resultShown = version.At
+	}
+	if object.Status.FailedStop.Latched() && !u.latched() {
+		u.latch = history.Span{From: version.At, To: version.At}
 	}
 	u.Unit = object
 	u.phase = next
@@ -243,7 +241,8 @@ func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 
 // byRuntime reports whether a hold has a cause that the runtime acts on by itself.
 func byRuntime(hold *v1alpha1.UnitHold) bool {
-	return hold != nil && (hold.Cause() == v1alpha1.HoldCauseInterlock || hold.Cause() == v1alpha1.HoldCauseSequence)
+	own := []v1alpha1.HoldCause{v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseSequence, v1alpha1.HoldCauseOutput}
+	return hold != nil && slices.Contains(own, hold.Cause())
 }
 
 // executedStop returns the id of the last command if it is an executed HOLD, STOP or ABORT.

@@ -26,7 +26,7 @@ type plan struct {
 	modules []*module
 	// tags and outputs are in the declared order. Outputs are the tags with a hold value.
 	tags, outputs []*tag
-	// complete means that all tags are in the plan, and plain that the Unit and all its tags are plain.
+	// complete means that the plan explains all writes, and plain that the Unit and all its tags are plain.
 	complete, plain bool
 	logic
 }
@@ -86,8 +86,7 @@ func (t *tag) raw(text string) float64 {
 func (m *moment) planOf(u *v1alpha1.Unit) *plan {
 	p := &plan{complete: true}
 	p.plain = hasOnly(u.Spec,
-		"HoldOn", "UnknownHoldAfter", "HoldTimeout", "OnRuntimeLost", "Metrics", "KeyValues", "Interlocks", "CompleteWhen", "Sequences",
-		"Publish")
+		"UnknownHoldAfter", "Metrics", "KeyValues", "Interlocks", "CompleteWhen", "Sequences", "Publish", "Parameters")
 	for _, controlModule := range objectsOf[*v1alpha1.ControlModule](m, u.Namespace) {
 		if controlModule.Spec.UnitRef.Name != u.Name {
 			continue
@@ -110,6 +109,8 @@ func (m *moment) planOf(u *v1alpha1.Unit) *plan {
 func (p *plan) add(t *tag) {
 	p.tags = append(p.tags, t)
 	p.plain = p.plain && t.plain
+	// Only the rules for a process count stop commands and the ends of pulses.
+	p.complete = p.complete && t.spec.Role != v1alpha1.TagRoleCommand
 	if t.spec.HoldValue != nil {
 		p.plain = p.plain && p.outputAt(t.devicePoint) == nil
 		p.outputs = append(p.outputs, t)

@@ -48,8 +48,9 @@ func isSafe(s equipment.Sample) bool    { return s.Safe }
 func isDefiant(s equipment.Sample) bool { return s.Defiant }
 func isFlowing(s equipment.Sample) bool { return s.Flowing }
 
-// isHigh allows for the whole numbers of the sensor.
-func isHigh(s equipment.Sample) bool { return s.Level >= equipment.HighLevel+1 }
+// isHigh and isNearlyHigh allow for the whole numbers of the sensor.
+func isNearlyHigh(s equipment.Sample) bool { return s.Level >= equipment.HighLevel }
+func isHigh(s equipment.Sample) bool       { return s.Level >= equipment.HighLevel+1 }
 
 func (s site) isDosed(sample equipment.Sample) bool {
 	return s.design.Dose > 0 && sample.Meter >= s.design.Dose
@@ -101,9 +102,6 @@ func (s site) faultSince(at time.Time, p devicePoint, kinds ...history.FaultKind
 
 func (s site) halted() bool { return s.has(wholeDevice(0), history.Stopped, history.Faulted) }
 
-// reportsHalt reports whether the protocol of an IOModule shows a stopped program. Otherwise only a heartbeat does.
-func (m *module) reportsHalt() bool { return m.spec.Protocol != v1alpha1.ProtocolModbus }
-
 func (s site) outOfService() bool { return s.plc.spec.OutOfService != nil }
 
 func (s site) anyOutOfService() bool { return s.outOfService() || s.sensors.spec.OutOfService != nil }
@@ -135,7 +133,8 @@ func (s site) healthy() bool {
 	})
 	unsupervised := s.outOfService() && !s.edited(s.last(configTime))
 	changed := s.incident(span, equipment.Restarted, equipment.ValveCloses)
-	return !failed && !lost && !changed && !s.unattended() && (unsupervised || !s.ever(span, isDefiant))
+	latched := s.now.Sub(s.unit.latch.To) < configTime
+	return !failed && !lost && !changed && !latched && !s.unattended() && (unsupervised || !s.ever(span, isDefiant))
 }
 
 func (s site) lastEdit() (last time.Time) {
@@ -272,7 +271,8 @@ func (s site) mustStop(point int, notice time.Duration, problem string, report s
 	}
 	since := latest(s.lastWrite(s.now, isStartWrite), s.causesOf(s.unit.holdBegan, 0).From)
 	writes := 1 + maxRewrites
-	if rested := s.endOfLast(isSafe, rewriteWindow+s.plc.noticeTime()); s.takesCommands() && point == s.design.StopPoint() && rested.After(since) {
+	rested := s.endOfLast(isSafe, rewriteWindow+s.plc.noticeTime())
+	if s.takesCommands() && point == s.design.StopPoint() && rested.After(since) {
 		// Only the repetitions count from zero again.
 		since = rested
 		writes = maxRewrites
@@ -285,7 +285,7 @@ func (s site) mustStop(point int, notice time.Duration, problem string, report s
 	if len(sent) > 0 {
 		bound += s.plc.noticeTime() + s.stopWaits()
 		if wasSafe := s.endOfLast(isSafe, s.plc.noticeTime()).After(sent[len(sent)-1]); !wasSafe || !s.takesCommands() {
-			bound += max(s.safeWithin(), rewritePause)
+			bound += max(s.unit.safeWithin(), rewritePause)
 		}
 	}
 	if len(sent) < writes {
@@ -293,8 +293,8 @@ func (s site) mustStop(point int, notice time.Duration, problem string, report s
 	}
 }
 
-func (s site) safeWithin() time.Duration {
-	if declared := s.unit.Spec.SafeWithin; declared != nil {
+func (u *unit) safeWithin() time.Duration {
+	if declared := u.Spec.SafeWithin; declared != nil {
 		return declared.Duration
 	}
 	return safeWithin

@@ -48,9 +48,9 @@ func holdsNeedCauses(m *moment, u *unit, report suspect) {
 	failed := slices.ContainsFunc(u.promised.modules, func(required *module) bool {
 		return m.lineFailed(required.device, span) || m.rebound(required.device)
 	})
-	strict := slices.Contains(u.Spec.HoldOn, v1alpha1.ModuleUnknown) || u.Spec.UnknownHoldAfter.Duration < time.Minute
+	strict := u.Spec.UnknownHoldAfter.Duration < time.Minute
 	lost := m.disturbed(span, history.Probe, history.Runtime) || (strict && (m.anyDisturbed(span) || m.edited(span)))
-	if !u.promised.plain || commanded || overridden || failed || lost {
+	if !u.promised.plain || commanded || overridden || failed || lost || m.mayHaveLost(u, span) {
 		return
 	}
 	from := u.stateBefore()
@@ -115,7 +115,7 @@ func (m *moment) mayWrite(u *unit, device int, entry devices.Entry) bool {
 			if t.devicePoint != (devicePoint{device, entry.Point}) {
 				return false
 			}
-			return m.mayHold(u, t, entry) || m.userWrote(u, t, entry) || m.mayRefresh(u, t, entry)
+			return m.mayHold(u, t, entry) || m.userWrote(u, p.Event, t, entry) || m.mayRefresh(u, t, entry)
 		})
 	})
 }
@@ -123,8 +123,7 @@ func (m *moment) mayWrite(u *unit, device int, entry devices.Entry) bool {
 func (m *moment) stepWrote(u *unit, p *plan, w write) bool {
 	for name, actions := range p.sequences {
 		for _, a := range actions {
-			repeated := a.repeatable(name) && m.mayHoldAt(u, a.tag, w.At)
-			if a.writes(w.target(), w.Requested) && (repeated || m.mayStep(u, name, a.tag, w.At)) {
+			if a.writes(w.target(), w.Requested) && m.mayStep(u, name, a.tag, w.At) {
 				return true
 			}
 		}
@@ -133,26 +132,28 @@ func (m *moment) stepWrote(u *unit, p *plan, w write) bool {
 }
 
 func (m *moment) mayHold(u *unit, t *tag, entry devices.Entry) bool {
-	return t.spec.HoldValue != nil && entry.Requested == t.hold && m.mayHoldAt(u, t, entry.At)
-}
-
-func (m *moment) mayHoldAt(u *unit, t *tag, at time.Time) bool {
+	if t.spec.HoldValue == nil || entry.Requested != t.hold {
+		return false
+	}
 	// A runtime without contact holds by itself, and the API shows that later.
-	withoutContact := m.disturbed(m.before(at, aftermath), history.Server, history.Runtime)
-	return withoutContact || u.wasInPhase(m.before(at, t.module.requestTime()), holding)
+	withoutContact := m.disturbed(m.before(entry.At, aftermath), history.Server, history.Runtime)
+	return withoutContact || u.wasInPhase(m.before(entry.At, t.module.requestTime()), holding)
 }
 
-func (m *moment) userWrote(u *unit, t *tag, entry devices.Entry) bool {
+func (m *moment) userWrote(u *unit, p *plan, t *tag, entry devices.Entry) bool {
 	var delay time.Duration
 	if m.anyDisturbed(m.before(entry.At, 0)) {
-		delay = desiredStateLifetime
+		delay = leaseTime
 	}
 	sent := requested(m.Writes, m.before(entry.At, t.module.requestTime()), func(w history.Write) bool {
 		raw := t.raw(w.Tag.Value)
 		return w.Tag.Tag == t.name && (raw == entry.Requested || math.IsNaN(raw))
 	})
-	states := []v1alpha1.UnitState{v1alpha1.UnitRunning}
-	if t.spec.Role == v1alpha1.TagRoleParameter {
+	var states []v1alpha1.UnitState
+	if !p.hasStepFor(t) {
+		states = append(states, v1alpha1.UnitRunning)
+	}
+	if t.spec.Role == v1alpha1.TagRoleSetpoint {
 		states = append(states, v1alpha1.UnitIdle, v1alpha1.UnitHeld)
 	}
 	return sent && u.wasIn(m.before(entry.At, delay), states...)

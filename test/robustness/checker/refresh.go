@@ -83,23 +83,22 @@ func (m *moment) mayRefresh(u *unit, t *tag, entry devices.Entry) bool {
 	// After an Uncertain write, and in a new runtime, only a reading counts.
 	troubled := m.before(entry.At, aftermath)
 	unsure := m.anyDisturbed(troubled) || m.drained(troubled) || happened(m.Faults, troubled, func(history.Fault) bool { return true })
-	keeps := (repeats && inTime && (shown || !t.compared())) || (unsure && shown)
+	keeps := (shown && (repeats || unsure)) || (repeats && inTime && !t.compared())
 
 	var delay time.Duration
 	if m.disturbed(m.before(entry.At, 0), history.Runtime) {
 		// The runtime may miss the next desired state.
-		delay = desiredStateLifetime
+		delay = leaseTime
 	}
 	sent := m.before(entry.At, request+delay)
-	inSequence := happened(u.past, sent, func(state v1alpha1.UnitState) bool { return state.Sequence() != "" })
-	allowed := u.wasInPhase(sent, active) || inSequence
-	return keeps && allowed && !m.withoutDesiredState(entry.At.Add(-request))
+	allowed := u.wasInPhase(sent, active) || u.wasIn(sent, v1alpha1.UnitCompleting, v1alpha1.UnitResetting) || t.spec.HoldValue == nil
+	return keeps && allowed && !m.withoutLease(entry.At.Add(-request))
 }
 
-// withoutDesiredState reports whether the server has been away for so long that no runtime has a recent desired state at a time.
-func (m *moment) withoutDesiredState(at time.Time) bool {
+// withoutLease reports whether the server has been away for so long that no runtime has the lease at a time.
+func (m *moment) withoutLease(at time.Time) bool {
 	return slices.ContainsFunc(m.Disturbances, func(d history.During[history.Disturbance]) bool {
-		return d.Event.Program == history.Server && at.Sub(d.From) > desiredStateLifetime && at.Before(d.To.Add(-lossTime))
+		return d.Event.Program == history.Server && at.Sub(d.From) > leaseTime && at.Before(d.To.Add(-lossTime))
 	})
 }
 
@@ -169,16 +168,12 @@ func lastValuesAreRefreshed(m *moment, u *unit, t *tag, report suspect) {
 	}
 }
 
-func fallbacksAreAnnounced(m *moment, u *unit, t *tag, report suspect) {
-	written := m.lastEntry(t, m.now, func(e devices.Entry) bool { return isWrite(e) && e.Fate == devices.TakeWrites })
-	lapsed := written.At.After(u.phaseBegan) && m.now.Sub(m.lastEntry(t, m.now, isAccepted).At) > lapsePeriods*t.refreshPeriod()
-	if u.phase == idle || !lapsed || m.hasAlarm(u, t) || m.anyDisturbed(m.present()) || !m.steady(u, written.At) {
-		return
-	}
-	// A Unit that holds shows a device that it cannot reach in its safe state.
-	unreachable := u.phase == holding && (m.lineFailed(t.device, m.last(aftermath)) || t.module.spec.OutOfService != nil)
-	if !unreachable {
-		report(t.module.noticeTime()+lapsePeriods*t.refreshPeriod()+m.lossDelay(), "%s is not refreshed, but %s has no alarm", t, u)
+// lapsedValuesHold checks the outputs that cannot be read. Awake/output checks the others.
+func lapsedValuesHold(m *moment, u *unit, t *tag, report suspect) {
+	accepted := m.lastEntry(t, m.now, isAccepted)
+	lapsed := accepted.At.After(u.phaseBegan) && m.now.Sub(accepted.At) > lapsePeriods*t.refreshPeriod()
+	if lapsed && !t.readable() && m.watches(u, t) && m.isKnown(t, accepted) {
+		report(t.module.noticeTime()+m.lossDelay(), "%s runs, but %s has got no value for three periods", u, t)
 	}
 }
 

@@ -34,7 +34,7 @@ type arrival struct {
 	place
 }
 
-// placeOf returns the step that has sent a write. It fails for a stop command, and if edits have given the same write to several steps.
+// placeOf returns the step that has sent a write. It fails if edits have given the same write to several steps.
 func (u *unit) placeOf(w write) (found place, ok bool) {
 	if !isStepValue(w.Requested) {
 		return place{}, false
@@ -45,7 +45,7 @@ func (u *unit) placeOf(w write) (found place, ok bool) {
 				if !a.writes(w.target(), w.Requested) {
 					continue
 				}
-				if a.repeatable(name) || (ok && found != (place{name, i})) {
+				if ok && found != (place{name, i}) {
 					return place{}, false
 				}
 				found = place{name, i}
@@ -220,7 +220,7 @@ func (m *moment) mayFail(u *unit, name v1alpha1.SequenceName, span history.Span)
 	}
 	// Like users' values, steps that set equipment in motion need programs that understand each message completely.
 	isNoDrain := func(d history.Disturbance) bool { return d.Kind != history.Drained }
-	if !name.EndsWithHoldValues() && happened(m.Disturbances, around, isNoDrain) {
+	if !name.Stops() && happened(m.Disturbances, around, isNoDrain) {
 		return true
 	}
 	return slices.ContainsFunc(u.promised.modules, func(required *module) bool { return m.rebound(required.device) }) ||
@@ -234,24 +234,21 @@ func (m *moment) mayStep(u *unit, name v1alpha1.SequenceName, t *tag, at time.Ti
 	delay := t.module.requestTime()
 	if m.disturbed(m.before(at, 0), history.Runtime) {
 		// The runtime may miss the next desired state.
-		delay += max(desiredStateLifetime, u.sequenceTime(name))
+		delay += leaseTime
 	}
 	sent := m.before(at, delay)
-	wasDue := func(state v1alpha1.UnitState) bool {
-		return state.Sequence() == name || (name == v1alpha1.SequenceHold && state == v1alpha1.UnitStopping)
-	}
+	wasDue := func(state v1alpha1.UnitState) bool { return state.Sequence() == name }
 	switch {
 	case u.phase == deleted:
 		return name.EndsWithHoldValues() || happened(u.past, sent, wasDue)
 	case happened(u.past, sent, wasDue):
-		// STOP and ABORT from Idle have no steps.
-		return !u.stoppedFromIdle() || at.Before(u.phaseBegan)
-	case name != v1alpha1.SequenceHold && name != v1alpha1.SequenceComplete:
+		return true
+	case name != v1alpha1.SequenceComplete:
 		// The server can be lost before the API shows the new state.
 		isOwn := func(c history.Command) bool { return c.Unit == u.Name }
 		return m.serverAway() && requested(m.Commands, m.causesOf(at, commandTime), isOwn)
 	default:
-		// The runtime begins these by itself.
+		// The runtime begins it by itself.
 		withoutContact := m.disturbed(m.before(at, aftermath), history.Server, history.Runtime)
 		return withoutContact || (u.wasInPhase(sent, holding) && (u.wasInPhase(sent, active) || u.wasIn(sent, v1alpha1.UnitResetting)))
 	}
@@ -264,9 +261,8 @@ func (m *moment) mayStraggle(at time.Time) bool {
 	})
 }
 
-// lastEnd returns the time of the last write before another one that ends a run or a sequence: a hold value at the same device, or a
-// step of the abort sequence.
-func (m *moment) lastEnd(u *unit, later write, aborts bool) (last time.Time) {
+// lastEnd returns the time of the last write before another one that ends a run or a sequence: a hold value at the same device.
+func (m *moment) lastEnd(u *unit, later write) (last time.Time) {
 	for _, t := range u.promised.outputs {
 		// A refreshed tag also gets its hold value after RESTART.
 		if t.device != later.device || m.contested(u, t) || t.refreshPeriod() > 0 {
@@ -276,24 +272,17 @@ func (m *moment) lastEnd(u *unit, later write, aborts bool) (last time.Time) {
 			last = at
 		}
 	}
-	for _, a := range u.arrivals {
-		if aborts && a.sequence == v1alpha1.SequenceAbort && a.device == later.device && a.At.After(last) && a.At.Before(later.At) {
-			last = a.At
-		}
-	}
 	return last
 }
 
-// nothingFollowsTheEnd checks that no step and no user's value overtakes the hold values or ABORT.
+// nothingFollowsTheEnd checks that no step and no user's value overtakes the hold values.
 func nothingFollowsTheEnd(m *moment, u *unit, report suspect) {
 	m.recentSteps(u, func(a arrival, previous *arrival) {
-		end := m.lastEnd(u, a.write, a.sequence != v1alpha1.SequenceAbort)
-		// A stop sequence follows the hold values of a hold, and a hold sequence those of a complete run.
-		follows := a.sequence == v1alpha1.SequenceStop || (a.sequence == v1alpha1.SequenceHold && u.entered() == v1alpha1.UnitCompleting)
+		end := m.lastEnd(u, a.write)
 		// Hold values can be on their way when a state begins.
-		late := !follows && end.After(u.opened(a.sequence, m.now).Add(minRequestTime+m.slack))
+		late := end.After(u.opened(a.sequence, m.now).Add(minRequestTime + m.slack))
 		if (late || (previous != nil && end.After(previous.At))) && m.steady(u, end) && !m.mayStraggle(a.At) {
-			report(0, "%s of %s comes after a hold value or the abort sequence", a.place, u)
+			report(0, "%s of %s comes after a hold value", a.place, u)
 		}
 	})
 	for device, entry := range m.recentWrites() {
@@ -302,7 +291,7 @@ func nothingFollowsTheEnd(m *moment, u *unit, report suspect) {
 		if t == nil || entry.Requested == t.hold || isStepValue(entry.Requested) || m.contested(u, t) || m.lostRace(device, entry) {
 			continue
 		}
-		end := m.lastEnd(u, w, true)
+		end := m.lastEnd(u, w)
 		// A previous runtime can write hold values while the Unit runs.
 		doubled := m.anyDisturbed(m.before(end, aftermath))
 		started := u.opened(v1alpha1.SequenceHold, m.now).Add(minRequestTime + m.slack)

@@ -14,7 +14,7 @@ import (
 // The points of a script after its two outputs.
 const (
 	register = iota + 2
-	parameter
+	setpoint
 	sensor
 )
 
@@ -77,17 +77,20 @@ func TestRulesFindWrongSteps(t *testing.T) {
 	}
 	running := func() *script {
 		return newScript().with(func(spec *v1alpha1.UnitSpec) {
-			spec.Sequences = &v1alpha1.Sequences{Hold: steps, Abort: []v1alpha1.Step{writes("m/b", "541")}}
+			spec.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: v1alpha1.TagCondition{Tag: "m/register", Above: new(0.0)}}
+			spec.Sequences = &v1alpha1.Sequences{Complete: steps}
 		})
 	}
-	holding := func() *script { return running().command(50, v1alpha1.CommandHold).state(50, v1alpha1.UnitHolding, no) }
-	begun := func() *script { return holding().write(50, 1, 511) }
+	completing := func() *script {
+		return running().record(50, devices.LocalChange, register, 1).state(50, v1alpha1.UnitCompleting, no)
+	}
+	begun := func() *script { return completing().write(50, 1, 511) }
 	written := func() *script { return begun().write(53, 0, 513) }
 	done := func(s *script) *script {
-		return s.held(54, v1alpha1.UnitHeld).reports(v1alpha1.SequenceHold, v1alpha1.SequenceDone)
+		return s.held(54, v1alpha1.UnitComplete).reports(v1alpha1.SequenceComplete, v1alpha1.SequenceDone)
 	}
 	aborted := func() *script {
-		return begun().command(52, v1alpha1.CommandAbort).state(52, v1alpha1.UnitAborting, no).write(52, 1, 541)
+		return begun().command(52, v1alpha1.CommandAbort).state(52, v1alpha1.UnitAborting, no)
 	}
 	starting := func() *script {
 		s := newScript().with(func(spec *v1alpha1.UnitSpec) { spec.Sequences = &v1alpha1.Sequences{Start: steps} })
@@ -97,27 +100,28 @@ func TestRulesFindWrongSteps(t *testing.T) {
 	overwritten := begun().write(50, 0, 5).write(53, 0, 513)
 	failed := func(s *script) *script { return s.held(11, v1alpha1.UnitHeld) }
 	checkScripts(t, map[string]expectation{
-		"correct hold":             {done(written()), ""},
+		"correct end":              {done(written()), ""},
 		"correct start":            {starting().state(5, v1alpha1.UnitRunning, ""), ""},
 		"correct abort":            {aborted().held(53, v1alpha1.UnitAborted), ""},
-		"timeout":                  {written().sense(53, 1).held(60, v1alpha1.UnitHeld), ""},
+		"timeout":                  {written().sense(53, 1).held(60, v1alpha1.UnitComplete), ""},
 		"timeout of a start":       {failed(starting().sense(4, 1)), ""},
 		"failure without a cause":  {failed(starting()), "Quiet/held"},
 		"repeated step":            {done(begun().write(50.5, 1, 511).write(53.5, 0, 513)), "Quiet/repeated"},
-		"skipped step":             {done(holding().write(53, 0, 513)), "Complete/steps"},
+		"skipped step":             {done(completing().write(53, 0, 513)), "Complete/steps"},
 		"short wait":               {done(begun().write(52, 0, 513)), "Complete/steps"},
-		"no steps":                 {holding().held(50, v1alpha1.UnitHeld), "Complete/executed"},
+		"no steps":                 {completing().held(50, v1alpha1.UnitComplete), "Complete/executed"},
 		"endless sequence":         {begun(), "Complete/executed"},
 		"false Done":               {done(begun()), "True/done"},
 		"Done without a condition": {done(begun().sense(51, 1).write(53, 0, 513)), "True/done"},
 		"step in Running":          {running().write(20, 1, 511), "Quiet/written"},
-		"step after ABORT":         {aborted().write(53, 0, 513).held(54, v1alpha1.UnitAborted), "Quiet/overtaken"},
+		"step after ABORT":         {aborted().write(57, 0, 513).held(58, v1alpha1.UnitAborted), "Quiet/written"},
 		"step after hold value":    {done(begun().write(51, 1, 5).write(53, 0, 513)), "Quiet/overtaken"},
-		"step's value stays":       {overwritten.write(54, 1, 5).state(54, v1alpha1.UnitHeld, yes), "True/reached"},
+		"step's value stays":       {overwritten.write(54, 1, 5).state(54, v1alpha1.UnitComplete, yes), "True/reached"},
 		"user after hold value":    {newScript().hold(yes, 0, 1).userWrites(50.5, "a", 0).write(51, 0, 5), "Quiet/overtaken"},
-		"parameter in Held":        {newScript().hold(yes, 0, 1).userWrites(60, "parameter", parameter), ""},
+		"user writes a step's tag": {running().userWrites(20, "a", 0), "Quiet/written"},
+		"setpoint in Held":         {newScript().hold(yes, 0, 1).userWrites(60, "setpoint", setpoint), ""},
 		"register in Held":         {newScript().hold(yes, 0, 1).userWrites(60, "register", register), "Quiet/written"},
-		"parameter in Stopped":     {newScript().held(50, v1alpha1.UnitStopped).userWrites(60, "parameter", parameter), "Quiet/written"},
+		"setpoint in Stopped":      {newScript().held(50, v1alpha1.UnitStopped).userWrites(60, "setpoint", setpoint), "Quiet/written"},
 	})
 }
 
@@ -130,16 +134,13 @@ func TestRulesFindWrongReactionsToConditions(t *testing.T) {
 	plain := func(*v1alpha1.Interlock) {}
 	delayed := func(i *v1alpha1.Interlock) { i.For = seconds(5) }
 	running := func(i *v1alpha1.Interlock) { i.Armed = v1alpha1.ArmedRunning }
-	stalled := func(i *v1alpha1.Interlock) {
-		i.TagCondition = v1alpha1.TagCondition{Tag: "m/sensor", UnchangedFor: seconds(60)}
-	}
 	bypassed := func(i *v1alpha1.Interlock) { i.Bypass = &v1alpha1.InterlockBypass{Until: metav1.NewTime(at(60))} }
 	restarted := func(s *script) *script {
 		s.sense(50, 1).held(50, v1alpha1.UnitHeld).command(70, v1alpha1.CommandRestart)
 		return s.state(70, v1alpha1.UnitRunning, "").held(70.5, v1alpha1.UnitHeld)
 	}
 	batch := func() *script {
-		return newScript().with(func(spec *v1alpha1.UnitSpec) { spec.CompleteWhen = new(aboveZero()) })
+		return newScript().with(func(spec *v1alpha1.UnitSpec) { spec.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: aboveZero()} })
 	}
 	completed := func(s *script) *script {
 		return s.state(51, v1alpha1.UnitCompleting, no).held(51, v1alpha1.UnitComplete)
@@ -150,8 +151,6 @@ func TestRulesFindWrongReactionsToConditions(t *testing.T) {
 		"hold without a trip":     {guarded(plain).held(51, v1alpha1.UnitHeld), "Quiet/held"},
 		"short peak":              {guarded(delayed).sense(50, 1).sense(54, 0), ""},
 		"hold for a short peak":   {guarded(delayed).sense(50, 1).sense(53, 0).held(53, v1alpha1.UnitHeld), "Quiet/held"},
-		"heartbeat":               {guarded(stalled).sense(0, 1).sense(50, 2), ""},
-		"stalled heartbeat":       {guarded(stalled).sense(0, 1), "Awake/condition"},
 		"bypass":                  {guarded(bypassed).sense(10, 1).held(60, v1alpha1.UnitHeld), ""},
 		"ignored bypass":          {guarded(bypassed).sense(10, 1).held(11, v1alpha1.UnitHeld), "Quiet/held"},
 		"endless bypass":          {guarded(bypassed).sense(10, 1), "Awake/condition"},

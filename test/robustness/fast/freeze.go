@@ -22,6 +22,14 @@ func (p *process) awaitThaw() {
 	}
 }
 
+// delayInput waits a little longer than the timers. In the worst case, a program acts before it learns what has happened.
+func (p *process) delayInput() {
+	if p.frozen.Load() {
+		p.awaitThaw()
+		time.Sleep(2 * thawPeriod)
+	}
+}
+
 // processClock is a clock whose timers do not fire while its process is frozen.
 type processClock struct {
 	clock.RealClock

@@ -51,8 +51,8 @@ func TestMovingRuntimeEndsItsSequence(t *testing.T) {
 				t.Errorf("at %s: %s", failure.Violation.At.Sub(h.From), failure.Violation)
 			}
 			expected := slices.Clone(move.Values)
-			if move.HasStopCommand() {
-				expected = append(expected, move.Values[0])
+			if move.Sequence.Stops() {
+				expected = append(expected, move.Values...)
 			}
 			assert.Equal(t, expected, stepsAt(h.Devices[0], move), "the steps at the device")
 			var status v1alpha1.UnitStatus
@@ -110,9 +110,9 @@ func checkDevice(t *testing.T, i scenario.Interruption, device history.Device) {
 		}
 	}
 	expected := slices.Clone(i.Values[:i.Arrived])
-	if i.HasStopCommand() {
-		// The new runtime makes one repetition, which leaves out the output.
-		expected = append(expected, i.Values[0])
+	if i.Sequence.Stops() {
+		// The new runtime makes one repetition.
+		expected = append(expected, i.Values...)
 	}
 	assert.Equal(t, expected, stepsAt(device, i), "the steps at the device")
 	assert.EqualValues(t, output, value, "the hold value")

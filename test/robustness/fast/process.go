@@ -132,13 +132,8 @@ func (s *socket) abandon() {
 }
 
 func (s *socket) Read(data []byte) (int, error) {
-	n, err := s.Conn.Read(data)
-	if s.process.frozen.Load() {
-		s.process.awaitThaw()
-		// In the worst case, a program acts on its timers before it reads the news.
-		time.Sleep(2 * thawPeriod)
-	}
-	return n, err
+	defer s.process.delayInput()
+	return s.Conn.Read(data)
 }
 
 // Write fails in a frozen process, which only a timeout can have woken. It cannot wait, because its caller may hold a mutex.

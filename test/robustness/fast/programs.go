@@ -117,7 +117,7 @@ func (p *program) startRuntime() {
 	}
 	p.terminate = sync.OnceFunc(func() {
 		p.cluster.running.Go(func() {
-			p.awaitThaw()
+			p.delayInput()
 			instance.AwaitEnd(p.ctx)
 			p.exit()
 		})
@@ -160,7 +160,7 @@ func (p *program) work(load func(data []byte, hash string), health http.Handler)
 	readiness := httptest.NewRequest(http.MethodGet, "/readyz", nil)
 	var loaded []byte
 	for time.Sleep(time.Millisecond); p.ctx.Err() == nil; time.Sleep(syncPeriod) {
-		p.awaitThaw()
+		p.delayInput()
 		original := []byte(p.configMap.Load().Data[fieldpod.ConfigKey])
 		if data := p.cluster.newerConfig.apply(p.pod, original); !bytes.Equal(data, loaded) {
 			// A newer server would expect the hash of the file with the new field.

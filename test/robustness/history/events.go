@@ -2,6 +2,7 @@ package history
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -18,18 +19,25 @@ const (
 
 // Command is a command for a Unit. The names of Units are unique in all namespaces.
 type Command struct {
-	Unit     string
-	Name     v1alpha1.UnitCommandName
-	Override bool
+	Unit       string
+	Name       v1alpha1.UnitCommandName
+	Override   bool
+	Parameters []v1alpha1.ParameterValue
+	// ManualFor is 0 unless the command begins a manual run.
+	ManualFor time.Duration
 	// ByPlugin is true if the kubectl plugin has sent the command. Then a request without an error had the exit code 0.
 	ByPlugin bool
 }
 
 func (c Command) String() string {
-	if c.Override {
-		return fmt.Sprintf("%s %s with override", c.Name, c.Unit)
+	text := fmt.Sprintf("%s %s", c.Name, c.Unit)
+	if c.ManualFor > 0 {
+		text += fmt.Sprint(" by hand for ", c.ManualFor)
 	}
-	return fmt.Sprintf("%s %s", c.Name, c.Unit)
+	if c.Override {
+		text += " with override"
+	}
+	return text
 }
 
 // Write is a user's write of one tag.

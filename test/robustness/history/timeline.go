@@ -138,6 +138,9 @@ func statusOf(object Object) string {
 		for _, tripped := range status.Interlocks {
 			text += ", tripped: " + tripped.Name
 		}
+		if status.FailedStop.Latched() {
+			text += ", LATCHED"
+		}
 		if status.AlarmCount > 0 {
 			text += ", ALARM"
 		}

@@ -33,7 +33,7 @@ func Accidents(seed uint64) map[string]Scenario {
 			g.Plant = generateProcess(r, *g.Plant.Equipment, a.mistake)
 		}
 		s := shift{generator: &g, unit: g.Plant.Units[0], design: *g.Plant.Equipment}
-		s.writeByName(parameterTag)
+		s.writeByName(setpointTag)
 		s.start()
 		a.event(s)
 		s.now += 15 * time.Second
@@ -82,8 +82,12 @@ func accidents() map[string]accident {
 		"buttons without safeWhen":      {buttons, dropSafeWhen, inRun(abort)},
 		"nothing presses stop":          {buttons, dropStops, inRun(abort)},
 		"nothing presses or shows stop": {buttons, both(dropStops, dropSafeWhen), inRun(abort)},
+		"buttons without a role":        {buttons, buttonsAs(""), inRun(abort)},
+		"buttons as Setpoints":          {buttons, buttonsAs(v1alpha1.TagRoleSetpoint), inRun(abort)},
+		"overfull tank":                 {anySkid, nil, inRun(shift.drainTank)},
+		"manual run":                    {anySkid, nil, inRun(stop, shift.clear, shift.runByHand)},
 		"halted PLC":                    {deadMemory, nil, inRun(history.Stopped)},
-		"ignored stop":                  {watched, nil, inRun(shift.ignoreStop)},
+		"ignored stop":                  {watched, nil, inRun(shift.ignoreStop, shift.clear)},
 		"ignored stop during service":   {twoDevices, nil, inRun(service, shift.ignoreStop)},
 		"restarted PLC":                 {anySkid, nil, inRun(shift.restartPLC, shift.tryAgain)},
 		"closing valve":                 {anySkid, nil, inRun(equipment.ValveCloses, shift.tryAgain)},
@@ -101,6 +105,17 @@ func holdButtons(e *engineer) {
 		button := e.logicTag(name)
 		e.LogicTags = slices.DeleteFunc(e.LogicTags, func(t Tag) bool { return t == button })
 		e.output(name, 0, button.Point)
+	}
+}
+
+func buttonsAs(role v1alpha1.TagRole) func(*engineer) {
+	return func(e *engineer) {
+		for i := range e.LogicTags {
+			if tag := &e.LogicTags[i]; tag.Pulse > 0 {
+				tag.Role = role
+				tag.Pulse = 0
+			}
+		}
 	}
 }
 

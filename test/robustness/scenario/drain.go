@@ -35,8 +35,6 @@ func Drains(seed uint64) Scenario {
 	const lasts = 20 * time.Second
 	r := rand.New(rand.NewPCG(seed, 0))
 	g := generator{Scenario: Scenario{Seed: seed, Plant: generatePlant(r)}, r: r}
-	// An interlock must see its heartbeat first.
-	g.now = 5 * time.Second
 	for _, unit := range g.Plant.Units {
 		g.add(Start{Unit: unit.Name}, 0)
 	}

@@ -28,11 +28,6 @@ type Interruption struct {
 	Forgotten bool
 }
 
-// HasStopCommand reports whether the first write is a stop command. The second one is always for an output with a hold value.
-func (i Interruption) HasStopCommand() bool {
-	return i.Sequence.EndsWithHoldValues() && i.Sequence != v1alpha1.SequenceComplete
-}
-
 const (
 	// Each write of an interrupted sequence is followed by a step that waits for stepPause.
 	stepPause = time.Second
@@ -176,23 +171,26 @@ func (i *Interruption) build() {
 		return v1alpha1.TagCondition{Tag: unit.path(unit.logicTag(tag)), Above: new(0.0)}
 	}
 	unit.Interlocks = []Interlock{{Interlock: v1alpha1.Interlock{Name: levelTag, TagCondition: above(levelTag)}}}
-	unit.CompleteWhen = new(above(stateTag))
+	unit.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: above(stateTag)}
 	value := func(index int) int {
 		i.Values = append(i.Values, float64(stepValue(0, i.Sequence, index)))
 		return stepValue(0, i.Sequence, index)
 	}
-	command := unit.path(unit.logicTag(commandTag))
+	register := unit.path(unit.logicTag(registerTag))
+	second := unit.path(output)
 	unit.Sequences = map[v1alpha1.SequenceName][]v1alpha1.Step{v1alpha1.SequenceRestart: {{Wait: duration(time.Millisecond)}}}
-	if i.HasStopCommand() {
+	if i.Sequence.Stops() {
+		unit.LogicTags[0].Role = v1alpha1.TagRoleCommand
+		second = register
 		unit.SafeWhen = []v1alpha1.TagCondition{{Tag: unit.path(unit.logicTag(feedbackTag)), Below: new(1.0)}}
 		for _, name := range []v1alpha1.SequenceName{v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort} {
-			unit.Sequences[name] = []v1alpha1.Step{write(command, stepValue(0, name, 0))}
+			unit.Sequences[name] = []v1alpha1.Step{write(register, stepValue(0, name, 0))}
 		}
 	}
 	unit.Sequences[i.Sequence] = []v1alpha1.Step{
-		write(command, value(0)),
+		write(register, value(0)),
 		{Wait: duration(stepPause)},
-		write(unit.path(output), value(2)),
+		write(second, value(2)),
 		unit.untilFeedback(stepPause),
 	}
 	i.Plant.Units = []Unit{unit}

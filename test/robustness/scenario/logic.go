@@ -16,13 +16,12 @@ import (
 
 // The names of the tags for interlocks and sequences. Inputs are 0 in a healthy plant.
 const (
-	// commandTag has steps and no hold value.
-	commandTag   = "command"
-	parameterTag = "parameter"
+	// registerTag has steps and no hold value, and setpointTag has only users' values.
+	registerTag = "register"
+	setpointTag = "setpoint"
 	// feedbackTag is what steps wait for.
-	feedbackTag  = "feedback"
-	levelTag     = "level"
-	heartbeatTag = "heartbeat"
+	feedbackTag = "feedback"
+	levelTag    = "level"
 	// stateTag ends a run.
 	stateTag = "state"
 )
@@ -31,10 +30,13 @@ const (
 type Logic struct {
 	Interlocks []Interlock
 	// CompleteWhen may be nil.
-	CompleteWhen *v1alpha1.TagCondition
+	CompleteWhen *v1alpha1.CompleteWhen
 	Sequences    map[v1alpha1.SequenceName][]v1alpha1.Step
 	SafeWhen     []v1alpha1.TagCondition
 	SafeWithin   *metav1.Duration
+	Parameters   []v1alpha1.UnitParameter
+	// Asked has the values of each START. They differ from the defaults.
+	Asked []v1alpha1.ParameterValue
 }
 
 // Interlock is an interlock that is bypassed for a time after its creation.
@@ -53,10 +55,11 @@ func (p *Plant) addLogicTags(unit *Unit, commands, sensors int) {
 		*points = append(slices.Clone(*points), v1alpha1.DataTypeInt16)
 		unit.LogicTags = append(unit.LogicTags, tag)
 	}
-	add(commands, Tag{Name: commandTag, Access: v1alpha1.AccessReadWrite, Period: time.Minute})
-	add(commands, Tag{Name: parameterTag, Access: v1alpha1.AccessReadWrite, Period: time.Minute})
+	for _, name := range []string{registerTag, setpointTag} {
+		add(commands, Tag{Name: name, Access: v1alpha1.AccessReadWrite, Role: v1alpha1.TagRoleSetpoint, Period: time.Minute})
+	}
 	add(commands, Tag{Name: feedbackTag, Access: v1alpha1.AccessRead, Period: time.Minute})
-	for _, name := range []string{levelTag, heartbeatTag, stateTag} {
+	for _, name := range []string{levelTag, "spare", stateTag} {
 		add(sensors, Tag{Name: name, Access: v1alpha1.AccessRead, Period: time.Second})
 	}
 }
@@ -71,12 +74,8 @@ func (u Unit) path(t Tag) string { return controlModuleName(u, t.Device) + "/" +
 func (p *Plant) addLogic(r *rand.Rand, unit *Unit) {
 	p.addLogicTags(unit, r.IntN(len(p.Devices)), r.IntN(len(p.Devices)))
 	unit.addInterlock(r, levelTag, unit.comparison(r, levelTag))
-	if oneIn(r, 2) {
-		stalled := v1alpha1.TagCondition{Tag: unit.path(unit.logicTag(heartbeatTag)), UnchangedFor: duration(5 * time.Second)}
-		unit.addInterlock(r, heartbeatTag, stalled)
-	}
 	if !oneIn(r, 4) {
-		unit.CompleteWhen = new(unit.comparison(r, stateTag))
+		unit.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: unit.comparison(r, stateTag)}
 	}
 	unit.Sequences = map[v1alpha1.SequenceName][]v1alpha1.Step{}
 	for _, name := range v1alpha1.SequenceNames() {
@@ -132,17 +131,15 @@ func (p *Plant) step(r *rand.Rand, unit Unit, name v1alpha1.SequenceName) v1alph
 		}
 		return waits
 	}
+	// Stop commands need equipment that obeys them. Only a process has it.
+	if name.Stops() {
+		return wait
+	}
 	// The value of a bool does not show its origin.
 	tags := slices.DeleteFunc(slices.Clone(unit.Tags), func(t Tag) bool {
 		return t.Access == v1alpha1.AccessRead || p.Devices[t.Device].Points[t.Point] == v1alpha1.DataTypeBool
 	})
-	// Stop commands need equipment that obeys them. Only a process has it.
-	if !name.EndsWithHoldValues() || name == v1alpha1.SequenceComplete {
-		tags = append(tags, unit.logicTag(commandTag), unit.logicTag(commandTag))
-	}
-	if len(tags) == 0 {
-		return wait
-	}
+	tags = append(tags, unit.logicTag(registerTag), unit.logicTag(registerTag))
 	return write(unit.path(pick(r, tags...)), stepValue(len(p.Units), name, len(unit.Sequences[name])))
 }
 
@@ -160,7 +157,7 @@ func duration(d time.Duration) *metav1.Duration { return &metav1.Duration{Durati
 
 // spec returns the specification of a Unit that is created now.
 func (l Logic) spec() v1alpha1.UnitSpec {
-	spec := v1alpha1.UnitSpec{CompleteWhen: l.CompleteWhen, SafeWhen: l.SafeWhen, SafeWithin: l.SafeWithin}
+	spec := v1alpha1.UnitSpec{CompleteWhen: l.CompleteWhen, SafeWhen: l.SafeWhen, SafeWithin: l.SafeWithin, Parameters: l.Parameters}
 	for _, interlock := range l.Interlocks {
 		if interlock.BypassedFor > 0 {
 			interlock.Bypass = &v1alpha1.InterlockBypass{Reason: "test", Until: metav1.NewTime(time.Now().Add(interlock.BypassedFor))}

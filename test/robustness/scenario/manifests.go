@@ -9,6 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
@@ -47,6 +48,13 @@ func (p Plant) module(namespace string, index int, device history.Device) []hist
 		}
 		channels = append(channels, channel)
 	}
+	if p.Devices[index].HasHeartbeat {
+		beat := channels[equipment.Heartbeat]
+		module.Spec.Heartbeat = &v1alpha1.DeviceHeartbeat{Channel: beat.Name}
+		if p.Devices[index].Declared == InTags {
+			module.Spec.Heartbeat = &v1alpha1.DeviceHeartbeat{Address: beat.Address, DataType: beat.DataType}
+		}
+	}
 	switch p.Devices[index].Declared {
 	case InModule:
 		module.Spec.Channels = channels
@@ -74,15 +82,16 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 			Access:       tag.Access,
 			Period:       &metav1.Duration{Duration: tag.Period},
 			OnDifference: tag.OnDifference,
+			Role:         tag.Role,
 		}
 		if tag.RefreshPeriod > 0 {
 			declared.RefreshPeriod = duration(tag.RefreshPeriod)
 		}
-		switch tag.Name {
-		case parameterTag:
-			declared.Role = v1alpha1.TagRoleParameter
-		case watchdogTag:
-			declared.Role = v1alpha1.TagRoleWatchdog
+		if tag.Pulse > 0 {
+			declared.Pulse = duration(tag.Pulse)
+		}
+		if tag.Name == limitTag {
+			declared.Range = &v1alpha1.ValueRange{Low: new(0.0), High: new(100.0)}
 		}
 		if p.Equipment != nil && (tag.Name == levelTag || tag.Name == meterTag) {
 			declared.NoValue = []string{strconv.Itoa(devices.NoValue)}

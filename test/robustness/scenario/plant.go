@@ -42,6 +42,8 @@ type Device struct {
 	Line     int
 	Delay    time.Duration
 	Declared Declaration
+	// HasHeartbeat is true if the IOModule declares the heartbeat of a process.
+	HasHeartbeat bool
 }
 
 // Unit is a Unit with one ControlModule for each of its devices.
@@ -64,6 +66,10 @@ type Tag struct {
 	Access        v1alpha1.Access
 	Period        time.Duration
 	OnDifference  v1alpha1.DifferencePolicy
+	// Role is empty for inputs and Outputs.
+	Role v1alpha1.TagRole
+	// Pulse is 0 for a tag that is no button.
+	Pulse time.Duration
 	// RefreshPeriod is 0 for a point that keeps its value.
 	RefreshPeriod time.Duration
 }
@@ -175,7 +181,8 @@ func (p Plant) String() string {
 }
 
 func (t Tag) String() string {
-	text := strings.TrimSpace(fmt.Sprintf("device%d/%s at %d %s %s %s", t.Device, t.Name, t.Point, t.Access, t.Period, t.OnDifference))
+	text := fmt.Sprintf("device%d/%s at %d %s %s %s%s", t.Device, t.Name, t.Point, t.Access, t.Period, t.OnDifference, t.Role)
+	text = strings.TrimSpace(text)
 	if t.RefreshPeriod > 0 {
 		text += fmt.Sprint(" refreshed each ", t.RefreshPeriod)
 	}

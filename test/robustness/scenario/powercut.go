@@ -37,9 +37,7 @@ func (g *generator) addPowerCut(r *rand.Rand) {
 		outage.Server = max(outage.Server, outage.Nodes)
 		outage.Crash = upTo(300 * time.Millisecond)
 	}
-	for _, step := range g.Steps {
-		g.now = max(g.now, step.At+step.For+time.Second)
-	}
+	g.settle(time.Second)
 	g.startAll()
 	g.now += upTo(pick(r, sequenceTime, 3*sequenceTime))
 	if oneIn(r, 6) {
@@ -51,7 +49,7 @@ func (g *generator) addPowerCut(r *rand.Rand) {
 
 func (g *generator) startAll() {
 	for _, unit := range g.Plant.Units {
-		g.add(Start{Unit: unit.Name}, 0)
+		g.add(Start{Unit: unit.Name, Parameters: unit.Asked}, 0)
 	}
 }
 
@@ -79,7 +77,6 @@ func PowerCut(seed uint64, outage Outage) Scenario {
 	// A dose would end the run too.
 	design := equipment.Design{Machine: true, HasWatchdog: true, Sensors: r.IntN(2), StoppingTime: 2 * time.Second, Beat: time.Second}
 	g := generator{Scenario: Scenario{Seed: seed, Plant: generateProcess(r, design, nil)}, r: r}
-	g.now = 5 * time.Second
 	g.startAll()
 	g.now += 2 * sequenceTime
 	g.cutPower(outage)

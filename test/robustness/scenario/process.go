@@ -1,6 +1,7 @@
 package scenario
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -27,12 +28,15 @@ const (
 
 // The names of tags that only a process has.
 const (
-	meterTag    = "meter"
-	flowTag     = "flow"
-	speedTag    = "speed"
-	startTag    = "start"
-	stopTag     = "stop"
-	watchdogTag = "watchdog"
+	meterTag = "meter"
+	limitTag = "limit"
+	flowTag  = "flow"
+	speedTag = "speed"
+	valveTag = "valve"
+	drainTag = "drain"
+	// startTag switches the pump on. Only a pump with buttons has stopTag.
+	startTag = "start"
+	stopTag  = "stop"
 )
 
 // engineer declares the Unit of some equipment, as the documentation advises.
@@ -73,13 +77,9 @@ func generateProcess(r *rand.Rand, design equipment.Design, mistake func(*engine
 	e.Sequences = map[v1alpha1.SequenceName][]v1alpha1.Step{}
 	e.declareTank()
 	// Modbus has no way to report a stopped program.
-	if plant.Devices[0].Protocol == v1alpha1.ProtocolModbus || oneIn(r, 3) {
-		stalled := v1alpha1.TagCondition{Tag: e.input(heartbeatTag, 0, equipment.Heartbeat), UnchangedFor: duration(5 * time.Second)}
-		e.interlock(heartbeatTag, stalled, v1alpha1.ArmedAlways)
-	}
-	if e.design.HasWatchdog {
-		watchdog := Tag{Name: watchdogTag, Point: equipment.Watchdog, Access: v1alpha1.AccessWrite, Period: time.Second}
-		e.LogicTags = append(e.LogicTags, watchdog)
+	plant.Devices[0].HasHeartbeat = plant.Devices[0].Protocol == v1alpha1.ProtocolModbus || oneIn(r, 3)
+	if design.HasWatchdog {
+		e.declare(Tag{Name: "watchdog", Point: equipment.Watchdog, Access: v1alpha1.AccessWrite, Role: v1alpha1.TagRoleWatchdog})
 	}
 	if design.Machine {
 		e.declareMachine()
@@ -87,9 +87,6 @@ func generateProcess(r *rand.Rand, design equipment.Design, mistake func(*engine
 		e.declareSkid()
 	}
 	e.SafeWithin = pick(r, nil, duration(design.StoppingTime+3*time.Second))
-	if e.SafeWhen == nil {
-		e.SafeWithin = nil
-	}
 	if mistake != nil {
 		mistake(&e)
 	}
@@ -99,19 +96,34 @@ func generateProcess(r *rand.Rand, design equipment.Design, mistake func(*engine
 
 func (e *engineer) declareTank() {
 	high := v1alpha1.TagCondition{Tag: e.input(levelTag, e.design.Sensors, equipment.Level), Above: new(float64(equipment.HighLevel))}
+	if oneIn(e.r, 3) {
+		high.Above = nil
+		high.AboveTag = e.input(limitTag, e.design.Sensors, equipment.Limit)
+	}
 	high.For = pick(e.r, nil, nil, duration(2*time.Second))
 	if (e.design.Dose == 0 || e.design.Dose > 2*longDelay.Seconds()) && oneIn(e.r, 3) {
 		high.For = duration(longDelay)
 	}
 	e.interlock(levelTag, high, v1alpha1.ArmedAlways)
-	if e.design.Dose > 0 {
-		e.CompleteWhen = &v1alpha1.TagCondition{Tag: e.input(meterTag, e.design.Sensors, equipment.Meter), Above: new(e.design.Dose - 1)}
-		e.Sequences[v1alpha1.SequenceReset] = pulse(e.command("clear", equipment.Clear))
+	if e.design.Dose == 0 {
+		return
 	}
+	full := v1alpha1.TagCondition{Tag: e.input(meterTag, e.design.Sensors, equipment.Meter), Above: new(e.design.Dose - 1)}
+	if oneIn(e.r, 2) {
+		full = v1alpha1.TagCondition{Tag: full.Tag, AboveParameter: e.parameter("size", *full.Above)}
+	}
+	e.CompleteWhen = &v1alpha1.CompleteWhen{TagCondition: full, Counter: true}
+	if e.design.Machine || e.design.Buttons {
+		e.add(v1alpha1.SequenceReset, e.press("clear", equipment.Clear))
+		return
+	}
+	// A Command would need a stop command.
+	signal := e.output("clear", 0, equipment.Clear)
+	e.add(v1alpha1.SequenceReset, write(signal, true), v1alpha1.Step{Wait: duration(pulseTime)}, write(signal, false))
 }
 
 func (e *engineer) declareMachine() {
-	command := e.command(commandTag, equipment.Command)
+	command := e.command("command", equipment.Command, 0)
 	state := e.input(stateTag, 0, equipment.State)
 	isIn := func(states ...process.MachineState) v1alpha1.TagCondition {
 		condition := v1alpha1.TagCondition{Tag: state}
@@ -126,7 +138,7 @@ func (e *engineer) declareMachine() {
 	executes := until(isIn(process.Execute), 4*time.Second)
 	e.add(v1alpha1.SequenceReset, write(command, process.Reset), until(isIn(process.Idle), 4*time.Second))
 	if oneIn(e.r, 2) {
-		press := append(pulse(e.command("button", equipment.Button)), executes)
+		press := []v1alpha1.Step{e.press(startTag, equipment.Button), executes}
 		e.add(v1alpha1.SequenceStart, press...)
 		e.add(v1alpha1.SequenceRestart, press...)
 	} else {
@@ -140,7 +152,9 @@ func (e *engineer) declareMachine() {
 		e.add(name, write(command, value))
 		e.add(name, wait...)
 	}
-	// Without a complete sequence, the stop commands end the dose.
+	if oneIn(e.r, 3) {
+		delete(e.Sequences, v1alpha1.SequenceAbort)
+	}
 	if e.design.Dose > 0 && oneIn(e.r, 2) {
 		e.add(v1alpha1.SequenceComplete, write(command, process.Stop))
 	}
@@ -148,63 +162,92 @@ func (e *engineer) declareMachine() {
 
 func (e *engineer) declareSkid() {
 	heater := e.output("heater", 0, equipment.Heater)
-	var pumpOn, pumpOff []v1alpha1.Step
 	flow := e.input(flowTag, 0, equipment.Flow)
+	state := e.input(stateTag, 0, equipment.State)
 	noFlow := v1alpha1.TagCondition{Tag: flow, Below: new(1.0)}
-	if e.design.Buttons || oneIn(e.r, 2) {
-		e.SafeWhen = []v1alpha1.TagCondition{noFlow}
-	}
+	var pumpOn, pumpOff v1alpha1.Step
 	if e.design.Buttons {
-		pumpOn = pulse(e.command(startTag, equipment.Button))
-		pumpOff = pulse(e.command(stopTag, equipment.StopButton))
-		e.SafeWhen = append(e.SafeWhen, v1alpha1.TagCondition{Tag: e.input(stateTag, 0, equipment.State), In: []string{"0"}})
+		pumpOn = e.press(startTag, equipment.Button)
+		pumpOff = e.press(stopTag, equipment.StopButton)
+		e.SafeWhen = []v1alpha1.TagCondition{noFlow, {Tag: state, In: []string{"0"}}}
 	} else {
-		pump := e.output("pump", 0, equipment.Pump)
-		pumpOn = []v1alpha1.Step{write(pump, true)}
-		pumpOff = []v1alpha1.Step{write(pump, false)}
+		pump := e.output(startTag, 0, equipment.Pump)
+		pumpOn = write(pump, true)
+		pumpOff = write(pump, false)
+		e.SafeWhen = pick(e.r, nil, []v1alpha1.TagCondition{noFlow})
 	}
-	valve := e.output("valve", 0, equipment.Valve)
+	valve := e.output(valveTag, 0, equipment.Valve)
+	e.Interlocks[0].Allows = []string{e.output(drainTag, 0, equipment.Drain)}
 	e.output(speedTag, 0, equipment.Speed)
 	if e.design.Sensors != 0 {
 		e.output("mixer", e.design.Sensors, equipment.Mixer)
 	}
-	e.LogicTags = append(e.LogicTags, Tag{Name: parameterTag, Point: equipment.Temperature, Access: v1alpha1.AccessReadWrite, Period: time.Second})
+	setpoint := e.declare(Tag{
+		Name: setpointTag, Point: equipment.Temperature, Access: v1alpha1.AccessReadWrite, Role: v1alpha1.TagRoleSetpoint,
+	})
+	e.declareDryRun(noFlow, state)
 
 	flows := until(v1alpha1.TagCondition{Tag: flow, Above: new(1.0)}, 3*time.Second)
-	opens := []v1alpha1.Step{write(valve, 100), {Wait: duration(valveTime)}}
-	start := slices.Concat(opens, pumpOn, []v1alpha1.Step{flows, write(heater, true)})
+	start := []v1alpha1.Step{write(valve, 100), {Wait: duration(valveTime)}, pumpOn, flows, write(heater, true)}
+	if oneIn(e.r, 3) {
+		recipe := &v1alpha1.WriteStep{Tag: setpoint, ValueParameter: e.parameter("temperature", 200)}
+		start = slices.Insert(start, 0, v1alpha1.Step{Write: recipe})
+	}
 	e.add(v1alpha1.SequenceStart, start...)
 	e.add(v1alpha1.SequenceRestart, start...)
-	if !oneIn(e.r, 3) {
-		dry := noFlow
-		dry.For = duration(3 * time.Second)
-		e.interlock(flowTag, dry, v1alpha1.ArmedRunning)
-	}
-	stop := slices.Concat([]v1alpha1.Step{write(heater, false)}, pumpOff, []v1alpha1.Step{until(noFlow, e.design.StoppingTime+2*time.Second), write(valve, 0)})
-	for _, name := range []v1alpha1.SequenceName{v1alpha1.SequenceHold, v1alpha1.SequenceStop, v1alpha1.SequenceAbort, v1alpha1.SequenceComplete} {
-		if e.design.Buttons || oneIn(e.r, 2) {
-			e.add(name, stop...)
+	for _, name := range v1alpha1.SequenceNames() {
+		if needed := e.design.Buttons && name == v1alpha1.SequenceStop; needed || (name.EndsWithHoldValues() && oneIn(e.r, 2)) {
+			e.add(name, write(heater, false), pumpOff, until(noFlow, e.design.StoppingTime+2*time.Second), write(valve, 0))
 		}
 	}
 }
 
-// input, command and output declare a tag, and return its name in conditions and steps.
-func (e *engineer) input(name string, device, point int) string {
-	tag := Tag{Name: name, Device: device, Point: point, Access: v1alpha1.AccessRead, Period: time.Second}
+// declareDryRun gives most skids an interlock for a pump without flow.
+func (e *engineer) declareDryRun(dry v1alpha1.TagCondition, state string) {
+	dry.For = duration(3 * time.Second)
+	switch e.r.IntN(3) {
+	case 0:
+		dry.And = []v1alpha1.TagComparison{{Tag: state, In: []string{"1"}}}
+		e.interlock(flowTag, dry, v1alpha1.ArmedAlways)
+	case 1:
+		e.interlock(flowTag, dry, v1alpha1.ArmedRunning)
+		e.Interlocks[len(e.Interlocks)-1].Manual = v1alpha1.ManualIgnore
+	}
+}
+
+// declare, input, command and output declare a tag, and return its name in conditions and steps.
+func (e *engineer) declare(tag Tag) string {
+	tag.Period = cmp.Or(tag.Period, time.Second)
 	e.LogicTags = append(e.LogicTags, tag)
 	return e.path(tag)
 }
 
-func (e *engineer) command(name string, point int) string {
-	tag := Tag{Name: name, Point: point, Access: pick(e.r, v1alpha1.AccessReadWrite, v1alpha1.AccessWrite), Period: time.Minute}
-	e.LogicTags = append(e.LogicTags, tag)
-	return e.path(tag)
+func (e *engineer) input(name string, device, point int) string {
+	return e.declare(Tag{Name: name, Device: device, Point: point, Access: v1alpha1.AccessRead})
+}
+
+func (e *engineer) command(name string, point int, pulse time.Duration) string {
+	access := pick(e.r, v1alpha1.AccessReadWrite, v1alpha1.AccessWrite)
+	return e.declare(Tag{Name: name, Point: point, Access: access, Role: v1alpha1.TagRoleCommand, Pulse: pulse, Period: time.Minute})
 }
 
 func (e *engineer) output(name string, device, point int) string {
 	tag := Tag{Name: name, Device: device, Point: point, Access: v1alpha1.AccessReadWrite, Period: 2 * time.Second}
 	e.Tags = append(e.Tags, tag)
 	return e.path(tag)
+}
+
+// press declares a button, and returns the step that presses it.
+func (e *engineer) press(name string, point int) v1alpha1.Step {
+	return write(e.command(name, point, pulseTime), true)
+}
+
+// parameter declares a parameter for which each START asks a value, and returns its name.
+func (e *engineer) parameter(name string, asked float64) string {
+	allowed := &v1alpha1.ValueRange{Low: new(1.0), High: new(2 * asked)}
+	e.Parameters = append(e.Parameters, v1alpha1.UnitParameter{Name: name, Default: pick(e.r, allowed.Low, allowed.High), Range: allowed})
+	e.Asked = append(e.Asked, v1alpha1.ParameterValue{Name: name, Value: asked})
+	return name
 }
 
 func (e *engineer) interlock(name string, condition v1alpha1.TagCondition, armed v1alpha1.InterlockArming) {
@@ -224,8 +267,4 @@ func write(tag string, value any) v1alpha1.Step {
 
 func until(condition v1alpha1.TagCondition, timeout time.Duration) v1alpha1.Step {
 	return v1alpha1.Step{Until: &v1alpha1.UntilStep{TagCondition: condition, Timeout: duration(timeout)}}
-}
-
-func pulse(tag string) []v1alpha1.Step {
-	return []v1alpha1.Step{write(tag, true), {Wait: duration(pulseTime)}, write(tag, false)}
 }

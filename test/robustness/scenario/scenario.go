@@ -17,6 +17,8 @@ const (
 	long = 40 * time.Second
 	// sequenceTime is the time in which most sequences end.
 	sequenceTime = 3 * time.Second
+	// clearTime is longer than safeWithin.
+	clearTime = 12 * time.Second
 )
 
 // Scenario is the input of one run.
@@ -33,7 +35,7 @@ type Scenario struct {
 // Step is an event at a time after the plant has become ready. Faults, disturbances, signals and edits are undone after For.
 type Step struct {
 	At, For time.Duration
-	// Event is a Start, LocalChange, Signal, Heartbeat, AfterWrite, Edit or Change, an equipment.Incident, or a Command,
+	// Event is a Start, LocalChange, Signal, AfterWrite, Edit or Change, an equipment.Incident, or a Command,
 	// Write, Fault or Disturbance of package history.
 	Event any
 }
@@ -42,6 +44,10 @@ type Step struct {
 type Start struct {
 	Unit     string
 	Override bool
+	// Parameters are those of START.
+	Parameters []v1alpha1.ParameterValue
+	// ManualFor is 0 for an automatic run.
+	ManualFor time.Duration
 }
 
 // LocalChange changes a value at the device.
@@ -94,13 +100,8 @@ func Generate(seed uint64, options Options) Scenario {
 	return g.finish()
 }
 
-// finish adds the heartbeats that interlocks need, and sorts the steps.
+// finish sorts the steps.
 func (g *generator) finish() Scenario {
-	for _, unit := range g.Plant.Units {
-		if g.Plant.Equipment == nil && slices.ContainsFunc(unit.Interlocks, func(i Interlock) bool { return i.UnchangedFor != nil }) {
-			g.beat(unit)
-		}
-	}
 	g.Duration = g.now
 	g.Steps = sorted(g.Steps)
 	return g.Scenario
@@ -115,7 +116,7 @@ func (g *generator) round() {
 	unit := pick(g.r, g.Plant.Units...)
 	g.events(unit, pick(g.r, 0, 0, 0, 1))
 	if unit.hasLogic() {
-		pick(g.r, g.writeParameter, g.writeParameter, g.writeParameter, g.trip, g.complete)(unit)
+		pick(g.r, g.writeSetpoint, g.writeSetpoint, g.writeSetpoint, g.trip, g.complete)(unit)
 		g.pause(0, sequenceTime, 2*sequenceTime)
 	}
 	for _, each := range g.Plant.Units {
@@ -139,10 +140,24 @@ func (g *generator) round() {
 	g.duringSequence(unit)
 	g.pause(0, 3*time.Second)
 	g.events(unit, pick(g.r, 0, 1, 2, 3))
-	g.now += long
+	g.now += long - clearTime
+	g.settle(5 * time.Second)
+	g.clear()
+}
+
+// settle waits until all steps have ended, and a time more.
+func (g *generator) settle(margin time.Duration) {
 	for _, step := range g.Steps {
-		g.now = max(g.now, step.At+step.For+10*time.Second)
+		g.now = max(g.now, step.At+step.For+margin)
 	}
+}
+
+// clear ends the failed stops of all Units, and waits until they can start.
+func (g *generator) clear() {
+	for _, unit := range g.Plant.Units {
+		g.add(history.Command{Unit: unit.Name, Name: v1alpha1.CommandClear}, 0)
+	}
+	g.now += clearTime
 }
 
 func (g *generator) events(unit Unit, count int) {
@@ -150,7 +165,7 @@ func (g *generator) events(unit Unit, count int) {
 		generate := pick(g.r, g.fault, g.fault, g.quirk, g.quirk, g.localChange, g.disturbance, g.disturbance, g.edit, g.edit, g.edit,
 			g.operate)
 		if unit.hasLogic() && oneIn(g.r, 4) {
-			generate = pick(g.r, g.trip, g.complete, g.jam, g.writeParameter, g.writeParameter)
+			generate = pick(g.r, g.trip, g.complete, g.jam, g.writeSetpoint, g.writeSetpoint)
 		}
 		generate(unit)
 		g.pause(0, 0, time.Second, 5*time.Second)
@@ -165,7 +180,7 @@ func (g *generator) operate(Unit) {
 		return
 	}
 	name := pick(g.r, v1alpha1.CommandStart, v1alpha1.CommandHold, v1alpha1.CommandRestart, v1alpha1.CommandStop, v1alpha1.CommandAbort,
-		v1alpha1.CommandReset)
+		v1alpha1.CommandReset, v1alpha1.CommandClear)
 	g.add(history.Command{Unit: unit.Name, Name: name}, 0)
 }
 
@@ -179,8 +194,7 @@ func (g *generator) write(unit Unit) {
 }
 
 func (g *generator) writeTag(unit Unit, tag Tag) {
-	value := g.Plant.text(tag, history.FirstUserValue+g.writes)
-	write := v1alpha1.TagWrite{Tag: controlModuleName(unit, tag.Device) + "/" + tag.Name, Value: value}
+	write := v1alpha1.TagWrite{Tag: unit.path(tag), Value: g.Plant.text(tag, history.FirstUserValue+g.writes)}
 	g.add(history.Write{Unit: unit.Name, Tag: write}, 0)
 	g.writes++
 	g.now += 20 * time.Millisecond

@@ -23,12 +23,18 @@ func TestSeedDeterminesTheScenario(t *testing.T) {
 
 func TestMutationsReachEveryField(t *testing.T) {
 	indexesAndValue := regexp.MustCompile(`\[\d+\]| .*`)
+	// The fields of conditions are deep, and the same in each place.
+	place := regexp.MustCompile(`^.*(\.and\.|\.until\.)`)
 	for _, object := range []history.Object{&v1alpha1.Unit{}, &v1alpha1.ControlModule{}, &v1alpha1.IOModule{}, &v1alpha1.DeviceProfile{}} {
 		m := newMutator(rand.New(rand.NewPCG(1, 0)), nil)
-		unchanged := sets.New(fieldPaths(SpecOf(object).Type(), "")...)
+		unchanged := sets.New[string]()
+		for _, path := range fieldPaths(SpecOf(object).Type(), "") {
+			unchanged.Insert(place.ReplaceAllString(path, "$1"))
+		}
 		// Fields in nested lists are rare.
 		for i := 0; i < 500_000 && len(unchanged) > 0; i++ {
-			unchanged.Delete(indexesAndValue.ReplaceAllString(m.mutate(SpecOf(object), ""), ""))
+			path := indexesAndValue.ReplaceAllString(m.mutate(SpecOf(object), ""), "")
+			unchanged.Delete(place.ReplaceAllString(path, "$1"))
 		}
 		assert.Empty(t, unchanged, history.KindOf(object))
 	}

@@ -14,6 +14,9 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
+// manualTime is the length of a manual run.
+const manualTime = 15 * time.Second
+
 // Change is an edit with a purpose.
 type Change interface {
 	// Edits returns the requests for the Unit of a process.
@@ -81,14 +84,14 @@ func (s shift) round() {
 		s.sometimes(4, s.interruptPulse)
 		s.pause(3 * time.Second)
 	}
-	s.writeByName(parameterTag)
+	s.writeByName(setpointTag)
 	if oneIn(s.r, 3) {
 		pick(s.r, s.killSensor, s.killSensor, s.fillByHand, s.halt, s.restartPLC)()
 		s.pause(time.Second, time.Second, 9*time.Second)
 		s.start()
 		s.pause(sequenceTime)
 		s.settle(0)
-		s.writeByName(parameterTag)
+		s.writeByName(setpointTag)
 	}
 	s.start()
 	s.sometimes(3, pick(s.r, s.interruptPulse, s.interruptPulse, s.freezeStart))
@@ -100,20 +103,17 @@ func (s shift) round() {
 	s.crowdLine()
 	s.pause(2*time.Second, 2*time.Second, 10*time.Second)
 	pick(s.r, s.stopByCommand, s.stopByCommand, s.ignoreStop, s.overfill, s.overfill, s.overfill, s.finishDose, s.breakDown, s.breakDown,
-		s.loseValue, s.loseValue, s.stallTakeover)()
+		s.loseValue, s.loseValue, s.stallTakeover, s.drainTank)()
 	s.pause(time.Second, 10*time.Second, 15*time.Second)
 	for range pick(s.r, 0, 1, 1, 2) {
 		pick(s.r, s.startLocally, s.startLocally, s.service, s.repeatCommand, s.hinder, s.halt)()
 		s.pause(0, time.Second, 10*time.Second)
 	}
-	s.now += 15 * time.Second
-	s.settle(5 * time.Second)
-}
-
-// settle waits until all steps have ended, and a time more.
-func (s shift) settle(margin time.Duration) {
-	for _, step := range s.Steps {
-		s.now = max(s.now, step.At+step.For+margin)
+	s.now += 5 * time.Second
+	s.settle(2 * time.Second)
+	s.clear()
+	if !s.design.Machine {
+		s.sometimes(4, s.runByHand)
 	}
 }
 
@@ -127,7 +127,7 @@ func (s shift) command(name v1alpha1.UnitCommandName) {
 	s.add(history.Command{Unit: s.unit.Name, Name: name}, 0)
 }
 
-func (s shift) start() { s.add(Start{Unit: s.unit.Name}, 0) }
+func (s shift) start() { s.add(Start{Unit: s.unit.Name, Parameters: s.unit.Asked}, 0) }
 
 func (s shift) takeBreak() {
 	s.command(v1alpha1.CommandHold)
@@ -178,7 +178,7 @@ func (s shift) ignoreStop() {
 	s.pause(25 * time.Second)
 	s.add(DeleteIfNotSafe{Kind: pick(s.r, "Unit", "Unit", "ControlModule")}, 0)
 	s.pause(time.Second)
-	pick(s.r, s.repeatCommand, s.loseRuntime, s.loseServer, s.start)()
+	pick(s.r, s.repeatCommand, s.loseRuntime, s.loseServer, s.start, s.clear)()
 }
 
 // loseValue changes what a run relies on. Then the operator tries to continue.
@@ -240,6 +240,32 @@ func (s shift) overfill() {
 	}
 }
 
+// drainTank lets the operator of a skid empty the full tank. The operator also tries the pump.
+func (s shift) drainTank() {
+	untilHeld := equipment.FillTime + s.unit.Interlocks[0].Delay() + s.design.StoppingTime + 2*sequenceTime
+	s.add(equipment.Blocked, untilHeld+2*manualTime)
+	s.now += untilHeld
+	if !s.design.Machine {
+		s.byHand(valveTag, startTag, drainTag, valveTag, startTag)
+	}
+}
+
+func (s shift) runByHand() { s.byHand(valveTag, startTag) }
+
+// byHand begins a manual run, switches tags on, and waits for its end.
+func (s shift) byHand(tags ...string) {
+	end := s.now + manualTime
+	s.add(Start{Unit: s.unit.Name, Parameters: s.unit.Asked, ManualFor: manualTime}, 0)
+	s.pause(time.Second)
+	for _, name := range tags {
+		s.writeByName(name)
+	}
+	s.now = end - 3*time.Second
+	s.sometimes(2, pick(s.r, s.hinder, s.loseServer, s.loseRuntime))
+	s.now += 5 * sequenceTime
+	s.settle(0)
+}
+
 func (s shift) finishDose() {
 	s.pause(0, 5*time.Second)
 	s.sometimes(2, s.hinder)
@@ -289,6 +315,8 @@ func (s shift) killSensor() {
 	point := equipment.Level
 	if s.design.Dose > 0 && oneIn(s.r, 2) {
 		point = equipment.Meter
+	} else if s.unit.Interlocks[0].AboveTag != "" {
+		point = pick(s.r, point, equipment.Limit)
 	}
 	dead := history.Fault{Kind: history.HasNoValue, Device: s.design.Sensors, Point: point}
 	s.addFor("sensors", dead, pick(s.r, 3*time.Second, 15*time.Second, long))

@@ -11,36 +11,15 @@ import (
 // Signal sets an input at the device, and afterwards sets it to 0 again.
 type Signal LocalChange
 
-// Heartbeat changes an input at the device again and again.
-type Heartbeat struct{ Device, Point int }
-
-// trip makes an interlock trip for a time.
+// trip makes the interlock trip for a time.
 func (g *generator) trip(unit Unit) {
-	interlock := pick(g.r, unit.Interlocks...)
-	if interlock.UnchangedFor == nil {
-		g.signal(unit.logicTag(levelTag), signal(interlock.TagCondition))
-		return
-	}
-	if g.beat(unit) {
-		g.busy[unit.Name] = g.now + g.duration()
-	}
-}
-
-// beat adds the heartbeat of a Unit from the end of its last stall until now. It returns false during a stall.
-func (g *generator) beat(unit Unit) bool {
-	since := g.busy[unit.Name]
-	if since > g.now {
-		return false
-	}
-	tag := unit.logicTag(heartbeatTag)
-	g.Steps = append(g.Steps, Step{At: since, For: g.now - since, Event: Heartbeat{Device: tag.Device, Point: tag.Point}})
-	return true
+	g.signal(unit.logicTag(levelTag), signal(unit.Interlocks[0].TagCondition))
 }
 
 // complete makes completeWhen true for a time.
 func (g *generator) complete(unit Unit) {
 	if unit.CompleteWhen != nil {
-		g.signal(unit.logicTag(stateTag), signal(*unit.CompleteWhen))
+		g.signal(unit.logicTag(stateTag), signal(unit.CompleteWhen.TagCondition))
 	}
 }
 
@@ -51,7 +30,7 @@ func (g *generator) signal(tag Tag, value float64) {
 	g.addLasting(fmt.Sprint("signal", tag.Device, tag.Point), Signal{Device: tag.Device, Point: tag.Point, Value: value})
 }
 
-func (g *generator) writeParameter(unit Unit) { g.writeTag(unit, unit.logicTag(parameterTag)) }
+func (g *generator) writeSetpoint(unit Unit) { g.writeTag(unit, unit.logicTag(setpointTag)) }
 
 // duringSequence adds events that meet a sequence, if one has just begun.
 func (g *generator) duringSequence(unit Unit) {
@@ -60,7 +39,7 @@ func (g *generator) duringSequence(unit Unit) {
 	}
 	for range pick(g.r, 0, 0, 1, 2) {
 		g.pause(0, 0, time.Second)
-		pick(g.r, g.interrupt, g.interrupt, g.disturbance, g.disturbance, g.fault, g.trip, g.jam, g.writeParameter, g.write)(unit)
+		pick(g.r, g.interrupt, g.interrupt, g.disturbance, g.disturbance, g.fault, g.trip, g.jam, g.writeSetpoint, g.write)(unit)
 	}
 }
 

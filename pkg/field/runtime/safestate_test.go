@@ -71,7 +71,7 @@ func (s *site) observeFor(d time.Duration, plc *fakeDevice) observed {
 	reported := s.ReportedState()
 	return observed{
 		commands: strings.Count(before+writes, "command=4"), safeState: s.outputs.Standing().SafeState,
-		alarm: strings.Contains(inJSON(reported.Alarms), "not in its safe state"), fed: strings.Contains(writes, "alive"),
+		alarm: strings.Contains(inJSON(reported.Alarms), `"NotSafe"`), fed: strings.Contains(writes, "alive"),
 	}
 }
 
@@ -108,7 +108,10 @@ func TestStopCommandArrivesAfterAnyOutage(t *testing.T) {
 						f.link = nil
 						clear(f.refused)
 					})
-					assert.Equal(t, safeAfter(1), s.observeFor(8*time.Second, plc))
+					assert.Equal(t, 1, s.observeFor(8*time.Second, plc).commands)
+					if failed := s.ReportedState().FailedStop; failed != nil {
+						s.next(state, cleared(failed))
+					}
 					assert.Equal(t, safeAfter(0), s.observeFor(time.Minute, plc))
 				})
 			})
@@ -130,14 +133,14 @@ func TestAnsweredCommandIsRepeatedThreeTimes(t *testing.T) {
 		assert.Equal(t, notSafeAfter(2), s.observeFor(longTime(), plc))
 
 		s.next(isa88.Held, repeatedCommand)
-		assert.Equal(t, observed{commands: 1, safeState: "Unknown", alarm: true}, s.observeFor(5*time.Second, plc), "a repeated HOLD")
+		assert.Equal(t, notSafeAfter(1), s.observeFor(5*time.Second, plc), "a repeated HOLD")
 		assert.Equal(t, notSafeAfter(3), s.observeFor(longTime(), plc))
 
 		plc.cut()
 		after(time.Minute)
 		obey(plc, true)
 		plc.restore()
-		assert.Equal(t, safeAfter(1), s.observeFor(15*time.Second, plc), "a reconnect")
+		assert.Equal(t, notSafeAfter(1), s.observeFor(15*time.Second, plc), "a reconnect")
 	})
 }
 
@@ -145,12 +148,12 @@ func TestAnsweredCommandIsRepeatedThreeTimes(t *testing.T) {
 func TestRefusedCommandIsReportedAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.commandMachine(stopsWith(write("code", "4"), write("command", "4")),
-			tagEntry("m/code", "plc", `"dataType":"uint16","access":"Write"`))
+			tagEntry("m/code", "plc", commandWord))
 		plc.with(func(f *fakeDevice) {
 			f.refused["code"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
 		})
 		s.next(isa88.Holding)
-		assert.Equal(t, notSafeAfter(0), s.observeFor(2*time.Second, plc), "the strobe waits for its code")
+		assert.Equal(t, observed{safeState: "False", alarm: true, fed: true}, s.observeFor(2*time.Second, plc), "the strobe waits for its code")
 		assert.Contains(t, s.ReportedState().Equipment.Message, "plc does not take its stop command")
 		plc.with(func(f *fakeDevice) { clear(f.refused) })
 		assert.Equal(t, safeAfter(1), s.observeFor(7*time.Second, plc))
@@ -158,24 +161,22 @@ func TestRefusedCommandIsReportedAtOnce(t *testing.T) {
 }
 
 // Req: E-05
-func TestLostSafeStateIsRegainedAtOnce(t *testing.T) {
+func TestMovingEquipmentIsStoppedAgainAtOnce(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.commandMachine(stopsWith(write("command", "4")))
 		s.next(isa88.Holding)
-		require.Equal(t, safeAfter(1), s.observeFor(2*time.Second, plc))
+		require.Equal(t, safeAfter(1), s.observeFor(time.Minute, plc))
 		for range 5 {
 			plc.set("state", executes)
-			assert.Equal(t, safeAfter(1), s.observeFor(5*time.Second, plc), "a local Unhold now and then")
+			assert.Equal(t, notSafeAfter(1), s.observeFor(5*time.Second, plc), "a local Unhold now and then")
 			after(time.Minute)
 		}
 		for range 3 {
 			plc.set("state", executes)
-			assert.Equal(t, safeAfter(1), s.observeFor(5*time.Second, plc))
+			assert.Equal(t, notSafeAfter(1), s.observeFor(5*time.Second, plc))
 		}
 		plc.set("state", executes)
 		assert.Equal(t, notSafeAfter(0), s.observeFor(4*time.Second, plc), "the runtime does not fight a person")
-		plc.set("state", stopped)
-		assert.Equal(t, safeAfter(0), s.observeFor(4*time.Second, plc))
 	})
 }
 
@@ -226,32 +227,55 @@ func TestEarlierReadingDoesNotShowSafeState(t *testing.T) {
 	})
 }
 
-// Req: E-05
-func TestRepetitionOpensNoValve(t *testing.T) {
-	flush := stopsWith(write("valve", "50"), `{"until":{"tag":"m/level","above":99,"timeout":"2s"}}`, write("command", "4"))
-	for name, tc := range map[string]struct {
-		before func(*site)
-		opens  int
-	}{
-		"the runtime that begins the state": {func(s *site) { s.next(isa88.Holding) }, 1},
-		"a new runtime":                     {func(s *site) { s.replacePod(); s.next(isa88.Holding) }, 0},
-		"a runtime that has just moved": {func(s *site) {
-			s.next(isa88.Holding, inPhase(runtimeapi.PhaseFencing))
-		}, 1},
-		"a runtime that may be a previous one": {func(s *site) {
-			after(runtimeapi.Lease)
-			s.device("uid-plc").set("level", uint16(93))
-		}, 0},
+// The server refuses such a sequence.
+//
+// Req: E-05, E-08
+func TestStopSequenceSwitchesNoOutputOn(t *testing.T) {
+	until := `{"until":{"tag":"m/level","above":99,"timeout":"2s"}}`
+	flush := `"sequences":{"stop":[` + write("valve", "50") + "," + write("size", "50") + "," + until + "," + write("command", "4") + `]}`
+	for name, stop := range map[string]func(*site){
+		"HOLD":          func(s *site) { s.next(isa88.Holding) },
+		"STOP":          func(s *site) { s.next(isa88.Stopping) },
+		"ABORT":         func(s *site) { s.next(isa88.Aborting) },
+		"a new runtime": func(s *site) { s.replacePod(); s.next(isa88.Holding) },
+		"completeWhen":  func(s *site) { s.device("uid-plc").set("level", uint16(61)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
-				plc := s.commandMachine(overfill + "," + flush)
+				plc := s.commandMachine(`"completeWhen":{"tag":"m/level","above":60},` + flush)
 				obey(plc, false)
-				tc.before(s)
-				after(longTime())
+				stop(s)
+				defer s.keepAlive()()
+				after(2 * time.Minute)
 				writes := plc.writes()
-				assert.Equal(t, tc.opens, strings.Count(writes, "valve=50"))
+				assert.NotContains(t, writes, "=50")
+				assert.Contains(t, writes, holdValues)
 				assert.Equal(t, 4, strings.Count(writes, "command=4"), "although the until times out")
+			})
+		})
+	}
+}
+
+// Req: E-08
+func TestMissingSequenceUsesStop(t *testing.T) {
+	logic := `"completeWhen":{"tag":"m/level","above":60},` +
+		`"sequences":{"stop":[` + write("command", "3") + `,{"wait":"2s"},` + write("command", "4") + `]}`
+	for name, tc := range map[string]struct {
+		stop func(*site)
+		want string
+	}{
+		"hold":     {func(s *site) { s.next(isa88.Holding) }, "3 4 H"},
+		"complete": {func(s *site) { s.device("uid-plc").set("level", uint16(61)) }, "3 4 H"},
+		"abort":    {func(s *site) { s.next(isa88.Aborting) }, "H 3 4"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(logic, time.Second)
+				s.next(isa88.Running)
+				after(time.Minute)
+				tc.stop(s)
+				after(time.Minute)
+				assert.Equal(t, tc.want, commands(plc))
 			})
 		})
 	}
@@ -310,36 +334,35 @@ func TestOwnCommandRaisesNoAlarm(t *testing.T) {
 	}
 }
 
-// Req: E-05
-func TestStopTakesThePlaceOfComplete(t *testing.T) {
+// Req: E-05, E-08
+func TestStopFollowsCompleteUnlessSafe(t *testing.T) {
 	for name, tc := range map[string]struct {
-		complete string
-		state    uint16
-		replaced bool
-		// early and late are the commands within safeWithin and after it.
-		early, late string
+		completes, replaced bool
+		want                string
 	}{
-		"the machine has stopped":      {write("command", "10"), stopped, false, "10", ""},
-		"it ignores the command":       {write("command", "10"), executes, false, "10", "4"},
-		"no sequence":                  {"", executes, false, "4", ""},
-		"no sequence, and it has done": {"", stopped, false, "", ""},
-		"a new runtime":                {write("command", "10"), stopped, true, "4", ""},
+		"the machine completes":  {true, false, "10"},
+		"it ignores the command": {false, false, "10 4"},
+		"a new runtime":          {true, true, "4"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				plc := s.commandMachine(`"completeWhen":{"tag":"m/level","above":60},` +
-					`"sequences":{"stop":[` + write("command", "4") + `],"complete":[` + tc.complete + `]}`)
-				plc.set("state", tc.state)
-				plc.set("level", uint16(61))
+					`"sequences":{"stop":[` + write("command", "4") + `],"complete":[` + write("command", "10") + `]}`)
+				plc.with(func(f *fakeDevice) {
+					f.values["level"] = uint16(61)
+					f.onWrite = func(address string, value any) {
+						if address == "command" && (tc.completes || value == uint16(4)) {
+							time.AfterFunc(300*time.Millisecond, func() { plc.set("state", stopped) })
+						}
+					}
+				})
 				if tc.replaced {
 					s.replacePod()
 					s.next(isa88.Running)
 				}
-				sent := func() string { return strings.TrimRight(outline(plc), " HR") }
-				after(5 * time.Second)
-				assert.Equal(t, tc.early, sent())
+				defer s.keepAlive()()
 				after(time.Minute)
-				assert.Equal(t, tc.late, sent())
+				assert.Equal(t, tc.want, strings.TrimRight(outline(plc), " HR"))
 				assert.Equal(t, "True", s.outputs.Standing().SafeState)
 			})
 		})
@@ -386,54 +409,7 @@ func TestDeviceOutOfServiceGetsOneAttempt(t *testing.T) {
 
 		obey(plc, true)
 		s.apply(inService)
-		assert.Equal(t, safeAfter(1), s.observeFor(5*time.Second, plc), "back in service")
-	})
-}
-
-// Req: E-05
-func TestPulseIsAlwaysEnded(t *testing.T) {
-	pulse := write("button", "true") + `,{"wait":"4s"},` + write("button", "false")
-	logic := `"sequences":{"start":[` + pulse + `],"hold":[` + write("command", "4") + `],"abort":[` + write("command", "4") + `]}`
-	for name, interrupt := range map[string]func(*site, *fakeDevice){
-		"HOLD":    func(s *site, _ *fakeDevice) { s.next(isa88.Holding) },
-		"ABORT":   func(s *site, _ *fakeDevice) { s.next(isa88.Aborting) },
-		"crash":   func(s *site, _ *fakeDevice) { s.restartProgram(); s.next(isa88.Starting) },
-		"new pod": func(s *site, _ *fakeDevice) { s.replacePod(); s.next(isa88.Holding) },
-		"cable":   func(_ *site, plc *fakeDevice) { plc.cut(); after(time.Minute); plc.restore() },
-	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, s *site) {
-				plc := s.commandMachine(logic, tagEntry("m/button", "plc", `"dataType":"bool","access":"Write"`))
-				s.next(isa88.Idle)
-				s.next(isa88.Starting)
-				after(time.Second)
-				require.Contains(t, plc.writes(), "button=true")
-				interrupt(s, plc)
-				after(time.Minute)
-				writes := plc.writes()
-				assert.Equal(t, 1, strings.Count(writes, "button"), writes)
-				assert.Regexp(t, "button=false.*command=4", writes)
-				assert.Equal(t, "True", s.outputs.Standing().SafeState)
-			})
-		})
-	}
-}
-
-// Req: E-05
-func TestPulseThatCannotEndIsNotSafe(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		plc := s.equip(`"sequences":{"start":[`+write("command", "1")+`,{"wait":"4s"},`+write("command", "0")+`]}`, time.Second)
-		s.next(isa88.Starting)
-		after(time.Second)
-		plc.with(func(f *fakeDevice) { f.ignored = map[string]bool{"command": true} })
-		s.next(isa88.Holding)
-		after(5 * time.Second)
-		assert.Contains(t, s.ReportedState().Equipment.Message, "the pulse of m/command has not ended")
-		assert.Len(t, s.ReportedState().Alarms, 1)
-		plc.with(func(f *fakeDevice) { f.ignored = nil })
-		after(5 * time.Second)
-		assert.Equal(t, "True", s.outputs.Standing().SafeState)
-		assert.Empty(t, s.ReportedState().Alarms)
+		assert.Equal(t, notSafeAfter(1), s.observeFor(5*time.Second, plc), "back in service, and still running")
 	})
 }
 

@@ -210,7 +210,7 @@ func TestWhichCommandEndsWhichSequence(t *testing.T) {
 		{isa88.Idle, isa88.Starting, isa88.Stopping, "11 41 42 H"},
 		{isa88.Held, isa88.Restarting, isa88.Holding, "31 21 22 H"},
 		{isa88.Stopped, isa88.Resetting, isa88.Aborting, "71 51 52 H"},
-		{isa88.Running, isa88.Holding, isa88.Stopping, "21 22 H 41 42 H"},
+		{isa88.Running, isa88.Holding, isa88.Stopping, "21 22 41 42 H"},
 		{isa88.Running, isa88.Holding, isa88.Aborting, "21 51 52 H"},
 		{isa88.Running, isa88.Stopping, isa88.Aborting, "41 51 52 H"},
 		{isa88.Held, isa88.Stopping, isa88.Stopping, "41 42 H"},
@@ -305,6 +305,7 @@ func TestInterlockWhileCompletingExecutesHoldSteps(t *testing.T) {
 		plc := s.equip(`"interlocks":[{"name":"overfill","tag":"m/level","above":90,"armed":"Always"}],`+
 			`"completeWhen":{"tag":"m/flow","above":1},`+threeSteps(), 100*time.Millisecond)
 		s.next(isa88.Running)
+		defer s.keepAlive()()
 		after(time.Second)
 		plc.set("flow", uint16(8))
 		after(500 * time.Millisecond)
@@ -442,6 +443,22 @@ func TestSetpointsInEachState(t *testing.T) {
 			assert.Equal(t, state == isa88.Idle || state == isa88.Held || state == isa88.Running, result.Done, state)
 			result, _ = s.write("m/command", "1")
 			assert.Equal(t, state == isa88.Running, result.Done, state)
+		})
+	}
+}
+
+// Req: E-07, E-08
+func TestUsersCannotWriteTagsOfAnySequence(t *testing.T) {
+	for _, name := range v1alpha1.SequenceNames() {
+		bubble(t, func(t *testing.T, s *site) {
+			until := `{"until":{"tag":"m/valve","above":1,"timeout":"1s"}}`
+			plc := s.equip(fmt.Sprintf(`"sequences":{%q:[%s,%s]}`, name, write("pump", "false"), until), time.Second)
+			s.next(isa88.Running)
+			_, refusal := s.write("m/pump", "true")
+			require.NotNil(t, refusal, name)
+			assert.Contains(t, refusal.Message, "m/pump belongs to the Unit's sequences")
+			_, _ = s.write("m/valve", "5")
+			assert.Equal(t, "valve=5", plc.writes(), "%s: a step only reads the valve", name)
 		})
 	}
 }

@@ -69,7 +69,7 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 // change puts a new desired state in force. The caller holds commitMu.
 func (o *Outputs) change(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch) {
 	o.locked(func() {
-		o.stop.followStatus(desired.FailedStop, o.now())
+		o.followStatus(desired.FailedStop, o.now())
 		if desired.Check != nil {
 			o.current.override = desired.Check.Override
 		}

@@ -20,8 +20,10 @@ type circumstances struct {
 	active, operates, enforced, leased bool
 	// stopping is true from the beginning of a hold, stop or abort sequence. supervised is true while a lost Output holds the Unit.
 	stopping, supervised bool
-	// stopFailed is true while a failed stop is latched. notSafe is true while the equipment should be safe, and is not known to be.
-	stopFailed, notSafe bool
+	// stopFailed is true while a failed stop is latched. hasTime is true until readings have shown whether the stop has failed.
+	stopFailed, hasTime bool
+	// unconfirmed is true while the equipment should be safe and values are missing, or the device does not answer its stop commands.
+	unconfirmed bool
 	// silent is true if the device is lost or exchanged.
 	silent, outOfService bool
 	// attempted is true once the hold values were tried in this round.

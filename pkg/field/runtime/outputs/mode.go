@@ -2,6 +2,7 @@ package outputs
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -240,7 +241,7 @@ func (o *Outputs) followRound(before *mode, now time.Time) {
 		o.stop.round = previous.repeated(m, now)
 	case begins:
 		o.stop.round = newRound(m, now)
-	default:
+	case m.config.HoldPlan != before.config.HoldPlan || !maps.Equal(m.skipped, before.skipped):
 		previous.follow(m, now)
 	}
 	for _, w := range m.writers {

@@ -139,7 +139,7 @@ func (r *round) repeated(m *mode, now time.Time) *round {
 	return next
 }
 
-// follow adapts the round to an edit. An edit is not a command: only a false safeWhen makes new stop commands due.
+// follow adapts the round to an edit. An edit is not a command: only a false safeWhen makes stop commands due.
 func (r *round) follow(m *mode, now time.Time) {
 	modules := m.commandedModules(m.goal)
 	maps.DeleteFunc(r.deliveries, func(module string, _ *delivery) bool { return !modules[module] })
@@ -147,6 +147,8 @@ func (r *round) follow(m *mode, now time.Time) {
 		if r.deliveries[module] == nil {
 			r.deliveries[module] = &delivery{recovered: now}
 		}
+		// The edit may have corrected them.
+		r.deliveries[module].answers = min(r.deliveries[module].answers, 1)
 	}
 	if r.since.IsZero() && len(modules) == 0 {
 		r.since = now
@@ -158,6 +160,11 @@ func (r *round) owe(module string) {
 	if d := r.deliveries[module]; d != nil {
 		d.owed = true
 	}
+}
+
+// unanswered reports whether a device has not yet responded to the stop commands that it needs. r may be nil.
+func (r *round) unanswered(module string) bool {
+	return r != nil && r.deliveries[module] != nil && r.deliveries[module].needed && r.deliveries[module].silences > 0
 }
 
 // owes reports whether the first attempt for a device has not ended.
@@ -176,6 +183,11 @@ func (r *round) readAfter() time.Time {
 // over reports whether the time to stop is over at a time.
 func (r *round) over(at time.Time, timeToStop time.Duration) bool {
 	return !r.since.IsZero() && at.Sub(r.since) >= timeToStop
+}
+
+// fails reports whether a contradiction at a time is a failed stop.
+func (r *round) fails(at time.Time, timeToStop time.Duration) bool {
+	return r.over(at, timeToStop) || (!r.strictFrom.IsZero() && !at.Before(r.strictFrom))
 }
 
 // beginRepetition records that the stop sequence runs, and returns the index of its first step.

@@ -54,6 +54,10 @@ func (o *Outputs) execute(ctx context.Context, m *mode) {
 		o.advance(m.epoch, v1alpha1.SequenceFailed, 0, problem, nil)
 		return
 	}
+	name := e.Name
+	if m.stopping() {
+		name = v1alpha1.SequenceStop
+	}
 	for i := range e.steps {
 		step := &e.steps[i]
 		number := int32(i + 1)
@@ -63,7 +67,7 @@ func (o *Outputs) execute(ctx context.Context, m *mode) {
 		var err error
 		var written *writeResult
 		if step.Write != nil {
-			written = new(o.writeStep(ctx, m.epoch, e.Name, step.Write))
+			written = new(o.writeStep(ctx, m.epoch, name, step.Write))
 			err = written.stepError()
 		} else {
 			err = o.waitStep(ctx, step, e.Name.EndsWithHoldValues())

@@ -32,6 +32,8 @@ type stop struct {
 	due map[string]bool
 	// alarm is set from when the equipment should be safe until it is. Neither a repeated command nor a new one ends it.
 	alarm *runtimeapi.Alarm
+	// unconfirmed is true from when the time to stop is over and no Good value shows the state of the equipment, until that is safe.
+	unconfirmed bool
 	// failed is set from a failed stop until its CLEAR.
 	failed *v1alpha1.FailedStop
 	// cleared is the ID of the last failed stop that a user has cleared. The equipment has been safe since provingSince, if that is set.
@@ -75,8 +77,9 @@ func (o *Outputs) failedStop() *v1alpha1.FailedStop {
 }
 
 // followStatus takes over the failed stop that the server has stored, or ends it after its CLEAR. stored may be nil.
-func (s *stop) followStatus(stored *v1alpha1.FailedStop, now time.Time) {
-	switch {
+// The caller holds the lock.
+func (o *Outputs) followStatus(stored *v1alpha1.FailedStop, now time.Time) {
+	switch s := &o.stop; {
 	case stored == nil:
 	case stored.Latched() && (s.failed == nil || s.failed.ID != stored.ID):
 		s.failed = &v1alpha1.FailedStop{ID: stored.ID, Tag: stored.Tag, Message: stored.Message}
@@ -85,33 +88,30 @@ func (s *stop) followStatus(stored *v1alpha1.FailedStop, now time.Time) {
 		s.provingSince = time.Time{}
 		s.proven = false
 		if s.failed != nil && s.failed.ID == stored.ID {
-			s.failed = nil
-			s.round.clear(now)
+			o.clear(now)
 		}
 	}
 }
 
-// clear records a CLEAR. Equipment that stands still must not move when its watchdogs run again. Other equipment gets its time to stop.
-// r may be nil.
-func (r *round) clear(now time.Time) {
-	switch {
-	case r == nil:
-	case !r.safeSince.IsZero():
+// clear ends a failed stop. Equipment that stands still must not move when its watchdogs run again. Other equipment gets its time to stop.
+func (o *Outputs) clear(now time.Time) {
+	o.stop.failed = nil
+	r := o.stop.round
+	if r == nil || r.since.IsZero() {
+		return
+	}
+	r.since = now
+	r.strictFrom = time.Time{}
+	o.assessStop(now)
+	if reported := o.reportSafeState(); reported.AtGoal() {
 		r.strictFrom = now
-	case !r.since.IsZero():
-		r.strictFrom = time.Time{}
-		r.since = now
 	}
 }
 
 // contradict records that a Good value from a time shows equipment that has not stopped. The caller holds the lock.
 func (o *Outputs) contradict(tag runtimeapi.TagKey, message string, at time.Time) {
 	r := o.stop.round
-	if r == nil || o.stop.failed != nil || !o.current.isActive() {
-		return
-	}
-	strict := !r.strictFrom.IsZero() && !at.Before(r.strictFrom)
-	if strict || r.over(at, o.current.config.Logic.TimeToStop()) {
+	if r != nil && o.stop.failed == nil && o.current.isActive() && r.fails(at, o.current.config.Logic.TimeToStop()) {
 		o.stop.failed = &v1alpha1.FailedStop{ID: o.options.NewID(), Tag: tag.Path(), Message: message}
 		o.options.Log.Info("The stop has failed; the watchdogs stay stopped until CLEAR", "id", o.stop.failed.ID, "message", message)
 		o.options.Conditions.Changes.Notify()
@@ -128,18 +128,23 @@ func (o *Outputs) assessStop(now time.Time) {
 	s.due = nil
 	s.equipment = equipment(runtimeapi.EquipmentPending, nil)
 	pulses, stuck := o.openPulses()
+	safe := false
 	// The conditions are those of another config for a moment, and after the program has stopped.
 	knowsConfig := m.config.Hash != "" && len(feedback) == len(m.config.Logic.SafeWhen)
 	switch {
 	case !m.goal.EndsWithHoldValues(), len(m.commandedModules(m.goal))+len(m.config.Logic.SafeWhen)+len(pulses) == 0:
-		s.alarm = nil
 		s.equipment = nil
+		safe = true
 	case s.round != nil && m.isActive() && knowsConfig:
 		o.compareSafeWhen(feedback, pulses, stuck, now)
+		safe = !s.round.safeSince.IsZero()
 	}
+	s.unconfirmed = s.unconfirmed && !safe
 	if s.failed != nil {
 		s.raiseAlarm(runtimeapi.ParseTagKey(s.failed.Tag), "the equipment has failed to stop", failedStopResponse, now)
 		s.equipment = equipment(runtimeapi.EquipmentNotSafe, []string{s.failed.Message})
+	} else if safe {
+		s.alarm = nil
 	}
 	if proven := o.proveStop(now); proven || !ptr.Equal(before, s.equipment) {
 		o.options.Changes.Notify()
@@ -149,7 +154,7 @@ func (o *Outputs) assessStop(now time.Time) {
 	}
 }
 
-// compareSafeWhen compares the present round with the readings, raises or ends the alarm, and decides which stop commands are due.
+// compareSafeWhen compares the present round with the readings, raises the alarm, and decides which stop commands are due.
 func (o *Outputs) compareSafeWhen(feedback []conditions.Feedback, pulses []*config.Tag, stuck []string, now time.Time) {
 	m := &o.current
 	s := &o.stop
@@ -162,16 +167,17 @@ func (o *Outputs) compareSafeWhen(feedback []conditions.Feedback, pulses []*conf
 	}
 	r.responded = r.responded || shown.doubted
 	failures := slices.Concat(r.undelivered(m.plan, shown.met, feedback), stuck)
-	timeOver := r.over(now, m.config.Logic.TimeToStop())
+	timeOver := r.over(now, m.config.Logic.TimeToStop()) || (shown.doubted && !r.strictFrom.IsZero())
 	wasSafe := !r.safeSince.IsZero()
 	// The memory of a stopped program keeps the values from before the commands.
 	current := !slices.ContainsFunc(feedback, func(f conditions.Feedback) bool {
 		return !excused(f) && (f.Device == nil || f.ReadAt.Before(r.readAfter()) || f.Device.AliveAt().Before(r.wroteAt))
 	})
 	switch {
-	case len(failures) > 0, !shown.met && (wasSafe || timeOver || (r.late && shown.doubted)):
+	case len(failures) > 0, !shown.met && (wasSafe || timeOver):
 		r.safeSince = time.Time{}
 		r.notSafe = true
+		s.unconfirmed = s.unconfirmed || (timeOver && shown.contradiction == nil)
 		if s.failed == nil {
 			s.raiseAlarm(cmp.Or(shown.firstUnmet, m.firstCommand(pulses)), "the equipment is not in its safe state", notSafeResponse, now)
 		}
@@ -179,12 +185,10 @@ func (o *Outputs) compareSafeWhen(feedback []conditions.Feedback, pulses []*conf
 		r.safeSince = now
 		r.notSafe = false
 	}
-	if !r.safeSince.IsZero() && s.failed == nil {
-		s.alarm = nil
-	}
 	// A late runtime reads safeWhen before it sends a command. Afterwards, a false value could also be a reaction to that command.
 	if !r.late || shown.doubted || shown.met {
-		s.due = r.dueCommands(m.plan, situation{now: now, safe: shown.met, unsafe: shown.doubted || timeOver})
+		stale := shown.contradiction != nil && shown.contradiction.ReadAt.Before(r.readAfter())
+		s.due = r.dueCommands(m.plan, situation{now: now, safe: shown.met, unsafe: (shown.doubted && !stale) || timeOver})
 	}
 	all := summarize(feedback)
 	switch {
@@ -281,9 +285,9 @@ func (r *round) dueCommands(p *plan, s situation) map[string]bool {
 	return due
 }
 
-// raiseAlarm begins the alarm, unless it has begun. Only a failed stop replaces it, because the operator must then do something else.
+// raiseAlarm begins the alarm, unless it has begun. It is replaced only if the operator must do something else.
 func (s *stop) raiseAlarm(tag runtimeapi.TagKey, message, response string, now time.Time) {
-	if s.alarm == nil || (s.failed != nil && s.alarm.Response != response) {
+	if s.alarm == nil || s.alarm.Response != response {
 		s.alarm = &runtimeapi.Alarm{
 			TagKey: tag, Message: message, Reason: v1alpha1.ReasonNotSafe, Priority: string(v1alpha1.AlarmHigh), Response: response, Since: now,
 		}

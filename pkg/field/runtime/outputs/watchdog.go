@@ -68,8 +68,11 @@ func (dog *watchdog) record(started time.Time, period time.Duration, result writ
 //   - A desired state since the start of the program names this pod as the active runtime. A replaced one must not vouch for the next.
 //   - The device answers, and was not exchanged.
 //   - No failed stop is latched.
-//   - While the Unit holds, each output that would be rewritten has its hold value, and the equipment is not known to be unsafe.
+//   - While the Unit holds, each output that would be rewritten has its hold value, and no value is missing that shows the safe state.
 //     Otherwise the device must use its own safe state. This does not apply to a device that is out of service.
+//
+// Equipment that is seen to run keeps its watchdogs until its stop has failed. If they stopped it earlier, it would look safe, and start
+// again with their next value.
 //
 // A lost server does not stop watchdogs, because the runtime can still hold the Unit.
 func feeds(points []*point, c circumstances) bool {
@@ -78,11 +81,13 @@ func feeds(points []*point, c circumstances) bool {
 		return false
 	case c.outOfService:
 		return true
-	case c.notSafe:
+	case c.unconfirmed:
 		return false
 	}
 	for p, result := range compareAll(points, c) {
-		if exempt := p.writeOnce() && p.hold.response == accepted; !result.safe && !exempt {
+		taken := p.hold.response == accepted
+		observed := c.hasTime && result.state != unreachable && p.tag.Readable() && (taken || p.hold.difference != "")
+		if exempt := p.writeOnce() && taken; !result.safe && !exempt && !observed {
 			return false
 		}
 	}

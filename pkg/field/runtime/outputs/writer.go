@@ -229,7 +229,7 @@ func (w *writer) circumstances() circumstances {
 	c := circumstances{
 		holdInputs: holdInputs{now: now}, epoch: m.epoch, skipped: m.skipped,
 		active: m.isActive(), operates: m.operates(), enforced: m.enforced, leased: m.leaseLeft(now) > 0,
-		stopping: m.stopping(), supervised: m.supervisesOutputs(), stopFailed: w.stop.failed != nil, notSafe: w.stop.alarm != nil,
+		stopping: m.stopping(), supervised: m.supervisesOutputs(), stopFailed: w.stop.failed != nil,
 		silent: true, attempted: w.hold.attempted, commandedAt: w.commandedAt,
 	}
 	if d == nil {
@@ -255,6 +255,8 @@ func (w *writer) circumstances() circumstances {
 		c.readPeriod = max(readPeriod, d.Pace().Period)
 	}
 	c.maxAge = 2*c.readPeriod + d.HoldCallTime(w.outputs)
+	c.hasTime = w.stop.round == nil || !w.stop.round.fails(now.Add(-c.maxAge), m.config.Logic.TimeToStop())
+	c.unconfirmed = w.stop.unconfirmed || w.stop.round.unanswered(d.Module().Name)
 	return c
 }
 

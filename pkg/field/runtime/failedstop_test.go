@@ -146,6 +146,7 @@ func TestStopFailsAgainAtOnceAfterClear(t *testing.T) {
 func TestClearedStopIsProvenAfterSafeWithin(t *testing.T) {
 	withRunaway(t, func(t *testing.T, s *site, motor *runaway, failed *v1alpha1.FailedStop) {
 		motor.with(func(*fakeDevice) { motor.repaired = true })
+		motor.writes()
 		s.next(isa88.Held, cleared(failed))
 		assert.Equal(t, safeAfter(0), s.observeFor(7900*time.Millisecond, motor.fakeDevice))
 		assert.Empty(t, s.ReportedState().ProvenStop)

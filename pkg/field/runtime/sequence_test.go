@@ -210,7 +210,7 @@ func TestWhichCommandEndsWhichSequence(t *testing.T) {
 		{isa88.Idle, isa88.Starting, isa88.Stopping, "11 41 42 H"},
 		{isa88.Held, isa88.Restarting, isa88.Holding, "31 21 22 H"},
 		{isa88.Stopped, isa88.Resetting, isa88.Aborting, "71 51 52 H"},
-		{isa88.Running, isa88.Holding, isa88.Stopping, "21 22 41 42 H"},
+		{isa88.Running, isa88.Holding, isa88.Stopping, "21 22 H 41 42 H"},
 		{isa88.Running, isa88.Holding, isa88.Aborting, "21 51 52 H"},
 		{isa88.Running, isa88.Stopping, isa88.Aborting, "41 51 52 H"},
 		{isa88.Held, isa88.Stopping, isa88.Stopping, "41 42 H"},
@@ -362,6 +362,7 @@ func TestSwitchoverLosesAndRepeatsNoStep(t *testing.T) {
 			s.next(isa88.Running, other)
 			after(time.Second)
 			s.next(isa88.Running, switchover)
+			s.next(isa88.Running)
 		}, "61 62 H"},
 	} {
 		t.Run(name, func(t *testing.T) {

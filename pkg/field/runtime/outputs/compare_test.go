@@ -32,6 +32,7 @@ func TestCompareFollowsOnlyObservations(t *testing.T) {
 		var lastReadAt time.Time
 		var lastResponse response
 		for step := range 400 {
+			c.aliveAt = c.now
 			result := compare(h, c)
 			seen[result.state] = true
 			switch {

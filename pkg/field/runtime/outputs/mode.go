@@ -221,7 +221,9 @@ func (o *Outputs) update(change func(*mode)) {
 		m.epoch = &epoch{activity: activity, forGoal: goal, revision: desired.Revision}
 		m.ctx, m.cancel = context.WithCancel(context.Background())
 	}
-	m.enforced = m.holds() || (before.enforced && m.goal.Stops() && !m.steppedDown)
+	// A STOP that has waited for the steps of a hold must not delay its hold values.
+	holdEnded := before.due && before.executes() && m.goal == before.goal && m.epoch != before.epoch
+	m.enforced = m.holds() || ((before.enforced || holdEnded) && m.goal.Stops() && !m.steppedDown)
 	o.followRound(&before, now)
 	o.followLevels(&before, now)
 	o.assessStop(now)
@@ -245,7 +247,7 @@ func (o *Outputs) followRound(before *mode, now time.Time) {
 		previous.follow(m, now)
 	}
 	for _, w := range m.writers {
-		if begins || repeated {
+		if begins || repeated || (m.enforced && !before.enforced) {
 			// A new runtime must not surprise people who work on a device that is out of service.
 			w.beginHold(begins && m.arrivedLate())
 		}

@@ -96,15 +96,15 @@ func (o *Outputs) followStatus(stored *v1alpha1.FailedStop, now time.Time) {
 // clear ends a failed stop. Equipment that stands still must not move when its watchdogs run again. Other equipment gets its time to stop.
 func (o *Outputs) clear(now time.Time) {
 	o.stop.failed = nil
-	r := o.stop.round
-	if r == nil || r.since.IsZero() {
-		return
-	}
-	r.since = now
-	r.strictFrom = time.Time{}
-	o.assessStop(now)
-	if reported := o.reportSafeState(); reported.AtGoal() {
+	holdValues := o.reportSafeState()
+	holdValues.Equipment = nil
+	switch r := o.stop.round; {
+	case r == nil:
+	case holdValues.AtGoal() && (!r.safeSince.IsZero() || len(o.current.config.Logic.SafeWhen) == 0):
 		r.strictFrom = now
+	case !r.since.IsZero():
+		r.strictFrom = time.Time{}
+		r.since = now
 	}
 }
 
@@ -178,12 +178,12 @@ func (o *Outputs) compareSafeWhen(feedback []conditions.Feedback, pulses []*conf
 		r.safeSince = time.Time{}
 		r.notSafe = true
 		s.unconfirmed = s.unconfirmed || (timeOver && shown.contradiction == nil)
-		if s.failed == nil {
-			s.raiseAlarm(cmp.Or(shown.firstUnmet, m.firstCommand(pulses)), "the equipment is not in its safe state", notSafeResponse, now)
-		}
 	case !wasSafe && shown.met && current && !r.owes() && len(pulses) == 0:
 		r.safeSince = now
 		r.notSafe = false
+	}
+	if r.notSafe && s.failed == nil {
+		s.raiseAlarm(cmp.Or(shown.firstUnmet, m.firstCommand(pulses)), "the equipment is not in its safe state", notSafeResponse, now)
 	}
 	// A late runtime reads safeWhen before it sends a command. Afterwards, a false value could also be a reaction to that command.
 	if !r.late || shown.doubted || shown.met {

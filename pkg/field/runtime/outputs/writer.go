@@ -129,10 +129,9 @@ func (w *writer) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		m, next, work := w.next()
 		during, end := m.bind(ctx)
-		isDue := next.action != noAction && !next.at.After(w.now())
 		wait := time.Duration(0)
 		switch {
-		case isDue && (next.action == endPulse || work == nil || !work.first):
+		case next.action != noAction && (next.action == endPulse || work == nil || !work.first):
 			w.do(during, m, next)
 		case work != nil:
 			w.enforce(during, m)
@@ -153,7 +152,7 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// next returns the mode, the next write, and the work for hold values if an attempt is due.
+// next returns the mode, the write that is due now, and the work for hold values if an attempt is due.
 func (w *writer) next() (m *mode, next task, work *holdWork) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -165,7 +164,10 @@ func (w *writer) next() (m *mode, next task, work *holdWork) {
 			work = &all
 		}
 	}
-	return m, due(w.points, w.requests, c), work
+	if first := due(w.points, w.requests, c); !first.at.After(c.now) {
+		next = first
+	}
+	return m, next, work
 }
 
 // nextTask returns the next write apart from hold values.

@@ -16,7 +16,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver/opcua/opcuatest"
 	"github.com/fieldplane/fieldplane/pkg/field/device"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 

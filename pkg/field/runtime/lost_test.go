@@ -1,15 +1,53 @@
 package runtime
 
 import (
+	"fmt"
 	"os"
 	"strings"
+	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
+
+// speed returns the entry of a Setpoint. more has further JSON members.
+func speed(more string) string {
+	return tagEntry("m/speed", "plc", `"dataType":"uint16","access":"ReadWrite","role":"Setpoint"`+more)
+}
+
+// operate writes a user's value that the device must accept.
+func (s *site) operate(name, value string) {
+	s.t.Helper()
+	result, refusal := s.write("m/"+name, value)
+	require.Nil(s.t, refusal)
+	require.True(s.t, result.Done, result.Message)
+	s.device("uid-plc").writes()
+}
+
+// permissive sends a desired state with a check, and waits for the result.
+func (s *site) permissive(state isa88.State, changes ...func(*runtimeapi.DesiredState)) runtimeapi.Permissive {
+	s.t.Helper()
+	s.next(state, changes...)
+	after(time.Millisecond)
+	for began := time.Now(); s.ReportedState().Permissive == nil; after(10 * time.Millisecond) {
+		require.Less(s.t, time.Since(began), 2*time.Second, "no permissive")
+	}
+	return *s.ReportedState().Permissive
+}
+
+// reasons returns the reasons and objects of blockers.
+func reasons(blockers []v1alpha1.UnitBlocker) string {
+	var texts []string
+	for _, b := range blockers {
+		texts = append(texts, b.Reason+" "+b.Object)
+	}
+	return strings.Join(texts, ", ")
+}
 
 // causes describes why the runtime holds the Unit.
 func (s *site) causes() string {
@@ -47,4 +85,249 @@ func (s *site) takeOver(state isa88.State, phase runtimeapi.Phase, changes ...fu
 		d.Previous = &progress
 	})...)
 	s.next(state, changes...)
+}
+
+// Req: E-09
+func TestLostOutputHoldsInEachStateThatRuns(t *testing.T) {
+	steps := `[` + write("valve", "80") + `,{"wait":"20s"}]`
+	logic := `"sequences":{"start":` + steps + `,"restart":` + steps + `,"reset":` + steps + `}`
+	for _, state := range []isa88.State{isa88.Starting, isa88.Restarting, isa88.Resetting} {
+		for _, closesAfter := range []time.Duration{100 * time.Millisecond, 5 * time.Second, time.Minute} {
+			if state == isa88.Resetting && closesAfter == time.Minute {
+				continue
+			}
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(logic, time.Second)
+				// The server sends nothing more.
+				s.next(state)
+				after(closesAfter)
+				require.Equal(t, "valve=80", plc.writes())
+				plc.set("valve", uint16(0))
+				after(3100 * time.Millisecond)
+				assert.Equal(t, holdValues, plc.writes(), "%s, after %s", state, closesAfter)
+				assert.Equal(t, "Output m/valve: m/valve has lost its value: wrote 80, but the device reported 0", s.causes())
+			})
+		}
+	}
+}
+
+// Req: E-09
+func TestHealthyOutputsHoldNothing(t *testing.T) {
+	for name, event := range map[string]func(*site, *fakeDevice){
+		"not written since START": func(_ *site, plc *fakeDevice) { plc.set("pump", false) },
+		"one other reading": func(s *site, plc *fakeDevice) {
+			for range 5 {
+				plc.set("valve", uint16(0))
+				for s.show("m/valve") != "0 Good" {
+					after(50 * time.Millisecond)
+				}
+				plc.set("valve", uint16(80))
+				after(1500 * time.Millisecond)
+			}
+		},
+		"a slow scan": func(s *site, plc *fakeDevice) {
+			s.apply(strings.Replace(string(s.Config().File), `"address":"valve"`, `"address":"valve","period":"50ms"`, 1))
+			s.operate("valve", "20")
+			plc.set("valve", uint16(80))
+			after(950 * time.Millisecond)
+			plc.set("valve", uint16(20))
+		},
+		"bad readings": func(_ *site, plc *fakeDevice) { plc.with(func(f *fakeDevice) { f.refused["valve"] = deviceFailure }) },
+		"changed in Idle": func(s *site, plc *fakeDevice) {
+			for _, state := range []isa88.State{isa88.Stopped, isa88.Idle} {
+				s.next(state)
+				after(3 * time.Second)
+			}
+			plc.set("valve", uint16(30))
+			s.next(isa88.Running)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip("", time.Second)
+				s.next(isa88.Running)
+				defer s.keepAlive()()
+				s.operate("valve", "80")
+				after(2 * time.Second)
+				event(s, plc)
+				after(time.Minute)
+				assert.Empty(t, s.causes())
+				assert.Empty(t, s.ReportedState().Alarms)
+			})
+		})
+	}
+}
+
+// Req: E-09
+func TestHoldValueIsExpectedAfterRestart(t *testing.T) {
+	for name, event := range map[string]func(*site){
+		"the same program": func(*site) {},
+		"a new program":    func(s *site) { s.restartProgram() },
+		"a new pod":        func(s *site) { s.takeOver(isa88.Held, runtimeapi.PhaseSwitchover) },
+	} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip("", time.Second)
+			s.next(isa88.Held)
+			event(s)
+			for _, state := range []isa88.State{isa88.Held, isa88.Restarting, isa88.Running} {
+				after(3 * time.Second)
+				s.next(state)
+			}
+			plc.set("pump", true)
+			after(3 * time.Second)
+			assert.Contains(t, s.causes(), "Output m/pump", name)
+		})
+	}
+}
+
+// Req: E-09
+func TestOnDifferenceDecidesAboutLostValues(t *testing.T) {
+	const output, setpoint = `"holdValue":"0"`, `"role":"Setpoint"`
+	for _, tc := range []struct {
+		role, policy          string
+		holds, alarms, blocks bool
+	}{
+		{role: output, policy: "Rewrite", holds: true},
+		{role: output, policy: "Report", alarms: true},
+		{role: output, policy: "Accept"},
+		{role: setpoint, policy: "Rewrite", alarms: true, blocks: true},
+		{role: setpoint, policy: "Report", alarms: true},
+		{role: setpoint, policy: "Accept"},
+	} {
+		for _, inherited := range []bool{false, true} {
+			t.Run(fmt.Sprint(tc.role, tc.policy, inherited), func(t *testing.T) {
+				bubble(t, func(t *testing.T, s *site) {
+					members := fmt.Sprintf(`"dataType":"uint16","access":"ReadWrite",%s,"onDifference":%q`, tc.role, tc.policy)
+					plc := s.equip("", time.Second, tagEntry("m/speed", "plc", members))
+					s.next(isa88.Running)
+					s.operate("speed", "40")
+					written := hasWritten("speed", "40")
+					if inherited {
+						s.takeOver(isa88.Running, runtimeapi.PhaseFailover, written)
+					}
+					after(5 * time.Second)
+					require.Empty(t, s.causes())
+					plc.set("speed", uint16(7))
+					after(5 * time.Second)
+					assert.Equal(t, tc.holds, s.causes() != "", s.causes())
+					assert.Equal(t, tc.alarms, strings.Contains(alarmsOf(s.ReportedState()), "m/speed value lost"))
+					s.next(isa88.Held, written)
+					after(5 * time.Second)
+					assert.Equal(t, tc.blocks, reasons(s.ReportedState().Blockers) == "ValueLost m/speed")
+					assert.Equal(t, tc.blocks, len(s.permissive(isa88.Held, written, checks(v1alpha1.CommandRestart)).Blockers) > 0)
+					assert.NotContains(t, plc.writes(), "speed=40")
+				})
+			})
+		}
+	}
+}
+
+// Req: E-09
+func TestLostSetpointBlocksUntilItIsBack(t *testing.T) {
+	for name, mend := range map[string]func(*site, *fakeDevice){
+		"a user writes it":    func(s *site, _ *fakeDevice) { s.operate("speed", "45") },
+		"the device shows it": func(_ *site, plc *fakeDevice) { plc.set("speed", uint16(40)) },
+	} {
+		for state, command := range map[isa88.State]v1alpha1.UnitCommandName{
+			isa88.Idle: v1alpha1.CommandStart, isa88.Held: v1alpha1.CommandRestart,
+		} {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip("", time.Second, speed(""))
+				s.next(state)
+				defer s.keepAlive()()
+				s.operate("speed", "40")
+				plc.set("speed", uint16(0))
+				after(5 * time.Second)
+				blockers := s.permissive(state, checks(command)).Blockers
+				require.Equal(t, "ValueLost m/speed", reasons(blockers))
+				assert.False(t, blockers[0].Overridable)
+				assert.Empty(t, s.permissive(state, checksManual(command)).Blockers, "a manual run")
+
+				mend(s, plc)
+				assert.Empty(t, s.permissive(state, checks(command)).Blockers, name)
+				after(time.Second)
+				assert.Empty(t, s.ReportedState().Alarms, name)
+			})
+		}
+	}
+}
+
+// Req: E-09
+func TestSequenceThatWritesLostSetpointMayBegin(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"sequences":{"start":[`+write("speed", "40")+`],"restart":[{"wait":"1s"}]}`, time.Second, speed(""))
+		s.next(isa88.Starting)
+		after(time.Second)
+		plc.set("speed", uint16(0))
+		assert.Equal(t, "ValueLost m/speed", reasons(s.permissive(isa88.Held, checks(v1alpha1.CommandRestart)).Blockers))
+		assert.Empty(t, s.permissive(isa88.Idle, checks(v1alpha1.CommandStart)).Blockers)
+	})
+}
+
+// The Setpoint is read only once an hour, so only the permissive can notice the restart of the PLC.
+//
+// Req: E-09
+func TestRestartRightAfterThatOfThePLCIsRefused(t *testing.T) {
+	written := hasWritten("speed", "40")
+	for name, event := range map[string]func(*site){
+		"long after the write":   func(*site) { after(time.Minute) },
+		"right after the write":  func(*site) {},
+		"right after a failover": func(s *site) { s.takeOver(isa88.Held, runtimeapi.PhaseFailover, written) },
+	} {
+		for _, checked := range []bool{true, false} {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(startsWith, time.Second, speed(`,"period":"1h"`))
+				s.next(isa88.Held)
+				after(time.Second)
+				s.operate("speed", "40")
+				event(s)
+				plc.set("speed", uint16(0))
+				if checked {
+					assert.Equal(t, "ValueLost m/speed", reasons(s.permissive(isa88.Held, written, checks(v1alpha1.CommandRestart)).Blockers), name)
+					return
+				}
+				s.next(isa88.Restarting, written)
+				after(3 * time.Second)
+				assert.NotContains(t, plc.writes(), "command=2", name)
+				assert.Contains(t, s.causes(), "m/speed has lost its value", name)
+			})
+		}
+	}
+}
+
+// Req: E-09
+func TestUncertainWriteAllowsBothValues(t *testing.T) {
+	for _, attempts := range []int{1, 3} {
+		for shown, holds := range map[uint16]bool{80: false, 20: false, 0: true} {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip("", time.Second)
+				s.next(isa88.Running)
+				s.operate("valve", "80")
+				plc.with(func(f *fakeDevice) { f.ignored = map[string]bool{"valve": true} })
+				for range attempts {
+					result, _ := s.write("m/valve", "20")
+					require.True(t, result.Uncertain)
+				}
+				plc.with(func(f *fakeDevice) { f.ignored = nil })
+				plc.set("valve", shown)
+				after(6 * time.Second)
+				assert.Equal(t, holds, s.causes() != "", "%d attempts, the device shows %d", attempts, shown)
+				plc.set("valve", uint16(1))
+				after(3 * time.Second)
+				assert.NotEmpty(t, s.causes(), "it is still compared")
+			})
+		}
+	}
+}
+
+// Req: E-09
+func TestUncertainWriteLeavesSetpointLost(t *testing.T) {
+	withInverter(t, writeOnlySetpoint, "", func(t *testing.T, i inverter) {
+		defer i.failWrites(false)()
+		i.next(isa88.Held)
+		after(15 * time.Second)
+		result, _ := i.write("m/limit", "40")
+		require.True(t, result.Uncertain)
+		assert.Equal(t, "ValueLost m/limit", reasons(i.permissive(isa88.Held, checks(v1alpha1.CommandRestart)).Blockers))
+	})
 }

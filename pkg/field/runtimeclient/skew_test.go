@@ -3,6 +3,7 @@ package runtimeclient
 import (
 	"encoding/json"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -50,6 +51,10 @@ func checkVariants[T any](t *testing.T, call func(*Client) (*T, error)) {
 	responses := make(chan json.RawMessage, 1)
 	c := serve(t, clock.RealClock{}, func(w http.ResponseWriter, _ *http.Request) { send(t, w, <-responses) })
 	for path, variant := range skewtest.Variants(want) {
+		if strings.HasSuffix(path, ".bypasses") {
+			// A map has no unknown fields.
+			continue
+		}
 		responses <- variant
 		decoded, err := call(c)
 		require.NoError(t, err, path)

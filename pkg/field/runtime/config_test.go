@@ -74,11 +74,11 @@ func TestParseConfigKeepsValidEntriesBesideInvalidOnes(t *testing.T) {
 		{"a negative period", `"period":"-1s"`, "must be from"},
 		{"period too long", `"period":"1000000h"`, "must be from"},
 		{"invalid access", `"access":"Execute"`, "must be Read, Write or ReadWrite"},
-		{"unknown role", `"role":"Counter"`, "must be Watchdog or Parameter"},
-		{"parameter with hold value", `"access":"Write","role":"Parameter","holdValue":"0"`, "not possible with holdValue"},
+		{"unknown role", `"access":"Write","role":"Counter"`, "must be Output, Setpoint, Command or Watchdog"},
+		{"Setpoint with hold value", `"access":"Write","role":"Setpoint","holdValue":"0"`, "no other role can have one"},
 		{"a factor of zero", `"scaling":{"factor":0}`, "scaling.factor must not be 0"},
 		{"a bool that is scaled", `"dataType":"bool","scaling":{"factor":2}`, "scaling is not possible"},
-		{"read-only tag with hold value", `"holdValue":"0"`, "needs access"},
+		{"read-only tag with hold value", `"holdValue":"0"`, "need access"},
 		{"number instead of text", `"unit":7`, "cannot unmarshal"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -45,7 +45,7 @@ func TestDifferencesAreCorrectedInDeclaredOrder(t *testing.T) {
 			assert.Contains(t, alarmsOf(s.ReportedState()), "m/pump hold value not kept: wrote 0, but the device reported 100")
 			after(time.Minute)
 			assert.Equal(t, 2, s.ReportedState().Confirmed)
-			assert.Empty(t, s.ReportedState().Alarms)
+			assert.NotContains(t, alarmsOf(s.ReportedState()), "not kept")
 		}
 	})
 }

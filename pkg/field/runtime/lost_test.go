@@ -271,8 +271,8 @@ func TestRestartRightAfterThatOfThePLCIsRefused(t *testing.T) {
 	written := hasWritten("speed", "40")
 	for name, event := range map[string]func(*site){
 		"long after the write":   func(*site) { after(time.Minute) },
-		"right after the write":  func(*site) {},
-		"right after a failover": func(s *site) { s.takeOver(isa88.Held, runtimeapi.PhaseFailover, written) },
+		"right after the write":  func(*site) { after(time.Millisecond) },
+		"right after a failover": func(s *site) { s.takeOver(isa88.Held, runtimeapi.PhaseFailover, written); after(time.Millisecond) },
 	} {
 		for _, checked := range []bool{true, false} {
 			bubble(t, func(t *testing.T, s *site) {

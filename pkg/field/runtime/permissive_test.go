@@ -123,6 +123,7 @@ func TestRunEndsInEachStateThatRuns(t *testing.T) {
 			bubble(t, func(t *testing.T, s *site) {
 				plc := s.equip(dose+","+startsWith, time.Second)
 				tc.play(s, func() { plc.with(fill) })
+				defer s.keepAlive()()
 				after(time.Minute)
 				assert.Equal(t, tc.want, commands(plc))
 				assert.Equal(t, "m/level is 93 %, above 60", s.ReportedState().Latch.Completion)

@@ -75,7 +75,7 @@ func TestRuntimePublishesValuesAgeAndLatch(t *testing.T) {
 		assert.Equal(t, "Device Good", history.Current("HoldCause"))
 		assert.Equal(t, "sensor Good", history.Current("HoldObject"))
 		assert.Equal(t, "0 Good", history.Current("m/pump"))
-		assert.Equal(t, "True Good", history.Current("SafeState"))
+		assert.Equal(t, "HoldValues Good", history.Current("SafeState"))
 	})
 }
 

@@ -18,9 +18,16 @@ const maxFall = 0.02
 type counter struct {
 	runtimeapi.Counter
 	readAt time.Time
-	// fallen is true if this runtime has seen the fall in Problem. holds is true if Problem holds the Unit in its present state.
-	fallen, holds bool
+	// holds is true if Problem holds the Unit in its present state.
+	holds bool
 }
+
+// unwatched is the Problem of a counter without a history.
+func (c *counter) unwatched() string {
+	return c.Tag + " was not watched for a time, and may have been reset"
+}
+
+func (c *counter) fallen() bool { return c.Problem != "" && c.Problem != c.unwatched() }
 
 // followCounter begins or ends the counter for the present run and config.
 func (m *Monitor) followCounter() {
@@ -31,29 +38,30 @@ func (m *Monitor) followCounter() {
 	case m.counter == nil || !m.counter.StartedAt.Equal(m.run.StartedAt) || m.counter.Tag != when.Tag:
 		m.counter = &counter{Counter: runtimeapi.Counter{StartedAt: m.run.StartedAt, Tag: when.Tag}}
 		if m.joinedRun.Equal(m.run.StartedAt) {
-			m.counter.Problem = when.Tag + " was not watched for a time, and may have been reset"
+			m.counter.Problem = m.counter.unwatched()
 		}
 	}
 }
 
 // continueFrom takes the history that a previous runtime has reported. Each may be nil.
 func (c *counter) continueFrom(previous *runtimeapi.Counter) {
-	if c != nil && previous != nil && !c.fallen && c.StartedAt.Equal(previous.StartedAt) && c.Tag == previous.Tag {
+	if c != nil && previous != nil && !c.fallen() && c.StartedAt.Equal(previous.StartedAt) && c.Tag == previous.Tag {
 		c.Counter = *previous
 	}
 }
 
-// enter records a new state. Only a RESTART with override accepts a problem. c may be nil.
-func (c *counter) enter(run Run) {
+// enter records a new state. Only an automatic RESTART with override accepts a problem. c may be nil.
+func (c *counter) enter(run, previous Run) {
 	if c == nil {
 		return
 	}
-	if run.State == isa88.Restarting && run.Override {
+	// Without a restart sequence, the state is Running at once.
+	restarts := isa88.Holds(previous.State) && run.Manual == nil
+	if restarts && isa88.Holdable(run.State) && run.Override {
 		c.Problem = ""
-		c.fallen = false
 	}
 	// The counter may have fallen just after the permissive. The end of a restart sequence must not hide a fall either.
-	c.holds = (run.State == isa88.Restarting && c.fallen) || (c.holds && isa88.Holdable(run.State))
+	c.holds = isa88.Holdable(run.State) && (c.holds || (restarts && c.fallen()))
 }
 
 // record records a reading of any tag. limit is that of completeWhen. c may be nil.
@@ -71,7 +79,6 @@ func (c *counter) record(r values.Reading, limit float64, state isa88.State) {
 	case *c.Highest-number > maxFall*math.Abs(limit):
 		c.Problem = fmt.Sprintf("%s fell from %s to %s", c.Tag, v1alpha1.FormatNumber(*c.Highest), v1alpha1.FormatNumber(number))
 		c.Highest = &number
-		c.fallen = true
 		c.holds = c.holds || isa88.Holdable(state)
 	}
 }

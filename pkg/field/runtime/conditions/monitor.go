@@ -312,7 +312,7 @@ func (m *Monitor) enter(run Run, now time.Time) {
 	}
 	defer m.Changes.Notify()
 	m.completed = ""
-	m.counter.enter(run)
+	m.counter.enter(run, previous)
 	if isa88.Holdable(run.State) && !isa88.Holdable(previous.State) {
 		m.startedAt = now
 	}

@@ -271,8 +271,10 @@ func (o *Outputs) followLevels(before *mode, now time.Time) {
 	}
 	for _, w := range m.writers {
 		for _, p := range w.points {
-			if tookOver {
-				p.forgetLevel()
+			if tookOver && !m.enforced {
+				// The hold values that this program has written are from an earlier hold.
+				p.level = nil
+				p.written = false
 			}
 			if inherits && !p.written {
 				p.inherit(m, written, now)

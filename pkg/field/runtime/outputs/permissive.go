@@ -69,6 +69,18 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 			keys = append(keys, p.tag.TagKey)
 		}
 	})
+	m.readAll(ctx, keys)
+	if wait := o.unsettled(check, start.Since); wait > 0 && notify.Wait(ctx, o.options.Clock, wait, nil) {
+		m.readAll(ctx, keys)
+	}
+	result := o.options.Conditions.Permissive(start)
+	// One reading is enough to refuse a start: the device may have restarted a moment ago.
+	o.locked(func() { result.Blockers = append(result.Blockers, o.startBlockers(check, 1)...) })
+	return result
+}
+
+// readAll reads tags at all their devices.
+func (m *mode) readAll(ctx context.Context, keys []runtimeapi.TagKey) {
 	var reads sync.WaitGroup
 	for d, tags := range m.byDevice(keys) {
 		reads.Go(func() {
@@ -79,10 +91,18 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 		})
 	}
 	reads.Wait()
-	result := o.options.Conditions.Permissive(start)
-	// One reading is enough to refuse a start: the device may have restarted a moment ago.
-	o.locked(func() { result.Blockers = append(result.Blockers, o.startBlockers(check, 1)...) })
-	return result
+}
+
+// unsettled returns how long to wait for Setpoints that do not show their values, but were written just before a time.
+func (o *Outputs) unsettled(check runtimeapi.Check, since time.Time) (wait time.Duration) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, p := range o.neededSetpoints(check) {
+		if p.compared() && p.level.shownAt.Before(since) {
+			wait = max(wait, min(p.level.writtenAt.Add(settleTime).Sub(since), settleTime))
+		}
+	}
+	return wait
 }
 
 // neededSetpoints returns the Setpoints that the device must still have for a command. The caller holds the lock.

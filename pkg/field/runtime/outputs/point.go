@@ -16,6 +16,9 @@ import (
 // lostReadings is the number of Good readings in a row that must differ until a value is lost.
 const lostReadings = 2
 
+// causeEdit is why a value is lost that cannot be compared.
+const causeEdit = "an edit has changed the tag or its IOModule"
+
 // point is a tag that is written, and what the runtime knows about it. Its role decides which fields it uses.
 type point struct {
 	tag *config.Tag
@@ -43,7 +46,7 @@ type level struct {
 	// value is in engineering units. Only readings from settleTime after writtenAt can differ from it.
 	value     string
 	writtenAt time.Time
-	// uncertain is true until a reading shows a value that may not have arrived. If readings differ instead, previous counts again.
+	// uncertain is true until a reading shows a value that may not have arrived. If readings differ, the last certain one counts again.
 	uncertain bool
 	previous  *level
 	// readAt is the time of the last Good reading, and shownAt that of the last one with the value. differences counts those since.
@@ -87,11 +90,6 @@ func (p *point) blind() bool {
 	return p.level != nil && p.tag.RefreshPeriod > 0 && !p.compared() && !p.atHoldValue()
 }
 
-func (p *point) forgetLevel() {
-	p.level = nil
-	p.written = false
-}
-
 // lose records that the device no longer has the level.
 func (p *point) lose(cause string, now time.Time) {
 	if p.level.lost == "" {
@@ -110,7 +108,11 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 		next := &level{value: r.value, writtenAt: now, renewedAt: sentAt, uncertain: result.uncertain()}
 		if next.uncertain && p.level != nil {
 			next.previous = p.level
-			next.previous.previous = nil
+			if p.level.uncertain {
+				next.previous = p.level.previous
+			}
+			next.lost = p.level.lost
+			next.lostAt = p.level.lostAt
 		}
 		p.level = next
 		p.written = true

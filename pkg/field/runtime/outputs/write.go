@@ -344,10 +344,11 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 		defer cancel()
 	}
 	sentAt := w.now()
-	err = w.device.Try(ctx, 0, func(ctx context.Context) (err error) {
+	d := w.device
+	err = d.Try(ctx, 0, func(ctx context.Context) (err error) {
 		// If the driver panics, its write has no known result.
 		err = device.ErrStalled
-		defer func() { w.recordSent(p, r, resultOf(err), sentAt) }()
+		defer func() { w.recordSent(d, p, r, resultOf(err), sentAt) }()
 		return path.Write(ctx, channel, raw)
 	})
 	if r.needsLease && w.device.Module().Shared && driver.MaybeDone(err) {
@@ -376,13 +377,16 @@ func (w *writer) admit(r *request) (*point, error) {
 	}
 }
 
-// recordSent records the end of a write that was admitted.
-func (w *writer) recordSent(p *point, r *request, result writeResult, sentAt time.Time) {
+// recordSent records the end of a write that was admitted for a device.
+func (w *writer) recordSent(d *values.Device, p *point, r *request, result writeResult, sentAt time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sending = nil
 	if r.kind != kindRefresh {
 		p.recordWrite(r, result, sentAt, w.now())
+	}
+	if p.blind() && !(d.SameSource(w.device) && p.tag.SameHold(r.tag)) {
+		p.lose(causeEdit, w.now())
 	}
 	if r.tag.Role == v1alpha1.TagRoleCommand {
 		w.commandedAt = w.now()

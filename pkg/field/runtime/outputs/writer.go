@@ -83,7 +83,7 @@ func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) 
 		unchanged = unchanged && p.tag.RefreshPeriod > 0
 		p.tag = t
 		if !unchanged && p.blind() {
-			p.lose("an edit has changed the tag or its IOModule", w.now())
+			p.lose(causeEdit, w.now())
 		}
 		p.watchdog.due = time.Time{}
 		w.points = append(w.points, p)

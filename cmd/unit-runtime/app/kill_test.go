@@ -142,7 +142,7 @@ func TestLatchSurvivesKill(t *testing.T) {
 		return false
 	})
 	if held := c.reportedState(t).Latch != nil || other.Unit(1).Holding(1) != 7; held {
-		require.GreaterOrEqual(t, time.Since(sentAt), runtimeapi.Lease,
+		require.GreaterOrEqual(t, time.Since(sentAt), runtimeapi.ContactTimeout,
 			"the Unit is held, want no hold after only some seconds without the server")
 	}
 	patiently.For(t, "held", func() bool { return c.reportedState(t).Latch != nil && other.Unit(1).Holding(1) == 0 })
@@ -155,8 +155,8 @@ func TestLatchSurvivesKill(t *testing.T) {
 	now := c.reportedState(t).Latch
 	require.NotNil(t, now)
 	assert.Equal(t, latch.ID, now.ID)
-	require.Len(t, now.Modules, 1)
-	assert.Equal(t, "io", now.Modules[0])
+	require.Len(t, now.Causes, 1)
+	assert.Equal(t, "io", now.Causes[0].Object)
 	reported := c.putDesired(t, runtimeapi.DesiredState{Revision: 2, State: isa88.Holding, Episode: "e", LatchAcknowledged: latch.ID})
 	assert.Nil(t, reported.Latch, "want none after the acknowledgement")
 }

@@ -387,7 +387,7 @@ func (m *Monitor) problem(w *watch) (runtimeapi.TagKey, string) {
 		case d != nil && d.Halted() != nil:
 			return in.key, driver.CauseOf(d.Halted())
 		case in.unusable:
-			return in.key, "its last value does not fit the condition"
+			return in.key, "its last value has the wrong type, or is a limit outside its range"
 		case !in.value.Exists():
 			return in.key, "not read yet"
 		}

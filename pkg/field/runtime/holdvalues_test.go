@@ -176,7 +176,7 @@ func TestRefusedHoldValueIsRetriedAndReported(t *testing.T) {
 		assert.Equal(t, "in local mode", w.Message)
 		assert.Equal(t, "valve=false", io.writes(), "the others")
 		io.with(func(d *fakeDevice) { d.refused = map[string]*driver.Error{} })
-		after(1100 * time.Millisecond)
+		after(1500 * time.Millisecond)
 		assert.Equal(t, "set=25", io.writes(), "want set=25 and an applied desired state")
 		assert.True(t, s.ReportedState().Applied)
 	})

@@ -51,7 +51,8 @@ func TestUserWritesOutsideRangesAreRefused(t *testing.T) {
 				s.apply(configFile([]string{moduleEntry("io", 1, spec)},
 					tagEntry("m/own", "io", `"dataType":"float64","access":"Write","role":"Setpoint","range":{"low":10,"high":20}`),
 					tagEntry("m/channel", "io", `"dataType":"float64","access":"Write","role":"Setpoint"`),
-					strings.Replace(tagEntry("m/narrow", "io", `"dataType":"float64","access":"Write","role":"Setpoint","range":{"high":50}`),
+					strings.Replace(
+						tagEntry("m/narrow", "io", `"dataType":"float64","access":"Write","role":"Setpoint","range":{"high":50}`),
 						`"address":"narrow"`, `"address":"channel"`, 1),
 					tagEntry("m/scaled", "io", `"dataType":"int32","access":"Write","role":"Setpoint"`),
 					strings.Replace(tagEntry("m/raw", "io", `"dataType":"int32","access":"Write","role":"Setpoint","scaling":{}`),

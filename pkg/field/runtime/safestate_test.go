@@ -153,7 +153,8 @@ func TestRefusedCommandIsReportedAtOnce(t *testing.T) {
 			f.refused["code"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
 		})
 		s.next(isa88.Holding)
-		assert.Equal(t, observed{safeState: "False", alarm: true, fed: true}, s.observeFor(2*time.Second, plc), "the strobe waits for its code")
+		want := observed{safeState: "False", alarm: true, fed: true}
+		assert.Equal(t, want, s.observeFor(2*time.Second, plc), "the strobe waits for its code")
 		assert.Contains(t, s.ReportedState().Equipment.Message, "plc does not take its stop command")
 		plc.with(func(f *fakeDevice) { clear(f.refused) })
 		assert.Equal(t, safeAfter(1), s.observeFor(7*time.Second, plc))

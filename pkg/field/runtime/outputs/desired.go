@@ -145,9 +145,9 @@ func conflict(format string, args ...any) *wire.Error {
 	return &wire.Error{Code: http.StatusConflict, Message: fmt.Sprintf(format, args...)}
 }
 
-// commit stores a desired state, a latch and the failed stop, and puts them in force. It forbids users' writes before it waits for the disk,
-// and allows them only afterwards. If the disk fails, the runtime continues: applying a desired state is more important than remembering
-// it. The caller holds commitMu.
+// commit stores a desired state, a latch and the failed stop, and puts them in force. It forbids users' writes before it waits for the
+// disk, and allows them only afterwards. If the disk fails, the runtime continues: applying a desired state is more important than
+// remembering it. The caller holds commitMu.
 func (o *Outputs) commit(desired *runtimeapi.DesiredState, latch *runtimeapi.Latch, fresh bool) {
 	activate := func(stored bool) {
 		o.update(func(m *mode) {

@@ -72,18 +72,19 @@ const (
 	refreshLevel
 )
 
-// task is the next write to a device. point is nil for a request.
+// task is the next write to a device. It has a point or a request.
 type task struct {
-	action action
-	point  *point
-	at     time.Time
+	action  action
+	point   *point
+	at      time.Time
+	request *request
 }
 
 // due returns the write that is due first, which may be in the future. The end of a pulse precedes all others when its time has come.
 func due(points []*point, requests []*request, c circumstances) task {
 	var first task
 	if len(requests) > 0 {
-		first = task{action: serveRequest, at: requests[0].at}
+		first = task{action: serveRequest, at: requests[0].at, request: requests[0]}
 	}
 	for _, p := range points {
 		next := dueAt(p, c)
@@ -104,11 +105,11 @@ func dueAt(p *point, c circumstances) task {
 	case !c.active || !p.tag.Writable():
 		return task{}
 	case p.tag.Role == v1alpha1.TagRoleWatchdog:
-		return task{feedWatchdog, p, p.watchdog.due}
+		return task{action: feedWatchdog, point: p, at: p.watchdog.due}
 	case p.pulse != nil && p.pulse.owed && (p.pulse.startedIn == nil || p.pulse.startedIn == c.epoch):
-		return task{endPulse, p, p.pulse.endAt}
+		return task{action: endPulse, point: p, at: p.pulse.endAt}
 	case p.pulse != nil && p.pulse.due(situation{now: c.now, lost: c.silent, outOfService: c.outOfService}):
-		return task{endPulse, p, c.now}
+		return task{action: endPulse, point: p, at: c.now}
 	case p.tag.RefreshPeriod == 0 || goalOfTag(p, c) != keepLevel || p.level.lost != "" || c.silent:
 		return task{}
 	case p.level.uncertain && !p.compared(), c.enforced && p.atHoldValue() && !p.compared():
@@ -118,7 +119,7 @@ func dueAt(p *point, c circumstances) task {
 	default:
 		// A Command may switch the Output off, and a PLC shows that only after its next scan.
 		at := times.Later(p.level.renewedAt.Add(p.tag.RefreshPeriod), c.commandedAt.Add(settleTime))
-		return task{refreshLevel, p, times.Later(at, p.level.retryAt)}
+		return task{action: refreshLevel, point: p, at: times.Later(at, p.level.retryAt)}
 	}
 }
 

@@ -129,7 +129,9 @@ func (a attempt) writeAll(ctx context.Context, writes, refreshes []*point) error
 
 // write writes one hold value. Before that, it sends a stop command or the end of a pulse that has waited too long.
 func (a attempt) write(ctx context.Context, kind string, p *point) error {
-	if next := a.nextTask(); a.route == usualRoute && next.action != noAction && a.now().Sub(next.at) >= maxDelay {
+	var next task
+	a.locked(func() { next = due(a.points, a.requests, a.catchUp()) })
+	if a.route == usualRoute && next.action != noAction && a.now().Sub(next.at) >= maxDelay {
 		a.do(ctx, a.mode, next)
 	}
 	ctx = driver.ForHold(ctx)

@@ -282,8 +282,10 @@ func (o *Outputs) followLevels(before *mode, now time.Time) {
 			if p.tag.Role == v1alpha1.TagRoleOutput && m.desired != nil && m.desired.State == isa88.Idle {
 				p.level = nil
 			}
-			if becameActive && p.tag.Pulse > 0 && m.desired.State != isa88.Idle && !m.skipped[p.tag.TagKey] {
-				p.assumePulse(m.arrivedLate() && w.outOfService(), now)
+			// A previous runtime may have begun a pulse. But a new one must not surprise people who work on a device.
+			mayBeOpen := becameActive && p.tag.Pulse > 0 && m.desired.State != isa88.Idle && !m.skipped[p.tag.TagKey]
+			if mayBeOpen && !(m.arrivedLate() && w.outOfService()) {
+				p.pulse = &pulse{endAt: now, startedIn: &epoch{}, delivery: delivery{owed: true, needed: true}}
 			}
 		}
 	}

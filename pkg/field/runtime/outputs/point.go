@@ -124,13 +124,6 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 	}
 }
 
-// assumePulse assumes that a previous runtime has begun a pulse. With leave, the device belongs to people who work on it.
-func (p *point) assumePulse(leave bool, now time.Time) {
-	if !leave {
-		p.pulse = &pulse{endAt: now, startedIn: &epoch{}, delivery: delivery{owed: true, needed: true}}
-	}
-}
-
 // inherit expects the value that previous runtimes have written, as far as the server knows it.
 func (p *point) inherit(m *mode, written map[runtimeapi.TagKey]string, now time.Time) {
 	value, known := written[p.tag.TagKey]

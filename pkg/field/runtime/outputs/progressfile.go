@@ -13,7 +13,7 @@ import (
 // progressPeriod is how often the progress of the conditions is saved.
 const progressPeriod = time.Second
 
-// savedProgress lets the progress survive a restart of the program while the server is away. The file is not synced: it changes all the time.
+// savedProgress lets the progress survive a restart of the program while the server is away. The file changes too often to be synced.
 type savedProgress struct {
 	At time.Time `json:"at"`
 	runtimeapi.Progress

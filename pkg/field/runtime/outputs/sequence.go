@@ -61,12 +61,10 @@ func (s sequencing) executes() bool {
 	return s.execution != nil && s.execution.Phase == v1alpha1.SequenceRunning
 }
 
-func (s sequencing) failed() bool {
-	return s.execution != nil && s.execution.Phase == v1alpha1.SequenceFailed
-}
-
 // failedToStart reports whether a start, restart or reset sequence has failed.
-func (s sequencing) failedToStart() bool { return s.failed() && !s.execution.Name.EndsWithHoldValues() }
+func (s sequencing) failedToStart() bool {
+	return s.execution != nil && s.execution.Phase == v1alpha1.SequenceFailed && !s.execution.Name.EndsWithHoldValues()
+}
 
 // unfinished reports whether steps keep the state from ending.
 func (s sequencing) unfinished() bool { return s.due || s.executes() || s.failedToStart() }

@@ -79,10 +79,7 @@ func (f *StateFile) Load() (State, error) {
 		return State{}, fmt.Errorf("%s: %w", f.path, err)
 	}
 	badLatch := s.Latch != nil && (s.Latch.ID == "" || (s.Latch.Holds() && len(s.Latch.Causes) == 0))
-	if s.Desired == nil || !known(s.Desired.State) || badLatch {
-		if s.Desired == nil && s.Latch == nil {
-			return State{}, nil
-		}
+	if s != (State{}) && (s.Desired == nil || !known(s.Desired.State) || badLatch) {
 		return State{}, fmt.Errorf("%s: the desired state is missing or unknown", f.path)
 	}
 	return s, nil

@@ -85,11 +85,10 @@ func (o *Outputs) execute(ctx context.Context, m *mode) {
 
 // checkAgain checks the permissive before the first step of a start or restart. It returns what forbids the steps, or "".
 func (o *Outputs) checkAgain(ctx context.Context, m *mode) string {
-	commands := map[v1alpha1.SequenceName]v1alpha1.UnitCommandName{
-		v1alpha1.SequenceStart: v1alpha1.CommandStart, v1alpha1.SequenceRestart: v1alpha1.CommandRestart,
-	}
-	command, starts := commands[m.execution.Name]
-	if !starts {
+	command := v1alpha1.CommandStart
+	if m.execution.Name == v1alpha1.SequenceRestart {
+		command = v1alpha1.CommandRestart
+	} else if m.execution.Name != v1alpha1.SequenceStart {
 		return ""
 	}
 	var problems []string

@@ -289,7 +289,8 @@ func (r *round) dueCommands(p *plan, s situation) map[string]bool {
 func (s *stop) raiseAlarm(tag runtimeapi.TagKey, message, response string, now time.Time) {
 	if s.alarm == nil || s.alarm.Response != response {
 		s.alarm = &runtimeapi.Alarm{
-			TagKey: tag, Message: message, Reason: v1alpha1.ReasonNotSafe, Priority: string(v1alpha1.AlarmHigh), Response: response, Since: now,
+			TagKey: tag, Message: message, Reason: v1alpha1.ReasonNotSafe, Priority: string(v1alpha1.AlarmHigh),
+			Response: response, Since: now,
 		}
 	}
 }

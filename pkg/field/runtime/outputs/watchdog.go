@@ -23,27 +23,11 @@ type watchdog struct {
 // nextValue returns the value after count others: a bool toggles, and an integer counts up from 0 to the largest value of its type.
 func nextValue(dataType driver.DataType, count uint64) string {
 	next := count + 1
-	switch dataType {
-	case driver.Bool:
+	if dataType == driver.Bool {
 		return strconv.FormatBool(next%2 == 1)
-	case driver.Int8:
-		next %= 1 << 7
-	case driver.Uint8:
-		next %= 1 << 8
-	case driver.Int16:
-		next %= 1 << 15
-	case driver.Uint16:
-		next %= 1 << 16
-	case driver.Int32:
-		next %= 1 << 31
-	case driver.Uint32:
-		next %= 1 << 32
-	case driver.BCD16:
-		next %= 10_000
-	case driver.BCD32:
-		next %= 100_000_000
-	case driver.Int64:
-		next %= 1 << 63
+	}
+	if _, high := dataType.Limits(); next > high {
+		next %= high + 1
 	}
 	return strconv.FormatUint(next, 10)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // Reasons of writes that were not sent. Drivers have more reasons.
@@ -154,7 +155,7 @@ func (w *writer) enqueue(ctx context.Context, patience time.Duration, r *request
 	r.at = w.now()
 	r.done = make(chan writeResult, 1)
 	w.locked(func() { w.requests = append(w.requests, r) })
-	w.wake()
+	wakeup.Send(w.woken)
 	timer := w.options.Clock.NewTimer(patience)
 	defer timer.Stop()
 	select {
@@ -188,7 +189,7 @@ func (w *writer) dequeue(r *request) bool {
 func (w *writer) do(ctx context.Context, m *mode, next task) {
 	switch next.action {
 	case serveRequest:
-		w.serve(ctx)
+		w.serve(ctx, next.request)
 	case feedWatchdog:
 		w.feed(ctx, m, next.point)
 	case endPulse:
@@ -198,16 +199,9 @@ func (w *writer) do(ctx context.Context, m *mode, next task) {
 	}
 }
 
-// serve sends the oldest request. It ends if the requester gives up, or if ctx ends because the device is closed.
-func (w *writer) serve(ctx context.Context) {
-	var r *request
-	w.locked(func() {
-		if len(w.requests) > 0 && (ctx.Err() == nil || w.requests[0].epoch.ctx.Err() != nil) {
-			r = w.requests[0]
-			w.requests = slices.Delete(w.requests, 0, 1)
-		}
-	})
-	if r == nil {
+// serve sends a request that still waits. It ends if the requester gives up, or if ctx ends because the device is closed.
+func (w *writer) serve(ctx context.Context, r *request) {
+	if (ctx.Err() != nil && r.epoch.ctx.Err() == nil) || !w.dequeue(r) {
 		return
 	}
 	during, cancel := context.WithCancel(r.ctx)

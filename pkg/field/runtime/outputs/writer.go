@@ -11,7 +11,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // readPeriod is the time between two reads of an output while the Unit holds, if its line has time for that.
@@ -170,18 +169,11 @@ func (w *writer) next() (m *mode, next task, work *holdWork) {
 	return m, next, work
 }
 
-// nextTask returns the next write apart from hold values.
-func (w *writer) nextTask() task {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return due(w.points, w.requests, w.catchUp())
-}
-
 // pause returns the time until the next write, but at most limit. It is at most a tick if the state of the device can make one due.
 func (w *writer) pause(m *mode, limit time.Duration) time.Duration {
-	next := w.nextTask()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	next := due(w.points, w.requests, w.catchUp())
 	timed := func(p *point) bool {
 		return p.pulse != nil || p.tag.RefreshPeriod > 0 || p.tag.Role == v1alpha1.TagRoleWatchdog
 	}
@@ -193,8 +185,6 @@ func (w *writer) pause(m *mode, limit time.Duration) time.Duration {
 	}
 	return min(limit, max(next.at.Sub(w.now()), 0))
 }
-
-func (w *writer) wake() { wakeup.Send(w.woken) }
 
 // catchUp records that the device has reconnected, runs again, was exchanged, or may have fallen back. It returns the present
 // circumstances. The caller holds the lock.

@@ -63,7 +63,8 @@ func (m *mode) checkWriteRequest(request runtimeapi.WriteRequest, now time.Time)
 	case !m.fresh:
 		return conflict("the runtime does not know yet whether the Unit is Running; try again")
 	case m.latch != nil || (m.desired.State != isa88.Running && !isa88.AcceptsSetpoints(m.desired.State)):
-		return conflict("the Unit is %s: values can be written only while it is Running, Setpoints also in Idle and Held", m.observedState())
+		return conflict("the Unit is %s: values can be written only while it is Running, Setpoints also in Idle and Held",
+			m.observedState())
 	case !m.isActive():
 		return conflict("another runtime of the Unit has taken over; try again")
 	case m.leaseLeft(now) == 0:

@@ -120,7 +120,8 @@ func TestUnobservedOutputIsNotReportedAsHeld(t *testing.T) {
 func TestSkippedOutputIsNamedAndNotWritten(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		d := s.runWith(moduleEntry("io", 1), output("pump", ""), output("discharge", ""))
-		s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Stopping, Skipped: []runtimeapi.TagKey{{ControlModule: "m", Name: "pump"}}})
+		skipped := []runtimeapi.TagKey{{ControlModule: "m", Name: "pump"}}
+		s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Stopping, Skipped: skipped})
 		after(time.Minute)
 		assert.Equal(t, "discharge=0", d.writes())
 		require.Equal(t, "unreachable", s.holding())

@@ -283,7 +283,8 @@ func TestRestartRightAfterThatOfThePLCIsRefused(t *testing.T) {
 				event(s)
 				plc.set("speed", uint16(0))
 				if checked {
-					assert.Equal(t, "ValueLost m/speed", reasons(s.permissive(isa88.Held, written, checks(v1alpha1.CommandRestart)).Blockers), name)
+					result := s.permissive(isa88.Held, written, checks(v1alpha1.CommandRestart))
+					assert.Equal(t, "ValueLost m/speed", reasons(result.Blockers), name)
 					return
 				}
 				s.next(isa88.Restarting, written)

@@ -259,7 +259,8 @@ func TestPanickingDriverCountsAsLostDevice(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		d := s.device("uid-io")
 		d.values["a"] = int16(1)
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/a", "io", `"dataType":"int16","access":"ReadWrite","role":"Setpoint"`)))
+		s.apply(configFile([]string{moduleEntry("io", 1)},
+			tagEntry("m/a", "io", `"dataType":"int16","access":"ReadWrite","role":"Setpoint"`)))
 		after(3 * time.Second)
 		s.putState(1, isa88.Running, "")
 		d.with(func(d *fakeDevice) { d.panics = true })

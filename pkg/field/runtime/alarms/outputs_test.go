@@ -24,7 +24,9 @@ func TestInheritedAlarmsWaitForTheirOutputs(t *testing.T) {
 		"confirmed":          {outputs: runtimeapi.ReportedState{Desired: held}, late: true},
 		"in a hold sequence": {runtimeapi.ReportedState{Desired: held, BeforeHoldValues: true}, true, ofHoldValues},
 		"not confirmed":      {runtimeapi.ReportedState{Desired: held, Outstanding: []runtimeapi.HoldWrite{{}}}, true, ofHoldValues},
-		"lost":               {runtimeapi.ReportedState{Desired: held, Outstanding: []runtimeapi.HoldWrite{{Unreachable: true}}}, true, nil},
+		"lost": {
+			runtimeapi.ReportedState{Desired: held, Outstanding: []runtimeapi.HoldWrite{{Unreachable: true}}}, true, nil,
+		},
 		"stopping": {
 			runtimeapi.ReportedState{Desired: held, Equipment: &runtimeapi.Equipment{State: runtimeapi.EquipmentPending}},
 			true, []string{v1alpha1.ReasonNotSafe},

@@ -111,7 +111,8 @@ func (m *Monitor) apply(set *values.Set) {
 	changed := func(key runtimeapi.TagKey) bool {
 		before := m.set.Config.Tag(key)
 		after := set.Config.Tag(key)
-		return before == nil || after == nil || !before.SameValue(after) || !m.set.Devices[before.IOModule].SameSource(set.Devices[after.IOModule])
+		sameValue := before != nil && after != nil && before.SameValue(after)
+		return !sameValue || !m.set.Devices[before.IOModule].SameSource(set.Devices[after.IOModule])
 	}
 	unchanged := func(w *watch, condition *v1alpha1.TagCondition) bool {
 		return reflect.DeepEqual(w.condition, condition) && !slices.ContainsFunc(w.keys(), changed)

@@ -139,7 +139,7 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 func (o *Outputs) lostOutputs(m *mode) []runtimeapi.HoldCause {
 	const maxCauses = 8
 	var causes []runtimeapi.HoldCause
-	for _, w := range m.sortedWriters() {
+	for _, w := range m.sortedWriters {
 		for _, p := range w.points[:w.outputs] {
 			switch {
 			case p.level == nil:

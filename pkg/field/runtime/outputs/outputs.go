@@ -11,6 +11,8 @@ package outputs
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -83,9 +85,10 @@ type Outputs struct {
 
 // plan is a config, its devices, and a writer for each IOModule with a tag that is written. It does not change.
 type plan struct {
-	config  *config.Config
-	devices map[string]*values.Device
-	writers map[string]*writer
+	config        *config.Config
+	devices       map[string]*values.Device
+	writers       map[string]*writer
+	sortedWriters []*writer
 }
 
 // New returns Outputs without a config. It loads the desired state and the latches from the state file.
@@ -117,10 +120,11 @@ func (o *Outputs) Apply(set *values.Set) {
 	previous := o.mode().writers
 	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}}
 	written := config.ByModule(config.Filter(set.Config.Tags, func(t *config.Tag) bool { return t.Writable() || t.HoldValue != nil }))
-	for name := range written {
+	for _, name := range slices.Sorted(maps.Keys(written)) {
 		if next.writers[name] = previous[name]; previous[name] == nil {
-			next.writers[name] = newWriter(o)
+			next.writers[name] = &writer{Outputs: o, woken: make(chan struct{}, 1)}
 		}
+		next.sortedWriters = append(next.sortedWriters, next.writers[name])
 	}
 	for name, w := range previous {
 		if next.writers[name] == nil || w.device != set.Devices[name] {

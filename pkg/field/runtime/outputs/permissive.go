@@ -3,6 +3,7 @@ package outputs
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -70,7 +71,13 @@ func (o *Outputs) checkPermissive(ctx context.Context, m *mode, check runtimeapi
 		}
 	})
 	m.readAll(ctx, keys)
-	if wait := o.unsettled(check, start.Since); wait > 0 && notify.Wait(ctx, o.options.Clock, wait, nil) {
+	// A PLC may not show yet what was written a moment ago.
+	unsettled := func(p *point) bool {
+		return p.compared() && p.level.shownAt.Before(start.Since) && start.Since.Sub(p.level.writtenAt) < settleTime
+	}
+	var waits bool
+	o.locked(func() { waits = slices.ContainsFunc(o.neededSetpoints(check), unsettled) })
+	if waits && notify.Wait(ctx, o.options.Clock, settleTime, nil) {
 		m.readAll(ctx, keys)
 	}
 	result := o.options.Conditions.Permissive(start)
@@ -93,18 +100,6 @@ func (m *mode) readAll(ctx context.Context, keys []runtimeapi.TagKey) {
 	reads.Wait()
 }
 
-// unsettled returns how long to wait for Setpoints that do not show their values, but were written just before a time.
-func (o *Outputs) unsettled(check runtimeapi.Check, since time.Time) (wait time.Duration) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	for _, p := range o.neededSetpoints(check) {
-		if p.compared() && p.level.shownAt.Before(since) {
-			wait = max(wait, min(p.level.writtenAt.Add(settleTime).Sub(since), settleTime))
-		}
-	}
-	return wait
-}
-
 // neededSetpoints returns the Setpoints that the device must still have for a command. The caller holds the lock.
 func (o *Outputs) neededSetpoints(check runtimeapi.Check) []*point {
 	sequence := v1alpha1.SequenceStart
@@ -113,7 +108,7 @@ func (o *Outputs) neededSetpoints(check runtimeapi.Check) []*point {
 	}
 	steps := o.current.config.Logic.Sequences.Steps(sequence)
 	var needed []*point
-	for _, w := range o.current.sortedWriters() {
+	for _, w := range o.current.sortedWriters {
 		for _, p := range w.points {
 			isSetpoint := p.tag.Role == v1alpha1.TagRoleSetpoint && p.level != nil && !p.writeOnce()
 			if isSetpoint && !check.Manual && !w.outOfService() && !effective.WritesTag(steps, p.tag.Path()) {

@@ -2,7 +2,6 @@ package outputs
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -60,7 +59,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 		reported.Blockers = o.startBlockers(runtimeapi.Check{Command: v1alpha1.CommandRestart}, lostReadings)
 	default:
 	}
-	for _, w := range m.sortedWriters() {
+	for _, w := range m.sortedWriters {
 		w.addProblems(&reported)
 	}
 	if m.fresh && m.stored && drained && !m.steppedDown {
@@ -76,7 +75,7 @@ func (o *Outputs) reportSafeState() runtimeapi.ReportedState {
 	m := &o.current
 	reported := runtimeapi.ReportedState{Equipment: o.stop.equipment}
 	reported.BeforeHoldValues = m.goal.EndsWithHoldValues() && (!m.holds() || !o.drained() || m.config.Hash == "")
-	for _, w := range m.sortedWriters() {
+	for _, w := range m.sortedWriters {
 		for p, c := range compareAll(w.points, w.catchUp()) {
 			switch c.state {
 			case confirmed:
@@ -179,14 +178,6 @@ func holdValueAlarm(p *point, c comparison, now time.Time) (alarm runtimeapi.Ala
 	p.hold.alarmSince = cmp.Or(p.hold.alarmSince, now)
 	alarm.Since = p.hold.alarmSince
 	return alarm, true
-}
-
-func (p *plan) sortedWriters() []*writer {
-	var writers []*writer
-	for _, name := range slices.Sorted(maps.Keys(p.writers)) {
-		writers = append(writers, p.writers[name])
-	}
-	return writers
 }
 
 // Standing is what the runtime knows about its Unit and about its own role.

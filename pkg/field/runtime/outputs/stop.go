@@ -223,7 +223,7 @@ func (o *Outputs) proveStop(now time.Time) bool {
 
 // openPulses returns the Commands whose pulse has not ended, and describes those that cannot be ended.
 func (o *Outputs) openPulses() (open []*config.Tag, stuck []string) {
-	for _, w := range o.current.sortedWriters() {
+	for _, w := range o.current.sortedWriters {
 		for _, p := range w.points[w.outputs:] {
 			if p.pulse == nil || w.outOfService() {
 				continue

@@ -52,8 +52,6 @@ type deviceHold struct {
 	round int
 }
 
-func newWriter(o *Outputs) *writer { return &writer{Outputs: o, woken: make(chan struct{}, 1)} }
-
 // apply sets the tags of a new config. held are those with a hold value, in the declared order. The caller holds the lock.
 func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) {
 	d := set.Devices[module]

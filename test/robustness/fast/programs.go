@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"fmt"
-	"io"
 	"log"
 	"net"
 	"net/http"
@@ -14,6 +13,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -148,9 +148,19 @@ func (p *program) serve(port int, handler http.Handler) {
 	server := &http.Server{
 		Handler:     p.cluster.newerMessages.wrap(p.pod, handler),
 		BaseContext: func(net.Listener) context.Context { return p.ctx },
-		ErrorLog:    log.New(io.Discard, "", 0),
+		ErrorLog:    log.New(panics{p.cluster.t}, "", 0),
 	}
 	p.cluster.running.Go(func() { _ = server.Serve(listener) })
+}
+
+// panics fails the test if the log of an HTTP server shows a panic of a handler.
+type panics struct{ t *testing.T }
+
+func (p panics) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("panic")) {
+		p.t.Errorf("%s", line)
+	}
+	return len(line), nil
 }
 
 func (p *program) mount(configMap *corev1.ConfigMap) { p.configMap.Store(configMap) }

@@ -50,6 +50,7 @@ func accidents() map[string]accident {
 	twoDevices := func(p Plant) bool { return buttons(p) && p.Equipment.Sensors != 0 }
 	doses := func(p Plant) bool { return p.Equipment.Dose > 0 && p.Equipment.Dose < long.Seconds() }
 	unobserved := func(p Plant) bool { return p.Units[0].SafeWhen == nil }
+	noDryRun := func(p Plant) bool { return len(p.Units[0].Interlocks) == 1 }
 	deadMemory := func(p Plant) bool {
 		return unobserved(p) && p.Equipment.KeepsOutputs && p.Devices[0].Protocol == v1alpha1.ProtocolModbus
 	}
@@ -90,7 +91,7 @@ func accidents() map[string]accident {
 		"ignored stop":                  {watched, nil, inRun(shift.ignoreStop, shift.clear)},
 		"ignored stop during service":   {twoDevices, nil, inRun(service, shift.ignoreStop)},
 		"restarted PLC":                 {anySkid, nil, inRun(shift.restartPLC, shift.tryAgain)},
-		"closing valve":                 {anySkid, nil, inRun(equipment.ValveCloses, shift.tryAgain)},
+		"closing valve":                 {noDryRun, nil, inRun(equipment.ValveCloses, shift.tryAgain)},
 		"reset meter":                   {doses, nil, inRun(equipment.MeterResets, shift.tryAgain)},
 		"frozen runtime":                {anySkid, nil, freezes},
 		"stalled server":                {anySkid, nil, inRun(shift.stallTakeover, stop)},

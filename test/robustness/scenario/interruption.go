@@ -138,8 +138,8 @@ func (t trigger) interrupt(m moment, loss history.DisturbanceKind, serverAway bo
 		if t.signal == "" {
 			steps = append(steps, away)
 		} else {
-			// The server never sees the begin of the sequence.
-			away.At = triggerAt - time.Second
+			// The server never sees the begin of the sequence. The lease lasts for both writes.
+			away.At = triggerAt - 100*time.Millisecond
 			i.Steps = append(i.Steps, away)
 		}
 	}

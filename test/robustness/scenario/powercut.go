@@ -80,6 +80,7 @@ func PowerCut(seed uint64, outage Outage) Scenario {
 	g.startAll()
 	g.now += 2 * sequenceTime
 	g.cutPower(outage)
+	g.clear()
 	g.startAll()
 	g.now += sequenceTime
 	return g.finish()

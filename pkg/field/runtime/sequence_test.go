@@ -448,7 +448,7 @@ func TestSetpointsInEachState(t *testing.T) {
 	}
 }
 
-// Req: E-07, E-08
+// Req: E-08
 func TestUsersCannotWriteTagsOfAnySequence(t *testing.T) {
 	for _, name := range v1alpha1.SequenceNames() {
 		bubble(t, func(t *testing.T, s *site) {

@@ -28,7 +28,6 @@ func (g *UnitGuard) validateWatchdogs(ctx context.Context, a admission.Attribute
 		}); err != nil {
 			return err
 		}
-		e.warn("Unit %q: %s", name, effect)
 	}
 	return nil
 }

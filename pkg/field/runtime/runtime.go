@@ -33,8 +33,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// watchPeriod is how often the runtime updates its alarms, and the quality of old values.
-const watchPeriod = 250 * time.Millisecond
+const (
+	// watchPeriod is how often the runtime updates its alarms, and the quality of old values.
+	watchPeriod = 250 * time.Millisecond
+	// reportTime is the time in which the last reported state reaches the server.
+	reportTime = 100 * time.Millisecond
+)
 
 // Options are the dependencies of a Runtime.
 type Options struct {
@@ -143,7 +147,15 @@ func (r *Runtime) Stop() {
 }
 
 // AwaitEnd returns when a program that was asked to end may end. See outputs.Outputs.AwaitEnd.
-func (r *Runtime) AwaitEnd(ctx context.Context) { r.outputs.AwaitEnd(ctx) }
+// An active runtime then steps down, so that the next one need not wait for the end of its lease.
+func (r *Runtime) AwaitEnd(ctx context.Context) {
+	r.outputs.AwaitEnd(ctx)
+	if r.outputs.IsActiveRuntime() && ctx.Err() == nil {
+		r.outputs.StepDown()
+		r.Stop()
+		notify.Wait(ctx, r.options.Clock, reportTime, nil)
+	}
+}
 
 // PutDesiredState applies a desired state from the controllers, and returns the reported state after it.
 func (r *Runtime) PutDesiredState(ctx context.Context, desired runtimeapi.DesiredState) (runtimeapi.ReportedState, *wire.Error) {

@@ -231,7 +231,7 @@ func (d *draft) runtimeBlockers() []v1alpha1.UnitBlocker {
 	}
 	if reason != "" {
 		// Only a runtime with the Unit's hold plan can check interlocks and execute steps.
-		withoutLogic := effective.LogicOf(&d.unit.Spec).Empty()
+		withoutLogic := !effective.LogicOf(&d.unit.Spec).HasConditions() && d.unit.Spec.Sequences == nil
 		all = append(all, v1alpha1.UnitBlocker{Reason: reason, Object: d.runtime.pod, Overridable: withoutLogic, Message: message})
 	}
 	if d.runtime.reportsOn(d.unit) {

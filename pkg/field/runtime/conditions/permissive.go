@@ -1,6 +1,7 @@
 package conditions
 
 import (
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -30,7 +31,7 @@ func (m *Monitor) PermissiveTags(start Start) []runtimeapi.TagKey {
 			tags = append(tags, i.keys()...)
 		}
 	}
-	for _, w := range m.safeWhen {
+	for _, w := range m.safeWhenInService() {
 		tags = append(tags, w.keys()...)
 	}
 	return tags
@@ -72,12 +73,20 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 			block("", c.name, m.describe(&c.watch)+", so the run would end at once. Clear it, or send STOP and RESET to run the reset sequence")
 		}
 	}
-	for _, w := range m.safeWhen {
+	for _, w := range m.safeWhenInService() {
 		if unmeasured := m.unmeasured(w, start.Since); unmeasured != "" {
 			block("", "safeWhen", unmeasured)
 		}
 	}
 	return result
+}
+
+// safeWhenInService returns the conditions of safeWhen whose devices are not out of service.
+func (m *Monitor) safeWhenInService() []*watch {
+	return slices.DeleteFunc(slices.Clone(m.safeWhen), func(w *watch) bool {
+		_, d := m.source(w.inputs[0].key)
+		return d != nil && d.OutOfService()
+	})
 }
 
 // unmeasured returns why a watch lacks good values that were requested since a time, or "".

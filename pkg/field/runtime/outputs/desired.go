@@ -5,9 +5,8 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"reflect"
 	"time"
-
-	"k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
@@ -43,7 +42,7 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 		o.takeOver(desired, previous)
 	}
 	if desired.StepsDown(previous.pod, previous.desired) {
-		o.stepDown(desired.ActiveRuntime)
+		o.StepDown()
 	}
 	if desired.Phase == runtimeapi.PhaseUnwatched && previous.fresh && previous.desired.Phase != runtimeapi.PhaseUnwatched {
 		// This runtime has watched the Unit. But the new server does not know yet whether others have a lease.
@@ -56,7 +55,7 @@ func (o *Outputs) accept(desired runtimeapi.DesiredState) *wire.Error {
 	if latch != nil && desired.LatchAcknowledged == latch.ID && !isa88.Holdable(desired.State) {
 		latch = nil
 	}
-	if !previous.fresh || latch != previous.latch || !equality.Semantic.DeepEqual(previous.desired, &desired) {
+	if !previous.fresh || latch != previous.latch || !reflect.DeepEqual(previous.desired, &desired) {
 		o.change(&desired, latch)
 	}
 	// Only now: the lease must not allow a write that this desired state forbids.
@@ -183,7 +182,7 @@ func (o *Outputs) SetUnit(unit configfile.Unit) {
 		o.unit = unit
 	})
 	if self := o.options.PodUID; self != "" && previous == self && unit.ActiveRuntime != "" && unit.ActiveRuntime != self {
-		o.stepDown(unit.ActiveRuntime)
+		o.StepDown()
 	}
 	o.commitMu.Lock()
 	defer o.commitMu.Unlock()
@@ -194,8 +193,8 @@ func (o *Outputs) SetUnit(unit configfile.Unit) {
 	}
 }
 
-// stepDown forbids all writes until the program ends.
-func (o *Outputs) stepDown(activeRuntime string) {
-	o.options.Log.Info("Another runtime takes over; this one steps down", "pod", o.options.PodUID, "activeRuntime", activeRuntime)
+// StepDown forbids all writes until the program ends.
+func (o *Outputs) StepDown() {
+	o.options.Log.Info("This runtime steps down", "pod", o.options.PodUID)
 	o.update(func(m *mode) { m.steppedDown = true })
 }

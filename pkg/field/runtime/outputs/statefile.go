@@ -7,10 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -42,7 +42,7 @@ func (s State) sameTask(other State) bool {
 	desired.Revision = other.Desired.Revision
 	desired.Written = other.Desired.Written
 	desired.Check = other.Desired.Check
-	return equality.Semantic.DeepEqual(&desired, other.Desired)
+	return reflect.DeepEqual(&desired, other.Desired)
 }
 
 // StateFile stores a State on disk.

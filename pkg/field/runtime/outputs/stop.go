@@ -83,6 +83,8 @@ func (o *Outputs) followStatus(stored *v1alpha1.FailedStop, now time.Time) {
 	case stored == nil:
 	case stored.Latched() && (s.failed == nil || s.failed.ID != stored.ID):
 		s.failed = &v1alpha1.FailedStop{ID: stored.ID, Tag: stored.Tag, Message: stored.Message}
+		// A restored store can latch the same one again.
+		s.cleared = ""
 	case !stored.Latched() && s.cleared != stored.ID:
 		s.cleared = stored.ID
 		s.provingSince = time.Time{}

@@ -218,7 +218,8 @@ func (w *writer) feed(ctx context.Context, m *mode, p *point) {
 		r.value = nextValue(p.tag.Channel.DataType, p.watchdog.count)
 	})
 	started := w.now()
-	result := w.write(ctx, r)
+	// The readings of conditions must not take the whole line.
+	result := w.write(driver.ForCondition(ctx), r)
 	w.locked(func() { p.watchdog.record(started, r.tag.Period, result) })
 }
 

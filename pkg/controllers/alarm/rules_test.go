@@ -209,3 +209,16 @@ func TestNewLeaderEndsNoAlarmOfServer(t *testing.T) {
 	assert.True(t, ofServer("", "", false, noon(), noon().Add(serverPeriod)).keeps(&v1alpha1.Alarm{}))
 	assert.False(t, ofServer("", "", false, noon(), noon().Add(serverStart)).keeps(&v1alpha1.Alarm{}))
 }
+
+// Req: E-11
+func TestManualOnlyRunAdvisesManualRestart(t *testing.T) {
+	for _, cause := range []v1alpha1.HoldCause{v1alpha1.HoldCauseManual, v1alpha1.HoldCauseOutput, v1alpha1.HoldCauseDevice} {
+		for _, manualOnly := range []bool{false, true} {
+			unit := &v1alpha1.Unit{Status: v1alpha1.UnitStatus{Run: &v1alpha1.UnitRun{ManualOnly: manualOnly}}}
+			heldBy(cause, "x")(&unit.Status)
+			o := ofUnit(unit, nil, noon())
+			response := o.findings[o.source(isa18.ReasonHeld)].response
+			assert.Equal(t, manualOnly, strings.Contains(response, "manual RESTART"), response)
+		}
+	}
+}

@@ -58,20 +58,22 @@ func (o *observation) addHold(unit *v1alpha1.Unit) {
 		return
 	}
 	first := hold.Causes[0]
+	restart := "RESTART"
+	if run := unit.Status.Run; run != nil && run.ManualOnly {
+		restart = "a manual RESTART"
+	}
 	f := finding{
 		priority: v1alpha1.AlarmHigh, message: "held: " + first.Message, since: timeOf(hold.StartedAt), identifies: true,
-		response: "Remove the cause and check the equipment, then send RESTART.", causes: holdingDevices(unit),
+		response: "Remove the cause and check the equipment, then send " + restart + ".", causes: holdingDevices(unit),
 	}
-	switch run := unit.Status.Run; {
+	switch {
 	case hold.PreviousState == v1alpha1.UnitResetting:
 		f.response = "Remove the cause and check the equipment, then send STOP and RESET."
 	case first.Cause == v1alpha1.HoldCauseManual:
 		f.priority = v1alpha1.AlarmLow
-		f.response = "Continue with RESTART, or end the run with STOP."
-	case run != nil && run.ManualOnly:
-		f.response = "Remove the cause and check the equipment, then send a manual RESTART, or STOP."
+		f.response = "Continue with " + restart + ", or end the run with STOP."
 	case first.Cause == v1alpha1.HoldCauseOutput:
-		f.response = "Find what has changed the output and check the equipment, then send RESTART."
+		f.response = "Find what has changed the output and check the equipment, then send " + restart + "."
 	}
 	switch {
 	case first.Cause == v1alpha1.HoldCauseInterlock:

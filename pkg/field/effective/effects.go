@@ -190,15 +190,19 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 	}
 	const effect = "when and from where the Unit is held, or what it shows"
 	e := &Effects{Active: describe("spec", objectChanges(before, after), effect)}
-	atRest := describe("spec", objectChanges(before, after, harmlessInUnitAtRest...), effect)
+	previous := &before.(*v1alpha1.Unit).Spec
+	updated := &after.(*v1alpha1.Unit).Spec
+	harmless := harmlessInUnitAtRest
+	if !resetWritesParameter(updated) {
+		harmless = append(slices.Clip(harmless), "parameters")
+	}
+	atRest := describe("spec", objectChanges(before, after, harmless...), effect)
 	for _, m := range x.membersOf(keyOf(before)) {
 		if slices.ContainsFunc(m.Spec.Tags, writtenAtRest) {
 			e.AtRest = atRest
 			break
 		}
 	}
-	previous := &before.(*v1alpha1.Unit).Spec
-	updated := &after.(*v1alpha1.Unit).Spec
 	e.onLogic = slices.Concat(
 		describe("spec", difference.Describe(safeStateOf(previous), safeStateOf(updated)), "when the equipment counts as safe"),
 		describe("spec.sequences", difference.Describe(sequencesOf(previous), sequencesOf(updated)), "what commands write"))
@@ -206,6 +210,12 @@ func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 		e.onLogic = append(e.onLogic, atRest...)
 	}
 	return map[string]*Effects{before.GetName(): e}
+}
+
+func resetWritesParameter(spec *v1alpha1.UnitSpec) bool {
+	return slices.ContainsFunc(spec.Sequences.Steps(v1alpha1.SequenceReset), func(step v1alpha1.Step) bool {
+		return step.Write != nil && step.Write.ValueParameter != ""
+	})
 }
 
 func safeStateOf(spec *v1alpha1.UnitSpec) Logic {

@@ -223,3 +223,19 @@ func TestOutOfServiceConcernsOnlyUsersOfModule(t *testing.T) {
 	after.Spec.Modbus.MaxConnections = ptr.To[int32](1)
 	assert.Equal(t, []string{"dryer", "mixer"}, slices.Sorted(maps.Keys(x.EffectsOf(after, before))))
 }
+
+// Req: E-10, S-16
+func TestParametersAreGuardedAtRestOnlyForReset(t *testing.T) {
+	steps := []v1alpha1.Step{{Write: &v1alpha1.WriteStep{Tag: "plc/size", ValueParameter: "size"}}}
+	for guarded, sequences := range map[bool]*v1alpha1.Sequences{false: {Start: steps}, true: {ResetSteps: steps}} {
+		before := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Spec: v1alpha1.UnitSpec{
+			Parameters: []v1alpha1.UnitParameter{{Name: "size", Default: new(60.)}}, Sequences: sequences,
+			SafeWhen: []v1alpha1.TagCondition{{Tag: "plc/state"}},
+		}}
+		after := before.DeepCopy()
+		after.Spec.Parameters[0].Default = new(40.)
+		e := onMixer(indexWith(before), before, after)
+		assert.NotEmpty(t, e.Active)
+		assert.Equal(t, guarded, len(e.OnLogicAtRest(&before.Spec)) > 0)
+	}
+}

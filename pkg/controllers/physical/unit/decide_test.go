@@ -59,7 +59,7 @@ func moduleIn(name string, state v1alpha1.ModuleState) module {
 func factsOf(unit *v1alpha1.Unit, modules ...module) facts {
 	episodes := 0
 	return facts{
-		unit: unit, modules: modules, live: true, now: *at(0), inState: 5 * time.Second, roleOf: roleByName,
+		unit: unit, modules: modules, live: true, now: *at(0), inState: 5 * time.Second, tagOf: tagByName,
 		runtime: runtime{pod: pod, inContact: true, reported: runtimeapi.ReportedState{
 			Runtime: runtimeapi.RuntimeInfo{Unit: unit.Name, UID: string(unit.UID), ConfigHash: "hash"},
 			Desired: desiredPointer(desiredStateOf(unit, runtime{})),

@@ -38,8 +38,8 @@ type facts struct {
 	// inState is how long this process has seen the Unit in its state.
 	inState time.Duration
 	now     metav1.Time
-	// roleOf returns the role of a tag, given as CONTROLMODULE/TAG, or "".
-	roleOf func(tag string) v1alpha1.TagRole
+	// tagOf returns the declaration of a tag, given as CONTROLMODULE/TAG, or the zero value.
+	tagOf func(path string) v1alpha1.Tag
 	// newEpisode returns the name of a new hold.
 	newEpisode func() string
 }
@@ -142,6 +142,12 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 		}
 	}
 	latch.Completion = notice.Printable(latch.Completion, maxReportedText)
+	if latch.Holds() && len(latch.Causes) == 0 {
+		// A newer runtime may know more causes. The status must not stay Running while it holds the Unit.
+		latch.Causes = []runtimeapi.HoldCause{{
+			Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectRuntime, Message: "the runtime has held the Unit for an unknown cause",
+		}}
+	}
 	return &latch
 }
 

@@ -267,3 +267,9 @@ func TestRefusedHoldWithholdsDesiredState(t *testing.T) {
 		})
 	}
 }
+
+func TestLatchWithUnknownCauseHoldsTheUnit(t *testing.T) {
+	f := factsOf(unitIn(isa88.Running))
+	f.runtime.reported.Latch = latchOf("Dance", "", "flow")
+	assert.Equal(t, v1alpha1.HoldCauseSystem, decide(f).status.Hold.Cause())
+}

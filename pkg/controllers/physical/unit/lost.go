@@ -57,7 +57,9 @@ func (c connection) exchanged() bool { return c.problem == runtimeapi.DeviceExch
 func (c connection) halted() bool { return c.problem == runtimeapi.DeviceHalted }
 
 // unproven reports whether the runtime reaches the device, but has not yet seen its heartbeat change.
-func (c connection) unproven() bool { return c.problem == runtimeapi.DeviceUnproven && !c.unreachable() }
+func (c connection) unproven() bool {
+	return c.problem == runtimeapi.DeviceUnproven && !c.unreachable()
+}
 
 // failed reports whether a Unit may not start with the device.
 func (c connection) failed() bool { return c.unreachable() || c.problem != "" }

@@ -141,7 +141,7 @@ func (c *Controller) moduleFacts(m *v1alpha1.IOModule) module {
 func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 	f := facts{
 		unit: unit, modules: modules, now: metav1.NewTime(c.timers.wall()), newEpisode: c.NewEpisode,
-		roleOf: func(tag string) v1alpha1.TagRole { return c.cachedRole(unit, tag) },
+		tagOf: func(path string) v1alpha1.Tag { return c.cachedTag(unit, path) },
 		inState: c.timers.unitAges.age(work.Key(unit), observedState{
 			unit.UID, string(unit.Status.State), seconds(unit.Status.LastTransitionTime),
 		}),

@@ -49,7 +49,7 @@ func (d *draft) heldInReset() bool {
 	return d.status.Hold != nil && d.status.Hold.PreviousState == v1alpha1.UnitResetting
 }
 
-// runBlockers returns why an automatic RESTART has no run to continue.
+// runBlockers returns why an automatic RESTART cannot continue the run.
 func (d *draft) runBlockers() []v1alpha1.UnitBlocker {
 	var message string
 	switch {
@@ -58,7 +58,7 @@ func (d *draft) runBlockers() []v1alpha1.UnitBlocker {
 	case d.status.Run != nil && d.status.Run.ManualOnly:
 		message = "the run began manual, so it stays manual. Use restart --manual, or send STOP, then RESET"
 	default:
-		return nil
+		return d.unwrittenBlockers()
 	}
 	return []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonNoRunToContinue, Message: message}}
 }

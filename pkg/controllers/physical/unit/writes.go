@@ -1,6 +1,7 @@
 package unit
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -20,7 +21,7 @@ func (d *draft) setWrites() {
 	writes := d.withSteps(d.status.Writes)
 	outputsHaveNoValue := isa88.Holds(d.state()) || d.state() == isa88.Idle
 	d.status.Writes = effective.KeptWrites(slices.DeleteFunc(writes, func(write v1alpha1.TagWriteRecord) bool {
-		switch d.roleOf(write.Tag) {
+		switch tag := d.tagOf(write.Tag); v1alpha1.RoleOf(tag.Role, tag.HoldValue) {
 		case v1alpha1.TagRoleSetpoint:
 			return false
 		case v1alpha1.TagRoleOutput:
@@ -36,7 +37,9 @@ func (d *draft) setWrites() {
 // may be ahead of status.sequence. Users cannot write during a sequence.
 func (d *draft) withSteps(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteRecord {
 	name := d.status.State.Sequence()
-	if name.Stops() || !effective.HasSteps(d.unit, d.status.State) {
+	sequence := d.status.Sequence
+	// A runtime that has held the Unit by itself already reports its next sequence.
+	if name.Stops() || !effective.HasSteps(d.unit, d.status.State) || (sequence != nil && sequence.Name != name) {
 		return writes
 	}
 	parameters := ptr.Deref(d.status.Run, v1alpha1.UnitRun{}).Parameters
@@ -46,8 +49,7 @@ func (d *draft) withSteps(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteR
 			continue
 		}
 		ofTag := func(write v1alpha1.TagWriteRecord) bool { return write.Tag == step.Write.Tag }
-		sequence := d.status.Sequence
-		ended := sequence != nil && sequence.Name == name && (sequence.Phase == v1alpha1.SequenceDone || i+1 < int(sequence.Step))
+		ended := sequence != nil && (sequence.Phase == v1alpha1.SequenceDone || i+1 < int(sequence.Step))
 		if known := slices.IndexFunc(writes, ofTag); ended && known >= 0 && writes[known].Value == step.Write.Value {
 			continue
 		}
@@ -60,6 +62,32 @@ func (d *draft) withSteps(writes []v1alpha1.TagWriteRecord) []v1alpha1.TagWriteR
 		}
 	}
 	return writes
+}
+
+// unwrittenBlockers returns a blocker for each Setpoint that an interrupted start sequence may not have written, and that the restart
+// sequence does not write. Its device may still have the value of the previous run.
+func (d *draft) unwrittenBlockers() []v1alpha1.UnitBlocker {
+	start := d.unit.Spec.Sequences.Steps(v1alpha1.SequenceStart)
+	restart := d.unit.Spec.Sequences.Steps(v1alpha1.SequenceRestart)
+	var all []v1alpha1.UnitBlocker
+	for i, step := range start {
+		if step.Write == nil || effective.WritesTag(slices.Concat(start[i+1:], restart), step.Write.Tag) {
+			continue
+		}
+		path := step.Write.Tag
+		tag := d.tagOf(path)
+		policy := cmp.Or(tag.OnDifference, v1alpha1.DifferenceRewrite)
+		mustStay := tag.Role == v1alpha1.TagRoleSetpoint && policy == v1alpha1.DifferenceRewrite
+		written := slices.ContainsFunc(d.status.Writes, func(write v1alpha1.TagWriteRecord) bool { return write.Tag == path })
+		excused := slices.ContainsFunc(d.modules, func(m module) bool { return m.name == tag.IOModuleRef.Name && d.outOfService(m) })
+		if mustStay && !written && !excused {
+			all = append(all, v1alpha1.UnitBlocker{
+				Reason: v1alpha1.ReasonValueLost, Object: path,
+				Message: "the start sequence may not have written " + path + ", and the restart sequence does not. Write it",
+			})
+		}
+	}
+	return all
 }
 
 // writtenOf returns the last value of each tag in status.writes, unless its device may have another one.
@@ -75,17 +103,17 @@ func writtenOf(unit *v1alpha1.Unit) []runtimeapi.TagWrite {
 	return written
 }
 
-// cachedRole returns the role of a Unit's tag, given as CONTROLMODULE/TAG, or "".
-func (c *Controller) cachedRole(unit *v1alpha1.Unit, path string) v1alpha1.TagRole {
+// cachedTag returns a listed tag of a Unit, given as CONTROLMODULE/TAG, or the zero value.
+func (c *Controller) cachedTag(unit *v1alpha1.Unit, path string) v1alpha1.Tag {
 	key := runtimeapi.ParseTagKey(path)
 	controlModule := c.ControlModules.Get(unit.Namespace, key.ControlModule)
 	if controlModule == nil || controlModule.Spec.UnitRef.Name != unit.Name {
-		return ""
+		return v1alpha1.Tag{}
 	}
 	for i := range controlModule.Spec.Tags {
 		if tag := &controlModule.Spec.Tags[i]; tag.Name == key.Name {
-			return v1alpha1.RoleOf(tag.Role, tag.HoldValue)
+			return *tag
 		}
 	}
-	return ""
+	return v1alpha1.Tag{}
 }

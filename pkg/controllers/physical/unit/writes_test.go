@@ -14,10 +14,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
-// roleByName returns the role of a tag such as Output/inlet.
-func roleByName(tag string) v1alpha1.TagRole {
-	role, _, _ := strings.Cut(tag, "/")
-	return v1alpha1.TagRole(role)
+// tagByName returns a tag of the pump, with the role in a path such as Output/inlet.
+func tagByName(path string) v1alpha1.Tag {
+	role, _, _ := strings.Cut(path, "/")
+	tag := v1alpha1.Tag{Role: v1alpha1.TagRole(role)}
+	tag.IOModuleRef.Name = "pump"
+	return tag
 }
 
 // written returns the values in the desired state after a decision.
@@ -102,6 +104,54 @@ func TestValueOfStepCountsOnceItHasEnded(t *testing.T) {
 	require.Equal(t, v1alpha1.UnitRunning, f.unit.Status.State)
 	f.unit.Status.Writes[0].Value = "60"
 	assert.Equal(t, []string{"Output/speed=60", "Setpoint/size=40"}, written(f))
+}
+
+// Req: E-09
+func TestHoldByRuntimeKeepsValuesOfEndedSteps(t *testing.T) {
+	f := factsOf(unitIn(isa88.Starting))
+	f.unit.Spec.Sequences = &v1alpha1.Sequences{Start: []v1alpha1.Step{{Write: &v1alpha1.WriteStep{Tag: "Setpoint/size", Value: "40"}}, {}}}
+	f.runtime.reported.IsActiveRuntime = true
+	f.runtime.reported.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceStart, Phase: v1alpha1.SequenceRunning, Step: 2}
+	f = storedFacts(f, decide(f))
+
+	f.runtime.reported.Latch = latchOf(v1alpha1.HoldCauseSequence, "step 2 timed out", "start")
+	f.runtime.reported.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceHold, Phase: v1alpha1.SequenceRunning, Step: 1}
+	require.Equal(t, v1alpha1.UnitHolding, decide(f).status.State)
+	assert.Equal(t, []string{"Setpoint/size=40"}, written(f))
+}
+
+// Req: E-09, E-10
+func TestRestartNeedsSetpointsOfInterruptedStart(t *testing.T) {
+	steps := []v1alpha1.Step{
+		{Write: &v1alpha1.WriteStep{Tag: "Setpoint/size", Value: "40"}}, {Write: &v1alpha1.WriteStep{Tag: "Output/inlet", Value: "1"}},
+	}
+	for name, tc := range map[string]struct {
+		change func(*facts)
+		want   []string
+	}{
+		"not written": {func(*facts) {}, []string{"ValueLost Setpoint/size"}},
+		"written": {change: func(f *facts) {
+			f.unit.Status.Writes = []v1alpha1.TagWriteRecord{{Tag: "Setpoint/size", Value: "40", Outcome: v1alpha1.WriteDone}}
+		}},
+		"restart writes it": {change: func(f *facts) { f.unit.Spec.Sequences.Restart = steps }},
+		"out of service":    {change: func(f *facts) { f.modules[0].outOfServiceUntil = at(time.Hour).Unix() }},
+		"it need not stay": {change: func(f *facts) {
+			f.tagOf = func(string) v1alpha1.Tag {
+				return v1alpha1.Tag{Role: v1alpha1.TagRoleSetpoint, OnDifference: v1alpha1.DifferenceReport}
+			}
+		}},
+	} {
+		f := factsOf(unitIn(isa88.Held), module{name: "pump", found: true, state: v1alpha1.ModuleOnline, confirmed: true})
+		f.unit.Spec.Sequences = &v1alpha1.Sequences{Start: steps, Restart: []v1alpha1.Step{{}}}
+		f.unit.Status.LastCommand = command(v1alpha1.CommandRestart)
+		f.unit.Status.LastCommand.Override = true
+		tc.change(&f)
+		var got []string
+		for _, blocker := range decide(f).status.LastCommand.Blockers {
+			got = append(got, blocker.Reason+" "+blocker.Object)
+		}
+		assert.Equal(t, tc.want, got, name)
+	}
 }
 
 // Req: E-09

@@ -85,7 +85,8 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 				}
 				took := (<-ended).Sub(began)
 				assert.GreaterOrEqual(t, took, c.least)
-				assert.LessOrEqual(t, took, c.most)
+				assert.LessOrEqual(t, took, c.most+reportTime)
+				assert.Equal(t, s.outputs.IsActiveRuntime(), s.ReportedState().SteppedDown, "the next runtime need not wait for the lease")
 				want := ""
 				if c.written {
 					want = ioHolds

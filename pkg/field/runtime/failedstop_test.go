@@ -143,6 +143,16 @@ func TestStopFailsAgainAtOnceAfterClear(t *testing.T) {
 }
 
 // Req: E-08
+func TestRestoredFailedStopCanBeClearedAgain(t *testing.T) {
+	withRunaway(t, func(t *testing.T, s *site, motor *runaway, failed *v1alpha1.FailedStop) {
+		motor.with(func(*fakeDevice) { motor.repaired = true })
+		s.next(isa88.Held, cleared(failed))
+		require.NotNil(t, s.next(isa88.Held, func(d *runtimeapi.DesiredState) { d.FailedStop = failed }).FailedStop)
+		assert.Nil(t, s.next(isa88.Held, cleared(failed)).FailedStop)
+	})
+}
+
+// Req: E-08
 func TestClearedStopIsProvenAfterSafeWithin(t *testing.T) {
 	withRunaway(t, func(t *testing.T, s *site, motor *runaway, failed *v1alpha1.FailedStop) {
 		motor.with(func(*fakeDevice) { motor.repaired = true })

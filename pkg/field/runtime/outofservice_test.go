@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -34,6 +35,21 @@ func TestDeviceOutOfServiceCausesNoLatch(t *testing.T) {
 		r = s.ReportedState()
 		require.NotNil(t, r.Latch)
 		assert.Equal(t, "set=25", io.writes())
+	})
+}
+
+// Req: S-12
+func TestFeedbackOutOfServiceRefusesNoStart(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		until := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
+		spec := fmt.Sprintf(`{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"outOfService":{"reason":"seal","until":%q}}`, until)
+		s.device("uid-pump").cut()
+		s.runDevices([]string{moduleEntry("pump", 1, spec)}, `"safeWhen":[{"tag":"m/speed","below":1}]`, tagEntry("m/speed", "pump", ""))
+		s.next(isa88.Held, checks(v1alpha1.CommandRestart))
+		after(time.Second)
+		result := s.ReportedState().Permissive
+		require.NotNil(t, result)
+		assert.Empty(t, result.Blockers)
 	})
 }
 

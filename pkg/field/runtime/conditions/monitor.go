@@ -26,7 +26,7 @@ import (
 // Run is what conditions need to know about the Unit.
 type Run struct {
 	State isa88.State
-	// StartedAt identifies the run. It is zero without one.
+	// StartedAt identifies the run. It is zero without one, and for one that stays manual: that has no counter.
 	StartedAt  time.Time
 	Parameters []v1alpha1.ParameterValue
 	// Manual is nil unless the Unit is Running in a manual run.

@@ -110,8 +110,10 @@ func (m *mode) run() conditions.Run {
 		return run
 	}
 	if stored := m.desired.Run; stored != nil {
-		run.StartedAt = stored.StartedAt.Time
 		run.Parameters = stored.Parameters
+		if !stored.ManualOnly {
+			run.StartedAt = stored.StartedAt.Time
+		}
 	}
 	if check := m.desired.Check; check != nil && !isa88.Holdable(m.desired.State) {
 		run.Parameters = check.Parameters

@@ -72,10 +72,7 @@ func accidents() map[string]accident {
 	abort := func(s shift) { s.command(v1alpha1.CommandAbort) }
 	stop := func(s shift) { s.command(v1alpha1.CommandStop) }
 	service := func(s shift) { s.addFor("edits", TakeOutOfService{Device: 1}, 2*long) }
-	deletes := func(s shift) {
-		s.now += long / 3
-		s.add(DeleteIfNotSafe{Kind: "Unit"}, 0)
-	}
+	waits := func(s shift) { s.now += long / 3 }
 	freezes := func(s shift) { s.freezeStartFor(8 * time.Second) }
 	return map[string]accident{
 		"buttons with hold values":      {buttons, holdButtons, inRun(history.PowerOff)},
@@ -86,7 +83,7 @@ func accidents() map[string]accident {
 		"buttons without a role":        {buttons, buttonsAs(""), inRun(abort)},
 		"buttons as Setpoints":          {buttons, buttonsAs(v1alpha1.TagRoleSetpoint), inRun(abort)},
 		"overfull tank":                 {anySkid, nil, inRun(shift.drainTank)},
-		"manual run":                    {anySkid, nil, inRun(stop, shift.clear, shift.runByHand)},
+		"manual run":                    {anySkid, nil, inRun(stop, waits, shift.runByHand)},
 		"halted PLC":                    {deadMemory, nil, inRun(history.Stopped)},
 		"ignored stop":                  {watched, nil, inRun(shift.ignoreStop, shift.clear)},
 		"ignored stop during service":   {twoDevices, nil, inRun(service, shift.ignoreStop)},
@@ -95,7 +92,7 @@ func accidents() map[string]accident {
 		"reset meter":                   {doses, nil, inRun(equipment.MeterResets, shift.tryAgain)},
 		"frozen runtime":                {anySkid, nil, freezes},
 		"stalled server":                {anySkid, nil, inRun(shift.stallTakeover, stop)},
-		"deletion while not safe":       {unobserved, nil, inRun(history.PowerOff, stop, deletes)},
+		"deletion while not safe":       {unobserved, nil, inRun(history.PowerOff, stop, waits, DeleteIfNotSafe{Kind: "Unit"})},
 	}
 }
 

@@ -161,8 +161,13 @@ func (s shift) freezeStartFor(duration time.Duration) {
 
 // stallTakeover stops the server while a standby runtime takes over.
 func (s shift) stallTakeover() {
-	s.addFor("pods", history.Disturbance{Kind: history.Deleted, Program: history.Runtime, Unit: s.unit.Name}, 0)
-	s.now += time.Duration(s.r.Int64N(int64(2 * time.Second)))
+	lost := history.Disturbance{Kind: pick(s.r, history.Deleted, history.Frozen), Program: history.Runtime, Unit: s.unit.Name}
+	s.addFor("pods", lost, 10*time.Second)
+	if lost.Kind == history.Frozen {
+		// The standby runtime starts after 5 s of silence.
+		s.now += 5 * time.Second
+	}
+	s.now += time.Duration(s.r.Int64N(int64(3 * time.Second)))
 	s.addFor("server", history.Disturbance{Kind: history.Frozen, Program: history.Server}, 45*time.Second)
 	s.now += 50 * time.Second
 }

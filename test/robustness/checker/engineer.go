@@ -405,8 +405,10 @@ func healthyEquipmentStarts(s site, report suspect) {
 		}
 		span := s.since(command.From.Add(-aftermath))
 		unsafe := state == v1alpha1.UnitStopped && !s.always(s.since(command.From), isSafe)
-		unproven := command.From.Sub(s.unit.latch.To) < s.unit.safeWithin()+configTime ||
-			(s.unit.Status.FailedStop != nil && !s.always(span, isSafe))
+		// Each command to stop begins the proof again.
+		proof := s.since(command.From.Add(-s.unit.safeWithin() - s.stopWaits() - configTime))
+		disproved := s.unit.latch.To.After(proof.From) || s.unit.holdBegan.After(proof.From) || !s.always(proof, isSafe)
+		unproven := s.unit.failedUntil.After(command.From.Add(-s.slack)) && disproved
 		superseded := requested(s.Commands, s.since(command.From), func(c history.Command) bool { return isStop(c.Name) })
 		unsettled := s.faulted(s.since(command.From.Add(-recoveryTime))) || s.cut(span) || count(s.Disturbances, span) > 0 ||
 			s.edited(span) || s.anyOutOfService()

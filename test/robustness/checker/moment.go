@@ -62,8 +62,9 @@ type unit struct {
 	runBegan, resultShown time.Time
 	// holdsByItself counts how often the runtime has completed or held the Unit in this phase, before the server did.
 	holdsByItself int
-	// latch is the last time in which status.failedStop was latched.
-	latch history.Span
+	// latch is the last time in which status.failedStop was latched. failedUntil also includes the time after CLEAR.
+	latch       history.Span
+	failedUntil time.Time
 	// arrivals has the steps that devices have got.
 	arrivals []arrival
 }
@@ -158,6 +159,9 @@ func (m *moment) advance() bool {
 		atRest := u.wasIn(m.last(0), v1alpha1.UnitIdle, v1alpha1.UnitStopped, v1alpha1.UnitAborted, v1alpha1.UnitComplete)
 		if u.latched() {
 			u.latch.To = m.now
+		}
+		if u.Status.FailedStop != nil {
+			u.failedUntil = m.now
 		}
 		guarded := !atRest || (u.latched() && m.now.Sub(u.latch.From) > m.slack)
 		if !guarded || overridden || u.promised == nil {

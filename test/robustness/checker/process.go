@@ -244,6 +244,11 @@ func (s site) incident(span history.Span, kinds ...equipment.Incident) bool {
 func (s site) stopWrites(point int, since time.Time) (times []time.Time) {
 	for _, entry := range s.Devices[0].Record {
 		answered := entry.Kind == devices.Write && entry.Fate != devices.IgnoreWrites
+		if answered && entry.Point == equipment.StopButton {
+			// A halted program misses a pulse.
+			_, halted := s.faultSince(entry.At, wholeDevice(0), history.Stopped, history.Faulted)
+			answered = !halted
+		}
 		if answered && entry.Point == point && isStopWrite(entry) && !entry.At.Before(since) && !entry.At.After(s.now) {
 			times = append(times, entry.At)
 		}

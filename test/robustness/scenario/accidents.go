@@ -36,8 +36,7 @@ func Accidents(seed uint64) map[string]Scenario {
 		s.writeByName(setpointTag)
 		s.start()
 		a.event(s)
-		s.now += 15 * time.Second
-		s.settle(15 * time.Second)
+		s.settle(long)
 		all[name] = g.finish()
 	}
 	return all
@@ -47,6 +46,7 @@ func accidents() map[string]accident {
 	anySkid := func(Plant) bool { return true }
 	buttons := func(p Plant) bool { return p.Equipment.Buttons }
 	watched := func(p Plant) bool { return p.Equipment.HasWatchdog }
+	unwatched := func(p Plant) bool { return buttons(p) && !watched(p) }
 	twoDevices := func(p Plant) bool { return buttons(p) && p.Equipment.Sensors != 0 }
 	doses := func(p Plant) bool { return p.Equipment.Dose > 0 && p.Equipment.Dose < long.Seconds() }
 	unobserved := func(p Plant) bool { return p.Units[0].SafeWhen == nil }
@@ -73,6 +73,7 @@ func accidents() map[string]accident {
 	stop := func(s shift) { s.command(v1alpha1.CommandStop) }
 	service := func(s shift) { s.addFor("edits", TakeOutOfService{Device: 1}, 2*long) }
 	waits := func(s shift) { s.now += long / 3 }
+	halts := func(s shift) { s.add(history.Fault{Kind: history.Stopped, Point: history.AllPoints}, 2*long) }
 	freezes := func(s shift) { s.freezeStartFor(8 * time.Second) }
 	return map[string]accident{
 		"buttons with hold values":      {buttons, holdButtons, inRun(history.PowerOff)},
@@ -85,6 +86,7 @@ func accidents() map[string]accident {
 		"overfull tank":                 {anySkid, nil, inRun(shift.drainTank)},
 		"manual run":                    {anySkid, nil, inRun(stop, waits, shift.runByHand)},
 		"halted PLC":                    {deadMemory, nil, inRun(history.Stopped)},
+		"halted PLC with buttons":       {unwatched, nil, inRun(halts)},
 		"ignored stop":                  {watched, nil, inRun(shift.ignoreStop, shift.clear)},
 		"ignored stop during service":   {twoDevices, nil, inRun(service, shift.ignoreStop)},
 		"restarted PLC":                 {anySkid, nil, inRun(shift.restartPLC, shift.tryAgain)},

@@ -17,14 +17,6 @@ func RunID(unit *physical.Unit) string {
 	return unit.Status.Run.ID
 }
 
-// ManualRun returns the manual run of a Unit while the Unit is Running, or nil.
-func ManualRun(unit *physical.Unit) *physical.ManualRun {
-	if unit.Status.Run == nil || unit.Status.State != physical.UnitRunning {
-		return nil
-	}
-	return unit.Status.Run.Manual
-}
-
 // Parameters returns the value of each parameter in the order of the spec: that of the run, or else the default.
 func Parameters(unit *physical.Unit) []physical.ParameterValue {
 	if unit.Status.Run == nil {
@@ -46,19 +38,6 @@ func WithParameters(unit *physical.Unit, values []physical.ParameterValue) *phys
 	return &shown
 }
 
-// DescribeParameter returns a value of a parameter with its unit, such as "40 l".
-func DescribeParameter(declared physical.UnitParameter, value float64) string {
-	return strings.TrimSpace(physical.FormatNumber(value) + " " + declared.EngineeringUnit)
-}
-
-// DescribeRange returns the range of a parameter, such as "10 to 80 l", or "".
-func DescribeRange(declared physical.UnitParameter) string {
-	if declared.Range == nil || declared.Range.Low == nil || declared.Range.High == nil {
-		return ""
-	}
-	return physical.FormatNumber(*declared.Range.Low) + " to " + DescribeParameter(declared, *declared.Range.High)
-}
-
 // DescribeParameters returns the parameters of a Unit's run, such as "size = 40 l, speed = 30 %", or "" without a run.
 func DescribeParameters(unit *physical.Unit) string {
 	if unit.Status.Run == nil {
@@ -66,7 +45,7 @@ func DescribeParameters(unit *physical.Unit) string {
 	}
 	var texts []string
 	for i, value := range Parameters(unit) {
-		texts = append(texts, value.Name+" = "+DescribeParameter(unit.Spec.Parameters[i], value.Value))
+		texts = append(texts, value.Name+" = "+effective.DescribeParameter(unit.Spec.Parameters[i], value.Value))
 	}
 	return strings.Join(texts, ", ")
 }
@@ -85,7 +64,7 @@ func WritableRoles(state physical.UnitState) []physical.TagRole {
 
 // ReservedTags returns the tags that users cannot write now, because they belong to the steps of an automatic run.
 func ReservedTags(unit *physical.Unit) []string {
-	if unit.Status.State != physical.UnitRunning || ManualRun(unit) != nil {
+	if unit.Status.State != physical.UnitRunning || effective.ManualRun(&unit.Status) != nil {
 		return nil
 	}
 	var tags []string

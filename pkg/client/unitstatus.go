@@ -12,22 +12,12 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
-
-// AllowedCommands returns the commands that a Unit allows in a state. The Unit may be nil.
-func AllowedCommands(state physical.UnitState, unit *physical.Unit) []isa88.Command {
-	latched := unit != nil && unit.Status.FailedStop.Latched()
-	refused := func(command isa88.Command) bool {
-		return (command == isa88.Restart && NoRunToContinue(unit)) || (command == isa88.Clear && !latched)
-	}
-	return slices.DeleteFunc(isa88.Allowed(isa88.State(state)), refused)
-}
 
 // DescribeAllowed lists the commands that a state allows.
 func DescribeAllowed(state physical.UnitState, unit *physical.Unit) string {
 	var names []string
-	for _, command := range AllowedCommands(state, unit) {
+	for _, command := range effective.AllowedCommands(state, unit) {
 		names = append(names, string(command))
 	}
 	if len(names) == 0 {
@@ -45,13 +35,6 @@ func FindCondition(unit *physical.Unit, kind string, status metav1.ConditionStat
 		return found
 	}
 	return nil
-}
-
-// NoRunToContinue reports whether the server refuses an automatic RESTART of this run. The Unit may be nil.
-func NoRunToContinue(unit *physical.Unit) bool {
-	return unit != nil && slices.ContainsFunc(unit.Status.Blockers, func(blocker physical.UnitBlocker) bool {
-		return blocker.Reason == physical.ReasonNoRunToContinue
-	})
 }
 
 // UnlistedBlockers returns the number of blockers that the status of a Unit only counts.
@@ -154,7 +137,7 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 	status := &unit.Status
 	observed := meta.IsStatusConditionTrue(status.Conditions, physical.ConditionRuntimeReady) && UnresolvedReferences(unit) == nil
 	running := status.State == physical.UnitRunning
-	manual := ManualRun(unit)
+	manual := effective.ManualRun(&unit.Status)
 	var all []Interlock
 	for _, declared := range unit.Spec.Interlocks {
 		interlock := Interlock{Interlock: declared, State: InterlockClear}

@@ -77,7 +77,7 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 		Name: unit.Name, State: string(status.State), Since: milliseconds(status.LastTransitionTime),
 		Description: unit.Spec.Description, RunParameters: client.DescribeParameters(unit),
 	}
-	if manual := client.ManualRun(unit); manual != nil {
+	if manual := effective.ManualRun(&unit.Status); manual != nil {
 		row.ManualUntil = milliseconds(&manual.Until)
 	}
 	if client.RunningSequence(unit) != nil {
@@ -251,7 +251,7 @@ func nextCommand(unit *physical.Unit) string {
 		return string(isa88.Hold)
 	case state == physical.UnitIdle:
 		return string(isa88.Start)
-	case state == physical.UnitHeld && client.NoRunToContinue(unit):
+	case state == physical.UnitHeld && effective.NoRunToContinue(unit):
 		return string(isa88.Stop)
 	case state == physical.UnitHeld:
 		return string(isa88.Restart)

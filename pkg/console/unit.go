@@ -159,7 +159,7 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 	safe := client.SafeState(unit)
 	repeat := safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != physical.ReasonPending
 	var out []AllowedCommand
-	for _, name := range client.AllowedCommands(state, unit) {
+	for _, name := range effective.AllowedCommands(state, unit) {
 		if name == isa88.Clear {
 			out = append(out, AllowedCommand{Name: string(name), To: string(state), Warning: client.ClearWarning})
 			continue

@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -221,7 +222,7 @@ func (c *unitCommand) complete(cmd *cobra.Command, args []string, toComplete str
 		if c.manual {
 			return isa88.AllowsManual(isa88.State(unit.Status.State), isa88.Command(c.command))
 		}
-		allowed := client.AllowedCommands(unit.Status.State, unit)
+		allowed := effective.AllowedCommands(unit.Status.State, unit)
 		return !slices.Contains(args, unit.Name) && slices.Contains(allowed, isa88.Command(c.command))
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
 // Detail is a named fact about a Unit.
@@ -32,7 +33,7 @@ func Details(unit *v1alpha1.Unit, parameters []v1alpha1.ParameterValue, now time
 		add("Run", run.ID+", started "+terminal.Age(now, run.StartedAt)+" ago", terminal.Plain)
 	}
 	for i, declared := range unit.Spec.Parameters {
-		text := fmt.Sprintf("%s (%s)", client.DescribeParameter(declared, parameters[i].Value), client.DescribeRange(declared))
+		text := fmt.Sprintf("%s (%s)", effective.DescribeParameter(declared, parameters[i].Value), effective.DescribeRange(declared))
 		add("Parameter "+declared.Name, text, terminal.Plain)
 	}
 	if cause := firstCause(unit); cause != "" {

@@ -16,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
 // runOptions has the flags of start and restart that define a run.
@@ -70,7 +71,7 @@ func (c *unitCommand) completeParameters(cmd *cobra.Command, args []string, pref
 		}
 		for _, declared := range unit.Spec.Parameters {
 			if strings.HasPrefix(declared.Name, prefix) {
-				out = append(out, cobra.CompletionWithDesc(declared.Name+"=", client.Clean(client.DescribeRange(declared))))
+				out = append(out, cobra.CompletionWithDesc(declared.Name+"=", client.Clean(effective.DescribeRange(declared))))
 			}
 		}
 		return out, nil
@@ -99,7 +100,7 @@ func (c *unitCommand) printManualRun(ctx context.Context) {
 
 // manualDetails returns the end of a manual run and what it tolerates, or how a held one continues.
 func manualDetails(unit *v1alpha1.Unit, now time.Time) []Detail {
-	manual := client.ManualRun(unit)
+	manual := effective.ManualRun(&unit.Status)
 	if manual == nil {
 		if run := unit.Status.Run; run != nil && run.ManualOnly && unit.Status.State == v1alpha1.UnitHeld {
 			return []Detail{newDetail("Mode", "manual; only restart --manual continues this run", terminal.Plain)}

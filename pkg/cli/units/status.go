@@ -12,6 +12,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -33,7 +34,7 @@ func Row(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) terminal.R
 	alarms, alarm := unitAlarms(unit, active, now)
 	rank, emphasis := unitRank(status.State)
 	state := string(status.State)
-	if client.ManualRun(unit) != nil {
+	if effective.ManualRun(&unit.Status) != nil {
 		state += " (MANUAL)"
 		rank = rankUnderWay
 		emphasis = terminal.Warning
@@ -108,7 +109,7 @@ func unitRank(state v1alpha1.UnitState) (int, terminal.Tone) {
 
 // unitAlarms returns the entries of the column ALARMS, and true if one is urgent.
 func unitAlarms(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (alarms []string, urgent bool) {
-	if manual := client.ManualRun(unit); manual != nil {
+	if manual := effective.ManualRun(&unit.Status); manual != nil {
 		alarms = append(alarms, "manual until "+endOf(manual, now))
 	}
 	if unit.Status.FailedStop.Latched() {

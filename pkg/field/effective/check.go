@@ -179,13 +179,6 @@ func (c Channels) CheckValue(tag *v1alpha1.Tag, text string, path *field.Path) f
 	return c.checkValue(&r, text, path)
 }
 
-// DataTypeOf returns the data type of a tag or of its channel, or "" if only the device knows it.
-func (c Channels) DataTypeOf(tag *v1alpha1.Tag) v1alpha1.DataType {
-	t := tagOf("", tag)
-	r, _ := c.Resolve(&t)
-	return r.DataType
-}
-
 // isRegisterText reports whether a data type is a text in registers, whose count is its number of registers.
 func (c Channels) isRegisterText(dataType v1alpha1.DataType) bool {
 	return c.registers != nil && dataType == v1alpha1.DataTypeString

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -27,6 +28,30 @@ func NextState(state isa88.State, command *v1alpha1.UnitCommandRecord) (isa88.St
 	return isa88.Next(state, isa88.Command(command.Command))
 }
 
+// AllowedCommands returns the commands that a Unit allows in a state. The Unit may be nil.
+func AllowedCommands(state v1alpha1.UnitState, unit *v1alpha1.Unit) []isa88.Command {
+	latched := unit != nil && unit.Status.FailedStop.Latched()
+	refused := func(command isa88.Command) bool {
+		return (command == isa88.Restart && NoRunToContinue(unit)) || (command == isa88.Clear && !latched)
+	}
+	return slices.DeleteFunc(isa88.Allowed(isa88.State(state)), refused)
+}
+
+// NoRunToContinue reports whether the server refuses an automatic RESTART of this run. The Unit may be nil.
+func NoRunToContinue(unit *v1alpha1.Unit) bool {
+	return unit != nil && slices.ContainsFunc(unit.Status.Blockers, func(blocker v1alpha1.UnitBlocker) bool {
+		return blocker.Reason == v1alpha1.ReasonNoRunToContinue
+	})
+}
+
+// ManualRun returns the manual run of a Unit while the Unit is Running, or nil.
+func ManualRun(status *v1alpha1.UnitStatus) *v1alpha1.ManualRun {
+	if status.Run == nil || status.State != v1alpha1.UnitRunning {
+		return nil
+	}
+	return status.Run.Manual
+}
+
 // RunParameters returns the parameters that the run of a Unit has after a START or RESTART.
 func RunParameters(unit *v1alpha1.Unit, command *v1alpha1.UnitCommandRecord) []v1alpha1.ParameterValue {
 	if run := unit.Status.Run; run != nil && command.Command == v1alpha1.CommandRestart {
@@ -43,8 +68,11 @@ func CheckRunParameters(unit *v1alpha1.Unit, command *v1alpha1.UnitCommandRecord
 	before := RunParameters(unit, &v1alpha1.UnitCommandRecord{Command: command.Command})
 	for i, parameter := range RunParameters(unit, command) {
 		names = append(names, parameter.Name)
-		rule := rangeRule(&unit.Spec.Parameters[i], parameter.Value)
-		if rule == "" && command.Command == v1alpha1.CommandRestart && parameter != before[i] {
+		declared := unit.Spec.Parameters[i]
+		var rule string
+		if limits := DescribeRange(declared); limits != "" && (parameter.Value < *declared.Range.Low || parameter.Value > *declared.Range.High) {
+			rule = "must be from " + limits
+		} else if command.Command == v1alpha1.CommandRestart && parameter != before[i] {
 			rule = restartRule(unit, parameter.Name)
 		}
 		if rule != "" {
@@ -60,17 +88,17 @@ func CheckRunParameters(unit *v1alpha1.Unit, command *v1alpha1.UnitCommandRecord
 	return errs
 }
 
-// rangeRule returns the rule that a value of a parameter breaks, or "".
-func rangeRule(parameter *v1alpha1.UnitParameter, value float64) string {
-	limits := parameter.Range
-	if limits == nil || limits.Low == nil || limits.High == nil || (value >= *limits.Low && value <= *limits.High) {
+// DescribeParameter returns a value of a parameter with its unit, such as "40 l".
+func DescribeParameter(declared v1alpha1.UnitParameter, value float64) string {
+	return strings.TrimSpace(v1alpha1.FormatNumber(value) + " " + declared.EngineeringUnit)
+}
+
+// DescribeRange returns the range of a parameter, such as "10 to 80 l", or "".
+func DescribeRange(declared v1alpha1.UnitParameter) string {
+	if declared.Range == nil || declared.Range.Low == nil || declared.Range.High == nil {
 		return ""
 	}
-	rule := fmt.Sprintf("must be from %s to %s", v1alpha1.FormatNumber(*limits.Low), v1alpha1.FormatNumber(*limits.High))
-	if parameter.EngineeringUnit != "" {
-		rule += " " + parameter.EngineeringUnit
-	}
-	return rule
+	return v1alpha1.FormatNumber(*declared.Range.Low) + " to " + DescribeParameter(declared, *declared.Range.High)
 }
 
 // restartRule returns why RESTART must not change a parameter, or "": a device would keep the previous value.

@@ -145,7 +145,6 @@ func TestTagQueryRefusals(t *testing.T) {
 			{"tags=other/*", 200, 0},
 			{"limit=10", 200, 10},
 			{"limit=10&continue=m/t7", 200, 3},
-			{"outputs=true", 200, 0},
 			{"limit=30001", 400, 0},
 			{"since=1h&tags=m/t1*", 200, 11},
 			{"since=1h&tags=m/t?", 200, 0},

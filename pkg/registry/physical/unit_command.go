@@ -344,22 +344,12 @@ func advice(unit *physical.Unit, refused physical.UnitCommandName) string {
 	return allowedCommands(unit, refused)
 }
 
-func noRunToContinue(blocker physical.UnitBlocker) bool {
-	return blocker.Reason == physical.ReasonNoRunToContinue
-}
-
 // allowedCommands lists the commands that the Unit's state allows, except the refused ones, and explains the state.
 func allowedCommands(unit *physical.Unit, refused ...physical.UnitCommandName) string {
-	if slices.ContainsFunc(unit.Status.Blockers, noRunToContinue) {
-		refused = append(refused, physical.CommandRestart)
-	}
-	if !unit.Status.FailedStop.Latched() {
-		refused = append(refused, physical.CommandClear)
-	}
 	state := unit.Status.State
 	var commands []string
-	for _, command := range validation.UnitCommands() {
-		if allows(state, command) && !slices.Contains(refused, command) {
+	for _, command := range effective.AllowedCommands(state, unit) {
+		if !slices.Contains(refused, physical.UnitCommandName(command)) {
 			commands = append(commands, string(command))
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -69,7 +70,7 @@ func newUnitTable(clock clock.PassiveClock) unitTable {
 
 // stateText returns a text such as "Held" or "Running(Manual)".
 func stateText(u *physical.Unit) string {
-	if run := u.Status.Run; run != nil && run.Manual != nil && u.Status.State == physical.UnitRunning {
+	if effective.ManualRun(&u.Status) != nil {
 		return withDetail(string(u.Status.State), physical.ReasonManual)
 	}
 	return string(u.Status.State)

@@ -37,7 +37,6 @@ func checkAllowed(unit *physical.Unit, writes []declaredWrite, now time.Time) er
 // brokenRule returns why a user must not make a write while the Unit is Idle, Held or Running, or "".
 func brokenRule(unit *physical.Unit, write declaredWrite, now time.Time) string {
 	state := unit.Status.State
-	run := unit.Status.Run
 	switch {
 	case state != physical.UnitRunning && write.role == physical.TagRoleSetpoint:
 		return ""
@@ -45,7 +44,7 @@ func brokenRule(unit *physical.Unit, write declaredWrite, now time.Time) string 
 		return "is not a Setpoint, so it can only be written in state Running. To move equipment by hand, use start --manual"
 	case state == physical.UnitHeld:
 		return "is not a Setpoint, so it can only be written in state Running. To move equipment by hand, use restart --manual"
-	case run != nil && run.Manual != nil:
+	case effective.ManualRun(&unit.Status) != nil:
 		return toleranceRule(unit, write, now)
 	}
 	for _, name := range physical.SequenceNames() {

@@ -270,7 +270,7 @@ func (d *draft) interlockBlockers(trips []v1alpha1.TrippedInterlock) []v1alpha1.
 
 // lostValueBlockers returns the lost Setpoints and the fallen counter that refuse an automatic START or RESTART.
 func (d *draft) lostValueBlockers() []v1alpha1.UnitBlocker {
-	if !beginsRun(nextCommand(d.state())) || !d.runtime.inContact || !d.runtime.reportsOn(d.unit) {
+	if !beginsRun(nextCommand(d.state())) || !d.runtimeReports() {
 		return nil
 	}
 	return reportedBlockers(d.runtime.reported.Blockers)

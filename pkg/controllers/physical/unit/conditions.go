@@ -99,7 +99,7 @@ func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 		return metav1.ConditionFalse, reason, joinSome(all)
 	case len(d.modules) == 0:
 		return metav1.ConditionTrue, v1alpha1.ReasonNoModules, "no ControlModule of the Unit has a tag"
-	case !d.runtime.inContact || !d.runtime.reportsOn(d.unit):
+	case !d.runtimeReports():
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so no tag has a current value"
 	case len(d.modules) == 1:
 		return metav1.ConditionTrue, v1alpha1.ReasonModulesOnline, "the required device is Online" + d.unreadableTags()
@@ -209,7 +209,7 @@ func (d *draft) setRuntimeReady() {
 
 // setWatchdogFailed sets or removes the condition. While the runtime is silent, the condition stays.
 func (d *draft) setWatchdogFailed() {
-	if !d.runtime.inContact || !d.runtime.reportsOn(d.unit) {
+	if !d.runtimeReports() {
 		return
 	}
 	var failed []string

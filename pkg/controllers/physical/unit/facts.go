@@ -126,6 +126,9 @@ func (r runtime) reportsOn(unit *v1alpha1.Unit) bool {
 	return r.reported.Runtime.UID != "" && r.reported.Runtime.UID == string(unit.UID)
 }
 
+// runtimeReports reports whether the runtime is in contact, and its reported state is about this Unit.
+func (f facts) runtimeReports() bool { return f.runtime.inContact && f.runtime.reportsOn(f.unit) }
+
 // latch returns the runtime's own decision to hold or complete, or nil. Users who may edit the namespace can replace the pod, so texts that
 // a status cannot store are dropped: they would block every other hold.
 func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {

@@ -21,7 +21,7 @@ import (
 // reportedFailedStop returns the latch that the runtime has now, in a form that a status can store, or nil. The runtime may be compromised.
 func (d *draft) reportedFailedStop() *v1alpha1.FailedStop {
 	reported := d.runtime.reported.FailedStop
-	if reported == nil || !d.runtime.inContact || !d.runtime.reportsOn(d.unit) {
+	if reported == nil || !d.runtimeReports() {
 		return nil
 	}
 	return &v1alpha1.FailedStop{
@@ -41,7 +41,7 @@ func (d *draft) setFailedStop() {
 		if stored == nil || reported.ID != stored.ID {
 			d.status.FailedStop = reported
 		}
-	case stored != nil && d.runtime.inContact && d.runtime.reportsOn(d.unit) && d.runtime.reported.ProvenStop == stored.ID:
+	case stored != nil && d.runtimeReports() && d.runtime.reported.ProvenStop == stored.ID:
 		d.status.FailedStop = nil
 		d.event(corev1.EventTypeNormal, v1alpha1.ReasonStopProven, "the equipment has stayed stopped since CLEAR")
 	}
@@ -53,7 +53,7 @@ func (d *draft) clear(c *v1alpha1.UnitCommandRecord) {
 	case !d.status.FailedStop.Latched():
 		d.refuseCommand(c, "no failed stop is latched")
 		return
-	case !d.runtime.inContact || !d.runtime.reportsOn(d.unit):
+	case !d.runtimeReports():
 		// The watchdogs would run again whenever a runtime returns.
 		d.refuseCommand(c, "the runtime does not answer. Send CLEAR again when it does")
 		return

@@ -28,7 +28,7 @@ const (
 
 // tripped returns the declared interlocks that the runtime reports as tripped now, including bypassed ones.
 func (d *draft) tripped() []v1alpha1.TrippedInterlock {
-	if !d.runtime.inContact || !d.runtime.reportsOn(d.unit) {
+	if !d.runtimeReports() {
 		return nil
 	}
 	var all []v1alpha1.TrippedInterlock
@@ -114,7 +114,7 @@ func (d *draft) permissive() *runtimeapi.Permissive {
 // awaitsPermissive reports whether the runtime still has to read tags for the pending command. A runtime that is not ready is a blocker,
 // which an override ignores only if the Unit has no conditions.
 func (d *draft) awaitsPermissive() bool {
-	return checkOf(d.unit) != nil && d.permissive() == nil && d.runtime.inContact && d.runtime.reportsOn(d.unit)
+	return checkOf(d.unit) != nil && d.permissive() == nil && d.runtimeReports()
 }
 
 // setInterlocks sets status.interlocks. While the runtime is silent, the entries stay.

@@ -106,7 +106,7 @@ func (c *Controller) addConnections(f *facts) {
 	for i := range f.modules {
 		f.modules[i].connection = connection{}
 	}
-	if !f.runtime.inContact || !f.runtime.reportsOn(f.unit) {
+	if !f.runtimeReports() {
 		return
 	}
 	lost := map[string]bool{}

@@ -29,7 +29,7 @@ func (d *draft) setPublishing() {
 		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionPublishing)
 	case d.runtime.awaited:
 		// Keep the condition until the runtime has had time to report to the new controllers.
-	case !d.runtime.inContact || !d.runtime.reportsOn(d.unit):
+	case !d.runtimeReports():
 		set(metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer")
 	case reported == nil || (reported.Broker != "" && !namesBroker(d.unit.Spec.Publish, reported.Broker)):
 		set(metav1.ConditionUnknown, v1alpha1.ReasonBrokerConnecting, "the runtime has not loaded spec.publish yet")

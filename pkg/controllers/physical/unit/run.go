@@ -14,7 +14,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
-	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // beginsRun reports whether a command begins or continues a run.
@@ -82,12 +81,7 @@ func (d *draft) toleratedBy(c *v1alpha1.UnitCommandRecord) []string {
 }
 
 // manual returns the manual run while the Unit is Running in one, and otherwise nil.
-func (d *draft) manual() *v1alpha1.ManualRun {
-	if d.status.Run == nil || d.state() != isa88.Running {
-		return nil
-	}
-	return d.status.Run.Manual
-}
+func (d *draft) manual() *v1alpha1.ManualRun { return effective.ManualRun(&d.status) }
 
 // withoutExcused returns the trips that also count in a manual run. The runtime holds the Unit if a tolerated interlock goes blind.
 func (d *draft) withoutExcused(trips []v1alpha1.TrippedInterlock, tolerated []string) []v1alpha1.TrippedInterlock {
@@ -100,7 +94,7 @@ func (d *draft) withoutExcused(trips []v1alpha1.TrippedInterlock, tolerated []st
 func (d *draft) dropTolerated() {
 	manual := d.manual()
 	reported := &d.runtime.reported
-	if manual == nil || !d.runtime.inContact || !d.runtime.reportsOn(d.unit) || !reported.IsActiveRuntime || reported.Desired == nil {
+	if manual == nil || !d.runtimeReports() || !reported.IsActiveRuntime || reported.Desired == nil {
 		return
 	}
 	if executed := reported.Desired.Manual(); executed != nil && executed.CommandID == manual.CommandID && reported.Latch == nil {

@@ -58,7 +58,7 @@ func stepsExpired(unit *v1alpha1.Unit, inState time.Duration, now time.Time) boo
 // setSequence copies the progress of the sequence from the reported state. Call it before the state changes.
 func (d *draft) setSequence() {
 	reported := d.runtime.reported
-	if !d.runtime.inContact || !reported.IsActiveRuntime || reported.Desired == nil || !d.runtime.reportsOn(d.unit) {
+	if !d.runtimeReports() || !reported.IsActiveRuntime || reported.Desired == nil {
 		return
 	}
 	// The runtime completes a run before it gets the desired state for that.

@@ -102,11 +102,7 @@ func (s *server) getTags(req *http.Request) (any, *wire.Error) {
 		return nil, wire.Invalid(err.Error())
 	}
 	current := s.Unit.Config()
-	tags := config.Matching(current.Tags, query.Tags)
-	if query.Outputs {
-		tags = slices.DeleteFunc(slices.Clone(tags), func(t *config.Tag) bool { return t.HoldValue == nil })
-	}
-	tags, next := page(tags, query)
+	tags, next := page(config.Matching(current.Tags, query.Tags), query)
 	if len(tags) > runtimeapi.MaxListed {
 		return nil, wire.Invalid(fmt.Sprintf(
 			"a response has at most %d tags, but this one would have %d; use the parameters tags or limit, or kubectl fieldplane tags",

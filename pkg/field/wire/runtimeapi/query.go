@@ -25,8 +25,6 @@ type TagQuery struct {
 	Since time.Duration
 	// Tags has patterns for CONTROLMODULE/TAG, in which * matches any text. Without patterns, the response has all tags.
 	Tags []string
-	// Outputs leaves out the tags without a hold value.
-	Outputs bool
 	// Limit is the maximum number of tags in the response, or 0 for all. Continue is the TagList.Continue of the previous response.
 	Limit    int
 	Continue string
@@ -34,7 +32,7 @@ type TagQuery struct {
 
 // ParseTagQuery checks the parameters of a URL. The error names the parameter and the rule.
 func ParseTagQuery(parameters url.Values) (TagQuery, error) {
-	query := TagQuery{Tags: parameters["tags"], Outputs: parameters.Has("outputs"), Continue: parameters.Get("continue")}
+	query := TagQuery{Tags: parameters["tags"], Continue: parameters.Get("continue")}
 	if limit := parameters.Get("limit"); limit != "" {
 		var err error
 		if query.Limit, err = strconv.Atoi(limit); err != nil || query.Limit < 0 || query.Limit > MaxListed {
@@ -79,9 +77,6 @@ func (q TagQuery) Encode() string {
 	values := url.Values{"tags": q.Tags}
 	if q.Since > 0 {
 		values.Set("since", q.Since.String())
-	}
-	if q.Outputs {
-		values.Set("outputs", "true")
 	}
 	if q.Limit > 0 {
 		values.Set("limit", strconv.Itoa(q.Limit))

@@ -76,7 +76,7 @@ func (r *IOModuleRules) controlModulesOf(ctx context.Context, namespace, unit st
 
 // validateUnitsOf warns if a ControlModule breaks the logic of its Unit. stored is nil for a new ControlModule.
 //
-// The Unit can name a new tag only after the ControlModule has it, so an edit is never refused: that of the Unit may come next.
+// The Unit can name a new tag only after the ControlModule has it, so an edit is never refused: the edit of the Unit may come next.
 // A Unit can always name a ControlModule that does not exist. Therefore its creation is refused if the Unit then could not stop.
 func (r *IOModuleRules) validateUnitsOf(ctx context.Context, modules *moduleReader, stored, updated *v1alpha1.ControlModule) error {
 	units := []string{updated.Spec.UnitRef.Name}

@@ -328,7 +328,7 @@ func tagAge(tag *v1alpha1.TagValue, now time.Time) string {
 	}
 }
 
-// completeTags completes the tags of a Unit that fit the command. offers gets no Unit if the user may not read the Unit.
+// completeTags completes the tags of a Unit that fit the command. offers gets nil if the user may not read the Unit.
 func completeTags(
 	env connection.Environment, cmd *cobra.Command, unit, toComplete, suffix string,
 	offers func(unit *v1alpha1.Unit, tag string, role v1alpha1.TagRole) bool,

@@ -61,7 +61,7 @@ func (e *Effects) OnLogicAtRest(spec *v1alpha1.UnitSpec) []string {
 	return slices.Concat(e.onLogic, e.changesOf(usedAtRest(spec)))
 }
 
-// OnRefresh describes the changes of the Setpoints whose last value the runtime writes again and again, also in Idle.
+// OnRefresh describes the changes of the Setpoints whose last value the runtime refreshes, also in Idle.
 func (e *Effects) OnRefresh(writes []v1alpha1.TagWriteRecord) []string {
 	return e.changesOf(slices.DeleteFunc(slices.Clone(e.refreshed), func(tag runtimeapi.TagKey) bool {
 		return !slices.ContainsFunc(writes, func(write v1alpha1.TagWriteRecord) bool { return write.Tag == tag.Path() })

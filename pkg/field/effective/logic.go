@@ -122,7 +122,7 @@ func (r Reference) toTagsOf(condition *v1alpha1.TagCondition, path *field.Path) 
 	return all
 }
 
-// sideOf returns how the name of the field with a comparison's limit begins.
+// sideOf returns "above" or "below": the prefix of the field that has a comparison's limit.
 func sideOf(c v1alpha1.TagComparison) string {
 	if c.IsAbove() {
 		return "above"
@@ -249,7 +249,7 @@ func (c Config) findTags(references []Reference, channelsOf func(module string) 
 
 // CheckReferences returns an error for each reference whose tag does not exist or does not fit its use. The type is
 // field.ErrorTypeNotFound if the tag may come later, because its ControlModule or the IOModule of a tagsFrom does not exist yet.
-// The references must include all those of the Unit's logic. The result includes that of CheckStop, so a Unit without any can have errors.
+// The references must include all those of the Unit's logic. It also runs CheckStop, so a Unit without references can have errors.
 func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field.ErrorList {
 	channelsOf := specOf.channels()
 	tags := c.findTags(references, channelsOf)

@@ -82,7 +82,7 @@ func (c Config) checkStopSequence(
 				`is a Setpoint, which %s must not write. If it stops the equipment, give it a holdValue or "role: Command"`, name)))
 		case tag.Pulse != nil:
 			pulses += tag.Pulse.Duration
-			// To release a button stops nothing.
+			// The release of a button stops nothing.
 			stops = stops || !SameValue(r.Write.Value, "0")
 		case tag.Role == v1alpha1.TagRoleCommand:
 			stops = true

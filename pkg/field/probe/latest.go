@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// latest has the last response to a question that all clients of a device ask: a check, or the identity.
-// A client that has waited for the line takes a response that arrived meanwhile. Otherwise each client would repeat the question on a line
+// latest has the last response to a request that all clients of a device make: Check or Identify.
+// A client that has waited for the line takes a response that arrived meanwhile. Otherwise each client would repeat the request on a line
 // that is already too busy, and leave no time for the tags of interlocks.
 type latest[A any] struct {
 	mu       sync.Mutex

@@ -71,7 +71,7 @@ func toleranceRule(unit *physical.Unit, write declaredWrite, now time.Time) stri
 	return ""
 }
 
-// startsNothing reports whether the write is that of a Setpoint, a hold value, or a Command that stops or ends a pulse.
+// startsNothing reports whether the write sets a Setpoint or a hold value, sends a stop Command, or ends a pulse.
 func (w declaredWrite) startsNothing(sequences *physical.Sequences) bool {
 	switch {
 	case w.holdValue != nil:

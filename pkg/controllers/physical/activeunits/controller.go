@@ -80,7 +80,7 @@ func (c *Controller) unitChanged(before, after metav1.Object) {
 	}
 }
 
-// entryOf returns how the ConfigMap names a Unit, or "" if the Unit is at rest and safe.
+// entryOf returns the entry of a Unit in the ConfigMap, or "" if the Unit is at rest and safe.
 func entryOf(object metav1.Object) string {
 	switch unit, _ := object.(*v1alpha1.Unit); {
 	case unit == nil || unit.Status.State == "":

@@ -23,10 +23,10 @@ import (
 const (
 	// StartGrace is the time in which a new leader connects to all runtimes. It outlasts the leases that the previous leader has granted.
 	StartGrace = runtimeapi.ContactTimeout
-	// quiet is the silence that has no effect.
+	// quiet is how long a runtime may be silent without any effect.
 	quiet = wire.StaleAfter
-	// moment is the shortest time until the next decision.
-	moment = 20 * time.Millisecond
+	// minRecheck is the shortest time until the next decision.
+	minRecheck = 20 * time.Millisecond
 )
 
 // Plan is the decision about the runtimes of a Unit.
@@ -44,7 +44,7 @@ type Plan struct {
 	pods      PodPlan
 }
 
-// Phase returns the phase for the desired state that has a state.
+// Phase returns the phase for a desired state with this state of the Unit.
 func (p Plan) Phase(state isa88.State) runtimeapi.Phase {
 	if p.unwatched && isa88.Holdable(state) {
 		return runtimeapi.PhaseUnwatched
@@ -131,7 +131,7 @@ func decide(f facts) Plan {
 	case !mayJudge && (ended || !named.InContact):
 		plan.Recheck = StartGrace - f.uptime
 	case !lost && !named.InContact && successor.UID != "":
-		plan.Recheck = quiet - named.Silent + moment
+		plan.Recheck = quiet - named.Silent + minRecheck
 	}
 	plan.pods = f.planPods(plan.Active.UID)
 	return plan
@@ -163,17 +163,17 @@ func (f facts) successor(named runtimelink.Contact, fits func(runtimelink.Contac
 	return best
 }
 
-// isOlder reports whether a runtime has come before the named one, which has replaced it.
+// isOlder reports whether a runtime was created before the named one, which has replaced it.
 func isOlder(c, named runtimelink.Contact) bool { return !named.Gone && c.Compare(named) < 0 }
 
-// mayBePrevious reports whether a runtime may still take itself for the active one.
+// mayBePrevious reports whether a runtime may still act as the active one.
 func mayBePrevious(c, named runtimelink.Contact) bool {
 	echo := c.Reported.Desired
 	knowsSuccessor := echo != nil && echo.ActiveRuntime == string(named.UID)
 	return isOlder(c, named) && !c.Reported.SteppedDown && !knowsSuccessor
 }
 
-// leaseLeft returns the time for which any of the runtimes can still have a lease at least, or 0 if none has one.
+// leaseLeft returns the minimum time until none of the runtimes has a lease, or 0 if none has one now.
 func (f facts) leaseLeft(contacts []runtimelink.Contact, named runtimelink.Contact) time.Duration {
 	left := time.Duration(0)
 	for _, c := range contacts {
@@ -182,7 +182,7 @@ func (f facts) leaseLeft(contacts []runtimelink.Contact, named runtimelink.Conta
 		}
 		// This includes a runtime that has stepped down: its program may restart.
 		if c.Renewing {
-			left = max(left, moment)
+			left = max(left, minRecheck)
 		}
 		if mayBePrevious(c, named) {
 			// The previous leader may have ended during a switchover.
@@ -212,7 +212,7 @@ func (f facts) canSwitchOver(active, standby runtimelink.Contact) bool {
 }
 
 // isWatched reports whether the server or a runtime has watched the run all the time. If both were lost, as in a power cut, the devices may
-// have restarted unnoticed. Each remembers that only in memory, so a wrong clock or an old file cannot hide such a gap.
+// have restarted unnoticed. Each records this only in memory, so a wrong clock or an old file cannot hide such a gap.
 func (f facts) isWatched() bool {
 	// A runtime that has found a gap is active too, but has a latch.
 	hasWatched := func(c runtimelink.Contact) bool {

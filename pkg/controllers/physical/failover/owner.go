@@ -54,7 +54,7 @@ type record struct {
 	trouble trouble
 }
 
-// trouble describes a Unit whose active runtime does not operate. It is the zero value for any other.
+// trouble describes a Unit whose active runtime does not operate. For other Units it is the zero value.
 type trouble struct {
 	situation situation
 	patience  time.Duration

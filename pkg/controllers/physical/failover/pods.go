@@ -157,7 +157,7 @@ func (f facts) keeps(pod, active types.UID, plan PodPlan) bool {
 // nextCheck returns the time until the next decision about a pod that becomes overdue after a time.
 func (f facts) nextCheck(untilOverdue time.Duration) time.Duration {
 	if until := max(untilOverdue, StartGrace-f.uptime); until >= 0 && patienceOf(f.unit) > 0 {
-		return min(until+moment, PodCheck)
+		return min(until+minRecheck, PodCheck)
 	}
 	return PodCheck
 }

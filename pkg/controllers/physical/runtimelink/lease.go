@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// FenceTime is how long after a reported state the lease for it has effects. A write that was sent at its end needs time to arrive.
+	// FenceTime is how long a lease can have an effect after its reported state. A write at the end of the lease needs time to arrive.
 	FenceTime = runtimeapi.Lease + 2*time.Second
 	// stall is the gap between two checks of the contacts that shows a pause of the server.
 	stall = time.Second
@@ -21,7 +21,7 @@ type lease struct {
 	// heard is from the newest reported state, which arrived at heardAt.
 	heard   runtimeapi.RuntimeInfo
 	heardAt time.Time
-	// endsAt is the time at which the last granted lease has no effect any longer.
+	// endsAt is the time at which the last granted lease no longer has an effect.
 	endsAt time.Time
 }
 

@@ -398,7 +398,7 @@ func (s *session) accepts() bool {
 	return s.desired == nil || s.clock.Since(s.lastAcceptedAt) <= maxDesiredAge
 }
 
-// setTerminating reports whether the value changed.
+// setTerminating records that the pod is being deleted, and reports whether that is new.
 func (s *session) setTerminating() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -70,7 +70,7 @@ func (d *draft) clear(c *v1alpha1.UnitCommandRecord) {
 	d.event(corev1.EventTypeWarning, v1alpha1.ReasonEquipmentMayMove, "%s", describeCommand(string(c.Command), c))
 }
 
-// awaitsClear reports whether the runtime has not received the last CLEAR yet. Until it has, the status must keep that.
+// awaitsClear reports whether the runtime has not received the last CLEAR yet. Until then, the status must keep the cleared stop.
 func (d *draft) awaitsClear() bool {
 	return d.status.FailedStop != nil && !d.status.FailedStop.Latched() && d.reportedFailedStop() != nil
 }

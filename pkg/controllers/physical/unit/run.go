@@ -120,7 +120,7 @@ func (d *draft) manualCauses() []v1alpha1.UnitHoldCause {
 	}}
 }
 
-// setManualRun sets or removes the condition.
+// setManualRun sets or removes the condition ManualRun.
 func (d *draft) setManualRun() {
 	manual := d.manual()
 	if manual == nil {

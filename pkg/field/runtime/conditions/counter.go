@@ -43,7 +43,7 @@ func (m *Monitor) followCounter() {
 	}
 }
 
-// continueFrom takes the history that a previous runtime has reported. Each may be nil.
+// continueFrom takes the history that a previous runtime has reported. c and previous may be nil.
 func (c *counter) continueFrom(previous *runtimeapi.Counter) {
 	if c != nil && previous != nil && !c.fallen() && c.StartedAt.Equal(previous.StartedAt) && c.Tag == previous.Tag {
 		c.Counter = *previous

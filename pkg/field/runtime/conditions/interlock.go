@@ -31,7 +31,7 @@ type interlock struct {
 
 func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) *interlock {
 	i := &interlock{watch: newWatch(condition, now), name: name}
-	// A soak must not get shorter.
+	// Time without readings must not shorten the delay of completeWhen, such as a soak time.
 	i.countsGaps = name != v1alpha1.ObjectCompleteWhen
 	return i
 }

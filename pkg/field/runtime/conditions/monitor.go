@@ -31,7 +31,7 @@ type Run struct {
 	Parameters []v1alpha1.ParameterValue
 	// Manual is nil unless the Unit is Running in a manual run.
 	Manual *v1alpha1.ManualRun
-	// Override is true if the last START or RESTART had it.
+	// Override is true if the last START or RESTART had spec.override.
 	Override bool
 }
 
@@ -248,7 +248,7 @@ func (m *Monitor) mayComplete() bool {
 	return !m.completion.tolerated && (state == isa88.Running || (isa88.Holdable(state) && m.completion.condition.Delay() == 0))
 }
 
-// Judge returns the verdict for a state of the Unit.
+// Judge returns the verdict for the state and the run of the Unit.
 func (m *Monitor) Judge(run Run) Verdict {
 	m.mu.Lock()
 	defer m.mu.Unlock()

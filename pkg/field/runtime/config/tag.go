@@ -182,8 +182,8 @@ func (t *Tag) IsHoldValue(raw any) bool {
 	return err == nil && SameRaw(hold, raw)
 }
 
-// Shows reports whether a device's raw value is a value that was written. The device may round a measure, but not a code or a count, and
-// never to 0 or to the hold value.
+// Shows reports whether a device's raw value is a value that was written. The device may round a measurement, but not a code or a count,
+// and never to 0 or to the hold value.
 func (t *Tag) Shows(raw any, written string) bool {
 	dataType := driver.TypeOf(raw)
 	if sent, err := t.Scaling.Raw(written, dataType); err == nil && SameRaw(sent, raw) {
@@ -192,8 +192,8 @@ func (t *Tag) Shows(raw any, written string) bool {
 	text := t.Display(raw)
 	shown, shownErr := strconv.ParseFloat(text, 64)
 	wanted, wantedErr := strconv.ParseFloat(strings.TrimSpace(written), 64)
-	isMeasure := shownErr == nil && wantedErr == nil && dataType != driver.String && (t.Scaling.On() || !dataType.Integer())
-	if !isMeasure || shown == 0 || t.IsHoldValue(raw) {
+	isMeasurement := shownErr == nil && wantedErr == nil && dataType != driver.String && (t.Scaling.On() || !dataType.Integer())
+	if !isMeasurement || shown == 0 || t.IsHoldValue(raw) {
 		return false
 	}
 	// A converter with 10 bits has steps of a thousandth.

@@ -13,7 +13,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 )
 
-// putDesiredState applies a desired state. It does not refuse unknown fields, because it may be a hold. But it is no lease then.
+// putDesiredState applies a desired state. It does not refuse unknown fields, because it may be a hold. It then grants no lease.
 func (s *server) putDesiredState(ctx context.Context, body []byte) (any, *wire.Error) {
 	var desired runtimeapi.DesiredState
 	unknown, err := kjson.UnmarshalStrict(body, &desired)

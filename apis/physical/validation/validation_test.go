@@ -865,6 +865,7 @@ func TestScaleFrom(t *testing.T) {
 			check(t, ValidateIOModule(module), want)
 		})
 	}
-	check(t, validateTags([]physical.Tag{{Name: "t", Channel: "c", ScaleFrom: "sf", Access: physical.AccessReadWrite, HoldValue: new("0")}}),
+	scaledOutput := physical.Tag{Name: "t", Channel: "c", ScaleFrom: "sf", Access: physical.AccessReadWrite, HoldValue: new("0")}
+	check(t, validateTags([]physical.Tag{scaledOutput}),
 		"spec.tags[0].scaleFrom")
 }

@@ -68,11 +68,8 @@ func CheckRunParameters(unit *v1alpha1.Unit, command *v1alpha1.UnitCommandRecord
 	before := RunParameters(unit, &v1alpha1.UnitCommandRecord{Command: command.Command})
 	for i, parameter := range RunParameters(unit, command) {
 		names = append(names, parameter.Name)
-		declared := unit.Spec.Parameters[i]
-		var rule string
-		if limits := DescribeRange(declared); limits != "" && (parameter.Value < *declared.Range.Low || parameter.Value > *declared.Range.High) {
-			rule = "must be from " + limits
-		} else if command.Command == v1alpha1.CommandRestart && parameter != before[i] {
+		rule := rangeRule(unit.Spec.Parameters[i], parameter.Value)
+		if rule == "" && command.Command == v1alpha1.CommandRestart && parameter != before[i] {
 			rule = restartRule(unit, parameter.Name)
 		}
 		if rule != "" {
@@ -99,6 +96,15 @@ func DescribeRange(declared v1alpha1.UnitParameter) string {
 		return ""
 	}
 	return v1alpha1.FormatNumber(*declared.Range.Low) + " to " + DescribeParameter(declared, *declared.Range.High)
+}
+
+// rangeRule returns the rule that a value of a parameter breaks, or "".
+func rangeRule(declared v1alpha1.UnitParameter, value float64) string {
+	limits := DescribeRange(declared)
+	if limits == "" || (value >= *declared.Range.Low && value <= *declared.Range.High) {
+		return ""
+	}
+	return "must be from " + limits
 }
 
 // restartRule returns why RESTART must not change a parameter, or "": a device would keep the previous value.

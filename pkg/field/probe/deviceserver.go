@@ -125,12 +125,13 @@ func serveDevice[R any](p *Probe, verb string, limit slots, do func(context.Cont
 		if r.Header.Get(probeapi.HoldHeader) == "true" {
 			ctx = driver.ForHold(ctx)
 			slots = limit.hold
-		} else if verb == "write" {
-			// An unknown field could be a condition of the write.
-			decode = device.Decode
 		} else if r.Header.Get(probeapi.ConditionHeader) == "true" {
 			ctx = driver.ForCondition(ctx)
 			slots = limit.condition
+		}
+		if verb == "write" && !driver.IsForHold(ctx) {
+			// An unknown field could be a condition of the write.
+			decode = device.Decode
 		}
 		response, err := func() (any, error) {
 			request, err := readRequest[R](w, r, decode)

@@ -194,6 +194,8 @@ func (o *Outputs) compareSafeWhen(feedback []conditions.Feedback, pulses []*conf
 	}
 	all := summarize(feedback)
 	switch {
+	case r.notSafe && shown.met && len(failures) == 0:
+		s.equipment = equipment(runtimeapi.EquipmentNotSafe, []string{"safeWhen is true again, but not confirmed yet"})
 	case r.notSafe:
 		s.equipment = equipment(runtimeapi.EquipmentNotSafe, append(shown.messages, failures...))
 	case r.safeSince.IsZero(), !all.met && !timeOver && !r.late && len(m.skipped) == 0:

@@ -24,7 +24,7 @@ const (
 const (
 	// HoldHeader is "true" for the calls of a hold (driver.ForHold).
 	HoldHeader = "Fieldplane-Hold"
-	// ConditionHeader is "true" for the reads that conditions depend on (driver.ForCondition).
+	// ConditionHeader is "true" for the reads that conditions depend on, and for watchdogs (driver.ForCondition).
 	ConditionHeader = "Fieldplane-Condition"
 	// DeviceHeader is Target.Device. Without it, the client means the device that the probe has.
 	DeviceHeader = "Fieldplane-Device"

@@ -92,6 +92,7 @@ func (r *Runtime) activate(next configs) {
 		r.publisher.Apply(published)
 		return
 	}
+	r.outputs.AwaitPulses()
 	r.devices.Apply(next.current, func(set *values.Set) {
 		r.outputs.Apply(set)
 		r.publisher.Apply(published)

@@ -262,3 +262,32 @@ func TestFailedStopHoldsCommandThatCrossedIt(t *testing.T) {
 		assert.Equal(t, "System outputs", s.heldFor())
 	})
 }
+
+// Req: E-08
+func TestOutputOfOtherUnitFailsNoStop(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(overfill, time.Second)
+		s.next(isa88.Stopped)
+		after(time.Minute)
+		s.next(isa88.Stopped, func(d *runtimeapi.DesiredState) { d.Skipped = []runtimeapi.TagKey{runtimeapi.ParseTagKey("m/pump")} })
+		plc.set("pump", true)
+		after(time.Minute)
+		assert.Nil(t, s.ReportedState().FailedStop)
+	})
+}
+
+// Each write takes longer than the period of the watchdog, so its next value is always due.
+//
+// Req: E-08, S-13
+func TestBusyWatchdogDelaysNoRewrite(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(overfill, time.Second, tagEntry("m/alive", "plc", watchdogBit+`,"period":"100ms"`))
+		s.next(isa88.Running)
+		plc.with(func(f *fakeDevice) { f.delay = 150 * time.Millisecond })
+		s.next(isa88.Holding)
+		after(3 * time.Second)
+		plc.set("pump", true)
+		after(time.Minute)
+		assert.Nil(t, s.ReportedState().FailedStop)
+	})
+}

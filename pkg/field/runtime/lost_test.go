@@ -332,3 +332,23 @@ func TestUncertainWriteLeavesSetpointLost(t *testing.T) {
 		assert.Equal(t, "ValueLost m/limit", reasons(i.permissive(isa88.Held, checks(v1alpha1.CommandRestart)).Blockers))
 	})
 }
+
+// Req: E-09
+func TestCompleteSequenceRefreshesNoLostOutput(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"completeWhen":{"tag":"m/level","above":80},"sequences":{"complete":[{"wait":"2m"}]}`, time.Second,
+			tagEntry("m/fan", "plc", `"dataType":"bool","access":"Write","holdValue":"false","refreshPeriod":"10s"`))
+		s.next(isa88.Running)
+		defer s.keepAlive()()
+		s.operate("fan", "true")
+		plc.set("level", uint16(90))
+		after(11 * time.Second)
+		require.Equal(t, "fan=true", plc.writes())
+		plc.cut()
+		after(3500 * time.Millisecond)
+		plc.restore()
+		after(time.Minute)
+		require.Contains(t, s.sequence(), "step 1 of 1")
+		assert.Empty(t, plc.writes())
+	})
+}

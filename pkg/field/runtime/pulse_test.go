@@ -213,3 +213,38 @@ func TestStopPulseIsWholeDespiteOtherDevice(t *testing.T) {
 		assert.Equal(t, "off=false", a.writes())
 	})
 }
+
+// Req: E-08
+func TestEditLeavesNoButtonPressed(t *testing.T) {
+	for name, entry := range map[string]string{
+		"another name":    tagEntry("m/jog", "plc", pushButton),
+		"another address": strings.Replace(tagEntry("m/on", "plc", pushButton), `"address":"on"`, `"address":"jog"`, 1),
+		"another role":    tagEntry("m/on", "plc", `"dataType":"bool","access":"Write","role":"Setpoint"`),
+	} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip(overfill, time.Second, tagEntry("m/on", "plc", pushButton))
+			s.next(isa88.Running)
+			s.operate("on", "true")
+			s.apply(strings.Replace(string(s.Config().File), tagEntry("m/on", "plc", pushButton), entry, 1))
+			after(time.Minute)
+			assert.Equal(t, "on=false", plc.writes(), name)
+		})
+	}
+}
+
+// In a planned move, the next runtime may have ended all pulses before this one begins.
+//
+// Req: E-08
+func TestRuntimeThatStepsDownEndsItsPulse(t *testing.T) {
+	for state, want := range map[isa88.State]string{isa88.Starting: "on=true on=false", isa88.Stopping: "off=true off=false"} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.sealIn()
+			s.next(state)
+			after(500 * time.Millisecond)
+			plc.with(func(f *fakeDevice) { f.delay = 400 * time.Millisecond })
+			s.outputs.StepDown()
+			s.Stop()
+			assert.Equal(t, want, buttons(plc))
+		})
+	}
+}

@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -224,5 +225,48 @@ func TestRepeatedHoldPostponesNoAlarm(t *testing.T) {
 			after(3 * time.Second)
 		}
 		assert.Equal(t, "False", s.outputs.Standing().SafeState)
+	})
+}
+
+// Others go on while the disk stores the latch, so the reading that shows the safe state can come first.
+//
+// Req: E-05
+func TestOwnHoldOfSafeEquipmentRaisesNoAlarm(t *testing.T) {
+	for range 10 {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip(overfill+`,"safeWhen":[{"tag":"m/flow","below":1}]`, time.Second)
+			s.next(isa88.Running)
+			plc.set("level", uint16(99))
+			for range 30 {
+				after(100 * time.Millisecond)
+				require.Empty(t, s.outputs.Alarms())
+			}
+			require.NotEmpty(t, s.heldFor())
+		})
+	}
+}
+
+// The hold goes on until the disk has stored Running.
+//
+// Req: E-05
+func TestRestartSendsNoStopCommand(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.commandMachine(stopsWith(write("command", "4")))
+		for range 10 {
+			s.next(isa88.Holding)
+			after(time.Minute)
+			plc.writes()
+			var alarms []runtimeapi.Alarm
+			var observer sync.WaitGroup
+			observer.Go(func() {
+				for s.outputs.State() != isa88.Running && len(alarms) == 0 {
+					alarms = s.outputs.Alarms()
+				}
+			})
+			s.next(isa88.Running)
+			observer.Wait()
+			require.Empty(t, alarms)
+			require.NotContains(t, plc.writes(), "command=4")
+		}
 	})
 }

@@ -295,7 +295,13 @@ func (m *Monitor) failing(key runtimeapi.TagKey) bool {
 	return d != nil && d.State().Failing && !d.ProbeAway()
 }
 
-// enter begins the conditions that apply to new parameters, or in a new state.
+// Enter begins the conditions that apply to new parameters, or in a new state. Judge does that too.
+func (m *Monitor) Enter(run Run) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.enter(run, m.clock.Now())
+}
+
 func (m *Monitor) enter(run Run, now time.Time) {
 	previous := m.run
 	m.run = run
@@ -328,7 +334,7 @@ func (m *Monitor) enter(run Run, now time.Time) {
 		// The time of a hold or a start does not count.
 		m.completion.restart(now)
 	}
-	if isa88.Holds(run.State) != isa88.Holds(previous.State) {
+	if isa88.Holds(run.State) && !isa88.Holds(previous.State) {
 		for _, w := range m.safeWhen {
 			w.restart(now)
 		}

@@ -25,7 +25,7 @@ func (o *Outputs) PutDesiredState(ctx context.Context, desired runtimeapi.Desire
 	if refusal := o.accept(desired); refusal != nil {
 		return refusal
 	}
-	o.awaitDrained(ctx)
+	o.await(ctx, DrainTime, o.drained)
 	return nil
 }
 
@@ -193,7 +193,7 @@ func (o *Outputs) SetUnit(unit configfile.Unit) {
 	}
 }
 
-// StepDown forbids all writes until the program ends.
+// StepDown ends the open pulses at once, and forbids all other writes until the program ends.
 func (o *Outputs) StepDown() {
 	o.options.Log.Info("This runtime steps down", "pod", o.options.PodUID)
 	o.update(func(m *mode) { m.steppedDown = true })

@@ -102,14 +102,14 @@ func due(points []*point, requests []*request, c circumstances) task {
 // dueAt returns the next write of one tag.
 func dueAt(p *point, c circumstances) task {
 	switch {
+	case p.pulse != nil && c.active && p.pulse.owed && (p.pulse.startedIn == nil || p.pulse.startedIn == c.epoch):
+		return task{action: endPulse, point: p, at: p.pulse.endAt}
+	case p.pulse != nil && p.pulse.due(situation{now: c.now, lost: c.silent, outOfService: c.outOfService}):
+		return task{action: endPulse, point: p, at: c.now}
 	case !c.active || !p.tag.Writable():
 		return task{}
 	case p.tag.Role == v1alpha1.TagRoleWatchdog:
 		return task{action: feedWatchdog, point: p, at: p.watchdog.due}
-	case p.pulse != nil && p.pulse.owed && (p.pulse.startedIn == nil || p.pulse.startedIn == c.epoch):
-		return task{action: endPulse, point: p, at: p.pulse.endAt}
-	case p.pulse != nil && p.pulse.due(situation{now: c.now, lost: c.silent, outOfService: c.outOfService}):
-		return task{action: endPulse, point: p, at: c.now}
 	case p.tag.RefreshPeriod == 0 || goalOfTag(p, c) != keepLevel || p.level.lost != "" || c.silent:
 		return task{}
 	case p.level.uncertain && !p.compared(), c.enforced && p.atHoldValue() && !p.compared():

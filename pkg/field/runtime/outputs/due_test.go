@@ -55,7 +55,7 @@ func TestGoalAndWriteOfEachRole(t *testing.T) {
 		{"Setpoint", `"role":"Setpoint"`, "1", "K  K  K  K  K  K  K  K  -  -"},
 		{"Setpoint, refreshed", `"role":"Setpoint"` + refreshed, "1", "Kr K  Kr Kr Kr Kr Kr K  -  -"},
 		{"Command", `"role":"Command"`, "1", "-  -  -  -  -  -  -  -  -  -"},
-		{"Command, pressed", `"role":"Command","pulse":"1s"`, "1", "-p -p -p -p -p -p -p -p -  -"},
+		{"Command, pressed", `"role":"Command","pulse":"1s"`, "1", "-p -p -p -p -p -p -p -p -p -p"},
 		{"Command, released", `"role":"Command","pulse":"1s"`, "0", "-  -  -  -  -  -  -  -  -  -"},
 		{"Watchdog", `"role":"Watchdog"`, "", "-w -w -w -w -w -  -  -  -  -"},
 	} {

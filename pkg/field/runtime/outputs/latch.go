@@ -81,8 +81,10 @@ func (o *Outputs) nextLatch(m *mode) *runtimeapi.Latch {
 	if latch.Holds() && m.unsupervised(now) {
 		o.options.Metrics.Latches.Inc()
 	}
-	// The latch disarms interlocks.
-	o.options.Conditions.Changes.Notify()
+	// safeWhen begins with the hold. If it began after the disk has stored the latch, it would forget that the equipment is safe.
+	latched := *m
+	latched.latch = latch
+	o.options.Conditions.Enter(latched.run())
 	return latch
 }
 
@@ -142,9 +144,9 @@ func (o *Outputs) lostOutputs(m *mode) []runtimeapi.HoldCause {
 	for _, w := range m.sortedWriters {
 		for _, p := range w.points[:w.outputs] {
 			switch {
-			case p.level == nil:
+			case p.level == nil, !m.supervisesOutputs() && p.blind():
 			case !m.supervisesOutputs():
-				// Only differences in a run count.
+				// Only differences in a run count. A value that is not read stays lost, so that no refresh switches it on again.
 				p.level.differences = 0
 				p.level.lost = ""
 			case p.level.lost != "" && !p.writeOnce() && !w.outOfService() && len(causes) < maxCauses:

@@ -68,7 +68,7 @@ type mode struct {
 	override bool
 	// stored is true if the state file has the desired state and the latch.
 	stored bool
-	// steppedDown is true if another pod has the active runtime. This one writes nothing until its program ends.
+	// steppedDown is true if another pod has the active runtime. This one only ends its pulses.
 	steppedDown bool
 	// enforced is true while Outputs must have their hold values: from the end of a stop sequence until the Unit no longer holds.
 	enforced bool

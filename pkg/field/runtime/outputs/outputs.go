@@ -35,6 +35,8 @@ const (
 	tick = 250 * time.Millisecond
 	// idleWait is how long a loop sleeps when nothing is due. Changes wake it.
 	idleWait = time.Hour
+	// pulseLimit is the time for the longest pulse and its end.
+	pulseLimit = 7 * time.Second
 )
 
 // Options are the dependencies of Outputs.
@@ -158,11 +160,23 @@ func (o *Outputs) Run(ctx context.Context) {
 
 // Stop ends all writing, and the extra readings for conditions.
 func (o *Outputs) Stop() {
+	if o.SteppedDown() {
+		o.AwaitPulses()
+	}
 	o.options.Conditions.Apply(&values.Set{Config: &config.Config{}})
 	for _, w := range o.mode().writers {
 		w.finish()
 		o.locked(w.close)
 	}
+}
+
+// AwaitPulses waits until the end of each open pulse was tried. After an edit, the runtime may no longer know the button.
+func (o *Outputs) AwaitPulses() {
+	pressed := func(w *writer) bool {
+		owed := func(p *point) bool { return p.pulse != nil && p.pulse.owed }
+		return w.device != nil && (slices.ContainsFunc(w.points, owed) || (w.sending != nil && w.sending.tag.Pulse > 0))
+	}
+	o.await(context.Background(), pulseLimit, func() bool { return !slices.ContainsFunc(o.current.sortedWriters, pressed) })
 }
 
 // AwaitEnd returns when a program that was asked to end may end, at the latest after runtimeapi.EndLimit.
@@ -178,12 +192,9 @@ func (o *Outputs) AwaitEnd(ctx context.Context) {
 
 // mayEnd reports whether the Unit is at rest, another runtime has taken over, or the equipment is in its safe state.
 func (o *Outputs) mayEnd() bool {
-	m := o.mode()
-	if !m.isActive() || !isa88.Active(m.desired.State) {
-		return true
-	}
-	reported := o.ReportedState()
-	return m.holds() && m.stored && reported.AtGoal()
+	m := &o.current
+	o.assessStop(o.now())
+	return !m.isActive() || !isa88.Active(m.desired.State) || (m.holds() && m.stored && o.reportSafeState().AtGoal())
 }
 
 // observe gets readings of one device.
@@ -195,18 +206,17 @@ func (o *Outputs) observe(readings []values.Reading) {
 	}
 }
 
-// await waits until done returns true, but not longer than limit. It returns the last result of done.
-func (o *Outputs) await(ctx context.Context, limit time.Duration, done func() bool) bool {
+// await waits until done returns true, but not longer than limit. It calls done with the lock held, and returns its last result.
+func (o *Outputs) await(ctx context.Context, limit time.Duration, done func() bool) (isDone bool) {
 	changed, cancel := o.options.Changes.Subscribe()
 	defer cancel()
-	began := o.now()
-	for !done() {
-		remaining := limit - o.now().Sub(began)
-		if remaining <= 0 || !notify.Wait(ctx, o.options.Clock, remaining, changed) {
-			return false
+	deadline := o.now().Add(limit)
+	for {
+		o.locked(func() { isDone = done() })
+		if remaining := deadline.Sub(o.now()); isDone || remaining <= 0 || !notify.Wait(ctx, o.options.Clock, remaining, changed) {
+			return isDone
 		}
 	}
-	return true
 }
 
 func (o *Outputs) locked(do func()) {

@@ -27,7 +27,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	o.assessStop(o.now())
 	m := &o.current
 	drained := o.drained()
-	reported := o.reportSafeState()
+	reported := *o.reportSafeState()
 	reported.Desired = m.desired
 	reported.Latch = m.latch
 	reported.FailedStop = o.stop.failed
@@ -71,9 +71,9 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 }
 
 // reportSafeState returns the part of the reported state that shows whether the equipment is safe. The caller holds the lock.
-func (o *Outputs) reportSafeState() runtimeapi.ReportedState {
+func (o *Outputs) reportSafeState() *runtimeapi.ReportedState {
 	m := &o.current
-	reported := runtimeapi.ReportedState{Equipment: o.stop.equipment}
+	reported := &runtimeapi.ReportedState{Equipment: o.stop.equipment}
 	reported.BeforeHoldValues = m.goal.EndsWithHoldValues() && (!m.holds() || !o.drained() || m.config.Hash == "")
 	for _, w := range m.sortedWriters {
 		for p, c := range compareAll(w.points, w.catchUp()) {
@@ -232,8 +232,7 @@ func (o *Outputs) Standing() Standing {
 		s.Cause = cmp.Or(s.Cause, m.latch.Causes[0])
 	}
 	if isa88.Holds(s.State) {
-		reported := o.reportSafeState()
-		s.SafeState = string(reported.SafeState())
+		s.SafeState = string(o.reportSafeState().SafeState())
 	}
 	return s
 }

@@ -48,7 +48,7 @@ func (o *Outputs) runSequences(ctx context.Context) {
 // execute executes the steps of a mode. Unless ctx ends, it ends the mode's epoch.
 func (o *Outputs) execute(ctx context.Context, m *mode) {
 	// A user's value or a step of an interrupted sequence must not arrive after the first step.
-	o.awaitDrained(ctx)
+	o.await(ctx, DrainTime, o.drained)
 	e := m.execution
 	if problem := o.checkAgain(ctx, m); problem != "" && ctx.Err() == nil {
 		o.advance(m.epoch, v1alpha1.SequenceFailed, 0, problem, nil)
@@ -231,15 +231,12 @@ func (o *Outputs) writeStep(ctx context.Context, e *epoch, sequence v1alpha1.Seq
 func (w *writer) awaitPulse(ctx context.Context, t *config.Tag, limit time.Duration) writeResult {
 	var open bool
 	var failure outputProblem
-	w.await(ctx, limit, func() (decided bool) {
-		w.locked(func() {
-			p := w.byKey[t.TagKey]
-			open = p != nil && p.pulse != nil
-			if decided = !open || p.pulse.undeliverable(false); open {
-				failure = p.pulse.failure
-			}
-		})
-		return decided
+	w.await(ctx, limit, func() bool {
+		p := w.byKey[t.TagKey]
+		if open = p != nil && p.pulse != nil; open {
+			failure = p.pulse.failure
+		}
+		return !open || p.pulse.undeliverable(false)
 	})
 	if !open {
 		return writeResult{response: accepted}
@@ -286,7 +283,7 @@ func (o *Outputs) waitStep(ctx context.Context, step *v1alpha1.Step, forHold boo
 func (o *Outputs) untilStep(ctx context.Context, step *v1alpha1.UntilStep, forHold bool) error {
 	condition := o.options.Conditions.BeginStep(&step.TagCondition)
 	defer condition.End()
-	began := o.options.Clock.Now()
+	began := o.now()
 	ctx, cancel := context.WithTimeout(ctx, step.Timeout.Duration)
 	defer cancel()
 	for {

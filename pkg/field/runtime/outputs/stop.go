@@ -216,7 +216,7 @@ func (o *Outputs) proveStop(now time.Time) bool {
 	if desired == nil || desired.FailedStop == nil || desired.FailedStop.ID != s.cleared || s.proven {
 		return false
 	}
-	if reported := o.reportSafeState(); s.round == nil || !reported.AtGoal() {
+	if s.round == nil || !o.reportSafeState().AtGoal() {
 		s.provingSince = time.Time{}
 		return false
 	}

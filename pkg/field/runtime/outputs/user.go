@@ -19,10 +19,7 @@ import (
 // Write writes users' values. It refuses the whole request unless the mode allows each of them. Otherwise each write has its own result.
 // Writes to one device are sent in the order of the request, writes to different devices concurrently.
 func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error) {
-	o.await(ctx, runtimeapi.RenewalWait, func() bool {
-		m := o.mode()
-		return !m.operates() || m.leaseLeft(o.now()) > 0
-	})
+	o.await(ctx, runtimeapi.RenewalWait, func() bool { return !o.current.operates() || o.current.leaseLeft(o.now()) > 0 })
 	m := o.mode()
 	if refusal := cmp.Or(o.checkUnit(request.UID), m.checkWriteRequest(request, o.now())); refusal != nil {
 		return runtimeapi.WriteResponse{}, refusal

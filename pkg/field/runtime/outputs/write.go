@@ -139,7 +139,7 @@ func (r writeResult) outcome() string {
 func (w *writer) submit(ctx context.Context, d *values.Device, r *request) writeResult {
 	deadline := w.now().Add(runtimeapi.RenewalWait)
 	for {
-		hasLease := func() bool { return !r.needsLease || w.mode().leaseLeft(w.now()) > 0 }
+		hasLease := func() bool { return !r.needsLease || w.current.leaseLeft(w.now()) > 0 }
 		if !w.await(ctx, deadline.Sub(w.now()), hasLease) && ctx.Err() == nil {
 			return writeResult{notSent, errNoLease}
 		}
@@ -360,7 +360,7 @@ func (w *writer) admit(r *request) (*point, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch p := w.byKey[r.tag.TagKey]; {
-	case r.epoch != w.current.epoch || w.current.steppedDown || p == nil || !p.tag.SameHold(r.tag):
+	case r.epoch != w.current.epoch || (w.current.steppedDown && r.kind != kindPulse) || p == nil || !p.tag.SameHold(r.tag):
 		return nil, errSuperseded
 	case w.sending != nil:
 		return nil, errLocked
@@ -386,7 +386,7 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result write
 	if r.tag.Role == v1alpha1.TagRoleCommand {
 		w.commandedAt = w.now()
 	}
-	if r.epoch != w.current.epoch || r.kind == kindUser {
+	if r.epoch != w.current.epoch || r.kind == kindUser || r.tag.Pulse > 0 {
 		w.options.Changes.Notify()
 	}
 }
@@ -413,12 +413,4 @@ func (o *Outputs) drained() bool {
 		}
 	}
 	return true
-}
-
-// awaitDrained waits for that, at most for DrainTime.
-func (o *Outputs) awaitDrained(ctx context.Context) {
-	o.await(ctx, DrainTime, func() (drained bool) {
-		o.locked(func() { drained = o.drained() })
-		return drained
-	})
 }

@@ -120,25 +120,25 @@ func (w *writer) close() {
 }
 
 // run does what is due until ctx ends. The first hold values of a round go before all other writes except the end of a pulse.
+// Afterwards they take turns: on a slow line, a watchdog or a refresh is always due.
 func (w *writer) run(ctx context.Context) {
 	changed, unsubscribe := w.modes.Subscribe()
 	defer unsubscribe()
-	for ctx.Err() == nil {
+	for didTask := false; ctx.Err() == nil; {
 		m, next, work := w.next()
 		during, end := m.bind(ctx)
-		wait := time.Duration(0)
-		switch {
-		case next.action != noAction && (next.action == endPulse || work == nil || !work.first):
+		didTask = next.action == endPulse || (next.action != noAction && (work == nil || !(work.first || didTask)))
+		if didTask {
 			w.do(during, m, next)
-		case work != nil:
+		} else if work != nil {
 			w.enforce(during, m)
-			// The next reading needs a moment, and others need the line.
-			wait = w.pause(m, tick)
-		default:
-			wait = w.pause(m, idleWait)
 		}
 		end()
-		timer := w.options.Clock.NewTimer(wait)
+		if didTask {
+			continue
+		}
+		// The next reading needs a moment, and others need the line.
+		timer := w.options.Clock.NewTimer(w.pause())
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -167,15 +167,16 @@ func (w *writer) next() (m *mode, next task, work *holdWork) {
 	return m, next, work
 }
 
-// pause returns the time until the next write, but at most limit. It is at most a tick if the state of the device can make one due.
-func (w *writer) pause(m *mode, limit time.Duration) time.Duration {
+// pause returns the time until the next write. It is at most a tick if the state of the device can make one due.
+func (w *writer) pause() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	next := due(w.points, w.requests, w.catchUp())
 	timed := func(p *point) bool {
 		return p.pulse != nil || p.tag.RefreshPeriod > 0 || p.tag.Role == v1alpha1.TagRoleWatchdog
 	}
-	if m.enforced || slices.ContainsFunc(w.points, timed) {
+	limit := idleWait
+	if w.current.enforced || slices.ContainsFunc(w.points, timed) {
 		limit = tick
 	}
 	if next.action == noAction {
@@ -314,7 +315,7 @@ func (w *writer) observeHoldValue(p *point, r values.Reading) {
 		difference := describeDifference(p.tag, *p.tag.HoldValue, r.Raw)
 		p.hold.recordReading(r.At, otherValue, difference)
 		proves := r.Good && w.device != nil && w.device.Halted() == nil && p.hold.differedAt.Equal(r.At)
-		if proves && !p.writeOnce() && !w.outOfService() {
+		if proves && !p.writeOnce() && !w.outOfService() && !w.current.skipped[p.tag.TagKey] {
 			w.contradict(p.tag.TagKey, p.tag.Path()+" does not keep its hold value: "+difference, r.At)
 		}
 	}

@@ -204,10 +204,10 @@ func (s site) recentStarts(visit func(devices.Entry, []history.Request[history.C
 		}
 		previous := s.lastWrite(entry.At, func(e devices.Entry) bool { return e.Point == entry.Point && e.Requested == entry.Requested })
 		longest := commandTime + s.unit.sequenceTime(v1alpha1.SequenceStart, v1alpha1.SequenceReset)
-		span := history.Span{From: latest(previous, entry.At.Add(-longest)), To: entry.At}
+		span := history.Span{From: entry.At.Add(-longest), To: entry.At}
 		visit(entry, slices.DeleteFunc(slices.Clone(s.Commands), func(c history.Request[history.Command]) bool {
 			hasSteps := slices.Contains(names, c.Event.Name) && c.Event.ManualFor == 0
-			return !hasSteps || !c.From.After(span.From) || c.From.After(span.To) || history.IsRefusal(c.Err)
+			return !hasSteps || !c.From.After(previous) || !c.Overlaps(span) || history.IsRefusal(c.Err)
 		}))
 	}
 }

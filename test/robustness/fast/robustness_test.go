@@ -16,9 +16,11 @@ import (
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/klog/v2"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/robustness"
 	"github.com/fieldplane/fieldplane/test/robustness/checker"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
@@ -127,12 +129,22 @@ func run(t *testing.T, s scenario.Scenario) (h *history.History, failures []robu
 	return h, failures
 }
 
-// An OPC UA server with one connection answers the write of the first output without a result. The second must get its hold value.
+// An OPC UA server with one connection answers the write of the first output without a result. The others must get their hold values.
 //
 // Req: S-14
 func TestWriteWithoutResultSpoilsOnlyItsOutput(t *testing.T) {
-	_, failures := run(t, scenario.Generate(5466, scenario.Options{Rounds: rounds}))
+	_, failures := run(t, scenario.QuirkOnSlowLine(v1alpha1.ProtocolOPCUA, history.ShortReplies, false))
 	for _, failure := range failures {
 		t.Error(failure)
+	}
+}
+
+// Req: S-14
+func TestRefusedHoldValuesHoldNoNeighbour(t *testing.T) {
+	for _, protocol := range devices.Protocols() {
+		_, failures := run(t, scenario.QuirkOnSlowLine(protocol, history.RefusesWrites, true))
+		for _, failure := range failures {
+			t.Error(failure)
+		}
 	}
 }

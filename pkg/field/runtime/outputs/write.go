@@ -138,15 +138,13 @@ func (r writeResult) outcome() string {
 // submit lets the writer of a device send a step or a user's value, and waits for the result.
 func (w *writer) submit(ctx context.Context, d *values.Device, r *request) writeResult {
 	deadline := w.now().Add(runtimeapi.RenewalWait)
-	for {
-		hasLease := func() bool { return !r.needsLease || w.current.leaseLeft(w.now()) > 0 }
-		if !w.await(ctx, deadline.Sub(w.now()), hasLease) && ctx.Err() == nil {
-			return writeResult{notSent, errNoLease}
-		}
+	hasLease := func() bool { return !r.needsLease || w.current.leaseLeft(w.now()) > 0 }
+	for w.await(ctx, deadline.Sub(w.now()), hasLease) || ctx.Err() != nil {
 		if result := w.enqueue(ctx, 2*d.HoldCallTime(0), r); !errors.Is(result.err, errNoLease) {
 			return result
 		}
 	}
+	return writeResult{notSent, errNoLease}
 }
 
 // enqueue waits for the result of a request. It withdraws one that the writer has not begun within a time.
@@ -218,7 +216,10 @@ func (w *writer) feed(ctx context.Context, m *mode, p *point) {
 		r.value = nextValue(p.tag.Channel.DataType, p.watchdog.count)
 	})
 	started := w.now()
-	// The readings of conditions must not take the whole line.
+	// The readings of conditions, or of a step that waits for the stop, must not take the whole line.
+	if m.goal.EndsWithHoldValues() {
+		ctx = driver.ForHold(ctx)
+	}
 	result := w.write(driver.ForCondition(ctx), r)
 	w.locked(func() { p.watchdog.record(started, r.tag.Period, result) })
 }

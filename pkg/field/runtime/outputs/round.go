@@ -24,8 +24,8 @@ type round struct {
 	since time.Time
 	// strictFrom is the time from which a contradiction is a failed stop, even if the time to stop is not over. It may be zero.
 	strictFrom time.Time
-	// stopped is true once the stop sequence has run. Later repetitions give the equipment no more time.
-	stopped bool
+	// stopped is true once the stop sequence has run. Later repetitions give the equipment no more time. repeating is true during one.
+	stopped, repeating bool
 	// late is true if the hold had ended before this runtime took over, until this runtime sends commands.
 	late bool
 	// wroteAt is the time of the last command. Earlier readings do not show its effect.
@@ -202,6 +202,7 @@ func (r *round) beginRepetition(timeToStop time.Duration, now time.Time) (firstS
 		r.strictFrom = time.Time{}
 	}
 	r.stopped = true
+	r.repeating = true
 	r.late = false
 	return firstStep
 }
@@ -209,6 +210,7 @@ func (r *round) beginRepetition(timeToStop time.Duration, now time.Time) (firstS
 // endRepetition begins the time to stop after the first run of the stop sequence. A repetition ends with its last command, so the waits
 // after that are added.
 func (r *round) endRepetition(steps []v1alpha1.Step, now time.Time) {
+	r.repeating = false
 	if !r.since.IsZero() {
 		return
 	}

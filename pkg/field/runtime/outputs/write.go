@@ -214,12 +214,12 @@ func (w *writer) feed(ctx context.Context, m *mode, p *point) {
 	w.locked(func() {
 		r.tag = p.tag
 		r.value = nextValue(p.tag.Channel.DataType, p.watchdog.count)
+		// The readings of conditions, or of a step that waits for the stop, must not take the whole line.
+		if round := w.stop.round; m.goal.EndsWithHoldValues() && (round == nil || round.repeating) {
+			ctx = driver.ForHold(ctx)
+		}
 	})
 	started := w.now()
-	// The readings of conditions, or of a step that waits for the stop, must not take the whole line.
-	if m.goal.EndsWithHoldValues() {
-		ctx = driver.ForHold(ctx)
-	}
 	result := w.write(driver.ForCondition(ctx), r)
 	w.locked(func() { p.watchdog.record(started, r.tag.Period, result) })
 }

@@ -42,7 +42,10 @@ func TestDeviceOutOfServiceCausesNoLatch(t *testing.T) {
 func TestFeedbackOutOfServiceRefusesNoStart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		until := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
-		spec := fmt.Sprintf(`{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"outOfService":{"reason":"seal","until":%q}}`, until)
+		spec := fmt.Sprintf(
+			`{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"outOfService":{"reason":"seal","until":%q}}`,
+			until,
+		)
 		s.device("uid-pump").cut()
 		s.runDevices([]string{moduleEntry("pump", 1, spec)}, `"safeWhen":[{"tag":"m/speed","below":1}]`, tagEntry("m/speed", "pump", ""))
 		s.next(isa88.Held, checks(v1alpha1.CommandRestart))

@@ -70,7 +70,11 @@ func (m *Monitor) Permissive(start Start) runtimeapi.Permissive {
 		case start.Manual:
 			result.Tolerated = append(result.Tolerated, c.name)
 		case start.Command == v1alpha1.CommandStart && c.condition.Delay() == 0:
-			block("", c.name, m.describe(&c.watch)+", so the run would end at once. Clear it, or send STOP and RESET to run the reset sequence")
+			block(
+				"",
+				c.name,
+				m.describe(&c.watch)+", so the run would end at once. Clear it, or send STOP and RESET to run the reset sequence",
+			)
 		}
 	}
 	for _, w := range m.safeWhenInService() {

@@ -44,7 +44,10 @@ func (m *Monitor) requestReadings(ctx context.Context) time.Time {
 		w.requestedAt = now
 		for _, key := range w.keys() {
 			// The reader finds out when a failing device is back.
-			if t, d := m.source(key); d != nil && t.Readable() && !d.State().Failing && d.Exchanged() == nil && !slices.Contains(tags[d], t) {
+			if t, d := m.source(
+				key,
+			); d != nil && t.Readable() && !d.State().Failing && d.Exchanged() == nil &&
+				!slices.Contains(tags[d], t) {
 				tags[d] = append(tags[d], t)
 			}
 		}

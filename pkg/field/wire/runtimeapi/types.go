@@ -298,7 +298,9 @@ const (
 )
 
 // Holds reports whether the problem holds a running Unit. An unknown problem does.
-func (p DeviceProblem) Holds() bool { return p != "" && p != DeviceWithoutValues && p != DeviceUnproven }
+func (p DeviceProblem) Holds() bool {
+	return p != "" && p != DeviceWithoutValues && p != DeviceUnproven
+}
 
 // TagList is the response to a GET of TagsPath, sorted by ControlModule and name.
 type TagList struct {

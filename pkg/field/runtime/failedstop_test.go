@@ -201,6 +201,24 @@ func TestMissingValuesStopWatchdogsWithoutLatch(t *testing.T) {
 }
 
 // Req: E-08
+func TestNewRuntimeContinuesTimeToStop(t *testing.T) {
+	for delay, fails := range map[time.Duration]bool{time.Second: false, 8 * time.Second: true} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip(overfill, time.Second, tagEntry("m/lamp", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false"`))
+			s.next(isa88.Holding)
+			after(2 * time.Second)
+			previous := &runtimeapi.PreviousProgress{Progress: s.ReportedState().Progress}
+			s.replacePod()
+			s.next(isa88.Held, func(d *runtimeapi.DesiredState) { d.Previous = previous })
+			after(delay)
+			plc.set("lamp", true)
+			after(3 * time.Second)
+			assert.Equal(t, fails, s.ReportedState().FailedStop != nil, "after %s", delay)
+		})
+	}
+}
+
+// Req: E-08
 func TestOnlyEnforcedHoldValueFailsStop(t *testing.T) {
 	for policy, fails := range map[string]bool{"Rewrite": true, "Report": false, "Accept": false} {
 		bubble(t, func(t *testing.T, s *site) {

@@ -185,9 +185,16 @@ func (r *round) over(at time.Time, timeToStop time.Duration) bool {
 	return !r.since.IsZero() && at.Sub(r.since) >= timeToStop
 }
 
-// fails reports whether a contradiction at a time is a failed stop.
-func (r *round) fails(at time.Time, timeToStop time.Duration) bool {
-	return r.over(at, timeToStop) || (!r.strictFrom.IsZero() && !at.Before(r.strictFrom))
+// deadline returns the time from which a contradiction is a failed stop, or zero if that is not known yet. r may be nil.
+func (r *round) deadline(timeToStop time.Duration) time.Time {
+	switch {
+	case r == nil || r.since.IsZero():
+		return time.Time{}
+	case r.strictFrom.IsZero():
+		return r.since.Add(timeToStop)
+	default:
+		return r.strictFrom
+	}
 }
 
 // beginRepetition records that the stop sequence runs, and returns the index of its first step.

@@ -14,6 +14,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
@@ -34,6 +35,8 @@ type stop struct {
 	alarm *runtimeapi.Alarm
 	// unconfirmed is true from when the time to stop is over and no Good value shows the state of the equipment, until that is safe.
 	unconfirmed bool
+	// previousDeadline is the end of the time to stop that a previous runtime has begun, or zero.
+	previousDeadline time.Time
 	// failed is set from a failed stop until its CLEAR.
 	failed *v1alpha1.FailedStop
 	// cleared is the ID of the last failed stop that a user has cleared. The equipment has been safe since provingSince, if that is set.
@@ -110,10 +113,23 @@ func (o *Outputs) clear(now time.Time) {
 	}
 }
 
+// stopDeadline returns the time from which a contradiction is a failed stop, or zero. The caller holds the lock.
+func (o *Outputs) stopDeadline() time.Time {
+	deadline := o.stop.round.deadline(o.current.config.Logic.TimeToStop())
+	if deadline.IsZero() {
+		return deadline
+	}
+	return times.Later(deadline, o.stop.previousDeadline)
+}
+
+func (o *Outputs) isOverdue(at time.Time) bool {
+	deadline := o.stopDeadline()
+	return !deadline.IsZero() && !at.Before(deadline)
+}
+
 // contradict records that a Good value from a time shows equipment that has not stopped. The caller holds the lock.
 func (o *Outputs) contradict(tag runtimeapi.TagKey, message string, at time.Time) {
-	r := o.stop.round
-	if r != nil && o.stop.failed == nil && o.current.isActive() && r.fails(at, o.current.config.Logic.TimeToStop()) {
+	if o.stop.failed == nil && o.current.isActive() && o.isOverdue(at) {
 		o.stop.failed = &v1alpha1.FailedStop{ID: o.options.NewID(), Tag: tag.Path(), Message: message}
 		o.options.Log.Info("The stop has failed; the watchdogs stay stopped until CLEAR", "id", o.stop.failed.ID, "message", message)
 		o.options.Conditions.Changes.Notify()

@@ -246,7 +246,7 @@ func (w *writer) circumstances() circumstances {
 		c.readPeriod = max(readPeriod, d.Pace().Period)
 	}
 	c.maxAge = 2*c.readPeriod + d.HoldCallTime(w.outputs)
-	c.hasTime = w.stop.round == nil || !w.stop.round.fails(now.Add(-c.maxAge), m.config.Logic.TimeToStop())
+	c.hasTime = !w.isOverdue(now.Add(-c.maxAge))
 	c.unconfirmed = w.stop.unconfirmed || w.stop.round.unanswered(d.Module().Name)
 	return c
 }

@@ -110,6 +110,8 @@ type Progress struct {
 	Delays []Delay `json:"delays,omitempty"`
 	// Counter is nil without a run, and unless completeWhen has a counter.
 	Counter *Counter `json:"counter,omitempty"`
+	// StopTimeLeft is what remains of safeWithin while the Unit holds.
+	StopTimeLeft time.Duration `json:"stopTimeLeft,omitempty"`
 }
 
 // Delay is how long the comparisons of a condition have been true.

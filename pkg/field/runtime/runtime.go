@@ -36,8 +36,8 @@ import (
 const (
 	// watchPeriod is how often the runtime updates its alarms, and the quality of old values.
 	watchPeriod = 250 * time.Millisecond
-	// reportTime is the time in which the last reported state reaches the server.
-	reportTime = 100 * time.Millisecond
+	// reportTime is the time in which a runtime that has stepped down closes its devices, and the server learns of that.
+	reportTime = watchPeriod + 100*time.Millisecond
 )
 
 // Options are the dependencies of a Runtime.
@@ -152,7 +152,6 @@ func (r *Runtime) AwaitEnd(ctx context.Context) {
 	r.outputs.AwaitEnd(ctx)
 	if r.outputs.IsActiveRuntime() && ctx.Err() == nil {
 		r.outputs.StepDown()
-		r.Stop()
 		notify.Wait(ctx, r.options.Clock, reportTime, nil)
 	}
 }

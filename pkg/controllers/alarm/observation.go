@@ -44,10 +44,8 @@ type observation struct {
 	// unknown has the sources whose Alarms stay as they are. If incomplete is true, all sources without a finding do.
 	unknown    map[v1alpha1.AlarmSpec]bool
 	incomplete bool
-	// runtimeStart is when the program that reports the tags started, by its clock. comparing is true until it has had time to find the
-	// alarms of outputs again.
+	// runtimeStart is when the program that reports the tags started, by its clock.
 	runtimeStart time.Time
-	comparing    bool
 	// recheck is the time until the rules may have another result without an event, or 0.
 	recheck time.Duration
 	deleted bool
@@ -95,9 +93,7 @@ func (o *observation) recheckIn(delay time.Duration) {
 
 // keeps reports whether an active Alarm without a finding stays active, because its source is not known now.
 func (o *observation) keeps(alarm *v1alpha1.Alarm) bool {
-	ofLimits := alarm.Spec.Reason == v1alpha1.ReasonOutsideLimits || alarm.Spec.Reason == v1alpha1.ReasonBadMeasurement
-	ofPreviousOutputs := o.comparing && !ofLimits && o.predatesRuntime(alarm)
-	return o.incomplete || o.unknown[alarm.Spec] || ofPreviousOutputs
+	return o.incomplete || o.unknown[alarm.Spec]
 }
 
 // predatesRuntime reports whether a previous runtime raised an Alarm.
@@ -108,7 +104,7 @@ func (o *observation) predatesRuntime(alarm *v1alpha1.Alarm) bool {
 // sameSources reports whether two observations begin and end the same alarms.
 func (o *observation) sameSources(other *observation) bool {
 	sameOccurrence := func(a, b finding) bool { return !a.identifies || a.since.Equal(b.since) }
-	return o.incomplete == other.incomplete && o.comparing == other.comparing && maps.Equal(o.unknown, other.unknown) &&
+	return o.incomplete == other.incomplete && maps.Equal(o.unknown, other.unknown) &&
 		maps.EqualFunc(o.findings, other.findings, sameOccurrence)
 }
 

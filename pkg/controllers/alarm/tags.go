@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// comparingFor is the time in which a new runtime finds the alarms of outputs again. It continues only those of limits.
+	// comparingFor is the time in which a new runtime finds the alarms of the previous one again.
 	comparingFor = 30 * time.Second
 	// maxTagPath is more than the length of any CONTROLMODULE/TAG.
 	maxTagPath = 512
@@ -31,9 +31,6 @@ func ofTags(unit *v1alpha1.Unit, contacts []runtimelink.Contact, now time.Time) 
 	o := newUnitObservation(unit, now)
 	o.incomplete = reported.AlarmCount > len(reported.Alarms)
 	o.runtimeStart = startOf(&contacts[active])
-	if o.comparing = reported.Runtime.Uptime < comparingFor; o.comparing {
-		o.recheckIn(max(comparingFor-reported.Runtime.Uptime, time.Second))
-	}
 	for _, a := range reported.Alarms {
 		source := o.source(a.Reason)
 		source.Tag = a.Path()

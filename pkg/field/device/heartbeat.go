@@ -73,9 +73,9 @@ type heartbeatSource struct {
 // A bit that toggles as fast as it is read looks constant. So the readings are irregular, and the timeout is not enough:
 //
 //	readings   |     |    |      |  | || | |||| ||
-//	           ^ last change     ^ timeout/2      ^ halted: the timeout has passed, and enough readings without a gap agree
+//	           ^ last change     ^ timeout/2      ^ halted: the timeout has passed, and enough readings agree
 //
-// A line may be too slow for readings without gaps. Then as many gaps are enough.
+// After a gap, the readings must go on for as long as it has lasted. A line may be too slow for that. Then many gaps are enough.
 type heartbeat struct {
 	source  heartbeatSource
 	timeout time.Duration
@@ -92,7 +92,7 @@ type heartbeat struct {
 	values []string
 	// changedAt is the end of the first reading with this value. A pulse that a gap has hidden would show again before coveredAt.
 	changedAt, coveredAt time.Time
-	// gaps counts the gaps since changedAt, and readings the readings since the last of them.
+	// readings and gaps count from changedAt.
 	readings, gaps int
 	// failures counts the failed readings in a row. The first one ended at failingSince.
 	failures     int
@@ -188,14 +188,14 @@ func (h *heartbeat) recordValue(value string) {
 	case distance > h.timeout/gapShare:
 		// The value may have changed twice.
 		h.coveredAt = times.Later(h.coveredAt, h.ended.Add(min(distance, h.timeout)))
-		h.readings = 0
+		h.readings++
 		h.gaps++
 	default:
 		h.readings++
 	}
 	h.value = value
 	h.readAt = h.started
-	agreed := max(h.readings, h.gaps) >= h.needed()
+	agreed := h.readings >= h.needed()
 	covered := !h.started.Before(h.coveredAt) || h.gaps >= h.needed()
 	if agreed && covered && h.started.Sub(h.changedAt) >= h.timeout {
 		h.Stopped = fmt.Sprintf("the program is stopped (its heartbeat has stood still for %s)", h.timeout)
@@ -213,6 +213,9 @@ func (h *heartbeat) stillFor(d time.Duration) bool {
 }
 
 func (h *heartbeat) inDoubt() bool { return h.stillFor(h.timeout / 2) }
+
+// overdue reports whether only gaps or too few readings keep the device from being halted. Its readings then go first on the line.
+func (h *heartbeat) overdue() bool { return h.stillFor(h.timeout) }
 
 // hurried reports whether a proof of life is wanted.
 func (h *heartbeat) hurried() bool {

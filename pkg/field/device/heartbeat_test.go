@@ -13,6 +13,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 const beatTimeout = 3 * time.Second
@@ -26,7 +27,9 @@ type beatingPLC struct {
 	cycle     int64
 	stoppedAt time.Time
 	latency   time.Duration
-	now       time.Time
+	// busy is how long other requests take the line at the beginning of each second.
+	busy time.Duration
+	now  time.Time
 }
 
 func newBeatingPLC(beat time.Duration, cycle int64, latency time.Duration) *beatingPLC {
@@ -42,6 +45,9 @@ func (p *beatingPLC) read() {
 		started = due
 	}
 	p.now = started.Add(p.latency)
+	if !p.overdue() {
+		p.now = times.Later(p.now, started.Truncate(time.Second).Add(p.busy+p.latency))
+	}
 	counted := p.now
 	if !p.stoppedAt.IsZero() {
 		counted = p.stoppedAt
@@ -84,6 +90,20 @@ func TestOnlyStoppedProgramIsHalted(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// Req: E-09
+func TestBusyLineDoesNotHideStoppedProgram(t *testing.T) {
+	const ms = time.Millisecond
+	for _, beat := range []time.Duration{10 * ms, 250 * ms, 500 * ms, 1000 * ms} {
+		p := newBeatingPLC(beat, 2, 60*ms)
+		p.busy = 400 * ms
+		for range 1000 {
+			p.read()
+			require.Empty(t, p.Stopped, beat)
+		}
+		assert.Less(t, p.untilHalted(t), beatTimeout+5*time.Second, beat)
 	}
 }
 

@@ -78,7 +78,7 @@ func (m *Monitor) SettleHeartbeat(ctx context.Context, read Read) {
 	if m.heartbeat == nil {
 		return
 	}
-	for m.readHeartbeat(ctx, read) && m.currentHeartbeat().stillFor(m.heartbeat.timeout) {
+	for m.readHeartbeat(ctx, read) && m.currentHeartbeat().overdue() {
 		m.sleep(ctx, m.untilHeartbeat(), nil)
 	}
 	m.mu.Lock()
@@ -94,6 +94,9 @@ func (m *Monitor) untilHeartbeat() time.Duration {
 func (m *Monitor) readHeartbeat(ctx context.Context, read Read) bool {
 	h := m.heartbeat
 	started := m.options.Clock.Now()
+	if m.currentHeartbeat().overdue() {
+		ctx = driver.ForHold(ctx)
+	}
 	var value string
 	err := h.invalid
 	if err == nil {

@@ -372,6 +372,10 @@ func healthyEquipmentRuns(s site, report suspect) {
 	}
 	high := s.endOfLast(isNearlyHigh, max(delay-readingTime, step)).After(span.From)
 	ended := s.manual() && (s.now.After(s.manualEnd().Add(-time.Second)) || s.isDosed(s.Sample))
+	// A previous runtime has stopped the equipment. A device that is out of service delays the hold for that.
+	run := history.Span{From: from.From, To: u.phaseBegan}
+	stopped := s.disturbed(run, history.Runtime) && s.ever(run, func(sample equipment.Sample) bool { return sample.Safe })
+	lost = lost || (stopped && u.Status.Hold.Cause() == v1alpha1.HoldCauseOutput)
 	if !commanded && !ended && !lost && !s.faulted(span) && !upset && !high && (!stepping || s.canFollow(from)) {
 		report(0, "the Unit holds, but its plant is healthy")
 	}

@@ -53,6 +53,8 @@ const (
 	lapsePeriods = 3
 	// counterTolerance is the part of its limit by which a counter may fall.
 	counterTolerance = 0.02
+	// endLimit is how long the runtime of a deleted Unit may go on.
+	endLimit = 30 * time.Second
 	// aftermath is how long a fault, disturbance or edit can have effects after its end.
 	aftermath = 20 * time.Second
 )

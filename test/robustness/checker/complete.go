@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"net/http"
 	"slices"
 	"time"
 
@@ -189,7 +190,9 @@ func (u *unit) removedAt(t *tag, at time.Time) bool {
 // unitsGetRuntimes checks that no disturbance leaves a Unit without a runtime after its end.
 func unitsGetRuntimes(m *moment, u *unit, report suspect) {
 	works := u.phase != deleted && (m.Process != nil || u.promised.plain) && !m.anyDisturbed(m.present()) && !m.edited(m.present())
-	if works && !meta.IsStatusConditionTrue(u.Status.Conditions, v1alpha1.ConditionRuntimeReady) {
+	// The runtime of a deleted Unit with the same name first tries to stop its equipment.
+	replaced := requested(m.Edits, m.last(endLimit), func(e history.Edit) bool { return e.Method == http.MethodDelete })
+	if works && !replaced && !meta.IsStatusConditionTrue(u.Status.Conditions, v1alpha1.ConditionRuntimeReady) {
 		report(aftermath, "%s has no runtime", u)
 	}
 }

@@ -109,7 +109,10 @@ func (o *Outputs) takeOver(desired runtimeapi.DesiredState, previous *mode) {
 	if desired.Previous != nil {
 		o.options.Conditions.Continue(*desired.Previous)
 		left := min(desired.Previous.StopTimeLeft-desired.Previous.Age, previous.config.Logic.TimeToStop())
-		o.locked(func() { o.stop.previousDeadline = o.now().Add(left) })
+		o.locked(func() {
+			o.stop.previousDeadline = o.now().Add(left)
+			o.current.fromHold = desired.Previous.FromHold
+		})
 	}
 	// A program without an earlier desired state may have restarted in the sequence.
 	o.locked(func() { o.current.switchedOver = desired.Phase == runtimeapi.PhaseSwitchover && previous.fresh })

@@ -262,7 +262,8 @@ func (o *Outputs) followLevels(before *mode, now time.Time) {
 	configured := func(m *mode) bool { return m.config.Hash != "" }
 	tookOver := m.operates() && configured(m) && !(before.operates() && configured(before))
 	becameActive := m.isActive() && configured(m) && !(before.isActive() && configured(before))
-	m.joinedRun = (tookOver || m.joinedRun) && isa88.Holdable(m.observedState())
+	m.fromHold = (m.fromHold || m.enforced) && m.observedState() != isa88.Idle
+	m.joinedRun = ((tookOver && m.fromHold) || m.joinedRun) && isa88.Holdable(m.observedState())
 	inherits := m.operates() && (tookOver || m.plan != before.plan || !slices.Equal(m.desired.Written, before.desired.Written))
 	var written map[runtimeapi.TagKey]string
 	if inherits {

@@ -39,6 +39,7 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	reported.UndecidedInterlocks = m.verdict.Undecided
 	reported.Permissive = o.permissive.resultFor(m)
 	reported.Progress = o.options.Conditions.Progress()
+	reported.Progress.FromHold = m.fromHold
 	reported.Progress.StopTimeLeft = max(o.stopDeadline().Sub(o.now()), 0)
 	if o.stop.proven && o.stop.failed == nil {
 		reported.ProvenStop = o.stop.cleared

@@ -33,8 +33,8 @@ type sequencing struct {
 	witness bool
 	// switchedOver is true if this program became the active runtime by a planned move.
 	switchedOver bool
-	// joinedRun is true from when this program became the active runtime of equipment that runs, until that holds.
-	joinedRun bool
+	// fromHold is runtimeapi.Progress.FromHold. joinedRun is true from when this program took over such a run, until the Unit holds.
+	fromHold, joinedRun bool
 }
 
 // execution is a sequence and its progress. It is replaced but never changed.

@@ -110,6 +110,8 @@ type Progress struct {
 	Delays []Delay `json:"delays,omitempty"`
 	// Counter is nil without a run, and unless completeWhen has a counter.
 	Counter *Counter `json:"counter,omitempty"`
+	// FromHold is true if the Outputs have had their hold values since the Unit was Idle. Those that were not written since still do.
+	FromHold bool `json:"fromHold,omitempty"`
 	// StopTimeLeft is what remains of safeWithin while the Unit holds.
 	StopTimeLeft time.Duration `json:"stopTimeLeft,omitempty"`
 }

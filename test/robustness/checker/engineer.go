@@ -463,12 +463,12 @@ func healthyEquipmentHasNoAlarm(s site, report suspect) {
 	}
 }
 
-// wasOverdue reports whether the equipment has recently failed to stop in time.
+// wasOverdue reports whether the equipment has recently failed to stop in time. Without the server, no status shows the latch.
 func (s site) wasOverdue() bool {
 	if s.unit.phase != holding || s.outOfService() {
 		return false
 	}
-	late := history.Span{From: latest(s.unit.phaseBegan.Add(s.unit.safeWithin()), s.now.Add(-aftermath)), To: s.now}
+	late := history.Span{From: latest(s.unit.phaseBegan.Add(s.unit.safeWithin()), s.causesOf(s.now, aftermath).From), To: s.now}
 	return late.From.Before(late.To) && !s.always(late, isSafe)
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/plant/process"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 	"github.com/fieldplane/fieldplane/test/robustness/equipment"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
@@ -54,7 +55,7 @@ func latchesNeedCauses(m *moment, u *unit, report suspect) {
 		other := m.lastEntry(t, late.To, func(e devices.Entry) bool { return e.Value != t.hold })
 		return m.rebound(t.device) || other.At.After(late.From) || !m.hadHoldValue(t, history.Span{From: late.From, To: late.From})
 	})
-	moved := m.Process != nil && (site{moment: m}).ever(late, func(s equipment.Sample) bool { return !s.Safe })
+	moved := m.Process != nil && (site{moment: m}).ever(late, func(s equipment.Sample) bool { return !s.Safe || isTransient(s) })
 	if late.From.After(late.To) || (!differed && !moved) {
 		report(0, "the stop of %s has failed, but nothing was wrong after safeWithin", u)
 	}
@@ -105,4 +106,9 @@ func unsafeUnitsStay(m *moment, report suspect) {
 			}
 		}
 	}
+}
+
+// isTransient reports whether a machine is in a state that safeWhen does not list, although it stands still.
+func isTransient(s equipment.Sample) bool {
+	return s.State == process.Stopping || s.State == process.Aborting
 }

@@ -156,7 +156,8 @@ func (f facts) successor(named runtimelink.Contact, fits func(runtimelink.Contac
 	for _, c := range f.contacts {
 		operable := c.InContact && !c.Gone && !c.Reported.SteppedDown && c.Reported.Runtime.UID == string(f.unit.UID)
 		follows := c.UID != named.UID && !isOlder(c, named) && !f.ending.Has(c.UID)
-		if operable && follows && fits(c) && (best.UID == "" || (best.Terminating && !c.Terminating)) {
+		better := best.UID == "" || (best.Terminating && !c.Terminating)
+		if operable && follows && better && fits(c) {
 			best = c
 		}
 	}

@@ -394,7 +394,7 @@ func (m *Monitor) problem(w *watch) (runtimeapi.TagKey, string) {
 		case d != nil && d.Halted() != nil:
 			return in.key, driver.CauseOf(d.Halted())
 		case in.unusable:
-			return in.key, "its last value has the wrong type, or is a limit outside its range"
+			return in.key, "its last reading is not Good, has the wrong type, or is a limit outside its range"
 		case !in.value.Exists():
 			return in.key, "not read yet"
 		}

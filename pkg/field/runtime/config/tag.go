@@ -192,7 +192,8 @@ func (t *Tag) Shows(raw any, written string) bool {
 	text := t.Display(raw)
 	shown, shownErr := strconv.ParseFloat(text, 64)
 	wanted, wantedErr := strconv.ParseFloat(strings.TrimSpace(written), 64)
-	isMeasurement := shownErr == nil && wantedErr == nil && dataType != driver.String && (t.Scaling.On() || !dataType.Integer())
+	isNumber := shownErr == nil && wantedErr == nil && dataType != driver.String
+	isMeasurement := isNumber && (t.Scaling.On() || !dataType.Integer())
 	if !isMeasurement || shown == 0 || t.IsHoldValue(raw) {
 		return false
 	}

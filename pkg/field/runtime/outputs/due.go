@@ -91,8 +91,8 @@ func due(points []*point, requests []*request, c circumstances) task {
 		if next.action == endPulse && !next.at.After(c.now) {
 			return next
 		}
-		earlier := first.action == noAction || next.at.Before(first.at)
-		if next.action != noAction && earlier && (next.action != feedWatchdog || next.at.After(c.now) || feeds(points, c)) {
+		earlier := next.action != noAction && (first.action == noAction || next.at.Before(first.at))
+		if earlier && (next.action != feedWatchdog || next.at.After(c.now) || feeds(points, c)) {
 			first = next
 		}
 	}
@@ -101,8 +101,9 @@ func due(points []*point, requests []*request, c circumstances) task {
 
 // dueAt returns the next write of one tag.
 func dueAt(p *point, c circumstances) task {
+	uninterrupted := p.pulse != nil && (p.pulse.startedIn == nil || p.pulse.startedIn == c.epoch)
 	switch {
-	case p.pulse != nil && c.active && p.pulse.owed && (p.pulse.startedIn == nil || p.pulse.startedIn == c.epoch):
+	case uninterrupted && c.active && p.pulse.owed:
 		return task{action: endPulse, point: p, at: p.pulse.endAt}
 	case p.pulse != nil && p.pulse.due(situation{now: c.now, lost: c.silent, outOfService: c.outOfService}):
 		return task{action: endPulse, point: p, at: c.now}

@@ -225,7 +225,8 @@ func (o *Outputs) update(change func(*mode)) {
 	}
 	// A STOP that has waited for the steps of a hold must not delay its hold values.
 	holdEnded := before.due && before.executes() && m.goal == before.goal && m.epoch != before.epoch
-	m.enforced = m.holds() || ((before.enforced || holdEnded) && m.goal.Stops() && !m.steppedDown)
+	stillStops := m.goal.Stops() && !m.steppedDown
+	m.enforced = m.holds() || (stillStops && (before.enforced || holdEnded))
 	o.followRound(&before, now)
 	o.followLevels(&before, now)
 	o.assessStop(now)

@@ -194,7 +194,10 @@ func (o *Outputs) AwaitEnd(ctx context.Context) {
 func (o *Outputs) mayEnd() bool {
 	m := &o.current
 	o.assessStop(o.now())
-	return !m.isActive() || !isa88.Active(m.desired.State) || (m.holds() && m.stored && o.reportSafeState().AtGoal())
+	if !m.isActive() || !isa88.Active(m.desired.State) {
+		return true
+	}
+	return m.holds() && m.stored && o.reportSafeState().AtGoal()
 }
 
 // observe gets readings of one device.

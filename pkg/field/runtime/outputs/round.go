@@ -30,7 +30,7 @@ type round struct {
 	late bool
 	// wroteAt is the time of the last command. Earlier readings do not show its effect.
 	wroteAt time.Time
-	// responded is true if the equipment has shown since then that it is not safe, or the sequence has waited for it.
+	// responded is true if the equipment has shown since then that it is not safe, or the sequence has waited for its next scan.
 	responded bool
 	// safeSince is zero unless the equipment is safe. notSafe is true from when it should be safe until it is.
 	safeSince time.Time
@@ -74,7 +74,9 @@ func newRound(m *mode, now time.Time) *round {
 	if e == nil || e.goalNumber != m.goalNumber {
 		e = &execution{}
 	}
-	r.responded = e.Phase == v1alpha1.SequenceDone && e.steps[len(e.steps)-1].Write == nil
+	// A wait that has ended at once may have seen the state from before the command.
+	recent := func(w *writer) bool { return now.Sub(w.commandedAt) < settleTime }
+	r.responded = e.Phase == v1alpha1.SequenceDone && !slices.ContainsFunc(m.sortedWriters, recent)
 	switch {
 	case m.arrivedLate():
 		r.late = true

@@ -70,7 +70,8 @@ func feeds(points []*point, c circumstances) bool {
 	}
 	for p, result := range compareAll(points, c) {
 		taken := p.hold.response == accepted
-		observed := c.hasTime && result.state != unreachable && p.tag.Readable() && (taken || p.hold.difference != "")
+		visible := result.state != unreachable && p.tag.Readable()
+		observed := c.hasTime && visible && (taken || p.hold.difference != "")
 		if exempt := p.writeOnce() && taken; !result.safe && !exempt && !observed {
 			return false
 		}

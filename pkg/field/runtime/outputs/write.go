@@ -360,8 +360,9 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 func (w *writer) admit(r *request) (*point, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	replaced := w.current.steppedDown && r.kind != kindPulse
 	switch p := w.byKey[r.tag.TagKey]; {
-	case r.epoch != w.current.epoch || (w.current.steppedDown && r.kind != kindPulse) || p == nil || !p.tag.SameHold(r.tag):
+	case r.epoch != w.current.epoch || replaced || p == nil || !p.tag.SameHold(r.tag):
 		return nil, errSuperseded
 	case w.sending != nil:
 		return nil, errLocked

@@ -127,7 +127,8 @@ func (w *writer) run(ctx context.Context) {
 	for didTask := false; ctx.Err() == nil; {
 		m, next, work := w.next()
 		during, end := m.bind(ctx)
-		didTask = next.action == endPulse || (next.action != noAction && (work == nil || !(work.first || didTask)))
+		holdValuesFirst := work != nil && (work.first || didTask)
+		didTask = next.action == endPulse || (next.action != noAction && !holdValuesFirst)
 		if didTask {
 			w.do(during, m, next)
 		} else if work != nil {

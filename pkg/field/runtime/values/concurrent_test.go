@@ -269,7 +269,8 @@ func TestOldTagsFollowThePeriod(t *testing.T) {
 			} {
 				level := tagEntry("level", "a", d.address(0), time.Hour)
 				u.apply([]string{"a"}, interlocked, append(d.others("a", 100, period), level)...)
-				time.Sleep(20 * time.Second)
+				// The values become old in the second pass after the edit, and count after oldAfter and another pass.
+				time.Sleep(30 * time.Second)
 				during(time.Minute, func() {
 					require.Equal(t, want, u.Connections()[0].OldTags, period)
 					require.True(t, want != "" || u.status("other-1").Good(), period)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -190,9 +190,11 @@ func TestDrainOfTalosIgnoresBudgets(t *testing.T) {
 	defer session.Close()
 
 	require.NoError(t, session.Upgrade(t.Context(), installer+newTalos, false))
-	harness.GetUntil(t, stepLimit, "unit-runtime-line-1", env.Host().CoreV1().Pods(s.namespace).Get, func(pod *corev1.Pod) string {
-		containers := pod.Status.ContainerStatuses
-		return testkit.Unless(len(containers) > 0 && containers[0].RestartCount > 0, "was not ended by the reboot")
+	harness.Within(stepLimit).For(t, "the reboot ends the runtime", func() bool {
+		// A runtime that had the time to step down gets a new pod.
+		pod, err := env.Host().CoreV1().Pods(s.namespace).Get(t.Context(), "unit-runtime-line-1", metav1.GetOptions{})
+		restarted := err == nil && len(pod.Status.ContainerStatuses) > 0 && pod.Status.ContainerStatuses[0].RestartCount > 0
+		return restarted || apierrors.IsNotFound(err)
 	})
 	s.expectInService(newTalos, oldKubernetes)
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/robustness/devices"
 )
@@ -137,6 +138,10 @@ func (s *site) create() {
 	}
 	_, err := s.admin.ControlModules(s.namespace).Create(s.Context(), control, metav1.CreateOptions{})
 	require.NoError(s, err)
+	// Otherwise the runtime learns the identity of the device only with a later config.
+	harness.GetUntil(s, startLimit, moduleName, s.admin.IOModules(s.namespace).Get, func(module *v1alpha1.IOModule) string {
+		return testkit.Unless(module.Status.Baseline != nil, "has no baseline")
+	})
 	unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: unitName}, Spec: s.unit}
 	_, err = s.admin.Units(s.namespace).Create(s.Context(), unit, metav1.CreateOptions{})
 	require.NoError(s, err)

@@ -102,8 +102,8 @@ func (a *auditLog) since(t *testing.T, position int64) []request {
 	for scanner.Scan() {
 		var r request
 		if err := json.Unmarshal(scanner.Bytes(), &r); err != nil {
-			// The last line may be incomplete.
-			break
+			// The first line and the last one may be incomplete.
+			continue
 		}
 		requests = append(requests, r)
 	}

@@ -25,7 +25,6 @@ func TestHoldCostsOneWriteAndOneEvent(t *testing.T) {
 	least := requireHoldCost(t, 20, cost{
 		"writes to the store": 1 + few, "reads from the store": few, "requests over HTTP": few, "requests for ControlModules": few,
 		"decisions": 3, "Events": 1 + few, "other requests to the host": few, "Alarms": 1 + few,
-		// A hold can make a standby runtime due.
 		"checks of runtimes": 1 + few,
 	})
 	assert.GreaterOrEqual(t, least["writes to the store"], 1.0, "the counter must show each hold")

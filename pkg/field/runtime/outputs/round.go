@@ -24,7 +24,7 @@ type round struct {
 	since time.Time
 	// strictFrom is the time from which a contradiction is a failed stop, even if the time to stop is not over. It may be zero.
 	strictFrom time.Time
-	// stopped is true once the stop sequence has run. Later repetitions give the equipment no more time. repeating is true during one.
+	// stopped is true once the stop sequence has run. Later repetitions do not extend the time to stop. repeating is true during one.
 	stopped, repeating bool
 	// late is true if the hold had ended before this runtime took over, until this runtime sends commands.
 	late bool

@@ -60,6 +60,7 @@ func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) 
 		w.hold.paths = paths{}
 	}
 	otherWrites := sameDevice && !d.Module().SameWrites(*w.device.Module())
+	// The goroutine reads the device without the lock, and runs on if that stays the same.
 	if d != w.device {
 		w.device = d
 	}

@@ -29,9 +29,9 @@ spec:
       deadband: 2
       delay: 1s
       priority: Medium
-      response: Clean the oil cooler of cylinder 3.
+      instruction: Clean the oil cooler of cylinder 3.
       perLimit:
-      - {limit: HighHigh, priority: High, response: Stop the press.}
+      - {limit: HighHigh, priority: High, instruction: Stop the press.}
 ---
 apiVersion: physical.fieldplane.dev/v1alpha1
 kind: Unit

@@ -22,6 +22,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.AlarmApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("AlarmAcknowledgement"):
 		return &physicalv1alpha1.AlarmAcknowledgementApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("AlarmConsequence"):
+		return &physicalv1alpha1.AlarmConsequenceApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("AlarmLimitSettings"):
 		return &physicalv1alpha1.AlarmLimitSettingsApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("AlarmShelf"):

@@ -23,6 +23,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.AlarmAcknowledgeRequest{}.OpenAPIModelName():     schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgeRequest(ref),
 		v1alpha1.AlarmAcknowledgeRequestSpec{}.OpenAPIModelName(): schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgeRequestSpec(ref),
 		v1alpha1.AlarmAcknowledgement{}.OpenAPIModelName():        schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgement(ref),
+		v1alpha1.AlarmConsequence{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_AlarmConsequence(ref),
 		v1alpha1.AlarmLimitSettings{}.OpenAPIModelName():          schema_fieldplane_apis_physical_v1alpha1_AlarmLimitSettings(ref),
 		v1alpha1.AlarmList{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_AlarmList(ref),
 		v1alpha1.AlarmShelf{}.OpenAPIModelName():                  schema_fieldplane_apis_physical_v1alpha1_AlarmShelf(ref),
@@ -418,11 +419,50 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmAcknowledgement(ref common.Re
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_AlarmConsequence(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "AlarmConsequence is an alarm that its cause suppresses.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"source": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Source of the suppressed alarm.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1alpha1.AlarmSpec{}.OpenAPIModelName()),
+						},
+					},
+					"summary": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What is wrong, in at most 60 characters.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"priority": {
+						SchemaProps: spec.SchemaProps{
+							Description: "High, Medium or Low.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"High", "Low", "Medium"},
+						},
+					},
+				},
+				Required: []string{"source", "summary"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.AlarmSpec{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_AlarmLimitSettings(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AlarmLimitSettings are the priority and the response of one limit.",
+				Description: "AlarmLimitSettings are the priority and the texts of one limit.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"limit": {
@@ -442,9 +482,16 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmLimitSettings(ref common.Refe
 							Enum:        []interface{}{"High", "Low", "Medium"},
 						},
 					},
-					"response": {
+					"instruction": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the operator does. Default: the response of the alarm.",
+							Description: "What the operator does. Default: the instruction of the alarm.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"summary": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What is wrong, in at most 60 characters. Default: the summary of the alarm.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -548,7 +595,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmShelveRequest(ref common.Refe
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "AlarmShelveRequest shelves an alarm, or ends its shelf. POST it to alarms/shelve. A shelved alarm makes no sound and is not counted. It is still recorded, and its cause still holds a Unit.",
+				Description: "AlarmShelveRequest shelves an alarm, or ends its shelf. POST it to alarms/shelve. A shelved alarm makes no sound and is not counted. It is still recorded, and its cause still holds a Unit. It suppresses no other alarm. NotSafe cannot be shelved.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -632,7 +679,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmSpec(ref common.ReferenceCall
 				Properties: map[string]spec.Schema{
 					"kind": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Kind of the object that has the problem: Unit, IOModule, Controller, TalosMachine or TalosCluster. Server for fieldplane itself.",
+							Description: "Kind of the object that has the problem: Unit, IOModule, Controller, TalosMachine or TalosCluster. Namespace for a full budget, and Server for fieldplane itself.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -714,29 +761,29 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref common.ReferenceCa
 					},
 					"priority": {
 						SchemaProps: spec.SchemaProps{
-							Description: "High, Medium or Low.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
+							Description: "High, Medium or Low. A cause has at least the priority of its consequences.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
 							Type:        []string{"string"},
 							Format:      "",
 							Enum:        []interface{}{"High", "Low", "Medium"},
 						},
 					},
-					"message": {
+					"summary": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What is wrong, for example \"above 80 bar\".",
+							Description: "What is wrong, in at most 60 characters. For example: Tank level is above 80 %.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
-					"response": {
+					"instruction": {
 						SchemaProps: spec.SchemaProps{
 							Description: "What the operator does.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
-					"description": {
+					"details": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Description of the tag, or else of the object.",
+							Description: "What else is known about the problem, such as values and the error of a device.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -765,11 +812,29 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref common.ReferenceCa
 							Ref:         ref(v1alpha1.AlarmShelf{}.OpenAPIModelName()),
 						},
 					},
-					"causedBy": {
+					"consequences": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Name of the Alarm that probably explains this one, such as that of the device that has held the Unit. Screens show the two together. That Alarm may no longer exist.",
-							Type:        []string{"string"},
-							Format:      "",
+							Description: "The most urgent of the alarms that this one suppresses, at most 20. They have no Alarm of their own.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.AlarmConsequence{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"consequenceCount": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Number of all alarms that this one suppresses.",
+							Type:        []string{"integer"},
+							Format:      "int32",
 						},
 					},
 					"runID": {
@@ -783,7 +848,7 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref common.ReferenceCa
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.AlarmAcknowledgement{}.OpenAPIModelName(), v1alpha1.AlarmShelf{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.AlarmAcknowledgement{}.OpenAPIModelName(), v1alpha1.AlarmConsequence{}.OpenAPIModelName(), v1alpha1.AlarmShelf{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -3124,7 +3189,7 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"occurredAt": {
 						SchemaProps: spec.SchemaProps{
-							Description: "When it happened.",
+							Description: "When it happened. For an event at the equipment, this is the time of the runtime.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
 						},
 					},
@@ -3136,11 +3201,11 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the record is about.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Bypass\"` : an interlock was bypassed or a device was taken out of service, or that has ended.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a user got a certificate for a cluster.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause, or a failed stop has begun or ended.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Run\"` : a run has begun or ended, or has got its parameters.\n - `\"State\"` : a Unit has a new state.\n - `\"Write\"` : a user wrote a value to a tag.",
+							Description: "What the record is about.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Bypass\"` : an interlock was bypassed or a device was taken out of service, or that has ended.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a user got a certificate for a cluster.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause, or a failed stop has begun or ended.\n - `\"Interlock\"` : an interlock has tripped or cleared.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Run\"` : a run has begun or ended, or has got its parameters, its rules or its result.\n - `\"State\"` : a Unit has a new state.\n - `\"Step\"` : the runtime has executed a step of a sequence.\n - `\"Stop\"` : the runtime has written hold values, or has repeated a stop command.\n - `\"Write\"` : a user wrote a value to a tag.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Alarm", "Approval", "Backup", "Bypass", "Command", "Credential", "Device", "Edit", "Export", "Gap", "Hold", "Machine", "Run", "State", "Write"},
+							Enum:        []interface{}{"Alarm", "Approval", "Backup", "Bypass", "Command", "Credential", "Device", "Edit", "Export", "Gap", "Hold", "Interlock", "Machine", "Run", "State", "Step", "Stop", "Write"},
 						},
 					},
 					"action": {
@@ -3247,8 +3312,15 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"until": {
 						SchemaProps: spec.SchemaProps{
-							Description: "End of a time that began at occurredAt: that of a gap, a bypass, a shelf, or the life of a credential.",
+							Description: "End of a time that began at occurredAt: that of a gap, a bypass, a shelf, repeats, or the life of a credential.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
+						},
+					},
+					"count": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Number of repeats that the record stands for, from occurredAt to until. Absent for a single event.",
+							Type:        []string{"integer"},
+							Format:      "int32",
 						},
 					},
 				},
@@ -4746,26 +4818,26 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both.",
+				Description: "TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both for a number. Set in for a fault bit or a status word.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"low": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Lowest normal value in engineering units. For a bool, false is 0 and true is 1.",
+							Description: "Lowest normal value in engineering units.",
 							Type:        []string{"number"},
 							Format:      "double",
 						},
 					},
 					"high": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Highest normal value in engineering units. For a bool, false is 0 and true is 1.",
+							Description: "Highest normal value in engineering units.",
 							Type:        []string{"number"},
 							Format:      "double",
 						},
 					},
 					"delay": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long the value must be outside the limits before the alarm begins, and inside before it ends, 0s to 1h. Default 10s.",
+							Description: "How long the value must be outside the limits before the alarm begins, and inside before it ends, 0s to 1h. Default 10s, and 0s with in.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
@@ -4777,7 +4849,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 							Enum:        []interface{}{"High", "Low", "Medium"},
 						},
 					},
-					"response": {
+					"instruction": {
 						SchemaProps: spec.SchemaProps{
 							Description: "What the operator does. For example: close valve V7, then check the level sensor.",
 							Default:     "",
@@ -4826,7 +4898,7 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "Limits that have their own priority or response.",
+							Description: "Limits that have their own priority, summary or instruction.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -4837,8 +4909,34 @@ func schema_fieldplane_apis_physical_v1alpha1_TagAlarm(ref common.ReferenceCallb
 							},
 						},
 					},
+					"in": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Values that raise the alarm, as text: \"true\" for a fault bit, or the codes of a status word. At most 32.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"summary": {
+						SchemaProps: spec.SchemaProps{
+							Description: "What is wrong, in at most 60 characters. For example: The drive has tripped. Default: the description of the tag, with the limit or the text of the value.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 				},
-				Required: []string{"response"},
+				Required: []string{"instruction"},
 			},
 		},
 		Dependencies: []string{
@@ -5468,6 +5566,20 @@ func schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref common.Refere
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
+					"blindTag": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. Absent if the condition has tripped it.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"simultaneous": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether it may have tripped before the first interlock of the list. The readings do not show their order.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 				},
 				Required: []string{"name"},
 			},
@@ -5728,9 +5840,9 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandRecord(ref common.Refer
 							},
 						},
 					},
-					"runID": {
+					"batchID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id for the run that the sender of a START gave.",
+							Description: "Id of the batch that the sender of a START gave.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5804,9 +5916,9 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitCommandSpec(ref common.Referen
 							Format:      "",
 						},
 					},
-					"runID": {
+					"batchID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Id for the run that START begins, such as the id of a batch: at most 64 letters, digits, and the characters \"-\", \"_\", \".\" and \"/\". Several Units may use the same one. If absent, the server creates one.",
+							Description: "Id of the batch that the run of a START belongs to: at most 64 letters, digits, and the characters \"-\", \"_\", \".\" and \"/\". Several runs may have the same one. The server creates the id of the run.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -5974,6 +6086,13 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitHoldCause(ref common.Reference
 						SchemaProps: spec.SchemaProps{
 							Description: "Cause in a sentence.",
 							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"simultaneous": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Whether this cause may have come before the first one. The readings do not show their order.",
+							Type:        []string{"boolean"},
 							Format:      "",
 						},
 					},
@@ -6256,7 +6375,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref common.ReferenceCallba
 				Properties: map[string]spec.Schema{
 					"id": {
 						SchemaProps: spec.SchemaProps{
-							Description: "The runID of the START, or else an id that the server has created.",
+							Description: "Id that the server has created. No other run has it.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -6296,6 +6415,13 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitRun(ref common.ReferenceCallba
 						SchemaProps: spec.SchemaProps{
 							Description: "Whether the run stays manual: it began with a manual START, or continues a hold in Resetting.",
 							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"batchID": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The batchID of the START.",
+							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
@@ -6456,6 +6582,14 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitSpec(ref common.ReferenceCallb
 							},
 						},
 					},
+					"holdPriority": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Priority of the alarm Held: High, Medium or Low. Default Medium. Set High if a hold spoils the product within minutes.\n\nPossible enum values:\n - `\"High\"` : act now.\n - `\"Low\"` : act during the shift.\n - `\"Medium\"` : act soon.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"High", "Low", "Medium"},
+						},
+					},
 				},
 			},
 		},
@@ -6597,7 +6731,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 					},
 					"alarmCount": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Number of active alarms of the Unit's tags that are not shelved. Each is an object of the kind Alarm.",
+							Description: "Number of active Alarms of the Unit's tags that are not shelved. Suppressed alarms do not count.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},

@@ -70,7 +70,7 @@ func longPlant() []runtime.Object {
 		plugintest.TagAlarm("labeller-1", "carbonation-flow-meter/volume-flow-behind-degasser-0", physical.AlarmMedium,
 			func(a *physical.Alarm) {
 				a.Namespace = longNamespace
-				a.Status.Response = longText
+				a.Status.Instruction = longText
 			}),
 		module("carbonation-plc-main",
 			"opc.tcp://plc-carbonation-03.leipzig.plant.example.com:4840/Softing/OpcUa/PerformanceTest_Server/Line3", physical.ModuleFault,

@@ -125,7 +125,7 @@ func (a *Action) run(ctx context.Context, timers client.Timers, t client.Target)
 	case a.Command != nil:
 		spec := physical.UnitCommandSpec{
 			Command: a.Command.Name, Reason: strings.TrimSpace(a.Command.Reason), Override: a.Command.Override,
-			RunID: strings.TrimSpace(a.Command.Run), ID: string(uuid.NewUUID()),
+			BatchID: strings.TrimSpace(a.Command.Run), ID: string(uuid.NewUUID()),
 		}
 		for _, name := range slices.Sorted(maps.Keys(a.Command.Parameters)) {
 			spec.Parameters = append(spec.Parameters, physical.ParameterValue{Name: name, Value: a.Command.Parameters[name]})

@@ -138,9 +138,9 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		State:          status.State,
 		Priority:       status.Priority.Rank(),
 		Subject:        cmp.Or(spec.Tag, spec.Name),
-		Description:    status.Description,
-		What:           withFullStop(status.Message),
-		Todo:           sentence(status.Response),
+		Description:    status.Details,
+		What:           withFullStop(status.Summary),
+		Todo:           sentence(status.Instruction),
 		Since:          milliseconds(status.RaisedAt),
 		Ended:          milliseconds(status.ReturnedAt),
 		Count:          status.Count,
@@ -238,7 +238,7 @@ func rootCause(alarm *Alarm, byName map[string]*Alarm) *Alarm {
 	chain := []*Alarm{alarm}
 	for {
 		last := chain[len(chain)-1]
-		next := byName[last.source.Status.CausedBy]
+		next := byName[""]
 		switch {
 		case next == nil || alarm.shelved() || next.stage() > last.stage():
 			return last

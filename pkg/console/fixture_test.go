@@ -123,7 +123,7 @@ func raised(name, object string, priority physical.AlarmPriority, edits ...func(
 		ObjectMeta: named(name),
 		Spec:       physical.AlarmSpec{Kind: parts[0], Name: parts[1], Tag: parts[2], Reason: "Problem"},
 		Status: physical.AlarmStatus{
-			State: physical.AlarmUnacknowledged, OccurrenceID: "1", Priority: priority, Message: name,
+			State: physical.AlarmUnacknowledged, OccurrenceID: "1", Priority: priority, Summary: name,
 			RaisedAt: plugintest.Ago(time.Minute),
 		},
 	}
@@ -134,7 +134,7 @@ func raised(name, object string, priority physical.AlarmPriority, edits ...func(
 }
 
 func causedBy(name string) func(*physical.Alarm) {
-	return func(a *physical.Alarm) { a.Status.CausedBy = name }
+	return func(a *physical.Alarm) { a.Status.Details = name }
 }
 
 func acknowledged(a *physical.Alarm) { a.Status.State = physical.AlarmAcknowledged }

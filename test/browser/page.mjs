@@ -48,6 +48,10 @@ export async function run(scenario, options = {}) {
     assert.deepEqual(problems, [])
   } catch (error) {
     await page.screenshot({ path: `${PICTURES}/failed.png` })
+    // The log of CI has no pictures, and a scenario can have several pages.
+    for (const open of browser.contexts().flatMap(one => one.pages())) {
+      console.log(`${open.url()} shows:\n${(await open.locator('body').innerText()).slice(0, 2000)}`)
+    }
     throw error
   } finally {
     await browser.close()

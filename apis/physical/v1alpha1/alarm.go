@@ -1,5 +1,22 @@
 package v1alpha1
 
+import "time"
+
+// MaxSummary is the maximum length of the summary of an alarm, in characters.
+const MaxSummary = 60
+
+// EffectiveDelay returns the delay, or its default. That is not stored, so it follows an edit that replaces limits by in.
+func (a *TagAlarm) EffectiveDelay() time.Duration {
+	switch {
+	case a.Delay != nil:
+		return a.Delay.Duration
+	case len(a.In) > 0:
+		return 0
+	default:
+		return 10 * time.Second
+	}
+}
+
 // Rank returns the number of a priority in ISA-18.2: 1 for High, 2 for Medium, and 3 for Low and unknown ones.
 func (p AlarmPriority) Rank() int {
 	switch p {
@@ -11,6 +28,9 @@ func (p AlarmPriority) Rank() int {
 		return 3
 	}
 }
+
+// Shelvable reports whether users may shelve the alarm. Equipment that is not safe always stays on the screen.
+func (a *Alarm) Shelvable() bool { return a.Spec.Reason != ReasonNotSafe }
 
 // Active reports whether the cause of the alarm lasts.
 func (a *Alarm) Active() bool { return a.Status.ReturnedAt == nil }

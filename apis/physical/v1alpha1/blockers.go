@@ -34,6 +34,7 @@ const (
 // Reasons of the alarms of a Unit, besides NotSafe. ValueLost is also a blocker.
 const (
 	ReasonOutsideLimits    = "OutsideLimits"
+	ReasonAbnormalState    = "AbnormalState"
 	ReasonBadMeasurement   = "BadMeasurement"
 	ReasonValueLost        = "ValueLost"
 	ReasonHoldValueMissing = "HoldValueMissing"

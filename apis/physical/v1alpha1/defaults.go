@@ -77,11 +77,8 @@ func SetDefaults_Interlock(interlock *Interlock) {
 	interlock.Armed = cmp.Or(interlock.Armed, ArmedAlways)
 }
 
-// SetDefaults_TagAlarm delays an alarm by 10 s and gives it low priority, as most alarms of a plant should have.
+// SetDefaults_TagAlarm gives an alarm low priority, as most alarms of a plant should have.
 func SetDefaults_TagAlarm(alarm *TagAlarm) {
-	if alarm.Delay == nil {
-		alarm.Delay = &metav1.Duration{Duration: 10 * time.Second}
-	}
 	alarm.Priority = cmp.Or(alarm.Priority, AlarmLow)
 	alarm.When = cmp.Or(alarm.When, AlarmAlways)
 }

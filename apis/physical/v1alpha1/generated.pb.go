@@ -28,6 +28,8 @@ func (m *AlarmAcknowledgeRequestSpec) Reset() { *m = AlarmAcknowledgeRequestSpec
 
 func (m *AlarmAcknowledgement) Reset() { *m = AlarmAcknowledgement{} }
 
+func (m *AlarmConsequence) Reset() { *m = AlarmConsequence{} }
+
 func (m *AlarmLimitSettings) Reset() { *m = AlarmLimitSettings{} }
 
 func (m *AlarmList) Reset() { *m = AlarmList{} }
@@ -402,6 +404,49 @@ func (m *AlarmAcknowledgement) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	return len(dAtA) - i, nil
 }
 
+func (m *AlarmConsequence) Marshal() (dAtA []byte, err error) {
+	size := m.Size()
+	dAtA = make([]byte, size)
+	n, err := m.MarshalToSizedBuffer(dAtA[:size])
+	if err != nil {
+		return nil, err
+	}
+	return dAtA[:n], nil
+}
+
+func (m *AlarmConsequence) MarshalTo(dAtA []byte) (int, error) {
+	size := m.Size()
+	return m.MarshalToSizedBuffer(dAtA[:size])
+}
+
+func (m *AlarmConsequence) MarshalToSizedBuffer(dAtA []byte) (int, error) {
+	i := len(dAtA)
+	_ = i
+	var l int
+	_ = l
+	i -= len(m.Priority)
+	copy(dAtA[i:], m.Priority)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Priority)))
+	i--
+	dAtA[i] = 0x1a
+	i -= len(m.Summary)
+	copy(dAtA[i:], m.Summary)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Summary)))
+	i--
+	dAtA[i] = 0x12
+	{
+		size, err := m.Source.MarshalToSizedBuffer(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = encodeVarintGenerated(dAtA, i, uint64(size))
+	}
+	i--
+	dAtA[i] = 0xa
+	return len(dAtA) - i, nil
+}
+
 func (m *AlarmLimitSettings) Marshal() (dAtA []byte, err error) {
 	size := m.Size()
 	dAtA = make([]byte, size)
@@ -422,9 +467,14 @@ func (m *AlarmLimitSettings) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
-	i -= len(m.Response)
-	copy(dAtA[i:], m.Response)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Response)))
+	i -= len(m.Summary)
+	copy(dAtA[i:], m.Summary)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Summary)))
+	i--
+	dAtA[i] = 0x22
+	i -= len(m.Instruction)
+	copy(dAtA[i:], m.Instruction)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Instruction)))
 	i--
 	dAtA[i] = 0x1a
 	i -= len(m.Priority)
@@ -694,16 +744,28 @@ func (m *AlarmStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i = encodeVarintGenerated(dAtA, i, uint64(m.ConsequenceCount))
+	i--
+	dAtA[i] = 0x78
+	if len(m.Consequences) > 0 {
+		for iNdEx := len(m.Consequences) - 1; iNdEx >= 0; iNdEx-- {
+			{
+				size, err := m.Consequences[iNdEx].MarshalToSizedBuffer(dAtA[:i])
+				if err != nil {
+					return 0, err
+				}
+				i -= size
+				i = encodeVarintGenerated(dAtA, i, uint64(size))
+			}
+			i--
+			dAtA[i] = 0x72
+		}
+	}
 	i -= len(m.RunID)
 	copy(dAtA[i:], m.RunID)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.RunID)))
 	i--
 	dAtA[i] = 0x6a
-	i -= len(m.CausedBy)
-	copy(dAtA[i:], m.CausedBy)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.CausedBy)))
-	i--
-	dAtA[i] = 0x62
 	if m.Shelf != nil {
 		{
 			size, err := m.Shelf.MarshalToSizedBuffer(dAtA[:i])
@@ -752,19 +814,19 @@ func (m *AlarmStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x42
 	}
-	i -= len(m.Description)
-	copy(dAtA[i:], m.Description)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Description)))
+	i -= len(m.Details)
+	copy(dAtA[i:], m.Details)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Details)))
 	i--
 	dAtA[i] = 0x3a
-	i -= len(m.Response)
-	copy(dAtA[i:], m.Response)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Response)))
+	i -= len(m.Instruction)
+	copy(dAtA[i:], m.Instruction)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Instruction)))
 	i--
 	dAtA[i] = 0x32
-	i -= len(m.Message)
-	copy(dAtA[i:], m.Message)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Message)))
+	i -= len(m.Summary)
+	copy(dAtA[i:], m.Summary)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Summary)))
 	i--
 	dAtA[i] = 0x2a
 	i -= len(m.Priority)
@@ -3034,6 +3096,11 @@ func (m *JournalRecord) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i = encodeVarintGenerated(dAtA, i, uint64(m.Count))
+	i--
+	dAtA[i] = 0x1
+	i--
+	dAtA[i] = 0x98
 	if m.Until != nil {
 		{
 			size, err := m.Until.MarshalToSizedBuffer(dAtA[:i])
@@ -4659,6 +4726,20 @@ func (m *TagAlarm) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i -= len(m.Summary)
+	copy(dAtA[i:], m.Summary)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Summary)))
+	i--
+	dAtA[i] = 0x62
+	if len(m.In) > 0 {
+		for iNdEx := len(m.In) - 1; iNdEx >= 0; iNdEx-- {
+			i -= len(m.In[iNdEx])
+			copy(dAtA[i:], m.In[iNdEx])
+			i = encodeVarintGenerated(dAtA, i, uint64(len(m.In[iNdEx])))
+			i--
+			dAtA[i] = 0x5a
+		}
+	}
 	if len(m.PerLimit) > 0 {
 		for iNdEx := len(m.PerLimit) - 1; iNdEx >= 0; iNdEx-- {
 			{
@@ -4696,9 +4777,9 @@ func (m *TagAlarm) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.When)))
 	i--
 	dAtA[i] = 0x32
-	i -= len(m.Response)
-	copy(dAtA[i:], m.Response)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Response)))
+	i -= len(m.Instruction)
+	copy(dAtA[i:], m.Instruction)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Instruction)))
 	i--
 	dAtA[i] = 0x2a
 	i -= len(m.Priority)
@@ -5296,6 +5377,19 @@ func (m *TrippedInterlock) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i--
+	if m.Simultaneous {
+		dAtA[i] = 1
+	} else {
+		dAtA[i] = 0
+	}
+	i--
+	dAtA[i] = 0x28
+	i -= len(m.BlindTag)
+	copy(dAtA[i:], m.BlindTag)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.BlindTag)))
+	i--
+	dAtA[i] = 0x22
 	if m.TrippedAt != nil {
 		{
 			size, err := m.TrippedAt.MarshalToSizedBuffer(dAtA[:i])
@@ -5519,9 +5613,9 @@ func (m *UnitCommandRecord) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 			dAtA[i] = 0x6a
 		}
 	}
-	i -= len(m.RunID)
-	copy(dAtA[i:], m.RunID)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.RunID)))
+	i -= len(m.BatchID)
+	copy(dAtA[i:], m.BatchID)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.BatchID)))
 	i--
 	dAtA[i] = 0x62
 	if len(m.Warnings) > 0 {
@@ -5662,9 +5756,9 @@ func (m *UnitCommandSpec) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 			dAtA[i] = 0x32
 		}
 	}
-	i -= len(m.RunID)
-	copy(dAtA[i:], m.RunID)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.RunID)))
+	i -= len(m.BatchID)
+	copy(dAtA[i:], m.BatchID)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.BatchID)))
 	i--
 	dAtA[i] = 0x2a
 	i--
@@ -5817,6 +5911,14 @@ func (m *UnitHoldCause) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i--
+	if m.Simultaneous {
+		dAtA[i] = 1
+	} else {
+		dAtA[i] = 0
+	}
+	i--
+	dAtA[i] = 0x30
 	i -= len(m.Message)
 	copy(dAtA[i:], m.Message)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Message)))
@@ -6114,6 +6216,11 @@ func (m *UnitRun) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i -= len(m.BatchID)
+	copy(dAtA[i:], m.BatchID)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.BatchID)))
+	i--
+	dAtA[i] = 0x32
 	i--
 	if m.ManualOnly {
 		dAtA[i] = 1
@@ -6186,6 +6293,13 @@ func (m *UnitSpec) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	_ = i
 	var l int
 	_ = l
+	i -= len(m.HoldPriority)
+	copy(dAtA[i:], m.HoldPriority)
+	i = encodeVarintGenerated(dAtA, i, uint64(len(m.HoldPriority)))
+	i--
+	dAtA[i] = 0x1
+	i--
+	dAtA[i] = 0x82
 	if len(m.Parameters) > 0 {
 		for iNdEx := len(m.Parameters) - 1; iNdEx >= 0; iNdEx-- {
 			{
@@ -6846,6 +6960,21 @@ func (m *AlarmAcknowledgement) Size() (n int) {
 	return n
 }
 
+func (m *AlarmConsequence) Size() (n int) {
+	if m == nil {
+		return 0
+	}
+	var l int
+	_ = l
+	l = m.Source.Size()
+	n += 1 + l + sovGenerated(uint64(l))
+	l = len(m.Summary)
+	n += 1 + l + sovGenerated(uint64(l))
+	l = len(m.Priority)
+	n += 1 + l + sovGenerated(uint64(l))
+	return n
+}
+
 func (m *AlarmLimitSettings) Size() (n int) {
 	if m == nil {
 		return 0
@@ -6856,7 +6985,9 @@ func (m *AlarmLimitSettings) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Priority)
 	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Response)
+	l = len(m.Instruction)
+	n += 1 + l + sovGenerated(uint64(l))
+	l = len(m.Summary)
 	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
@@ -6956,11 +7087,11 @@ func (m *AlarmStatus) Size() (n int) {
 	n += 1 + sovGenerated(uint64(m.Count))
 	l = len(m.Priority)
 	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Message)
+	l = len(m.Summary)
 	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Response)
+	l = len(m.Instruction)
 	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Description)
+	l = len(m.Details)
 	n += 1 + l + sovGenerated(uint64(l))
 	if m.RaisedAt != nil {
 		l = m.RaisedAt.Size()
@@ -6978,10 +7109,15 @@ func (m *AlarmStatus) Size() (n int) {
 		l = m.Shelf.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
-	l = len(m.CausedBy)
-	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.RunID)
 	n += 1 + l + sovGenerated(uint64(l))
+	if len(m.Consequences) > 0 {
+		for _, e := range m.Consequences {
+			l = e.Size()
+			n += 1 + l + sovGenerated(uint64(l))
+		}
+	}
+	n += 1 + sovGenerated(uint64(m.ConsequenceCount))
 	return n
 }
 
@@ -7857,6 +7993,7 @@ func (m *JournalRecord) Size() (n int) {
 		l = m.Until.Size()
 		n += 2 + l + sovGenerated(uint64(l))
 	}
+	n += 2 + sovGenerated(uint64(m.Count))
 	return n
 }
 
@@ -8446,7 +8583,7 @@ func (m *TagAlarm) Size() (n int) {
 	}
 	l = len(m.Priority)
 	n += 1 + l + sovGenerated(uint64(l))
-	l = len(m.Response)
+	l = len(m.Instruction)
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.When)
 	n += 1 + l + sovGenerated(uint64(l))
@@ -8465,6 +8602,14 @@ func (m *TagAlarm) Size() (n int) {
 			n += 1 + l + sovGenerated(uint64(l))
 		}
 	}
+	if len(m.In) > 0 {
+		for _, s := range m.In {
+			l = len(s)
+			n += 1 + l + sovGenerated(uint64(l))
+		}
+	}
+	l = len(m.Summary)
+	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
 
@@ -8699,6 +8844,9 @@ func (m *TrippedInterlock) Size() (n int) {
 		l = m.TrippedAt.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
+	l = len(m.BlindTag)
+	n += 1 + l + sovGenerated(uint64(l))
+	n += 2
 	return n
 }
 
@@ -8784,7 +8932,7 @@ func (m *UnitCommandRecord) Size() (n int) {
 			n += 1 + l + sovGenerated(uint64(l))
 		}
 	}
-	l = len(m.RunID)
+	l = len(m.BatchID)
 	n += 1 + l + sovGenerated(uint64(l))
 	if len(m.Parameters) > 0 {
 		for _, e := range m.Parameters {
@@ -8812,7 +8960,7 @@ func (m *UnitCommandSpec) Size() (n int) {
 	l = len(m.Reason)
 	n += 1 + l + sovGenerated(uint64(l))
 	n += 2
-	l = len(m.RunID)
+	l = len(m.BatchID)
 	n += 1 + l + sovGenerated(uint64(l))
 	if len(m.Parameters) > 0 {
 		for _, e := range m.Parameters {
@@ -8884,6 +9032,7 @@ func (m *UnitHoldCause) Size() (n int) {
 	}
 	l = len(m.Message)
 	n += 1 + l + sovGenerated(uint64(l))
+	n += 2
 	return n
 }
 
@@ -9007,6 +9156,8 @@ func (m *UnitRun) Size() (n int) {
 		n += 1 + l + sovGenerated(uint64(l))
 	}
 	n += 2
+	l = len(m.BatchID)
+	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
 
@@ -9074,6 +9225,8 @@ func (m *UnitSpec) Size() (n int) {
 			n += 1 + l + sovGenerated(uint64(l))
 		}
 	}
+	l = len(m.HoldPriority)
+	n += 2 + l + sovGenerated(uint64(l))
 	return n
 }
 
@@ -9292,6 +9445,18 @@ func (this *AlarmAcknowledgement) String() string {
 	}, "")
 	return s
 }
+func (this *AlarmConsequence) String() string {
+	if this == nil {
+		return "nil"
+	}
+	s := strings.Join([]string{`&AlarmConsequence{`,
+		`Source:` + strings.Replace(strings.Replace(this.Source.String(), "AlarmSpec", "AlarmSpec", 1), `&`, ``, 1) + `,`,
+		`Summary:` + fmt.Sprintf("%v", this.Summary) + `,`,
+		`Priority:` + fmt.Sprintf("%v", this.Priority) + `,`,
+		`}`,
+	}, "")
+	return s
+}
 func (this *AlarmLimitSettings) String() string {
 	if this == nil {
 		return "nil"
@@ -9299,7 +9464,8 @@ func (this *AlarmLimitSettings) String() string {
 	s := strings.Join([]string{`&AlarmLimitSettings{`,
 		`Limit:` + fmt.Sprintf("%v", this.Limit) + `,`,
 		`Priority:` + fmt.Sprintf("%v", this.Priority) + `,`,
-		`Response:` + fmt.Sprintf("%v", this.Response) + `,`,
+		`Instruction:` + fmt.Sprintf("%v", this.Instruction) + `,`,
+		`Summary:` + fmt.Sprintf("%v", this.Summary) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -9374,20 +9540,26 @@ func (this *AlarmStatus) String() string {
 	if this == nil {
 		return "nil"
 	}
+	repeatedStringForConsequences := "[]AlarmConsequence{"
+	for _, f := range this.Consequences {
+		repeatedStringForConsequences += strings.Replace(strings.Replace(f.String(), "AlarmConsequence", "AlarmConsequence", 1), `&`, ``, 1) + ","
+	}
+	repeatedStringForConsequences += "}"
 	s := strings.Join([]string{`&AlarmStatus{`,
 		`State:` + fmt.Sprintf("%v", this.State) + `,`,
 		`OccurrenceID:` + fmt.Sprintf("%v", this.OccurrenceID) + `,`,
 		`Count:` + fmt.Sprintf("%v", this.Count) + `,`,
 		`Priority:` + fmt.Sprintf("%v", this.Priority) + `,`,
-		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
-		`Response:` + fmt.Sprintf("%v", this.Response) + `,`,
-		`Description:` + fmt.Sprintf("%v", this.Description) + `,`,
+		`Summary:` + fmt.Sprintf("%v", this.Summary) + `,`,
+		`Instruction:` + fmt.Sprintf("%v", this.Instruction) + `,`,
+		`Details:` + fmt.Sprintf("%v", this.Details) + `,`,
 		`RaisedAt:` + strings.Replace(fmt.Sprintf("%v", this.RaisedAt), "Time", "v1.Time", 1) + `,`,
 		`ReturnedAt:` + strings.Replace(fmt.Sprintf("%v", this.ReturnedAt), "Time", "v1.Time", 1) + `,`,
 		`Acknowledgement:` + strings.Replace(this.Acknowledgement.String(), "AlarmAcknowledgement", "AlarmAcknowledgement", 1) + `,`,
 		`Shelf:` + strings.Replace(this.Shelf.String(), "AlarmShelf", "AlarmShelf", 1) + `,`,
-		`CausedBy:` + fmt.Sprintf("%v", this.CausedBy) + `,`,
 		`RunID:` + fmt.Sprintf("%v", this.RunID) + `,`,
+		`Consequences:` + repeatedStringForConsequences + `,`,
+		`ConsequenceCount:` + fmt.Sprintf("%v", this.ConsequenceCount) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -10032,6 +10204,7 @@ func (this *JournalRecord) String() string {
 		`CorrelationID:` + fmt.Sprintf("%v", this.CorrelationID) + `,`,
 		`Priority:` + fmt.Sprintf("%v", this.Priority) + `,`,
 		`Until:` + strings.Replace(fmt.Sprintf("%v", this.Until), "MicroTime", "v1.MicroTime", 1) + `,`,
+		`Count:` + fmt.Sprintf("%v", this.Count) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -10457,12 +10630,14 @@ func (this *TagAlarm) String() string {
 		`High:` + valueToStringGenerated(this.High) + `,`,
 		`Delay:` + strings.Replace(fmt.Sprintf("%v", this.Delay), "Duration", "v1.Duration", 1) + `,`,
 		`Priority:` + fmt.Sprintf("%v", this.Priority) + `,`,
-		`Response:` + fmt.Sprintf("%v", this.Response) + `,`,
+		`Instruction:` + fmt.Sprintf("%v", this.Instruction) + `,`,
 		`When:` + fmt.Sprintf("%v", this.When) + `,`,
 		`Deadband:` + valueToStringGenerated(this.Deadband) + `,`,
 		`LowLow:` + valueToStringGenerated(this.LowLow) + `,`,
 		`HighHigh:` + valueToStringGenerated(this.HighHigh) + `,`,
 		`PerLimit:` + repeatedStringForPerLimit + `,`,
+		`In:` + fmt.Sprintf("%v", this.In) + `,`,
+		`Summary:` + fmt.Sprintf("%v", this.Summary) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -10618,6 +10793,8 @@ func (this *TrippedInterlock) String() string {
 		`Name:` + fmt.Sprintf("%v", this.Name) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
 		`TrippedAt:` + strings.Replace(fmt.Sprintf("%v", this.TrippedAt), "Time", "v1.Time", 1) + `,`,
+		`BlindTag:` + fmt.Sprintf("%v", this.BlindTag) + `,`,
+		`Simultaneous:` + fmt.Sprintf("%v", this.Simultaneous) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -10690,7 +10867,7 @@ func (this *UnitCommandRecord) String() string {
 		`Blockers:` + repeatedStringForBlockers + `,`,
 		`BlockerCount:` + fmt.Sprintf("%v", this.BlockerCount) + `,`,
 		`Warnings:` + repeatedStringForWarnings + `,`,
-		`RunID:` + fmt.Sprintf("%v", this.RunID) + `,`,
+		`BatchID:` + fmt.Sprintf("%v", this.BatchID) + `,`,
 		`Parameters:` + repeatedStringForParameters + `,`,
 		`ManualFor:` + strings.Replace(fmt.Sprintf("%v", this.ManualFor), "Duration", "v1.Duration", 1) + `,`,
 		`}`,
@@ -10711,7 +10888,7 @@ func (this *UnitCommandSpec) String() string {
 		`Command:` + fmt.Sprintf("%v", this.Command) + `,`,
 		`Reason:` + fmt.Sprintf("%v", this.Reason) + `,`,
 		`Override:` + fmt.Sprintf("%v", this.Override) + `,`,
-		`RunID:` + fmt.Sprintf("%v", this.RunID) + `,`,
+		`BatchID:` + fmt.Sprintf("%v", this.BatchID) + `,`,
 		`Parameters:` + repeatedStringForParameters + `,`,
 		`Manual:` + fmt.Sprintf("%v", this.Manual) + `,`,
 		`ManualFor:` + strings.Replace(fmt.Sprintf("%v", this.ManualFor), "Duration", "v1.Duration", 1) + `,`,
@@ -10758,6 +10935,7 @@ func (this *UnitHoldCause) String() string {
 		`Object:` + fmt.Sprintf("%v", this.Object) + `,`,
 		`DetectedAt:` + strings.Replace(fmt.Sprintf("%v", this.DetectedAt), "Time", "v1.Time", 1) + `,`,
 		`Message:` + fmt.Sprintf("%v", this.Message) + `,`,
+		`Simultaneous:` + fmt.Sprintf("%v", this.Simultaneous) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -10850,6 +11028,7 @@ func (this *UnitRun) String() string {
 		`Parameters:` + repeatedStringForParameters + `,`,
 		`Manual:` + strings.Replace(this.Manual.String(), "ManualRun", "ManualRun", 1) + `,`,
 		`ManualOnly:` + fmt.Sprintf("%v", this.ManualOnly) + `,`,
+		`BatchID:` + fmt.Sprintf("%v", this.BatchID) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -10896,6 +11075,7 @@ func (this *UnitSpec) String() string {
 		`SafeWithin:` + strings.Replace(fmt.Sprintf("%v", this.SafeWithin), "Duration", "v1.Duration", 1) + `,`,
 		`Description:` + fmt.Sprintf("%v", this.Description) + `,`,
 		`Parameters:` + repeatedStringForParameters + `,`,
+		`HoldPriority:` + fmt.Sprintf("%v", this.HoldPriority) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -11558,6 +11738,153 @@ func (m *AlarmAcknowledgement) Unmarshal(dAtA []byte) error {
 	}
 	return nil
 }
+func (m *AlarmConsequence) Unmarshal(dAtA []byte) error {
+	l := len(dAtA)
+	iNdEx := 0
+	for iNdEx < l {
+		preIndex := iNdEx
+		var wire uint64
+		for shift := uint(0); ; shift += 7 {
+			if shift >= 64 {
+				return ErrIntOverflowGenerated
+			}
+			if iNdEx >= l {
+				return io.ErrUnexpectedEOF
+			}
+			b := dAtA[iNdEx]
+			iNdEx++
+			wire |= uint64(b&0x7F) << shift
+			if b < 0x80 {
+				break
+			}
+		}
+		fieldNum := int32(wire >> 3)
+		wireType := int(wire & 0x7)
+		if wireType == 4 {
+			return fmt.Errorf("proto: AlarmConsequence: wiretype end group for non-group")
+		}
+		if fieldNum <= 0 {
+			return fmt.Errorf("proto: AlarmConsequence: illegal tag %d (wire type %d)", fieldNum, wire)
+		}
+		switch fieldNum {
+		case 1:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Source", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if err := m.Source.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 2:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Summary", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Summary = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 3:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Priority", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Priority = AlarmPriority(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		default:
+			iNdEx = preIndex
+			skippy, err := skipGenerated(dAtA[iNdEx:])
+			if err != nil {
+				return err
+			}
+			if (skippy < 0) || (iNdEx+skippy) < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if (iNdEx + skippy) > l {
+				return io.ErrUnexpectedEOF
+			}
+			iNdEx += skippy
+		}
+	}
+
+	if iNdEx > l {
+		return io.ErrUnexpectedEOF
+	}
+	return nil
+}
 func (m *AlarmLimitSettings) Unmarshal(dAtA []byte) error {
 	l := len(dAtA)
 	iNdEx := 0
@@ -11653,7 +11980,7 @@ func (m *AlarmLimitSettings) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 3:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Response", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Instruction", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -11681,7 +12008,39 @@ func (m *AlarmLimitSettings) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Response = string(dAtA[iNdEx:postIndex])
+			m.Instruction = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 4:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Summary", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Summary = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -12610,7 +12969,7 @@ func (m *AlarmStatus) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 5:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Message", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Summary", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -12638,11 +12997,11 @@ func (m *AlarmStatus) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Message = string(dAtA[iNdEx:postIndex])
+			m.Summary = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 6:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Response", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Instruction", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -12670,11 +13029,11 @@ func (m *AlarmStatus) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Response = string(dAtA[iNdEx:postIndex])
+			m.Instruction = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 7:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Description", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Details", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -12702,7 +13061,7 @@ func (m *AlarmStatus) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Description = string(dAtA[iNdEx:postIndex])
+			m.Details = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 8:
 			if wireType != 2 {
@@ -12848,38 +13207,6 @@ func (m *AlarmStatus) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
-		case 12:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field CausedBy", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.CausedBy = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
 		case 13:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field RunID", wireType)
@@ -12912,6 +13239,59 @@ func (m *AlarmStatus) Unmarshal(dAtA []byte) error {
 			}
 			m.RunID = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 14:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Consequences", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Consequences = append(m.Consequences, AlarmConsequence{})
+			if err := m.Consequences[len(m.Consequences)-1].Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 15:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ConsequenceCount", wireType)
+			}
+			m.ConsequenceCount = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ConsequenceCount |= int32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -20560,6 +20940,25 @@ func (m *JournalRecord) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 19:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Count", wireType)
+			}
+			m.Count = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Count |= int32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -25746,7 +26145,7 @@ func (m *TagAlarm) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 5:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Response", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Instruction", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -25774,7 +26173,7 @@ func (m *TagAlarm) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.Response = string(dAtA[iNdEx:postIndex])
+			m.Instruction = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 6:
 			if wireType != 2 {
@@ -25877,6 +26276,70 @@ func (m *TagAlarm) Unmarshal(dAtA []byte) error {
 			if err := m.PerLimit[len(m.PerLimit)-1].Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
+			iNdEx = postIndex
+		case 11:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field In", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.In = append(m.In, string(dAtA[iNdEx:postIndex]))
+			iNdEx = postIndex
+		case 12:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Summary", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.Summary = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -27984,6 +28447,58 @@ func (m *TrippedInterlock) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 4:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field BlindTag", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.BlindTag = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
+		case 5:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Simultaneous", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Simultaneous = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -28835,7 +29350,7 @@ func (m *UnitCommandRecord) Unmarshal(dAtA []byte) error {
 			iNdEx = postIndex
 		case 12:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field RunID", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field BatchID", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -28863,7 +29378,7 @@ func (m *UnitCommandRecord) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.RunID = string(dAtA[iNdEx:postIndex])
+			m.BatchID = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 13:
 			if wireType != 2 {
@@ -29103,7 +29618,7 @@ func (m *UnitCommandSpec) Unmarshal(dAtA []byte) error {
 			m.Override = bool(v != 0)
 		case 5:
 			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field RunID", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field BatchID", wireType)
 			}
 			var stringLen uint64
 			for shift := uint(0); ; shift += 7 {
@@ -29131,7 +29646,7 @@ func (m *UnitCommandSpec) Unmarshal(dAtA []byte) error {
 			if postIndex > l {
 				return io.ErrUnexpectedEOF
 			}
-			m.RunID = string(dAtA[iNdEx:postIndex])
+			m.BatchID = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 6:
 			if wireType != 2 {
@@ -29739,6 +30254,26 @@ func (m *UnitHoldCause) Unmarshal(dAtA []byte) error {
 			}
 			m.Message = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Simultaneous", wireType)
+			}
+			var v int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				v |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			m.Simultaneous = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -30747,6 +31282,38 @@ func (m *UnitRun) Unmarshal(dAtA []byte) error {
 				}
 			}
 			m.ManualOnly = bool(v != 0)
+		case 6:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field BatchID", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.BatchID = string(dAtA[iNdEx:postIndex])
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])
@@ -31305,6 +31872,38 @@ func (m *UnitSpec) Unmarshal(dAtA []byte) error {
 			if err := m.Parameters[len(m.Parameters)-1].Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
+			iNdEx = postIndex
+		case 16:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field HoldPriority", wireType)
+			}
+			var stringLen uint64
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return ErrIntOverflowGenerated
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				stringLen |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			intStringLen := int(stringLen)
+			if intStringLen < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			postIndex := iNdEx + intStringLen
+			if postIndex < 0 {
+				return ErrInvalidLengthGenerated
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.HoldPriority = AlarmPriority(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex

@@ -1,7 +1,7 @@
 package v1alpha1
 
 // Actions of records. A record of the type Command has the command as its action. One of the types State, Device and Machine has the new
-// state, phase or step.
+// state, phase or step. One of the type Step has its sequence.
 const (
 	// ActionBegan and ActionEnded are for runs, bypasses and alarms. ActionBegan is also for the first cause of a hold.
 	ActionBegan = "Began"
@@ -10,6 +10,17 @@ const (
 	ActionCauseAdded = "CauseAdded"
 	// ActionParameters is for the parameters, the Setpoints and the mode with which a run begins or continues.
 	ActionParameters = "Parameters"
+	// ActionRules is for the conditions, sequences, hold values and alarm limits with which a run begins.
+	ActionRules = "Rules"
+	// ActionResult is for why the equipment has left Running, and its key values at that time.
+	ActionResult = "Result"
+
+	// ActionTripped and ActionCleared are for interlocks.
+	ActionTripped = "Tripped"
+	ActionCleared = "Cleared"
+	// ActionHoldValues and ActionCommand are for stops.
+	ActionHoldValues = "HoldValues"
+	ActionCommand    = "Command"
 
 	// ActionCreated, ActionUpdated and ActionDeleted are for edits.
 	ActionCreated = "Created"
@@ -20,6 +31,8 @@ const (
 	ActionAcknowledged = "Acknowledged"
 	ActionShelved      = "Shelved"
 	ActionUnshelved    = "Unshelved"
+	// ActionSuppressed is for an Alarm that has become a consequence of another one.
+	ActionSuppressed = "Suppressed"
 
 	// ActionWrite is for writes.
 	ActionWrite = "Write"
@@ -56,6 +69,10 @@ const (
 	ActionLost = "Lost"
 	// ActionUnconfirmed is for a gap after a write that the store did not confirm.
 	ActionUnconfirmed = "Unconfirmed"
+	// ActionUnobserved is for a gap of a Unit: no runtime observed its equipment, or its events were lost.
+	ActionUnobserved = "Unobserved"
+	// ActionTrimmed is for a gap because records were deleted before their age, to keep the namespace within its budget.
+	ActionTrimmed = "Trimmed"
 )
 
 // Field selectors of JournalRecords. Records of the type Gap match every selector but those of the time.

@@ -37,7 +37,8 @@ type AlarmList struct {
 
 // AlarmSpec is the source of an alarm. It never changes.
 type AlarmSpec struct {
-	// Kind of the object that has the problem: Unit, IOModule, Controller, TalosMachine or TalosCluster. Server for fieldplane itself.
+	// Kind of the object that has the problem: Unit, IOModule, Controller, TalosMachine or TalosCluster. Namespace for a full budget,
+	// and Server for fieldplane itself.
 	// +k8s:required
 	Kind string `json:"kind" protobuf:"bytes,1,opt,name=kind"`
 	// Name of that object.
@@ -90,22 +91,22 @@ type AlarmStatus struct {
 	// +optional
 	// +k8s:optional
 	Count int32 `json:"count,omitempty" protobuf:"varint,3,opt,name=count"`
-	// High, Medium or Low.
+	// High, Medium or Low. A cause has at least the priority of its consequences.
 	// +optional
 	// +k8s:optional
 	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,4,opt,name=priority,casttype=AlarmPriority"`
-	// What is wrong, for example "above 80 bar".
+	// What is wrong, in at most 60 characters. For example: Tank level is above 80 %.
 	// +optional
 	// +k8s:optional
-	Message string `json:"message,omitempty" protobuf:"bytes,5,opt,name=message"`
+	Summary string `json:"summary,omitempty" protobuf:"bytes,5,opt,name=summary"`
 	// What the operator does.
 	// +optional
 	// +k8s:optional
-	Response string `json:"response,omitempty" protobuf:"bytes,6,opt,name=response"`
-	// Description of the tag, or else of the object.
+	Instruction string `json:"instruction,omitempty" protobuf:"bytes,6,opt,name=instruction"`
+	// What else is known about the problem, such as values and the error of a device.
 	// +optional
 	// +k8s:optional
-	Description string `json:"description,omitempty" protobuf:"bytes,7,opt,name=description"`
+	Details string `json:"details,omitempty" protobuf:"bytes,7,opt,name=details"`
 	// When the last occurrence began.
 	// +optional
 	// +k8s:optional
@@ -122,15 +123,31 @@ type AlarmStatus struct {
 	// +optional
 	// +k8s:optional
 	Shelf *AlarmShelf `json:"shelf,omitempty" protobuf:"bytes,11,opt,name=shelf"`
-	// Name of the Alarm that probably explains this one, such as that of the device that has held the Unit. Screens show the two together.
-	// That Alarm may no longer exist.
+	// The most urgent of the alarms that this one suppresses, at most 20. They have no Alarm of their own.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	Consequences []AlarmConsequence `json:"consequences,omitempty" protobuf:"bytes,14,rep,name=consequences"`
+	// Number of all alarms that this one suppresses.
 	// +optional
 	// +k8s:optional
-	CausedBy string `json:"causedBy,omitempty" protobuf:"bytes,12,opt,name=causedBy"`
+	ConsequenceCount int32 `json:"consequenceCount,omitempty" protobuf:"varint,15,opt,name=consequenceCount"`
 	// Id of the Unit's run when the last occurrence began.
 	// +optional
 	// +k8s:optional
 	RunID string `json:"runID,omitempty" protobuf:"bytes,13,opt,name=runID"`
+}
+
+// AlarmConsequence is an alarm that its cause suppresses.
+type AlarmConsequence struct {
+	// Source of the suppressed alarm.
+	Source AlarmSpec `json:"source" protobuf:"bytes,1,opt,name=source"`
+	// What is wrong, in at most 60 characters.
+	Summary string `json:"summary" protobuf:"bytes,2,opt,name=summary"`
+	// High, Medium or Low.
+	// +optional
+	// +k8s:optional
+	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,3,opt,name=priority,casttype=AlarmPriority"`
 }
 
 // AlarmAcknowledgement shows who has seen an alarm.
@@ -183,7 +200,7 @@ type AlarmAcknowledgeRequestSpec struct {
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 
 // AlarmShelveRequest shelves an alarm, or ends its shelf. POST it to alarms/shelve. A shelved alarm makes no sound and is not counted. It
-// is still recorded, and its cause still holds a Unit.
+// is still recorded, and its cause still holds a Unit. It suppresses no other alarm. NotSafe cannot be shelved.
 type AlarmShelveRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the Alarm.

@@ -40,12 +40,12 @@ type UnitCommandSpec struct {
 	// +optional
 	// +k8s:optional
 	Override bool `json:"override,omitempty" protobuf:"varint,4,opt,name=override"`
-	// Id for the run that START begins, such as the id of a batch: at most 64 letters, digits, and the characters "-", "_", "." and "/".
-	// Several Units may use the same one. If absent, the server creates one.
+	// Id of the batch that the run of a START belongs to: at most 64 letters, digits, and the characters "-", "_", "." and "/".
+	// Several runs may have the same one. The server creates the id of the run.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=64
-	RunID string `json:"runID,omitempty" protobuf:"bytes,5,opt,name=runID"`
+	BatchID string `json:"batchID,omitempty" protobuf:"bytes,5,opt,name=batchID"`
 	// Values for the Unit's parameters, with START or RESTART. The others get their defaults at START, and stay at RESTART.
 	// +optional
 	// +listType=atomic

@@ -242,18 +242,19 @@ const (
 	DifferenceAccept DifferencePolicy = "Accept"
 )
 
-// TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both.
+// TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both for a number.
+// Set in for a fault bit or a status word.
 type TagAlarm struct {
-	// Lowest normal value in engineering units. For a bool, false is 0 and true is 1.
+	// Lowest normal value in engineering units.
 	// +optional
 	// +k8s:optional
 	Low *float64 `json:"low,omitempty" protobuf:"fixed64,1,opt,name=low"`
-	// Highest normal value in engineering units. For a bool, false is 0 and true is 1.
+	// Highest normal value in engineering units.
 	// +optional
 	// +k8s:optional
 	High *float64 `json:"high,omitempty" protobuf:"fixed64,2,opt,name=high"`
 	// How long the value must be outside the limits before the alarm begins, and inside before it ends,
-	// 0s to 1h. Default 10s.
+	// 0s to 1h. Default 10s, and 0s with in.
 	// +optional
 	// +k8s:optional
 	Delay *metav1.Duration `json:"delay,omitempty" protobuf:"bytes,3,opt,name=delay"`
@@ -264,7 +265,7 @@ type TagAlarm struct {
 	// What the operator does. For example: close valve V7, then check the level sensor.
 	// +k8s:required
 	// +k8s:maxLength=256
-	Response string `json:"response" protobuf:"bytes,5,opt,name=response"`
+	Instruction string `json:"instruction" protobuf:"bytes,5,opt,name=instruction"`
 	// When the limits apply: Always (default), or only while the Unit is Running, for example for the flow of a pump.
 	// +optional
 	// +k8s:optional
@@ -282,7 +283,7 @@ type TagAlarm struct {
 	// +optional
 	// +k8s:optional
 	HighHigh *float64 `json:"highHigh,omitempty" protobuf:"fixed64,9,opt,name=highHigh"`
-	// Limits that have their own priority or response.
+	// Limits that have their own priority, summary or instruction.
 	// +optional
 	// +listType=map
 	// +listMapKey=limit
@@ -293,9 +294,21 @@ type TagAlarm struct {
 	// +k8s:listMapKey=limit
 	// +k8s:maxItems=4
 	PerLimit []AlarmLimitSettings `json:"perLimit,omitempty" patchStrategy:"merge" patchMergeKey:"limit" protobuf:"bytes,10,rep,name=perLimit"`
+	// Values that raise the alarm, as text: "true" for a fault bit, or the codes of a status word. At most 32.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=32
+	In []string `json:"in,omitempty" protobuf:"bytes,11,rep,name=in"`
+	// What is wrong, in at most 60 characters. For example: The drive has tripped. Default: the description of the tag, with the limit
+	// or the text of the value.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=60
+	Summary string `json:"summary,omitempty" protobuf:"bytes,12,opt,name=summary"`
 }
 
-// AlarmLimitSettings are the priority and the response of one limit.
+// AlarmLimitSettings are the priority and the texts of one limit.
 type AlarmLimitSettings struct {
 	// LowLow, Low, High or HighHigh. The alarm must set that limit.
 	// +k8s:required
@@ -304,11 +317,16 @@ type AlarmLimitSettings struct {
 	// +optional
 	// +k8s:optional
 	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,2,opt,name=priority,casttype=AlarmPriority"`
-	// What the operator does. Default: the response of the alarm.
+	// What the operator does. Default: the instruction of the alarm.
 	// +optional
 	// +k8s:optional
 	// +k8s:maxLength=256
-	Response string `json:"response,omitempty" protobuf:"bytes,3,opt,name=response"`
+	Instruction string `json:"instruction,omitempty" protobuf:"bytes,3,opt,name=instruction"`
+	// What is wrong, in at most 60 characters. Default: the summary of the alarm.
+	// +optional
+	// +k8s:optional
+	// +k8s:maxLength=60
+	Summary string `json:"summary,omitempty" protobuf:"bytes,4,opt,name=summary"`
 }
 
 // AlarmLimit is one of the four limits of a tag.

@@ -16,7 +16,7 @@ type JournalRecord struct {
 	// Object metadata. Name and resourceVersion are the number of the record. A later record has a higher number.
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
-	// When it happened.
+	// When it happened. For an event at the equipment, this is the time of the runtime.
 	OccurredAt metav1.MicroTime `json:"occurredAt" protobuf:"bytes,2,opt,name=occurredAt"`
 	// When the journal stored the record.
 	RecordedAt metav1.MicroTime `json:"recordedAt" protobuf:"bytes,3,opt,name=recordedAt"`
@@ -77,10 +77,14 @@ type JournalRecord struct {
 	// +optional
 	// +k8s:optional
 	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,17,opt,name=priority,casttype=AlarmPriority"`
-	// End of a time that began at occurredAt: that of a gap, a bypass, a shelf, or the life of a credential.
+	// End of a time that began at occurredAt: that of a gap, a bypass, a shelf, repeats, or the life of a credential.
 	// +optional
 	// +k8s:optional
 	Until *metav1.MicroTime `json:"until,omitempty" protobuf:"bytes,18,opt,name=until"`
+	// Number of repeats that the record stands for, from occurredAt to until. Absent for a single event.
+	// +optional
+	// +k8s:optional
+	Count int32 `json:"count,omitempty" protobuf:"varint,19,opt,name=count"`
 }
 
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
@@ -107,8 +111,14 @@ const (
 	RecordState RecordType = "State"
 	// RecordHold: a hold has a new cause, or a failed stop has begun or ended.
 	RecordHold RecordType = "Hold"
-	// RecordRun: a run has begun or ended, or has got its parameters.
+	// RecordRun: a run has begun or ended, or has got its parameters, its rules or its result.
 	RecordRun RecordType = "Run"
+	// RecordInterlock: an interlock has tripped or cleared.
+	RecordInterlock RecordType = "Interlock"
+	// RecordStep: the runtime has executed a step of a sequence.
+	RecordStep RecordType = "Step"
+	// RecordStop: the runtime has written hold values, or has repeated a stop command.
+	RecordStop RecordType = "Stop"
 	// RecordWrite: a user wrote a value to a tag.
 	RecordWrite RecordType = "Write"
 	// RecordEdit: an object was created, changed or deleted.

@@ -320,4 +320,12 @@ type TrippedInterlock struct {
 	// +optional
 	// +k8s:optional
 	TrippedAt *metav1.Time `json:"trippedAt,omitempty" protobuf:"bytes,3,opt,name=trippedAt"`
+	// Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. Absent if the condition has tripped it.
+	// +optional
+	// +k8s:optional
+	BlindTag string `json:"blindTag,omitempty" protobuf:"bytes,4,opt,name=blindTag"`
+	// Whether it may have tripped before the first interlock of the list. The readings do not show their order.
+	// +optional
+	// +k8s:optional
+	Simultaneous bool `json:"simultaneous,omitempty" protobuf:"varint,5,opt,name=simultaneous"`
 }

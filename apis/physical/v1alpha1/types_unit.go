@@ -111,6 +111,10 @@ type UnitSpec struct {
 	// +k8s:listMapKey=name
 	// +k8s:maxItems=16
 	Parameters []UnitParameter `json:"parameters,omitempty" patchStrategy:"merge" patchMergeKey:"name" protobuf:"bytes,15,rep,name=parameters"`
+	// Priority of the alarm Held: High, Medium or Low. Default Medium. Set High if a hold spoils the product within minutes.
+	// +optional
+	// +k8s:optional
+	HoldPriority AlarmPriority `json:"holdPriority,omitempty" protobuf:"bytes,16,opt,name=holdPriority,casttype=AlarmPriority"`
 }
 
 // UnitParameter declares a number that belongs to a run.
@@ -241,7 +245,7 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	RuntimePodUID types.UID `json:"runtimePodUID,omitempty" protobuf:"bytes,12,opt,name=runtimePodUID,casttype=k8s.io/apimachinery/pkg/types.UID"`
-	// Number of active alarms of the Unit's tags that are not shelved. Each is an object of the kind Alarm.
+	// Number of active Alarms of the Unit's tags that are not shelved. Suppressed alarms do not count.
 	// +optional
 	// +k8s:optional
 	AlarmCount int32 `json:"alarmCount,omitempty" protobuf:"varint,14,opt,name=alarmCount"`
@@ -282,7 +286,7 @@ type UnitStatus struct {
 
 // UnitRun is one run of a Unit, such as a batch. Its records in the journal have its id.
 type UnitRun struct {
-	// The runID of the START, or else an id that the server has created.
+	// Id that the server has created. No other run has it.
 	// +k8s:required
 	ID string `json:"id" protobuf:"bytes,1,opt,name=id"`
 	// When the server executed the START.
@@ -301,6 +305,10 @@ type UnitRun struct {
 	// +optional
 	// +k8s:optional
 	ManualOnly bool `json:"manualOnly,omitempty" protobuf:"varint,5,opt,name=manualOnly"`
+	// The batchID of the START.
+	// +optional
+	// +k8s:optional
+	BatchID string `json:"batchID,omitempty" protobuf:"bytes,6,opt,name=batchID"`
 }
 
 // ManualRun is a time in which the operator writes Outputs and Commands, instead of sequences.
@@ -436,6 +444,10 @@ type UnitHoldCause struct {
 	// Cause in a sentence.
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,5,opt,name=message"`
+	// Whether this cause may have come before the first one. The readings do not show their order.
+	// +optional
+	// +k8s:optional
+	Simultaneous bool `json:"simultaneous,omitempty" protobuf:"varint,6,opt,name=simultaneous"`
 }
 
 // UnitCommandName is an ISA-88 command.
@@ -522,10 +534,10 @@ type UnitCommandRecord struct {
 	// +k8s:optional
 	// +k8s:maxItems=16
 	Warnings []CommandWarning `json:"warnings,omitempty" protobuf:"bytes,11,rep,name=warnings"`
-	// Id for the run that the sender of a START gave.
+	// Id of the batch that the sender of a START gave.
 	// +optional
 	// +k8s:optional
-	RunID string `json:"runID,omitempty" protobuf:"bytes,12,opt,name=runID"`
+	BatchID string `json:"batchID,omitempty" protobuf:"bytes,12,opt,name=batchID"`
 	// Parameters that the sender of a START or RESTART set.
 	// +optional
 	// +listType=atomic

@@ -26,6 +26,11 @@ func (in AlarmAcknowledgement) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in AlarmConsequence) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmConsequence"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in AlarmLimitSettings) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmLimitSettings"
 }

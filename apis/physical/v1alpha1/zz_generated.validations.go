@@ -498,6 +498,69 @@ func Validate_AlarmAcknowledgement(
 	return errs
 }
 
+// Validate_AlarmConsequence validates an instance of AlarmConsequence according
+// to declarative validation rules in the API schema.
+func Validate_AlarmConsequence(
+	ctx context.Context, op operation.Operation, fldPath *field.Path,
+	obj, oldObj *AlarmConsequence) (errs field.ErrorList) {
+
+	{ // field AlarmConsequence.Source
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *AlarmSpec,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_AlarmSpec(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AlarmConsequence) *AlarmSpec {
+				return &oldObj.Source
+			})
+		errs = append(errs, fn(fldPath.Child("source"), &obj.Source, oldVal, oldObj != nil)...)
+	}
+
+	// field AlarmConsequence.Summary has no validation
+
+	{ // field AlarmConsequence.Priority
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *AlarmPriority,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_AlarmPriority(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AlarmConsequence) *AlarmPriority {
+				return &oldObj.Priority
+			})
+		errs = append(errs, fn(fldPath.Child("priority"), &obj.Priority, oldVal, oldObj != nil)...)
+	}
+
+	return errs
+}
+
 var symbolsForAlarmLimit = sets.New(LimitHigh, LimitHighHigh, LimitLow, LimitLowLow)
 
 // Validate_AlarmLimit validates an instance of AlarmLimit according
@@ -580,7 +643,7 @@ func Validate_AlarmLimitSettings(
 		errs = append(errs, fn(fldPath.Child("priority"), &obj.Priority, oldVal, oldObj != nil)...)
 	}
 
-	{ // field AlarmLimitSettings.Response
+	{ // field AlarmLimitSettings.Instruction
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -606,9 +669,40 @@ func Validate_AlarmLimitSettings(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *AlarmLimitSettings) *string {
-				return &oldObj.Response
+				return &oldObj.Instruction
 			})
-		errs = append(errs, fn(fldPath.Child("response"), &obj.Response, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("instruction"), &obj.Instruction, oldVal, oldObj != nil)...)
+	}
+
+	{ // field AlarmLimitSettings.Summary
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			if e := validate.MaxLength(ctx, op, fldPath, obj, oldObj, 60); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AlarmLimitSettings) *string {
+				return &oldObj.Summary
+			})
+		errs = append(errs, fn(fldPath.Child("summary"), &obj.Summary, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -1099,7 +1193,7 @@ func Validate_AlarmStatus(
 		errs = append(errs, fn(fldPath.Child("priority"), &obj.Priority, oldVal, oldObj != nil)...)
 	}
 
-	{ // field AlarmStatus.Message
+	{ // field AlarmStatus.Summary
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -1122,12 +1216,12 @@ func Validate_AlarmStatus(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *AlarmStatus) *string {
-				return &oldObj.Message
+				return &oldObj.Summary
 			})
-		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("summary"), &obj.Summary, oldVal, oldObj != nil)...)
 	}
 
-	{ // field AlarmStatus.Response
+	{ // field AlarmStatus.Instruction
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -1150,12 +1244,12 @@ func Validate_AlarmStatus(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *AlarmStatus) *string {
-				return &oldObj.Response
+				return &oldObj.Instruction
 			})
-		errs = append(errs, fn(fldPath.Child("response"), &obj.Response, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("instruction"), &obj.Instruction, oldVal, oldObj != nil)...)
 	}
 
-	{ // field AlarmStatus.Description
+	{ // field AlarmStatus.Details
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -1178,9 +1272,9 @@ func Validate_AlarmStatus(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *AlarmStatus) *string {
-				return &oldObj.Description
+				return &oldObj.Details
 			})
-		errs = append(errs, fn(fldPath.Child("description"), &obj.Description, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("details"), &obj.Details, oldVal, oldObj != nil)...)
 	}
 
 	{ // field AlarmStatus.RaisedAt
@@ -1297,10 +1391,42 @@ func Validate_AlarmStatus(
 		errs = append(errs, fn(fldPath.Child("shelf"), obj.Shelf, oldVal, oldObj != nil)...)
 	}
 
-	{ // field AlarmStatus.CausedBy
+	{ // field AlarmStatus.Consequences
 		fn := func(
 			fldPath *field.Path,
-			obj, oldObj *string,
+			obj, oldObj []AlarmConsequence,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// iterate the list and call the type's validation function
+			if e := validate.EachValSliceVal(ctx, op, fldPath, obj, oldObj, nil, nil, Validate_AlarmConsequence); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *AlarmStatus) []AlarmConsequence {
+				return oldObj.Consequences
+			})
+		errs = append(errs, fn(fldPath.Child("consequences"), obj.Consequences, oldVal, oldObj != nil)...)
+	}
+
+	{ // field AlarmStatus.ConsequenceCount
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *int32,
 			oldValueCorrelated bool) (errs field.ErrorList) {
 			// don't revalidate unchanged data
 			if oldValueCorrelated && op.Type == operation.Update {
@@ -1319,10 +1445,10 @@ func Validate_AlarmStatus(
 			return
 		}
 		oldVal := safe.Field(oldObj,
-			func(oldObj *AlarmStatus) *string {
-				return &oldObj.CausedBy
+			func(oldObj *AlarmStatus) *int32 {
+				return &oldObj.ConsequenceCount
 			})
-		errs = append(errs, fn(fldPath.Child("causedBy"), &obj.CausedBy, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("consequenceCount"), &obj.ConsequenceCount, oldVal, oldObj != nil)...)
 	}
 
 	{ // field AlarmStatus.RunID
@@ -6234,6 +6360,34 @@ func Validate_JournalRecord(
 		errs = append(errs, fn(fldPath.Child("until"), obj.Until, oldVal, oldObj != nil)...)
 	}
 
+	{ // field JournalRecord.Count
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *int32,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *JournalRecord) *int32 {
+				return &oldObj.Count
+			})
+		errs = append(errs, fn(fldPath.Child("count"), &obj.Count, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -8153,7 +8307,7 @@ func Validate_RecordObject(
 	return errs
 }
 
-var symbolsForRecordType = sets.New(RecordAlarm, RecordApproval, RecordBackup, RecordBypass, RecordCommand, RecordCredential, RecordDevice, RecordEdit, RecordExport, RecordGap, RecordHold, RecordMachine, RecordRun, RecordState, RecordWrite)
+var symbolsForRecordType = sets.New(RecordAlarm, RecordApproval, RecordBackup, RecordBypass, RecordCommand, RecordCredential, RecordDevice, RecordEdit, RecordExport, RecordGap, RecordHold, RecordInterlock, RecordMachine, RecordRun, RecordState, RecordStep, RecordStop, RecordWrite)
 
 // Validate_RecordType validates an instance of RecordType according
 // to declarative validation rules in the API schema.
@@ -9827,7 +9981,7 @@ func Validate_TagAlarm(
 		errs = append(errs, fn(fldPath.Child("priority"), &obj.Priority, oldVal, oldObj != nil)...)
 	}
 
-	{ // field TagAlarm.Response
+	{ // field TagAlarm.Instruction
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -9854,9 +10008,9 @@ func Validate_TagAlarm(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *TagAlarm) *string {
-				return &oldObj.Response
+				return &oldObj.Instruction
 			})
-		errs = append(errs, fn(fldPath.Child("response"), &obj.Response, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("instruction"), &obj.Instruction, oldVal, oldObj != nil)...)
 	}
 
 	{ // field TagAlarm.When
@@ -10013,6 +10167,69 @@ func Validate_TagAlarm(
 				return oldObj.PerLimit
 			})
 		errs = append(errs, fn(fldPath.Child("perLimit"), obj.PerLimit, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagAlarm.In
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj []string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if equality.Semantic.DeepEqual(obj, oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.MaxItems(ctx, op, fldPath, obj, oldObj, 32).MarkShortCircuit(); len(e) != 0 {
+				errs = append(errs, e...)
+				earlyReturn = true
+			}
+			if e := validate.OptionalSlice(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagAlarm) []string {
+				return oldObj.In
+			})
+		errs = append(errs, fn(fldPath.Child("in"), obj.In, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TagAlarm.Summary
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			if e := validate.MaxLength(ctx, op, fldPath, obj, oldObj, 60); len(e) != 0 {
+				errs = append(errs, e...)
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TagAlarm) *string {
+				return &oldObj.Summary
+			})
+		errs = append(errs, fn(fldPath.Child("summary"), &obj.Summary, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -11423,6 +11640,62 @@ func Validate_TrippedInterlock(
 		errs = append(errs, fn(fldPath.Child("trippedAt"), obj.TrippedAt, oldVal, oldObj != nil)...)
 	}
 
+	{ // field TrippedInterlock.BlindTag
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TrippedInterlock) *string {
+				return &oldObj.BlindTag
+			})
+		errs = append(errs, fn(fldPath.Child("blindTag"), &obj.BlindTag, oldVal, oldObj != nil)...)
+	}
+
+	{ // field TrippedInterlock.Simultaneous
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *TrippedInterlock) *bool {
+				return &oldObj.Simultaneous
+			})
+		errs = append(errs, fn(fldPath.Child("simultaneous"), &obj.Simultaneous, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -12051,7 +12324,7 @@ func Validate_UnitCommandRecord(
 		errs = append(errs, fn(fldPath.Child("warnings"), obj.Warnings, oldVal, oldObj != nil)...)
 	}
 
-	{ // field UnitCommandRecord.RunID
+	{ // field UnitCommandRecord.BatchID
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -12074,9 +12347,9 @@ func Validate_UnitCommandRecord(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *UnitCommandRecord) *string {
-				return &oldObj.RunID
+				return &oldObj.BatchID
 			})
-		errs = append(errs, fn(fldPath.Child("runID"), &obj.RunID, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("batchID"), &obj.BatchID, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UnitCommandRecord.Parameters
@@ -12273,7 +12546,7 @@ func Validate_UnitCommandSpec(
 		errs = append(errs, fn(fldPath.Child("override"), &obj.Override, oldVal, oldObj != nil)...)
 	}
 
-	{ // field UnitCommandSpec.RunID
+	{ // field UnitCommandSpec.BatchID
 		fn := func(
 			fldPath *field.Path,
 			obj, oldObj *string,
@@ -12299,9 +12572,9 @@ func Validate_UnitCommandSpec(
 		}
 		oldVal := safe.Field(oldObj,
 			func(oldObj *UnitCommandSpec) *string {
-				return &oldObj.RunID
+				return &oldObj.BatchID
 			})
-		errs = append(errs, fn(fldPath.Child("runID"), &obj.RunID, oldVal, oldObj != nil)...)
+		errs = append(errs, fn(fldPath.Child("batchID"), &obj.BatchID, oldVal, oldObj != nil)...)
 	}
 
 	{ // field UnitCommandSpec.Parameters
@@ -12746,6 +13019,34 @@ func Validate_UnitHoldCause(
 				return &oldObj.Message
 			})
 		errs = append(errs, fn(fldPath.Child("message"), &obj.Message, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitHoldCause.Simultaneous
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *bool,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitHoldCause) *bool {
+				return &oldObj.Simultaneous
+			})
+		errs = append(errs, fn(fldPath.Child("simultaneous"), &obj.Simultaneous, oldVal, oldObj != nil)...)
 	}
 
 	return errs
@@ -13424,6 +13725,34 @@ func Validate_UnitRun(
 		errs = append(errs, fn(fldPath.Child("manualOnly"), &obj.ManualOnly, oldVal, oldObj != nil)...)
 	}
 
+	{ // field UnitRun.BatchID
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *string,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitRun) *string {
+				return &oldObj.BatchID
+			})
+		errs = append(errs, fn(fldPath.Child("batchID"), &obj.BatchID, oldVal, oldObj != nil)...)
+	}
+
 	return errs
 }
 
@@ -13822,6 +14151,36 @@ func Validate_UnitSpec(
 				return oldObj.Parameters
 			})
 		errs = append(errs, fn(fldPath.Child("parameters"), obj.Parameters, oldVal, oldObj != nil)...)
+	}
+
+	{ // field UnitSpec.HoldPriority
+		fn := func(
+			fldPath *field.Path,
+			obj, oldObj *AlarmPriority,
+			oldValueCorrelated bool) (errs field.ErrorList) {
+			// don't revalidate unchanged data
+			if oldValueCorrelated && op.Type == operation.Update {
+				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
+					return nil
+				}
+			}
+			// call field-attached validations
+			earlyReturn := false
+			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
+				earlyReturn = true
+			}
+			if earlyReturn {
+				return // do not proceed
+			}
+			// call the type's validation function
+			errs = append(errs, Validate_AlarmPriority(ctx, op, fldPath, obj, oldObj)...)
+			return
+		}
+		oldVal := safe.Field(oldObj,
+			func(oldObj *UnitSpec) *AlarmPriority {
+				return &oldObj.HoldPriority
+			})
+		errs = append(errs, fn(fldPath.Child("holdPriority"), &obj.HoldPriority, oldVal, oldObj != nil)...)
 	}
 
 	return errs

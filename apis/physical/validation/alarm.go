@@ -29,7 +29,7 @@ func validateAlarm(tag *physical.Tag, path *field.Path) field.ErrorList {
 	if alarm.Low == nil && alarm.High == nil && alarm.LowLow == nil && alarm.HighHigh == nil {
 		errs = append(errs, field.Required(path.Child("high"), "set high, low or both"))
 	}
-	if strings.TrimSpace(alarm.Response) == "" {
+	if strings.TrimSpace(alarm.Instruction) == "" {
 		errs = append(errs, field.Required(path.Child("response"), "write what the operator does when the alarm begins"))
 	}
 	errs = append(errs, validateDeadband(tag, path.Child("deadband"))...)
@@ -77,8 +77,8 @@ func validatePerLimit(alarm *physical.TagAlarm, path *field.Path) field.ErrorLis
 		if value, known := limits[settings.Limit]; known && value == nil {
 			errs = append(errs, field.Invalid(at.Child("limit"), settings.Limit, "is not set in this alarm: set it, or remove this entry"))
 		}
-		if settings.Response != "" && strings.TrimSpace(settings.Response) == "" {
-			errs = append(errs, field.Invalid(at.Child("response"), settings.Response, "write what the operator does, or remove the field"))
+		if settings.Instruction != "" && strings.TrimSpace(settings.Instruction) == "" {
+			errs = append(errs, field.Invalid(at.Child("response"), settings.Instruction, "write what the operator does, or remove the field"))
 		}
 	}
 	return errs

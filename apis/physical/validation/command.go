@@ -53,11 +53,11 @@ func ValidateUnitCommand(command *physical.UnitCommand) field.ErrorList {
 			"must be absent: "+string(spec.Command)+" has no checks, so there is nothing to override"))
 	}
 	switch run := path.Child("runID"); {
-	case spec.RunID == "":
+	case spec.BatchID == "":
 	case spec.Command != physical.CommandStart:
 		errs = append(errs, field.Forbidden(run, "must be absent: only START begins a run"))
-	case !IsRunID(spec.RunID):
-		errs = append(errs, field.Invalid(run, strconv.QuoteToASCII(Cut(spec.RunID)),
+	case !IsRunID(spec.BatchID):
+		errs = append(errs, field.Invalid(run, strconv.QuoteToASCII(Cut(spec.BatchID)),
 			`must have at most 64 letters, digits, and the characters "-", "_", "." and "/"`))
 	}
 	if spec.Override && spec.Reason == "" {

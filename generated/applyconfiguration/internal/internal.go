@@ -57,9 +57,26 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: reason
       type:
         scalar: string
+- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmConsequence
+  map:
+    fields:
+    - name: priority
+      type:
+        scalar: string
+    - name: source
+      type:
+        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmSpec
+      default: {}
+    - name: summary
+      type:
+        scalar: string
+      default: ""
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmLimitSettings
   map:
     fields:
+    - name: instruction
+      type:
+        scalar: string
     - name: limit
       type:
         scalar: string
@@ -67,7 +84,7 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: priority
       type:
         scalar: string
-    - name: response
+    - name: summary
       type:
         scalar: string
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmShelf
@@ -114,16 +131,22 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: acknowledgement
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmAcknowledgement
-    - name: causedBy
+    - name: consequenceCount
       type:
-        scalar: string
+        scalar: numeric
+    - name: consequences
+      type:
+        list:
+          elementType:
+            namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmConsequence
+          elementRelationship: atomic
     - name: count
       type:
         scalar: numeric
-    - name: description
+    - name: details
       type:
         scalar: string
-    - name: message
+    - name: instruction
       type:
         scalar: string
     - name: occurrenceID
@@ -135,9 +158,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: raisedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: response
-      type:
-        scalar: string
     - name: returnedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
@@ -148,6 +168,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmShelf
     - name: state
+      type:
+        scalar: string
+    - name: summary
       type:
         scalar: string
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.Channel
@@ -1298,6 +1321,16 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: highHigh
       type:
         scalar: numeric
+    - name: in
+      type:
+        list:
+          elementType:
+            scalar: string
+          elementRelationship: atomic
+    - name: instruction
+      type:
+        scalar: string
+      default: ""
     - name: low
       type:
         scalar: numeric
@@ -1315,10 +1348,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: priority
       type:
         scalar: string
-    - name: response
+    - name: summary
       type:
         scalar: string
-      default: ""
     - name: when
       type:
         scalar: string
@@ -1432,6 +1464,9 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TrippedInterlock
   map:
     fields:
+    - name: blindTag
+      type:
+        scalar: string
     - name: message
       type:
         scalar: string
@@ -1439,6 +1474,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
+    - name: simultaneous
+      type:
+        scalar: boolean
     - name: trippedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
@@ -1485,6 +1523,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: actor
       type:
         scalar: string
+    - name: batchID
+      type:
+        scalar: string
     - name: blockerCount
       type:
         scalar: numeric
@@ -1524,9 +1565,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: requestedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: runID
-      type:
-        scalar: string
     - name: warnings
       type:
         list:
@@ -1567,6 +1605,9 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: object
       type:
         scalar: string
+    - name: simultaneous
+      type:
+        scalar: boolean
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitMetrics
   map:
     fields:
@@ -1642,6 +1683,9 @@ var schemaYAML = typed.YAMLObject(`types:
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.UnitRun
   map:
     fields:
+    - name: batchID
+      type:
+        scalar: string
     - name: id
       type:
         scalar: string
@@ -1668,6 +1712,9 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.CompleteWhen
     - name: description
+      type:
+        scalar: string
+    - name: holdPriority
       type:
         scalar: string
     - name: interlocks

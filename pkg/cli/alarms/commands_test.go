@@ -30,7 +30,7 @@ func TestMain(m *testing.M) { golden.Main(m) }
 func newSession(more ...runtime.Object) *plugintest.Session {
 	root := plugintest.Root(func(env connection.Environment) []*cobra.Command { return []*cobra.Command{NewCommand(env)} })
 	return plugintest.NewSession(root, append(more,
-		plugintest.TagAlarm("filler", "a/low", v1alpha1.AlarmLow, func(a *v1alpha1.Alarm) { a.Status.Description = "Level\x1b" }),
+		plugintest.TagAlarm("filler", "a/low", v1alpha1.AlarmLow, func(a *v1alpha1.Alarm) { a.Status.Details = "Level\x1b" }),
 		plugintest.TagAlarm("mixer", "a/ended", v1alpha1.AlarmHigh, plugintest.AlarmEnded),
 		plugintest.TagAlarm("mixer", "b/seen", v1alpha1.AlarmHigh, plugintest.AlarmAcknowledged),
 		plugintest.TagAlarm("mixer", "c/new", v1alpha1.AlarmHigh),

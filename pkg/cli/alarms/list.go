@@ -203,7 +203,7 @@ func changes(previous, current []v1alpha1.Alarm, hides func(v1alpha1.Alarm) bool
 	}
 	for _, alarm := range previous {
 		if old, gone := shown[key(alarm)]; gone {
-			alarm.Status = v1alpha1.AlarmStatus{Priority: old.Priority, Count: old.Count, Message: "no longer an alarm"}
+			alarm.Status = v1alpha1.AlarmStatus{Priority: old.Priority, Count: old.Count, Summary: "no longer an alarm"}
 			changed = append(changed, alarm)
 		}
 	}

@@ -97,10 +97,10 @@ func Tone(alarm *v1alpha1.Alarm) terminal.Tone {
 // problem returns what is wrong, such as "tank/level (Level of the tank): above 80 %".
 func problem(alarm *v1alpha1.Alarm) string {
 	subject := cmp.Or(alarm.Spec.Tag, alarm.Spec.Interlock, alarm.Spec.Name)
-	if alarm.Status.Description != "" {
-		subject += " (" + alarm.Status.Description + ")"
+	if alarm.Status.Details != "" {
+		subject += " (" + alarm.Status.Details + ")"
 	}
-	return subject + ": " + alarm.Status.Message
+	return subject + ": " + alarm.Status.Summary
 }
 
 // describe returns what is wrong, what to do, and who has seen it.
@@ -110,8 +110,8 @@ func describe(alarm *v1alpha1.Alarm, now time.Time) string {
 	add := func(sentence string) { text = strings.TrimSuffix(text, ".") + ". " + sentence }
 	if !alarm.Active() {
 		add("Ended " + terminal.Since(now, status.ReturnedAt) + " ago.")
-	} else if status.Response != "" {
-		add(status.Response)
+	} else if status.Instruction != "" {
+		add(status.Instruction)
 	}
 	switch seen := status.Acknowledgement; {
 	case status.Shelf != nil:

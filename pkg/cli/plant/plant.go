@@ -222,7 +222,7 @@ func (p *plant) sections() []section {
 	}
 	active := map[types.NamespacedName][]physical.Alarm{}
 	for rank, alarm := range p.unshelved() {
-		add(alarmSection, &alarm, terminal.Row{Rank: rank, State: string(alarm.Status.State) + " " + alarm.Status.Message})
+		add(alarmSection, &alarm, terminal.Row{Rank: rank, State: string(alarm.Status.State) + " " + alarm.Status.Summary})
 		if alarm.Spec.Kind == isa18.KindUnit && alarm.Active() {
 			unit := types.NamespacedName{Namespace: alarm.Namespace, Name: alarm.Spec.Name}
 			active[unit] = append(active[unit], alarm)

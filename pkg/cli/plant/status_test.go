@@ -94,7 +94,7 @@ func ailing() []runtime.Object {
 			u.Status.AlarmCount = 40
 		}),
 		plugintest.TagAlarm("g-overridden", "drive/speed", physical.AlarmLow),
-		plugintest.TagAlarm("g-overridden", "drive/heat", physical.AlarmHigh, func(a *physical.Alarm) { a.Status.Message += "\x1b" }),
+		plugintest.TagAlarm("g-overridden", "drive/heat", physical.AlarmHigh, func(a *physical.Alarm) { a.Status.Summary += "\x1b" }),
 		module("plc-1", physical.ModuleFault, "Timeout"), module("plc-2", physical.ModuleOnline, "Connected"), module("plc-9", "", ""),
 		module("plc-0", physical.ModuleOffline, "HeartbeatLost"),
 		taken(module("plc-3", physical.ModuleFault, "Refused")),

@@ -148,7 +148,7 @@ func AnsweredWith(outcome v1alpha1.CommandOutcome, state v1alpha1.UnitState) fun
 			Override: command.Spec.Override,
 			Outcome:  outcome,
 		}}
-		command.Status.RunID = command.Spec.RunID
+		command.Status.RunID = command.Spec.BatchID
 		return command, nil
 	}
 }

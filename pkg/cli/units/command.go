@@ -342,7 +342,7 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 		Timers: c.Timers, Target: c.Target, Unit: c.unit, Timeout: c.timeout,
 		Spec: v1alpha1.UnitCommandSpec{
 			ID: c.id, Command: c.command, Reason: c.reason, Override: c.override,
-			RunID: c.runID, Parameters: c.parameters, Manual: c.manual,
+			BatchID: c.runID, Parameters: c.parameters, Manual: c.manual,
 		},
 	}
 	if c.manual {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -165,18 +166,15 @@ func (c *Controller) prepare(next *change, o *observation, tags *tagFinder, now 
 	case stepBegin:
 		next.status = isa18.Begin(previous, c.NewID(), beganAt(previous, f, o))
 		description := tags.description(cmp.Or(next.source.Tag, f.tag))
-		next.status.Description = notice.Printable(cmp.Or(description, o.description), maxText)
+		next.status.Details = notice.Printable(cmp.Or(description, o.description), maxText)
 		next.status.RunID = o.runID
 	default:
 		next.status = previous
 	}
 	next.status.Priority = f.priority
-	next.status.Message = f.message
-	next.status.Response = f.response
-	if next.status.CausedBy == "" {
-		next.status.CausedBy = c.causeOf(f, tags)
-	}
-	return next.status != previous
+	next.status.Summary = f.message
+	next.status.Instruction = f.response
+	return !reflect.DeepEqual(next.status, previous)
 }
 
 // causeOf returns the name of the Alarm that probably explains a finding, or "".
@@ -197,7 +195,7 @@ func (c *Controller) causeOf(f finding, tags *tagFinder) string {
 // queueUnexplained queues the subjects that have an active Alarm without a cause.
 func (c *Controller) queueUnexplained(namespace string) {
 	for _, alarm := range c.Alarms.In(namespace) {
-		if alarm.Active() && alarm.Status.CausedBy == "" {
+		if alarm.Active() {
 			c.queue.Add(subjectKey(alarm))
 		}
 	}
@@ -217,7 +215,7 @@ func (c *Controller) apply(ctx context.Context, namespace string, s *subject, o 
 		}
 		s.written = write{name: name, previousVersion: versionOf(next.stored), at: c.Clock.Now()}
 		if next.step == stepBegin && next.source.Tag != "" && next.status.Shelf == nil {
-			began = append(began, fmt.Sprintf("%s %s: %s", next.source.Tag, next.status.Message, next.status.Response))
+			began = append(began, fmt.Sprintf("%s %s: %s", next.source.Tag, next.status.Summary, next.status.Instruction))
 		}
 	}
 	return nil

@@ -136,12 +136,12 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 				after(tc.measured)
 				previous := []runtimeapi.Alarm{
 					{
-						TagKey:   runtimeapi.TagKey{ControlModule: "m", Name: "p"},
-						Reason:   "OutsideLimits",
-						Limit:    v1alpha1.LimitHigh,
-						Message:  "above 79 bar",
-						Response: "an earlier response",
-						Since:    time.Now().Add(-time.Hour),
+						TagKey:      runtimeapi.TagKey{ControlModule: "m", Name: "p"},
+						Reason:      "OutsideLimits",
+						Limit:       v1alpha1.LimitHigh,
+						Message:     "above 79 bar",
+						Instruction: "an earlier response",
+						Since:       time.Now().Add(-time.Hour),
 					},
 					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "removed"}, Reason: "OutsideLimits", Message: "above 1"},
 				}
@@ -232,7 +232,7 @@ func TestEachLimitIsAnAlarm(t *testing.T) {
 			s.device("uid-io").with(func(d *fakeDevice) { d.values["p"] = value })
 			after(3 * time.Second)
 			for _, a := range s.ReportedState().Alarms {
-				texts = append(texts, fmt.Sprintf("%s %s, %s: %s", a.Limit, a.Message, a.Priority, a.Response))
+				texts = append(texts, fmt.Sprintf("%s %s, %s: %s", a.Limit, a.Message, a.Priority, a.Instruction))
 			}
 			return texts
 		}

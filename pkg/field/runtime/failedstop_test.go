@@ -121,7 +121,7 @@ func TestFailedStopStaysLatchedUntilClear(t *testing.T) {
 			assert.Equal(t, failed, s.ReportedState().FailedStop, step.name)
 			assert.Equal(t, "False", s.outputs.Standing().SafeState, step.name)
 			require.Len(t, alarms, 1, step.name)
-			assert.Contains(t, alarms[0].Response, "CLEAR", step.name)
+			assert.Contains(t, alarms[0].Instruction, "CLEAR", step.name)
 			assert.Equal(t, alarms, s.outputs.Alarms(), "%s: the alarm stays the same", step.name)
 		}
 	})

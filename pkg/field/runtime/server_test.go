@@ -277,7 +277,7 @@ func TestOnlyControllersSendStoredAlarms(t *testing.T) {
 		flood := make([]runtimeapi.Alarm, 5000)
 		for i := range flood {
 			flood[i] = runtimeapi.Alarm{
-				TagKey: runtimeapi.TagKey{Name: fmt.Sprint(i)}, Reason: "ValueLost", Response: strings.Repeat("r", 256),
+				TagKey: runtimeapi.TagKey{Name: fmt.Sprint(i)}, Reason: "ValueLost", Instruction: strings.Repeat("r", 256),
 			}
 		}
 		stored := inJSON(runtimeapi.AlarmList{Alarms: flood})

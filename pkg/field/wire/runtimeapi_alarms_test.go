@@ -23,7 +23,7 @@ func TestFittedListCanBeRead(t *testing.T) {
 	}{
 		{"few", runtimeapi.Alarm{}, 100, 100},
 		{"many", runtimeapi.Alarm{Limit: "High"}, 3 * runtimeapi.MaxListedAlarms, runtimeapi.MaxListedAlarms},
-		{"texts that grow in JSON", runtimeapi.Alarm{Response: strings.Repeat("<", 256)}, runtimeapi.MaxListedAlarms, 5000},
+		{"texts that grow in JSON", runtimeapi.Alarm{Instruction: strings.Repeat("<", 256)}, runtimeapi.MaxListedAlarms, 5000},
 	} {
 		text, err := json.Marshal(runtimeapi.AlarmList{Alarms: slices.Repeat([]runtimeapi.Alarm{tc.alarm}, tc.count),
 			Count: tc.count}.Fitted())

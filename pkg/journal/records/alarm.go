@@ -16,7 +16,7 @@ func (c Change) alarm() []*record {
 	add := func(action string, of *physical.Alarm) *record {
 		r := &record{
 			Type: physical.RecordAlarm, Action: action, Subject: subjectOf(of.Spec), RunID: of.Status.RunID,
-			Priority: of.Status.Priority, Message: of.Status.Message, CorrelationID: of.Status.OccurrenceID,
+			Priority: of.Status.Priority, Message: of.Status.Summary, CorrelationID: of.Status.OccurrenceID,
 		}
 		found = append(found, r)
 		return r

@@ -118,7 +118,7 @@ func TestRecordsOfARun(t *testing.T) {
 	l.step("ada", send("1", physical.CommandStart, -time.Minute))
 	l.step("", func(u unit) {
 		u.Status.LastCommand.Outcome = physical.CommandExpired
-		u.Status.LastCommand.RunID = "B7"
+		u.Status.LastCommand.BatchID = "B7"
 	}, "Command START Expired by=ada why=order run=B7 id=1 at=-1m0s")
 	l.step("ada", send("2", physical.CommandStart, -time.Second))
 	l.step("", func(u unit) {
@@ -330,7 +330,7 @@ func TestRecordsOfAnAlarm(t *testing.T) {
 	assert.Equal(t, "mixer", first.Unit)
 	assert.Equal(t, physical.AlarmHigh, first.Priority)
 
-	l.step("", func(a alarm) { a.Status.CausedBy = "other" })
+	l.step("", func(a alarm) { a.Status.ConsequenceCount = 1 })
 	l.step("ada", func(a alarm) { a.Status.Acknowledgement = &physical.AlarmAcknowledgement{Actor: "ada", Reason: "seen"} },
 		"Alarm Acknowledged t/l High by=ada why=seen run=B7 id=1")
 	l.step("bo", func(a alarm) {

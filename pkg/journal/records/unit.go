@@ -141,7 +141,7 @@ func Command(command *physical.UnitCommandRecord) *physical.JournalRecord {
 	r := &record{
 		Type: physical.RecordCommand, Action: string(command.Command), Actor: command.Actor, Reason: command.Reason,
 		Override: command.Override, Outcome: string(command.Outcome), Message: command.Message, CorrelationID: command.ID,
-		RunID: command.RunID,
+		RunID: command.BatchID,
 		// An invalid request can have any number.
 		Changes: parameterChanges(command.Parameters[:min(len(command.Parameters), maxChanges)]),
 	}

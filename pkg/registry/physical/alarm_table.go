@@ -19,18 +19,19 @@ func newAlarmTable(clock clock.PassiveClock) object.Table[*physical.Alarm] {
 			Type:        "integer",
 			Cell:        func(a *physical.Alarm) any { return int64(a.Status.Count) },
 		},
-		{Name: "Message", Description: "What is wrong.", Cell: func(a *physical.Alarm) any { return a.Status.Message }},
+		{Name: "Message", Description: "What is wrong.", Cell: func(a *physical.Alarm) any { return a.Status.Summary }},
 		{
 			Name:        "Response",
 			Description: "What the operator does.",
 			Wide:        true,
-			Cell:        func(a *physical.Alarm) any { return a.Status.Response },
+			Cell:        func(a *physical.Alarm) any { return a.Status.Instruction },
 		},
 		{
-			Name:        "Cause",
-			Description: "Alarm that probably explains this one.",
+			Name:        "Consequences",
+			Description: "Number of alarms that this one suppresses.",
+			Type:        "integer",
 			Wide:        true,
-			Cell:        func(a *physical.Alarm) any { return a.Status.CausedBy },
+			Cell:        func(a *physical.Alarm) any { return int64(a.Status.ConsequenceCount) },
 		},
 	}}
 }

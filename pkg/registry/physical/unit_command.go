@@ -270,7 +270,7 @@ func checkCommand(unit *physical.Unit, command *physical.UnitCommandRecord, stat
 
 func commandOf(spec physical.UnitCommandSpec, actor string) *physical.UnitCommandRecord {
 	command := &physical.UnitCommandRecord{
-		ID: spec.ID, Command: spec.Command, Actor: actor, Reason: spec.Reason, Override: spec.Override, RunID: spec.RunID,
+		ID: spec.ID, Command: spec.Command, Actor: actor, Reason: spec.Reason, Override: spec.Override, BatchID: spec.BatchID,
 		Parameters: spec.Parameters, Outcome: physical.CommandAccepted,
 	}
 	if spec.Manual {
@@ -282,7 +282,7 @@ func commandOf(spec physical.UnitCommandSpec, actor string) *physical.UnitComman
 // remembered returns the part of a command that a request with the same id needs. The journal has the rest.
 func remembered(command *physical.UnitCommandRecord) physical.UnitCommandRecord {
 	kept := physical.UnitCommandRecord{
-		ID: command.ID, Command: command.Command, Actor: command.Actor, Override: command.Override, RunID: command.RunID,
+		ID: command.ID, Command: command.Command, Actor: command.Actor, Override: command.Override, BatchID: command.BatchID,
 		Parameters: command.Parameters, ManualFor: command.ManualFor, RequestedAt: command.RequestedAt, Outcome: command.Outcome,
 	}
 	if command.Outcome != physical.CommandDone {
@@ -303,8 +303,8 @@ func checkRepeated(unit *physical.Unit, known, sent *physical.UnitCommandRecord)
 		if known.Override {
 			other += " with override"
 		}
-	case known.RunID != sent.RunID:
-		other = fmt.Sprintf("a START with the runID %q", known.RunID)
+	case known.BatchID != sent.BatchID:
+		other = fmt.Sprintf("a START with the runID %q", known.BatchID)
 	case !sets.New(known.Parameters...).Equal(sets.New(sent.Parameters...)):
 		other = fmt.Sprintf("a %s with other parameters", known.Command)
 	case !ptr.Equal(known.ManualFor, sent.ManualFor):

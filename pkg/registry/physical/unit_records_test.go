@@ -24,12 +24,12 @@ func TestOnlyUnstoredCommandsAreRecordedHere(t *testing.T) {
 		{spec: physical.UnitCommandSpec{Command: physical.CommandHold}, want: "HOLD Refused "},
 		{spec: physical.UnitCommandSpec{Command: physical.CommandHold}, dryRun: []string{metav1.DryRunAll}},
 		{spec: physical.UnitCommandSpec{Command: "JUMP"}, want: "JUMP Refused "},
-		{spec: physical.UnitCommandSpec{Command: physical.CommandStart, RunID: "batch 7"}, want: "START Refused "},
-		{spec: physical.UnitCommandSpec{Command: physical.CommandStart, RunID: strings.Repeat("7", 65)}, want: "START Refused "},
-		{spec: physical.UnitCommandSpec{Command: physical.CommandStop, RunID: "B-7"}, want: "STOP Refused B-7"},
-		{spec: physical.UnitCommandSpec{ID: "1", Command: physical.CommandStart, RunID: "2026/B-7"}},
-		{spec: physical.UnitCommandSpec{ID: "1", Command: physical.CommandStart, RunID: "2026/B-7"}},
-		{spec: physical.UnitCommandSpec{ID: "1", Command: physical.CommandStart, RunID: "B-8"}, want: "START Refused B-8"},
+		{spec: physical.UnitCommandSpec{Command: physical.CommandStart, BatchID: "batch 7"}, want: "START Refused "},
+		{spec: physical.UnitCommandSpec{Command: physical.CommandStart, BatchID: strings.Repeat("7", 65)}, want: "START Refused "},
+		{spec: physical.UnitCommandSpec{Command: physical.CommandStop, BatchID: "B-7"}, want: "STOP Refused B-7"},
+		{spec: physical.UnitCommandSpec{ID: "1", Command: physical.CommandStart, BatchID: "2026/B-7"}},
+		{spec: physical.UnitCommandSpec{ID: "1", Command: physical.CommandStart, BatchID: "2026/B-7"}},
+		{spec: physical.UnitCommandSpec{ID: "1", Command: physical.CommandStart, BatchID: "B-8"}, want: "START Refused B-8"},
 	} {
 		store.records = nil
 		step.spec.Reason = "leak"

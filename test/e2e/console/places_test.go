@@ -74,7 +74,7 @@ func TestAlarmsMoveNothing(t *testing.T) {
 		pump := alarm("IOModule pump NotOnline", physical.AlarmMedium, "does not answer (Timeout)", "Check power and cable of 192.0.2.53.")
 		s.add(t, pump,
 			alarm("Unit mixing NotSafe", physical.AlarmHigh, "NOT SAFE: feed/FT101_PV is not below 1", "Make the equipment safe locally.",
-				func(a *physical.Alarm) { a.Status.CausedBy = pump.Name }),
+				func(a *physical.Alarm) { a.Status.Details = pump.Name }),
 			alarm("Unit mixing OutsideLimits tank/PT101_PV", physical.AlarmMedium, "above 3 bar", "Open the vent."),
 			alarm("Unit drying OutsideLimits drying/outlet", physical.AlarmMedium, "above 75 °C", "Reduce the burner to 60 %."),
 			alarm("Unit packing OutsideLimits packing/cartons", physical.AlarmLow, "below 50", "Bring more cartons."),

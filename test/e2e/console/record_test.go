@@ -28,7 +28,7 @@ func alarm(source string, priority physical.AlarmPriority, message, response str
 		spec.Limit = map[string]physical.AlarmLimit{"above": physical.LimitHigh, "below": physical.LimitLow}[side]
 	}
 	raised := &physical.Alarm{ObjectMeta: named(isa18.Name(spec)), Spec: spec, Status: physical.AlarmStatus{
-		State: physical.AlarmUnacknowledged, OccurrenceID: "1", Count: 1, Priority: priority, Message: message, Response: response,
+		State: physical.AlarmUnacknowledged, OccurrenceID: "1", Count: 1, Priority: priority, Summary: message, Instruction: response,
 		RaisedAt: ago(204 * time.Second),
 	}}
 	for _, edit := range edits {
@@ -43,12 +43,12 @@ func dayAlarms() []runtime.Object {
 	return []runtime.Object{
 		pump,
 		alarm("Unit mixing Held", physical.AlarmHigh, "held: pump is Fault (Timeout)",
-			"Remove the cause and check the equipment, then send RESTART.", func(a *physical.Alarm) { a.Status.CausedBy = pump.Name }),
+			"Remove the cause and check the equipment, then send RESTART.", func(a *physical.Alarm) { a.Status.Details = pump.Name }),
 		alarm("Unit mixing OutsideLimits mixing/temperature", physical.AlarmLow, "below 25 °C", "Open the steam valve."),
 		alarm("Unit drying OutsideLimits drying/outlet", physical.AlarmMedium, "above 90 °C", "Reduce the burner to 60 %.",
 			func(a *physical.Alarm) {
 				a.Status.State = physical.AlarmAcknowledged
-				a.Status.Description = "Air behind the dryer"
+				a.Status.Details = "Air behind the dryer"
 				a.Status.Acknowledgement = &physical.AlarmAcknowledgement{Actor: "bob", Reason: "wet batch"}
 			}),
 		alarm("Unit dosing OutsideLimits dosing/level", physical.AlarmMedium, "below 100 l", "Fill the tank.", func(a *physical.Alarm) {

@@ -382,7 +382,7 @@ func dayShift(t testing.TB) *site {
 				unit:  "°C",
 				low:   5,
 				high:  40,
-				alarm: &physical.TagAlarm{Low: ptr.To(25.0), Response: "Open the steam valve."},
+				alarm: &physical.TagAlarm{Low: ptr.To(25.0), Instruction: "Open the steam valve."},
 			},
 			declared{
 				name:     "mixer-speed",
@@ -392,7 +392,7 @@ func dayShift(t testing.TB) *site {
 				high:     1500,
 				writable: true,
 				alarm: &physical.TagAlarm{
-					Low: ptr.To(100.0), When: physical.AlarmWhileRunning, Response: "Check the drive of the mixer.",
+					Low: ptr.To(100.0), When: physical.AlarmWhileRunning, Instruction: "Check the drive of the mixer.",
 				},
 			},
 			declared{name: "pump-speed", value: "55", unit: "%", low: 0, high: 100, writable: true, quality: physical.QualityBad}, declared{
@@ -409,7 +409,7 @@ func dayShift(t testing.TB) *site {
 				writable: true,
 				alarm: &physical.TagAlarm{
 					Low: ptr.To(60.0), High: ptr.To(90.0), HighHigh: ptr.To(100.0), Priority: physical.AlarmMedium,
-					Response: "Reduce the burner to 60 %.",
+					Instruction: "Reduce the burner to 60 %.",
 				},
 			},
 			declared{name: "flow", value: "3.2", unit: "m³/h", low: 0, high: 8}, declared{name: "fan", value: "true"},

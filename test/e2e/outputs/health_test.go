@@ -102,7 +102,7 @@ func newFirmware(s *site) {
 
 // A measurement that is infinite or Bad raises the alarm of its tag.
 func badMeasurement(s *site) {
-	s.tags[level].Alarm = &v1alpha1.TagAlarm{Low: new(-10.0), Response: "Check the tank."}
+	s.tags[level].Alarm = &v1alpha1.TagAlarm{Low: new(-10.0), Instruction: "Check the tank."}
 	s.run()
 	s.device.Set(level, math.Inf(1))
 	s.waitForAlarm(level)

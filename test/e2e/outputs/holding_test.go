@@ -150,7 +150,7 @@ func stopAndAbortInIdle(s *site) {
 func noHoldValues(s *site) {
 	created := time.Now()
 	s.makeSetpoints(pump, discharge, agitator)
-	s.tags[level].Alarm = &v1alpha1.TagAlarm{High: new(80.0), Response: "Check the tank."}
+	s.tags[level].Alarm = &v1alpha1.TagAlarm{High: new(80.0), Instruction: "Check the tank."}
 	s.device.Set(level, 90)
 	s.create()
 	s.waitForAlarm(level)

@@ -251,7 +251,7 @@ func (s *site) alarm(point int) string {
 	require.NoError(s, err)
 	for _, alarm := range alarms.Items {
 		if alarm.Spec.Tag == controlName+"/"+s.tags[point].Name && alarm.Active() {
-			return alarm.Status.Message
+			return alarm.Status.Summary
 		}
 	}
 	return ""

@@ -70,7 +70,7 @@ func TestAlarmsWaitForTheOperator(t *testing.T) {
 		level.EngineeringUnit = "%"
 		level.Description = "Level of the tank"
 		level.Alarm = &v1alpha1.TagAlarm{
-			High: ptr.To(80.), Delay: &metav1.Duration{}, Priority: v1alpha1.AlarmHigh, Response: "Close valve V7.",
+			High: ptr.To(80.), Delay: &metav1.Duration{}, Priority: v1alpha1.AlarmHigh, Instruction: "Close valve V7.",
 		}
 		tags = append(tags, level)
 	}
@@ -105,8 +105,8 @@ func TestAlarmsWaitForTheOperator(t *testing.T) {
 	raised := waitFor(count, v1alpha1.AlarmUnacknowledged)
 	first := raised[0]
 	assert.Equal(t, "mixing.mixing.level0.high", first.Name)
-	assert.Equal(t, "above 80 %", first.Status.Message)
-	assert.Equal(t, "Level of the tank", first.Status.Description)
+	assert.Equal(t, "above 80 %", first.Status.Summary)
+	assert.Equal(t, "Level of the tank", first.Status.Details)
 	waitForEvents(t, s.name, "mixing", "Warning", "AlarmBegan")
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)
@@ -148,7 +148,7 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	tag := readOnlyTag("temperature", "tank", temperature)
 	tag.EngineeringUnit = "°C"
 	tag.Alarm = &v1alpha1.TagAlarm{
-		High: ptr.To(300.), Delay: &metav1.Duration{Duration: 3 * time.Second}, Priority: v1alpha1.AlarmHigh, Response: "Close valve V7.",
+		High: ptr.To(300.), Delay: &metav1.Duration{Duration: 3 * time.Second}, Priority: v1alpha1.AlarmHigh, Instruction: "Close valve V7.",
 	}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{KeyValues: []string{"mixing/temperature"}}, tag)
 	s.ready(t, "mixing")
@@ -160,9 +160,9 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	began := alarms.FirstSince(t, left, settleLimit, "an alarm", (*v1alpha1.Alarm).Active)
 	alarm := began.Object.Status
 	assert.Equal(t, "mixing/temperature", began.Object.Spec.Tag)
-	assert.Equal(t, "above 300 °C", alarm.Message)
+	assert.Equal(t, "above 300 °C", alarm.Summary)
 	assert.Equal(t, v1alpha1.AlarmHigh, alarm.Priority)
-	assert.Equal(t, "Close valve V7.", alarm.Response)
+	assert.Equal(t, "Close valve V7.", alarm.Instruction)
 	require.NotNil(t, alarm.RaisedAt)
 	assert.False(t, alarm.RaisedAt.Time.Before(left.Truncate(time.Second)), alarm)
 	assert.False(t, alarm.RaisedAt.After(began.At), alarm)

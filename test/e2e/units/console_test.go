@@ -47,7 +47,7 @@ func TestOperatorRunsUnitOnConsole(t *testing.T) {
 	setpoint := outputTag("speed", "pump", speed, "5")
 	setpoint.Range = &v1alpha1.ValueRange{Low: ptr.To(0.0), High: ptr.To(1500.0)}
 	setpoint.Alarm = &v1alpha1.TagAlarm{
-		High: ptr.To(1000.0), Delay: &metav1.Duration{}, Priority: v1alpha1.AlarmMedium, Response: "Reduce the speed.",
+		High: ptr.To(1000.0), Delay: &metav1.Duration{}, Priority: v1alpha1.AlarmMedium, Instruction: "Reduce the speed.",
 	}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{KeyValues: []string{"mixing/speed"}}, readOnlyTag("temperature", "pump", temperature),
 		setpoint)
@@ -148,7 +148,7 @@ func (s site) consoleOfOperator(t *testing.T, user string) string {
 // alarmingTag returns a tag that has an alarm as soon as its register is above 2000.
 func alarmingTag(name string, register int, priority v1alpha1.AlarmPriority) v1alpha1.Tag {
 	tag := readOnlyTag(name, "pump", fmt.Sprintf("holding:%d", register))
-	tag.Alarm = &v1alpha1.TagAlarm{High: ptr.To(2000.0), Delay: &metav1.Duration{}, Priority: priority, Response: "Open the cooling valve."}
+	tag.Alarm = &v1alpha1.TagAlarm{High: ptr.To(2000.0), Delay: &metav1.Duration{}, Priority: priority, Instruction: "Open the cooling valve."}
 	return tag
 }
 

@@ -68,7 +68,7 @@ func TestJournalReportsTheNightOfARun(t *testing.T) {
 	d.Unit(1).SetHolding(0, 50)
 	s.addModule(t, "tank", d, 1)
 	level := readOnlyTag("level", "tank", temperature)
-	level.Alarm = &v1alpha1.TagAlarm{High: new(60.), Delay: &metav1.Duration{Duration: time.Second}, Response: "Close valve V7."}
+	level.Alarm = &v1alpha1.TagAlarm{High: new(60.), Delay: &metav1.Duration{Duration: time.Second}, Instruction: "Close valve V7."}
 	size := tagWithRole("size", "tank", valve, v1alpha1.TagRoleSetpoint)
 	overfill := v1alpha1.Interlock{Name: "overfill", TagCondition: v1alpha1.TagCondition{Tag: "mixing/level", Above: new(90.)}}
 	spec := v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{overfill}}
@@ -76,7 +76,7 @@ func TestJournalReportsTheNightOfARun(t *testing.T) {
 	s.ready(t, "mixing")
 	s.set(t, "mixing", "size", "500")
 
-	start := v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart, Reason: "order 12", RunID: run}
+	start := v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart, Reason: "order 12", BatchID: run}
 	attempts := 0
 	harness.Within(2*settleLimit).Until(t, func() string {
 		attempts++

@@ -127,7 +127,7 @@ func TestNextShiftReadsRunAndAcknowledgesAlarm(t *testing.T) {
 	d := newDevice(t, 1)
 	s.addModule(t, "pump", d, 1)
 	level := readOnlyTag("level", "pump", temperature)
-	level.Alarm = &v1alpha1.TagAlarm{High: new(300.), Delay: &metav1.Duration{Duration: time.Second}, Response: "Close valve V7."}
+	level.Alarm = &v1alpha1.TagAlarm{High: new(300.), Delay: &metav1.Duration{Duration: time.Second}, Instruction: "Close valve V7."}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{}, level)
 	s.ready(t, "mixing")
 	// awaitOutput repeats a command until it has printed a text, and returns all that it has printed.

@@ -122,7 +122,7 @@ func statusOf(object Object) string {
 	case *v1alpha1.IOModule:
 		return fmt.Sprint(object.Status.State, " ", object.Status.Reason)
 	case *v1alpha1.Alarm:
-		return fmt.Sprint(object.Status.State, " ", object.Status.Message)
+		return fmt.Sprint(object.Status.State, " ", object.Status.Summary)
 	case *v1alpha1.Unit:
 		status := object.Status
 		text := string(status.State)

@@ -9,14 +9,16 @@ import (
 // AlarmLimitSettingsApplyConfiguration represents a declarative configuration of the AlarmLimitSettings type for use
 // with apply.
 //
-// AlarmLimitSettings are the priority and the response of one limit.
+// AlarmLimitSettings are the priority and the texts of one limit.
 type AlarmLimitSettingsApplyConfiguration struct {
 	// LowLow, Low, High or HighHigh. The alarm must set that limit.
 	Limit *physicalv1alpha1.AlarmLimit `json:"limit,omitempty"`
 	// How soon the operator must act. Default: the priority of the alarm.
 	Priority *physicalv1alpha1.AlarmPriority `json:"priority,omitempty"`
-	// What the operator does. Default: the response of the alarm.
-	Response *string `json:"response,omitempty"`
+	// What the operator does. Default: the instruction of the alarm.
+	Instruction *string `json:"instruction,omitempty"`
+	// What is wrong, in at most 60 characters. Default: the summary of the alarm.
+	Summary *string `json:"summary,omitempty"`
 }
 
 // AlarmLimitSettingsApplyConfiguration constructs a declarative configuration of the AlarmLimitSettings type for use with
@@ -41,10 +43,18 @@ func (b *AlarmLimitSettingsApplyConfiguration) WithPriority(value physicalv1alph
 	return b
 }
 
-// WithResponse sets the Response field in the declarative configuration to the given value
+// WithInstruction sets the Instruction field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Response field is set to the value of the last call.
-func (b *AlarmLimitSettingsApplyConfiguration) WithResponse(value string) *AlarmLimitSettingsApplyConfiguration {
-	b.Response = &value
+// If called multiple times, the Instruction field is set to the value of the last call.
+func (b *AlarmLimitSettingsApplyConfiguration) WithInstruction(value string) *AlarmLimitSettingsApplyConfiguration {
+	b.Instruction = &value
+	return b
+}
+
+// WithSummary sets the Summary field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Summary field is set to the value of the last call.
+func (b *AlarmLimitSettingsApplyConfiguration) WithSummary(value string) *AlarmLimitSettingsApplyConfiguration {
+	b.Summary = &value
 	return b
 }

@@ -11,7 +11,8 @@ import (
 //
 // AlarmSpec is the source of an alarm. It never changes.
 type AlarmSpecApplyConfiguration struct {
-	// Kind of the object that has the problem: Unit, IOModule, Controller, TalosMachine or TalosCluster. Server for fieldplane itself.
+	// Kind of the object that has the problem: Unit, IOModule, Controller, TalosMachine or TalosCluster. Namespace for a full budget,
+	// and Server for fieldplane itself.
 	Kind *string `json:"kind,omitempty"`
 	// Name of that object.
 	Name *string `json:"name,omitempty"`

@@ -18,14 +18,14 @@ type AlarmStatusApplyConfiguration struct {
 	OccurrenceID *string `json:"occurrenceID,omitempty"`
 	// Number of occurrences since the source was last Normal.
 	Count *int32 `json:"count,omitempty"`
-	// High, Medium or Low.
+	// High, Medium or Low. A cause has at least the priority of its consequences.
 	Priority *physicalv1alpha1.AlarmPriority `json:"priority,omitempty"`
-	// What is wrong, for example "above 80 bar".
-	Message *string `json:"message,omitempty"`
+	// What is wrong, in at most 60 characters. For example: Tank level is above 80 %.
+	Summary *string `json:"summary,omitempty"`
 	// What the operator does.
-	Response *string `json:"response,omitempty"`
-	// Description of the tag, or else of the object.
-	Description *string `json:"description,omitempty"`
+	Instruction *string `json:"instruction,omitempty"`
+	// What else is known about the problem, such as values and the error of a device.
+	Details *string `json:"details,omitempty"`
 	// When the last occurrence began.
 	RaisedAt *v1.Time `json:"raisedAt,omitempty"`
 	// When the last occurrence ended. Absent while the alarm is active.
@@ -34,9 +34,10 @@ type AlarmStatusApplyConfiguration struct {
 	Acknowledgement *AlarmAcknowledgementApplyConfiguration `json:"acknowledgement,omitempty"`
 	// Who has shelved the alarm, and until when. Only in the state Shelved.
 	Shelf *AlarmShelfApplyConfiguration `json:"shelf,omitempty"`
-	// Name of the Alarm that probably explains this one, such as that of the device that has held the Unit. Screens show the two together.
-	// That Alarm may no longer exist.
-	CausedBy *string `json:"causedBy,omitempty"`
+	// The most urgent of the alarms that this one suppresses, at most 20. They have no Alarm of their own.
+	Consequences []AlarmConsequenceApplyConfiguration `json:"consequences,omitempty"`
+	// Number of all alarms that this one suppresses.
+	ConsequenceCount *int32 `json:"consequenceCount,omitempty"`
 	// Id of the Unit's run when the last occurrence began.
 	RunID *string `json:"runID,omitempty"`
 }
@@ -79,27 +80,27 @@ func (b *AlarmStatusApplyConfiguration) WithPriority(value physicalv1alpha1.Alar
 	return b
 }
 
-// WithMessage sets the Message field in the declarative configuration to the given value
+// WithSummary sets the Summary field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Message field is set to the value of the last call.
-func (b *AlarmStatusApplyConfiguration) WithMessage(value string) *AlarmStatusApplyConfiguration {
-	b.Message = &value
+// If called multiple times, the Summary field is set to the value of the last call.
+func (b *AlarmStatusApplyConfiguration) WithSummary(value string) *AlarmStatusApplyConfiguration {
+	b.Summary = &value
 	return b
 }
 
-// WithResponse sets the Response field in the declarative configuration to the given value
+// WithInstruction sets the Instruction field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Response field is set to the value of the last call.
-func (b *AlarmStatusApplyConfiguration) WithResponse(value string) *AlarmStatusApplyConfiguration {
-	b.Response = &value
+// If called multiple times, the Instruction field is set to the value of the last call.
+func (b *AlarmStatusApplyConfiguration) WithInstruction(value string) *AlarmStatusApplyConfiguration {
+	b.Instruction = &value
 	return b
 }
 
-// WithDescription sets the Description field in the declarative configuration to the given value
+// WithDetails sets the Details field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Description field is set to the value of the last call.
-func (b *AlarmStatusApplyConfiguration) WithDescription(value string) *AlarmStatusApplyConfiguration {
-	b.Description = &value
+// If called multiple times, the Details field is set to the value of the last call.
+func (b *AlarmStatusApplyConfiguration) WithDetails(value string) *AlarmStatusApplyConfiguration {
+	b.Details = &value
 	return b
 }
 
@@ -135,11 +136,24 @@ func (b *AlarmStatusApplyConfiguration) WithShelf(value *AlarmShelfApplyConfigur
 	return b
 }
 
-// WithCausedBy sets the CausedBy field in the declarative configuration to the given value
+// WithConsequences adds the given value to the Consequences field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the Consequences field.
+func (b *AlarmStatusApplyConfiguration) WithConsequences(values ...*AlarmConsequenceApplyConfiguration) *AlarmStatusApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithConsequences")
+		}
+		b.Consequences = append(b.Consequences, *values[i])
+	}
+	return b
+}
+
+// WithConsequenceCount sets the ConsequenceCount field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the CausedBy field is set to the value of the last call.
-func (b *AlarmStatusApplyConfiguration) WithCausedBy(value string) *AlarmStatusApplyConfiguration {
-	b.CausedBy = &value
+// If called multiple times, the ConsequenceCount field is set to the value of the last call.
+func (b *AlarmStatusApplyConfiguration) WithConsequenceCount(value int32) *AlarmStatusApplyConfiguration {
+	b.ConsequenceCount = &value
 	return b
 }
 

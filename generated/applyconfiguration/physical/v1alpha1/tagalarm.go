@@ -10,19 +10,20 @@ import (
 // TagAlarmApplyConfiguration represents a declarative configuration of the TagAlarm type for use
 // with apply.
 //
-// TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both.
+// TagAlarm defines when a tag raises an alarm and what the operator does then. Set low, high or both for a number.
+// Set in for a fault bit or a status word.
 type TagAlarmApplyConfiguration struct {
-	// Lowest normal value in engineering units. For a bool, false is 0 and true is 1.
+	// Lowest normal value in engineering units.
 	Low *float64 `json:"low,omitempty"`
-	// Highest normal value in engineering units. For a bool, false is 0 and true is 1.
+	// Highest normal value in engineering units.
 	High *float64 `json:"high,omitempty"`
 	// How long the value must be outside the limits before the alarm begins, and inside before it ends,
-	// 0s to 1h. Default 10s.
+	// 0s to 1h. Default 10s, and 0s with in.
 	Delay *v1.Duration `json:"delay,omitempty"`
 	// How soon the operator must act: High, Medium or Low (default).
 	Priority *physicalv1alpha1.AlarmPriority `json:"priority,omitempty"`
 	// What the operator does. For example: close valve V7, then check the level sensor.
-	Response *string `json:"response,omitempty"`
+	Instruction *string `json:"instruction,omitempty"`
 	// When the limits apply: Always (default), or only while the Unit is Running, for example for the flow of a pump.
 	When *physicalv1alpha1.AlarmWhen `json:"when,omitempty"`
 	// How far a value that has crossed a limit must come back before it is normal again, in
@@ -32,8 +33,13 @@ type TagAlarmApplyConfiguration struct {
 	LowLow *float64 `json:"lowLow,omitempty"`
 	// Second limit, above high. It needs high, and raises an alarm of its own.
 	HighHigh *float64 `json:"highHigh,omitempty"`
-	// Limits that have their own priority or response.
+	// Limits that have their own priority, summary or instruction.
 	PerLimit []AlarmLimitSettingsApplyConfiguration `json:"perLimit,omitempty"`
+	// Values that raise the alarm, as text: "true" for a fault bit, or the codes of a status word. At most 32.
+	In []string `json:"in,omitempty"`
+	// What is wrong, in at most 60 characters. For example: The drive has tripped. Default: the description of the tag, with the limit
+	// or the text of the value.
+	Summary *string `json:"summary,omitempty"`
 }
 
 // TagAlarmApplyConfiguration constructs a declarative configuration of the TagAlarm type for use with
@@ -74,11 +80,11 @@ func (b *TagAlarmApplyConfiguration) WithPriority(value physicalv1alpha1.AlarmPr
 	return b
 }
 
-// WithResponse sets the Response field in the declarative configuration to the given value
+// WithInstruction sets the Instruction field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Response field is set to the value of the last call.
-func (b *TagAlarmApplyConfiguration) WithResponse(value string) *TagAlarmApplyConfiguration {
-	b.Response = &value
+// If called multiple times, the Instruction field is set to the value of the last call.
+func (b *TagAlarmApplyConfiguration) WithInstruction(value string) *TagAlarmApplyConfiguration {
+	b.Instruction = &value
 	return b
 }
 
@@ -124,5 +130,23 @@ func (b *TagAlarmApplyConfiguration) WithPerLimit(values ...*AlarmLimitSettingsA
 		}
 		b.PerLimit = append(b.PerLimit, *values[i])
 	}
+	return b
+}
+
+// WithIn adds the given value to the In field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the In field.
+func (b *TagAlarmApplyConfiguration) WithIn(values ...string) *TagAlarmApplyConfiguration {
+	for i := range values {
+		b.In = append(b.In, values[i])
+	}
+	return b
+}
+
+// WithSummary sets the Summary field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Summary field is set to the value of the last call.
+func (b *TagAlarmApplyConfiguration) WithSummary(value string) *TagAlarmApplyConfiguration {
+	b.Summary = &value
 	return b
 }

@@ -17,6 +17,10 @@ type TrippedInterlockApplyConfiguration struct {
 	Message *string `json:"message,omitempty"`
 	// When it tripped.
 	TrippedAt *v1.Time `json:"trippedAt,omitempty"`
+	// Tag whose missing value has tripped the interlock, as CONTROLMODULE/TAG. Absent if the condition has tripped it.
+	BlindTag *string `json:"blindTag,omitempty"`
+	// Whether it may have tripped before the first interlock of the list. The readings do not show their order.
+	Simultaneous *bool `json:"simultaneous,omitempty"`
 }
 
 // TrippedInterlockApplyConfiguration constructs a declarative configuration of the TrippedInterlock type for use with
@@ -46,5 +50,21 @@ func (b *TrippedInterlockApplyConfiguration) WithMessage(value string) *TrippedI
 // If called multiple times, the TrippedAt field is set to the value of the last call.
 func (b *TrippedInterlockApplyConfiguration) WithTrippedAt(value v1.Time) *TrippedInterlockApplyConfiguration {
 	b.TrippedAt = &value
+	return b
+}
+
+// WithBlindTag sets the BlindTag field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BlindTag field is set to the value of the last call.
+func (b *TrippedInterlockApplyConfiguration) WithBlindTag(value string) *TrippedInterlockApplyConfiguration {
+	b.BlindTag = &value
+	return b
+}
+
+// WithSimultaneous sets the Simultaneous field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Simultaneous field is set to the value of the last call.
+func (b *TrippedInterlockApplyConfiguration) WithSimultaneous(value bool) *TrippedInterlockApplyConfiguration {
+	b.Simultaneous = &value
 	return b
 }

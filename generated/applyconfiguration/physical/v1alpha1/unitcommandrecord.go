@@ -34,8 +34,8 @@ type UnitCommandRecordApplyConfiguration struct {
 	BlockerCount *int32 `json:"blockerCount,omitempty"`
 	// What the sender of an executed START, RESTART or CLEAR should know, at most 16.
 	Warnings []CommandWarningApplyConfiguration `json:"warnings,omitempty"`
-	// Id for the run that the sender of a START gave.
-	RunID *string `json:"runID,omitempty"`
+	// Id of the batch that the sender of a START gave.
+	BatchID *string `json:"batchID,omitempty"`
 	// Parameters that the sender of a START or RESTART set.
 	Parameters []ParameterValueApplyConfiguration `json:"parameters,omitempty"`
 	// Length of the manual run that the command asks for. Absent for other commands.
@@ -146,11 +146,11 @@ func (b *UnitCommandRecordApplyConfiguration) WithWarnings(values ...*CommandWar
 	return b
 }
 
-// WithRunID sets the RunID field in the declarative configuration to the given value
+// WithBatchID sets the BatchID field in the declarative configuration to the given value
 // and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the RunID field is set to the value of the last call.
-func (b *UnitCommandRecordApplyConfiguration) WithRunID(value string) *UnitCommandRecordApplyConfiguration {
-	b.RunID = &value
+// If called multiple times, the BatchID field is set to the value of the last call.
+func (b *UnitCommandRecordApplyConfiguration) WithBatchID(value string) *UnitCommandRecordApplyConfiguration {
+	b.BatchID = &value
 	return b
 }
 

@@ -20,6 +20,8 @@ type UnitHoldCauseApplyConfiguration struct {
 	DetectedAt *v1.Time `json:"detectedAt,omitempty"`
 	// Cause in a sentence.
 	Message *string `json:"message,omitempty"`
+	// Whether this cause may have come before the first one. The readings do not show their order.
+	Simultaneous *bool `json:"simultaneous,omitempty"`
 }
 
 // UnitHoldCauseApplyConfiguration constructs a declarative configuration of the UnitHoldCause type for use with
@@ -57,5 +59,13 @@ func (b *UnitHoldCauseApplyConfiguration) WithDetectedAt(value v1.Time) *UnitHol
 // If called multiple times, the Message field is set to the value of the last call.
 func (b *UnitHoldCauseApplyConfiguration) WithMessage(value string) *UnitHoldCauseApplyConfiguration {
 	b.Message = &value
+	return b
+}
+
+// WithSimultaneous sets the Simultaneous field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the Simultaneous field is set to the value of the last call.
+func (b *UnitHoldCauseApplyConfiguration) WithSimultaneous(value bool) *UnitHoldCauseApplyConfiguration {
+	b.Simultaneous = &value
 	return b
 }

@@ -11,7 +11,7 @@ import (
 //
 // UnitRun is one run of a Unit, such as a batch. Its records in the journal have its id.
 type UnitRunApplyConfiguration struct {
-	// The runID of the START, or else an id that the server has created.
+	// Id that the server has created. No other run has it.
 	ID *string `json:"id,omitempty"`
 	// When the server executed the START.
 	StartedAt *v1.Time `json:"startedAt,omitempty"`
@@ -21,6 +21,8 @@ type UnitRunApplyConfiguration struct {
 	Manual *ManualRunApplyConfiguration `json:"manual,omitempty"`
 	// Whether the run stays manual: it began with a manual START, or continues a hold in Resetting.
 	ManualOnly *bool `json:"manualOnly,omitempty"`
+	// The batchID of the START.
+	BatchID *string `json:"batchID,omitempty"`
 }
 
 // UnitRunApplyConfiguration constructs a declarative configuration of the UnitRun type for use with
@@ -71,5 +73,13 @@ func (b *UnitRunApplyConfiguration) WithManual(value *ManualRunApplyConfiguratio
 // If called multiple times, the ManualOnly field is set to the value of the last call.
 func (b *UnitRunApplyConfiguration) WithManualOnly(value bool) *UnitRunApplyConfiguration {
 	b.ManualOnly = &value
+	return b
+}
+
+// WithBatchID sets the BatchID field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the BatchID field is set to the value of the last call.
+func (b *UnitRunApplyConfiguration) WithBatchID(value string) *UnitRunApplyConfiguration {
+	b.BatchID = &value
 	return b
 }

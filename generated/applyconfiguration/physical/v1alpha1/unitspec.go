@@ -3,6 +3,7 @@
 package v1alpha1
 
 import (
+	physicalv1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
@@ -39,6 +40,8 @@ type UnitSpecApplyConfiguration struct {
 	Description *string `json:"description,omitempty"`
 	// Numbers that START and RESTART can set for one run, such as the size of a batch. Conditions and steps use them. At most 16.
 	Parameters []UnitParameterApplyConfiguration `json:"parameters,omitempty"`
+	// Priority of the alarm Held: High, Medium or Low. Default Medium. Set High if a hold spoils the product within minutes.
+	HoldPriority *physicalv1alpha1.AlarmPriority `json:"holdPriority,omitempty"`
 }
 
 // UnitSpecApplyConfiguration constructs a declarative configuration of the UnitSpec type for use with
@@ -163,5 +166,13 @@ func (b *UnitSpecApplyConfiguration) WithParameters(values ...*UnitParameterAppl
 		}
 		b.Parameters = append(b.Parameters, *values[i])
 	}
+	return b
+}
+
+// WithHoldPriority sets the HoldPriority field in the declarative configuration to the given value
+// and returns the receiver, so that objects can be built by chaining "With" function invocations.
+// If called multiple times, the HoldPriority field is set to the value of the last call.
+func (b *UnitSpecApplyConfiguration) WithHoldPriority(value physicalv1alpha1.AlarmPriority) *UnitSpecApplyConfiguration {
+	b.HoldPriority = &value
 	return b
 }

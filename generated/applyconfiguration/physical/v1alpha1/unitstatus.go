@@ -39,7 +39,7 @@ type UnitStatusApplyConfiguration struct {
 	Overridden []OverriddenObjectApplyConfiguration `json:"overridden,omitempty"`
 	// UID of the pod that runtimePodName names.
 	RuntimePodUID *types.UID `json:"runtimePodUID,omitempty"`
-	// Number of active alarms of the Unit's tags that are not shelved. Each is an object of the kind Alarm.
+	// Number of active Alarms of the Unit's tags that are not shelved. Suppressed alarms do not count.
 	AlarmCount *int32 `json:"alarmCount,omitempty"`
 	// Progress of the current sequence, or the result of the last one. Absent if the last change of state had no steps.
 	Sequence *SequenceStatusApplyConfiguration `json:"sequence,omitempty"`

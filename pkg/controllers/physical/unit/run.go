@@ -25,7 +25,7 @@ func beginsRun(c v1alpha1.UnitCommandName) bool {
 func (d *draft) nextRun(c *v1alpha1.UnitCommandRecord) *v1alpha1.UnitRun {
 	run := d.status.Run.DeepCopy()
 	if run == nil || c.Command == v1alpha1.CommandStart {
-		run = &v1alpha1.UnitRun{ID: cmp.Or(c.RunID, d.newRunID(c)), StartedAt: d.now}
+		run = &v1alpha1.UnitRun{ID: cmp.Or(c.BatchID, d.newRunID(c)), StartedAt: d.now}
 	}
 	run.Parameters = effective.RunParameters(d.unit, c)
 	run.Manual = nil

@@ -105,7 +105,7 @@ func TestConfigHasTagsAndTheirModules(t *testing.T) {
 	outlet.Spec.Tags[0].HoldValue = ptr.To("0")
 	outlet.Spec.Tags[0].Scaling = &v1alpha1.Scaling{Factor: ptr.To(0.1)}
 	outlet.Spec.Tags[0].EngineeringUnit = "bar"
-	outlet.Spec.Tags[0].Alarm = &v1alpha1.TagAlarm{High: ptr.To(80.), Response: "close V7"}
+	outlet.Spec.Tags[0].Alarm = &v1alpha1.TagAlarm{High: ptr.To(80.), Instruction: "close V7"}
 	mixer := unitNamed("mixer")
 	mixer.Spec.KeyValues = []string{"inlet/of-flow"}
 	p.put(mixer, unitNamed("boiler"),

@@ -195,6 +195,6 @@ func (t *tagAlarms) withSettings(a runtimeapi.Alarm) runtimeapi.Alarm {
 		}
 	}
 	a.Priority = string(cmp.Or(ofLimit.Priority, t.settings.Priority, v1alpha1.AlarmLow))
-	a.Response = cmp.Or(ofLimit.Response, t.settings.Response)
+	a.Instruction = cmp.Or(ofLimit.Instruction, t.settings.Instruction)
 	return a
 }

@@ -152,7 +152,7 @@ func (o *Outputs) Alarms() []runtimeapi.Alarm {
 			if watched := p.tag.Role == v1alpha1.TagRoleSetpoint || c.supervised; watched && p.level != nil && p.level.lost != "" {
 				all = append(all, runtimeapi.Alarm{
 					TagKey: p.tag.TagKey, Reason: v1alpha1.ReasonValueLost, Message: "value lost: " + p.level.lost,
-					Priority: string(v1alpha1.AlarmMedium), Response: lostResponse, Since: p.level.lostAt,
+					Priority: string(v1alpha1.AlarmMedium), Instruction: lostResponse, Since: p.level.lostAt,
 				})
 			}
 		}
@@ -163,7 +163,7 @@ func (o *Outputs) Alarms() []runtimeapi.Alarm {
 // holdValueAlarm returns the alarm of an Output that differs from its hold value, or whose refresh has lapsed. It records its beginning.
 func holdValueAlarm(p *point, c comparison, now time.Time) (alarm runtimeapi.Alarm, active bool) {
 	alarm = runtimeapi.Alarm{
-		TagKey: p.tag.TagKey, Reason: v1alpha1.ReasonHoldValueMissing, Priority: string(v1alpha1.AlarmHigh), Response: differenceResponse,
+		TagKey: p.tag.TagKey, Reason: v1alpha1.ReasonHoldValueMissing, Priority: string(v1alpha1.AlarmHigh), Instruction: differenceResponse,
 	}
 	switch {
 	case c.state == differs && c.reason == runtimeapi.ReasonNotKept:
@@ -172,7 +172,7 @@ func holdValueAlarm(p *point, c comparison, now time.Time) (alarm runtimeapi.Ala
 		alarm.Message = "hold value not accepted: " + c.reason
 	case c.lapsed && c.state != unreachable:
 		alarm.Message = "hold value not refreshed: " + lapseCause(p.tag.RefreshPeriod)
-		alarm.Response = holdRefreshResponse
+		alarm.Instruction = holdRefreshResponse
 	default:
 		p.hold.alarmSince = time.Time{}
 		return alarm, false

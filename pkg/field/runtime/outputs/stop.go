@@ -307,10 +307,10 @@ func (r *round) dueCommands(p *plan, s situation) map[string]bool {
 
 // raiseAlarm begins the alarm, unless it has begun. It is replaced only if the operator must do something else.
 func (s *stop) raiseAlarm(tag runtimeapi.TagKey, message, response string, now time.Time) {
-	if s.alarm == nil || s.alarm.Response != response {
+	if s.alarm == nil || s.alarm.Instruction != response {
 		s.alarm = &runtimeapi.Alarm{
 			TagKey: tag, Message: message, Reason: v1alpha1.ReasonNotSafe, Priority: string(v1alpha1.AlarmHigh),
-			Response: response, Since: now,
+			Instruction: response, Since: now,
 		}
 	}
 }

@@ -27,8 +27,8 @@ type Alarm struct {
 	Message string `json:"message"`
 	// Priority is High, Medium or Low.
 	Priority string `json:"priority"`
-	// Response is what the operator does.
-	Response string `json:"response"`
+	// Instruction is what the operator does.
+	Instruction string `json:"instruction"`
 	// Since is when the value left the limit, by the runtime's clock, in whole seconds. Another time means another occurrence.
 	Since time.Time `json:"since"`
 }

@@ -251,6 +251,8 @@ type HoldCause struct {
 	Cause   v1alpha1.HoldCause `json:"cause"`
 	Object  string             `json:"object"`
 	Message string             `json:"message"`
+	// Simultaneous is true if this cause may have come before the first one.
+	Simultaneous bool `json:"simultaneous,omitempty"`
 }
 
 // CauseOfTrip returns the cause of a hold by an interlock, or by a completeWhen that cannot be decided.
@@ -259,7 +261,7 @@ func CauseOfTrip(trip v1alpha1.TrippedInterlock) HoldCause {
 	if trip.Name != v1alpha1.ObjectCompleteWhen {
 		message = "interlock " + message
 	}
-	return HoldCause{v1alpha1.HoldCauseInterlock, trip.Name, message}
+	return HoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: trip.Name, Message: message, Simultaneous: trip.Simultaneous}
 }
 
 // ModuleConnection is the connection of the runtime to a device.

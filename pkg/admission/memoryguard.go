@@ -49,9 +49,6 @@ type Memory struct{ Live, Limit uint64 }
 // full leaves a quarter of the memory for requests and garbage.
 func (m Memory) full() bool { return m.Live > m.Limit/4*3 }
 
-// FullForAlarms reports whether Alarms that are not urgent must wait. Users are refused earlier, which leaves room for Alarms.
-func (m Memory) FullForAlarms() bool { return m.Live > m.Limit/8*7 }
-
 // CurrentMemory returns the memory use of this process. The limit is that of Go's garbage collector.
 func CurrentMemory() Memory {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}

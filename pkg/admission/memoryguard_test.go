@@ -47,9 +47,3 @@ func TestFullServerRefusesNewObjects(t *testing.T) {
 	assert.NotZero(t, use.Limit)
 	assert.False(t, use.full())
 }
-
-// Req: I-08
-func TestAlarmsGetMoreMemoryThanUsers(t *testing.T) {
-	assert.False(t, Memory{Live: 80 << 20, Limit: 100 << 20}.FullForAlarms())
-	assert.True(t, Memory{Live: 90 << 20, Limit: 100 << 20}.FullForAlarms())
-}

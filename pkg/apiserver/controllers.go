@@ -18,13 +18,13 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
-	"github.com/fieldplane/fieldplane/pkg/admission"
 	"github.com/fieldplane/fieldplane/pkg/controllers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/restored"
 	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
@@ -170,15 +170,16 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 			Credentials:   authority.NewControllerClient(settings.Authority, settings.Clock),
 			Dial:          DialProbe,
 		},
-		Bundles:        s.bundles,
-		Recorder:       recorder,
-		Backups:        settings.Backups,
-		BackupMetrics:  storebackup.NewMetrics(settings.Metrics),
-		JournalProblem: func() string { return journalProblem(s.journal.Health(), settings.Clock.Now()) },
-		MemoryFull:     func() bool { return admission.CurrentMemory().FullForAlarms() },
-		HoldMetrics:    unit.NewMetrics(settings.Metrics),
-		Clock:          settings.Clock,
-		NewID:          func() string { return string(uuid.NewUUID()) },
+		Bundles:       s.bundles,
+		Recorder:      recorder,
+		Backups:       settings.Backups,
+		BackupMetrics: storebackup.NewMetrics(settings.Metrics),
+		Problems: []func() []isa18.Problem{
+			func() []isa18.Problem { return journalProblems(s.journal.Health(), settings.Clock.Now()) },
+		},
+		HoldMetrics: unit.NewMetrics(settings.Metrics),
+		Clock:       settings.Clock,
+		NewID:       func() string { return string(uuid.NewUUID()) },
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
@@ -20,13 +22,18 @@ func (s *Server) NamespaceUID(name string) types.UID {
 	return namespace.UID
 }
 
-// journalProblem returns the text of the journal's alarm, or "". It has no details, because they change and name the database.
-func journalProblem(health journal.Health, now time.Time) string {
+// journalProblems returns the alarms of the journal. They lack the error, because it changes and names the database.
+func journalProblems(health journal.Health, now time.Time) []isa18.Problem {
+	problem := isa18.Problem{Reason: isa18.ReasonJournalFailed, Priority: v1alpha1.AlarmMedium}
 	switch {
 	case health.Err != nil && now.Sub(health.FailingSince) >= journalAlarmDelay:
-		return "the journal cannot store records: check its database and the server's log"
+		problem.Summary = "The journal cannot store records"
+		problem.Instruction = "Check its database and the server's log."
 	case health.NearlyFull():
-		return "the journal is nearly full and deletes records early: free its disk, raise --journal-max-bytes, or lower --journal-max-age"
+		problem.Summary = "The journal is nearly full and deletes records early"
+		problem.Instruction = "Free its disk, raise --journal-max-bytes, or lower --journal-max-age."
+	default:
+		return nil
 	}
-	return ""
+	return []isa18.Problem{problem}
 }

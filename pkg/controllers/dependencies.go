@@ -15,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
 )
@@ -41,10 +42,8 @@ type Dependencies struct {
 
 	Backups       BackupSettings
 	BackupMetrics *storebackup.Metrics
-	// JournalProblem returns why the journal does not work, or "". It must not block, and may be nil.
-	JournalProblem func() string
-	// MemoryFull reports whether the server has memory only for urgent Alarms. It may be nil.
-	MemoryFull func() bool
+	// Problems return the alarms that belong to no object. Only the leader calls them. They must not block.
+	Problems []func() []isa18.Problem
 	// NewID returns a unique name.
 	NewID func() string
 }

@@ -8,6 +8,7 @@ import (
 	coreinformers "k8s.io/client-go/informers/core/v1"
 	"k8s.io/utils/ptr"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/alarm"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
@@ -31,6 +32,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/machineconfiguration"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/nodebinding"
 	"github.com/fieldplane/fieldplane/pkg/controllers/talos/taloscluster"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/talos/maintenance"
 )
@@ -169,10 +171,19 @@ func newAlarm(w *wiring) Controller {
 		Contacts:       w.runtimeLink.Contacts,
 		ContactChanges: &w.contactChanges,
 		UrgentWaits:    w.unit.UrgentWaits,
-		BackupProblem:  func() string { return ptr.Deref(w.backupProblem.Load(), "") },
-		JournalProblem: w.JournalProblem,
-		MemoryFull:     w.MemoryFull,
+		Problems:       append([]func() []isa18.Problem{w.backupProblems}, w.Problems...),
 	})
+}
+
+func (s *shared) backupProblems() []isa18.Problem {
+	problem := ptr.Deref(s.backupProblem.Load(), "")
+	if problem == "" {
+		return nil
+	}
+	return []isa18.Problem{{
+		Reason: isa18.ReasonStoreBackupFailed, Priority: v1alpha1.AlarmLow, Summary: "The last backup of fieldplane has failed",
+		Instruction: "Check the target of the backups.", Details: problem,
+	}}
 }
 
 func newControlModule(w *wiring) Controller {

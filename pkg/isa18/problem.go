@@ -2,12 +2,14 @@ package isa18
 
 import "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 
-// Problem is an alarm that no object shows: a problem of the server itself, or a full budget of a namespace.
+// Problem is an active alarm that belongs to no object, such as a full budget. The leader asks for the problems every few seconds, so
+// report a short one for at least 30 s. Its Alarm then stays until a user has acknowledged it.
 type Problem struct {
-	// Namespace has the full budget. It is empty for a problem of the server.
+	// Namespace gets an Alarm of the kind Namespace. Without one, the Alarm has the kind Server and is in the server's namespace.
 	Namespace string
-	// Reason is spec.reason of the Alarm. The other fields are those of its status.
-	Reason                        string
-	Priority                      v1alpha1.AlarmPriority
+	// Reason identifies the Alarm in its namespace.
+	Reason   string
+	Priority v1alpha1.AlarmPriority
+	// Summary has at most v1alpha1.MaxSummary characters. Each change of a text is a write, so no text should have a changing number.
 	Summary, Instruction, Details string
 }

@@ -14,7 +14,6 @@ import (
 	"context"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -43,8 +42,6 @@ const (
 	writesPerSecond = 100
 	// writesPerBatch is the number of Alarms that a subject may write before fair queueing serves the next namespace.
 	writesPerBatch = 16
-	// memoryOffDelay is longer than serverPeriod, so that the alarm MemoryFull shows even a short lack of memory, and does not chatter.
-	memoryOffDelay = 30 * time.Second
 
 	reconcileTimeout = 10 * time.Second
 	firstRetry       = 20 * time.Millisecond
@@ -70,11 +67,9 @@ type Options struct {
 	ContactChanges *work.Topic[types.NamespacedName]
 	// UrgentWaits reports whether a Unit waits for a hold or a command.
 	UrgentWaits func() bool
-	// BackupProblem and JournalProblem return why the backups of the store or the journal fail, or "". Their Alarms are in Namespace.
-	BackupProblem, JournalProblem func() string
-	Namespace                     string
-	// MemoryFull reports whether the server has memory only for Alarms with the priority High.
-	MemoryFull func() bool
+	// Problems return the alarms that belong to no object. Namespace is the namespace of the server.
+	Problems  []func() []isa18.Problem
+	Namespace string
 
 	Recorder record.EventRecorder
 	Clock    clock.WithTicker
@@ -92,7 +87,6 @@ type Controller struct {
 	events   *hosted.Events
 	// yieldingSince belongs to the worker.
 	yieldingSince time.Time
-	memoryFullAt  atomic.Pointer[time.Time]
 
 	mu       sync.Mutex
 	subjects map[types.NamespacedName]*subject
@@ -122,11 +116,7 @@ func (c *Controller) Run(ctx context.Context) error {
 	startedAt := c.Clock.Now()
 	if c.Namespace != "" {
 		c.follow(keyOf(c.Namespace, isa18.KindServer, isa18.ServerName), func(now time.Time) *observation {
-			var journal string
-			if c.JournalProblem != nil {
-				journal = c.JournalProblem()
-			}
-			return ofServer(c.BackupProblem(), journal, c.memoryFull(), startedAt, now)
+			return ofServer(c.Problems, startedAt, now)
 		})
 	}
 	sources := []work.Source{
@@ -145,16 +135,6 @@ func (c *Controller) Run(ctx context.Context) error {
 		work.Synced(c.Profiles),
 	}
 	return work.Run(ctx, c.queue, sources, work.Workers{Object: objectOf, Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile})
-}
-
-// memoryFull reports whether the memory was full within memoryOffDelay.
-func (c *Controller) memoryFull() bool {
-	now := c.Clock.Now()
-	if c.MemoryFull != nil && c.MemoryFull() {
-		c.memoryFullAt.Store(&now)
-	}
-	fullAt := c.memoryFullAt.Load()
-	return fullAt != nil && now.Sub(*fullAt) < memoryOffDelay
 }
 
 // source applies the rules of a kind to each version of its objects.

@@ -156,26 +156,15 @@ func ofCluster(cluster *talos.TalosCluster, now time.Time) *observation {
 	return o
 }
 
-// ofServer observes fieldplane itself. backup and journal are their problems, or "".
-func ofServer(backup, journal string, memoryFull bool, startedAt, now time.Time) *observation {
+// ofServer observes fieldplane itself.
+func ofServer(problems []func() []isa18.Problem, startedAt, now time.Time) *observation {
 	o := newObservation(isa18.KindServer, isa18.ServerName, "", now)
 	o.incomplete = now.Sub(startedAt) < serverStart
 	o.recheckIn(serverPeriod)
-	if backup != "" {
-		o.raise(o.source(isa18.ReasonStoreBackupFailed), finding{
-			priority: v1alpha1.AlarmMedium, message: "the store was not backed up: " + backup, response: "Check the target of the backups.",
-		})
-	}
-	if journal != "" {
-		o.raise(o.source(isa18.ReasonJournalFailed), finding{
-			priority: v1alpha1.AlarmMedium, message: journal, response: "Check the database of the journal, and its disk.",
-		})
-	}
-	if memoryFull {
-		o.raise(o.source(isa18.ReasonMemoryFull), finding{
-			priority: v1alpha1.AlarmHigh, message: "the memory of the server is full: new alarms appear only if their priority is High",
-			response: "Watch the equipment. Raise the memory limit of the server's pod.",
-		})
+	for _, find := range problems {
+		for _, p := range find() {
+			o.raise(o.source(p.Reason), finding{priority: p.Priority, message: p.Summary, response: p.Instruction})
+		}
 	}
 	return o
 }

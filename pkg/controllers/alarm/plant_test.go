@@ -112,8 +112,6 @@ func (p *plant) start() {
 		},
 		ContactChanges: p.changes,
 		UrgentWaits:    p.urgent.Load,
-		MemoryFull:     p.memoryFull.Load,
-		BackupProblem:  func() string { return "" },
 		NewID:          func() string { return strconv.FormatInt(p.ids.Add(1), 10) },
 	})
 	p.stored = Stored(c.Alarms)

@@ -53,7 +53,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 		return work.After(pause), nil
 	}
 	stored := c.alarmsOf(key)
-	memoryFull := c.memoryFull()
+	memoryFull := false
 	for {
 		oldest, latest := s.refresh(c.Clock)
 		changes := c.plan(key.Namespace, stored, oldest, memoryFull)

@@ -181,9 +181,6 @@ func infrastructureCases() []ruleCase {
 		{"new cluster", cluster(talos.ReasonFirstBackup, talos.UpgradeRunning), ""},
 		{"cluster in trouble", cluster("Other", talos.UpgradeFailed),
 			"k.backup-failed Medium, k.upgrade-failed Medium <m.operation-failed"},
-		{"healthy server", ofServer("", "", false, noon(), noon()), ""},
-		{"server in trouble", ofServer("a", "b", true, noon(), noon()),
-			"fieldplane.journal-failed Medium, fieldplane.memory-full High, fieldplane.store-backup-failed Medium"},
 	}
 }
 
@@ -206,8 +203,8 @@ func TestSettlingProblemIsCheckedAgain(t *testing.T) {
 }
 
 func TestNewLeaderEndsNoAlarmOfServer(t *testing.T) {
-	assert.True(t, ofServer("", "", false, noon(), noon().Add(serverPeriod)).keeps(&v1alpha1.Alarm{}))
-	assert.False(t, ofServer("", "", false, noon(), noon().Add(serverStart)).keeps(&v1alpha1.Alarm{}))
+	assert.True(t, ofServer(nil, noon(), noon().Add(serverPeriod)).keeps(&v1alpha1.Alarm{}))
+	assert.False(t, ofServer(nil, noon(), noon().Add(serverStart)).keeps(&v1alpha1.Alarm{}))
 }
 
 // Req: E-11

@@ -1,6 +1,6 @@
 // Package runtime is the runtime of one Unit (P-14, P-15, P-16b). It wires these packages together:
 //
-//	config ─▶ values ─▶ conditions ─▶ outputs, alarms, trends ─▶ server
+//	config ─▶ values ─▶ conditions ─▶ outputs, alarms, trends ─▶ events, server
 //	             └────▶ publish ◀───────────────────┘
 //
 // It does not use the API server: its config file names the tags, and the desired state from the controllers allows writes.
@@ -23,6 +23,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/alarms"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/events"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish"
@@ -54,7 +55,7 @@ type Options struct {
 	NewID  func() string
 	// Paused returns the longest time since a given time for which this process was paused. Nil: it never is.
 	Paused func(since time.Time) time.Duration
-	// StateFile is the path of the file with the last desired state. The last config is stored beside it. The directory must exist.
+	// StateFile is the path of the file with the last desired state. Other files are stored beside it. The directory must exist.
 	StateFile string
 	// Namespace is that of the Unit. It and Brokers are only for spec.publish.
 	Namespace string
@@ -72,6 +73,7 @@ type Runtime struct {
 
 	store     *values.Store
 	devices   *values.Devices
+	events    *events.Log
 	outputs   *outputs.Outputs
 	alarms    *alarms.List
 	trends    *trends.Recorder
@@ -106,13 +108,14 @@ func New(o Options) *Runtime {
 		Open: o.Open, Store: r.store, Clock: o.Clock, Seed: o.Seed, Paused: o.Paused,
 		Changed: r.changes.Notify, Measured: r.metrics.exchanged, Log: o.Log,
 	})
+	r.events = events.New(o.Clock, o.BootID, o.StateFile+".events")
 	r.publisher = r.newPublisher()
 	r.alarms = alarms.New(alarms.Options{Store: r.store, Clock: o.Clock, Changed: r.publisher.RecordAlarms, Log: o.Log})
 	r.trends = trends.New(r.store, o.Clock)
 	r.outputs = outputs.New(outputs.Options{
 		Store: r.store, State: outputs.NewStateFile(o.StateFile, o.Clock), Clock: o.Clock, PodUID: o.PodUID, NewID: o.NewID,
 		Changes: &r.changes, SetRunning: r.alarms.SetRunning, Log: o.Log,
-		Conditions: conditions.New(r.store, o.Clock), Failed: r.devices.Failed,
+		Conditions: conditions.New(r.store, o.Clock), Failed: r.devices.Failed, Events: r.events,
 		Metrics: outputs.Metrics{Writes: r.metrics.writes, Latches: r.metrics.latches, StateErrors: r.metrics.stateErrors},
 	})
 	return r
@@ -123,6 +126,7 @@ func (r *Runtime) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { r.outputs.Run(ctx) })
+	running.Go(func() { r.events.Run(ctx) })
 	for notify.Wait(ctx, r.options.Clock, watchPeriod, nil) {
 		if r.outputs.SteppedDown() && !r.devices.Closed() {
 			r.Stop()

@@ -212,6 +212,7 @@ func (o *Outputs) update(change func(*mode)) {
 	m.schedule(&before, now)
 	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
 	o.options.SetRunning(desired.State == isa88.Running)
+	o.options.Events.Observe(m.isActive() && m.config.Hash != "", m.switchedOver, ptr.Deref(desired.Run, v1alpha1.UnitRun{}).ID)
 	m.skipped = map[runtimeapi.TagKey]bool{}
 	for _, key := range desired.Skipped {
 		m.skipped[key] = true

@@ -24,6 +24,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/configfile"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/events"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -44,6 +45,8 @@ type Options struct {
 	Store *values.Store
 	State *StateFile
 	Clock clock.Clock
+	// Events records what happens at the equipment.
+	Events *events.Log
 	// Conditions judges the interlocks and completeWhen. Failed returns the required devices that have failed.
 	Conditions *conditions.Monitor
 	Failed     func() []string

@@ -24,13 +24,15 @@ type Alarm struct {
 	Occurrence `tstype:",extends"`
 	State      physical.AlarmState `json:"state"`
 	Priority   int                 `json:"priority"`
-	// Subject is the tag or the object. Unit is its Unit, if it has one. Tag is the name of the tag if Subject is its label.
+	// Subject is the tag or the object. Unit is its Unit, if it has one.
 	Subject     string `json:"subject"`
-	Tag         string `json:"tag,omitempty"`
 	Unit        string `json:"unit,omitempty"`
-	Description string `json:"description,omitempty"`
-	What        string `json:"what"`
-	Todo        string `json:"todo,omitempty"`
+	Summary     string `json:"summary"`
+	Instruction string `json:"instruction,omitempty"`
+	Details     string `json:"details,omitempty"`
+	// Consequences are the summaries of the first alarms that this one suppresses. ConsequenceCount counts all.
+	Consequences     []string `json:"consequences,omitempty"`
+	ConsequenceCount int32    `json:"consequenceCount,omitempty"`
 	// Since and Ended are the times of the last occurrence. Ended is 0 while the alarm is active.
 	Since int64 `json:"since,omitempty"`
 	Ended int64 `json:"ended,omitempty"`
@@ -48,8 +50,6 @@ type Alarm struct {
 	MayShelve      bool   `json:"mayShelve,omitempty"`
 
 	source *physical.Alarm
-	// cause is the alarm at the end of the chain of status.causedBy, or this one.
-	cause *Alarm
 }
 
 // Occurrence names one occurrence of an Alarm.
@@ -86,7 +86,7 @@ func firstOf(all []*Alarm) SomeAlarms {
 // alarms are the alarms of a site. Each list has the most urgent first.
 type alarms struct {
 	list []*Alarm
-	// ofUnit has the alarms of each Unit and of its devices, and their causes.
+	// ofUnit has the alarms of each Unit and of its devices, and those that suppress one of them.
 	ofUnit map[string][]*Alarm
 	// ofNoUnit has the other alarms, except for shelved ones.
 	ofNoUnit []*Alarm
@@ -95,31 +95,15 @@ type alarms struct {
 // alarmsOf arranges the Alarms of a site. It leaves out only those that have ended and are acknowledged.
 func alarmsOf(s *snapshot) *alarms {
 	a := &alarms{ofUnit: map[string][]*Alarm{}}
-	byName := make(map[string]*Alarm, len(s.alarms))
-	for name, source := range s.alarms {
+	for _, source := range s.alarms {
 		if !isa18.Normal(source) {
-			byName[name] = alarmOf(s, source)
-			a.list = append(a.list, byName[name])
+			a.list = append(a.list, alarmOf(s, source))
 		}
-	}
-	for _, alarm := range a.list {
-		alarm.cause = rootCause(alarm, byName)
 	}
 	slices.SortFunc(a.list, byUrgency)
 	group(a.list)
-
-	affected := map[*Alarm][]string{}
 	for _, alarm := range a.list {
-		if alarm.Unit != "" {
-			affected[alarm] = append(affected[alarm], alarm.Unit)
-			affected[alarm.cause] = append(affected[alarm.cause], alarm.Unit)
-		} else if alarm.source.Spec.Kind == isa18.KindIOModule {
-			affected[alarm] = append(affected[alarm], s.neededBy[alarm.source.Spec.Name]...)
-		}
-	}
-	for _, alarm := range a.list {
-		units := slices.Compact(slices.Sorted(slices.Values(affected[alarm])))
-		units = slices.DeleteFunc(units, func(unit string) bool { return s.units[unit] == nil })
+		units := affectedUnits(s, alarm.source)
 		for _, unit := range units {
 			a.ofUnit[unit] = append(a.ofUnit[unit], alarm)
 		}
@@ -130,32 +114,48 @@ func alarmsOf(s *snapshot) *alarms {
 	return a
 }
 
+// affectedUnits returns the Units that an Alarm or its consequences are about.
+func affectedUnits(s *snapshot, alarm *physical.Alarm) []string {
+	var units []string
+	for _, source := range client.AlarmSources(alarm) {
+		switch source.Kind {
+		case isa18.KindUnit:
+			units = append(units, source.Name)
+		case isa18.KindIOModule:
+			units = append(units, s.neededBy[source.Name]...)
+		}
+	}
+	slices.Sort(units)
+	return slices.DeleteFunc(slices.Compact(units), func(unit string) bool { return s.units[unit] == nil })
+}
+
 func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 	spec := &source.Spec
 	status := &source.Status
 	alarm := &Alarm{
-		Occurrence:     Occurrence{Name: source.Name, ID: status.OccurrenceID},
-		State:          status.State,
-		Priority:       status.Priority.Rank(),
-		Subject:        cmp.Or(spec.Tag, spec.Name),
-		Description:    status.Details,
-		What:           withFullStop(status.Summary),
-		Todo:           sentence(status.Instruction),
-		Since:          milliseconds(status.RaisedAt),
-		Ended:          milliseconds(status.ReturnedAt),
-		Count:          status.Count,
-		Link:           linkTo(spec.Kind, spec.Name),
-		MayAcknowledge: source.AwaitsAcknowledgement() && s.permissions.allow(rightAcknowledge, source.Name),
-		MayShelve:      s.permissions.allow(rightShelve, source.Name),
-		source:         source,
+		Occurrence:       Occurrence{Name: source.Name, ID: status.OccurrenceID},
+		State:            status.State,
+		Priority:         status.Priority.Rank(),
+		Subject:          cmp.Or(spec.Tag, spec.Name),
+		Summary:          status.Summary,
+		Instruction:      sentence(status.Instruction),
+		Details:          withFullStop(status.Details),
+		ConsequenceCount: status.ConsequenceCount,
+		Since:            milliseconds(status.RaisedAt),
+		Ended:            milliseconds(status.ReturnedAt),
+		Count:            status.Count,
+		Link:             linkTo(spec.Kind, spec.Name),
+		MayAcknowledge:   source.AwaitsAcknowledgement() && s.permissions.allow(rightAcknowledge, source.Name),
+		MayShelve:        source.Shelvable() && s.permissions.allow(rightShelve, source.Name),
+		source:           source,
+	}
+	for _, consequence := range status.Consequences {
+		alarm.Consequences = append(alarm.Consequences, consequence.Summary)
 	}
 	switch spec.Kind {
 	case isa18.KindUnit:
 		alarm.Unit = spec.Name
-		alarm.What = s.withLabels(spec.Name, alarm.What)
-		if spec.Tag != "" {
-			alarm.labelTag(s.declarations(spec.Name)[tagReference(spec.Tag)])
-		}
+		alarm.Details = s.withLabels(spec.Name, alarm.Details)
 	case isa18.KindTalosMachine, isa18.KindTalosCluster, isa18.KindServer:
 		alarm.Machine = true
 	}
@@ -169,15 +169,6 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 		alarm.Shelved = &Remark{User: shelf.Actor, Reason: shelf.Reason, Time: milliseconds(&shelf.Until)}
 	}
 	return alarm
-}
-
-// labelTag makes the label of a tag the subject of its alarm, if it has one.
-func (a *Alarm) labelTag(declared declaration) {
-	if declared.Label != "" {
-		a.Tag = a.Subject
-		a.Subject = declared.Label
-		a.Description = ""
-	}
 }
 
 // linkTo returns the page that shows an object, or "".
@@ -216,40 +207,24 @@ func (a *Alarm) stage() int {
 	}
 }
 
-// byUrgency sorts alarms. Within a priority, unsafe equipment comes first, then causes, then consequences. An acknowledgement does not
-// move an alarm.
+// byUrgency sorts alarms. Within a priority, unsafe equipment comes first, and a hold after its cause. An acknowledgement does not move an
+// alarm.
 func byUrgency(x, y *Alarm) int {
 	rank := func(a *Alarm) int {
-		switch spec := &a.source.Spec; {
-		case spec.Tag == "" && (spec.Reason == physical.ReasonNotSafe || spec.Reason == physical.ReasonSafeStateUnknown):
+		switch a.source.Spec.Reason {
+		case physical.ReasonNotSafe:
 			return 0
-		case a.cause == a:
-			return 1
-		default:
+		case isa18.ReasonHeld:
 			return 2
+		default:
+			return 1
 		}
 	}
 	return cmp.Or(cmp.Compare(x.stage(), y.stage()), cmp.Compare(x.Priority, y.Priority), cmp.Compare(rank(x), rank(y)),
 		cmp.Compare(x.Since, y.Since), cmp.Compare(x.Name, y.Name))
 }
 
-// rootCause follows status.causedBy. An alarm never hides under one that has ended or is shelved, or in a circle of causes.
-func rootCause(alarm *Alarm, byName map[string]*Alarm) *Alarm {
-	chain := []*Alarm{alarm}
-	for {
-		last := chain[len(chain)-1]
-		next := byName[""]
-		switch {
-		case next == nil || alarm.shelved() || next.stage() > last.stage():
-			return last
-		case slices.Contains(chain, next):
-			return alarm
-		}
-		chain = append(chain, next)
-	}
-}
-
-// group sets Group: an alarm is listed under its cause, and many equal causes under the first of them.
+// group lists many equal alarms under the first of them. Unsafe equipment is never in a group, because users can close that.
 func group(sorted []*Alarm) {
 	type likeness struct {
 		kind, reason, tag, interlock string
@@ -258,7 +233,7 @@ func group(sorted []*Alarm) {
 	}
 	equal := map[likeness][]*Alarm{}
 	for _, alarm := range sorted {
-		if spec := &alarm.source.Spec; alarm.cause == alarm && !alarm.shelved() {
+		if spec := &alarm.source.Spec; spec.Reason != physical.ReasonNotSafe && !alarm.shelved() {
 			key := likeness{
 				kind: spec.Kind, reason: spec.Reason, tag: runtimeapi.ParseTagKey(spec.Tag).Name, interlock: spec.Interlock,
 				limit: spec.Limit, priority: alarm.Priority, stage: alarm.stage(),
@@ -271,11 +246,6 @@ func group(sorted []*Alarm) {
 			for _, alarm := range all[1:] {
 				alarm.Group = all[0].Name
 			}
-		}
-	}
-	for _, alarm := range sorted {
-		if alarm.cause != alarm {
-			alarm.Group = cmp.Or(alarm.cause.Group, alarm.cause.Name)
 		}
 	}
 }

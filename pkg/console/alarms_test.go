@@ -15,6 +15,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/plugintest"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
 )
 
 const (
@@ -30,14 +31,14 @@ func outline(all []*Alarm) string {
 
 // Req: R-05, U-02
 func TestAlarmsAreSortedAndGrouped(t *testing.T) {
-	voltages := func(count int) []metav1.Object {
+	voltages := func(count int, edits ...func(*physical.Alarm)) []metav1.Object {
 		var all []metav1.Object
 		for i := range count {
-			all = append(all, raised(fmt.Sprint("v", i), fmt.Sprintf("Unit/line-%d/meter-%d/voltage", i, i), medium))
+			all = append(all, raised(fmt.Sprint("v", i), fmt.Sprintf("Unit/line-%d/meter-%d/voltage", i, i), medium, edits...))
 		}
 		return all
 	}
-	notSafe := func(a *physical.Alarm) { a.Spec.Reason = physical.ReasonNotSafe }
+	notSafe := because(physical.ReasonNotSafe)
 	for name, test := range map[string]struct {
 		objects []metav1.Object
 		want    string
@@ -47,20 +48,13 @@ func TestAlarmsAreSortedAndGrouped(t *testing.T) {
 			raised("d", "Unit/d", high, acknowledged), raised("e", "Unit/e", high),
 		}, "d e c b a"},
 		"ended and acknowledged": {[]metav1.Object{raised("a", "Unit/a", high, returned, acknowledged)}, ""},
-		"a chain of causes": {[]metav1.Object{
-			raised("held", "Unit/a", high, causedBy("pump")), raised("pump", "IOModule/pump", medium, causedBy("rack")),
-			raised("rack", "Controller/rack", medium), raised("unsafe", "Unit/a", high, notSafe, causedBy("pump")),
-		}, "unsafe<rack held<rack rack pump<rack"},
-		"the cause is gone": {[]metav1.Object{raised("held", "Unit/a", high, causedBy("pump"))}, "held"},
-		"the cause has ended": {
-			[]metav1.Object{raised("held", "Unit/a", high, causedBy("pump")), raised("pump", "IOModule/pump", high, returned)}, "held pump",
-		},
-		"the cause is shelved": {
-			[]metav1.Object{raised("held", "Unit/a", high, causedBy("pump")), raised("pump", "IOModule/pump", high, shelved)}, "held pump",
-		},
-		"a circle":   {[]metav1.Object{raised("a", "Unit/a", low, causedBy("b")), raised("b", "Unit/b", low, causedBy("a"))}, "a b"},
-		"few equal":  {voltages(4), "v0 v1 v2 v3"},
-		"many equal": {append(voltages(5), raised("w", "Unit/a/b/c", low, causedBy("v3"))), "v0 v1<v0 v2<v0 v3<v0 v4<v0 w<v0"},
+		"unsafe, cause, hold": {[]metav1.Object{
+			raised("held", "Unit/a", high, because(isa18.ReasonHeld)), raised("pump", "IOModule/pump", high),
+			raised("unsafe", "Unit/a", high, notSafe),
+		}, "unsafe pump held"},
+		"many unsafe": {voltages(5, notSafe), "v0 v1 v2 v3 v4"},
+		"few equal":   {voltages(4), "v0 v1 v2 v3"},
+		"many equal":  {voltages(5), "v0 v1<v0 v2<v0 v3<v0 v4<v0"},
 	} {
 		assert.Equal(t, test.want, outline(alarmsOf(plantOf(test.objects...)).list), name)
 	}
@@ -75,7 +69,7 @@ func TestNoAlarmHidesAnother(t *testing.T) {
 		for i := range count {
 			state := []func(*physical.Alarm){func(*physical.Alarm) {}, acknowledged, returned, shelved}[random.IntN(4)]
 			objects = append(objects, raised(fmt.Sprint(i), fmt.Sprintf("Unit/%d/a/%d", i%7, i%3),
-				[]physical.AlarmPriority{high, medium, low}[random.IntN(3)], state, causedBy(fmt.Sprint(random.IntN(count)))))
+				[]physical.AlarmPriority{high, medium, low}[random.IntN(3)], state))
 		}
 		list := alarmsOf(plantOf(objects...)).list
 		require.Len(t, list, count, "seed %d", seed)
@@ -99,13 +93,13 @@ func TestAlarmsAreShownWithTheirUnits(t *testing.T) {
 	a := alarmsOf(plantOf(
 		mixer("mixing"), wire("mixing", "pump"), mixer("drying"),
 		raised("pump", "IOModule/pump", medium), raised("spare", "IOModule/spare", low), raised("aside", "IOModule/old", low, shelved),
-		raised("node", "Controller/rack", medium), raised("held", "Unit/drying", high, causedBy("node")),
+		raised("node", "Controller/rack", medium, suppresses("Unit/drying")), raised("held", "Unit/drying", high),
 		raised("deleted", "Unit/deleted", low, returned),
 		raised("hot", "Unit/mixing/tank/t", low), raised("hotter", "Unit/mixing/tank/t", high),
 		raised("full", "Unit/mixing/tank/level", high, shelved),
 	))
 	assert.Equal(t, "hotter pump hot full", outline(a.ofUnit["mixing"]))
-	assert.Equal(t, "held<node node", outline(a.ofUnit["drying"]))
+	assert.Equal(t, "held node", outline(a.ofUnit["drying"]))
 	assert.Equal(t, "spare deleted", outline(a.ofNoUnit))
 	assert.Equal(t, []TagValue{{Name: "tank/t", Alarm: 1}, {Name: "tank/level"}},
 		a.markTags("mixing", []TagValue{{Name: "tank/t"}, {Name: "tank/level"}}))
@@ -113,9 +107,10 @@ func TestAlarmsAreShownWithTheirUnits(t *testing.T) {
 
 // Req: R-05, U-01
 func TestButtonsOfAlarmsFollowRights(t *testing.T) {
-	s := plantOf(raised("a", "Unit/a", high), raised("b", "Unit/b", high), raised("c", "Unit/c", high, acknowledged))
-	s.permissions = permissions{rightAcknowledge: {names: []string{"a", "c"}}, rightShelve: {names: []string{"b"}}}
-	assert.Equal(t, []string{"true false", "false true", "false false"},
+	s := plantOf(raised("a", "Unit/a", high), raised("b", "Unit/b", high), raised("c", "Unit/c", high, acknowledged),
+		raised("unsafe", "Unit/d", low, because(physical.ReasonNotSafe)))
+	s.permissions = permissions{rightAcknowledge: {names: []string{"a", "c"}}, rightShelve: {names: []string{"b", "unsafe"}}}
+	assert.Equal(t, []string{"true false", "false true", "false false", "false false"},
 		names(alarmsOf(s).list, func(a *Alarm) string { return fmt.Sprint(a.MayAcknowledge, a.MayShelve) }))
 }
 

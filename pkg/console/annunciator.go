@@ -55,7 +55,7 @@ func (n *annunciator) update(sorted []*Alarm) Annunciation {
 	n.silenced = silenced
 	out.Banner = cmp.Or(out.Banner, active)
 	if newest != nil {
-		out.Newest = fmt.Sprintf("Priority %d: %s: %s", newest.Priority, newest.Subject, newest.What)
+		out.Newest = fmt.Sprintf("Priority %d: %s", newest.Priority, newest.Summary)
 	}
 	return out
 }

@@ -133,8 +133,18 @@ func raised(name, object string, priority physical.AlarmPriority, edits ...func(
 	return alarm
 }
 
-func causedBy(name string) func(*physical.Alarm) {
-	return func(a *physical.Alarm) { a.Status.Details = name }
+// suppresses adds a consequence of an object such as "Unit/mixing".
+func suppresses(object string) func(*physical.Alarm) {
+	kind, name, _ := strings.Cut(object, "/")
+	return func(a *physical.Alarm) {
+		source := physical.AlarmSpec{Kind: kind, Name: name}
+		a.Status.Consequences = append(a.Status.Consequences, physical.AlarmConsequence{Source: source, Summary: object})
+		a.Status.ConsequenceCount++
+	}
+}
+
+func because(reason string) func(*physical.Alarm) {
+	return func(a *physical.Alarm) { a.Spec.Reason = reason }
 }
 
 func acknowledged(a *physical.Alarm) { a.Status.State = physical.AlarmAcknowledged }

@@ -52,8 +52,8 @@ type UnitRow struct {
 	Subject string `json:"subject,omitempty"`
 	What    string `json:"what,omitempty"`
 	Todo    string `json:"todo,omitempty"`
-	// Cause has the alarm that explains the first one.
-	Cause string `json:"cause,omitempty"`
+	// Others names the other active alarms.
+	Others string `json:"others,omitempty"`
 	// Step is a sentence about the step that runs. Bypassed has the names of bypassed interlocks.
 	Step     string   `json:"step,omitempty"`
 	Bypassed []string `json:"bypassed,omitempty"`
@@ -130,27 +130,18 @@ func (row *UnitRow) addValues(s *snapshot, a *alarms, stream *stream) {
 	row.Old = !live
 }
 
-// describe shows the first of the active alarms of a Unit with its cause, and counts the others.
+// describe shows the first of the active alarms of a Unit, names the next two, and counts the others.
 func (row *UnitRow) describe(active []*Alarm) {
-	first := active[0]
+	const named = 2
+	first, others := active[0], active[1:]
 	row.Priority = first.Priority
-	row.Subject = first.Subject + ":"
-	row.What = first.What
-	row.Todo = first.Todo
-	if first.Subject == row.Name {
-		row.Subject = "" // The row already has the name.
-		row.What = sentence(first.What)
+	row.What = withFullStop(first.Summary)
+	row.Todo = first.Instruction
+	var summaries []string
+	for _, other := range others {
+		summaries = append(summaries, other.Summary)
 	}
-	more := len(active) - 1
-	if cause := first.cause; cause != first {
-		row.Cause = strings.TrimSpace(cause.Subject + ": " + cause.What + " " + cause.Todo)
-		more--
-	}
-	if more == 1 {
-		row.What += " 1 more alarm."
-	} else if more > 1 {
-		row.What += fmt.Sprintf(" %d more alarms.", more)
-	}
+	row.Others = shortlist.JoinWith(summaries, named, "; ")
 }
 
 // quietText returns what a Unit without an alarm waits for, and the mark of a device that is not measured or out of service.

@@ -30,7 +30,7 @@ func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 		device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
 		device("valve", "192.0.2.2:502", physical.ModuleUnknown, "NotMeasured"),
 		device("scale", "192.0.2.3:502", physical.ModuleFault, "Timeout", outOfService),
-		raised("silent", "IOModule/pump", medium, acknowledged), raised("held", "Unit/d-held", high, causedBy("silent")),
+		raised("silent", "IOModule/pump", medium, acknowledged), raised("held", "Unit/d-held", high),
 		raised("hot", "Unit/d-held/tank/temperature", low), raised("cold", "Unit/b-running/tank/temperature", high, returned),
 		mixer("j-shelved", plugintest.HeldByInterlock("overfill")), raised("full", "Unit/j-shelved", high, shelved),
 	)
@@ -39,14 +39,14 @@ func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 		fmt.Sprint(names(rows, func(row UnitRow) string { return fmt.Sprint(row.Unacknowledged, row.Returned) })))
 	have := names(rows, func(row UnitRow) string {
 		return strings.Join(strings.Fields(fmt.Sprintf("%d %s %s %s %s: %s %s %s",
-			row.Priority, row.Mark, row.Name, row.State, row.Command, row.Subject, row.What, row.Cause)), " ")
+			row.Priority, row.Mark, row.Name, row.State, row.Command, row.Subject, row.What, row.Others)), " ")
 	})
 	want := []string{
 		"0 a-idle Idle START: Ready to start.",
 		"0 b-running Running HOLD:",
 		"0 c-held-by-hand Held RESTART: bob held it: leak at the pump.",
-		"1 d-held Held RESTART: Held. 1 more alarm. pump: silent.",
-		"2 e-endangered Running HOLD: pump: silent.",
+		"1 d-held Held RESTART: held. silent; hot",
+		"2 e-endangered Running HOLD: silent.",
 		"0 ? f-waits Running HOLD: valve is not measured yet: its probe starts. The Unit is held if this lasts longer than 1 min.",
 		"0 C g-serviced Running HOLD: scale is out of service: New seal.",
 		"0 h-stopped Stopped RESET:",

@@ -432,7 +432,7 @@ func BenchmarkFailedDevices(b *testing.B) {
 		if i%2 == 0 {
 			unit := fmt.Sprint("unit-", i)
 			objects = append(objects, mixer(unit), wire(unit, name, fmt.Sprint("device-", i+1)),
-				raised(unit, "Unit/"+unit, physical.AlarmHigh, causedBy(name)))
+				raised(unit, "Unit/"+unit, physical.AlarmHigh, suppresses("IOModule/"+name)))
 		}
 	}
 	heap := func() float64 {

@@ -21,12 +21,11 @@ func TestSentencesHaveDescriptionsAndWords(t *testing.T) {
 		u.Spec.CompleteWhen = &physical.CompleteWhen{TagCondition: physical.TagCondition{Tag: "mixing/P1", In: []string{"false"}}}
 	})
 	s := plantOf(unit, part, device("io", "192.0.2.1:502", physical.ModuleOnline, ""),
-		raised("mixing/plain or mixing/PT101_PV", "Unit/mixing/mixing/PT101_PV", high))
+		raised("held", "Unit/mixing", high, func(a *physical.Alarm) { a.Status.Details = "mixing/plain or mixing/PT101_PV" }))
 
 	head := unitHeadOf(s, alarmsOf(s), "mixing", now)
 	assert.Equal(t, &Condition{Tag: "mixing/P1", Condition: "Pump (mixing/P1) is Off"}, head.Completion)
-	assert.Equal(t, "Pressure: mixing/plain or Pressure.", head.Subject+" "+head.What)
-	assert.Equal(t, "mixing/PT101_PV", head.Alarms[0].Tag)
+	assert.Equal(t, "mixing/plain or Pressure.", head.Alarms[0].Details)
 	assert.Equal(t, []string{"false"}, unit.Spec.CompleteWhen.In, "the Unit of the snapshot has changed")
 }
 

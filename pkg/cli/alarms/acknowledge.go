@@ -100,7 +100,7 @@ func (c *acknowledgeCommand) run(ctx context.Context) error {
 		switch {
 		case err == nil || gone:
 			someDone = true
-			fmt.Fprintln(c.Out, client.Clean(alarm.Name+" acknowledged: "+problem(&alarm)))
+			fmt.Fprintln(c.Out, client.Clean(alarm.Name+" acknowledged: "+alarm.Status.Summary))
 		case apierrors.IsConflict(err):
 			again = append(again, alarm.Name)
 		default:

@@ -67,6 +67,22 @@ func TestAlarmsAreListedMostUrgentFirst(t *testing.T) {
 	s.Run(t, "__complete", "alarm", "unshelve", "")
 }
 
+// Req: R-07
+func TestCauseIsListedWithItsConsequences(t *testing.T) {
+	s := newSession(plugintest.TagAlarm("", "", v1alpha1.AlarmMedium, func(a *v1alpha1.Alarm) {
+		a.Spec = v1alpha1.AlarmSpec{Kind: isa18.KindIOModule, Name: "plc", Reason: isa18.ReasonNotOnline}
+		a.Status.Summary = "plc does not answer"
+		a.Status.Instruction = "Check its cable."
+		a.Status.Details = "Timeout after 3s."
+		a.Status.ConsequenceCount = 21
+		a.Status.Consequences = []v1alpha1.AlarmConsequence{
+			{Source: v1alpha1.AlarmSpec{Kind: isa18.KindUnit, Name: "dryer"}, Summary: "Level has no value"},
+		}
+	}))
+	run(t, s, "list dryer").WantOK(t)
+	run(t, s, "list dryer -o wide").WantOK(t)
+}
+
 func TestWatchPrintsChanges(t *testing.T) {
 	s := newSession()
 	var failure error

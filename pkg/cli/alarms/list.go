@@ -20,7 +20,8 @@ import (
 const listLong = `List the alarms, the most urgent first, each with what to do. An alarm stays until it has ended and is acknowledged.
 
 Unacknowledged: it is active and new. Acknowledged: it is active, and a user has seen it. Returned: it has ended, and no user has
-seen it. -o wide adds how often it has begun. Shelved alarms are listed only with --shelved.
+seen it. -o wide adds the details, the alarms that it suppresses, and how often it has begun. Shelved alarms are listed only with
+--shelved.
 
 With -w, print each alarm again when it changes, until Ctrl-C. The exit code is 0 also if there are alarms.`
 
@@ -143,8 +144,7 @@ func (c *listCommand) checkUnit(ctx context.Context) error {
 }
 
 func (c *listCommand) table(alarms []v1alpha1.Alarm) *terminal.Table {
-	table := Table(alarms, c.everywhere, c.Clock.Now())
-	table.Wide = c.output.Wide()
+	table := Table(alarms, c.everywhere, c.output.Wide(), c.Clock.Now())
 	table.MaxWidth = c.TableWidth(table.Wide, c.noHeaders || c.watching)
 	return table
 }
@@ -220,7 +220,7 @@ func completeNames(env connection.Environment, several bool, offers func(v1alpha
 			alarms, err := list(ctx, t, "")
 			for _, alarm := range alarms {
 				if strings.HasPrefix(alarm.Name, toComplete) && offers(alarm) && !slices.Contains(args, alarm.Name) {
-					out = append(out, cobra.CompletionWithDesc(alarm.Name, client.Clean(problem(&alarm))))
+					out = append(out, cobra.CompletionWithDesc(alarm.Name, client.Clean(alarm.Status.Summary)))
 				}
 			}
 			return out, err

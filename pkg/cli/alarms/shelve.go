@@ -18,6 +18,7 @@ import (
 
 const shelveLong = `Put an alarm aside for a limited time, at most 7 days. Until then it makes no sound and is not counted. The journal
 still records it, and its cause still holds a Unit. If it is active when the time ends, it is Unacknowledged again.
+A shelved alarm suppresses no others. NOT SAFE cannot be shelved.
 
 You need create on alarms/shelve.`
 
@@ -35,7 +36,7 @@ func newShelveCommand(env connection.Environment) *cobra.Command {
 		Short:             "Put an alarm aside for a limited time",
 		Long:              shelveLong + "\n\n" + terminal.ExitCodesHelp,
 		Example:           shelveExample,
-		ValidArgsFunction: completeNames(env, false, func(v1alpha1.Alarm) bool { return true }),
+		ValidArgsFunction: completeNames(env, false, func(alarm v1alpha1.Alarm) bool { return alarm.Shelvable() }),
 		Args:              oneName,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			reason = strings.TrimSpace(reason)

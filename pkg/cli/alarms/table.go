@@ -15,12 +15,16 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
-// Select returns the alarms of a Unit, or all for "", the most urgent first. It leaves out those that are Normal.
+// Select returns the alarms of a Unit and those that suppress one of them, or all for "". The most urgent comes first. It leaves out those
+// that are Normal.
 func Select(all []v1alpha1.Alarm, unit string) []v1alpha1.Alarm {
 	selected := slices.DeleteFunc(slices.Clone(all), func(alarm v1alpha1.Alarm) bool {
-		ofUnit := alarm.Spec.Kind == isa18.KindUnit && alarm.Spec.Name == unit
+		ofUnit := slices.ContainsFunc(client.AlarmSources(&alarm), func(source v1alpha1.AlarmSpec) bool {
+			return source.Kind == isa18.KindUnit && source.Name == unit
+		})
 		return isa18.Normal(&alarm) || (unit != "" && !ofUnit)
 	})
 	slices.SortFunc(selected, func(a, b v1alpha1.Alarm) int { return compare(&a, &b) })
@@ -53,13 +57,13 @@ func raisedAt(alarm *v1alpha1.Alarm) time.Time {
 func Shelved(alarm v1alpha1.Alarm) bool { return alarm.Status.State == v1alpha1.AlarmShelved }
 
 // Table returns the table of alarms.
-func Table(alarms []v1alpha1.Alarm, namespaces bool, now time.Time) *terminal.Table {
-	table := &terminal.Table{}
+func Table(alarms []v1alpha1.Alarm, namespaces, wide bool, now time.Time) *terminal.Table {
+	table := &terminal.Table{Wide: wide}
 	if namespaces {
 		table.Header = terminal.Columns("NAMESPACE")
 	}
 	table.Header = append(table.Header, terminal.Columns("ALARM", "PRIORITY", "STATE", "SINCE")...)
-	table.Header = append(table.Header, terminal.Column{Name: "COUNT", Wide: true}, terminal.SentenceColumn("MESSAGE AND RESPONSE"))
+	table.Header = append(table.Header, terminal.Column{Name: "COUNT", Wide: true}, terminal.SentenceColumn("SUMMARY AND INSTRUCTION"))
 	for i := range alarms {
 		alarm := &alarms[i]
 		var cells []terminal.Span
@@ -75,7 +79,7 @@ func Table(alarms []v1alpha1.Alarm, namespaces bool, now time.Time) *terminal.Ta
 		}
 		cells = append(cells, terminal.Span{Text: alarm.Name}, terminal.Span{Text: string(alarm.Status.Priority), Tone: Tone(alarm)}, state,
 			terminal.Span{Text: terminal.Since(now, alarm.Status.RaisedAt)}, terminal.Span{Text: fmt.Sprint(alarm.Status.Count)})
-		table.Add(append(cells, terminal.Span{Text: describe(alarm, now)})...)
+		table.Add(append(cells, terminal.Span{Text: describe(alarm, wide, now)})...)
 	}
 	return table
 }
@@ -94,24 +98,21 @@ func Tone(alarm *v1alpha1.Alarm) terminal.Tone {
 	}
 }
 
-// problem returns what is wrong, such as "tank/level (Level of the tank): above 80 %".
-func problem(alarm *v1alpha1.Alarm) string {
-	subject := cmp.Or(alarm.Spec.Tag, alarm.Spec.Interlock, alarm.Spec.Name)
-	if alarm.Status.Details != "" {
-		subject += " (" + alarm.Status.Details + ")"
-	}
-	return subject + ": " + alarm.Status.Summary
-}
-
-// describe returns what is wrong, what to do, and who has seen it.
-func describe(alarm *v1alpha1.Alarm, now time.Time) string {
+// describe returns what is wrong, what to do, and who has seen it. With wide, it also returns the details and the consequences.
+func describe(alarm *v1alpha1.Alarm, wide bool, now time.Time) string {
 	status := &alarm.Status
-	text := problem(alarm)
+	text := status.Summary
 	add := func(sentence string) { text = strings.TrimSuffix(text, ".") + ". " + sentence }
 	if !alarm.Active() {
 		add("Ended " + terminal.Since(now, status.ReturnedAt) + " ago.")
 	} else if status.Instruction != "" {
 		add(status.Instruction)
+	}
+	if wide && status.Details != "" {
+		add(status.Details)
+	}
+	if status.ConsequenceCount > 0 {
+		add(describeConsequences(status, wide))
 	}
 	switch seen := status.Acknowledgement; {
 	case status.Shelf != nil:
@@ -123,4 +124,15 @@ func describe(alarm *v1alpha1.Alarm, now time.Time) string {
 		add("Acknowledged by " + seen.Actor + ".")
 	}
 	return text
+}
+
+func describeConsequences(status *v1alpha1.AlarmStatus, wide bool) string {
+	if !wide {
+		return fmt.Sprintf("Suppressed alarms: %d.", status.ConsequenceCount)
+	}
+	var summaries []string
+	for _, consequence := range status.Consequences {
+		summaries = append(summaries, consequence.Summary)
+	}
+	return "Suppressed: " + shortlist.AndMore(strings.Join(summaries, "; "), int(status.ConsequenceCount)-len(summaries)) + "."
 }

@@ -63,11 +63,3 @@ func TestStatusShowsBlockers(t *testing.T) {
 	unit.Status.BlockerCount = 40
 	newSession(unit).Run(t, "status", "mixer").WantOK(t)
 }
-
-func TestUnsafeEquipmentIsNoTagAlarm(t *testing.T) {
-	unit := plugintest.Mixer(plugintest.WithSafeWhen, plugintest.NotReached, func(u *physical.Unit) { u.Status.AlarmCount = 2 })
-	unsafe := plugintest.TagAlarm("mixer", "plc/state", physical.AlarmHigh, func(a *physical.Alarm) {
-		a.Spec.Reason = physical.ReasonNotSafe
-	})
-	newSession(unit, unsafe).Run(t, "status").WantOK(t)
-}

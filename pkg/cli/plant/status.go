@@ -129,7 +129,7 @@ func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.L
 		}
 		var table *terminal.Table
 		if section.kind.Kind == "Alarm" {
-			table = alarms.Table(plant.unshelved(), namespaces, plant.now)
+			table = alarms.Table(plant.unshelved(), namespaces, c.output.Wide(), plant.now)
 		} else {
 			table = section.table(namespaces)
 		}

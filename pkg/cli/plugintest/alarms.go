@@ -23,7 +23,7 @@ func TagAlarm(unit, tag string, priority v1alpha1.AlarmPriority, edits ...func(*
 		Status: isa18.Begin(v1alpha1.AlarmStatus{}, "first", Now().Add(-5*time.Minute)),
 	}
 	alarm.Status.Priority = priority
-	alarm.Status.Summary = "above 80"
+	alarm.Status.Summary = tag + " is above 80"
 	alarm.Status.Instruction = "Close valve V7."
 	for _, edit := range edits {
 		edit(alarm)

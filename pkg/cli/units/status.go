@@ -170,10 +170,6 @@ func unitAlarms(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (al
 	count := unit.Status.AlarmCount
 	for _, alarm := range active {
 		urgent = urgent || alarm.Status.Priority == v1alpha1.AlarmHigh
-		// The safe state above reports this alarm.
-		if alarm.Spec.Tag != "" && alarm.Spec.Reason == v1alpha1.ReasonNotSafe {
-			count--
-		}
 	}
 	switch {
 	case count == 1:

@@ -1,7 +1,6 @@
 package shared
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"io"
@@ -42,14 +41,14 @@ type acceptedStation struct{ namespace, name, token string }
 // tokenForm is the form of the token of a ServiceAccount.
 var tokenForm = regexp.MustCompile(`^[\w-]+\.[\w-]+\.[\w-]+$`)
 
-// stationOf returns the station that has a token.
-func (s *Server) stationOf(ctx context.Context, token string) (*acceptedStation, error) {
+// stationOf returns the station that has a token of a request.
+func (s *Server) stationOf(r *http.Request, token string) (*acceptedStation, error) {
 	if len(token) > maxToken || !tokenForm.MatchString(token) {
 		return nil, errNoStation
 	}
-	user, err := s.reviewer.userOf(ctx, token)
+	user, err := s.reviewer.userOf(r, token)
 	if err != nil && !apierrors.IsUnauthorized(err) {
-		klog.FromContext(ctx).V(1).Info("Cannot check the token of a station", "err", err)
+		klog.FromContext(r.Context()).V(1).Info("Cannot check the token of a station", "err", err)
 		return nil, err
 	}
 	namespace, name, isStation := client.StationOfUser(user)
@@ -62,7 +61,7 @@ func (s *Server) stationOf(ctx context.Context, token string) (*acceptedStation,
 // admit returns the station and the login of a request. If it has neither, admit returns the reason for the refusal.
 func (s *Server) admit(r *http.Request) (at *acceptedStation, person *login, refusal string) {
 	token := cookie(r, stationCookie)
-	at, err := s.stationOf(r.Context(), token)
+	at, err := s.stationOf(r, token)
 	if err != nil && !errors.Is(err, errNoStation) {
 		return nil, nil, clusterIsAway
 	}
@@ -97,7 +96,7 @@ func (s *Server) serveEnrolment(w http.ResponseWriter, r *http.Request) {
 	// After an error, the cluster refuses the incomplete token.
 	body, _ := io.ReadAll(io.LimitReader(r.Body, maxToken))
 	token := string(body)
-	enrolled, err := s.stationOf(r.Context(), token)
+	enrolled, err := s.stationOf(r, token)
 	switch {
 	case errors.Is(err, errNoStation):
 		s.answer(w, "This link is incomplete, revoked or expired. Ask an administrator for a new one.")
@@ -106,7 +105,7 @@ func (s *Server) serveEnrolment(w http.ResponseWriter, r *http.Request) {
 		s.answer(w, enrolLater)
 		return
 	}
-	switch previous, err := s.stationOf(r.Context(), cookie(r, stationCookie)); {
+	switch previous, err := s.stationOf(r, cookie(r, stationCookie)); {
 	case errors.Is(err, errNoStation):
 	case err != nil:
 		s.answer(w, enrolLater)

@@ -4,10 +4,14 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -20,8 +24,11 @@ import (
 const (
 	// deadAfter is the time after which a connection that does not answer is closed.
 	deadAfter = 10 * time.Second
-	// maxReviews is the number of tokens that the cluster checks for a replica at one time.
-	maxReviews = 8
+	// maxReviewsOfHost is the number of tokens that the cluster checks for one address at one time.
+	maxReviewsOfHost = 8
+	// maxReviewsOfIssuer is the part of them for tokens that name one issuer. The cluster waits for an issuer that hangs, and behind a
+	// proxy all browsers have one address.
+	maxReviewsOfIssuer = 2
 )
 
 // Cluster is the kube-apiserver. The console has no credentials for it.
@@ -59,27 +66,51 @@ func (l *link) as(token oauth2.TokenSource, namespace string) (client.Target, er
 	return client.NewTarget(config, namespace, l.close)
 }
 
-// reviewer asks the cluster who has a token. Anyone can make the console ask, so all questions share one link and have a concurrency limit.
+// reviewer asks the cluster who has a token. Anyone can make the console ask, so all questions share one link, and each sender has a
+// concurrency limit.
 type reviewer struct {
-	cluster Cluster
-	slots   chan struct{}
-	link    atomic.Pointer[link]
+	cluster        Cluster
+	hosts, issuers *shares
+	link           atomic.Pointer[link]
 }
 
 func newReviewer(cluster Cluster) *reviewer {
-	return &reviewer{cluster: cluster, slots: make(chan struct{}, maxReviews)}
+	return &reviewer{cluster: cluster, hosts: newShares(maxReviewsOfHost), issuers: newShares(maxReviewsOfIssuer)}
 }
 
-// userOf returns the name that the cluster gives to the owner of a token.
-func (r *reviewer) userOf(ctx context.Context, token string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, client.ReadTimeout)
+// userOf returns the name that the cluster gives to the owner of a token, which came with a request.
+func (r *reviewer) userOf(request *http.Request, token string) (user string, err error) {
+	ctx, cancel := context.WithTimeout(request.Context(), client.ReadTimeout)
 	defer cancel()
-	select {
-	case r.slots <- struct{}{}:
-		defer func() { <-r.slots }()
-	case <-ctx.Done():
-		return "", ctx.Err()
+	host := hostOf(request.RemoteAddr)
+	err = r.issuers.run(ctx, host+" "+claimedIssuer(token), func() error {
+		return r.hosts.run(ctx, host, func() (err error) {
+			user, err = r.ask(ctx, token)
+			return err
+		})
+	})
+	return user, err
+}
+
+// claimedIssuer returns the issuer that a JWT names, or "". It does not verify the token.
+func claimedIssuer(token string) string {
+	_, rest, _ := strings.Cut(token, ".")
+	encoded, _, _ := strings.Cut(rest, ".")
+	payload, _ := base64.RawURLEncoding.DecodeString(encoded)
+	var claims struct {
+		Issuer string `json:"iss"`
 	}
+	// The cluster refuses a token that cannot be read.
+	_ = json.Unmarshal(payload, &claims)
+	return claims.Issuer
+}
+
+func hostOf(address string) string {
+	host, _, _ := net.SplitHostPort(address)
+	return host
+}
+
+func (r *reviewer) ask(ctx context.Context, token string) (string, error) {
 	current := r.link.Load()
 	if current == nil {
 		var err error

@@ -31,7 +31,7 @@ func (s *Server) serveLive(w http.ResponseWriter, r *http.Request) {
 	} else {
 		context.AfterFunc(ctx, s.pages.join("person "+person.name, cancel))
 		if token := cookie(r, stationCookie); token != "" {
-			go s.awaitStation(ctx, token, cancel)
+			go s.awaitStation(r.WithContext(ctx), token, cancel)
 		}
 	}
 	if err := panics.Catch(func() error { return s.servePage(ctx, w, r, at, person) }); err != nil {
@@ -65,9 +65,9 @@ func (s *Server) servePage(ctx context.Context, w http.ResponseWriter, r *http.R
 }
 
 // awaitStation ends a page when the cluster accepts its station again. The page then connects as that station.
-func (s *Server) awaitStation(ctx context.Context, token string, endPage func()) {
-	for s.replica.Pause(ctx, recheckEvery) == nil {
-		if at, _ := s.stationOf(ctx, token); at != nil {
+func (s *Server) awaitStation(r *http.Request, token string, endPage func()) {
+	for s.replica.Pause(r.Context(), recheckEvery) == nil {
+		if at, _ := s.stationOf(r, token); at != nil {
 			endPage()
 		}
 	}

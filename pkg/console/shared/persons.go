@@ -100,7 +100,7 @@ func (s *Server) serveCallback(w http.ResponseWriter, r *http.Request) {
 			"check the client %q and its secret.", s.Provider.Issuer, client.FirstLine(err), s.Provider.ClientID)
 		return
 	}
-	person, err := s.reviewer.userOf(r.Context(), issued.id)
+	person, err := s.reviewer.userOf(r, issued.id)
 	switch {
 	case apierrors.IsUnauthorized(err):
 		a.fail(w, http.StatusForbidden, "The cluster does not accept your token. An administrator must give the kube-apiserver "+

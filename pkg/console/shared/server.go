@@ -135,7 +135,7 @@ func (s *Server) limitConnections() func(net.Conn, http.ConnState) {
 		case http.StateNew:
 			// Closing the TLS connection could wait for the client.
 			end := func() { _ = conn.(*tls.Conn).NetConn().Close() }
-			host, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
+			host := hostOf(conn.RemoteAddr().String())
 			leaves.Store(conn, []func(){s.connectionsOfHosts.join(host, end), s.connections.join("", end)})
 		case http.StateHijacked, http.StateClosed:
 			if found, ok := leaves.LoadAndDelete(conn); ok {

@@ -3,10 +3,14 @@ package shared
 import (
 	"context"
 	"crypto/tls"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -111,4 +115,61 @@ func TestFloodEndsItsOwnConnectionsFirst(t *testing.T) {
 		open(byte(i), &floods)
 	}
 	assert.Equal(t, []int{0, 1}, []int{pages, screens}, "many hosts push out connections, but no page")
+}
+
+// Req: U-06, I-15
+func TestForgedTokensDelayNoStation(t *testing.T) {
+	const forgeries = 64
+	tokenOf := func(issuer, signature string) string {
+		return "e30." + base64.RawURLEncoding.EncodeToString(fmt.Appendf(nil, `{"iss":%q}`, issuer)) + "." + signature
+	}
+	for name, test := range map[string]struct {
+		// forged returns the host and the issuer of a forged token. The station has the host 1 and the issuer "cluster".
+		forged func(i int) (host int, issuer string)
+		// asked is the number of forged tokens that reach the cluster.
+		asked int
+	}{
+		"one host":       {func(int) (int, string) { return 2, "provider" }, maxReviewsOfIssuer},
+		"behind a proxy": {func(int) (int, string) { return 1, "provider" }, maxReviewsOfIssuer},
+		"same issuer":    {func(int) (int, string) { return 2, "cluster" }, maxReviewsOfIssuer},
+		"many issuers":   {func(i int) (int, string) { return 2, fmt.Sprint(i) }, maxReviewsOfHost},
+		"many hosts":     {func(i int) (int, string) { return 2 + i, "provider" }, forgeries},
+	} {
+		t.Run(name, func(t *testing.T) {
+			hanging := make(chan struct{}, forgeries)
+			cluster := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				if strings.HasSuffix(r.Header.Get("Authorization"), "forged") {
+					hanging <- struct{}{}
+					<-r.Context().Done()
+					return
+				}
+				w.Header().Set("Content-Type", "application/json")
+				fmt.Fprint(w, `{"kind":"SelfSubjectReview","apiVersion":"authentication.k8s.io/v1","status":{"userInfo":{"username":"wall"}}}`)
+			}))
+			defer cluster.Close()
+			r := newReviewer(Cluster{URL: cluster.URL})
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			ask := func(host int, token string) (string, error) {
+				return r.userOf((&http.Request{RemoteAddr: fmt.Sprintf("192.0.2.%d:1", host)}).WithContext(ctx), token)
+			}
+			var flood sync.WaitGroup
+			for i := range forgeries {
+				host, issuer := test.forged(i)
+				flood.Go(func() { _, _ = ask(host, tokenOf(issuer, "forged")) })
+			}
+			for range test.asked {
+				<-hanging
+			}
+			user, err := ask(1, tokenOf("cluster", "valid"))
+			require.NoError(t, err)
+			assert.Equal(t, "wall", user)
+			assert.Empty(t, hanging, "more tokens have reached the cluster")
+			cancel()
+			flood.Wait()
+			assert.Empty(t, r.hosts.groups)
+			assert.Empty(t, r.issuers.groups)
+		})
+	}
 }

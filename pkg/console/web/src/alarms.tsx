@@ -1,14 +1,11 @@
 import { useSignal } from '@preact/signals'
-import { AcknowledgeMany, Answers } from './answers'
+import { AcknowledgeMany, Answers, nameOf } from './answers'
 import { frame, head, order, outage, row } from './connection'
 import { List, useSteady } from './list'
 import type { Alarm, AlarmsHead, Frame, Notice, Remark, SomeAlarms } from './model'
-import { Priority, Reserved, Sentence } from './parts'
+import { Cause, Priority, Reserved, Sentence } from './parts'
 import { addressOf, route, to } from './route'
 import { clock, counted } from './text'
-
-// smallGroup is the largest group that is open at first.
-const smallGroup = 4
 
 export const known = (of: Frame) => of.ready && !of.alarmsProblem && !outage.value
 
@@ -41,19 +38,18 @@ export function Banner({ of }: { of: Frame }) {
         {of.ready && 'No alarm is active.'}
       </aside>
     )
-  const subject = [...new Set([alarm.unit, alarm.subject])].filter(part => part).join(' · ')
   return (
     <aside class={`pinned banner p${alarm.priority}`} aria-label="First alarm">
       <Priority of={alarm.priority} blinks={alarm.state === 'Unacknowledged'} />
       <Reserved name="news">
-        <Sentence subject={`${subject}:`} what={alarm.what} todo={alarm.todo} />
+        <Sentence subject={`${alarm.summary}.`} todo={alarm.instruction} />
       </Reserved>
       <a href={addressOf(of.site, alarm.link ?? 'alarms')}>Show</a>
     </aside>
   )
 }
 
-// groupsOf returns the alarms of each group, by the name of its first alarm. A group has the place of its most urgent alarm.
+// groupsOf returns the alarms of each group, by the name of its first alarm.
 function groupsOf(alarms: Alarm[]) {
   const groups = new Map<string, Alarm[]>()
   for (const alarm of alarms) {
@@ -69,29 +65,28 @@ function groupsOf(alarms: Alarm[]) {
 export function Alarms() {
   const now = frame.value!
   const search = useSignal(route.value.item)
-  // chosen has the groups that the user has opened or closed.
+  // chosen has the groups that the user has opened.
   const chosen = useSignal<Record<string, boolean>>({})
   const text = search.value.toLowerCase()
   const all = useSteady(order.value).map(key => row<Alarm>(key)!.value)
   const found = all
-    .filter(alarm => [alarm.unit, alarm.subject, alarm.tag, alarm.description, alarm.what].join(' ').toLowerCase().includes(text))
+    .filter(alarm => [alarm.unit, alarm.subject, alarm.summary, alarm.details, alarm.consequences].join(' ').toLowerCase().includes(text))
     .map(alarm => (text ? { ...alarm, group: undefined } : alarm))
   const listed = found.filter(alarm => alarm.state !== 'Shelved')
   const shelved = found.filter(alarm => alarm.state === 'Shelved')
   const { suppressed } = head.value as AlarmsHead
 
   const lines = new Map<string, preact.JSX.Element>()
-  // A machine that causes alarms of the process stays with them.
   const ofMachines: Alarm[] = []
   for (const [name, members] of groupsOf(listed)) {
-    if (members.every(alarm => alarm.machine)) {
+    if (members[0].machine) {
       ofMachines.push(...members)
       continue
     }
     const [first, ...others] = members
     lines.set(first.name, <AlarmLine alarm={first} />)
     if (!others.length) continue
-    const open = chosen.value[name] ?? others.length < smallGroup
+    const open = chosen.value[name] ?? false
     const toggle = () => {
       chosen.value = { ...chosen.value, [name]: !open }
     }
@@ -149,27 +144,15 @@ export function Alarms() {
   )
 }
 
-// Group opens the other alarms of a group. Its signs show all their priorities, so that a closed group hides no urgent alarm.
+// Group opens the other alarms of a group. They have the priority of the first one.
 function Group({ first, others, open, toggle }: { first: Alarm; others: Alarm[]; open: boolean; toggle: () => void }) {
+  const waiting = others.some(alarm => alarm.state === 'Unacknowledged')
   return (
     <div class="group">
       <button type="button" class="plain" aria-expanded={open} onClick={toggle}>
-        {open ? '▾' : '▸'} {counted(others.length, 'related alarm')}
+        {open ? '▾' : '▸'} {counted(others.length, 'similar alarm')}
       </button>
-      {[1, 2, 3].map(priority => {
-        const some = others.filter(alarm => alarm.priority === priority)
-        if (open || !some.length) return null
-        return (
-          <span key={priority} class="line">
-            <Priority
-              of={priority}
-              blinks={some.some(alarm => alarm.state === 'Unacknowledged')}
-              hollow={some.every(alarm => alarm.ended)}
-            />
-            {some.length}
-          </span>
-        )
-      })}
+      {!open && <Priority of={first.priority} blinks={waiting} hollow={Boolean(first.ended)} />}
       <span class="space" />
       <span class="do">
         <AcknowledgeMany alarms={[first, ...others]}>Acknowledge group</AcknowledgeMany>
@@ -188,15 +171,15 @@ function stateOf({ state, shelved, acknowledged }: Alarm) {
 
 function AlarmLine({ alarm, member }: { alarm: Alarm; member?: boolean }) {
   const { since, ended, count = 1 } = alarm
-  const subject = <b>{alarm.subject}</b>
-  const about = [alarm.unit && alarm.unit !== alarm.subject && `Unit ${alarm.unit}`, alarm.tag, alarm.description].filter(part => part)
+  const summary = <b>{alarm.summary}.</b>
   return (
     <div class={member ? 'alarm member' : 'alarm'}>
       <Priority of={alarm.priority} blinks={alarm.state === 'Unacknowledged'} hollow={Boolean(ended || alarm.shelved)} />
       <span>
-        {alarm.link ? <a href={addressOf(frame.value!.site, alarm.link)}>{subject}</a> : subject}: {alarm.what}
-        {!ended && <span class={alarm.shelved ? 'dim' : 'todo'}> {alarm.todo}</span>}
-        {about.length > 0 && <small class="dim">{about.join(' · ')}</small>}
+        {alarm.link ? <a href={addressOf(frame.value!.site, alarm.link)}>{summary}</a> : summary}
+        {!ended && <span class={alarm.shelved ? 'dim' : 'todo'}> {alarm.instruction}</span>}
+        <small class="dim">{[nameOf(alarm), alarm.details].filter(part => part).join(' · ')}</small>
+        <Consequences of={alarm} />
       </span>
       <span>
         {stateOf(alarm)}
@@ -208,6 +191,13 @@ function AlarmLine({ alarm, member }: { alarm: Alarm; member?: boolean }) {
       <Answers alarm={alarm} />
     </div>
   )
+}
+
+// Consequences are the alarms that a cause suppresses.
+function Consequences({ of: { consequences = [], consequenceCount = 0 } }: { of: Alarm }) {
+  if (!consequenceCount) return null
+  const unlisted = consequenceCount - consequences.length
+  return <Cause what={`Suppresses ${counted(consequenceCount, 'alarm')}`} details={[...consequences, unlisted ? `and ${unlisted} more` : '']} />
 }
 
 function AlarmLines({ of, label }: { of: Alarm[]; label: string }) {

@@ -31,7 +31,7 @@ async function acknowledge(alarms: Alarm[], reason = '') {
   if (begunAgain) throw new Error(`Not acknowledged: ${counted(begunAgain, 'alarm')} began again. Look at the list again.`)
 }
 
-const nameOf = (alarm: Alarm) => [...new Set([alarm.unit, alarm.subject])].filter(part => part).join(' ')
+export const nameOf = (alarm: Alarm) => [...new Set([alarm.unit, alarm.subject])].filter(part => part).join(' ')
 
 // Answers are the buttons of one alarm.
 export function Answers({ alarm }: { alarm: Alarm }) {

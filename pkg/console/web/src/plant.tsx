@@ -64,7 +64,7 @@ function Unit({ name }: { name: string }) {
       {(unit.what || unit.step || unit.manualUntil || unit.runParameters) && (
         <Reserved name="news">
           <Sentence subject={unit.subject} what={unit.what} todo={unit.todo} />
-          {unit.cause && <div>Cause: {unit.cause}</div>}
+          {unit.others && <div>Also: {unit.others}.</div>}
           {unit.manualUntil ? (
             <div>
               Manual run until {clock(unit.manualUntil)}.{unit.tolerated && ` Tolerated interlocks: ${unit.tolerated.join(', ')}.`}

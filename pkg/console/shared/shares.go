@@ -1,0 +1,50 @@
+package shared
+
+import (
+	"context"
+	"sync"
+)
+
+// shares limits the calls that each group has in progress. If one more comes, it waits.
+type shares struct {
+	limit int
+
+	mu     sync.Mutex
+	groups map[string]*share
+}
+
+type share struct {
+	slots chan struct{}
+	// calls includes those that wait.
+	calls int
+}
+
+// run makes a call as soon as its group has a free slot. It returns the error of the call, or that of the context.
+func (s *shares) run(ctx context.Context, group string, call func() error) error {
+	slots := s.count(group, 1)
+	defer s.count(group, -1)
+	select {
+	case slots <- struct{}{}:
+		defer func() { <-slots }()
+		return call()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// count changes the number of calls of a group, and returns its slots.
+func (s *shares) count(group string, change int) chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	found := s.groups[group]
+	if found == nil {
+		found = &share{slots: make(chan struct{}, s.limit)}
+		s.groups[group] = found
+	}
+	if found.calls += change; found.calls == 0 {
+		delete(s.groups, group)
+	}
+	return found.slots
+}
+
+func newShares(limit int) *shares { return &shares{limit: limit, groups: map[string]*share{}} }

@@ -78,7 +78,7 @@ func Run(t testing.TB, scenario, link string, steps map[string]func() error) str
 	defer plant.Close()
 
 	command.Env = append(os.Environ(), "CHROMIUM="+chromium, "LINK="+link, "PLANT=http://"+listener.Addr().String(), "PICTURES="+pictures)
-	output, err := command.CombinedOutput()
+	output, err := outputWithoutNetlink(command)
 	t.Logf("%s", output)
 	require.NoError(t, err, "%s", scenario)
 	return string(output)

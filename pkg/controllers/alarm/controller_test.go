@@ -75,7 +75,7 @@ func TestShelfEndsOnTimeAcrossRestart(t *testing.T) {
 		p.wait(time.Minute)
 		<-p.events.Events
 		again := above("t0")
-		again.Message = "above 81 bar"
+		again.Summary = "above 81 bar"
 		p.report(site, again)
 		p.wait(time.Minute)
 		assert.Zero(t, p.unit().Status.AlarmCount, "a shelved alarm is not counted")
@@ -370,7 +370,7 @@ func TestHostileRuntimeCannotFillStore(t *testing.T) {
 			hostile(func(a *runtimeapi.Alarm) { a.Reason = "Invented" }),
 			hostile(func(a *runtimeapi.Alarm) { a.Limit = "Invented" }),
 			hostile(func(a *runtimeapi.Alarm) {
-				a.Message = huge
+				a.Summary = huge
 				a.Instruction = huge
 				a.Priority = huge
 				a.Since = time.Date(10_000, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -169,7 +169,7 @@ func (p *plant) changeRuntime(namespace, unit string, change func(*runtimelink.C
 func above(tag string) runtimeapi.Alarm {
 	return runtimeapi.Alarm{
 		TagKey: runtimeapi.TagKey{ControlModule: "mixing", Name: tag}, Reason: v1alpha1.ReasonOutsideLimits, Limit: v1alpha1.LimitHigh,
-		Message: "above 80 bar", Priority: "High", Instruction: "Close valve V7.", Since: time.Now().Truncate(time.Second).UTC(),
+		Summary: "above 80 bar", Priority: "High", Instruction: "Close valve V7.", Since: time.Now().Truncate(time.Second).UTC(),
 	}
 }
 

@@ -35,7 +35,7 @@ func ofTags(unit *v1alpha1.Unit, contacts []runtimelink.Contact, now time.Time) 
 		source := o.source(a.Reason)
 		source.Tag = a.Path()
 		f := finding{
-			priority: v1alpha1.AlarmPriority(a.Priority), message: a.Message, response: a.Instruction, since: a.Since, identifies: true,
+			priority: v1alpha1.AlarmPriority(a.Priority), message: a.Summary, response: a.Instruction, since: a.Since, identifies: true,
 		}
 		if f.priority != v1alpha1.AlarmHigh && f.priority != v1alpha1.AlarmMedium {
 			f.priority = v1alpha1.AlarmLow
@@ -98,7 +98,7 @@ func Stored(alarms caches.Alarms) func(unit types.NamespacedName) (active []runt
 			if status := &alarm.Status; alarm.Active() {
 				active = append(active, runtimeapi.Alarm{
 					TagKey: runtimeapi.ParseTagKey(alarm.Spec.Tag), Reason: alarm.Spec.Reason, Limit: alarm.Spec.Limit,
-					Message: status.Summary, Priority: string(status.Priority), Instruction: status.Instruction,
+					Summary: status.Summary, Priority: string(status.Priority), Instruction: status.Instruction,
 					Since: timeOf(status.RaisedAt).UTC(),
 				})
 			}

@@ -25,7 +25,7 @@ func alarmsOf(r runtimeapi.ReportedState) string {
 	var all []string
 	for _, a := range r.Alarms {
 		all = append(all,
-			fmt.Sprintf("%s/%s %s for %s", a.ControlModule, a.Name, a.Message, r.Runtime.Time.Sub(a.Since).Round(time.Second)))
+			fmt.Sprintf("%s/%s %s for %s", a.ControlModule, a.Name, a.Summary, r.Runtime.Time.Sub(a.Since).Round(time.Second)))
 	}
 	return strings.Join(all, ", ")
 }
@@ -139,11 +139,11 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 						TagKey:      runtimeapi.TagKey{ControlModule: "m", Name: "p"},
 						Reason:      "OutsideLimits",
 						Limit:       v1alpha1.LimitHigh,
-						Message:     "above 79 bar",
+						Summary:     "above 79 bar",
 						Instruction: "an earlier response",
 						Since:       time.Now().Add(-time.Hour),
 					},
-					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "removed"}, Reason: "OutsideLimits", Message: "above 1"},
+					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "removed"}, Reason: "OutsideLimits", Summary: "above 1"},
 				}
 				assert.NotNil(t, s.ResumeAlarms(previous), "a standby runtime")
 				assert.False(t, s.putState(1, tc.state, "").AlarmsKnown, "before it has the stored alarms")
@@ -232,7 +232,7 @@ func TestEachLimitIsAnAlarm(t *testing.T) {
 			s.device("uid-io").with(func(d *fakeDevice) { d.values["p"] = value })
 			after(3 * time.Second)
 			for _, a := range s.ReportedState().Alarms {
-				texts = append(texts, fmt.Sprintf("%s %s, %s: %s", a.Limit, a.Message, a.Priority, a.Instruction))
+				texts = append(texts, fmt.Sprintf("%s %s, %s: %s", a.Limit, a.Summary, a.Priority, a.Instruction))
 			}
 			return texts
 		}
@@ -258,7 +258,7 @@ func TestNewRuntimeResumesAlarmsOfOutputs(t *testing.T) {
 		previous := func(name string) runtimeapi.Alarm {
 			return runtimeapi.Alarm{
 				TagKey: runtimeapi.TagKey{ControlModule: "m", Name: name}, Reason: v1alpha1.ReasonValueLost,
-				Message: "previous", Since: time.Now().Add(-time.Hour),
+				Summary: "previous", Since: time.Now().Add(-time.Hour),
 			}
 		}
 		require.Nil(t, s.ResumeAlarms([]runtimeapi.Alarm{previous("fan"), previous("pump")}))
@@ -270,7 +270,7 @@ func TestNewRuntimeResumesAlarmsOfOutputs(t *testing.T) {
 		after(time.Minute)
 		alarms := s.ReportedState().Alarms
 		require.Len(t, alarms, 1, "the cause of the other one is gone")
-		assert.Contains(t, alarms[0].Message, "value lost")
+		assert.Contains(t, alarms[0].Summary, "value lost")
 		assert.Equal(t, since, alarms[0].Since)
 	})
 }

@@ -69,7 +69,7 @@ func (i inverter) limitsIn(d time.Duration) string {
 // alarms returns the reasons and messages of all alarms.
 func (i inverter) alarms() (text string) {
 	for _, alarm := range i.ReportedState().Alarms {
-		text += alarm.Reason + ": " + alarm.Message
+		text += alarm.Reason + ": " + alarm.Summary
 	}
 	return text
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
@@ -56,6 +57,16 @@ func flooded(reported *runtimeapi.ReportedState) bool {
 
 func needsStoredAlarms(reported *runtimeapi.ReportedState) bool {
 	return reported.IsActiveRuntime && !reported.AlarmsKnown && !reported.SteppedDown
+}
+
+// DismissAlarms sets the occurrences of a Unit's tags that need no further write. Each call replaces the previous one, and the slice must
+// not change afterwards. See runtimeapi.StoredAlarms.Dismissed.
+func (c *Controller) DismissAlarms(unit types.NamespacedName, occurrences []string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.sessions[unit] {
+		s.dismissed.Store(&occurrences)
+	}
 }
 
 // syncAlarms sends the stored alarms to a new active runtime, and fetches floods. It has its own goroutine, so it delays no hold.

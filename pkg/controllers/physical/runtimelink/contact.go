@@ -24,7 +24,7 @@ type Contact struct {
 	Terminating bool
 	// Gone is true if the pod no longer exists. Its runtime may still run, so the contact stays until its lease has ended.
 	Gone bool
-	// Reported is the last reported state, or the zero value. Its Alarms are all active alarms, and must not be changed. If AlarmCount is
+	// Reported is the last reported state, or the zero value. Its Alarms are the whole list, and must not be changed. If AlarmCount is
 	// higher, they are only the most urgent ones: a flood has just begun, or cannot be fetched whole. Without AlarmsKnown there are none.
 	Reported  runtimeapi.ReportedState
 	InContact bool

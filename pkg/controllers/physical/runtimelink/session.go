@@ -5,6 +5,7 @@ import (
 	"errors"
 	"reflect"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -54,6 +55,8 @@ type session struct {
 	running sync.WaitGroup
 	// wakeups wakes the sender, and alarmWakeups wakes syncAlarms.
 	wakeups, alarmWakeups chan struct{}
+	// dismissed has the occurrences of the last DismissAlarms, or nil.
+	dismissed atomic.Pointer[[]string]
 
 	mu      sync.Mutex
 	desired *runtimeapi.DesiredState

@@ -24,7 +24,7 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 	}
 	reported := d.runtime.reported.Alarms
 	for _, a := range reported[:min(len(reported), maxWarningList)] {
-		alarms = append(alarms, notice.Printable(a.Path()+" "+a.Message, maxReportedText))
+		alarms = append(alarms, notice.Printable(a.Path()+" "+a.Summary, maxReportedText))
 	}
 	for _, m := range d.modules {
 		if m.faultTime > effective.MaxFaultTime {

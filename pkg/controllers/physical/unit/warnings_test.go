@@ -54,7 +54,7 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 		mixer.Spec.Tags[3].Access = v1alpha1.AccessRead
 		p.idleWriters(mixer, writerOf("press", 5))
 		p.runtimes.set("mixer", func(u *fakeRuntime) {
-			u.reported.Alarms = []runtimeapi.Alarm{{TagKey: runtimeapi.ParseTagKey("tank/pressure"), Message: "above 80 bar\x00"}}
+			u.reported.Alarms = []runtimeapi.Alarm{{TagKey: runtimeapi.ParseTagKey("tank/pressure"), Summary: "above 80 bar\x00"}}
 		})
 		time.Sleep(2 * time.Second)
 		p.send("press", v1alpha1.CommandStart, false)

@@ -75,7 +75,7 @@ func (a *alarm) resume(previous runtimeapi.Alarm) {
 	a.active = true
 	a.since = previous.Since
 	if a.position != outside {
-		a.previousMessage = previous.Message
+		a.previousMessage = previous.Summary
 	}
 }
 

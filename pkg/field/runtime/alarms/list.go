@@ -251,7 +251,7 @@ func (l *List) announce(active []runtimeapi.Alarm) {
 }
 
 func (l *List) log(event string, a runtimeapi.Alarm) {
-	l.options.Log.Info(event, "tag", a.Path(), "message", a.Message, "priority", a.Priority)
+	l.options.Log.Info(event, "tag", a.Path(), "message", a.Summary, "priority", a.Priority)
 }
 
 // compareUrgency sorts alarms by priority, then the oldest first.

@@ -172,14 +172,14 @@ func (t *tagAlarms) end() {
 func (t *tagAlarms) appendListed(list []runtimeapi.Alarm, key runtimeapi.TagKey, current values.Current) []runtimeapi.Alarm {
 	if t.bad.takeListed() {
 		list = append(list, t.withSettings(runtimeapi.Alarm{
-			TagKey: key, Reason: v1alpha1.ReasonBadMeasurement, Message: "bad measurement", Since: t.bad.since,
+			TagKey: key, Reason: v1alpha1.ReasonBadMeasurement, Summary: "bad measurement", Since: t.bad.since,
 		}))
 	}
 	for _, a := range t.limits {
 		if a.takeListed() {
 			list = append(list, t.withSettings(runtimeapi.Alarm{
 				TagKey: key, Reason: v1alpha1.ReasonOutsideLimits, Limit: a.name,
-				Message: cmp.Or(a.previousMessage, a.describe(current)), Since: a.since,
+				Summary: cmp.Or(a.previousMessage, a.describe(current)), Since: a.since,
 			}))
 		}
 	}

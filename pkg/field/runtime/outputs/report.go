@@ -151,7 +151,7 @@ func (o *Outputs) Alarms() []runtimeapi.Alarm {
 		for _, p := range w.points {
 			if watched := p.tag.Role == v1alpha1.TagRoleSetpoint || c.supervised; watched && p.level != nil && p.level.lost != "" {
 				all = append(all, runtimeapi.Alarm{
-					TagKey: p.tag.TagKey, Reason: v1alpha1.ReasonValueLost, Message: "value lost: " + p.level.lost,
+					TagKey: p.tag.TagKey, Reason: v1alpha1.ReasonValueLost, Summary: "value lost: " + p.level.lost,
 					Priority: string(v1alpha1.AlarmMedium), Instruction: lostResponse, Since: p.level.lostAt,
 				})
 			}
@@ -167,11 +167,11 @@ func holdValueAlarm(p *point, c comparison, now time.Time) (alarm runtimeapi.Ala
 	}
 	switch {
 	case c.state == differs && c.reason == runtimeapi.ReasonNotKept:
-		alarm.Message = "hold value not kept: " + c.message
+		alarm.Summary = "hold value not kept: " + c.message
 	case c.state == differs && c.reason != reasonNotRefreshed:
-		alarm.Message = "hold value not accepted: " + c.reason
+		alarm.Summary = "hold value not accepted: " + c.reason
 	case c.lapsed && c.state != unreachable:
-		alarm.Message = "hold value not refreshed: " + lapseCause(p.tag.RefreshPeriod)
+		alarm.Summary = "hold value not refreshed: " + lapseCause(p.tag.RefreshPeriod)
 		alarm.Instruction = holdRefreshResponse
 	default:
 		p.hold.alarmSince = time.Time{}

@@ -309,7 +309,7 @@ func (r *round) dueCommands(p *plan, s situation) map[string]bool {
 func (s *stop) raiseAlarm(tag runtimeapi.TagKey, message, response string, now time.Time) {
 	if s.alarm == nil || s.alarm.Instruction != response {
 		s.alarm = &runtimeapi.Alarm{
-			TagKey: tag, Message: message, Reason: v1alpha1.ReasonNotSafe, Priority: string(v1alpha1.AlarmHigh),
+			TagKey: tag, Summary: message, Reason: v1alpha1.ReasonNotSafe, Priority: string(v1alpha1.AlarmHigh),
 			Instruction: response, Since: now,
 		}
 	}

@@ -27,7 +27,7 @@ type alarmEvent struct {
 func sampleOfAlarm(a runtimeapi.Alarm, active bool, now int64) queue.Sample {
 	// Encoding strings and integers never fails.
 	text, _ := json.Marshal(alarmEvent{
-		Tag: a.Path(), Reason: a.Reason, Limit: a.Limit, Active: active, Priority: a.Priority, Message: a.Message, Response: a.Instruction,
+		Tag: a.Path(), Reason: a.Reason, Limit: a.Limit, Active: active, Priority: a.Priority, Message: a.Summary, Response: a.Instruction,
 		Since: a.Since.UnixMilli(), Time: now,
 	})
 	return queue.Sample{Time: now, Kind: reading.KindString, Text: string(text)}

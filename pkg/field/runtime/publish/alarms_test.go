@@ -20,7 +20,7 @@ import (
 func highAlarm(name string) runtimeapi.Alarm {
 	return runtimeapi.Alarm{
 		TagKey: runtimeapi.TagKey{ControlModule: "tank", Name: name}, Reason: v1alpha1.ReasonOutsideLimits, Limit: v1alpha1.LimitHigh,
-		Message: "above 80 %", Priority: "Low", Instruction: `Close "V7"`, Since: time.UnixMilli(5000),
+		Summary: "above 80 %", Priority: "Low", Instruction: `Close "V7"`, Since: time.UnixMilli(5000),
 	}
 }
 

@@ -2,6 +2,8 @@ package runtimeapi
 
 import (
 	"encoding/json"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -16,21 +18,56 @@ const (
 	MaxAlarmListBytes = 8 << 20
 )
 
-// Alarm is a tag that is outside a limit or has a bad measurement, or an output that differs from what was written.
+// Alarm is the last occurrence of an alarm of a tag. The runtime lists it until it has ended and the server has dismissed it.
 type Alarm struct {
 	TagKey
-	// Reason is the kind of the alarm, such as OutsideLimits.
+	// Reason is OutsideLimits, AbnormalState, BadMeasurement or ValueLost.
 	Reason string `json:"reason"`
 	// Limit is the limit that the value exceeds, if the reason is OutsideLimits.
 	Limit v1alpha1.AlarmLimit `json:"limit,omitempty"`
-	// Message names the limit, for example "above 80 bar", or "true" for a bool. It does not follow the value: the controllers store it.
-	Message string `json:"message"`
+	// Occurrence is status.occurrenceID. The next runtime keeps it. It has the form SERIES.NUMBER: an occurrence that replaces another one
+	// in the list has the same series and the next number.
+	Occurrence string `json:"occurrence"`
 	// Priority is High, Medium or Low.
 	Priority string `json:"priority"`
-	// Instruction is what the operator does.
+	// Summary, Instruction and Details are those of the Alarm. They do not follow a measurement, because the controllers store each change.
+	Summary     string `json:"summary"`
 	Instruction string `json:"instruction"`
-	// Since is when the value left the limit, by the runtime's clock, in whole seconds. Another time means another occurrence.
+	Details     string `json:"details,omitempty"`
+	// Since is when the value left its normal range, and Until when it returned, by the runtime's clock. Neither includes the delay.
+	// Until is zero while the alarm is active.
 	Since time.Time `json:"since"`
+	Until time.Time `json:"until,omitzero"`
+	// Cause is the zero value for an alarm that is a fact of its own.
+	Cause AlarmCause `json:"cause,omitzero"`
+}
+
+// AlarmCause explains an alarm, which is then a consequence. At most one field is set.
+type AlarmCause struct {
+	// IOModule is the device of a bad measurement, if it delivers no values at all. The runtime usually knows that some seconds before the
+	// device has an Alarm, and a short interruption raises none. The bad measurement ends as soon as the values return.
+	IOModule string `json:"ioModule,omitempty"`
+	// Limit is the outer limit of the same tag. It stays set if the value has returned from both limits, so the outer alarm may end first.
+	Limit v1alpha1.AlarmLimit `json:"limit,omitempty"`
+}
+
+// Active reports whether the occurrence lasts.
+func (a Alarm) Active() bool { return a.Until.IsZero() }
+
+// CountSince returns the number of occurrences after a stored one, up to and including this one. It is at least 1. stored may be empty.
+func (a Alarm) CountSince(stored string) int32 {
+	series, number := SplitOccurrence(a.Occurrence)
+	if storedSeries, storedNumber := SplitOccurrence(stored); storedSeries == series {
+		number -= storedNumber
+	}
+	return max(number, 1)
+}
+
+// SplitOccurrence returns the series and the number of an occurrence. The number is from 0 to 65535, also for invalid text.
+func SplitOccurrence(occurrence string) (series string, number int32) {
+	series, text, _ := strings.Cut(occurrence, ".")
+	parsed, _ := strconv.ParseUint(text, 10, 16)
+	return series, int32(parsed)
 }
 
 // AlarmID identifies an alarm of a Unit in all its occurrences.
@@ -43,7 +80,7 @@ type AlarmID struct {
 // ID returns the identity of the alarm.
 func (a Alarm) ID() AlarmID { return AlarmID{a.TagKey, a.Reason, a.Limit} }
 
-// AlarmList has the active alarms of a Unit, the most urgent first.
+// AlarmList has the alarms of a Unit's tags: the active ones before those that have ended, and then the most urgent first.
 type AlarmList struct {
 	// BootID is that of the runtime. Revision increases with every change of the list since its start.
 	BootID   string  `json:"bootID,omitempty"`
@@ -66,4 +103,22 @@ func (l AlarmList) Fitted() AlarmList {
 		}
 	}
 	return l
+}
+
+// StoredAlarms is what the server knows about the alarms of a Unit. It sends them to the active runtime after each change.
+type StoredAlarms struct {
+	// Alarms are the Alarm objects of the Unit and of the devices that it requires. The runtime publishes them.
+	Alarms []StoredAlarm `json:"alarms,omitempty"`
+	// Dismissed has the occurrences in the runtime's list that need no further write: they are suppressed, or their end is stored. The
+	// runtime removes those that have ended from its list. Until then, the server must not raise them again.
+	Dismissed []string `json:"dismissed,omitempty"`
+	// Previous is the last list of the previous runtime, until this one reports AlarmsKnown. It also has the suppressed alarms.
+	Previous []Alarm `json:"previous,omitempty"`
+}
+
+// StoredAlarm is an Alarm object. Its tag is empty unless the source is a tag, and it has no cause.
+type StoredAlarm struct {
+	Alarm
+	Name  string              `json:"name"`
+	State v1alpha1.AlarmState `json:"state"`
 }

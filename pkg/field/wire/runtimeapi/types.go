@@ -81,7 +81,7 @@ type ReportedState struct {
 	Modules []ModuleConnection `json:"modules,omitempty"`
 	// SteppedDown is true if another runtime has taken over. This one has closed its devices and writes nothing until its program ends.
 	SteppedDown bool `json:"stoodDown,omitempty"`
-	// Alarms are the active alarms of tags, the most urgent first. AlarmCount counts all. The runtime sends at most MaxAlarms here, and
+	// Alarms are the first alarms of the AlarmList. AlarmCount counts all. The runtime sends at most MaxAlarms here, and
 	// all at AlarmsPath. They change at most once a second, and when the Unit leaves Running.
 	Alarms     []Alarm `json:"alarms,omitempty"`
 	AlarmCount int     `json:"alarmCount,omitempty"`

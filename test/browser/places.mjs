@@ -79,7 +79,7 @@ await run(async page => {
     plant: async () => {
       await page.locator('.unit .hatched').first().waitFor()
       await page.locator('.unit', { hasText: 'Holding' }).waitFor()
-      await page.locator('.panel', { hasText: 'Machines' }).getByText('edge-1').waitFor()
+      await page.locator('.panel', { hasText: 'Machines' }).getByText('edge-1 does not answer').waitFor()
       await urgent('.unit')
       await urgent('.banner')
     },
@@ -100,7 +100,10 @@ await run(async page => {
   assert.equal(new Set(shapes).size, 3)
 
   await go('alarms')
-  await page.locator('.alarm', { hasText: 'Pressure in the tank: above 3 bar.' }).getByText('tank/PT101_PV').waitFor()
+  await page.locator('.alarm', { hasText: 'Pressure in the tank is above 3 bar.' }).getByText('tank/PT101_PV').waitFor()
+  await page.getByText('Suppresses 1 alarm').click()
+  await page.getByText('Flow has no value').waitFor()
+  assert.equal(await page.locator('.alarm', { hasText: 'NOT SAFE' }).getByRole('button', { name: 'Shelve' }).count(), 0)
   await page.getByRole('list', { name: 'Alarms of machines' }).getByText('edge-1').waitFor()
   assert.equal(await page.locator('.alarm', { hasText: 'edge-1' }).count(), 1)
   await picture(page, 'alarm-alarms-1920')

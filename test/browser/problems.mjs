@@ -16,7 +16,7 @@ await run(async page => {
     await page.setViewportSize({ width: 1280, height: 800 })
   }
 
-  await page.locator('.alarm', { hasText: 'edge-1: does not answer.' }).waitFor()
+  await page.locator('.alarm', { hasText: 'edge-1 does not answer.' }).waitFor()
   await page.getByText('conductivity-of-the-return-flow').waitFor()
   await check('plant')
 

@@ -19,7 +19,7 @@ await run(async page => {
   await picture(page, 'key-values')
 
   await go('alarms')
-  await page.locator('.alarm', { hasText: 'drying/outlet: above 90 °C.' }).getByText('Air behind the dryer').waitFor()
+  await page.locator('.alarm', { hasText: 'Outlet is above 90 °C.' }).getByText('Air behind the dryer').waitFor()
   await picture(page, 'alarms-of-tags')
 
   await go('unit/drying')

@@ -71,14 +71,12 @@ func TestAlarmsMoveNothing(t *testing.T) {
 				tag.Status = "Bad_NoCommunication"
 			}
 		}))
-		pump := alarm("IOModule pump NotOnline", physical.AlarmMedium, "does not answer (Timeout)", "Check power and cable of 192.0.2.53.")
-		s.add(t, pump,
-			alarm("Unit mixing NotSafe", physical.AlarmHigh, "NOT SAFE: feed/FT101_PV is not below 1", "Make the equipment safe locally.",
-				func(a *physical.Alarm) { a.Status.Details = pump.Name }),
-			alarm("Unit mixing OutsideLimits tank/PT101_PV", physical.AlarmMedium, "above 3 bar", "Open the vent."),
-			alarm("Unit drying OutsideLimits drying/outlet", physical.AlarmMedium, "above 75 °C", "Reduce the burner to 60 %."),
-			alarm("Unit packing OutsideLimits packing/cartons", physical.AlarmLow, "below 50", "Bring more cartons."),
-			alarm("TalosMachine edge-1 Unreachable", physical.AlarmMedium, "does not answer", "Check power and network of the machine."))
+		s.add(t, silentPump(),
+			alarm("Unit mixing NotSafe", physical.AlarmHigh, "NOT SAFE: feed/FT101_PV is not below 1", "Make the equipment safe locally."),
+			alarm("Unit mixing OutsideLimits tank/PT101_PV", physical.AlarmMedium, "Pressure in the tank is above 3 bar", "Open the vent."),
+			alarm("Unit drying OutsideLimits drying/outlet", physical.AlarmMedium, "Outlet is above 75 °C", "Reduce the burner."),
+			alarm("Unit packing OutsideLimits packing/cartons", physical.AlarmLow, "Cartons are below 50", "Bring more cartons."),
+			alarm("TalosMachine edge-1 Unreachable", physical.AlarmMedium, "edge-1 does not answer", "Check its power and network."))
 		mixing.Status.State = physical.UnitHolding
 		mixing.Status.LastTransitionTime = ago(0)
 		mixing.Status.Interlocks = []physical.TrippedInterlock{{Name: "overpressure"}}

@@ -19,9 +19,9 @@ func TestProblemsAreCompleteSentences(t *testing.T) {
 	s := dayShift(t)
 	const name = "clean-in-place-of-the-second-filling-line"
 	s.add(t, unit(name, physical.UnitRunning, time.Hour),
-		alarm("Unit "+name+" OutsideLimits "+name+"/pressure", physical.AlarmHigh, "above 4 bar",
+		alarm("Unit "+name+" OutsideLimits "+name+"/pressure", physical.AlarmHigh, "Pressure is above 4 bar",
 			strings.Repeat("Close the valve and call the shift leader. ", 6)),
-		alarm("TalosMachine edge-1 Unreachable", physical.AlarmMedium, "does not answer", "Check power and network of the machine."),
+		alarm("TalosMachine edge-1 Unreachable", physical.AlarmMedium, "edge-1 does not answer", "Check its power and network."),
 		device("doser", "192.0.2.80", physical.ModuleFault, "CredentialsNotBound", time.Minute),
 		s.equip(name, "doser",
 			declared{name: "conductivity-of-the-return-flow", value: "3", quality: physical.QualityBad},

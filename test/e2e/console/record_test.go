@@ -20,16 +20,18 @@ import (
 )
 
 // alarm returns an unacknowledged Alarm. The source is "KIND NAME REASON", and for a tag also its name.
-func alarm(source string, priority physical.AlarmPriority, message, response string, edits ...func(*physical.Alarm)) *physical.Alarm {
+func alarm(source string, priority physical.AlarmPriority, summary, instruction string, edits ...func(*physical.Alarm)) *physical.Alarm {
 	words := append(strings.Fields(source), "")
 	spec := physical.AlarmSpec{Kind: words[0], Name: words[1], Reason: words[2], Tag: words[3]}
 	if spec.Reason == physical.ReasonOutsideLimits {
-		side, _, _ := strings.Cut(message, " ")
-		spec.Limit = map[string]physical.AlarmLimit{"above": physical.LimitHigh, "below": physical.LimitLow}[side]
+		spec.Limit = physical.LimitLow
+		if strings.Contains(summary, "above") {
+			spec.Limit = physical.LimitHigh
+		}
 	}
 	raised := &physical.Alarm{ObjectMeta: named(isa18.Name(spec)), Spec: spec, Status: physical.AlarmStatus{
-		State: physical.AlarmUnacknowledged, OccurrenceID: "1", Count: 1, Priority: priority, Summary: message, Instruction: response,
-		RaisedAt: ago(204 * time.Second),
+		State: physical.AlarmUnacknowledged, OccurrenceID: "1", Count: 1, Priority: priority, Summary: summary,
+		Instruction: instruction, RaisedAt: ago(204 * time.Second),
 	}}
 	for _, edit := range edits {
 		edit(raised)
@@ -37,26 +39,37 @@ func alarm(source string, priority physical.AlarmPriority, message, response str
 	return raised
 }
 
+// silentPump returns the Alarm of a device that suppresses the alarm of a tag.
+func silentPump() *physical.Alarm {
+	return alarm("IOModule pump NotOnline", physical.AlarmMedium, "pump does not answer", "Check power and cable of 192.0.2.53.",
+		func(a *physical.Alarm) {
+			source := physical.AlarmSpec{Kind: "Unit", Name: "mixing", Reason: physical.ReasonBadMeasurement, Tag: "feed/FT101_PV"}
+			a.Status.Details = "Timeout"
+			a.Status.Consequences = []physical.AlarmConsequence{{Source: source, Summary: "Flow has no value"}}
+			a.Status.ConsequenceCount = 1
+		})
+}
+
 // dayAlarms returns the alarms of dayShift, in all states.
 func dayAlarms() []runtime.Object {
-	pump := alarm("IOModule pump NotOnline", physical.AlarmMedium, "does not answer (Timeout)", "Check power and cable of 192.0.2.53.")
 	return []runtime.Object{
-		pump,
-		alarm("Unit mixing Held", physical.AlarmHigh, "held: pump is Fault (Timeout)",
-			"Remove the cause and check the equipment, then send RESTART.", func(a *physical.Alarm) { a.Status.Details = pump.Name }),
-		alarm("Unit mixing OutsideLimits mixing/temperature", physical.AlarmLow, "below 25 °C", "Open the steam valve."),
-		alarm("Unit drying OutsideLimits drying/outlet", physical.AlarmMedium, "above 90 °C", "Reduce the burner to 60 %.",
+		silentPump(),
+		alarm("Unit mixing Held", physical.AlarmMedium, "mixing is held: pump has failed",
+			"Remove the cause and check the equipment, then send RESTART."),
+		alarm("Unit mixing OutsideLimits mixing/temperature", physical.AlarmLow, "Temperature is below 25 °C", "Open the steam valve."),
+		alarm("Unit drying OutsideLimits drying/outlet", physical.AlarmMedium, "Outlet is above 90 °C", "Reduce the burner to 60 %.",
 			func(a *physical.Alarm) {
 				a.Status.State = physical.AlarmAcknowledged
 				a.Status.Details = "Air behind the dryer"
 				a.Status.Acknowledgement = &physical.AlarmAcknowledgement{Actor: "bob", Reason: "wet batch"}
 			}),
-		alarm("Unit dosing OutsideLimits dosing/level", physical.AlarmMedium, "below 100 l", "Fill the tank.", func(a *physical.Alarm) {
-			a.Status.State = physical.AlarmReturned
-			a.Status.ReturnedAt = ago(time.Minute)
-			a.Status.Count = 3
-		}),
-		alarm("Unit filling BadMeasurement filling/weight", physical.AlarmLow, "bad measurement", "Weigh by hand.",
+		alarm("Unit dosing OutsideLimits dosing/level", physical.AlarmMedium, "Level is below 100 l", "Fill the tank.",
+			func(a *physical.Alarm) {
+				a.Status.State = physical.AlarmReturned
+				a.Status.ReturnedAt = ago(time.Minute)
+				a.Status.Count = 3
+			}),
+		alarm("Unit filling BadMeasurement filling/weight", physical.AlarmLow, "Weight has no value", "Weigh by hand.",
 			func(a *physical.Alarm) {
 				a.Status.State = physical.AlarmShelved
 				a.Status.Shelf = &physical.AlarmShelf{Actor: "bob", Reason: "the load cell is ordered", Until: *ago(-4 * time.Hour)}

@@ -28,6 +28,8 @@ type Dependencies struct {
 	Namespaces Namespaces
 	// ClusterSecrets reads the Secrets of TalosClusters.
 	ClusterSecrets *bundle.Store
+	// Budget is a plugin itself. The watch caches charge it, so it exists before the others.
+	Budget *NamespaceBudget
 	// LoopbackMachines allows machines at loopback addresses, for simulated machines.
 	LoopbackMachines bool
 }

@@ -23,6 +23,6 @@ func Plugins(d Dependencies) []Plugin {
 		{machineConfigName, NewMachineConfig(d)},
 		{deleteGuardName, NewDeleteGuard(d)},
 		{unitGuardName, NewUnitGuard(d)},
-		{memoryGuardName, NewMemoryGuard(d)},
+		{namespaceBudgetName, d.Budget},
 	}
 }

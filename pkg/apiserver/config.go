@@ -104,6 +104,7 @@ type Server struct {
 	// authorities is nil if client certificates are not used.
 	authorities *authorities
 	caches      *watchCaches
+	budget      *fieldplaneadmission.NamespaceBudget
 	inspector   inspector
 	journal     *journal.Journal
 	namespaces  corelisters.NamespaceLister
@@ -247,7 +248,9 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	if err := etcd.ApplyWithStorageFactoryTo(factory, &config.Config); err != nil {
 		return fmt.Errorf("storage: %w", err)
 	}
-	server.caches = newWatchCaches(config.RESTOptionsGetter, etcd)
+	identity := fieldplaneadmission.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser)
+	server.budget = fieldplaneadmission.NewNamespaceBudget(identity, freeMemory, settings.Clock.Now)
+	server.caches = newWatchCaches(config.RESTOptionsGetter, etcd, server.budget.Charge)
 	config.RESTOptionsGetter = server.caches
 
 	reviewConfig := rest.CopyConfig(settings.Host)
@@ -271,7 +274,6 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 	others.Authorization = nil
 	others.CoreAPI = nil
 	others.FeatureGate = config.FeatureGate
-	identity := fieldplaneadmission.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser)
 	plugins := *others.Admission
 	plugins.Decorators = append(slices.Clone(plugins.Decorators), fieldplaneadmission.ExemptSafety(identity))
 	others.Admission = &plugins
@@ -301,6 +303,7 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 		Server:           identity,
 		Namespaces:       fieldplaneadmission.NewNamespaces(server.HostClient, server.HostInformers),
 		ClusterSecrets:   server.bundles,
+		Budget:           server.budget,
 		LoopbackMachines: settings.LoopbackMachines,
 	}, config.AdmissionControl)
 	config.Authentication.Authenticator = recogniseFrontProxy(config.Authentication.Authenticator,

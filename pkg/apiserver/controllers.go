@@ -81,6 +81,11 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 
 	deps := s.controllerDependencies(settings, recorder)
 	deps.RequestInformers()
+	for _, factory := range []kubeinformers.SharedInformerFactory{deps.ProbeInformers, deps.RuntimeInformers} {
+		if _, err := factory.Core().V1().ConfigMaps().Informer().AddEventHandler(chargeConfigs(s.budget.Charge)); err != nil {
+			return err
+		}
+	}
 	s.inspector.Inspector = controllers.NewInspector(deps)
 
 	plant := newPlantMetrics(s.Informers, settings.Clock.Now)
@@ -176,6 +181,7 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 		BackupMetrics: storebackup.NewMetrics(settings.Metrics),
 		Problems: []func() []isa18.Problem{
 			func() []isa18.Problem { return journalProblems(s.journal.Health(), settings.Clock.Now()) },
+			s.budget.Problems,
 		},
 		HoldMetrics: unit.NewMetrics(settings.Metrics),
 		Clock:       settings.Clock,

@@ -21,16 +21,16 @@ type fakeController struct {
 
 func (d fakeController) Run(ctx context.Context) error { return d.run(ctx) }
 
-// ledger counts which controllers run now and how often each was started.
-type ledger struct {
+// runLog counts which controllers run now and how often each was started.
+type runLog struct {
 	mu      sync.Mutex
 	running map[string]int
 	started map[string]int
 }
 
-func newLedger() *ledger { return &ledger{running: map[string]int{}, started: map[string]int{}} }
+func newRunLog() *runLog { return &runLog{running: map[string]int{}, started: map[string]int{}} }
 
-func (l *ledger) runner(name string, run func(context.Context) error) controllers.Controller {
+func (l *runLog) runner(name string, run func(context.Context) error) controllers.Controller {
 	return fakeController{func(ctx context.Context) error {
 		l.mu.Lock()
 		l.running[name]++
@@ -45,7 +45,7 @@ func (l *ledger) runner(name string, run func(context.Context) error) controller
 	}}
 }
 
-func (l *ledger) counts() (running, started map[string]int) {
+func (l *runLog) counts() (running, started map[string]int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return maps.Clone(l.running), maps.Clone(l.started)
@@ -61,7 +61,7 @@ func TestAllControllersRestartWhenOneEnds(t *testing.T) {
 	for name, end := range map[string]error{"fails": errors.New("broken"), "returns": nil} {
 		t.Run("one "+name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				book := newLedger()
+				book := newRunLog()
 				made := 0
 				ctx, stop := context.WithCancel(t.Context())
 				ended := make(chan struct{})

@@ -3,7 +3,9 @@ package apiserver
 import (
 	"bytes"
 	"io"
+	"maps"
 	"net/http"
+	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -19,8 +21,8 @@ const (
 	largeBody = 64 << 10
 	// largeStrategicPatch is that size for a strategic merge patch, which compares all pairs of items in a list.
 	largeStrategicPatch = 4 << 10
-	// maxLarge is the number of large requests that may wait. Each takes up to 3 MiB.
-	maxLarge = 64
+	// maxLarge is the number of large requests of one namespace that may wait. Each takes up to 3 MiB.
+	maxLarge = 16
 	// maxLockTime is the time after which the next large request does not wait any longer, for example for a slow client.
 	maxLockTime = 2 * time.Second
 )
@@ -29,7 +31,15 @@ const (
 // validate and store an object of 500 kB takes a core for 100 ms. A client that writes many of them would take all cores from the requests
 // of other tenants. The server's own writes do not wait: a fault must be stored at once.
 func limitLargeBodies(handler http.Handler, codecs runtime.NegotiatedSerializer, maxBytes int64) http.Handler {
-	places := make(chan struct{}, maxLarge)
+	var mu sync.Mutex
+	waiting := map[string]int{}
+	count := func(namespace string, change int) int {
+		mu.Lock()
+		defer mu.Unlock()
+		waiting[namespace] += change
+		maps.DeleteFunc(waiting, func(_ string, requests int) bool { return requests == 0 })
+		return waiting[namespace]
+	}
 	lock := make(chan struct{}, 1)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		large := int64(largeBody)
@@ -44,12 +54,11 @@ func limitLargeBodies(handler http.Handler, codecs runtime.NegotiatedSerializer,
 		}
 		// A slow client must not delay others: it gets the lock after the server has read the whole body.
 		if body, err := readBody(r, maxBytes); err == nil && int64(len(body)) >= large {
-			select {
-			case places <- struct{}{}:
-				defer func() { <-places }()
-			default:
+			info, _ := request.RequestInfoFrom(r.Context())
+			defer count(info.Namespace, -1)
+			if count(info.Namespace, 1) > maxLarge {
 				responsewriters.ErrorNegotiated(apierrors.NewTooManyRequests(
-					"too many large objects are written at the same time: try again", 1), codecs, schema.GroupVersion{}, w, r)
+					"too many large objects are written in this namespace: try again", 1), codecs, schema.GroupVersion{}, w, r)
 				return
 			}
 			select {

@@ -19,7 +19,7 @@ import (
 
 // Requests with large bodies run one at a time. Other requests do not wait for them.
 //
-// Req: I-08
+// Req: I-08, I-15
 func TestLargeBodiesRunOneAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var now, most atomic.Int32
@@ -33,9 +33,10 @@ func TestLargeBodiesRunOneAtATime(t *testing.T) {
 			time.Sleep(time.Second)
 			now.Add(-1)
 		}), serializer.NewCodecFactory(NewScheme()), 1<<20)
+		namespace := "site-a"
 		sendAs := func(name, verb string, size int) (time.Duration, int) {
 			ctx := request.WithUser(t.Context(), &user.DefaultInfo{Name: name})
-			ctx = request.WithRequestInfo(ctx, &request.RequestInfo{IsResourceRequest: true, Verb: verb})
+			ctx = request.WithRequestInfo(ctx, &request.RequestInfo{IsResourceRequest: true, Verb: verb, Namespace: namespace})
 			began := time.Now()
 			w := httptest.NewRecorder()
 			handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/", strings.NewReader(strings.Repeat("x", size))))
@@ -63,6 +64,9 @@ func TestLargeBodiesRunOneAtATime(t *testing.T) {
 		synctest.Wait()
 		_, code := sendAs("alice", "create", largeBody)
 		assert.Equal(t, http.StatusTooManyRequests, code, "too many large requests")
+		namespace = "site-b"
+		_, code = sendAs("bob", "create", largeBody)
+		assert.Equal(t, http.StatusOK, code, "another namespace")
 		for name, verb := range map[string]string{LoopbackUser: "update", "alice": "watch"} {
 			took, code := sendAs(name, verb, largeBody)
 			assert.LessOrEqual(t, took, time.Second, "%s by %s", verb, name)

@@ -19,7 +19,9 @@ func newOwnPlugins(t *testing.T) []fieldplaneadmission.Plugin {
 	factory := informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0)
 	index, err := sharedindex.New(factory)
 	require.NoError(t, err)
-	return fieldplaneadmission.Plugins(fieldplaneadmission.Dependencies{Informers: factory, Index: index})
+	return fieldplaneadmission.Plugins(fieldplaneadmission.Dependencies{
+		Informers: factory, Index: index, Budget: fieldplaneadmission.NewNamespaceBudget(fieldplaneadmission.NewServerIdentity(), nil, nil),
+	})
 }
 
 // admissionOrder returns the names of all plugins. NamespaceLifecycle is a mutating plugin, so it runs before those of fieldplane.
@@ -51,7 +53,6 @@ func TestOwnPluginsHandleTheirOperations(t *testing.T) {
 		"DeleteGuard":     {admission.Delete},
 		"PermissionRules": {admission.Create, admission.Update, admission.Delete},
 		"UnitGuard":       {admission.Create, admission.Update, admission.Delete},
-		"MemoryGuard":     {admission.Create},
 	}
 	for _, own := range newOwnPlugins(t) {
 		want, isException := exceptions[own.Name]

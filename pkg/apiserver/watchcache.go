@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"sync"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -16,6 +17,7 @@ import (
 	"k8s.io/apiserver/pkg/storage/storagebackend"
 	"k8s.io/apiserver/pkg/storage/storagebackend/factory"
 	"k8s.io/client-go/tools/cache"
+	"k8s.io/utils/ptr"
 )
 
 const (
@@ -23,6 +25,8 @@ const (
 	maxFieldSets = 256
 	// maxFieldSetBytes is the size above which a set of managed fields is unlikely to repeat.
 	maxFieldSetBytes = 8 << 10
+	// minHistoryBytes is the history that a watch cache may keep even if the memory is full.
+	minHistoryBytes = 128 << 20
 )
 
 // watchCaches opens stores whose watch caches keep each spec once. Otherwise the server has an object four times: the watch cache keeps
@@ -31,12 +35,18 @@ const (
 type watchCaches struct {
 	generic.RESTOptionsGetter
 	options *genericoptions.EtcdOptions
+	charge  chargeFunc
+	// maxHistory returns the bytes that the replaced versions of one kind may take.
+	maxHistory func() int64
 	// byType is complete before the informers start.
 	byType map[reflect.Type]cachedVersion
 }
 
-func newWatchCaches(stores generic.RESTOptionsGetter, options *genericoptions.EtcdOptions) *watchCaches {
-	return &watchCaches{RESTOptionsGetter: stores, options: options, byType: map[reflect.Type]cachedVersion{}}
+func newWatchCaches(stores generic.RESTOptionsGetter, options *genericoptions.EtcdOptions, charge chargeFunc) *watchCaches {
+	return &watchCaches{
+		RESTOptionsGetter: stores, options: options, charge: charge, byType: map[reflect.Type]cachedVersion{},
+		maxHistory: func() int64 { return max(freeMemory(), minHistoryBytes) },
+	}
 }
 
 // cachedVersion returns a shallow copy of the object that the watch cache has, or nil. It never waits for the store.
@@ -76,8 +86,10 @@ func (w *watchCaches) open(config *storagebackend.ConfigForResource, prefix stri
 		}
 		return found
 	}
+	sharing := sharingStore{store, cached, &ledger{charge: w.charge}, w.maxHistory}
+	sharing.ledger.reset()
 	watchCache, err = cacher.NewCacherFromConfig(cacher.Config{
-		Storage: sharingStore{store, cached}, Versioner: store.Versioner(), Codec: config.Codec,
+		Storage: sharing, Versioner: store.Versioner(), Codec: config.Codec,
 		GroupResource: config.GroupResource, ResourcePrefix: prefix, EventsHistoryWindow: config.EventsHistoryWindow,
 		KeyFunc: keyOf, NewFunc: newObject, NewListFunc: newList, GetAttrsFunc: attributes, IndexerFuncs: triggers, Indexers: indexers,
 	})
@@ -112,7 +124,9 @@ func (w *watchCaches) forInformer(item any) (any, error) {
 // sharingStore is the store as its watch cache sees it. New objects share memory with those that the cache has.
 type sharingStore struct {
 	storage.Interface
-	cached cachedVersion
+	cached     cachedVersion
+	ledger     *ledger
+	maxHistory func() int64
 }
 
 // Watch implements storage.Interface.
@@ -121,11 +135,22 @@ func (s sharingStore) Watch(ctx context.Context, key string, options storage.Lis
 	if err != nil {
 		return nil, err
 	}
+	if ptr.Deref(options.SendInitialEvents, false) {
+		s.ledger.reset()
+	}
 	return relay(source, func(send func(watch.Event) bool) {
 		sets := fieldSets{}
 		for event := range source.ResultChan() {
-			if event.Type == watch.Added || event.Type == watch.Modified {
-				s.share(event.Object, sets)
+			object := event.Object
+			if timed, ok := object.(storage.WatchEventWithRecordTime); ok {
+				object = timed.Unwrap()
+			}
+			if event.Type != watch.Bookmark && event.Type != watch.Error {
+				s.share(object, sets)
+				// The watch cache limits only the number of versions, so even slow writes can fill it. Only a new list empties it.
+				if s.ledger.count(event.Type, object.(metav1.Object)) > s.maxHistory() {
+					event = watch.Event{Type: watch.Error, Object: &apierrors.NewResourceExpired("the history is too large").ErrStatus}
+				}
 			}
 			if !send(event) {
 				return
@@ -159,9 +184,6 @@ func relay(source watch.Interface, produce func(send func(watch.Event) bool)) wa
 
 // share replaces the parts of a new object that are in memory already.
 func (s sharingStore) share(object runtime.Object, sets fieldSets) {
-	if timed, ok := object.(storage.WatchEventWithRecordTime); ok {
-		object = timed.Unwrap()
-	}
 	sets.share(object.(metav1.Object).GetManagedFields())
 	previous := s.cached(object)
 	if previous == nil {

@@ -15,7 +15,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
-	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
 	genericoptions "k8s.io/apiserver/pkg/server/options"
 	"k8s.io/apiserver/pkg/storage/storagebackend"
@@ -29,7 +28,7 @@ import (
 )
 
 // openModules returns a store of IOModules on an embedded etcd.
-func openModules(t *testing.T) (*object.REST, *watchCaches) {
+func openModules(t *testing.T, changes ...func(*watchCaches)) (*object.REST, *watchCaches) {
 	t.Helper()
 	store, err := etcd.Start(t.Context(), etcd.Options{DataDir: filepath.Join(t.TempDir(), "store")})
 	require.NoError(t, err)
@@ -39,7 +38,10 @@ func openModules(t *testing.T) (*object.REST, *watchCaches) {
 	options.StorageConfig.Transport.ServerList = []string{store.Endpoint()}
 	options.StorageConfig.CountMetricPollPeriod = 0
 	factory := NewStorageFactory(options.StorageConfig, StorageMediaType, scheme, serializer.NewCodecFactory(scheme))
-	caches := newWatchCaches(options.CreateRESTOptionsGetter(factory, nil), options)
+	caches := newWatchCaches(options.CreateRESTOptionsGetter(factory, nil), options, new(charges).charge)
+	for _, change := range changes {
+		change(caches)
+	}
 	group := object.NewGroup(scheme, caches, clock.RealClock{})
 	require.NoError(t, physicalregistry.InstallIOModules(group, nil))
 	modules := group.Served["iomodules"].(*object.REST)
@@ -65,9 +67,7 @@ func newMeter() *v1alpha1.IOModule {
 // Req: I-08. After random edits, the watch cache and the informer have what the store has, and each spec is in memory once.
 func TestCachesKeepEachSpecOnce(t *testing.T) {
 	modules, caches := openModules(t)
-	ctx := request.WithRequestInfo(request.WithNamespace(t.Context(), "site"), &request.RequestInfo{
-		IsResourceRequest: true, APIGroup: v1alpha1.GroupName, APIVersion: "v1alpha1", Resource: "iomodules",
-	})
+	ctx := moduleRequest(t)
 	cachedVersionOf := func(stored runtime.Object) (cached *v1alpha1.IOModule) {
 		testkit.Within(time.Minute).Until(t, func() string {
 			cached, _ = caches.byType[reflect.TypeOf(stored)](stored).(*v1alpha1.IOModule)
@@ -112,9 +112,7 @@ func TestCachesKeepEachSpecOnce(t *testing.T) {
 // Req: A-01. The field manager renews its time in an apply that omits defaults, and sets the kind on only one of the objects.
 func TestRepeatedApplyIsNotWritten(t *testing.T) {
 	modules, _ := openModules(t)
-	ctx := request.WithRequestInfo(request.WithNamespace(t.Context(), "site"), &request.RequestInfo{
-		IsResourceRequest: true, APIGroup: v1alpha1.GroupName, APIVersion: "v1alpha1", Resource: "iomodules",
-	})
+	ctx := moduleRequest(t)
 	created, err := modules.Create(ctx, newMeter(), nil, &metav1.CreateOptions{})
 	require.NoError(t, err)
 	for _, withKind := range []string{"applied", "stored"} {

@@ -164,6 +164,10 @@ func (s *Server) config(dir string) *embed.Config {
 	cfg.ListenClientHttpUrls = []url.URL{{Scheme: "unix", Path: s.sockets.join(httpSocket)}}
 	cfg.EnableGRPCGateway = false
 	cfg.QuotaBackendBytes = s.quota
+	// A start reads all writes since the last snapshot into memory, and each may take 1.5 MiB. etcd's default is 10,000.
+	cfg.SnapshotCount = 200
+	// The file never shrinks while etcd runs, and a start maps all of it.
+	cfg.BootstrapDefragThresholdMegabytes = 256
 	// etcd keeps as many of the last writes in memory for members that lag behind. There are none, and each write may take a megabyte.
 	cfg.SnapshotCatchUpEntries = 1
 	// The API server compacts the store (--etcd-compaction-interval). A second

@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/embed"
+	"go.etcd.io/etcd/server/v3/storage/datadir"
 
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
@@ -275,4 +277,24 @@ func TestSnapshotContainsStoreAndChecksum(t *testing.T) {
 	checksum := sha256.Sum256(data)
 	assert.Equal(t, sum, checksum[:], "the checksum does not match")
 	assert.True(t, bytes.Contains(data, []byte("value-in-the-snapshot")), "a written value is missing")
+}
+
+// Req: I-15. A start reads these writes into memory.
+func TestStartReplaysFewWrites(t *testing.T) {
+	t.Parallel()
+	dataDir := filepath.Join(t.TempDir(), "store")
+	ctx := deadline(t, time.Minute)
+	s, err := start(ctx, Options{DataDir: dataDir}, func(cfg *embed.Config) { cfg.UnsafeNoFsync = true })
+	require.NoError(t, err)
+	client := newClient(t, s.Endpoint())
+	for range 1637 {
+		_, err := client.Put(ctx, "key", "value")
+		require.NoError(t, err)
+	}
+	require.NoError(t, client.Close())
+	require.NoError(t, s.Close(ctx))
+
+	first, last, err := readWAL(datadir.ToWALDir(dataDir))
+	require.NoError(t, err)
+	assert.LessOrEqual(t, last-first, uint64(200))
 }

@@ -3,7 +3,6 @@ package app
 import (
 	"context"
 	"runtime/debug"
-	"runtime/metrics"
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
@@ -50,11 +49,4 @@ func tuneMemory(ctx context.Context, environment func(string) string, podMemory 
 // gcPercent returns GOGC for the live memory in bytes. With a fixed value, the server would take three times the memory of its objects.
 func gcPercent(live uint64) int {
 	return int(min(max(100*garbageBytes/max(live, 1), minGCPercent), maxGCPercent))
-}
-
-// liveMemory returns the bytes that were in use after the last garbage collection.
-func liveMemory() uint64 {
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(live)
-	return live[0].Value.Uint64()
 }

@@ -95,6 +95,8 @@ func NewOptions(components compatibility.ComponentGlobalsRegistry) *Options {
 	o.Recommended.SecureServing.ServerCert.PairName = ""
 	o.Recommended.Etcd.DefaultStorageMediaType = apiserver.StorageMediaType
 	o.Recommended.Etcd.StorageConfig.Type = storagebackend.StorageTypeETCD3
+	// The store keeps the history of two intervals. The library's 5 minutes would let one namespace add more than a gigabyte.
+	o.Recommended.Etcd.StorageConfig.CompactionInterval = time.Minute
 	// Each delete waits for the disk three times: admission reads the Unit, then the store reads and deletes the object. Parallel workers
 	// share the waits.
 	o.Recommended.Etcd.DeleteCollectionWorkers = 64

@@ -93,7 +93,7 @@ func Run(parent context.Context, options *Options) (err error) {
 	var tuning sync.WaitGroup
 	defer tuning.Wait()
 	defer cancel(nil)
-	tuning.Go(func() { tuneMemory(ctx, os.Getenv, memlimit.FromCgroup, liveMemory) })
+	tuning.Go(func() { tuneMemory(ctx, os.Getenv, memlimit.FromCgroup, apiserver.LiveMemory) })
 
 	// Open the store first. Its lock prevents a second server from changing the data or
 	// the certificate of this one.

@@ -84,6 +84,12 @@ suite_losses() {
 	FIELDPLANE_LOSSES=pairs report in_test -tags extended -timeout 60m -run TestOutputsAreHeldWhateverIsLost ./e2e/units
 }
 
+# It also writes docs/reference/faults.md.
+suite_faults() {
+	test/build.sh
+	report with_clusters -tags extended,robustness -timeout 30m -run TestOneFaultRaises ./cmd/fieldplane-local
+}
+
 suite_robustness() {
 	test/build.sh
 	go -C test test -count=1 -run TestLostRuntimeStartsNothingTwice ./robustness/fast -all-losses

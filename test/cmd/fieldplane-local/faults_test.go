@@ -1,0 +1,166 @@
+//go:build extended && robustness
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/plant/talosnode"
+)
+
+const (
+	faultsDocument = "docs/reference/faults.md"
+	// faultTime outlasts the watchdogs of the devices, and repairTime the delays of alarms.
+	faultTime, repairTime = 30 * time.Second, 15 * time.Second
+)
+
+// trial is a fault and its repair, as arguments of plant. Before is a command for the Unit at rest.
+type trial struct{ before, fault, repair string }
+
+// line is a part of the demo that has one fault at a time. objects are the names that its Alarms have in spec.name.
+type line struct {
+	unit    string
+	objects []string
+	trials  []trial
+}
+
+func faultsOf[T ~string](member string, modes ...T) []trial {
+	var trials []trial
+	for _, mode := range modes {
+		trials = append(trials, trial{fault: fmt.Sprint("fault ", member, " ", mode), repair: "heal " + member})
+	}
+	return trials
+}
+
+func lines() []line {
+	ofDevice := func(name string, more ...string) []trial {
+		return faultsOf(name, append([]string{"closed", "silent", "slow", "reset"}, more...)...)
+	}
+	action := func(member, fault, repair string) trial {
+		return trial{fault: "do " + member + " " + fault, repair: "do " + member + " " + repair}
+	}
+	machine := func(member, last string, faults []talosnode.Fault) line {
+		return line{objects: []string{"3f1d2c4b-5a69-4788-9c0d-1e2f3a4b5c" + last}, trials: faultsOf(member, faults...)}
+	}
+	half := len(talosnode.Faults()) / 2
+	return []line{
+		{"mixing", []string{"mixing", "mixer", "tank", "pump", "valve"}, append(ofDevice("pump", "exception"),
+			action("tank", "overfill", "drain"), trial{before: "plant do tank prefill", fault: "list", repair: "do tank drain"})},
+		{"cooling", []string{"cooling", "fan"}, append(ofDevice("fan", "exception"), trial{fault: "do fan overload", repair: "list"})},
+		{"packing", []string{"packing", "packer"}, append(ofDevice("packer"),
+			action("packer", "hold", "unhold"), action("packer", "halt", "run"), action("packer", "fault", "run"),
+			trial{fault: "do packer local; kubectl fieldplane hold packing -n site-a || true", repair: "do packer remote"})},
+		{"pressing", []string{"pressing", "press"}, ofDevice("press")},
+		machine("worker-1", "02", talosnode.Faults()[:half]),
+		machine("worker-2", "03", talosnode.Faults()[half:]),
+	}
+}
+
+// It also writes the table of faultsDocument.
+//
+// Req: R-07
+func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
+	demo := copyCheckout(t)
+	startLocal(t, demo)
+	config, err := clientcmd.BuildConfigFromFlags("", demo.kubeconfig)
+	require.NoError(t, err)
+	config.QPS = -1
+	client := versioned.NewForConfigOrDie(config).PhysicalV1alpha1()
+	shell(t, demo, `
+		approve() { kubectl fieldplane -n site-a machine approve "$@" --install-disk /dev/nvme0n1 --accept-unverified --yes; }
+		approve ADV2345001 --role controlplane; approve ADV2345002 --role worker; approve ADV2345003 --role worker
+		kubectl -n site-a wait --for=condition=Ready --timeout=5m talosmachine \
+			3f1d2c4b-5a69-4788-9c0d-1e2f3a4b5c02 3f1d2c4b-5a69-4788-9c0d-1e2f3a4b5c03`)
+
+	all := lines()
+	rows := make([]string, len(all))
+	var running sync.WaitGroup
+	for i, l := range all {
+		running.Go(func() {
+			for _, one := range l.trials {
+				name, _, _ := strings.Cut(one.fault, ";")
+				if one.before != "" {
+					name = strings.TrimPrefix(one.before, "plant ")
+				}
+				t.Run(name, func(t *testing.T) {
+					raised := l.try(t, demo, client, one)
+					rows[i] += fmt.Sprintf("| `%s` | %s |\n", name, describe(raised))
+					assert.LessOrEqual(t, len(raised), 3, describe(raised))
+				})
+			}
+		})
+	}
+	running.Wait()
+
+	file := filepath.Join(repo, faultsDocument)
+	stored, err := os.ReadFile(file)
+	require.NoError(t, err)
+	const rule = "|---|---|\n"
+	head, _, _ := strings.Cut(string(stored), rule)
+	require.NoError(t, os.WriteFile(file, []byte(head+rule+strings.Join(rows, "")), 0o644))
+}
+
+// try starts the Unit of a line, and returns each Alarm that begins from the fault until some time after the repair.
+func (l line) try(t *testing.T, demo localPaths, client typed.PhysicalV1alpha1Interface, one trial) []v1alpha1.Alarm {
+	if l.unit != "" {
+		shell(t, demo, fmt.Sprintf("kubectl fieldplane stop %s -n site-a || true\n%s", l.unit, one.before))
+		ctx, cancel := context.WithTimeout(t.Context(), 2*unitsLimit)
+		defer cancel()
+		require.NoError(t, startUnit(ctx, client.Units(exampleNamespace), l.unit))
+	}
+	list := func() []v1alpha1.Alarm {
+		found, err := client.Alarms(exampleNamespace).List(t.Context(), metav1.ListOptions{})
+		require.NoError(t, err)
+		return slices.DeleteFunc(found.Items, func(a v1alpha1.Alarm) bool { return !slices.Contains(l.objects, a.Spec.Name) })
+	}
+	earlier := map[string]bool{}
+	for _, alarm := range list() {
+		earlier[alarm.Status.OccurrenceID] = true
+	}
+	raised := map[string]v1alpha1.Alarm{}
+	observe := func(command string, duration time.Duration) {
+		shell(t, demo, "plant "+command)
+		for end := time.Now().Add(duration); time.Now().Before(end); time.Sleep(time.Second / 2) {
+			for _, alarm := range list() {
+				if id := alarm.Name + " " + alarm.Status.OccurrenceID; !earlier[alarm.Status.OccurrenceID] && raised[id].Name == "" {
+					raised[id] = alarm
+				}
+			}
+		}
+	}
+	observe(one.fault, faultTime)
+	observe(one.repair, repairTime)
+	var sorted []v1alpha1.Alarm
+	for _, id := range slices.Sorted(maps.Keys(raised)) {
+		sorted = append(sorted, raised[id])
+	}
+	return sorted
+}
+
+func describe(alarms []v1alpha1.Alarm) string {
+	if len(alarms) == 0 {
+		return "none"
+	}
+	var texts []string
+	for _, alarm := range alarms {
+		texts = append(texts, fmt.Sprintf("%s (%s)", alarm.Status.Summary, alarm.Status.Priority))
+	}
+	return strings.Join(texts, "<br>")
+}

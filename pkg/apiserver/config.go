@@ -37,6 +37,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	physicalregistry "github.com/fieldplane/fieldplane/pkg/registry/physical"
+	"github.com/fieldplane/fieldplane/pkg/registry/precedence"
 	"github.com/fieldplane/fieldplane/pkg/registry/recording"
 	talosregistry "github.com/fieldplane/fieldplane/pkg/registry/talos"
 	"github.com/fieldplane/fieldplane/pkg/talos/access"
@@ -78,6 +79,8 @@ type Settings struct {
 	LoopbackMachines bool
 	// Journal gets the records of what happens, and serves them. The log gets them too.
 	Journal *journal.Journal
+	// Order lets holds and faults go before other writes of the same object.
+	Order *precedence.Order
 	// StoreHealth, if set, is an additional readiness check.
 	StoreHealth func() error
 	// Installation prevents the server from serving a store that does not belong to the host cluster.
@@ -174,7 +177,8 @@ func New(settings Settings) (*Server, error) {
 		RESTOptionsGetter: config.RESTOptionsGetter, Journal: subresources.Recorder, Clock: settings.Clock,
 		IsServer: fieldplaneadmission.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser).Is,
 	}
-	stores, err := InstallGroups(generic, scheme, codecs, recorded, settings.Clock, subresources)
+	ordered := precedence.Stores{RESTOptionsGetter: recorded, Order: settings.Order}
+	stores, err := InstallGroups(generic, scheme, codecs, ordered, settings.Clock, subresources)
 	if err != nil {
 		return nil, err
 	}

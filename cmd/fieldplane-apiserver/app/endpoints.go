@@ -3,11 +3,14 @@ package app
 import (
 	"context"
 	"io"
+	"path"
+	"sync"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"k8s.io/apiserver/pkg/storage/storagebackend"
 
 	"github.com/fieldplane/fieldplane/pkg/etcd"
+	"github.com/fieldplane/fieldplane/pkg/registry/precedence"
 )
 
 // endpointsOf converts the transport options of etcd.
@@ -23,24 +26,34 @@ type connectedStore struct {
 	identities *etcd.Identities
 	snapshot   etcd.Stream
 	writers    journalMarks
+	order      *precedence.Order
 	// close closes the connection. Call it after the controllers and the journal have stopped.
 	close func()
 }
 
-// connectStore connects to the store of these options.
-func connectStore(options *Options) (*connectedStore, error) {
+// connectStore connects to the store of these options. shared is true if other replicas may use it.
+func connectStore(options *Options, shared bool) (*connectedStore, error) {
 	config := options.Recommended.Etcd.StorageConfig
 	client, err := endpointsOf(config.Transport).Dial()
 	if err != nil {
 		return nil, err
 	}
+	order := precedence.New(nil, "")
+	if shared {
+		order = precedence.New(client, path.Join("/", config.Prefix)+".reserved")
+	}
+	var following sync.WaitGroup
+	following.Go(func() { order.Run(client.Ctx()) })
 	return &connectedStore{
 		marks: etcd.NewMarks(client, config.Prefix), identities: etcd.NewIdentities(client, config.Prefix),
-		writers: newJournalMarks(client, config.Prefix),
+		writers: newJournalMarks(client, config.Prefix), order: order,
 		snapshot: func(ctx context.Context, w io.Writer) error {
 			// A member that is cut off from the others has old data.
 			return etcd.StreamFrom(client)(clientv3.WithRequireLeader(ctx), w)
 		},
-		close: func() { client.Close() },
+		close: func() {
+			client.Close()
+			following.Wait()
+		},
 	}, nil
 }

@@ -30,6 +30,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
+	"github.com/fieldplane/fieldplane/pkg/registry/precedence"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/version"
 	"github.com/fieldplane/fieldplane/pkg/version/buildinfo"
@@ -138,7 +139,7 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 	if err != nil {
 		return err
 	}
-	store, err := connectStore(options)
+	store, err := connectStore(options, !embedded(storeHealth))
 	if err != nil {
 		return err
 	}
@@ -165,7 +166,7 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 		Server: options.Identity, Exclusive: embedded(storeHealth), Metrics: legacyregistry.Registerer(), Now: clock.Now,
 	})
 
-	server, err = newServer(options, host, installation, records, storeHealth, clock)
+	server, err = newServer(options, host, installation, records, store.order, storeHealth, clock)
 	if err != nil {
 		return err
 	}
@@ -212,8 +213,8 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 
 // newServer returns a server that registers itself in the host cluster and renews its certificates.
 func newServer(
-	options *Options, host *hostCluster, installation *apiserver.Installation, records *journal.Journal, storeHealth func() error,
-	clock clock.WithTicker,
+	options *Options, host *hostCluster, installation *apiserver.Installation, records *journal.Journal, order *precedence.Order,
+	storeHealth func() error, clock clock.WithTicker,
 ) (*apiserver.Server, error) {
 	controllers := authority.NewControllerClient(host.credentials.Authority, clock)
 	server, err := apiserver.New(apiserver.Settings{
@@ -232,6 +233,7 @@ func newServer(
 		StoreHealth:        storeHealth,
 		Installation:       installation,
 		Journal:            records,
+		Order:              order,
 		Clock:              clock,
 	})
 	if err != nil {

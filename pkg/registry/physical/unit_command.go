@@ -25,6 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/registry/precedence"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
 
@@ -105,6 +106,9 @@ func (c *Command) submit(
 	}
 	if err := validate(ctx, command.DeepCopy()); err != nil {
 		return nil, err
+	}
+	if command.Spec.Command.Stops() {
+		ctx = precedence.Urgent(ctx)
 	}
 	changed, err := c.status.ChangeStatus(ctx, name, options.DryRun, func(obj runtime.Object) error {
 		return acceptCommand(obj.(*physical.Unit), command.Spec, actorOf(ctx), c.clock.Now())

@@ -40,10 +40,6 @@ func TestExchangedDeviceIsReportedUntilAccepted(t *testing.T) {
 		_, err := s.ours.PhysicalV1alpha1().IOModules(ns).Update(s.ctx, module, metav1.UpdateOptions{})
 		require.NoError(t, err)
 		s.eventually("no condition", func() bool { return !exchanged() })
-
-		assert.NoError(t, s.controller.storeAnyway(s.ctx, module, module.Status), "status with the stored baseline")
-		module.Status.Baseline = nil
-		assert.Error(t, s.controller.storeAnyway(s.ctx, module, module.Status), "an outdated status has replaced the baseline")
 	})
 }
 

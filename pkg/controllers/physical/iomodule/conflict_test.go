@@ -1,18 +1,15 @@
 package iomodule
 
 import (
-	"math"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
-	clienttesting "k8s.io/client-go/testing"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -58,44 +55,4 @@ func TestUnstoredFaultIsReported(t *testing.T) {
 			})
 		})
 	}
-}
-
-// A user changes labels again and again, each time before the controller's write.
-//
-// Req: P-16
-func TestConstantEditsDoNotDelayFault(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		module := modbus("flow")
-		s := newSite(t, clock.RealClock{}, []runtime.Object{listing(`{"name":"flow"}`), running("p1")}, []runtime.Object{module})
-		s.probe.say(says("flow", true, true, probeapi.ReasonConnected))
-		s.await("flow", v1alpha1.ModuleOnline, probeapi.ReasonConnected)
-		s.refuse.Store(math.MaxInt32)
-		s.probe.say(says("flow", true, false, "Timeout"))
-		s.await("flow", v1alpha1.ModuleFault, "Timeout")
-		assert.NotEqualValues(t, math.MaxInt32, s.refuse.Load(), "want at least one")
-
-		// An edit in the meantime does not matter, unless it changes the device.
-		edited := s.module("flow").DeepCopy()
-		edited.Generation--
-		status := *edited.Status.DeepCopy()
-		status.Message = "stored"
-		assert.NoError(t, s.controller.storeAnyway(t.Context(), edited, status), "write after an edit")
-		edited.Spec.Modbus.Endpoint = "tcp://192.0.2.99"
-		assert.Error(t, s.controller.storeAnyway(t.Context(), edited, status), "verdict for another device stored")
-
-		// A status that has changed is not overwritten.
-		stale := module.DeepCopy()
-		stale.UID = s.module("flow").UID
-		stale.Status.State = v1alpha1.ModuleOnline
-		var patches atomic.Int64
-		s.ours.PrependReactor("patch", "iomodules", func(clienttesting.Action) (bool, runtime.Object, error) {
-			patches.Add(1)
-			return true, nil, apierrors.NewInvalid(v1alpha1.SchemeGroupVersion.WithKind("IOModule").GroupKind(), "flow", nil)
-		})
-		err := s.controller.storeAnyway(t.Context(), stale, v1alpha1.IOModuleStatus{
-			State: v1alpha1.ModuleUnknown, LastTransitionTime: &metav1.Time{},
-		})
-		require.True(t, apierrors.IsConflict(err), err)
-		assert.EqualValues(t, 1, patches.Load())
-	})
 }

@@ -2,7 +2,6 @@ package iomodule
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -15,7 +14,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/networkprobe"
-	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 // reconcile stores the status of an IOModule. If it cannot store a failure, it reports the IOModule to unstored.
@@ -25,7 +23,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	if err != nil {
 		repeat()
 	}
-	// After a conflict the cache is behind. The next reconcile follows at once.
+	// After a conflict the cache is behind. The next reconcile follows at once, while the store reserves the IOModule.
 	if !apierrors.IsConflict(err) {
 		c.unstored.set(key, failed && err != nil)
 	}
@@ -69,9 +67,6 @@ func (c *Controller) settle(
 	updated := module.DeepCopy()
 	updated.Status = status
 	_, err = c.Client.IOModules(key.Namespace).UpdateStatus(ctx, updated, metav1.UpdateOptions{})
-	if apierrors.IsConflict(err) && failed {
-		err = c.storeAnyway(ctx, module, status)
-	}
 	if err == nil {
 		c.reportDifferences(module, &status)
 	}
@@ -85,35 +80,4 @@ func (c *Controller) assess(module *v1alpha1.IOModule) (v assessment, keep bool,
 	}
 	v, keep = c.assessProbed(module, nil)
 	return v, keep, 0
-}
-
-// storeAnyway stores a status by a patch after an update had a conflict. Otherwise a user who edits the IOModule again and again could
-// delay its failure. The patch fails if the endpoint, the state or the baseline has changed.
-func (c *Controller) storeAnyway(ctx context.Context, module *v1alpha1.IOModule, status v1alpha1.IOModuleStatus) error {
-	type operation struct {
-		Op    string `json:"op"`
-		Path  string `json:"path"`
-		Value any    `json:"value"`
-	}
-	patch := []operation{
-		{"test", "/metadata/uid", module.UID},
-		{"test", "/spec/protocol", module.Spec.Protocol},
-	}
-	if endpoint := protocol.SettingsOf(&module.Spec).Endpoint; endpoint != "" {
-		patch = append(patch, operation{"test", "/spec/" + string(module.Spec.Protocol) + "/endpoint", endpoint})
-	}
-	if module.Status.State != "" {
-		patch = append(patch, operation{"test", "/status/state", module.Status.State})
-		patch = append(patch, operation{"test", "/status/baseline", module.Status.Baseline})
-	}
-	text, err := json.Marshal(append(patch, operation{"add", "/status", status}))
-	if err != nil {
-		return err
-	}
-	_, err = c.Client.IOModules(module.Namespace).Patch(ctx, module.Name, types.JSONPatchType, text, metav1.PatchOptions{}, "status")
-	if apierrors.IsInvalid(err) {
-		// The cache will have the new version soon.
-		return apierrors.NewConflict(v1alpha1.Resource("iomodules"), module.Name, err)
-	}
-	return err
 }

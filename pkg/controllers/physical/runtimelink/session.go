@@ -119,6 +119,7 @@ func sameTask(a, b runtimeapi.DesiredState) bool {
 	a.Revision = b.Revision
 	a.Written = b.Written
 	a.Check = b.Check
+	a.Bypasses = b.Bypasses
 	return reflect.DeepEqual(a, b)
 }
 

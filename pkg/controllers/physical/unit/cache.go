@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // objectCache has the objects that are newer than those of the informers.
@@ -15,6 +16,7 @@ type objectCache struct {
 	newestUnits   *newest[*v1alpha1.Unit]
 	newestModules *newest[*v1alpha1.IOModule]
 	invalid       *invalidCache
+	desired       *desiredStates
 }
 
 func newObjectCache() *objectCache {
@@ -22,6 +24,7 @@ func newObjectCache() *objectCache {
 		newestUnits:   newNewest[*v1alpha1.Unit](),
 		newestModules: newNewest[*v1alpha1.IOModule](),
 		invalid:       &invalidCache{results: map[types.NamespacedName]*invalidResult{}},
+		desired:       &desiredStates{last: map[types.NamespacedName]runtimeapi.DesiredState{}},
 	}
 }
 

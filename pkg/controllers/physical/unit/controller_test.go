@@ -21,6 +21,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
@@ -120,9 +121,10 @@ func TestFlappingModuleMakesOneHold(t *testing.T) {
 		synctest.Wait()
 		for i := range 20 {
 			if i == 10 {
-				p.runtimes.mu.Lock()
-				p.runtimes.slow["reactor"] = false
-				p.runtimes.mu.Unlock()
+				p.runtimes.set("reactor", func(u *fakeRuntime) {
+					p.runtimes.slow["reactor"] = false
+					u.reported.Applied = true
+				})
 			}
 			p.module("flow", v1alpha1.ModuleFault)
 			synctest.Wait()
@@ -396,6 +398,44 @@ func TestConcurrentUpdatesAreKept(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Req: I-15
+func TestEditsCauseNoDesiredState(t *testing.T) {
+	for _, s := range disturbances() {
+		t.Run(s.name, func(t *testing.T) {
+			inPlant(t, func(t *testing.T, p *plant) {
+				s.begin(p)
+				p.runtimes.set("reactor", func(*fakeRuntime) { p.runtimes.slow["reactor"] = true })
+				s.act(p)
+				synctest.Wait()
+				sent := p.runtimes.desiredStates("reactor")
+				for i := range 3 {
+					p.change("reactor", func(u *v1alpha1.Unit) {
+						u.Generation++
+						u.Spec.NodeSelector = map[string]string{"zone": fmt.Sprint(i)}
+					})
+					synctest.Wait()
+				}
+				assert.Equal(t, sent, p.runtimes.desiredStates("reactor"))
+				s.end(t, p, "after edits")
+			})
+		})
+	}
+}
+
+// Req: A-06
+func TestRevisionOvertakesThatOfAnotherLeader(t *testing.T) {
+	states := newObjectCache().desired
+	key := types.NamespacedName{Name: "reactor"}
+	at := func(revision int64) runtimeapi.DesiredState {
+		return runtimeapi.DesiredState{UID: "uid", Revision: revision}
+	}
+	accepted := at(7)
+	assert.Equal(t, at(5), states.next(key, at(5), nil))
+	assert.Equal(t, at(5), states.next(key, at(6), nil))
+	assert.Equal(t, at(8), states.next(key, at(8), &accepted))
+	assert.Equal(t, at(8), states.next(key, at(9), &accepted))
 }
 
 // Req: P-16, A-06

@@ -2,7 +2,11 @@ package unit
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
+	"sync"
+
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
@@ -37,6 +41,35 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		desired.LatchAcknowledged = latch.ID
 	}
 	return desired
+}
+
+// desiredStates has the last desired state of each Unit.
+type desiredStates struct {
+	mu   sync.Mutex
+	last map[types.NamespacedName]runtimeapi.DesiredState
+}
+
+// next returns the desired state to send. If only the revision is new, that is the last one: otherwise a runtime would never catch up with
+// a Unit that is edited all the time. accepted is the one that the runtime has, perhaps from another leader, or nil.
+func (s *desiredStates) next(
+	unit types.NamespacedName, desired runtimeapi.DesiredState, accepted *runtimeapi.DesiredState,
+) runtimeapi.DesiredState {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	last := s.last[unit]
+	kept := desired
+	kept.Revision = last.Revision
+	if reflect.DeepEqual(kept, last) && (accepted == nil || accepted.Revision <= last.Revision) {
+		return kept
+	}
+	s.last[unit] = desired
+	return desired
+}
+
+func (s *desiredStates) forget(unit types.NamespacedName) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.last, unit)
 }
 
 // storesLatch reports whether the status has all that a latch asks for, so that the runtime may release it.

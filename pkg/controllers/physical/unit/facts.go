@@ -1,6 +1,7 @@
 package unit
 
 import (
+	"cmp"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -88,6 +89,8 @@ type runtime struct {
 	stepsExpired bool
 	// bypasses has the end of each bypass.
 	bypasses map[string]time.Time
+	// revision is that of the desired state in a transient state. With 0, it is the Unit's resourceVersion.
+	revision int64
 }
 
 // moduleOf returns the facts of a stored IOModule. It leaves out confirmed, unknownFor and connection.
@@ -158,5 +161,5 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 func (r runtime) applied(unit *v1alpha1.Unit) bool {
 	desired := r.reported.Desired
 	return r.reported.Applied && desired != nil && desired.UID == string(unit.UID) && desired.State == stateOf(unit) &&
-		desired.Revision == runtimeclient.RevisionOf(unit)
+		desired.Revision == cmp.Or(r.revision, runtimeclient.RevisionOf(unit))
 }

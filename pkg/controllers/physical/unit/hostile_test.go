@@ -126,10 +126,11 @@ func TestHoldOfThousandsOfModulesFitsStore(t *testing.T) {
 	storable(t, f, d)
 }
 
-// A client changes labels all the time, always between a read and a write of the controller.
+// A client changes the Unit between a read and a write of the controller. The store reserves the Unit only for a moment, so the controller
+// has no time to read all IOModules.
 //
 // Req: P-16, P-16a
-func TestConstantWriterCannotDelayHold(t *testing.T) {
+func TestConflictOfHoldCostsOneRead(t *testing.T) {
 	for _, what := range []string{"a fault", "a deleted module"} {
 		t.Run(what, func(t *testing.T) {
 			inPlant(t, func(t *testing.T, p *plant) {
@@ -143,6 +144,7 @@ func TestConstantWriterCannotDelayHold(t *testing.T) {
 				p.want("reactor", isa88.Running)
 				writes := 0
 				held := 0
+				var calls []string
 				p.mu.Lock()
 				p.stored = func(u *v1alpha1.Unit) {
 					if held == 0 && u.Status.State == v1alpha1.UnitHolding {
@@ -156,7 +158,10 @@ func TestConstantWriterCannotDelayHold(t *testing.T) {
 				}
 				p.mu.Unlock()
 				p.hook(func(call string, _ int) error {
-					if call == "update units" && writes < 50 {
+					if writes > 0 && held == 0 {
+						calls = append(calls, call)
+					}
+					if call == "update units" && writes < 2 {
 						writes++
 						p.change("reactor", func(u *v1alpha1.Unit) {
 							u.Labels = map[string]string{"n": fmt.Sprint(writes)}
@@ -172,8 +177,10 @@ func TestConstantWriterCannotDelayHold(t *testing.T) {
 				}
 				time.Sleep(5 * time.Second)
 				p.want("reactor", isa88.Held)
-				assert.NotZero(t, held)
-				assert.LessOrEqual(t, held, 5)
+				assert.Equal(t, 2, held)
+				if what == "a fault" {
+					assert.Equal(t, []string{"get units", "update units", "get units", "update units"}, calls)
+				}
 			})
 		})
 	}

@@ -41,14 +41,22 @@ func (c *Controller) cachedFacts(unit *v1alpha1.Unit) facts {
 	return f
 }
 
+// readUnit returns a Unit from the store.
+func (c *Controller) readUnit(ctx context.Context, key types.NamespacedName) (*v1alpha1.Unit, error) {
+	unit, err := c.Client.Units(key.Namespace).Get(ctx, key.Name, metav1.GetOptions{})
+	if err == nil {
+		c.cache.newestUnits.remember(unit)
+	}
+	return unit, err
+}
+
 // liveFacts returns the facts of a Unit from the store. It reads the Unit first, so that all other facts are newer than the Unit's last
 // command.
 func (c *Controller) liveFacts(ctx context.Context, key types.NamespacedName) (facts, error) {
-	unit, err := c.Client.Units(key.Namespace).Get(ctx, key.Name, metav1.GetOptions{})
+	unit, err := c.readUnit(ctx, key)
 	if err != nil {
 		return facts{}, err
 	}
-	c.cache.newestUnits.remember(unit)
 	controlModules, err := c.Client.ControlModules(key.Namespace).List(ctx, metav1.ListOptions{
 		FieldSelector: fields.OneTermEqualSelector(v1alpha1.ControlModuleUnitRef, key.Name).String(),
 	})
@@ -150,6 +158,9 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 	f.runtime.skipped = c.skippedOf(unit)
 	f.runtime.stepsExpired = stepsExpired(unit, f.inState, f.now.Time)
 	f.runtime.bypasses = bypassesOf(unit, f.now.Time)
+	if isa88.Transient(stateOf(unit)) {
+		f.runtime.revision = c.cache.desired.next(work.Key(unit), desiredStateOf(unit, f.runtime), f.runtime.reported.Desired).Revision
+	}
 	if f.runtime.inContact {
 		c.timers.runtimesLost.forget(work.Key(unit))
 	} else {

@@ -30,7 +30,7 @@ const (
 type DesiredState struct {
 	// UID of the Unit. The runtime refuses a desired state for another Unit with 409.
 	UID string `json:"uid"`
-	// Revision increases with every change of the Unit. The runtime refuses a lower revision than the current one with 409,
+	// Revision is a resourceVersion of the Unit. The runtime refuses a lower revision than the current one with 409,
 	// because it comes from a previous leader.
 	Revision int64 `json:"revision"`
 	// State of the Unit. A state that ends in -ing begins with its sequence. In the states of isa88.Holds, the runtime then pursues the

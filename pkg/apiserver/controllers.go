@@ -175,6 +175,7 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 			Credentials:   authority.NewControllerClient(settings.Authority, settings.Clock),
 			Dial:          DialProbe,
 		},
+		Journal:       s.journal,
 		Bundles:       s.bundles,
 		Recorder:      recorder,
 		Backups:       settings.Backups,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/generated/informers"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/controllers/storebackup"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
@@ -39,6 +40,9 @@ type Dependencies struct {
 	Recorder     record.EventRecorder
 	HoldMetrics  *unit.Metrics
 	Clock        clock.WithTicker
+
+	// Journal stores the events of the runtimes.
+	Journal runtimelink.Journal
 
 	Backups       BackupSettings
 	BackupMetrics *storebackup.Metrics

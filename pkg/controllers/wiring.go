@@ -115,7 +115,7 @@ func newIOModule(s *shared) *iomodule.Controller {
 
 func newRuntimeLink(s *shared) *runtimelink.Controller {
 	return runtimelink.New(runtimelink.Options{
-		Pods: s.runtimes.Pods, Clock: s.Clock,
+		Pods: s.runtimes.Pods, Units: s.units, Journal: s.Journal, Clock: s.Clock,
 		Connect:      runtimelink.ConnectRuntimes(s.Pods.Credentials, s.Pods.Dial, s.Clock),
 		Distrusted:   s.runtimeCertificateErrors.Publish,
 		Changed:      s.contactChanges.Publish,

@@ -51,6 +51,8 @@ type Journal struct {
 	metrics *metrics
 	// recorded wakes the writer, and appended wakes the reader of the tail.
 	recorded, appended chan struct{}
+	// storing has one element during a call of Store, so that many callers leave room for the queue.
+	storing chan struct{}
 
 	cancel  context.CancelFunc
 	running sync.WaitGroup
@@ -80,6 +82,7 @@ func New(options Options) *Journal {
 		tail:     newTail(),
 		recorded: make(chan struct{}, 1),
 		appended: make(chan struct{}, 1),
+		storing:  make(chan struct{}, 1),
 		started:  options.Now(),
 		began:    options.Now(),
 	}

@@ -29,7 +29,7 @@ type Query struct {
 	Namespace string
 	// NamespaceUID is looked up by the Journal if it is empty.
 	NamespaceUID types.UID
-	// Conditions do not apply to gaps.
+	// Conditions do not apply to gaps, except those of the field unit to the gaps of a Unit.
 	Conditions []Condition
 	// Since and Before limit occurredAt, unless they are zero. A gap matches if it overlaps that time.
 	Since, Before time.Time
@@ -162,10 +162,11 @@ func (q Query) Matches(entry Entry) bool {
 		return false
 	case !q.Before.IsZero() && entry.OccurredAt.UnixMicro() >= q.Before.UnixMicro():
 		return false
-	case entry.Type == v1alpha1.RecordGap:
-		return true
 	}
 	for _, condition := range q.Conditions {
+		if entry.Type == v1alpha1.RecordGap && (entry.Unit == "" || condition.Field != v1alpha1.RecordUnitField) {
+			continue
+		}
 		if value, _ := FieldValue(entry.JournalRecord, condition.Field); (value == condition.Value) == condition.Not {
 			return false
 		}

@@ -52,19 +52,8 @@ func (j *Journal) keepWriting(ctx context.Context) {
 
 // appendNext stores one batch, and returns its length. An empty batch checks that the database works and has lost nothing.
 func (j *Journal) appendNext(ctx context.Context, hurry bool) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
-	defer cancel()
-	batch := Batch{Entries: j.queue.next(hurry), Now: j.options.Now()}
-	j.mu.Lock()
-	batch.KnownHead = j.knownHead
-	batch.Began = j.began
-	j.mu.Unlock()
-
-	var head int64
-	err := panics.Catch(func() (err error) {
-		head, err = j.options.Store.Append(ctx, batch)
-		return err
-	})
+	entries := j.queue.next(hurry)
+	err := j.append(ctx, entries)
 	if rejected, ok := errors.AsType[*RejectedError](err); ok {
 		klog.FromContext(ctx).Error(err, "The journal drops a record")
 		j.queue.reject(rejected.Index)
@@ -75,11 +64,31 @@ func (j *Journal) appendNext(ctx context.Context, hurry bool) (int, error) {
 		return 0, err
 	}
 	// The order matters: a mark that no longer covers the batch must have its head.
-	j.noteHead(head)
 	j.queue.confirm()
-	j.metrics.appended.Add(float64(len(batch.Entries)))
-	wakeup.Send(j.appended)
-	return len(batch.Entries), nil
+	return len(entries), nil
+}
+
+// append stores entries in one transaction, and remembers the head.
+func (j *Journal) append(ctx context.Context, entries []Entry) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	batch := Batch{Entries: entries, Now: j.options.Now()}
+	j.mu.Lock()
+	batch.KnownHead = j.knownHead
+	batch.Began = j.began
+	j.mu.Unlock()
+
+	var head int64
+	err := panics.Catch(func() (err error) {
+		head, err = j.options.Store.Append(ctx, batch)
+		return err
+	})
+	if err == nil {
+		j.noteHead(head)
+		j.metrics.appended.Add(float64(len(entries)))
+		wakeup.Send(j.appended)
+	}
+	return err
 }
 
 func (j *Journal) trim(ctx context.Context, byAge bool) (usage Usage, err error) {

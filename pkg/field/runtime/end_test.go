@@ -83,6 +83,12 @@ func TestOutputsAreSafeWhenRuntimeEnds(t *testing.T) {
 					after(5 * time.Second)
 					s.putState(2, c.then, "")
 				}
+				for len(ended) == 0 {
+					if !c.serverAway {
+						s.takeEvents()
+					}
+					after(watchPeriod / 5)
+				}
 				took := (<-ended).Sub(began)
 				assert.GreaterOrEqual(t, took, c.least)
 				assert.LessOrEqual(t, took, c.most+reportTime)

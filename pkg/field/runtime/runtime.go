@@ -115,7 +115,7 @@ func New(o Options) *Runtime {
 	r.outputs = outputs.New(outputs.Options{
 		Store: r.store, State: outputs.NewStateFile(o.StateFile, o.Clock), Clock: o.Clock, PodUID: o.PodUID, NewID: o.NewID,
 		Changes: &r.changes, SetRunning: r.alarms.SetRunning, Log: o.Log,
-		Conditions: conditions.New(r.store, o.Clock), Failed: r.devices.Failed, Events: r.events,
+		Conditions: conditions.New(r.store, o.Clock, r.events), Failed: r.devices.Failed, Events: r.events,
 		Metrics: outputs.Metrics{Writes: r.metrics.writes, Latches: r.metrics.latches, StateErrors: r.metrics.stateErrors},
 	})
 	return r
@@ -127,12 +127,14 @@ func (r *Runtime) Run(ctx context.Context) {
 	defer running.Wait()
 	running.Go(func() { r.outputs.Run(ctx) })
 	running.Go(func() { r.events.Run(ctx) })
+	var failed []string
 	for notify.Wait(ctx, r.options.Clock, watchPeriod, nil) {
 		if r.outputs.SteppedDown() && !r.devices.Closed() {
 			r.Stop()
 		}
 		r.applyWaiting()
 		r.store.Sweep()
+		failed = r.recordDevices(failed)
 		if r.alarms.Update(r.outputs) {
 			r.changes.Notify()
 		}
@@ -158,6 +160,7 @@ func (r *Runtime) AwaitEnd(ctx context.Context) {
 		r.outputs.StepDown()
 		notify.Wait(ctx, r.options.Clock, reportTime, nil)
 	}
+	r.awaitHandover(ctx)
 }
 
 // PutDesiredState applies a desired state from the controllers, and returns the reported state after it.
@@ -228,6 +231,7 @@ func (r *Runtime) ReportedState() runtimeapi.ReportedState {
 	reported.Runtime = info
 	reported.Modules = r.devices.Connections()
 	r.alarms.AddTo(&reported)
+	reported.Events = r.events.State()
 	reported.Publishing = r.publisher.Status()
 	reported.SteppedDown = reported.SteppedDown && r.devices.Closed()
 	return reported

@@ -72,6 +72,13 @@ func (c *Client) ResumeAlarms(ctx context.Context, stored []runtimeapi.Alarm) er
 	return err
 }
 
+// Events confirms the events up to a cursor, and returns the next ones. It takes at most 10 s.
+func (c *Client) Events(ctx context.Context, cursor runtimeapi.EventCursor) (*runtimeapi.EventList, error) {
+	return wire.Call[runtimeapi.EventList](ctx, c.requests, wire.Request{
+		Method: http.MethodPut, Path: runtimeapi.EventsPath, Body: cursor, Timeout: readTimeout, Limit: runtimeapi.MaxEventListBytes,
+	})
+}
+
 // Tags returns the tags that a query selects, with their values. It takes at most 10 s.
 func (c *Client) Tags(ctx context.Context, query runtimeapi.TagQuery) (*runtimeapi.TagList, error) {
 	request := wire.Request{Path: runtimeapi.TagsPath + query.Encode(), Timeout: readTimeout, Limit: maxTags}

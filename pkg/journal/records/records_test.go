@@ -133,7 +133,7 @@ func TestRecordsOfARun(t *testing.T) {
 	l.step("", func(u unit) { u.Status.RuntimePodName = "other" })
 	l.step("", func(u unit) {
 		u.Status.State = physical.UnitHolding
-		u.Status.Hold = &physical.UnitHold{Episode: "e1", Causes: []physical.UnitHoldCause{
+		u.Status.Hold = &physical.UnitHold{StartedAt: after(0), Episode: "e1", Causes: []physical.UnitHoldCause{
 			{Cause: physical.HoldCauseInterlock, Object: "door", Message: "open", DetectedAt: after(-time.Hour)},
 			{Cause: physical.HoldCauseDevice, Object: "pump", DetectedAt: after(0)},
 		}}
@@ -215,8 +215,7 @@ func TestRecordsOfAFailedStop(t *testing.T) {
 	type unit = *physical.Unit
 	l := create(t, &physical.Unit{Status: physical.UnitStatus{State: physical.UnitStopped}}, "eve", "Edit Created by=eve")
 	for _, id := range []string{"a", "b"} {
-		l.step("", func(u unit) { u.Status.FailedStop = &physical.FailedStop{ID: id, Tag: "pump/speed", Message: "runs"} },
-			"Hold StopFailed pump/speed id="+id+" msg=runs")
+		l.step("", func(u unit) { u.Status.FailedStop = &physical.FailedStop{ID: id, Tag: "pump/speed", Message: "runs"} })
 		l.step("ada", send(id, physical.CommandClear, 0))
 		l.step("", func(u unit) {
 			execute(physical.UnitStopped)(u)

@@ -89,22 +89,12 @@ func parameterChanges(parameters []physical.ParameterValue) []physical.RecordCha
 	return changes
 }
 
-// failedStop returns the record of a stop that has failed, or of its end. CLEAR has the record of its command between them.
+// failedStop returns the record of the end of a failed stop. The runtime records its beginning.
 func failedStop(old, stop *physical.FailedStop) []*record {
-	r := &record{Type: physical.RecordHold}
-	switch {
-	case stop.Latched() && !old.Latched():
-		r.Action = physical.ReasonStopFailed
-		r.Message = stop.Message
-	case stop == nil && old != nil && !old.Latched():
-		r.Action = physical.ActionEnded
-		stop = old
-	default:
+	if stop != nil || old == nil || old.Latched() {
 		return nil
 	}
-	r.Subject = stop.Tag
-	r.CorrelationID = stop.ID
-	return []*record{r}
+	return []*record{{Type: physical.RecordHold, Action: physical.ActionEnded, Subject: old.Tag, CorrelationID: old.ID}}
 }
 
 // finishedCommand returns the command that a change gives its final outcome, or nil. Only the last command can be without one.
@@ -180,8 +170,10 @@ func (c Change) holdCauses(old, status *physical.UnitStatus) []*record {
 			r.Subject = string(cause.Cause)
 			r.Actor = cause.Object
 		}
-		// The cause can be days older than the hold, so its time is not that of the record.
-		if c.earlier(cause.DetectedAt) {
+		if !cause.DetectedAt.Before(status.Hold.StartedAt) {
+			r.OccurredAt = c.timeOf(cause.DetectedAt)
+		} else if c.earlier(cause.DetectedAt) {
+			// The cause can be days older than the hold.
 			r.Message += "; since " + cause.DetectedAt.UTC().Format(time.RFC3339)
 		}
 		found = append(found, r)

@@ -24,6 +24,18 @@ func (p *process) record(entries ...journal.Entry) []journal.Entry {
 	return entries
 }
 
+// Req: R-07
+func storeReturnsOnlyWithTheDatabase(f *fixture) {
+	p := f.start(away, journal.Options{Exclusive: true})
+	entry := newEntry("north", "")
+	require.Error(f, p.Store(context.Background(), entry.JournalRecord))
+	p.fault.Store(healthy)
+	for range 2 {
+		require.NoError(f, p.Store(context.Background(), entry.JournalRecord))
+		assert.Equal(f, []types.UID{entry.UID}, uids(f.list(in("north"))))
+	}
+}
+
 func onlyUncleanEndsLeaveGaps(f *fixture) {
 	exclusive := journal.Options{Exclusive: true}
 	p := f.start(healthy, exclusive)

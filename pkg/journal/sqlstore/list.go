@@ -289,6 +289,7 @@ func filtersOf(query journal.Query, scopes []scope) ([]filter, error) {
 	if !query.Since.IsZero() || !query.Before.IsZero() {
 		records = records.and("occurred >= ? AND occurred < ?", since, before)
 	}
+	gaps := filter{}.and("ended IS NOT NULL AND ended >= ? AND occurred < ?", since, before)
 	onlyGaps := false
 	inScope := "scope = ?"
 	for _, condition := range query.Conditions {
@@ -308,10 +309,12 @@ func filtersOf(query journal.Query, scopes []scope) ([]filter, error) {
 				inScope = "scope + 0 = ?"
 			}
 		}
+		if condition.Field == v1alpha1.RecordUnitField {
+			gaps = gaps.and("COALESCE((unit = ?) <> ?, TRUE)", condition.Value, condition.Not)
+		}
 		onlyGaps = onlyGaps || condition == journal.Condition{Field: v1alpha1.RecordTypeField, Value: string(v1alpha1.RecordGap)}
 	}
 
-	gaps := filter{}.and("ended IS NOT NULL AND ended >= ? AND occurred < ?", since, before)
 	filters := []filter{records}
 	if query.Namespace != "" {
 		filters = nil

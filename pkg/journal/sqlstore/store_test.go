@@ -38,6 +38,7 @@ func pagesEqualFilteredRecords(f *fixture) {
 		if random.IntN(100) == 0 {
 			gap := journal.NewGap("", at.Add(-10*time.Minute), at, "")
 			gap.Namespace = entry.Namespace
+			gap.Unit = entry.Unit
 			entry.JournalRecord = gap
 		}
 		all = append(all, entry)

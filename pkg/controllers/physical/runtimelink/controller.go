@@ -1,5 +1,5 @@
 // Package runtimelink connects the server to the runtimes of Units: it receives their reported states and sends them the desired state from
-// the Unit's controller (P-16b). It makes no decisions.
+// the Unit's controller (P-16b). It brings their events into the journal. It makes no decisions.
 //
 // RBAC in the host cluster: pods get, list, watch.
 package runtimelink
@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
@@ -44,6 +45,7 @@ type Runtime interface {
 	Put(ctx context.Context, desired runtimeapi.DesiredState) (*runtimeapi.ReportedState, error)
 	Alarms(ctx context.Context) (*runtimeapi.AlarmList, error)
 	ResumeAlarms(ctx context.Context, stored []runtimeapi.Alarm) error
+	Events(ctx context.Context, cursor runtimeapi.EventCursor) (*runtimeapi.EventList, error)
 	Close()
 }
 
@@ -58,7 +60,9 @@ func ConnectRuntimes(controllers *authority.ControllerClient, dial wire.Dial, c 
 // Options configure the controller. Every field is required.
 type Options struct {
 	// Pods is the informer for all namespaces. It may select by the label fieldpod.RuntimeLabel.
-	Pods caches.Pods
+	Pods    caches.Pods
+	Units   caches.Units
+	Journal Journal
 	// Connect returns a client for the runtime at an address, without dialing.
 	Connect func(namespace, address string) Runtime
 	// Distrusted is called with a namespace whenever a runtime or the server refuses the other's certificate. It must not block.
@@ -84,6 +88,8 @@ type Controller struct {
 	sessions      map[types.NamespacedName]map[types.UID]*session
 	// gone has the stopped sessions of runtimes that may still have a lease.
 	gone map[types.NamespacedName][]*session
+	// coverages has the Units that exist. The sessions of a deleted one keep theirs.
+	coverages map[types.UID]*coverage
 }
 
 // New returns a controller. The caller starts the informers.
@@ -97,8 +103,9 @@ func New(o Options) *Controller {
 		desiredStates: map[types.NamespacedName]runtimeapi.DesiredState{},
 		sessions:      map[types.NamespacedName]map[types.UID]*session{},
 		gone:          map[types.NamespacedName][]*session{},
+		coverages:     map[types.UID]*coverage{},
 	}
-	c.sources = []work.Source{work.OnChange(o.Pods, c.podChanged)}
+	c.sources = []work.Source{work.OnChange(o.Pods, c.podChanged), work.OnChange(o.Units, c.unitChanged)}
 	return c
 }
 
@@ -108,6 +115,22 @@ func (c *Controller) Run(ctx context.Context) error {
 	// One worker: only one goroutine may start and stop the sessions.
 	return work.Run(ctx, c.queue, c.sources,
 		work.Workers{Object: failure.Unit.Named, Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile}, c.checkContacts)
+}
+
+// unitOf returns a Unit, or nil if it was deleted.
+func (c *Controller) unitOf(name types.NamespacedName, uid types.UID) *v1alpha1.Unit {
+	if unit := c.Units.ByKey(name); unit != nil && unit.UID == uid {
+		return unit
+	}
+	return nil
+}
+
+func (c *Controller) unitChanged(before, after *v1alpha1.Unit) {
+	if before != nil && (after == nil || after.UID != before.UID) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.coverages, before.UID)
+	}
 }
 
 func (c *Controller) podChanged(before, after *corev1.Pod) {

@@ -26,6 +26,8 @@ import (
 	clocktesting "k8s.io/utils/clock/testing"
 	"k8s.io/utils/ptr"
 
+	fieldplanefake "github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	fieldplaneinformers "github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -58,6 +60,10 @@ type fakeRuntime struct {
 	// alarms is the response to a request for all alarms; nil makes it hang. resumed has the stored alarms of each ResumeAlarms.
 	alarms  *runtimeapi.AlarmList
 	resumed [][]runtimeapi.Alarm
+	// events are all events of the program, and confirmed is their cursor. The clock is ahead by skew.
+	events    []runtimeapi.Event
+	confirmed int64
+	skew      time.Duration
 }
 
 func newFakeRuntime(uid string) *fakeRuntime {
@@ -172,6 +178,7 @@ type site struct {
 	changes    atomic.Int32
 	distrusted atomic.Int32
 	stop       func()
+	journal    fakeJournal
 
 	mu       sync.Mutex
 	runtimes map[string]*fakeRuntime
@@ -181,8 +188,11 @@ func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRu
 	t.Helper()
 	s := &site{t: t, host: fake.NewSimpleClientset(), clock: ticking, runtimes: runtimes}
 	factory := informers.NewSharedInformerFactory(s.host, 0)
+	units := fieldplaneinformers.NewSharedInformerFactory(fieldplanefake.NewSimpleClientset(), 0)
 	s.c = New(Options{
-		Pods: caches.Of(factory.Core().V1().Pods()),
+		Pods:    caches.Of(factory.Core().V1().Pods()),
+		Units:   caches.Of(units.Physical().V1alpha1().Units()),
+		Journal: &s.journal,
 		Connect: func(_, address string) Runtime {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -195,11 +205,13 @@ func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRu
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	factory.Start(ctx.Done())
+	units.Start(ctx.Done())
 	ended := make(chan error, 1)
 	go func() { ended <- s.c.Run(ctx) }()
 	s.stop = sync.OnceFunc(func() {
 		cancel()
 		factory.Shutdown()
+		units.Shutdown()
 		assert.NoError(t, testkit.Receive(t, patient, ended, "the end of the controller"))
 	})
 	t.Cleanup(s.stop)
@@ -557,7 +569,7 @@ func TestThousandRuntimesLeaveNoGoroutines(t *testing.T) {
 			}
 		}
 		s.await("all runtimes in contact", all(1))
-		assert.LessOrEqual(t, runtime.NumGoroutine()-before, 3*units+50)
+		assert.LessOrEqual(t, runtime.NumGoroutine()-before, 4*units+50)
 		for i := range units {
 			s.c.Tell(types.NamespacedName{Namespace: ns, Name: fmt.Sprintf("u%d", i)}, runtimeapi.DesiredState{
 				UID: fmt.Sprintf("uid-of-u%d", i), Revision: 2, State: isa88.Holding,

@@ -19,7 +19,8 @@ import (
 // newSession returns a session to the pod p1 that has no goroutines.
 func newSession(c clock.WithTicker) *session {
 	return &session{
-		unit: mixer(), pod: podFacts{uid: "p1", unitUID: "uid-of-mixer"}, clock: c, listening: &listeningClock{clock: c},
+		coverage: newCoverage(),
+		unit:     mixer(), pod: podFacts{uid: "p1", unitUID: "uid-of-mixer"}, clock: c, listening: &listeningClock{clock: c},
 		progresses: &progresses{clock: c, byUnit: map[types.UID]reportedProgress{}},
 		changed:    func(types.NamespacedName) {}, wakeups: make(chan struct{}, 1),
 	}

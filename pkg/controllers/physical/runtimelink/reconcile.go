@@ -1,6 +1,7 @@
 package runtimelink
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net"
@@ -63,6 +64,10 @@ func (c *Controller) startSessions(
 		if c.sessions[unit][uid] != nil || ctx.Err() != nil {
 			continue
 		}
+		covered := cmp.Or(c.coverages[pod.unitUID], newCoverage())
+		if c.unitOf(unit, pod.unitUID) != nil {
+			c.coverages[pod.unitUID] = covered
+		}
 		s := &session{
 			unit:        unit,
 			pod:         pod,
@@ -78,6 +83,11 @@ func (c *Controller) startSessions(
 
 			storedAlarms: c.StoredAlarms,
 			alarmWakeups: make(chan struct{}, 1),
+
+			journal:      c.Journal,
+			coverage:     covered,
+			unitOf:       c.unitOf,
+			eventWakeups: make(chan struct{}, 1),
 		}
 		var desired *runtimeapi.DesiredState
 		if known, ok := c.desiredStates[unit]; ok {

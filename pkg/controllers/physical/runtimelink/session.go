@@ -1,6 +1,7 @@
 package runtimelink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"reflect"
@@ -12,6 +13,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/failure"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -44,6 +46,9 @@ type session struct {
 	clock      clock.WithTicker
 	listening  *listeningClock
 	progresses *progresses
+	journal    Journal
+	coverage   *coverage
+	unitOf     func(types.NamespacedName, types.UID) *v1alpha1.Unit
 	// storedAlarms is Options.StoredAlarms.
 	storedAlarms func(types.NamespacedName) ([]runtimeapi.Alarm, bool)
 	// changed is called without the lock and must not block. distrusted is called after each handshake that failed because of a
@@ -53,8 +58,10 @@ type session struct {
 
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	// wakeups wakes the sender, and alarmWakeups wakes syncAlarms.
-	wakeups, alarmWakeups chan struct{}
+	// wakeups wakes the sender, alarmWakeups wakes syncAlarms, and eventWakeups wakes syncEvents.
+	wakeups, alarmWakeups, eventWakeups chan struct{}
+	// lastEventAt is the result of lastEvent, or nil. Only syncEvents uses it.
+	lastEventAt *time.Time
 	// dismissed has the occurrences of the last DismissAlarms, or nil.
 	dismissed atomic.Pointer[[]string]
 
@@ -65,6 +72,8 @@ type session struct {
 	lease       lease
 	// deletedAt is the time of the first call of end. endingSince is the time at which it requested hold values.
 	deletedAt, endingSince time.Time
+	// replacedAt is the time since which desired states name another active runtime, or zero.
+	replacedAt time.Time
 	// interrupt cancels the current request.
 	interrupt context.CancelFunc
 	reported  runtimeapi.ReportedState
@@ -90,6 +99,7 @@ func (s *session) start(ctx context.Context, desired *runtimeapi.DesiredState) {
 	s.running.Go(func() { failure.GuardLoop(ctx, s.clock, "reported state of "+string(s.pod.uid), unit, s.follow) })
 	s.running.Go(func() { failure.GuardLoop(ctx, s.clock, "desired state of "+string(s.pod.uid), unit, s.send) })
 	s.running.Go(func() { failure.GuardLoop(ctx, s.clock, "alarms of "+string(s.pod.uid), unit, s.syncAlarms) })
+	s.running.Go(func() { failure.GuardLoop(ctx, s.clock, "events of "+string(s.pod.uid), unit, s.syncEvents) })
 }
 
 // stop returns when all goroutines of the session have ended.
@@ -110,6 +120,12 @@ func (s *session) setDesired(desired runtimeapi.DesiredState) {
 	s.desired = &desired
 	if desired.UID == string(s.pod.unitUID) {
 		s.lastDesired = &desired
+		s.coverage.addRun(desired.Run)
+		if desired.ActiveRuntime == string(s.pod.uid) {
+			s.replacedAt = time.Time{}
+		} else if desired.ActiveRuntime != "" {
+			s.replacedAt = cmp.Or(s.replacedAt, s.clock.Now())
+		}
 	}
 	s.wake()
 }
@@ -262,7 +278,11 @@ func (s *session) sendDesired(ctx context.Context) error {
 		return nil
 	}
 
+	asked := s.clock.Now()
 	response, err := s.runtime.Put(ctx, desired)
+	if err == nil && response.Events == runtimeapi.EventsStored {
+		s.cover(asked, false)
+	}
 
 	s.mu.Lock()
 	s.interrupt = nil
@@ -323,6 +343,9 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	s.alarms.receive(&reported)
 	if needsStoredAlarms(&reported) || s.alarms.outdated(&reported) {
 		wakeup.Send(s.alarmWakeups)
+	}
+	if reported.Events == runtimeapi.EventsWaiting {
+		wakeup.Send(s.eventWakeups)
 	}
 	s.lastReportedAt = s.clock.Now()
 	s.hear(reported.Runtime)
@@ -431,10 +454,11 @@ func (s *session) state() Contact {
 	}
 }
 
-// sameReportedState reports whether two reported states are equal except for their times and progress.
+// sameReportedState reports whether two reported states are equal except for their times, progress and events.
 func sameReportedState(a, b runtimeapi.ReportedState) bool {
 	a.Runtime.Time = b.Runtime.Time
 	a.Runtime.Uptime = b.Runtime.Uptime
 	a.Progress = b.Progress
+	a.Events = b.Events
 	return reflect.DeepEqual(a, b)
 }

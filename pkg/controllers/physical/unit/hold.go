@@ -47,6 +47,12 @@ func (d *draft) checkHold() {
 // hold begins a hold with a new episode.
 func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 	d.status.Hold = &v1alpha1.UnitHold{StartedAt: new(d.now), PreviousState: v1alpha1.UnitState(d.state()), Episode: d.newEpisode()}
+	if latch := d.runtime.latch(d.unit); latch.Holds() {
+		// The runtime has held the Unit by itself, maybe while the server was away.
+		if at := reportedTime(latch.At); at.Before(&d.now) && d.status.LastTransitionTime.Before(at) {
+			d.status.Hold.StartedAt = at
+		}
+	}
 	var why []string
 	for _, cause := range causes {
 		if d.addCause(cause) || len(d.status.Hold.Causes) >= v1alpha1.MaxHoldCauses {
@@ -147,7 +153,9 @@ func latchCauses(latch *runtimeapi.Latch) []v1alpha1.UnitHoldCause {
 }
 
 func holdCause(cause runtimeapi.HoldCause, at *metav1.Time) v1alpha1.UnitHoldCause {
-	return v1alpha1.UnitHoldCause{Cause: cause.Cause, Object: cause.Object, DetectedAt: at, Message: cause.Message}
+	return v1alpha1.UnitHoldCause{
+		Cause: cause.Cause, Object: cause.Object, DetectedAt: at, Message: cause.Message, Simultaneous: cause.Simultaneous,
+	}
 }
 
 func messagesOfCauses(causes []v1alpha1.UnitHoldCause) []string {

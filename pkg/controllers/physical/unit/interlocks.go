@@ -43,6 +43,7 @@ func (d *draft) tripped() []v1alpha1.TrippedInterlock {
 // storableTrip returns a reported trip in a form that a status can store. The runtime may be compromised.
 func storableTrip(trip v1alpha1.TrippedInterlock) v1alpha1.TrippedInterlock {
 	trip.Name = notice.Printable(trip.Name, maxReportedName)
+	trip.BlindTag = notice.Printable(trip.BlindTag, maxReportedName)
 	trip.Message = notice.Printable(trip.Message, maxReportedText)
 	if trip.TrippedAt != nil {
 		trip.TrippedAt = reportedTime(trip.TrippedAt.Time)

@@ -26,7 +26,14 @@ type interlock struct {
 	// trip is set while the interlock is tripped. It stays until a verdict has reported it, so that a short trip is not lost.
 	trip     *v1alpha1.TrippedInterlock
 	tripAt   time.Time
+	onset    onset
 	reported bool
+}
+
+// onset is when an interlock has tripped at the equipment.
+type onset struct {
+	// since is when its condition began. It tripped between earliest and latest: readings show no more.
+	since, earliest, latest time.Time
 }
 
 func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) *interlock {
@@ -53,11 +60,12 @@ func (i *interlock) missed(change values.Reading) bool {
 }
 
 // setTripped trips the interlock, unless it already is. So the message keeps the first value.
-func (i *interlock) setTripped(now time.Time, message string) {
+func (i *interlock) setTripped(now time.Time, at onset, message, blindTag string) {
 	if i.trip == nil {
 		since := metav1.NewTime(now).Rfc3339Copy()
-		i.trip = &v1alpha1.TrippedInterlock{Name: i.name, Message: message, TrippedAt: &since}
+		i.trip = &v1alpha1.TrippedInterlock{Name: i.name, Message: message, TrippedAt: &since, BlindTag: blindTag}
 		i.tripAt = now
+		i.onset = at
 		i.reported = false
 	}
 }

@@ -5,6 +5,7 @@ package conditions
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"sync"
@@ -17,6 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/events"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/internal/notify"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -33,6 +35,8 @@ type Run struct {
 	Manual *v1alpha1.ManualRun
 	// Override is true if the last START or RESTART had spec.override.
 	Override bool
+	// Bypasses has the end of the bypass of each bypassed interlock.
+	Bypasses map[string]time.Time
 }
 
 // Verdict is the state of the conditions of a Unit at one moment.
@@ -56,9 +60,10 @@ type Monitor struct {
 	// Changes notifies when Judge may have another result.
 	Changes notify.Broadcaster
 
-	store *values.Store
-	clock clock.Clock
-	reads sync.WaitGroup
+	store  *values.Store
+	clock  clock.Clock
+	events *events.Log
+	reads  sync.WaitGroup
 
 	mu  sync.Mutex
 	set *values.Set
@@ -88,11 +93,17 @@ type Monitor struct {
 	// previous has the delays of a previous runtime by name, and previousCounter its counter, until the next verdict.
 	previous        map[string]previousDelay
 	previousCounter *runtimeapi.Counter
+	// firstTripBy is the time by which the last first cause of a hold had tripped.
+	firstTripBy time.Time
+	recorded    map[string]recordedTrip
 }
 
-// New returns a Monitor that observes a store.
-func New(store *values.Store, c clock.Clock) *Monitor {
-	m := &Monitor{store: store, clock: c, set: &values.Set{Config: &config.Config{}}, reading: map[*values.Device]bool{}}
+// New returns a Monitor that observes a store, and records the trips of interlocks in a log.
+func New(store *values.Store, c clock.Clock, log *events.Log) *Monitor {
+	m := &Monitor{
+		store: store, clock: c, events: log, set: &values.Set{Config: &config.Config{}},
+		reading: map[*values.Device]bool{}, recorded: map[string]recordedTrip{},
+	}
 	store.AddObserver(m.observe)
 	store.AddChangeObserver(m.observeChanges)
 	return m
@@ -157,6 +168,9 @@ func (m *Monitor) apply(set *values.Set) {
 	m.interlocks = interlocks
 	m.logic = logic
 	m.set = set
+	maps.DeleteFunc(m.recorded, func(name string, _ recordedTrip) bool {
+		return set.Config.Hash != "" && !slices.ContainsFunc(m.holding(), func(i *interlock) bool { return i.name == name })
+	})
 }
 
 // holding returns the conditions that can hold the Unit: the interlocks and completeWhen.
@@ -194,7 +208,8 @@ func (m *Monitor) observeChanges(changes []values.Reading) {
 		}
 		for _, i := range m.interlocks {
 			if i.trip == nil && i.armed(m.run) && i.missed(change) {
-				i.setTripped(m.clock.Now(), m.describeValue(i.comparisons[0], change.Value))
+				now := m.clock.Now()
+				i.setTripped(now, onset{change.At, change.At, now}, m.describeValue(i.comparisons[0], change.Value), "")
 				m.Changes.Notify()
 			}
 		}
@@ -212,7 +227,8 @@ func (m *Monitor) record(readings []values.Reading) {
 	}
 	for _, i := range m.interlocks {
 		if i.record(readings) && i.met() && i.armed(m.run) && i.trip == nil {
-			i.setTripped(m.clock.Now(), m.describe(&i.watch))
+			delay := i.condition.Delay()
+			i.setTripped(m.clock.Now(), onset{i.since, i.falseAt.Add(delay), i.since.Add(delay)}, m.describe(&i.watch), "")
 		}
 	}
 	if c := m.completion; c != nil {
@@ -277,7 +293,9 @@ func (m *Monitor) Judge(run Run) Verdict {
 	}
 	ordered := slices.Clone(m.holding())
 	slices.SortStableFunc(ordered, func(a, b *interlock) int { return a.tripAt.Compare(b.tripAt) })
+	m.markSimultaneous(ordered, now)
 	for _, i := range ordered {
+		m.recordTrip(i, now)
 		if i.trip != nil {
 			i.reported = true
 			verdict.Tripped = append(verdict.Tripped, *i.trip)
@@ -375,7 +393,8 @@ func (m *Monitor) update(i *interlock, armed bool, now time.Time) {
 			i.tolerated = false
 			i.trip = nil
 		}
-		i.setTripped(now, fmt.Sprintf("%s has had no good value for %s (%s)", key.Path(), faultTime, problem))
+		message := fmt.Sprintf("%s has had no good value for %s (%s)", key.Path(), faultTime, problem)
+		i.setTripped(now, onset{now, now, now}, message, key.Path())
 	case problem != "":
 		m.qualityDue = earliest(m.qualityDue, now.Add(remaining))
 	}

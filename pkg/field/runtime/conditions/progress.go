@@ -53,6 +53,11 @@ func (m *Monitor) Continue(previous runtimeapi.PreviousProgress) {
 	for _, d := range previous.Delays {
 		m.previous[d.Name] = previousDelay{condition: d.Condition, from: until.Add(-d.Elapsed), until: until, receivedAt: now}
 	}
+	for _, name := range previous.Tripped {
+		if m.recorded[name].by == nil {
+			m.recorded[name] = recordedTrip{tripped: true, inheritedAt: now}
+		}
+	}
 }
 
 // continueProgress gives each condition its previous delay, and the counter its history, as soon as there is a config.
@@ -75,7 +80,7 @@ func (m *Monitor) continueProgress() {
 func (m *Monitor) Progress() runtimeapi.Progress {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	progress := runtimeapi.Progress{Counter: m.previousCounter}
+	progress := runtimeapi.Progress{Counter: m.previousCounter, Tripped: m.recordedAsTripped()}
 	if m.counter != nil && progress.Counter == nil {
 		progress.Counter = new(m.counter.Counter)
 	}

@@ -46,6 +46,8 @@ type watch struct {
 	wasFalse bool
 	// falseSince is the first reading from which a comparison has been false, or zero.
 	falseSince time.Time
+	// falseAt is the last time at which a comparison was known to be false, or else began.
+	falseAt time.Time
 	// requestedAt is the time of the last extra reading.
 	requestedAt time.Time
 	// previous is the delay of a previous runtime until the next usable reading, or nil. continued is true after that reading.
@@ -64,7 +66,7 @@ type input struct {
 }
 
 func newWatch(condition *v1alpha1.TagCondition, now time.Time) watch {
-	w := watch{condition: condition, comparisons: condition.Comparisons(), began: now}
+	w := watch{condition: condition, comparisons: condition.Comparisons(), began: now, falseAt: now}
 	for _, c := range w.comparisons {
 		for _, tag := range []string{c.Tag, c.LimitTag()} {
 			if key := runtimeapi.ParseTagKey(tag); len(w.inputs) == 0 || (tag != "" && w.input(key) == nil) {
@@ -181,6 +183,7 @@ func (w *watch) evaluate() {
 	switch gap := oldest.Sub(w.readAt); {
 	case !matches:
 		w.since = time.Time{}
+		w.falseAt = oldest
 	case w.since.IsZero():
 		w.since = newest
 	case gap > max(gapPeriods*period, minGap) && !w.countsGaps:

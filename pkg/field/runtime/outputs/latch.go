@@ -95,14 +95,18 @@ func (m *mode) causeOfLatch(found findings, now time.Time) *runtimeapi.Latch {
 		return &runtimeapi.Latch{Causes: []runtimeapi.HoldCause{{Cause: cause, Object: object, Message: message}}}
 	}
 	verdict := found.verdict
-	first := slices.IndexFunc(verdict.Tripped, func(i v1alpha1.TrippedInterlock) bool {
-		return !m.desired.Bypassed(i.Name, now) && !slices.Contains(verdict.Tolerated, i.Name)
-	})
+	// The hold may disarm some of them, so the latch needs all.
+	var trips []runtimeapi.HoldCause
+	for _, trip := range verdict.Tripped {
+		if !m.desired.Bypassed(trip.Name, now) && !slices.Contains(verdict.Tolerated, trip.Name) {
+			trips = append(trips, runtimeapi.CauseOfTrip(trip))
+		}
+	}
 	switch manual := m.desired.Manual(); {
 	case !m.holdable():
 		return nil
-	case first >= 0:
-		return &runtimeapi.Latch{Causes: []runtimeapi.HoldCause{runtimeapi.CauseOfTrip(verdict.Tripped[first])}}
+	case len(trips) > 0:
+		return &runtimeapi.Latch{Causes: trips}
 	case verdict.CounterFall != "":
 		return hold(v1alpha1.HoldCauseInterlock, v1alpha1.ObjectCompleteWhen, "completeWhen: "+verdict.CounterFall)
 	case m.failedToStart():

@@ -109,6 +109,7 @@ func (m *mode) run() conditions.Run {
 	if m.desired == nil {
 		return run
 	}
+	run.Bypasses = m.desired.Bypasses
 	if stored := m.desired.Run; stored != nil {
 		run.Parameters = stored.Parameters
 		if !stored.ManualOnly {
@@ -213,6 +214,7 @@ func (o *Outputs) update(change func(*mode)) {
 	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
 	o.options.SetRunning(desired.State == isa88.Running)
 	o.options.Events.Observe(m.isActive() && m.config.Hash != "", m.switchedOver, ptr.Deref(desired.Run, v1alpha1.UnitRun{}).ID)
+	o.recordResult(&before)
 	m.skipped = map[runtimeapi.TagKey]bool{}
 	for _, key := range desired.Skipped {
 		m.skipped[key] = true

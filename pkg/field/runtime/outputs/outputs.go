@@ -94,6 +94,8 @@ type plan struct {
 	devices       map[string]*values.Device
 	writers       map[string]*writer
 	sortedWriters []*writer
+	// keyTags are the tags in the result of a run.
+	keyTags []*config.Tag
 }
 
 // New returns Outputs without a config. It loads the desired state and the latches from the state file.
@@ -123,7 +125,7 @@ func New(options Options) *Outputs {
 // Apply replaces the hold plan. When it returns, nothing more is sent to previous devices.
 func (o *Outputs) Apply(set *values.Set) {
 	previous := o.mode().writers
-	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}}
+	next := &plan{config: set.Config, devices: set.Devices, writers: map[string]*writer{}, keyTags: keyTagsOf(set.Config)}
 	written := config.ByModule(config.Filter(set.Config.Tags, func(t *config.Tag) bool { return t.Writable() || t.HoldValue != nil }))
 	for _, name := range slices.Sorted(maps.Keys(written)) {
 		if next.writers[name] = previous[name]; previous[name] == nil {

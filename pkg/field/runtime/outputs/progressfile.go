@@ -39,7 +39,7 @@ func (o *Outputs) saveProgress(ctx context.Context) {
 	exists := true
 	for notify.Wait(ctx, o.options.Clock, progressPeriod, nil) {
 		saved := savedProgress{At: o.options.Clock.Now(), Progress: o.options.Conditions.Progress()}
-		if len(saved.Delays) == 0 && saved.Counter == nil {
+		if len(saved.Delays)+len(saved.Tripped) == 0 && saved.Counter == nil {
 			if exists {
 				_ = os.Remove(path)
 			}

@@ -66,11 +66,13 @@ func (o *Outputs) execute(ctx context.Context, m *mode) {
 		}
 		var err error
 		var written *writeResult
+		event := runtimeapi.Event{Type: v1alpha1.RecordStep, Action: string(e.Name), At: o.now()}
 		if step.Write != nil {
-			written = new(o.writeStep(ctx, m.epoch, name, step.Write))
+			written = new(o.writeStep(ctx, m.epoch, name, step, event))
 			err = written.stepError()
 		} else {
 			err = o.waitStep(ctx, step, e.Name.EndsWithHoldValues())
+			o.recordStep(ctx, event, step, false, err)
 		}
 		if ctx.Err() != nil {
 			return
@@ -133,7 +135,8 @@ func (o *Outputs) repeat(ctx context.Context, m *mode) bool {
 		if t == nil || !due[t.IOModule] {
 			continue
 		}
-		result := o.writeStep(ctx, m.epoch, v1alpha1.SequenceStop, steps[i].Write)
+		event := runtimeapi.Event{Type: v1alpha1.RecordStop, Action: v1alpha1.ActionCommand}
+		result := o.writeStep(ctx, m.epoch, v1alpha1.SequenceStop, &steps[i], event)
 		o.options.Log.Info("Stop command", "tag", t.Path(), "value", steps[i].Write.Value, "outcome", result.outcome())
 		if result.response != accepted || m.lastCommand(steps, t.IOModule) == i {
 			o.locked(func() { r.record(t.IOModule, result, o.now()) })
@@ -192,14 +195,30 @@ func (p *plan) target(key runtimeapi.TagKey) (*config.Tag, *values.Device, error
 	}
 }
 
-// writeStep executes a step of a sequence that writes, and waits for the end of its pulse.
-func (o *Outputs) writeStep(ctx context.Context, e *epoch, sequence v1alpha1.SequenceName, step *v1alpha1.WriteStep) writeResult {
+// writeStep executes a step of a sequence that writes, records it as an event, and waits for the end of its pulse.
+func (o *Outputs) writeStep(
+	ctx context.Context, e *epoch, sequence v1alpha1.SequenceName, step *v1alpha1.Step, event runtimeapi.Event,
+) writeResult {
 	m := o.mode()
+	r := &request{kind: kindStep, value: step.Write.Value, epoch: e, forHold: sequence.EndsWithHoldValues(), needsLease: true}
+	result := o.sendStep(ctx, m, sequence, step.Write, r)
+	event.At = r.sentAt
+	if result.response != notSent || event.Type == v1alpha1.RecordStep {
+		o.recordStep(ctx, event, step, result.uncertain(), result.stepError())
+	}
+	if result.response != accepted || r.tag.Pulse == 0 {
+		return result
+	}
+	return m.writers[r.tag.IOModule].awaitPulse(ctx, r.tag, r.tag.Pulse+stepTime(m.devices[r.tag.IOModule], m))
+}
+
+// sendStep completes the request of a step, checks it, and sends it.
+func (o *Outputs) sendStep(ctx context.Context, m *mode, sequence v1alpha1.SequenceName, step *v1alpha1.WriteStep, r *request) writeResult {
 	t, d, err := m.target(runtimeapi.ParseTagKey(step.Tag))
 	if err != nil {
 		return invalid(reasonNotWritable, "%w", err)
 	}
-	r := &request{kind: kindStep, tag: t, value: step.Value, epoch: e, forHold: sequence.EndsWithHoldValues(), needsLease: true}
+	r.tag = t
 	switch {
 	case sequence.Stops() && t.Role != v1alpha1.TagRoleCommand && !m.stops(t, step.Value):
 		return invalid(reasonNotWritable, "a stop sequence writes only Commands and hold values")
@@ -219,12 +238,7 @@ func (o *Outputs) writeStep(ctx context.Context, e *epoch, sequence v1alpha1.Seq
 	if err := t.CheckRange(step.Value, slices.Concat(t.Limits, limits)); err != nil {
 		return invalid(reasonOutOfRange, "%w", err)
 	}
-	w := m.writers[t.IOModule]
-	result := w.submit(during, d, r)
-	if result.response != accepted || t.Pulse == 0 {
-		return result
-	}
-	return w.awaitPulse(ctx, t, t.Pulse+stepTime(d, m))
+	return m.writers[t.IOModule].submit(during, d, r)
 }
 
 // awaitPulse waits until the pulse of a Command has ended. It fails if that is refused, or gets no answer twice or within a time.

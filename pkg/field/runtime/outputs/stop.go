@@ -131,6 +131,10 @@ func (o *Outputs) isOverdue(at time.Time) bool {
 func (o *Outputs) contradict(tag runtimeapi.TagKey, message string, at time.Time) {
 	if o.stop.failed == nil && o.current.isActive() && o.isOverdue(at) {
 		o.stop.failed = &v1alpha1.FailedStop{ID: o.options.NewID(), Tag: tag.Path(), Message: message}
+		o.options.Events.Add(runtimeapi.Event{
+			Type: v1alpha1.RecordHold, Action: v1alpha1.ReasonStopFailed, At: at, Subject: tag.Path(), Message: message,
+			CorrelationID: o.stop.failed.ID,
+		})
 		o.options.Log.Info("The stop has failed; the watchdogs stay stopped until CLEAR", "id", o.stop.failed.ID, "message", message)
 		o.options.Conditions.Changes.Notify()
 	}

@@ -78,6 +78,8 @@ type request struct {
 	ctx  context.Context
 	at   time.Time
 	done chan writeResult
+	// sentAt is when the write was given to a driver, or zero.
+	sentAt time.Time
 }
 
 // writeResult is the result of a write. err is nil if the device accepted the value.
@@ -340,6 +342,7 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 		defer cancel()
 	}
 	sentAt := w.now()
+	r.sentAt = sentAt
 	d := w.device
 	err = d.Try(ctx, 0, func(ctx context.Context) (err error) {
 		// If the driver panics, its write has no known result.
@@ -349,6 +352,9 @@ func (w *writer) send(ctx context.Context, path driver.Device, r *request) (resu
 	})
 	if r.needsLease && w.device.Module().Shared && driver.MaybeDone(err) {
 		w.probeBusyUntil = sentAt.Add(max(probeWriteTime, w.device.CallTime(0)))
+	}
+	if err == nil && r.kind == kindHold {
+		w.recordHoldValue(r)
 	}
 	if err == nil && r.kind != kindRefresh {
 		w.options.Store.RecordWritten(t.TagKey, raw)

@@ -36,6 +36,15 @@ func (s *server) putAlarms(_ context.Context, body []byte) (any, *wire.Error) {
 	return struct{}{}, s.Unit.ResumeAlarms(stored.Alarms)
 }
 
+// putEventCursor confirms events, and returns the next ones.
+func (s *server) putEventCursor(_ context.Context, body []byte) (any, *wire.Error) {
+	var cursor runtimeapi.EventCursor
+	if err := json.Unmarshal(body, &cursor); err != nil {
+		return nil, wire.Invalid(err.Error())
+	}
+	return s.Unit.Events(cursor), nil
+}
+
 // putTags writes users' values. It refuses unknown fields, because they may change what the write means.
 func (s *server) putTags(ctx context.Context, body []byte) (any, *wire.Error) {
 	var request runtimeapi.WriteRequest

@@ -90,6 +90,8 @@ type ReportedState struct {
 	// AlarmsKnown is false until the runtime has got the stored alarms, and after it has stepped down. Until then, a missing alarm has not
 	// ended.
 	AlarmsKnown bool `json:"alarmsKnown,omitempty"`
+	// Events shows whether events wait at EventsPath. A change of it is no change of the reported state.
+	Events EventState `json:"events,omitempty"`
 	// Publishing is nil if the runtime has no settings for MQTT.
 	Publishing *Publishing `json:"publishing,omitempty"`
 }
@@ -112,6 +114,8 @@ type Progress struct {
 	Counter *Counter `json:"counter,omitempty"`
 	// FromHold is true if the Outputs have had their hold values since the Unit was Idle. Those that were not written since still do.
 	FromHold bool `json:"fromHold,omitempty"`
+	// Tripped are the interlocks whose last event is their trip.
+	Tripped []string `json:"tripped,omitempty"`
 	// StopTimeLeft is what remains of safeWithin while the Unit holds.
 	StopTimeLeft time.Duration `json:"stopTimeLeft,omitempty"`
 }

@@ -1,0 +1,131 @@
+package runtimelink
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
+)
+
+const (
+	// eventRate and eventBurst limit the events of a Unit, in bytes. Otherwise a compromised pod could flood the journal.
+	eventRate  = 2 << 10
+	eventBurst = 4 << 20
+	// maxRuns is the number of recent runs that events may name.
+	maxRuns = 64
+	// A switchover may take maxSwitchover. The previous runtime then has handoverTime to report its last events.
+	maxSwitchover = 2 * time.Second
+	handoverTime  = 10 * time.Second
+	// firstPodTime is the time after the creation of a Unit in which its first pod is created.
+	firstPodTime = 10 * time.Second
+)
+
+// coverage is how far the journal has the events of a Unit. All its sessions share it, and it outlives their pods.
+type coverage struct {
+	limit *rate.Limiter
+
+	mu sync.Mutex
+	// until is the time before which each event is stored or in a stored gap. It is zero until a runtime has shown that to this leader.
+	until time.Time
+	// ended is true if the last runtime has reported its last event.
+	ended bool
+	runs  []string
+}
+
+func newCoverage() *coverage { return &coverage{limit: rate.NewLimiter(eventRate, eventBurst)} }
+
+// delay returns how long to wait after events of a size.
+func (c *coverage) delay(size int, now time.Time) time.Duration {
+	return c.limit.ReserveN(now, min(size, eventBurst)).DelayFrom(now)
+}
+
+// addRun allows events to name a run. It may be nil.
+func (c *coverage) addRun(run *v1alpha1.UnitRun) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if run != nil && !slices.Contains(c.runs, run.ID) {
+		c.runs = append(c.runs[max(len(c.runs)+1-maxRuns, 0):], run.ID)
+	}
+}
+
+func (c *coverage) hasRun(id string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Contains(c.runs, id)
+}
+
+// cover records that the journal has the events of this runtime before a time, and whether these were its last.
+func (s *session) cover(until time.Time, ended bool) {
+	s.mu.Lock()
+	until = times.Earlier(until, cmp.Or(s.replacedAt, until))
+	s.mu.Unlock()
+	c := s.coverage
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if until.After(c.until) || (ended && until.Equal(c.until)) {
+		c.until = until
+		c.ended = ended
+	}
+}
+
+// gapBefore returns the gap before a runtime began to observe its Unit, or an empty event if there is none.
+func (s *session) gapBefore(ctx context.Context, began runtimeapi.Event, unitCreated time.Time) (gap runtimeapi.Event, err error) {
+	s.coverage.mu.Lock()
+	from := times.Later(s.coverage.until, began.At)
+	ended := s.coverage.ended
+	s.coverage.mu.Unlock()
+	if began.Outcome == runtimeapi.OutcomeSwitchover {
+		if ended && began.Until.Sub(from) < maxSwitchover {
+			return gap, nil
+		}
+		if !ended && s.clock.Since(began.Until) < handoverTime {
+			return gap, errors.New("the previous runtime has not reported its last events yet")
+		}
+	}
+	if from.IsZero() {
+		if from, err = s.lastEvent(ctx, began.Until); err != nil {
+			return gap, err
+		}
+	}
+	isFirst := from.IsZero() && s.pod.created.Sub(unitCreated) < firstPodTime
+	if isFirst || !from.Before(began.Until) {
+		return gap, nil
+	}
+	return runtimeapi.Event{
+		ID: began.ID, Type: v1alpha1.RecordGap, Action: v1alpha1.ActionUnobserved, At: cmp.Or(from, unitCreated), Until: began.Until,
+		Message: "No runtime observed the Unit, or its events were lost.",
+	}, nil
+}
+
+// lastEvent returns the time of the last stored event of the Unit before a time, or zero if it is not among the newest records.
+// It asks the database once, because a compromised runtime could begin any number of times.
+func (s *session) lastEvent(ctx context.Context, before time.Time) (time.Time, error) {
+	if s.lastEventAt != nil {
+		return *s.lastEventAt, nil
+	}
+	page, err := s.journal.List(ctx, journal.Query{
+		Namespace: s.unit.Namespace, Before: before, NewestFirst: true,
+		Conditions: []journal.Condition{{Field: v1alpha1.RecordUnitField, Value: s.unit.Name}},
+	})
+	if err != nil {
+		return time.Time{}, err
+	}
+	s.lastEventAt = &time.Time{}
+	for _, entry := range page.Entries {
+		if strings.HasPrefix(string(entry.UID), eventPrefix+string(s.pod.unitUID)) {
+			*s.lastEventAt = entry.OccurredAt.Time
+			break
+		}
+	}
+	return *s.lastEventAt, nil
+}

@@ -1,0 +1,160 @@
+package runtimelink
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/klog/v2"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/field/wire"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
+)
+
+const (
+	// eventPause is the shortest time between two requests for the events of a runtime. They gather meanwhile.
+	eventPause = 200 * time.Millisecond
+	// maxEventText limits each text of an event.
+	maxEventText = 1024
+	// eventPrefix begins the UIDs of the records of events.
+	eventPrefix = "event/"
+)
+
+// Journal stores the events of runtimes, such as *journal.Journal.
+type Journal interface {
+	journal.Recorder
+	Store(ctx context.Context, records ...*v1alpha1.JournalRecord) error
+	List(ctx context.Context, query journal.Query) (journal.Page, error)
+}
+
+// eventActions returns the records that a runtime may add.
+func eventActions() map[v1alpha1.RecordType][]string {
+	return map[v1alpha1.RecordType][]string{
+		v1alpha1.RecordInterlock: {v1alpha1.ActionTripped, v1alpha1.ActionCleared},
+		v1alpha1.RecordAlarm:     {v1alpha1.ActionBegan, v1alpha1.ActionEnded},
+		v1alpha1.RecordStep:      {"start", "restart", "hold", "stop", "abort", "complete", "reset"},
+		v1alpha1.RecordStop:      {v1alpha1.ActionHoldValues, v1alpha1.ActionCommand},
+		v1alpha1.RecordRun:       {v1alpha1.ActionResult},
+		v1alpha1.RecordHold:      {v1alpha1.ReasonStopFailed},
+		v1alpha1.RecordDevice:    {string(v1alpha1.ModuleFault), string(v1alpha1.ModuleOnline)},
+		v1alpha1.RecordGap:       {v1alpha1.ActionUnobserved},
+	}
+}
+
+// syncEvents brings the events of the runtime into the journal. It has its own goroutine, so it delays no hold.
+func (s *session) syncEvents(ctx context.Context) {
+	log := klog.FromContext(ctx).WithValues("unit", klog.KRef(s.unit.Namespace, s.unit.Name), "address", s.pod.address)
+	var cursor runtimeapi.EventCursor
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.eventWakeups:
+		}
+		for more := true; more; {
+			size, err := s.exchangeEvents(ctx, &cursor)
+			if err != nil && ctx.Err() == nil {
+				log.V(1).Info("Could not store the events of the runtime", "err", err.Error())
+			}
+			// The next request confirms the events. After an error, the next heartbeat is the next attempt.
+			more = err == nil && size > 0
+			if !wire.Sleep(ctx, s.clock, max(eventPause, s.coverage.delay(size, s.clock.Now()))) {
+				return
+			}
+		}
+	}
+}
+
+// exchangeEvents stores the events after a cursor, and advances it. It returns their size.
+func (s *session) exchangeEvents(ctx context.Context, cursor *runtimeapi.EventCursor) (size int, err error) {
+	unit := s.unitOf(s.unit, s.pod.unitUID)
+	s.mu.Lock()
+	replacedAt := s.replacedAt
+	awaitsDesired := unit != nil && s.lastDesired == nil
+	s.mu.Unlock()
+	if awaitsDesired {
+		// It has the run, and names the active runtime.
+		return 0, nil
+	}
+	asked := s.clock.Now()
+	list, err := s.runtime.Events(ctx, *cursor)
+	if err != nil {
+		return 0, err
+	}
+	now := s.clock.Now()
+	created := s.pod.created
+	if unit != nil {
+		created = unit.CreationTimestamp.Time
+	}
+	// The runtime has read its clock between the request and the response. A correct clock needs no correction.
+	answered := times.Earlier(times.Later(list.Time, asked), now)
+	corrected := func(t time.Time) time.Time {
+		if t.IsZero() {
+			return t
+		}
+		return times.Earlier(times.Later(answered.Add(t.Sub(list.Time)), created), now)
+	}
+	var records []*v1alpha1.JournalRecord
+	ended := false
+	for _, e := range list.Events[:min(len(list.Events), runtimeapi.MaxEvents)] {
+		size += e.Size()
+		e.At = corrected(e.At)
+		e.Until = corrected(e.Until)
+		if e.Type == v1alpha1.RecordGap && e.Action == v1alpha1.ActionBegan {
+			if e, err = s.gapBefore(ctx, e, created); err != nil {
+				return 0, err
+			}
+		}
+		ended = e.Type == v1alpha1.RecordGap && e.Action == v1alpha1.ActionEnded
+		if slices.Contains(eventActions()[e.Type], e.Action) && !successorRecords(e, replacedAt) {
+			records = append(records, s.recordOf(e))
+		}
+	}
+	if err := s.journal.Store(ctx, records...); err != nil {
+		if s.state().Terminating {
+			// The runtime cannot wait for the database.
+			s.journal.Record(records...)
+		}
+		return 0, err
+	}
+	if size > 0 {
+		s.cover(corrected(list.CompleteUntil), ended)
+	}
+	*cursor = list.Next
+	return size, nil
+}
+
+// successorRecords reports whether an event is an observation of a runtime that did not know that it was replaced. Its writes are its own.
+func successorRecords(e runtimeapi.Event, replacedAt time.Time) bool {
+	begins := e.Type == v1alpha1.RecordAlarm && e.Action == v1alpha1.ActionBegan
+	observed := begins || e.Type == v1alpha1.RecordInterlock || e.Type == v1alpha1.RecordDevice
+	return observed && !replacedAt.IsZero() && e.At.After(replacedAt)
+}
+
+// recordOf returns the record of an event. The runtime may be compromised, so it can write only about its own Unit.
+func (s *session) recordOf(e runtimeapi.Event) *v1alpha1.JournalRecord {
+	text := func(reported string) string { return notice.Printable(reported, maxEventText) }
+	record := &v1alpha1.JournalRecord{
+		ObjectMeta: metav1.ObjectMeta{Namespace: s.unit.Namespace, UID: eventPrefix + s.pod.unitUID + "/" + types.UID(e.ID)},
+		Object:     &v1alpha1.RecordObject{Kind: "Unit", Name: s.unit.Name, UID: s.pod.unitUID},
+		Unit:       s.unit.Name, OccurredAt: metav1.NewMicroTime(e.At), Type: e.Type, Action: e.Action, Count: max(e.Count, 0),
+		Subject: text(e.Subject), Outcome: text(e.Outcome), Message: text(e.Message), CorrelationID: text(e.CorrelationID),
+		Priority: v1alpha1.AlarmPriority(text(string(e.Priority))),
+	}
+	if s.coverage.hasRun(e.RunID) {
+		record.RunID = e.RunID
+	}
+	if !e.Until.IsZero() {
+		record.Until = new(metav1.NewMicroTime(times.Later(e.Until, e.At)))
+	}
+	for _, change := range e.Changes {
+		record.Changes = append(record.Changes, v1alpha1.RecordChange{Field: text(change.Field), To: text(change.To)})
+	}
+	return record
+}

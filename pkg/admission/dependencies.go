@@ -30,6 +30,8 @@ type Dependencies struct {
 	ClusterSecrets *bundle.Store
 	// Budget is a plugin itself. The watch caches charge it, so it exists before the others.
 	Budget *NamespaceBudget
+	// CheckJournalBudget returns an error if a user has caused too many records in a namespace.
+	CheckJournalBudget func(namespace, user string) error
 	// LoopbackMachines allows machines at loopback addresses, for simulated machines.
 	LoopbackMachines bool
 }

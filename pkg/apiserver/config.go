@@ -309,6 +309,8 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 		ClusterSecrets:   server.bundles,
 		Budget:           server.budget,
 		LoopbackMachines: settings.LoopbackMachines,
+
+		CheckJournalBudget: settings.Journal.CheckBudget,
 	}, config.AdmissionControl)
 	config.Authentication.Authenticator = recogniseFrontProxy(config.Authentication.Authenticator,
 		config.Authentication.RequestHeaderConfig)

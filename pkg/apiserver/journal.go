@@ -4,14 +4,20 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/tools/cache"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
-// journalAlarmDelay is how long writes to the journal may fail without an alarm. Records wait in memory for longer than that.
-const journalAlarmDelay = 30 * time.Second
+const (
+	// journalAlarmDelay is how long writes to the journal may fail without an alarm. Records wait in memory for longer than that.
+	journalAlarmDelay = 30 * time.Second
+	// lossAlarmTime is how long a loss of records is an active alarm.
+	lossAlarmTime = 24 * time.Hour
+)
 
 // NamespaceUID returns the UID of a namespace from the cache, or "".
 func (s *Server) NamespaceUID(name string) types.UID {
@@ -22,18 +28,41 @@ func (s *Server) NamespaceUID(name string) types.UID {
 	return namespace.UID
 }
 
-// journalProblems returns the alarms of the journal. They lack the error, because it changes and names the database.
-func journalProblems(health journal.Health, now time.Time) []isa18.Problem {
-	problem := isa18.Problem{Reason: isa18.ReasonJournalFailed, Priority: v1alpha1.AlarmMedium}
-	switch {
-	case health.Err != nil && now.Sub(health.FailingSince) >= journalAlarmDelay:
-		problem.Summary = "The journal cannot store records"
-		problem.Instruction = "Check its database and the server's log."
-	case health.NearlyFull():
-		problem.Summary = "The journal is nearly full and deletes records early"
-		problem.Instruction = "Free its disk, raise --journal-max-bytes, or lower --journal-max-age."
-	default:
-		return nil
+// sites returns the namespaces that have Units.
+func (s *Server) sites() []string {
+	return s.Informers.Physical().V1alpha1().Units().Informer().GetIndexer().ListIndexFuncValues(cache.NamespaceIndex)
+}
+
+// journalProblems returns the alarms of the journal. They lack the error, because it changes and names the database. The sites get the
+// alarm of a loss too, because their operators may not see the server's namespace.
+func journalProblems(health journal.Health, sites []string, now time.Time) (problems []isa18.Problem) {
+	raise := func(namespace, reason, summary, instruction string) {
+		problems = append(problems, isa18.Problem{
+			Namespace: namespace, Reason: reason, Priority: v1alpha1.AlarmMedium, Summary: summary, Instruction: instruction,
+		})
 	}
-	return []isa18.Problem{problem}
+	if health.Err != nil && now.Sub(health.FailingSince) >= journalAlarmDelay {
+		raise("", isa18.ReasonJournalFailed, "The journal cannot store records", "Check its database and the server's log.")
+	}
+	// A clock that has stepped back must not keep an alarm for years.
+	recent := func(at time.Time) bool { return now.Sub(at).Abs() < lossAlarmTime }
+	if recent(health.LostAt) {
+		const summary = "The journal may have lost records"
+		raise("", isa18.ReasonJournalLost, summary,
+			"Check its disk. Add its last good backup with fieldplane-apiserver snapshot restore-journal.")
+		for _, site := range sites {
+			raise(site, isa18.ReasonRecordsLost, summary, "Ask the administrator to restore the journal before you rely on its reports.")
+		}
+	}
+	trimmed := sets.New[string]()
+	for _, share := range health.Shares {
+		if recent(share.TrimmedAt) {
+			trimmed.Insert(share.Namespace)
+		}
+	}
+	for _, namespace := range sets.List(trimmed) {
+		raise(namespace, isa18.ReasonJournalTrimmed, "The journal deletes records early",
+			"Export the journal, and find what fills it. Ask the administrator to check --journal-max-bytes, the disk and the clock.")
+	}
+	return problems
 }

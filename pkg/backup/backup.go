@@ -1,7 +1,8 @@
 // Package backup keeps encrypted snapshots of an etcd or of the journal on a volume or in S3 (L-07).
 //
 // A target has one folder for each etcd and each journal. A backup is two files in it: TIME.db.age is the snapshot, encrypted with age,
-// and TIME.db.age.sha256 is the checksum of that file in the format of sha256sum. A backup exists only if both exist.
+// and TIME.db.age.sha256 is the checksum of that file in the format of sha256sum. A backup exists only if both exist. While a
+// third file TIME.db.age.keep exists, the server does not delete the backup.
 package backup
 
 import (
@@ -19,6 +20,7 @@ const (
 	timeFormat     = "20060102T150405Z"
 	snapshotSuffix = ".db.age"
 	checksumSuffix = ".sha256"
+	keepSuffix     = ".keep"
 
 	storePrefix   = "store-"
 	journalPrefix = "journal-"
@@ -48,15 +50,16 @@ func RequestedFolder(folder string) string { return folder + "-requested" }
 // IsOfStore reports whether a name is that of a backup of fieldplane's store.
 func IsOfStore(name string) bool { return strings.HasPrefix(name, storePrefix) }
 
-// NewestOfJournal returns the name of the newest backup of the journal that belongs to a backup of the store, or "" if there is none.
-func NewestOfJournal(ctx context.Context, target Target, ofStore string) (string, error) {
+// OfJournal returns the backups of the journal that belong to a backup of the store: the newest one, and then the kept ones.
+func OfJournal(ctx context.Context, target Target, ofStore string) (names []string, err error) {
 	installation, _, _ := strings.Cut(strings.TrimPrefix(ofStore, storePrefix), "/")
 	files, err := target.list(ctx, JournalFolder(installation))
-	backups := backupsIn(files)
-	if err != nil || len(backups) == 0 {
-		return "", err
+	for _, backup := range slices.Backward(backupsIn(files)) {
+		if len(names) == 0 || backup.Kept {
+			names = append(names, backup.Name)
+		}
 	}
-	return backups[len(backups)-1].Name, nil
+	return names, err
 }
 
 // Backup describes one backup.
@@ -69,6 +72,8 @@ type Backup struct {
 	Size int64
 	// Checksum is its SHA-256 in hexadecimal. List does not read it.
 	Checksum string
+	// Kept is true if Prune never deletes it.
+	Kept bool
 }
 
 func nameOf(folder string, at time.Time) string {
@@ -123,30 +128,33 @@ func backupsIn(files map[string]int64) []Backup {
 	for name, size := range files {
 		at, isBackup := timeOf(name)
 		if _, hasChecksum := files[name+checksumSuffix]; isBackup && hasChecksum {
-			backups = append(backups, Backup{Name: name, Time: at, Size: size})
+			_, kept := files[name+keepSuffix]
+			backups = append(backups, Backup{Name: name, Time: at, Size: size, Kept: kept})
 		}
 	}
 	slices.SortFunc(backups, func(a, b Backup) int { return strings.Compare(a.Name, b.Name) })
 	return backups
 }
 
-// Prune deletes old backups in a folder. keep is the number of the newest backups that stay. Backups with a time after now and files with
-// other names also stay.
+// Prune deletes old backups in a folder. keep is the number of the newest backups that stay. Kept backups, backups with a time after now,
+// and files with other names also stay.
 func Prune(ctx context.Context, target Target, folder string, now time.Time, keep int) error {
 	files, err := target.list(ctx, folder)
 	if err != nil {
 		return err
 	}
-	var oldestKept time.Time
+	var oldestStaying time.Time
 	for _, backup := range slices.Backward(backupsIn(files)) {
-		if keep > 0 && !backup.Time.After(now) {
-			oldestKept = backup.Time
+		if keep > 0 && !backup.Kept && !backup.Time.After(now) {
+			oldestStaying = backup.Time
 			keep--
 		}
 	}
 	// This also removes the halves of backups that were interrupted between their two files.
 	for name := range files {
-		if at, isBackup := timeOf(strings.TrimSuffix(name, checksumSuffix)); isBackup && at.Before(oldestKept) {
+		snapshot := strings.TrimSuffix(name, checksumSuffix)
+		_, kept := files[snapshot+keepSuffix]
+		if at, isBackup := timeOf(snapshot); isBackup && !kept && at.Before(oldestStaying) {
 			if err := target.remove(ctx, name); err != nil {
 				return err
 			}

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"log"
 	"maps"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -25,6 +26,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/backup"
 	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 const folder = "store-1"
@@ -72,7 +74,7 @@ func TestBackupIsAgeFileWithChecksum(t *testing.T) {
 	checksum := fmt.Sprintf("%x", sha256.Sum256([]byte(encrypted)))
 	assert.Equal(t, backup.Backup{Name: name, Time: hour(12), Size: int64(len(encrypted)), Checksum: checksum}, saved)
 	assert.Equal(t, checksum+"  20260301T120000Z.db.age\n", files(t, volume)[name+".sha256"])
-	assert.Len(t, files(t, volume), 2)
+	assert.Len(t, files(t, volume), 3, "with the origin")
 
 	plain, err := age.Decrypt(strings.NewReader(encrypted), volume.Identity)
 	require.NoError(t, err)
@@ -85,7 +87,7 @@ func TestBackupIsAgeFileWithChecksum(t *testing.T) {
 // Req: L-07
 func TestTargetNeverHasPlainText(t *testing.T) {
 	volume := backuptest.NewVolume(t)
-	_, err := backup.Save(t.Context(), volume.Settings(), folder, hour(1), func(_ context.Context, w io.Writer) error {
+	_, err := backup.Save(t.Context(), volume.Settings(), folder, hour(1), backuptest.Source(func(_ context.Context, w io.Writer) error {
 		_, err := w.Write(snapshot())
 		require.Len(t, files(t, volume), 1)
 		for _, content := range files(t, volume) {
@@ -94,7 +96,7 @@ func TestTargetNeverHasPlainText(t *testing.T) {
 		}
 		assert.Empty(t, volume.Names(t), "before the snapshot has ended")
 		return err
-	})
+	}))
 	require.NoError(t, err)
 }
 
@@ -130,10 +132,10 @@ func TestCopyVerifiesTheTrailingChecksum(t *testing.T) {
 func TestFailedSnapshotLeavesNoFile(t *testing.T) {
 	for _, streamErr := range []error{nil, io.EOF, io.ErrUnexpectedEOF, context.Canceled} {
 		volume := backuptest.NewVolume(t)
-		_, err := backup.Save(t.Context(), volume.Settings(), folder, hour(1), func(_ context.Context, w io.Writer) error {
+		_, err := backup.Save(t.Context(), volume.Settings(), folder, hour(1), backuptest.Source(func(_ context.Context, w io.Writer) error {
 			w.Write(snapshot()[:100_000])
 			return streamErr
-		})
+		}))
 		if streamErr == nil {
 			streamErr = backup.ErrIncomplete
 		}
@@ -187,6 +189,43 @@ func TestPruneDeletesOnlyOwnOlderBackups(t *testing.T) {
 	require.NoError(t, backup.Prune(t.Context(), volume.Settings().Target, own, newest.Time, 2))
 
 	assert.Equal(t, want, slices.Sorted(maps.Keys(files(t, volume))))
+}
+
+// Sources lose their data at random, while the clock jumps.
+//
+// Req: L-07, R-07
+func TestBackupsFromBeforeALossStay(t *testing.T) {
+	const keep = 2
+	for seed := range uint64(testkit.Cases(3, 30)) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		volume := backuptest.NewVolume(t)
+		origin := backup.Origin{Position: 1000}
+		now := hour(0)
+		var protected []string
+		for step := range 12 {
+			switch random.IntN(8) {
+			case 0:
+				origin.ID = fmt.Sprint("restore-", step)
+				protected = volume.Names(t)
+			case 1:
+				origin.Position--
+				protected = volume.Names(t)
+			default:
+				origin.Position += random.Uint64N(3)
+			}
+			now = now.Add(time.Second).AddDate(random.IntN(5)-1, 0, 0)
+			source := func(_ context.Context, w io.Writer) (backup.Origin, error) {
+				_, err := w.Write(backuptest.Complete("data"))
+				return origin, err
+			}
+			_, err := backup.Take(t.Context(), volume.Settings(), folder, now, keep, source)
+			require.NoError(t, err)
+			require.Subset(t, volume.Names(t), protected, "seed %d", seed)
+		}
+		require.NoError(t, backup.Prune(t.Context(), volume.Settings().Target, folder, now.AddDate(100, 0, 0), keep))
+		assert.Subset(t, volume.Names(t), protected, "seed %d", seed)
+		assert.LessOrEqual(t, len(volume.Names(t)), len(protected)+keep, "seed %d", seed)
+	}
 }
 
 // Req: L-07
@@ -266,10 +305,10 @@ func TestS3ServerMustBeTrusted(t *testing.T) {
 		settings, err := backup.ParseSettings(data, "")
 		require.NoError(t, err)
 		// The failure of the target also ends a snapshot that waits.
-		_, err = backup.Save(t.Context(), settings, folder, hour(1), func(ctx context.Context, _ io.Writer) error {
+		_, err = backup.Save(t.Context(), settings, folder, hour(1), backuptest.Source(func(ctx context.Context, _ io.Writer) error {
 			<-ctx.Done()
 			return ctx.Err()
-		})
+		}))
 		var failure *backup.TargetError
 		require.ErrorAs(t, err, &failure)
 		return failure.Summary

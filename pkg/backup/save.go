@@ -21,9 +21,10 @@ import (
 // io.ErrUnexpectedEOF for the end of a complete file.
 var errSnapshotFailed = errors.New("the snapshot failed")
 
-// Take saves a backup and deletes old ones. If only the deletion fails, it returns both the backup and an error.
-func Take(ctx context.Context, settings Settings, folder string, now time.Time, keep int, snapshot Snapshot) (*Backup, error) {
-	saved, err := Save(ctx, settings, folder, now, snapshot)
+// Take saves a backup and deletes old ones, but none from before a loss or a restore. If only the deletion fails, it returns both the
+// backup and an error.
+func Take(ctx context.Context, settings Settings, folder string, now time.Time, keep int, source Source) (*Backup, error) {
+	saved, err := Save(ctx, settings, folder, now, source)
 	if _, ofTarget := errors.AsType[*TargetError](err); ofTarget {
 		// The target may be full. Then a lower keep must free space.
 		_ = Prune(ctx, settings.Target, folder, now, keep)
@@ -39,7 +40,7 @@ func Take(ctx context.Context, settings Settings, folder string, now time.Time, 
 
 // Save encrypts a snapshot and stores it in a folder of the target. The backup appears only if the snapshot is complete. Save holds only
 // a part of it in memory, and writes no plain text. It returns either a *TargetError or an error of the snapshot.
-func Save(ctx context.Context, settings Settings, folder string, now time.Time, snapshot Snapshot) (Backup, error) {
+func Save(ctx context.Context, settings Settings, folder string, now time.Time, source Source) (Backup, error) {
 	name := nameOf(folder, now)
 	at, ok := timeOf(name)
 	if !ok {
@@ -62,6 +63,11 @@ func Save(ctx context.Context, settings Settings, folder string, now time.Time, 
 	})
 	hash := sha256.New()
 	var size counter
+	var origin Origin
+	snapshot := func(ctx context.Context, w io.Writer) (err error) {
+		origin, err = source(ctx, w)
+		return err
+	}
 	snapshotErr := func() error {
 		// Only the first close of the writer has an effect. This one also ends the upload after a panic.
 		defer writer.CloseWithError(errSnapshotFailed)
@@ -79,7 +85,12 @@ func Save(ctx context.Context, settings Settings, folder string, now time.Time, 
 	}
 
 	checksum := hex.EncodeToString(hash.Sum(nil))
-	if err := settings.Target.put(ctx, name+checksumSuffix, strings.NewReader(checksum+"  "+path.Base(name)+"\n")); err != nil {
+	// The backup must not appear before the older ones are safe from it.
+	err := noteOrigin(ctx, settings.Target, folder, origin)
+	if err == nil {
+		err = settings.Target.put(ctx, name+checksumSuffix, strings.NewReader(checksum+"  "+path.Base(name)+"\n"))
+	}
+	if err != nil {
 		// Otherwise each retry would leave a file. If this fails too, a later Prune removes it.
 		_ = settings.Target.remove(ctx, name)
 		return Backup{}, err

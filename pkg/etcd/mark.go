@@ -11,6 +11,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
+// lastSuffix is added to the key of the mark for the ID of the last processed restore.
+const lastSuffix = "-last"
+
 // Mark means that a store was restored and the controllers have not processed the restore yet.
 type Mark struct {
 	// ID is unique for each restore.
@@ -68,7 +71,7 @@ func (m *Marks) Read(ctx context.Context) (*Mark, error) {
 func (m *Marks) Remove(ctx context.Context, mark Mark) error {
 	response, err := m.client.Txn(ctx).
 		If(clientv3.Compare(clientv3.ModRevision(m.key), "=", mark.Revision)).
-		Then(clientv3.OpDelete(m.key)).Commit()
+		Then(clientv3.OpDelete(m.key), clientv3.OpPut(m.key+lastSuffix, mark.ID)).Commit()
 	if err != nil {
 		return fmt.Errorf("remove the mark %s: %w", m.key, err)
 	}
@@ -76,4 +79,13 @@ func (m *Marks) Remove(ctx context.Context, mark Mark) error {
 		return errors.New("another mark was written meanwhile")
 	}
 	return nil
+}
+
+// LastID returns the ID of the last mark that was removed, or "" if the store was never restored.
+func (m *Marks) LastID(ctx context.Context) (string, error) {
+	response, err := m.client.Get(ctx, m.key+lastSuffix)
+	if err != nil || len(response.Kvs) == 0 {
+		return "", err
+	}
+	return string(response.Kvs[0].Value), nil
 }

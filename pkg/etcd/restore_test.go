@@ -142,6 +142,9 @@ func TestRestoredStoreHasContentsAndHigherRevision(t *testing.T) {
 			assert.Less(t, kv.ModRevision, mark.Revision, "%s has revision %d, and the mark has %d", kv.Key, kv.ModRevision, mark.Revision)
 		}
 		require.NoError(t, marks.Remove(ctx, *mark))
+		last, err := marks.LastID(ctx)
+		require.NoError(t, err)
+		assert.Equal(t, "restore-1", last)
 		mark, err = marks.Read(ctx)
 		require.NoError(t, err)
 		assert.Nil(t, mark)

@@ -49,8 +49,8 @@ type Journal struct {
 	queue   *queue
 	tail    *tail
 	metrics *metrics
-	// recorded wakes the writer, and appended wakes the reader of the tail.
-	recorded, appended chan struct{}
+	// recorded wakes the writer, appended wakes the reader of the tail, and lost begins a check of the database.
+	recorded, appended, lost chan struct{}
 	// storing has one element during a call of Store, so that many callers leave room for the queue.
 	storing chan struct{}
 
@@ -83,6 +83,7 @@ func New(options Options) *Journal {
 		recorded: make(chan struct{}, 1),
 		appended: make(chan struct{}, 1),
 		storing:  make(chan struct{}, 1),
+		lost:     make(chan struct{}, 1),
 		started:  options.Now(),
 		began:    options.Now(),
 	}
@@ -100,6 +101,7 @@ func (j *Journal) Start(ctx context.Context) error {
 	j.running.Go(func() { j.keepWriting(ctx) })
 	j.running.Go(func() { j.keepMark(ctx) })
 	j.running.Go(func() { j.keepTail(ctx) })
+	j.running.Go(func() { j.keepVerifying(ctx) })
 	return nil
 }
 
@@ -127,9 +129,13 @@ func (j *Journal) Stop() error {
 
 // Record implements Recorder. If a record has a UID, its namespace stores only the first record with that UID.
 func (j *Journal) Record(records ...*v1alpha1.JournalRecord) {
+	usage := j.Health().Usage
+	var user string
 	for _, record := range records {
 		if record != nil {
-			j.metrics.dropped.Add(float64(j.queue.add(sanitize(record, j.options.Now()))))
+			// The user also pays for what the server records about the same change.
+			user = cmp.Or(record.Actor, user)
+			j.metrics.dropped.Add(float64(j.queue.add(sanitize(record, j.options.Now()), user, usage)))
 		}
 	}
 	wakeup.Send(j.recorded)
@@ -144,10 +150,6 @@ type Health struct {
 	Usage
 }
 
-// NearlyFull reports whether the records take 90 % of their space. Records are then deleted before they reach the age limit, or soon
-// will be.
-func (h Health) NearlyFull() bool { return h.LimitBytes > 0 && h.Bytes >= h.LimitBytes/10*9 }
-
 // Health returns at once. The Journal checks the database every 5 s, also without new records.
 func (j *Journal) Health() Health {
 	j.mu.Lock()
@@ -160,7 +162,13 @@ func (j *Journal) reportHealth(ctx context.Context, usage Usage, err error) {
 		j.metrics.failures.Inc()
 	}
 	previous := j.Health()
-	health := Health{Err: err, Usage: cmp.Or(usage, previous.Usage)}
+	health := Health{Err: err, Usage: usage}
+	if usage.LimitBytes == 0 {
+		health.Usage = previous.Usage
+	}
+	if health.LostAt.UnixMicro() > max(previous.LostAt.UnixMicro(), 0) {
+		wakeup.Send(j.lost)
+	}
 	switch {
 	case err != nil && previous.Err == nil:
 		health.FailingSince = j.options.Now()

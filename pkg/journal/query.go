@@ -29,7 +29,7 @@ type Query struct {
 	Namespace string
 	// NamespaceUID is looked up by the Journal if it is empty.
 	NamespaceUID types.UID
-	// Conditions do not apply to gaps, except those of the field unit to the gaps of a Unit.
+	// Conditions leave out a gap only if it belongs to another Unit than that of the unit or the run that they select.
 	Conditions []Condition
 	// Since and Before limit occurredAt, unless they are zero. A gap matches if it overlaps that time.
 	Since, Before time.Time
@@ -152,7 +152,8 @@ func End(record *v1alpha1.JournalRecord) time.Time {
 	return record.OccurredAt.Time
 }
 
-// Matches reports whether the namespace, the times and the conditions of the query select an entry.
+// Matches reports whether the namespace, the times and the conditions of the query select an entry. Only the database knows the
+// Unit of a run, so a run matches the gaps of all Units here.
 func (q Query) Matches(entry Entry) bool {
 	owned := entry.Namespace == q.Namespace && entry.NamespaceUID == q.NamespaceUID && q.NamespaceUID != ""
 	switch {

@@ -1,7 +1,9 @@
 package journal
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -22,7 +24,8 @@ const (
 	namespaceWait = 10 * time.Second
 )
 
-// queue holds the records that are not stored yet. If it is full, it drops the newest records of the namespace that uses most of it.
+// queue holds the records that are not stored yet. If it is full, it drops the newest records of the namespace that uses most of it,
+// and there of the largest sender.
 type queue struct {
 	limitBytes   int
 	namespaceUID func(name string) types.UID
@@ -30,8 +33,8 @@ type queue struct {
 	mu      sync.Mutex
 	waiting []*waitingEntry
 	bytes   int
-	// usage has the bytes of each namespace that has waiting records.
-	usage map[string]int
+	// accounts includes each sender that has waiting records.
+	accounts map[sender]*account
 	// losses and gaps are small, and are never dropped.
 	losses map[owner]*loss
 	gaps   []Entry
@@ -42,8 +45,10 @@ type queue struct {
 
 type waitingEntry struct {
 	Entry
-	bytes int
-	added time.Time
+	sender sender
+	bytes  int
+	// A record that counts others waits until it is due.
+	added, due time.Time
 }
 
 type owner struct {
@@ -58,12 +63,13 @@ type loss struct {
 }
 
 func newQueue(limitBytes int, namespaceUID func(string) types.UID) *queue {
-	return &queue{limitBytes: limitBytes, namespaceUID: namespaceUID, usage: map[string]int{}, losses: map[owner]*loss{}}
+	return &queue{limitBytes: limitBytes, namespaceUID: namespaceUID, accounts: map[sender]*account{}, losses: map[owner]*loss{}}
 }
 
-// add adds a record, and returns how many records it had to drop.
-func (q *queue) add(record *v1alpha1.JournalRecord) (dropped int) {
+// add adds a record that a user or the server has caused, and returns how many records it had to drop.
+func (q *queue) add(record *v1alpha1.JournalRecord, user string, usage Usage) (dropped int) {
 	entry := &waitingEntry{Entry: Entry{JournalRecord: record}, bytes: record.Size() + recordOverhead, added: time.Now()}
+	entry.sender = sender{record.Namespace, user}
 	q.resolve(&entry.Entry)
 
 	q.mu.Lock()
@@ -71,10 +77,17 @@ func (q *queue) add(record *v1alpha1.JournalRecord) (dropped int) {
 	if q.closed {
 		return 1
 	}
+	if q.accounts[entry.sender] == nil {
+		q.accounts[entry.sender] = &account{counting: map[v1alpha1.RecordType]*waitingEntry{}}
+	}
+	if user != "" && !q.accounts[entry.sender].charge(entry, usage.spaceOf(record.Namespace)) {
+		return 0
+	}
 	q.waiting = append(q.waiting, entry)
-	q.account(entry.Namespace, entry.bytes)
+	q.bytes += entry.bytes
+	q.accounts[entry.sender].queuedBytes += entry.bytes
 	for q.bytes > q.limitBytes {
-		q.dropNewest(q.largestNamespace())
+		q.dropNewest(q.largestSender())
 		dropped++
 	}
 	return dropped
@@ -89,29 +102,31 @@ func (q *queue) resolve(entry *Entry) bool {
 	return true
 }
 
-func (q *queue) account(namespace string, bytes int) {
-	q.bytes += bytes
-	q.usage[namespace] += bytes
-	if q.usage[namespace] == 0 {
-		delete(q.usage, namespace)
+// release notes that an entry no longer waits.
+func (q *queue) release(entry *waitingEntry) {
+	a := q.accounts[entry.sender]
+	q.bytes -= entry.bytes
+	a.queuedBytes -= entry.bytes
+	if a.counting[entry.Type] == entry {
+		delete(a.counting, entry.Type)
 	}
 }
 
-func (q *queue) largestNamespace() (largest string) {
-	most := 0
-	for namespace, bytes := range q.usage {
-		if bytes > most {
-			largest, most = namespace, bytes
-		}
+func (q *queue) largestSender() sender {
+	namespaces := map[string]int{}
+	for s, a := range q.accounts {
+		namespaces[s.namespace] += a.queuedBytes
 	}
-	return largest
+	return slices.MaxFunc(slices.Collect(maps.Keys(q.accounts)), func(a, b sender) int {
+		return cmp.Or(namespaces[a.namespace]-namespaces[b.namespace], q.accounts[a].queuedBytes-q.accounts[b].queuedBytes)
+	})
 }
 
-func (q *queue) dropNewest(namespace string) {
+func (q *queue) dropNewest(from sender) {
 	for i, entry := range slices.Backward(q.waiting) {
-		if entry.Namespace == namespace {
+		if entry.sender == from {
 			q.waiting = slices.Delete(q.waiting, i, i+1)
-			q.account(namespace, -entry.bytes)
+			q.release(entry)
 			q.noteLoss(entry.Entry)
 			return
 		}
@@ -127,7 +142,7 @@ func (q *queue) noteLoss(entry Entry) {
 	}
 	sum.from = times.Earlier(sum.from, entry.OccurredAt.Time)
 	sum.until = times.Later(sum.until, End(entry.JournalRecord))
-	sum.count++
+	sum.count += int(max(entry.Count, 1))
 }
 
 // addGap adds a gap without a namespace, unless it already waits.
@@ -139,7 +154,7 @@ func (q *queue) addGap(gap *v1alpha1.JournalRecord) {
 	}
 }
 
-// next returns the batch to store. It returns the same batch until confirm is called. With hurry, no record waits for its namespace.
+// next returns the batch to store. It returns the same batch until confirm is called. With hurry, no record waits.
 func (q *queue) next(hurry bool) []Entry {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -165,15 +180,19 @@ func (q *queue) next(hurry bool) []Entry {
 		if len(q.batch) == batchRecords || bytes >= batchBytes || unknown[entry.Namespace] {
 			return false
 		}
+		if !hurry && time.Now().Before(entry.due) {
+			return false
+		}
 		if !q.resolve(&entry.Entry) && !hurry && time.Since(entry.added) < namespaceWait {
 			unknown[entry.Namespace] = true
 			return false
 		}
 		q.batch = append(q.batch, entry.Entry)
 		bytes += entry.bytes
-		q.account(entry.Namespace, -entry.bytes)
+		q.release(entry)
 		return true
 	})
+	q.forgetBalanced()
 	return q.batch
 }
 

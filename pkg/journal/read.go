@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -79,12 +80,14 @@ func (j *Journal) Follow(ctx context.Context, query Query, deliver func(entries 
 			return ErrNewNamespace
 		}
 		var err error
+		entries := recent.matching(query)
+		gapOfUnit := slices.ContainsFunc(entries, func(e Entry) bool { return e.Type == v1alpha1.RecordGap && e.Unit != "" })
 		switch {
-		case recent.generation != generation || query.After < recent.after:
+		case recent.generation != generation || query.After < recent.after || gapOfUnit:
 			generation = recent.generation
 			query.After, err = j.catchUp(ctx, query, deliver)
 		case query.After < recent.head:
-			err = deliver(recent.matching(query), recent.head)
+			err = deliver(entries, recent.head)
 			query.After = recent.head
 		default:
 			select {

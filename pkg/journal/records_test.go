@@ -93,7 +93,7 @@ func TestFullQueueDropsOnlyFromLargestNamespace(t *testing.T) {
 	q := newQueue(40*recordOverhead, func(name string) types.UID { return types.UID(name) })
 	dropped := 0
 	for _, namespace := range slices.Concat(slices.Repeat([]string{"noisy"}, 100), slices.Repeat([]string{"quiet"}, 10)) {
-		dropped += q.add(recordIn(namespace))
+		dropped += q.add(recordIn(namespace), "", Usage{})
 	}
 	counts := map[string]int{}
 	for _, entry := range q.next(false) {
@@ -115,7 +115,7 @@ func TestRecordsWaitForTheirNamespace(t *testing.T) {
 			return owners
 		}
 		for _, namespace := range []string{"new", "gone", "old"} {
-			q.add(recordIn(namespace))
+			q.add(recordIn(namespace), "", Usage{})
 		}
 		uids["old"] = "second"
 		assert.Equal(t, []owner{{"old", "first"}}, take())

@@ -22,6 +22,9 @@ type Store interface {
 	List(ctx context.Context, query Query) (Page, error)
 	// Trim deletes one small batch of the records that exceed the size limit or, with byAge, the age limit.
 	Trim(ctx context.Context, now time.Time, byAge bool) (Usage, error)
+	// Verify reads the whole database. It records a loss as Append does, and saves what is readable. The era changes with each loss and
+	// each restore.
+	Verify(ctx context.Context, known Batch) (era int64, err error)
 }
 
 // Entry is a record with its owner.
@@ -46,10 +49,19 @@ type Batch struct {
 type Usage struct {
 	// Bytes is the space that the records take. Above LimitBytes, the store deletes records before they reach the age limit.
 	Bytes, LimitBytes int64
-	// TrimmedEarlyAt is the last time at which it did that, or zero.
-	TrimmedEarlyAt time.Time
+	// LostAt is when the last loss was found. It is 1970 if there was none, or if a restore has followed.
+	LostAt time.Time
+	Shares []Share
 	// Unfinished is true if Trim should be called again soon.
 	Unfinished bool
+}
+
+// Share is the part of the database that a namespace uses.
+type Share struct {
+	Namespace string
+	Bytes     int64
+	// TrimmedAt is when records were last deleted early, or 1970.
+	TrimmedAt time.Time
 }
 
 var (

@@ -21,6 +21,10 @@ const (
 	checkInterval = 5 * time.Second
 	// ageDelay is how long a process deletes no records because of their age. After a boot, the clock may be years ahead.
 	ageDelay = time.Hour
+	// The pause after a check of the whole database is verifyFactor times as long as the check, and at least verifyInterval.
+	verifyFactor   = 200
+	verifyInterval = 30 * time.Second
+	verifyTimeout  = 20 * time.Minute
 )
 
 // keepWriting alternates between appending and trimming, so that neither waits long for the other.
@@ -72,15 +76,9 @@ func (j *Journal) appendNext(ctx context.Context, hurry bool) (int, error) {
 func (j *Journal) append(ctx context.Context, entries []Entry) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	batch := Batch{Entries: entries, Now: j.options.Now()}
-	j.mu.Lock()
-	batch.KnownHead = j.knownHead
-	batch.Began = j.began
-	j.mu.Unlock()
-
 	var head int64
 	err := panics.Catch(func() (err error) {
-		head, err = j.options.Store.Append(ctx, batch)
+		head, err = j.options.Store.Append(ctx, j.batchOf(entries))
 		return err
 	})
 	if err == nil {
@@ -89,6 +87,36 @@ func (j *Journal) append(ctx context.Context, entries []Entry) error {
 		wakeup.Send(j.appended)
 	}
 	return err
+}
+
+func (j *Journal) batchOf(entries []Entry) Batch {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return Batch{Entries: entries, Now: j.options.Now(), KnownHead: j.knownHead, Began: j.began}
+}
+
+// keepVerifying finds damage that no query meets.
+func (j *Journal) keepVerifying(ctx context.Context) {
+	for pause := time.Duration(0); wait(ctx, pause, j.lost); {
+		began := time.Now()
+		_, err := j.Verify(ctx)
+		pause = max(verifyInterval, verifyFactor*time.Since(began))
+		if err != nil && ctx.Err() == nil {
+			klog.FromContext(ctx).Error(err, "Cannot check the database of the journal")
+			pause = verifyInterval
+		}
+	}
+}
+
+// Verify checks the whole database now. It returns a number that changes with each loss and each restore.
+func (j *Journal) Verify(ctx context.Context) (era int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
+	defer cancel()
+	err = panics.Catch(func() (err error) {
+		era, err = j.options.Store.Verify(ctx, j.batchOf(nil))
+		return err
+	})
+	return era, err
 }
 
 func (j *Journal) trim(ctx context.Context, byAge bool) (usage Usage, err error) {

@@ -6,8 +6,10 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 
 	"github.com/spf13/pflag"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/fieldplane/fieldplane/pkg/backup"
@@ -72,21 +74,32 @@ func contains(directory, path string) bool {
 
 // settings returns the settings of the controllers.
 func (o *BackupOptions) settings(
-	snapshot etcd.Stream, database *sqlstore.Store, records *journal.Journal,
+	store *connectedStore, database *sqlstore.Store, records *journal.Journal,
 ) (controllers.BackupSettings, error) {
-	dump := func(ctx context.Context, w io.Writer) error {
+	snapshot := func(ctx context.Context, w io.Writer) (origin backup.Origin, err error) {
+		// A member that is cut off from the others has old data.
+		if err = etcd.StreamFrom(store.client)(clientv3.WithRequireLeader(ctx), w); err == nil {
+			origin.ID, err = store.marks.LastID(ctx)
+		}
+		return origin, err
+	}
+	dump := func(ctx context.Context, w io.Writer) (backup.Origin, error) {
 		// Head has a time limit. So a database that hangs does not delay the next backup of the store.
 		if _, err := records.Head(ctx); err != nil {
-			return err
+			return backup.Origin{}, err
 		}
-		return database.Dump(ctx, w)
+		if err := backup.WithChecksum(database.Dump)(ctx, w); err != nil {
+			return backup.Origin{}, err
+		}
+		// The dump may lack records because of damage that is not known yet.
+		era, err := records.Verify(ctx)
+		return backup.Origin{ID: strconv.FormatInt(era, 10)}, err
 	}
 	times, err := schedule.Parse(o.Schedule)
 	return controllers.BackupSettings{
 		Volume: o.Volume,
 		Store: storebackup.Settings{
-			Secret: o.Secret, Schedule: times, Keep: o.Keep, Snapshot: snapshot,
-			JournalSnapshot: backup.WithChecksum(dump), Journal: records,
+			Secret: o.Secret, Schedule: times, Keep: o.Keep, Snapshot: snapshot, JournalSnapshot: dump, Journal: records,
 		},
 	}, err
 }
@@ -103,19 +116,19 @@ func (f *backupFlags) add(flags *pflag.FlagSet) {
 // selected reports whether the flags select a backup instead of a file.
 func (f *backupFlags) selected() bool { return *f != backupFlags{} }
 
-// journalOf returns the file or the backup with the journal for a snapshot or a backup of the store, or "" if there is none.
-func (f *backupFlags) journalOf(ctx context.Context, ofStore string) (string, error) {
+// journalOf returns the file or the backups with the journal for a snapshot or a backup of the store.
+func (f *backupFlags) journalOf(ctx context.Context, ofStore string) ([]string, error) {
 	if !f.selected() {
 		if !exists(ofStore + journalSuffix) {
-			return "", nil
+			return nil, nil
 		}
-		return ofStore + journalSuffix, nil
+		return []string{ofStore + journalSuffix}, nil
 	}
 	target, err := backup.Open(f.settings, f.volume)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	return backup.NewestOfJournal(ctx, target, ofStore)
+	return backup.OfJournal(ctx, target, ofStore)
 }
 
 // snapshotFile returns the file with a snapshot. If the flags select a backup, it decrypts that into a temporary file, which remove

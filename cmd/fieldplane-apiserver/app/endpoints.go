@@ -1,8 +1,6 @@
 package app
 
 import (
-	"context"
-	"io"
 	"path"
 	"sync"
 
@@ -24,8 +22,8 @@ func endpointsOf(transport storagebackend.TransportConfig) etcd.Endpoints {
 type connectedStore struct {
 	marks      *etcd.Marks
 	identities *etcd.Identities
-	snapshot   etcd.Stream
 	writers    journalMarks
+	client     *clientv3.Client
 	order      *precedence.Order
 	// close closes the connection. Call it after the controllers and the journal have stopped.
 	close func()
@@ -46,11 +44,7 @@ func connectStore(options *Options, shared bool) (*connectedStore, error) {
 	following.Go(func() { order.Run(client.Ctx()) })
 	return &connectedStore{
 		marks: etcd.NewMarks(client, config.Prefix), identities: etcd.NewIdentities(client, config.Prefix),
-		writers: newJournalMarks(client, config.Prefix), order: order,
-		snapshot: func(ctx context.Context, w io.Writer) error {
-			// A member that is cut off from the others has old data.
-			return etcd.StreamFrom(client)(clientv3.WithRequireLeader(ctx), w)
-		},
+		writers: newJournalMarks(client, config.Prefix), client: client, order: order,
 		close: func() {
 			client.Close()
 			following.Wait()

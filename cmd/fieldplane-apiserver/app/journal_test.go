@@ -139,7 +139,7 @@ func TestRestoreBringsBackOnlyLostJournal(t *testing.T) {
 	store, err := etcd.Start(t.Context(), etcd.Options{DataDir: dataDir})
 	require.NoError(t, err)
 	volume := backuptest.NewVolume(t)
-	ofStore, err := backup.Save(t.Context(), volume.Settings(), backup.StoreFolder("1"), time.Now(), store.Snapshot)
+	ofStore, err := backup.Save(t.Context(), volume.Settings(), backup.StoreFolder("1"), time.Now(), backuptest.Source(store.Snapshot))
 	require.NoError(t, err)
 	addRecords(t, dataDir, "saved")
 	file := filepath.Join(t.TempDir(), "snapshot.db")
@@ -147,14 +147,16 @@ func TestRestoreBringsBackOnlyLostJournal(t *testing.T) {
 	require.NoError(t, store.Close(t.Context()))
 	addRecords(t, dataDir, "later")
 	journalOf(t, dataDir, func(database *sqlstore.Store) error {
-		_, err := backup.Save(t.Context(), volume.Settings(), backup.JournalFolder("1"), time.Now(), backup.WithChecksum(database.Dump))
+		dump := backuptest.Source(backup.WithChecksum(database.Dump))
+		_, err := backup.Save(t.Context(), volume.Settings(), backup.JournalFolder("1"), time.Now(), dump)
 		return err
 	})
 
 	require.NoError(t, run("restore", file, "--data-dir", dataDir, "--set-aside"))
 	assert.Equal(t, []string{"saved", "later"}, recordsIn(t, dataDir), "a newer journal stays")
 
-	assert.ErrorContains(t, run("restore-journal", file+journalSuffix, "--data-dir", dataDir), "--set-aside")
+	require.NoError(t, run("restore-journal", file+journalSuffix, "--data-dir", dataDir))
+	assert.Equal(t, []string{"saved", "later", "Gap"}, recordsIn(t, dataDir), "newer records stay")
 	require.NoError(t, run("restore-journal", file+journalSuffix, "--data-dir", dataDir, "--set-aside"))
 	assert.Equal(t, []string{"saved", "Gap"}, recordsIn(t, dataDir))
 
@@ -172,7 +174,7 @@ func TestRestoreBringsBackOnlyLostJournal(t *testing.T) {
 }
 
 // Req: R-04, I-05
-func TestMigrationRefusesOutdatedCopyOfJournal(t *testing.T) {
+func TestRepeatedMigrationAddsOnlyNewRecords(t *testing.T) {
 	target := t.TempDir()
 	flags := storeFlags{dataDir: t.TempDir(), journal: JournalOptions{URL: filepath.Join(target, etcd.JournalDir, "journal.db")}}
 	addRecords(t, flags.dataDir, "copied")
@@ -181,5 +183,6 @@ func TestMigrationRefusesOutdatedCopyOfJournal(t *testing.T) {
 		assert.Equal(t, []string{"copied", "Gap"}, recordsIn(t, target))
 	}
 	addRecords(t, flags.dataDir, "later")
-	assert.ErrorContains(t, flags.migrateJournal(t.Context(), time.Now()), "use an empty database")
+	require.NoError(t, flags.migrateJournal(t.Context(), time.Now()))
+	assert.Equal(t, []string{"copied", "later", "Gap", "Gap"}, recordsIn(t, target))
 }

@@ -108,25 +108,20 @@ func keepJournal(ctx context.Context, settings sqlstore.Options, restoredAt time
 	return useJournal(settings, func(database *sqlstore.Store) error { return database.Adopt(ctx, restoredAt) })
 }
 
-// loadJournal restores a file. It renames an existing SQLite database, and refuses a PostgreSQL database that has a journal.
-func loadJournal(ctx context.Context, settings sqlstore.Options, path string, now time.Time, out io.Writer) error {
-	return readJournalFile(ctx, path, func(dump io.Reader) error {
-		if settings.File != "" && exists(settings.File) {
-			suffix := now.UTC().Format(".20060102T150405Z")
-			if err := sqlstore.SetAside(settings.File, suffix); err != nil {
-				return err
-			}
-			fmt.Fprintf(out, "The old journal is in %s.\n", settings.File+suffix)
-		}
-		err := useJournal(settings, func(database *sqlstore.Store) error { return database.Restore(ctx, dump, now) })
-		if errors.Is(err, sqlstore.ErrNotEmpty) {
-			return fmt.Errorf("%w: use an empty database", err)
-		}
-		if err == nil {
-			fmt.Fprintln(out, "Restored the journal.")
-		}
+// loadJournal adds the records of a file or a backup to the journal.
+func loadJournal(ctx context.Context, settings sqlstore.Options, from *backupFlags, name string, now time.Time, out io.Writer) error {
+	file, remove, err := from.snapshotFile(ctx, name, out)
+	if err != nil {
 		return err
+	}
+	defer remove()
+	err = readJournalFile(ctx, file, func(dump io.Reader) error {
+		return useJournal(settings, func(database *sqlstore.Store) error { return database.Restore(ctx, dump, now) })
 	})
+	if err == nil {
+		fmt.Fprintln(out, "Restored the journal.")
+	}
+	return err
 }
 
 // restoreJournal restores the journal that belongs to a snapshot or backup of the store, unless the present one has records.
@@ -143,20 +138,19 @@ func (f *storeFlags) restoreJournal(ctx context.Context, from *backupFlags, ofSt
 		fmt.Fprintln(out, "The journal keeps its records.")
 		return keepJournal(ctx, settings, now)
 	}
-	name, err := from.journalOf(ctx, ofStore)
+	names, err := from.journalOf(ctx, ofStore)
 	if err != nil {
 		return err
 	}
-	if name == "" {
+	if len(names) == 0 {
 		fmt.Fprintln(out, "There is no backup of the journal.")
-		return nil
 	}
-	file, remove, err := from.snapshotFile(ctx, name, out)
-	if err != nil {
-		return err
+	for _, name := range names {
+		if err := loadJournal(ctx, settings, from, name, now, out); err != nil {
+			return err
+		}
 	}
-	defer remove()
-	return loadJournal(ctx, settings, file, now, out)
+	return nil
 }
 
 func newRestoreJournalCommand(clock clock.PassiveClock) *cobra.Command {
@@ -168,8 +162,8 @@ func newRestoreJournalCommand(clock clock.PassiveClock) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "restore-journal FILE|NAME",
 		Short: "Restore only the journal, while no server runs",
-		Long: "Loads a file of snapshot save, or a backup whose name begins with " + backup.JournalFolder("") + ". " +
-			"A PostgreSQL database must be empty.",
+		Long: "Adds the records of a file of snapshot save, or of a backup whose name begins with " + backup.JournalFolder("") + ". " +
+			"The present records stay.",
 		Args:         cobra.ExactArgs(1),
 		SilenceUsage: true,
 		RunE: func(command *cobra.Command, args []string) error {
@@ -179,22 +173,21 @@ func newRestoreJournalCommand(clock clock.PassiveClock) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if settings.File != "" && exists(settings.File) && !setAside {
-				return fmt.Errorf("%s already exists: rename it with --set-aside", settings.File)
+			if setAside && settings.File != "" && exists(settings.File) {
+				suffix := clock.Now().UTC().Format(".20060102T150405Z")
+				if err := sqlstore.SetAside(settings.File, suffix); err != nil {
+					return err
+				}
+				fmt.Fprintf(command.OutOrStdout(), "The old journal is in %s.\n", settings.File+suffix)
 			}
-			file, remove, err := from.snapshotFile(ctx, args[0], command.OutOrStdout())
-			if err != nil {
-				return err
-			}
-			defer remove()
-			return loadJournal(ctx, settings, file, clock.Now(), command.OutOrStdout())
+			return loadJournal(ctx, settings, &from, args[0], clock.Now(), command.OutOrStdout())
 		},
 	}
 	flags.addDataDir(command.Flags())
 	flags.journal.addDatabaseFlags(command.Flags())
 	flags.addTimeout(command.Flags())
 	from.add(command.Flags())
-	command.Flags().BoolVar(&setAside, "set-aside", false, "If the SQLite file already exists, rename it instead of returning an error.")
+	command.Flags().BoolVar(&setAside, "set-aside", false, "Rename the SQLite file first, and restore into a new one.")
 	return command
 }
 
@@ -216,22 +209,8 @@ func (f *storeFlags) migrateJournal(ctx context.Context, now time.Time) error {
 func copyJournal(ctx context.Context, from, to *sqlstore.Store, now time.Time) error {
 	reader, writer := io.Pipe()
 	var dumping sync.WaitGroup
+	defer dumping.Wait()
+	defer reader.Close()
 	dumping.Go(func() { writer.CloseWithError(from.Dump(ctx, writer)) })
-	err := to.Restore(ctx, reader, now)
-	reader.Close()
-	dumping.Wait()
-	if !errors.Is(err, sqlstore.ErrNotEmpty) {
-		return err
-	}
-
-	// A previous attempt has copied all records if the target knows the position of the newest one.
-	newest, err := from.List(ctx, journal.Query{Limit: 1})
-	if err != nil {
-		return err
-	}
-	_, err = to.List(ctx, journal.Query{Through: newest.Head, Limit: 1})
-	if errors.Is(err, journal.ErrExpired) {
-		return errors.New("the database has another journal, or an older copy of this one: use an empty database")
-	}
-	return err
+	return to.Restore(ctx, reader, now)
 }

@@ -170,7 +170,7 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 	if err != nil {
 		return err
 	}
-	backups, err := options.Backups.settings(store.snapshot, database, records)
+	backups, err := options.Backups.settings(store, database, records)
 	if err != nil {
 		return err
 	}

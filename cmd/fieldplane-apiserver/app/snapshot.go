@@ -206,7 +206,7 @@ func newRestoreCommand(clock clock.PassiveClock) *cobra.Command {
 			"At its next start, the server first holds every active Unit.\n" +
 			"Pending commands and approvals become void. If the command fails, the existing store does not change.\n" +
 			"A journal that has records stays. Otherwise the command restores FILE" + journalSuffix +
-			", or the newest backup of the journal.\n" +
+			", or the backups of the journal.\n" +
 			"With --identity and either --settings or --volume, it fetches the backup NAME and decrypts it into a temporary file.",
 		Args:         cobra.ExactArgs(1),
 		SilenceUsage: true,

@@ -2,6 +2,8 @@ package app
 
 import (
 	"bytes"
+	"context"
+	"io"
 	"os"
 	"regexp"
 	"strings"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/pkg/backup"
 	"github.com/fieldplane/fieldplane/pkg/backup/backuptest"
+	"github.com/fieldplane/fieldplane/pkg/etcd"
 )
 
 // parses checks that the program accepts the arguments.
@@ -68,10 +71,16 @@ func TestDocumentedSnapshotCommandsExist(t *testing.T) {
 // Req: A-02
 func TestSnapshotOnStandardOutputIsVerified(t *testing.T) {
 	whole := backuptest.Complete("store")
+	stream := func(data []byte) etcd.Stream {
+		return func(_ context.Context, w io.Writer) error {
+			_, err := w.Write(data)
+			return err
+		}
+	}
 	var out bytes.Buffer
-	require.NoError(t, save(t.Context(), backuptest.Stream(whole), "-", &out))
+	require.NoError(t, save(t.Context(), stream(whole), "-", &out))
 	assert.Equal(t, whole, out.Bytes())
-	assert.ErrorIs(t, save(t.Context(), backuptest.Stream(whole[1:]), "-", &out), backup.ErrIncomplete)
+	assert.ErrorIs(t, save(t.Context(), stream(whole[1:]), "-", &out), backup.ErrIncomplete)
 }
 
 // Req: A-02

@@ -20,11 +20,18 @@ func Complete(content string) []byte {
 	return append([]byte(content), sum[:]...)
 }
 
-// Stream returns a snapshot that writes the data and reports no error.
-func Stream(data []byte) backup.Snapshot {
-	return func(_ context.Context, w io.Writer) error {
+// Stream returns a source that writes the data and reports no error.
+func Stream(data []byte) backup.Source {
+	return Source(func(_ context.Context, w io.Writer) error {
 		_, err := w.Write(data)
 		return err
+	})
+}
+
+// Source returns a source whose origin never changes.
+func Source(snapshot backup.Snapshot) backup.Source {
+	return func(ctx context.Context, w io.Writer) (backup.Origin, error) {
+		return backup.Origin{}, snapshot(ctx, w)
 	}
 }
 

@@ -130,7 +130,7 @@ func TestFailingStoreBackupStaysDue(t *testing.T) {
 		"cannot use the volume":      func(f *fixture) { f.Volume = os.DevNull },
 		"is incomplete":              func(f *fixture) { f.Snapshot = backuptest.Stream([]byte("store")) },
 		"no leader": func(f *fixture) {
-			f.Snapshot = func(context.Context, io.Writer) error { return errors.New("no leader") }
+			f.Snapshot = backuptest.Source(func(context.Context, io.Writer) error { return errors.New("no leader") })
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -244,7 +244,7 @@ func TestJournalHasOwnBackups(t *testing.T) {
 		assert.Equal(t, backuptest.Complete("journal"), f.volume.Fetch(t, f.status()[journalPrefix+keyName]))
 
 		f.records = nil
-		f.JournalSnapshot = func(context.Context, io.Writer) error { return errors.New("the database is away") }
+		f.JournalSnapshot = backuptest.Source(func(context.Context, io.Writer) error { return errors.New("the database is away") })
 		last, _ := f.run(2 * time.Hour)
 		assert.Equal(t, "06:17", last)
 		assert.NotContains(t, f.status(), keyProblem)

@@ -35,7 +35,7 @@ type Settings struct {
 	// Keep is the number of backups of the store to keep.
 	Keep int
 	// Snapshot reads the store, and JournalSnapshot the journal.
-	Snapshot, JournalSnapshot backup.Snapshot
+	Snapshot, JournalSnapshot backup.Source
 	// Journal records the results.
 	Journal journal.Recorder
 }

@@ -19,7 +19,7 @@ const (
 	journalKey = "journal"
 	// journalPrefix is the beginning of their keys in the ConfigMap.
 	journalPrefix = "journal."
-	// journalKeep is the number of the journal's backups to keep. Records never change, so the newest backup has all that a restore needs.
+	// journalKeep is the number of the journal's backups to keep. Records never change, so the newest one and the kept ones have them all.
 	journalKeep = 3
 )
 

@@ -9,18 +9,24 @@ import (
 // Adopt gives the records of each namespace from before a restore to the next namespace that uses the name. In a rebuilt host cluster
 // all namespaces have new UIDs. A second call with the same time does nothing.
 func (s *Store) Adopt(ctx context.Context, restoredAt time.Time) error {
-	return s.write(ctx, func(tx *sql.Tx, state *state) error { return offerScopes(ctx, tx, state, restoredAt) })
+	return s.write(ctx, func(tx *sql.Tx, state *state) error {
+		if state.adopted == restoredAt.UnixMicro() {
+			return nil
+		}
+		state.adopted = restoredAt.UnixMicro()
+		// The journal may be an old copy too.
+		state.era = nextHead(state.era, restoredAt)
+		return offerScopes(ctx, tx, state.adopted, state.head)
+	})
 }
 
-func offerScopes(ctx context.Context, tx *sql.Tx, state *state, restoredAt time.Time) error {
-	if state.adopted == restoredAt.UnixMicro() {
-		return nil
-	}
-	state.adopted = restoredAt.UnixMicro()
-	// Of several namespaces with one name, only the last one is restored.
-	_, err := tx.ExecContext(ctx, `UPDATE journal_scopes SET adoptable = TRUE WHERE uid IN (
-		SELECT uid FROM journal_scopes WHERE id IN (SELECT MAX(id) FROM journal_scopes WHERE created <= $1 AND uid <> '' GROUP BY name))`,
-		state.adopted)
+// offerScopes offers the scopes that existed at a time. Of several namespaces with one name, only that with the last record up to a head
+// is restored.
+func offerScopes(ctx context.Context, tx *sql.Tx, created, head int64) error {
+	_, err := tx.ExecContext(ctx, `UPDATE journal_scopes SET adoptable = TRUE WHERE uid = (
+		SELECT uid FROM journal_scopes other WHERE other.name = journal_scopes.name AND created <= $1 AND uid <> ''
+		ORDER BY (SELECT COALESCE(MAX(number), 0) FROM journal_records WHERE scope = other.id AND number <= $2) DESC, id DESC LIMIT 1)`,
+		created, head)
 	return err
 }
 

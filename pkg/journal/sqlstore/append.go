@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/sha256"
 	"database/sql"
+	"slices"
+	"strconv"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -55,6 +57,8 @@ type inserter struct {
 	tx    *sql.Tx
 	state *state
 	now   time.Time
+	// restoring is true for records that already have a number.
+	restoring bool
 	// statement is prepared for the first record. It ends with the transaction.
 	statement *sql.Stmt
 	scopeIDs  map[namespace]int64
@@ -71,6 +75,10 @@ type scopeSum struct{ bytes, oldest int64 }
 
 type timeRange struct{ earliest, latest int64 }
 
+func (r timeRange) with(other timeRange) timeRange {
+	return timeRange{earliest: min(r.earliest, other.earliest), latest: max(r.latest, other.latest)}
+}
+
 func newInserter(tx *sql.Tx, state *state, now time.Time) *inserter {
 	return &inserter{
 		tx: tx, state: state, now: now,
@@ -84,28 +92,35 @@ func (in *inserter) noteLoss(ctx context.Context, batch journal.Batch) error {
 	case in.state.head == 0 && batch.KnownHead == 0:
 		return in.jump(ctx, 0, nil)
 	case in.state.head == 0:
-		const message = "The database of the journal was damaged, deleted or replaced. It has no earlier records."
-		return in.jump(ctx, batch.KnownHead, journal.NewGap(v1alpha1.ActionLost, batch.Began, in.now, message))
+		return in.lose(ctx, batch.KnownHead, batch.Began, "The database of the journal was damaged, deleted or replaced.")
 	case in.state.head < batch.KnownHead:
-		const message = "The database of the journal has gone back to an earlier state."
-		return in.jump(ctx, batch.KnownHead, journal.NewGap(v1alpha1.ActionLost, in.lastAppend(), in.now, message))
+		return in.lose(ctx, batch.KnownHead, lastAppend(in.state.appended), "The journal has gone back to an earlier state.")
 	}
 	return nil
 }
 
-// lastAppend returns the time from which records are missing if the database has gone back to this state.
-func (in *inserter) lastAppend() time.Time {
+// lose records that records may be missing since a time.
+func (in *inserter) lose(ctx context.Context, known int64, since time.Time, message string) error {
+	in.state.lost = in.now.UnixMicro()
+	return in.jump(ctx, known, journal.NewGap(v1alpha1.ActionLost, since, in.now, message))
+}
+
+// lastAppend returns the time from which records are missing if the database has gone back to the state after an append.
+func lastAppend(appended int64) time.Time {
 	// Records that waited in a queue at that time had occurred earlier.
 	const queueDelay = 10 * time.Second
-	return time.UnixMicro(in.state.appended).Add(-queueDelay)
+	return time.UnixMicro(appended).Add(-queueDelay)
 }
 
 // jump moves the head beyond all numbers that may be used, and appends a gap unless it is nil.
 func (in *inserter) jump(ctx context.Context, known int64, gap *v1alpha1.JournalRecord) error {
-	skipped := jump{PreviousHead: in.state.head, NextHead: nextHead(known, in.now)}
-	in.state.head = skipped.NextHead
+	former := in.state.head
+	in.state.head = nextHead(max(known, former), in.now)
+	in.state.era = in.state.head
 	in.state.appended = in.now.UnixMicro()
-	if err := skipped.insert(ctx, in.tx); err != nil || gap == nil {
+	_, err := in.tx.ExecContext(ctx, `INSERT INTO journal_jumps VALUES ($1, $2)
+		ON CONFLICT (former_head) DO UPDATE SET next_head = excluded.next_head`, former, in.state.head)
+	if err != nil || gap == nil {
 		return err
 	}
 	return in.append(ctx, journal.Entry{JournalRecord: gap})
@@ -113,13 +128,10 @@ func (in *inserter) jump(ctx context.Context, known int64, gap *v1alpha1.Journal
 
 // append gives the next number to a record, unless it is already stored.
 func (in *inserter) append(ctx context.Context, entry journal.Entry) error {
-	scopeID, err := in.scopeID(ctx, namespace{entry.Namespace, entry.NamespaceUID})
-	if err != nil {
-		return err
-	}
 	record := *entry.JournalRecord
+	record.Name = strconv.FormatInt(in.state.head+1, 10)
 	record.RecordedAt = metav1.NewMicroTime(in.now)
-	inserted, err := in.insert(ctx, in.state.head+1, scopeID, &record)
+	inserted, err := in.insert(ctx, journal.Entry{JournalRecord: &record, NamespaceUID: entry.NamespaceUID})
 	if inserted {
 		in.state.head++
 		in.state.appended = in.now.UnixMicro()
@@ -132,25 +144,21 @@ func (in *inserter) scopeID(ctx context.Context, owner namespace) (int64, error)
 	if id, ok := in.scopeIDs[owner]; ok {
 		return id, nil
 	}
-	if err := claimScopes(ctx, in.tx, owner); err != nil {
-		return 0, err
-	}
-	scopes, err := readScopes(ctx, in.tx, `name = $1 AND uid = $2`, owner.name, string(owner.uid))
-	if err != nil {
-		return 0, err
-	}
-	if len(scopes) == 0 {
-		created := scope{Name: owner.name, UID: owner.uid, Created: in.now.UnixMicro()}
-		if err := in.tx.QueryRowContext(ctx, `SELECT COALESCE(MAX(id), 0) + 1 FROM journal_scopes`).Scan(&created.ID); err != nil {
+	if !in.restoring {
+		if err := claimScopes(ctx, in.tx, owner); err != nil {
 			return 0, err
 		}
-		if err := created.insert(ctx, in.tx); err != nil {
-			return 0, err
-		}
-		scopes = append(scopes, created)
 	}
-	in.scopeIDs[owner] = scopes[len(scopes)-1].ID
-	return in.scopeIDs[owner], nil
+	var id int64
+	err := in.tx.QueryRowContext(ctx, `SELECT COALESCE(MAX(id), 0) FROM journal_scopes WHERE name = $1 AND uid = $2`,
+		owner.name, string(owner.uid)).Scan(&id)
+	if err == nil && id == 0 {
+		err = in.tx.QueryRowContext(ctx, `INSERT INTO journal_scopes
+			VALUES ((SELECT COALESCE(MAX(id), 0) + 1 FROM journal_scopes), $1, $2, $3, FALSE, 0, 0, 0, 0, 0) RETURNING id`,
+			owner.name, string(owner.uid), in.now.UnixMicro()).Scan(&id)
+	}
+	in.scopeIDs[owner] = id
+	return id, err
 }
 
 // selector is a field of records that has a column.
@@ -164,28 +172,53 @@ func selectors() []selector {
 	}
 }
 
-// insert stores a record, and reports whether it is new.
-func (in *inserter) insert(ctx context.Context, number, scopeID int64, record *v1alpha1.JournalRecord) (bool, error) {
-	body, err := record.Marshal()
+// columnsOf returns the columns of a record that are between its scope and its body. NULL is nil.
+func columnsOf(record *v1alpha1.JournalRecord) []any {
+	var ended any
+	if record.Type == v1alpha1.RecordGap {
+		ended = journal.End(record).UnixMicro()
+	}
+	columns := []any{idOf(record.ObjectMeta), record.RecordedAt.UnixMicro(), record.OccurredAt.UnixMicro(), ended}
+	for _, selector := range selectors() {
+		var column any
+		if value, _ := journal.FieldValue(record, selector.field); value != "" {
+			column = value
+		}
+		columns = append(columns, column)
+	}
+	return columns
+}
+
+func idOf(record metav1.ObjectMeta) []byte {
+	sum := sha256.Sum256([]byte(record.Namespace + "/" + string(record.UID)))
+	return sum[:16]
+}
+
+// insert stores a record that has its number, and reports whether it is new.
+func (in *inserter) insert(ctx context.Context, entry journal.Entry) (bool, error) {
+	scopeID, err := in.scopeID(ctx, namespace{entry.Namespace, entry.NamespaceUID})
+	if err != nil {
+		return false, err
+	}
+	body, err := encode(entry)
 	if err != nil {
 		return false, err
 	}
 	if in.statement == nil {
-		in.statement, err = in.tx.PrepareContext(ctx,
-			`INSERT INTO journal_records VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13) ON CONFLICT (id) DO NOTHING`)
+		// A number that is in use must not stop a restore, and must not silently drop a new record.
+		conflict := "(id)"
+		if in.restoring {
+			conflict = ""
+		}
+		in.statement, err = in.tx.PrepareContext(ctx, `INSERT INTO journal_records
+			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13) ON CONFLICT `+conflict+` DO NOTHING`)
 		if err != nil {
 			return false, err
 		}
 	}
-	id := sha256.Sum256([]byte(record.Namespace + "/" + string(record.UID)))
-	times := timeRange{earliest: record.OccurredAt.UnixMicro(), latest: journal.End(record).UnixMicro()}
-	ended := sql.NullInt64{Int64: times.latest, Valid: record.Type == v1alpha1.RecordGap}
-	values := []any{number, scopeID, id[:16], record.RecordedAt.UnixMicro(), times.earliest, ended}
-	for _, selector := range selectors() {
-		value, _ := journal.FieldValue(record, selector.field)
-		values = append(values, sql.NullString{String: value, Valid: value != ""})
-	}
-	result, err := in.statement.ExecContext(ctx, append(values, body)...)
+	record := entry.JournalRecord
+	number := journal.Number(record)
+	result, err := in.statement.ExecContext(ctx, slices.Concat([]any{number, scopeID}, columnsOf(record), []any{body})...)
 	if err != nil {
 		return false, err
 	}
@@ -197,8 +230,9 @@ func (in *inserter) insert(ctx context.Context, number, scopeID int64, record *v
 		in.added[scopeID] = &scopeSum{oldest: record.RecordedAt.UnixMicro()}
 	}
 	in.added[scopeID].bytes += int64(len(body)) + rowOverhead
+	times := timeRange{earliest: record.OccurredAt.UnixMicro(), latest: journal.End(record).UnixMicro()}
 	if span := in.spans[number/spanNumbers]; span != nil {
-		times = timeRange{earliest: min(span.earliest, times.earliest), latest: max(span.latest, times.latest)}
+		times = times.with(*span)
 	}
 	in.spans[number/spanNumbers] = &times
 	return true, nil
@@ -208,7 +242,7 @@ func (in *inserter) insert(ctx context.Context, number, scopeID int64, record *v
 func (in *inserter) finish(ctx context.Context) error {
 	for id, sum := range in.added {
 		_, err := in.tx.ExecContext(ctx,
-			`UPDATE journal_scopes SET oldest = CASE WHEN bytes = 0 THEN $1 ELSE oldest END, bytes = bytes + $2 WHERE id = $3`,
+			`UPDATE journal_scopes SET oldest = CASE WHEN bytes = 0 OR oldest > $1 THEN $1 ELSE oldest END, bytes = bytes + $2 WHERE id = $3`,
 			sum.oldest, sum.bytes, id)
 		if err != nil {
 			return err

@@ -6,32 +6,26 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
+	"iter"
+	"math"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
-// A transaction of a restore ends at one of these limits.
-const (
-	restoreRecords = 1000
-	restoreBytes   = 1 << 20
-)
-
-// ErrNotEmpty means that Restore has found a journal that was already written.
-var ErrNotEmpty = errors.New("the database already has a journal")
+// restoreBytes ends a transaction of a restore.
+const restoreBytes = 1 << 20
 
 // dumpHeader is the first line of a dump. A dump is JSON with one value on each line, compressed by gzip.
 type dumpHeader struct {
 	Format   int     `json:"format"`
 	Head     int64   `json:"head"`
 	Appended int64   `json:"appended"`
-	Jumps    []jump  `json:"jumps"`
 	Scopes   []scope `json:"scopes"`
 }
 
@@ -56,10 +50,7 @@ func (s *Store) Dump(ctx context.Context, w io.Writer) error {
 		}
 		header.Head = current.head
 		header.Appended = current.appended
-		if header.Scopes, err = readScopes(ctx, db, `TRUE`); err != nil {
-			return err
-		}
-		header.Jumps, err = readJumps(ctx, db)
+		header.Scopes, err = readScopes(ctx, db, `TRUE`)
 		return err
 	})
 	if err != nil {
@@ -108,8 +99,8 @@ func dumpRecords(ctx context.Context, db querier, lines *json.Encoder, header du
 	}
 }
 
-// Restore loads a dump into a journal that was never written, or returns ErrNotEmpty. It records a gap since the dump, and does what
-// Adopt does. New records get numbers that the dumped journal has not used since. After a failure it can be called again.
+// Restore adds the records of a dump that the journal lacks, under their numbers. It records a gap since the dump, and does what Adopt
+// does. New records get numbers that the dumped journal has not used since. After a failure it can be called again.
 func (s *Store) Restore(ctx context.Context, r io.Reader, now time.Time) error {
 	plain, err := gzip.NewReader(r)
 	if err != nil {
@@ -126,41 +117,47 @@ func (s *Store) Restore(ctx context.Context, r io.Reader, now time.Time) error {
 	if err := s.restoreStep(ctx, now, func(in *inserter) error { return in.beginRestore(ctx, header) }); err != nil {
 		return err
 	}
-	for {
-		records, last, err := readLines(lines)
-		if err != nil {
-			return unreadable(err)
-		}
-		if err := s.restoreStep(ctx, now, func(in *inserter) error { return in.restoreLines(ctx, records) }); err != nil {
-			return err
-		}
-		if last == nil {
-			continue
-		}
-		// gzip checks its sum at the end of the stream.
-		if _, err := io.Copy(io.Discard, plain); err != nil {
-			return unreadable(err)
-		}
-		return s.restoreStep(ctx, now, func(in *inserter) error { return in.completeRestore(ctx, header, last.Scopes) })
+	owners := map[int64]types.UID{}
+	for _, scope := range header.Scopes {
+		owners[scope.ID] = scope.UID
 	}
+	var line dumpLine
+	err = s.restoreAll(ctx, now, func(yield func(journal.Entry, error) bool) {
+		for {
+			line = dumpLine{}
+			if err := lines.Decode(&line); err != nil {
+				yield(journal.Entry{}, unreadable(err))
+				return
+			}
+			if line.Record == nil || !yield(journal.Entry{JournalRecord: line.Record, NamespaceUID: owners[line.Scope]}, nil) {
+				return
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	// gzip checks its sum at the end of the stream.
+	if _, err := io.Copy(io.Discard, plain); err != nil {
+		return unreadable(err)
+	}
+	return s.restoreStep(ctx, now, func(in *inserter) error { return in.completeRestore(ctx, header, line.Scopes) })
 }
 
 func unreadable(err error) error {
 	return fmt.Errorf("the dump of the journal is damaged or incomplete: %w", err)
 }
 
-// restoreStep is a transaction of a restore. The head stays 0 until the last one.
+// restoreStep is a transaction of a restore.
 func (s *Store) restoreStep(ctx context.Context, now time.Time, step func(*inserter) error) error {
 	return s.write(ctx, func(tx *sql.Tx, state *state) error {
-		if state.head != 0 {
-			return ErrNotEmpty
-		}
 		// A dump may be larger than the limit. Retention then decides which records go.
 		const unlimited = 1 << 42
 		if err := s.engine.boundSize(ctx, tx, unlimited); err != nil {
 			return err
 		}
 		in := newInserter(tx, state, now)
+		in.restoring = true
 		if err := step(in); err != nil {
 			return err
 		}
@@ -168,67 +165,60 @@ func (s *Store) restoreStep(ctx context.Context, now time.Time, step func(*inser
 	})
 }
 
+// restoreAll stores records that have their numbers, in several transactions.
+func (s *Store) restoreAll(ctx context.Context, now time.Time, entries iter.Seq2[journal.Entry, error]) error {
+	var batch []journal.Entry
+	insert := func(in *inserter) error {
+		for _, entry := range batch {
+			if _, err := in.insert(ctx, entry); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	bytes := 0
+	for entry, err := range entries {
+		if err != nil {
+			return err
+		}
+		batch = append(batch, entry)
+		if bytes += entry.Size() + rowOverhead; bytes < restoreBytes {
+			continue
+		}
+		if err := s.restoreStep(ctx, now, insert); err != nil {
+			return err
+		}
+		batch = nil
+		bytes = 0
+	}
+	return s.restoreStep(ctx, now, insert)
+}
+
+// beginRestore records a gap from the dump until the next record that the journal has.
 func (in *inserter) beginRestore(ctx context.Context, header dumpHeader) error {
-	// An interrupted restore may have left rows.
-	for _, table := range []string{"journal_records", "journal_spans", "journal_scopes", "journal_jumps"} {
-		if _, err := in.tx.ExecContext(ctx, "DELETE FROM "+table); err != nil {
-			return err
-		}
+	until := in.now.UnixMicro()
+	err := in.tx.QueryRowContext(ctx,
+		`SELECT COALESCE((SELECT recorded FROM journal_records WHERE number > $1 ORDER BY number LIMIT 1), $2)`, header.Head, until).
+		Scan(&until)
+	if err != nil {
+		return err
 	}
-	for _, scope := range header.Scopes {
-		// Adoption must work even if the clock is behind that of the dump.
-		scope.Created = min(scope.Created, in.now.UnixMicro())
-		if err := scope.insert(ctx, in.tx); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// readLines returns the records of one transaction. If it reaches the last line, it also returns that.
-func readLines(lines *json.Decoder) (records []dumpLine, last *dumpLine, err error) {
-	for start := lines.InputOffset(); len(records) < restoreRecords && lines.InputOffset()-start < restoreBytes; {
-		var line dumpLine
-		if err := lines.Decode(&line); err != nil {
-			return nil, nil, err
-		}
-		if line.Record == nil {
-			return records, &line, nil
-		}
-		records = append(records, line)
-	}
-	return records, nil, nil
-}
-
-func (in *inserter) restoreLines(ctx context.Context, lines []dumpLine) error {
-	for _, line := range lines {
-		record := *line.Record
-		record.ObjectMeta = metav1.ObjectMeta{Namespace: record.Namespace, UID: record.UID}
-		if _, err := in.insert(ctx, journal.Number(line.Record), line.Scope, &record); err != nil {
-			return err
-		}
-	}
-	return nil
+	const message = "The journal was restored from a backup."
+	gap := journal.NewGap(v1alpha1.ActionRestored, lastAppend(cmp.Or(header.Appended, until)), time.UnixMicro(until), message)
+	// A repeated restore adds no gap.
+	gap.UID = types.UID(fmt.Sprintf("restored-%d", header.Head))
+	return in.jump(ctx, header.Head, gap)
 }
 
 func (in *inserter) completeRestore(ctx context.Context, header dumpHeader, scopes []scope) error {
 	for _, scope := range scopes {
-		_, err := in.tx.ExecContext(ctx, `UPDATE journal_scopes SET trimmed = $1, trimmed_head = $1 WHERE id = $2`,
-			min(scope.Trimmed, header.Head), scope.ID)
+		_, err := in.tx.ExecContext(ctx,
+			`UPDATE journal_scopes SET trimmed = $1, trimmed_head = $1 WHERE name = $2 AND uid = $3 AND trimmed < $1`,
+			min(scope.Trimmed, header.Head), scope.Name, string(scope.UID))
 		if err != nil {
 			return err
 		}
 	}
-	for _, jump := range header.Jumps {
-		if err := jump.insert(ctx, in.tx); err != nil {
-			return err
-		}
-	}
-	in.state.head = header.Head
-	in.state.appended = cmp.Or(header.Appended, in.now.UnixMicro())
-	if err := offerScopes(ctx, in.tx, in.state, in.now); err != nil {
-		return err
-	}
-	const message = "The journal was restored from a backup."
-	return in.jump(ctx, header.Head, journal.NewGap(v1alpha1.ActionRestored, in.lastAppend(), in.now, message))
+	in.state.lost = 0
+	return offerScopes(ctx, in.tx, math.MaxInt64, header.Head)
 }

@@ -115,6 +115,7 @@ func olderCopyIsNoticed(f *fixture) {
 	time.Sleep(time.Second)
 	f.exec(`DELETE FROM journal_records WHERE number > $1`, kept)
 	f.exec(`UPDATE journal_state SET head = $1`, kept)
+	f.exec(`UPDATE journal_scopes SET bytes = (SELECT LENGTH(body) + $1 FROM journal_records)`, rowOverhead)
 	time.Sleep(10 * time.Second)
 
 	_, cursor, err := stop()
@@ -126,14 +127,68 @@ func olderCopyIsNoticed(f *fixture) {
 	f.requireExpired(journal.Query{After: cursor})
 }
 
+// Req: R-07
+func emptiedTablesAreNoticed(f *fixture) {
+	p := f.start(healthy, journal.Options{})
+	for _, tables := range [][]string{{"records"}, {"state"}, {"records", "state", "scopes", "spans", "jumps"}} {
+		p.record(newEntry("north", ""))
+		time.Sleep(time.Minute)
+		emptied := time.Now()
+		era := f.verify(0)
+		for _, table := range tables {
+			f.exec(`DELETE FROM journal_` + table)
+		}
+		time.Sleep(time.Minute)
+		assert.WithinRange(f, p.Health().LostAt, emptied, time.Now(), tables)
+		assert.NotEqual(f, era, f.verify(0), tables)
+	}
+}
+
+func gapsOfUnitStayWithIt(f *fixture) {
+	of := func(entry journal.Entry, unit, run string) journal.Entry {
+		entry.Namespace = "north"
+		entry.NamespaceUID = uidOf("north")
+		entry.Unit = unit
+		entry.RunID = run
+		return entry
+	}
+	gap := func(unit, run string) journal.Entry {
+		return of(journal.Entry{JournalRecord: journal.NewGap(v1alpha1.ActionUnobserved, time.Now(), time.Now(), "")}, unit, run)
+	}
+	entries := []journal.Entry{of(newEntry("", ""), "mixing", "b7"), gap("", ""), gap("mixing", ""), gap("packing", "p1")}
+	f.append()
+	p := f.start(healthy, journal.Options{})
+	for condition, want := range map[journal.Condition][]journal.Entry{
+		{Field: "unit", Value: "mixing"}: entries[:3],
+		{Field: "runID", Value: "b7"}:    entries[:3],
+		{Field: "runID", Value: "other"}: entries[1:2],
+		{Field: "actor", Value: "ada"}:   entries[1:],
+	} {
+		query := in("north")
+		query.Conditions = []journal.Condition{condition}
+		stop := p.follow(f.Context(), query)
+		defer func() {
+			followed, _, _ := stop()
+			assert.Equal(f, uids(want), uids(followed), condition)
+			assert.Equal(f, uids(want), uids(f.list(query)), condition)
+		}()
+	}
+	time.Sleep(time.Second)
+	p.record(entries...)
+	time.Sleep(time.Second)
+}
+
 func wrongClockAtStartDeletesNothing(f *fixture) {
+	era := f.verify(0)
 	f.append(newEntry("north", ""))
 	p := f.start(healthy, journal.Options{Exclusive: true, Now: func() time.Time { return time.Now().AddDate(10, 0, 0) }})
 	time.Sleep(59 * time.Minute)
 	assert.Len(f, f.list(in("north")), 1)
 	time.Sleep(2 * time.Minute)
-	assert.Empty(f, f.list(in("north")))
 	require.NoError(f, p.stop())
+	assert.Equal(f, f.gaps(), f.list(in("north")))
+	assert.Equal(f, []string{"north"}, f.trimmed())
+	assert.NotEqual(f, era, f.verify(0), "the backups stay")
 }
 
 func rejectedRecordBecomesGap(f *fixture) {

@@ -69,8 +69,9 @@ func (s *Store) list(ctx context.Context, db querier, query journal.Query) (jour
 
 // decode returns the record, or a gap if its body is damaged.
 func (r row) decode(namespace string) *v1alpha1.JournalRecord {
-	record := &v1alpha1.JournalRecord{}
-	if err := record.Unmarshal(r.body); err != nil {
+	entry, intact := decode(r.body)
+	record := entry.JournalRecord
+	if !intact {
 		at := time.UnixMicro(r.occurred)
 		record = journal.NewGap(v1alpha1.ActionLost, at, at, "The record with this number is damaged.")
 	}
@@ -103,15 +104,17 @@ func (s *Store) visibleScopes(ctx context.Context, db querier, query journal.Que
 }
 
 func checkLost(ctx context.Context, db querier, query journal.Query, head int64) error {
-	if query.After == 0 && query.Through == 0 {
-		return nil
-	}
-	jumps, err := readJumps(ctx, db)
-	if err != nil {
-		return err
-	}
 	for _, cursor := range []int64{query.After, query.Through} {
-		skipped := slices.ContainsFunc(jumps, func(j jump) bool { return j.PreviousHead < cursor && cursor < j.NextHead })
+		if cursor == 0 {
+			continue
+		}
+		// A restore brings skipped numbers back. The cursor of a page is the number of a record, or one less.
+		var skipped bool
+		err := db.QueryRowContext(ctx, `SELECT EXISTS (SELECT 1 FROM journal_jumps WHERE former_head < $1 AND $1 < next_head)
+			AND NOT EXISTS (SELECT 1 FROM journal_records WHERE number IN ($1, $1 + 1))`, cursor).Scan(&skipped)
+		if err != nil {
+			return err
+		}
 		if skipped || cursor > head || cursor < 0 {
 			return fmt.Errorf("%w: the journal has no position %d, for example because it was restored", journal.ErrExpired, cursor)
 		}
@@ -282,6 +285,19 @@ func (f filter) and(term string, args ...any) filter {
 	return filter{terms: append(slices.Clip(f.terms), term), args: append(slices.Clip(f.args), args...)}
 }
 
+// andOfGap returns the filter with a condition as it applies to gaps: it can leave out only those of a Unit.
+func (f filter) andOfGap(c journal.Condition) filter {
+	switch {
+	case c.Field == v1alpha1.RecordUnitField:
+		return f.and("COALESCE((unit = ?) <> ?, TRUE)", c.Value, c.Not)
+	case c.Field == v1alpha1.RecordRunField && !c.Not && c.Value != "":
+		return f.and(`(unit IS NULL OR run = ? OR unit = (
+			SELECT unit FROM journal_records other WHERE other.scope + 0 = journal_records.scope + 0 AND other.run = ? LIMIT 1))`,
+			c.Value, c.Value)
+	}
+	return f
+}
+
 // filtersOf returns a filter for the records of each scope, and one for the gaps.
 func filtersOf(query journal.Query, scopes []scope) ([]filter, error) {
 	since, before := timeLimits(query)
@@ -309,9 +325,7 @@ func filtersOf(query journal.Query, scopes []scope) ([]filter, error) {
 				inScope = "scope + 0 = ?"
 			}
 		}
-		if condition.Field == v1alpha1.RecordUnitField {
-			gaps = gaps.and("COALESCE((unit = ?) <> ?, TRUE)", condition.Value, condition.Not)
-		}
+		gaps = gaps.andOfGap(condition)
 		onlyGaps = onlyGaps || condition == journal.Condition{Field: v1alpha1.RecordTypeField, Value: string(v1alpha1.RecordGap)}
 	}
 

@@ -38,6 +38,9 @@ func (e *postgresEngine) classify(err error) failure {
 	const undefinedTable, dataException, programLimit = "42P01", "22", "54"
 	cause, ok := errors.AsType[*pgconn.PgError](err)
 	switch {
+	case errors.Is(err, sql.ErrNoRows):
+		// The tables were emptied.
+		return noTables
 	case !ok:
 		return otherFailure
 	case cause.Code == undefinedTable:
@@ -71,6 +74,7 @@ func (e *postgresEngine) space(ctx context.Context, db querier) (space, error) {
 
 // PostgreSQL looks after its own files.
 func (e *postgresEngine) replaced() bool                                  { return false }
+func (e *postgresEngine) verify(context.Context, *sql.DB) error           { return nil }
 func (e *postgresEngine) setAside() error                                 { return nil }
 func (e *postgresEngine) boundLog(context.Context, *sql.DB) error         { return nil }
 func (e *postgresEngine) boundSize(context.Context, *sql.Tx, int64) error { return nil }

@@ -3,6 +3,7 @@ package sqlstore
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -21,13 +22,15 @@ const (
 func schemaStatements() []string {
 	return []string{
 		`CREATE TABLE IF NOT EXISTS journal_state (
-			format BIGINT NOT NULL, head BIGINT NOT NULL, appended BIGINT NOT NULL, trimmed_early BIGINT NOT NULL,
-			adopted BIGINT NOT NULL)`,
+			format BIGINT NOT NULL, head BIGINT NOT NULL, appended BIGINT NOT NULL, lost BIGINT NOT NULL, adopted BIGINT NOT NULL,
+			era BIGINT NOT NULL)`,
 		`CREATE TABLE IF NOT EXISTS journal_scopes (
 			id BIGINT PRIMARY KEY, name TEXT NOT NULL, uid TEXT NOT NULL, created BIGINT NOT NULL, adoptable BOOLEAN NOT NULL,
-			bytes BIGINT NOT NULL, oldest BIGINT NOT NULL, trimmed BIGINT NOT NULL, trimmed_head BIGINT NOT NULL)`,
-		`CREATE INDEX IF NOT EXISTS journal_scopes_name ON journal_scopes (name)`,
-		// The body is the record in protobuf. The other columns repeat the parts of it that queries need. An empty text is NULL.
+			bytes BIGINT NOT NULL, oldest BIGINT NOT NULL, trimmed BIGINT NOT NULL, trimmed_head BIGINT NOT NULL,
+			trimmed_early BIGINT NOT NULL)`,
+		// With the UID, a check of the index also finds damage to that.
+		`CREATE INDEX IF NOT EXISTS journal_scopes_name ON journal_scopes (name, uid)`,
+		// The body is the result of encode. The other columns repeat the parts of it that queries need. An empty text is NULL.
 		`CREATE TABLE IF NOT EXISTS journal_records (
 			number {key}, scope BIGINT NOT NULL, id {bytes} NOT NULL UNIQUE,
 			recorded BIGINT NOT NULL, occurred BIGINT NOT NULL, ended BIGINT,
@@ -44,7 +47,7 @@ func schemaStatements() []string {
 		`CREATE INDEX IF NOT EXISTS journal_spans_time ON journal_spans (latest, earliest)`,
 		// Numbers between these two belonged to records that the database has lost.
 		`CREATE TABLE IF NOT EXISTS journal_jumps (former_head {key}, next_head BIGINT NOT NULL)`,
-		fmt.Sprintf(`INSERT INTO journal_state SELECT %d, 0, 0, 0, 0 WHERE NOT EXISTS (SELECT 1 FROM journal_state)`, format),
+		fmt.Sprintf(`INSERT INTO journal_state SELECT %d, 0, 0, 0, 0, 0 WHERE NOT EXISTS (SELECT 1 FROM journal_state)`, format),
 	}
 }
 
@@ -67,74 +70,55 @@ func (s *Store) createTables(ctx context.Context, db *sql.DB) error {
 type state struct {
 	// head is the highest number that was used. It is 0 before the first write.
 	head int64
-	// appended, trimmedEarly and adopted are the last times of these operations.
-	appended, trimmedEarly, adopted int64
+	// appended, lost and adopted are the last times of these events. A restore resets lost.
+	appended, lost, adopted int64
+	// era changes with each loss and each restore.
+	era int64
 }
 
 func readState(ctx context.Context, db querier) (state, error) {
 	var s state
 	var stored int
-	err := db.QueryRowContext(ctx, `SELECT format, head, appended, trimmed_early, adopted FROM journal_state`).
-		Scan(&stored, &s.head, &s.appended, &s.trimmedEarly, &s.adopted)
+	err := db.QueryRowContext(ctx, `SELECT format, head, appended, lost, adopted, era FROM journal_state`).
+		Scan(&stored, &s.head, &s.appended, &s.lost, &s.adopted, &s.era)
 	if err != nil {
 		return state{}, err
 	}
 	return s, checkFormat(stored)
 }
 
+var errNewerFormat = errors.New("use a newer release")
+
 func checkFormat(stored int) error {
 	if stored > format {
-		return fmt.Errorf("the journal has format %d, but this release reads only format %d: use a newer release", stored, format)
+		return fmt.Errorf("the journal has format %d, but this release reads only format %d: %w", stored, format, errNewerFormat)
 	}
 	return nil
 }
 
 func (s state) write(ctx context.Context, tx *sql.Tx) error {
-	_, err := tx.ExecContext(ctx, `UPDATE journal_state SET head = $1, appended = $2, trimmed_early = $3, adopted = $4`,
-		s.head, s.appended, s.trimmedEarly, s.adopted)
+	_, err := tx.ExecContext(ctx, `UPDATE journal_state SET head = $1, appended = $2, lost = $3, adopted = $4, era = $5`,
+		s.head, s.appended, s.lost, s.adopted, s.era)
 	return err
 }
 
 // scope is a row of journal_scopes. It owns the records of one namespace, or those without a namespace.
 type scope struct {
-	ID      int64     `json:"id"`
-	Name    string    `json:"name"`
-	UID     types.UID `json:"uid"`
-	Created int64     `json:"created"`
-	// Trimmed is the highest number that retention has deleted, and trimmedHead the head after that deletion.
-	Trimmed     int64 `json:"trimmed"`
-	trimmedHead int64
+	ID   int64     `json:"id"`
+	Name string    `json:"name"`
+	UID  types.UID `json:"uid"`
+	// Trimmed is the highest number that retention has deleted.
+	Trimmed int64 `json:"trimmed"`
+	// oldest is when its first record was stored, and trimmedEarly when records were last deleted before their time.
+	bytes, oldest, trimmedEarly int64
 	// adoptable means that the next namespace with this name takes over the scope.
 	adoptable bool
 }
 
 func readScopes(ctx context.Context, db querier, condition string, args ...any) ([]scope, error) {
 	fields := func(s *scope) []any {
-		return []any{&s.ID, &s.Name, &s.UID, &s.Created, &s.Trimmed, &s.trimmedHead, &s.adoptable}
+		return []any{&s.ID, &s.Name, &s.UID, &s.Trimmed, &s.bytes, &s.oldest, &s.trimmedEarly, &s.adoptable}
 	}
-	const columns = `SELECT id, name, uid, created, trimmed, trimmed_head, adoptable FROM journal_scopes WHERE `
+	const columns = `SELECT id, name, uid, trimmed, bytes, oldest, trimmed_early, adoptable FROM journal_scopes WHERE `
 	return selectAll(ctx, db, fields, columns+condition+` ORDER BY id`, args...)
-}
-
-func (s scope) insert(ctx context.Context, tx *sql.Tx) error {
-	_, err := tx.ExecContext(ctx, `INSERT INTO journal_scopes VALUES ($1, $2, $3, $4, FALSE, 0, 0, $5, $5)`,
-		s.ID, s.Name, string(s.UID), s.Created, s.Trimmed)
-	return err
-}
-
-// jump is a row of journal_jumps.
-type jump struct {
-	PreviousHead int64 `json:"formerHead"`
-	NextHead     int64 `json:"nextHead"`
-}
-
-func readJumps(ctx context.Context, db querier) ([]jump, error) {
-	fields := func(j *jump) []any { return []any{&j.PreviousHead, &j.NextHead} }
-	return selectAll(ctx, db, fields, `SELECT former_head, next_head FROM journal_jumps`)
-}
-
-func (j jump) insert(ctx context.Context, tx *sql.Tx) error {
-	_, err := tx.ExecContext(ctx, `INSERT INTO journal_jumps VALUES ($1, $2)
-		ON CONFLICT (former_head) DO UPDATE SET next_head = excluded.next_head`, j.PreviousHead, j.NextHead)
-	return err
 }

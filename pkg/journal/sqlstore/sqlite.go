@@ -10,8 +10,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
+	"syscall"
+	"time"
 
-	"k8s.io/klog/v2"
 	"modernc.org/sqlite"
 	codes "modernc.org/sqlite/lib"
 )
@@ -27,6 +29,8 @@ const (
 	// headroomBytes stay free in the file for the next batches.
 	headroomBytes = 1 << 20
 	shrinkPages   = 128
+	// logAge is how long records stay in the log. After a crash, SQLite silently discards all that follows a damaged byte in it.
+	logAge = 5 * time.Second
 )
 
 type sqliteEngine struct {
@@ -35,6 +39,8 @@ type sqliteEngine struct {
 	spareBytes func() int64
 	// opened identifies the file of the connections.
 	opened fs.FileInfo
+	// emptied is when the log was last emptied.
+	emptied atomic.Pointer[time.Time]
 }
 
 func newSQLite(file string, maxBytes int64, spareBytes func() int64) (*sqliteEngine, error) {
@@ -97,9 +103,16 @@ func (e *sqliteEngine) replaced() bool {
 }
 
 func (e *sqliteEngine) classify(err error) failure {
+	const mayWrite = 2
 	cause, ok := errors.AsType[*sqlite.Error](err)
-	if !ok {
+	switch {
+	case errors.Is(err, errDamaged):
+		return damaged
+	case !ok:
 		return otherFailure
+	case cause.Code() == codes.SQLITE_READONLY && syscall.Access(e.file, mayWrite) == nil:
+		// A byte of the header forbids writes.
+		return damaged
 	}
 	// The higher bits have details.
 	switch cause.Code() & 0xff {
@@ -114,22 +127,10 @@ func (e *sqliteEngine) classify(err error) failure {
 	return otherFailure
 }
 
-func (e *sqliteEngine) setAside() error {
-	const suffix = ".damaged"
-	klog.Background().Error(nil, "The file of the journal is damaged. A new journal begins", "renamedTo", e.file+suffix)
-	return SetAside(e.file, suffix)
-}
-
-// SetAside adds a suffix to the name of a SQLite database, if it exists. It replaces a previous database with that name.
+// SetAside adds a suffix to the name of a SQLite database, if it exists.
 func SetAside(file, suffix string) error {
-	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	// The database comes last, so that a new one never meets the log of this one.
 	for _, part := range []string{"-wal", "-shm", ""} {
-		if err := os.Remove(file + suffix + part); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
 		if err := os.Rename(file+part, file+suffix+part); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -147,14 +148,20 @@ func (e *sqliteEngine) lockSchema(context.Context, *sql.Tx) error { return nil }
 func (e *sqliteEngine) lock(context.Context, *sql.Tx) error       { return nil }
 
 func (e *sqliteEngine) boundLog(ctx context.Context, db *sql.DB) error {
-	if log, err := os.Stat(e.file + "-wal"); err != nil || log.Size() <= maxLogBytes {
+	log, err := os.Stat(e.file + "-wal")
+	if err != nil || log.Size() == 0 {
 		return nil
 	}
+	full := log.Size() > maxLogBytes
+	if last := e.emptied.Load(); !full && last != nil && time.Since(*last) < logAge {
+		return nil
+	}
+	defer func() { e.emptied.Store(new(time.Now())) }()
 	var busy, frames, moved int
 	if err := db.QueryRowContext(ctx, `PRAGMA wal_checkpoint(TRUNCATE)`).Scan(&busy, &frames, &moved); err != nil {
 		return err
 	}
-	if busy != 0 {
+	if busy != 0 && full {
 		return fmt.Errorf("%s-wal is full, because a program keeps reading the database: end that program", e.file)
 	}
 	return nil

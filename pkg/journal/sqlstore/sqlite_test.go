@@ -1,10 +1,14 @@
 package sqlstore
 
 import (
+	"bytes"
 	"database/sql"
+	"fmt"
 	"io"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -15,6 +19,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 
 func withFile(t *testing.T, maxBytes int64, test func(*fixture)) {
@@ -87,7 +92,7 @@ func TestJournalLeavesReserveOfTheDisk(t *testing.T) {
 		f.options.SpareBytes = func() int64 { return available - f.fileBytes() }
 		f.store = f.open(f.options)
 		assert.LessOrEqual(f, f.flood(available+4<<20), int64(available))
-		assert.NotZero(f, f.trim().TrimmedEarlyAt)
+		assert.NotEmpty(f, f.trimmed())
 	})
 }
 
@@ -105,7 +110,6 @@ func TestRecordsArriveWhileLowerLimitIsApplied(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		assert.Len(f, f.list(in("south")), 1)
 		assert.True(f, p.Health().Unfinished)
-		assert.True(f, p.Health().NearlyFull())
 		time.Sleep(time.Minute)
 		assert.LessOrEqual(f, f.fileBytes(), int64(MinBytes))
 		assert.NotEmpty(f, f.list(in("north")))
@@ -136,13 +140,118 @@ func TestLostFileIsReplacedAndRecorded(t *testing.T) {
 				require.Len(f, stored, 2)
 				assert.Equal(f, v1alpha1.ActionLost, stored[0].Action)
 				assert.True(f, covers(stored[0], lost.OccurredAt.Time))
+				assert.True(f, f.lost())
 				f.requireExpired(journal.Query{After: cursor})
 				if name != "deleted" {
-					assert.FileExists(f, f.options.File+".damaged")
+					assert.FileExists(f, f.options.File+damagedSuffix(1))
 				}
 			})
 		})
 	}
+}
+
+// Each damaged byte is harmless or is a loss. It costs at most the records of one page.
+//
+// Req: R-07
+func TestDamagedByteCostsFewRecords(t *testing.T) {
+	withFile(t, DefaultMaxBytes, func(f *fixture) {
+		random := rand.New(rand.NewPCG(5, 6))
+		entries := newEntries(60, "north", strings.Repeat("x", 200))
+		for i, entry := range entries {
+			entry.Unit = fmt.Sprint("unit", i%2)
+			entry.Actor = "ada"
+			if i%20 == 0 {
+				entry.Message = strings.Repeat("long", 1000+i*50)
+			}
+		}
+		head := f.append(entries...)
+		era := f.verify(head)
+		query := in("north")
+		query.Since = time.Now()
+		query.Conditions = []journal.Condition{{Field: "unit", Value: "unit0"}, {Field: "actor", Value: "ada"}}
+		all, selected := f.list(in("north")), f.list(query)
+		require.NoError(f, f.store.Close())
+		intact, err := os.ReadFile(f.options.File)
+		require.NoError(f, err)
+		time.Sleep(time.Minute)
+
+		// The header, the type of the first page, and the names of columns have their own ways to fail.
+		positions := []int{0, 16, 18, 19, 28, 44, 100, bytes.Index(intact, []byte("trimmed_head")), bytes.Index(intact, []byte("uid"))}
+		for len(positions) < testkit.Cases(30, 400) {
+			if position := random.IntN(len(intact)); intact[position] != 0 || random.IntN(10) == 0 {
+				positions = append(positions, position)
+			}
+		}
+		for _, position := range positions {
+			damaged := slices.Clone(intact)
+			damaged[position] ^= byte(1 + random.IntN(255))
+			options := Options{File: filepath.Join(f.TempDir(), "journal.db")}
+			require.NoError(f, os.WriteFile(options.File, damaged, 0o600))
+			f.store = f.open(options)
+			if f.verify(head) == era {
+				require.Equal(f, all, f.list(in("north")), "byte %d", position)
+				require.Equal(f, selected, f.list(query), "byte %d", position)
+			} else {
+				require.True(f, f.lost(), "byte %d", position)
+				saved := slices.DeleteFunc(f.list(in("north")), func(e journal.Entry) bool { return e.Type == v1alpha1.RecordGap })
+				require.Subset(f, all, saved, "byte %d", position)
+				require.Greater(f, len(saved), len(all)-15, "byte %d", position)
+			}
+			f.append(newEntry("south", ""))
+			require.NoError(f, f.store.Close())
+		}
+	})
+}
+
+// Req: R-07
+func TestEachDamagedFileIsKept(t *testing.T) {
+	withFile(t, DefaultMaxBytes, func(f *fixture) {
+		var want []journal.Entry
+		damage := func() int64 {
+			want = append(want, newEntry("north", ""))
+			head := f.append(want...)
+			require.NoError(f, f.store.Close())
+			content, err := os.ReadFile(f.options.File)
+			require.NoError(f, err)
+			content[0]++
+			require.NoError(f, os.WriteFile(f.options.File, content, 0o600))
+			f.store = f.open(f.options)
+			return head
+		}
+		for range maxDamagedFiles {
+			f.verify(damage())
+			require.Subset(f, uids(f.list(in("north"))), uids(want))
+		}
+		_, err := f.store.Append(f.Context(), journal.Batch{KnownHead: damage()})
+		assert.ErrorContains(f, err, "replace the disk")
+		files, _ := filepath.Glob(f.options.File + ".damaged-*")
+		assert.GreaterOrEqual(f, len(files), maxDamagedFiles)
+	})
+}
+
+// A crash leaves the log. SQLite ignores all of it if its header is damaged.
+//
+// Req: R-07
+func TestDamagedLogCostsOnlyTheLastSeconds(t *testing.T) {
+	withFile(t, DefaultMaxBytes, func(f *fixture) {
+		p := f.start(healthy, journal.Options{})
+		older := p.record(newEntries(20, "north", "")...)
+		time.Sleep(3 * logAge)
+		head := f.append(newEntry("north", ""))
+		crashed := filepath.Join(f.TempDir(), "journal.db")
+		for _, suffix := range []string{"", "-wal"} {
+			content, err := os.ReadFile(f.options.File + suffix)
+			require.NoError(f, err)
+			if suffix != "" {
+				content[0]++
+			}
+			require.NoError(f, os.WriteFile(crashed+suffix, content, 0o600))
+		}
+		f.store = f.open(Options{File: crashed})
+		f.verify(head)
+		assert.True(f, f.lost())
+		assert.Subset(f, uids(f.list(in("north"))), uids(older))
+	})
 }
 
 // Req: R-04
@@ -158,7 +267,7 @@ func TestScansFollowTheirIndex(t *testing.T) {
 				plan, err := selectAll(f.Context(), f.store.connections.readers,
 					func(step *string) []any { return []any{new(int), new(int), new(int), step} }, "EXPLAIN QUERY PLAN "+statement, args...)
 				require.NoError(f, err)
-				require.Len(f, plan, 1, "nothing is sorted")
+				assert.NotRegexp(f, "SCAN|B-TREE", strings.Join(plan, " "), "nothing is scanned or sorted")
 				assert.Contains(f, plan[0], "journal_records"+index)
 				assert.Contains(f, plan[0], "<?", "the index limits the numbers")
 			}

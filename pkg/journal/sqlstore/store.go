@@ -10,6 +10,8 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/journal"
@@ -48,6 +50,9 @@ type Store struct {
 	connecting  chan struct{}
 	connections *connections
 	closed      bool
+	// verifying is the lock of Verify. While it is reading, SQLite cannot empty its log.
+	verifying sync.Mutex
+	reading   atomic.Bool
 }
 
 var _ journal.Store = (*Store)(nil)
@@ -60,6 +65,8 @@ type engine interface {
 	replaced() bool
 	// classify returns the kind of an error.
 	classify(err error) failure
+	// verify reads the whole database, and returns errDamaged if it finds damage.
+	verify(ctx context.Context, db *sql.DB) error
 	// setAside makes room for a new database after damage.
 	setAside() error
 	// schema adapts the statements that create the tables.
@@ -203,8 +210,10 @@ func (s *Store) use(ctx context.Context, operation func(*connections) error) err
 // write calls change in a transaction that excludes all other writes. It stores the state if change has changed it.
 func (s *Store) write(ctx context.Context, change func(*sql.Tx, *state) error) error {
 	return s.use(ctx, func(c *connections) error {
-		if err := s.engine.boundLog(ctx, c.writer); err != nil {
-			return err
+		if !s.reading.Load() {
+			if err := s.engine.boundLog(ctx, c.writer); err != nil {
+				return err
+			}
 		}
 		return transact(ctx, c.writer, func(tx *sql.Tx) error {
 			if err := s.engine.lock(ctx, tx); err != nil {

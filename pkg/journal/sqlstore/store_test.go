@@ -56,6 +56,8 @@ func pagesEqualFilteredRecords(f *fixture) {
 		query.Limit = 30 + random.IntN(300)
 		for range random.IntN(3) {
 			condition := journal.Condition{Field: pick(random, selectors()...).field, Value: value(), Not: random.IntN(3) == 0}
+			// Only the database knows the Unit of a run.
+			condition.Not = condition.Not || (condition.Field == v1alpha1.RecordRunField && condition.Value != "")
 			query.Conditions = append(query.Conditions, condition)
 		}
 		want := slices.DeleteFunc(slices.Clone(all), func(entry journal.Entry) bool { return !query.Matches(entry) })
@@ -119,7 +121,7 @@ func ageLimitExpiresCursors(f *fixture) {
 	_, err = f.store.Trim(f.Context(), time.Now(), true)
 	require.NoError(f, err)
 	assert.Len(f, f.list(in("north")), 2*trimRecords+1, "one step deletes one batch")
-	assert.Zero(f, f.trim().TrimmedEarlyAt)
+	assert.Empty(f, f.trimmed())
 	assert.Equal(f, uids(recent), uids(f.list(in(""))))
 
 	f.requireExpired(in("north").Next(page))
@@ -132,11 +134,23 @@ func sizeLimitTrimsLargestNamespace(f *fixture) {
 	f.store = f.open(f.options)
 	quiet := newEntries(20, "quiet", "")
 	f.append(quiet...)
-	var usage journal.Usage
-	for usage.TrimmedEarlyAt.IsZero() {
-		f.append(newEntries(10, "noisy", strings.Repeat("x", 30<<10))...)
-		usage = f.trim()
+	var noisy []journal.Entry
+	for steps := 0; steps < 5; steps += len(f.trimmed()) {
+		time.Sleep(time.Minute)
+		noisy = append(noisy, newEntries(10, "noisy", strings.Repeat("x", 30<<10))...)
+		f.append(noisy[len(noisy)-10:]...)
 	}
+	assert.Equal(f, []string{"noisy"}, f.trimmed())
+	gaps := f.gaps()
+	require.Len(f, gaps, 1)
+	stored := uids(f.list(in("noisy")))
+	for _, entry := range noisy {
+		assert.True(f, slices.Contains(stored, entry.UID) || covers(gaps[0], entry.OccurredAt.Time))
+	}
+	assert.False(f, covers(gaps[0], time.Now()))
+	f.verify(0)
+	assert.False(f, f.lost(), "the sums are right")
+	usage := f.trim()
 	assert.LessOrEqual(f, usage.Bytes, usage.LimitBytes)
 	assert.Greater(f, usage.Bytes, usage.LimitBytes/2)
 	assert.Equal(f, uids(quiet), uids(f.list(in("quiet"))))
@@ -145,7 +159,7 @@ func sizeLimitTrimsLargestNamespace(f *fixture) {
 }
 
 func restoreSkipsNumbers(f *fixture) {
-	f.append(newEntries(restoreRecords+10, "north", "kept")...)
+	f.append(newEntries(100, "north", strings.Repeat("x", restoreBytes/64))...)
 	kept := f.append(newEntry("", "kept"))
 	before := f.list(in("north"))
 	var dump bytes.Buffer
@@ -153,11 +167,9 @@ func restoreSkipsNumbers(f *fixture) {
 	lost := f.append(newEntries(5, "north", "lost")...)
 	time.Sleep(time.Minute)
 	restore := func(data []byte) error { return f.store.Restore(f.Context(), bytes.NewReader(data), time.Now()) }
-	require.ErrorIs(f, restore(dump.Bytes()), ErrNotEmpty)
 
 	f.store = f.open(f.spare)
 	require.ErrorIs(f, restore(dump.Bytes()[:dump.Len()-4]), io.ErrUnexpectedEOF)
-	assert.Empty(f, f.list(in("")))
 	require.NoError(f, restore(dump.Bytes()))
 
 	rebuilt := journal.Query{Namespace: "north", NamespaceUID: "rebuilt", Since: before[0].OccurredAt.Time}
@@ -172,6 +184,33 @@ func restoreSkipsNumbers(f *fixture) {
 	assert.Greater(f, journal.Number(gap.JournalRecord), lost)
 	f.requireExpired(journal.Query{After: lost})
 	assert.Len(f, f.list(journal.Query{After: kept}), 1)
+}
+
+// Req: R-07
+func restoreKeepsNewerRecords(f *fixture) {
+	older := append(newEntries(30, "north", ""), newEntry("south", ""))
+	head := f.append(older...)
+	var dump bytes.Buffer
+	require.NoError(f, f.store.Dump(f.Context(), &dump))
+	time.Sleep(time.Hour)
+
+	f.store = f.open(f.spare)
+	f.verify(head)
+	require.True(f, f.lost())
+	newer := newEntries(5, "north", "")
+	f.append(newer...)
+	time.Sleep(time.Hour)
+	require.NoError(f, f.store.Restore(f.Context(), &dump, time.Now()))
+	f.verify(head)
+	assert.False(f, f.lost())
+
+	for _, newestFirst := range []bool{false, true} {
+		query := in("north")
+		query.Limit = 7
+		query.NewestFirst = newestFirst
+		assert.ElementsMatch(f, uids(slices.Concat(older[:30], newer, f.gaps())), uids(f.list(query)))
+	}
+	assert.False(f, covers(f.gaps()[1], time.Now()), "the restore leaves no gap in the newer records")
 }
 
 func covers(gap journal.Entry, at time.Time) bool {

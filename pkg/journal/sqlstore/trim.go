@@ -4,25 +4,35 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"math"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 )
 
-// One transaction deletes at most this much. That is twice a batch of the journal, so trimming keeps up with appending.
 const (
+	// One transaction deletes at most this much. That is twice a batch of the journal, so trimming keeps up with appending.
 	trimRecords = 256
 	trimBytes   = 512 << 10
+	// minScopeBytes is more than the gap that a deletion leaves. Trimming a smaller scope would free nothing.
+	minScopeBytes = 2 << 10
+	// clockJump is how far records must be beyond the age limit so that the clock may be wrong. Their deletion counts as an early one.
+	clockJump = 30 * 24 * time.Hour
 )
 
 // trimStep is the next step of the retention.
 type trimStep struct {
-	space space
-	// scope is 0 if no records have to go.
-	scope int64
-	// early is true if they go because of the size.
-	early bool
+	space  space
+	scopes []scope
+	// scope has the ID 0 if no records have to go.
+	scope scope
+	// bySize is true if they go because of the size.
+	bySize bool
 }
 
 // Trim implements journal.Store. For the size, it deletes the oldest records of the namespace that uses most.
@@ -41,7 +51,7 @@ func (s *Store) Trim(ctx context.Context, now time.Time, byAge bool) (journal.Us
 		step, err = s.planTrim(ctx, c.writer, cutoff)
 		return err
 	})
-	needed := step.scope != 0 || step.space.oversized
+	needed := step.scope.ID != 0 || step.space.oversized
 	if err == nil && needed {
 		err = s.write(ctx, func(tx *sql.Tx, state *state) (err error) {
 			// Another process may have trimmed in the meantime.
@@ -51,19 +61,16 @@ func (s *Store) Trim(ctx context.Context, now time.Time, byAge bool) (journal.Us
 			if step.space.oversized {
 				return s.engine.shrink(ctx, tx)
 			}
-			if step.early {
-				state.trimmedEarly = now.UnixMicro()
-			}
-			current = *state
-			return deleteOldest(ctx, tx, state, step, cutoff)
+			return newInserter(tx, state, now).deleteOldest(ctx, step, cutoff)
 		})
 	}
 	if err != nil {
 		return journal.Usage{}, err
 	}
-	usage := journal.Usage{Bytes: step.space.used, LimitBytes: step.space.limit, Unfinished: needed}
-	if current.trimmedEarly != 0 {
-		usage.TrimmedEarlyAt = time.UnixMicro(current.trimmedEarly)
+	usage := journal.Usage{Bytes: step.space.used, LimitBytes: step.space.limit, LostAt: time.UnixMicro(current.lost), Unfinished: needed}
+	for _, scope := range step.scopes {
+		share := journal.Share{Namespace: scope.Name, Bytes: scope.bytes, TrimmedAt: time.UnixMicro(scope.trimmedEarly)}
+		usage.Shares = append(usage.Shares, share)
 	}
 	return usage, nil
 }
@@ -72,36 +79,44 @@ func (s *Store) planTrim(ctx context.Context, db querier, cutoff int64) (step tr
 	if step.space, err = s.engine.space(ctx, db); err != nil {
 		return step, err
 	}
-	err = db.QueryRowContext(ctx, `SELECT id FROM journal_scopes WHERE bytes > 0 AND oldest < $1 ORDER BY bytes DESC LIMIT 1`, cutoff).
-		Scan(&step.scope)
-	if errors.Is(err, sql.ErrNoRows) && step.space.used > step.space.limit {
-		err = db.QueryRowContext(ctx, `SELECT id FROM journal_scopes WHERE bytes > 0 ORDER BY bytes DESC LIMIT 1`).Scan(&step.scope)
-		step.early = err == nil
+	step.scopes, err = readScopes(ctx, db, `bytes > 0`)
+	largest := scope{bytes: minScopeBytes}
+	for _, scope := range step.scopes {
+		if scope.oldest < cutoff && scope.bytes > step.scope.bytes {
+			step.scope = scope
+		}
+		if scope.bytes > largest.bytes {
+			largest = scope
+		}
 	}
-	if errors.Is(err, sql.ErrNoRows) {
-		return step, nil
+	if step.scope.ID == 0 && step.space.used > step.space.limit {
+		step.scope = largest
+		step.bySize = true
 	}
 	return step, err
 }
 
-func deleteOldest(ctx context.Context, tx *sql.Tx, state *state, step trimStep, cutoff int64) error {
-	type row struct{ number, recorded, bytes int64 }
-	rows, err := selectAll(ctx, tx, func(r *row) []any { return []any{&r.number, &r.recorded, &r.bytes} },
-		`SELECT number, recorded, LENGTH(body) FROM journal_records WHERE scope = $1 ORDER BY number LIMIT $2`, step.scope, trimRecords+1)
+func (in *inserter) deleteOldest(ctx context.Context, step trimStep, cutoff int64) error {
+	type row struct{ number, recorded, occurred, ended, bytes int64 }
+	rows, err := selectAll(ctx, in.tx, func(r *row) []any { return []any{&r.number, &r.recorded, &r.occurred, &r.ended, &r.bytes} },
+		`SELECT number, recorded, occurred, COALESCE(ended, occurred), LENGTH(body) FROM journal_records
+		WHERE scope = $1 ORDER BY number LIMIT $2`, step.scope.ID, trimRecords+1)
 	if err != nil {
 		return err
 	}
 	var count int
 	var bytes int64
-	for count < min(len(rows), trimRecords) && bytes < trimBytes && (step.early || rows[count].recorded < cutoff) {
+	times := timeRange{earliest: math.MaxInt64, latest: math.MinInt64}
+	for count < min(len(rows), trimRecords) && bytes < trimBytes && (step.bySize || rows[count].recorded < cutoff) {
 		bytes += rows[count].bytes + rowOverhead
+		times = times.with(timeRange{rows[count].occurred, rows[count].ended})
 		count++
 	}
 	if count < len(rows) {
-		_, err = tx.ExecContext(ctx, `UPDATE journal_scopes SET bytes = bytes - $1, oldest = $2 WHERE id = $3`,
-			bytes, rows[count].recorded, step.scope)
+		_, err = in.tx.ExecContext(ctx, `UPDATE journal_scopes SET bytes = bytes - $1, oldest = $2 WHERE id = $3`,
+			bytes, rows[count].recorded, step.scope.ID)
 	} else {
-		_, err = tx.ExecContext(ctx, `UPDATE journal_scopes SET bytes = 0 WHERE id = $1`, step.scope)
+		_, err = in.tx.ExecContext(ctx, `UPDATE journal_scopes SET bytes = 0 WHERE id = $1`, step.scope.ID)
 	}
 	if err != nil || count == 0 {
 		return err
@@ -109,18 +124,52 @@ func deleteOldest(ctx context.Context, tx *sql.Tx, state *state, step trimStep, 
 
 	first, last := rows[0].number, rows[count-1].number
 	// A deletion uses up a number. So a list can tell deletions before its first page from later ones.
-	if state.head != 0 {
-		state.head++
-	}
-	_, err = tx.ExecContext(ctx, `UPDATE journal_scopes SET trimmed = $1, trimmed_head = $2 WHERE id = $3`, last, state.head, step.scope)
+	in.state.head++
+	_, err = in.tx.ExecContext(ctx, `UPDATE journal_scopes SET trimmed = $1, trimmed_head = $2 WHERE id = $3`,
+		last, in.state.head, step.scope.ID)
 	if err != nil {
 		return err
 	}
-	if _, err := tx.ExecContext(ctx, `DELETE FROM journal_records WHERE scope = $1 AND number <= $2`, step.scope, last); err != nil {
+	if _, err := in.tx.ExecContext(ctx, `DELETE FROM journal_records WHERE scope = $1 AND number <= $2`, step.scope.ID, last); err != nil {
 		return err
 	}
-	_, err = tx.ExecContext(ctx, `DELETE FROM journal_spans WHERE span BETWEEN $1 AND $2
+	_, err = in.tx.ExecContext(ctx, `DELETE FROM journal_spans WHERE span BETWEEN $1 AND $2
 		AND NOT EXISTS (SELECT 1 FROM journal_records WHERE number >= span * $3 AND number < (span + 1) * $3)`,
 		first/spanNumbers, last/spanNumbers, spanNumbers)
-	return err
+	switch {
+	case err != nil:
+		return err
+	case step.bySize:
+		return in.noteTrimmed(ctx, step.scope, times, "Records were deleted early, because the journal is full.")
+	case rows[0].recorded < cutoff-clockJump.Microseconds():
+		// The backups must not follow.
+		in.state.era = in.state.head
+		return in.noteTrimmed(ctx, step.scope, times, "Records were deleted after a jump of the clock, or a change of the age limit.")
+	}
+	return nil
+}
+
+// noteTrimmed records an early deletion. The new gap includes and replaces the previous one, so a namespace has only one.
+func (in *inserter) noteTrimmed(ctx context.Context, owner scope, times timeRange, message string) error {
+	name := metav1.ObjectMeta{Namespace: owner.Name, UID: types.UID(fmt.Sprintf("trimmed-%d-%s", owner.ID, owner.UID))}
+	previous := times
+	var bytes int64
+	err := in.tx.QueryRowContext(ctx, `DELETE FROM journal_records WHERE id = $1 AND scope = $2
+		RETURNING occurred, ended, LENGTH(body) + $3`, idOf(name), owner.ID, rowOverhead).Scan(&previous.earliest, &previous.latest, &bytes)
+	if err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return err
+	}
+	_, err = in.tx.ExecContext(ctx, `UPDATE journal_scopes SET bytes = bytes - $1, trimmed_early = $2 WHERE id = $3`,
+		bytes, in.now.UnixMicro(), owner.ID)
+	if err != nil {
+		return err
+	}
+	times = times.with(previous)
+	gap := journal.NewGap(v1alpha1.ActionTrimmed, time.UnixMicro(times.earliest), time.UnixMicro(times.latest), message)
+	gap.ObjectMeta = name
+	in.scopeIDs[namespace{owner.Name, owner.UID}] = owner.ID
+	if err := in.append(ctx, journal.Entry{JournalRecord: gap, NamespaceUID: owner.UID}); err != nil {
+		return err
+	}
+	return in.finish(ctx)
 }

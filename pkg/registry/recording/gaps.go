@@ -57,6 +57,8 @@ func (s *Stores) recordGap(change records.Change, missing []*physical.JournalRec
 		if gap, opened = s.gaps.open(common.Namespace, gap); !opened {
 			return
 		}
+		// The gap also covers the other Units.
+		common.Unit = ""
 	}
 	s.Journal.Record(records.Complete(common, gap.from, &physical.JournalRecord{
 		Type: physical.RecordGap, Action: physical.ActionUnconfirmed, Actor: change.Actor, Message: message,

@@ -105,6 +105,8 @@ type Client interface {
 	// EtcdSnapshot writes a snapshot of the etcd on this node. It also returns nil if the node cannot read the rest of the snapshot, so
 	// verify the SHA-256 at its end. Errors of w are returned unchanged. Needs RoleOperator.
 	EtcdSnapshot(ctx context.Context, w io.Writer) error
+	// EtcdIndex returns the Raft index of the etcd on this node. It grows with each write, and begins again in a new or restored etcd.
+	EtcdIndex(ctx context.Context) (uint64, error)
 	// Bootstrap makes this node the first member of a new etcd cluster. Call it once per cluster. The node may still lose the
 	// request in a crash or reboot until EtcdMembers returns members. Needs RoleAdmin.
 	Bootstrap(ctx context.Context) error

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
+	"github.com/siderolabs/talos/pkg/machinery/client"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/fieldplane/fieldplane/pkg/talos/nodeerror"
 )
 
-// OpEtcdSnapshot is the operation of Client.EtcdSnapshot.
+// OpEtcdSnapshot is the operation of Client.EtcdSnapshot and Client.EtcdIndex.
 const OpEtcdSnapshot Op = "read etcd snapshot"
 
 // maxSnapshotBytes keeps a node from filling the target of backups. etcd recommends at most 8 GiB.
@@ -48,4 +50,17 @@ func (s *session) EtcdSnapshot(ctx context.Context, w io.Writer) error {
 		}
 		stalled.Reset(callTimeout)
 	}
+}
+
+func (s *session) EtcdIndex(ctx context.Context) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	response, err := client.FilterMessages(s.machine.EtcdStatus(ctx, &emptypb.Empty{}))
+	if err != nil {
+		return 0, s.readError(ctx, OpEtcdSnapshot, err)
+	}
+	if len(response.GetMessages()) == 0 {
+		return 0, s.failure(OpEtcdSnapshot, nodeerror.NodeError, "etcd returned no status")
+	}
+	return response.GetMessages()[0].GetMemberStatus().GetRaftIndex(), nil
 }

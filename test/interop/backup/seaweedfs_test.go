@@ -53,7 +53,7 @@ func TestS3HasOnlyCompleteBackups(t *testing.T) {
 	}
 	own := parse(server.Secret(keys, "plant"))
 	other := parse(server.Secret(keys, "plant-2"))
-	save := func(settings backup.Settings, folder string, hour int, snapshot backup.Snapshot) (backup.Backup, error) {
+	save := func(settings backup.Settings, folder string, hour int, snapshot backup.Source) (backup.Backup, error) {
 		return backup.Save(t.Context(), settings, folder, time.Date(2026, time.March, 1, hour, 0, 0, 0, time.UTC), snapshot)
 	}
 	names := func(settings backup.Settings) (names []string) {
@@ -80,10 +80,10 @@ func TestS3HasOnlyCompleteBackups(t *testing.T) {
 	require.NoError(t, err)
 	for _, streamErr := range []error{nil, io.ErrUnexpectedEOF} {
 		// The name is that of the good backup, so a stored part would destroy that.
-		_, err = save(own, "store-1", 3, func(_ context.Context, w io.Writer) error {
+		_, err = save(own, "store-1", 3, backuptest.Source(func(_ context.Context, w io.Writer) error {
 			w.Write(large[:len(large)/2])
 			return streamErr
-		})
+		}))
 		require.Error(t, err)
 		assert.NotErrorAs(t, err, new(*backup.TargetError))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	machineapi "github.com/siderolabs/talos/pkg/machinery/api/machine"
 	"google.golang.org/grpc/codes"
@@ -20,6 +21,8 @@ type etcd struct {
 	outages int
 	// snapshot has the data, or is nil for those of a new etcd.
 	snapshot []byte
+	// began is when it was bootstrapped or restored. Its Raft index grows from then on.
+	began time.Time
 }
 
 // member is a member of an etcd. node is nil if the member's data is lost.
@@ -71,7 +74,7 @@ func (t *Trustd) bootstrap(n *Node, token, hostname, ip string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	e := &etcd{token: token}
+	e := &etcd{token: token, began: time.Now()}
 
 	if t.etcds == nil {
 		t.etcds = make(map[string]*etcd)
@@ -341,7 +344,7 @@ func (n *Node) etcdStatus() (*machineapi.EtcdMemberStatus, error) {
 		return nil, errNoLocalEtcd
 	}
 
-	out := &machineapi.EtcdMemberStatus{ProtocolVersion: "3.6.4", StorageVersion: "3.6.0", DbSize: 1 << 20, RaftTerm: 2, RaftIndex: 1000}
+	out := &machineapi.EtcdMemberStatus{ProtocolVersion: "3.6.4", StorageVersion: "3.6.0", DbSize: 1 << 20, RaftTerm: 2}
 
 	for _, m := range members {
 		if m.node == n {
@@ -350,7 +353,9 @@ func (n *Node) etcdStatus() (*machineapi.EtcdMemberStatus, error) {
 		}
 	}
 
-	out.Leader = n.options.Trustd.etcdState(n).leader
+	state := n.options.Trustd.etcdState(n)
+	out.Leader = state.leader
+	out.RaftIndex = uint64(time.Since(state.began).Milliseconds()) + 1
 
 	return out, nil
 }

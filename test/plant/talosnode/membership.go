@@ -163,7 +163,7 @@ func (t *Trustd) etcdState(n *Node) etcd {
 	defer t.mu.Unlock()
 
 	if e := t.members[n]; e != nil {
-		return etcd{leader: e.leader, outages: e.outages}
+		return etcd{leader: e.leader, outages: e.outages, began: e.began}
 	}
 
 	return etcd{}

@@ -30,7 +30,7 @@ type Source struct {
 // Member supplies snapshots of an etcd. Viewers see its name and its errors.
 type Member struct {
 	Name     string
-	Snapshot backup.Snapshot
+	Snapshot backup.Source
 }
 
 // Failure is an error with a reason of the condition BackedUp.

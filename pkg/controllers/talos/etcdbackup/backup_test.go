@@ -215,6 +215,20 @@ func TestBackupsFollowScheduleAndRetention(t *testing.T) {
 	})
 }
 
+// Req: L-07, R-07
+func TestRestoredEtcdReplacesNoBackups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.first.SetEtcdIndex(5000)
+		f.start().pass(time.Hour)
+		f.first.SetEtcdIndex(10)
+		f.pass(time.Hour)
+		f.first.SetEtcdIndex(9000)
+		f.pass(4 * time.Hour)
+		assert.Equal(t, []string{"0000", "0017", "0317", "0417", "0517"}, f.times())
+	})
+}
+
 // Req: L-07
 func TestMissedBackupsAreMadeUpOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -99,36 +99,40 @@ func (c *Controller) members(cluster *v1alpha1.TalosCluster, loaded *secrets.Bun
 		if m.Spec.Role != v1alpha1.RoleControlPlane || !machines.Approved(m) || !v1alpha1.IsConfigured(m) {
 			continue
 		}
-		members = append(members, backuploop.Member{Name: "machine " + m.Name, Snapshot: func(ctx context.Context, w io.Writer) error {
-			err := c.snapshot(ctx, m, loaded, w)
-			if err == nil || errors.Is(err, errNoKeys) {
-				return err
+		snapshot := func(ctx context.Context, w io.Writer) (backup.Origin, error) {
+			index, err := c.snapshot(ctx, m, loaded, w)
+			if err != nil && !errors.Is(err, errNoKeys) {
+				err = errors.New(machines.Explain(err, loaded))
 			}
-			return errors.New(machines.Explain(err, loaded))
-		}})
+			return backup.Origin{Position: index}, err
+		}
+		members = append(members, backuploop.Member{Name: "machine " + m.Name, Snapshot: snapshot})
 	}
 	slices.SortFunc(members, func(a, b backuploop.Member) int { return strings.Compare(a.Name, b.Name) })
 	return members
 }
 
-// snapshot verifies a control plane, and writes its snapshot.
-func (c *Controller) snapshot(ctx context.Context, controlPlane *v1alpha1.TalosMachine, loaded *secrets.Bundle, w io.Writer) error {
-	session, err := machines.Connect(ctx, c.Dial, controlPlane, machine.Access{Bundle: loaded, Role: machine.RoleAdmin})
+// snapshot verifies a control plane, writes its snapshot, and returns its Raft index.
+func (c *Controller) snapshot(ctx context.Context, m *v1alpha1.TalosMachine, loaded *secrets.Bundle, w io.Writer) (uint64, error) {
+	session, err := machines.Connect(ctx, c.Dial, m, machine.Access{Bundle: loaded, Role: machine.RoleAdmin})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer session.Close()
 	config, err := session.Configuration(ctx)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	// A compromised worker has a certificate of the cluster and can report any UUID. Its snapshots would replace all real ones.
 	if !render.HasKeys(config, loaded) {
-		return errNoKeys
+		return 0, errNoKeys
 	}
 	// A member that is cut off from the others would send old data. It cannot list the members.
 	if _, err := session.EtcdMembers(ctx); err != nil {
-		return err
+		return 0, err
 	}
-	return session.EtcdSnapshot(ctx, w)
+	if err := session.EtcdSnapshot(ctx, w); err != nil {
+		return 0, err
+	}
+	return session.EtcdIndex(ctx)
 }

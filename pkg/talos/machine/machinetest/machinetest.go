@@ -118,6 +118,7 @@ type Node struct {
 	members  []machine.EtcdMember
 	hasData  bool
 	snapshot []byte
+	index    uint64
 	warnings []string
 	missing  []string
 	crashing []string

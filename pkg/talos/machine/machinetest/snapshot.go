@@ -28,3 +28,16 @@ func (s *session) EtcdSnapshot(ctx context.Context, w io.Writer) error {
 	}
 	return err
 }
+
+// SetEtcdIndex sets the result of EtcdIndex.
+func (n *Node) SetEtcdIndex(index uint64) *Node {
+	return n.set(func() { n.index = index })
+}
+
+func (s *session) EtcdIndex(ctx context.Context) (index uint64, err error) {
+	err = s.do(ctx, Call{Op: machine.OpEtcdSnapshot}, func() error {
+		index = s.node.index
+		return nil
+	})
+	return index, err
+}

@@ -1,0 +1,52 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+)
+
+// Origin identifies the history that a snapshot belongs to. A loss or a restore changes the ID, or lowers the position. No clock is
+// involved.
+type Origin struct {
+	ID       string
+	Position uint64
+}
+
+// Source writes a Snapshot, and then returns its origin. In this order, data from after a loss never has the origin from before it.
+type Source = func(ctx context.Context, w io.Writer) (Origin, error)
+
+// noteOrigin stores the origin of a new backup. Unless it continues the previous origin, it first marks all backups as kept. The origin is
+// the name of a file, because the server may have no right to read files.
+func noteOrigin(ctx context.Context, target Target, folder string, origin Origin) error {
+	files, err := target.list(ctx, folder)
+	if err != nil {
+		return err
+	}
+	format := folder + "/origin-%d_%s"
+	var previous []string
+	lost := false
+	for name := range files {
+		var known Origin
+		if count, _ := fmt.Sscanf(name, format, &known.Position, &known.ID); count > 0 {
+			previous = append(previous, name)
+			lost = lost || known.ID != origin.ID || known.Position > origin.Position
+		}
+	}
+	if lost || len(previous) == 0 {
+		for _, backup := range backupsIn(files) {
+			if err := target.put(ctx, backup.Name+keepSuffix, strings.NewReader("from before a loss or a restore\n")); err != nil {
+				return err
+			}
+		}
+	}
+	current := fmt.Sprintf(format, origin.Position, origin.ID)
+	err = target.put(ctx, current, strings.NewReader("the origin of the newest backup\n"))
+	for _, name := range previous {
+		if err == nil && name != current {
+			err = target.remove(ctx, name)
+		}
+	}
+	return err
+}

@@ -1,0 +1,111 @@
+package sqlstore
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"reflect"
+
+	"modernc.org/sqlite"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/journal"
+)
+
+var errDamaged = errors.New("the database of the journal is damaged")
+
+// Verify implements journal.Store.
+func (s *Store) Verify(ctx context.Context, known journal.Batch) (era int64, err error) {
+	s.verifying.Lock()
+	defer s.verifying.Unlock()
+	// The sum of a scope shows whether rows were deleted behind the server's back.
+	sum := fmt.Sprintf(`(SELECT COALESCE(SUM(LENGTH(body) + %d), 0) FROM journal_records WHERE scope = journal_scopes.id)`, rowOverhead)
+	var changed []scope
+	err = s.use(ctx, func(c *connections) (err error) {
+		s.reading.Store(true)
+		defer s.reading.Store(false)
+		if err = s.engine.verify(ctx, c.readers); err == nil {
+			changed, err = readScopes(ctx, c.readers, `bytes <> `+sum)
+		}
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	err = s.restoreStep(ctx, known.Now, func(in *inserter) (err error) {
+		if err = in.noteLoss(ctx, known); err == nil && len(changed) > 0 {
+			_, err = in.tx.ExecContext(ctx, `UPDATE journal_scopes SET bytes = `+sum)
+			err = errors.Join(err, in.lose(ctx, 0, known.Began, "Records were deleted from the database of the journal."))
+		}
+		era = in.state.era
+		return err
+	})
+	if engine, hasFiles := s.engine.(*sqliteEngine); hasFiles && err == nil {
+		err = s.salvage(ctx, engine, known.Now)
+	}
+	return era, err
+}
+
+// verify takes each failure to read the file for damage, unless SQLite names another cause.
+func (e *sqliteEngine) verify(ctx context.Context, db *sql.DB) error {
+	err := readEverything(ctx, db)
+	_, ofSQLite := errors.AsType[*sqlite.Error](err)
+	otherCause := errors.Is(err, errNewerFormat) || (ofSQLite && e.classify(err) == otherFailure)
+	if err == nil || ctx.Err() != nil || otherCause {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errDamaged, err)
+}
+
+func readEverything(ctx context.Context, db *sql.DB) error {
+	var tables, stored int
+	// The first statement empties the cache, which would hide damage.
+	err := db.QueryRowContext(ctx, `PRAGMA shrink_memory; SELECT COUNT(*) FROM sqlite_schema`).Scan(&tables)
+	if err != nil || tables == 0 {
+		return err
+	}
+	err = db.QueryRowContext(ctx, `SELECT format FROM journal_state`).Scan(&stored)
+	if err := cmp.Or(err, checkFormat(stored)); err != nil {
+		return err
+	}
+	var result string
+	if err := db.QueryRowContext(ctx, `PRAGMA integrity_check(1)`).Scan(&result); err != nil || result != "ok" {
+		return cmp.Or(err, errors.New(result))
+	}
+	// The names of the columns can be damaged too.
+	_, err = db.ExecContext(ctx, `SELECT head, appended, lost, adopted, era, id, name, uid, created, adoptable, bytes, oldest, trimmed,
+		trimmed_head, trimmed_early, span, earliest, latest, former_head, next_head
+		FROM journal_state, journal_scopes, journal_spans, journal_jumps LIMIT 0`)
+	if err != nil {
+		return err
+	}
+	return compareColumns(ctx, db)
+}
+
+// compareColumns checks that each record is intact, and that its columns repeat it.
+func compareColumns(ctx context.Context, db *sql.DB) error {
+	rows, err := db.QueryContext(ctx,
+		`SELECT number, body, id, recorded, occurred, ended, type, unit, run, actor, kind, name FROM journal_records`)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	var r row
+	fields := []any{&r.number, &r.body}
+	columns := make([]any, len(columnsOf(&v1alpha1.JournalRecord{})))
+	for i := range columns {
+		fields = append(fields, &columns[i])
+	}
+	for rows.Next() {
+		if err := rows.Scan(fields...); err != nil {
+			return err
+		}
+		entry, intact := decode(r.body)
+		if !intact || journal.Number(entry.JournalRecord) != r.number || !reflect.DeepEqual(columns, columnsOf(entry.JournalRecord)) {
+			return fmt.Errorf("record %d is changed", r.number)
+		}
+	}
+	return rows.Err()
+}

@@ -48,7 +48,7 @@ type plantMetrics struct {
 	sweptAddresses, sweptMachines, sweptUnregistered *prometheus.Desc
 	lastBackup, backupDue                            *prometheus.Desc
 	modulesByState, modulesOutOfService              *prometheus.Desc
-	unitsByState, unitAlarms, unconfirmed            *prometheus.Desc
+	unitsByState, activeAlarms, unconfirmed          *prometheus.Desc
 	alarmsByState                                    *prometheus.Desc
 }
 
@@ -96,9 +96,9 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 			"Units by state.", []string{"namespace", "state"}, nil),
 		unconfirmed: prometheus.NewDesc("fieldplane_unit_safe_state_unconfirmed",
 			"1 for each Unit whose condition SafeState is False or Unknown.", []string{"namespace", "unit", "reason"}, nil),
-		unitAlarms: prometheus.NewDesc("fieldplane_unit_alarms",
-			"Active alarms of a Unit's tags by priority, without shelved ones. Units without alarms have no sample.",
-			[]string{"namespace", "unit", "priority"}, nil),
+		activeAlarms: prometheus.NewDesc("fieldplane_active_alarms",
+			"Active Alarms of each object, without shelved ones. Suppressed alarms raise the priority of their cause.",
+			[]string{"namespace", "kind", "name", "reason", "priority"}, nil),
 		alarmsByState: prometheus.NewDesc("fieldplane_alarms",
 			"Alarms of all sources by state and priority. Unacknowledged and Returned ones wait for an operator.",
 			[]string{"namespace", "state", "priority"}, nil),
@@ -109,7 +109,7 @@ func newPlantMetrics(factory informers.SharedInformerFactory, now func() time.Ti
 func (m *plantMetrics) Describe(descs chan<- *prometheus.Desc) {
 	for _, desc := range []*prometheus.Desc{
 		m.controllersRunning, m.machinesByPhase, m.machinesAwaitingApproval, m.sweptAddresses, m.sweptMachines, m.sweptUnregistered,
-		m.modulesByState, m.modulesOutOfService, m.unitsByState, m.unitAlarms, m.unconfirmed, m.machineNotReady, m.machineOutOfSync,
+		m.modulesByState, m.modulesOutOfService, m.unitsByState, m.activeAlarms, m.unconfirmed, m.machineNotReady, m.machineOutOfSync,
 		m.lastBackup, m.backupDue, m.alarmsByState,
 	} {
 		descs <- desc
@@ -234,22 +234,22 @@ func (m *plantMetrics) collectUnits(gauge func(desc *prometheus.Desc, value int,
 func (m *plantMetrics) collectAlarms(gauge func(desc *prometheus.Desc, value int, labels ...string)) {
 	alarms, _ := m.alarms.List(labels.Everything())
 	byState := map[[3]string]int{}
-	byUnit := map[[3]string]int{}
+	active := map[[5]string]int{}
 	for _, alarm := range alarms {
 		if isa18.Normal(alarm) {
 			continue
 		}
 		priority := string(alarm.Status.Priority)
 		byState[[3]string{alarm.Namespace, string(alarm.Status.State), priority}]++
-		if alarm.Spec.Tag != "" && alarm.Active() && alarm.Status.Shelf == nil {
-			byUnit[[3]string{alarm.Namespace, alarm.Spec.Name, priority}]++
+		if alarm.Active() && alarm.Status.Shelf == nil {
+			active[[5]string{alarm.Namespace, alarm.Spec.Kind, alarm.Spec.Name, alarm.Spec.Reason, priority}]++
 		}
 	}
 	for values, n := range byState {
 		gauge(m.alarmsByState, n, values[:]...)
 	}
-	for values, n := range byUnit {
-		gauge(m.unitAlarms, n, values[:]...)
+	for values, n := range active {
+		gauge(m.activeAlarms, n, values[:]...)
 	}
 }
 

@@ -67,7 +67,8 @@ func TestPlantMetrics(t *testing.T) {
 		{Priority: "Low", State: "Shelved", Shelf: &physicalv1alpha1.AlarmShelf{}},
 	} {
 		add(physical.Alarms().Informer().GetIndexer().Add(&physicalv1alpha1.Alarm{
-			ObjectMeta: named("site-a", fmt.Sprint(i)), Spec: physicalv1alpha1.AlarmSpec{Name: "1", Tag: "tank/level"}, Status: status,
+			ObjectMeta: named("site-a", fmt.Sprint(i)), Spec: physicalv1alpha1.AlarmSpec{Kind: "Unit", Name: "1", Reason: "Held"},
+			Status: status,
 		}))
 	}
 	for i, module := range []struct {
@@ -123,7 +124,9 @@ func TestPlantMetrics(t *testing.T) {
 	metrics.running.Store(true)
 	assert.Equal(t, "fieldplane_controllers_running 1\n", samples(registry), "the caches are not complete")
 	metrics.synced = nil
-	const want = `fieldplane_alarms{namespace="site-a",priority="High",state="Unacknowledged"} 1
+	const want = `fieldplane_active_alarms{kind="Unit",name="1",namespace="site-a",priority="High",reason="Held"} 1
+fieldplane_active_alarms{kind="Unit",name="1",namespace="site-a",priority="Low",reason="Held"} 2
+fieldplane_alarms{namespace="site-a",priority="High",state="Unacknowledged"} 1
 fieldplane_alarms{namespace="site-a",priority="Low",state="Acknowledged"} 2
 fieldplane_alarms{namespace="site-a",priority="Low",state="Returned"} 1
 fieldplane_alarms{namespace="site-a",priority="Low",state="Shelved"} 1
@@ -143,8 +146,6 @@ fieldplane_modules{namespace="site-a",reason="",state="Unknown"} 1
 fieldplane_modules{namespace="site-a",reason="Connected",state="Online"} 1
 fieldplane_modules{namespace="site-a",reason="Timeout",state="Fault"} 2
 fieldplane_modules_out_of_service{namespace="site-a"} 1
-fieldplane_unit_alarms{namespace="site-a",priority="High",unit="1"} 1
-fieldplane_unit_alarms{namespace="site-a",priority="Low",unit="1"} 2
 fieldplane_unit_safe_state_unconfirmed{namespace="site-a",reason="HoldValuesNotKept",unit="2"} 1
 fieldplane_units{namespace="site-a",state="Held"} 1
 fieldplane_units{namespace="site-a",state="Idle"} 1

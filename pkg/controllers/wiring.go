@@ -165,9 +165,9 @@ func newAlarm(w *wiring) Controller {
 	talos := w.talos()
 	return alarm.New(alarm.Options{
 		Client: w.Client.PhysicalV1alpha1(), Recorder: w.Recorder, Clock: w.Clock, NewID: w.NewID, Namespace: w.Namespace,
-		Alarms: w.alarms, Units: w.units, ControlModules: w.controlModules, Modules: w.modules, Profiles: w.profiles,
+		Alarms: w.alarms, Units: w.units, Modules: w.modules, Index: w.Index,
 		Controllers: w.controllers, Clusters: talos.Clusters, Machines: talos.Machines,
-		UnitsOf:        w.Index.UnitsOf,
+		Dismiss:        w.runtimeLink.DismissAlarms,
 		Contacts:       w.runtimeLink.Contacts,
 		ContactChanges: &w.contactChanges,
 		UrgentWaits:    w.unit.UrgentWaits,

@@ -53,6 +53,15 @@ func Acknowledge(s v1alpha1.AlarmStatus, actor, note string, at time.Time) v1alp
 	return s
 }
 
+// Escalate returns the status of an active alarm that has become worse. It needs a new acknowledgement.
+func Escalate(s v1alpha1.AlarmStatus) v1alpha1.AlarmStatus {
+	if s.State == v1alpha1.AlarmAcknowledged && s.ReturnedAt == nil {
+		s.State = v1alpha1.AlarmUnacknowledged
+		s.Acknowledgement = nil
+	}
+	return s
+}
+
 // Shelve returns the status with a new shelf.
 func Shelve(s v1alpha1.AlarmStatus, actor, reason string, until time.Time) v1alpha1.AlarmStatus {
 	s.State = v1alpha1.AlarmShelved

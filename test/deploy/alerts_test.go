@@ -49,16 +49,13 @@ var alertCases = map[string][]alertCase{
 		{`fieldplane_units{namespace="site-a",state="Running"} 3x180`, ""},
 	},
 	"FieldplaneAlarmHigh": {
-		{`fieldplane_unit_alarms{namespace="site-a",unit="mixing",priority="High"} _x178 2x2
-		  fieldplane_unit_alarms{namespace="site-a",unit="mixing",priority="Low"} 5x180`,
+		{`fieldplane_active_alarms{namespace="site-a",kind="Unit",name="mixing",reason="OutsideLimits",priority="High"} _x178 2x2
+		  fieldplane_active_alarms{namespace="site-a",kind="Unit",name="mixing",reason="OutsideLimits",priority="Low"} 5x180`,
 			"2 alarms of Unit site-a/mixing have the priority High"},
-		{`fieldplane_unit_alarms{namespace="site-a",unit="mixing",priority="Medium"} 5x180`, ""},
-		// The first alarm is that of the safe state.
-		{`fieldplane_unit_alarms{namespace="site-a",unit="mixing",priority="High"} 1x180
-		  fieldplane_unit_alarms{namespace="site-a",unit="dosing",priority="High"} 2x180
-		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="mixing",reason="NotReached"} 1x180
-		  fieldplane_unit_safe_state_unconfirmed{namespace="site-a",unit="dosing",reason="NotReached"} 1x180`,
-			"2 alarms of Unit site-a/dosing have the priority High"},
+		{`fieldplane_active_alarms{namespace="site-a",kind="IOModule",name="plc",reason="NotOnline",priority="High"} 1x180`,
+			"1 alarms of IOModule site-a/plc have the priority High"},
+		{`fieldplane_active_alarms{namespace="site-a",kind="Unit",name="mixing",reason="Held",priority="Medium"} 1x180
+		  fieldplane_active_alarms{namespace="site-a",kind="Unit",name="mixing",reason="NotSafe",priority="High"} 1x180`, ""},
 	},
 	"FieldplaneHoldSlow": {
 		{`fieldplane_unit_hold_latency_seconds_bucket{le="1"} 0x180

@@ -240,7 +240,7 @@ fieldplane_machines{job="fieldplane-apiserver",instance="a",namespace="site-a",p
 fieldplane_machines_awaiting_approval{job="fieldplane-apiserver",instance="a",namespace="site-a"} 1x180
 fieldplane_discovery_machines{job="fieldplane-apiserver",instance="a",namespace="site-a",cluster="line-1"} 6x180
 fieldplane_discovery_unregistered_machines{job="fieldplane-apiserver",instance="a",namespace="site-a",cluster="line-1"} 1x180
-fieldplane_unit_alarms{job="fieldplane-apiserver",instance="a",namespace="site-a",unit="mixing",priority="High"} 1x180
+fieldplane_active_alarms{job="fieldplane-apiserver",instance="a",namespace="site-a",kind="Unit",name="mixing",priority="High"} 1x180
 fieldplane_unit_holds_total{job="fieldplane-apiserver",instance="a",cause="Device"} 0+1x180
 fieldplane_unit_hold_latency_seconds_bucket{job="fieldplane-apiserver",instance="a",le="0.05"} 0+1x180
 fieldplane_unit_hold_latency_seconds_bucket{job="fieldplane-apiserver",instance="a",le="+Inf"} 0+1x180

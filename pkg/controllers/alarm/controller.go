@@ -1,9 +1,9 @@
-// Package alarm keeps an Alarm for each source that needs an operator. docs/reference/alarms.md lists the sources.
+// Package alarm keeps an Alarm for each problem that needs an operator. docs/reference/alarms.md lists the sources.
 //
-//	objects, reports of runtimes ─▶ rules ─▶ observations of a subject ─▶ decide ─▶ Alarms
+//	objects, reports of runtimes ─▶ rules ─▶ survey ─▶ tracks ─▶ problems within the budget ─▶ decide ─▶ Alarms
 //
-// The handlers of events apply the rules at once and keep the results in order. So an alarm is stored even if it has ended before the
-// worker gets to it. The worker is slow on purpose: a flood of alarms must not delay a hold.
+// One reconcile handles a whole namespace, because a cause and its consequences belong to different objects. The worker is slow on
+// purpose: a flood of alarms must not delay a hold.
 //
 // RBAC: alarms get, list, watch, create, update, delete; units/status patch; list and watch of all sources; in the host cluster events
 // create, patch.
@@ -12,8 +12,8 @@ package alarm
 import (
 	"cmp"
 	"context"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -40,31 +40,39 @@ const (
 	pause = 250 * time.Millisecond
 	// writesPerSecond limits the writes of all namespaces together.
 	writesPerSecond = 100
-	// writesPerBatch is the number of Alarms that a subject may write before fair queueing serves the next namespace.
+	// writesPerBatch is the number of Alarms that a namespace may write before the next one is served.
 	writesPerBatch = 16
+	// problemPeriod is the time between two calls of Options.Problems.
+	problemPeriod = 5 * time.Second
 
 	reconcileTimeout = 10 * time.Second
 	firstRetry       = 20 * time.Millisecond
 	lastRetry        = 2 * time.Second
 )
 
-// Options has the dependencies of the controller. All fields are required, except JournalProblem and MemoryFull.
+// Index relates Units to the devices that they require.
+type Index interface {
+	UnitsOf(module types.NamespacedName) []types.NamespacedName
+	// ModulesOf returns sorted names.
+	ModulesOf(unit types.NamespacedName) []string
+}
+
+// Options has the dependencies of the controller. All fields are required, except Problems.
 type Options struct {
 	Client physicalclient.PhysicalV1alpha1Interface
 	// The caches are informers for all namespaces. The caller starts them.
-	Alarms         caches.Alarms
-	Units          caches.Units
-	ControlModules caches.ControlModules
-	Modules        caches.IOModules
-	Profiles       caches.DeviceProfiles
-	Controllers    caches.Controllers
-	Clusters       caches.TalosClusters
-	Machines       caches.TalosMachines
-	// UnitsOf returns the Units that require a device.
-	UnitsOf func(module types.NamespacedName) []types.NamespacedName
+	Alarms      caches.Alarms
+	Units       caches.Units
+	Modules     caches.IOModules
+	Controllers caches.Controllers
+	Clusters    caches.TalosClusters
+	Machines    caches.TalosMachines
+	Index       Index
 	// Contacts returns the runtimes of a Unit, and ContactChanges has the Units for which they have changed.
 	Contacts       func(unit types.NamespacedName) []runtimelink.Contact
 	ContactChanges *work.Topic[types.NamespacedName]
+	// Dismiss gets the occurrences of a Unit's tags that need no further write.
+	Dismiss func(unit types.NamespacedName, occurrences []string)
 	// UrgentWaits reports whether a Unit waits for a hold or a command.
 	UrgentWaits func() bool
 	// Problems return the alarms that belong to no object. Namespace is the namespace of the server.
@@ -81,151 +89,152 @@ type Options struct {
 type Controller struct {
 	Options
 
-	queue    work.Queue
-	alarmsOf func(key types.NamespacedName) []*v1alpha1.Alarm
-	limiter  flowcontrol.RateLimiter
-	events   *hosted.Events
+	queue     work.Queue
+	limiter   flowcontrol.RateLimiter
+	events    *hosted.Events
+	startedAt time.Time
 	// yieldingSince belongs to the worker.
 	yieldingSince time.Time
+	// problems has the last results of Options.Problems, by namespace.
+	problems atomic.Pointer[map[string][]isa18.Problem]
 
-	mu       sync.Mutex
-	subjects map[types.NamespacedName]*subject
+	mu         sync.Mutex
+	namespaces map[string]*namespace
+}
+
+// rules add the alarms of one subject to a survey.
+type rules func(*survey)
+
+// namespace is what the controller knows about the alarms of a namespace.
+type namespace struct {
+	name string
+	// Controller.mu guards watched and seen. watched has the rules of the subjects that may have a result.
+	watched map[v1alpha1.AlarmSpec]*rules
+	// seen has the findings of the events since the last survey. So even a short hold gets its Alarm.
+	seen map[v1alpha1.AlarmSpec]finding
+
+	// Only the worker uses the other fields.
+	tracks     tracks
+	written    write
+	restsUntil time.Time
 }
 
 // New returns a controller.
 func New(o Options) *Controller {
 	c := &Controller{
-		Options:  o,
-		queue:    work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
-		alarmsOf: indexBySubject(o.Alarms),
-		limiter:  flowcontrol.NewTokenBucketRateLimiter(writesPerSecond, writesPerBatch),
-		events:   hosted.NewEvents(o.Recorder, o.Clock),
-		subjects: map[types.NamespacedName]*subject{},
+		Options:    o,
+		queue:      work.NewQueue(Name, firstRetry, lastRetry, o.Clock),
+		limiter:    flowcontrol.NewTokenBucketRateLimiter(writesPerSecond, writesPerBatch),
+		events:     hosted.NewEvents(o.Recorder, o.Clock),
+		namespaces: map[string]*namespace{},
 	}
-	o.ContactChanges.Subscribe(func(unit types.NamespacedName) {
-		// A runtime can report before the cache has its Unit. The event of the Unit then reads the report.
-		if c.Units.ByKey(unit) != nil {
-			c.followTags(unit)
-		}
-	})
+	o.ContactChanges.Subscribe(c.watchRuntime)
 	return c
 }
 
 // Run reconciles until ctx ends, and returns when all its goroutines have ended. It can run once.
 func (c *Controller) Run(ctx context.Context) error {
-	startedAt := c.Clock.Now()
-	if c.Namespace != "" {
-		c.follow(keyOf(c.Namespace, isa18.KindServer, isa18.ServerName), func(now time.Time) *observation {
-			return ofServer(c.Problems, startedAt, now)
-		})
-	}
+	c.startedAt = c.Clock.Now()
 	sources := []work.Source{
-		work.OnChange(c.Alarms, c.alarmChanged),
-		work.OnChange(c.Units, func(before, after *v1alpha1.Unit) { c.followTags(work.Key(cmp.Or(after, before))) }),
-		source(c, c.Units, isa18.KindUnit, func(unit *v1alpha1.Unit, now time.Time) *observation {
-			return ofUnit(unit, c.Contacts(work.Key(unit)), now)
-		}),
-		source(c, c.Modules, isa18.KindIOModule, func(module *v1alpha1.IOModule, now time.Time) *observation {
-			return ofModule(module, len(c.UnitsOf(work.Key(module))) > 0, now)
-		}),
-		source(c, c.Controllers, isa18.KindController, ofController),
-		source(c, c.Machines, isa18.KindTalosMachine, ofMachine),
-		source(c, c.Clusters, isa18.KindTalosCluster, ofCluster),
-		work.Synced(c.ControlModules),
-		work.Synced(c.Profiles),
+		work.OnChange(c.Alarms, func(before, after *v1alpha1.Alarm) { c.enqueue(cmp.Or(after, before).Namespace) }),
+		work.OnChange(c.Units, func(before, after *v1alpha1.Unit) { c.watchRuntime(work.Key(cmp.Or(after, before))) }),
+		source(c, c.Units, isa18.KindUnit, (*survey).addUnit),
+		source(c, c.Modules, isa18.KindIOModule, (*survey).addModule),
+		source(c, c.Controllers, isa18.KindController, (*survey).addController),
+		source(c, c.Machines, isa18.KindTalosMachine, (*survey).addMachine),
+		source(c, c.Clusters, isa18.KindTalosCluster, (*survey).addCluster),
 	}
-	return work.Run(ctx, c.queue, sources, work.Workers{Object: objectOf, Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile})
+	objectOf := func(key types.NamespacedName) failure.Object {
+		return failure.Object{Kind: "Alarm", Namespace: key.Namespace}
+	}
+	workers := work.Workers{Object: objectOf, Count: 1, Timeout: reconcileTimeout, Reconcile: c.reconcile}
+	return work.Run(ctx, c.queue, sources, workers, func(ctx context.Context) { work.Every(ctx, c.Clock, problemPeriod, c.pollProblems) })
 }
 
-// source applies the rules of a kind to each version of its objects.
+// source watches the objects of a kind, unless they were and are without a result.
 func source[T interface {
 	comparable
 	metav1.Object
-}](c *Controller, objects caches.Cache[T], kind string, rules func(T, time.Time) *observation) work.Source {
+}](c *Controller, objects caches.Cache[T], kind string, add func(*survey, T)) work.Source {
 	return work.OnChange(objects, func(before, after T) {
 		object := cmp.Or(after, before)
-		key := keyOf(object.GetNamespace(), kind, object.GetName())
-		c.follow(key, func(now time.Time) *observation {
-			if object != after {
-				return ofDeleted(now)
+		apply := func(s *survey) {
+			if object == after {
+				add(s, object)
 			}
-			return rules(object, now)
-		})
-	})
-}
-
-func (c *Controller) followTags(unit types.NamespacedName) {
-	c.follow(tagsKey(unit), func(now time.Time) *observation {
-		cached := c.Units.ByKey(unit)
-		if cached == nil {
-			return ofDeleted(now)
 		}
-		return ofTags(cached, c.Contacts(unit), now)
+		s := newSurvey(&c.Options, object.GetNamespace(), c.Clock.Now())
+		apply(s)
+		subject := sourceOf(kind, object.GetName(), "")
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if n := c.namespaces[s.namespace]; s.results == 0 && (n == nil || n.watched[subject] == nil) {
+			return
+		}
+		n := c.watchLocked(s.namespace, subject, apply)
+		for source, f := range s.findings {
+			if f.wait == 0 {
+				n.seen[source] = f
+			}
+		}
 	})
 }
 
-// follow observes a subject now, and keeps the function for later.
-func (c *Controller) follow(key types.NamespacedName, observe func(now time.Time) *observation) {
-	for !c.subjectOf(key).follow(observe, c.Clock) {
-		// The worker has just removed the subject of a deleted object with this name.
-	}
-	c.queue.AddAfter(key, pause)
-}
-
-// subjectOf returns the subject of a key. A new one has no object.
-func (c *Controller) subjectOf(key types.NamespacedName) *subject {
+func (c *Controller) watchRuntime(unit types.NamespacedName) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.subjects[key] == nil {
-		c.subjects[key] = &subject{observe: ofDeleted}
-	}
-	return c.subjects[key]
+	c.watchLocked(unit.Namespace, tagsOf(unit.Name), func(s *survey) { s.addRuntime(unit.Name) })
 }
 
-// forget removes the subject of a deleted object, unless a new object has its name.
-func (c *Controller) forget(key types.NamespacedName, s *subject) {
+func (c *Controller) pollProblems() {
+	found := map[string][]isa18.Problem{}
+	for _, find := range c.Problems {
+		for _, p := range find() {
+			namespace := cmp.Or(p.Namespace, c.Namespace)
+			found[namespace] = append(found[namespace], p)
+		}
+	}
+	delete(found, "")
+	c.problems.Store(&found)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s.close() {
-		delete(c.subjects, key)
+	for name := range found {
+		c.watchLocked(name, sourceOf(isa18.KindNamespace, name, ""), func(s *survey) { s.addProblems((*c.problems.Load())[name]) })
 	}
 }
 
-func (c *Controller) alarmChanged(before, after *v1alpha1.Alarm) {
-	c.queue.Add(subjectKey(cmp.Or(after, before)))
-	if after == nil || after.Spec.Tag != "" {
-		return
+// watchLocked replaces the rules of a subject, and queues its namespace. The caller holds mu.
+func (c *Controller) watchLocked(name string, subject v1alpha1.AlarmSpec, apply rules) *namespace {
+	n := c.namespaceLocked(name)
+	n.watched[subject] = &apply
+	c.enqueue(name)
+	return n
+}
+
+func (c *Controller) enqueue(namespace string) {
+	c.queue.AddAfter(types.NamespacedName{Namespace: namespace}, pause)
+}
+
+func (c *Controller) namespace(name string) *namespace {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.namespaceLocked(name)
+}
+
+func (c *Controller) namespaceLocked(name string) *namespace {
+	if c.namespaces[name] == nil {
+		c.namespaces[name] = &namespace{
+			name: name, watched: map[v1alpha1.AlarmSpec]*rules{}, seen: map[v1alpha1.AlarmSpec]finding{}, tracks: tracks{},
+		}
 	}
-	if before == nil || before.Status.OccurrenceID != after.Status.OccurrenceID {
-		// It may explain alarms that began before it.
-		c.queue.AddAfter(types.NamespacedName{Namespace: after.Namespace}, pause)
+	return c.namespaces[name]
+}
+
+// forgetIfQuiet frees the memory of a namespace without alarms.
+func (c *Controller) forgetIfQuiet(n *namespace) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(n.watched) == 0 && len(n.tracks) == 0 && !c.awaitsCache(n) {
+		delete(c.namespaces, n.name)
 	}
-}
-
-// The name of a key is KIND/NAME, or Unit/NAME/tags for the tags of a Unit. A key without a name is for the causes in its namespace.
-const tagsSuffix = "/tags"
-
-func keyOf(namespace, kind, name string) types.NamespacedName {
-	return types.NamespacedName{Namespace: namespace, Name: kind + "/" + name}
-}
-
-func tagsKey(unit types.NamespacedName) types.NamespacedName {
-	return keyOf(unit.Namespace, isa18.KindUnit, unit.Name+tagsSuffix)
-}
-
-func subjectKey(alarm *v1alpha1.Alarm) types.NamespacedName {
-	key := keyOf(alarm.Namespace, alarm.Spec.Kind, alarm.Spec.Name)
-	if alarm.Spec.Tag != "" {
-		key.Name += tagsSuffix
-	}
-	return key
-}
-
-func indexBySubject(alarms caches.Alarms) func(types.NamespacedName) []*v1alpha1.Alarm {
-	return alarms.Index("subject", subjectKey)
-}
-
-func objectOf(key types.NamespacedName) failure.Object {
-	kind, name, _ := strings.Cut(key.Name, "/")
-	return failure.Object{Kind: failure.Kind(kind), Namespace: key.Namespace, Name: strings.TrimSuffix(name, tagsSuffix)}
 }

@@ -1,64 +1,185 @@
 package alarm
 
 import (
+	"maps"
+	"math"
+	"reflect"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
-// step is one write of an Alarm. The journal records what is stored, so no write has two transitions.
-type step int
-
 const (
-	stepNone step = iota
-	stepBegin
-	stepEnd
-	stepExpire
-	stepDelete
-	// stepRefresh stores texts, priority and cause, if they have changed.
-	stepRefresh
+	// maxInstruction and maxDetails are lengths in characters.
+	maxInstruction, maxDetails = 512, 1024
+	// maxConsequences is the number of consequences that an Alarm lists.
+	maxConsequences = 20
+	// maxAlarms is the number of Alarms of a namespace beyond which the ended ones of deleted Units need no acknowledgement.
+	maxAlarms = 2 * budgetHigh
 )
 
-// decide returns the next step for a source. alarm is nil if the source has none.
-func decide(source v1alpha1.AlarmSpec, alarm *v1alpha1.Alarm, o *observation, now time.Time) step {
-	f, found := o.findings[source]
-	active := alarm != nil && alarm.Active()
+// change is the next write for a source.
+type change struct {
+	source v1alpha1.AlarmSpec
+	// stored is nil if the source has no Alarm, and status is nil if the Alarm is deleted.
+	stored *v1alpha1.Alarm
+	status *v1alpha1.AlarmStatus
+	// begins is the problem whose occurrence the write begins, or nil. absorbedBy is the problem that replaces the deleted Alarm, or nil.
+	begins, absorbedBy *problem
+}
+
+func (c change) rank() int {
+	if c.status != nil {
+		return c.status.Priority.Rank()
+	}
+	return c.stored.Status.Priority.Rank()
+}
+
+// decide returns the next write for each source that needs one, the most urgent first. It marks the tracks that are handled.
+func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored map[v1alpha1.AlarmSpec]*v1alpha1.Alarm) []change {
+	var changes []change
+	others := maps.Clone(stored)
+	add := func(next change) {
+		changes = append(changes, next)
+		delete(others, next.source)
+	}
+	starting := c.startedAt.Add(startTime).Sub(s.now)
+	for _, p := range problems {
+		if p.needsBeginning() {
+			p.handled = false
+			add(change{source: p.source, stored: p.stored, status: new(p.begin(c.NewID)), begins: p})
+		} else {
+			p.markHandled()
+			switch status := p.refresh(); {
+			case p.ended(), reflect.DeepEqual(status, p.stored.Status):
+			case starting > 0 && status.ConsequenceCount < p.stored.Status.ConsequenceCount:
+				// A new leader finds the consequences again. That must not ask for a new acknowledgement.
+				s.recheckIn(starting)
+			default:
+				add(change{source: p.source, stored: p.stored, status: &status})
+			}
+		}
+		for _, t := range p.consequences {
+			if t.listed() {
+				add(change{source: t.source, stored: t.stored, absorbedBy: p})
+			}
+		}
+	}
+	for _, source := range slices.SortedFunc(maps.Keys(others), compareSources) {
+		alarm := stored[source]
+		orphaned := source.Kind == isa18.KindUnit && !alarm.Active() && s.Units.Get(s.namespace, source.Name) == nil
+		if status, changed := retire(alarm, all[source], s.now); changed {
+			add(change{source: source, stored: alarm, status: status})
+		} else if orphaned && len(stored) > maxAlarms {
+			// NotSafe is exempt from the budget, so Units that are created and deleted again could fill the store.
+			add(change{source: source, stored: alarm})
+		}
+	}
+	slices.SortStableFunc(changes, func(a, b change) int { return a.rank() - b.rank() })
+	return changes
+}
+
+// markHandled records that a stored Alarm shows the problem, and stands for its consequences.
+func (p *problem) markHandled() {
+	p.handled = true
+	for _, t := range p.consequences {
+		t.handled = true
+		// A long flood must not delay an alarm for which there is room at last.
+		if p.source.Reason != isa18.ReasonTooManyAlarms {
+			t.suppressedBy = p.source
+		}
+	}
+}
+
+// needsBeginning reports whether no Alarm has the occurrence.
+func (t *track) needsBeginning() bool {
+	if t.stored == nil || t.follows(t.stored.Status.OccurrenceID, timeOf(t.stored.Status.RaisedAt)) {
+		return true
+	}
+	return !t.listed() && (!t.ended() || t.id == "")
+}
+
+// begin returns the status of a new occurrence, which may have ended.
+func (p *problem) begin(newID func() string) v1alpha1.AlarmStatus {
+	var previous v1alpha1.AlarmStatus
+	if p.stored != nil {
+		previous = p.stored.Status
+	}
+	at := p.beganAt()
+	if p.id == "" && !at.After(timeOf(previous.RaisedAt)) {
+		at = times.Later(at, p.foundAt)
+	}
+	id := p.id
+	if id == "" {
+		id = newID()
+	}
+	status := p.describe(isa18.Begin(previous, id, at))
+	status.RunID = p.runID
+	unseen := runtimeapi.Alarm{Occurrence: p.id}.CountSince(previous.OccurrenceID) - 1
+	status.Count = min(status.Count+unseen, math.MaxInt32/2)
+	if p.ended() {
+		return end(status, p.until)
+	}
+	return status
+}
+
+// refresh returns the status of a stored occurrence with its present texts and consequences.
+func (p *problem) refresh() v1alpha1.AlarmStatus {
+	previous := p.stored.Status
+	status := p.describe(previous)
+	if p.keepsSummary {
+		status.Summary = previous.Summary
+	}
+	// An alarm of a namespace stands for unrelated problems, and the operator has not seen the new ones.
+	grew := p.source.Kind == isa18.KindNamespace && status.ConsequenceCount > previous.ConsequenceCount
+	if grew || status.Priority.Rank() < previous.Priority.Rank() {
+		return isa18.Escalate(status)
+	}
+	return status
+}
+
+// describe sets the texts of a status. They may come from a pod that a tenant has replaced.
+func (p *problem) describe(status v1alpha1.AlarmStatus) v1alpha1.AlarmStatus {
+	status.Priority = p.urgency
+	status.Summary = notice.Printable(p.summary, v1alpha1.MaxSummary)
+	status.Instruction = notice.Printable(p.instruction, maxInstruction)
+	status.Details = notice.Printable(p.details, maxDetails)
+	status.Consequences = nil
+	status.ConsequenceCount = 0
+	for _, t := range p.consequences {
+		if !t.ripe {
+			continue
+		}
+		status.ConsequenceCount++
+		if len(status.Consequences) < maxConsequences {
+			status.Consequences = append(status.Consequences, v1alpha1.AlarmConsequence{
+				Source: t.source, Summary: notice.Printable(t.summary, v1alpha1.MaxSummary), Priority: t.priority,
+			})
+		}
+	}
+	return status
+}
+
+// retire returns the next status of an Alarm whose cause or shelf has ended, or nil to delete it. t may be nil.
+func retire(alarm *v1alpha1.Alarm, t *track, now time.Time) (status *v1alpha1.AlarmStatus, changed bool) {
 	switch {
-	case found && !active:
-		return stepBegin
-	case alarm == nil:
-		return stepNone
-	case active && !found && !o.keeps(alarm), found && recurs(alarm, f, o):
-		return stepEnd
+	case alarm.Active() && t == nil:
+		return new(end(alarm.Status, now)), true
+	case alarm.Active() && t.ended():
+		return new(end(alarm.Status, t.until)), true
 	case alarm.Status.Shelf != nil && !now.Before(alarm.Status.Shelf.Until.Time):
-		return stepExpire
-	case isa18.Normal(alarm):
-		return stepDelete
-	case found:
-		return stepRefresh
+		return new(isa18.Expire(alarm.Status, now)), true
 	default:
-		return stepNone
+		return nil, isa18.Normal(alarm)
 	}
 }
 
-// recurs reports whether an alarm has ended and begun again unseen, for example while the server was away. A new runtime may find
-// the alarm of the previous one again, with a later time.
-func recurs(alarm *v1alpha1.Alarm, f finding, o *observation) bool {
-	foundAgain := o.predatesRuntime(alarm) && f.since.Before(o.runtimeStart.Add(comparingFor))
-	return f.identifies && f.since.After(timeOf(alarm.Status.RaisedAt)) && !foundAgain
-}
-
-// beganAt returns the begin of a new occurrence. previous is the status of the last one.
-func beganAt(previous v1alpha1.AlarmStatus, f finding, o *observation) time.Time {
-	if f.since.IsZero() || f.since.Before(timeOf(previous.RaisedAt)) {
-		return times.Later(o.at, f.since)
-	}
-	return f.since
-}
-
-// endedAt returns the end of an occurrence. It is not before its begin, which may come from the clock of a runtime.
-func endedAt(status v1alpha1.AlarmStatus, o *observation) time.Time {
-	return times.Later(o.at, timeOf(status.RaisedAt))
+// end ends an occurrence, but not before its beginning, which may come from the clock of a runtime.
+func end(status v1alpha1.AlarmStatus, at time.Time) v1alpha1.AlarmStatus {
+	return isa18.End(status, times.Later(at, timeOf(status.RaisedAt)))
 }

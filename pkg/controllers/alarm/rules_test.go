@@ -6,10 +6,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -25,14 +27,9 @@ func ago(age time.Duration) *metav1.Time { return &metav1.Time{Time: noon().Add(
 func heldBy(cause v1alpha1.HoldCause, object string) func(*v1alpha1.UnitStatus) {
 	return func(s *v1alpha1.UnitStatus) {
 		s.State = v1alpha1.UnitHeld
-		s.Hold = &v1alpha1.UnitHold{Causes: []v1alpha1.UnitHoldCause{{Cause: cause, Object: object, Message: object + " failed"}}}
-	}
-}
-
-func moduleIn(state v1alpha1.ModuleState, reason string, age time.Duration) *v1alpha1.IOModule {
-	return &v1alpha1.IOModule{
-		ObjectMeta: metav1.ObjectMeta{Name: "plc", Namespace: site},
-		Status:     v1alpha1.IOModuleStatus{State: state, Reason: reason, LastTransitionTime: ago(age)},
+		s.Hold = &v1alpha1.UnitHold{
+			StartedAt: new(metav1.Now()), Causes: []v1alpha1.UnitHoldCause{{Cause: cause, Object: object, Message: object + " failed"}},
+		}
 	}
 }
 
@@ -40,40 +37,56 @@ func conditions(kind string, status metav1.ConditionStatus, reason string, age t
 	return []metav1.Condition{{Type: kind, Status: status, Reason: reason, Message: "details", LastTransitionTime: *ago(age)}}
 }
 
-// summary returns each finding as NAME PRIORITY <CAUSE, and each unknown source as NAME?.
-func summary(o *observation) string {
+// ruleCase applies rules to an object with a name.
+type ruleCase struct {
+	name string
+	got  func(name string) *survey
+	want string
+}
+
+// apply returns a function that surveys an object. Its namespace has no other objects.
+func apply[T metav1.Object](add func(*survey, T), object T, contacts ...runtimelink.Contact) func(string) *survey {
+	return func(name string) *survey {
+		object.SetName(name)
+		object.SetNamespace(site)
+		options := &Options{Index: &plant{}, Contacts: func(types.NamespacedName) []runtimelink.Contact { return contacts }}
+		s := newSurvey(options, site, noon())
+		add(s, object)
+		return s
+	}
+}
+
+// describe returns each finding as NAME PRIORITY <CAUSE, with † if it waits, and each unknown source as NAME?.
+func describe(s *survey) string {
 	var all []string
-	for source, f := range o.findings {
+	for source, f := range s.findings {
 		text := isa18.Name(source) + " " + string(f.priority)
+		if f.wait > 0 {
+			text += "†"
+		}
 		for _, cause := range f.causes {
 			text += " <" + isa18.Name(cause)
 		}
 		all = append(all, text)
 	}
-	for source := range o.unknown {
+	for source := range s.unknown {
 		all = append(all, isa18.Name(source)+"?")
 	}
 	slices.Sort(all)
 	return strings.Join(all, ", ")
 }
 
-type ruleCase struct {
-	name string
-	got  *observation
-	want string
-}
-
 func unitCases() []ruleCase {
 	type change = func(*v1alpha1.Unit)
-	observe := func(contacts []runtimelink.Contact, changes ...change) *observation {
+	observe := func(contacts []runtimelink.Contact, changes ...change) func(string) *survey {
 		unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "u"}, Status: v1alpha1.UnitStatus{State: v1alpha1.UnitRunning}}
 		unit.Spec.Interlocks = []v1alpha1.Interlock{{Name: "full"}}
-		for _, apply := range changes {
-			apply(unit)
+		for _, change := range changes {
+			change(unit)
 		}
-		return ofUnit(unit, contacts, noon())
+		return apply((*survey).addUnit, unit, contacts...)
 	}
-	unit := func(changes ...change) *observation { return observe(nil, changes...) }
+	unit := func(changes ...change) func(string) *survey { return observe(nil, changes...) }
 	held := func(cause v1alpha1.HoldCause, object string) change {
 		return func(u *v1alpha1.Unit) { heldBy(cause, object)(&u.Status) }
 	}
@@ -94,93 +107,107 @@ func unitCases() []ruleCase {
 		}
 	}
 	undecided := []runtimelink.Contact{{InContact: true, Reported: runtimeapi.ReportedState{UndecidedInterlocks: []string{"full"}}}}
+	blind := func(u *v1alpha1.Unit) {
+		u.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "full", BlindTag: "tank/level"}}
+	}
+	urgent := func(u *v1alpha1.Unit) { u.Spec.HoldPriority = v1alpha1.AlarmHigh }
 	return []ruleCase{
 		{"running", unit(), ""},
 		{"HOLD", unit(held("Operator", "alice")), ""},
-		{"held by a device", unit(held("Device", "plc")), "u.held High <plc.not-online <u.device-problem"},
-		{"held by an interlock", unit(held("Interlock", "full"), tripped),
-			"u.full.interlock-tripped High, u.held High <u.full.interlock-tripped"},
-		{"held without a runtime", unit(held("System", "runtime")), "u.held High <u.runtime-not-ready"},
+		{"trip after HOLD", unit(held("Operator", "alice"), tripped), "x.held Medium"},
+		{"held by a device", unit(held("Device", "plc")), "x.held Medium"},
+		{"held by a device with a long name", unit(held("Device", strings.Repeat("d", 253))), "x.held Medium"},
+		{"held by an interlock", unit(held("Interlock", "full"), tripped), "x.held Medium"},
+		{"held by a blind interlock", unit(held("Interlock", "full"), blind), "x.held Medium"},
+		{"spoiling hold", unit(held("Sequence", "start"), urgent), "x.held High"},
+		{"held without a runtime", unit(held("System", "runtime")), "x.held Medium"},
 		{"stopped after a hold", unit(held("Device", "plc"), in("Stopped")), ""},
-		{"still tripped after STOP", unit(held("Interlock", "full"), tripped, in("Stopped")), "u.full.interlock-tripped High"},
-		{"still tripped after a manual run", unit(tolerated, tripped, in("Aborted")), "u.full.interlock-tripped High"},
+		{"still tripped after STOP", unit(held("Interlock", "full"), tripped, in("Stopped")), "x.held Medium"},
+		{"tolerated in a manual run", unit(tolerated, tripped), "x.held Medium"},
+		{"still tripped after a manual run", unit(tolerated, tripped, in("Aborted")), "x.held Medium"},
 		{"tripped after another hold", unit(held("Interlock", "door"), tripped, in("Stopped")), ""},
-		{"held by an output", unit(held("Output", "valve/open")), "u.held High"},
-		{"end of a manual run", unit(held("Manual", "until")), "u.held Low"},
-		{"failed stop", unit(held("Operator", "alice"), with("SafeState", "False", "StopFailed", 0)), "u.not-safe High"},
+		{"blind while stopping", unit(blind, in("Stopping")), ""},
+		{"held by an output", unit(held("Output", "valve/open")), "x.held Medium"},
+		{"end of a manual run", unit(held("Manual", "until"), urgent), "x.held Low"},
+		{"failed stop", unit(held("Operator", "alice"), with("SafeState", "False", "StopFailed", 0)), "x.not-safe High"},
 		{"tripped at rest", unit(tripped, in("Idle")), ""},
-		{"undecided interlock", observe(undecided), "u.full.interlock-tripped?"},
-		{"bypassed", unit(tripped, bypassed), "u.full.interlock-bypassed Medium"},
-		{"bypassed at rest", unit(bypassed, in("")), "u.full.interlock-bypassed Low"},
-		{"not safe at rest", unit(in("Stopped"), with("SafeState", "False", "NotReached", 0)), "u.not-safe High"},
-		{"hold values unreachable", unit(held("Device", "plc"), in("Stopped"), with("SafeState", "False", "HoldValuesUnreachable", 0)),
-			"u.not-safe High <plc.not-online"},
-		{"plan is loading", unit(with("SafeState", "False", "HoldPlanOutdated", 0)), "u.not-safe?"},
-		{"stopping", unit(with("SafeState", "Unknown", "Pending", time.Hour)), "u.not-safe?"},
+		{"undecided interlock", observe(undecided, tolerated), "x.held?"},
+		{"bypassed", unit(tripped, bypassed), "x.full.interlock-bypassed Medium"},
+		{"bypassed at rest", unit(bypassed, in("")), "x.full.interlock-bypassed Low"},
+		{"not safe at rest", unit(in("Stopped"), with("SafeState", "False", "NotReached", 0)), "x.not-safe High"},
+		{"hold values unreachable", unit(with("SafeState", "False", "HoldValuesUnreachable", 0)), "x.not-safe High"},
+		{"plan is loading", unit(with("SafeState", "False", "HoldPlanOutdated", 0)), "x.not-safe High†"},
+		{"stopping", unit(with("SafeState", "Unknown", "Pending", time.Hour)), "x.not-safe?"},
 		{"out of service", unit(with("SafeState", "Unknown", "NotSupervised", time.Hour)), ""},
-		{"not observed", unit(with("SafeState", "Unknown", "RuntimeUnreachable", settle)),
-			"u.not-safe?, u.safe-state-unknown High <u.runtime-not-ready"},
-		{"hold sequence", unit(failed(v1alpha1.SequenceHold)), "u.sequence-failed High"},
+		{"not observed", unit(with("SafeState", "Unknown", "RuntimeUnreachable", 0)), "x.not-safe High†"},
+		{"complete sequence", unit(failed(v1alpha1.SequenceComplete)), "x.sequence-failed Medium <x.held"},
+		{"stop sequence after a hold", unit(held("Device", "plc"), in("Stopped"), failed(v1alpha1.SequenceStop)),
+			"x.held Medium, x.sequence-failed Medium <x.held"},
 		{"start sequence", unit(failed(v1alpha1.SequenceStart)), ""},
-		{"too long", unit(with("TransientStateTimeout", "True", "StateTooLong", 0)),
-			"u.state-too-long High <u.runtime-not-ready <u.not-safe"},
-		{"panic", unit(with("ReconcileFailed", "True", "InternalError", 0)), "u.reconcile-failed High"},
-		{"restored", unit(with("Restored", "True", "FromSnapshot", 0)), "u.restored Medium"},
-		{"watchdog", unit(with("WatchdogFailed", "True", "WatchdogRefused", 0)), "u.watchdog-failed Medium"},
-		{"references", unit(with("ReferencesResolved", "False", "TagNotFound", settle)), "u.references-unresolved Medium"},
-		{"no node", unit(with("RuntimeDeployed", "False", "RuntimeUnschedulable", settle)), "u.runtime-not-deployed Medium"},
-		{"planned move", unit(with("RuntimeDeployed", "False", "RuntimeMoving", settle)), ""},
-		{"runtime restarts", unit(with("RuntimeReady", "False", "RuntimeUnreachable", settle-time.Second)), "u.runtime-not-ready?"},
-		{"runtime lost", unit(with("RuntimeReady", "False", "RuntimeUnreachable", settle)),
-			"u.runtime-not-ready Medium <u.runtime-not-deployed"},
-		{"runtime lost at rest", unit(in("Idle"), with("RuntimeReady", "False", "RuntimeUnreachable", settle)), ""},
-		{"halted device", unit(with("EquipmentHealthy", "False", "DeviceHalted", settle)), "u.device-problem Medium"},
-		{"device with its own alarm", unit(with("EquipmentHealthy", "False", "ModuleFault", settle)), ""},
-		{"unknown devices", unit(with("EquipmentHealthy", "Unknown", "RuntimeUnreachable", settle)), "u.device-problem?"},
+		{"stops too long", unit(in("Stopping"), with("TransientStateTimeout", "True", "StateTooLong", 0)),
+			"x.state-too-long High <x.runtime-not-ready <x.not-safe <x.reconcile-failed"},
+		{"panic", unit(with("ReconcileFailed", "True", "InternalError", 0)), "x.reconcile-failed High"},
+		{"restored", unit(with("Restored", "True", "FromSnapshot", 0)), "x.restored Medium <x.held"},
+		{"watchdog", unit(with("WatchdogFailed", "True", "WatchdogRefused", 0)), "x.watchdog-failed Medium†"},
+		{"references", unit(with("ReferencesResolved", "False", "TagNotFound", 0)), "x.references-unresolved Medium†"},
+		{"no node", unit(with("RuntimeDeployed", "False", "RuntimeUnschedulable", 0)),
+			"x.runtime-not-ready Medium† <x.references-unresolved"},
+		{"planned move", unit(with("RuntimeDeployed", "False", "RuntimeMoving", 0)), ""},
+		{"runtime lost at rest", unit(in("Idle"), with("RuntimeReady", "False", "RuntimeUnreachable", 0)), ""},
+		{"slow line", unit(with("EquipmentHealthy", "False", "ValuesTooOld", 0)), "x.values-too-old Low†"},
+		{"device with its own alarm", unit(with("EquipmentHealthy", "False", "DeviceHalted", 0)), ""},
 	}
 }
 
 func infrastructureCases() []ruleCase {
-	outOfService := moduleIn("Fault", "Timeout", 0)
-	outOfService.Spec.OutOfService = &v1alpha1.OutOfService{Until: *ago(-time.Hour)}
-	controller := func(phase v1alpha1.ControllerPhase) *observation {
-		return ofController(&v1alpha1.Controller{
-			ObjectMeta: metav1.ObjectMeta{Name: "c"}, Spec: v1alpha1.ControllerSpec{MachineRef: &v1alpha1.MachineReference{Name: "m"}},
-			Status: v1alpha1.ControllerStatus{Phase: phase},
-		}, noon())
+	module := func(state v1alpha1.ModuleState, reason string, changes ...func(*v1alpha1.IOModuleSpec)) func(string) *survey {
+		m := &v1alpha1.IOModule{Status: v1alpha1.IOModuleStatus{State: state, Reason: reason}}
+		for _, change := range changes {
+			change(&m.Spec)
+		}
+		return apply((*survey).addModule, m)
 	}
-	machine := func(phase talos.MachinePhase, ready string, step talos.OperationStep) *observation {
-		m := &talos.TalosMachine{ObjectMeta: metav1.ObjectMeta{Name: "m"}, Spec: talos.TalosMachineSpec{Approved: new(true)}}
+	outOfService := func(s *v1alpha1.IOModuleSpec) { s.OutOfService = &v1alpha1.OutOfService{Until: *ago(-time.Hour)} }
+	onRack := func(s *v1alpha1.IOModuleSpec) { s.ControllerRef = &v1alpha1.ControllerReference{Name: "rack"} }
+	controller := func(phase v1alpha1.ControllerPhase) func(string) *survey {
+		return apply((*survey).addController, &v1alpha1.Controller{
+			Spec:   v1alpha1.ControllerSpec{MachineRef: &v1alpha1.MachineReference{Name: "m"}},
+			Status: v1alpha1.ControllerStatus{Phase: phase},
+		})
+	}
+	machine := func(phase talos.MachinePhase, ready string, step talos.OperationStep) func(string) *survey {
+		m := &talos.TalosMachine{Spec: talos.TalosMachineSpec{Approved: new(true)}}
 		m.Status = talos.TalosMachineStatus{Phase: phase, Conditions: conditions("Ready", "False", ready, settle)}
 		if step != "" {
 			m.Status.Operation = &talos.MachineOperation{Type: talos.OperationReboot, Step: step}
 		}
-		return ofMachine(m, noon())
+		return apply((*survey).addMachine, m)
 	}
-	cluster := func(backup string, upgrade talos.UpgradePhase) *observation {
-		return ofCluster(&talos.TalosCluster{ObjectMeta: metav1.ObjectMeta{Name: "k"}, Status: talos.TalosClusterStatus{
+	cluster := func(backup string, upgrade talos.UpgradePhase) func(string) *survey {
+		return apply((*survey).addCluster, &talos.TalosCluster{Status: talos.TalosClusterStatus{
 			Conditions: conditions("BackedUp", "False", backup, 0),
 			Upgrade:    &talos.ClusterUpgradeStatus{Talos: &talos.UpgradeProgress{Phase: upgrade, MachineName: "m"}},
-		}}, noon())
+		}})
 	}
 	return []ruleCase{
-		{"online", ofModule(moduleIn("Online", "", 0), true, noon()), ""},
-		{"required device", ofModule(moduleIn("Fault", "Timeout", 0), true, noon()), "plc.not-online Medium"},
-		{"unused device", ofModule(moduleIn("Offline", "ControllerSilent", 0), false, noon()), "plc.not-online Low"},
-		{"device out of service", ofModule(outOfService, true, noon()), ""},
-		{"new device", ofModule(moduleIn("", "", time.Hour), true, noon()), "plc.not-online?"},
-		{"probe starts", ofModule(moduleIn("Unknown", "ProbePending", time.Hour), true, noon()), "plc.not-online?"},
-		{"probe restarts", ofModule(moduleIn("Unknown", "ProbeUnavailable", 0), true, noon()), "plc.not-online?"},
-		{"probe lost", ofModule(moduleIn("Unknown", "ProbeUnavailable", settle), true, noon()), "plc.not-online Medium"},
+		{"online", module("Online", ""), ""},
+		{"silent device", module("Fault", "Timeout"), "x.not-online Low"},
+		{"reason with a long text", module("Fault", "CredentialsNotBound"), "x.not-online Low"},
+		{"unknown reason", module("Fault", "Invented"), "x.not-online Low"},
+		{"wrong settings", module("Unknown", "ConfigurationError"), "x.not-online Low†"},
+		{"silent simulation", module("Offline", "ControllerSilent", onRack),
+			"rack.not-measured Low <rack.node-not-ready, x.not-online Low <rack.not-measured"},
+		{"device out of service", module("Fault", "Timeout", outOfService), ""},
+		{"probe starts", module("Unknown", "ProbePending"), "site.probe-lost?, x.not-online?"},
+		{"probe lost", module("Unknown", "ProbeUnavailable"), "site.probe-lost Low†, x.not-online Low† <site.probe-lost"},
 		{"ready Controller", controller(v1alpha1.ControllerReady), ""},
-		{"lost Controller", controller(v1alpha1.ControllerNotReady), "c.node-not-ready Medium <m.unreachable"},
-		{"failed machine", machine(talos.MachineFailed, "Other", ""), "m.machine-failed Medium"},
-		{"dead machine", machine(talos.MachineRunning, talos.ReasonUnreachable, ""), "m.unreachable Medium"},
+		{"lost Controller", controller(v1alpha1.ControllerNotReady), "x.node-not-ready Medium† <m.unreachable"},
+		{"failed machine", machine(talos.MachineFailed, "Other", ""), "x.machine-failed Medium"},
+		{"dead machine", machine(talos.MachineRunning, talos.ReasonUnreachable, ""), "x.unreachable Medium†"},
 		{"reboot", machine(talos.MachineRunning, talos.ReasonUnreachable, talos.StepRebooting), ""},
-		{"failed reboot", machine(talos.MachineRunning, "Other", talos.StepFailed), "m.operation-failed Medium"},
+		{"failed reboot", machine(talos.MachineRunning, "Other", talos.StepFailed), "x.operation-failed Medium"},
 		{"new cluster", cluster(talos.ReasonFirstBackup, talos.UpgradeRunning), ""},
-		{"cluster in trouble", cluster("Other", talos.UpgradeFailed),
-			"k.backup-failed Medium, k.upgrade-failed Medium <m.operation-failed"},
+		{"cluster in trouble", cluster("Other", talos.UpgradeFailed), "x.backup-failed Low, x.upgrade-failed Medium <m.operation-failed"},
 	}
 }
 
@@ -189,22 +216,50 @@ func TestRulesFindTheDocumentedAlarms(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/reference/alarms.md")
 	require.NoError(t, err)
 	for _, tc := range append(unitCases(), infrastructureCases()...) {
-		assert.Equal(t, tc.want, summary(tc.got), tc.name)
-		for source, f := range tc.got.findings {
-			assert.NotEmpty(t, f.message, tc.name)
-			assert.NotEmpty(t, f.response, tc.name)
+		s := tc.got("x")
+		assert.Equal(t, tc.want, describe(s), tc.name)
+		for source, f := range s.findings {
+			assert.NotEmpty(t, f.instruction, tc.name)
 			assert.True(t, strings.Contains(string(page), "| `"+source.Reason+"` |"), "document the reason %s", source.Reason)
 		}
 	}
 }
 
-func TestSettlingProblemIsCheckedAgain(t *testing.T) {
-	assert.Equal(t, settle-3*time.Second, ofModule(moduleIn("Unknown", "ProbeUnavailable", 3*time.Second), true, noon()).recheck)
+// Req: R-07
+func TestSummariesFitWithNamesOfAnyLength(t *testing.T) {
+	for _, tc := range append(unitCases(), infrastructureCases()...) {
+		for _, length := range []int{1, 10, 20, 30, 40, 50, 63, 253} {
+			for source, f := range tc.got(strings.Repeat("q", length)).findings {
+				assert.LessOrEqual(t, utf8.RuneCountInString(f.summary), v1alpha1.MaxSummary, f.summary)
+				assert.LessOrEqual(t, strings.Count(f.summary, ":"), 1, f.summary)
+				assert.False(t, strings.HasSuffix(f.summary, "…"), f.summary)
+				if length <= 20 && len(source.Name) == length {
+					assert.Contains(t, strings.ToLower(f.summary), source.Name)
+				}
+			}
+		}
+	}
 }
 
-func TestNewLeaderEndsNoAlarmOfServer(t *testing.T) {
-	assert.True(t, ofServer(nil, noon(), noon().Add(serverPeriod)).keeps(&v1alpha1.Alarm{}))
-	assert.False(t, ofServer(nil, noon(), noon().Add(serverStart)).keeps(&v1alpha1.Alarm{}))
+// Req: R-07
+func TestHeldNamesItsFirstCauses(t *testing.T) {
+	for want, second := range map[string]v1alpha1.UnitHoldCause{
+		"Mixing is held: overfill":            {DetectedAt: ago(time.Minute - time.Second)},
+		"Mixing is held: overfill and door":   {DetectedAt: ago(time.Minute), Simultaneous: true},
+		"Mixing is held: overfill, then door": {DetectedAt: ago(0)},
+	} {
+		second.Cause = v1alpha1.HoldCauseInterlock
+		second.Object = "door"
+		second.Message = "door is open"
+		unit := &v1alpha1.Unit{Spec: v1alpha1.UnitSpec{Interlocks: []v1alpha1.Interlock{{Name: "door"}}}}
+		heldBy(v1alpha1.HoldCauseInterlock, "overfill")(&unit.Status)
+		unit.Status.Hold.StartedAt = ago(time.Minute)
+		unit.Status.Hold.Causes = append(unit.Status.Hold.Causes, second)
+		unit.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "door"}}
+		f := apply((*survey).addUnit, unit)("mixing").findings[ofUnit(unit, isa18.ReasonHeld)]
+		assert.Equal(t, want, f.summary)
+		assert.Contains(t, f.details, "overfill failed; door is open")
+	}
 }
 
 // Req: E-11
@@ -213,9 +268,8 @@ func TestManualOnlyRunAdvisesManualRestart(t *testing.T) {
 		for _, manualOnly := range []bool{false, true} {
 			unit := &v1alpha1.Unit{Status: v1alpha1.UnitStatus{Run: &v1alpha1.UnitRun{ManualOnly: manualOnly}}}
 			heldBy(cause, "x")(&unit.Status)
-			o := ofUnit(unit, nil, noon())
-			response := o.findings[o.source(isa18.ReasonHeld)].response
-			assert.Equal(t, manualOnly, strings.Contains(response, "manual RESTART"), response)
+			instruction := apply((*survey).addUnit, unit)("u").findings[ofUnit(unit, isa18.ReasonHeld)].instruction
+			assert.Equal(t, manualOnly, strings.Contains(instruction, "manual RESTART"), instruction)
 		}
 	}
 }

@@ -10,246 +10,221 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
 	"github.com/fieldplane/fieldplane/pkg/isa18"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-const makeSafe = "Make the equipment safe locally. "
+const checkSteps = "The equipment may have missed steps. Check it."
 
-func newUnitObservation(unit *v1alpha1.Unit, now time.Time) *observation {
-	o := newObservation(isa18.KindUnit, unit.Name, unit.Spec.Description, now)
-	if unit.Status.Run != nil {
-		o.runID = unit.Status.Run.ID
-	}
-	return o
-}
-
-// ofUnit observes a Unit without its tags.
-func ofUnit(unit *v1alpha1.Unit, contacts []runtimelink.Contact, now time.Time) *observation {
-	o := newUnitObservation(unit, now)
-	o.addHold(unit)
-	o.addSafeState(unit)
-	o.addSequence(unit)
-	o.addBypasses(unit)
-	o.addInterlocks(unit, contacts)
+// addUnit adds the alarms that the status of a Unit shows.
+func (s *survey) addUnit(unit *v1alpha1.Unit) {
+	s.addHeld(unit)
+	s.addNotSafe(unit)
+	s.addSequence(unit)
+	s.addBypasses(unit)
+	s.addMissingDevices(unit)
 	// The problems of a Unit at rest are its blockers.
 	if inUse(unit) {
-		o.addConditions(unit)
+		s.addConditions(unit)
 	}
-	return o
 }
 
-func inUse(unit *v1alpha1.Unit) bool {
-	return isa88.Active(isa88.State(cmp.Or(unit.Status.State, v1alpha1.UnitIdle)))
+func ofUnit(unit *v1alpha1.Unit, reason string) v1alpha1.AlarmSpec {
+	return sourceOf(isa18.KindUnit, unit.Name, reason)
 }
 
-func (o *observation) ofInterlock(reason, interlock string) v1alpha1.AlarmSpec {
-	source := o.source(reason)
-	source.Interlock = interlock
-	return source
+// title returns the name of a Unit in a summary.
+func title(unit *v1alpha1.Unit) string { return notice.Sentence(unit.Name) }
+
+func stateOf(unit *v1alpha1.Unit) isa88.State {
+	return isa88.State(cmp.Or(unit.Status.State, v1alpha1.UnitIdle))
 }
 
-// addHold adds the alarm of a hold that no user has asked for. It lasts until a user restarts, stops or aborts the Unit.
-func (o *observation) addHold(unit *v1alpha1.Unit) {
-	hold := unit.Status.Hold
-	held := unit.Status.State == v1alpha1.UnitHolding || unit.Status.State == v1alpha1.UnitHeld
-	if !held || hold.Cause() == "" || hold.Cause() == v1alpha1.HoldCauseOperator {
-		return
+// inUse reports whether a Unit, which may be nil, is not at rest.
+func inUse(unit *v1alpha1.Unit) bool { return unit != nil && isa88.Active(stateOf(unit)) }
+
+func runOf(unit *v1alpha1.Unit) string {
+	if unit.Status.Run == nil {
+		return ""
 	}
-	first := hold.Causes[0]
-	restart := "RESTART"
-	if run := unit.Status.Run; run != nil && run.ManualOnly {
-		restart = "a manual RESTART"
-	}
-	f := finding{
-		priority: v1alpha1.AlarmHigh, message: "held: " + first.Message, since: timeOf(hold.StartedAt), identifies: true,
-		response: "Remove the cause and check the equipment, then send " + restart + ".", causes: holdingDevices(unit),
-	}
-	switch {
-	case hold.PreviousState == v1alpha1.UnitResetting:
-		f.response = "Remove the cause and check the equipment, then send STOP and RESET."
-	case first.Cause == v1alpha1.HoldCauseManual:
-		f.priority = v1alpha1.AlarmLow
-		f.response = "Continue with " + restart + ", or end the run with STOP."
-	case first.Cause == v1alpha1.HoldCauseOutput:
-		f.response = "Find what has changed the output and check the equipment, then send " + restart + "."
-	}
-	switch {
-	case first.Cause == v1alpha1.HoldCauseInterlock:
-		f.causes = append(f.causes, o.ofInterlock(v1alpha1.ReasonInterlockTripped, first.Object))
-	case first.Cause == v1alpha1.HoldCauseDevice:
-		f.causes = append(f.causes, o.source(isa18.ReasonDeviceProblem))
-	case first.Object == v1alpha1.ObjectRuntime:
-		f.causes = append(f.causes, o.source(isa18.ReasonRuntimeNotReady))
-	}
-	o.raise(o.source(isa18.ReasonHeld), f)
+	return unit.Status.Run.ID
 }
 
-func holdingDevices(unit *v1alpha1.Unit) []v1alpha1.AlarmSpec {
-	var devices []v1alpha1.AlarmSpec
-	for _, module := range unit.Status.Hold.Modules() {
-		devices = append(devices, notOnline(module))
-	}
-	return devices
-}
-
-func (o *observation) addSafeState(unit *v1alpha1.Unit) {
+// addNotSafe adds the one alarm for equipment that should be safe, and is not known to be. It has no cause.
+func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
 	if safe == nil || safe.Status == metav1.ConditionTrue || safe.Reason == v1alpha1.ReasonNotSupervised {
 		return
 	}
-	notSafe := o.source(v1alpha1.ReasonNotSafe)
+	source := ofUnit(unit, v1alpha1.ReasonNotSafe)
 	f := finding{
-		priority: v1alpha1.AlarmHigh, message: "NOT SAFE: " + safe.Message, response: makeSafe + responseTo(safe.Reason),
-		since: safe.LastTransitionTime.Time,
+		priority: v1alpha1.AlarmHigh, instruction: "Make the equipment safe locally. " + instructionFor(safe.Reason),
+		details: notice.Sentence(safe.Message), runID: runOf(unit), since: safe.LastTransitionTime.Time,
 	}
+	form := "NAME lacks its hold values"
 	switch {
 	case safe.Reason == v1alpha1.ReasonPending:
-		o.unknown[notSafe] = true
+		s.keep(source)
+		return
 	case safe.Status == metav1.ConditionUnknown:
-		o.unknown[notSafe] = true
-		f.message = "safe state not confirmed: " + safe.Message
-		f.causes = []v1alpha1.AlarmSpec{o.source(isa18.ReasonRuntimeNotReady)}
-		o.raiseSettled(o.source(v1alpha1.ReasonSafeStateUnknown), f)
+		form = "NAME is not observed"
+		f.wait = settle
+		f.mayBeStarting = true
 	case safe.Reason == v1alpha1.ReasonHoldPlanOutdated:
 		// After each edit, the runtime needs a moment to load the new plan.
-		o.raiseSettled(notSafe, f)
-	case safe.Reason == v1alpha1.ReasonHoldValuesUnreachable:
-		f.causes = holdingDevices(unit)
-		o.raise(notSafe, f)
-	default:
-		o.raise(notSafe, f)
+		form = "NAME has outdated hold values"
+		f.wait = settle
+	case safe.Reason == v1alpha1.ReasonStopFailed:
+		form = "NAME has not stopped"
+	case safe.Reason == v1alpha1.ReasonNotReached:
+		form = "NAME may not have stopped"
 	}
+	f.summary = summarize(title(unit), "NOT SAFE: "+form)
+	s.raise(source, f)
 }
 
-// addSequence adds the alarm of a sequence that has not brought the Unit to rest. Other sequences hold the Unit when they fail.
-func (o *observation) addSequence(unit *v1alpha1.Unit) {
+// failedSequence returns a sequence that has not brought the Unit to rest, or nil. Other sequences hold the Unit when they fail.
+func failedSequence(unit *v1alpha1.Unit) *v1alpha1.SequenceStatus {
 	if s := unit.Status.Sequence; s != nil && s.Phase == v1alpha1.SequenceFailed && s.Name.EndsWithHoldValues() {
-		o.raise(o.source(v1alpha1.ReasonSequenceFailed), finding{
-			priority: v1alpha1.AlarmHigh, message: s.Describe(), response: "The equipment may have missed steps. Check it.",
-			since: timeOf(s.ChangedAt), causes: holdingDevices(unit),
+		return s
+	}
+	return nil
+}
+
+func (s *survey) addSequence(unit *v1alpha1.Unit) {
+	if sequence := failedSequence(unit); sequence != nil {
+		s.raise(ofUnit(unit, v1alpha1.ReasonSequenceFailed), finding{
+			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The "+string(sequence.Name)+" sequence of NAME has failed"),
+			instruction: checkSteps, details: notice.Sentence(sequence.Describe()), runID: runOf(unit), since: timeOf(sequence.ChangedAt),
+			causes: []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonHeld)},
 		})
 	}
 }
 
-func (o *observation) addBypasses(unit *v1alpha1.Unit) {
+func (s *survey) addBypasses(unit *v1alpha1.Unit) {
 	priority := v1alpha1.AlarmLow
 	if inUse(unit) {
 		priority = v1alpha1.AlarmMedium
 	}
 	for _, i := range unit.Spec.Interlocks {
-		if i.BypassedAt(o.at) {
-			o.recheckIn(i.Bypass.Until.Sub(o.at))
-			o.raise(o.ofInterlock(isa18.ReasonInterlockBypassed, i.Name), finding{
-				priority: priority, response: "Watch the equipment, and end the bypass when the work is done.",
-				message: fmt.Sprintf("interlock %s is bypassed until %s: %s", i.Name, i.Bypass.Until.UTC().Format(time.RFC3339),
-					i.Bypass.Reason),
+		if i.BypassedAt(s.now) {
+			s.recheckIn(i.Bypass.Until.Sub(s.now))
+			source := ofUnit(unit, isa18.ReasonInterlockBypassed)
+			source.Interlock = i.Name
+			s.raise(source, finding{
+				priority: priority, instruction: "Watch the equipment, and end the bypass when the work is done.", runID: runOf(unit),
+				summary: summarize(title(unit), "The interlock "+i.Name+" of NAME is bypassed", "An interlock of NAME is bypassed"),
+				details: fmt.Sprintf("%s is bypassed until %s: %s", i.Name, i.Bypass.Until.UTC().Format(time.RFC3339), i.Bypass.Reason),
 			})
 		}
 	}
 }
 
-func (o *observation) addInterlocks(unit *v1alpha1.Unit, contacts []runtimelink.Contact) {
-	for _, i := range unit.Spec.Interlocks {
-		source := o.ofInterlock(v1alpha1.ReasonInterlockTripped, i.Name)
-		isTrip := func(trip v1alpha1.TrippedInterlock) bool { return trip.Name == i.Name }
-		// The status lacks a trip until a new runtime has decided the interlock.
-		mayBeTripped := func(c runtimelink.Contact) bool {
-			undecided := slices.Contains(c.Reported.UndecidedInterlocks, i.Name)
-			return c.InContact && (undecided || slices.ContainsFunc(c.Reported.Interlocks, isTrip))
-		}
-		switch stored := slices.IndexFunc(unit.Status.Interlocks, isTrip); {
-		case i.BypassedAt(o.at), !inUse(unit) && !concernsRun(unit, i.Name):
-		case stored >= 0:
-			trip := unit.Status.Interlocks[stored]
-			// A new runtime decides the trip of the previous one again, with a later time.
-			isNew := func(c runtimelink.Contact) bool {
-				return c.InContact && c.UID == unit.Status.RuntimePodUID && timeOf(trip.TrippedAt).After(startOf(&c).Add(comparingFor))
-			}
-			o.raise(source, finding{
-				priority: v1alpha1.AlarmHigh, message: fmt.Sprintf("interlock %s: %s", i.Name, trip.Message), response: "Remove the cause.",
-				since: timeOf(trip.TrippedAt), identifies: slices.ContainsFunc(contacts, isNew), tag: i.Tag,
+// addMissingDevices adds the devices whose IOModules a Unit in use lacks.
+func (s *survey) addMissingDevices(unit *v1alpha1.Unit) {
+	healthy := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionEquipmentHealthy)
+	if !inUse(unit) || healthy == nil || healthy.Reason != v1alpha1.ReasonModuleMissing {
+		return
+	}
+	for _, name := range s.Index.ModulesOf(work.Key(unit)) {
+		if s.Modules.Get(s.namespace, name) == nil {
+			s.raise(deviceOf(name), finding{
+				priority: v1alpha1.AlarmMedium, summary: summarize(name, "The device NAME is not declared"), wait: verdictTime,
+				instruction: "Create the IOModule, or correct the tags.", details: "The Unit " + unit.Name + " requires it.",
 			})
-		case slices.ContainsFunc(contacts, mayBeTripped):
-			o.unknown[source] = true
-			o.recheckIn(time.Second)
 		}
 	}
-}
-
-// concernsRun reports whether an interlock has held the Unit, or was still tripped when its manual run ended. STOP and ABORT do not
-// remove the cause, so its alarm stays until RESET.
-func concernsRun(unit *v1alpha1.Unit, interlock string) bool {
-	if run := unit.Status.Run; run != nil && run.Manual != nil && slices.Contains(run.Manual.Tolerated, interlock) {
-		return true
-	}
-	return unit.Status.Hold != nil && slices.ContainsFunc(unit.Status.Hold.Causes, func(cause v1alpha1.UnitHoldCause) bool {
-		return cause.Cause == v1alpha1.HoldCauseInterlock && cause.Object == interlock
-	})
 }
 
 // conditionRule makes a condition of a Unit an alarm.
 type conditionRule struct {
 	condition string
 	status    metav1.ConditionStatus
-	reason    string
-	priority  v1alpha1.AlarmPriority
-	// settles is true if the problem often passes. except has the reasons of the condition that are no alarm, or have their own.
-	settles bool
-	except  []string
-	// causes are the reasons of the Unit's alarms that may explain this one.
-	causes []string
+	// reason and summary are those of the alarm.
+	reason, summary string
 }
 
+// conditionRules returns the rules. Of two with the same reason, the first one explains the second.
 func conditionRules() []conditionRule {
-	const (
-		is, isNot    = metav1.ConditionTrue, metav1.ConditionFalse
-		high, medium = v1alpha1.AlarmHigh, v1alpha1.AlarmMedium
-	)
+	const is, isNot = metav1.ConditionTrue, metav1.ConditionFalse
 	return []conditionRule{
-		{condition: v1alpha1.ConditionTransientStateTimeout, status: is, reason: v1alpha1.ReasonStateTooLong, priority: high,
-			causes: []string{isa18.ReasonRuntimeNotReady, v1alpha1.ReasonNotSafe}},
-		{condition: v1alpha1.ConditionReconcileFailed, status: is, reason: isa18.ReasonReconcileFailed, priority: high},
-		{condition: v1alpha1.ConditionRestored, status: is, reason: v1alpha1.ReasonRestored, priority: medium},
-		{condition: v1alpha1.ConditionWatchdogFailed, status: is, reason: isa18.ReasonWatchdogFailed, priority: medium},
-		{condition: v1alpha1.ConditionReferencesResolved, status: isNot, reason: isa18.ReasonReferencesUnresolved, priority: medium,
-			settles: true},
-		{condition: v1alpha1.ConditionRuntimeDeployed, status: isNot, reason: isa18.ReasonRuntimeNotDeployed, priority: medium,
-			settles: true, except: []string{v1alpha1.ReasonRuntimeMoving}},
-		{condition: v1alpha1.ConditionRuntimeReady, status: isNot, reason: isa18.ReasonRuntimeNotReady, priority: medium,
-			settles: true, causes: []string{isa18.ReasonRuntimeNotDeployed}},
-		{condition: v1alpha1.ConditionEquipmentHealthy, status: isNot, reason: isa18.ReasonDeviceProblem, priority: medium,
-			settles: true, except: []string{v1alpha1.ReasonModuleFault, v1alpha1.ReasonModuleOffline, v1alpha1.ReasonModuleOutOfService}},
+		{v1alpha1.ConditionReconcileFailed, is, isa18.ReasonReconcileFailed, "The server cannot supervise NAME"},
+		{v1alpha1.ConditionTransientStateTimeout, is, v1alpha1.ReasonStateTooLong, "NAME takes too long to change its state"},
+		{v1alpha1.ConditionRestored, is, v1alpha1.ReasonRestored, "NAME was restored from a backup"},
+		{v1alpha1.ConditionWatchdogFailed, is, isa18.ReasonWatchdogFailed, "A device of NAME refuses its watchdog"},
+		{v1alpha1.ConditionReferencesResolved, isNot, isa18.ReasonReferencesUnresolved, "NAME uses tags that are missing or invalid"},
+		{v1alpha1.ConditionRuntimeDeployed, isNot, isa18.ReasonRuntimeNotReady, "The runtime of NAME is not ready"},
+		{v1alpha1.ConditionRuntimeReady, isNot, isa18.ReasonRuntimeNotReady, "The runtime of NAME is not ready"},
+		{v1alpha1.ConditionEquipmentHealthy, isNot, v1alpha1.ReasonValuesTooOld, "NAME gets its values too late"},
 	}
 }
 
-func (o *observation) addConditions(unit *v1alpha1.Unit) {
+func (s *survey) addConditions(unit *v1alpha1.Unit) {
 	for _, rule := range conditionRules() {
-		source := o.source(rule.reason)
-		found := meta.FindStatusCondition(unit.Status.Conditions, rule.condition)
-		if found != nil && found.Status == metav1.ConditionUnknown {
-			o.unknown[source] = true
+		source := ofUnit(unit, rule.reason)
+		c := meta.FindStatusCondition(unit.Status.Conditions, rule.condition)
+		if c != nil && c.Status == metav1.ConditionUnknown {
+			s.keep(source)
 		}
-		if found == nil || found.Status != rule.status || slices.Contains(rule.except, found.Reason) {
+		if c == nil || c.Status != rule.status || c.Reason == v1alpha1.ReasonRuntimeMoving {
 			continue
 		}
+		if rule.condition == v1alpha1.ConditionEquipmentHealthy && c.Reason != rule.reason {
+			continue // the device has its own alarm
+		}
+		devices, probes, missing := s.sourcesOfDevices(unit)
 		f := finding{
-			priority: rule.priority, message: found.Message, response: responseTo(found.Reason), since: found.LastTransitionTime.Time,
+			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), rule.summary), instruction: instructionFor(c.Reason),
+			details: notice.Sentence(c.Message), runID: runOf(unit), since: c.LastTransitionTime.Time, wait: settle,
 		}
-		for _, reason := range rule.causes {
-			f.causes = append(f.causes, o.source(reason))
+		switch rule.reason {
+		case isa18.ReasonReconcileFailed:
+			f.priority = v1alpha1.AlarmHigh
+			f.wait = 0
+		case v1alpha1.ReasonRestored:
+			f.wait = 0
+			f.causes = []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonHeld)}
+		case v1alpha1.ReasonStateTooLong:
+			if isa88.Holds(stateOf(unit)) {
+				f.priority = v1alpha1.AlarmHigh
+			}
+			f.wait = 0
+			f.causes = slices.Concat(devices, missing, []v1alpha1.AlarmSpec{
+				ofUnit(unit, isa18.ReasonRuntimeNotReady), ofUnit(unit, v1alpha1.ReasonNotSafe), ofUnit(unit, isa18.ReasonReconcileFailed),
+			})
+		case isa18.ReasonRuntimeNotReady:
+			// If a probe of its devices is silent too, their node has probably failed.
+			f.mayBeStarting = true
+			f.causes = slices.Concat(probes, missing, []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonReferencesUnresolved)})
+		case isa18.ReasonReferencesUnresolved:
+			f.causes = missing
+		case v1alpha1.ReasonValuesTooOld:
+			f.priority = v1alpha1.AlarmLow
+			f.causes = devices
+		default:
+			f.causes = devices
 		}
-		if rule.settles {
-			o.raiseSettled(source, f)
-		} else {
-			o.raise(source, f)
-		}
+		s.raise(source, f)
 	}
 }
 
-// responseTo returns what to do for the reason of a Unit's condition.
-func responseTo(reason string) string {
+// sourcesOfDevices returns the sources of the devices that a Unit requires, of their probes and nodes, and of the devices without IOModule.
+func (s *survey) sourcesOfDevices(unit *v1alpha1.Unit) (devices, probes, missing []v1alpha1.AlarmSpec) {
+	for _, name := range s.Index.ModulesOf(work.Key(unit)) {
+		if module := s.Modules.Get(s.namespace, name); module != nil {
+			devices = append(devices, deviceOf(name))
+			probes = append(append(probes, probeOf(module)), nodeOf(module)...)
+		} else {
+			missing = append(missing, deviceOf(name))
+		}
+	}
+	return devices, probes, missing
+}
+
+// instructionFor returns what to do for the reason of a Unit's condition.
+func instructionFor(reason string) string {
 	switch reason {
 	case v1alpha1.ReasonStopFailed:
 		return "Find out why it did not stop, then send CLEAR."
@@ -281,16 +256,6 @@ func responseTo(reason string) string {
 		return "Spread the tags over several Units."
 	case v1alpha1.ReasonRuntimeNameTaken:
 		return "Rename or remove the other object."
-	case v1alpha1.ReasonModuleMissing:
-		return "Create the IOModule, or correct the tags."
-	case v1alpha1.ReasonDeviceLost:
-		return "Check the network between the runtime's node and the device."
-	case v1alpha1.ReasonDeviceHalted:
-		return "Clear the fault of the device, or start its program."
-	case v1alpha1.ReasonDeviceUnreadable:
-		return "Check the device and the addresses of its tags."
-	case v1alpha1.ReasonDeviceExchanged:
-		return "Connect the right device, or accept the new one in its IOModule."
 	case v1alpha1.ReasonValuesTooOld:
 		return "Read fewer tags from the device, or give them a longer period."
 	case v1alpha1.ReasonFromSnapshot:

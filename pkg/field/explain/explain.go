@@ -113,6 +113,14 @@ func Module(module *v1alpha1.IOModule) Explanation {
 	return e
 }
 
+// Connection explains why a runtime has lost the device of an IOModule.
+func Connection(module *v1alpha1.IOModule, reason string) Explanation {
+	if explanations[reason].Todo == "" {
+		reason = v1alpha1.ReasonNotConnected
+	}
+	return Module(&v1alpha1.IOModule{Spec: module.Spec, Status: v1alpha1.IOModuleStatus{Reason: reason}})
+}
+
 // Reason explains a reason without its IOModule, so Todo has HOST in place of the host. It returns no texts if the reason is unknown.
 func Reason(reason string) Explanation { return explanations[reason] }
 

@@ -27,10 +27,10 @@ type alarmAction struct {
 func (alarmAction) Destroy() {}
 
 // change stores the result of a transition. It repeats the transition after a conflict with another writer.
-func (a alarmAction) change(ctx context.Context, name string, dryRun []string, transition func(*physical.AlarmStatus) error) error {
+func (a alarmAction) change(ctx context.Context, name string, dryRun []string, transition func(*physical.Alarm) error) error {
 	// The generated validation knows only the main resource.
 	_, err := object.Change(ctx, a.alarms, name, "", dryRun, func(obj runtime.Object) error {
-		return transition(&obj.(*physical.Alarm).Status)
+		return transition(obj.(*physical.Alarm))
 	})
 	return err
 }
@@ -63,12 +63,12 @@ func (a *Acknowledge) Create(
 	if err := admit(ctx, sent.DeepCopy()); err != nil {
 		return nil, err
 	}
-	return sent, a.change(ctx, name, options.DryRun, func(status *physical.AlarmStatus) error {
-		if status.OccurrenceID != sent.Spec.OccurrenceID {
+	return sent, a.change(ctx, name, options.DryRun, func(alarm *physical.Alarm) error {
+		if alarm.Status.OccurrenceID != sent.Spec.OccurrenceID {
 			return apierrors.NewConflict(physical.Resource("alarms"), name, fmt.Errorf(
 				"spec.occurrenceID is %q, but the alarm has begun again: look at it, then acknowledge it", sent.Spec.OccurrenceID))
 		}
-		*status = isa18.Acknowledge(*status, alarmActorOf(ctx), sent.Spec.Reason, a.clock.Now())
+		alarm.Status = isa18.Acknowledge(alarm.Status, alarmActorOf(ctx), sent.Spec.Reason, a.clock.Now())
 		return nil
 	})
 }
@@ -96,11 +96,18 @@ func (s *Shelve) Create(
 		return nil, err
 	}
 	now := s.clock.Now()
-	return sent, s.change(ctx, name, options.DryRun, func(status *physical.AlarmStatus) error {
-		if sent.Spec.Unshelve {
-			*status = isa18.Unshelve(*status, alarmActorOf(ctx), now)
-		} else {
-			*status = isa18.Shelve(*status, alarmActorOf(ctx), sent.Spec.Reason, now.Add(sent.Spec.Duration.Duration).Round(time.Second))
+	return sent, s.change(ctx, name, options.DryRun, func(alarm *physical.Alarm) error {
+		refuse := func(why string) error { return apierrors.NewBadRequest(name + " cannot be shelved: " + why) }
+		switch {
+		case sent.Spec.Unshelve:
+			alarm.Status = isa18.Unshelve(alarm.Status, alarmActorOf(ctx), now)
+		case !alarm.Shelvable():
+			return refuse("NOT SAFE stays on every screen. Acknowledge it, and make the equipment safe")
+		case alarm.Spec.Reason == isa18.ReasonTooManyAlarms:
+			return refuse("it stands for other alarms. Acknowledge it, and the alarms that have ended")
+		default:
+			until := now.Add(sent.Spec.Duration.Duration).Round(time.Second)
+			alarm.Status = isa18.Shelve(alarm.Status, alarmActorOf(ctx), sent.Spec.Reason, until)
 		}
 		return nil
 	})

@@ -95,3 +95,19 @@ func TestRequestsChangeOnlyWhatTheyName(t *testing.T) {
 		})
 	}
 }
+
+// Req: R-07
+func TestSomeAlarmsCannotBeShelved(t *testing.T) {
+	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
+	for _, reason := range []string{physical.ReasonNotSafe, isa18.ReasonTooManyAlarms} {
+		raised := isa18.Begin(physical.AlarmStatus{}, "first", now)
+		store := &oneAlarm{alarm: &physical.Alarm{Spec: physical.AlarmSpec{Reason: reason}, Status: raised}}
+		shelve := &Shelve{alarmAction{alarms: store, clock: clocktesting.NewFakeClock(now)}}
+		sent := &physical.AlarmShelveRequest{
+			Spec: physical.AlarmShelveRequestSpec{Reason: "repair", Duration: &metav1.Duration{Duration: time.Hour}},
+		}
+		_, err := shelve.Create(t.Context(), "a", sent, func(context.Context, runtime.Object) error { return nil }, &metav1.CreateOptions{})
+		assert.True(t, apierrors.IsBadRequest(err), "%s: %v", reason, err)
+		assert.Equal(t, raised, store.alarm.Status)
+	}
+}

@@ -19,13 +19,14 @@ func newAlarmTable(clock clock.PassiveClock) object.Table[*physical.Alarm] {
 			Type:        "integer",
 			Cell:        func(a *physical.Alarm) any { return int64(a.Status.Count) },
 		},
-		{Name: "Message", Description: "What is wrong.", Cell: func(a *physical.Alarm) any { return a.Status.Summary }},
+		{Name: "Summary", Description: "What is wrong.", Cell: func(a *physical.Alarm) any { return a.Status.Summary }},
 		{
-			Name:        "Response",
+			Name:        "Instruction",
 			Description: "What the operator does.",
 			Wide:        true,
 			Cell:        func(a *physical.Alarm) any { return a.Status.Instruction },
 		},
+		{Name: "Details", Description: "What else is known.", Wide: true, Cell: func(a *physical.Alarm) any { return a.Status.Details }},
 		{
 			Name:        "Consequences",
 			Description: "Number of alarms that this one suppresses.",

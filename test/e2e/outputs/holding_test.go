@@ -34,7 +34,7 @@ func outputChangesWhileHeld(s *site) {
 func (s *site) expectCorrection(point int) {
 	s.Helper()
 	s.waitForSafeState(metav1.ConditionFalse, "HoldValuesNotKept", s.tags[point].Name)
-	s.waitForAlarm(point)
+	s.waitForNotSafe(s.tags[point].Name)
 	s.waitForOutputs(point)
 	s.waitForSafeState(metav1.ConditionTrue, "HoldValuesConfirmed")
 	s.expectState(v1alpha1.UnitHeld)
@@ -123,7 +123,7 @@ func clampedHoldValue(s *site) {
 	held := time.Now()
 	s.expectFailure("hold")
 	s.waitForSafeState(metav1.ConditionFalse, "HoldValuesNotKept", "pump")
-	s.expectWords(s.waitForAlarm(pump), "20")
+	s.waitForNotSafe("20")
 	writes := func() int {
 		return len(slices.DeleteFunc(s.writesSince(held), func(point int) bool { return point != pump }))
 	}

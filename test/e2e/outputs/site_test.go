@@ -245,13 +245,13 @@ func (s *site) waitForHeld(cause v1alpha1.HoldCause, object, pattern string) {
 	}
 }
 
-// alarm returns the message of a tag's alarm, or "".
+// alarm returns the summary and the details of a tag's alarm, or "".
 func (s *site) alarm(point int) string {
 	alarms, err := s.admin.Alarms(s.namespace).List(s.Context(), metav1.ListOptions{})
 	require.NoError(s, err)
 	for _, alarm := range alarms.Items {
 		if alarm.Spec.Tag == controlName+"/"+s.tags[point].Name && alarm.Active() {
-			return alarm.Status.Summary
+			return alarm.Status.Summary + ". " + alarm.Status.Details
 		}
 	}
 	return ""
@@ -264,6 +264,18 @@ func (s *site) waitForAlarm(point int) (message string) {
 		return message != ""
 	})
 	return message
+}
+
+// waitForNotSafe waits until the details of the alarm NotSafe have a text. The alarm may have ended.
+func (s *site) waitForNotSafe(text string) {
+	s.Helper()
+	harness.Within(settleLimit).For(s, "NotSafe names "+text, func() bool {
+		alarms, err := s.admin.Alarms(s.namespace).List(s.Context(), metav1.ListOptions{})
+		require.NoError(s, err)
+		return slices.ContainsFunc(alarms.Items, func(alarm v1alpha1.Alarm) bool {
+			return alarm.Spec.Reason == v1alpha1.ReasonNotSafe && strings.Contains(alarm.Status.Details, text)
+		})
+	})
 }
 
 func (s *site) atHoldValues(points ...int) bool {

@@ -18,7 +18,7 @@ spec:
         summary: 'The equipment of Unit {{ $labels.namespace }}/{{ $labels.unit }} is not safe'
         description: >-
           Make the equipment safe locally. Run `kubectl fieldplane status {{ $labels.unit }} -n {{ $labels.namespace }}` to see the tags
-          and the alarms, and do what it shows as the response.
+          and the alarms, and follow their instructions.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneSafeStateUnknown
       expr: max by (namespace, unit) (fieldplane_unit_safe_state_unconfirmed{reason="RuntimeUnreachable"}) > 0
@@ -53,17 +53,14 @@ spec:
           Run `kubectl fieldplane status -n {{ $labels.namespace }}` to see the causes. Repair them, then restart the Units.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneAlarmHigh
-      # With these reasons, one alarm is that of the safe state. FieldplaneUnitNotSafe reports it.
-      expr: >-
-        sum by (namespace, unit) (fieldplane_unit_alarms{priority="High"}) > 0
-        unless (sum by (namespace, unit) (fieldplane_unit_alarms{priority="High"}) == 1
-        and on (namespace, unit) fieldplane_unit_safe_state_unconfirmed{reason=~"StopFailed|NotReached|HoldValuesRefused|HoldValuesNotKept"})
+      # NotSafe has its own alerts.
+      expr: sum by (namespace, kind, name) (fieldplane_active_alarms{priority="High",reason!="NotSafe"}) > 0
       labels:
         severity: critical
       annotations:
-        summary: '{{ $value }} alarms of Unit {{ $labels.namespace }}/{{ $labels.unit }} have the priority High'
+        summary: '{{ $value }} alarms of {{ $labels.kind }} {{ $labels.namespace }}/{{ $labels.name }} have the priority High'
         description: >-
-          Run `kubectl fieldplane status {{ $labels.unit }} -n {{ $labels.namespace }}`, and do what it shows as the response.
+          Run `kubectl fieldplane alarm list -n {{ $labels.namespace }}`, and follow the instructions.
         runbook_url: https://github.com/fieldplane/fieldplane/blob/main/docs/howto/monitor.md#alerts
     - alert: FieldplaneHoldSlow
       expr: histogram_quantile(0.99, sum by (le) (rate(fieldplane_unit_hold_latency_seconds_bucket[10m]))) > 2

@@ -1,0 +1,160 @@
+package alarm
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/explain"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
+)
+
+// A device has one source for what its probe and all runtimes report. So the order of their reports does not matter.
+
+func deviceOf(module string) v1alpha1.AlarmSpec {
+	return sourceOf(isa18.KindIOModule, module, isa18.ReasonNotOnline)
+}
+
+// probeOf returns the source that stands for the unmeasured devices of a Controller, or for those without one.
+func probeOf(module *v1alpha1.IOModule) v1alpha1.AlarmSpec {
+	if ref := module.Spec.ControllerRef; ref != nil {
+		return sourceOf(isa18.KindController, ref.Name, isa18.ReasonNotMeasured)
+	}
+	return sourceOf(isa18.KindNamespace, module.Namespace, isa18.ReasonProbeLost)
+}
+
+// nodeOf returns the source for the node of a device's Controller, if it has one.
+func nodeOf(module *v1alpha1.IOModule) []v1alpha1.AlarmSpec {
+	if ref := module.Spec.ControllerRef; ref != nil {
+		return []v1alpha1.AlarmSpec{sourceOf(isa18.KindController, ref.Name, v1alpha1.ReasonNodeNotReady)}
+	}
+	return nil
+}
+
+// addModule adds what the probe reports.
+func (s *survey) addModule(module *v1alpha1.IOModule) {
+	status := &module.Status
+	if status.State == v1alpha1.ModuleOnline || s.outOfService(module) {
+		return
+	}
+	explanation := explain.Module(module)
+	if explanation.Passes || status.Reason == "" {
+		s.keep(deviceOf(module.Name))
+		s.keep(probeOf(module))
+		return
+	}
+	// Users can look the reason up in the documentation.
+	f := s.deviceFinding(module, explanation, strings.TrimSuffix(status.Reason+": "+status.Message, ": "))
+	f.since = timeOf(status.LastTransitionTime)
+	switch {
+	case status.State == v1alpha1.ModuleFault:
+		f.group = lineOf(module, status.Reason)
+	case status.Reason == string(driver.ReasonConfigurationError):
+		f.wait = settle
+	default:
+		if status.State != v1alpha1.ModuleOffline {
+			f.wait = settle
+			f.mayBeStarting = true
+		}
+		f.causes = []v1alpha1.AlarmSpec{probeOf(module)}
+		s.addProbe(module, f)
+	}
+	s.raise(deviceOf(module.Name), f)
+}
+
+// addProbe adds the cause of a device that is not measured.
+func (s *survey) addProbe(module *v1alpha1.IOModule, device finding) {
+	f := finding{
+		priority: v1alpha1.AlarmLow, summary: "Devices are not measured", instruction: device.instruction, details: module.Status.Reason,
+		since: device.since, wait: device.wait, mayBeStarting: device.mayBeStarting, causes: nodeOf(module),
+	}
+	if ref := module.Spec.ControllerRef; ref != nil {
+		f.summary = summarize(ref.Name, "The devices of NAME are not measured")
+	}
+	s.raise(probeOf(module), f)
+}
+
+// addConnection adds what the runtime of a Unit reports about a device. blind is true if its tags have bad measurements because of it.
+func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnection, blind bool) {
+	module := s.Modules.Get(s.namespace, c.Name)
+	if module == nil || string(module.UID) != c.UID {
+		return
+	}
+	lost := c.Known && !c.Connected && !c.Answers
+	if !c.Known && !blind && !s.outOfService(module) {
+		s.keep(deviceOf(c.Name))
+	}
+	if failed := lost || blind || c.Problem.Holds(); !failed || s.outOfService(module) {
+		return
+	}
+	explanation := explain.Connection(module, c.Reason)
+	switch {
+	case c.Problem == runtimeapi.DeviceExchanged:
+		explanation.What = "has been exchanged for another device"
+		explanation.Todo = "Connect the right device, or accept the new one: kubectl fieldplane device accept " + c.Name
+	case c.Problem == runtimeapi.DeviceHalted:
+		explanation.What = "has stopped working"
+		explanation.Todo = "Clear the fault of the device, or start its program."
+	case !lost:
+		explanation.What = "delivers no values"
+		explanation.Todo = "Check the device and the addresses of its tags."
+	}
+	f := s.deviceFinding(module, explanation,
+		fmt.Sprintf("The runtime of %s reports: %s", unit.Name, cmp.Or(c.ProblemMessage, c.Reason, "no values")))
+	f.wait = verdictTime
+	f.causes = nodeOf(module)
+	if lost {
+		f.group = lineOf(module, c.Reason)
+	}
+	if c.Via != "" {
+		f.causes = append(f.causes, probeOf(module))
+		if module.Status.State == v1alpha1.ModuleUnknown {
+			// The probe is lost or starts, and the device may be well.
+			f.wait = settle
+			f.mayBeStarting = true
+		}
+	}
+	s.raise(deviceOf(c.Name), f)
+}
+
+// deviceFinding returns the alarm of a device. It needs action soon only while a Unit uses the device.
+func (s *survey) deviceFinding(module *v1alpha1.IOModule, explanation explain.Explanation, details string) finding {
+	f := finding{
+		priority: v1alpha1.AlarmLow, summary: summarize(module.Name, "NAME "+explanation.What, "NAME cannot be used"),
+		instruction: cmp.Or(explanation.Todo, "Check the device."), details: details,
+	}
+	if description := module.Spec.Description; description != "" {
+		f.details = strings.TrimSuffix(description, ".") + ". " + details
+	}
+	// The Units of an IOModule and their states change without an event of the IOModule.
+	s.recheckIn(settle)
+	units := s.Index.UnitsOf(types.NamespacedName{Namespace: s.namespace, Name: module.Name})
+	if slices.ContainsFunc(units, func(key types.NamespacedName) bool { return inUse(s.Units.ByKey(key)) }) {
+		f.priority = v1alpha1.AlarmMedium
+	}
+	return f
+}
+
+// lineOf returns the group of the devices behind one gateway, unless the reason shows that the gateway answers.
+func lineOf(module *v1alpha1.IOModule, reason string) string {
+	if reason == string(driver.ReasonUnitNotResponding) {
+		return ""
+	}
+	hostPort, _ := protocol.Connection(&module.Spec)
+	return hostPort
+}
+
+func (s *survey) outOfService(module *v1alpha1.IOModule) bool {
+	out := module.Spec.OutOfServiceAt(s.now)
+	if out {
+		s.recheckIn(module.Spec.OutOfService.Until.Sub(s.now))
+	}
+	return out
+}

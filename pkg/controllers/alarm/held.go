@@ -1,0 +1,174 @@
+package alarm
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"k8s.io/utils/ptr"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/internal/work"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+)
+
+// withHold is the time after the beginning of a hold in which a further trip is no new occurrence.
+const withHold = 2 * time.Second
+
+// addHeld adds the one alarm for all that keeps a run from continuing. STOP and ABORT end a hold, but do not clear an interlock.
+func (s *survey) addHeld(unit *v1alpha1.Unit) {
+	source := ofUnit(unit, isa18.ReasonHeld)
+	hold := ptr.Deref(unit.Status.Hold, v1alpha1.UnitHold{})
+	automatic := slices.ContainsFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool { return c.Cause != v1alpha1.HoldCauseOperator })
+	held := unit.Status.State == v1alpha1.UnitHolding || unit.Status.State == v1alpha1.UnitHeld
+	trips := s.tripsOf(unit)
+	f := finding{priority: cmp.Or(unit.Spec.HoldPriority, v1alpha1.AlarmMedium), runID: runOf(unit), details: describeCauses(hold.Causes)}
+	later := laterTrip(&hold, trips)
+	f.since = timeOf(later.DetectedAt)
+	f.recurs = true
+	switch {
+	case held && automatic && hold.Cause() != v1alpha1.HoldCauseOperator:
+		f.since = cmp.Or(f.since, timeOf(hold.StartedAt))
+		f.summary = summarizeHold(unit, trips, later.Object)
+		// After a repair, the status no longer shows that an interlock was blind.
+		f.keepsSummary = true
+		cause := cmp.Or(later.Cause, hold.Cause())
+		f.instruction = continueAfter(unit, cause)
+		if cause == v1alpha1.HoldCauseManual {
+			f.priority = v1alpha1.AlarmLow
+		}
+	case len(trips) > 0:
+		f.summary = summarize(title(unit), "The interlock "+trips[0].Name+" of NAME has tripped", "An interlock of NAME has tripped")
+		f.instruction = "Remove the cause."
+		var causes []v1alpha1.UnitHoldCause
+		for _, trip := range trips {
+			causes = append(causes, v1alpha1.UnitHoldCause{Message: runtimeapi.CauseOfTrip(trip).Message, Simultaneous: trip.Simultaneous})
+		}
+		f.details = describeCauses(causes)
+	case automatic && failedSequence(unit) != nil:
+		// The failed sequence is a consequence of this alarm, so it must last as long.
+		f.summary = summarize(title(unit), "NAME was held, and may have missed steps")
+		f.instruction = checkSteps
+	default:
+		if s.awaitsInterlocks(unit) {
+			s.keep(source)
+			s.recheckIn(time.Second)
+		}
+		return
+	}
+	s.raise(source, f)
+}
+
+// tripsOf returns the tripped interlocks that concern the run. A blind one only does if it has held the Unit.
+func (s *survey) tripsOf(unit *v1alpha1.Unit) []v1alpha1.TrippedInterlock {
+	return slices.DeleteFunc(slices.Clone(unit.Status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
+		inEffect := slices.ContainsFunc(unit.Spec.Interlocks, func(i v1alpha1.Interlock) bool {
+			return i.Name == trip.Name && !i.BypassedAt(s.now)
+		})
+		isNew := inUse(unit) && trip.BlindTag == ""
+		return !inEffect || !(isNew || concernsRun(unit, trip.Name))
+	})
+}
+
+// concernsRun reports whether an interlock has held the Unit, or its manual run tolerates it.
+func concernsRun(unit *v1alpha1.Unit, interlock string) bool {
+	if run := unit.Status.Run; run != nil && run.Manual != nil && slices.Contains(run.Manual.Tolerated, interlock) {
+		return true
+	}
+	return unit.Status.Hold != nil && slices.ContainsFunc(unit.Status.Hold.Causes, func(cause v1alpha1.UnitHoldCause) bool {
+		return cause.Cause == v1alpha1.HoldCauseInterlock && cause.Object == interlock
+	})
+}
+
+// awaitsInterlocks reports whether the status may lack a trip that concerns the run, because a new runtime has just decided it or has not.
+func (s *survey) awaitsInterlocks(unit *v1alpha1.Unit) bool {
+	return slices.ContainsFunc(unit.Spec.Interlocks, func(i v1alpha1.Interlock) bool {
+		mayBeTripped := func(c runtimelink.Contact) bool {
+			tripped := indexOfTrip(c.Reported.Interlocks, i.Name) >= 0
+			return c.InContact && (tripped || slices.Contains(c.Reported.UndecidedInterlocks, i.Name))
+		}
+		return concernsRun(unit, i.Name) && !i.BypassedAt(s.now) && slices.ContainsFunc(s.Contacts(work.Key(unit)), mayBeTripped)
+	})
+}
+
+func indexOfTrip(trips []v1alpha1.TrippedInterlock, name string) int {
+	return slices.IndexFunc(trips, func(trip v1alpha1.TrippedInterlock) bool { return trip.Name == name })
+}
+
+// laterTrip returns the last interlock whose own condition has tripped it well after the hold began, or the zero value.
+func laterTrip(hold *v1alpha1.UnitHold, trips []v1alpha1.TrippedInterlock) v1alpha1.UnitHoldCause {
+	for i, cause := range slices.Backward(hold.Causes) {
+		isLater := i > 0 && !cause.Simultaneous && timeOf(cause.DetectedAt).Sub(timeOf(hold.StartedAt)) > withHold
+		trip := indexOfTrip(trips, cause.Object)
+		if isLater && cause.Cause == v1alpha1.HoldCauseInterlock && trip >= 0 && trips[trip].BlindTag == "" {
+			return cause
+		}
+	}
+	return v1alpha1.UnitHoldCause{}
+}
+
+func describeCauses(causes []v1alpha1.UnitHoldCause) string {
+	var texts []string
+	for _, cause := range causes {
+		if cause.Simultaneous {
+			cause.Message += " (at the same time as the first)"
+		}
+		texts = append(texts, cause.Message)
+	}
+	return shortlist.JoinWith(texts, 8, "; ")
+}
+
+// summarizeHold names the first cause of a hold, those that may have been earlier, and a later interlock, which may be "".
+func summarizeHold(unit *v1alpha1.Unit, trips []v1alpha1.TrippedInterlock, later string) string {
+	cause := unit.Status.Hold.Causes[0]
+	why := cause.Object
+	switch trip := indexOfTrip(trips, cause.Object); {
+	case cause.Cause == v1alpha1.HoldCauseManual:
+		why = "its manual run has ended"
+	case cause.Cause == v1alpha1.HoldCauseDevice:
+		why += " has failed"
+	case cause.Cause == v1alpha1.HoldCauseSequence:
+		why = "its " + why + " sequence has failed"
+	case cause.Cause == v1alpha1.HoldCauseOutput:
+		why += " has lost its value"
+	case cause.Cause == v1alpha1.HoldCauseSystem, cause.Object == v1alpha1.ObjectCompleteWhen:
+		why = cmp.Or(map[string]string{
+			v1alpha1.ObjectRuntime: "its runtime was lost", v1alpha1.ObjectSupervision: "it was not supervised",
+			v1alpha1.ObjectOutputs: "its last stop is in doubt", v1alpha1.ObjectHoldPlan: "an edit removes outputs",
+			v1alpha1.ObjectStore: "a backup was restored", v1alpha1.ObjectCompleteWhen: "the end of its run is unknown",
+		}[why], why)
+	case trip >= 0 && trips[trip].BlindTag != "":
+		why = trips[trip].BlindTag + " has no value"
+	default:
+		for _, other := range unit.Status.Hold.Causes[1:] {
+			if other.Simultaneous {
+				why += " and " + other.Object
+			}
+		}
+	}
+	if later != "" {
+		return summarize(title(unit), "NAME is held: "+why+", then "+later, "NAME is held: also "+later, "NAME is held")
+	}
+	return summarize(title(unit), "NAME is held: "+why, "NAME is held")
+}
+
+// continueAfter returns the instruction for a hold.
+func continueAfter(unit *v1alpha1.Unit, cause v1alpha1.HoldCause) string {
+	restart := "RESTART"
+	if run := unit.Status.Run; run != nil && run.ManualOnly {
+		restart = "a manual RESTART"
+	}
+	switch {
+	case cause == v1alpha1.HoldCauseManual:
+		return "Continue with " + restart + ", or end the run with STOP."
+	case cause == v1alpha1.HoldCauseOutput:
+		return "Find what has changed the output and check the equipment, then send " + restart + "."
+	case unit.Status.Hold.PreviousState == v1alpha1.UnitResetting:
+		return "Remove the cause and check the equipment, then send STOP and RESET."
+	default:
+		return "Remove the cause and check the equipment, then send " + restart + "."
+	}
+}

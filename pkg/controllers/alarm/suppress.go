@@ -1,0 +1,194 @@
+package alarm
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
+)
+
+const (
+	// together is the time within which the findings of a group begin if they are one problem.
+	together = 30 * time.Second
+	// maxFirsts bounds the search for the first of a group.
+	maxFirsts = 100
+	// A namespace gets a new Alarm only while it has fewer Alarms than the budget for its priority.
+	budgetHigh, budgetMedium, budgetLow = 1000, 800, 500
+)
+
+// problem is an alarm that the operator sees, with all that it suppresses.
+type problem struct {
+	*track
+	consequences []*track
+	// urgency is the highest priority of them all.
+	urgency v1alpha1.AlarmPriority
+}
+
+func (p *problem) suppress(t *track) {
+	p.consequences = append(p.consequences, t)
+	if t.ripe && t.priority.Rank() < p.urgency.Rank() {
+		p.urgency = t.priority
+	}
+}
+
+// problemsOf returns the problems of a namespace, the most urgent first. It changes no track.
+func problemsOf(all tracks) []*problem {
+	sorted := slices.SortedFunc(maps.Values(all), compareTracks)
+	causes := causesOf(sorted, all)
+	byRoot := map[*track]*problem{}
+	var problems []*problem
+	for _, t := range sorted {
+		if causes[t] == nil && t.due && (t.listed() || all.standsAlone(t)) {
+			byRoot[t] = &problem{track: t, urgency: t.priority}
+			problems = append(problems, byRoot[t])
+		}
+	}
+	for _, t := range sorted {
+		root := t
+		for causes[root] != nil {
+			root = causes[root]
+		}
+		// If the root still waits, so do its consequences.
+		if p := byRoot[root]; p != nil && root != t {
+			p.suppress(t)
+		}
+	}
+	slices.SortStableFunc(problems, func(a, b *problem) int {
+		return cmp.Or(trueFirst(exempt(a.source), exempt(b.source)), a.urgency.Rank()-b.urgency.Rank())
+	})
+	return problems
+}
+
+// standsAlone reports whether a track without a cause needs an Alarm.
+func (all tracks) standsAlone(t *track) bool {
+	if t.ended() {
+		return !t.handled && !t.onlyConsequence
+	}
+	isActive := func(source v1alpha1.AlarmSpec) bool { return all[source] != nil && !all[source].ended() }
+	return !t.onlyConsequence || slices.ContainsFunc(t.causes, isActive)
+}
+
+// causesOf returns the direct cause of each suppressed track.
+func causesOf(sorted []*track, all tracks) map[*track]*track {
+	causes := map[*track]*track{}
+	// The first of a group must not change when a later one is more urgent.
+	byAge := slices.Clone(sorted)
+	slices.SortStableFunc(byAge, func(a, b *track) int {
+		return cmp.Or(trueFirst(a.listed(), b.listed()), trueFirst(!a.ended(), !b.ended()), a.beganAt().Compare(b.beganAt()))
+	})
+	firsts := map[string][]*track{}
+	for _, t := range byAge {
+		explains := func(source v1alpha1.AlarmSpec) bool { return all[source].suppresses(t) }
+		beganWith := func(first *track) bool {
+			return first.suppresses(t) && first.beganAt().Sub(t.beganAt()).Abs() <= together
+		}
+		if i := slices.IndexFunc(t.causes, explains); i >= 0 {
+			causes[t] = all[t.causes[i]]
+			continue
+		}
+		if t.group == "" || !(t.listed() || all.standsAlone(t)) {
+			continue
+		}
+		if i := slices.IndexFunc(firsts[t.group], beganWith); i >= 0 {
+			causes[t] = firsts[t.group][i]
+		} else if len(firsts[t.group]) < maxFirsts {
+			firsts[t.group] = append(firsts[t.group], t)
+		}
+	}
+	return causes
+}
+
+// suppresses reports whether a cause, which may be nil, hides a consequence. A shelved consequence keeps its Alarm, and so its shelf.
+func (t *track) suppresses(consequence *track) bool {
+	switch {
+	case t == nil, t.shelved(), consequence.shelved():
+		return false
+	case consequence.listed():
+		return t.ripe && !t.ended() && !consequence.ended()
+	case consequence.ended():
+		return !consequence.handled && (!t.ended() || !t.handled)
+	default:
+		return !t.ended()
+	}
+}
+
+// withinBudget returns the problems that may have an Alarm. One more problem suppresses the others. stored is the number of Alarms.
+func withinBudget(problems []*problem, overflow *track, stored int) []*problem {
+	excess := &problem{track: overflow, urgency: overflow.priority}
+	var kept []*problem
+	raised := false
+	for _, p := range problems {
+		switch {
+		case p.source == overflow.source:
+			raised = true
+		case p.stored != nil:
+			kept = append(kept, p)
+		case exempt(p.source) || stored < budgetOf(p.urgency):
+			kept = append(kept, p)
+			stored++
+		default:
+			raised = true
+			for _, t := range append(p.consequences, p.track) {
+				excess.suppress(t)
+			}
+		}
+	}
+	if raised {
+		slices.SortFunc(excess.consequences, compareTracks)
+		kept = slices.Insert(kept, 0, excess)
+	}
+	return kept
+}
+
+// exempt reports whether a source gets an Alarm whatever the budget. A Unit has one such source, and a namespace a few.
+func exempt(source v1alpha1.AlarmSpec) bool {
+	return source.Reason == v1alpha1.ReasonNotSafe || source.Kind == isa18.KindNamespace || source.Kind == isa18.KindServer
+}
+
+func budgetOf(priority v1alpha1.AlarmPriority) int {
+	switch priority {
+	case v1alpha1.AlarmHigh:
+		return budgetHigh
+	case v1alpha1.AlarmMedium:
+		return budgetMedium
+	default:
+		return budgetLow
+	}
+}
+
+// tooMany returns the alarm of a namespace that cannot show all its alarms.
+func tooMany(namespace string) (v1alpha1.AlarmSpec, finding) {
+	return sourceOf(isa18.KindNamespace, namespace, isa18.ReasonTooManyAlarms), finding{
+		priority: v1alpha1.AlarmMedium, summary: "There are too many alarms to list them all", wait: settle,
+		instruction: "Watch the equipment. Acknowledge the alarms that have ended, and remove the causes of the others.",
+		details:     "The missing alarms appear when there is room, the most urgent first. NOT SAFE always appears.",
+	}
+}
+
+// compareTracks sorts by priority. Tags come after the alarms of whole objects.
+func compareTracks(a, b *track) int {
+	if order := a.priority.Rank() - b.priority.Rank(); order != 0 {
+		return order
+	}
+	return compareSources(a.source, b.source)
+}
+
+func compareSources(a, b v1alpha1.AlarmSpec) int {
+	return cmp.Or(strings.Compare(a.Tag, b.Tag), strings.Compare(a.Kind, b.Kind), strings.Compare(a.Name, b.Name),
+		strings.Compare(a.Reason, b.Reason), strings.Compare(a.Interlock, b.Interlock), cmp.Compare(a.Limit, b.Limit))
+}
+
+func trueFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	default:
+		return 1
+	}
+}

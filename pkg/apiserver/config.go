@@ -174,7 +174,7 @@ func New(settings Settings) (*Server, error) {
 	server.Generic = generic
 	subresources := server.subresources(settings)
 	recorded := &recording.Stores{
-		RESTOptionsGetter: config.RESTOptionsGetter, Journal: subresources.Recorder, Clock: settings.Clock,
+		RESTOptionsGetter: config.RESTOptionsGetter, Journal: subresources.Recorder, Index: server.index.Index, Clock: settings.Clock,
 		IsServer: fieldplaneadmission.NewServerIdentity(settings.ServiceAccountUser, LoopbackUser).Is,
 	}
 	ordered := precedence.Stores{RESTOptionsGetter: recorded, Order: settings.Order}

@@ -60,7 +60,10 @@ func TestExamplesOfHelpTextsWork(t *testing.T) {
 						require.NoError(t, os.WriteFile(args[i], []byte(listFor(args)), 0o600))
 					}
 				}
-				run := physical.JournalRecord{Type: physical.RecordRun, Action: physical.ActionBegan, Unit: "mixing", RunID: "B-1042"}
+				run := physical.JournalRecord{
+					Type: physical.RecordRun, Action: physical.ActionBegan, Unit: "mixing", RunID: "R-1",
+					Object: &physical.RecordObject{Kind: "Batch", Name: "B-1042"},
+				}
 				s := newSession(siteFor(args)...).UseJournal((&plugintest.Journal{}).Add(run))
 				if slices.Contains(args, "init") && !slices.Contains(args, "--list-images") {
 					// test/e2e/baremachine has a machine for it. Here it ends after the check of its flags.

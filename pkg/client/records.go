@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 	"time"
 
@@ -14,52 +15,76 @@ const RecordTimeFormat = time.DateTime
 // DescribeRecord returns what a record reports, with its values, result and reason. It leaves out the time, the Unit and the user. The zone
 // applies to the field until. The text has no control characters.
 func DescribeRecord(record *physical.JournalRecord, zone *time.Location) string {
-	text := recordEvent(record)
+	text, details := recordEvent(record)
+	switch {
+	case record.Count > 1:
+		text += fmt.Sprintf(" %d times", record.Count)
+	case record.Type == physical.RecordStep && record.Until != nil:
+		return Clean(join(": ", text+" took "+record.Until.Sub(record.OccurredAt.Time).Round(100*time.Millisecond).String(), details))
+	}
 	if record.Until != nil {
 		text += " until " + record.Until.In(zone).Format(RecordTimeFormat)
 	}
 	if record.Override {
 		text += " with override"
 	}
-	if record.Outcome != "" {
-		text += ": " + record.Outcome
-	}
-	if record.Message != "" {
-		text += ": " + record.Message
-	}
+	text = join(": ", text, details)
 	if record.Reason != "" {
 		text = strings.TrimSuffix(text, ".") + ". Reason: " + record.Reason
 	}
 	return Clean(text)
 }
 
-// recordEvent returns the beginning of a record's sentence.
-func recordEvent(record *physical.JournalRecord) string {
+// recordEvent returns what has happened, and the details that follow a colon.
+func recordEvent(record *physical.JournalRecord) (event, details string) {
 	verb := strings.ToLower(record.Action)
-	changes := RecordChanges(record)
+	outcome := ""
+	if record.Outcome != string(physical.CommandDone) {
+		outcome = parentheses(strings.ToLower(record.Outcome))
+	}
+	switch {
+	case record.Type == physical.RecordAlarm:
+		return recordAlarm(record), cmp.Or(record.Message, AlarmSource(record))
+	case record.Type == physical.RecordInterlock:
+		return join(" ", record.Subject, verb, outcome), record.Message
+	case record.Type == physical.RecordStep:
+		return join(" ", "Step of sequence", record.Action, outcome), record.Message
+	case record.Type == physical.RecordStop && record.Action == physical.ActionHoldValues:
+		return "Hold values written", RecordChanges(record)
+	case record.Type == physical.RecordStop:
+		return join(" ", "Stop command", outcome, "sent"), cmp.Or(record.Message, RecordChanges(record))
+	case record.Type == physical.RecordHold:
+		return recordHold(record)
+	case record.Action == physical.ActionResult:
+		return join(" ", "Result is", record.Outcome, parentheses(RecordChanges(record))), record.Message
+	default:
+		return recordChange(record), join(": ", record.Outcome, record.Message)
+	}
+}
+
+// recordChange returns the event of a record that the server has made.
+func recordChange(record *physical.JournalRecord) string {
+	verb := strings.ToLower(record.Action)
+	changes := ""
+	if !ListsValues(record) {
+		changes = RecordChanges(record)
+	}
 	switch record.Type {
 	case physical.RecordCommand:
 		return join(" ", record.Action, strings.ToLower(record.Subject), parentheses(changes))
 	case physical.RecordState, physical.RecordDevice:
+		if record.Subject != "" {
+			return "The runtime sees IOModule " + record.Subject + " as " + record.Action
+		}
 		return join(" ", recordObject(record), recordTransition(record))
-	case physical.RecordHold:
-		return recordHold(record)
 	case physical.RecordRun:
-		if record.Subject == physical.ReasonManual {
-			return join(" ", "MANUAL run", parentheses(changes))
-		}
-		if record.Action == physical.ActionParameters {
-			return join(": ", "Parameters", changes)
-		}
-		return join(" ", "Run", record.RunID, verb)
+		return recordRun(record, changes)
 	case physical.RecordWrite:
 		return "Write " + cmp.Or(changes, record.Subject)
 	case physical.RecordEdit:
 		return join(": ", join(" ", cmp.Or(recordObject(record), "Unit"), verb), changes)
 	case physical.RecordBypass:
 		return recordBypass(record)
-	case physical.RecordAlarm:
-		return join(" ", "Alarm", AlarmSource(record), parentheses(recordPriority(record)), verb)
 	case physical.RecordExport:
 		return "Read the journal"
 	case physical.RecordGap:
@@ -68,6 +93,16 @@ func recordEvent(record *physical.JournalRecord) string {
 		action := cmp.Or(join(" ", record.Subject, record.Action), string(record.Type))
 		return join(": ", recordObject(record), join(" ", action, parentheses(changes)))
 	}
+}
+
+// ListsValues reports whether a record has all values of an object or a run. They are too many for its sentence.
+func ListsValues(record *physical.JournalRecord) bool {
+	return record.Action == physical.ActionCreated || record.Action == physical.ActionRules
+}
+
+// AlarmBegan reports whether a record is the beginning of an alarm that is not suppressed.
+func AlarmBegan(record *physical.JournalRecord) bool {
+	return record.Type == physical.RecordAlarm && record.Action == physical.ActionBegan && record.Outcome != physical.ActionSuppressed
 }
 
 // AlarmSource returns the source of the alarm that a record is about. It leaves out the Unit.
@@ -104,17 +139,47 @@ func recordTransition(record *physical.JournalRecord) string {
 	return join(" → ", record.Changes[0].From, record.Action)
 }
 
-func recordHold(record *physical.JournalRecord) string {
-	switch record.Action {
-	case physical.ActionCauseAdded:
-		return "Also held by " + record.Subject
-	case physical.ReasonStopFailed:
-		return "STOP FAILED, needs CLEAR"
-	case physical.ActionEnded:
-		return join(" ", "Failed stop ended", parentheses(record.Subject))
+func recordRun(record *physical.JournalRecord, changes string) string {
+	switch {
+	case record.Action == physical.ActionRules:
+		return fmt.Sprintf("Rules in force: %d", len(record.Changes))
+	case record.Action == physical.ActionParameters && record.Subject == physical.ReasonManual:
+		return join(" ", "MANUAL run", parentheses(changes))
+	case record.Action == physical.ActionParameters:
+		return join(": ", "Parameters", changes)
+	case record.Action == physical.ActionBegan:
+		return join(" for batch ", "Run "+record.RunID+" began", record.Subject)
 	default:
-		return "Held by " + record.Subject
+		return join(" ", "Run", record.RunID, strings.ToLower(record.Action), parentheses(record.Subject))
 	}
+}
+
+func recordHold(record *physical.JournalRecord) (event, details string) {
+	held := "Held"
+	switch record.Action {
+	case physical.ReasonStopFailed:
+		return "STOP FAILED, needs CLEAR", record.Message
+	case physical.ActionEnded:
+		return join(" ", "Failed stop ended", parentheses(record.Subject)), record.Message
+	case physical.ActionCauseAdded:
+		held = "Also held"
+	}
+	// The message of an interlock begins with its name.
+	if record.Message == "" || strings.HasPrefix(record.Subject, string(physical.HoldCauseInterlock)) {
+		return held + " by " + cmp.Or(record.Message, record.Subject), ""
+	}
+	return held, record.Message
+}
+
+func recordAlarm(record *physical.JournalRecord) string {
+	alarm := "Alarm"
+	if record.Outcome == physical.ActionSuppressed {
+		alarm = "Suppressed alarm"
+	}
+	if record.Action == physical.ActionBegan {
+		return join(" ", alarm, parentheses(string(record.Priority)))
+	}
+	return alarm + " " + strings.ToLower(record.Action)
 }
 
 func recordBypass(record *physical.JournalRecord) string {
@@ -129,13 +194,6 @@ func recordBypass(record *physical.JournalRecord) string {
 	default:
 		return "Interlock " + record.Subject + " is bypassed"
 	}
-}
-
-func recordPriority(record *physical.JournalRecord) string {
-	if record.Priority == "" {
-		return ""
-	}
-	return "priority " + string(record.Priority)
 }
 
 func parentheses(text string) string {

@@ -28,8 +28,8 @@ type Action struct {
 		Name     physical.UnitCommandName `json:"name"`
 		Reason   string                   `json:"reason,omitempty"`
 		Override bool                     `json:"override,omitempty"`
-		// Run is the id for the run that START begins.
-		Run string `json:"run,omitempty"`
+		// Batch is the id of the batch that the run of a START belongs to.
+		Batch string `json:"batch,omitempty"`
 		// Parameters are the values that START or RESTART sets.
 		Parameters map[string]float64 `json:"parameters,omitempty"`
 		// ManualMinutes is the length of the manual run that START or RESTART begins. It is absent for an automatic run.
@@ -125,7 +125,7 @@ func (a *Action) run(ctx context.Context, timers client.Timers, t client.Target)
 	case a.Command != nil:
 		spec := physical.UnitCommandSpec{
 			Command: a.Command.Name, Reason: strings.TrimSpace(a.Command.Reason), Override: a.Command.Override,
-			BatchID: strings.TrimSpace(a.Command.Run), ID: string(uuid.NewUUID()),
+			BatchID: strings.TrimSpace(a.Command.Batch), ID: string(uuid.NewUUID()),
 		}
 		for _, name := range slices.Sorted(maps.Keys(a.Command.Parameters)) {
 			spec.Parameters = append(spec.Parameters, physical.ParameterValue{Name: name, Value: a.Command.Parameters[name]})

@@ -38,6 +38,14 @@ type JournalHead struct {
 	// Older is true if the journal has older records, and Full if the page cannot show more.
 	Older bool `json:"older,omitempty"`
 	Full  bool `json:"full,omitempty"`
+	// Report is the head of the selected run.
+	Report []RunFact `json:"report,omitempty"`
+}
+
+// RunFact is a part of the report of a run.
+type RunFact struct {
+	Name  string   `json:"name"`
+	Lines []string `json:"lines"`
 }
 
 // History is what the page of a Unit shows of the journal.
@@ -78,11 +86,33 @@ func (r records) entries(zone *time.Location) []Entry {
 			Number: record.Name, At: record.OccurredAt.UnixMilli(), Type: record.Type, Unit: record.Unit, Run: record.RunID,
 			User: record.Actor, Text: client.DescribeRecord(record, zone),
 		}
-		if record.Type == physical.RecordAlarm && record.Action == physical.ActionBegan {
+		if client.AlarmBegan(record) {
 			entries[i].Priority = record.Priority.Rank()
 		}
 	}
 	return entries
+}
+
+// oldestFirst returns a copy of the records in the order in which they occurred.
+func (r records) oldestFirst() []physical.JournalRecord {
+	items := slices.Clone(r.items)
+	slices.Reverse(items)
+	client.SortRecords(items)
+	return items
+}
+
+// journalOf returns the head and the entries of the page of the journal. run has the records of the type Run if a run is selected.
+func journalOf(listed, run records, zone *time.Location) (JournalHead, []Entry) {
+	head := listed.head()
+	if report := client.NewRunReport(run.oldestFirst()); report != nil {
+		for _, fact := range report.Facts(zone) {
+			head.Report = append(head.Report, RunFact(fact))
+		}
+		listed.items = slices.DeleteFunc(listed.oldestFirst(), report.Excludes)
+		slices.Reverse(listed.items)
+	}
+	head.Problem = cmp.Or(head.Problem, run.problem)
+	return head, listed.entries(zone)
 }
 
 // historyOf returns the history of a Unit from its newest records, and from those of its states and its writes.

@@ -29,6 +29,8 @@ type Filter struct {
 	Type physical.RecordType `json:"type,omitempty"`
 	Run  string              `json:"run,omitempty"`
 	User string              `json:"user,omitempty"`
+	// Batch selects the first record of each of its runs.
+	Batch string `json:"batch,omitempty"`
 	// Since and Before are times in milliseconds.
 	Since  int64 `json:"since,omitempty"`
 	Before int64 `json:"before,omitempty"`
@@ -37,6 +39,9 @@ type Filter struct {
 // fields returns the field selectors of the filter.
 func (f Filter) fields() fields.Set {
 	set := fields.Set{}
+	if f.Batch != "" {
+		set = client.BatchSelectors(f.Batch)
+	}
 	for field, value := range map[string]string{
 		physical.RecordUnitField: f.Unit, physical.RecordTypeField: string(f.Type), physical.RecordRunField: f.Run,
 		physical.RecordActorField: f.User,
@@ -201,8 +206,8 @@ func explainJournal(err error) string {
 
 // tails are the parts of the journal that one view shows. Those that it does not show are nil.
 type tails struct {
-	// listed has the records of a list. states and writes are for the timeline and the trends of a Unit.
-	listed, states, writes *tail
+	// listed has the records of a list. states and writes are for the timeline and the trends of a Unit, and run for a report.
+	listed, states, writes, run *tail
 	// stop ends all of them, and waits for that.
 	stop func()
 }
@@ -223,9 +228,13 @@ func (s *session) followJournal() tails {
 		cancel()
 		running.Wait()
 	}}
+	filter := ptr.Deref(s.place.Filter, Filter{})
 	switch unit := s.place.Item; {
+	case s.place.View == PageJournal && filter.Run != "":
+		all.listed = start(filter, maxRecords)
+		all.run = start(Filter{Run: filter.Run, Type: physical.RecordRun}, maxRecords)
 	case s.place.View == PageJournal:
-		all.listed = start(ptr.Deref(s.place.Filter, Filter{}), recordsPerPage)
+		all.listed = start(filter, recordsPerPage)
 	case s.place.View == PageUnit && unit != "":
 		now := s.Clock.Now()
 		all.listed = start(Filter{Unit: unit}, recentRecords)

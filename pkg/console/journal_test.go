@@ -177,3 +177,19 @@ func TestTrendsMarkNoRefusedWrite(t *testing.T) {
 	events := historyOf(mixer("mixing"), records{}, records{}, writes, now).Events
 	assert.Equal(t, []string{"Done"}, names(events, func(e TrendEvent) string { return e.Tag }))
 }
+
+// Req: R-07
+func TestReportOfRunIsInTheOrderOfTime(t *testing.T) {
+	began := physical.JournalRecord{Type: physical.RecordRun, Action: physical.ActionBegan, Unit: "mixing", OccurredAt: minutesAgo(30)}
+	result := physical.JournalRecord{
+		Type: physical.RecordRun, Action: physical.ActionResult, Unit: "mixing", OccurredAt: minutesAgo(10),
+		Changes: []physical.RecordChange{{Field: "pump/dosed", To: "41 l"}},
+	}
+	late := physical.JournalRecord{Type: physical.RecordStep, OccurredAt: minutesAgo(20)}
+	elsewhere := physical.JournalRecord{Type: physical.RecordGap, Unit: "packing", OccurredAt: minutesAgo(15)}
+	listed := records{items: []physical.JournalRecord{late, elsewhere, result, began}}
+	head, entries := journalOf(listed, records{items: listed.items[1:]}, time.UTC)
+	assert.Contains(t, head.Report, RunFact{"Key values", []string{"pump/dosed = 41 l"}})
+	assert.Equal(t, []string{"Run", "Step", "Run"}, names(entries, func(e Entry) string { return string(e.Type) }))
+	assert.Equal(t, late, listed.items[0], "the items of a tail must not change")
+}

@@ -42,7 +42,9 @@ type UnitHead struct {
 	SomeAlarms       `tstype:",extends"`
 	Devices          []DeviceChain `json:"devices,omitempty"`
 	// Run is the id of the current run.
-	Run     string  `json:"run,omitempty"`
+	Run string `json:"run,omitempty"`
+	// Batch is the id of the batch of that run.
+	Batch   string  `json:"batch,omitempty"`
 	History History `json:"history"`
 	// KeyValues are the tags that the chart shows at first.
 	KeyValues []string `json:"keyValues,omitempty"`
@@ -108,6 +110,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		UnitRow:    rowOf(s, a, unit, now),
 		Runtime:    status.RuntimePodName,
 		Run:        client.RunID(unit),
+		Batch:      ptr.Deref(unit.Status.Run, physical.UnitRun{}).BatchID,
 		SomeAlarms: firstOf(a.ofUnit[name]),
 		Override:   s.permissions.allow(rightOverride, name),
 		Write:      s.permissions.allow(rightWrite, name),

@@ -45,8 +45,8 @@ func (s *session) view(current *snapshot, a *alarms, now time.Time) view {
 	case PageAlarms:
 		return viewOf(AlarmsHead{Suppressed: suppressed(current, now)}, a.list, func(alarm *Alarm) string { return alarm.Name })
 	case PageJournal:
-		listed := s.journal.listed.records()
-		return viewOf(listed.head(), listed.entries(now.Location()), func(entry Entry) string { return entry.Number })
+		head, entries := journalOf(s.journal.listed.records(), s.journal.run.records(), now.Location())
+		return viewOf(head, entries, func(entry Entry) string { return entry.Number })
 	case PageMachines:
 		head := MachinesHead{Clusters: clusterRows(current), Sweeps: sweepsOf(current)}
 		return viewOf(head, machineRows(current), func(row MachineRow) string { return row.Name })

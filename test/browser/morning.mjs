@@ -14,10 +14,11 @@ await run(async page => {
   await page.getByText('Sound is on').waitFor()
   await check(page, 'morning-unit')
 
-  await page.getByRole('link', { name: 'Run B-4711' }).click()
+  await page.getByRole('link', { name: 'Batch B-4711' }).click()
+  await page.getByLabel('Report of the run').getByText('B-4711', { exact: true }).waitFor()
   await record('Command', /START.*night/)
-  await record('Alarm', /mixing\/temperature.*began/)
-  await record('Alarm', /mixing\/temperature.*ended/)
+  await record('Alarm', /Alarm \(\w+\): .*above/)
+  await record('Alarm', /Alarm ended: .*above/)
   await record('Write', /900 → 1200.*the paste is too thick.*night/)
   await record('Hold', 'overfill')
   await record('Command', /RESTART.*drained by hand.*night/)
@@ -37,7 +38,7 @@ await run(async page => {
   await page.getByLabel('Since').fill('2020-01-01T00:00')
   await page.getByRole('button', { name: 'Show', exact: true }).click()
   // The list also has the gaps of other tests, which kill the server.
-  await page.locator('.record.Alarm', { hasText: 'began' }).first().waitFor({ state: 'detached' })
+  await page.locator('.record.Alarm', { hasText: 'Alarm (' }).first().waitFor({ state: 'detached' })
   await page.locator('.record.Alarm', { hasText: 'handover' }).nth(2).waitFor()
   assert.equal(await page.locator('.record.Alarm').count(), 3)
 })

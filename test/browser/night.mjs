@@ -7,7 +7,7 @@ await run(async page => {
   await page.getByText('is possible. Check the equipment first').waitFor()
   await page.getByLabel('Batch id').fill('B-4711')
   await button('START').click()
-  await page.locator('.title', { hasText: 'Running' }).getByText('Run B-4711').waitFor()
+  await page.locator('.title', { hasText: 'Running' }).getByText('Batch B-4711').waitFor()
 
   const hot = page.locator('.alarm', { hasText: 'mixing/temperature' })
   await step('hot')

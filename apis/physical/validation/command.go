@@ -17,7 +17,7 @@ import (
 // Maximum lengths, in characters, of the texts in a command or a write.
 const (
 	maxCommandID = 128
-	maxRunID     = 64
+	maxBatchID   = 64
 	maxReason    = 1024
 )
 
@@ -52,12 +52,12 @@ func ValidateUnitCommand(command *physical.UnitCommand) field.ErrorList {
 		errs = append(errs, field.Forbidden(path.Child("override"),
 			"must be absent: "+string(spec.Command)+" has no checks, so there is nothing to override"))
 	}
-	switch run := path.Child("runID"); {
+	switch batch := path.Child("batchID"); {
 	case spec.BatchID == "":
 	case spec.Command != physical.CommandStart:
-		errs = append(errs, field.Forbidden(run, "must be absent: only START begins a run"))
-	case !IsRunID(spec.BatchID):
-		errs = append(errs, field.Invalid(run, strconv.QuoteToASCII(Cut(spec.BatchID)),
+		errs = append(errs, field.Forbidden(batch, "must be absent: only START begins a run"))
+	case !isBatchID(spec.BatchID):
+		errs = append(errs, field.Invalid(batch, strconv.QuoteToASCII(Cut(spec.BatchID)),
 			`must have at most 64 letters, digits, and the characters "-", "_", "." and "/"`))
 	}
 	if spec.Override && spec.Reason == "" {
@@ -79,10 +79,10 @@ func validateRunSettings(spec *physical.UnitCommandSpec, path *field.Path) field
 	return append(errs, validateDuration(path.Child("manualFor"), spec.ManualFor, minManualFor, maxManualFor)...)
 }
 
-// IsRunID reports whether a text is a valid id of a run.
-func IsRunID(id string) bool {
+// isBatchID reports whether a text is a valid id of a batch.
+func isBatchID(id string) bool {
 	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./"
-	return id != "" && len(id) <= maxRunID && strings.Trim(id, allowed) == ""
+	return id != "" && len(id) <= maxBatchID && strings.Trim(id, allowed) == ""
 }
 
 // validateText checks a text that is shown on terminals.

@@ -182,6 +182,10 @@ func TestReportCountsAlarmsOfTheJournal(t *testing.T) {
 	add(18, "a/level", v1alpha1.ActionEnded, 2*time.Hour)
 	add(2, "b/speed", v1alpha1.ActionBegan, time.Hour)
 	j.Add(v1alpha1.JournalRecord{Type: v1alpha1.RecordGap})
+	// None of these count.
+	j.Add(v1alpha1.JournalRecord{Type: v1alpha1.RecordAlarm, Action: v1alpha1.ActionBegan, Outcome: v1alpha1.ActionSuppressed},
+		v1alpha1.JournalRecord{Type: v1alpha1.RecordAlarm, Action: v1alpha1.ActionSuppressed, CorrelationID: "late"},
+		v1alpha1.JournalRecord{Type: v1alpha1.RecordAlarm, Action: v1alpha1.ActionBegan, CorrelationID: "late"})
 	stale := plugintest.TagAlarm("mixer", "c/old", v1alpha1.AlarmLow, func(a *v1alpha1.Alarm) {
 		a.Status = isa18.Begin(a.Status, "old", plugintest.Now().Add(-25*time.Hour))
 	})

@@ -21,13 +21,17 @@ import (
 const reportLong = `Show the figures of ISA-18.2 from the journal, with their targets for one operator, and the ten most frequent alarms.
 
 A flood begins with more than 10 alarms in 10 minutes, and ends with fewer than 5. An alarm chatters if it begins 3 times in a minute.
-It is stale if it has now been active for more than 24 hours. Shelved alarms count too.`
+It is stale if it has now been active for more than 24 hours. Shelved alarms count too, but suppressed ones do not.`
 
 const reportExample = `  # Show the figures of the last week
   kubectl fieldplane alarm report --since 168h`
 
-// shownSources is the number of alarms that a list of the report names.
-const shownSources = 10
+const (
+	// shownSources is the number of alarms that a list of the report names.
+	shownSources = 10
+	// maxRepeats limits the count of one record, which a runtime reports. No tag begins an alarm more often in a minute.
+	maxRepeats = 1000
+)
 
 // reportCommand is one run of alarm report.
 type reportCommand struct {
@@ -82,7 +86,9 @@ func newReportCommand(env connection.Environment) *cobra.Command {
 }
 
 func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
-	began := map[string][]time.Time{}
+	var beginnings []v1alpha1.JournalRecord
+	// The server may find the cause of an alarm only after its beginning.
+	suppressed := map[string]bool{}
 	gaps := 0
 	selectors := fields.Set{
 		v1alpha1.RecordTypeField:  string(v1alpha1.RecordAlarm),
@@ -90,15 +96,26 @@ func (c *reportCommand) run(ctx context.Context, since, now time.Time) error {
 		v1alpha1.RecordSinceField: journal.SelectorTime(since),
 	}
 	err := journal.Each(ctx, c.Target, selectors, func(record *v1alpha1.JournalRecord) {
-		if record.Type == v1alpha1.RecordGap {
+		switch {
+		case record.Type == v1alpha1.RecordGap:
 			gaps++
-		} else if record.Action == v1alpha1.ActionBegan {
-			source := c.qualified(record.Namespace, strings.TrimSpace(record.Unit+" "+client.AlarmSource(record)))
-			began[source] = append(began[source], record.OccurredAt.Time)
+		case record.Action == v1alpha1.ActionSuppressed:
+			suppressed[record.CorrelationID] = true
+		case client.AlarmBegan(record):
+			beginnings = append(beginnings, *record)
 		}
 	})
 	if err != nil {
 		return err
+	}
+	began := map[string][]time.Time{}
+	for _, record := range beginnings {
+		if !suppressed[record.CorrelationID] {
+			source := c.qualified(record.Namespace, strings.TrimSpace(record.Unit+" "+client.AlarmSource(&record)))
+			for range min(max(record.Count, 1), maxRepeats) {
+				began[source] = append(began[source], record.OccurredAt.Time)
+			}
+		}
 	}
 	current, err := list(ctx, c.Target, c.unit)
 	if err != nil {

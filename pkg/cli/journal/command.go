@@ -24,7 +24,8 @@ The default is the last 8 hours. Tables have local times; the other formats have
 
 RECORDS MAY BE MISSING marks a gap in the journal. Every selection shows the gaps of its time.
 
-With --run, show the report of one run, whenever it was: its Units, times, last state and parameters, and then its records.
+With --run, show the report of a run, whenever it was: its result, key values, parameters, gaps and rules, and then its records in the
+order in which they occurred. With --batch, show the report of each run of a batch.
 
 With -w, follow the journal until Ctrl-C. After a lost connection the command continues where it was.
 
@@ -41,7 +42,7 @@ const example = `  # Show the last shift
   kubectl fieldplane journal --type Edit,Write --since 168h
 
   # Show the report of a batch
-  kubectl fieldplane journal --run B-1042
+  kubectl fieldplane journal --batch B-1042
 
   # Copy all new records to a file
   kubectl fieldplane journal -A -w -o json --cursor-file journal.cursor >> journal.log`
@@ -54,24 +55,24 @@ type command struct {
 	connection.Environment
 	client.Target
 
-	unit, since, before, runID, user string
-	types                            []string
-	after, cursorFile                string
-	output                           terminal.Output
-	everywhere, watching, noHeaders  bool
+	unit, since, before, user       string
+	runID, batchID                  string
+	types                           []string
+	after, cursorFile               string
+	output                          terminal.Output
+	everywhere, watching, noHeaders bool
 
 	selectors fields.Set
 	cursor    *cursor
-	// run is nil without --run.
-	run     *runSummary
-	print   printer
-	printed int
+	print     printer
+	printed   int
 }
 
 func recordTypes() []string {
 	var names []string
 	for _, recordType := range []v1alpha1.RecordType{
 		v1alpha1.RecordCommand, v1alpha1.RecordState, v1alpha1.RecordHold, v1alpha1.RecordRun, v1alpha1.RecordWrite, v1alpha1.RecordEdit,
+		v1alpha1.RecordInterlock, v1alpha1.RecordStep, v1alpha1.RecordStop,
 		v1alpha1.RecordBypass, v1alpha1.RecordDevice, v1alpha1.RecordAlarm, v1alpha1.RecordApproval, v1alpha1.RecordCredential,
 		v1alpha1.RecordMachine, v1alpha1.RecordBackup, v1alpha1.RecordExport, v1alpha1.RecordGap,
 	} {
@@ -97,6 +98,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 	flags.StringVar(&c.since, "since", "", "Begin this long ago or at this local time, for example 24h or '2026-03-01 22:00'")
 	flags.StringVar(&c.before, "before", "", "End this long ago or at this local time")
 	flags.StringVar(&c.runID, "run", "", "Show the report of the run with this id")
+	flags.StringVar(&c.batchID, "batch", "", "Show the reports of the runs of the batch with this id")
 	flags.StringSliceVar(&c.types, "type", nil, "Show only these types of records, for example Hold,Alarm")
 	flags.StringVar(&c.user, "user", "", "Show only what this user did")
 	flags.BoolVarP(&c.everywhere, "all-namespaces", "A", false, "Show all namespaces")
@@ -107,7 +109,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 	flags.BoolVar(&c.noHeaders, "no-headers", false, "Do not print headers")
 	connection.CompleteFlag(cmd, "since", "1h", "8h", "24h")
 	connection.CompleteFlag(cmd, "type", recordTypes()...)
-	for _, flag := range []string{"before", "run", "user", "after"} {
+	for _, flag := range []string{"before", "run", "batch", "user", "after"} {
 		connection.CompleteFlag(cmd, flag)
 	}
 	return cmd
@@ -123,13 +125,13 @@ func (c *command) start(ctx context.Context) error {
 	}
 	ctx, cancel := c.Interruptible(ctx)
 	defer cancel()
-	if c.runID != "" {
-		if err := c.summarizeRun(ctx); err != nil {
-			return err
-		}
-	}
 	c.print = c.printer()
-	if c.watching {
+	switch {
+	case c.runID != "":
+		return c.reportRun(ctx, c.runID)
+	case c.batchID != "":
+		return c.reportBatch(ctx)
+	case c.watching:
 		return c.follow(ctx)
 	}
 	resumed := c.cursor.set
@@ -147,6 +149,11 @@ func (c *command) readFlags() (err error) {
 	if c.before != "" && (c.watching || c.cursorFile != "") {
 		return client.NewError("--before cannot be used with -w or --cursor-file", "Remove one of them.")
 	}
+	continues := c.watching || c.cursorFile != "" || c.after != ""
+	both := c.runID != "" && c.batchID != ""
+	if c.reports() && (continues || both) {
+		return client.NewError("--run and --batch cannot be used together, or with -w, --after or --cursor-file", "Remove one of them.")
+	}
 	known := recordTypes()
 	for i, name := range c.types {
 		found := slices.IndexFunc(known, func(recordType string) bool { return strings.EqualFold(recordType, name) })
@@ -158,7 +165,7 @@ func (c *command) readFlags() (err error) {
 	if c.cursor, err = openCursor(c.after, c.cursorFile); err != nil {
 		return err
 	}
-	c.selectors = fields.Set{v1alpha1.RecordUnitField: c.unit, v1alpha1.RecordRunField: c.runID, v1alpha1.RecordActorField: c.user}
+	c.selectors = fields.Set{v1alpha1.RecordUnitField: c.unit, v1alpha1.RecordActorField: c.user}
 	// The server selects only one type.
 	if len(c.types) == 1 {
 		c.selectors[v1alpha1.RecordTypeField] = c.types[0]
@@ -186,34 +193,22 @@ func (c *command) selectTimes() (err error) {
 		return client.NewError(fmt.Sprintf("--since %s is not earlier than --before %s", c.since, c.before), "Exchange the two times.")
 	case c.cursor.set:
 		// A follower that was stopped for long must not skip its older records.
-	case c.since != "" || (c.runID == "" && c.cursorFile == ""):
+	case c.since != "" || (!c.reports() && c.cursorFile == ""):
 		c.selectors[v1alpha1.RecordSinceField] = SelectorTime(begin)
 	}
 	return nil
 }
 
-// summarizeRun reads the whole run once, and prints its head above a table.
-func (c *command) summarizeRun(ctx context.Context) error {
-	c.run = &runSummary{}
-	if err := Each(ctx, c.Target, fields.Set{v1alpha1.RecordUnitField: c.unit, v1alpha1.RecordRunField: c.runID}, c.run.add); err != nil {
-		return err
-	}
-	if len(c.run.units) == 0 {
-		return client.NewError(fmt.Sprintf("the journal has no run %q", c.runID),
-			"Check the Unit and the namespace. List the runs with: kubectl fieldplane journal -A --type Run --since 168h")
-	}
-	if c.noHeaders || !c.output.IsTable() {
-		return nil
-	}
-	head := []terminal.Line{terminal.TextLine("Run ", c.runID), nil}
-	head = append(head, c.run.lines(c.everywhere, c.Clock.Now().Location(), c.TableWidth(c.output.Wide(), false))...)
-	return c.PrintLines(append(head, nil))
-}
+func (c *command) reports() bool { return c.runID != "" || c.batchID != "" }
 
-// wants reports whether a record matches what the server cannot select.
-func (c *command) wants(record *v1alpha1.JournalRecord) bool {
-	if record.Type == v1alpha1.RecordGap {
-		return c.run == nil || c.run.overlaps(record)
+// printWanted prints the records that match what the server cannot select.
+func (c *command) printWanted(records []v1alpha1.JournalRecord) error {
+	records = slices.DeleteFunc(records, func(record v1alpha1.JournalRecord) bool {
+		return record.Type != v1alpha1.RecordGap && len(c.types) > 0 && !slices.Contains(c.types, string(record.Type))
+	})
+	if err := c.print(records); err != nil {
+		return client.NewError("cannot write the records: "+err.Error(), "Check the program or the file that gets the output.")
 	}
-	return len(c.types) == 0 || slices.Contains(c.types, string(record.Type))
+	c.printed += len(records)
+	return nil
 }

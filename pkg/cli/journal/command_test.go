@@ -41,7 +41,7 @@ func night() *plugintest.Journal {
 		{OccurredAt: ago(30 * time.Hour), Type: "Gap", Until: new(ago(29 * time.Hour))},
 		{OccurredAt: ago(9 * time.Hour), Type: "Run", Action: "Began", Actor: "alice"},
 		{OccurredAt: ago(9 * time.Hour), Type: "Run", Action: "Parameters", Changes: changed("pump/speed", "", "30")},
-		{OccurredAt: ago(7 * time.Hour), Type: "Hold", Action: "Began", Subject: "Interlock(overfill)", Message: "tank/level is 93"},
+		{OccurredAt: ago(7 * time.Hour), Type: "Hold", Action: "Began", Subject: "Interlock(overfill)", Message: "interlock overfill"},
 		{OccurredAt: ago(6 * time.Hour), Type: "Gap", Until: new(ago(5 * time.Hour)), Message: "the database was away"},
 		{OccurredAt: ago(4 * time.Hour), Type: "Write", Actor: "a,b=c", Changes: changed("pump/speed", "30", "-4"), Reason: "=foam\x1b"},
 		{OccurredAt: ago(3 * time.Hour), Type: "State", Action: "Stopped", Changes: changed("state", "Stopping", "Stopped")},
@@ -96,6 +96,7 @@ func TestFlagsSelectRecords(t *testing.T) {
 		"--before 2026-11-29T05:00:00Z":   {2, 3},
 		"--after 1 --since 1h --type Run": {2, 3, 5, 9, 10},
 		"--run B-1":                       {2, 3, 4, 5, 6, 7, 8, 9},
+		"--run B-1 --user alice":          {2, 5},
 		"--run B-1 --type Write":          {5, 6},
 	} {
 		s := newSession(night()).RunUnrecorded(strings.Fields("journal -o json " + args)...).WantOK(t)
@@ -120,12 +121,36 @@ func TestCSVHasUTCAndNoFormulas(t *testing.T) {
 	}
 }
 
-// Req: R-06
-func TestReportOfRunHasAHead(t *testing.T) {
-	j := night()
-	j.Add(record{Type: "Run", Action: "Began", Unit: "packer", RunID: "B-1"}, record{Type: "Gap", OccurredAt: ago(0)})
-	// The report has all gaps since the beginning, because the run of the packer lasts.
-	newSession(j).Run(t, "journal", "--run", "B-1").WantOK(t)
+// Req
+func TestReportOfBatchHasEachRunInOrder(t *testing.T) {
+	j := newJournal()
+	add := func(unit string, minutes time.Duration, r record) {
+		r.Unit = unit
+		r.OccurredAt = ago(minutes * time.Minute)
+		if r.Type != "Gap" {
+			r.RunID = "run-of-" + unit
+		}
+		j.Add(r)
+	}
+	began := record{Type: "Run", Action: "Began", Subject: "B-1", Object: of("Batch", "B-1"), Actor: "alice"}
+	add("mixer", 60, began)
+	add("mixer", 60, record{Type: "Run", Action: "Rules", Changes: slices.Concat(
+		changed("interlock overfill", "", "tank/level is above 90"), changed("start step 1", "", "write true to pump/on"))})
+	add("mixer", 60, record{Type: "Run", Action: "Parameters", Changes: changed("size", "", "40")})
+	add("mixer", 30, record{Type: "Run", Action: "Ended", Subject: "Complete"})
+	// These events come after an outage of the server.
+	add("mixer", 59, record{Type: "Step", Action: "start", Outcome: "Done", Message: "write true to pump/on"})
+	add("mixer", 50, record{Type: "Gap", Until: new(ago(49 * time.Minute)), Message: "no runtime observed the Unit"})
+	add("mixer", 31, record{
+		Type: "Run", Action: "Result", Outcome: "Complete", Message: "pump/dosed is above 40", Changes: changed("pump/dosed", "", "41 l"),
+	})
+	add("packer", 40, record{Type: "Gap", Message: "before the run of the packer, and not of the mixer"})
+	add("packer", 20, began)
+	add("", 10, record{Type: "Gap", Message: "after the run of the mixer"})
+	add("filler", 5, record{Type: "Run", Action: "Began"})
+	newSession(j).Run(t, "journal", "--batch", "B-1").WantOK(t)
+	assert.Equal(t, []int{1, 2, 3, 5, 6, 7, 4, 9, 10}, numbers(t, newSession(j).RunUnrecorded("journal", "--batch=B-1", "-ojson").Out))
+	assert.Contains(t, newSession(j).RunUnrecorded("journal", "-owide").Out, "interlock overfill = tank/level is above 90")
 }
 
 func TestErrorsSayWhatToDo(t *testing.T) {
@@ -133,6 +158,8 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 	require.NoError(t, os.WriteFile(empty, nil, 0o600))
 	for _, args := range []string{
 		"--run B-2",
+		"--batch B-2",
+		"--run B-1 -w",
 		"--after 1",
 		"--after 1 -w",
 		"--after x",

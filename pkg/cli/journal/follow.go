@@ -3,7 +3,6 @@ package journal
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -99,10 +98,8 @@ func (c *command) emit(records []v1alpha1.JournalRecord) error {
 	if len(records) > 0 {
 		last = records[len(records)-1].ResourceVersion
 	}
-	records = slices.DeleteFunc(records, func(record v1alpha1.JournalRecord) bool { return !c.wants(&record) })
-	if err := c.print(records); err != nil {
-		return client.NewError("cannot write the records: "+err.Error(), "Check the program or the file that gets the output.")
+	if err := c.printWanted(records); err != nil {
+		return err
 	}
-	c.printed += len(records)
 	return c.cursor.advance(last)
 }

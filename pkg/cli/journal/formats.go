@@ -61,7 +61,11 @@ func (c *command) tablePrinter(noHeaders bool) printer {
 				cells = append(cells, record.Namespace)
 			}
 			cells = append(cells, record.Unit, record.Actor, record.Name, string(record.Type), record.RunID)
-			table.Add(append(terminal.Cells(cells...), terminal.Span{Text: client.DescribeRecord(record, zone), Tone: Tone(record)})...)
+			text := client.DescribeRecord(record, zone)
+			if wide && client.ListsValues(record) && len(record.Changes) > 0 {
+				text += ": " + client.RecordChanges(record)
+			}
+			table.Add(append(terminal.Cells(cells...), terminal.Span{Text: text, Tone: Tone(record)})...)
 		}
 		lines := table.Lines(noHeaders || widths != nil)
 		widths = table.Widths()
@@ -95,6 +99,7 @@ func csvColumns(record *v1alpha1.JournalRecord) []csvColumn {
 		{"priority", string(record.Priority)},
 		{"until", utc(record.Until)},
 		{"correlationID", record.CorrelationID},
+		{"count", strconv.Itoa(int(max(record.Count, 1)))},
 	}
 }
 
@@ -154,12 +159,14 @@ func (c *command) printObjects(records []v1alpha1.JournalRecord) error {
 
 // Tone returns how urgent a record is.
 func Tone(record *v1alpha1.JournalRecord) terminal.Tone {
-	alarmBegan := record.Type == v1alpha1.RecordAlarm && record.Action == v1alpha1.ActionBegan
-	failed := record.Outcome != "" && record.Outcome != string(v1alpha1.CommandDone)
+	alarmBegan := client.AlarmBegan(record)
+	canFail := record.Type != v1alpha1.RecordRun && record.Type != v1alpha1.RecordAlarm
+	failed := canFail && record.Outcome != "" && record.Outcome != string(v1alpha1.CommandDone)
 	switch {
 	case record.Type == v1alpha1.RecordGap, record.Type == v1alpha1.RecordHold, alarmBegan && record.Priority == v1alpha1.AlarmHigh:
 		return terminal.Alarm
-	case alarmBegan, failed, record.Override, record.Type == v1alpha1.RecordBypass && record.Action == v1alpha1.ActionBegan:
+	case alarmBegan, failed, record.Override, record.Action == v1alpha1.ActionTripped,
+		record.Type == v1alpha1.RecordBypass && record.Action == v1alpha1.ActionBegan:
 		return terminal.Warning
 	default:
 		return terminal.Plain

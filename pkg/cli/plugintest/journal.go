@@ -123,6 +123,10 @@ func matches(record *v1alpha1.JournalRecord, term fields.Requirement) bool {
 		v1alpha1.RecordTypeField: string(record.Type), v1alpha1.RecordUnitField: record.Unit,
 		v1alpha1.RecordRunField: record.RunID, v1alpha1.RecordActorField: record.Actor,
 	}
+	if object := record.Object; object != nil {
+		values[v1alpha1.RecordKindField] = object.Kind
+		values[v1alpha1.RecordNameField] = object.Name
+	}
 	ofUnit := record.Unit != "" && term.Field == v1alpha1.RecordUnitField
 	return (record.Type == v1alpha1.RecordGap && !ofUnit) || values[term.Field] == term.Value
 }

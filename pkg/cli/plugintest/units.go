@@ -148,7 +148,9 @@ func AnsweredWith(outcome v1alpha1.CommandOutcome, state v1alpha1.UnitState) fun
 			Override: command.Spec.Override,
 			Outcome:  outcome,
 		}}
-		command.Status.RunID = command.Spec.BatchID
+		if command.Spec.BatchID != "" {
+			command.Status.RunID = "run-of-" + command.Spec.BatchID
+		}
 		return command, nil
 	}
 }

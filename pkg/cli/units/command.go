@@ -66,13 +66,13 @@ After restart --manual, hold and restart continue the automatic run. A run that 
 		{command: v1alpha1.CommandStart, shows: true, starts: true, short: "Start an idle Unit",
 			long: `Start an idle Unit.` + startLong + `
 
-START begins a run, which lasts until the Unit is Idle again. Its records in the journal have its id. --run sets this id.
+START begins a run, which lasts until the Unit is Complete, Stopped or Aborted. Its records in the journal have its id.
 Parameters without --set have their defaults. --manual also starts a stopped, aborted or complete Unit.`,
 			example: `  # Start a Unit
   kubectl fieldplane start mixing
 
-  # Give the run the id of your batch
-  kubectl fieldplane start mixing --run B-1042
+  # Name the batch that the run belongs to
+  kubectl fieldplane start mixing --batch B-1042
 
   # Choose the size of the batch
   kubectl fieldplane start mixing --set size=40
@@ -155,7 +155,7 @@ type unitCommand struct {
 	unit     string
 	reason   string
 	id       string
-	runID    string
+	batchID  string
 	override bool
 	yes      bool
 	noWait   bool
@@ -231,8 +231,8 @@ func (c *unitCommand) addFlags(cmd *cobra.Command) {
 	cmd.Flags().SortFlags = false
 	cmd.Flags().StringVar(&c.reason, "reason", "", "Reason, recorded in the journal")
 	if c.command == v1alpha1.CommandStart {
-		cmd.Flags().StringVar(&c.runID, "run", "", "Id of the run, such as that of a batch. By default the server creates one")
-		connection.CompleteFlag(cmd, "run")
+		cmd.Flags().StringVar(&c.batchID, "batch", "", "Id of the batch that the run belongs to. Several runs may have the same one")
+		connection.CompleteFlag(cmd, "batch")
 	}
 	if c.starts {
 		c.addRunFlags(cmd)
@@ -342,7 +342,7 @@ func (c *unitCommand) send(ctx context.Context) (*v1alpha1.UnitCommand, error) {
 		Timers: c.Timers, Target: c.Target, Unit: c.unit, Timeout: c.timeout,
 		Spec: v1alpha1.UnitCommandSpec{
 			ID: c.id, Command: c.command, Reason: c.reason, Override: c.override,
-			BatchID: c.runID, Parameters: c.parameters, Manual: c.manual,
+			BatchID: c.batchID, Parameters: c.parameters, Manual: c.manual,
 		},
 	}
 	if c.manual {

@@ -402,7 +402,7 @@ func TestEveryCommandHasDestination(t *testing.T) {
 func TestStartSendsAndPrintsItsRun(t *testing.T) {
 	s := newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitIdle))).
 		AnswerUnits(plugintest.Done(v1alpha1.UnitRunning), plugintest.MixerTags(), nil)
-	s.Run(t, "start", "mixer", "--run", "B-1").WantOK(t)
+	s.Run(t, "start", "mixer", "--batch", "B-1").WantOK(t)
 
 	s = newSession(plugintest.Mixer(plugintest.InState(v1alpha1.UnitIdle))).
 		AnswerUnits(plugintest.AnsweredWith(v1alpha1.CommandAccepted, v1alpha1.UnitIdle), plugintest.MixerTags(), nil).

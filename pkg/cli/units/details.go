@@ -31,6 +31,9 @@ func Details(unit *v1alpha1.Unit, parameters []v1alpha1.ParameterValue, now time
 	}
 	if run := unit.Status.Run; run != nil {
 		add("Run", run.ID+", started "+terminal.Age(now, run.StartedAt)+" ago", terminal.Plain)
+		if run.BatchID != "" {
+			add("Batch", run.BatchID, terminal.Plain)
+		}
 	}
 	for i, declared := range unit.Spec.Parameters {
 		text := fmt.Sprintf("%s (%s)", effective.DescribeParameter(declared, parameters[i].Value), effective.DescribeRange(declared))

@@ -9,13 +9,13 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// alarm returns the records of an Alarm. The server stores the end and the acknowledgement before it deletes one.
+// alarm returns the records of an Alarm. The server deletes an active one only if it has become a consequence.
 func (c Change) alarm() []*record {
 	old, alarm := versions[physical.Alarm](c)
 	var found []*record
 	add := func(action string, of *physical.Alarm) *record {
 		r := &record{
-			Type: physical.RecordAlarm, Action: action, Subject: subjectOf(of.Spec), RunID: of.Status.RunID,
+			Type: physical.RecordAlarm, Action: action, Subject: subjectOf(of.Spec),
 			Priority: of.Status.Priority, Message: of.Status.Summary, CorrelationID: of.Status.OccurrenceID,
 		}
 		found = append(found, r)
@@ -24,6 +24,8 @@ func (c Change) alarm() []*record {
 	if c.New == nil {
 		if c.Actor != "" {
 			add(physical.ActionDeleted, old).Actor = c.Actor
+		} else if old.Active() {
+			add(physical.ActionSuppressed, old)
 		}
 		return found
 	}
@@ -37,6 +39,10 @@ func (c Change) alarm() []*record {
 	}
 	if !alarm.Active() && (began || old.Active()) {
 		add(physical.ActionEnded, alarm).OccurredAt = c.timeOf(alarm.Status.ReturnedAt)
+	}
+
+	if alarm.Spec.Tag != "" {
+		found = nil // The runtime records when the alarm of a tag begins and ends.
 	}
 
 	shelf := alarm.Status.Shelf

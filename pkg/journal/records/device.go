@@ -9,9 +9,10 @@ import (
 // device returns the records of an IOModule.
 func (c Change) device() []*record {
 	old, module := versions[physical.IOModule](c)
-	var found []*record
+	previous := (*physical.InterlockBypass)(old.Spec.OutOfService)
+	found := c.expiry("", previous, c.changedCondition(physical.ConditionOutOfService, old.Status.Conditions, module.Status.Conditions))
 	if c.specChanged() {
-		found = c.bypass("", (*physical.InterlockBypass)(old.Spec.OutOfService), (*physical.InterlockBypass)(module.Spec.OutOfService))
+		found = append(found, c.bypass("", previous, (*physical.InterlockBypass)(module.Spec.OutOfService))...)
 	}
 	if from, to := old.Status.State, module.Status.State; from != to && from != "" && to != "" {
 		message := cmp.Or(module.Status.Reason, module.Status.Message)

@@ -16,7 +16,9 @@ const reasonAnnotation = "kubernetes.io/change-cause"
 func (c Change) edit() []*record {
 	switch {
 	case c.Old == nil:
-		return []*record{c.editRecord(physical.ActionCreated, nil)}
+		created := c.editRecord(physical.ActionCreated, changesOf("spec.", nil, specOf(c.New)))
+		keepChanges(created, maxListed)
+		return []*record{created}
 	case c.Old.GetDeletionTimestamp() == nil && (c.New == nil || c.New.GetDeletionTimestamp() != nil):
 		return []*record{c.editRecord(physical.ActionDeleted, nil)}
 	case c.New == nil:

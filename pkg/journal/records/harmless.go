@@ -38,7 +38,7 @@ func harmlessFields(owner string) string {
 		return "name"
 
 	case "UnitSpec":
-		return "nodeSelector keyValues description"
+		return "nodeSelector keyValues description holdPriority"
 	case "UnitMetrics", "Deadband":
 		return "tags"
 	case "UnitPublish":
@@ -62,7 +62,7 @@ func harmlessFields(owner string) string {
 	case "TagSource":
 		return "channels prefix"
 	case "TagAlarm", "AlarmLimitSettings":
-		return "limit priority response when"
+		return "limit priority summary instruction when in"
 
 	case "IOModuleSpec", "DeviceProfileSpec":
 		return "protocol description"

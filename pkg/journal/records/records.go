@@ -11,6 +11,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -24,12 +25,15 @@ const (
 )
 
 const (
-	// maxText is the length of a reason or a message, and maxValue that of a name or a value, in characters.
+	// maxText is the length of a reason, a message or a rule, and maxValue that of a name or a value, in characters.
 	maxText  = 1024
 	maxValue = 256
 	// maxChanges and maxChangesBytes limit the changes in one record. The journal cuts them at 32 KiB.
 	maxChanges      = 100
 	maxChangesBytes = 24 << 10
+	// maxListed limits the values of a new object and the rules of a run. maxCopied limits the changes that each further Unit gets.
+	maxListed = 1000
+	maxCopied = 10
 )
 
 type record = physical.JournalRecord
@@ -41,8 +45,9 @@ type Change struct {
 	// Actor is the user of the request. It is empty for the server.
 	Actor string
 	Time  time.Time
-	// RunOf returns the id of the current run of a Unit in the object's namespace, or "".
-	RunOf func(unit string) string
+	// RunOf returns the OpenRun of a Unit in the object's namespace, and Declarations its ControlModules and the IOModules that they use.
+	RunOf        func(unit string) string
+	Declarations func(unit string) ([]*physical.ControlModule, []*physical.IOModule)
 }
 
 // Of returns the records of a change. They share no memory with its objects.
@@ -55,22 +60,12 @@ func Of(c Change) []*physical.JournalRecord {
 		found = c.alarm()
 		common.Object = &physical.RecordObject{Kind: object.Spec.Kind, Name: object.Spec.Name}
 		if object.Spec.Kind == "Unit" {
-			common.Unit = object.Spec.Name
+			return c.InUnits(Complete(common, c.Time, found...), []string{object.Spec.Name})
 		}
 	case *physical.Unit:
 		found = append(c.edit(), c.unit()...)
 		old, _ := versions[physical.Unit](c)
-		common.RunID = cmp.Or(common.RunID, For(old).RunID)
-		if old.Status.Run != nil && slices.ContainsFunc(found, beginsRun) {
-			// A manual START ends the previous run without RESET.
-			ended := Complete(For(old), c.Time, &record{Type: physical.RecordRun, Action: physical.ActionEnded})
-			return append(ended, Complete(common, c.Time, found...)...)
-		}
-	case *physical.ControlModule:
-		if found = c.edit(); len(found) > 0 {
-			common.Unit = object.Spec.UnitRef.Name
-			common.RunID = c.RunOf(common.Unit)
-		}
+		common.RunID = cmp.Or(common.RunID, OpenRun(old))
 	case *physical.IOModule:
 		found = append(c.edit(), c.device()...)
 	case *talos.TalosMachine:
@@ -81,6 +76,41 @@ func Of(c Change) []*physical.JournalRecord {
 		found = c.edit()
 	}
 	return Complete(common, c.Time, found...)
+}
+
+// InUnits returns the records of a change once for each Unit that it affects, with the run of that Unit. Only the first Unit gets all
+// changes of a large edit.
+func (c Change) InUnits(records []*physical.JournalRecord, units []string) []*physical.JournalRecord {
+	if len(units) == 0 || len(records) == 0 {
+		return records
+	}
+	for _, r := range records {
+		r.Unit = units[0]
+		r.RunID = c.RunOf(r.Unit)
+	}
+	if len(units) == 1 {
+		return records
+	}
+	// Only an edit is split, and it comes first.
+	first := *records[0]
+	others := slices.DeleteFunc(slices.Clone(records[1:]), func(r *record) bool { return r.Type == physical.RecordEdit })
+	if len(first.Changes) > maxCopied || len(others) < len(records)-1 {
+		first.Changes = first.Changes[:min(len(first.Changes), maxCopied)]
+		first.Message = "the journal of Unit " + units[0] + " has the other values"
+	}
+	short := slices.Insert(others, 0, &first)
+	for _, unit := range units[1:] {
+		for _, r := range short {
+			r = r.DeepCopy()
+			r.Unit = unit
+			r.RunID = c.RunOf(unit)
+			if r.UID != "" {
+				r.UID += types.UID("/" + unit)
+			}
+			records = append(records, r)
+		}
+	}
+	return records
 }
 
 // Object returns the newest version of the changed object.
@@ -110,9 +140,7 @@ func For(object metav1.Object) *physical.JournalRecord {
 	}
 	if unit, ok := object.(*physical.Unit); ok {
 		common.Unit = unit.Name
-		if unit.Status.Run != nil {
-			common.RunID = unit.Status.Run.ID
-		}
+		common.RunID = OpenRun(unit)
 	}
 	return common
 }
@@ -123,9 +151,9 @@ func Complete(common *physical.JournalRecord, now time.Time, records ...*physica
 	var all []*record
 	for _, r := range records {
 		r.Namespace = common.Namespace
-		r.Object = common.Object.DeepCopy()
+		r.Object = cmp.Or(r.Object, common.Object.DeepCopy())
 		r.Unit = common.Unit
-		r.RunID = cmp.Or(common.RunID, r.RunID)
+		r.RunID = common.RunID
 		if r.OccurredAt.IsZero() {
 			r.OccurredAt = metav1.NewMicroTime(now)
 		}
@@ -133,6 +161,14 @@ func Complete(common *physical.JournalRecord, now time.Time, records ...*physica
 		all = append(all, split(r)...)
 	}
 	return all
+}
+
+// keepChanges removes the changes above a limit, and notes their number.
+func keepChanges(r *record, limit int) {
+	if len(r.Changes) > limit {
+		r.Message = fmt.Sprintf("%d more are not listed", len(r.Changes)-limit)
+		r.Changes = r.Changes[:limit]
+	}
 }
 
 // split returns a record as several if it has too many changes.
@@ -160,11 +196,15 @@ func bound(r *record) {
 	r.CorrelationID = cut(r.CorrelationID, maxValue)
 	r.Reason = cut(r.Reason, maxText)
 	r.Message = cut(r.Message, maxText)
+	limit := maxValue
+	if r.Type == physical.RecordRun {
+		limit = maxText
+	}
 	for i := range r.Changes {
 		change := &r.Changes[i]
 		change.Field = cut(change.Field, maxText)
-		change.From = cut(change.From, maxValue)
-		change.To = cut(change.To, maxValue)
+		change.From = cut(change.From, limit)
+		change.To = cut(change.To, limit)
 	}
 }
 

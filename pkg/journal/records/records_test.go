@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/randfill"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -21,13 +22,31 @@ var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 func after(d time.Duration) *metav1.Time { return &metav1.Time{Time: now.Add(d)} }
 
 func of(old, updated metav1.Object, actor string) []*record {
-	return Of(Change{Old: old, New: updated, Actor: actor, Time: now, RunOf: func(unit string) string { return "run-of-" + unit }})
+	return Of(changeBy(old, updated, actor))
+}
+
+func changeBy(old, updated metav1.Object, actor string) Change {
+	return Change{
+		Old: old, New: updated, Actor: actor, Time: now, RunOf: func(unit string) string { return "run-of-" + unit },
+		Declarations: func(string) ([]*physical.ControlModule, []*physical.IOModule) { return nil, nil },
+	}
+}
+
+// finish stores the last state of a run, as the controller does.
+func finish(state physical.UnitState) func(*physical.Unit) {
+	return func(u *physical.Unit) {
+		u.Status.State = state
+		u.Status.Conditions = []metav1.Condition{{Type: ConditionRunFinished, Status: metav1.ConditionTrue}}
+	}
 }
 
 // summary returns the fields of a record that have a value.
 func summary(r *record) string {
 	parts := []string{string(r.Type), r.Action, r.Subject, r.Outcome}
 	for _, change := range r.Changes {
+		if r.Action == physical.ActionCreated {
+			break // TestNewObjectIsRecordedWithItsValues has them.
+		}
 		parts = append(parts, fmt.Sprintf("%s:%s→%s", change.Field, change.From, change.To))
 	}
 	for _, field := range [][2]string{{"by", r.Actor}, {"why", r.Reason}, {"run", r.RunID}, {"id", r.CorrelationID}, {"msg", r.Message}} {
@@ -119,16 +138,17 @@ func TestRecordsOfARun(t *testing.T) {
 	l.step("", func(u unit) {
 		u.Status.LastCommand.Outcome = physical.CommandExpired
 		u.Status.LastCommand.BatchID = "B7"
-	}, "Command START Expired by=ada why=order run=B7 id=1 at=-1m0s")
+	}, "Command START Expired by=ada why=order id=1 at=-1m0s")
 	l.step("ada", send("2", physical.CommandStart, -time.Second))
 	l.step("", func(u unit) {
 		execute(physical.UnitRunning)(u)
 		u.Status.LastCommand.Message = "started"
 		u.Status.LastCommand.Warnings = []physical.CommandWarning{{Message: "alarms"}}
-		u.Status.Run = &physical.UnitRun{ID: "B7"}
+		u.Status.Run = &physical.UnitRun{ID: "B7", BatchID: "order-1"}
 	},
 		"Command START Done by=ada why=order run=B7 id=2 msg=started; warning: alarms",
-		"Run Began by=ada why=order run=B7 id=2",
+		"Run Began order-1 by=ada why=order run=B7 id=2",
+		"Run Rules by=ada run=B7 id=2",
 		"State Running status.state:Idle→Running run=B7 id=2")
 	l.step("", func(u unit) { u.Status.RuntimePodName = "other" })
 	l.step("", func(u unit) {
@@ -159,8 +179,12 @@ func TestRecordsOfARun(t *testing.T) {
 	l.step("bo", send("4", physical.CommandAbort, 0), "Command STOP Superseded by=ada why=order run=B7 id=3 msg=too late")
 	l.step("", execute(physical.UnitAborting),
 		"Command ABORT Done by=ada why=order run=B7 id=4", "State Aborting status.state:Holding→Aborting run=B7 id=4")
-	l.step("", func(u unit) { u.Status = physical.UnitStatus{State: physical.UnitIdle} },
-		"State Idle status.state:Aborting→Idle run=B7", "Run Ended run=B7")
+	l.step("", finish(physical.UnitAborted), "State Aborted status.state:Aborting→Aborted run=B7", "Run Ended Aborted run=B7")
+	l.step("eve", func(u unit) { u.Spec.Description = "late" }, "Edit Updated spec.description:→late by=eve")
+	l.step("ada", send("reset", physical.CommandReset, 0))
+	l.step("", execute(physical.UnitResetting),
+		"Command RESET Done by=ada why=order id=reset", "State Resetting status.state:Aborted→Resetting id=reset")
+	l.step("", func(u unit) { u.Status = physical.UnitStatus{State: physical.UnitIdle} }, "State Idle status.state:Resetting→Idle")
 	l.step("ada", send("5", physical.CommandStart, 0))
 	l.remove("eve",
 		"Edit Deleted by=eve", "Command START Superseded by=ada why=order id=5 msg=the Unit was deleted before it was executed")
@@ -183,6 +207,7 @@ func TestRecordsOfParametersAndManualRuns(t *testing.T) {
 	},
 		"Command START Done by=ada why=order run=B7 id=1",
 		"Run Began by=ada why=order run=B7 id=1",
+		"Run Rules by=ada run=B7 id=1",
 		"Run Parameters size:→60 pump/limit:→5 by=ada run=B7 id=1",
 		"State Running status.state:Idle→Running run=B7 id=1")
 	l.stored.Status.Writes = nil
@@ -196,18 +221,20 @@ func TestRecordsOfParametersAndManualRuns(t *testing.T) {
 		"Command RESTART Done size:→40 by=ada why=order run=B7 id=2",
 		"Run Parameters size:60→40 by=ada run=B7 id=2",
 		"State Restarting status.state:Held→Restarting run=B7 id=2")
-	l.stored.Status.State = physical.UnitStopped
+	finish(physical.UnitStopped)(l.stored)
 	l.step("ada", send("3", physical.CommandStart, 0))
 	l.step("", func(u unit) {
 		execute(physical.UnitRunning)(u)
 		u.Status.LastCommand.ManualFor = &metav1.Duration{Duration: time.Minute}
+		u.Status.Conditions = nil
 		u.Status.Run = &physical.UnitRun{ID: "M1", Manual: &physical.ManualRun{Until: *after(time.Minute)}}
 	},
-		"Run Ended run=B7",
 		"Command START Manual Done by=ada why=order run=M1 id=3",
 		"Run Began by=ada why=order run=M1 id=3",
+		"Run Rules by=ada run=M1 id=3",
 		"Run Parameters Manual by=ada run=M1 id=3 until=1m0s",
 		"State Running status.state:Stopped→Running run=M1 id=3")
+	l.remove("eve", "Edit Deleted by=eve run=M1", "Run Ended Deleted run=M1")
 }
 
 // Req: R-04, E-08
@@ -240,35 +267,35 @@ func TestCommandLineIsNotRecordedAsReason(t *testing.T) {
 // Req: R-04
 func TestRecordsOfEdits(t *testing.T) {
 	type module = *physical.ControlModule
-	const inRun = " by=eve run=run-of-mixer"
+	const byEve = " by=eve"
 	l := create(t, &physical.ControlModule{Spec: physical.ControlModuleSpec{
 		UnitRef: physical.UnitReference{Name: "mixer"},
 		Tags:    []physical.Tag{{Name: "flow"}, {Name: "level", Alarm: &physical.TagAlarm{High: new(60.)}}},
-	}}, "eve", "Edit Created"+inRun)
+	}}, "eve", "Edit Created"+byEve)
 	l.step("eve", func(m module) {
 		m.Spec.Tags[1].Alarm.High = new(99.)
 		m.Annotations = map[string]string{reasonAnnotation: "new sensor"}
-	}, "Edit Updated spec.tags[level].alarm.high:60→99 by=eve why=new sensor run=run-of-mixer")
-	l.step("eve", func(m module) { m.Spec.Tags = m.Spec.Tags[1:] }, "Edit Updated spec.tags[flow].name:flow→"+inRun)
+	}, "Edit Updated spec.tags[level].alarm.high:60→99 by=eve why=new sensor")
+	l.step("eve", func(m module) { m.Spec.Tags = m.Spec.Tags[1:] }, "Edit Updated spec.tags[flow].name:flow→"+byEve)
 	l.step("eve", func(m module) {
 		m.Spec.Tags[0].Alarm = nil
 		m.Spec.Tags[0].Scaling = &physical.Scaling{}
 		m.Spec.Tags[0].HoldValue = new("")
 		m.Spec.Tags[0].NoValue = []string{"0", "-1"}
 	}, `Edit Updated spec.tags[level].scaling:→{} spec.tags[level].holdValue:→"" spec.tags[level].noValue:→[0, -1] `+
-		"spec.tags[level].alarm.high:99→"+inRun)
+		"spec.tags[level].alarm.high:99→"+byEve)
 	l.step("eve", func(m module) {
 		m.Spec.TagsFrom = []physical.TagSource{{Period: &metav1.Duration{Duration: time.Second}}}
 	},
-		"Edit Updated spec.tagsFrom[0].period:→1s"+inRun)
+		"Edit Updated spec.tagsFrom[0].period:→1s"+byEve)
 	l.step("eve", func(m module) { m.Labels = map[string]string{"line": "1", "new": ""} },
-		`Edit Updated metadata.labels[line]:→1 metadata.labels[new]:→""`+inRun)
+		`Edit Updated metadata.labels[line]:→1 metadata.labels[new]:→""`+byEve)
 	l.step("eve", func(m module) {
 		m.Annotations["kubectl.kubernetes.io/last-applied-configuration"] = "{}"
 		m.Finalizers = []string{"keep"}
 		m.Status.ObservedGeneration++
 	})
-	l.step("eve", func(m module) { m.DeletionTimestamp = after(0) }, "Edit Deleted"+inRun)
+	l.step("eve", func(m module) { m.DeletionTimestamp = after(0) }, "Edit Deleted"+byEve)
 	l.remove("finalizer")
 }
 
@@ -320,32 +347,137 @@ func TestRecordsOfBypassesAndDevices(t *testing.T) {
 // Req: R-04, R-05
 func TestRecordsOfAnAlarm(t *testing.T) {
 	type alarm = *physical.Alarm
+	const inRun = " run=run-of-mixer"
 	l := create(t, &physical.Alarm{
-		Spec:   physical.AlarmSpec{Kind: "Unit", Name: "mixer", Tag: "t/l", Reason: "OutsideLimits", Limit: "High"},
-		Status: physical.AlarmStatus{OccurrenceID: "1", RunID: "B7", Priority: physical.AlarmHigh, RaisedAt: after(-time.Minute)},
-	}, "", "Alarm Began t/l High run=B7 id=1 at=-1m0s")
+		Spec:   physical.AlarmSpec{Kind: "Unit", Name: "mixer", Reason: "Held"},
+		Status: physical.AlarmStatus{OccurrenceID: "1", Summary: "held", Priority: physical.AlarmHigh, RaisedAt: after(-time.Minute)},
+	}, "", "Alarm Began Held"+inRun+" id=1 msg=held at=-1m0s")
 	first := of(nil, l.stored, "")[0]
 	assert.Equal(t, &physical.RecordObject{Kind: "Unit", Name: "mixer"}, first.Object)
 	assert.Equal(t, "mixer", first.Unit)
 	assert.Equal(t, physical.AlarmHigh, first.Priority)
 
-	l.step("", func(a alarm) { a.Status.ConsequenceCount = 1 })
+	l.step("", func(a alarm) { a.Status.Summary = "" })
 	l.step("ada", func(a alarm) { a.Status.Acknowledgement = &physical.AlarmAcknowledgement{Actor: "ada", Reason: "seen"} },
-		"Alarm Acknowledged t/l High by=ada why=seen run=B7 id=1")
+		"Alarm Acknowledged Held by=ada why=seen"+inRun+" id=1")
 	l.step("bo", func(a alarm) {
 		a.Status.Shelf = &physical.AlarmShelf{Actor: "bo", Reason: "chatters", Until: *after(time.Hour)}
 	},
-		"Alarm Shelved t/l High by=bo why=chatters run=B7 id=1 until=1h0m0s")
-	l.step("", func(a alarm) { a.Status.ReturnedAt = after(0) }, "Alarm Ended t/l High run=B7 id=1")
+		"Alarm Shelved Held by=bo why=chatters"+inRun+" id=1 until=1h0m0s")
+	l.step("", func(a alarm) { a.Status.ReturnedAt = after(0) }, "Alarm Ended Held"+inRun+" id=1")
+	l.remove("")
 	l.step("", func(a alarm) { a.Status = physical.AlarmStatus{OccurrenceID: "2", Shelf: a.Status.Shelf} },
-		"Alarm Began t/l High id=2")
-	l.step("", func(a alarm) { a.Status.OccurrenceID = "3" }, "Alarm Ended t/l High id=2", "Alarm Began t/l High id=3")
+		"Alarm Began Held"+inRun+" id=2")
+	l.step("", func(a alarm) { a.Status.OccurrenceID = "3" }, "Alarm Ended Held"+inRun+" id=2", "Alarm Began Held"+inRun+" id=3")
 	l.step("bo", func(a alarm) {
 		a.Status.Shelf = nil
 		a.Status.Acknowledgement = &physical.AlarmAcknowledgement{Actor: "bo"}
-	}, "Alarm Unshelved t/l High by=bo id=3")
-	l.remove("")
-	l.remove("admin", "Alarm Deleted t/l High by=admin id=3")
+	}, "Alarm Unshelved Held by=bo"+inRun+" id=3")
+	l.remove("", "Alarm Suppressed Held"+inRun+" id=3")
+	l.remove("admin", "Alarm Deleted Held by=admin"+inRun+" id=3")
+
+	ofTag := create(t, &physical.Alarm{
+		Spec:   physical.AlarmSpec{Kind: "Unit", Name: "mixer", Tag: "t/l", Reason: "OutsideLimits", Limit: "High"},
+		Status: physical.AlarmStatus{OccurrenceID: "1", RunID: "finished"},
+	}, "")
+	ofTag.step("", func(a alarm) { a.Status.ReturnedAt = after(0) })
+	ofTag.step("ada", func(a alarm) { a.Status.Acknowledgement = &physical.AlarmAcknowledgement{Actor: "ada"} },
+		"Alarm Acknowledged t/l High by=ada"+inRun+" id=1")
+}
+
+// Req: R-07
+func TestExpiredBypassEndsAtItsTime(t *testing.T) {
+	shown := func(kind string) []metav1.Condition {
+		return []metav1.Condition{{Type: kind, Message: "door, lid", LastTransitionTime: *after(-time.Hour)}}
+	}
+	unit := &life[*physical.Unit]{t, &physical.Unit{
+		Spec: physical.UnitSpec{Interlocks: []physical.Interlock{
+			{Name: "door", Bypass: &physical.InterlockBypass{Until: *after(-time.Minute)}},
+			{Name: "lid", Bypass: &physical.InterlockBypass{Until: *after(time.Minute)}},
+			{Name: "old", Bypass: &physical.InterlockBypass{Until: *after(-2 * time.Hour)}},
+		}},
+		Status: physical.UnitStatus{Conditions: shown(physical.ConditionInterlockBypassed)},
+	}}
+	unit.step("", func(u *physical.Unit) { u.Status.AlarmCount++ })
+	before := unit.stored
+	unit.step("", func(u *physical.Unit) { u.Status.Conditions[0].Message = "lid" }, "Bypass Ended door at=-1m0s")
+	first := of(before, unit.stored, "")[0]
+	again := of(unit.stored, before, "")[0]
+	assert.NotEmpty(t, first.UID)
+	assert.Equal(t, first.UID, again.UID, "the journal must store it once")
+
+	module := &life[*physical.IOModule]{t, &physical.IOModule{
+		Spec:   physical.IOModuleSpec{OutOfService: &physical.OutOfService{Until: *after(-time.Minute)}},
+		Status: physical.IOModuleStatus{Conditions: shown(physical.ConditionOutOfService)},
+	}}
+	outOfService := module.stored
+	module.step("", func(m *physical.IOModule) { m.Status.Conditions = nil }, "Bypass Ended at=-1m0s")
+	change := changeBy(outOfService, module.stored, "")
+	copies := change.InUnits(Of(change), []string{"a", "b"})
+	require.Len(t, copies, 2)
+	assert.NotEqual(t, copies[0].UID, copies[1].UID)
+}
+
+// Req: R-07
+func TestRunBeginsWithItsRules(t *testing.T) {
+	level := physical.TagCondition{Tag: "tank/level", Above: new(90.)}
+	repair := physical.InterlockBypass{Reason: "repair", Until: *after(time.Hour)}
+	idle := &physical.Unit{Spec: physical.UnitSpec{
+		Interlocks: []physical.Interlock{
+			{Name: "overfill", TagCondition: level, Bypass: &physical.InterlockBypass{Until: *after(-time.Hour)}},
+			{Name: "dry", TagCondition: level, Armed: physical.ArmedRunning, Bypass: &repair},
+		},
+		CompleteWhen: &physical.CompleteWhen{TagCondition: physical.TagCondition{Tag: "pump/dosed", AboveParameter: "size"}},
+		Sequences:    &physical.Sequences{Start: []physical.Step{{Write: &physical.WriteStep{Tag: "pump/on", Value: "true"}}}},
+	}}
+	running := idle.DeepCopy()
+	running.Status.Run = &physical.UnitRun{ID: "R1", BatchID: "B7"}
+	tank := &physical.ControlModule{ObjectMeta: metav1.ObjectMeta{Name: "tank"}, Spec: physical.ControlModuleSpec{Tags: []physical.Tag{
+		{Name: "valve", HoldValue: new("0")}, {Name: "level", Alarm: &physical.TagAlarm{High: new(80.), Instruction: "Drain it."}},
+	}}}
+	plc := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "plc"}}
+	plc.Spec.OutOfService = (*physical.OutOfService)(&repair)
+	change := changeBy(idle, running, "")
+	change.Declarations = func(string) ([]*physical.ControlModule, []*physical.IOModule) {
+		return []*physical.ControlModule{tank}, []*physical.IOModule{plc, {}}
+	}
+	found := Of(change)
+	require.Len(t, found, 2)
+	assert.Equal(t, &physical.RecordObject{Kind: "Batch", Name: "B7"}, found[0].Object)
+	assert.Equal(t, []physical.RecordChange{
+		{Field: "interlock overfill", To: "tank/level is above 90"},
+		{Field: "interlock dry", To: "tank/level is above 90; only while Running; BYPASSED until 2026-03-01T13:00:00Z (repair)"},
+		{Field: "complete when", To: "pump/dosed is above parameter size"},
+		{Field: "device plc", To: "out of service until 2026-03-01T13:00:00Z (repair)"},
+		{Field: "start step 1", To: "write true to pump/on"},
+		{Field: "hold value of tank/valve", To: "0"},
+		{Field: "alarm of tank/level", To: "high 80, delay 10s"},
+	}, found[1].Changes)
+
+	tank.Spec.Tags = slices.Repeat(tank.Spec.Tags, maxListed)
+	found = Of(change)
+	assert.Len(t, found, 1+maxListed/maxChanges)
+	assert.Equal(t, "1005 more are not listed", found[1].Message)
+}
+
+// Req: R-07
+func TestNewObjectIsRecordedWithItsValues(t *testing.T) {
+	for _, empty := range editableKinds(t) {
+		full := filled(empty, 1, func(randfill.Continue) string { return "a" })
+		var created, updated []physical.RecordChange
+		for list, old := range map[*[]physical.RecordChange]metav1.Object{&created: nil, &updated: empty} {
+			for _, r := range of(old, full, "eve") {
+				if r.Type == physical.RecordEdit {
+					*list = append(*list, r.Changes...)
+				}
+			}
+		}
+		require.NotEmpty(t, created)
+		require.Len(t, created, min(len(updated), maxListed), "%T", empty)
+		for i, change := range created {
+			assert.Equal(t, physical.RecordChange{Field: updated[i].Field, To: updated[i].To}, change, "%T", empty)
+		}
+	}
 }
 
 // Req: R-04

@@ -1,9 +1,15 @@
 package records
 
 import (
+	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -20,10 +26,9 @@ func (c Change) unit() []*record {
 			command = *finished
 		}
 	}
-	if unit.Status.Run != nil && (old.Status.Run == nil || command.Command == physical.CommandStart) {
-		found = append(found, &record{
-			Type: physical.RecordRun, Action: physical.ActionBegan, Actor: command.Actor, Reason: command.Reason, CorrelationID: command.ID,
-		})
+	oldRun := OpenRun(old)
+	if run := OpenRun(unit); run != "" && run != oldRun {
+		found = append(found, c.runBegins(unit, &command)...)
 	}
 	found = append(found, runParameters(old.Status.Run, &unit.Status, &command)...)
 	found = append(found, failedStop(old.Status.FailedStop, unit.Status.FailedStop)...)
@@ -37,14 +42,11 @@ func (c Change) unit() []*record {
 		}
 		found = append(found, state)
 	}
-	if old.Status.Run != nil && unit.Status.Run == nil {
-		found = append(found, &record{Type: physical.RecordRun, Action: physical.ActionEnded})
+	if oldRun != "" && OpenRun(unit) == "" {
+		ended := cmp.Or(string(unit.Status.State), physical.ActionDeleted)
+		found = append(found, &record{Type: physical.RecordRun, Action: physical.ActionEnded, Subject: ended})
 	}
 	return found
-}
-
-func beginsRun(r *record) bool {
-	return r.Type == physical.RecordRun && r.Action == physical.ActionBegan
 }
 
 // runParameters returns the record of what a run begins or continues with, after an executed START or RESTART: its mode, its parameters,
@@ -131,7 +133,6 @@ func Command(command *physical.UnitCommandRecord) *physical.JournalRecord {
 	r := &record{
 		Type: physical.RecordCommand, Action: string(command.Command), Actor: command.Actor, Reason: command.Reason,
 		Override: command.Override, Outcome: string(command.Outcome), Message: command.Message, CorrelationID: command.ID,
-		RunID: command.BatchID,
 		// An invalid request can have any number.
 		Changes: parameterChanges(command.Parameters[:min(len(command.Parameters), maxChanges)]),
 	}
@@ -183,10 +184,14 @@ func (c Change) holdCauses(old, status *physical.UnitStatus) []*record {
 
 // bypasses returns a record for each bypass of an interlock that a change sets, changes or ends.
 func (c Change) bypasses(old, unit *physical.Unit) []*record {
-	if !c.specChanged() {
-		return nil
-	}
 	var found []*record
+	shown := c.changedCondition(physical.ConditionInterlockBypassed, old.Status.Conditions, unit.Status.Conditions)
+	for _, interlock := range old.Spec.Interlocks {
+		found = append(found, c.expiry(interlock.Name, interlock.Bypass, shown)...)
+	}
+	if !c.specChanged() {
+		return found
+	}
 	for _, interlock := range old.Spec.Interlocks {
 		if bypassOf(unit, interlock.Name) == nil {
 			found = append(found, c.bypass(interlock.Name, interlock.Bypass, nil)...)
@@ -209,7 +214,7 @@ func bypassOf(unit *physical.Unit, name string) *physical.InterlockBypass {
 	return nil
 }
 
-// bypass returns the record of a changed bypass, if any. A bypass that has expired does not end again.
+// bypass returns the record of a changed bypass, if any.
 func (c Change) bypass(subject string, old, updated *physical.InterlockBypass) []*record {
 	r := &record{Type: physical.RecordBypass, Subject: subject, Actor: c.Actor}
 	wasActive := old != nil && c.Time.Before(old.Until.Time)
@@ -224,5 +229,25 @@ func (c Change) bypass(subject string, old, updated *physical.InterlockBypass) [
 	default:
 		return nil
 	}
+	return []*record{r}
+}
+
+// changedCondition returns the previous version of a condition if the change has altered it or the spec. Otherwise it returns nil.
+func (c Change) changedCondition(kind string, old, updated []metav1.Condition) *metav1.Condition {
+	previous := meta.FindStatusCondition(old, kind)
+	if !c.specChanged() && reflect.DeepEqual(previous, meta.FindStatusCondition(updated, kind)) {
+		return nil
+	}
+	return previous
+}
+
+// expiry returns the record of a bypass that has expired while a condition showed it. A condition can show several bypasses, so the
+// record may come again. Its UID makes the journal store it once.
+func (c Change) expiry(subject string, bypass *physical.InterlockBypass, shown *metav1.Condition) []*record {
+	if bypass == nil || shown == nil || c.Time.Before(bypass.Until.Time) || !shown.LastTransitionTime.Before(&bypass.Until) {
+		return nil
+	}
+	r := &record{Type: physical.RecordBypass, Action: physical.ActionEnded, Subject: subject, OccurredAt: *until(bypass.Until)}
+	r.UID = types.UID(fmt.Sprintf("%s/%s/%d", c.Old.GetUID(), subject, bypass.Until.Unix()))
 	return []*record{r}
 }

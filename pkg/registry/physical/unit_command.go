@@ -308,7 +308,7 @@ func checkRepeated(unit *physical.Unit, known, sent *physical.UnitCommandRecord)
 			other += " with override"
 		}
 	case known.BatchID != sent.BatchID:
-		other = fmt.Sprintf("a START with the runID %q", known.BatchID)
+		other = fmt.Sprintf("a START with the batchID %q", known.BatchID)
 	case !sets.New(known.Parameters...).Equal(sets.New(sent.Parameters...)):
 		other = fmt.Sprintf("a %s with other parameters", known.Command)
 	case !ptr.Equal(known.ManualFor, sent.ManualFor):

@@ -37,9 +37,6 @@ func (c *Command) recordUnstored(ctx context.Context, name string, spec physical
 	if apierrors.IsConflict(failure) || apierrors.IsForbidden(failure) || apierrors.IsInvalid(failure) || apierrors.IsNotFound(failure) {
 		command.Outcome = physical.CommandRefused
 	}
-	if !validation.IsRunID(command.BatchID) {
-		command.BatchID = ""
-	}
 	c.journal.Record(records.Complete(records.For(unit), c.clock.Now(), records.Command(command))...)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
 // Req: R-04. The store records the commands that it has.
@@ -26,10 +27,10 @@ func TestOnlyUnstoredCommandsAreRecordedHere(t *testing.T) {
 		{spec: physical.UnitCommandSpec{Command: "JUMP"}, want: "JUMP Refused "},
 		{spec: physical.UnitCommandSpec{Command: physical.CommandStart, BatchID: "batch 7"}, want: "START Refused "},
 		{spec: physical.UnitCommandSpec{Command: physical.CommandStart, BatchID: strings.Repeat("7", 65)}, want: "START Refused "},
-		{spec: physical.UnitCommandSpec{Command: physical.CommandStop, BatchID: "B-7"}, want: "STOP Refused B-7"},
+		{spec: physical.UnitCommandSpec{Command: physical.CommandStop, BatchID: "B-7"}, want: "STOP Refused "},
 		{spec: physical.UnitCommandSpec{ID: "1", Command: physical.CommandStart, BatchID: "2026/B-7"}},
 		{spec: physical.UnitCommandSpec{ID: "1", Command: physical.CommandStart, BatchID: "2026/B-7"}},
-		{spec: physical.UnitCommandSpec{ID: "1", Command: physical.CommandStart, BatchID: "B-8"}, want: "START Refused B-8"},
+		{spec: physical.UnitCommandSpec{ID: "1", Command: physical.CommandStart, BatchID: "B-8"}, want: "START Refused "},
 	} {
 		store.records = nil
 		step.spec.Reason = "leak"
@@ -70,4 +71,22 @@ func TestEachWrittenValueIsRecorded(t *testing.T) {
 		`drive/speed drive/speed "40"→55 Done`, `drive/speed drive/speed ""→1 Refused`, `drive/level drive/level ""→2 Refused`,
 	}, have)
 	assert.Contains(t, store.records[2].Message, "read-only")
+}
+
+// Req: R-07
+func TestRefusedRequestsAreNotInAFinishedRun(t *testing.T) {
+	for _, state := range []physical.UnitState{physical.UnitComplete, physical.UnitAborting, physical.UnitResetting} {
+		finished := in(state, func(u *physical.Unit) {
+			u.Status.Run = &physical.UnitRun{ID: "R-1", BatchID: "B-7"}
+			u.Status.Conditions = []metav1.Condition{{Type: records.ConditionRunFinished, Status: metav1.ConditionTrue}}
+		})
+		tags, store := serve(finished, &runtimes{})
+		require.Error(t, put(t, tags, "ada", writing("drive/speed", "55")))
+		_, _, err := post(t, store, as("ada"), physical.UnitCommandSpec{Command: physical.CommandStart, BatchID: "R-1"})
+		require.Error(t, err)
+		require.Len(t, store.records, 2)
+		for _, r := range store.records {
+			assert.Empty(t, r.RunID, state)
+		}
+	}
 }

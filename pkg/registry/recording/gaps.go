@@ -52,13 +52,14 @@ func (s *Stores) recordGap(change records.Change, missing []*physical.JournalRec
 	if len(names) > 0 {
 		message += " (" + shortlist.Join(names, 5) + ")"
 	}
+	// Every Unit must show the gap: it also stands for other objects, and a change can affect several Units.
+	common.Unit = ""
+	common.RunID = ""
 	if change.Actor == "" {
 		var opened bool
 		if gap, opened = s.gaps.open(common.Namespace, gap); !opened {
 			return
 		}
-		// The gap also covers the other Units.
-		common.Unit = ""
 	}
 	s.Journal.Record(records.Complete(common, gap.from, &physical.JournalRecord{
 		Type: physical.RecordGap, Action: physical.ActionUnconfirmed, Actor: change.Actor, Message: message,

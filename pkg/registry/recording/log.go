@@ -53,7 +53,7 @@ func keysOf(r *physical.JournalRecord) []any {
 	add("outcome", r.Outcome)
 	add("message", r.Message)
 	add("id", r.CorrelationID)
-	if len(r.Changes) > 0 {
+	if len(r.Changes) > 0 && r.Action != physical.ActionCreated {
 		keys = append(keys, "changes", r.Changes[:min(len(r.Changes), maxLoggedChanges)])
 	}
 	return keys

@@ -21,6 +21,7 @@ import (
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
 // collected is a journal in memory.
@@ -87,7 +88,7 @@ func newFixture() *fixture {
 	f := &fixture{}
 	f.unit = &physical.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}, Status: physical.UnitStatus{State: physical.UnitIdle}}
 	f.store = store{&f.faultyStore, &Stores{
-		Journal: &f.journal, Clock: clock.RealClock{},
+		Journal: &f.journal, Index: effective.NewIndex(), Clock: clock.RealClock{},
 		IsServer: func(u user.Info) bool { return u.GetName() == "server" },
 	}}
 	return f
@@ -117,7 +118,7 @@ func label(u *physical.Unit) error {
 func TestOnlyStoredChangesAreRecorded(t *testing.T) {
 	f := newFixture()
 	require.NoError(t, f.update(t.Context(), "server", start))
-	assert.Equal(t, []string{"Run/Began//", "State/Running//"}, f.journal.take())
+	assert.Equal(t, []string{"Run/Began//", "Run/Rules//", "State/Running//"}, f.journal.take())
 	require.NoError(t, f.update(t.Context(), "ada", label))
 	require.NoError(t, f.update(t.Context(), "server", label))
 	assert.Equal(t, []string{"Edit/Updated/ada/", "Edit/Updated//"}, f.journal.take())
@@ -177,8 +178,9 @@ func TestUnconfirmedWritesLeaveFewGaps(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 			require.Error(t, f.update(t.Context(), "ada", label))
+			assert.Empty(t, f.journal.records[0].Unit, "every Unit must show the gap")
 			assert.Equal(t, []string{
-				"Gap/Unconfirmed//" + gap + "(Run Began, State Running)", "Gap/Unconfirmed/ada/" + gap + "(Edit Updated)",
+				"Gap/Unconfirmed//" + gap + "(Run Began, Run Rules, State Running)", "Gap/Unconfirmed/ada/" + gap + "(Edit Updated)",
 			}, f.journal.take())
 			time.Sleep(serverGap)
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -22,6 +23,7 @@ import (
 	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
@@ -30,8 +32,8 @@ import (
 const (
 	// answerTimeout is how long a write whose caller has gone still waits for the answer of the store.
 	answerTimeout = time.Second
-	// lookupTimeout limits the search for the run of a Unit.
-	lookupTimeout = time.Second
+	// fewUnits is the number of Units whose records take much less time than a write.
+	fewUnits = 8
 )
 
 // Stores opens stores that record their changes. They are below dry runs, admission and validation, so they see each stored change once,
@@ -39,6 +41,7 @@ const (
 type Stores struct {
 	generic.RESTOptionsGetter
 	Journal journal.Recorder
+	Index   *effective.Index
 	Clock   clock.PassiveClock
 	// IsServer reports whether a user is the server itself.
 	IsServer func(user.Info) bool
@@ -47,6 +50,8 @@ type Stores struct {
 	units   storage.Interface
 	unitKey func(runtime.Object) (string, error)
 	gaps    gaps
+	// copying has the goroutines that give records to many Units.
+	copying sync.WaitGroup
 }
 
 // GetRESTOptions implements generic.RESTOptionsGetter.
@@ -64,7 +69,10 @@ func (s *Stores) GetRESTOptions(resource schema.GroupResource, example runtime.O
 			s.units = opened
 			s.unitKey = keyOf
 		}
-		return store{opened, s}, destroy, nil
+		return store{opened, s}, func() {
+			s.copying.Wait()
+			destroy()
+		}, nil
 	}
 	return options, err
 }
@@ -181,24 +189,39 @@ func (w *write) end(result error) error {
 	s := w.stores
 	change := w.change
 	change.Time = s.Clock.Now()
-	change.RunOf = func(unit string) string { return s.runOf(w.ctx, change.Object().GetNamespace(), unit) }
+	namespace := change.Object().GetNamespace()
+	change.RunOf = func(unit string) string { return s.runOf(w.ctx, namespace, unit) }
+	change.Declarations = func(unit string) ([]*physical.ControlModule, []*physical.IOModule) {
+		return s.declarations(namespace, unit)
+	}
 	if caller, ok := request.UserFrom(w.request); ok && !s.IsServer(caller) {
 		change.Actor = records.Actor(caller.GetName())
 	}
-	var found []*physical.JournalRecord
-	if err := panics.Try(func() { found = records.Of(change) }); err != nil {
+	if err := panics.Try(func() { s.record(change, result == nil) }); err != nil {
 		klog.FromContext(w.request).Error(err, "A change has no records", "object", klog.KObj(change.Object()), "stack", panics.Stack(err))
 		s.recordGap(change, nil, err.Error())
-		return result
-	}
-	switch {
-	case len(found) == 0:
-	case result != nil:
-		s.recordGap(change, found, "the store did not confirm it")
-	default:
-		s.Journal.Record(found...)
 	}
 	return result
+}
+
+// record gives the journal the records of a change, or a gap if the store has not confirmed it.
+func (s *Stores) record(change records.Change, confirmed bool) {
+	found := records.Of(change)
+	if len(found) == 0 {
+		return
+	}
+	if !confirmed {
+		s.recordGap(change, found, "the store did not confirm it")
+		return
+	}
+	units := s.affectedUnits(change, found)
+	record := func() { s.Journal.Record(change.InUnits(found, units)...) }
+	// A fault must not wait for the records of many Units. A user does wait, and so cannot pile up work.
+	if change.Actor == "" && len(units) > fewUnits {
+		s.copying.Go(record)
+	} else {
+		record()
+	}
 }
 
 // refused reports whether the store has certainly not applied a write. That is not so if it is full: etcd applies the write that exceeds
@@ -206,16 +229,4 @@ func (w *write) end(result error) error {
 func refused(err error) bool {
 	return storage.IsExist(err) || storage.IsNotFound(err) || storage.IsConflict(err) || storage.IsInvalidObj(err) ||
 		errors.Is(err, rpctypes.ErrRequestTooLarge) || errors.Is(err, rpctypes.ErrTooManyRequests)
-}
-
-// runOf returns the id of the run of a Unit in the watch cache, or "".
-func (s *Stores) runOf(ctx context.Context, namespace, name string) string {
-	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
-	defer cancel()
-	unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
-	key, err := s.unitKey(unit)
-	if err != nil || s.units.Get(ctx, key, storage.GetOptions{ResourceVersion: "0"}, unit) != nil {
-		return ""
-	}
-	return records.For(unit).RunID
 }

@@ -44,6 +44,7 @@ type Change struct {
 }
 
 // Changes returns each changed value. It also lists the values inside a struct, list or map that was added or removed.
+// before is nil for a new value.
 func Changes(before, after any) []Change {
 	var found []Change
 	walker{toLeaves: true, changed: func(at place, a, b reflect.Value) {

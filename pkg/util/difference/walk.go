@@ -108,12 +108,14 @@ func (w walker) compareItem(at place, a, b reflect.Value) {
 
 // equal treats an absent value like the zero value.
 func equal(a, b reflect.Value) bool {
-	if !a.IsValid() && !b.IsValid() {
-		return true
+	if isZero(a) && isZero(b) {
+		return true // This is much faster, and most fields are not set.
 	}
 	zero := reflect.Zero(present(a, b).Type())
 	return equality.Semantic.DeepEqual(present(a, zero).Interface(), present(b, zero).Interface())
 }
+
+func isZero(value reflect.Value) bool { return !value.IsValid() || value.IsZero() }
 
 // present returns a, or b if a is absent.
 func present(a, b reflect.Value) reflect.Value {

@@ -59,10 +59,10 @@ func (s site) waitForRecord(t *testing.T, run, line string) (all report, found v
 // At night an alarm comes and goes, a setpoint and a limit change, an interlock holds the Unit, and an operator restarts it. In the morning
 // the report of the run has all of it, although the Unit no longer exists.
 //
-// Req
+// Req
 func TestJournalReportsTheNightOfARun(t *testing.T) {
 	t.Parallel()
-	const run = "2026/B-7"
+	const batch = "2026/B-7"
 	s := newSite(t)
 	d := newDevice(t, 1)
 	d.Unit(1).SetHolding(0, 50)
@@ -76,7 +76,7 @@ func TestJournalReportsTheNightOfARun(t *testing.T) {
 	s.ready(t, "mixing")
 	s.set(t, "mixing", "size", "500")
 
-	start := v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart, Reason: "order 12", BatchID: run}
+	start := v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandStart, Reason: "order 12", BatchID: batch}
 	attempts := 0
 	harness.Within(2*settleLimit).Until(t, func() string {
 		attempts++
@@ -86,10 +86,14 @@ func TestJournalReportsTheNightOfARun(t *testing.T) {
 		}
 		return ""
 	})
-	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitRunning)
+	run := s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitRunning).Status.Run.ID
 	repeated, err := s.units().Command(t.Context(), "mixing", &v1alpha1.UnitCommand{Spec: start}, metav1.CreateOptions{})
 	require.NoError(t, err)
 	assert.Equal(t, run, repeated.Status.RunID)
+	_, rules := s.waitForRecord(t, run, "Run Rules")
+	assert.Subset(t, rules.Changes, []v1alpha1.RecordChange{
+		{Field: "interlock overfill", To: "mixing/level is above 90"}, {Field: "hold value of mixing/speed", To: "0"},
+	})
 	_, parameters := s.waitForRecord(t, run, "Run Parameters")
 	assert.Equal(t, []v1alpha1.RecordChange{{Field: "mixing/size", To: "500"}}, parameters.Changes)
 
@@ -120,17 +124,18 @@ func TestJournalReportsTheNightOfARun(t *testing.T) {
 	s.run(t, "mixing", v1alpha1.CommandRestart)
 	require.NoError(t, s.command(t, "mixing", v1alpha1.CommandStop))
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitStopped)
+	// The run is finished, so the records from here on are not in its report.
 	require.NoError(t, s.override(t, "mixing", v1alpha1.CommandReset))
 	assert.Nil(t, s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitIdle).Status.Run)
 	require.NoError(t, s.units().Delete(t.Context(), "mixing", metav1.DeleteOptions{}))
 
-	all, _ := s.waitForRecord(t, run, "Run Ended")
+	all, _ := s.waitForRecord(t, run, "Run Ended Stopped")
 	assert.Equal(t, []string{
 		"Command START", "State Running", "Write Write mixing/speed", "Edit Updated",
 		"Hold Began Interlock(overfill)", "State Holding", "State Held",
 		"Command RESTART", "State Restarting", "State Running",
 		"Command STOP", "State Stopping", "State Stopped",
-		"Command RESET", "State Resetting", "State Idle",
 	}, all.lines(v1alpha1.RecordCommand, v1alpha1.RecordState, v1alpha1.RecordWrite, v1alpha1.RecordEdit, v1alpha1.RecordHold))
-	assert.Equal(t, []string{"Run Began", "Run Parameters", "Run Parameters", "Run Ended"}, all.lines(v1alpha1.RecordRun))
+	ofServer := slices.DeleteFunc(all.lines(v1alpha1.RecordRun), func(line string) bool { return line == "Run Result" })
+	assert.Equal(t, []string{"Run Began " + batch, "Run Rules", "Run Parameters", "Run Parameters", "Run Ended Stopped"}, ofServer)
 }

@@ -144,14 +144,14 @@ func TestNextShiftReadsRunAndAcknowledgesAlarm(t *testing.T) {
 	}
 	follow := []string{"journal", "mixing", "-o", "wide", "--cursor-file", filepath.Join(t.TempDir(), "cursor")}
 
-	s.runPlugin(t, 0, []string{"start", "mixing", "--run", "B-1"}, "run B-1 has begun")
-	awaitOutput("Run B-1 began", follow...)
+	s.runPlugin(t, 0, []string{"start", "mixing", "--batch", "B-1"}, " has begun")
+	awaitOutput("began for batch B-1", follow...)
 	d.Unit(1).SetHolding(0, 321)
 	awaitOutput("mixing.mixing.level.high", "alarm", "list", "mixing")
 	d.Unit(1).SetHolding(0, 215)
 	awaitOutput("mixing/level: above 300. Ended", "alarm", "list", "mixing", "-o", "wide")
 	s.runPlugin(t, 0, []string{"alarm", "acknowledge", "mixing.mixing.level.high", "--reason", "seen at 6"}, "acknowledged")
-	assert.NotContains(t, awaitOutput("Reason: seen at 6", follow...), "Run B-1 began", "the follower repeats records")
-	s.runPlugin(t, 0, []string{"journal", "--run", "B-1", "-o", "wide"}, "Run B-1\n", "START: Done", "Reason: seen at 6")
+	assert.NotContains(t, awaitOutput("Reason: seen at 6", follow...), "began for batch B-1", "the follower repeats records")
+	s.runPlugin(t, 0, []string{"journal", "--batch", "B-1", "-o", "wide"}, " B-1\n", "Rules:", "START: Done", "Reason: seen at 6")
 	s.runPlugin(t, 1, []string{"journal", "--run", "B-2"}, "has no run")
 }

@@ -21,7 +21,7 @@ function numberOf(parameter: Parameter, text: string) {
 // Review shows what a command does, and the problems that prevent it, before it is sent.
 export function Review({ unit, command, site }: { unit: UnitHead; command: AllowedCommand; site: string }) {
   const reason = useSignal('')
-  const run = useSignal('')
+  const batch = useSignal('')
   // typed has the text of each number that the user has changed.
   const typed = useSignal<Map<string, string>>(new Map())
   const title = useRef<HTMLHeadingElement>(null)
@@ -43,7 +43,7 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
       name: command.name,
       reason: reason.value,
       override,
-      run: run.value,
+      batch: batch.value,
       parameters: Object.fromEntries(set.map(([parameter, number]) => [parameter.name, number])),
       manualMinutes: command.manual ? Math.floor(numberOf(manualMinutes, textOf(manualMinutes))) : undefined,
     })
@@ -102,7 +102,7 @@ export function Review({ unit, command, site }: { unit: UnitHead; command: Allow
               />
             </label>
           ))}
-          {command.name === 'START' && <Field of={run} label="Batch id (optional)" most={64} />}
+          {command.name === 'START' && <Field of={batch} label="Batch id (optional)" most={64} />}
         </>
       )}
       {!refused && <Field of={reason} label="Reason (optional)" />}

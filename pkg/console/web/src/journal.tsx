@@ -1,11 +1,11 @@
 import { frame, head, order, row, showOlder } from './connection'
 import { List } from './list'
-import type { Entry, Filter, JournalHead } from './model'
+import type { Entry, Filter, JournalHead, RunFact } from './model'
 import { Priority } from './parts'
 import { route, to, toJournal } from './route'
 import { clock } from './text'
 
-const types = 'Alarm Approval Backup Bypass Command Credential Device Edit Export Gap Hold Machine Run State Write'.split(' ')
+const types = 'Alarm Approval Backup Bypass Command Credential Device Edit Export Gap Hold Interlock Machine Run State Step Stop Write'
 
 export function Journal() {
   const { site } = frame.value!
@@ -17,6 +17,7 @@ export function Journal() {
     <section class="panel">
       <h1>Journal</h1>
       <Filters key={JSON.stringify(filter)} of={filter} site={site} />
+      {journal.report && <Report of={journal.report} />}
       <JournalState of={journal} empty={!keys.length} />
       {keys.length > 0 && (
         <div class="record titles" aria-hidden="true">
@@ -45,6 +46,27 @@ export function Journal() {
   )
 }
 
+// Report shows the head of a run. Long parts are folded, so that the records stay in view.
+const Report = ({ of }: { of: RunFact[] }) => (
+  <dl class="facts" aria-label="Report of the run">
+    {of.map(({ name, lines }) => [
+      <dt>{name}</dt>,
+      <dd>
+        {lines.length === 1 ? (
+          lines
+        ) : (
+          <details open={lines.length <= 5}>
+            <summary>{lines.length} lines</summary>
+            {lines.map(line => (
+              <div>{line}</div>
+            ))}
+          </details>
+        )}
+      </dd>,
+    ])}
+  </dl>
+)
+
 // JournalState shows why a list has no records, or may lack some.
 export function JournalState({ of, empty }: { of: JournalHead; empty: boolean }) {
   if (of.problem)
@@ -70,6 +92,7 @@ function Filters({ of, site }: { of: Filter; site: string }) {
       type: text('type'),
       run: text('run'),
       user: text('user'),
+      batch: text('batch'),
       since: time('since'),
       before: time('before'),
     })
@@ -83,7 +106,7 @@ function Filters({ of, site }: { of: Filter; site: string }) {
         Type
         <select name="type">
           <option value="">all</option>
-          {types.map(type => (
+          {types.split(' ').map(type => (
             <option key={type} selected={type === of.type}>
               {type}
             </option>
@@ -92,6 +115,9 @@ function Filters({ of, site }: { of: Filter; site: string }) {
       </label>
       <label>
         Run <input type="text" name="run" defaultValue={of.run} />
+      </label>
+      <label>
+        Batch <input type="text" name="batch" defaultValue={of.batch} />
       </label>
       <label>
         User <input type="text" name="user" defaultValue={of.user} />

@@ -23,7 +23,7 @@ export interface Action {
     name: string
     reason?: string
     override?: boolean
-    run?: string
+    batch?: string
     parameters?: { [key: string]: number /* float64 */ }
     manualMinutes?: number /* int16 */
   }
@@ -221,6 +221,11 @@ export interface JournalHead {
   problem?: string
   older?: boolean
   full?: boolean
+  report?: RunFact[]
+}
+export interface RunFact {
+  name: string
+  lines: string[]
 }
 export interface History extends JournalHead {
   entries?: Entry[]
@@ -268,6 +273,7 @@ export interface Filter {
   type?: string
   run?: string
   user?: string
+  batch?: string
   since?: number /* int64 */
   before?: number /* int64 */
 }
@@ -555,6 +561,7 @@ export interface UnitHead extends UnitRow, SomeAlarms {
   unlistedBlockers?: number /* int */
   devices?: DeviceChain[]
   run?: string
+  batch?: string
   history: History
   keyValues?: string[]
   tagsCurrent: boolean

@@ -14,6 +14,7 @@ const read = () => {
     type: text('type'),
     run: text('run'),
     user: text('user'),
+    batch: text('batch'),
     since: time('since'),
     before: time('before'),
   }

@@ -37,7 +37,7 @@ export function Unit() {
           {unit.since ? <> for {since(unit.since)}</> : null}
           {unit.run && (
             <div class="long">
-              <a href={toJournal(site, { run: unit.run })}>Run {unit.run}</a>
+              <a href={toJournal(site, { run: unit.run })}>{unit.batch ? `Batch ${unit.batch}` : `Run ${unit.run}`}</a>
             </div>
           )}
         </Reserved>

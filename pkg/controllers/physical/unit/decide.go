@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
 // decision is the result of decide.
@@ -105,10 +106,13 @@ func (d *draft) setState(state isa88.State) {
 		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionRestored)
 	case isa88.Holding:
 		d.status.Overridden = nil
+	case isa88.Complete, isa88.Stopped, isa88.Aborted:
+		d.finishRun()
 	case isa88.Idle:
 		d.status.Hold = nil
 		d.status.Overridden = nil
 		d.status.Run = nil
+		meta.RemoveStatusCondition(&d.status.Conditions, records.ConditionRunFinished)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
 // beginsRun reports whether a command begins or continues a run.
@@ -24,8 +25,8 @@ func beginsRun(c v1alpha1.UnitCommandName) bool {
 // nextRun returns the run after a START or RESTART. Call it before the state changes.
 func (d *draft) nextRun(c *v1alpha1.UnitCommandRecord) *v1alpha1.UnitRun {
 	run := d.status.Run.DeepCopy()
-	if run == nil || c.Command == v1alpha1.CommandStart {
-		run = &v1alpha1.UnitRun{ID: cmp.Or(c.BatchID, d.newRunID(c)), StartedAt: d.now}
+	if c.Command == v1alpha1.CommandStart || records.OpenRun(d.unit) == "" {
+		run = &v1alpha1.UnitRun{ID: d.newRunID(), BatchID: c.BatchID, StartedAt: d.now}
 	}
 	run.Parameters = effective.RunParameters(d.unit, c)
 	run.Manual = nil
@@ -38,10 +39,17 @@ func (d *draft) nextRun(c *v1alpha1.UnitCommandRecord) *v1alpha1.UnitRun {
 	return run
 }
 
-// newRunID returns an id such as 20261227-201200-7f3a9c01. The suffix distinguishes Units that start in the same second.
-func (d *draft) newRunID(start *v1alpha1.UnitCommandRecord) string {
-	sum := sha256.Sum256([]byte(string(d.unit.UID) + start.ID))
-	return fmt.Sprintf("%s-%x", d.now.UTC().Format("20060102-150405"), sum[:4])
+// newRunID returns an id such as 20261227-201200-7f3a9c01b2e4. Each version of a Unit begins at most one run, and no user chooses it.
+func (d *draft) newRunID() string {
+	sum := sha256.Sum256([]byte(string(d.unit.UID) + d.unit.ResourceVersion))
+	return fmt.Sprintf("%s-%x", d.now.UTC().Format("20060102-150405"), sum[:6])
+}
+
+// finishRun sets the condition RunFinished. The state cannot show that: STOP, ABORT and RESET leave the last state of a run.
+func (d *draft) finishRun() {
+	if records.OpenRun(d.unit) != "" {
+		d.setCondition(records.ConditionRunFinished, metav1.ConditionTrue, string(d.status.State), "run "+d.status.Run.ID+" has ended")
+	}
 }
 
 func (d *draft) heldInReset() bool {

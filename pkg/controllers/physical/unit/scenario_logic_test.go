@@ -11,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
+	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
 // logicEvents returns the phrases for interlocks, sequences and completeWhen.
@@ -116,10 +117,12 @@ func logicExpectations() []phrase[expectationFunc] {
 			switch {
 			case run == nil:
 				return "run: none"
-			case regexp.MustCompile("^" + run.StartedAt.UTC().Format("20060102-150405") + "-[0-9a-f]{8}$").MatchString(run.ID):
-				return "run: created"
+			case !regexp.MustCompile("^" + run.StartedAt.UTC().Format("20060102-150405") + "-[0-9a-f]{12}$").MatchString(run.ID):
+				return "run: " + run.ID
+			case records.OpenRun(s.unit) == "":
+				return "run: finished"
 			}
-			return "run: " + run.ID
+			return "run: " + cmp.Or(run.BatchID, "created")
 		}},
 		{"tripped: TEXT", func(s *scene, _ []string) string {
 			var names []string

@@ -528,7 +528,7 @@ func scenarioEvents() []phrase[eventFunc] {
 
 		{"unknownHoldAfter: TIME", func(s *scene, args []string) { s.unit.Spec.UnknownHoldAfter.Duration = duration(args[0]) }},
 
-		{"START of run TEXT", func(s *scene, args []string) { s.send("START").BatchID = args[0] }},
+		{"START of batch TEXT", func(s *scene, args []string) { s.send("START").BatchID = args[0] }},
 		{"COMMAND with override", func(s *scene, args []string) { s.send(args[0]).Override = true }},
 		{"COMMAND sent TIME ago", func(s *scene, args []string) { s.send(args[0]).RequestedAt = at(s.now - duration(args[1])) }},
 		{"COMMAND", func(s *scene, args []string) { s.send(args[0]) }},

@@ -48,11 +48,14 @@ func (o *Outputs) recordResult(before *mode) {
 		return
 	}
 	finished := []v1alpha1.SequenceName{v1alpha1.SequenceStop, v1alpha1.SequenceAbort, v1alpha1.SequenceReset}
-	if m.desired.Run == nil || slices.Contains(finished, before.goal) || before.desired.State == isa88.Complete {
+	// A runtime that was out of contact can learn of the end when the run is already finished.
+	run := cmp.Or(m.desired.OpenRun(), before.desired.OpenRun())
+	if run == "" || slices.Contains(finished, before.goal) || before.desired.State == isa88.Complete {
 		return
 	}
 	event := runtimeapi.Event{
 		Type: v1alpha1.RecordRun, Action: v1alpha1.ActionResult, Outcome: string(isa88.HoldOf(m.observedState())), Message: m.whyEnding(),
+		RunID: run,
 	}
 	for _, tag := range o.options.Store.List(m.keyTags) {
 		change := v1alpha1.RecordChange{Field: tag.Key().Path(), To: "no value"}

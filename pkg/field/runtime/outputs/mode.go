@@ -213,7 +213,7 @@ func (o *Outputs) update(change func(*mode)) {
 	m.schedule(&before, now)
 	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
 	o.options.SetRunning(desired.State == isa88.Running)
-	o.options.Events.Observe(m.isActive() && m.config.Hash != "", m.switchedOver, ptr.Deref(desired.Run, v1alpha1.UnitRun{}).ID)
+	o.options.Events.Observe(m.isActive() && m.config.Hash != "", m.switchedOver, desired.OpenRun())
 	o.recordResult(&before)
 	m.skipped = map[runtimeapi.TagKey]bool{}
 	for _, key := range desired.Skipped {

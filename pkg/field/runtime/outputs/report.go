@@ -193,11 +193,11 @@ type Standing struct {
 	IsActiveRuntime, Fencing bool
 	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
 	SafeState string
-	// Cause is the first cause of the hold while the Unit is Holding or Held. RunID is the id of its run. Both may be empty.
-	Cause      runtimeapi.HoldCause
-	RunID      string
-	Manual     bool
-	Parameters []v1alpha1.ParameterValue
+	// Cause is the first cause of the hold while the Unit is Holding or Held. RunID and BatchID name its run. All may be empty.
+	Cause          runtimeapi.HoldCause
+	RunID, BatchID string
+	Manual         bool
+	Parameters     []v1alpha1.ParameterValue
 	// StopFailed is true while a failed stop is latched.
 	StopFailed, HasSafeWhen bool
 }
@@ -224,6 +224,7 @@ func (o *Outputs) Standing() Standing {
 	}
 	if run := m.desired.Run; run != nil {
 		s.RunID = run.ID
+		s.BatchID = run.BatchID
 		s.Manual = run.Manual != nil
 		s.Parameters = run.Parameters
 	}

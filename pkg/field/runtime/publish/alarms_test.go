@@ -98,11 +98,12 @@ func TestCauseAndRunArePublished(t *testing.T) {
 		s.setUnit(func(u *Unit) {
 			u.State = isa88.Held
 			u.Cause = runtimeapi.HoldCause{Cause: v1alpha1.HoldCauseDevice, Object: "press", Message: "press is Fault"}
-			u.RunID = "batch-7"
+			u.RunID = "run-1"
+			u.BatchID = "batch-7"
 		})
 		after(time.Second)
 		for name, want := range map[string]string{
-			"HoldCause": "Device", "HoldObject": "press", "HoldMessage": "press is Fault", "RunID": "batch-7",
+			"HoldCause": "Device", "HoldObject": "press", "HoldMessage": "press is Fault", "RunID": "run-1", "BatchID": "batch-7",
 		} {
 			assert.Equal(t, want+" Good", s.history.Current(name))
 		}
@@ -110,7 +111,7 @@ func TestCauseAndRunArePublished(t *testing.T) {
 			assert.Contains(
 				t,
 				s.consumer.State(),
-				`"hold":{"cause":"Device","object":"press","message":"press is Fault"},"runID":"batch-7"`,
+				`"hold":{"cause":"Device","object":"press","message":"press is Fault"},"runID":"run-1","batchID":"batch-7"`,
 			)
 		}
 	})

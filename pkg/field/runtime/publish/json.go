@@ -156,6 +156,9 @@ func (f *plainJSON) publishState() error {
 	if run := samples[runPlace].Text; run != "" {
 		b = appendJSONString(append(b, `,"runID":`...), run)
 	}
+	if batch := samples[batchPlace].Text; batch != "" {
+		b = appendJSONString(append(b, `,"batchID":`...), batch)
+	}
 	if parameters := samples[parametersPlace].Text; parameters != "" {
 		b = append(append(b, `,"parameters":`...), parameters...)
 	}

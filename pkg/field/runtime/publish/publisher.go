@@ -42,9 +42,9 @@ type Unit struct {
 	IsActiveRuntime, Fencing bool
 	// SafeState is True, False or Unknown while the Unit holds, and otherwise empty.
 	SafeState string
-	// Cause is the first cause of the hold while the Unit is Holding or Held. RunID is the id of its run. Both may be empty.
-	Cause runtimeapi.HoldCause
-	RunID string
+	// Cause is the first cause of the hold while the Unit is Holding or Held. RunID and BatchID name its run. All may be empty.
+	Cause          runtimeapi.HoldCause
+	RunID, BatchID string
 	// Manual is true in a manual run. Parameters are those of the run.
 	Manual     bool
 	Parameters []v1alpha1.ParameterValue

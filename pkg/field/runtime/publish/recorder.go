@@ -172,6 +172,7 @@ func (r *recorder) recordUnit(u Unit) {
 	noteText(causeObjectPlace, u.Cause.Object)
 	noteText(causeMessagePlace, u.Cause.Message)
 	noteText(runPlace, u.RunID)
+	noteText(batchPlace, u.BatchID)
 	noteText(modePlace, u.mode())
 	noteText(parametersPlace, parametersAsJSON(u.Parameters))
 	r.note(statePlace, &state)

@@ -105,6 +105,7 @@ const (
 	causeObjectPlace
 	causeMessagePlace
 	runPlace
+	batchPlace
 	modePlace
 	parametersPlace
 	stopFailedPlace
@@ -152,6 +153,7 @@ func unitLayout() *layout {
 	l.add("", metric{name: "HoldObject", declared: typeString})
 	l.add("", metric{name: "HoldMessage", declared: typeString})
 	l.add("", metric{name: "RunID", declared: typeString})
+	l.add("", metric{name: "BatchID", declared: typeString})
 	l.add("", metric{name: "Mode", declared: typeString})
 	l.add("", metric{name: "Parameters", declared: typeString})
 	l.add("", metric{name: "StopFailed", declared: typeBoolean})

@@ -40,6 +40,8 @@ type DesiredState struct {
 	Steps StepPolicy `json:"steps,omitempty"`
 	// Run is the Unit's run, or nil.
 	Run *v1alpha1.UnitRun `json:"run,omitempty"`
+	// RunFinished is true if Run has reached Complete, Stopped or Aborted. Later events do not belong to it.
+	RunFinished bool `json:"runFinished,omitempty"`
 	// Check is a START or RESTART that waits for ReportedState.Permissive, or nil.
 	Check *Check `json:"check,omitempty"`
 	// Bypasses has the end of the bypass of each bypassed interlock.
@@ -128,6 +130,14 @@ func (d *DesiredState) Manual() *v1alpha1.ManualRun {
 		return nil
 	}
 	return d.Run.Manual
+}
+
+// OpenRun returns the id of the run, or "" if there is none or it is finished.
+func (d *DesiredState) OpenRun() string {
+	if d.Run == nil || d.RunFinished {
+		return ""
+	}
+	return d.Run.ID
 }
 
 // StepsDown reports whether the pod was the active runtime in the previous desired state and no longer is.

@@ -1,0 +1,128 @@
+package client
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/utils/ptr"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// BatchSelectors select the first record of each run of a batch.
+func BatchSelectors(batch string) fields.Set {
+	return fields.Set{physical.RecordKindField: "Batch", physical.RecordNameField: batch}
+}
+
+// SortRecords sorts records by the time at which they occurred. The journal stores the events of equipment later than other records.
+func SortRecords(records []physical.JournalRecord) {
+	slices.SortStableFunc(records, func(a, b physical.JournalRecord) int { return a.OccurredAt.Compare(b.OccurredAt.Time) })
+}
+
+// RunReport is the head of the report of a run.
+type RunReport struct {
+	// last has the last record of each action of the type Run.
+	last        map[string]physical.JournalRecord
+	rules, gaps []physical.JournalRecord
+	// first is the earliest record of any type.
+	first  *physical.JournalRecord
+	manual bool
+}
+
+// RunFact is a named part of a RunReport. Its lines have no control characters.
+type RunFact struct {
+	Name  string
+	Lines []string
+}
+
+// NewRunReport returns the report for the sorted records of a run, or nil if they are all gaps. It needs those of the type Run.
+func NewRunReport(records []physical.JournalRecord) *RunReport {
+	r := &RunReport{last: map[string]physical.JournalRecord{}}
+	for _, record := range records {
+		switch {
+		case record.Type == physical.RecordGap:
+			r.gaps = append(r.gaps, record)
+			continue
+		case record.Type != physical.RecordRun:
+		case record.Action == physical.ActionRules:
+			r.rules = append(r.rules, record)
+		default:
+			r.last[record.Action] = record
+			r.manual = r.manual || (record.Action == physical.ActionParameters && record.Subject == physical.ReasonManual)
+		}
+		r.first = cmp.Or(r.first, &record)
+	}
+	if r.first == nil {
+		return nil
+	}
+	return r
+}
+
+// Excludes reports whether a record is a gap that cannot hide records of the run. The selector of a run matches all gaps.
+func (r *RunReport) Excludes(record physical.JournalRecord) bool {
+	if record.Type != physical.RecordGap {
+		return false
+	}
+	ended, hasEnded := r.last[physical.ActionEnded]
+	before := ptr.Deref(record.Until, record.OccurredAt).Time.Before(r.first.OccurredAt.Time)
+	after := hasEnded && record.OccurredAt.After(ended.OccurredAt.Time)
+	otherUnit := record.Unit != "" && record.Unit != r.first.Unit
+	otherNamespace := record.Namespace != "" && record.Namespace != r.first.Namespace
+	return before || after || otherUnit || otherNamespace
+}
+
+// Facts returns what the journal has about the run. Times have the zone.
+func (r *RunReport) Facts(zone *time.Location) []RunFact {
+	var facts []RunFact
+	add := func(name string, lines ...string) {
+		if lines = slices.DeleteFunc(lines, func(line string) bool { return line == "" }); len(lines) == 0 {
+			return
+		}
+		for i := range lines {
+			lines[i] = Clean(lines[i])
+		}
+		facts = append(facts, RunFact{name, lines})
+	}
+	at := func(record physical.JournalRecord) string { return record.OccurredAt.In(zone).Format(RecordTimeFormat) }
+
+	began, hasBegun := r.last[physical.ActionBegan]
+	add("Run", r.first.RunID)
+	add("Batch", began.Subject)
+	add("Unit", r.first.Unit)
+	add("Namespace", r.first.Namespace)
+	if hasBegun {
+		add("Began", join(" by ", at(began), began.Actor))
+	} else {
+		add("Began", "not in the journal")
+	}
+	if ended, hasEnded := r.last[physical.ActionEnded]; hasEnded {
+		add("Ended", join(" ", at(ended), parentheses(ended.Subject)))
+	}
+	if result, found := r.last[physical.ActionResult]; found {
+		add("Result", join(": ", result.Outcome+" at "+at(result), result.Message))
+		add("Key values", RecordChanges(&result))
+	}
+	if r.manual {
+		add("Mode", "MANUAL, at least in part")
+	}
+	parameters := r.last[physical.ActionParameters]
+	add("Parameters", RecordChanges(&parameters))
+	var gaps, rules []string
+	for _, gap := range r.gaps {
+		if !r.Excludes(gap) {
+			gaps = append(gaps, at(gap)+" "+DescribeRecord(&gap, zone))
+		}
+	}
+	add("Gaps", gaps...)
+	omitted := ""
+	for _, record := range r.rules {
+		for _, rule := range record.Changes {
+			rules = append(rules, rule.Field+": "+rule.To)
+		}
+		omitted = record.Message
+	}
+	add("Rules", append(rules, omitted)...)
+	return facts
+}

@@ -1,0 +1,119 @@
+package records
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/difference"
+)
+
+// ConditionRunFinished is True from the time at which a run reaches Complete, Stopped or Aborted, for as long as status.run has that run.
+const ConditionRunFinished = "RunFinished"
+
+// OpenRun returns the id of a Unit's run, or "" if it has none or that is finished.
+func OpenRun(unit *physical.Unit) string {
+	if unit.Status.Run == nil || meta.IsStatusConditionTrue(unit.Status.Conditions, ConditionRunFinished) {
+		return ""
+	}
+	return unit.Status.Run.ID
+}
+
+// runBegins returns the first records of a run.
+func (c Change) runBegins(unit *physical.Unit, command *physical.UnitCommandRecord) []*record {
+	began := &record{
+		Type: physical.RecordRun, Action: physical.ActionBegan, Subject: unit.Status.Run.BatchID,
+		Actor: command.Actor, Reason: command.Reason, CorrelationID: command.ID,
+	}
+	if began.Subject != "" {
+		// So the selectors of the object find the runs of a batch.
+		began.Object = &physical.RecordObject{Kind: "Batch", Name: began.Subject}
+	}
+	// The actor makes the rules count for the budget of the user.
+	rules := &record{
+		Type: physical.RecordRun, Action: physical.ActionRules, Actor: command.Actor, CorrelationID: command.ID, Changes: c.rules(unit),
+	}
+	keepChanges(rules, maxListed)
+	return []*record{began, rules}
+}
+
+// rules returns the rules in force, each with a name and a sentence. A large Unit has most of its rules at the end.
+func (c Change) rules(unit *physical.Unit) []physical.RecordChange {
+	var rules []physical.RecordChange
+	add := func(name, text string) { rules = append(rules, physical.RecordChange{Field: name, To: text}) }
+	spec := &unit.Spec
+	for _, interlock := range spec.Interlocks {
+		add("interlock "+interlock.Name, describeInterlock(&interlock, c.Time))
+	}
+	if spec.CompleteWhen != nil {
+		add("complete when", spec.CompleteWhen.Describe())
+	}
+	for _, condition := range spec.SafeWhen {
+		add("safe when", condition.Describe())
+	}
+	if spec.SafeWithin != nil {
+		add("safe within", spec.SafeWithin.Duration.String())
+	}
+	if spec.UnknownHoldAfter != nil {
+		add("hold for an Unknown device", "after "+spec.UnknownHoldAfter.Duration.String())
+	}
+	controlModules, modules := c.Declarations(unit.Name)
+	for _, module := range modules {
+		if out := module.Spec.OutOfService; module.Spec.OutOfServiceAt(c.Time) {
+			add("device "+module.Name, "out of service "+describeBypass((*physical.InterlockBypass)(out)))
+		}
+	}
+	for _, name := range physical.SequenceNames() {
+		for i, step := range spec.Sequences.Declared(name) {
+			add(fmt.Sprintf("%s step %d", name, i+1), step.Describe())
+		}
+	}
+	for _, controlModule := range controlModules {
+		for i := range controlModule.Spec.Tags {
+			tag := &controlModule.Spec.Tags[i]
+			if tag.HoldValue != nil {
+				add("hold value of "+controlModule.Name+"/"+tag.Name, *tag.HoldValue)
+			}
+			if tag.Alarm != nil {
+				add("alarm of "+controlModule.Name+"/"+tag.Name, describeAlarm(tag.Alarm))
+			}
+		}
+	}
+	return rules
+}
+
+func describeInterlock(interlock *physical.Interlock, now time.Time) string {
+	text := interlock.Describe()
+	if interlock.Armed == physical.ArmedRunning {
+		text += "; only while Running"
+	}
+	if len(interlock.Allows) > 0 {
+		text += "; a manual run may write " + strings.Join(interlock.Allows, ", ")
+	}
+	if interlock.Manual == physical.ManualIgnore {
+		text += "; ignored in a manual run"
+	}
+	if interlock.BypassedAt(now) {
+		text += "; BYPASSED " + describeBypass(interlock.Bypass)
+	}
+	return text
+}
+
+func describeBypass(bypass *physical.InterlockBypass) string {
+	return fmt.Sprintf("until %s (%s)", bypass.Until.UTC().Format(time.RFC3339), bypass.Reason)
+}
+
+// describeAlarm returns the settings of an alarm without its texts, such as "high 80, delay 10s, priority Low".
+func describeAlarm(alarm *physical.TagAlarm) string {
+	var settings []string
+	for _, setting := range difference.Changes(nil, *alarm) {
+		if _, name, _ := strings.Cut(setting.Member, "."); !slices.Contains([]string{"summary", "instruction", "delay"}, name) {
+			settings = append(settings, setting.Path+" "+setting.To)
+		}
+	}
+	return strings.Join(append(settings, "delay "+alarm.EffectiveDelay().String()), ", ")
+}

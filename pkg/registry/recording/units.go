@@ -1,0 +1,69 @@
+package recording
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apiserver/pkg/storage"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/journal/records"
+)
+
+// lookupTimeout limits the search for the run of a Unit.
+const lookupTimeout = time.Second
+
+// affectedUnits returns the sorted names of the Units that a change of another object affects. found has its records, an edit first.
+func (s *Stores) affectedUnits(change records.Change, found []*physical.JournalRecord) []string {
+	if found[0].Action == physical.ActionDeleted {
+		change.New = nil // A finalizer may keep the object.
+	}
+	var names []string
+	switch object := change.Object().(type) {
+	case *physical.ControlModule:
+		names = []string{object.Spec.UnitRef.Name}
+		if old, ok := change.Old.(*physical.ControlModule); ok {
+			names = append(names, old.Spec.UnitRef.Name)
+		}
+	case *physical.IOModule, *physical.DeviceProfile, *physical.Controller:
+		if found[0].Type == physical.RecordEdit {
+			names = slices.Collect(maps.Keys(s.Index.EffectsOf(change.Old, change.New)))
+		}
+		// Only an IOModule has other records: its state, and its time out of service.
+		if found[len(found)-1].Type != physical.RecordEdit {
+			for _, unit := range s.Index.UnitsOf(types.NamespacedName{Namespace: object.GetNamespace(), Name: object.GetName()}) {
+				names = append(names, unit.Name)
+			}
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// declarations returns the ControlModules of a Unit, and the IOModules that they use.
+func (s *Stores) declarations(namespace, name string) ([]*physical.ControlModule, []*physical.IOModule) {
+	unit := types.NamespacedName{Namespace: namespace, Name: name}
+	var modules []*physical.IOModule
+	for _, required := range s.Index.ModulesOf(unit) {
+		if module := s.Index.Module(types.NamespacedName{Namespace: namespace, Name: required}); module != nil {
+			modules = append(modules, module)
+		}
+	}
+	return s.Index.ControlModulesOf(unit), modules
+}
+
+// runOf returns the id of the open run of a Unit in the watch cache, or "". The request may have ended.
+func (s *Stores) runOf(request context.Context, namespace, name string) string {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(request), lookupTimeout)
+	defer cancel()
+	unit := &physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
+	key, err := s.unitKey(unit)
+	if err != nil || s.units.Get(ctx, key, storage.GetOptions{ResourceVersion: "0"}, unit) != nil {
+		return ""
+	}
+	return records.OpenRun(unit)
+}

@@ -50,7 +50,9 @@ func (j *Journal) CheckBudget(namespace, user string) error {
 	return nil
 }
 
-func (a *account) overdrawn() time.Duration { return time.Until(a.spaceUntil) - fillTime/userParts }
+func (a *account) overdrawn() time.Duration {
+	return time.Until(a.spaceUntil.Add(-fillTime / userParts))
+}
 
 // spaceOf returns the bytes that a namespace can have without losing records: its own and the free ones, and at least an equal share.
 func (u Usage) spaceOf(namespace string) int64 {

@@ -122,7 +122,7 @@ func TestFloodTakesNoRoomOfOthersInTheQueue(t *testing.T) {
 	for j.CheckBudget("north", "eve") == nil {
 		j.Record(requestOf("eve", records.OutcomeDone, ""))
 	}
-	assert.Less(t, j.queue.length(), 20)
+	assert.InDelta(t, 100/userParts, j.queue.length(), 2)
 	j.health.Err = errors.New("away")
 	require.NoError(t, j.CheckBudget("north", "eve"))
 	for range 200 {

@@ -57,8 +57,8 @@ func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored m
 			p.markHandled()
 			switch status := p.refresh(); {
 			case p.ended(), reflect.DeepEqual(status, p.stored.Status):
-			case starting > 0 && status.ConsequenceCount < p.stored.Status.ConsequenceCount:
-				// A new leader finds the consequences again. That must not ask for a new acknowledgement.
+			case starting > 0 && isMilder(&status, &p.stored.Status):
+				// A new leader finds consequences and Units again. That must not ask for a new acknowledgement.
 				s.recheckIn(starting)
 			default:
 				add(change{source: p.source, stored: p.stored, status: &status})
@@ -82,6 +82,10 @@ func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored m
 	}
 	slices.SortStableFunc(changes, func(a, b change) int { return a.rank() - b.rank() })
 	return changes
+}
+
+func isMilder(a, b *v1alpha1.AlarmStatus) bool {
+	return a.ConsequenceCount < b.ConsequenceCount || a.Priority.Rank() > b.Priority.Rank()
 }
 
 // markHandled records that a stored Alarm shows the problem, and stands for its consequences.

@@ -136,7 +136,7 @@ func (s *survey) deviceFinding(module *v1alpha1.IOModule, explanation explain.Ex
 	// The Units of an IOModule and their states change without an event of the IOModule.
 	s.recheckIn(settle)
 	units := s.Index.UnitsOf(types.NamespacedName{Namespace: s.namespace, Name: module.Name})
-	if slices.ContainsFunc(units, func(key types.NamespacedName) bool { return inUse(s.Units.ByKey(key)) }) {
+	if slices.ContainsFunc(units, func(key types.NamespacedName) bool { return inRun(s.Units.ByKey(key)) }) {
 		f.priority = v1alpha1.AlarmMedium
 	}
 	return f

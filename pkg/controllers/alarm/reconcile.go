@@ -132,11 +132,12 @@ func versionOf(alarm *v1alpha1.Alarm) string {
 	return alarm.ResourceVersion
 }
 
-// apply makes one batch of writes, until a Unit needs the store. It returns the number of attempts. A refused write stops no other kind.
+// apply makes one batch of writes, until a Unit needs the store. It returns the number of attempts. Refused creations use only half
+// of the batch, so that the Alarms that exist still change.
 func (c *Controller) apply(ctx context.Context, n *namespace, changes []change) (attempts int, failed error) {
-	refused := false
+	refused := 0
 	for _, next := range changes {
-		if refused && next.stored == nil && !exempt(next.source) {
+		if refused >= writesPerBatch/2 && next.stored == nil && !exempt(next.source) {
 			continue
 		}
 		// A consequence loses its Alarm only after its cause has one, so that the operator always sees one of them.
@@ -161,7 +162,7 @@ func (c *Controller) apply(ctx context.Context, n *namespace, changes []change) 
 			clear(n.tracks)
 			return attempts, failed
 		default:
-			refused = refused || next.stored == nil
+			refused++
 			failed = cmp.Or(failed, fmt.Errorf("store Alarm %s: %w", name, err))
 		}
 		attempts++

@@ -54,7 +54,7 @@ func TestCauseShowsItsConsequencesAndTheirPriority(t *testing.T) {
 		assert.Equal(t, v1alpha1.AlarmMedium, p.alarm(device).Status.Priority)
 		assert.Equal(t, 1, p.listed(), "the consequence is dismissed")
 		p.act(device, acknowledge)
-		p.changeUnit(func(s *v1alpha1.UnitStatus) { s.State = v1alpha1.UnitIdle })
+		p.changeUnit(func(s *v1alpha1.UnitStatus) { s.State = v1alpha1.UnitResetting })
 		p.wait(settle)
 		assert.Equal(t, v1alpha1.AlarmLow, p.alarm(device).Status.Priority)
 		assert.Equal(t, "Acknowledged", shownAs(p.alarm(device)))

@@ -42,8 +42,13 @@ func stateOf(unit *v1alpha1.Unit) isa88.State {
 	return isa88.State(cmp.Or(unit.Status.State, v1alpha1.UnitIdle))
 }
 
-// inUse reports whether a Unit, which may be nil, is not at rest.
-func inUse(unit *v1alpha1.Unit) bool { return unit != nil && isa88.Active(stateOf(unit)) }
+// inUse reports whether a Unit is not at rest.
+func inUse(unit *v1alpha1.Unit) bool { return isa88.Active(stateOf(unit)) }
+
+// inRun reports whether a Unit, which may be nil, raises the priority of alarms. RESET must not ask for a new acknowledgement.
+func inRun(unit *v1alpha1.Unit) bool {
+	return unit != nil && inUse(unit) && stateOf(unit) != isa88.Resetting
+}
 
 func runOf(unit *v1alpha1.Unit) string {
 	if unit.Status.Run == nil {
@@ -105,7 +110,7 @@ func (s *survey) addSequence(unit *v1alpha1.Unit) {
 
 func (s *survey) addBypasses(unit *v1alpha1.Unit) {
 	priority := v1alpha1.AlarmLow
-	if inUse(unit) {
+	if inRun(unit) {
 		priority = v1alpha1.AlarmMedium
 	}
 	for _, i := range unit.Spec.Interlocks {

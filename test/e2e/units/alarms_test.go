@@ -105,8 +105,8 @@ func TestAlarmsWaitForTheOperator(t *testing.T) {
 	raised := waitFor(count, v1alpha1.AlarmUnacknowledged)
 	first := raised[0]
 	assert.Equal(t, "mixing.mixing.level0.high", first.Name)
-	assert.Equal(t, "above 80 %", first.Status.Summary)
-	assert.Equal(t, "Level of the tank", first.Status.Details)
+	assert.Equal(t, "Level of the tank is above 80 %", first.Status.Summary)
+	assert.Contains(t, first.Status.Details, "mixing/level0")
 	waitForEvents(t, s.name, "mixing", "Warning", "AlarmBegan")
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)
@@ -160,7 +160,7 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	began := alarms.FirstSince(t, left, settleLimit, "an alarm", (*v1alpha1.Alarm).Active)
 	alarm := began.Object.Status
 	assert.Equal(t, "mixing/temperature", began.Object.Spec.Tag)
-	assert.Equal(t, "above 300 °C", alarm.Summary)
+	assert.Equal(t, "mixing/temperature is above 300 °C", alarm.Summary)
 	assert.Equal(t, v1alpha1.AlarmHigh, alarm.Priority)
 	assert.Equal(t, "Close valve V7.", alarm.Instruction)
 	require.NotNil(t, alarm.RaisedAt)
@@ -198,4 +198,47 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	assert.Equal(t, v1alpha1.AlarmReturned, ended.Object.Status.State)
 	// The new program has measured the value inside the limits for the delay. Before, it could not end the alarm.
 	assert.GreaterOrEqual(t, ended.At.Sub(killed), tag.Alarm.Delay.Duration)
+}
+
+// A device with alarms on all its tags and with interlocks fails. Only the device, the hold and NOT SAFE appear, also after the repair.
+//
+// Req: R-07
+func TestPulledCableRaisesThreeAlarms(t *testing.T) {
+	t.Parallel()
+	const count = 20
+	s := newSite(t)
+	d := newDevice(t, 1)
+	s.addModule(t, "plc", d, 1)
+	tags := []v1alpha1.Tag{outputTag("speed", "plc", speed, "0")}
+	var spec v1alpha1.UnitSpec
+	for i := range count {
+		level := readOnlyTag(fmt.Sprint("level", i), "plc", temperature)
+		level.Alarm = &v1alpha1.TagAlarm{High: new(1000.), Delay: &metav1.Duration{}, Instruction: "Close valve V7."}
+		tags = append(tags, level)
+		if i < 6 {
+			condition := v1alpha1.TagCondition{Tag: "mixing/" + level.Name, Above: new(2000.)}
+			spec.Interlocks = append(spec.Interlocks, v1alpha1.Interlock{Name: level.Name, TagCondition: condition})
+		}
+	}
+	s.addUnit(t, "mixing", spec, tags...)
+	s.ready(t, "mixing")
+	s.run(t, "mixing", v1alpha1.CommandStart)
+
+	d.Blackhole(true)
+	s.waitForAlarm(t, "mixing.held", v1alpha1.AlarmUnacknowledged)
+	s.waitForAlarm(t, "mixing.not-safe", v1alpha1.AlarmUnacknowledged)
+	harness.Within(settleLimit).For(t, "the device has its consequences", func() bool {
+		return s.waitForAlarm(t, "plc.not-online", v1alpha1.AlarmUnacknowledged).Status.ConsequenceCount >= count
+	})
+	_, err := s.alarms().Shelve(t.Context(), "mixing.not-safe", &v1alpha1.AlarmShelveRequest{
+		Spec: v1alpha1.AlarmShelveRequestSpec{Duration: &metav1.Duration{Duration: time.Hour}, Reason: "repair"},
+	}, metav1.CreateOptions{})
+	assert.True(t, apierrors.IsBadRequest(err), "%v", err)
+
+	d.Blackhole(false)
+	s.waitForAlarm(t, "plc.not-online", v1alpha1.AlarmReturned)
+	s.waitForAlarm(t, "mixing.not-safe", v1alpha1.AlarmReturned)
+	list, err := s.alarms().List(t.Context(), metav1.ListOptions{})
+	require.NoError(t, err)
+	assert.Len(t, list.Items, 3)
 }

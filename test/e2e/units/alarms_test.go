@@ -148,7 +148,8 @@ func TestAlarmOutlivesRestartOfRuntime(t *testing.T) {
 	tag := readOnlyTag("temperature", "tank", temperature)
 	tag.EngineeringUnit = "°C"
 	tag.Alarm = &v1alpha1.TagAlarm{
-		High: ptr.To(300.), Delay: &metav1.Duration{Duration: 3 * time.Second}, Priority: v1alpha1.AlarmHigh, Instruction: "Close valve V7.",
+		High: ptr.To(300.), Delay: &metav1.Duration{Duration: 3 * time.Second}, Priority: v1alpha1.AlarmHigh,
+		Instruction: "Close valve V7.",
 	}
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{KeyValues: []string{"mixing/temperature"}}, tag)
 	s.ready(t, "mixing")

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -113,6 +114,28 @@ func TestUserCannotFillTheJournalQuickly(t *testing.T) {
 		time.Sleep(fillTime)
 		drain(j)
 		assert.Empty(t, j.queue.accounts)
+	})
+}
+
+// acceptingStore is a database that accepts all records.
+type acceptingStore struct{ Store }
+
+func (acceptingStore) Append(context.Context, Batch) (int64, error) { return 1, nil }
+
+// Req: I-15, R-07
+func TestRuntimesCannotFillTheJournalQuickly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := newUnstarted()
+		j.options.Store = acceptingStore{}
+		event := requestOf("", "", strings.Repeat("x", maxMessageBytes))
+		for bytes := 0; j.Store(t.Context(), event) == nil; bytes += event.Size() {
+			require.Less(t, bytes, testLimitBytes/4)
+		}
+		other := event.DeepCopy()
+		other.Namespace = "south"
+		assert.NoError(t, j.Store(t.Context(), other))
+		time.Sleep(time.Hour)
+		assert.NoError(t, j.Store(t.Context(), event))
 	})
 }
 

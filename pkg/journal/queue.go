@@ -77,20 +77,26 @@ func (q *queue) add(record *v1alpha1.JournalRecord, user string, usage Usage) (d
 	if q.closed {
 		return 1
 	}
-	if q.accounts[entry.sender] == nil {
-		q.accounts[entry.sender] = &account{counting: map[v1alpha1.RecordType]*waitingEntry{}}
-	}
-	if user != "" && !q.accounts[entry.sender].charge(entry, usage.spaceOf(record.Namespace)) {
+	a := q.accountOf(entry.sender)
+	if user != "" && !a.charge(entry, usage.spaceOf(record.Namespace)) {
 		return 0
 	}
 	q.waiting = append(q.waiting, entry)
 	q.bytes += entry.bytes
-	q.accounts[entry.sender].queuedBytes += entry.bytes
+	a.queuedBytes += entry.bytes
 	for q.bytes > q.limitBytes {
 		q.dropNewest(q.largestSender())
 		dropped++
 	}
 	return dropped
+}
+
+// accountOf returns the account of a sender, which may be new. The caller holds the lock.
+func (q *queue) accountOf(from sender) *account {
+	if q.accounts[from] == nil {
+		q.accounts[from] = &account{counting: map[v1alpha1.RecordType]*waitingEntry{}}
+	}
+	return q.accounts[from]
 }
 
 // resolve looks for the UID of an entry's namespace, and reports whether the entry is complete.

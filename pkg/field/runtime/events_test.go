@@ -38,8 +38,8 @@ func (s *site) takeEvents() (lines []string, all []runtimeapi.Event) {
 // Req: R-07
 func TestRunIsRecordedWithoutTheServer(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
-		logic := `"completeWhen":{"tag":"m/flow","above":7},"sequences":{"start":[` + write("command", "2") + `],"stop":` + closeGently + `}`
-		plc := s.equip(logic, time.Second)
+		sequences := `"sequences":{"start":[` + write("command", "2") + `],"stop":` + closeGently + `}`
+		plc := s.equip(`"completeWhen":{"tag":"m/flow","above":7},`+sequences, time.Second)
 		s.next(isa88.Starting, withRunID)
 		after(time.Minute)
 		plc.set("flow", uint16(8))

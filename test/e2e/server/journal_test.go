@@ -287,7 +287,10 @@ func (f *follower) during(t *testing.T, name string, rule gapRule, fault func(*t
 	}
 }
 
-func isGap(record v1alpha1.JournalRecord) bool { return record.Type == v1alpha1.RecordGap }
+// isGap leaves out the gaps of runtimes. They excuse no lost request.
+func isGap(record v1alpha1.JournalRecord) bool {
+	return record.Type == v1alpha1.RecordGap && record.Action != v1alpha1.ActionUnobserved
+}
 
 // brokenPromise returns "" if each confirmed request is in the journal once, or within a recorded gap.
 func brokenPromise(requests []acknowledgement, records []v1alpha1.JournalRecord) string {

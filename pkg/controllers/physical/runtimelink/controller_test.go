@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	k8sruntime "k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes/fake"
@@ -184,11 +185,11 @@ type site struct {
 	runtimes map[string]*fakeRuntime
 }
 
-func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRuntime) *site {
+func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRuntime, objects ...k8sruntime.Object) *site {
 	t.Helper()
 	s := &site{t: t, host: fake.NewSimpleClientset(), clock: ticking, runtimes: runtimes}
 	factory := informers.NewSharedInformerFactory(s.host, 0)
-	units := fieldplaneinformers.NewSharedInformerFactory(fieldplanefake.NewSimpleClientset(), 0)
+	units := fieldplaneinformers.NewSharedInformerFactory(fieldplanefake.NewSimpleClientset(objects...), 0)
 	s.c = New(Options{
 		Pods:    caches.Of(factory.Core().V1().Pods()),
 		Units:   caches.Of(units.Physical().V1alpha1().Units()),

@@ -26,8 +26,9 @@ const (
 	// A switchover may take maxSwitchover. The previous runtime then has handoverTime to report its last events.
 	maxSwitchover = 2 * time.Second
 	handoverTime  = 10 * time.Second
-	// firstPodTime is the time after the creation of a Unit in which its first pod is created.
-	firstPodTime = 10 * time.Second
+	// The time until the first runtime of a Unit is no gap if its pod is created within firstPodTime, and active within firstStartTime.
+	firstPodTime   = 10 * time.Second
+	firstStartTime = 2 * time.Minute
 )
 
 // coverage is how far the journal has the events of a Unit. All its sessions share it, and it outlives their pods.
@@ -97,7 +98,7 @@ func (s *session) gapBefore(ctx context.Context, began runtimeapi.Event, unitCre
 			return gap, err
 		}
 	}
-	isFirst := from.IsZero() && s.pod.created.Sub(unitCreated) < firstPodTime
+	isFirst := from.IsZero() && s.pod.created.Sub(unitCreated) < firstPodTime && began.Until.Sub(unitCreated) < firstStartTime
 	if isFirst || !from.Before(began.Until) {
 		return gap, nil
 	}

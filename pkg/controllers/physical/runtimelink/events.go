@@ -117,11 +117,12 @@ func (s *session) exchangeEvents(ctx context.Context, cursor *runtimeapi.EventCu
 		}
 	}
 	if err := s.journal.Store(ctx, records...); err != nil {
-		if s.state().Terminating {
-			// The runtime cannot wait for the database.
-			s.journal.Record(records...)
+		if !s.state().Terminating {
+			return 0, err
 		}
-		return 0, err
+		// The runtime cannot wait for the database.
+		s.journal.Record(records...)
+		return size, err
 	}
 	if size > 0 {
 		s.cover(corrected(list.CompleteUntil), ended)

@@ -18,6 +18,7 @@ import (
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/physical/fieldpod"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/journal"
@@ -135,16 +136,20 @@ type pair struct {
 
 func withPair(t *testing.T, test func(t *testing.T, p pair)) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pair{a: newFakeRuntime("uid-of-mixer"), b: newFakeRuntime("uid-of-mixer"), start: time.Now()}
-		p.site = newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("a"): p.a, at("b"): p.b})
+		p := pair{a: newFakeRuntime("uid-of-mixer"), b: newFakeRuntime("uid-of-mixer")}
+		created := metav1.NewTime(time.Now().Add(-time.Minute))
+		unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "mixer", UID: "uid-of-mixer", CreationTimestamp: created}}
+		p.site = newSite(t, clock.RealClock{}, map[string]*fakeRuntime{at("a"): p.a, at("b"): p.b}, unit)
 		defer p.stop()
 		for _, name := range []string{"a", "b"} {
 			pod := podOf("mixer", name, types.UID(name))
-			pod.Name += name
-			pod.CreationTimestamp = metav1.NewTime(p.start.Add(-time.Hour))
+			pod.Name = fieldpod.StandbyName("mixer", pod.UID)
+			pod.CreationTimestamp = created
 			p.create(pod)
 		}
 		p.activate(1, "a")
+		time.Sleep(time.Second)
+		p.start = time.Now()
 		test(t, p)
 	})
 }
@@ -159,7 +164,7 @@ func (p pair) activate(revision int64, pod string) {
 
 // Req: R-07
 func TestEventsAreConfirmedOnlyAfterTheyAreStored(t *testing.T) {
-	for _, skew := range []time.Duration{0, -20 * time.Minute, 24 * time.Hour} {
+	for _, skew := range []time.Duration{0, -20 * time.Hour, 24 * time.Hour} {
 		withPair(t, func(t *testing.T, p pair) {
 			p.a.set(func() { p.a.skew = skew })
 			p.journal.with(func() { p.journal.away = true })
@@ -172,6 +177,20 @@ func TestEventsAreConfirmedOnlyAfterTheyAreStored(t *testing.T) {
 			assert.Equal(t, []string{"Interlock/Tripped 0s"}, p.journal.lines(p.start), "skew %s", skew)
 		})
 	}
+}
+
+// Req: R-07
+func TestEndingRuntimeLeavesItsEventsInTheQueue(t *testing.T) {
+	withPair(t, func(t *testing.T, p pair) {
+		p.journal.with(func() { p.journal.away = true })
+		pod, err := p.host.CoreV1().Pods(ns).Get(t.Context(), fieldpod.StandbyName("mixer", "a"), metav1.GetOptions{})
+		require.NoError(t, err)
+		pod.DeletionTimestamp = new(metav1.Now())
+		p.update(pod)
+		synctest.Wait()
+		p.a.report(trip())
+		p.journal.with(func() { assert.Len(t, p.journal.queued, 1) })
+	})
 }
 
 // Req: R-07
@@ -223,7 +242,7 @@ func TestRuntimeCannotForgeOrFloodTheJournal(t *testing.T) {
 		foreign.Message = strings.Repeat("x\x1b", 2000)
 		p.a.report(own, foreign, runtimeapi.Event{Type: v1alpha1.RecordCommand, Action: "START"},
 			runtimeapi.Event{Type: v1alpha1.RecordAlarm, Action: v1alpha1.ActionAcknowledged})
-		require.Equal(t, []string{"Interlock/Tripped 0s", "Interlock/Tripped -1h0m0s"}, p.journal.lines(p.start))
+		require.Equal(t, []string{"Interlock/Tripped 0s", "Interlock/Tripped -1m1s"}, p.journal.lines(p.start))
 		records := p.journal.all()
 		assert.Equal(t, []string{"run", ""}, []string{records[0].RunID, records[1].RunID})
 		assert.Equal(t, strings.Repeat("x", maxEventText), records[1].Message)

@@ -242,8 +242,8 @@ func (in *inserter) insert(ctx context.Context, entry journal.Entry) (bool, erro
 func (in *inserter) finish(ctx context.Context) error {
 	for id, sum := range in.added {
 		_, err := in.tx.ExecContext(ctx,
-			`UPDATE journal_scopes SET oldest = CASE WHEN bytes = 0 OR oldest > $1 THEN $1 ELSE oldest END, bytes = bytes + $2 WHERE id = $3`,
-			sum.oldest, sum.bytes, id)
+			`UPDATE journal_scopes SET oldest = CASE WHEN bytes = 0 OR oldest > $1 THEN $1 ELSE oldest END,
+			bytes = bytes + $2 WHERE id = $3`, sum.oldest, sum.bytes, id)
 		if err != nil {
 			return err
 		}

@@ -16,7 +16,8 @@ spec:
   - {name: ready, ioModuleRef: {name: fan}, address: "holding:3201.0", dataType: bool, description: The drive can be switched on}
   - {name: switched-on, ioModuleRef: {name: fan}, address: "holding:3201.1", dataType: bool, description: The drive is switched on}
   - {name: enabled, ioModuleRef: {name: fan}, address: "holding:3201.2", dataType: bool, description: The drive powers the motor}
-  - {name: fault, ioModuleRef: {name: fan}, address: "holding:3201.3", dataType: bool, description: The drive has tripped}
+  - {name: fault, ioModuleRef: {name: fan}, address: "holding:3201.3", dataType: bool, description: The drive has tripped,
+     alarm: {in: ["true"], priority: Medium, summary: The drive of the fan has tripped, instruction: Check that the fan turns freely.}}
   - {name: speed, ioModuleRef: {name: fan}, address: "holding:8604", dataType: int16, engineeringUnit: rpm, range: {low: 0, high: 1600},
      description: Measured speed of the fan}
   - {name: current, ioModuleRef: {name: fan}, address: "holding:3204", dataType: uint16, scaling: {factor: 0.1},

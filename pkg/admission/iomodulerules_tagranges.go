@@ -110,6 +110,7 @@ func validateTags(ctx context.Context, modules *moduleReader, module *v1alpha1.C
 		path := field.NewPath("spec", "tags").Index(i)
 		errs = append(errs, declared.CheckAddress(tag, path)...)
 		errs = append(errs, declared.CheckWritten(tag, path)...)
+		errs = append(errs, declared.CheckAlarm(tag, path)...)
 	}
 	switch {
 	case modules.err != nil:

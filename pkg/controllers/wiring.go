@@ -119,7 +119,7 @@ func newRuntimeLink(s *shared) *runtimelink.Controller {
 		Connect:      runtimelink.ConnectRuntimes(s.Pods.Credentials, s.Pods.Dial, s.Clock),
 		Distrusted:   s.runtimeCertificateErrors.Publish,
 		Changed:      s.contactChanges.Publish,
-		StoredAlarms: alarm.Stored(s.alarms),
+		StoredAlarms: runtimelink.StoredAlarms(s.alarms, s.Index.ModulesOf),
 	})
 }
 

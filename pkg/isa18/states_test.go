@@ -99,7 +99,7 @@ func TestEachSourceHasItsOwnValidName(t *testing.T) {
 		source := []v1alpha1.AlarmSpec{
 			{Name: text(), Reason: v1alpha1.ReasonNotSafe},
 			{Name: text(), Reason: v1alpha1.ReasonNotSafe, Tag: text() + "/" + text()},
-			{Name: text(), Reason: v1alpha1.ReasonHoldValueMissing, Tag: text() + "/" + text()},
+			{Name: text(), Reason: v1alpha1.ReasonValueLost, Tag: text() + "/" + text()},
 			{Name: text(), Reason: ReasonInterlockBypassed, Interlock: text()},
 		}[random.IntN(4)]
 		name := Name(source)

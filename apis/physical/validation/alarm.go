@@ -3,6 +3,7 @@ package validation
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,22 +21,61 @@ func validateAlarm(tag *physical.Tag, path *field.Path) field.ErrorList {
 	switch {
 	case alarm == nil:
 		return nil
-	case tag.DataType == physical.DataTypeString:
-		return field.ErrorList{field.Forbidden(path, "must be absent: a string has no limits")}
 	case tag.Access == physical.AccessWrite:
 		return field.ErrorList{field.Forbidden(path, "must be absent: the tag is write-only. Set access to ReadWrite")}
 	}
+	if errs := ValidateAlarmType(alarm, tag.DataType, path); len(errs) > 0 {
+		return errs
+	}
 	errs := validateDuration(path.Child("delay"), alarm.Delay, 0, maxAlarmDelay)
-	if alarm.Low == nil && alarm.High == nil && alarm.LowLow == nil && alarm.HighHigh == nil {
-		errs = append(errs, field.Required(path.Child("high"), "set high, low or both"))
+	switch {
+	case len(alarm.In) > 0:
+		errs = append(errs, forbid(path, "must be absent with in: use either limits or in", limitFields(alarm)...)...)
+	case alarm.Low == nil && alarm.High == nil && alarm.LowLow == nil && alarm.HighHigh == nil:
+		errs = append(errs, field.Required(path.Child("high"), `set high, low or both. For a fault bit, set in: ["true"]`))
+	}
+	for i, value := range alarm.In {
+		errs = append(errs, validateText(path.Child("in").Index(i), value, maxTagValue)...)
 	}
 	if strings.TrimSpace(alarm.Instruction) == "" {
-		errs = append(errs, field.Required(path.Child("response"), "write what the operator does when the alarm begins"))
+		errs = append(errs, field.Required(path.Child("instruction"), "write what the operator does when the alarm begins"))
 	}
+	errs = append(errs, validateSummary(alarm.Summary, path.Child("summary"))...)
 	errs = append(errs, validateDeadband(tag, path.Child("deadband"))...)
 	errs = append(errs, validateSecondLimits(tag, path)...)
 	errs = append(errs, validatePerLimit(alarm, path.Child("perLimit"))...)
 	return append(errs, validateRange(&physical.ValueRange{Low: alarm.Low, High: alarm.High}, "", path)...)
+}
+
+func limitFields(alarm *physical.TagAlarm) []choice {
+	return []choice{
+		{"lowLow", alarm.LowLow != nil}, {"low", alarm.Low != nil}, {"high", alarm.High != nil}, {"highHigh", alarm.HighHigh != nil},
+		{"deadband", alarm.Deadband != nil},
+	}
+}
+
+// ValidateAlarmType checks that an alarm has the form for the type of its tag. The type is empty if it is not known.
+func ValidateAlarmType(alarm *physical.TagAlarm, dataType physical.DataType, path *field.Path) field.ErrorList {
+	lists := func(texts ...string) bool {
+		return slices.ContainsFunc(alarm.In, func(text string) bool { return slices.Contains(texts, strings.ToLower(text)) })
+	}
+	switch {
+	case dataType == physical.DataTypeBool && lists("true", "1") && lists("false", "0"):
+		return field.ErrorList{field.Invalid(path.Child("in"), alarm.In, "is always true: list only the value that is a fault")}
+	case dataType == physical.DataTypeBool:
+		return forbid(path, `must be absent for a bool: write in: ["true"], or in: ["false"]`, limitFields(alarm)...)
+	case dataType == physical.DataTypeString:
+		return forbid(path, `must be absent for a string: list the abnormal texts, as in: ["FAULT"]`, limitFields(alarm)...)
+	default:
+		return nil
+	}
+}
+
+func validateSummary(summary string, path *field.Path) field.ErrorList {
+	if summary != "" && strings.TrimSpace(summary) == "" {
+		return field.ErrorList{field.Invalid(path, summary, "write what is wrong, or remove the field")}
+	}
+	return nil
 }
 
 // validateSecondLimits checks that lowLow and highHigh are beyond the first limit of their side.
@@ -56,8 +96,6 @@ func validateSecondLimits(tag *physical.Tag, path *field.Path) field.ErrorList {
 		case side.second == nil:
 		case len(notFinite) > 0:
 			errs = append(errs, notFinite...)
-		case tag.DataType == physical.DataTypeBool:
-			errs = append(errs, field.Forbidden(at, "must be absent for a bool: use "+side.firstName))
 		case side.first == nil:
 			errs = append(errs, field.Forbidden(at, "is a second limit: also set "+side.firstName+", or use only "+side.firstName))
 		case (*side.second-*side.first)*side.sign <= 0:
@@ -78,8 +116,10 @@ func validatePerLimit(alarm *physical.TagAlarm, path *field.Path) field.ErrorLis
 			errs = append(errs, field.Invalid(at.Child("limit"), settings.Limit, "is not set in this alarm: set it, or remove this entry"))
 		}
 		if settings.Instruction != "" && strings.TrimSpace(settings.Instruction) == "" {
-			errs = append(errs, field.Invalid(at.Child("response"), settings.Instruction, "write what the operator does, or remove the field"))
+			errs = append(errs, field.Invalid(at.Child("instruction"), settings.Instruction,
+				"write what the operator does, or remove the field"))
 		}
+		errs = append(errs, validateSummary(settings.Summary, at.Child("summary"))...)
 	}
 	return errs
 }
@@ -99,8 +139,6 @@ func validateDeadband(tag *physical.Tag, path *field.Path) field.ErrorList {
 		return nil
 	}
 	switch deadband := *alarm.Deadband; {
-	case tag.DataType == physical.DataTypeBool:
-		return field.ErrorList{field.Forbidden(path, "must be absent for a bool: use delay")}
 	case math.IsNaN(deadband) || math.IsInf(deadband, 0):
 		return field.ErrorList{field.Invalid(path, fmt.Sprint(deadband), "must be a finite number")}
 	case deadband < 0:

@@ -13,18 +13,21 @@ import (
 
 // Req: U-01
 func TestAlarms(t *testing.T) {
-	const response = "Close valve V7."
+	const todo = "Close valve V7."
 	high := ptr.To(80.0)
 	banded := func(dataType physical.DataType, low *float64, deadband float64) physical.Tag {
-		return physical.Tag{DataType: dataType, Alarm: &physical.TagAlarm{Low: low, High: high, Deadband: &deadband, Instruction: response}}
+		return physical.Tag{DataType: dataType, Alarm: &physical.TagAlarm{Low: low, High: high, Deadband: &deadband, Instruction: todo}}
 	}
 	reported := func(access physical.Access, role physical.TagRole) physical.Tag {
 		return physical.Tag{Access: access, Role: role, OnDifference: "Report"}
 	}
 	changed := func(change func(*physical.TagAlarm)) physical.Tag {
-		alarm := &physical.TagAlarm{LowLow: new(5.0), Low: new(10.0), High: high, HighHigh: new(90.0), Instruction: response}
+		alarm := &physical.TagAlarm{LowLow: new(5.0), Low: new(10.0), High: high, HighHigh: new(90.0), Instruction: todo}
 		change(alarm)
 		return physical.Tag{Alarm: alarm}
+	}
+	state := func(dataType physical.DataType, high *float64, in ...string) physical.Tag {
+		return physical.Tag{DataType: dataType, Alarm: &physical.TagAlarm{High: high, In: in, Instruction: todo}}
 	}
 	perLimit := []physical.AlarmLimitSettings{{Limit: physical.LimitHighHigh, Priority: physical.AlarmHigh}}
 	for _, tc := range []struct {
@@ -32,23 +35,29 @@ func TestAlarms(t *testing.T) {
 		tag   physical.Tag
 		field string
 	}{
-		{"one limit", physical.Tag{Alarm: &physical.TagAlarm{High: high, Instruction: response}}, ""},
+		{"one limit", physical.Tag{Alarm: &physical.TagAlarm{High: high, Instruction: todo}}, ""},
 		{"four limits", changed(func(a *physical.TagAlarm) { a.PerLimit = perLimit }), ""},
 		{"highHigh at high", changed(func(a *physical.TagAlarm) { a.HighHigh = high }), "alarm.highHigh"},
 		{"lowLow above low", changed(func(a *physical.TagAlarm) { a.LowLow = new(11.0) }), "alarm.lowLow"},
 		{"highHigh without high", changed(func(a *physical.TagAlarm) { a.High = nil }), "alarm.highHigh"},
 		{"lowLow is no number", changed(func(a *physical.TagAlarm) { a.LowLow = new(math.NaN()) }), "alarm.lowLow"},
 		{"highHigh of a bool", physical.Tag{DataType: physical.DataTypeBool, Alarm: &physical.TagAlarm{
-			High: new(0.0), HighHigh: new(0.5), Instruction: response,
+			HighHigh: new(0.5), Instruction: todo,
 		}}, "alarm.highHigh"},
 		{
-			"settings of a missing limit", physical.Tag{Alarm: &physical.TagAlarm{High: high, Instruction: response, PerLimit: perLimit}},
+			"settings of a missing limit", physical.Tag{Alarm: &physical.TagAlarm{High: high, Instruction: todo, PerLimit: perLimit}},
 			"alarm.perLimit[0].limit",
 		},
-		{"blank response of a limit", changed(func(a *physical.TagAlarm) {
+		{"blank instruction of a limit", changed(func(a *physical.TagAlarm) {
 			a.PerLimit = []physical.AlarmLimitSettings{{Limit: physical.LimitLow, Instruction: " "}}
-		}), "alarm.perLimit[0].response"},
-		{"a bool", physical.Tag{DataType: physical.DataTypeBool, Alarm: &physical.TagAlarm{High: ptr.To(0.0), Instruction: response}}, ""},
+		}), "alarm.perLimit[0].instruction"},
+		{"a limit of a bool", state(physical.DataTypeBool, high), "alarm.high"},
+		{"a fault bit", state(physical.DataTypeBool, nil, "true"), ""},
+		{"both values of a bool", state(physical.DataTypeBool, nil, "1", "False"), "alarm.in"},
+		{"a status word", state("", nil, "8", "9"), ""},
+		{"in with a limit", state("", high, "9"), "alarm.high"},
+		{"texts of a string", state(physical.DataTypeString, nil, "FAULT"), ""},
+		{"blank summary", changed(func(a *physical.TagAlarm) { a.Summary = " " }), "alarm.summary"},
 		{"deadband of one limit", banded("", nil, 100), ""},
 		{"deadband between limits", banded("", ptr.To(70.0), 9), ""},
 		{"no deadband between equal limits", banded("", high, 0), ""},
@@ -56,25 +65,24 @@ func TestAlarms(t *testing.T) {
 		{"negative deadband", banded("", nil, -1), "alarm.deadband"},
 		{"infinite deadband", banded("", nil, math.Inf(1)), "alarm.deadband"},
 		{"deadband is no number", banded("", nil, math.NaN()), "alarm.deadband"},
-		{"deadband of a bool", banded(physical.DataTypeBool, nil, 1), "alarm.deadband"},
 		{"difference of a Setpoint", reported(physical.AccessReadWrite, physical.TagRoleSetpoint), ""},
 		{"difference of an input", reported(physical.AccessRead, ""), "onDifference"},
 		{"difference of a watchdog", reported(physical.AccessReadWrite, physical.TagRoleWatchdog), "onDifference"},
-		{"no limit", physical.Tag{Alarm: &physical.TagAlarm{Instruction: response}}, "alarm.high"},
-		{"no response", physical.Tag{Alarm: &physical.TagAlarm{High: high, Instruction: " "}}, "alarm.response"},
+		{"no limit", physical.Tag{Alarm: &physical.TagAlarm{Instruction: todo}}, "alarm.high"},
+		{"no instruction", physical.Tag{Alarm: &physical.TagAlarm{High: high, Instruction: " "}}, "alarm.instruction"},
 		{
-			"no value between the limits", physical.Tag{Alarm: &physical.TagAlarm{Low: ptr.To(81.0), High: high, Instruction: response}},
+			"no value between the limits", physical.Tag{Alarm: &physical.TagAlarm{Low: ptr.To(81.0), High: high, Instruction: todo}},
 			"alarm.low",
 		},
 		{
 			"long delay",
-			physical.Tag{Alarm: &physical.TagAlarm{High: high, Instruction: response, Delay: &metav1.Duration{Duration: 2 * time.Hour}}},
+			physical.Tag{Alarm: &physical.TagAlarm{High: high, Instruction: todo, Delay: &metav1.Duration{Duration: 2 * time.Hour}}},
 			"alarm.delay",
 		},
-		{"a text", physical.Tag{DataType: physical.DataTypeString, Alarm: &physical.TagAlarm{High: high, Instruction: response}}, "alarm"},
+		{"a limit of a text", state(physical.DataTypeString, high), "alarm.high"},
 		{
 			"a tag that is never read",
-			physical.Tag{Access: physical.AccessWrite, HoldValue: new("0"), Alarm: &physical.TagAlarm{High: high, Instruction: response}},
+			physical.Tag{Access: physical.AccessWrite, HoldValue: new("0"), Alarm: &physical.TagAlarm{High: high, Instruction: todo}},
 			"alarm",
 		},
 	} {

@@ -58,14 +58,11 @@ func (c Channels) Check(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
 	case t.RefreshPeriod != nil && t.RefreshPeriod.Duration < minRefreshPeriod(c.module):
 		return field.ErrorList{field.Invalid(path.Child("refreshPeriod"), t.RefreshPeriod.Duration.String(), fmt.Sprintf(
 			"must be at least %s: raise it, or lower the IOModule's probe.timeout or delays", minRefreshPeriod(c.module)))}
-	case t.Alarm != nil && r.DataType == v1alpha1.DataTypeString:
-		return field.ErrorList{
-			field.Forbidden(path.Child("alarm"), "must be absent: the channel has dataType string, and a string has no limits"),
-		}
-	case t.Alarm != nil && t.Alarm.Deadband != nil && r.DataType == v1alpha1.DataTypeBool:
-		return field.ErrorList{field.Forbidden(path.Child("alarm", "deadband"), "must be absent: the channel has dataType bool. Use delay")}
 	}
 	if errs := validation.ValidateChannel(&r.Channel, c.module, path); len(errs) > 0 {
+		return errs
+	}
+	if errs := c.CheckAlarm(tag, path); len(errs) > 0 {
 		return errs
 	}
 	if errs := c.checkSecondLimits(t.Alarm, &r, path.Child("alarm")); len(errs) > 0 {
@@ -126,6 +123,19 @@ func arrayError(t *Tag, count int32, path *field.Path) field.ErrorList {
 	name, text := t.reference()
 	return field.ErrorList{field.Invalid(path.Child(name), text,
 		fmt.Sprintf("is an array of %d elements, but a tag has one value: write %s[0] for the first one", count, text))}
+}
+
+// CheckAlarm returns errors of an alarm that does not fit the type of its tag. A tag that cannot be resolved has no such errors.
+func (c Channels) CheckAlarm(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
+	if tag.Alarm == nil {
+		return nil
+	}
+	r, problem := c.Resolve(new(tagOf("", tag)))
+	if problem != nil {
+		return nil
+	}
+	path = path.Child("alarm")
+	return append(validation.ValidateAlarmType(tag.Alarm, r.DataType, path), c.checkIn(tag.Alarm.In, r, path)...)
 }
 
 // CheckWritten returns errors of the hold value, the pulse and the range of a tag, so that HOLD does not fail on them later. It also

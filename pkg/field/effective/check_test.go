@@ -158,7 +158,10 @@ func TestCheckTag(t *testing.T) {
 		{"a refresh that is faster than the line", slowLine, refreshed, "refreshPeriod"},
 		{"a refresh that cannot wait for a lost reply", serialLine, refreshed, "refreshPeriod"},
 		{"an alarm", modbus, v1alpha1.Tag{Channel: "flow", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, ""},
-		{"an alarm of a text", modbus, v1alpha1.Tag{Channel: "model", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "alarm"},
+		{"an alarm of a text", modbus, v1alpha1.Tag{Channel: "model", Alarm: &v1alpha1.TagAlarm{High: ptr.To(70.)}}, "alarm.high"},
+		{"a limit of a bit", modbus, v1alpha1.Tag{Address: "coil:900", Alarm: &v1alpha1.TagAlarm{High: new(0.)}}, "alarm.high"},
+		{"a fault bit", modbus, v1alpha1.Tag{Address: "coil:900", Alarm: &v1alpha1.TagAlarm{In: []string{"true"}}}, ""},
+		{"a code of a bit", modbus, v1alpha1.Tag{Address: "coil:900", Alarm: &v1alpha1.TagAlarm{In: []string{"7"}}}, "alarm.in[0]"},
 		{"a watchdog without a type", opcua, v1alpha1.Tag{Address: "i=5", Access: readWrite, Role: v1alpha1.TagRoleWatchdog}, "dataType"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -54,6 +54,8 @@ type Tag struct {
 	Texts     map[string]string    `json:"texts,omitempty"`
 	Role      v1alpha1.TagRole     `json:"role,omitempty"`
 	Alarm     *v1alpha1.TagAlarm   `json:"alarm,omitempty"`
+	// Description is set by DescribeAlarms.
+	Description string `json:"description,omitempty"`
 
 	OnDifference  v1alpha1.DifferencePolicy `json:"onDifference,omitempty"`
 	RefreshPeriod *metav1.Duration          `json:"refreshPeriod,omitempty"`

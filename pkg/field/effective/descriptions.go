@@ -37,3 +37,16 @@ func Descriptions(controlModule *v1alpha1.ControlModule, specOf SpecLookup) func
 		return ""
 	}
 }
+
+// DescribeAlarms gives the tags with an alarm their descriptions. The runtime needs them for its summaries.
+func (c Config) DescribeAlarms(controlModules []*v1alpha1.ControlModule, specOf SpecLookup) {
+	byName := map[string]func(tag string) string{}
+	for _, controlModule := range controlModules {
+		byName[controlModule.Name] = Descriptions(controlModule, specOf)
+	}
+	for i := range c.Tags {
+		if tag := &c.Tags[i]; tag.Alarm != nil {
+			tag.Description = byName[tag.ControlModule](tag.Name)
+		}
+	}
+}

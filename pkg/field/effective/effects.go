@@ -22,7 +22,7 @@ import (
 // While a Unit is not at rest, only descriptions are harmless: each other field can hide a value, mislead an operator or hold the Unit.
 // These lists also name the fields that are harmless for other Units, and at rest. A change of any other field is guarded.
 var (
-	// Probes and runtimes never get these fields.
+	// These fields change only texts.
 	descriptions = []string{"description", "channels.description", "parameters.description"}
 
 	// These fields change no request, so they do not concern the Units of other IOModules on the same line.

@@ -64,9 +64,6 @@ func (c Channels) checkSecondLimits(alarm *v1alpha1.TagAlarm, resolved *Resolved
 		return nil
 	}
 	low, high, known := c.readableRange(resolved)
-	if resolved.DataType == v1alpha1.DataTypeBool {
-		low, high, known = 0, 1, true
-	}
 	rule := fmt.Sprintf("is never passed: the tag has values from %.15g to %.15g. Correct the limit, or the dataType or scaling", low, high)
 	var errs field.ErrorList
 	if known && alarm.LowLow != nil && *alarm.LowLow <= low {

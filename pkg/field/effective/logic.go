@@ -379,16 +379,16 @@ func (c Channels) checkRead(r Reference, tag *Tag, logic Logic) field.ErrorList 
 	case r.inSafeWhen && resolved.DataType == v1alpha1.DataTypeBool && lists("0") && lists("1"):
 		return field.ErrorList{field.Invalid(r.parent.Child("in"), r.Condition.In, "is always true: list only the value that is safe")}
 	}
-	return append(c.checkLimit(r, &resolved, logic), c.checkIn(r, resolved)...)
+	return append(c.checkLimit(r, &resolved, logic), c.checkIn(r.Condition.In, resolved, r.parent)...)
 }
 
-// checkIn checks that the tag of a condition can have each value of in.
-func (c Channels) checkIn(r Reference, resolved Resolved) field.ErrorList {
+// checkIn checks that the tag of a condition or an alarm can have each value of in.
+func (c Channels) checkIn(in []string, resolved Resolved, parent *field.Path) field.ErrorList {
 	// A device can report values outside the range for writes.
 	resolved.Limits = nil
 	var errs field.ErrorList
-	for i, value := range r.Condition.In {
-		path := r.parent.Child("in").Index(i)
+	for i, value := range in {
+		path := parent.Child("in").Index(i)
 		if resolved.ScaleFrom == "" {
 			errs = append(errs, c.checkValue(&resolved, value, path)...)
 			errs = append(errs, checkReachable(&resolved, value, path)...)

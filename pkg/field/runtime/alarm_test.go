@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,23 +12,31 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
 // limited returns the entry of a tag with an alarm above 80.
 func limited(key, more string) string {
-	return tagEntry(key, "io", `"unit":"bar","alarm":{"high":80,"delay":"10s","priority":"Low","response":"close V7"`+more+`}`)
+	return tagEntry(key, "io", `"unit":"bar","alarm":{"high":80,"delay":"10s","priority":"Low","instruction":"close V7"`+more+`}`)
 }
 
-// alarmsOf returns the messages and ages of the reported alarms.
+func activeAlarms(r runtimeapi.ReportedState) []runtimeapi.Alarm {
+	return slices.DeleteFunc(slices.Clone(r.Alarms), func(a runtimeapi.Alarm) bool { return !a.Active() })
+}
+
+// alarmsOf returns the summaries and ages of the active alarms.
 func alarmsOf(r runtimeapi.ReportedState) string {
 	var all []string
-	for _, a := range r.Alarms {
-		all = append(all,
-			fmt.Sprintf("%s/%s %s for %s", a.ControlModule, a.Name, a.Summary, r.Runtime.Time.Sub(a.Since).Round(time.Second)))
+	for _, a := range activeAlarms(r) {
+		all = append(all, fmt.Sprintf("%s for %s", a.Summary, r.Runtime.Time.Sub(a.Since).Round(time.Second)))
 	}
 	return strings.Join(all, ", ")
+}
+
+func (s *site) resumeAlarms(previous ...runtimeapi.Alarm) *wire.Error {
+	return s.PutAlarms(runtimeapi.StoredAlarms{Previous: previous})
 }
 
 func (s *site) wantAlarms(want string) {
@@ -48,7 +57,7 @@ func TestAlarmsOfReportedState(t *testing.T) {
 		after(9 * time.Second)
 		s.wantAlarms("")
 		after(3 * time.Second)
-		s.wantAlarms("m/p above 80 bar for 12s")
+		s.wantAlarms("m/p is above 80 bar for 12s")
 
 		// A value of Bad quality does not end an alarm.
 		d.with(func(d *fakeDevice) {
@@ -58,7 +67,7 @@ func TestAlarmsOfReportedState(t *testing.T) {
 		after(time.Minute)
 		both := s.ReportedState().Alarms
 		require.Len(t, both, 2)
-		assert.Contains(t, alarmsOf(s.ReportedState()), "m/p above 80 bar for 1m12s, m/p bad measurement")
+		assert.Contains(t, alarmsOf(s.ReportedState()), "m/p is above 80 bar for 1m12s, m/p has no valid value")
 		d.cut()
 		after(time.Minute)
 		assert.Equal(t, both, s.ReportedState().Alarms)
@@ -74,13 +83,13 @@ func TestAlarmsOfReportedState(t *testing.T) {
 		after(20 * time.Second)
 		apply(`,"low":2`)
 		after(2 * time.Second)
-		s.wantAlarms("m/p above 80 bar for 22s")
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/p", "io", `"alarm":{"high":90,"delay":"10s","response":"r"}`)))
+		s.wantAlarms("m/p is above 80 bar for 22s")
+		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/p", "io", `"alarm":{"high":90}`)))
 		after(2 * time.Second)
 		s.wantAlarms("")
-		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/p", "io", `"alarm":{"high":84,"delay":"0s","response":"r"}`)))
+		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/p", "io", `"alarm":{"high":84,"delay":"0s"}`)))
 		after(2 * time.Second)
-		s.wantAlarms("m/p above 84 for 2s")
+		s.wantAlarms("m/p is above 84 for 2s")
 		s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/p", "io", "")))
 		after(2 * time.Second)
 		s.wantAlarms("")
@@ -99,7 +108,7 @@ func TestAlarmWhileRunning(t *testing.T) {
 		after(9 * time.Second)
 		s.wantAlarms("")
 		after(3 * time.Second)
-		s.wantAlarms("m/p above 80 bar for 12s")
+		s.wantAlarms("m/p is above 80 bar for 12s")
 		s.putState(3, isa88.Holding, "1")
 		after(watchPeriod)
 		s.wantAlarms("")
@@ -119,10 +128,10 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 		// first and later are the alarms 1 s and 15 s after the desired state.
 		first, later string
 	}{
-		{"still outside", 81, 0, isa88.Running, "m/p above 80 bar for 1h0m1s", "m/p above 80 bar for 1h0m15s"},
-		{"inside now", 50, 0, isa88.Running, "m/p above 79 bar for 1h0m1s", ""},
+		{"still outside", 81, 0, isa88.Running, "m/p is above 80 bar for 1h0m1s", "m/p is above 80 bar for 1h0m15s"},
+		{"inside now", 50, 0, isa88.Running, "m/p is above 79 bar for 1h0m1s", ""},
 		{"inside before the desired state", 50, time.Minute, isa88.Running, "", ""},
-		{"outside before the desired state", 81, time.Minute, isa88.Running, "m/p above 80 bar for 1h0m1s", "m/p above 80 bar for 1h0m15s"},
+		{"outside before the desired state", 81, time.Minute, isa88.Running, "m/p is above 80 bar for 1h0m1s", "m/p is above 80 bar for 1h0m15s"},
 		{"the Unit is held", 81, 0, isa88.Held, "", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -139,21 +148,21 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 						TagKey:      runtimeapi.TagKey{ControlModule: "m", Name: "p"},
 						Reason:      "OutsideLimits",
 						Limit:       v1alpha1.LimitHigh,
-						Summary:     "above 79 bar",
+						Summary:     "m/p is above 79 bar",
 						Instruction: "an earlier response",
 						Since:       time.Now().Add(-time.Hour),
 					},
 					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "removed"}, Reason: "OutsideLimits", Summary: "above 1"},
 				}
-				assert.NotNil(t, s.ResumeAlarms(previous), "a standby runtime")
+				assert.NotNil(t, s.resumeAlarms(previous...), "a standby runtime")
 				assert.False(t, s.putState(1, tc.state, "").AlarmsKnown, "before it has the stored alarms")
-				require.Nil(t, s.ResumeAlarms(previous))
+				require.Nil(t, s.resumeAlarms(previous...))
 				assert.True(t, s.ReportedState().AlarmsKnown)
 				after(time.Second)
 				s.wantAlarms(tc.first)
 				after(14 * time.Second)
 				// The stored alarms may be older than the decision of the runtime.
-				require.Nil(t, s.ResumeAlarms(previous))
+				require.Nil(t, s.resumeAlarms(previous...))
 				s.wantAlarms(tc.later)
 			})
 		})
@@ -168,7 +177,7 @@ func TestReportedAlarmsAreLimited(t *testing.T) {
 		for i := range 100 {
 			name := fmt.Sprintf("t%02d", i)
 			d.values[name] = int16(81)
-			tags = append(tags, tagEntry("m/"+name, "io", fmt.Sprintf(`"alarm":{"high":80,"delay":"0s","priority":%q,"response":"r"}`,
+			tags = append(tags, tagEntry("m/"+name, "io", fmt.Sprintf(`"alarm":{"high":80,"delay":"0s","priority":%q}`,
 				[]v1alpha1.AlarmPriority{v1alpha1.AlarmLow, v1alpha1.AlarmMedium, v1alpha1.AlarmHigh}[i%3])))
 		}
 		d.values["t50"] = int16(0)
@@ -201,7 +210,8 @@ func TestChatteringValueIsReportedOncePerSecond(t *testing.T) {
 		d := s.device("uid-io")
 		d.values["p"] = true
 		s.apply(configFile([]string{moduleEntry("io", 1)},
-			tagEntry("m/p", "io", `"period":"100ms","alarm":{"high":0,"delay":"0s","response":"r"}`)))
+			tagEntry("m/p", "io", `"period":"100ms","alarm":{"in":["true"],"instruction":"r"}`)))
+		s.putState(1, isa88.Idle, "")
 		changes := 0
 		last := ""
 		for i := range 1000 {
@@ -216,7 +226,7 @@ func TestChatteringValueIsReportedOncePerSecond(t *testing.T) {
 		assert.LessOrEqual(t, changes, 101)
 		d.with(func(d *fakeDevice) { d.values["p"] = true })
 		after(2 * time.Second)
-		s.wantAlarms("m/p true for 2s")
+		s.wantAlarms("m/p is true for 2s")
 	})
 }
 
@@ -225,13 +235,13 @@ func TestEachLimitIsAnAlarm(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		apply := func(high int, response string) {
 			s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/p", "io", fmt.Sprintf(
-				`"alarm":{"lowLow":5,"low":10,"high":%d,"highHigh":90,"delay":"0s","priority":"Medium","response":%q,"perLimit":[`+
-					`{"limit":"HighHigh","priority":"High","response":"stop"},{"limit":"LowLow","response":"fill"}]}`, high, response))))
+				`"alarm":{"lowLow":5,"low":10,"high":%d,"highHigh":90,"delay":"0s","priority":"Medium","instruction":%q,"perLimit":[`+
+					`{"limit":"HighHigh","priority":"High","instruction":"stop"},{"limit":"LowLow","instruction":"fill"}]}`, high, response))))
 		}
 		measure := func(value int16) (texts []string) {
 			s.device("uid-io").with(func(d *fakeDevice) { d.values["p"] = value })
 			after(3 * time.Second)
-			for _, a := range s.ReportedState().Alarms {
+			for _, a := range activeAlarms(s.ReportedState()) {
 				texts = append(texts, fmt.Sprintf("%s %s, %s: %s", a.Limit, a.Summary, a.Priority, a.Instruction))
 			}
 			return texts
@@ -239,13 +249,13 @@ func TestEachLimitIsAnAlarm(t *testing.T) {
 		measure(50)
 		apply(80, "look")
 		assert.Empty(t, measure(50))
-		assert.Equal(t, []string{"High above 80, Medium: look"}, measure(85))
+		assert.Equal(t, []string{"High m/p is above 80, Medium: look"}, measure(85))
 		since := s.ReportedState().Alarms[0].Since
-		assert.Equal(t, []string{"HighHigh above 90, High: stop", "High above 80, Medium: look"}, measure(95))
+		assert.Equal(t, []string{"HighHigh m/p is above 90, High: stop", "High m/p is above 80, Medium: look"}, measure(95))
 		apply(82, "look again")
-		assert.Equal(t, []string{"High above 82, Medium: look again"}, measure(85))
+		assert.Equal(t, []string{"High m/p is above 82, Medium: look again"}, measure(85))
 		assert.Equal(t, since, s.ReportedState().Alarms[0].Since, "it is still the first occurrence")
-		assert.Equal(t, []string{"Low below 10, Medium: look again", "LowLow below 5, Medium: fill"}, measure(0))
+		assert.Equal(t, []string{"LowLow m/p is below 5, Medium: fill", "Low m/p is below 10, Medium: look again"}, measure(0))
 		measure(85)
 		assert.NotEqual(t, since, s.ReportedState().Alarms[0].Since, "it is a new occurrence")
 	})
@@ -258,19 +268,19 @@ func TestNewRuntimeResumesAlarmsOfOutputs(t *testing.T) {
 		previous := func(name string) runtimeapi.Alarm {
 			return runtimeapi.Alarm{
 				TagKey: runtimeapi.TagKey{ControlModule: "m", Name: name}, Reason: v1alpha1.ReasonValueLost,
-				Summary: "previous", Since: time.Now().Add(-time.Hour),
+				Summary: "m/" + name + " previous", Since: time.Now().Add(-time.Hour),
 			}
 		}
-		require.Nil(t, s.ResumeAlarms([]runtimeapi.Alarm{previous("fan"), previous("pump")}))
+		require.Nil(t, s.resumeAlarms(previous("fan"), previous("pump")))
 		s.wantAlarms("m/fan previous for 1h0m0s, m/pump previous for 1h0m0s")
 		since := s.ReportedState().Alarms[1].Since
 		_, refusal := s.write("m/pump", "40")
 		require.Nil(t, refusal)
 		d.with(func(d *fakeDevice) { d.values["pump"] = int16(100) })
 		after(time.Minute)
-		alarms := s.ReportedState().Alarms
+		alarms := activeAlarms(s.ReportedState())
 		require.Len(t, alarms, 1, "the cause of the other one is gone")
-		assert.Contains(t, alarms[0].Summary, "value lost")
+		assert.Contains(t, alarms[0].Summary, "has lost its value")
 		assert.Equal(t, since, alarms[0].Since)
 	})
 }

@@ -42,10 +42,10 @@ func TestDifferencesAreCorrectedInDeclaredOrder(t *testing.T) {
 			after(3 * time.Second)
 			assert.Equal(t, "pump=0 discharge=0", d.writes())
 			assert.Len(t, s.ReportedState().Outstanding, 2)
-			assert.Contains(t, alarmsOf(s.ReportedState()), "m/pump hold value not kept: wrote 0, but the device reported 100")
+			assert.Contains(t, s.ReportedState().Outstanding[0].Message, "wrote 0, but the device reported 100")
+			assert.Equal(t, "False", s.outputs.Standing().SafeState)
 			after(time.Minute)
 			assert.Equal(t, 2, s.ReportedState().Confirmed)
-			assert.NotContains(t, alarmsOf(s.ReportedState()), "not kept")
 		}
 	})
 }
@@ -66,7 +66,7 @@ func TestRewritesEndUntilCommandOrReconnect(t *testing.T) {
 					later := d.writes()
 					assert.NotContains(t, later, "pump")
 					assert.Equal(t, policy != "Rewrite", strings.Contains(later, "alive"), "the watchdog goes on")
-					assert.Contains(t, alarmsOf(s.ReportedState()), "m/pump hold value not kept")
+					assert.Equal(t, "False", s.outputs.Standing().SafeState)
 				}
 				for i, command := range []string{"first", "second"} {
 					s.putDesired(runtimeapi.DesiredState{Revision: int64(2 + i), State: isa88.Holding, Command: command})

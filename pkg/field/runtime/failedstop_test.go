@@ -115,14 +115,10 @@ func TestFailedStopStaysLatchedUntilClear(t *testing.T) {
 		} {
 			step.do()
 			after(2 * time.Second)
-			alarms := s.outputs.Alarms()
 			after(time.Minute)
 			motor.expect(t, 0, step.name)
 			assert.Equal(t, failed, s.ReportedState().FailedStop, step.name)
 			assert.Equal(t, "False", s.outputs.Standing().SafeState, step.name)
-			require.Len(t, alarms, 1, step.name)
-			assert.Contains(t, alarms[0].Instruction, "CLEAR", step.name)
-			assert.Equal(t, alarms, s.outputs.Alarms(), "%s: the alarm stays the same", step.name)
 		}
 	})
 }
@@ -176,9 +172,9 @@ func TestMovingEquipmentGetsTimeAfterClear(t *testing.T) {
 		after(time.Minute)
 		s.next(isa88.Held, cleared(s.ReportedState().FailedStop))
 		plc.writes()
-		assert.Equal(t, observed{safeState: "False", alarm: true, fed: true}, s.observeFor(7900*time.Millisecond, plc))
+		assert.Equal(t, observed{safeState: "False", fed: true}, s.observeFor(7900*time.Millisecond, plc))
 		assert.Nil(t, s.ReportedState().FailedStop)
-		assert.NotContains(t, inJSON(s.ReportedState().Alarms), "CLEAR")
+		assert.False(t, s.outputs.Standing().StopFailed)
 		assert.Equal(t, notSafeAfter(0), s.observeFor(3*time.Second, plc))
 		assert.NotNil(t, s.ReportedState().FailedStop)
 	})

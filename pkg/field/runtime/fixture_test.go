@@ -303,7 +303,7 @@ func (s *site) boot() {
 			}}, nil
 		},
 		Clock:  clock.RealClock{},
-		BootID: "boot",
+		BootID: "boot of " + s.pod,
 		PodUID: s.pod,
 		NewID: func() string {
 			s.ids++

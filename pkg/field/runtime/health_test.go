@@ -100,9 +100,9 @@ func TestBadMeasurementRaisesTheAlarm(t *testing.T) {
 		bubble(t, func(t *testing.T, s *site) {
 			s.runWith(moduleEntry("io", 1), limited("m/pump", "")).with(fail)
 			after(9 * time.Second)
-			assert.Empty(t, s.ReportedState().Alarms, name)
+			assert.Empty(t, alarmsOf(s.ReportedState()), name)
 			after(4 * time.Second)
-			assert.Contains(t, alarmsOf(s.ReportedState()), "m/pump bad measurement", name)
+			assert.Contains(t, alarmsOf(s.ReportedState()), "m/pump has no valid value", name)
 		})
 	}
 }
@@ -122,7 +122,7 @@ func TestDeadbandBridgesShortReturns(t *testing.T) {
 			assert.Len(t, s.ReportedState().Alarms, want, deadband)
 			d.set("pump", int16(78))
 			after(15 * time.Second)
-			assert.Empty(t, s.ReportedState().Alarms, deadband)
+			assert.Empty(t, alarmsOf(s.ReportedState()), deadband)
 		})
 	}
 }

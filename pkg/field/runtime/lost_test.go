@@ -152,7 +152,7 @@ func TestHealthyOutputsHoldNothing(t *testing.T) {
 				event(s, plc)
 				after(time.Minute)
 				assert.Empty(t, s.causes())
-				assert.Empty(t, s.ReportedState().Alarms)
+				assert.Empty(t, alarmsOf(s.ReportedState()))
 			})
 		})
 	}
@@ -210,7 +210,7 @@ func TestOnDifferenceDecidesAboutLostValues(t *testing.T) {
 					plc.set("speed", uint16(7))
 					after(5 * time.Second)
 					assert.Equal(t, tc.holds, s.causes() != "", s.causes())
-					assert.Equal(t, tc.alarms, strings.Contains(alarmsOf(s.ReportedState()), "m/speed value lost"))
+					assert.Equal(t, tc.alarms, strings.Contains(alarmsOf(s.ReportedState()), "m/speed has lost its value"))
 					s.next(isa88.Held, written)
 					after(5 * time.Second)
 					assert.Equal(t, tc.blocks, reasons(s.ReportedState().Blockers) == "ValueLost m/speed")
@@ -246,7 +246,7 @@ func TestLostSetpointBlocksUntilItIsBack(t *testing.T) {
 				mend(s, plc)
 				assert.Empty(t, s.permissive(state, checks(command)).Blockers, name)
 				after(time.Second)
-				assert.Empty(t, s.ReportedState().Alarms, name)
+				assert.Empty(t, alarmsOf(s.ReportedState()), name)
 			})
 		}
 	}

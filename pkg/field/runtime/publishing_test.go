@@ -11,7 +11,6 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
-	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
@@ -76,20 +75,6 @@ func TestRuntimePublishesValuesAgeAndLatch(t *testing.T) {
 		assert.Equal(t, "sensor Good", history.Current("HoldObject"))
 		assert.Equal(t, "0 Good", history.Current("m/pump"))
 		assert.Equal(t, "HoldValues Good", history.Current("SafeState"))
-	})
-}
-
-// Req: R-05
-func TestNewRuntimePublishesEndOfPreviousAlarm(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		_, _, history := s.startBroker()
-		s.apply(publishingConfig(publishAll))
-		s.putState(1, isa88.Running, "")
-		previous := runtimeapi.Alarm{TagKey: runtimeapi.ParseTagKey("tank/level"), Reason: v1alpha1.ReasonOutsideLimits, Since: time.Now()}
-		after(2 * time.Second)
-		require.Nil(t, s.ResumeAlarms([]runtimeapi.Alarm{previous}))
-		after(2 * time.Second)
-		assert.Contains(t, history.Current("Alarm"), `{"tag":"tank/level","reason":"OutsideLimits","active":false,`)
 	})
 }
 

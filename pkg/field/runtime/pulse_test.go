@@ -148,12 +148,11 @@ func TestLateEndOfPulseRepeatsStop(t *testing.T) {
 		after(3 * time.Second)
 		assert.Equal(t, "on=true off=true off=false", buttons(plc))
 		assert.Contains(t, s.ReportedState().Equipment.Message, "the pulse of m/on has not ended")
-		assert.Len(t, s.ReportedState().Alarms, 1)
+		assert.Equal(t, "False", s.outputs.Standing().SafeState)
 		plc.with(func(f *fakeDevice) { f.ignored = nil })
 		after(7 * time.Second)
 		assert.Equal(t, "on=false off=true off=false", buttons(plc))
 		assert.Equal(t, "True", s.outputs.Standing().SafeState)
-		assert.Empty(t, s.ReportedState().Alarms)
 	})
 }
 

@@ -66,10 +66,10 @@ func (i inverter) limitsIn(d time.Duration) string {
 	return strings.Join(values, " ")
 }
 
-// alarms returns the reasons and messages of all alarms.
+// alarms returns the reasons and details of the active alarms.
 func (i inverter) alarms() (text string) {
-	for _, alarm := range i.ReportedState().Alarms {
-		text += alarm.Reason + ": " + alarm.Summary
+	for _, alarm := range activeAlarms(i.ReportedState()) {
+		text += alarm.Reason + ": " + alarm.Details
 	}
 	return text
 }
@@ -188,7 +188,7 @@ func TestFailingHoldRefreshRaisesAlarm(t *testing.T) {
 			after(time.Second)
 			end := i.failWrites(false)
 			after(15 * time.Second)
-			assert.Contains(t, i.alarms(), v1alpha1.ReasonHoldValueMissing)
+			assert.Equal(t, safe, strings.Contains(i.alarms(), "not refreshed"), "otherwise the Unit is not safe")
 			assert.Equal(t, safe, len(i.ReportedState().Outstanding) == 0)
 			end()
 			after(6 * time.Second)

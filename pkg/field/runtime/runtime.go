@@ -110,7 +110,12 @@ func New(o Options) *Runtime {
 	})
 	r.events = events.New(o.Clock, o.BootID, o.StateFile+".events")
 	r.publisher = r.newPublisher()
-	r.alarms = alarms.New(alarms.Options{Store: r.store, Clock: o.Clock, Changed: r.publisher.RecordAlarms, Log: o.Log})
+	r.alarms = alarms.New(alarms.Options{
+		Store: r.store, Clock: o.Clock, BootID: o.BootID, Connections: r.devices.Connections,
+		IsActive:   func() bool { return r.outputs.IsActiveRuntime() && !r.outputs.SteppedDown() },
+		LostValues: func() []runtimeapi.Alarm { return r.outputs.LostValues() },
+		Record:     r.events.Add, Publish: r.publisher.RecordAlarms, Log: o.Log,
+	})
 	r.trends = trends.New(r.store, o.Clock)
 	r.outputs = outputs.New(outputs.Options{
 		Store: r.store, State: outputs.NewStateFile(o.StateFile, o.Clock), Clock: o.Clock, PodUID: o.PodUID, NewID: o.NewID,
@@ -129,15 +134,17 @@ func (r *Runtime) Run(ctx context.Context) {
 	running.Go(func() { r.events.Run(ctx) })
 	var failed []string
 	for notify.Wait(ctx, r.options.Clock, watchPeriod, nil) {
-		if r.outputs.SteppedDown() && !r.devices.Closed() {
+		stops := r.outputs.SteppedDown() && !r.devices.Closed()
+		// The report that this runtime has stepped down has its last alarms. The next runtime continues them.
+		if !r.devices.Closed() && r.alarms.Update() {
+			r.changes.Notify()
+		}
+		if stops {
 			r.Stop()
 		}
 		r.applyWaiting()
 		r.store.Sweep()
 		failed = r.recordDevices(failed)
-		if r.alarms.Update(r.outputs) {
-			r.changes.Notify()
-		}
 	}
 }
 
@@ -178,19 +185,15 @@ func (r *Runtime) PutDesiredState(ctx context.Context, desired runtimeapi.Desire
 	return r.ReportedState(), nil
 }
 
-// Alarms returns all active alarms.
-func (r *Runtime) Alarms() runtimeapi.AlarmList {
-	list := r.alarms.All()
-	list.BootID = r.options.BootID
-	return list
-}
+// Alarms returns all alarms of tags.
+func (r *Runtime) Alarms() runtimeapi.AlarmList { return r.alarms.All() }
 
-// ResumeAlarms continues the alarms that the server has stored. Only the active runtime does: they change until it takes over.
-func (r *Runtime) ResumeAlarms(stored []runtimeapi.Alarm) *wire.Error {
+// PutAlarms applies what the server knows about the alarms. Only the active runtime does: they change until it takes over.
+func (r *Runtime) PutAlarms(stored runtimeapi.StoredAlarms) *wire.Error {
 	if !r.outputs.ReportedState().IsActiveRuntime {
 		return &wire.Error{Code: http.StatusConflict, Message: "this is not the active runtime of the Unit"}
 	}
-	r.alarms.Resume(stored)
+	r.alarms.Receive(stored)
 	r.changes.Notify()
 	return nil
 }

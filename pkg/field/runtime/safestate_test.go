@@ -57,7 +57,6 @@ func obey(plc *fakeDevice, obeys bool) {
 type observed struct {
 	commands  int
 	safeState string
-	alarm     bool
 	fed       bool
 }
 
@@ -68,10 +67,9 @@ func (s *site) observeFor(d time.Duration, plc *fakeDevice) observed {
 	before := plc.writes()
 	after(last)
 	writes := plc.writes()
-	reported := s.ReportedState()
 	return observed{
 		commands: strings.Count(before+writes, "command=4"), safeState: s.outputs.Standing().SafeState,
-		alarm: strings.Contains(inJSON(reported.Alarms), `"NotSafe"`), fed: strings.Contains(writes, "alive"),
+		fed: strings.Contains(writes, "alive"),
 	}
 }
 
@@ -79,7 +77,7 @@ func safeAfter(commands int) observed {
 	return observed{commands: commands, safeState: "True", fed: true}
 }
 func notSafeAfter(commands int) observed {
-	return observed{commands: commands, safeState: "False", alarm: true}
+	return observed{commands: commands, safeState: "False"}
 }
 
 func repeatedCommand(d *runtimeapi.DesiredState) { d.Command = fmt.Sprint("command-", d.Revision) }
@@ -153,7 +151,7 @@ func TestRefusedCommandIsReportedAtOnce(t *testing.T) {
 			f.refused["code"] = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
 		})
 		s.next(isa88.Holding)
-		want := observed{safeState: "False", alarm: true, fed: true}
+		want := observed{safeState: "False", fed: true}
 		assert.Equal(t, want, s.observeFor(2*time.Second, plc), "the strobe waits for its code")
 		assert.Contains(t, s.ReportedState().Equipment.Message, "plc does not take its stop command")
 		plc.with(func(f *fakeDevice) { clear(f.refused) })

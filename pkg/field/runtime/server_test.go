@@ -280,7 +280,7 @@ func TestOnlyControllersSendStoredAlarms(t *testing.T) {
 				TagKey: runtimeapi.TagKey{Name: fmt.Sprint(i)}, Reason: "ValueLost", Instruction: strings.Repeat("r", 256),
 			}
 		}
-		stored := inJSON(runtimeapi.AlarmList{Alarms: flood})
+		stored := inJSON(runtimeapi.StoredAlarms{Previous: flood})
 		require.Greater(t, len(stored), wire.MaxRequest)
 		code, _ := s.do(t, s.namespace, http.MethodPut, runtimeapi.AlarmsPath, strings.NewReader("{}"))
 		assert.Equal(t, http.StatusForbidden, code)

@@ -21,7 +21,7 @@ const fullConfig = `{"unit":{"name":"mixer","uid":"unit-1","generation":1},
 "modules":[{"name":"io","uid":"uid-io","generation":1,"via":{"address":"127.0.0.1:9443"},"baseline":{"identity":{}},
   "spec":{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"probe":{},"profileRef":{"name":"p"},"allowedIdentities":[{}]}}],
 "tags":[{"controlModule":"m","name":"pump","ioModule":"io","address":"holding:0","access":"ReadWrite","holdValue":"0",
-  "scaling":{},"range":{},"alarm":{"high":1,"response":"r"}}],
+  "scaling":{},"range":{},"alarm":{"high":1,"instruction":"r"}}],
 "tagsFrom":[{"controlModule":"m","ioModule":"io","channels":["*"]}]}`
 
 // Req: S-16

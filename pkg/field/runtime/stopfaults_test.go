@@ -48,7 +48,7 @@ func TestOutOfServiceHidesNoOtherDevice(t *testing.T) {
 		a.with(func(f *fakeDevice) { clear(f.refused) })
 		after(time.Minute)
 		r := s.ReportedState()
-		assert.Contains(t, a.writes(), "stopA=4", "%+v, alarms %d, AtGoal %v", r.Equipment, len(r.Alarms), r.AtGoal())
+		assert.Contains(t, a.writes(), "stopA=4", "%+v, AtGoal %v", r.Equipment, r.AtGoal())
 	})
 }
 
@@ -69,7 +69,7 @@ func TestUnobservedDeviceNeedsItsCommand(t *testing.T) {
 				b.with(spoil)
 				s.next(isa88.Stopping)
 				after(time.Minute)
-				assert.NotEqual(t, "True", s.outputs.Standing().SafeState, "alarms %d", len(s.ReportedState().Alarms))
+				assert.NotEqual(t, "True", s.outputs.Standing().SafeState)
 			})
 		})
 	}
@@ -210,7 +210,7 @@ func TestLostSafeStateIsNotSafeAtOnce(t *testing.T) {
 		require.Equal(t, safeAfter(1), s.observeFor(2*time.Second, plc))
 		obey(plc, false)
 		plc.set("state", executes)
-		want := observed{commands: 1, safeState: "False", alarm: true, fed: true}
+		want := observed{commands: 1, safeState: "False", fed: true}
 		assert.Equal(t, want, s.observeFor(4*time.Second, plc), "before safeWithin has passed")
 	})
 }
@@ -239,7 +239,7 @@ func TestOwnHoldOfSafeEquipmentRaisesNoAlarm(t *testing.T) {
 			plc.set("level", uint16(99))
 			for range 30 {
 				after(100 * time.Millisecond)
-				require.Empty(t, s.outputs.Alarms())
+				require.NotEqual(t, "False", s.outputs.Standing().SafeState)
 			}
 			require.NotEmpty(t, s.heldFor())
 		})
@@ -256,16 +256,17 @@ func TestRestartSendsNoStopCommand(t *testing.T) {
 			s.next(isa88.Holding)
 			after(time.Minute)
 			plc.writes()
-			var alarms []runtimeapi.Alarm
+			notSafe := false
 			var observer sync.WaitGroup
 			observer.Go(func() {
-				for s.outputs.State() != isa88.Running && len(alarms) == 0 {
-					alarms = s.outputs.Alarms()
+				for s.outputs.State() != isa88.Running && !notSafe {
+					equipment := s.outputs.ReportedState().Equipment
+					notSafe = equipment != nil && equipment.State == runtimeapi.EquipmentNotSafe
 				}
 			})
 			s.next(isa88.Running)
 			observer.Wait()
-			require.Empty(t, alarms)
+			require.False(t, notSafe)
 			require.NotContains(t, plc.writes(), "command=4")
 		}
 	})

@@ -43,7 +43,7 @@ func (s *site) subscribe(options opcuatest.Options, logic string, period time.Du
 		return fmt.Sprintf(`{"controlModule":"m","name":%q,"ioModule":"plc","address":%q,"period":%q%s}`,
 			name, opcuatest.NodeID(name), period, more)
 	}
-	const alarm = `,"alarm":{"high":80}`
+	const alarm = `,"alarm":{"high":80,"delay":"0s"}`
 	file := configFile(
 		[]string{moduleEntry("plc", 1, `{"protocol":"opcua","opcua":{"endpoint":"`+server.Endpoint()+`","securityPolicy":"None"}}`)},
 		tag("level", alarm), tag("flow", alarm), tag("door", ""),
@@ -98,7 +98,7 @@ func TestPulseReachesInterlockAlarmsAndBroker(t *testing.T) {
 			require.NotNil(t, s.ReportedState().Latch, offset)
 			assert.Contains(t, s.ReportedState().Latch.Causes[0].Message, "m/level is 93, above 90")
 			assert.Subset(t, alarms, []string{"m/level", "m/flow"}, offset)
-			assert.Empty(t, s.ReportedState().Alarms, offset)
+			assert.Empty(t, alarmsOf(s.ReportedState()), offset)
 			assert.Equal(t, []string{"0", "93", "0"}, published(t, history, "m/level"), offset)
 			assert.Equal(t, []string{"0", "81", "0"}, published(t, history, "m/flow"), offset)
 			assert.Equal(t, []string{"false", "true", "false"}, published(t, history, "m/door"), offset)

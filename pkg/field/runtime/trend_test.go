@@ -82,7 +82,7 @@ func TestOldestTrendsWithoutAlarmAreForgotten(t *testing.T) {
 	for i := range trends.MaxTrends + 10 {
 		more := ""
 		if i < 10 {
-			more = `"alarm":{"high":1,"response":"r"}`
+			more = `"alarm":{"high":1,"instruction":"r"}`
 		}
 		tags = append(tags, tagEntry(fmt.Sprintf("m/t%04d", i), "io", more))
 	}

@@ -58,16 +58,18 @@ func (c *Client) Put(ctx context.Context, desired runtimeapi.DesiredState) (*run
 	return wire.Call[runtimeapi.ReportedState](ctx, c.desiredStates, request)
 }
 
-// Alarms returns all active alarms. It takes at most 10 s.
+// Alarms returns all alarms of tags. It takes at most 10 s.
 func (c *Client) Alarms(ctx context.Context) (*runtimeapi.AlarmList, error) {
 	request := wire.Request{Path: runtimeapi.AlarmsPath, Timeout: readTimeout, Limit: runtimeapi.MaxAlarmListBytes}
 	return wire.Call[runtimeapi.AlarmList](ctx, c.requests, request)
 }
 
-// ResumeAlarms makes a new active runtime continue the stored alarms. It takes at most 10 s.
-func (c *Client) ResumeAlarms(ctx context.Context, stored []runtimeapi.Alarm) error {
-	list := runtimeapi.AlarmList{Alarms: stored}.Fitted()
-	request := wire.Request{Method: http.MethodPut, Path: runtimeapi.AlarmsPath, Body: list, Timeout: readTimeout, Limit: maxReportedState}
+// PutAlarms sends the active runtime what the server knows about the alarms. It takes at most 10 s.
+func (c *Client) PutAlarms(ctx context.Context, stored runtimeapi.StoredAlarms) error {
+	stored.Previous = runtimeapi.AlarmList{Alarms: stored.Previous}.Fitted().Alarms
+	request := wire.Request{
+		Method: http.MethodPut, Path: runtimeapi.AlarmsPath, Body: stored, Timeout: readTimeout, Limit: maxReportedState,
+	}
 	_, err := wire.Call[struct{}](ctx, c.requests, request)
 	return err
 }

@@ -91,12 +91,12 @@ func TestForeignDecoderReadsAlarms(t *testing.T) {
 			s := newSite(t, v1alpha1.MQTTVersion5, format)
 			s.startRuntime(func(channels []driver.Channel) []driver.Sample {
 				return slices.Repeat([]driver.Sample{{Value: level.Load()}}, len(channels))
-			}, tag("tank", "level", `,"dataType":"int32","alarm":{"high":80,"delay":"0s","response":"Close V7."}`))
+			}, tag("tank", "level", `,"dataType":"int32","alarm":{"high":80,"delay":"0s","instruction":"Close V7."}`))
 			s.waitFor("AlarmCount", "0")
 			for _, value := range []int32{90, 50} {
 				level.Store(value)
-				want := fmt.Sprintf(`{"tag":"tank/level","reason":"OutsideLimits","limit":"High","active":%t,`, value > 80)
-				patiently.For(t, want, func() bool { return strings.HasPrefix(s.get("Alarm").Value, want) })
+				want := fmt.Sprintf(`"active":%t,"priority":"Low","summary":"tank/level is above 80",`, value > 80)
+				patiently.For(t, want, func() bool { return strings.Contains(s.get("Alarm").Value, want) })
 			}
 		})
 	}

@@ -2,13 +2,24 @@ package runtimelink
 
 import (
 	"context"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/isa18"
+	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
 // alarmPause is the time between two requests for the alarms of one runtime. They change once a second.
@@ -55,8 +66,39 @@ func flooded(reported *runtimeapi.ReportedState) bool {
 	return reported.AlarmCount > len(reported.Alarms)
 }
 
-func needsStoredAlarms(reported *runtimeapi.ReportedState) bool {
-	return reported.IsActiveRuntime && !reported.AlarmsKnown && !reported.SteppedDown
+// StoredAlarms returns Options.StoredAlarms for a cache. modulesOf returns the names of the devices that a Unit requires.
+func StoredAlarms(
+	alarms caches.Alarms, modulesOf func(unit types.NamespacedName) []string,
+) func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) {
+	// The devices of a namespace have one key, because few of them have an Alarm.
+	alarmsOf := alarms.Index("unit or kind", func(alarm *v1alpha1.Alarm) types.NamespacedName {
+		if alarm.Spec.Kind == isa18.KindUnit {
+			return types.NamespacedName{Namespace: alarm.Namespace, Name: alarm.Spec.Name}
+		}
+		return types.NamespacedName{Namespace: alarm.Namespace, Name: alarm.Spec.Kind}
+	})
+	return func(unit types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) {
+		known := alarms.HasSynced()
+		modules := sync.OnceValue(func() []string { return modulesOf(unit) })
+		ofDevices := alarmsOf(types.NamespacedName{Namespace: unit.Namespace, Name: isa18.KindIOModule})
+		var stored []runtimeapi.StoredAlarm
+		for _, a := range slices.Concat(alarmsOf(unit), ofDevices) {
+			if a.Spec.Kind == isa18.KindUnit || slices.Contains(modules(), a.Spec.Name) {
+				stored = append(stored, storedAlarm(a))
+			}
+		}
+		slices.SortFunc(stored, func(a, b runtimeapi.StoredAlarm) int { return strings.Compare(a.Name, b.Name) })
+		return stored, known
+	}
+}
+
+func storedAlarm(a *v1alpha1.Alarm) runtimeapi.StoredAlarm {
+	s := &a.Status
+	return runtimeapi.StoredAlarm{Name: a.Name, State: s.State, Alarm: runtimeapi.Alarm{
+		TagKey: runtimeapi.ParseTagKey(a.Spec.Tag), Reason: a.Spec.Reason, Limit: a.Spec.Limit, Occurrence: s.OccurrenceID,
+		Priority: string(s.Priority), Summary: s.Summary, Instruction: s.Instruction, Details: s.Details,
+		Since: ptr.Deref(s.RaisedAt, metav1.Time{}).UTC(), Until: ptr.Deref(s.ReturnedAt, metav1.Time{}).UTC(),
+	}}
 }
 
 // DismissAlarms sets the occurrences of a Unit's tags that need no further write. Each call replaces the previous one, and the slice must
@@ -69,7 +111,7 @@ func (c *Controller) DismissAlarms(unit types.NamespacedName, occurrences []stri
 	}
 }
 
-// syncAlarms sends the stored alarms to a new active runtime, and fetches floods. It has its own goroutine, so it delays no hold.
+// syncAlarms sends the stored alarms to the active runtime, and fetches floods. It has its own goroutine, so it delays no hold.
 func (s *session) syncAlarms(ctx context.Context) {
 	log := klog.FromContext(ctx).WithValues("unit", klog.KRef(s.unit.Namespace, s.unit.Name), "address", s.pod.address)
 	for {
@@ -79,7 +121,7 @@ func (s *session) syncAlarms(ctx context.Context) {
 		case <-s.alarmWakeups:
 		}
 		// After an error, the next heartbeat is the next attempt.
-		if err := s.exchangeAlarms(ctx); err != nil && ctx.Err() == nil {
+		if err := errors.Join(s.fetchAlarms(ctx), s.sendAlarms(ctx)); err != nil && ctx.Err() == nil {
 			log.V(1).Info("Could not exchange the alarms with the runtime", "err", err.Error())
 		}
 		if !wire.Sleep(ctx, s.clock, alarmPause) {
@@ -88,16 +130,36 @@ func (s *session) syncAlarms(ctx context.Context) {
 	}
 }
 
-func (s *session) exchangeAlarms(ctx context.Context) error {
+// sentAlarms is what a runtime has accepted while its list had a revision.
+type sentAlarms struct {
+	runtimeapi.StoredAlarms
+	revision int64
+}
+
+// sendAlarms sends the stored alarms to the active runtime, if they or its list have changed.
+func (s *session) sendAlarms(ctx context.Context) error {
+	reported := s.state().Reported
+	stored, known := s.storedAlarms(s.unit)
+	// Read the dismissed ones last: an Alarm is deleted after its dismissal.
+	next := sentAlarms{runtimeapi.StoredAlarms{Alarms: stored, Dismissed: ptr.Deref(s.dismissed.Load(), nil)}, reported.AlarmsRevision}
+	if !reported.AlarmsKnown && known {
+		next.Previous, known = s.progresses.previousAlarms(s.pod.unitUID)
+	}
+	unchanged := reported.AlarmsKnown && reflect.DeepEqual(next, s.sentAlarms)
+	if !reported.IsActiveRuntime || reported.SteppedDown || !known || unchanged {
+		return nil
+	}
+	err := s.runtime.PutAlarms(ctx, next.StoredAlarms)
+	if err == nil {
+		s.sentAlarms = next
+	}
+	return err
+}
+
+func (s *session) fetchAlarms(ctx context.Context) error {
 	s.mu.Lock()
-	resumes := needsStoredAlarms(&s.reported)
 	fetches := s.alarms.outdated(&s.reported)
 	s.mu.Unlock()
-	if resumes {
-		if stored, ok := s.storedAlarms(s.unit); ok {
-			return s.runtime.ResumeAlarms(ctx, stored)
-		}
-	}
 	if !fetches {
 		return nil
 	}
@@ -105,6 +167,23 @@ func (s *session) exchangeAlarms(ctx context.Context) error {
 	s.storeAlarms(list)
 	s.changed(s.unit)
 	return err
+}
+
+// receiveAlarms handles a reported state, and keeps its alarms for the next runtime. The caller holds mu.
+func (s *session) receiveAlarms(reported runtimeapi.ReportedState) {
+	// A runtime that steps down reports its last list.
+	last := reported.SteppedDown && s.alarms.BootID == reported.Runtime.BootID
+	reported.AlarmsKnown = reported.AlarmsKnown || last
+	s.alarms.receive(&reported)
+	if reported.AlarmsKnown {
+		s.progresses.recordAlarms(s.pod.unitUID, s.alarms.Alarms, last)
+	}
+	if last {
+		s.alarms = alarmList{}
+	}
+	if reported.IsActiveRuntime || s.alarms.outdated(&reported) {
+		wakeup.Send(s.alarmWakeups)
+	}
 }
 
 // storeAlarms stores a fetched list. Without one, it falls back to the most urgent alarms: an old list would hide new ones.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -29,9 +30,9 @@ func (f *fakeRuntime) Alarms(ctx context.Context) (*runtimeapi.AlarmList, error)
 	return nil, ctx.Err()
 }
 
-func (f *fakeRuntime) ResumeAlarms(_ context.Context, stored []runtimeapi.Alarm) error {
+func (f *fakeRuntime) PutAlarms(_ context.Context, stored runtimeapi.StoredAlarms) error {
 	f.set(func() {
-		f.resumed = append(f.resumed, stored)
+		f.stored = append(f.stored, stored)
 		f.reported.AlarmsKnown = true
 	})
 	return nil
@@ -120,13 +121,47 @@ func TestFloodDelaysNoHold(t *testing.T) {
 
 // Req: R-05
 func TestOnlyActiveRuntimeGetsStoredAlarms(t *testing.T) {
-	withRuntime(t, func(t *testing.T, _ *site, f *fakeRuntime) {
+	withRuntime(t, func(t *testing.T, s *site, f *fakeRuntime) {
 		time.Sleep(time.Minute)
 		f.set(func() {
-			assert.Empty(t, f.resumed, "a standby runtime")
+			assert.Empty(t, f.stored, "a standby runtime")
 			f.reported.IsActiveRuntime = true
 		})
 		time.Sleep(time.Minute)
-		f.set(func() { assert.Equal(t, [][]runtimeapi.Alarm{alarmsOf(1)}, f.resumed) })
+		s.c.DismissAlarms(mixer(), []string{"b.1"})
+		time.Sleep(time.Minute)
+		want := []runtimeapi.StoredAlarms{{Alarms: storedHold()}, {Alarms: storedHold(), Dismissed: []string{"b.1"}}}
+		f.set(func() { assert.Equal(t, want, f.stored, "each change is sent once") })
+	})
+}
+
+func storedHold() []runtimeapi.StoredAlarm { return []runtimeapi.StoredAlarm{{Name: "mixer.held"}} }
+
+// Req: R-07
+func TestNextRuntimeGetsTheLastAlarms(t *testing.T) {
+	withRuntime(t, func(t *testing.T, s *site, f *fakeRuntime) {
+		progresses := s.c.progresses
+		progresses.record("uid-of-mixer", runtimeapi.Progress{})
+		f.raise(2, false)
+		_, final := progresses.previousAlarms("uid-of-mixer")
+		assert.False(t, final, "the runtime still reports")
+		f.say(func(r *runtimeapi.ReportedState) {
+			r.SteppedDown = true
+			r.AlarmsKnown = false
+			r.AlarmsRevision++
+			r.Alarms = alarmsOf(3)
+			r.AlarmCount = 3
+		})
+		synctest.Wait()
+		assert.Empty(t, s.c.Contacts(mixer())[0].Reported.Alarms)
+		f.set(func() {
+			f.reported = runtimeapi.ReportedState{Runtime: f.reported.Runtime, IsActiveRuntime: true}
+			f.reported.Runtime.BootID = "next"
+		})
+		time.Sleep(2 * time.Second)
+		f.set(func() {
+			require.NotEmpty(t, f.stored)
+			assert.Equal(t, alarmsOf(3), f.stored[0].Previous)
+		})
 	})
 }

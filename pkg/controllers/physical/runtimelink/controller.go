@@ -44,7 +44,7 @@ type Runtime interface {
 	WatchReportedState(ctx context.Context, handle func(runtimeapi.ReportedState)) error
 	Put(ctx context.Context, desired runtimeapi.DesiredState) (*runtimeapi.ReportedState, error)
 	Alarms(ctx context.Context) (*runtimeapi.AlarmList, error)
-	ResumeAlarms(ctx context.Context, stored []runtimeapi.Alarm) error
+	PutAlarms(ctx context.Context, stored runtimeapi.StoredAlarms) error
 	Events(ctx context.Context, cursor runtimeapi.EventCursor) (*runtimeapi.EventList, error)
 	Close()
 }
@@ -69,8 +69,8 @@ type Options struct {
 	Distrusted func(namespace string)
 	// Changed is called when the result of Contacts changes, except its times. It must not block.
 	Changed func(unit types.NamespacedName)
-	// StoredAlarms returns the active alarms of a Unit's tags, which a new active runtime continues. ok is false if they are not known yet.
-	StoredAlarms func(unit types.NamespacedName) (alarms []runtimeapi.Alarm, ok bool)
+	// StoredAlarms returns the Alarms of a Unit and of the devices that it requires, sorted. ok is false if they are not known yet.
+	StoredAlarms func(unit types.NamespacedName) (alarms []runtimeapi.StoredAlarm, ok bool)
 	Clock        clock.WithTicker
 }
 

@@ -58,9 +58,9 @@ type fakeRuntime struct {
 	following int
 	closed    int
 	watches   int
-	// alarms is the response to a request for all alarms; nil makes it hang. resumed has the stored alarms of each ResumeAlarms.
-	alarms  *runtimeapi.AlarmList
-	resumed [][]runtimeapi.Alarm
+	// alarms is the response to a request for all alarms; nil makes it hang. stored has the argument of each PutAlarms.
+	alarms *runtimeapi.AlarmList
+	stored []runtimeapi.StoredAlarms
 	// events are all events of the program, and confirmed is their cursor. The clock is ahead by skew.
 	events    []runtimeapi.Event
 	confirmed int64
@@ -200,7 +200,7 @@ func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRu
 			return s.runtimes[address]
 		},
 		Distrusted:   func(string) { s.distrusted.Add(1) },
-		StoredAlarms: func(types.NamespacedName) ([]runtimeapi.Alarm, bool) { return alarmsOf(1), true },
+		StoredAlarms: func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) { return storedHold(), true },
 		Clock:        ticking,
 		Changed:      func(types.NamespacedName) { s.changes.Add(1) },
 	})

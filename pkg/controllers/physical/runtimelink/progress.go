@@ -19,7 +19,7 @@ const (
 	maxProgressAge = 10 * time.Minute
 )
 
-// progresses has the last progress that the active runtime of each Unit has reported. It outlives the pod and the program.
+// progresses has the last progress and alarms that the active runtime of each Unit has reported. They outlive the pod and the program.
 type progresses struct {
 	clock clock.PassiveClock
 
@@ -30,6 +30,9 @@ type progresses struct {
 type reportedProgress struct {
 	runtimeapi.Progress
 	at time.Time
+	// alarms is the last list of alarms. Until alarmsChangeUntil, its runtime may still report another one.
+	alarms            []runtimeapi.Alarm
+	alarmsChangeUntil time.Time
 }
 
 // record stores the progress of a Unit's active runtime.
@@ -41,7 +44,32 @@ func (p *progresses) record(unit types.UID, progress runtimeapi.Progress) {
 		delete(p.byUnit, unit)
 		return
 	}
-	p.byUnit[unit] = reportedProgress{progress, p.clock.Now()}
+	last := p.byUnit[unit]
+	last.Progress = progress
+	last.at = p.clock.Now()
+	p.byUnit[unit] = last
+}
+
+// recordAlarms stores the alarms of a Unit's active runtime. final is true if it has stepped down.
+func (p *progresses) recordAlarms(unit types.UID, alarms []runtimeapi.Alarm, final bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if last, known := p.byUnit[unit]; known {
+		last.alarms = alarms
+		last.alarmsChangeUntil = p.clock.Now()
+		if !final {
+			last.alarmsChangeUntil = last.alarmsChangeUntil.Add(silence)
+		}
+		p.byUnit[unit] = last
+	}
+}
+
+// previousAlarms returns the last alarms of a Unit. final is false while their runtime still reports.
+func (p *progresses) previousAlarms(unit types.UID) (alarms []runtimeapi.Alarm, final bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	last := p.byUnit[unit]
+	return last.alarms, !p.clock.Now().Before(last.alarmsChangeUntil)
 }
 
 // previous returns the progress of a Unit, or nil.

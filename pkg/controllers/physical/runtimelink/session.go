@@ -50,7 +50,7 @@ type session struct {
 	coverage   *coverage
 	unitOf     func(types.NamespacedName, types.UID) *v1alpha1.Unit
 	// storedAlarms is Options.StoredAlarms.
-	storedAlarms func(types.NamespacedName) ([]runtimeapi.Alarm, bool)
+	storedAlarms func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool)
 	// changed is called without the lock and must not block. distrusted is called after each handshake that failed because of a
 	// certificate.
 	changed    func(types.NamespacedName)
@@ -64,6 +64,8 @@ type session struct {
 	lastEventAt *time.Time
 	// dismissed has the occurrences of the last DismissAlarms, or nil.
 	dismissed atomic.Pointer[[]string]
+	// sentAlarms belongs to syncAlarms.
+	sentAlarms sentAlarms
 
 	mu      sync.Mutex
 	desired *runtimeapi.DesiredState
@@ -340,10 +342,7 @@ func (s *session) storeReported(reported runtimeapi.ReportedState) bool {
 	defer s.mu.Unlock()
 	changed := !sameReportedState(s.reported, reported)
 	s.reported = reported
-	s.alarms.receive(&reported)
-	if needsStoredAlarms(&reported) || s.alarms.outdated(&reported) {
-		wakeup.Send(s.alarmWakeups)
-	}
+	s.receiveAlarms(reported)
 	if reported.Events == runtimeapi.EventsWaiting {
 		wakeup.Send(s.eventWakeups)
 	}

@@ -2,6 +2,7 @@ package unit
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -23,8 +24,12 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 		}
 	}
 	reported := d.runtime.reported.Alarms
+	// The list begins with the active alarms that are no consequence.
+	if end := slices.IndexFunc(reported, func(a runtimeapi.Alarm) bool { return !a.Active() || a.IsConsequence() }); end >= 0 {
+		reported = reported[:end]
+	}
 	for _, a := range reported[:min(len(reported), maxWarningList)] {
-		alarms = append(alarms, notice.Printable(a.Path()+" "+a.Summary, maxReportedText))
+		alarms = append(alarms, notice.Printable(a.Summary, maxReportedText))
 	}
 	for _, m := range d.modules {
 		if m.faultTime > effective.MaxFaultTime {

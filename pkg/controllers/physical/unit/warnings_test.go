@@ -54,7 +54,7 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 		mixer.Spec.Tags[3].Access = v1alpha1.AccessRead
 		p.idleWriters(mixer, writerOf("press", 5))
 		p.runtimes.set("mixer", func(u *fakeRuntime) {
-			u.reported.Alarms = []runtimeapi.Alarm{{TagKey: runtimeapi.ParseTagKey("tank/pressure"), Summary: "above 80 bar\x00"}}
+			u.reported.Alarms = []runtimeapi.Alarm{{Summary: "tank/pressure above 80 bar\x00"}, {Summary: "ended", Until: time.Now()}}
 		})
 		time.Sleep(2 * time.Second)
 		p.send("press", v1alpha1.CommandStart, false)
@@ -77,7 +77,7 @@ func TestWarningsAreShort(t *testing.T) {
 			bypassed := v1alpha1.Interlock{Name: name, Bypass: &v1alpha1.InterlockBypass{Until: *at(time.Hour)}}
 			d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, bypassed)
 			d.modules = append(d.modules, module{name: name, faultTime: time.Hour, connection: connection{connected: true}})
-			d.runtime.reported.Alarms = append(d.runtime.reported.Alarms, runtimeapi.Alarm{TagKey: runtimeapi.TagKey{Name: name}})
+			d.runtime.reported.Alarms = append(d.runtime.reported.Alarms, runtimeapi.Alarm{Summary: name})
 			d.writtenElsewhere = append(d.writtenElsewhere, runtimeapi.TagKey{Name: name})
 		}
 		warnings := d.warnings(command(v1alpha1.CommandStart))

@@ -107,6 +107,8 @@ func publishOf(unit *v1alpha1.Unit) []byte {
 func (c *Controller) contentOf(unit *v1alpha1.Unit) (content, error) {
 	objects := c.objectsOf(unit)
 	configured := effective.Of(objects)
+	moduleOf := func(name string) *v1alpha1.IOModule { return objects.IOModules[name] }
+	configured.DescribeAlarms(objects.ControlModules, effective.NewSpecLookup(moduleOf, c.Profiles.Get))
 	result := content{Tags: configured.Tags, TagsFrom: configured.Sources, Logic: configured.Logic}
 	for _, m := range configured.Modules {
 		entry := configfile.ModuleOf(m.IOModule)

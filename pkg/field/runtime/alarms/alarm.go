@@ -3,7 +3,9 @@ package alarms
 import (
 	"time"
 
+	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 // position is where a measurement is relative to the condition of an alarm.
@@ -15,12 +17,21 @@ const (
 	outside
 )
 
-// alarm decides whether one alarm of a tag is active: that of a limit, or that of a bad measurement.
+// occurrence is one time in which an alarm is active. until is zero while it lasts.
+type occurrence struct {
+	since, until time.Time
+	cause        runtimeapi.AlarmCause
+	// value is the last one outside, and problem explains a bad measurement. Both are empty if only the previous runtime has measured.
+	value   reading.Value
+	problem string
+}
+
+// alarm decides whether one alarm of a tag is active: that of a limit, of a state, or of a bad measurement.
 //
 //	value    inside | outside ........ | inside .........
 //	delay           |--------|         |--------|
 //	active                   |~~~~~~~~~~~~~~~~~~|
-//	since           ^
+//	                ^ since            ^ until
 type alarm struct {
 	delay time.Duration
 	// position is that of the last measurement, which has lasted since movedAt.
@@ -29,13 +40,10 @@ type alarm struct {
 	// normalAt is the start of the last time in which the value was inside for the delay, or zero.
 	normalAt time.Time
 
-	active bool
-	// unlisted is true from the beginning of an alarm until it was in the list. So a short alarm is not lost.
-	unlisted bool
-	// since is when the value left the limit.
-	since time.Time
-	// previousMessage is that of the previous runtime, until this one has measured a value outside.
-	previousMessage string
+	active  bool
+	current occurrence
+	// ended are the occurrences that have ended since the last take.
+	ended []occurrence
 }
 
 // move records the position of a measurement that was requested at a time.
@@ -44,47 +52,59 @@ func (a *alarm) move(now position, at time.Time) {
 		a.position = now
 		a.movedAt = at
 	}
-	if now == outside {
-		a.previousMessage = ""
-	}
 	switch {
-	case !a.decided(at):
+	case at.Sub(a.movedAt) < a.delay:
 	case now == inside:
-		a.active = false
+		a.end(a.movedAt)
 		a.normalAt = a.movedAt
 	case !a.active:
 		a.active = true
-		a.unlisted = true
-		a.since = a.movedAt
+		a.current = occurrence{since: a.movedAt}
 	}
 }
 
-// decided reports whether the position has lasted for the delay.
-func (a *alarm) decided(at time.Time) bool {
-	return a.position != notMeasured && at.Sub(a.movedAt) >= a.delay
+// end ends the occurrence, if there is one.
+func (a *alarm) end(at time.Time) {
+	if a.active {
+		a.active = false
+		a.current.until = times.Later(at, a.current.since)
+		a.ended = append(a.ended, a.current)
+	}
 }
 
-// resume continues an occurrence that a previous runtime began, unless this one has seen that it ended.
+// reset ends the occurrence, and forgets the measurements.
+func (a *alarm) reset(at time.Time) {
+	a.end(at)
+	*a = alarm{delay: a.delay, ended: a.ended}
+}
+
+// resume continues the last occurrence of a previous runtime, or ends it if this one has seen that it ended.
 func (a *alarm) resume(previous runtimeapi.Alarm) {
-	// The previous time is in whole seconds.
+	continued := occurrence{since: previous.Since, cause: previous.Cause}
+	// The runtimes read at different times, and a stored time is in whole seconds.
 	endedSince := a.normalAt.After(previous.Since.Add(time.Second))
 	isNormal := !a.active && a.position == inside && a.normalAt.Equal(a.movedAt)
-	if endedSince || isNormal {
-		return
-	}
-	a.active = true
-	a.since = previous.Since
-	if a.position != outside {
-		a.previousMessage = previous.Summary
+	switch {
+	case !previous.Active():
+		// This runtime may still wait for the end of its delay.
+		a.active = a.active && !a.current.since.Before(previous.Until)
+	case endedSince || isNormal:
+		continued.until = times.Later(a.normalAt, previous.Since)
+		a.ended = append(a.ended, continued)
+	case a.active:
+		a.current.since = previous.Since
+	default:
+		a.active = true
+		a.current = continued
 	}
 }
 
-// end ends the alarm. Later values begin a new one.
-func (a *alarm) end() { *a = alarm{delay: a.delay} }
-
-// takeListed reports whether the alarm belongs in the next list.
-func (a *alarm) takeListed() bool {
-	listed := a.active || a.unlisted
-	a.unlisted = false
-	return listed
+// take returns the occurrences that have ended since the last call, and then the active one.
+func (a *alarm) take() []occurrence {
+	all := a.ended
+	a.ended = nil
+	if a.active {
+		all = append(all, a.current)
+	}
+	return all
 }

@@ -8,15 +8,69 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/reading"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
+
+// tagWith returns the tag m/p with further members of its entry.
+func tagWith(t *testing.T, members string) *config.Tag {
+	entry := `{"controlModule":"m","name":"p","ioModule":"io","address":"p",` + members + `}`
+	c, err := config.Parse([]byte(`{"unit":{"name":"u","uid":"u"},"modules":[],"tags":[` + entry + `]}`))
+	require.NoError(t, err)
+	require.NoError(t, c.NotUnderstood)
+	return c.Tags[0]
+}
+
+func valueOf(raw any) reading.Value {
+	value, _ := reading.ValueOf(raw, driver.Scaling{})
+	return value
+}
+
+// Req: R-05
+func TestSummariesUseTheWordsOfTheTag(t *testing.T) {
+	const level, door = `"description":"Tank level",`, `"description":"The door is closed",`
+	for _, tc := range []struct {
+		members string
+		raw     any
+		want    string
+	}{
+		{level + `"alarm":{"high":80,"delay":"0s"}`, 81.0, "Tank level is above 80 %"},
+		{`"alarm":{"low":5,"delay":"0s"}`, 1.0, "m/p is below 5 %"},
+		{level + `"alarm":{"high":80,"delay":"0s","summary":"The tank is full"}`, 81.0, "The tank is full"},
+		{`"alarm":{"low":5,"delay":"0s","summary":"Odd","perLimit":[{"limit":"Low","summary":"Empty"}]}`, 1.0, "Empty"},
+		{`"description":"The drive has tripped","alarm":{"in":["true"]}`, true, "The drive has tripped"},
+		{door + `"alarm":{"in":["false"]}`, false, "m/p is false"},
+		{`"description":"PackML state","texts":{"9":"Aborted"},"alarm":{"in":["8","9"]}`, uint16(9), "PackML state is Aborted"},
+		{`"description":"PackML state","alarm":{"in":["8","9"]}`, uint16(8), "PackML state is 8"},
+		{`"alarm":{"in":["FAULT"]}`, "FAULT", "m/p is FAULT"},
+		{door + `"alarm":{"in":["true"],"delay":"0s"}`, uint16(1), "m/p has no valid value"},
+	} {
+		var tag tagAlarms
+		tag.apply(tagWith(t, tc.members), reading.Value{}, time.Now())
+		tag.record(valueOf(tc.raw), time.Now())
+		found := tag.take(values.Current{Raw: tc.raw, Unit: "%"})
+		require.Len(t, found, 1, tc.members)
+		assert.Equal(t, tc.want, found[0].Summary)
+	}
+}
+
+// Req: R-05
+func TestSummariesFitAndKeepTheProblem(t *testing.T) {
+	for length := range 2 * v1alpha1.MaxSummary {
+		summary := sentence([]string{strings.Repeat("ä", length), strings.Repeat("ö", length/2+1)}, "is above 80 °C", "is too high")
+		assert.LessOrEqual(t, utf8.RuneCountInString(summary), v1alpha1.MaxSummary)
+		assert.Regexp(t, "(is above 80 °C|is too high)$", summary)
+	}
+}
 
 // Each sample is SECOND:VALUE or SECOND:bad.
 // Each change is SECOND and a limit, with the second since which the value was outside, or "end".
@@ -48,10 +102,8 @@ func TestAlarmDecision(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			start := time.Now()
 			var tag tagAlarms
-			tag.apply(&v1alpha1.TagAlarm{
-				LowLow: new(0.0), Low: new(2.0), High: new(80.0), HighHigh: new(100.0),
-				Deadband: new(1.0), Delay: &metav1.Duration{Duration: tc.delay},
-			}, values.Current{})
+			tag.apply(tagWith(t, fmt.Sprintf(`"alarm":{"lowLow":0,"low":2,"high":80,"highHigh":100,"deadband":1,"delay":%q}`, tc.delay)),
+				reading.Value{}, start)
 			byName := map[string]*alarm{"Bad": &tag.bad}
 			for _, a := range tag.limits {
 				byName[string(a.name)] = &a.alarm
@@ -63,14 +115,14 @@ func TestAlarmDecision(t *testing.T) {
 				elapsed, err := time.ParseDuration(second + "s")
 				require.NoError(t, err)
 				if value, err := strconv.ParseFloat(text, 64); err == nil {
-					tag.record(value, start.Add(elapsed))
+					tag.record(valueOf(value), start.Add(elapsed))
 				} else {
-					tag.recordBad(start.Add(elapsed))
+					tag.recordBad("broken", "", start.Add(elapsed))
 				}
 				for _, name := range slices.Sorted(maps.Keys(byName)) {
 					switch a := byName[name]; {
 					case a.active && !active[name]:
-						got = append(got, fmt.Sprintf("%s %s since %.0f", second, name, a.since.Sub(start).Seconds()))
+						got = append(got, fmt.Sprintf("%s %s since %.0f", second, name, a.current.since.Sub(start).Seconds()))
 					case !a.active && active[name]:
 						got = append(got, fmt.Sprintf("%s %s end", second, name))
 					}
@@ -95,12 +147,12 @@ func TestResumeKeepsOccurrencesApart(t *testing.T) {
 		a.move(inside, start)
 		a.move(outside, start.Add(time.Minute))
 		a.resume(runtimeapi.Alarm{Since: start.Add(previousSince)})
-		assert.Equal(t, want, a.since.Sub(start))
+		assert.Equal(t, want, a.current.since.Sub(start))
 	}
 }
 
 // Req: F-11
 func TestDeadbandEndsAtItsDecimal(t *testing.T) {
-	assert.Equal(t, inside, limit{name: v1alpha1.LimitLow, value: 0.1, deadband: 0.2}.positionOf(0.3, outside))
-	assert.Equal(t, inside, limit{name: v1alpha1.LimitHigh, value: 0.3, deadband: 0.1}.positionOf(0.2, outside))
+	assert.Equal(t, inside, limit{name: v1alpha1.LimitLow, value: 0.1, deadband: 0.2}.positionOf(valueOf(0.3), outside))
+	assert.Equal(t, inside, limit{name: v1alpha1.LimitHigh, value: 0.3, deadband: 0.1}.positionOf(valueOf(0.2), outside))
 }

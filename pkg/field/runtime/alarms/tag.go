@@ -2,34 +2,35 @@ package alarms
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/conditions"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
-// limit is one of the four limits of a tag.
+// limit is one of the four limits of a tag. Without a name, it is the list of its abnormal states.
 type limit struct {
 	name            v1alpha1.AlarmLimit
 	value, deadband float64
+	in              []string
 }
 
 func (l limit) isUpper() bool {
 	return l.name == v1alpha1.LimitHigh || l.name == v1alpha1.LimitHighHigh
 }
 
-// positionOf returns the position of a value. A value that was outside must pass the deadband before it is inside again.
-func (l limit) positionOf(value float64, previous position) position {
+// positionOf returns the position of a value, or notMeasured if it has the wrong type. A value that was outside must pass the deadband
+// before it is inside again.
+func (l limit) positionOf(value reading.Value, previous position) position {
 	edge := l.value
 	switch {
 	case previous == outside && l.isUpper():
@@ -37,10 +38,18 @@ func (l limit) positionOf(value float64, previous position) position {
 	case previous == outside:
 		edge = sum(edge, l.deadband)
 	}
-	if (l.isUpper() && value > edge) || (!l.isUpper() && value < edge) {
-		return outside
+	comparison := v1alpha1.TagComparison{In: l.in}
+	if l.isUpper() {
+		comparison.Above = &edge
 	}
-	return inside
+	switch matches, typeFits := conditions.Compare(comparison, value, edge); {
+	case !typeFits:
+		return notMeasured
+	case matches:
+		return outside
+	default:
+		return inside
+	}
 }
 
 // sum adds decimals: 0.1 + 0.2 is 0.3, not 0.30000000000000004.
@@ -51,18 +60,6 @@ func sum(a, b float64) float64 {
 	return driver.NewScaling(1, b).ScaleFloat(a, 64, 0)
 }
 
-// describe names the limit.
-func (l limit) describe(current values.Current) string {
-	if _, isBool := current.Raw.(bool); isBool {
-		return strconv.FormatBool(l.isUpper())
-	}
-	side := "below "
-	if l.isUpper() {
-		side = "above "
-	}
-	return validation.Cut(strings.TrimSpace(side + reading.FormatReal(l.value, 64) + " " + current.Unit))
-}
-
 // limitAlarm is the alarm of a limit.
 type limitAlarm struct {
 	limit
@@ -71,47 +68,50 @@ type limitAlarm struct {
 	lastValue position
 }
 
-// record records a value that was requested at a time.
-func (a *limitAlarm) record(value float64, at time.Time) {
-	a.lastValue = a.positionOf(value, a.lastValue)
-	a.move(a.lastValue, at)
-}
-
 // set applies a limit and a delay. After a change, the alarm ends at once if the current value is inside. Otherwise the next values decide.
-func (a *limitAlarm) set(l limit, delay time.Duration, current values.Current) {
-	if a.limit == l && a.delay == delay {
+func (a *limitAlarm) set(l limit, delay time.Duration, current reading.Value, now time.Time) {
+	if reflect.DeepEqual(a.limit, l) && a.delay == delay {
 		return
 	}
 	a.limit = l
 	a.delay = delay
 	a.position = notMeasured
-	if current.HasNumber && l.positionOf(current.Number, a.lastValue) == inside {
-		a.end()
+	if l.positionOf(current, a.lastValue) == inside {
+		a.reset(now)
 	}
 }
 
-func (a *limitAlarm) end() {
-	a.alarm.end()
+func (a *limitAlarm) reset(at time.Time) {
+	a.alarm.reset(at)
 	a.lastValue = notMeasured
 }
 
-// tagAlarms are the alarms of a tag with limits: one for each limit, and one for a bad measurement.
+// tagAlarms are the alarms of a tag: one for each limit, and one for a bad measurement.
 type tagAlarms struct {
-	settings *v1alpha1.TagAlarm
-	limits   []*limitAlarm
-	bad      alarm
+	tag *config.Tag
+	// limits has each outer limit before the inner one.
+	limits []*limitAlarm
+	bad    alarm
 }
 
-// apply sets the settings of a new config. An alarm that stays active keeps its time.
-func (t *tagAlarms) apply(settings *v1alpha1.TagAlarm, current values.Current) {
-	t.settings = settings
-	t.bad.delay = ptr.Deref(settings.Delay, metav1.Duration{}).Duration
+// apply sets the tag of a new config. An alarm that stays active keeps its time. current is the value of the tag, if it has one.
+func (t *tagAlarms) apply(tag *config.Tag, current reading.Value, now time.Time) {
+	t.tag = tag
+	// A fault bit alarms at once, but one failed read of it does not.
+	t.bad.delay = (&v1alpha1.TagAlarm{Delay: tag.Alarm.Delay}).EffectiveDelay()
 	var limits []*limitAlarm
-	for name, value := range validation.AlarmLimits(settings) {
-		if value != nil {
-			a := cmp.Or(t.alarmOf(name), &limitAlarm{})
-			a.set(limit{name: name, value: *value, deadband: ptr.Deref(settings.Deadband, 0)}, t.bad.delay, current)
-			limits = append(limits, a)
+	add := func(l limit) {
+		a := cmp.Or(t.alarmOf(l.name), &limitAlarm{})
+		a.set(l, tag.Alarm.EffectiveDelay(), current, now)
+		limits = append(limits, a)
+	}
+	if len(tag.Alarm.In) > 0 {
+		add(limit{in: tag.Alarm.In})
+	}
+	byName := validation.AlarmLimits(tag.Alarm)
+	for _, name := range []v1alpha1.AlarmLimit{v1alpha1.LimitHighHigh, v1alpha1.LimitHigh, v1alpha1.LimitLowLow, v1alpha1.LimitLow} {
+		if value := byName[name]; value != nil {
+			add(limit{name: name, value: *value, deadband: ptr.Deref(tag.Alarm.Deadband, 0)})
 		}
 	}
 	t.limits = limits
@@ -126,29 +126,66 @@ func (t *tagAlarms) alarmOf(name v1alpha1.AlarmLimit) *limitAlarm {
 }
 
 // record records a value that was requested at a time.
-func (t *tagAlarms) record(value float64, at time.Time) {
-	t.bad.move(inside, at)
+func (t *tagAlarms) record(value reading.Value, at time.Time) {
 	for _, a := range t.limits {
-		a.record(value, at)
+		if !t.compare(a, value, at) {
+			t.recordBad("the type of its value does not fit the alarm", "", at)
+			return
+		}
 	}
+	t.recordReturn(at)
+	t.bad.move(inside, at)
 }
 
 // recordChange records a change that happened after a time, between two values. It can only begin alarms without a delay.
-func (t *tagAlarms) recordChange(value float64, after time.Time) {
+func (t *tagAlarms) recordChange(value reading.Value, after time.Time) {
 	for _, a := range t.limits {
 		if a.position == inside && a.delay == 0 && !after.Before(a.movedAt) {
-			a.record(value, after)
+			t.compare(a, value, after)
 		}
 	}
 }
 
-// recordBad records a measurement of Bad quality. The alarms of the limits stay, and its time does not count towards their end.
-func (t *tagAlarms) recordBad(at time.Time) {
+// compare applies a value to the alarm of a limit. It returns false if the value has the wrong type.
+func (t *tagAlarms) compare(a *limitAlarm, value reading.Value, at time.Time) bool {
+	position := a.positionOf(value, a.lastValue)
+	if position == notMeasured {
+		return false
+	}
+	a.lastValue = position
+	a.move(position, at)
+	if position == outside {
+		a.current.value = value
+		a.current.cause.Limit = ""
+		first := slices.IndexFunc(t.limits, func(other *limitAlarm) bool { return other.isUpper() == a.isUpper() })
+		if outer := t.limits[first]; outer != a && outer.active {
+			a.current.cause.Limit = outer.name
+		}
+	}
+	return true
+}
+
+// recordBad records a measurement of Bad quality. device is the IOModule if that is the cause. The alarms of the limits stay, and the time
+// does not count towards their end.
+func (t *tagAlarms) recordBad(problem, device string, at time.Time) {
+	wasActive := t.bad.active
 	t.bad.move(outside, at)
+	// A sensor that was broken before its device was lost stays a fact of its own.
+	if !wasActive || device == "" {
+		t.bad.current.cause.IOModule = device
+		t.bad.current.problem = problem
+	}
 	for _, a := range t.limits {
 		if a.active && a.position == inside {
 			a.position = notMeasured
 		}
+	}
+}
+
+// recordReturn ends a bad measurement whose device delivers values again. With a delay, all of them would outlast their cause.
+func (t *tagAlarms) recordReturn(at time.Time) {
+	if t.bad.active && t.bad.current.cause.IOModule != "" {
+		t.bad.reset(at)
 	}
 }
 
@@ -161,40 +198,9 @@ func (t *tagAlarms) resume(previous runtimeapi.Alarm) {
 	}
 }
 
-func (t *tagAlarms) end() {
-	t.bad.end()
+func (t *tagAlarms) reset(at time.Time) {
+	t.bad.reset(at)
 	for _, a := range t.limits {
-		a.end()
+		a.reset(at)
 	}
-}
-
-// appendListed appends the alarms that belong in the next list.
-func (t *tagAlarms) appendListed(list []runtimeapi.Alarm, key runtimeapi.TagKey, current values.Current) []runtimeapi.Alarm {
-	if t.bad.takeListed() {
-		list = append(list, t.withSettings(runtimeapi.Alarm{
-			TagKey: key, Reason: v1alpha1.ReasonBadMeasurement, Summary: "bad measurement", Since: t.bad.since,
-		}))
-	}
-	for _, a := range t.limits {
-		if a.takeListed() {
-			list = append(list, t.withSettings(runtimeapi.Alarm{
-				TagKey: key, Reason: v1alpha1.ReasonOutsideLimits, Limit: a.name,
-				Summary: cmp.Or(a.previousMessage, a.describe(current)), Since: a.since,
-			}))
-		}
-	}
-	return list
-}
-
-// withSettings adds the priority and the response of the alarm's limit, or else those of the tag.
-func (t *tagAlarms) withSettings(a runtimeapi.Alarm) runtimeapi.Alarm {
-	var ofLimit v1alpha1.AlarmLimitSettings
-	for _, settings := range t.settings.PerLimit {
-		if settings.Limit == a.Limit {
-			ofLimit = settings
-		}
-	}
-	a.Priority = string(cmp.Or(ofLimit.Priority, t.settings.Priority, v1alpha1.AlarmLow))
-	a.Instruction = cmp.Or(ofLimit.Instruction, t.settings.Instruction)
-	return a
 }

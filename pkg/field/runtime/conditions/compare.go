@@ -8,9 +8,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 )
 
-// compare applies a comparison without parameters to a value. limit is the number of above or below, or that of the tag for it.
+// Compare applies a comparison without parameters to a value. limit is the number of above or below, or that of the tag for it.
 // typeFits is false if the value has the wrong type.
-func compare(c v1alpha1.TagComparison, value reading.Value, limit float64) (matches, typeFits bool) {
+func Compare(c v1alpha1.TagComparison, value reading.Value, limit float64) (matches, typeFits bool) {
 	number, isNumber := value.Number()
 	switch {
 	case !value.Exists() || c.Parameter() != "":

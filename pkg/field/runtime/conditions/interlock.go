@@ -55,7 +55,7 @@ func (i *interlock) missed(change values.Reading) bool {
 	if !simple || change.Tag.TagKey != i.inputs[0].key || !i.isFalse() || change.At.Before(i.falseSince) {
 		return false
 	}
-	matches, typeFits := compare(i.comparisons[0], change.Value, i.limit(i.comparisons[0]))
+	matches, typeFits := Compare(i.comparisons[0], change.Value, i.limit(i.comparisons[0]))
 	return matches && typeFits
 }
 

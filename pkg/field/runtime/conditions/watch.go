@@ -131,7 +131,7 @@ func (w *watch) limit(c v1alpha1.TagComparison) float64 {
 func (w *watch) usable(r values.Reading) bool {
 	for _, c := range w.comparisons {
 		if runtimeapi.ParseTagKey(c.Tag) == r.Tag.TagKey {
-			if _, typeFits := compare(c, r.Value, 0); !typeFits {
+			if _, typeFits := Compare(c, r.Value, 0); !typeFits {
 				return false
 			}
 		}
@@ -177,7 +177,7 @@ func (w *watch) evaluate() {
 		period = min(period, FeedbackPeriod)
 	}
 	matches := !slices.ContainsFunc(w.comparisons, func(c v1alpha1.TagComparison) bool {
-		isTrue, _ := compare(c, w.input(runtimeapi.ParseTagKey(c.Tag)).value, w.limit(c))
+		isTrue, _ := Compare(c, w.input(runtimeapi.ParseTagKey(c.Tag)).value, w.limit(c))
 		return !isTrue
 	})
 	switch gap := oldest.Sub(w.readAt); {

@@ -54,8 +54,9 @@ type settings struct {
 	Role v1alpha1.TagRole
 	// RefreshPeriod is 0 unless an Output or a Setpoint has one. Pulse is 0 unless a Command has one.
 	RefreshPeriod, Pulse time.Duration
-	// Alarm has the limits of the tag's alarm, or nil.
-	Alarm *v1alpha1.TagAlarm
+	// Alarm has the limits of the tag's alarm, or nil. Only such a tag has a Description.
+	Alarm       *v1alpha1.TagAlarm
+	Description string
 	// Problem is the error of an invalid entry. Such a tag is neither read nor written.
 	Problem string
 	// Limits are the declared ranges for users' values.
@@ -69,6 +70,7 @@ func newTag(entry *effective.Tag, channels map[string]effective.Channels) *Tag {
 		HoldValue:    entry.HoldValue,
 		Role:         v1alpha1.RoleOf(entry.Role, entry.HoldValue),
 		Alarm:        entry.Alarm,
+		Description:  entry.Description,
 		OnDifference: cmp.Or(entry.OnDifference, v1alpha1.DifferenceRewrite),
 	}}
 	if entry.Period != nil {

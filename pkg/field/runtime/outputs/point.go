@@ -37,8 +37,6 @@ type heldOutput struct {
 	history
 	// disconnects counts the writes after which the device no longer answered. If that repeats, the output is written last.
 	disconnects int
-	// alarmSince is when the output's alarm began, or zero.
-	alarmSince time.Time
 }
 
 // level is a value that a device must keep.

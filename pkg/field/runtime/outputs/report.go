@@ -11,14 +11,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-const (
-	// maxExplained limits the outputs whose errors are in a reported state. The server limits its size.
-	maxExplained = 64
-
-	differenceResponse  = "The output is not in its safe state. Check the equipment locally, then repeat the command"
-	holdRefreshResponse = "The device may leave its safe state. Check the equipment locally, and find out why it accepts no writes"
-	lostResponse        = "Find out what changed the value. Write it again if you still want it"
-)
+// maxExplained limits the outputs whose errors are in a reported state. The server limits its size.
+const maxExplained = 64
 
 // ReportedState returns the current desired state and the state of the outputs.
 func (o *Outputs) ReportedState() runtimeapi.ReportedState {
@@ -132,54 +126,32 @@ func entryOf(t *config.Tag, p outputProblem) runtimeapi.HoldWrite {
 	return runtimeapi.HoldWrite{ControlModule: t.ControlModule, Name: t.Name, IOModule: t.IOModule, Reason: p.reason, Message: p.message}
 }
 
-// Alarms returns an alarm for each tag that does not have its goal, and one if the equipment does not stop.
-func (o *Outputs) Alarms() []runtimeapi.Alarm {
+// LostValues returns an alarm for each output that may have lost its value, unless that makes the equipment not safe. The Unit has one
+// alarm for that.
+func (o *Outputs) LostValues() (all []runtimeapi.Alarm) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.assessStop(o.now())
-	var all []runtimeapi.Alarm
-	if o.stop.alarm != nil {
-		all = append(all, *o.stop.alarm)
+	add := func(t *config.Tag, since time.Time, details, instruction string) {
+		all = append(all, runtimeapi.Alarm{
+			TagKey: t.TagKey, Reason: v1alpha1.ReasonValueLost, Priority: string(v1alpha1.AlarmMedium), Instruction: instruction,
+			Details: details, Since: since,
+		})
 	}
 	for _, w := range o.current.writers {
 		c := w.catchUp()
 		for p, result := range compareAll(w.points, c) {
-			if alarm, active := holdValueAlarm(p, result, c.now); active {
-				all = append(all, alarm)
+			if result.lapsed && result.state == confirmed {
+				add(p.tag, c.now, "the hold value is not refreshed: "+lapseCause(p.tag.RefreshPeriod),
+					"The device may leave its safe state. Find out why it accepts no writes.")
 			}
 		}
 		for _, p := range w.points {
 			if watched := p.tag.Role == v1alpha1.TagRoleSetpoint || c.supervised; watched && p.level != nil && p.level.lost != "" {
-				all = append(all, runtimeapi.Alarm{
-					TagKey: p.tag.TagKey, Reason: v1alpha1.ReasonValueLost, Summary: "value lost: " + p.level.lost,
-					Priority: string(v1alpha1.AlarmMedium), Instruction: lostResponse, Since: p.level.lostAt,
-				})
+				add(p.tag, p.level.lostAt, p.level.lost, "Find out what changed the value. Write it again if you still want it.")
 			}
 		}
 	}
 	return all
-}
-
-// holdValueAlarm returns the alarm of an Output that differs from its hold value, or whose refresh has lapsed. It records its beginning.
-func holdValueAlarm(p *point, c comparison, now time.Time) (alarm runtimeapi.Alarm, active bool) {
-	alarm = runtimeapi.Alarm{
-		TagKey: p.tag.TagKey, Reason: v1alpha1.ReasonHoldValueMissing, Priority: string(v1alpha1.AlarmHigh), Instruction: differenceResponse,
-	}
-	switch {
-	case c.state == differs && c.reason == runtimeapi.ReasonNotKept:
-		alarm.Summary = "hold value not kept: " + c.message
-	case c.state == differs && c.reason != reasonNotRefreshed:
-		alarm.Summary = "hold value not accepted: " + c.reason
-	case c.lapsed && c.state != unreachable:
-		alarm.Summary = "hold value not refreshed: " + lapseCause(p.tag.RefreshPeriod)
-		alarm.Instruction = holdRefreshResponse
-	default:
-		p.hold.alarmSince = time.Time{}
-		return alarm, false
-	}
-	p.hold.alarmSince = cmp.Or(p.hold.alarmSince, now)
-	alarm.Since = p.hold.alarmSince
-	return alarm, true
 }
 
 // Standing is what the runtime knows about its Unit and about its own role.

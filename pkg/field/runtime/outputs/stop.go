@@ -18,11 +18,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/wakeup"
 )
 
-const (
-	notSafeResponse    = "Make the equipment safe locally, then repeat the command"
-	failedStopResponse = "Make the equipment safe locally, find out why it did not stop, then send CLEAR"
-)
-
 // stop is what the runtime knows about the safe state of its Unit.
 type stop struct {
 	// round is nil unless the Unit holds, and its sequence has ended.
@@ -31,8 +26,6 @@ type stop struct {
 	equipment *runtimeapi.Equipment
 	// due has the devices whose stop commands are due.
 	due map[string]bool
-	// alarm is set from when the equipment should be safe until it is. Neither a repeated command nor a new one ends it.
-	alarm *runtimeapi.Alarm
 	// unconfirmed is true from when the time to stop is over and no Good value shows the state of the equipment, until that is safe.
 	unconfirmed bool
 	// previousDeadline is the end of the time to stop that a previous runtime has begun, or zero.
@@ -53,8 +46,6 @@ type summary struct {
 	// contradiction is the newest one that a Good value shows to be false, or nil.
 	contradiction *conditions.Feedback
 	messages      []string
-	// firstUnmet is the tag of the first condition that is not met.
-	firstUnmet runtimeapi.TagKey
 }
 
 func summarize(feedback []conditions.Feedback) summary {
@@ -67,7 +58,6 @@ func summarize(feedback []conditions.Feedback) summary {
 			s.met = false
 			s.doubted = s.doubted || f.False || f.Blind
 			s.messages = append(s.messages, f.Message)
-			s.firstUnmet = cmp.Or(s.firstUnmet, f.Tag)
 		}
 	}
 	return s
@@ -163,10 +153,7 @@ func (o *Outputs) assessStop(now time.Time) {
 	}
 	s.unconfirmed = s.unconfirmed && !safe
 	if s.failed != nil {
-		s.raiseAlarm(runtimeapi.ParseTagKey(s.failed.Tag), "the equipment has failed to stop", failedStopResponse, now)
 		s.equipment = equipment(runtimeapi.EquipmentNotSafe, []string{s.failed.Message})
-	} else if safe {
-		s.alarm = nil
 	}
 	if proven := o.proveStop(now); proven || !ptr.Equal(before, s.equipment) {
 		o.options.Changes.Notify()
@@ -176,7 +163,7 @@ func (o *Outputs) assessStop(now time.Time) {
 	}
 }
 
-// compareSafeWhen compares the present round with the readings, raises the alarm, and decides which stop commands are due.
+// compareSafeWhen compares the present round with the readings, and decides which stop commands are due.
 func (o *Outputs) compareSafeWhen(feedback []conditions.Feedback, pulses []*config.Tag, stuck []string, now time.Time) {
 	m := &o.current
 	s := &o.stop
@@ -203,9 +190,6 @@ func (o *Outputs) compareSafeWhen(feedback []conditions.Feedback, pulses []*conf
 	case !wasSafe && shown.met && current && !r.owes() && len(pulses) == 0:
 		r.safeSince = now
 		r.notSafe = false
-	}
-	if r.notSafe && s.failed == nil {
-		s.raiseAlarm(cmp.Or(shown.firstUnmet, m.firstCommand(pulses)), "the equipment is not in its safe state", notSafeResponse, now)
 	}
 	// A late runtime reads safeWhen before it sends a command. Afterwards, a false value could also be a reaction to that command.
 	if !r.late || shown.doubted || shown.met {
@@ -261,14 +245,6 @@ func (o *Outputs) openPulses() (open []*config.Tag, stuck []string) {
 	return open, stuck
 }
 
-// firstCommand returns the tag for an alarm that no tag of safeWhen explains: that of the first pulse or stop command.
-func (m *mode) firstCommand(pulses []*config.Tag) runtimeapi.TagKey {
-	for _, step := range m.config.Logic.Sequences.StopSteps(m.goal) {
-		pulses = append(slices.Clip(pulses), m.plan.command(step))
-	}
-	return cmp.Or(cmp.Or(pulses...), &config.Tag{}).TagKey
-}
-
 // undelivered describes the devices that need their commands and do not take them. met is true if safeWhen is.
 func (r *round) undelivered(p *plan, met bool, feedback []conditions.Feedback) []string {
 	var failures []string
@@ -307,16 +283,6 @@ func (r *round) dueCommands(p *plan, s situation) map[string]bool {
 		}
 	}
 	return due
-}
-
-// raiseAlarm begins the alarm, unless it has begun. It is replaced only if the operator must do something else.
-func (s *stop) raiseAlarm(tag runtimeapi.TagKey, message, response string, now time.Time) {
-	if s.alarm == nil || s.alarm.Instruction != response {
-		s.alarm = &runtimeapi.Alarm{
-			TagKey: tag, Summary: message, Reason: v1alpha1.ReasonNotSafe, Priority: string(v1alpha1.AlarmHigh),
-			Instruction: response, Since: now,
-		}
-	}
 }
 
 // moduleOf returns the name of the IOModule of a condition's tag, or "".

@@ -5,51 +5,66 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/alarms"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/queue"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
 
 // alarmEvent is a value of the metric Alarm. One value with all alarms would not fit into a packet in a flood.
 type alarmEvent struct {
-	Tag      string              `json:"tag"`
-	Reason   string              `json:"reason"`
-	Limit    v1alpha1.AlarmLimit `json:"limit,omitempty"`
-	Active   bool                `json:"active"`
-	Priority string              `json:"priority"`
-	Message  string              `json:"message"`
-	Response string              `json:"response"`
-	// Since and Time are in milliseconds since 1970.
+	Name        string              `json:"name"`
+	State       v1alpha1.AlarmState `json:"state"`
+	Active      bool                `json:"active"`
+	Priority    string              `json:"priority"`
+	Summary     string              `json:"summary"`
+	Instruction string              `json:"instruction"`
+	Details     string              `json:"details,omitempty"`
+	Tag         string              `json:"tag,omitempty"`
+	Reason      string              `json:"reason"`
+	Limit       v1alpha1.AlarmLimit `json:"limit,omitempty"`
+	Occurrence  string              `json:"occurrence"`
+	// Since, Until and Time are in milliseconds since 1970.
 	Since int64 `json:"since"`
+	Until int64 `json:"until,omitempty"`
 	Time  int64 `json:"time"`
 }
 
-func sampleOfAlarm(a runtimeapi.Alarm, active bool, now int64) queue.Sample {
+func sampleOfAlarm(a runtimeapi.StoredAlarm, now int64) queue.Sample {
+	event := alarmEvent{
+		Name: a.Name, State: a.State, Active: a.Active(), Priority: a.Priority, Summary: a.Summary, Instruction: a.Instruction,
+		Details: a.Details, Reason: a.Reason, Limit: a.Limit, Occurrence: a.Occurrence,
+		Since: a.Since.UnixMilli(), Until: max(a.Until.UnixMilli(), 0), Time: now,
+	}
+	if a.ControlModule != "" {
+		event.Tag = a.Path()
+	}
 	// Encoding strings and integers never fails.
-	text, _ := json.Marshal(alarmEvent{
-		Tag: a.Path(), Reason: a.Reason, Limit: a.Limit, Active: active, Priority: a.Priority, Message: a.Summary, Response: a.Instruction,
-		Since: a.Since.UnixMilli(), Time: now,
-	})
+	text, _ := json.Marshal(event)
 	return queue.Sample{Time: now, Kind: reading.KindString, Text: string(text)}
 }
 
-// RecordAlarms records a new list of active alarms, and queues its changes. It must not be called concurrently.
-func (p *Publisher) RecordAlarms(active []runtimeapi.Alarm, changes []alarms.Change) {
+// RecordAlarms records a new list of alarms, and queues its changes. It must not be called concurrently.
+func (p *Publisher) RecordAlarms(all, changes []runtimeapi.StoredAlarm) {
 	now := p.options.Clock.Now().UnixMilli()
-	if p.recorder.recordAlarms(active, now) {
+	if p.recorder.recordAlarms(all, now) {
 		for _, change := range changes {
 			// Each has its own call, so that a flood does not keep the lock from the store.
-			p.recorder.recordAlarmEvent(sampleOfAlarm(change.Alarm, change.Active, now))
+			p.recorder.recordAlarmEvent(sampleOfAlarm(change, now))
 		}
 	}
 }
 
-// recordAlarms records the active alarms. It reports whether their changes are queued.
-func (r *recorder) recordAlarms(active []runtimeapi.Alarm, now int64) (queueing bool) {
+// recordAlarms records all alarms. It reports whether their changes are queued.
+func (r *recorder) recordAlarms(all []runtimeapi.StoredAlarm, now int64) (queueing bool) {
+	var count uint64
+	for i := range all {
+		if all[i].Active() && all[i].State != v1alpha1.AlarmShelved {
+			count++
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.alarms = active
-	r.note(alarmCountPlace, &queue.Sample{Time: now, Kind: reading.KindInt, Bits: uint64(len(active))})
+	r.alarms = all
+	r.note(alarmCountPlace, &queue.Sample{Time: now, Kind: reading.KindInt, Bits: count})
 	return r.queueing
 }
 
@@ -61,16 +76,16 @@ func (r *recorder) recordAlarmEvent(event queue.Sample) {
 	}
 }
 
-// activeAlarms returns an event for each active alarm. They bypass the queue, where a flood would displace the history. Older events from
+// allAlarms returns an event for each alarm. They bypass the queue, where a flood would displace the history. Older events from
 // the queue may follow them, but the last one of each alarm is always its present state.
-func (r *recorder) activeAlarms() []change {
+func (r *recorder) allAlarms() []change {
 	r.mu.Lock()
-	active := r.alarms
+	all := r.alarms
 	r.mu.Unlock()
 	now := r.clock.Now().UnixMilli()
-	events := make([]change, len(active))
-	for i, a := range active {
-		events[i] = change{Sample: sampleOfAlarm(a, true, now), place: alarmPlace}
+	events := make([]change, len(all))
+	for i, a := range all {
+		events[i] = change{Sample: sampleOfAlarm(a, now), place: alarmPlace}
 	}
 	return events
 }

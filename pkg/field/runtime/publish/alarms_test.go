@@ -11,18 +11,25 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/field/runtime/alarms"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-func highAlarm(name string) runtimeapi.Alarm {
-	return runtimeapi.Alarm{
+func highAlarm(name string) runtimeapi.StoredAlarm {
+	return runtimeapi.StoredAlarm{Name: name, State: v1alpha1.AlarmUnacknowledged, Alarm: runtimeapi.Alarm{
 		TagKey: runtimeapi.TagKey{ControlModule: "tank", Name: name}, Reason: v1alpha1.ReasonOutsideLimits, Limit: v1alpha1.LimitHigh,
-		Summary: "above 80 %", Priority: "Low", Instruction: `Close "V7"`, Since: time.UnixMilli(5000),
-	}
+		Occurrence: "b.1", Summary: "above 80 %", Priority: "Low", Instruction: `Close "V7"`, Since: time.UnixMilli(5000),
+	}}
 }
+
+func returned(a runtimeapi.StoredAlarm) runtimeapi.StoredAlarm {
+	a.State = runtimeapi.AlarmNormal
+	a.Until = time.Now()
+	return a
+}
+
+type alarmList = []runtimeapi.StoredAlarm
 
 // events returns the events of alarms in the order of their arrival.
 func (s *site) events() []string {
@@ -44,12 +51,13 @@ func TestAlarmsBeginAndEnd(t *testing.T) {
 		s.start()
 		level := highAlarm("level")
 		began := time.Now().UnixMilli()
-		s.RecordAlarms([]runtimeapi.Alarm{level}, []alarms.Change{{Alarm: level, Active: true}})
+		s.RecordAlarms(alarmList{level}, alarmList{level})
 		after(time.Second)
 		assert.Equal(t, "1 Good", s.history.Current("AlarmCount"))
-		assert.Equal(t, fmt.Sprintf(`{"tag":"tank/level","reason":"OutsideLimits","limit":"High","active":true,"priority":"Low",`+
-			`"message":"above 80 %%","response":"Close \"V7\"","since":5000,"time":%d} Good`, began), s.history.Current("Alarm"))
-		s.RecordAlarms(nil, []alarms.Change{{Alarm: level}})
+		assert.Equal(t, fmt.Sprintf(`{"name":"level","state":"Unacknowledged","active":true,"priority":"Low","summary":"above 80 %%",`+
+			`"instruction":"Close \"V7\"","tag":"tank/level","reason":"OutsideLimits","limit":"High","occurrence":"b.1",`+
+			`"since":5000,"time":%d} Good`, began), s.history.Current("Alarm"))
+		s.RecordAlarms(nil, alarmList{returned(level)})
 		after(3 * time.Minute)
 		assert.Equal(t, []string{"tank/level active=true historical=false", "tank/level active=false historical=false"}, s.events())
 		assert.Equal(t, "0 Good", s.history.Current("AlarmCount"))
@@ -62,9 +70,9 @@ func TestAlarmsOutlastAnOutage(t *testing.T) {
 		s.apply()
 		short := highAlarm("short")
 		lasting := highAlarm("lasting")
-		s.RecordAlarms([]runtimeapi.Alarm{short}, []alarms.Change{{Alarm: short, Active: true}})
+		s.RecordAlarms(alarmList{short}, alarmList{short})
 		after(time.Second)
-		s.RecordAlarms([]runtimeapi.Alarm{lasting}, []alarms.Change{{Alarm: short}, {Alarm: lasting, Active: true}})
+		s.RecordAlarms(alarmList{lasting}, alarmList{returned(short), lasting})
 		s.serve(mqtttest.Options{})
 		after(20 * time.Second)
 		assert.Equal(t, []string{
@@ -77,7 +85,7 @@ func TestAlarmsOutlastAnOutage(t *testing.T) {
 // Req: R-05
 func TestNewSubscriberGetsWholeFlood(t *testing.T) {
 	inBothFormats(t, func(t *testing.T, s *site) {
-		flood := make([]runtimeapi.Alarm, 500)
+		flood := make(alarmList, 500)
 		for i := range flood {
 			flood[i] = highAlarm(strconv.Itoa(i))
 		}

@@ -26,7 +26,7 @@ type plainJSON struct {
 	// prefix is fieldplane/NAMESPACE/UNIT.
 	prefix    string
 	checkedAt time.Time
-	// listedAt is when all active alarms were sent.
+	// listedAt is when all alarms were sent.
 	listedAt time.Time
 	// ending is the result of appendJSONEnd for endingOf. The values of one read share it.
 	ending   []byte
@@ -97,13 +97,13 @@ func (f *plainJSON) data(group int, changes []change, historical bool) error {
 	return f.publishState()
 }
 
-// caughtUp repeats the active alarms for new subscribers.
+// caughtUp repeats the alarms for new subscribers.
 func (f *plainJSON) caughtUp() error {
 	if f.clock.Since(f.listedAt) < repeatAge {
 		return nil
 	}
 	f.listedAt = f.clock.Now()
-	return f.publishAlarms(f.recorder.activeAlarms(), false)
+	return f.publishAlarms(f.recorder.allAlarms(), false)
 }
 
 func (f *plainJSON) end() error { return nil }

@@ -38,8 +38,8 @@ type recorder struct {
 	isActiveRuntime, queueing bool
 	// sampledAt is the last time at which the recorder itself has put a time on samples.
 	sampledAt int64
-	// alarms are the active alarms. The slice never changes.
-	alarms []runtimeapi.Alarm
+	// alarms are those that operators see. The slice never changes.
+	alarms []runtimeapi.StoredAlarm
 }
 
 // tracked is the latest sample of a metric. Its time is that of its last publication.

@@ -166,7 +166,7 @@ func (s *session) sendNext(rebirth bool) (queue.Batch, error) {
 		if err := s.format.birth(); err != nil {
 			return queue.Batch{}, err
 		}
-		if err := s.format.data(unitGroup, s.recorder.activeAlarms(), false); err != nil {
+		if err := s.format.data(unitGroup, s.recorder.allAlarms(), false); err != nil {
 			return queue.Batch{}, err
 		}
 	}

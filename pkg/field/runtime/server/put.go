@@ -27,13 +27,13 @@ func (s *server) putDesiredState(ctx context.Context, body []byte) (any, *wire.E
 	return s.Unit.PutDesiredState(ctx, desired)
 }
 
-// putAlarms continues the stored alarms. It ignores unknown fields.
+// putAlarms applies the stored alarms. It ignores unknown fields.
 func (s *server) putAlarms(_ context.Context, body []byte) (any, *wire.Error) {
-	var stored runtimeapi.AlarmList
+	var stored runtimeapi.StoredAlarms
 	if err := json.Unmarshal(body, &stored); err != nil {
 		return nil, wire.Invalid(err.Error())
 	}
-	return struct{}{}, s.Unit.ResumeAlarms(stored.Alarms)
+	return struct{}{}, s.Unit.PutAlarms(stored)
 }
 
 // putEventCursor confirms events, and returns the next ones.

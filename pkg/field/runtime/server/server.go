@@ -41,7 +41,7 @@ type Unit interface {
 	Config() *config.Config
 	PutDesiredState(context.Context, runtimeapi.DesiredState) (runtimeapi.ReportedState, *wire.Error)
 	Alarms() runtimeapi.AlarmList
-	ResumeAlarms(stored []runtimeapi.Alarm) *wire.Error
+	PutAlarms(stored runtimeapi.StoredAlarms) *wire.Error
 	Events(runtimeapi.EventCursor) runtimeapi.EventList
 	Write(context.Context, runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error)
 }
@@ -78,7 +78,7 @@ func New(o Options) http.Handler {
 	mux.HandleFunc("PUT "+runtimeapi.UnitPath, s.servePut(wire.MaxRequest, s.putDesiredState))
 	mux.HandleFunc("PUT "+runtimeapi.TagsPath, s.servePut(wire.MaxRequest, s.putTags))
 	mux.HandleFunc("GET "+runtimeapi.AlarmsPath, s.serveAlarms)
-	mux.HandleFunc("PUT "+runtimeapi.AlarmsPath, s.servePut(runtimeapi.MaxAlarmListBytes, s.putAlarms))
+	mux.HandleFunc("PUT "+runtimeapi.AlarmsPath, s.servePut(runtimeapi.MaxStoredAlarmsBytes, s.putAlarms))
 	mux.HandleFunc("PUT "+runtimeapi.EventsPath, s.servePut(wire.MaxRequest, s.putEventCursor))
 	mux.Handle("GET "+pod.MetricsPath, promhttp.HandlerFor(registry, promhttp.HandlerOpts{EnableOpenMetrics: true}))
 	return mux

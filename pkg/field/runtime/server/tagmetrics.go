@@ -28,10 +28,11 @@ func (c *tagMetrics) Describe(descs chan<- *prometheus.Desc) { descs <- c.value 
 func (c *tagMetrics) Collect(out chan<- prometheus.Metric) {
 	current := c.unit.Config()
 	for _, key := range current.Published {
-		if tag := c.store.Current(key); tag.HasNumber {
+		tag := c.store.Current(key)
+		if number, ok := tag.Value.Number(); ok {
 			// The unit can come from a device.
 			unit := strings.ToValidUTF8(tag.Unit, "")
-			out <- prometheus.MustNewConstMetric(c.value, prometheus.GaugeValue, tag.Number, current.Unit.Name, key.ControlModule,
+			out <- prometheus.MustNewConstMetric(c.value, prometheus.GaugeValue, number, current.Unit.Name, key.ControlModule,
 				key.Name, unit)
 		}
 	}

@@ -89,8 +89,8 @@ func (r *Recorder) start(tag *config.Tag) *trend {
 	t := &trend{}
 	r.byTag[tag.TagKey] = t
 	r.store.Observe(tag.TagKey, true)
-	if current := r.store.Current(tag.TagKey); current.HasNumber {
-		t.record(current.Number, r.clock.Since(r.epoch), tag.Period)
+	if number, ok := r.store.Current(tag.TagKey).Value.Number(); ok {
+		t.record(number, r.clock.Since(r.epoch), tag.Period)
 	}
 	return t
 }

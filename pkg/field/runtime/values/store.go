@@ -42,6 +42,8 @@ type cell struct {
 	// announced is the quality that the subscribers know.
 	announced driver.StatusCode
 	sampled   bool
+	// unanswered is true if the last read got no response.
+	unanswered bool
 	// observed is true if Observe asked for the readings of the tag.
 	observed bool
 	// stamped is true if sourceTime comes from the device.
@@ -115,12 +117,13 @@ type Current struct {
 	Status driver.StatusCode
 	// Waiting is true before the first attempt to read the tag has ended.
 	Waiting bool
+	// Silent is true if the status is Bad because the device does not answer. A status that the device reports does not count.
+	Silent bool
 	// Raw is the last usable raw value, or nil.
 	Raw any
-	// Number is the value in engineering units, if HasNumber is true: the value is no text, and its quality is not Bad.
-	Number    float64
-	HasNumber bool
-	Unit      string
+	// Value is in engineering units. It does not exist if the quality is Bad.
+	Value reading.Value
+	Unit  string
 }
 
 // NewStore returns a store without tags.
@@ -157,12 +160,15 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 	if c == nil {
 		return Current{Status: driver.StatusBadWaitingForInitialData, Waiting: true}
 	}
-	status := c.quality(s.now()).status
-	number, isNumber := c.value.Number()
-	return Current{
-		Status: status, Waiting: !c.sampled && status == driver.StatusBadWaitingForInitialData,
-		Raw: c.raw, Number: number, HasNumber: isNumber && !status.Bad(), Unit: c.unit(),
+	q := c.quality(s.now())
+	status := q.status
+	current := Current{Status: status, Waiting: !c.sampled && status == driver.StatusBadWaitingForInitialData, Raw: c.raw, Unit: c.unit()}
+	if status.Bad() {
+		current.Silent = c.unanswered || q.periods > 0 || *c.source != (source{})
+	} else {
+		current.Value = c.value
 	}
+	return current
 }
 
 // apply sets the tags of a new config, and the sources by IOModule. A tag keeps its value if it has the same meaning and the same source.
@@ -274,6 +280,7 @@ func (c *cell) setSample(sample *driver.Sample, at instant) (reading.Value, chan
 		c.editExtras().message = message
 	}
 	c.sampled = true
+	c.unanswered = status == driver.StatusBadNoCommunication && sample.Err != nil && !sample.Err.Answered
 	c.answeredAt = at.moment
 	c.status = status
 	if !value.Exists() {

@@ -16,6 +16,8 @@ const (
 	// all namespaces.
 	MaxListedAlarms   = 20_000
 	MaxAlarmListBytes = 8 << 20
+	// MaxStoredAlarmsBytes limits StoredAlarms, which can contain an AlarmList.
+	MaxStoredAlarmsBytes = 2 * MaxAlarmListBytes
 )
 
 // Alarm is the last occurrence of an alarm of a tag. The runtime lists it until it has ended and the server has dismissed it.
@@ -44,7 +46,7 @@ type Alarm struct {
 
 // AlarmCause explains an alarm, which is then a consequence. At most one field is set.
 type AlarmCause struct {
-	// IOModule is the device of a bad measurement, if it delivers no values at all. The runtime usually knows that some seconds before the
+	// IOModule is the device of a bad measurement, if it delivers no values. The runtime usually knows that some seconds before the
 	// device has an Alarm, and a short interruption raises none. The bad measurement ends as soon as the values return.
 	IOModule string `json:"ioModule,omitempty"`
 	// Limit is the outer limit of the same tag. It stays set if the value has returned from both limits, so the outer alarm may end first.
@@ -53,6 +55,9 @@ type AlarmCause struct {
 
 // Active reports whether the occurrence lasts.
 func (a Alarm) Active() bool { return a.Until.IsZero() }
+
+// IsConsequence reports whether the runtime knows a cause.
+func (a Alarm) IsConsequence() bool { return a.Cause != AlarmCause{} }
 
 // CountSince returns the number of occurrences after a stored one, up to and including this one. It is at least 1. stored may be empty.
 func (a Alarm) CountSince(stored string) int32 {
@@ -80,7 +85,7 @@ type AlarmID struct {
 // ID returns the identity of the alarm.
 func (a Alarm) ID() AlarmID { return AlarmID{a.TagKey, a.Reason, a.Limit} }
 
-// AlarmList has the alarms of a Unit's tags: the active ones before those that have ended, and then the most urgent first.
+// AlarmList has the alarms of a Unit's tags: the active ones before those that have ended, and the most urgent first.
 type AlarmList struct {
 	// BootID is that of the runtime. Revision increases with every change of the list since its start.
 	BootID   string  `json:"bootID,omitempty"`
@@ -116,9 +121,13 @@ type StoredAlarms struct {
 	Previous []Alarm `json:"previous,omitempty"`
 }
 
+// AlarmNormal is the state that a runtime publishes for an alarm that no longer has an Alarm.
+const AlarmNormal v1alpha1.AlarmState = "Normal"
+
 // StoredAlarm is an Alarm object. Its tag is empty unless the source is a tag, and it has no cause.
 type StoredAlarm struct {
 	Alarm
-	Name  string              `json:"name"`
+	// Name is that of the object. TagKey has the name of the tag.
+	Name  string              `json:"alarm"`
 	State v1alpha1.AlarmState `json:"state"`
 }

@@ -20,7 +20,7 @@ const (
 	// UnitPath returns a ReportedState. With ?watch=true it returns a stream of them, one JSON document per line: the first at once, then
 	// one after every change and every wire.Heartbeat. The controllers PUT a DesiredState and get a ReportedState.
 	UnitPath = "/v1/unit"
-	// AlarmsPath returns an AlarmList. The controllers PUT the AlarmList that they have stored, so that a new active runtime continues it.
+	// AlarmsPath returns an AlarmList. The controllers PUT StoredAlarms.
 	// Alarms have their own requests, so that a flood delays no hold.
 	AlarmsPath = "/v1/alarms"
 	// TagsPath returns a TagList; a TagQuery selects tags and adds trends.

@@ -36,6 +36,32 @@ func (s *site) takeEvents() (lines []string, all []runtimeapi.Event) {
 }
 
 // Req: R-07
+func TestLaterCommandsAddNothingToAFinishedRun(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		s.equip(`"sequences":{"reset":[`+write("command", "2")+`],"stop":`+closeGently+`}`, time.Second)
+		finished := func(d *runtimeapi.DesiredState) {
+			withRunID(d)
+			d.RunFinished = true
+		}
+		s.next(isa88.Running, withRunID)
+		s.next(isa88.Stopping, withRunID)
+		after(time.Minute)
+		s.next(isa88.Stopped, finished)
+		after(2 * time.Minute)
+		s.takeEvents()
+		for _, state := range []isa88.State{isa88.Resetting, isa88.Aborting} {
+			s.next(state, finished)
+			after(time.Minute)
+		}
+		lines, all := s.takeEvents()
+		require.NotEmpty(t, all)
+		for i, event := range all {
+			assert.Empty(t, event.RunID, lines[i])
+		}
+	})
+}
+
+// Req: R-07
 func TestRunIsRecordedWithoutTheServer(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		sequences := `"sequences":{"start":[` + write("command", "2") + `],"stop":` + closeGently + `}`

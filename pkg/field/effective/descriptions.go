@@ -1,6 +1,8 @@
 package effective
 
 import (
+	"strings"
+
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
@@ -40,13 +42,17 @@ func Descriptions(controlModule *v1alpha1.ControlModule, specOf SpecLookup) func
 
 // DescribeAlarms gives the tags with an alarm their descriptions. The runtime needs them for its summaries.
 func (c Config) DescribeAlarms(controlModules []*v1alpha1.ControlModule, specOf SpecLookup) {
-	byName := map[string]func(tag string) string{}
+	byKey := map[runtimeapi.TagKey]string{}
 	for _, controlModule := range controlModules {
-		byName[controlModule.Name] = Descriptions(controlModule, specOf)
+		describe := Descriptions(controlModule, specOf)
+		for i := range controlModule.Spec.Tags {
+			// The description of a status word does not fit one of its bits.
+			if tag := &controlModule.Spec.Tags[i]; tag.Alarm != nil && (tag.Description != "" || !strings.Contains(tag.Channel, ".")) {
+				byKey[runtimeapi.TagKey{ControlModule: controlModule.Name, Name: tag.Name}] = describe(tag.Name)
+			}
+		}
 	}
 	for i := range c.Tags {
-		if tag := &c.Tags[i]; tag.Alarm != nil {
-			tag.Description = byName[tag.ControlModule](tag.Name)
-		}
+		c.Tags[i].Description = byKey[c.Tags[i].TagKey]
 	}
 }

@@ -131,7 +131,7 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 		{"still outside", 81, 0, isa88.Running, "m/p is above 80 bar for 1h0m1s", "m/p is above 80 bar for 1h0m15s"},
 		{"inside now", 50, 0, isa88.Running, "m/p is above 79 bar for 1h0m1s", ""},
 		{"inside before the desired state", 50, time.Minute, isa88.Running, "", ""},
-		{"outside before the desired state", 81, time.Minute, isa88.Running, "m/p is above 80 bar for 1h0m1s", "m/p is above 80 bar for 1h0m15s"},
+		{"outside before it", 81, time.Minute, isa88.Running, "m/p is above 80 bar for 1h0m1s", "m/p is above 80 bar for 1h0m15s"},
 		{"the Unit is held", 81, 0, isa88.Held, "", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -149,7 +149,7 @@ func TestNewRuntimeResumesAlarms(t *testing.T) {
 						Reason:      "OutsideLimits",
 						Limit:       v1alpha1.LimitHigh,
 						Summary:     "m/p is above 79 bar",
-						Instruction: "an earlier response",
+						Instruction: "an earlier instruction",
 						Since:       time.Now().Add(-time.Hour),
 					},
 					{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: "removed"}, Reason: "OutsideLimits", Summary: "above 1"},
@@ -233,10 +233,10 @@ func TestChatteringValueIsReportedOncePerSecond(t *testing.T) {
 // Req: R-05
 func TestEachLimitIsAnAlarm(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
-		apply := func(high int, response string) {
+		apply := func(high int, todo string) {
 			s.apply(configFile([]string{moduleEntry("io", 1)}, tagEntry("m/p", "io", fmt.Sprintf(
 				`"alarm":{"lowLow":5,"low":10,"high":%d,"highHigh":90,"delay":"0s","priority":"Medium","instruction":%q,"perLimit":[`+
-					`{"limit":"HighHigh","priority":"High","instruction":"stop"},{"limit":"LowLow","instruction":"fill"}]}`, high, response))))
+					`{"limit":"HighHigh","priority":"High","instruction":"stop"},{"limit":"LowLow","instruction":"fill"}]}`, high, todo))))
 		}
 		measure := func(value int16) (texts []string) {
 			s.device("uid-io").with(func(d *fakeDevice) { d.values["p"] = value })

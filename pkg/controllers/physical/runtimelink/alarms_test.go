@@ -3,14 +3,21 @@ package runtimelink
 import (
 	"context"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/utils/clock"
 
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/generated/informers"
+	"github.com/fieldplane/fieldplane/pkg/controllers/caches"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -164,4 +171,20 @@ func TestNextRuntimeGetsTheLastAlarms(t *testing.T) {
 			assert.Equal(t, alarmsOf(3), f.stored[0].Previous)
 		})
 	})
+}
+
+// Req: R-05
+func TestRuntimeGetsAlarmsOfUnitAndItsDevices(t *testing.T) {
+	alarms := caches.Of(informers.NewSharedInformerFactory(fake.NewSimpleClientset(), 0).Physical().V1alpha1().Alarms())
+	storedOf := StoredAlarms(alarms, func(types.NamespacedName) []string { return []string{"plc"} })
+	for _, namespace := range []string{mixer().Namespace, "other"} {
+		for _, source := range []string{"Unit mixer", "Unit plc", "IOModule plc", "IOModule mixer", "Controller mixer"} {
+			alarm := &v1alpha1.Alarm{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: source}}
+			alarm.Spec.Kind, alarm.Spec.Name, _ = strings.Cut(source, " ")
+			require.NoError(t, alarms.GetIndexer().Add(alarm))
+		}
+	}
+	stored, known := storedOf(mixer())
+	assert.False(t, known, "the cache has not synced")
+	assert.Equal(t, []runtimeapi.StoredAlarm{{Name: "IOModule plc"}, {Name: "Unit mixer"}}, stored)
 }

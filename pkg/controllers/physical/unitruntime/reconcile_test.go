@@ -106,6 +106,8 @@ func TestConfigHasTagsAndTheirModules(t *testing.T) {
 	outlet.Spec.Tags[0].Scaling = &v1alpha1.Scaling{Factor: ptr.To(0.1)}
 	outlet.Spec.Tags[0].EngineeringUnit = "bar"
 	outlet.Spec.Tags[0].Alarm = &v1alpha1.TagAlarm{High: ptr.To(80.), Instruction: "close V7"}
+	outlet.Spec.Tags[0].Description = "Pressure"
+	outlet.Spec.Tags[1].Description = "Only alarms need it"
 	mixer := unitNamed("mixer")
 	mixer.Spec.KeyValues = []string{"inlet/of-flow"}
 	p.put(mixer, unitNamed("boiler"),
@@ -123,7 +125,7 @@ func TestConfigHasTagsAndTheirModules(t *testing.T) {
 {"controlModule":"inlet","name":"of-flow","ioModule":"flow","address":"holding:1","dataType":"uint16","access":"Read","period":"1s"},
 {"controlModule":"outlet","name":"of-valve","ioModule":"valve","address":"holding:1","dataType":"uint16",` +
 		`"access":"ReadWrite","period":"1s","scaling":{"factor":0.1},"unit":"bar","holdValue":"0",` +
-		`"alarm":{"high":80,"response":"close V7"}},
+		`"alarm":{"high":80,"instruction":"close V7"},"description":"Pressure"},
 {"controlModule":"outlet","name":"of-gone","ioModule":"gone","address":"holding:1","dataType":"uint16","access":"Read","period":"1s"}
 ]}
 `

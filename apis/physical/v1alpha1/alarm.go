@@ -29,8 +29,11 @@ func (p AlarmPriority) Rank() int {
 	}
 }
 
-// Shelvable reports whether users may shelve the alarm. Equipment that is not safe always stays on the screen.
-func (a *Alarm) Shelvable() bool { return a.Spec.Reason != ReasonNotSafe }
+// Shelvable reports whether users may shelve the alarm. Equipment that is not safe stays on the screen, and so does the only sign of the
+// alarms beyond a budget.
+func (a *Alarm) Shelvable() bool {
+	return a.Spec.Reason != ReasonNotSafe && a.Spec.Reason != ReasonTooManyAlarms
+}
 
 // Active reports whether the cause of the alarm lasts.
 func (a *Alarm) Active() bool { return a.Status.ReturnedAt == nil }

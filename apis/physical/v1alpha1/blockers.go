@@ -33,9 +33,11 @@ const (
 
 // Reasons of the alarms of a Unit, besides NotSafe. ValueLost is also a blocker.
 const (
-	ReasonOutsideLimits    = "OutsideLimits"
-	ReasonAbnormalState    = "AbnormalState"
-	ReasonBadMeasurement   = "BadMeasurement"
-	ReasonValueLost        = "ValueLost"
-	ReasonHoldValueMissing = "HoldValueMissing"
+	ReasonOutsideLimits  = "OutsideLimits"
+	ReasonAbnormalState  = "AbnormalState"
+	ReasonBadMeasurement = "BadMeasurement"
+	ReasonValueLost      = "ValueLost"
 )
+
+// ReasonTooManyAlarms is the reason of the Alarm that stands for all alarms beyond the budget of a namespace.
+const ReasonTooManyAlarms = "TooManyAlarms"

@@ -53,4 +53,7 @@ const (
 	ConditionInterlockBypassed = "InterlockBypassed"
 	// ConditionManualRun is True while the Unit is Running in a manual run. Otherwise it is absent.
 	ConditionManualRun = "ManualRun"
+	// ConditionRunFinished is True from the time at which the run in status.run reaches Complete, Stopped or Aborted. Otherwise it is
+	// absent.
+	ConditionRunFinished = "RunFinished"
 )

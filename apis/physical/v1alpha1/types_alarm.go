@@ -132,10 +132,6 @@ type AlarmStatus struct {
 	// +optional
 	// +k8s:optional
 	ConsequenceCount int32 `json:"consequenceCount,omitempty" protobuf:"varint,15,opt,name=consequenceCount"`
-	// Id of the Unit's run when the last occurrence began.
-	// +optional
-	// +k8s:optional
-	RunID string `json:"runID,omitempty" protobuf:"bytes,13,opt,name=runID"`
 }
 
 // AlarmConsequence is an alarm that its cause suppresses.

@@ -36,7 +36,7 @@ func TestAlarmOfTagHasItsTexts(t *testing.T) {
 		assert.Equal(t, v1alpha1.AlarmStatus{
 			State: v1alpha1.AlarmUnacknowledged, OccurrenceID: reported.Occurrence, Count: 1, Priority: v1alpha1.AlarmHigh,
 			Summary: reported.Summary, Instruction: reported.Instruction, Details: reported.Details,
-			RaisedAt: &metav1.Time{Time: reported.Since.Truncate(time.Second)}, RunID: "batch-7",
+			RaisedAt: &metav1.Time{Time: reported.Since.Truncate(time.Second)},
 		}, alarm.Status)
 		assert.EqualValues(t, 1, p.unit().Status.AlarmCount)
 		require.Len(t, p.events.Events, 1)

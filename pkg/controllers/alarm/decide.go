@@ -94,7 +94,7 @@ func (p *problem) markHandled() {
 	for _, t := range p.consequences {
 		t.handled = true
 		// A long flood must not delay an alarm for which there is room at last.
-		if p.source.Reason != isa18.ReasonTooManyAlarms {
+		if p.source.Reason != v1alpha1.ReasonTooManyAlarms {
 			t.suppressedBy = p.source
 		}
 	}
@@ -123,7 +123,6 @@ func (p *problem) begin(newID func() string) v1alpha1.AlarmStatus {
 		id = newID()
 	}
 	status := p.describe(isa18.Begin(previous, id, at))
-	status.RunID = p.runID
 	unseen := runtimeapi.Alarm{Occurrence: p.id}.CountSince(previous.OccurrenceID) - 1
 	status.Count = min(status.Count+unseen, math.MaxInt32/2)
 	if p.ended() {

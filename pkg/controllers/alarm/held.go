@@ -25,7 +25,7 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 	automatic := slices.ContainsFunc(hold.Causes, func(c v1alpha1.UnitHoldCause) bool { return c.Cause != v1alpha1.HoldCauseOperator })
 	held := unit.Status.State == v1alpha1.UnitHolding || unit.Status.State == v1alpha1.UnitHeld
 	trips := s.tripsOf(unit)
-	f := finding{priority: cmp.Or(unit.Spec.HoldPriority, v1alpha1.AlarmMedium), runID: runOf(unit), details: describeCauses(hold.Causes)}
+	f := finding{priority: cmp.Or(unit.Spec.HoldPriority, v1alpha1.AlarmMedium), details: describeCauses(hold.Causes)}
 	later := laterTrip(&hold, trips)
 	f.since = timeOf(later.DetectedAt)
 	f.recurs = true

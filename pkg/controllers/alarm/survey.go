@@ -27,8 +27,8 @@ const (
 
 // finding is an occurrence of an alarm.
 type finding struct {
-	priority                             v1alpha1.AlarmPriority
-	summary, instruction, details, runID string
+	priority                      v1alpha1.AlarmPriority
+	summary, instruction, details string
 	// keepsSummary is true if the first summary of an occurrence stays.
 	keepsSummary bool
 

@@ -63,7 +63,7 @@ func (s *survey) addTag(unit *v1alpha1.Unit, a *runtimeapi.Alarm) {
 	source.Tag = a.Path()
 	f := finding{
 		priority: v1alpha1.AlarmPriority(a.Priority), summary: cmp.Or(a.Summary, source.Tag), instruction: a.Instruction,
-		details: a.Details, runID: runOf(unit), id: a.Occurrence, since: a.Since,
+		details: a.Details, id: a.Occurrence, since: a.Since,
 	}
 	if f.priority != v1alpha1.AlarmHigh && f.priority != v1alpha1.AlarmMedium {
 		f.priority = v1alpha1.AlarmLow

@@ -50,13 +50,6 @@ func inRun(unit *v1alpha1.Unit) bool {
 	return unit != nil && inUse(unit) && stateOf(unit) != isa88.Resetting
 }
 
-func runOf(unit *v1alpha1.Unit) string {
-	if unit.Status.Run == nil {
-		return ""
-	}
-	return unit.Status.Run.ID
-}
-
 // addNotSafe adds the one alarm for equipment that should be safe, and is not known to be. It has no cause.
 func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
@@ -66,7 +59,7 @@ func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	source := ofUnit(unit, v1alpha1.ReasonNotSafe)
 	f := finding{
 		priority: v1alpha1.AlarmHigh, instruction: "Make the equipment safe locally. " + instructionFor(safe.Reason),
-		details: notice.Sentence(safe.Message), runID: runOf(unit), since: safe.LastTransitionTime.Time,
+		details: notice.Sentence(safe.Message), since: safe.LastTransitionTime.Time,
 	}
 	form := "NAME lacks its hold values"
 	switch {
@@ -102,7 +95,7 @@ func (s *survey) addSequence(unit *v1alpha1.Unit) {
 	if sequence := failedSequence(unit); sequence != nil {
 		s.raise(ofUnit(unit, v1alpha1.ReasonSequenceFailed), finding{
 			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), "The "+string(sequence.Name)+" sequence of NAME has failed"),
-			instruction: checkSteps, details: notice.Sentence(sequence.Describe()), runID: runOf(unit), since: timeOf(sequence.ChangedAt),
+			instruction: checkSteps, details: notice.Sentence(sequence.Describe()), since: timeOf(sequence.ChangedAt),
 			causes: []v1alpha1.AlarmSpec{ofUnit(unit, isa18.ReasonHeld)},
 		})
 	}
@@ -119,7 +112,7 @@ func (s *survey) addBypasses(unit *v1alpha1.Unit) {
 			source := ofUnit(unit, isa18.ReasonInterlockBypassed)
 			source.Interlock = i.Name
 			s.raise(source, finding{
-				priority: priority, instruction: "Watch the equipment, and end the bypass when the work is done.", runID: runOf(unit),
+				priority: priority, instruction: "Watch the equipment, and end the bypass when the work is done.",
 				summary: summarize(title(unit), "The interlock "+i.Name+" of NAME is bypassed", "An interlock of NAME is bypassed"),
 				details: fmt.Sprintf("%s is bypassed until %s: %s", i.Name, i.Bypass.Until.UTC().Format(time.RFC3339), i.Bypass.Reason),
 			})
@@ -182,7 +175,7 @@ func (s *survey) addConditions(unit *v1alpha1.Unit) {
 		devices, probes, missing := s.sourcesOfDevices(unit)
 		f := finding{
 			priority: v1alpha1.AlarmMedium, summary: summarize(title(unit), rule.summary), instruction: instructionFor(c.Reason),
-			details: notice.Sentence(c.Message), runID: runOf(unit), since: c.LastTransitionTime.Time, wait: settle,
+			details: notice.Sentence(c.Message), since: c.LastTransitionTime.Time, wait: settle,
 		}
 		switch rule.reason {
 		case isa18.ReasonReconcileFailed:

@@ -36,7 +36,7 @@ func changeBy(old, updated metav1.Object, actor string) Change {
 func finish(state physical.UnitState) func(*physical.Unit) {
 	return func(u *physical.Unit) {
 		u.Status.State = state
-		u.Status.Conditions = []metav1.Condition{{Type: ConditionRunFinished, Status: metav1.ConditionTrue}}
+		u.Status.Conditions = []metav1.Condition{{Type: physical.ConditionRunFinished, Status: metav1.ConditionTrue}}
 	}
 }
 
@@ -378,7 +378,7 @@ func TestRecordsOfAnAlarm(t *testing.T) {
 
 	ofTag := create(t, &physical.Alarm{
 		Spec:   physical.AlarmSpec{Kind: "Unit", Name: "mixer", Tag: "t/l", Reason: "OutsideLimits", Limit: "High"},
-		Status: physical.AlarmStatus{OccurrenceID: "1", RunID: "finished"},
+		Status: physical.AlarmStatus{OccurrenceID: "1"},
 	}, "")
 	ofTag.step("", func(a alarm) { a.Status.ReturnedAt = after(0) })
 	ofTag.step("ada", func(a alarm) { a.Status.Acknowledgement = &physical.AlarmAcknowledgement{Actor: "ada"} },

@@ -12,12 +12,9 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/difference"
 )
 
-// ConditionRunFinished is True from the time at which a run reaches Complete, Stopped or Aborted, for as long as status.run has that run.
-const ConditionRunFinished = "RunFinished"
-
 // OpenRun returns the id of a Unit's run, or "" if it has none or that is finished.
 func OpenRun(unit *physical.Unit) string {
-	if unit.Status.Run == nil || meta.IsStatusConditionTrue(unit.Status.Conditions, ConditionRunFinished) {
+	if unit.Status.Run == nil || meta.IsStatusConditionTrue(unit.Status.Conditions, physical.ConditionRunFinished) {
 		return ""
 	}
 	return unit.Status.Run.ID

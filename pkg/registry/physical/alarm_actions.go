@@ -101,10 +101,10 @@ func (s *Shelve) Create(
 		switch {
 		case sent.Spec.Unshelve:
 			alarm.Status = isa18.Unshelve(alarm.Status, alarmActorOf(ctx), now)
+		case alarm.Spec.Reason == physical.ReasonTooManyAlarms:
+			return refuse("it stands for other alarms. Acknowledge it, and the alarms that have ended")
 		case !alarm.Shelvable():
 			return refuse("NOT SAFE stays on every screen. Acknowledge it, and make the equipment safe")
-		case alarm.Spec.Reason == isa18.ReasonTooManyAlarms:
-			return refuse("it stands for other alarms. Acknowledge it, and the alarms that have ended")
 		default:
 			until := now.Add(sent.Spec.Duration.Duration).Round(time.Second)
 			alarm.Status = isa18.Shelve(alarm.Status, alarmActorOf(ctx), sent.Spec.Reason, until)

@@ -99,7 +99,7 @@ func TestRequestsChangeOnlyWhatTheyName(t *testing.T) {
 // Req: R-07
 func TestSomeAlarmsCannotBeShelved(t *testing.T) {
 	now := time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
-	for _, reason := range []string{physical.ReasonNotSafe, isa18.ReasonTooManyAlarms} {
+	for _, reason := range []string{physical.ReasonNotSafe, physical.ReasonTooManyAlarms} {
 		raised := isa18.Begin(physical.AlarmStatus{}, "first", now)
 		store := &oneAlarm{alarm: &physical.Alarm{Spec: physical.AlarmSpec{Reason: reason}, Status: raised}}
 		shelve := &Shelve{alarmAction{alarms: store, clock: clocktesting.NewFakeClock(now)}}

@@ -11,7 +11,6 @@ import (
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
-	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
 // Req: R-04. The store records the commands that it has.
@@ -78,7 +77,7 @@ func TestRefusedRequestsAreNotInAFinishedRun(t *testing.T) {
 	for _, state := range []physical.UnitState{physical.UnitComplete, physical.UnitAborting, physical.UnitResetting} {
 		finished := in(state, func(u *physical.Unit) {
 			u.Status.Run = &physical.UnitRun{ID: "R-1", BatchID: "B-7"}
-			u.Status.Conditions = []metav1.Condition{{Type: records.ConditionRunFinished, Status: metav1.ConditionTrue}}
+			u.Status.Conditions = []metav1.Condition{{Type: physical.ConditionRunFinished, Status: metav1.ConditionTrue}}
 		})
 		tags, store := serve(finished, &runtimes{})
 		require.Error(t, put(t, tags, "ada", writing("drive/speed", "55")))

@@ -14,7 +14,6 @@ import (
 	"k8s.io/apiserver/pkg/storage"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
-	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
 // runningUnits gives each Unit a run. That of the Unit "done" is finished. It answers only after open is closed.
@@ -28,7 +27,7 @@ func (r runningUnits) Get(_ context.Context, name string, _ storage.GetOptions, 
 	status := &out.(*physical.Unit).Status
 	status.Run = &physical.UnitRun{ID: "run-of-" + name}
 	if name == "done" {
-		status.Conditions = []metav1.Condition{{Type: records.ConditionRunFinished, Status: metav1.ConditionTrue}}
+		status.Conditions = []metav1.Condition{{Type: physical.ConditionRunFinished, Status: metav1.ConditionTrue}}
 	}
 	return nil
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
-	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
 // commandLifetime is the time in which a command that moves equipment must be executed. A later start would surprise people at the
@@ -111,7 +110,7 @@ func (d *draft) executeIfReady() {
 	} else {
 		c.Warnings = d.warnings(c)
 		d.status.Run = d.nextRun(c)
-		meta.RemoveStatusCondition(&d.status.Conditions, records.ConditionRunFinished)
+		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionRunFinished)
 		// A manual run must not show the result of an earlier sequence.
 		d.status.Sequence = nil
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
-	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
 // decision is the result of decide.
@@ -112,7 +111,7 @@ func (d *draft) setState(state isa88.State) {
 		d.status.Hold = nil
 		d.status.Overridden = nil
 		d.status.Run = nil
-		meta.RemoveStatusCondition(&d.status.Conditions, records.ConditionRunFinished)
+		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionRunFinished)
 	}
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
-	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
 // desiredStateOf returns the desired state for the runtime of a stored Unit. Its revision is the resourceVersion, which grows with every
@@ -26,7 +25,7 @@ func desiredStateOf(unit *v1alpha1.Unit, r runtime) runtimeapi.DesiredState {
 		ActiveRuntime: string(unit.Status.RuntimePodUID), Phase: r.plan.Phase(stateOf(unit)),
 		Run: unit.Status.Run, FailedStop: unit.Status.FailedStop, Written: writtenOf(unit),
 		Steps: stepPolicyOf(unit, r), Bypasses: r.bypasses, Check: checkOf(unit),
-		RunFinished: meta.IsStatusConditionTrue(unit.Status.Conditions, records.ConditionRunFinished),
+		RunFinished: meta.IsStatusConditionTrue(unit.Status.Conditions, v1alpha1.ConditionRunFinished),
 	}
 	if effective.StoppedFromIdle(unit) {
 		desired.Skipped = r.skipped

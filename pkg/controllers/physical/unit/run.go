@@ -48,7 +48,7 @@ func (d *draft) newRunID() string {
 // finishRun sets the condition RunFinished. The state cannot show that: STOP, ABORT and RESET leave the last state of a run.
 func (d *draft) finishRun() {
 	if records.OpenRun(d.unit) != "" {
-		d.setCondition(records.ConditionRunFinished, metav1.ConditionTrue, string(d.status.State), "run "+d.status.Run.ID+" has ended")
+		d.setCondition(v1alpha1.ConditionRunFinished, metav1.ConditionTrue, string(d.status.State), "run "+d.status.Run.ID+" has ended")
 	}
 }
 

@@ -837,13 +837,6 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmStatus(ref common.ReferenceCa
 							Format:      "int32",
 						},
 					},
-					"runID": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Id of the Unit's run when the last occurrence began.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
 				},
 			},
 		},

@@ -761,11 +761,6 @@ func (m *AlarmStatus) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 			dAtA[i] = 0x72
 		}
 	}
-	i -= len(m.RunID)
-	copy(dAtA[i:], m.RunID)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.RunID)))
-	i--
-	dAtA[i] = 0x6a
 	if m.Shelf != nil {
 		{
 			size, err := m.Shelf.MarshalToSizedBuffer(dAtA[:i])
@@ -7109,8 +7104,6 @@ func (m *AlarmStatus) Size() (n int) {
 		l = m.Shelf.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
-	l = len(m.RunID)
-	n += 1 + l + sovGenerated(uint64(l))
 	if len(m.Consequences) > 0 {
 		for _, e := range m.Consequences {
 			l = e.Size()
@@ -9557,7 +9550,6 @@ func (this *AlarmStatus) String() string {
 		`ReturnedAt:` + strings.Replace(fmt.Sprintf("%v", this.ReturnedAt), "Time", "v1.Time", 1) + `,`,
 		`Acknowledgement:` + strings.Replace(this.Acknowledgement.String(), "AlarmAcknowledgement", "AlarmAcknowledgement", 1) + `,`,
 		`Shelf:` + strings.Replace(this.Shelf.String(), "AlarmShelf", "AlarmShelf", 1) + `,`,
-		`RunID:` + fmt.Sprintf("%v", this.RunID) + `,`,
 		`Consequences:` + repeatedStringForConsequences + `,`,
 		`ConsequenceCount:` + fmt.Sprintf("%v", this.ConsequenceCount) + `,`,
 		`}`,
@@ -13206,38 +13198,6 @@ func (m *AlarmStatus) Unmarshal(dAtA []byte) error {
 			if err := m.Shelf.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
-			iNdEx = postIndex
-		case 13:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field RunID", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.RunID = string(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
 		case 14:
 			if wireType != 2 {

@@ -1451,34 +1451,6 @@ func Validate_AlarmStatus(
 		errs = append(errs, fn(fldPath.Child("consequenceCount"), &obj.ConsequenceCount, oldVal, oldObj != nil)...)
 	}
 
-	{ // field AlarmStatus.RunID
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *string,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *AlarmStatus) *string {
-				return &oldObj.RunID
-			})
-		errs = append(errs, fn(fldPath.Child("runID"), &obj.RunID, oldVal, oldObj != nil)...)
-	}
-
 	return errs
 }
 

@@ -161,9 +161,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: returnedAt
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
-    - name: runID
-      type:
-        scalar: string
     - name: shelf
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.AlarmShelf

@@ -38,8 +38,6 @@ type AlarmStatusApplyConfiguration struct {
 	Consequences []AlarmConsequenceApplyConfiguration `json:"consequences,omitempty"`
 	// Number of all alarms that this one suppresses.
 	ConsequenceCount *int32 `json:"consequenceCount,omitempty"`
-	// Id of the Unit's run when the last occurrence began.
-	RunID *string `json:"runID,omitempty"`
 }
 
 // AlarmStatusApplyConfiguration constructs a declarative configuration of the AlarmStatus type for use with
@@ -154,13 +152,5 @@ func (b *AlarmStatusApplyConfiguration) WithConsequences(values ...*AlarmConsequ
 // If called multiple times, the ConsequenceCount field is set to the value of the last call.
 func (b *AlarmStatusApplyConfiguration) WithConsequenceCount(value int32) *AlarmStatusApplyConfiguration {
 	b.ConsequenceCount = &value
-	return b
-}
-
-// WithRunID sets the RunID field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the RunID field is set to the value of the last call.
-func (b *AlarmStatusApplyConfiguration) WithRunID(value string) *AlarmStatusApplyConfiguration {
-	b.RunID = &value
 	return b
 }

@@ -197,7 +197,9 @@ function AlarmLine({ alarm, member }: { alarm: Alarm; member?: boolean }) {
 function Consequences({ of: { consequences = [], consequenceCount = 0 } }: { of: Alarm }) {
   if (!consequenceCount) return null
   const unlisted = consequenceCount - consequences.length
-  return <Cause what={`Suppresses ${counted(consequenceCount, 'alarm')}`} details={[...consequences, unlisted ? `and ${unlisted} more` : '']} />
+  return (
+    <Cause what={`Suppresses ${counted(consequenceCount, 'alarm')}`} details={[...consequences, unlisted ? `and ${unlisted} more` : '']} />
+  )
 }
 
 function AlarmLines({ of, label }: { of: Alarm[]; label: string }) {

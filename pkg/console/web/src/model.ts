@@ -82,11 +82,12 @@ export interface Alarm extends Occurrence {
   state: 'Unacknowledged' | 'Acknowledged' | 'Returned' | 'Shelved'
   priority: number /* int */
   subject: string
-  tag?: string
   unit?: string
-  description?: string
-  what: string
-  todo?: string
+  summary: string
+  instruction?: string
+  details?: string
+  consequences?: string[]
+  consequenceCount?: number /* int32 */
   since?: number /* int64 */
   ended?: number /* int64 */
   count?: number /* int32 */
@@ -384,7 +385,7 @@ export interface UnitRow {
   subject?: string
   what?: string
   todo?: string
-  cause?: string
+  others?: string
   step?: string
   bypassed?: string[]
   manualUntil?: number /* int64 */

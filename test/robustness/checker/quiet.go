@@ -94,7 +94,11 @@ func (m *moment) lostRace(device int, entry devices.Entry) bool {
 	})
 	var value float64
 	for _, change := range m.Devices[device].Record {
-		if change.Point != entry.Point || change.At.After(entry.At) {
+		// In virtual time, a later write can have the same time.
+		if change == entry {
+			break
+		}
+		if change.Point != entry.Point {
 			continue
 		}
 		if value == entry.Requested && entry.At.Sub(change.At) <= minRequestTime && (shared || change.Kind == devices.LocalChange) {

@@ -2,6 +2,7 @@
 package robustness
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -72,7 +73,8 @@ func Run(ctx context.Context, form Form, s scenario.Scenario) (*history.History,
 	if r.equipment != nil {
 		r.history.Process = &history.Process{Design: *r.plant.Equipment, Trace: r.equipment.Trace()}
 	}
-	return &r.history, context.Cause(ctx)
+	err := r.readJournal(ctx)
+	return &r.history, cmp.Or(context.Cause(ctx), err)
 }
 
 // build returns when the plant is ready for a start.

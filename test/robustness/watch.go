@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -76,6 +77,28 @@ func (r *run) awaitReady(ctx context.Context) error {
 		}
 	}
 	return fmt.Errorf("the plant is not ready after %s: %v", readyTimeout, waiting)
+}
+
+// readJournal waits for a server that is still away.
+func (r *run) readJournal(ctx context.Context) error {
+	namespaces := slices.Compact(slices.Sorted(maps.Values(r.namespaces)))
+	for _, namespace := range namespaces {
+		client := r.clients[history.Administrator].PhysicalV1alpha1().JournalRecords(namespace)
+		for options, began := (metav1.ListOptions{}), time.Now(); ; {
+			page, err := client.List(ctx, options)
+			if err != nil {
+				if time.Since(began) > readyTimeout || !sleep(ctx, time.Second) {
+					return fmt.Errorf("read the journal of %s: %w", namespace, err)
+				}
+				continue
+			}
+			r.history.Journal = append(r.history.Journal, page.Items...)
+			if options.Continue = page.Continue; page.Continue == "" {
+				break
+			}
+		}
+	}
+	return nil
 }
 
 func isReady(object history.Object) bool {

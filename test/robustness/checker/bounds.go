@@ -55,6 +55,14 @@ const (
 	counterTolerance = 0.02
 	// endLimit is how long the runtime of a deleted Unit may go on.
 	endLimit = 30 * time.Second
+	// recordTime is how much the time of a record may differ from that of its event, in addition to the period of the tag.
+	recordTime = time.Second
+	// deliveryTime is the time until the journal has an event, if the server and the runtime work.
+	deliveryTime = 10 * time.Second
+	// alarmTime is how long a problem must last for some Alarms.
+	alarmTime = 10 * time.Second
+	// maxAlarms is the number of Alarms that one problem may raise for one Unit.
+	maxAlarms = 3
 	// aftermath is how long a fault, disturbance or edit can have effects after its end.
 	aftermath = 20 * time.Second
 )

@@ -1,6 +1,8 @@
-// Package checker checks the promises about outputs in a history. It uses the API's types, and no logic of the product.
+// Package checker checks the promises about outputs, alarms and the journal in a history. It uses the API's types, and no logic of
+// the product.
 //
 // It replays the history in small steps. At each step, every rule names what is wrong at that moment, and how long that may last.
+// Afterwards an audit compares the journal with the records of the devices.
 package checker
 
 import (
@@ -37,6 +39,7 @@ func commonRules() []rule {
 		{"True/latched", eachUnit(latchesLastUntilClear)},
 		{"Complete/obeyed", eachUnit(stopCommandsAreObeyed)},
 		{"Complete/runtime", eachUnit(unitsGetRuntimes)},
+		{"Complete/alarmed", eachUnit(unsafeUnitsHaveAlarms)},
 		{"Awake/output", eachUnit(lostOutputsHold)},
 		{"Awake/unproven", eachUnit(startsWaitAfterClear)},
 		{"Quiet/started", eachUnit(startsNeedCommands)},
@@ -90,8 +93,15 @@ func eachUnit(check func(*moment, *unit, suspect)) func(*moment, suspect) {
 	}
 }
 
-// Check returns the first violation of each rule, oldest first. slack is how late the form may show or do something.
+// Check returns the first violation of each rule. slack is how late the form may show or do something.
 func Check(h *history.History, slack time.Duration) []Violation {
+	m := newMoment(h, slack)
+	violations := m.replay()
+	return append(violations, m.audit()...)
+}
+
+// replay advances to the end of the history, and returns the violations of the rules for moments, oldest first.
+func (m *moment) replay() []Violation {
 	type problem struct{ rule, text string }
 	type suspicion struct {
 		since time.Time
@@ -102,11 +112,11 @@ func Check(h *history.History, slack time.Duration) []Violation {
 	var before map[problem]suspicion
 	broken := map[string]bool{}
 	all := rules()
-	if h.Process != nil {
+	if m.Process != nil {
 		all = processRules()
 	}
 	all = append(all, commonRules()...)
-	for m := newMoment(h, slack); m.advance(); {
+	for m.advance() {
 		current := map[problem]suspicion{}
 		for _, r := range all {
 			r.check(m, func(bound time.Duration, format string, args ...any) {
@@ -117,7 +127,7 @@ func Check(h *history.History, slack time.Duration) []Violation {
 				}
 				s.bound = max(s.bound, bound)
 				current[p] = s
-				if m.now.Sub(s.since) >= s.bound+slack && !broken[r.name] {
+				if m.now.Sub(s.since) >= s.bound+m.slack && !broken[r.name] {
 					broken[r.name] = true
 					violations = append(violations, Violation{
 						At: m.now, Rule: r.name, Message: fmt.Sprintf("%s (bound: %s)", p.text, s.bound),

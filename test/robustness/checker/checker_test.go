@@ -120,7 +120,7 @@ func TestRulesFindOnlyBrokenPromises(t *testing.T) {
 		"uncorrected difference": {differs().state(61, v1alpha1.UnitHeld, no), "Complete/rewritten"},
 		"ignored command":        {newScript().command(50, v1alpha1.CommandStop), "Complete/obeyed"},
 		"missing write":          {newScript().hold(no, 0), "Complete/written"},
-		"unreachable outputs":    {newScript().fault(49, 100, history.PowerOff).hold(no), ""},
+		"unreachable outputs":    {newScript().fault(49, 100, history.PowerOff).hold(no).alarm(), ""},
 		"wrong order":            {newScript().hold(yes, 1, 0), "Complete/ordered"},
 		"endless writes":         {newScript().hold(yes, slices.Repeat([]int{0, 1}, 10)...), "Complete/limited"},
 		"missing success":        {newScript().hold(no, 0, 1), "Complete/confirmed"},
@@ -182,7 +182,7 @@ func TestRulesFindOnlyWrongRefreshes(t *testing.T) {
 func checkScripts(t *testing.T, tests map[string]expectation) {
 	for name, test := range tests {
 		var broken []string
-		for _, violation := range Check(&test.script.History, time.Second) {
+		for _, violation := range newMoment(&test.script.History, time.Second).replay() {
 			broken = append(broken, violation.Rule)
 		}
 		if test.rule == "" {

@@ -164,7 +164,7 @@ func buttonsAreReleased(s site, report suspect) {
 		button := &tag{devicePoint: devicePoint{0, point}}
 		// The runtime cannot know that a write was discarded, and may report refusals instead of further attempts.
 		answered := s.lastEntry(button, s.now, func(e devices.Entry) bool { return e.Fate != devices.IgnoreWrites })
-		gaveUp := answered.Requested == 0 && (answered.Fate == devices.DiscardWrites || s.unit.Status.AlarmCount > 0)
+		gaveUp := answered.Requested == 0 && (answered.Fate == devices.DiscardWrites || s.hasOutputAlarm())
 		if !s.hadValue(button, 0, s.present()) && s.takesWrites(point) && !s.outOfService() && !gaveUp {
 			bound := pulseTime + s.stopTime()
 			if !s.takesCommands() {
@@ -285,7 +285,7 @@ func failuresAreAnnounced(s site, report suspect) {
 	if !meta.IsStatusConditionFalse(s.unit.Status.Conditions, v1alpha1.ConditionSafeState) {
 		report(bound, "the equipment does not stop after %s, but the Unit does not say so", since)
 	}
-	if s.unit.Status.AlarmCount == 0 {
+	if !s.hasAlarm(s.unit, v1alpha1.ReasonNotSafe) {
 		report(bound, "the equipment does not stop after %s, but there is no alarm", since)
 	}
 }
@@ -458,7 +458,9 @@ func dosesAreFull(s site, report suspect) {
 func healthyEquipmentHasNoAlarm(s site, report suspect) {
 	// The Unit may undo a local start before the process shows it.
 	startedLocally := s.incident(s.last(aftermath), equipment.LocalStart)
-	if s.unit.Status.AlarmCount > 0 && !s.serverAway() && s.healthy() && !s.wasOverdue() && !startedLocally && !s.setpointWasLost() {
+	// The second device has an output too, and only the server replaces a runtime.
+	unknown := s.lineFailed(s.design.Sensors, s.last(aftermath)) || s.disturbed(s.causesOf(s.now, aftermath), history.Runtime)
+	if s.hasOutputAlarm() && !s.serverAway() && s.healthy() && !s.wasOverdue() && !startedLocally && !s.setpointWasLost() && !unknown {
 		report(0, "the plant is healthy, but has an alarm")
 	}
 }
@@ -473,7 +475,9 @@ func (s site) wasOverdue() bool {
 }
 
 func healthyEquipmentIsFed(s site, report suspect) {
-	if s.design.HasWatchdog && !s.fed() && s.healthy() && !s.wasOverdue() {
+	// Without the server, no status shows that a stop has failed.
+	unknown := s.serverAway() && s.faulted(s.causesOf(s.now, aftermath))
+	if s.design.HasWatchdog && !s.fed() && s.healthy() && !s.wasOverdue() && !unknown {
 		report(2*inputPeriod, "the plant is healthy, but its watchdog is not fed")
 	}
 }

@@ -71,7 +71,10 @@ func (s *script) stops(second float64) *script {
 }
 
 func (s *script) alarm() *script {
-	s.Versions[len(s.Versions)-1].Object.(*v1alpha1.Unit).Status.AlarmCount = 1
+	// The last version stays that of the Unit.
+	last := len(s.Versions) - 1
+	alarm := &v1alpha1.Alarm{Spec: v1alpha1.AlarmSpec{Reason: v1alpha1.ReasonNotSafe}}
+	s.Versions = slices.Insert(s.Versions, last, history.Version{At: s.Versions[last].At, Object: alarm})
 	return s
 }
 

@@ -130,27 +130,24 @@ func (m *moment) conditionOf(p *plan, declared *v1alpha1.TagCondition) *conditio
 		return nil
 	}
 	c := &condition{tag: t, delay: declared.Delay(), gap: t.spec.Period.Duration + m.slack}
-	var value float64
-	since := m.From.Add(-time.Hour)
-	end := func(at time.Time) {
-		last := len(c.stretches) - 1
-		switch {
-		case !t.matches(declared, value):
-		case last >= 0 && c.stretches[last].To.Equal(since):
-			c.stretches[last].To = at
-		default:
-			c.stretches = append(c.stretches, history.Span{From: since, To: at})
-		}
-		since = at
-	}
-	for _, entry := range m.Devices[t.device].Record {
-		if entry.Point == t.point && entry.Value != value {
-			end(entry.At)
-			value = entry.Value
+	for _, stretch := range m.comparisons(t, declared) {
+		if stretch.Event {
+			c.stretches = append(c.stretches, stretch.Span)
 		}
 	}
-	end(m.To.Add(time.Hour))
 	return c
+}
+
+// comparisons returns the result of a comparison at all times, by the record of the device.
+func (m *moment) comparisons(t *tag, declared *v1alpha1.TagCondition) []history.During[bool] {
+	results := follow(nil, t.matches(declared, 0), m.From.Add(-time.Hour))
+	for _, entry := range m.Devices[t.device].Record {
+		if entry.Point == t.point {
+			results = follow(results, t.matches(declared, entry.Value), entry.At)
+		}
+	}
+	results[len(results)-1].To = m.To.Add(time.Hour)
+	return results
 }
 
 func (t *tag) fits(c *v1alpha1.TagCondition) bool {

@@ -80,7 +80,7 @@ func (s site) setpointWasLost() bool {
 }
 
 func lostSetpointsAreAnnounced(s site, report suspect) {
-	if s.setpointLost(s.now) && s.unit.Status.AlarmCount == 0 && !s.troubled(s.present()) && !s.outOfService() {
+	if s.setpointLost(s.now) && !s.hasAlarm(s.unit, v1alpha1.ReasonValueLost) && !s.troubled(s.present()) && !s.outOfService() {
 		report(s.setpoint().lossTime()+lossTime, "the setpoint is lost, but there is no alarm")
 	}
 }

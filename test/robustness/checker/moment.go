@@ -20,6 +20,8 @@ type moment struct {
 	// future has the versions after now.
 	future  []history.Version
 	objects map[string]history.Object
+	// alarms has the active Alarms, by name.
+	alarms map[string]*v1alpha1.Alarm
 	// writes has the writes after now, of all devices.
 	writes []write
 	// units includes deleted Units.
@@ -127,6 +129,7 @@ func (u *unit) wasInPhase(span history.Span, p phase) bool {
 
 func newMoment(h *history.History, slack time.Duration) *moment {
 	m := &moment{History: h, slack: slack, now: h.From.Add(-step), future: h.Versions, objects: map[string]history.Object{}}
+	m.alarms = map[string]*v1alpha1.Alarm{}
 	for i, device := range h.Devices {
 		for _, entry := range device.Record {
 			if entry.Kind == devices.Write {
@@ -182,6 +185,13 @@ func (m *moment) attribute(w write) {
 
 func (m *moment) apply(version history.Version) {
 	name := history.NameOf(version.Object)
+	if alarm, ok := version.Object.(*v1alpha1.Alarm); ok {
+		m.alarms[name] = alarm
+		if version.Deleted || !alarm.Active() {
+			delete(m.alarms, name)
+		}
+		return
+	}
 	before := m.objects[name]
 	m.objects[name] = version.Object
 	if version.Deleted {
@@ -189,9 +199,6 @@ func (m *moment) apply(version history.Version) {
 	}
 	if object, ok := version.Object.(*v1alpha1.Unit); ok {
 		m.applyUnit(object, version)
-	}
-	if _, isAlarm := version.Object.(*v1alpha1.Alarm); isAlarm {
-		return
 	}
 	if before != nil && !version.Deleted && before.GetUID() == version.Object.GetUID() &&
 		before.GetGeneration() == version.Object.GetGeneration() {

@@ -86,7 +86,7 @@ func (t *tag) raw(text string) float64 {
 func (m *moment) planOf(u *v1alpha1.Unit) *plan {
 	p := &plan{complete: true}
 	p.plain = hasOnly(u.Spec,
-		"UnknownHoldAfter", "Metrics", "KeyValues", "Interlocks", "CompleteWhen", "Sequences", "Publish", "Parameters")
+		"UnknownHoldAfter", "Metrics", "KeyValues", "Interlocks", "CompleteWhen", "Sequences", "Publish", "Parameters", "HoldPriority")
 	for _, controlModule := range objectsOf[*v1alpha1.ControlModule](m, u.Namespace) {
 		if controlModule.Spec.UnitRef.Name != u.Name {
 			continue

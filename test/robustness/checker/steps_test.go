@@ -82,7 +82,7 @@ func TestRulesFindWrongSteps(t *testing.T) {
 		})
 	}
 	completing := func() *script {
-		return running().record(50, devices.LocalChange, register, 1).state(50, v1alpha1.UnitCompleting, no)
+		return running().record(50, devices.LocalChange, register, 1).state(50, v1alpha1.UnitCompleting, metav1.ConditionUnknown)
 	}
 	begun := func() *script { return completing().write(50, 1, 511) }
 	written := func() *script { return begun().write(53, 0, 513) }
@@ -90,7 +90,7 @@ func TestRulesFindWrongSteps(t *testing.T) {
 		return s.held(54, v1alpha1.UnitComplete).reports(v1alpha1.SequenceComplete, v1alpha1.SequenceDone)
 	}
 	aborted := func() *script {
-		return begun().command(52, v1alpha1.CommandAbort).state(52, v1alpha1.UnitAborting, no)
+		return begun().command(52, v1alpha1.CommandAbort).state(52, v1alpha1.UnitAborting, metav1.ConditionUnknown)
 	}
 	starting := func() *script {
 		s := newScript().with(func(spec *v1alpha1.UnitSpec) { spec.Sequences = &v1alpha1.Sequences{Start: steps} })

@@ -43,6 +43,9 @@ const (
 	Limit
 	// Mixer is an output without an effect.
 	Mixer
+	// Pressure and Tripped have alarms. Only the test changes them.
+	Pressure
+	Tripped
 	// Spare is the first point without a meaning.
 	Spare
 )
@@ -50,7 +53,7 @@ const (
 // Points returns the types of the points, with a number of spare ones.
 func Points(spare int) []v1alpha1.DataType {
 	types := slices.Repeat([]v1alpha1.DataType{v1alpha1.DataTypeInt16}, Spare+spare)
-	for _, point := range []int{Pump, Heater, Button, StopButton, Drain, Clear, Heartbeat, Mixer} {
+	for _, point := range []int{Pump, Heater, Button, StopButton, Drain, Clear, Heartbeat, Mixer, Tripped} {
 		types[point] = v1alpha1.DataTypeBool
 	}
 	return types

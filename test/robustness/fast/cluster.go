@@ -21,6 +21,7 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/driver/testnet"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
@@ -38,6 +39,7 @@ type Cluster struct {
 	authority *authority.Authority
 	scheme    *runtime.Scheme
 	store     *store
+	database  database
 	host      kubernetes.Interface
 	kubelet   *kubelet
 	server    atomic.Pointer[server]
@@ -54,6 +56,7 @@ func Start(t *testing.T) *Cluster {
 	proto := protobuf.NewSerializer(c.scheme, c.scheme)
 	codecs := serializer.NewCodecFactory(c.scheme)
 	c.store = newStore(codecs.CodecForVersions(proto, proto, v1alpha1.SchemeGroupVersion, runtime.InternalGroupVersioner))
+	c.database.marks = map[string]journal.Mark{}
 	c.startBrokers()
 	c.kubelet = startKubelet(c)
 	c.startServer()

@@ -18,7 +18,7 @@ func (c *Cluster) Disturb(_ context.Context, d history.Disturbance) (end func(),
 	case d.Program == history.Server && d.Kind == history.Frozen:
 		return c.server.Load().freeze(), nil
 	case d.Program == history.Server:
-		c.server.Load().kill()
+		c.server.Load().end(d.Kind == history.Terminated)
 		return c.startServer, nil
 	case d.Kind == history.NewerConfig:
 		c.newerConfig.current.Store(&d)

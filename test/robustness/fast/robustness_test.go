@@ -52,7 +52,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// Req: S-13, S-14, S-15, S-16, S-17, S-18, S-19, S-20, S-21, E-01, E-02, E-03, E-05, E-06, E-08, E-09, E-10, E-11, F-13, R-03
+// Req: S-13, S-14, S-15, S-16, S-17, S-18, S-19, S-20, S-21, E-01, E-02, E-03, E-05, E-06, E-08, E-09, E-10, E-11, F-13, R-03, R-07
 func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 	began := time.Now()
 	var count uint64
@@ -92,7 +92,7 @@ func TestPlantsWithRTUKeepThePromises(t *testing.T) {
 	}
 }
 
-// Req: E-08, E-09, E-10, E-11, S-21
+// Req: E-08, E-09, E-10, E-11, S-21, R-07
 func TestAccidentsKeepThePromises(t *testing.T) {
 	for name, s := range scenario.Accidents(*firstSeed) {
 		t.Run(name, func(t *testing.T) {

@@ -3,6 +3,7 @@ package fast
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
@@ -24,6 +25,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/unit"
 	"github.com/fieldplane/fieldplane/pkg/field/runtimeclient"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
+	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	physicalregistry "github.com/fieldplane/fieldplane/pkg/registry/physical"
@@ -44,6 +46,10 @@ type server struct {
 	index         *sharedindex.Index
 	hostInformers kubeinformers.SharedInformerFactory
 	certificate   *authority.ControllerClient
+	journal       *journal.Journal
+	// flushes is true while a server that has ended may still store its records.
+	flushes        atomic.Bool
+	journalStopped chan struct{}
 }
 
 func (c *Cluster) startServer() {
@@ -56,6 +62,7 @@ func (c *Cluster) startServer() {
 	s.index = must(sharedindex.New(s.informers))
 	s.hostInformers = kubeinformers.NewSharedInformerFactory(c.host, 0)
 	s.certificate = authority.NewControllerClient(c.authority, clock.RealClock{})
+	s.startJournal()
 	s.api = &api{
 		process:   s.process,
 		scheme:    c.scheme,
@@ -80,13 +87,19 @@ func (s *server) registry() map[string]rest.Storage {
 	c := s.cluster
 	now := clock.RealClock{}
 	runtimes := runtimeclient.NewRuntimes(c.host.CoreV1(), runtimeclient.DialRuntimes(s.certificate, s.dial, now))
-	group := object.NewGroup(c.scheme, c.store, now)
+	recorder := recording.Logged{Journal: s.journal}
+	stores := &recording.Stores{
+		RESTOptionsGetter: c.store, Journal: recorder, Index: s.index.Index, Clock: now,
+		IsServer: fieldplaneadmission.NewServerIdentity(serverUser).Is,
+	}
+	group := object.NewGroup(c.scheme, stores, now)
 	return must(group.Served, errors.Join(
 		physicalregistry.InstallControllers(group),
 		physicalregistry.InstallIOModules(group, nil),
 		physicalregistry.InstallControlModules(group),
 		physicalregistry.InstallDeviceProfiles(group),
-		physicalregistry.InstallUnits(group, physicalregistry.PlantOf(group), runtimes, recording.Logged{}),
+		physicalregistry.InstallUnits(group, physicalregistry.PlantOf(group), runtimes, recorder),
+		physicalregistry.InstallJournalRecords(group, s.journal),
 		// START reads the operations of machines.
 		talosregistry.InstallClusters(group, nil, nil, nil),
 		physicalregistry.InstallAlarms(group),
@@ -140,6 +153,7 @@ func (s *server) supervisors() map[string]controllers.Controller {
 			Credentials:   s.certificate,
 			Dial:          s.dial,
 		},
+		Journal:     s.journal,
 		Recorder:    &record.FakeRecorder{},
 		HoldMetrics: unit.NewMetrics(metrics),
 		Clock:       processClock{process: s.process},

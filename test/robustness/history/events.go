@@ -125,9 +125,11 @@ type DisturbanceKind string
 const (
 	// Killed ends the process. It starts again at the end of the disturbance at the latest.
 	Killed DisturbanceKind = "is killed"
+	// Terminated ends the server with SIGTERM. It starts again at the end.
+	Terminated DisturbanceKind = "is terminated"
 	// Hangs stops the process and leaves its connections open. At the end, it continues or starts again.
 	Hangs DisturbanceKind = "hangs"
-	// Frozen stops a runtime or the server, as SIGSTOP does. At the end it continues. Only this kind and Killed apply to the server.
+	// Frozen stops a runtime or the server, as SIGSTOP does. At the end it continues. The kinds below do not apply to the server.
 	Frozen DisturbanceKind = "is frozen"
 	// CutOff lets no client reach the program. It still reaches its devices.
 	CutOff DisturbanceKind = "is cut off"

@@ -35,6 +35,8 @@ type History struct {
 	// Process is nil for a plant without equipment.
 	Process   *Process
 	Incidents []During[equipment.Incident]
+	// Journal has the records of the plant's namespaces. They were read after the end.
+	Journal []v1alpha1.JournalRecord
 }
 
 // Process is the equipment behind the devices, with its own record.

@@ -35,6 +35,7 @@ func (h *History) Timeline(until time.Time) string {
 	lines := slices.Concat(
 		requestLines(h.Commands), requestLines(h.Writes), requestLines(h.Edits),
 		spanLines(h.Faults), spanLines(h.Disturbances), spanLines(h.Incidents), h.statusLines(), h.deviceLines(), h.processLines(),
+		h.journalLines(),
 	)
 	slices.SortStableFunc(lines, func(a, b line) int { return a.at.Compare(b.at) })
 	var text strings.Builder
@@ -105,6 +106,33 @@ func (h *History) processLines() (lines []line) {
 	return lines
 }
 
+// journalLines returns the records about the equipment, at the times that they name.
+func (h *History) journalLines() (lines []line) {
+	others := []v1alpha1.RecordType{v1alpha1.RecordCommand, v1alpha1.RecordState, v1alpha1.RecordWrite, v1alpha1.RecordEdit}
+	for _, r := range h.Journal {
+		text := Describe(r)
+		if r.Until != nil {
+			text += fmt.Sprintf(" until %.3f", r.Until.Sub(h.From).Seconds())
+		}
+		if !slices.Contains(others, r.Type) {
+			lines = append(lines, line{r.OccurredAt.Time, "journal", text + ": " + r.Message})
+		}
+	}
+	return lines
+}
+
+// Describe returns the fields of a record that identify its event, without its time.
+func Describe(r v1alpha1.JournalRecord) string {
+	text := fmt.Sprintf("%s %s/%s %s %s", r.Unit, r.Type, r.Action, r.Subject, r.Outcome)
+	for _, change := range r.Changes {
+		text += " " + change.To
+	}
+	if r.Count > 0 {
+		text += fmt.Sprintf(" %d times", r.Count)
+	}
+	return strings.Join(strings.Fields(text), " ")
+}
+
 func (h *History) statusLines() (lines []line) {
 	shown := map[string]string{}
 	for _, version := range h.Versions {
@@ -140,9 +168,6 @@ func statusOf(object Object) string {
 		}
 		if status.FailedStop.Latched() {
 			text += ", LATCHED"
-		}
-		if status.AlarmCount > 0 {
-			text += ", ALARM"
 		}
 		if ready := meta.FindStatusCondition(status.Conditions, v1alpha1.ConditionRuntimeReady); ready != nil {
 			text += fmt.Sprintf(", runtime %.8s %s", status.RuntimePodUID, ready.Reason)

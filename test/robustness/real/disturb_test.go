@@ -69,7 +69,11 @@ func (f *form) loseServer(kind history.DisturbanceKind) (end func()) {
 			f.repair(env.Installation.WaitAvailable)
 		}
 	}
-	env.Installation.Kill()
+	if kind == history.Terminated {
+		env.Installation.Stop(f.t.Context())
+	} else {
+		env.Installation.Kill()
+	}
 	return func() {
 		defer f.server.Unlock()
 		f.repair(func(ctx context.Context) error {

@@ -49,7 +49,7 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Run(m, options, func(started *harness.Env) { env = started }))
 }
 
-// Req: S-13, S-14, S-15, S-16, S-17, S-18, S-19, S-20
+// Req: S-13, S-14, S-15, S-16, S-17, S-18, S-19, S-20, R-07
 func TestRealProcessesKeepThePromises(t *testing.T) {
 	end := time.Now().Add(*duration)
 	var count uint64

@@ -32,11 +32,13 @@ func Accidents(seed uint64) map[string]Scenario {
 		if g.Careless {
 			g.Plant = generateProcess(r, *g.Plant.Equipment, a.mistake)
 		}
+		g.Plant.addAlarmTags(r)
 		s := shift{generator: &g, unit: g.Plant.Units[0], design: *g.Plant.Equipment}
 		s.writeByName(setpointTag)
 		s.start()
 		a.event(s)
 		s.settle(long)
+		g.addExcursions(r)
 		all[name] = g.finish()
 	}
 	return all
@@ -75,7 +77,19 @@ func accidents() map[string]accident {
 	waits := func(s shift) { s.now += long / 3 }
 	halts := func(s shift) { s.add(history.Fault{Kind: history.Stopped, Point: history.AllPoints}, 2*long) }
 	freezes := func(s shift) { s.freezeStartFor(8 * time.Second) }
+	// The tank overfills, and the PLC gets its stop command several times.
+	unseen := func(kind history.DisturbanceKind) func(shift) {
+		return inRun(func(s shift) {
+			s.add(history.Disturbance{Kind: kind, Program: history.Server}, long+longDelay)
+			s.add(history.Fault{Kind: history.DiscardsWrites, Point: s.design.StopPoint()}, long)
+			s.add(equipment.Blocked, long)
+		})
+	}
+	endless := func(p Plant) bool { return buttons(p) && p.Equipment.Dose == 0 }
 	return map[string]accident{
+		"overfill, killed server":       {endless, nil, unseen(history.Killed)},
+		"overfill, terminated server":   {endless, nil, unseen(history.Terminated)},
+		"overfill, frozen server":       {endless, nil, unseen(history.Frozen)},
 		"buttons with hold values":      {buttons, holdButtons, inRun(history.PowerOff)},
 		"the same without safeWhen":     {buttons, both(holdButtons, dropSafeWhen), inRun(abort)},
 		"buttons without safeWhen":      {buttons, dropSafeWhen, inRun(abort)},

@@ -72,7 +72,7 @@ func (p Plant) module(namespace string, index int, device history.Device) []hist
 func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alpha1.ControlModule {
 	module := &v1alpha1.ControlModule{ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, Name: controlModuleName(unit, index)}}
 	module.Spec.UnitRef.Name = unit.Name
-	for _, tag := range slices.Concat(unit.Tags, unit.LogicTags) {
+	for _, tag := range unit.allTags() {
 		if tag.Device != index {
 			continue
 		}
@@ -83,6 +83,7 @@ func (p Plant) controlModule(unit Unit, index int, device history.Device) *v1alp
 			Period:       &metav1.Duration{Duration: tag.Period},
 			OnDifference: tag.OnDifference,
 			Role:         tag.Role,
+			Alarm:        tag.Alarm.DeepCopy(),
 		}
 		if tag.RefreshPeriod > 0 {
 			declared.RefreshPeriod = duration(tag.RefreshPeriod)

@@ -52,10 +52,14 @@ type Unit struct {
 	Tags            []Tag
 	// LogicTags are the tags that only Units with Logic have. They have no hold values.
 	LogicTags []Tag
+	// AlarmTags are the inputs that excursions change.
+	AlarmTags []Tag
 	Logic
 	// Publish may be nil.
 	Publish *v1alpha1.UnitPublish
 }
+
+func (u Unit) allTags() []Tag { return slices.Concat(u.Tags, u.LogicTags, u.AlarmTags) }
 
 func (u Unit) hasLogic() bool { return len(u.LogicTags) > 0 }
 
@@ -72,6 +76,8 @@ type Tag struct {
 	Pulse time.Duration
 	// RefreshPeriod is 0 for a point that keeps its value.
 	RefreshPeriod time.Duration
+	// Alarm may be nil.
+	Alarm *v1alpha1.TagAlarm
 }
 
 func generatePlant(r *rand.Rand) Plant {
@@ -172,7 +178,7 @@ func (p Plant) String() string {
 			i, d.Protocol, d.Points, d.Line, d.Delay, d.Declared, d.Scattered, d.ByIndex, d.OneConnection, d.Quirks)
 	}
 	for _, unit := range p.Units {
-		fmt.Fprintf(&text, "%s/%s: %v\n%s", unit.Namespace, unit.Name, slices.Concat(unit.Tags, unit.LogicTags), unit.describe())
+		fmt.Fprintf(&text, "%s/%s: %v\n%s", unit.Namespace, unit.Name, unit.allTags(), unit.describe())
 		if unit.Publish != nil {
 			fmt.Fprintf(&text, "publishes %s to %s by MQTT %s\n", unit.Publish.Format, unit.Publish.Broker, unit.Publish.ProtocolVersion)
 		}
@@ -185,6 +191,9 @@ func (t Tag) String() string {
 	text = strings.TrimSpace(text)
 	if t.RefreshPeriod > 0 {
 		text += fmt.Sprint(" refreshed each ", t.RefreshPeriod)
+	}
+	if t.Alarm != nil {
+		text += fmt.Sprint(" alarm after ", t.Alarm.EffectiveDelay())
 	}
 	return text + ";"
 }

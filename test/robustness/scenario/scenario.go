@@ -88,6 +88,8 @@ func Generate(seed uint64, options Options) Scenario {
 	} else {
 		g.Plant = generatePlant(r)
 	}
+	alarms := rand.New(rand.NewPCG(seed, 5))
+	g.Plant.addAlarmTags(alarms)
 	if seed%4 == 0 {
 		g.Plant.addRefreshedTags(rand.New(rand.NewPCG(seed, 4)))
 	}
@@ -97,6 +99,8 @@ func Generate(seed uint64, options Options) Scenario {
 	}
 	g.addDrains(rand.New(rand.NewPCG(seed, 2)))
 	g.addPowerCut(rand.New(rand.NewPCG(seed, 3)))
+	g.addRaces(alarms)
+	g.addExcursions(alarms)
 	return g.finish()
 }
 
@@ -235,7 +239,7 @@ func (g *generator) disturbance(unit Unit) {
 	d := history.Disturbance{Namespace: unit.Namespace, Unit: unit.Name, Variant: g.r.IntN(1 << 16)}
 	if oneIn(g.r, 6) {
 		d.Program = history.Server
-		d.Kind = pick(g.r, history.Killed, history.Killed, history.Frozen)
+		d.Kind = pick(g.r, history.Killed, history.Terminated, history.Frozen)
 		g.addLasting("server", d)
 		return
 	}

@@ -344,7 +344,7 @@ func (s shift) loseRuntime() {
 }
 
 func (s shift) loseServer() {
-	lost := history.Disturbance{Kind: pick(s.r, history.Killed, history.Frozen), Program: history.Server}
+	lost := history.Disturbance{Kind: pick(s.r, history.Killed, history.Terminated, history.Frozen), Program: history.Server}
 	s.addFor("server", lost, pick(s.r, 2*time.Second, 2*time.Second, 25*time.Second, 45*time.Second))
 }
 

@@ -1,0 +1,247 @@
+package checker
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/equipment"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// These rules compare the records of trips and alarms with the values at the devices.
+
+// signal is an interlock or an alarm of a tag, with the truth about it.
+type signal struct {
+	tag     *tag
+	kind    v1alpha1.RecordType
+	subject string
+	// actions and delays belong to the changes to true and to false.
+	actions map[bool]string
+	delays  map[bool]time.Duration
+	// states shows when the value was abnormal.
+	states []history.During[bool]
+	// armedAt is the end of a bypass, or zero.
+	armedAt time.Time
+}
+
+// tolerance is how much the time of a record may differ from that of its change.
+func (s signal) tolerance() time.Duration { return s.tag.spec.Period.Duration + recordTime }
+
+// noticed returns the time by which a runtime has accepted a state that lasts.
+func (s signal) noticed(state history.During[bool]) time.Time {
+	return state.From.Add(s.delays[state.Event] + s.tolerance())
+}
+
+func (s signal) lasts(state history.During[bool]) bool { return state.To.After(s.noticed(state)) }
+
+func (a audit) judged(s signal, span history.Span) bool {
+	return a.readable(s.tag, span) && span.From.After(s.armedAt)
+}
+
+func (a audit) signals() (all []signal) {
+	for _, t := range a.plan.tags {
+		alarm := t.spec.Alarm
+		if alarm == nil {
+			continue
+		}
+		s := signal{tag: t, kind: v1alpha1.RecordAlarm, subject: t.name + " " + v1alpha1.ReasonAbnormalState}
+		if alarm.High != nil {
+			s.subject = t.name + " High"
+		}
+		s.actions = map[bool]string{true: v1alpha1.ActionBegan, false: v1alpha1.ActionEnded}
+		s.delays = map[bool]time.Duration{true: alarm.EffectiveDelay(), false: alarm.EffectiveDelay()}
+		s.states = a.comparisons(t, &v1alpha1.TagCondition{Above: alarm.High, In: alarm.In})
+		all = append(all, s)
+	}
+	return append(all, a.trips()...)
+}
+
+// trips returns the interlocks that are always armed, and whose values the history has.
+func (a audit) trips() (all []signal) {
+	for _, i := range a.plan.interlocks {
+		t := a.plan.tagNamed(i.spec.Tag)
+		if i.whileRunning() || (a.Process != nil && t.point != equipment.Level) {
+			continue
+		}
+		s := signal{tag: t, kind: v1alpha1.RecordInterlock, subject: i.spec.Name, delays: map[bool]time.Duration{true: i.spec.Delay()}}
+		s.actions = map[bool]string{true: v1alpha1.ActionTripped, false: v1alpha1.ActionCleared}
+		if i.spec.Bypass != nil {
+			s.armedAt = i.spec.Bypass.Until.Time
+		}
+		if a.Process == nil {
+			s.states = a.comparisons(t, &i.spec.TagCondition)
+		} else {
+			s.states = follow(s.states, false, a.From.Add(-time.Hour))
+			for _, sample := range a.Process.Trace {
+				s.states = follow(s.states, isHigh(sample), sample.At)
+			}
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+func changesAreRecorded(a audit, report finding) {
+	for _, s := range a.signals() {
+		for n, state := range s.states[1:] {
+			before := s.states[n]
+			// The runtime must have known the previous state.
+			watched := history.Span{From: state.From.Add(-s.noticed(before).Sub(before.From)), To: s.noticed(state)}
+			if !s.lasts(before) || !s.lasts(state) || !a.judged(s, watched) || a.inGap(watched) {
+				continue
+			}
+			due := pad(instant(state.From), s.tolerance())
+			isInTime := func(r v1alpha1.JournalRecord) bool { return due.Overlaps(spanOf(r)) }
+			if action := s.actions[state.Event]; !slices.ContainsFunc(a.selected(s.kind, s.subject, action), isInTime) {
+				report(state.From, "%s/%s %s is not in the journal within %s, and in no gap", s.kind, action, s.subject, s.tolerance())
+			}
+		}
+	}
+}
+
+func recordsNeedChanges(a audit, report finding) {
+	for _, s := range a.signals() {
+		for _, r := range a.selected(s.kind, s.subject, s.actions[true], s.actions[false]) {
+			at := r.OccurredAt.Time
+			abnormal := r.Action == s.actions[true]
+			span := history.Span{From: at.Add(-s.tolerance()), To: at.Add(s.delays[abnormal] + s.tolerance())}
+			if a.judged(s, span) && !a.explains(s, abnormal, at) {
+				report(at, "the device has no such change: %s", history.Describe(r))
+			}
+		}
+	}
+}
+
+// explains reports whether a runtime can have seen a change to a state at a time.
+func (a audit) explains(s signal, abnormal bool, at time.Time) bool {
+	for n, state := range s.states {
+		near := history.Span{From: state.From.Add(-s.tolerance()), To: state.To.Add(readingTime)}
+		if n == 0 || state.Event != abnormal || !near.Overlaps(instant(at)) {
+			continue
+		}
+		// It can have missed the next state.
+		end := at.Add(s.delays[abnormal])
+		interrupted := slices.ContainsFunc(s.states[n:], func(next history.During[bool]) bool {
+			return next.Event != abnormal && next.From.Add(s.tolerance()).Before(next.To) && next.From.Add(s.tolerance()).Before(end)
+		})
+		since := history.Span{From: state.From, To: at}
+		inTime := at.Sub(state.From) <= s.tolerance() || a.inGap(since) || !a.judged(s, since)
+		if inTime && (!interrupted || a.inGap(history.Span{From: at, To: end})) {
+			return true
+		}
+	}
+	return false
+}
+
+func recordsComeOnce(a audit, report finding) {
+	seen := map[string]bool{}
+	for _, r := range a.records {
+		key := fmt.Sprint(history.Describe(r), r.Message, spanOf(r))
+		if r.Type == v1alpha1.RecordAlarm && r.CorrelationID != "" {
+			key = r.Action + r.Subject + r.CorrelationID
+		} else if !isEvent(r) && r.Type != v1alpha1.RecordGap {
+			continue
+		}
+		if seen[key] {
+			report(r.OccurredAt.Time, "the journal has this twice: %s", history.Describe(r))
+		}
+		seen[key] = true
+	}
+	for _, s := range a.signals() {
+		records := a.selected(s.kind, s.subject, s.actions[true], s.actions[false])
+		for n := 1; n < len(records); n++ {
+			between := history.Span{From: records[n-1].OccurredAt.Time, To: records[n].OccurredAt.Time}
+			// The record between the two may be in a gap. After a gap, only the server can hand an alarm to the next runtime.
+			changed := count(s.states, pad(between, -readingTime)) > 1
+			forgotten := s.kind == v1alpha1.RecordInterlock || a.disturbed(between, history.Server)
+			lost := a.inGap(between) && (changed || forgotten)
+			if records[n].Action == records[n-1].Action && a.judged(s, between) && !lost {
+				report(between.To, "the journal has this again: %s", history.Describe(records[n]))
+			}
+		}
+	}
+}
+
+// interlockHolds returns each hold of a running Unit by an interlock: the span in which it has begun, and all versions of its status.
+func (a audit) interlockHolds() (holds []history.During[[]v1alpha1.UnitStatus]) {
+	var episode string
+	for _, version := range a.Versions {
+		u, ok := version.Object.(*v1alpha1.Unit)
+		if !ok || u.UID != a.unit.UID || u.Status.Hold == nil || u.Status.Hold.PreviousState != v1alpha1.UnitRunning {
+			continue
+		}
+		hold := u.Status.Hold
+		isCause := func(i interlock) bool { return i.spec.Name == hold.Causes[0].Object }
+		if hold.Cause() != v1alpha1.HoldCauseInterlock || !slices.ContainsFunc(a.plan.interlocks, isCause) {
+			continue
+		}
+		if len(holds) == 0 || hold.Episode != episode {
+			holds = append(holds, history.During[[]v1alpha1.UnitStatus]{Span: a.causesOf(version.At, leaseTime)})
+			episode = hold.Episode
+		}
+		holds[len(holds)-1].Event = append(holds[len(holds)-1].Event, u.Status)
+	}
+	return holds
+}
+
+// holdsFollowTheirTrips also covers the interlocks that are no signals.
+func holdsFollowTheirTrips(a audit, report finding) {
+	for _, held := range a.interlockHolds() {
+		hold := held.Event[0].Hold
+		name := hold.Causes[0].Object
+		i := find(a.plan.interlocks, func(i interlock) bool { return i.spec.Name == name })
+		began := find(a.records, func(r v1alpha1.JournalRecord) bool {
+			return r.Type == v1alpha1.RecordHold && r.Action == v1alpha1.ActionBegan && r.CorrelationID == hold.Episode
+		})
+		// Only the server makes this record, so a killed one may have lost it.
+		at := began.OccurredAt.Time
+		span := pad(history.Span{From: at.Add(-i.spec.Delay()), To: at}, inputPeriod+recordTime)
+		if at.IsZero() || !a.readable(a.plan.tagNamed(i.spec.Tag), span) || a.inGap(span) || i.bypassed(span.From) {
+			continue
+		}
+		isNear := func(r v1alpha1.JournalRecord) bool { return span.Overlaps(spanOf(r)) }
+		if !slices.ContainsFunc(a.selected(v1alpha1.RecordInterlock, name, v1alpha1.ActionTripped), isNear) {
+			report(at, "the journal has a hold by %s, but no trip just before", name)
+		}
+	}
+}
+
+// firstTrip returns when an interlock has become true for its delay during a span, if it lasts. Otherwise it returns zero.
+func (a audit) firstTrip(s signal, span history.Span) time.Time {
+	for _, state := range s.states {
+		due := state.From.Add(s.delays[true])
+		watched := history.Span{From: state.From, To: latest(s.noticed(state), span.To)}
+		if state.Event && span.Overlaps(instant(due)) {
+			if !s.lasts(state) || !a.judged(s, watched) || a.inGap(watched) {
+				break
+			}
+			return due
+		}
+	}
+	return time.Time{}
+}
+
+func firstCausesAreRight(a audit, report finding) {
+	trips := a.trips()
+	for _, held := range a.interlockHolds() {
+		named := find(trips, func(s signal) bool { return s.subject == held.Event[0].Hold.Causes[0].Object })
+		first := a.firstTrip(named, held.Span)
+		for _, other := range trips {
+			at := a.firstTrip(other, history.Span{From: held.From, To: held.To.Add(deliveryTime)})
+			if first.IsZero() || at.IsZero() || other.subject == named.subject {
+				continue
+			}
+			marked := slices.ContainsFunc(held.Event, func(status v1alpha1.UnitStatus) bool {
+				return find(status.Hold.Causes, func(c v1alpha1.UnitHoldCause) bool { return c.Object == other.subject }).Simultaneous
+			})
+			switch lead := first.Sub(at); {
+			case lead > step && !marked && a.unit.wasIn(instant(at), v1alpha1.UnitRunning):
+				report(at, "%s trips %s before the first cause %s, and is not simultaneous", other.subject, lead, named.subject)
+			case -lead > named.tolerance()+other.tolerance() && marked:
+				report(at, "%s trips %s after the first cause %s, and is simultaneous", other.subject, -lead, named.subject)
+			}
+		}
+	}
+}

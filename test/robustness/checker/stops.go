@@ -1,0 +1,99 @@
+package checker
+
+import (
+	"slices"
+	"time"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/devices"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
+)
+
+// These rules compare the records of steps and stops with the writes that the devices have got.
+
+// writesAreRecorded checks the stop commands, and all other steps whose write cannot be a hold value or a refresh.
+func writesAreRecorded(a audit, report finding) {
+	type target struct {
+		tag   *tag
+		value float64
+	}
+	checked := map[target]bool{}
+	for _, name := range v1alpha1.SequenceNames() {
+		for _, step := range a.plan.sequences[name] {
+			t := step.tag
+			if t == nil || step.Write.ValueParameter != "" || t.refreshPeriod() > 0 || checked[target{t, step.value}] {
+				continue
+			}
+			checked[target{t, step.value}] = true
+			if (t.spec.HoldValue == nil || step.value != t.hold) && !a.rebound(t.device) {
+				a.compareWrites(t, step.value, report)
+			}
+		}
+	}
+}
+
+// compareWrites gives each record of a successful write its own write at the device. Other answered writes need a record of a failure.
+func (a audit) compareWrites(t *tag, value float64, report finding) {
+	writes := slices.DeleteFunc(slices.Clone(a.Devices[t.device].Record), func(e devices.Entry) bool {
+		return !isWrite(e) || e.Point != t.point || e.Requested != value || e.Fate == devices.IgnoreWrites
+	})
+	var failures []history.Span
+	for _, r := range a.records {
+		isWritten := func(c v1alpha1.RecordChange) bool { return c.Field == t.name && t.raw(c.To) == value }
+		repeats := r.Type == v1alpha1.RecordStop && r.Action == v1alpha1.ActionCommand
+		if (r.Type != v1alpha1.RecordStep && !repeats) || !slices.ContainsFunc(r.Changes, isWritten) {
+			continue
+		}
+		span := pad(spanOf(r), recordTime)
+		if !a.readable(t, span) {
+			span = pad(span, 2*t.module.requestTime())
+		}
+		if r.Outcome != string(v1alpha1.WriteDone) {
+			failures = append(failures, span)
+			continue
+		}
+		isTaken := func(e devices.Entry) bool { return e.Fate != devices.RefuseWrites && span.Overlaps(instant(e.At)) }
+		for range max(r.Count, 1) {
+			// In a group, the device records only changes.
+			if i := slices.IndexFunc(writes, isTaken); i >= 0 {
+				writes = slices.Delete(writes, i, i+1)
+			} else if t.group == nil && a.known(span) {
+				report(r.OccurredAt.Time, "the device has not taken this write: %s", history.Describe(r))
+			}
+		}
+	}
+	for _, entry := range writes {
+		at := instant(entry.At)
+		byUser := requested(a.Writes, a.before(entry.At, t.module.requestTime()), func(w history.Write) bool { return w.Tag.Tag == t.name })
+		excused := byUser || a.lostRace(t.device, entry) || a.inGap(at) || slices.ContainsFunc(failures, at.Overlaps)
+		if !excused && a.known(pad(at, deliveryTime)) {
+			report(entry.At, "this is not in the journal, and in no gap: %s", entry)
+		}
+	}
+}
+
+// holdValuesAreRecorded checks the first hold value that follows each run.
+func holdValuesAreRecorded(a audit, report finding) {
+	for n, state := range a.unit.past[1:] {
+		if phaseOf(state.Event) != holding || phaseOf(a.unit.past[n].Event) != active {
+			continue
+		}
+		span := history.Span{From: a.causesOf(state.From, 0).From, To: a.To}
+		var first time.Time
+		for _, t := range a.plan.outputs {
+			unmistakable := t.refreshPeriod() == 0 && !a.contested(a.unit, t) && !a.plan.hasStepFor(t)
+			if times := a.holdWrites(t, span); len(times) > 0 && unmistakable {
+				span.To = times[0]
+				first = times[0]
+			}
+		}
+		// The record waits for the other outputs.
+		span = history.Span{From: span.From, To: first.Add(aftermath)}
+		isRecord := func(r v1alpha1.JournalRecord) bool {
+			return r.Action == v1alpha1.ActionHoldValues && span.Overlaps(spanOf(r))
+		}
+		if !first.IsZero() && a.known(span) && !a.inGap(span) && !slices.ContainsFunc(a.records, isRecord) {
+			report(first, "the hold values are not in the journal, and in no gap")
+		}
+	}
+}

@@ -66,7 +66,9 @@ func (r *RunReport) Excludes(record physical.JournalRecord) bool {
 		return false
 	}
 	ended, hasEnded := r.last[physical.ActionEnded]
-	before := ptr.Deref(record.Until, record.OccurredAt).Time.Before(r.first.OccurredAt.Time)
+	// Any earlier gap may have taken the beginning of the run.
+	_, hasBegun := r.last[physical.ActionBegan]
+	before := hasBegun && ptr.Deref(record.Until, record.OccurredAt).Time.Before(r.first.OccurredAt.Time)
 	after := hasEnded && record.OccurredAt.After(ended.OccurredAt.Time)
 	otherUnit := record.Unit != "" && record.Unit != r.first.Unit
 	otherNamespace := record.Namespace != "" && record.Namespace != r.first.Namespace
@@ -100,7 +102,11 @@ func (r *RunReport) Facts(zone *time.Location) []RunFact {
 	if ended, hasEnded := r.last[physical.ActionEnded]; hasEnded {
 		add("Ended", join(" ", at(ended), parentheses(ended.Subject)))
 	}
-	if result, found := r.last[physical.ActionResult]; found {
+	switch result, found := r.last[physical.ActionResult]; {
+	case result.Outcome == string(physical.UnitHeld):
+		// The run may have continued, so these are not its values at the end.
+		add("Last hold", join(": ", at(result), result.Message), RecordChanges(&result))
+	case found:
 		add("Result", join(": ", result.Outcome+" at "+at(result), result.Message))
 		add("Key values", RecordChanges(&result))
 	}

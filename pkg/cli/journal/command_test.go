@@ -153,6 +153,18 @@ func TestReportOfBatchHasEachRunInOrder(t *testing.T) {
 	assert.Contains(t, newSession(j).RunUnrecorded("journal", "-owide").Out, "interlock overfill = tank/level is above 90")
 }
 
+// Req: R-07
+func TestReportShowsWhatItLacks(t *testing.T) {
+	j := newJournal()
+	j.Add(record{Type: "Gap", Action: "Trimmed", OccurredAt: ago(time.Hour), Until: new(ago(50 * time.Minute))})
+	j.Add(record{Type: "Run", Action: "Result", Outcome: "Held", Unit: "mixer", RunID: "R1", OccurredAt: ago(40 * time.Minute)})
+	j.Add(record{Type: "Run", Action: "Ended", Subject: "Aborted", Unit: "mixer", RunID: "R1", OccurredAt: ago(30 * time.Minute)})
+	report := newSession(j).RunUnrecorded("journal", "--run=R1").Out
+	assert.Contains(t, report, "Gaps:", "the gap has taken the beginning of the run")
+	assert.Contains(t, report, "Last hold:")
+	assert.NotContains(t, report, "Result:", "a hold is not the end of a run")
+}
+
 func TestErrorsSayWhatToDo(t *testing.T) {
 	empty := filepath.Join(t.TempDir(), "cursor")
 	require.NoError(t, os.WriteFile(empty, nil, 0o600))

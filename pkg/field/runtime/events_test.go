@@ -61,6 +61,29 @@ func TestLaterCommandsAddNothingToAFinishedRun(t *testing.T) {
 	})
 }
 
+// Req: R-07, E-08
+func TestFailedStopBelongsToItsFinishedRun(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		s.runAway(`"safeWithin":"8s"`, tagEntry("m/pump", "plc", `"dataType":"bool","access":"ReadWrite","holdValue":"false"`))
+		finished := func(d *runtimeapi.DesiredState) {
+			withRunID(d)
+			d.RunFinished = true
+		}
+		s.next(isa88.Stopped, finished)
+		after(time.Minute)
+		s.next(isa88.Stopped, finished, cleared(s.ReportedState().FailedStop))
+		after(2 * time.Minute)
+		var runs []string
+		_, all := s.takeEvents()
+		for _, event := range all {
+			if event.Action == v1alpha1.ReasonStopFailed {
+				runs = append(runs, event.RunID)
+			}
+		}
+		assert.Equal(t, []string{"run", ""}, runs)
+	})
+}
+
 // Req: R-07
 func TestRunIsRecordedWithoutTheServer(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {

@@ -9,8 +9,12 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/difference"
 )
 
-// reasonAnnotation is the reason for an edit that sets it.
-const reasonAnnotation = "kubernetes.io/change-cause"
+const (
+	// reasonAnnotation is the reason for an edit that sets it.
+	reasonAnnotation = "kubernetes.io/change-cause"
+	// actionRemoved is the end of a deletion that a finalizer has delayed.
+	actionRemoved = "Removed"
+)
 
 // edit returns the record of a creation, a deletion, or a change of the spec or the labels.
 func (c Change) edit() []*record {
@@ -22,7 +26,8 @@ func (c Change) edit() []*record {
 	case c.Old.GetDeletionTimestamp() == nil && (c.New == nil || c.New.GetDeletionTimestamp() != nil):
 		return []*record{c.editRecord(physical.ActionDeleted, nil)}
 	case c.New == nil:
-		return nil // the last finalizer has gone
+		// A device or a ControlModule is in effect until its last finalizer has gone.
+		return []*record{c.editRecord(actionRemoved, nil)}
 	}
 	var changes []physical.RecordChange
 	if c.specChanged() {
@@ -68,7 +73,7 @@ func (c Change) editRecord(action string, changes []physical.RecordChange) *reco
 func changesOf(prefix string, old, updated any) []physical.RecordChange {
 	var changes []physical.RecordChange
 	for _, change := range difference.Changes(old, updated) {
-		if change.Textual {
+		if change.Textual && change.Member != difference.OrderMember {
 			change.From = shown(change.Member, change.From)
 			change.To = shown(change.Member, change.To)
 		}

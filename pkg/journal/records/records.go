@@ -31,9 +31,11 @@ const (
 	// maxChanges and maxChangesBytes limit the changes in one record. The journal cuts them at 32 KiB.
 	maxChanges      = 100
 	maxChangesBytes = 24 << 10
-	// maxListed limits the values of a new object and the rules of a run. maxCopied limits the changes that each further Unit gets.
+	// maxListed limits the values of a new object and the rules of a run.
 	maxListed = 1000
-	maxCopied = 10
+	// If an edit would need more than maxFullCopies records, each Unit except the first gets only maxCopied changes.
+	maxFullCopies = 20
+	maxCopied     = 10
 )
 
 type record = physical.JournalRecord
@@ -78,39 +80,39 @@ func Of(c Change) []*physical.JournalRecord {
 	return Complete(common, c.Time, found...)
 }
 
-// InUnits returns the records of a change once for each Unit that it affects, with the run of that Unit. Only the first Unit gets all
-// changes of a large edit.
+// InUnits returns the records of a change once for each Unit that it affects, with the run of that Unit.
 func (c Change) InUnits(records []*physical.JournalRecord, units []string) []*physical.JournalRecord {
 	if len(units) == 0 || len(records) == 0 {
 		return records
 	}
-	for _, r := range records {
-		r.Unit = units[0]
-		r.RunID = c.RunOf(r.Unit)
-	}
-	if len(units) == 1 {
-		return records
-	}
-	// Only an edit is split, and it comes first.
-	first := *records[0]
-	others := slices.DeleteFunc(slices.Clone(records[1:]), func(r *record) bool { return r.Type == physical.RecordEdit })
-	if len(first.Changes) > maxCopied || len(others) < len(records)-1 {
-		first.Changes = first.Changes[:min(len(first.Changes), maxCopied)]
-		first.Message = "the journal of Unit " + units[0] + " has the other values"
-	}
-	short := slices.Insert(others, 0, &first)
-	for _, unit := range units[1:] {
-		for _, r := range short {
-			r = r.DeepCopy()
-			r.Unit = unit
-			r.RunID = c.RunOf(unit)
+	var all []*record
+	for i, unit := range units {
+		if i == 1 && len(records)*len(units) > maxFullCopies {
+			records = shortened(records, units[0])
+		}
+		run := c.RunOf(unit)
+		for _, r := range records {
+			copied := *r
+			copied.Unit = unit
+			copied.RunID = run
 			if r.UID != "" {
-				r.UID += types.UID("/" + unit)
+				copied.UID += types.UID("/" + unit)
 			}
-			records = append(records, r)
+			all = append(all, &copied)
 		}
 	}
-	return records
+	return all
+}
+
+// shortened returns the records of a change with only the first changes of its edit. That edit comes first, and may be split.
+func shortened(records []*record, completeIn string) []*record {
+	edit := *records[0]
+	others := slices.DeleteFunc(slices.Clone(records[1:]), func(r *record) bool { return r.Type == physical.RecordEdit })
+	if len(edit.Changes) > maxCopied || len(others) < len(records)-1 {
+		edit.Changes = edit.Changes[:min(len(edit.Changes), maxCopied)]
+		edit.Message = "the journal of Unit " + completeIn + " has the other values"
+	}
+	return slices.Insert(others, 0, &edit)
 }
 
 // Object returns the newest version of the changed object.

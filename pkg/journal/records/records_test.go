@@ -276,6 +276,8 @@ func TestRecordsOfEdits(t *testing.T) {
 		m.Spec.Tags[1].Alarm.High = new(99.)
 		m.Annotations = map[string]string{reasonAnnotation: "new sensor"}
 	}, "Edit Updated spec.tags[level].alarm.high:60→99 by=eve why=new sensor")
+	l.step("eve", func(m module) { slices.Reverse(m.Spec.Tags) }, "Edit Updated spec.tags (order):[flow, level]→[level, flow]"+byEve)
+	l.step("eve", func(m module) { slices.Reverse(m.Spec.Tags) }, "Edit Updated spec.tags (order):[level, flow]→[flow, level]"+byEve)
 	l.step("eve", func(m module) { m.Spec.Tags = m.Spec.Tags[1:] }, "Edit Updated spec.tags[flow].name:flow→"+byEve)
 	l.step("eve", func(m module) {
 		m.Spec.Tags[0].Alarm = nil
@@ -296,7 +298,7 @@ func TestRecordsOfEdits(t *testing.T) {
 		m.Status.ObservedGeneration++
 	})
 	l.step("eve", func(m module) { m.DeletionTimestamp = after(0) }, "Edit Deleted"+byEve)
-	l.remove("finalizer")
+	l.remove("bo", "Edit Removed by=bo")
 }
 
 // Req: R-04

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"reflect"
-	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -29,12 +28,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/panics"
 )
 
-const (
-	// answerTimeout is how long a write whose caller has gone still waits for the answer of the store.
-	answerTimeout = time.Second
-	// fewUnits is the number of Units whose records take much less time than a write.
-	fewUnits = 8
-)
+// answerTimeout is how long a write whose caller has gone still waits for the answer of the store.
+const answerTimeout = time.Second
 
 // Stores opens stores that record their changes. They are below dry runs, admission and validation, so they see each stored change once,
 // with the user of its request.
@@ -50,8 +45,6 @@ type Stores struct {
 	units   storage.Interface
 	unitKey func(runtime.Object) (string, error)
 	gaps    gaps
-	// copying has the goroutines that give records to many Units.
-	copying sync.WaitGroup
 }
 
 // GetRESTOptions implements generic.RESTOptionsGetter.
@@ -69,10 +62,7 @@ func (s *Stores) GetRESTOptions(resource schema.GroupResource, example runtime.O
 			s.units = opened
 			s.unitKey = keyOf
 		}
-		return store{opened, s}, func() {
-			s.copying.Wait()
-			destroy()
-		}, nil
+		return store{opened, s}, destroy, nil
 	}
 	return options, err
 }
@@ -214,14 +204,7 @@ func (s *Stores) record(change records.Change, confirmed bool) {
 		s.recordGap(change, found, "the store did not confirm it")
 		return
 	}
-	units := s.affectedUnits(change, found)
-	record := func() { s.Journal.Record(change.InUnits(found, units)...) }
-	// A fault must not wait for the records of many Units. A user does wait, and so cannot pile up work.
-	if change.Actor == "" && len(units) > fewUnits {
-		s.copying.Go(record)
-	} else {
-		record()
-	}
+	s.Journal.Record(change.InUnits(found, s.affectedUnits(change, found))...)
 }
 
 // refused reports whether the store has certainly not applied a write. That is not so if it is full: etcd applies the write that exceeds

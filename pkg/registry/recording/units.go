@@ -25,9 +25,14 @@ func (s *Stores) affectedUnits(change records.Change, found []*physical.JournalR
 	var names []string
 	switch object := change.Object().(type) {
 	case *physical.ControlModule:
-		names = []string{object.Spec.UnitRef.Name}
-		if old, ok := change.Old.(*physical.ControlModule); ok {
-			names = append(names, old.Spec.UnitRef.Name)
+		for _, version := range []metav1.Object{change.Old, change.New} {
+			if controlModule, ok := version.(*physical.ControlModule); ok {
+				names = append(names, controlModule.Spec.UnitRef.Name)
+				// A second writer can take an output from another Unit.
+				for _, conflict := range s.Index.Conflicts(controlModule) {
+					names = append(names, conflict.Older.Unit, conflict.Newer.Unit)
+				}
+			}
 		}
 	case *physical.IOModule, *physical.DeviceProfile, *physical.Controller:
 		if found[0].Type == physical.RecordEdit {

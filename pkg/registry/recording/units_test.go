@@ -16,14 +16,10 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
-// runningUnits gives each Unit a run. That of the Unit "done" is finished. It answers only after open is closed.
-type runningUnits struct {
-	storage.Interface
-	open chan struct{}
-}
+// runningUnits gives each Unit a run. That of the Unit "done" is finished.
+type runningUnits struct{ storage.Interface }
 
-func (r runningUnits) Get(_ context.Context, name string, _ storage.GetOptions, out runtime.Object) error {
-	<-r.open
+func (runningUnits) Get(_ context.Context, name string, _ storage.GetOptions, out runtime.Object) error {
 	status := &out.(*physical.Unit).Status
 	status.Run = &physical.UnitRun{ID: "run-of-" + name}
 	if name == "done" {
@@ -51,16 +47,24 @@ func member(unit, module string) *physical.ControlModule {
 	}}
 }
 
-// newPlant returns a fixture with objects in its index, and the channel that lets it look up runs.
-func newPlant(objects ...metav1.Object) (*fixture, chan struct{}) {
+func writer(unit, module string) *physical.ControlModule {
+	controlModule := member(unit, module)
+	tag := &controlModule.Spec.Tags[0]
+	tag.DataType = physical.DataTypeUint16
+	tag.Access = physical.AccessReadWrite
+	tag.HoldValue = new("0")
+	return controlModule
+}
+
+// newPlant returns a fixture with objects in its index.
+func newPlant(objects ...metav1.Object) *fixture {
 	f := newFixture()
-	units := runningUnits{open: make(chan struct{})}
-	f.store.stores.units = units
+	f.store.stores.units = runningUnits{}
 	f.store.stores.unitKey = func(unit runtime.Object) (string, error) { return unit.(*physical.Unit).Name, nil }
 	for _, object := range objects {
 		f.store.stores.Index.Update(nil, object)
 	}
-	return f, units.open
+	return f
 }
 
 // stored reports a write that the store has confirmed.
@@ -78,8 +82,9 @@ func TestChangeIsInTheJournalOfEachAffectedUnit(t *testing.T) {
 	meter := device("meter", "10.0.0.2")
 	meter.Spec.ProfileRef = nil
 	profile := &physical.DeviceProfile{ObjectMeta: metav1.ObjectMeta{Name: "model"}, Spec: physical.DeviceProfileSpec{Protocol: "modbus"}}
-	f, open := newPlant(profile, plc, meter, member("done", "plc"), member("mixer", "plc"), member("other", "meter"))
-	close(open)
+	f := newPlant(profile, plc, meter, member("done", "plc"), member("mixer", "plc"), writer("other", "meter"))
+	terminating := plc.DeepCopy()
+	terminating.DeletionTimestamp = new(metav1.Now())
 	edited := func(edit func(*physical.IOModule)) *physical.IOModule {
 		module := plc.DeepCopy()
 		module.Generation++
@@ -89,6 +94,7 @@ func TestChangeIsInTheJournalOfEachAffectedUnit(t *testing.T) {
 	moved := member("mixer", "plc")
 	moved.Generation++
 	moved.Spec.UnitRef.Name = "other"
+	both := []string{"mixer/run-of-mixer", "other/run-of-other"}
 	users := []string{"done/", "mixer/run-of-mixer"}
 	for name, test := range map[string]struct {
 		old, updated runtime.Object
@@ -97,11 +103,14 @@ func TestChangeIsInTheJournalOfEachAffectedUnit(t *testing.T) {
 		"a fault":            {plc, edited(func(m *physical.IOModule) { m.Status.State = physical.ModuleFault }), users},
 		"another address":    {plc, edited(func(m *physical.IOModule) { m.Spec.Modbus.Endpoint = "tcp://10.0.0.9" }), users},
 		"a deletion":         {plc, nil, users},
-		"a late deletion":    {plc, edited(func(m *physical.IOModule) { m.DeletionTimestamp = new(metav1.Now()) }), users},
+		"a late deletion":    {plc, terminating, users},
+		"its end":            {terminating, nil, users},
+		"a second writer":    {nil, writer("mixer", "meter"), both},
+		"a writer that goes": {writer("mixer", "meter"), nil, both},
 		"its profile":        {profile, nil, users},
 		"its Controller":     {&physical.Controller{ObjectMeta: metav1.ObjectMeta{Name: "of-plc"}}, nil, users},
 		"a device on a line": {nil, device("new", "10.0.0.1"), users},
-		"a move":             {member("mixer", "plc"), moved, []string{"mixer/run-of-mixer", "other/run-of-other"}},
+		"a move":             {member("mixer", "plc"), moved, both},
 		"a description":      {plc, edited(func(m *physical.IOModule) { m.Spec.Description = "PLC" }), []string{"/"}},
 		"an unused device":   {nil, device("new", "10.0.0.3"), []string{"/"}},
 	} {
@@ -123,13 +132,10 @@ func TestDeviceOfManyUnitsCostsLittle(t *testing.T) {
 	for i := range count {
 		objects = append(objects, member(fmt.Sprint("unit-", i), "plc"))
 	}
-	f, open := newPlant(objects...)
+	f := newPlant(objects...)
 	failed := plc.DeepCopy()
 	failed.Status.State = physical.ModuleFault
-	// The write returns although no lookup answers.
 	f.stored(t, "server", plc, failed)
-	close(open)
-	f.store.stores.copying.Wait()
 	assert.Len(t, f.journal.take(), count)
 
 	large := plc.DeepCopy()
@@ -144,4 +150,9 @@ func TestDeviceOfManyUnitsCostsLittle(t *testing.T) {
 	}
 	assert.Len(t, f.journal.records, count+2)
 	assert.Equal(t, []int{250, 10}, []int{changes["unit-0"], changes["unit-1"]})
+
+	few := newPlant(objects[:3]...)
+	few.stored(t, "ada", plc, large)
+	require.Len(t, few.journal.records, 6)
+	assert.Equal(t, few.journal.records[2].Changes, few.journal.records[5].Changes, "a few Units get all changes")
 }

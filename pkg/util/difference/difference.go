@@ -31,6 +31,9 @@ func Fields(before, after any, ignored ...string) []string {
 	return found
 }
 
+// OrderMember is the Member of a Change whose values are the keys of a list in two orders.
+const OrderMember = "order"
+
 // Change is a changed value that has no fields of its own.
 type Change struct {
 	// Path names the items of a list by their key, or else by their position: "tags[level].alarm.high", "sequences.start[0].wait".

@@ -52,6 +52,9 @@ func (w walker) compare(at place, a, b reflect.Value, key string) {
 	switch kind := t.Kind(); {
 	case hasFields(t):
 		for i := range t.NumField() {
+			if isZero(fieldOf(a, i)) && isZero(fieldOf(b, i)) {
+				continue // Most fields are not set, and their names take time.
+			}
 			w.compare(at.child(t, jsonName(t.Field(i))), fieldOf(a, i), fieldOf(b, i), t.Field(i).Tag.Get("patchMergeKey"))
 		}
 	case w.toLeaves:
@@ -73,10 +76,14 @@ func (w walker) compareToLeaves(at place, a, b reflect.Value, key string) {
 	case kind == reflect.Pointer && hasFields(t.Elem()):
 		w.compareItem(at, reflect.Indirect(a), reflect.Indirect(b))
 	case kind == reflect.Slice && hasFields(t.Elem()):
-		previous, unique := itemsByKey(a, cmp.Or(key, "name"))
-		updated, alsoUnique := itemsByKey(b, cmp.Or(key, "name"))
-		if unique && alsoUnique {
+		previous, previousKeys := itemsByKey(a, cmp.Or(key, "name"))
+		updated, updatedKeys := itemsByKey(b, cmp.Or(key, "name"))
+		if len(previous) == length(a) && len(updated) == length(b) {
 			w.compareItems(at, previous, updated)
+			// The order counts: for example, the runtime writes hold values in the order of their tags.
+			previousKeys = slices.DeleteFunc(previousKeys, func(key string) bool { return !updated[key].IsValid() })
+			updatedKeys = slices.DeleteFunc(updatedKeys, func(key string) bool { return !previous[key].IsValid() })
+			w.compareOrder(at, previousKeys, updatedKeys)
 			return
 		}
 		for i := range max(length(a), length(b)) {
@@ -97,6 +104,16 @@ func (w walker) compareItems(at place, previous, updated map[string]reflect.Valu
 	}
 }
 
+// compareOrder reports two orders of the same keys, from their first difference on.
+func (w walker) compareOrder(at place, a, b []string) {
+	for i := range a {
+		if a[i] != b[i] {
+			w.changed(place{path: at.path + " (order)", member: OrderMember}, reflect.ValueOf(a[i:]), reflect.ValueOf(b[i:]))
+			return
+		}
+	}
+}
+
 // compareItem walks two values whose presence counts, also if they are empty.
 func (w walker) compareItem(at place, a, b reflect.Value) {
 	if a.IsValid() != b.IsValid() && equal(a, b) {
@@ -109,7 +126,7 @@ func (w walker) compareItem(at place, a, b reflect.Value) {
 // equal treats an absent value like the zero value.
 func equal(a, b reflect.Value) bool {
 	if isZero(a) && isZero(b) {
-		return true // This is much faster, and most fields are not set.
+		return true
 	}
 	zero := reflect.Zero(present(a, b).Type())
 	return equality.Semantic.DeepEqual(present(a, zero).Interface(), present(b, zero).Interface())
@@ -165,17 +182,18 @@ func itemOf(list reflect.Value, i int) reflect.Value {
 	return list.Index(i)
 }
 
-// itemsByKey returns the structs of a list by one of their fields. It returns false unless each has its own key.
-func itemsByKey(list reflect.Value, key string) (map[string]reflect.Value, bool) {
-	items := map[string]reflect.Value{}
+// itemsByKey returns the structs of a list by one of their fields. It also returns the keys in their order.
+func itemsByKey(list reflect.Value, key string) (items map[string]reflect.Value, keys []string) {
+	items = map[string]reflect.Value{}
 	for i := range length(list) {
 		for field, value := range list.Index(i).Fields() {
 			if jsonName(field) == key && value.String() != "" {
 				items[value.String()] = list.Index(i)
+				keys = append(keys, value.String())
 			}
 		}
 	}
-	return items, len(items) == length(list)
+	return items, keys
 }
 
 func entries(value reflect.Value) map[string]reflect.Value {

@@ -121,10 +121,15 @@ func (o *Outputs) isOverdue(at time.Time) bool {
 func (o *Outputs) contradict(tag runtimeapi.TagKey, message string, at time.Time) {
 	if o.stop.failed == nil && o.current.isActive() && o.isOverdue(at) {
 		o.stop.failed = &v1alpha1.FailedStop{ID: o.options.NewID(), Tag: tag.Path(), Message: message}
-		o.options.Events.Add(runtimeapi.Event{
+		event := runtimeapi.Event{
 			Type: v1alpha1.RecordHold, Action: v1alpha1.ReasonStopFailed, At: at, Subject: tag.Path(), Message: message,
 			CorrelationID: o.stop.failed.ID,
-		})
+		}
+		// A failed stop belongs to its run, even if that is finished. One that follows a CLEAR does not: a user could add lines that way.
+		if desired := o.current.desired; desired != nil && desired.Run != nil && desired.FailedStop == nil {
+			event.RunID = desired.Run.ID
+		}
+		o.options.Events.Add(event)
 		o.options.Log.Info("The stop has failed; the watchdogs stay stopped until CLEAR", "id", o.stop.failed.ID, "message", message)
 		o.options.Conditions.Changes.Notify()
 	}

@@ -155,7 +155,10 @@ func alarmOf(s *snapshot, source *physical.Alarm) *Alarm {
 	switch spec.Kind {
 	case isa18.KindUnit:
 		alarm.Unit = spec.Name
-		alarm.Details = s.withLabels(spec.Name, alarm.Details)
+		// The details of a tag have its description already.
+		if spec.Tag == "" {
+			alarm.Details = s.withLabels(spec.Name, alarm.Details)
+		}
 	case isa18.KindTalosMachine, isa18.KindTalosCluster, isa18.KindServer:
 		alarm.Machine = true
 	}

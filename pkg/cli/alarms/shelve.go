@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -99,6 +100,8 @@ func sendShelf(ctx context.Context, env connection.Environment, name string, spe
 		return nil
 	case client.NotFound(err, name) && !client.NotServed(err):
 		return unknownAlarm(name, t.Namespace)
+	case apierrors.IsBadRequest(err):
+		return client.NewError(client.Clean(err.Error()), "To acknowledge it: kubectl fieldplane alarm acknowledge "+name)
 	default:
 		return explainWrite(err, "shelve", name)
 	}

@@ -3,9 +3,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -100,9 +100,12 @@ func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
 					name = strings.TrimPrefix(one.before, "plant ")
 				}
 				t.Run(name, func(t *testing.T) {
-					raised := l.try(t, demo, client, one)
-					rows[i] += fmt.Sprintf("| `%s` | %s |\n", name, describe(raised))
-					assert.LessOrEqual(t, len(raised), 3, describe(raised))
+					byFault, byRepair := l.try(t, demo, client, one)
+					rows[i] += fmt.Sprintf("| `%s` | %s | %s |
+", name, describe(byFault), describe(byRepair))
+					assert.LessOrEqual(t, len(byFault), 3, describe(byFault))
+					// A device that returns can report a trip of its own.
+					assert.LessOrEqual(t, len(byRepair), 1, describe(byRepair))
 				})
 			}
 		})
@@ -112,13 +115,13 @@ func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
 	file := filepath.Join(repo, faultsDocument)
 	stored, err := os.ReadFile(file)
 	require.NoError(t, err)
-	const rule = "|---|---|\n"
+	const rule = "|---|---|---|\n"
 	head, _, _ := strings.Cut(string(stored), rule)
 	require.NoError(t, os.WriteFile(file, []byte(head+rule+strings.Join(rows, "")), 0o644))
 }
 
-// try starts the Unit of a line, and returns each Alarm that begins from the fault until some time after the repair.
-func (l line) try(t *testing.T, demo localPaths, client typed.PhysicalV1alpha1Interface, one trial) []v1alpha1.Alarm {
+// try starts the Unit of a line, and returns the occurrences of Alarms that begin with the fault, and with its repair.
+func (l line) try(t *testing.T, demo localPaths, client typed.PhysicalV1alpha1Interface, one trial) (byFault, byRepair []string) {
 	if l.unit != "" {
 		shell(t, demo, fmt.Sprintf("kubectl fieldplane stop %s -n site-a || true\n%s", l.unit, one.before))
 		ctx, cancel := context.WithTimeout(t.Context(), 2*unitsLimit)
@@ -130,37 +133,21 @@ func (l line) try(t *testing.T, demo localPaths, client typed.PhysicalV1alpha1In
 		require.NoError(t, err)
 		return slices.DeleteFunc(found.Items, func(a v1alpha1.Alarm) bool { return !slices.Contains(l.objects, a.Spec.Name) })
 	}
-	earlier := map[string]bool{}
-	for _, alarm := range list() {
-		earlier[alarm.Status.OccurrenceID] = true
-	}
-	raised := map[string]v1alpha1.Alarm{}
-	observe := func(command string, duration time.Duration) {
+	seen := map[string]bool{}
+	observe := func(command string, duration time.Duration) (raised []string) {
 		shell(t, demo, "plant "+command)
 		for end := time.Now().Add(duration); time.Now().Before(end); time.Sleep(time.Second / 2) {
 			for _, alarm := range list() {
-				if id := alarm.Name + " " + alarm.Status.OccurrenceID; !earlier[alarm.Status.OccurrenceID] && raised[id].Name == "" {
-					raised[id] = alarm
+				if !seen[alarm.Status.OccurrenceID] {
+					raised = append(raised, fmt.Sprintf("%s (%s)", alarm.Status.Summary, alarm.Status.Priority))
 				}
+				seen[alarm.Status.OccurrenceID] = true
 			}
 		}
+		return slices.Sorted(slices.Values(raised))
 	}
-	observe(one.fault, faultTime)
-	observe(one.repair, repairTime)
-	var sorted []v1alpha1.Alarm
-	for _, id := range slices.Sorted(maps.Keys(raised)) {
-		sorted = append(sorted, raised[id])
-	}
-	return sorted
+	observe("list", time.Second)
+	return observe(one.fault, faultTime), observe(one.repair, repairTime)
 }
 
-func describe(alarms []v1alpha1.Alarm) string {
-	if len(alarms) == 0 {
-		return "none"
-	}
-	var texts []string
-	for _, alarm := range alarms {
-		texts = append(texts, fmt.Sprintf("%s (%s)", alarm.Status.Summary, alarm.Status.Priority))
-	}
-	return strings.Join(texts, "<br>")
-}
+func describe(alarms []string) string { return cmp.Or(strings.Join(alarms, "<br>"), "none") }

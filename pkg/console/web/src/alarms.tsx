@@ -175,12 +175,12 @@ function AlarmLine({ alarm, member }: { alarm: Alarm; member?: boolean }) {
   return (
     <div class={member ? 'alarm member' : 'alarm'}>
       <Priority of={alarm.priority} blinks={alarm.state === 'Unacknowledged'} hollow={Boolean(ended || alarm.shelved)} />
-      <span>
-        {alarm.link ? <a href={addressOf(frame.value!.site, alarm.link)}>{summary}</a> : summary}
-        {!ended && <span class={alarm.shelved ? 'dim' : 'todo'}> {alarm.instruction}</span>}
+      <div>
+        <div>{alarm.link ? <a href={addressOf(frame.value!.site, alarm.link)}>{summary}</a> : summary}</div>
+        {!ended && <span class={alarm.shelved ? 'dim' : ''}> {alarm.instruction}</span>}
         <small class="dim">{[nameOf(alarm), alarm.details].filter(part => part).join(' · ')}</small>
         <Consequences of={alarm} />
-      </span>
+      </div>
       <span>
         {stateOf(alarm)}
         <small class="dim">

@@ -132,14 +132,9 @@ func versionOf(alarm *v1alpha1.Alarm) string {
 	return alarm.ResourceVersion
 }
 
-// apply makes one batch of writes, until a Unit needs the store. It returns the number of attempts. Refused creations use only half
-// of the batch, so that the Alarms that exist still change.
+// apply makes one batch of writes, until a Unit needs the store. It returns the number of attempts.
 func (c *Controller) apply(ctx context.Context, n *namespace, changes []change) (attempts int, failed error) {
-	refused := 0
 	for _, next := range changes {
-		if refused >= writesPerBatch/2 && next.stored == nil && !exempt(next.source) {
-			continue
-		}
 		// A consequence loses its Alarm only after its cause has one, so that the operator always sees one of them.
 		if next.absorbedBy != nil && !next.absorbedBy.handled {
 			continue
@@ -162,7 +157,6 @@ func (c *Controller) apply(ctx context.Context, n *namespace, changes []change) 
 			clear(n.tracks)
 			return attempts, failed
 		default:
-			refused++
 			failed = cmp.Or(failed, fmt.Errorf("store Alarm %s: %w", name, err))
 		}
 		attempts++

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// together is the time within which the findings of a group begin if they are one problem.
+	// The findings of a group are one problem if they begin within together.
 	together = 30 * time.Second
 	// maxFirsts bounds the search for the first of a group.
 	maxFirsts = 100
@@ -171,10 +171,7 @@ func tooMany(namespace string) (v1alpha1.AlarmSpec, finding) {
 
 // compareTracks sorts by priority. Tags come after the alarms of whole objects.
 func compareTracks(a, b *track) int {
-	if order := a.priority.Rank() - b.priority.Rank(); order != 0 {
-		return order
-	}
-	return compareSources(a.source, b.source)
+	return cmp.Or(a.priority.Rank()-b.priority.Rank(), compareSources(a.source, b.source))
 }
 
 func compareSources(a, b v1alpha1.AlarmSpec) int {

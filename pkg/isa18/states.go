@@ -24,8 +24,8 @@ func Begin(s v1alpha1.AlarmStatus, id string, at time.Time) v1alpha1.AlarmStatus
 	if !normal(s) {
 		next.Count += s.Count
 	}
-	if s.State == v1alpha1.AlarmShelved {
-		next.State = s.State
+	if s.Shelf != nil {
+		next.State = v1alpha1.AlarmShelved
 		next.Shelf = s.Shelf
 	}
 	return next

@@ -19,7 +19,7 @@ const (
 	maxInstruction, maxDetails = 512, 1024
 	// maxConsequences is the number of consequences that an Alarm lists.
 	maxConsequences = 20
-	// maxAlarms is the number of Alarms of a namespace beyond which the ended ones of deleted Units need no acknowledgement.
+	// If a namespace has more than maxAlarms, the ended Alarms of deleted Units need no acknowledgement.
 	maxAlarms = 2 * budgetHigh
 )
 
@@ -57,7 +57,7 @@ func (c *Controller) decide(s *survey, problems []*problem, all tracks, stored m
 			p.markHandled()
 			switch status := p.refresh(); {
 			case p.ended(), reflect.DeepEqual(status, p.stored.Status):
-			case starting > 0 && isMilder(&status, &p.stored.Status):
+			case starting > 0 && status.State == p.stored.Status.State && isMilder(&status, &p.stored.Status):
 				// A new leader finds consequences and Units again. That must not ask for a new acknowledgement.
 				s.recheckIn(starting)
 			default:
@@ -93,7 +93,7 @@ func (p *problem) markHandled() {
 	p.handled = true
 	for _, t := range p.consequences {
 		t.handled = true
-		// A long flood must not delay an alarm for which there is room at last.
+		// When the budget has room again, the alarm appears without a wait.
 		if p.source.Reason != v1alpha1.ReasonTooManyAlarms {
 			t.suppressedBy = p.source
 		}
@@ -114,13 +114,17 @@ func (p *problem) begin(newID func() string) v1alpha1.AlarmStatus {
 	if p.stored != nil {
 		previous = p.stored.Status
 	}
-	at := p.beganAt()
-	if p.id == "" && !at.After(timeOf(previous.RaisedAt)) {
-		at = times.Later(at, p.foundAt)
+	if p.source.Reason == isa18.ReasonHeld {
+		// The next hold may have any other cause.
+		previous.Shelf = nil
 	}
+	at := p.beganAt()
 	id := p.id
 	if id == "" {
 		id = newID()
+		if !at.After(timeOf(previous.RaisedAt)) {
+			at = times.Later(at, p.foundAt)
+		}
 	}
 	status := p.describe(isa18.Begin(previous, id, at))
 	unseen := runtimeapi.Alarm{Occurrence: p.id}.CountSince(previous.OccurrenceID) - 1
@@ -138,12 +142,23 @@ func (p *problem) refresh() v1alpha1.AlarmStatus {
 	if p.keepsSummary {
 		status.Summary = previous.Summary
 	}
-	// An alarm of a namespace stands for unrelated problems, and the operator has not seen the new ones.
-	grew := p.source.Kind == isa18.KindNamespace && status.ConsequenceCount > previous.ConsequenceCount
-	if grew || status.Priority.Rank() < previous.Priority.Rank() {
+	otherDanger := p.source.Reason == v1alpha1.ReasonNotSafe && status.Summary != previous.Summary
+	if otherDanger || status.Priority.Rank() < previous.Priority.Rank() || p.hidesNewProblem(status.ConsequenceCount) {
 		return isa18.Escalate(status)
 	}
 	return status
+}
+
+// hidesNewProblem reports whether the stored Alarm lacks a consequence that may be independent. count is the number of consequences.
+func (p *problem) hidesNewProblem(count int32) bool {
+	stored := &p.stored.Status
+	if stored.ConsequenceCount > maxConsequences && count <= stored.ConsequenceCount {
+		return false // the list is incomplete
+	}
+	return slices.ContainsFunc(p.consequences, func(t *track) bool {
+		isStored := func(c v1alpha1.AlarmConsequence) bool { return c.Source == t.source }
+		return t.ripe && !t.onlyConsequence && !slices.ContainsFunc(stored.Consequences, isStored)
+	})
 }
 
 // describe sets the texts of a status. They may come from a pod that a tenant has replaced.

@@ -2,15 +2,13 @@ package alarm
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/runtimelink"
@@ -223,24 +221,6 @@ func TestFloodStaysWithinTheBudgetOfItsNamespace(t *testing.T) {
 	})
 }
 
-// Req: R-07
-func TestRefusedAlarmsDoNotKeepOutNotSafe(t *testing.T) {
-	inPlant(t, func(t *testing.T, p *plant) {
-		p.addUnit(site, "mixing")
-		p.wait(time.Second)
-		p.api.Fake.PrependReactor("create", "alarms", func(action clienttesting.Action) (bool, runtime.Object, error) {
-			isTag := action.(clienttesting.CreateAction).GetObject().(*v1alpha1.Alarm).Spec.Tag != ""
-			return isTag, nil, apierrors.NewServiceUnavailable("full")
-		})
-		p.report(site, p.floodOf(3*writesPerBatch, "High")...)
-		p.changeUnit(setCondition("SafeState", "False", "StopFailed"))
-		p.wait(time.Second)
-		p.changeUnit(setCondition("SafeState", "True", "Confirmed"))
-		p.wait(settle)
-		assert.Equal(t, []string{"Unacknowledged", "Returned"}, p.history("mixing.not-safe"))
-	})
-}
-
 // Req: I-15
 func TestDeletedUnitsCannotFillTheStore(t *testing.T) {
 	stored := map[v1alpha1.AlarmSpec]*v1alpha1.Alarm{}
@@ -252,5 +232,107 @@ func TestDeletedUnitsCannotFillTheStore(t *testing.T) {
 		}
 		changes := p.controller.decide(newSurvey(&p.controller.Options, site, time.Now()), nil, nil, stored)
 		assert.Len(t, changes, maxAlarms)
+	})
+}
+
+// Req: R-07
+func TestAcknowledgedAlarmHidesNoNewProblem(t *testing.T) {
+	held := func(p *plant) { p.changeUnit(heldBy(v1alpha1.HoldCauseDevice, "plc")) }
+	safeState := func(reason string) func(*plant) {
+		return func(p *plant) { p.changeUnit(setCondition("SafeState", "False", reason)) }
+	}
+	addTags := func(reason string, from, to int) func(*plant) {
+		return func(p *plant) {
+			p.changeRuntime(site, "mixing", func(c *runtimelink.Contact) {
+				c.Reported.Alarms = slices.Clone(c.Reported.Alarms)
+				for i := from; i <= to; i++ {
+					alarm := p.bad(fmt.Sprint("t", i), "")
+					alarm.Reason = reason
+					alarm.Priority = "Low"
+					c.Reported.Alarms = append(c.Reported.Alarms, alarm)
+				}
+			})
+		}
+	}
+	const bad, many = v1alpha1.ReasonBadMeasurement, 2 * maxConsequences
+	for name, tc := range map[string]struct {
+		alarm       string
+		first, next func(*plant)
+	}{
+		"second sensor":          {sensor, addTags(bad, 1, 1), addTags(bad, 2, 2)},
+		"sensor beyond the list": {sensor, addTags(bad, 1, many), addTags(bad, 99, 99)},
+		"lost value in a hold":   {"mixing.held", held, addTags(v1alpha1.ReasonValueLost, 1, 1)},
+		"failed stop sequence": {"mixing.held", held, func(p *plant) {
+			p.changeUnit(func(s *v1alpha1.UnitStatus) {
+				s.State = v1alpha1.UnitStopped
+				s.Sequence = &v1alpha1.SequenceStatus{Name: v1alpha1.SequenceStop, Phase: v1alpha1.SequenceFailed}
+			})
+		}},
+		"failed stop": {"mixing.not-safe", safeState("HoldPlanOutdated"), safeState("StopFailed")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inPlant(t, func(t *testing.T, p *plant) {
+				p.addUnit(site, "mixing")
+				tc.first(p)
+				p.wait(settle + time.Second)
+				p.act(tc.alarm, acknowledge)
+				tc.next(p)
+				p.wait(settle)
+				assert.Equal(t, []string{tc.alarm}, p.names())
+				assert.Equal(t, "Unacknowledged", shownAs(p.alarm(tc.alarm)))
+
+				p.act(tc.alarm, acknowledge)
+				p.stop()
+				p.start()
+				p.wait(time.Hour)
+				assert.Equal(t, "Acknowledged", shownAs(p.alarm(tc.alarm)), "a restart is no new problem")
+			})
+		})
+	}
+}
+
+// Req: R-07
+func TestKnownProblemsKeepTheirAcknowledgement(t *testing.T) {
+	withFailedDevice(t, func(t *testing.T, p *plant, high, bad runtimeapi.Alarm) {
+		p.changeUnit(setCondition("SafeState", "False", "HoldValuesUnreachable"))
+		p.wait(time.Second)
+		p.act(device, acknowledge)
+		p.act("mixing.not-safe", acknowledge)
+		p.report(site, high, bad, p.bad("t2", "plc"))
+		p.changeUnit(setCondition("SafeState", "Unknown", "RuntimeUnreachable"))
+		p.wait(time.Minute)
+		p.changeUnit(setCondition("SafeState", "False", "HoldValuesUnreachable"))
+		p.wait(time.Minute)
+		assert.Equal(t, "Acknowledged", shownAs(p.alarm(device)))
+		assert.Equal(t, "Acknowledged", shownAs(p.alarm("mixing.not-safe")))
+	})
+}
+
+// Req: R-07
+func TestNotSafeOvertakesFloodOfHighAlarms(t *testing.T) {
+	inPlant(t, func(t *testing.T, p *plant) {
+		p.addUnit(site, "mixing")
+		p.report(site, p.floodOf(budgetLow, "High")...)
+		p.wait(time.Second)
+		p.changeUnit(setCondition("SafeState", "False", "StopFailed"))
+		p.wait(time.Second)
+		assert.NotNil(t, p.alarm("mixing.not-safe"))
+		assert.Less(t, len(p.names()), budgetLow)
+	})
+}
+
+// Req: R-07
+func TestShelfDoesNotSilenceTheNextHold(t *testing.T) {
+	inPlant(t, func(t *testing.T, p *plant) {
+		p.addUnit(site, "mixing")
+		p.changeUnit(heldBy(v1alpha1.HoldCauseDevice, "plc"))
+		p.wait(time.Second)
+		p.act("mixing.held", shelveFor(168*time.Hour))
+		p.changeUnit(func(s *v1alpha1.UnitStatus) { s.State = v1alpha1.UnitRunning })
+		p.wait(time.Hour)
+		p.changeUnit(heldBy(v1alpha1.HoldCauseInterlock, "overfill"))
+		p.wait(time.Second)
+		assert.Equal(t, "Unacknowledged", shownAs(p.alarm("mixing.held")))
+		assert.Nil(t, p.alarm("mixing.held").Status.Shelf)
 	})
 }

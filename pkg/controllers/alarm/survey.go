@@ -29,7 +29,7 @@ const (
 type finding struct {
 	priority                      v1alpha1.AlarmPriority
 	summary, instruction, details string
-	// keepsSummary is true if the first summary of an occurrence stays.
+	// keepsSummary is true if an active Alarm keeps its summary.
 	keepsSummary bool
 
 	// id is set if a runtime identifies the occurrence. Otherwise, if recurs is true, a later since is a new occurrence.
@@ -44,7 +44,7 @@ type finding struct {
 
 	// causes are the sources that explain the alarm while they are active, the most likely first. They never form a circle.
 	causes []v1alpha1.AlarmSpec
-	// onlyConsequence is true if the finding is no alarm while none of its causes is active.
+	// onlyConsequence is true if the runtime has named the cause. The finding is no alarm while that cause is not active.
 	onlyConsequence bool
 	// group is equal for findings that are one problem if they begin together. The first of them is the cause of the others.
 	group string

@@ -50,7 +50,7 @@ func inRun(unit *v1alpha1.Unit) bool {
 	return unit != nil && inUse(unit) && stateOf(unit) != isa88.Resetting
 }
 
-// addNotSafe adds the one alarm for equipment that should be safe, and is not known to be. It has no cause.
+// addNotSafe adds the one alarm for equipment that should be safe, and is not known to be. Nothing suppresses it.
 func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
 	if safe == nil || safe.Status == metav1.ConditionTrue || safe.Reason == v1alpha1.ReasonNotSupervised {
@@ -70,6 +70,8 @@ func (s *survey) addNotSafe(unit *v1alpha1.Unit) {
 		form = "NAME is not observed"
 		f.wait = settle
 		f.mayBeStarting = true
+		// A danger that was observed before has not ended.
+		f.keepsSummary = true
 	case safe.Reason == v1alpha1.ReasonHoldPlanOutdated:
 		// After each edit, the runtime needs a moment to load the new plan.
 		form = "NAME has outdated hold values"

@@ -43,6 +43,8 @@ func journalProblems(health journal.Health, sites []string, now time.Time) (prob
 	}
 	if health.Err != nil && now.Sub(health.FailingSince) >= journalAlarmDelay {
 		raise("", isa18.ReasonJournalFailed, "The journal cannot store records", "Check its database and the server's log.")
+	} else if health.Unreadable {
+		raise("", isa18.ReasonJournalFailed, "The journal is damaged or unreadable", "Check its disk and the server's log.")
 	}
 	// A clock that has stepped back must not keep an alarm for years.
 	recent := func(at time.Time) bool { return now.Sub(at).Abs() < lossAlarmTime }

@@ -21,6 +21,7 @@ func TestJournalProblemsReachTheirNamespaces(t *testing.T) {
 	}{
 		"brief failure":   {journal.Health{Err: failure, FailingSince: now.Add(-time.Second)}, nil},
 		"lasting failure": {journal.Health{Err: failure, FailingSince: now.Add(-journalAlarmDelay)}, []string{"/JournalFailed"}},
+		"no repair":       {journal.Health{Unreadable: true}, []string{"/JournalFailed"}},
 		"loss":            {journal.Health{Usage: journal.Usage{LostAt: now}}, []string{"/JournalLost", "north/RecordsLost"}},
 		"old loss":        {journal.Health{Usage: journal.Usage{LostAt: now.Add(-lossAlarmTime)}}, nil},
 		"early deletion":  {journal.Health{Usage: journal.Usage{Shares: shares}}, []string{"south/JournalTrimmed"}},

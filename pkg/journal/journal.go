@@ -146,6 +146,8 @@ type Health struct {
 	// FailingSince is zero if the last write has succeeded. Otherwise Err is the error of that write.
 	FailingSince time.Time
 	Err          error
+	// Unreadable is true if writes succeed, but checks of the whole database keep failing.
+	Unreadable bool
 	// Usage is zero until the database has answered.
 	Usage
 }
@@ -161,8 +163,10 @@ func (j *Journal) reportHealth(ctx context.Context, usage Usage, err error) {
 	if err != nil {
 		j.metrics.failures.Inc()
 	}
-	previous := j.Health()
-	health := Health{Err: err, Usage: usage}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	previous := j.health
+	health := Health{Err: err, Unreadable: previous.Unreadable, Usage: usage}
 	if usage.LimitBytes == 0 {
 		health.Usage = previous.Usage
 	}
@@ -178,8 +182,6 @@ func (j *Journal) reportHealth(ctx context.Context, usage Usage, err error) {
 	case previous.Err != nil:
 		klog.FromContext(ctx).Info("The journal writes to its database again")
 	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
 	j.health = health
 }
 

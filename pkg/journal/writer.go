@@ -97,6 +97,7 @@ func (j *Journal) batchOf(entries []Entry) Batch {
 
 // keepVerifying finds damage that no query meets.
 func (j *Journal) keepVerifying(ctx context.Context) {
+	failures := 0
 	for pause := time.Duration(0); wait(ctx, pause, j.lost); {
 		began := time.Now()
 		_, err := j.Verify(ctx)
@@ -105,6 +106,14 @@ func (j *Journal) keepVerifying(ctx context.Context) {
 			klog.FromContext(ctx).Error(err, "Cannot check the database of the journal")
 			pause = verifyInterval
 		}
+		failures++
+		j.mu.Lock()
+		if err == nil || j.health.Err != nil {
+			failures = 0
+		}
+		// One failure may be a brief outage that no write has met.
+		j.health.Unreadable = failures > 1
+		j.mu.Unlock()
 	}
 }
 

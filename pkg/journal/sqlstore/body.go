@@ -11,7 +11,7 @@ import (
 )
 
 // encode returns the body of a record: protobuf, its length and a checksum. The body has the number and the namespace too, so it can be
-// saved from a database of which nothing else is readable.
+// saved even if its columns or its scope are damaged.
 func encode(entry journal.Entry) ([]byte, error) {
 	record := *entry.JournalRecord
 	record.ObjectMeta = metav1.ObjectMeta{
@@ -23,18 +23,14 @@ func encode(entry journal.Entry) ([]byte, error) {
 	return binary.BigEndian.AppendUint32(body, crc32.ChecksumIEEE(body)), err
 }
 
-// decode returns the record whose body is at the end of data, or false if there is no intact one.
-func decode(data []byte) (journal.Entry, bool) {
-	end := len(data) - 8
-	if end < 0 {
-		return journal.Entry{}, false
-	}
-	start := int64(end) - int64(binary.BigEndian.Uint32(data[end:]))
-	if start < 0 || crc32.ChecksumIEEE(data[start:end+4]) != binary.BigEndian.Uint32(data[end+4:]) {
+// decode returns the record in a body, or false if the body is damaged.
+func decode(body []byte) (journal.Entry, bool) {
+	end := len(body) - 8
+	if end < 0 || crc32.ChecksumIEEE(body[:end+4]) != binary.BigEndian.Uint32(body[end+4:]) {
 		return journal.Entry{}, false
 	}
 	record := &v1alpha1.JournalRecord{}
-	if record.Unmarshal(data[start:end]) != nil || len(record.OwnerReferences) == 0 {
+	if record.Unmarshal(body[:end]) != nil || len(record.OwnerReferences) == 0 {
 		return journal.Entry{}, false
 	}
 	entry := journal.Entry{JournalRecord: record, NamespaceUID: record.OwnerReferences[0].UID}

@@ -2,10 +2,8 @@ package sqlstore
 
 import (
 	"context"
-	"encoding/binary"
-	"errors"
+	"database/sql"
 	"fmt"
-	"io"
 	"iter"
 	"os"
 	"slices"
@@ -45,16 +43,18 @@ func (e *sqliteEngine) setAside() error {
 func (s *Store) salvage(ctx context.Context, e *sqliteEngine, now time.Time) error {
 	for number := 1; number <= maxDamagedFiles; number++ {
 		name := e.file + damagedSuffix(number)
-		_, read := os.Stat(name + unreadSuffix)
+		_, markErr := os.Stat(name + unreadSuffix)
 		info, err := os.Stat(name)
-		if read != nil || err != nil || info.Size() > max(e.spareBytes(), MinBytes) {
+		if markErr != nil || err != nil || info.Size() > max(e.spareBytes(), MinBytes) {
 			continue
 		}
-		file, err := os.Open(name)
+		// SQLite never writes to an immutable file. With a writable schema, it also reads a file whose end is missing.
+		db, err := sql.Open("sqlite", address(name, "immutable=1&_pragma=writable_schema(on)"))
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(s.restoreAll(ctx, now, intactRecords(file, info.Size())), file.Close()); err != nil {
+		defer db.Close()
+		if err := s.restoreAll(ctx, now, readableRecords(ctx, db)); err != nil {
 			return err
 		}
 		if err := os.Remove(name + unreadSuffix); err != nil {
@@ -64,60 +64,31 @@ func (s *Store) salvage(ctx context.Context, e *sqliteEngine, now time.Time) err
 	return nil
 }
 
-// intactRecords finds the records in all leaf pages of a file. SQLite itself reads nothing if the header, the schema or the root of the
-// table is damaged. See "B-tree Pages" in https://www.sqlite.org/fileformat.html.
-func intactRecords(file io.ReaderAt, size int64) iter.Seq2[journal.Entry, error] {
-	const tableLeaf, headerBytes = 0x0d, 8
+// readableRecords returns the intact records before the first damaged page, and those after the last one. It may return a record twice.
+func readableRecords(ctx context.Context, db *sql.DB) iter.Seq2[journal.Entry, error] {
 	return func(yield func(journal.Entry, error) bool) {
-		for number := range (size + pageBytes - 1) / pageBytes {
-			page := readPage(file, number+1)
-			if page[0] != tableLeaf {
+		scopes, _ := readScopes(ctx, db, `TRUE`)
+		for _, order := range []string{"ASC", "DESC"} {
+			rows, err := db.QueryContext(ctx, `SELECT scope, body FROM journal_records ORDER BY number `+order)
+			if err != nil {
 				continue
 			}
-			for i := range binary.BigEndian.Uint16(page[3:]) % (pageBytes / 2) {
-				offset := binary.BigEndian.Uint16(page[headerBytes+2*i:]) % pageBytes
-				if entry, intact := decode(readCell(file, page[offset:])); intact && !yield(entry, nil) {
+			defer rows.Close()
+			for rows.Next() {
+				var r row
+				_ = rows.Scan(&r.scope, &r.body)
+				entry, intact := decode(r.body)
+				if !intact {
+					continue
+				}
+				// Only the scope shows that a restored namespace has adopted the record.
+				if i := slices.IndexFunc(scopes, func(s scope) bool { return s.ID == r.scope && s.Name == entry.Namespace }); i >= 0 {
+					entry.NamespaceUID = scopes[i].UID
+				}
+				if !yield(entry, nil) {
 					return
 				}
 			}
 		}
 	}
-}
-
-// readPage returns a page, followed by enough zeros that no damaged length leads beyond them. Unreadable bytes are zero too.
-func readPage(file io.ReaderAt, number int64) []byte {
-	page := make([]byte, 2*pageBytes)
-	_, _ = file.ReadAt(page[:pageBytes], (number-1)*pageBytes)
-	return page
-}
-
-// readCell returns the row in a cell and its overflow pages.
-func readCell(file io.ReaderAt, cell []byte) []byte {
-	const maxLocal, minLocal, overflowBytes, maxRowBytes = pageBytes - 35, (pageBytes-12)*32/255 - 23, pageBytes - 4, 1 << 17
-	size, cell := readVarint(cell)
-	_, cell = readVarint(cell)
-	size %= maxRowBytes
-	if size <= maxLocal {
-		return cell[:size]
-	}
-	local := minLocal + (size-minLocal)%overflowBytes
-	if local > maxLocal {
-		local = minLocal
-	}
-	row := slices.Clone(cell[:local])
-	for next := cell[local:]; uint64(len(row)) < size; {
-		next = readPage(file, int64(binary.BigEndian.Uint32(next)))
-		row = append(row, next[4:pageBytes]...)
-	}
-	return row[:size]
-}
-
-func readVarint(data []byte) (value uint64, rest []byte) {
-	for i, b := range data[:8] {
-		value = value<<7 | uint64(b&0x7f)
-		if b < 0x80 {
-			return value, data[i+1:]
-		}
-	}
-	return value<<8 | uint64(data[8]), data[9:]
 }

@@ -60,14 +60,14 @@ func (e *sqliteEngine) connect(context.Context) (*connections, error) {
 		return nil, err
 	}
 	const shared = "_pragma=busy_timeout(5000)&_pragma=temp_store(memory)"
-	readers, err := sql.Open("sqlite", e.address(shared))
+	readers, err := sql.Open("sqlite", address(e.file, shared))
 	if err != nil {
 		return nil, err
 	}
 	// The driver applies pragmas in the order of the alphabet. auto_vacuum works only before journal_mode has created the database.
 	// With synchronous, a confirmed record survives a loss of power.
-	writer, err := sql.Open("sqlite", e.address(shared+"&_txlock=immediate&_pragma=auto_vacuum(incremental)&_pragma=journal_mode(wal)"+
-		fmt.Sprintf("&_pragma=synchronous(full)&_pragma=wal_autocheckpoint(%d)&_pragma=journal_size_limit(%d)",
+	writer, err := sql.Open("sqlite", address(e.file, shared+"&_txlock=immediate&_pragma=auto_vacuum(incremental)"+
+		fmt.Sprintf("&_pragma=journal_mode(wal)&_pragma=synchronous(full)&_pragma=wal_autocheckpoint(%d)&_pragma=journal_size_limit(%d)",
 			maxLogBytes/2/pageBytes, maxLogBytes)))
 	if err != nil {
 		return nil, errors.Join(err, readers.Close())
@@ -75,8 +75,8 @@ func (e *sqliteEngine) connect(context.Context) (*connections, error) {
 	return newConnections(writer, readers), nil
 }
 
-func (e *sqliteEngine) address(parameters string) string {
-	return (&url.URL{Scheme: "file", Path: e.file, RawQuery: parameters}).String()
+func address(file, parameters string) string {
+	return (&url.URL{Scheme: "file", Path: file, RawQuery: parameters}).String()
 }
 
 // createFile creates the file if it is missing, so that only its owner can read it.

@@ -150,10 +150,11 @@ func TestLostFileIsReplacedAndRecorded(t *testing.T) {
 	}
 }
 
-// Each damaged byte is harmless or is a loss. It costs at most the records of one page.
+// Each damaged byte is harmless or is a loss. In a page of records, it costs at most the records of that page.
 //
 // Req: R-07
 func TestDamagedByteCostsFewRecords(t *testing.T) {
+	const tableLeaf = 0x0d
 	withFile(t, DefaultMaxBytes, func(f *fixture) {
 		random := rand.New(rand.NewPCG(5, 6))
 		entries := newEntries(60, "north", strings.Repeat("x", 200))
@@ -177,6 +178,7 @@ func TestDamagedByteCostsFewRecords(t *testing.T) {
 
 		// The header, the type of the first page, and the names of columns have their own ways to fail.
 		positions := []int{0, 16, 18, 19, 28, 44, 100, bytes.Index(intact, []byte("trimmed_head")), bytes.Index(intact, []byte("uid"))}
+		positions = append(positions, bytes.Index(intact, []byte(entries[30].UID))/pageBytes*pageBytes)
 		for len(positions) < testkit.Cases(30, 400) {
 			if position := random.IntN(len(intact)); intact[position] != 0 || random.IntN(10) == 0 {
 				positions = append(positions, position)
@@ -195,7 +197,13 @@ func TestDamagedByteCostsFewRecords(t *testing.T) {
 				require.True(f, f.lost(), "byte %d", position)
 				saved := slices.DeleteFunc(f.list(in("north")), func(e journal.Entry) bool { return e.Type == v1alpha1.RecordGap })
 				require.Subset(f, all, saved, "byte %d", position)
-				require.Greater(f, len(saved), len(all)-15, "byte %d", position)
+				if page := intact[position/pageBytes*pageBytes:][:pageBytes]; page[0] == tableLeaf && bytes.Contains(page, []byte("ada")) {
+					require.Greater(f, len(saved), len(all)-15, "byte %d", position)
+				}
+				kept, err := os.ReadFile(options.File + damagedSuffix(1))
+				if err == nil {
+					require.Equal(f, damaged, kept, "byte %d", position)
+				}
 			}
 			f.append(newEntry("south", ""))
 			require.NoError(f, f.store.Close())
@@ -203,29 +211,61 @@ func TestDamagedByteCostsFewRecords(t *testing.T) {
 	})
 }
 
+// damage changes a byte of a record.
+func (f *fixture) damage(entry journal.Entry) {
+	require.NoError(f, f.store.Close())
+	content, err := os.ReadFile(f.options.File)
+	require.NoError(f, err)
+	content = bytes.ReplaceAll(content, []byte(entry.UID), []byte("!"+entry.UID[1:]))
+	require.NoError(f, os.WriteFile(f.options.File, content, 0o600))
+	f.store = f.open(f.options)
+}
+
 // Req: R-07
-func TestEachDamagedFileIsKept(t *testing.T) {
+func TestSalvageKeepsDeletionsAndAdoptions(t *testing.T) {
+	withFile(t, DefaultMaxBytes, func(f *fixture) {
+		f.append(newEntries(200, "north", strings.Repeat("old", 100))...)
+		time.Sleep(DefaultMaxAge + time.Second)
+		entries := newEntries(20, "north", "")
+		f.append(entries...)
+		f.trim()
+		require.NoError(f, f.store.Adopt(f.Context(), time.Now()))
+		rebuilt := journal.Query{Namespace: "north", NamespaceUID: "rebuilt"}
+		require.Equal(f, uids(entries), uids(f.list(rebuilt)))
+		head := f.append()
+		f.damage(entries[0])
+		f.verify(head)
+		assert.Equal(f, uids(slices.Concat(entries[1:], f.gaps())), uids(f.list(rebuilt)))
+		assert.Len(f, f.list(journal.Query{}), len(entries))
+	})
+}
+
+// Req: R-07
+func TestEachDamagedFileIsKeptOrReported(t *testing.T) {
 	withFile(t, DefaultMaxBytes, func(f *fixture) {
 		var want []journal.Entry
 		damage := func() int64 {
-			want = append(want, newEntry("north", ""))
-			head := f.append(want...)
-			require.NoError(f, f.store.Close())
-			content, err := os.ReadFile(f.options.File)
-			require.NoError(f, err)
-			content[0]++
-			require.NoError(f, os.WriteFile(f.options.File, content, 0o600))
-			f.store = f.open(f.options)
+			entries := newEntries(2, "north", "")
+			want = append(want, entries[0])
+			head := f.append(entries...)
+			f.damage(entries[1])
 			return head
 		}
 		for range maxDamagedFiles {
 			f.verify(damage())
 			require.Subset(f, uids(f.list(in("north"))), uids(want))
 		}
-		_, err := f.store.Append(f.Context(), journal.Batch{KnownHead: damage()})
-		assert.ErrorContains(f, err, "replace the disk")
+		damage()
+		p := f.start(healthy, journal.Options{})
+		time.Sleep(2 * time.Minute)
+		assert.True(f, p.Health().Unreadable)
 		files, _ := filepath.Glob(f.options.File + ".damaged-*")
-		assert.GreaterOrEqual(f, len(files), maxDamagedFiles)
+		assert.Len(f, files, maxDamagedFiles)
+
+		require.NoError(f, os.Remove(files[0]))
+		time.Sleep(time.Minute)
+		assert.False(f, p.Health().Unreadable)
+		assert.Subset(f, uids(f.list(in("north"))), uids(want))
 	})
 }
 

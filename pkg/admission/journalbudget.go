@@ -36,6 +36,7 @@ func (b *JournalBudget) Validate(_ context.Context, a admission.Attributes, _ ad
 		return nil
 	}
 	if err := b.check(a.GetNamespace(), caller.GetName()); err != nil {
+		// As for a ResourceQuota. Clients repeat a request after 429, so a START could come late.
 		return admission.NewForbidden(a, err)
 	}
 	return nil

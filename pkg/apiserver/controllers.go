@@ -181,7 +181,9 @@ func (s *Server) controllerDependencies(settings ControllerSettings, recorder re
 		Backups:       settings.Backups,
 		BackupMetrics: storebackup.NewMetrics(settings.Metrics),
 		Problems: []func() []isa18.Problem{
-			func() []isa18.Problem { return journalProblems(s.journal.Health(), s.sites(), settings.Clock.Now()) },
+			func() []isa18.Problem {
+				return journalProblems(s.journal.Health(), s.sites(), s.journal.BusyNamespaces(), settings.Clock.Now())
+			},
 			s.budget.Problems,
 		},
 		HoldMetrics: unit.NewMetrics(settings.Metrics),

@@ -35,7 +35,7 @@ func (s *Server) sites() []string {
 
 // journalProblems returns the alarms of the journal. They lack the error, because it changes and names the database. The sites get the
 // alarm of a loss too, because their operators may not see the server's namespace.
-func journalProblems(health journal.Health, sites []string, now time.Time) (problems []isa18.Problem) {
+func journalProblems(health journal.Health, sites, busy []string, now time.Time) (problems []isa18.Problem) {
 	raise := func(namespace, reason, summary, instruction string) {
 		problems = append(problems, isa18.Problem{
 			Namespace: namespace, Reason: reason, Priority: v1alpha1.AlarmMedium, Summary: summary, Instruction: instruction,
@@ -65,6 +65,10 @@ func journalProblems(health journal.Health, sites []string, now time.Time) (prob
 	for _, namespace := range sets.List(trimmed) {
 		raise(namespace, isa18.ReasonJournalTrimmed, "The journal deletes records early",
 			"Export the journal, and find what fills it. Ask the administrator to check --journal-max-bytes, the disk and the clock.")
+	}
+	for _, namespace := range busy {
+		raise(namespace, isa18.ReasonTooManyRecords, "The journal gets too many records",
+			"Find the user, device or alarm that fills it. At the limit, users must wait, and repeats of equipment are only counted.")
 	}
 	return problems
 }

@@ -27,10 +27,10 @@ func TestJournalProblemsReachTheirNamespaces(t *testing.T) {
 		"early deletion":  {journal.Health{Usage: journal.Usage{Shares: shares}}, []string{"south/JournalTrimmed"}},
 	} {
 		var have []string
-		for _, problem := range journalProblems(c.health, []string{"north"}, now) {
+		for _, problem := range journalProblems(c.health, []string{"north"}, []string{"east"}, now) {
 			have = append(have, problem.Namespace+"/"+problem.Reason)
 			assert.NotContains(t, problem.Summary+problem.Instruction+problem.Details, "db.example.com")
 		}
-		assert.Equal(t, c.want, have, name)
+		assert.Equal(t, append(c.want, "east/TooManyRecords"), have, name)
 	}
 }

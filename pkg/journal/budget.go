@@ -1,11 +1,15 @@
 package journal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"reflect"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
@@ -13,23 +17,42 @@ import (
 )
 
 const (
-	// A user can fill the space of a namespace once in fillTime. One of userParts parts of that space, and of the queue, is free at once.
-	fillTime  = 7 * 24 * time.Hour
-	userParts = 8
-	// A user has singleFailures records for requests without effect, and one more for each countTime. Further ones are counted that long.
-	singleFailures = 20
-	countTime      = 10 * time.Second
+	// A sender can fill the space of a namespace once in fillTime. It can use one of burstParts parts of that space at once.
+	fillTime   = 7 * 24 * time.Hour
+	burstParts = 8
+	// minRate is the lowest rate of a budget, in bytes a second. So a small or full journal still allows the usual work.
+	minRate = 1 << 10
+	// A series has singleRecords records, and one more for each countTime. Further ones are counted for that time.
+	singleRecords = 20
+	countTime     = 10 * time.Second
 )
 
-// sender is a user in a namespace, or the server.
+// sender is a user in a namespace. Without a user, it is the equipment: the runtimes, and what the server records by itself.
 type sender struct{ namespace, user string }
 
 // account has what a sender has used. Each use moves a time ahead, and the account is balanced when that time has come.
 type account struct {
-	spaceUntil, failuresUntil time.Time
-	queuedBytes               int
-	// counting has the waiting records that count further failures.
-	counting map[v1alpha1.RecordType]*waitingEntry
+	// The budget is used up while spaceUntil is more than credit ahead.
+	spaceUntil  time.Time
+	credit      time.Duration
+	queuedBytes int
+	// singlesUntil limits the single records of each series, and counting has the waiting records that count further ones.
+	singlesUntil map[series]time.Time
+	counting     map[series]*waitingEntry
+}
+
+// series identifies the records of a sender that one record can stand for.
+type series struct {
+	recordType        v1alpha1.RecordType
+	action, unit, run string
+}
+
+func seriesOf(r *v1alpha1.JournalRecord) series {
+	if r.Actor != "" {
+		// A user can vary all other fields.
+		return series{recordType: r.Type}
+	}
+	return series{r.Type, r.Action, r.Unit, r.RunID}
 }
 
 // CheckBudget returns an error if a user has caused too many records in a namespace. The caller then refuses further changes: records of
@@ -44,14 +67,27 @@ func (j *Journal) CheckBudget(namespace, user string) error {
 	case a.overdrawn() > 0:
 		return fmt.Errorf("you have used up your share of the journal: try again in %s, or ask for a higher --journal-max-bytes",
 			a.overdrawn().Truncate(time.Second)+time.Second)
-	case working && a.queuedBytes > j.queue.limitBytes/userParts:
+	case working && a.queuedBytes > j.queue.limitBytes/burstParts:
 		return errors.New("too many of your changes wait for the database of the journal: try again later")
 	}
 	return nil
 }
 
+// BusyNamespaces returns the namespaces in which a sender has used nine tenths of its budget.
+func (j *Journal) BusyNamespaces() []string {
+	j.queue.mu.Lock()
+	defer j.queue.mu.Unlock()
+	busy := sets.New[string]()
+	for from, a := range j.queue.accounts {
+		if a.overdrawn() > -a.credit/10 {
+			busy.Insert(from.namespace)
+		}
+	}
+	return sets.List(busy)
+}
+
 func (a *account) overdrawn() time.Duration {
-	return time.Until(a.spaceUntil.Add(-fillTime / userParts))
+	return time.Until(a.spaceUntil.Add(-a.credit))
 }
 
 // spaceOf returns the bytes that a namespace can have without losing records: its own and the free ones, and at least an equal share.
@@ -65,26 +101,34 @@ func (u Usage) spaceOf(namespace string) int64 {
 	return max(space, u.LimitBytes/int64(max(1, len(u.Shares))))
 }
 
-// charge charges a user's record to the account. It returns false if another record has counted it.
-func (a *account) charge(entry *waitingEntry, space int64) bool {
-	if open := a.counting[entry.Type]; failed(entry.JournalRecord) {
-		switch {
-		case open != nil:
-			countInto(open.JournalRecord, entry.JournalRecord)
-			return false
-		case time.Until(a.failuresUntil) >= (singleFailures-1)*countTime || a.overdrawn() > 0:
-			a.counting[entry.Type] = entry
-			entry.due = entry.added.Add(countTime)
-			// Otherwise a client that keeps trying would never be let in again.
-			return true
-		}
-		a.failuresUntil = times.Later(a.failuresUntil, entry.added).Add(countTime)
+// charge takes bytes from the budget. space is that of the namespace, or 0 before the database has answered.
+func (a *account) charge(bytes int, space int64) {
+	if space == 0 {
+		return
 	}
-	if space > 0 {
-		cost := time.Duration(float64(fillTime) * float64(entry.bytes) / float64(space))
-		a.spaceUntil = times.Later(a.spaceUntil, entry.added).Add(cost)
+	rate := max(float64(space)/fillTime.Seconds(), minRate)
+	timeFor := func(bytes int64) time.Duration { return time.Duration(float64(bytes) / rate * float64(time.Second)) }
+	a.credit = timeFor(space / burstParts)
+	a.spaceUntil = times.Later(a.spaceUntil, time.Now()).Add(timeFor(int64(bytes)))
+}
+
+// count limits the rate of an entry's series. It reports whether a waiting record has counted the entry.
+func (a *account) count(entry *waitingEntry) bool {
+	key := seriesOf(entry.JournalRecord)
+	if open := a.counting[key]; open != nil {
+		countInto(open.JournalRecord, entry.JournalRecord)
+		return true
 	}
-	return true
+	// Each series slows down the others, so that many Units add no more records than a few.
+	interval := countTime + time.Duration(max(len(a.singlesUntil)-1, 0))*time.Second
+	if time.Until(a.singlesUntil[key]) <= (singleRecords-1)*countTime {
+		a.singlesUntil[key] = times.Later(a.singlesUntil[key], entry.added).Add(interval)
+		return false
+	}
+	a.counting[key] = entry
+	entry.series = key
+	entry.due = entry.added.Add(interval)
+	return false
 }
 
 // failed reports whether a record is about a user's request that has no known effect. If an uncertain command has one, it gets a second
@@ -96,8 +140,8 @@ func failed(r *v1alpha1.JournalRecord) bool {
 
 // countInto makes a record stand for another one too. It keeps its message, and what both have in common.
 func countInto(sum, r *v1alpha1.JournalRecord) {
-	sum.Count = max(sum.Count, 1) + 1
-	sum.Until = new(microTime(times.Later(End(sum), End(r))))
+	sum.Count = int32(min(int64(max(sum.Count, 1))+int64(max(r.Count, 1)), math.MaxInt32))
+	sum.Until = new(microTime(times.Later(cmp.Or(sum.Until, &sum.OccurredAt).Time, cmp.Or(r.Until, &r.OccurredAt).Time)))
 	sum.OccurredAt = microTime(times.Earlier(sum.OccurredAt.Time, r.OccurredAt.Time))
 	keepCommon(&sum.Action, r.Action)
 	keepCommon(&sum.Object, r.Object)
@@ -119,6 +163,7 @@ func keepCommon[T any](field *T, other T) {
 // forgetBalanced deletes the accounts that do not differ from new ones.
 func (q *queue) forgetBalanced() {
 	maps.DeleteFunc(q.accounts, func(_ sender, a *account) bool {
-		return a.queuedBytes == 0 && time.Until(times.Later(a.spaceUntil, a.failuresUntil)) <= 0
+		maps.DeleteFunc(a.singlesUntil, func(_ series, until time.Time) bool { return time.Until(until) <= 0 })
+		return a.queuedBytes == 0 && len(a.singlesUntil) == 0 && time.Until(a.spaceUntil) <= 0
 	})
 }

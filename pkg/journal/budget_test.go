@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
-const testLimitBytes = 16 << 20
+const testLimitBytes = 64 << 20
 
 // newUnstarted returns a Journal whose queue the test empties.
 func newUnstarted() *Journal {
@@ -69,7 +69,7 @@ func TestVariedRefusalsAreCounted(t *testing.T) {
 		time.Sleep(countTime)
 		stored = append(stored, drain(j)...)
 
-		assert.Less(t, len(stored), 2*singleFailures+5)
+		assert.Less(t, len(stored), 2*singleRecords+25)
 		var total int32
 		var single []string
 		for _, entry := range stored {
@@ -94,13 +94,14 @@ func TestUserCannotFillTheJournalQuickly(t *testing.T) {
 		j := newUnstarted()
 		sent, bytes := 0, 0
 		var stored []Entry
-		for range 24 {
+		for range 3 {
 			for j.CheckBudget("north", "eve") == nil {
 				// Most of it is in a record of the server.
 				j.Record(requestOf("eve", records.OutcomeDone, ""), requestOf("", "", strings.Repeat("x", maxMessageBytes)))
 				sent += 2
 				stored = append(stored, drain(j)...)
 			}
+			assert.Equal(t, []string{"north"}, j.BusyNamespaces())
 			assert.NoError(t, j.CheckBudget("south", "eve"))
 			assert.NoError(t, j.CheckBudget("north", "ada"))
 			time.Sleep(time.Hour)
@@ -109,34 +110,88 @@ func TestUserCannotFillTheJournalQuickly(t *testing.T) {
 		for _, entry := range stored {
 			bytes += entry.Size()
 		}
-		assert.Less(t, bytes, testLimitBytes/3, "in one day")
-		assert.Greater(t, bytes, testLimitBytes/userParts)
+		assert.Less(t, bytes, testLimitBytes/3, "in three hours")
+		assert.Greater(t, bytes, testLimitBytes/burstParts)
 		time.Sleep(fillTime)
 		drain(j)
 		assert.Empty(t, j.queue.accounts)
 	})
 }
 
-// acceptingStore is a database that accepts all records.
-type acceptingStore struct{ Store }
-
-func (acceptingStore) Append(context.Context, Batch) (int64, error) { return 1, nil }
-
-// Req: I-15, R-07
-func TestRuntimesCannotFillTheJournalQuickly(t *testing.T) {
+// Req: I-15
+func TestBatchEachMinuteFitsTheSmallestJournal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newUnstarted()
-		j.options.Store = acceptingStore{}
-		event := requestOf("", "", strings.Repeat("x", maxMessageBytes))
-		for bytes := 0; j.Store(t.Context(), event) == nil; bytes += event.Size() {
-			require.Less(t, bytes, testLimitBytes/4)
+		j.health.LimitBytes = 3 << 20
+		for range 24 * 60 {
+			require.NoError(t, j.CheckBudget("north", "recipes"))
+			for range 10 {
+				j.Record(requestOf("recipes", records.OutcomeDone, strings.Repeat("x", maxMessageBytes)))
+			}
+			drain(j)
+			require.Empty(t, j.BusyNamespaces())
+			time.Sleep(time.Minute)
 		}
-		other := event.DeepCopy()
-		other.Namespace = "south"
-		assert.NoError(t, j.Store(t.Context(), other))
-		time.Sleep(time.Hour)
-		assert.NoError(t, j.Store(t.Context(), event))
 	})
+}
+
+// memoryStore is a database that accepts all records.
+type memoryStore struct {
+	Store
+	entries []Entry
+}
+
+func (s *memoryStore) Append(_ context.Context, batch Batch) (int64, error) {
+	s.entries = append(s.entries, batch.Entries...)
+	return 1, nil
+}
+
+// Req: I-15, R-07
+func TestChatteringEquipmentIsCounted(t *testing.T) {
+	for _, units := range []int{1, 30, 1000} {
+		synctest.Test(t, func(t *testing.T) {
+			const seconds, perSecond = 1800, 20
+			random := rand.New(rand.NewPCG(1, 2))
+			store := &memoryStore{}
+			j := newUnstarted()
+			j.health.LimitBytes = 3 << 20
+			j.options.Store = store
+			eventOf := func(unit string) *v1alpha1.JournalRecord {
+				r := requestOf("", "", "")
+				r.Unit = unit
+				r.Subject = fmt.Sprint(random.Int())
+				return r
+			}
+			for second := range seconds {
+				for range perSecond / 2 {
+					j.Record(eventOf(fmt.Sprint("loud", random.IntN(units))))
+					require.NoError(t, j.Store(t.Context(), eventOf(fmt.Sprint("loud", random.IntN(units)))))
+				}
+				if second == seconds/2 {
+					require.NoError(t, j.Store(t.Context(), eventOf("quiet")))
+				}
+				time.Sleep(time.Second)
+				store.entries = append(store.entries, drain(j)...)
+			}
+			assert.Equal(t, []string{"north"}, j.BusyNamespaces())
+			assert.NoError(t, j.CheckBudget("north", "ada"))
+			time.Sleep(time.Hour)
+			stored := append(store.entries, drain(j)...)
+
+			assert.Less(t, len(stored), seconds*perSecond/4, "%d Units", units)
+			total := 0
+			for _, entry := range stored {
+				total += int(max(entry.Count, 1))
+				require.NotEmpty(t, entry.Unit)
+				if entry.Unit == "quiet" {
+					assert.NotEmpty(t, entry.Subject)
+				}
+			}
+			assert.Equal(t, seconds*perSecond+1, total)
+			assert.Empty(t, j.BusyNamespaces())
+			assert.Empty(t, j.queue.accounts)
+		})
+	}
 }
 
 // Req: I-15
@@ -145,7 +200,7 @@ func TestFloodTakesNoRoomOfOthersInTheQueue(t *testing.T) {
 	for j.CheckBudget("north", "eve") == nil {
 		j.Record(requestOf("eve", records.OutcomeDone, ""))
 	}
-	assert.InDelta(t, 100/userParts, j.queue.length(), 2)
+	assert.InDelta(t, 100/burstParts, j.queue.length(), 2)
 	j.health.Err = errors.New("away")
 	require.NoError(t, j.CheckBudget("north", "eve"))
 	for range 200 {

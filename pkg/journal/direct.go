@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
 // Store is like Record, but returns when the database has the records. They do not use the queue: after an error, the caller keeps them,
-// and may repeat them with the same UIDs. They must have one namespace. All callers in it share a budget like that of one user.
+// and may repeat them with the same UIDs. They must have one namespace. Beyond the budget of its equipment, Store equals Record.
 func (j *Journal) Store(ctx context.Context, records ...*v1alpha1.JournalRecord) error {
 	if len(records) == 0 {
 		return nil
@@ -21,8 +20,11 @@ func (j *Journal) Store(ctx context.Context, records ...*v1alpha1.JournalRecord)
 		return fmt.Errorf("namespace %s is not known yet", namespace)
 	}
 	var entries []Entry
+	bytes := 0
 	for _, record := range records {
-		entries = append(entries, Entry{JournalRecord: sanitize(record, j.options.Now()), NamespaceUID: uid})
+		record = sanitize(record, j.options.Now())
+		entries = append(entries, Entry{JournalRecord: record, NamespaceUID: uid})
+		bytes += record.Size() + recordOverhead
 	}
 	select {
 	case j.storing <- struct{}{}:
@@ -30,13 +32,14 @@ func (j *Journal) Store(ctx context.Context, records ...*v1alpha1.JournalRecord)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if j.chargeRuntimes(namespace, nil) > 0 {
-		return fmt.Errorf("the runtimes in namespace %s have used up their share of the journal", namespace)
+	if overdrawn := j.chargeEquipment(namespace, 0); overdrawn {
+		j.Record(records...)
+		return nil
 	}
 	defer wait(ctx, writePause, nil)
 	err := j.append(ctx, entries)
 	if err == nil {
-		j.chargeRuntimes(namespace, entries)
+		j.chargeEquipment(namespace, bytes)
 	}
 	if _, rejected := errors.AsType[*RejectedError](err); rejected {
 		// The queue stores the others, and a gap.
@@ -46,14 +49,12 @@ func (j *Journal) Store(ctx context.Context, records ...*v1alpha1.JournalRecord)
 	return err
 }
 
-// chargeRuntimes charges stored entries to the account of a namespace that has no user. It returns for how long that is overdrawn.
-func (j *Journal) chargeRuntimes(namespace string, entries []Entry) time.Duration {
+// chargeEquipment charges bytes to the equipment of a namespace, and reports whether its budget is used up.
+func (j *Journal) chargeEquipment(namespace string, bytes int) bool {
 	space := j.Health().spaceOf(namespace)
 	j.queue.mu.Lock()
 	defer j.queue.mu.Unlock()
 	a := j.queue.accountOf(sender{namespace: namespace})
-	for _, entry := range entries {
-		a.charge(&waitingEntry{Entry: entry, bytes: entry.Size() + recordOverhead, added: time.Now()}, space)
-	}
-	return a.overdrawn()
+	a.charge(bytes, space)
+	return a.overdrawn() > 0
 }

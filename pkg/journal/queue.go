@@ -47,7 +47,8 @@ type waitingEntry struct {
 	Entry
 	sender sender
 	bytes  int
-	// A record that counts others waits until it is due.
+	// A record that counts the others of its series waits until it is due.
+	series     series
 	added, due time.Time
 }
 
@@ -78,7 +79,11 @@ func (q *queue) add(record *v1alpha1.JournalRecord, user string, usage Usage) (d
 		return 1
 	}
 	a := q.accountOf(entry.sender)
-	if user != "" && !a.charge(entry, usage.spaceOf(record.Namespace)) {
+	// Equipment cannot be refused as a user can. Counted records are free, so a client that keeps trying is let in again.
+	limited := failed(record) || (user == "" && a.overdrawn() > 0)
+	if !limited {
+		a.charge(entry.bytes, usage.spaceOf(record.Namespace))
+	} else if a.count(entry) {
 		return 0
 	}
 	q.waiting = append(q.waiting, entry)
@@ -94,7 +99,7 @@ func (q *queue) add(record *v1alpha1.JournalRecord, user string, usage Usage) (d
 // accountOf returns the account of a sender, which may be new. The caller holds the lock.
 func (q *queue) accountOf(from sender) *account {
 	if q.accounts[from] == nil {
-		q.accounts[from] = &account{counting: map[v1alpha1.RecordType]*waitingEntry{}}
+		q.accounts[from] = &account{singlesUntil: map[series]time.Time{}, counting: map[series]*waitingEntry{}}
 	}
 	return q.accounts[from]
 }
@@ -113,9 +118,7 @@ func (q *queue) release(entry *waitingEntry) {
 	a := q.accounts[entry.sender]
 	q.bytes -= entry.bytes
 	a.queuedBytes -= entry.bytes
-	if a.counting[entry.Type] == entry {
-		delete(a.counting, entry.Type)
-	}
+	delete(a.counting, entry.series)
 }
 
 func (q *queue) largestSender() sender {

@@ -101,8 +101,7 @@ func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
 				}
 				t.Run(name, func(t *testing.T) {
 					byFault, byRepair := l.try(t, demo, client, one)
-					rows[i] += fmt.Sprintf("| `%s` | %s | %s |
-", name, describe(byFault), describe(byRepair))
+					rows[i] += fmt.Sprintf("| `%s` | %s | %s |\n", name, describe(byFault), describe(byRepair))
 					assert.LessOrEqual(t, len(byFault), 3, describe(byFault))
 					// A device that returns can report a trip of its own.
 					assert.LessOrEqual(t, len(byRepair), 1, describe(byRepair))

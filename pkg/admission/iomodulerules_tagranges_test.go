@@ -96,3 +96,40 @@ func TestUnchangedTagsAreNotRefused(t *testing.T) {
 	err := update(func(m *physical.ControlModule) { m.Spec.Tags[0].HoldValue = ptr.To("1") })
 	assert.True(t, apierrors.IsInvalid(err), "another hold value: %v", err)
 }
+
+// Req: R-05
+func TestAlarmMustFitTheTypeOfItsChannel(t *testing.T) {
+	rules := newIOModuleRules(fake.NewSimpleClientset(&physical.IOModule{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "drive"}, Spec: physical.IOModuleSpec{
+			Protocol: physical.ProtocolModbus,
+			Channels: []physical.Channel{
+				{Name: "fault", Address: "coil:1", DataType: physical.DataTypeBool},
+				{Name: "state", Address: "holding:1", DataType: physical.DataTypeUint16},
+			},
+		},
+	}))
+	for _, tc := range []struct {
+		module, channel string
+		alarm           physical.TagAlarm
+		want            string
+	}{
+		{"drive", "fault", physical.TagAlarm{In: []string{"true"}}, ""},
+		{"drive", "fault", physical.TagAlarm{High: new(0.5)}, `alarm.high: Forbidden: must be absent for a bool: write in: ["true"]`},
+		{"drive", "fault", physical.TagAlarm{In: []string{"true", "false"}}, "is always true"},
+		{"drive", "fault", physical.TagAlarm{In: []string{"tripped"}}, "spec.tags[0].alarm.in[0]"},
+		{"drive", "state", physical.TagAlarm{In: []string{"8", "9"}}, ""},
+		{"drive", "state", physical.TagAlarm{High: new(8.0)}, ""},
+		{"drive", "state", physical.TagAlarm{In: []string{"8", "70000"}}, "spec.tags[0].alarm.in[1]"},
+		{"declared-later", "fault", physical.TagAlarm{High: new(0.5)}, ""},
+	} {
+		tag := physical.Tag{Name: "t", IOModuleRef: physical.IOModuleReference{Name: tc.module}, Channel: tc.channel, Alarm: &tc.alarm}
+		module := &physical.ControlModule{Spec: physical.ControlModuleSpec{Tags: []physical.Tag{tag}}}
+		err := rules.Validate(t.Context(), admission.NewAttributesRecord(module, nil, schema.GroupVersionKind{}, "site-a", "fan",
+			physical.SchemeGroupVersion.WithResource("controlmodules"), "", admission.Create, nil, false, nil), nil)
+		if tc.want == "" {
+			assert.NoError(t, err)
+		} else {
+			assert.ErrorContains(t, err, tc.want)
+		}
+	}
+}

@@ -40,7 +40,7 @@ func validateAlarm(tag *physical.Tag, path *field.Path) field.ErrorList {
 	if strings.TrimSpace(alarm.Instruction) == "" {
 		errs = append(errs, field.Required(path.Child("instruction"), "write what the operator does when the alarm begins"))
 	}
-	errs = append(errs, validateSummary(alarm.Summary, path.Child("summary"))...)
+	errs = append(errs, refuseBlank(path.Child("summary"), alarm.Summary, "what is wrong")...)
 	errs = append(errs, validateDeadband(tag, path.Child("deadband"))...)
 	errs = append(errs, validateSecondLimits(tag, path)...)
 	errs = append(errs, validatePerLimit(alarm, path.Child("perLimit"))...)
@@ -71,9 +71,10 @@ func ValidateAlarmType(alarm *physical.TagAlarm, dataType physical.DataType, pat
 	}
 }
 
-func validateSummary(summary string, path *field.Path) field.ErrorList {
-	if summary != "" && strings.TrimSpace(summary) == "" {
-		return field.ErrorList{field.Invalid(path, summary, "write what is wrong, or remove the field")}
+// refuseBlank refuses an optional text that has only spaces.
+func refuseBlank(path *field.Path, text, content string) field.ErrorList {
+	if text != "" && strings.TrimSpace(text) == "" {
+		return field.ErrorList{field.Invalid(path, text, "write "+content+", or remove the field")}
 	}
 	return nil
 }
@@ -115,11 +116,8 @@ func validatePerLimit(alarm *physical.TagAlarm, path *field.Path) field.ErrorLis
 		if value, known := limits[settings.Limit]; known && value == nil {
 			errs = append(errs, field.Invalid(at.Child("limit"), settings.Limit, "is not set in this alarm: set it, or remove this entry"))
 		}
-		if settings.Instruction != "" && strings.TrimSpace(settings.Instruction) == "" {
-			errs = append(errs, field.Invalid(at.Child("instruction"), settings.Instruction,
-				"write what the operator does, or remove the field"))
-		}
-		errs = append(errs, validateSummary(settings.Summary, at.Child("summary"))...)
+		errs = append(errs, refuseBlank(at.Child("instruction"), settings.Instruction, "what the operator does")...)
+		errs = append(errs, refuseBlank(at.Child("summary"), settings.Summary, "what is wrong")...)
 	}
 	return errs
 }

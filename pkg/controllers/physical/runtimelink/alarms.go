@@ -70,20 +70,26 @@ func flooded(reported *runtimeapi.ReportedState) bool {
 func StoredAlarms(
 	alarms caches.Alarms, modulesOf func(unit types.NamespacedName) []string,
 ) func(types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) {
-	// The devices of a namespace have one key, because few of them have an Alarm.
-	alarmsOf := alarms.Index("unit or kind", func(alarm *v1alpha1.Alarm) types.NamespacedName {
+	// The other objects of a namespace have one key, because few of them have an Alarm.
+	alarmsOf := alarms.Index("unit", func(alarm *v1alpha1.Alarm) types.NamespacedName {
 		if alarm.Spec.Kind == isa18.KindUnit {
 			return types.NamespacedName{Namespace: alarm.Namespace, Name: alarm.Spec.Name}
 		}
-		return types.NamespacedName{Namespace: alarm.Namespace, Name: alarm.Spec.Kind}
+		return types.NamespacedName{Namespace: alarm.Namespace}
 	})
 	return func(unit types.NamespacedName) ([]runtimeapi.StoredAlarm, bool) {
 		known := alarms.HasSynced()
 		modules := sync.OnceValue(func() []string { return modulesOf(unit) })
-		ofDevices := alarmsOf(types.NamespacedName{Namespace: unit.Namespace, Name: isa18.KindIOModule})
+		concerns := func(source v1alpha1.AlarmSpec) bool {
+			if source.Kind == isa18.KindUnit {
+				return source.Name == unit.Name
+			}
+			return source.Kind == isa18.KindIOModule && slices.Contains(modules(), source.Name)
+		}
+		isSuppressed := func(c v1alpha1.AlarmConsequence) bool { return concerns(c.Source) }
 		var stored []runtimeapi.StoredAlarm
-		for _, a := range slices.Concat(alarmsOf(unit), ofDevices) {
-			if a.Spec.Kind == isa18.KindUnit || slices.Contains(modules(), a.Spec.Name) {
+		for _, a := range slices.Concat(alarmsOf(unit), alarmsOf(types.NamespacedName{Namespace: unit.Namespace})) {
+			if concerns(a.Spec) || slices.ContainsFunc(a.Status.Consequences, isSuppressed) {
 				stored = append(stored, storedAlarm(a))
 			}
 		}

@@ -184,7 +184,13 @@ func TestRuntimeGetsAlarmsOfUnitAndItsDevices(t *testing.T) {
 			require.NoError(t, alarms.GetIndexer().Add(alarm))
 		}
 	}
+	for _, device := range []string{"plc", "other"} {
+		cause := &v1alpha1.Alarm{ObjectMeta: metav1.ObjectMeta{Namespace: mixer().Namespace, Name: "cause of " + device}}
+		cause.Spec.Kind = "Controller"
+		cause.Status.Consequences = []v1alpha1.AlarmConsequence{{Source: v1alpha1.AlarmSpec{Kind: "IOModule", Name: device}}}
+		require.NoError(t, alarms.GetIndexer().Add(cause))
+	}
 	stored, known := storedOf(mixer())
 	assert.False(t, known, "the cache has not synced")
-	assert.Equal(t, []runtimeapi.StoredAlarm{{Name: "IOModule plc"}, {Name: "Unit mixer"}}, stored)
+	assert.Equal(t, []runtimeapi.StoredAlarm{{Name: "IOModule plc"}, {Name: "Unit mixer"}, {Name: "cause of plc"}}, stored)
 }

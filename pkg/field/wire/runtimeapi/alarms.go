@@ -112,7 +112,7 @@ func (l AlarmList) Fitted() AlarmList {
 
 // StoredAlarms is what the server knows about the alarms of a Unit. It sends them to the active runtime after each change.
 type StoredAlarms struct {
-	// Alarms are the Alarm objects of the Unit and of the devices that it requires. The runtime publishes them.
+	// Alarms are the Alarm objects of the Unit and of the devices that it requires, and their causes. The runtime publishes them.
 	Alarms []StoredAlarm `json:"alarms,omitempty"`
 	// Dismissed has the occurrences in the runtime's list that need no further write: they are suppressed, or their end is stored. The
 	// runtime removes those that have ended from its list. Until then, the server must not raise them again.

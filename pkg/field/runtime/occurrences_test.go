@@ -182,10 +182,11 @@ func TestBrokerGetsTheAlarmsOfTheServer(t *testing.T) {
 		s.apply(strings.Replace(publishingConfig(publishAll), `"name":"level",`,
 			`"name":"level","alarm":{"high":80,"highHigh":90,"delay":"0s"},`, 1))
 		s.putState(1, isa88.Running, "")
+		defer s.keepAlive()()
 		require.Nil(t, s.resumeAlarms())
 		name := s.Config().Unit.Name + ".tank.level.high"
 		outer := name + "-high"
-		assert.Equal(t, map[string]string{outer: "Unacknowledged"}, publishedAlarms(t, history), "without the server")
+		assert.Equal(t, map[string]string{outer: "Unacknowledged"}, publishedAlarms(t, history), "before it is stored")
 
 		listed := s.ReportedState().Alarms
 		require.Nil(t, s.PutAlarms(runtimeapi.StoredAlarms{Dismissed: []string{listed[1].Occurrence}, Alarms: []runtimeapi.StoredAlarm{
@@ -201,5 +202,100 @@ func TestBrokerGetsTheAlarmsOfTheServer(t *testing.T) {
 		assert.Equal(t, map[string]string{name: "Returned", "held": "Shelved"}, publishedAlarms(t, history))
 		require.Nil(t, s.PutAlarms(runtimeapi.StoredAlarms{Dismissed: []string{listed[0].Occurrence, listed[1].Occurrence}}))
 		assert.Empty(t, publishedAlarms(t, history))
+	})
+}
+
+// Req: R-05
+func TestBrokerGetsProblemsWithoutTheServer(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		_, _, history := s.startBroker()
+		s.apply(publishingConfig(publishAll))
+		s.putState(1, isa88.Running, "")
+		require.Nil(t, s.resumeAlarms())
+		s.device("uid-io").cut()
+		after(time.Minute)
+		unit := s.Config().Unit.Name
+		want := map[string]string{unit + ".not-safe": "Unacknowledged", unit + ".held": "Unacknowledged", "io.not-online": "Unacknowledged"}
+		assert.Equal(t, want, publishedAlarms(t, history))
+
+		defer s.keepAlive()()
+		require.Nil(t, s.resumeAlarms())
+		assert.Equal(t, want, publishedAlarms(t, history), "the server has returned, and has not decided yet")
+		held := runtimeapi.StoredAlarm{Name: unit + ".held", State: v1alpha1.AlarmAcknowledged}
+		require.Nil(t, s.PutAlarms(runtimeapi.StoredAlarms{Alarms: []runtimeapi.StoredAlarm{held}}))
+		after(time.Minute)
+		want = map[string]string{unit + ".not-safe": "Unacknowledged", held.Name: "Acknowledged"}
+		assert.Equal(t, want, publishedAlarms(t, history), "the server has suppressed the device, and has not stored NotSafe")
+
+		s.device("uid-io").restore()
+		after(time.Minute)
+		assert.Equal(t, map[string]string{held.Name: "Acknowledged"}, publishedAlarms(t, history))
+	})
+}
+
+// Req: R-07
+func TestRestartWithoutServerKeepsOccurrencesApart(t *testing.T) {
+	for _, atRestart := range []int16{50, 90} {
+		bubble(t, func(t *testing.T, s *site) {
+			d := s.watchAlarm(`{"high":80,"delay":"1s"}`)
+			d.set("pump", int16(90))
+			after(5 * time.Second)
+			previous := s.ReportedState().Alarms
+			d.set("pump", atRestart)
+			s.restartProgram()
+			restartedAt := time.Now()
+			for _, value := range []int16{50, 90, 50} {
+				after(10 * time.Second)
+				d.set("pump", value)
+			}
+			returnedAt := time.Now()
+			after(10 * time.Second)
+			s.putState(2, isa88.Held, "e")
+			require.Nil(t, s.resumeAlarms(previous...))
+
+			endedAt := map[string]time.Time{}
+			for _, e := range s.alarmEvents() {
+				if e.Action == v1alpha1.ActionEnded {
+					endedAt[e.CorrelationID] = e.At
+				}
+			}
+			assert.WithinDuration(t, restartedAt, endedAt[previous[0].Occurrence], time.Second)
+			listed := s.ReportedState().Alarms
+			require.Len(t, listed, 1)
+			assert.WithinDuration(t, returnedAt, listed[0].Until, time.Second, "the server gets the last occurrence")
+		})
+	}
+}
+
+// Req: U-02
+func TestOwnHoldDisarmsAlarmsOfTheRun(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		s.device("uid-other").set("p", true)
+		d := s.runWith(moduleEntry("io", 1)+","+moduleEntry("other", 1), tagEntry("m/p", "other", ""),
+			tagEntry("m/pump", "io", `"alarm":{"low":10,"delay":"1s","when":"Running"}`))
+		require.Nil(t, s.resumeAlarms())
+		s.device("uid-other").cut()
+		after(time.Minute)
+		require.NotNil(t, s.ReportedState().Latch, "a device has failed while the server is silent")
+		d.set("pump", int16(0))
+		after(time.Minute)
+		assert.Empty(t, s.alarmEvents())
+	})
+}
+
+// Req: R-07
+func TestStoredAlarmDoesNotBeginAgain(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		d := s.watchAlarm(`{"high":80,"delay":"0s"}`)
+		d.set("pump", int16(90))
+		after(5 * time.Second)
+		stored := runtimeapi.StoredAlarm{Alarm: s.ReportedState().Alarms[0]}
+		s.replacePod()
+		s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Idle, ActiveRuntime: s.pod})
+		s.alarmEvents()
+		require.Nil(t, s.PutAlarms(runtimeapi.StoredAlarms{Alarms: []runtimeapi.StoredAlarm{stored}}))
+		after(5 * time.Second)
+		assert.Empty(t, s.alarmEvents())
+		assert.Equal(t, stored.Occurrence, s.ReportedState().Alarms[0].Occurrence)
 	})
 }

@@ -111,7 +111,9 @@ func New(o Options) *Runtime {
 	r.events = events.New(o.Clock, o.BootID, o.StateFile+".events")
 	r.publisher = r.newPublisher()
 	r.alarms = alarms.New(alarms.Options{
-		Store: r.store, Clock: o.Clock, BootID: o.BootID, Connections: r.devices.Connections,
+		Store: r.store, Clock: o.Clock, BootID: o.BootID, Connections: r.devices.Connections, Failed: r.devices.Failed,
+		Standing:   func() outputs.Standing { return r.outputs.Standing() },
+		Silence:    func() time.Duration { return r.outputs.SinceDesiredState() },
 		IsActive:   func() bool { return r.outputs.IsActiveRuntime() && !r.outputs.SteppedDown() },
 		LostValues: func() []runtimeapi.Alarm { return r.outputs.LostValues() },
 		Record:     r.events.Add, Publish: r.publisher.RecordAlarms, Log: o.Log,

@@ -1,6 +1,7 @@
 package alarms
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
@@ -39,6 +40,8 @@ type alarm struct {
 	movedAt  time.Time
 	// normalAt is the start of the last time in which the value was inside for the delay, or zero.
 	normalAt time.Time
+	// decidedAt is the start of the first time in which the value was inside or outside for the delay, or zero.
+	decidedAt time.Time
 
 	active  bool
 	current occurrence
@@ -52,8 +55,11 @@ func (a *alarm) move(now position, at time.Time) {
 		a.position = now
 		a.movedAt = at
 	}
+	if at.Sub(a.movedAt) < a.delay {
+		return
+	}
+	a.decidedAt = cmp.Or(a.decidedAt, a.movedAt)
 	switch {
-	case at.Sub(a.movedAt) < a.delay:
 	case now == inside:
 		a.end(a.movedAt)
 		a.normalAt = a.movedAt
@@ -78,8 +84,9 @@ func (a *alarm) reset(at time.Time) {
 	*a = alarm{delay: a.delay, ended: a.ended}
 }
 
-// resume continues the last occurrence of a previous runtime, or ends it if this one has seen that it ended.
-func (a *alarm) resume(previous runtimeapi.Alarm) {
+// resume continues the last occurrence of a previous runtime, or ends it if this one has seen that it ended. restarted is true
+// if this runtime was never a standby.
+func (a *alarm) resume(previous runtimeapi.Alarm, restarted bool) {
 	continued := occurrence{since: previous.Since, cause: previous.Cause}
 	// The runtimes read at different times, and a stored time is in whole seconds.
 	endedSince := a.normalAt.After(previous.Since.Add(time.Second))
@@ -89,7 +96,11 @@ func (a *alarm) resume(previous runtimeapi.Alarm) {
 		// This runtime may still wait for the end of its delay.
 		a.active = a.active && !a.current.since.Before(previous.Until)
 	case endedSince || isNormal:
-		continued.until = times.Later(a.normalAt, previous.Since)
+		continued.until = a.normalAt
+		if restarted {
+			// All that it has measured is recorded as its own occurrences.
+			continued.until = a.decidedAt
+		}
 		a.ended = append(a.ended, continued)
 	case a.active:
 		a.current.since = previous.Since

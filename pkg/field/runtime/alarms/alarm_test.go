@@ -146,7 +146,7 @@ func TestResumeKeepsOccurrencesApart(t *testing.T) {
 		var a alarm
 		a.move(inside, start)
 		a.move(outside, start.Add(time.Minute))
-		a.resume(runtimeapi.Alarm{Since: start.Add(previousSince)})
+		a.resume(runtimeapi.Alarm{Since: start.Add(previousSince)}, false)
 		assert.Equal(t, want, a.current.since.Sub(start))
 	}
 }

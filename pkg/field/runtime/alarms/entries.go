@@ -23,11 +23,11 @@ type entry struct {
 	runtimeapi.Alarm
 	// listedAt is when this runtime has found it. It is zero for one of the previous runtime.
 	listedAt time.Time
-	// recorded is true if the journal has got its begin.
+	// recorded is true if its beginning is in the events.
 	recorded bool
 	// inherited is true until this runtime has found it too.
 	inherited bool
-	// dismissed is true if the server has no use for it with its present cause.
+	// dismissed is true if the server will not store it, as long as its cause stays the same.
 	dismissed bool
 }
 
@@ -48,7 +48,7 @@ func (l *List) collect() {
 	}
 }
 
-// observe applies an occurrence. Another time than that of the entry means a new one.
+// observe applies an occurrence. It is a new one if it began at another time than the entry.
 func (l *List) observe(a runtimeapi.Alarm) {
 	e := l.entries[a.ID()]
 	if e == nil || !e.Active() || !e.Since.Equal(a.Since) {
@@ -71,7 +71,7 @@ func (l *List) observe(a runtimeapi.Alarm) {
 	if !a.Active() {
 		l.end(e, a.Until)
 	} else if !l.resumedAt.IsZero() {
-		// Before that, it may be an occurrence of the previous runtime.
+		// Until the server has sent its Alarms, this may be an occurrence of the previous runtime.
 		l.record(e)
 	}
 }
@@ -122,25 +122,33 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 	// What has ended by now must not be taken for a later occurrence.
 	l.collect()
 	l.resumedAt = l.updatedAt
-	byID := map[runtimeapi.AlarmID]runtimeapi.Alarm{}
+	inherited := map[runtimeapi.AlarmID]*entry{}
 	for _, s := range l.stored {
 		if s.TagKey != (runtimeapi.TagKey{}) && s.Active() {
-			byID[s.ID()] = s.Alarm
+			// It may be that of a deleted Unit with the same name, so the journal would store its beginning again.
+			inherited[s.ID()] = &entry{Alarm: s.Alarm, inherited: true, recorded: true}
 		}
 	}
 	for _, a := range previous {
-		byID[a.ID()] = a
+		inherited[a.ID()] = &entry{Alarm: a, inherited: true}
 	}
+	own := maps.Clone(l.entries)
 	l.mu.Lock()
-	for id, a := range byID {
-		l.entries[id] = &entry{Alarm: a, inherited: true}
-		l.record(l.entries[id])
-		if t := l.byTag[a.TagKey]; l.armed(t) && a.Reason != v1alpha1.ReasonValueLost {
-			t.resume(a)
+	for id, e := range inherited {
+		l.entries[id] = e
+		l.record(e)
+		if t := l.byTag[e.TagKey]; l.armed(t) && e.Reason != v1alpha1.ReasonValueLost {
+			t.resume(e.Alarm, l.standbyAt.IsZero())
 		}
 	}
 	l.mu.Unlock()
 	l.collect()
+	for id, e := range own {
+		// It has begun and ended after the previous runtime's, and the server has not stored it.
+		if e.recorded && !l.entries[id].Active() {
+			l.entries[id] = e
+		}
+	}
 }
 
 // dismiss removes the occurrences that have ended and need no further write.

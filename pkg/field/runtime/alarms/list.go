@@ -19,6 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/reading"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
+	"github.com/fieldplane/fieldplane/pkg/field/runtime/outputs"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 )
@@ -33,7 +34,12 @@ type Options struct {
 	BootID string
 	// IsActive reports whether this is the active runtime.
 	IsActive    func() bool
+	Standing    func() outputs.Standing
 	Connections func() []runtimeapi.ModuleConnection
+	// Failed returns the names of the failed devices.
+	Failed func() []string
+	// Silence returns the time since the last desired state.
+	Silence func() time.Duration
 	// LostValues returns the active alarms of outputs, without occurrence and summary.
 	LostValues func() []runtimeapi.Alarm
 	// Record adds an event for the journal, and reports whether it was accepted.
@@ -64,8 +70,9 @@ type List struct {
 	// series counts the series of occurrences.
 	series int
 	// stored are the last Alarms from the server. published are those that Options.Publish knows, by name.
-	stored    []runtimeapi.StoredAlarm
-	published map[string]runtimeapi.StoredAlarm
+	stored      []runtimeapi.StoredAlarm
+	published   map[string]runtimeapi.StoredAlarm
+	provisional map[string]provisional
 }
 
 // snapshot is the result of an update.

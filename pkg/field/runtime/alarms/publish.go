@@ -21,13 +21,24 @@ func (e *entry) standsAlone(now time.Time) bool {
 	return !e.IsConsequence() && !e.dismissed && !waits
 }
 
-// presented returns the Alarms of the server by name, as they will be when it has stored the entries. So they need no server.
+// presented returns the Alarms of the server by name, with the changes that it has not stored yet.
 func (l *List) presented() map[string]runtimeapi.StoredAlarm {
 	byName := map[string]runtimeapi.StoredAlarm{}
 	for _, s := range l.stored {
 		byName[s.Name] = s
 	}
+	begin := func(name string, a runtimeapi.Alarm) runtimeapi.StoredAlarm {
+		if byName[name].State == v1alpha1.AlarmShelved {
+			return runtimeapi.StoredAlarm{Alarm: a, Name: name, State: v1alpha1.AlarmShelved}
+		}
+		return runtimeapi.StoredAlarm{Alarm: a, Name: name, State: v1alpha1.AlarmUnacknowledged}
+	}
 	unit := l.config.Load().Unit.Name
+	for name, a := range l.provisionalAlarms(unit) {
+		if s, isStored := byName[name]; !isStored || !s.Active() {
+			byName[name] = begin(name, a)
+		}
+	}
 	for _, e := range l.entries {
 		name := isa18.Name(v1alpha1.AlarmSpec{Name: unit, Tag: e.Path(), Reason: e.Reason, Limit: e.Limit})
 		s, isStored := byName[name]
@@ -36,11 +47,7 @@ func (l *List) presented() map[string]runtimeapi.StoredAlarm {
 			s.Since = e.Since
 			s.Until = e.Until
 		case e.standsAlone(l.updatedAt):
-			s.Alarm = e.Alarm
-			s.Name = name
-			if s.State != v1alpha1.AlarmShelved {
-				s.State = v1alpha1.AlarmUnacknowledged
-			}
+			s = begin(name, e.Alarm)
 		case isStored:
 			s.Until = cmp.Or(s.Until, e.Since)
 		default:

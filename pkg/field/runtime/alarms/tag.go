@@ -190,11 +190,11 @@ func (t *tagAlarms) recordReturn(at time.Time) {
 }
 
 // resume continues an alarm of a previous runtime, if the tag can still have it.
-func (t *tagAlarms) resume(previous runtimeapi.Alarm) {
+func (t *tagAlarms) resume(previous runtimeapi.Alarm, restarted bool) {
 	if previous.Reason == v1alpha1.ReasonBadMeasurement {
-		t.bad.resume(previous)
+		t.bad.resume(previous, restarted)
 	} else if a := t.alarmOf(previous.Limit); a != nil {
-		a.resume(previous)
+		a.resume(previous, restarted)
 	}
 }
 

@@ -212,7 +212,8 @@ func (o *Outputs) update(change func(*mode)) {
 	now := o.now()
 	m.schedule(&before, now)
 	desired := ptr.Deref(m.desired, runtimeapi.DesiredState{})
-	o.options.SetRunning(desired.State == isa88.Running)
+	// After the runtime's own hold or completion, the equipment stops even if the server is away.
+	o.options.SetRunning(desired.State == isa88.Running && m.latch == nil)
 	o.options.Events.Observe(m.isActive() && m.config.Hash != "", m.switchedOver, desired.OpenRun())
 	o.recordResult(&before)
 	m.skipped = map[runtimeapi.TagKey]bool{}

@@ -27,15 +27,18 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 	trips := s.tripsOf(unit)
 	f := finding{priority: cmp.Or(unit.Spec.HoldPriority, v1alpha1.AlarmMedium), details: describeCauses(hold.Causes)}
 	later := laterTrip(&hold, trips)
-	f.since = timeOf(later.DetectedAt)
+	f.since = timeOf(later.TrippedAt)
 	f.recurs = true
 	switch {
 	case held && automatic && hold.Cause() != v1alpha1.HoldCauseOperator:
 		f.since = cmp.Or(f.since, timeOf(hold.StartedAt))
-		f.summary = summarizeHold(unit, trips, later.Object)
+		f.summary = summarizeHold(unit, trips, later.Name)
 		// After a repair, the status no longer shows that an interlock was blind.
 		f.keepsSummary = true
-		cause := cmp.Or(later.Cause, hold.Cause())
+		cause := hold.Cause()
+		if later.Name != "" {
+			cause = v1alpha1.HoldCauseInterlock
+		}
 		f.instruction = continueAfter(unit, cause)
 		if cause == v1alpha1.HoldCauseManual {
 			f.priority = v1alpha1.AlarmLow
@@ -99,15 +102,15 @@ func indexOfTrip(trips []v1alpha1.TrippedInterlock, name string) int {
 }
 
 // laterTrip returns the last interlock whose own condition has tripped it well after the hold began, or the zero value.
-func laterTrip(hold *v1alpha1.UnitHold, trips []v1alpha1.TrippedInterlock) v1alpha1.UnitHoldCause {
-	for i, cause := range slices.Backward(hold.Causes) {
-		isLater := i > 0 && !cause.Simultaneous && timeOf(cause.DetectedAt).Sub(timeOf(hold.StartedAt)) > withHold
-		trip := indexOfTrip(trips, cause.Object)
-		if isLater && cause.Cause == v1alpha1.HoldCauseInterlock && trip >= 0 && trips[trip].BlindTag == "" {
-			return cause
+func laterTrip(hold *v1alpha1.UnitHold, trips []v1alpha1.TrippedInterlock) v1alpha1.TrippedInterlock {
+	var last v1alpha1.TrippedInterlock
+	after := timeOf(hold.StartedAt).Add(withHold)
+	for _, trip := range trips {
+		if at := timeOf(trip.TrippedAt); at.After(after) && trip.BlindTag == "" && !trip.Simultaneous {
+			last, after = trip, at
 		}
 	}
-	return v1alpha1.UnitHoldCause{}
+	return last
 }
 
 func describeCauses(causes []v1alpha1.UnitHoldCause) string {
@@ -149,7 +152,7 @@ func summarizeHold(unit *v1alpha1.Unit, trips []v1alpha1.TrippedInterlock, later
 			}
 		}
 	}
-	if later != "" {
+	if later != "" && later != why {
 		return summarize(title(unit), "NAME is held: "+why+", then "+later, "NAME is held: also "+later, "NAME is held")
 	}
 	return summarize(title(unit), "NAME is held: "+why, "NAME is held")

@@ -255,7 +255,7 @@ func TestHeldNamesItsFirstCauses(t *testing.T) {
 		heldBy(v1alpha1.HoldCauseInterlock, "overfill")(&unit.Status)
 		unit.Status.Hold.StartedAt = ago(time.Minute)
 		unit.Status.Hold.Causes = append(unit.Status.Hold.Causes, second)
-		unit.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "door"}}
+		unit.Status.Interlocks = []v1alpha1.TrippedInterlock{{Name: "door", TrippedAt: second.DetectedAt}}
 		f := apply((*survey).addUnit, unit)("mixing").findings[ofUnit(unit, isa18.ReasonHeld)]
 		assert.Equal(t, want, f.summary)
 		assert.Contains(t, f.details, "overfill failed; door is open")

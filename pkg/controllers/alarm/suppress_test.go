@@ -156,7 +156,7 @@ func TestHeldRecursOnlyForRealTrips(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		trip := func(name, blindTag string) {
 			p.changeUnit(func(s *v1alpha1.UnitStatus) {
-				s.Interlocks = []v1alpha1.TrippedInterlock{{Name: name, BlindTag: blindTag}}
+				s.Interlocks = []v1alpha1.TrippedInterlock{{Name: name, BlindTag: blindTag, TrippedAt: new(metav1.Now())}}
 				cause := v1alpha1.UnitHoldCause{Cause: v1alpha1.HoldCauseInterlock, Object: name, DetectedAt: new(metav1.Now())}
 				s.Hold.Causes = append(s.Hold.Causes, cause)
 			})
@@ -169,10 +169,12 @@ func TestHeldRecursOnlyForRealTrips(t *testing.T) {
 		p.act("mixing.held", acknowledge)
 		trip("overfill", "tank/level")
 		assert.Equal(t, "Acknowledged", shownAs(p.alarm("mixing.held")))
-		trip("door", "")
-		assert.Equal(t, "Unacknowledged", shownAs(p.alarm("mixing.held")))
+		for _, name := range []string{"door", "overfill"} {
+			trip(name, "")
+			assert.Equal(t, "Unacknowledged", shownAs(p.alarm("mixing.held")), name)
+			p.act("mixing.held", acknowledge)
+		}
 
-		p.act("mixing.held", acknowledge)
 		p.changeUnit(func(s *v1alpha1.UnitStatus) { s.Interlocks = nil })
 		p.wait(time.Minute)
 		assert.Equal(t, "Acknowledged", shownAs(p.alarm("mixing.held")))

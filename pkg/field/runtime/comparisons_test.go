@@ -85,6 +85,22 @@ func TestOneBlindComparisonTripsInterlock(t *testing.T) {
 	}
 }
 
+// Req: R-07
+func TestTripByValueReplacesBlindTrip(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(`"interlocks":[{"name":"i","tag":"m/level","above":90}]`, time.Second)
+		s.next(isa88.Running)
+		plc.with(func(f *fakeDevice) { f.refused["level"] = deviceFailure })
+		after(7 * time.Second)
+		assert.Equal(t, "m/level", s.ReportedState().Interlocks[0].BlindTag)
+		plc.set("level", uint16(95))
+		plc.with(func(f *fakeDevice) { delete(f.refused, "level") })
+		after(2 * time.Second)
+		assert.Empty(t, s.ReportedState().Interlocks[0].BlindTag)
+		assert.Contains(t, s.ReportedState().Interlocks[0].Message, "95")
+	})
+}
+
 const aboveLimit = `"interlocks":[{"name":"i","tag":"m/level","aboveTag":"m/limit"}]`
 
 // Req: E-01

@@ -123,9 +123,11 @@ func (d *draft) setInterlocks() {
 	current := d.tripped()
 	var next []v1alpha1.TrippedInterlock
 	for _, stored := range d.status.Interlocks {
-		switch {
+		switch reported := indexOfTrip(current, stored.Name); {
 		case d.interlock(stored.Name) == nil:
-		case !d.runtime.inContact || indexOfTrip(current, stored.Name) >= 0:
+		case reported >= 0 && stored.BlindTag != "" && current[reported].BlindTag == "":
+			next = append(next, current[reported])
+		case !d.runtime.inContact || reported >= 0:
 			next = append(next, stored)
 		case !d.stateChanged && d.trippedRecently(stored):
 			next = append(next, stored)

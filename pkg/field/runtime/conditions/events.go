@@ -12,6 +12,8 @@ import (
 // recordedTrip is the last event of an interlock in the journal.
 type recordedTrip struct {
 	tripped bool
+	// blind is true unless a value has tripped it.
+	blind bool
 	// by is nil if a previous runtime has recorded it. Only readings after inheritedAt can then show that it has cleared.
 	by          *interlock
 	inheritedAt time.Time
@@ -44,7 +46,7 @@ func (m *Monitor) recordTrip(i *interlock, now time.Time) {
 	tripped := i.trip != nil
 	event := runtimeapi.Event{Type: v1alpha1.RecordInterlock, Action: v1alpha1.ActionCleared, Subject: i.name}
 	switch {
-	case tripped == last.tripped:
+	case tripped == last.tripped && !(last.blind && i.trippedByValue()):
 		return
 	case tripped:
 		event.Action = v1alpha1.ActionTripped
@@ -58,7 +60,7 @@ func (m *Monitor) recordTrip(i *interlock, now time.Time) {
 		return
 	}
 	if m.events.Add(event) {
-		m.recorded[i.name] = recordedTrip{tripped: tripped, by: i}
+		m.recorded[i.name] = recordedTrip{tripped: tripped, blind: !i.trippedByValue(), by: i}
 	}
 }
 

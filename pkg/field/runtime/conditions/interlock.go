@@ -59,9 +59,12 @@ func (i *interlock) missed(change values.Reading) bool {
 	return matches && typeFits
 }
 
-// setTripped trips the interlock, unless it already is. So the message keeps the first value.
+// trippedByValue reports whether the condition has tripped the interlock, and not a missing value.
+func (i *interlock) trippedByValue() bool { return i.trip != nil && i.trip.BlindTag == "" }
+
+// setTripped trips the interlock, unless it already is. So the message keeps the first value. A trip by a value replaces a blind one.
 func (i *interlock) setTripped(now time.Time, at onset, message, blindTag string) {
-	if i.trip == nil {
+	if i.trip == nil || (blindTag == "" && !i.trippedByValue()) {
 		since := metav1.NewTime(now).Rfc3339Copy()
 		i.trip = &v1alpha1.TrippedInterlock{Name: i.name, Message: message, TrippedAt: &since, BlindTag: blindTag}
 		i.tripAt = now

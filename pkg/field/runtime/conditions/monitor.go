@@ -226,7 +226,7 @@ func (m *Monitor) record(readings []values.Reading) {
 		}
 	}
 	for _, i := range m.interlocks {
-		if i.record(readings) && i.met() && i.armed(m.run) && i.trip == nil {
+		if i.record(readings) && i.met() && i.armed(m.run) && !i.trippedByValue() {
 			delay := i.condition.Delay()
 			i.setTripped(m.clock.Now(), onset{i.since, i.falseAt.Add(delay), i.since.Add(delay)}, m.describe(&i.watch), "")
 		}

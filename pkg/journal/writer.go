@@ -15,7 +15,9 @@ import (
 const (
 	writeTimeout = 10 * time.Second
 	flushTimeout = 5 * time.Second
-	// writePause lets records gather, and leaves the disk and the lock of the database to others.
+	// gatherTime is how long new records wait for others. The hold that follows a fault then has the disk to itself.
+	gatherTime = 50 * time.Millisecond
+	// writePause leaves the disk and the lock of the database to others.
 	writePause    = 20 * time.Millisecond
 	retryDelay    = 500 * time.Millisecond
 	checkInterval = 5 * time.Second
@@ -46,10 +48,10 @@ func (j *Journal) keepWriting(ctx context.Context) {
 		case count == batchRecords:
 			// More records are probably waiting.
 		case j.queue.length() > 0:
-			wait(ctx, writePause, nil)
+			wait(ctx, gatherTime, nil)
 		default:
-			wait(ctx, writePause, nil)
 			wait(ctx, checkInterval, j.recorded)
+			wait(ctx, gatherTime, nil)
 		}
 	}
 }

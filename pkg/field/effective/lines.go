@@ -134,7 +134,7 @@ func (x *Index) sharersOf(namespace string, modules []string) []string {
 	return units
 }
 
-// onLinesOf returns the names of the IOModules, and of all others on their lines.
+// onLinesOf returns the names of the IOModules, and of the others on their lines that a ControlModule uses.
 func (x *Index) onLinesOf(modules []*v1alpha1.IOModule) map[string]bool {
 	names := map[string]bool{}
 	lines := sets.New[line]()
@@ -148,7 +148,9 @@ func (x *Index) onLinesOf(modules []*v1alpha1.IOModule) map[string]bool {
 	defer x.mu.RUnlock()
 	for at := range lines {
 		for _, m := range x.lines[at] {
-			names[m.name] = true
+			if len(x.users[types.NamespacedName{Namespace: at.namespace, Name: m.name}]) > 0 {
+				names[m.name] = true
+			}
 		}
 	}
 	return names

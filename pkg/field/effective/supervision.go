@@ -71,7 +71,14 @@ func (x *Index) SupervisionWarnings(module *v1alpha1.IOModule, edited *v1alpha1.
 // unitsWithWatchdogs returns the Units that have a watchdog at the device of an IOModule, also through another IOModule.
 func (x *Index) unitsWithWatchdogs(module *v1alpha1.IOModule, edited *v1alpha1.ControlModule) []string {
 	sameDevice := sets.New(module.Name)
-	for name := range x.onLinesOf([]*v1alpha1.IOModule{module}) {
+	candidates := x.onLinesOf([]*v1alpha1.IOModule{module})
+	if edited != nil {
+		// It may be the first user of an IOModule.
+		for _, tag := range edited.Spec.Tags {
+			candidates[tag.IOModuleRef.Name] = true
+		}
+	}
+	for name := range candidates {
 		if other := x.modulesIn(module.Namespace)(name); other != nil && deviceOf(other) == deviceOf(module) {
 			sameDevice.Insert(name)
 		}

@@ -28,11 +28,15 @@ const (
 
 // tripped returns the declared interlocks that the runtime reports as tripped now, including bypassed ones.
 func (d *draft) tripped() []v1alpha1.TrippedInterlock {
+	return d.declaredTrips(d.runtime.reported.Interlocks)
+}
+
+func (d *draft) declaredTrips(reported []v1alpha1.TrippedInterlock) []v1alpha1.TrippedInterlock {
 	if !d.runtimeReports() {
 		return nil
 	}
 	var all []v1alpha1.TrippedInterlock
-	for _, trip := range d.runtime.reported.Interlocks {
+	for _, trip := range reported {
 		if d.interlock(trip.Name) != nil && indexOfTrip(all, trip.Name) < 0 {
 			all = append(all, storableTrip(trip))
 		}
@@ -76,6 +80,10 @@ func (d *draft) interlockCauses() []v1alpha1.UnitHoldCause {
 	trips := d.tripped()
 	if manual := d.manual(); manual != nil {
 		trips = d.withoutExcused(trips, manual.Tolerated)
+	}
+	if !d.holdable() {
+		// They only explain a hold, and never begin one.
+		trips = append(trips, d.declaredTrips(d.runtime.reported.Disarmed)...)
 	}
 	for _, trip := range trips {
 		if d.inEffect(trip.Name) {

@@ -43,6 +43,8 @@ type Run struct {
 type Verdict struct {
 	// Tripped are the tripped interlocks, the first to trip first. During a run, a completeWhen without a good value counts as one.
 	Tripped []v1alpha1.TrippedInterlock
+	// Disarmed are the interlocks that the present hold has disarmed, and that may have tripped before its first cause.
+	Disarmed []v1alpha1.TrippedInterlock
 	// Undecided are the interlocks that were not observed for long enough.
 	Undecided []string
 	// Tolerated are the interlocks and completeWhen that hold nothing in this manual run, until they have cleared.
@@ -95,7 +97,10 @@ type Monitor struct {
 	previousCounter *runtimeapi.Counter
 	// firstTripBy is the time by which the last first cause of a hold had tripped.
 	firstTripBy time.Time
-	recorded    map[string]recordedTrip
+	// disarmed is Verdict.Disarmed.
+	disarmed []v1alpha1.TrippedInterlock
+	// recorded has the last event of each interlock.
+	recorded map[string]recordedTrip
 }
 
 // New returns a Monitor that observes a store, and records the trips of interlocks in a log.
@@ -230,6 +235,7 @@ func (m *Monitor) record(readings []values.Reading) {
 			delay := i.condition.Delay()
 			i.setTripped(m.clock.Now(), onset{i.since, i.falseAt.Add(delay), i.since.Add(delay)}, m.describe(&i.watch), "")
 		}
+		m.judgeDisarmed(i)
 	}
 	if c := m.completion; c != nil {
 		if c.confirms(readings) && m.mayComplete() {
@@ -271,7 +277,7 @@ func (m *Monitor) Judge(run Run) Verdict {
 	now := m.clock.Now()
 	m.enter(run, now)
 	m.continueProgress()
-	var verdict Verdict
+	verdict := Verdict{Disarmed: m.disarmed}
 	m.qualityDue = time.Time{}
 	for _, i := range m.interlocks {
 		m.update(i, i.armed(run), now)
@@ -341,8 +347,14 @@ func (m *Monitor) enter(run Run, now time.Time) {
 	if isa88.Holdable(run.State) && !isa88.Holdable(previous.State) {
 		m.startedAt = now
 	}
+	held := isa88.HoldOf(run.State) == isa88.Held
+	if !held {
+		m.disarmed = nil
+	}
 	for _, i := range m.interlocks {
+		i.mayBeFirst = i.mayBeFirst && held
 		if i.armed(run) != i.armed(previous) {
+			i.mayBeFirst = held && m.mayHaveTrippedFirst(i, now)
 			i.restart(now)
 			i.badSince = time.Time{}
 			i.trip = nil

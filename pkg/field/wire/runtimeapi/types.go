@@ -47,6 +47,8 @@ type ReportedState struct {
 	// runtime has not observed for long enough.
 	Interlocks          []v1alpha1.TrippedInterlock `json:"interlocks,omitempty"`
 	UndecidedInterlocks []string                    `json:"undecidedInterlocks,omitempty"`
+	// Disarmed are further causes of the present hold. It has disarmed them, and they may have tripped before its first cause.
+	Disarmed []v1alpha1.TrippedInterlock `json:"disarmed,omitempty"`
 	// Permissive is the result for DesiredState.Check, or nil.
 	Permissive *Permissive `json:"permissive,omitempty"`
 	// Tolerated are those of v1alpha1.ManualRun.Tolerated in Desired that have not cleared yet.

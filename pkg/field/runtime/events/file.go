@@ -35,7 +35,8 @@ func (l *Log) Run(ctx context.Context) {
 func (l *Log) load() {
 	var saved runtimeapi.EventList
 	data, err := os.ReadFile(l.path)
-	if err != nil || json.Unmarshal(data, &saved) != nil {
+	// If the clock went back, the saved times would hide the gap.
+	if err != nil || json.Unmarshal(data, &saved) != nil || saved.Time.After(l.clock.Now()) {
 		return
 	}
 	for _, e := range saved.Events {

@@ -52,7 +52,7 @@ type Log struct {
 	overflow *runtimeapi.Event
 }
 
-type seriesKey struct{ kind, subject, outcome string }
+type seriesKey struct{ kind, runID, subject, outcome, value string }
 
 // series are recent events of one kind.
 type series struct {
@@ -114,7 +114,10 @@ func (l *Log) Add(e runtimeapi.Event) bool {
 
 // seriesOf returns the series of an event. A new one ends at endsAt.
 func (l *Log) seriesOf(e runtimeapi.Event, endsAt time.Time) *series {
-	key := seriesKey{string(e.Type) + e.Action + e.RunID, e.Subject, e.Outcome}
+	key := seriesKey{kind: string(e.Type) + e.Action, runID: e.RunID, subject: e.Subject, outcome: e.Outcome}
+	if e.Action == v1alpha1.ActionCommand {
+		key.value = fmt.Sprint(e.Changes)
+	}
 	if l.series[key] == nil {
 		l.series[key] = &series{endsAt: endsAt}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"k8s.io/utils/clock"
+	clocktesting "k8s.io/utils/clock/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -91,6 +92,11 @@ func TestEventsSurviveACrash(t *testing.T) {
 		all := drain(l)
 		assert.Equal(t, "first/2", all[1].ID)
 		assert.WithinDuration(t, time.Now(), all[2].At, idleSavePeriod)
+
+		third := New(clocktesting.NewFakeClock(time.Now().Add(-time.Minute)), "third", path)
+		third.Observe(true, false, "")
+		assert.Zero(t, drain(third)[0].At, "after the clock went back")
+		assert.Equal(t, int64(1), third.last())
 	})
 }
 
@@ -118,6 +124,24 @@ func TestChatterIsCounted(t *testing.T) {
 		assert.LessOrEqual(t, len(all), maxRepeats+7)
 		assert.False(t, l.Add(runtimeapi.Event{}), "after it has stepped down")
 	})
+}
+
+// Req: R-07
+func TestStopCommandsAreCountedByValue(t *testing.T) {
+	l := New(clock.RealClock{}, "boot", "")
+	l.Observe(true, false, "")
+	for n := range 100 {
+		changes := []v1alpha1.RecordChange{{Field: "m/command", To: fmt.Sprint(n % 2)}}
+		l.Add(runtimeapi.Event{Type: v1alpha1.RecordStop, Action: v1alpha1.ActionCommand, Subject: "m/command", Changes: changes})
+	}
+	l.Observe(false, false, "")
+	counts := map[string]int32{}
+	for _, e := range drain(l) {
+		for _, change := range e.Changes {
+			counts[change.To] += max(e.Count, 1)
+		}
+	}
+	assert.Equal(t, map[string]int32{"0": 50, "1": 50}, counts)
 }
 
 // Req: R-07

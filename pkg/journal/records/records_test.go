@@ -536,3 +536,16 @@ func TestRecordsOfACluster(t *testing.T) {
 	l.step("", func(c cluster) { c.Status.Backup = &talos.BackupStatus{SucceededAt: after(0), Name: "b1"} }, "Backup Taken b1")
 	l.remove("ada", "Edit Deleted by=ada")
 }
+
+// Req: R-07
+func TestHoldIsRecordedWithinASecondOfItsCause(t *testing.T) {
+	for fraction := time.Duration(0); fraction < time.Second; fraction += 90 * time.Millisecond {
+		for _, late := range []time.Duration{0, 20 * time.Millisecond, 1500 * time.Millisecond, time.Minute} {
+			stored := after(0)
+			held := stored.Add(fraction)
+			hold := &physical.UnitHold{StartedAt: stored, Causes: []physical.UnitHoldCause{{DetectedAt: stored}}}
+			found := Change{Time: held.Add(late)}.holdCauses(&physical.UnitStatus{}, &physical.UnitStatus{Hold: hold})
+			assert.WithinRange(t, found[0].OccurredAt.Time, held, held.Add(time.Second))
+		}
+	}
+}

@@ -1,12 +1,15 @@
 package records
 
 import (
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/types"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/util/difference"
@@ -18,6 +21,12 @@ func OpenRun(unit *physical.Unit) string {
 		return ""
 	}
 	return unit.Status.Run.ID
+}
+
+// RunSuffix returns the end of the ids of a Unit's runs. It keeps the runtime of another Unit from adding records to them.
+func RunSuffix(unit types.UID) string {
+	sum := sha256.Sum256([]byte(unit))
+	return hex.EncodeToString(sum[:3])
 }
 
 // runBegins returns the first records of a run.

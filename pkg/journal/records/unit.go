@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
 // unit returns the records of a Unit, with causes before their effects.
@@ -171,8 +172,9 @@ func (c Change) holdCauses(old, status *physical.UnitStatus) []*record {
 			r.Subject = string(cause.Cause)
 			r.Actor = cause.Object
 		}
-		if !cause.DetectedAt.Before(status.Hold.StartedAt) {
-			r.OccurredAt = c.timeOf(cause.DetectedAt)
+		if cause.DetectedAt != nil && !cause.DetectedAt.Before(status.Hold.StartedAt) {
+			// The stored time has lost its fraction. The end of its second is as exact, and is never before the cause.
+			r.OccurredAt = metav1.NewMicroTime(times.Earlier(c.Time, cause.DetectedAt.Add(time.Second)))
 		} else if c.earlier(cause.DetectedAt) {
 			// The cause can be days older than the hold.
 			r.Message += "; since " + cause.DetectedAt.UTC().Format(time.RFC3339)

@@ -103,6 +103,7 @@ func (c *Controller) checkContacts(ctx context.Context) {
 			s.check()
 		}
 		c.forgetGone()
+		c.closeCoverages()
 		c.progresses.forgetOld()
 	})
 }

@@ -88,7 +88,7 @@ type Controller struct {
 	sessions      map[types.NamespacedName]map[types.UID]*session
 	// gone has the stopped sessions of runtimes that may still have a lease.
 	gone map[types.NamespacedName][]*session
-	// coverages has the Units that exist. The sessions of a deleted one keep theirs.
+	// coverages has an entry for each Unit that has had a session.
 	coverages map[types.UID]*coverage
 }
 
@@ -105,7 +105,8 @@ func New(o Options) *Controller {
 		gone:          map[types.NamespacedName][]*session{},
 		coverages:     map[types.UID]*coverage{},
 	}
-	c.sources = []work.Source{work.OnChange(o.Pods, c.podChanged), work.OnChange(o.Units, c.unitChanged)}
+	// Sessions only look Units up, so the cache must be complete first.
+	c.sources = []work.Source{work.OnChange(o.Pods, c.podChanged), work.OnChange(o.Units, func(_, _ *v1alpha1.Unit) {})}
 	return c
 }
 
@@ -123,14 +124,6 @@ func (c *Controller) unitOf(name types.NamespacedName, uid types.UID) *v1alpha1.
 		return unit
 	}
 	return nil
-}
-
-func (c *Controller) unitChanged(before, after *v1alpha1.Unit) {
-	if before != nil && (after == nil || after.UID != before.UID) {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		delete(c.coverages, before.UID)
-	}
 }
 
 func (c *Controller) podChanged(before, after *corev1.Pod) {

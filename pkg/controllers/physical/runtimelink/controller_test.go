@@ -174,6 +174,7 @@ func (f *fakeRuntime) now(read func() int) int {
 type site struct {
 	t          *testing.T
 	host       *fake.Clientset
+	fieldplane *fieldplanefake.Clientset
 	c          *Controller
 	clock      clock.WithTicker
 	changes    atomic.Int32
@@ -189,7 +190,8 @@ func newSite(t *testing.T, ticking clock.WithTicker, runtimes map[string]*fakeRu
 	t.Helper()
 	s := &site{t: t, host: fake.NewSimpleClientset(), clock: ticking, runtimes: runtimes}
 	factory := informers.NewSharedInformerFactory(s.host, 0)
-	units := fieldplaneinformers.NewSharedInformerFactory(fieldplanefake.NewSimpleClientset(objects...), 0)
+	s.fieldplane = fieldplanefake.NewSimpleClientset(objects...)
+	units := fieldplaneinformers.NewSharedInformerFactory(s.fieldplane, 0)
 	s.c = New(Options{
 		Pods:    caches.Of(factory.Core().V1().Pods()),
 		Units:   caches.Of(units.Physical().V1alpha1().Units()),

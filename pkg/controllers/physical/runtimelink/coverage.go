@@ -4,12 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"golang.org/x/time/rate"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
@@ -18,11 +19,6 @@ import (
 )
 
 const (
-	// eventRate and eventBurst limit the events of a Unit, in bytes. Otherwise a compromised pod could flood the journal.
-	eventRate  = 2 << 10
-	eventBurst = 4 << 20
-	// maxRuns is the number of recent runs that events may name.
-	maxRuns = 64
 	// A switchover may take maxSwitchover. The previous runtime then has handoverTime to report its last events.
 	maxSwitchover = 2 * time.Second
 	handoverTime  = 10 * time.Second
@@ -33,36 +29,36 @@ const (
 
 // coverage is how far the journal has the events of a Unit. All its sessions share it, and it outlives their pods.
 type coverage struct {
-	limit *rate.Limiter
+	unit types.NamespacedName
 
 	mu sync.Mutex
 	// until is the time before which each event is stored or in a stored gap. It is zero until a runtime has shown that to this leader.
 	until time.Time
 	// ended is true if the last runtime has reported its last event.
 	ended bool
-	runs  []string
 }
 
-func newCoverage() *coverage { return &coverage{limit: rate.NewLimiter(eventRate, eventBurst)} }
-
-// delay returns how long to wait after events of a size.
-func (c *coverage) delay(size int, now time.Time) time.Duration {
-	return c.limit.ReserveN(now, min(size, eventBurst)).DelayFrom(now)
-}
-
-// addRun allows events to name a run. It may be nil.
-func (c *coverage) addRun(run *v1alpha1.UnitRun) {
+// closeCoverages forgets the deleted Units whose runtimes are gone or silent. No next runtime can report their last gap.
+func (c *Controller) closeCoverages() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if run != nil && !slices.Contains(c.runs, run.ID) {
-		c.runs = append(c.runs[max(len(c.runs)+1-maxRuns, 0):], run.ID)
+	for uid, covered := range c.coverages {
+		reports := func(s *session) bool { return s.coverage == covered && s.state().Silent <= silence }
+		if c.unitOf(covered.unit, uid) != nil || slices.ContainsFunc(slices.Collect(maps.Values(c.sessions[covered.unit])), reports) {
+			continue
+		}
+		delete(c.coverages, uid)
+		until, ended := covered.state()
+		if now := c.Clock.Now(); !until.IsZero() && (!ended || now.Sub(until) > handoverTime) {
+			c.Journal.Record(recordOf(covered.unit, uid, unobserved("deleted", until, now)))
+		}
 	}
 }
 
-func (c *coverage) hasRun(id string) bool {
+func (c *coverage) state() (until time.Time, ended bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.Contains(c.runs, id)
+	return c.until, c.ended
 }
 
 // cover records that the journal has the events of this runtime before a time, and whether these were its last.
@@ -81,10 +77,8 @@ func (s *session) cover(until time.Time, ended bool) {
 
 // gapBefore returns the gap before a runtime began to observe its Unit, or an empty event if there is none.
 func (s *session) gapBefore(ctx context.Context, began runtimeapi.Event, unitCreated time.Time) (gap runtimeapi.Event, err error) {
-	s.coverage.mu.Lock()
-	from := times.Later(s.coverage.until, began.At)
-	ended := s.coverage.ended
-	s.coverage.mu.Unlock()
+	from, ended := s.coverage.state()
+	from = times.Later(from, began.At)
 	if began.Outcome == runtimeapi.OutcomeSwitchover {
 		if ended && began.Until.Sub(from) < maxSwitchover {
 			return gap, nil
@@ -102,10 +96,14 @@ func (s *session) gapBefore(ctx context.Context, began runtimeapi.Event, unitCre
 	if isFirst || !from.Before(began.Until) {
 		return gap, nil
 	}
+	return unobserved(began.ID, cmp.Or(from, unitCreated), began.Until), nil
+}
+
+func unobserved(id string, from, until time.Time) runtimeapi.Event {
 	return runtimeapi.Event{
-		ID: began.ID, Type: v1alpha1.RecordGap, Action: v1alpha1.ActionUnobserved, At: cmp.Or(from, unitCreated), Until: began.Until,
+		ID: id, Type: v1alpha1.RecordGap, Action: v1alpha1.ActionUnobserved, At: from, Until: until,
 		Message: "No runtime observed the Unit, or its events were lost.",
-	}, nil
+	}
 }
 
 // lastEvent returns the time of the last stored event of the Unit before a time, or zero if it is not among the newest records.

@@ -3,6 +3,7 @@ package runtimelink
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,6 +15,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/journal/records"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
 )
 
@@ -58,28 +60,28 @@ func (s *session) syncEvents(ctx context.Context) {
 		case <-s.eventWakeups:
 		}
 		for more := true; more; {
-			size, err := s.exchangeEvents(ctx, &cursor)
+			count, err := s.exchangeEvents(ctx, &cursor)
 			if err != nil && ctx.Err() == nil {
 				log.V(1).Info("Could not store the events of the runtime", "err", err.Error())
 			}
 			// The next request confirms the events. After an error, the next heartbeat is the next attempt.
-			more = err == nil && size > 0
-			if !wire.Sleep(ctx, s.clock, max(eventPause, s.coverage.delay(size, s.clock.Now()))) {
+			more = count > 0
+			if !wire.Sleep(ctx, s.clock, eventPause) {
 				return
 			}
 		}
 	}
 }
 
-// exchangeEvents stores the events after a cursor, and advances it. It returns their size.
-func (s *session) exchangeEvents(ctx context.Context, cursor *runtimeapi.EventCursor) (size int, err error) {
+// exchangeEvents stores the events after a cursor, and advances it. It returns their number.
+func (s *session) exchangeEvents(ctx context.Context, cursor *runtimeapi.EventCursor) (count int, err error) {
 	unit := s.unitOf(s.unit, s.pod.unitUID)
 	s.mu.Lock()
 	replacedAt := s.replacedAt
 	awaitsDesired := unit != nil && s.lastDesired == nil
 	s.mu.Unlock()
 	if awaitsDesired {
-		// It has the run, and names the active runtime.
+		// Only the desired state shows whether this runtime was replaced.
 		return 0, nil
 	}
 	asked := s.clock.Now()
@@ -100,10 +102,9 @@ func (s *session) exchangeEvents(ctx context.Context, cursor *runtimeapi.EventCu
 		}
 		return times.Earlier(times.Later(answered.Add(t.Sub(list.Time)), created), now)
 	}
-	var records []*v1alpha1.JournalRecord
+	var found []*v1alpha1.JournalRecord
 	ended := false
 	for _, e := range list.Events[:min(len(list.Events), runtimeapi.MaxEvents)] {
-		size += e.Size()
 		e.At = corrected(e.At)
 		e.Until = corrected(e.Until)
 		if e.Type == v1alpha1.RecordGap && e.Action == v1alpha1.ActionBegan {
@@ -113,22 +114,17 @@ func (s *session) exchangeEvents(ctx context.Context, cursor *runtimeapi.EventCu
 		}
 		ended = e.Type == v1alpha1.RecordGap && e.Action == v1alpha1.ActionEnded
 		if slices.Contains(eventActions()[e.Type], e.Action) && !successorRecords(e, replacedAt) {
-			records = append(records, s.recordOf(e))
+			found = append(found, recordOf(s.unit, s.pod.unitUID, e))
 		}
 	}
-	if err := s.journal.Store(ctx, records...); err != nil {
-		if !s.state().Terminating {
-			return 0, err
-		}
-		// The runtime cannot wait for the database.
-		s.journal.Record(records...)
-		return size, err
+	if err := s.journal.Store(ctx, found...); err != nil {
+		return 0, err
 	}
-	if size > 0 {
+	if len(list.Events) > 0 {
 		s.cover(corrected(list.CompleteUntil), ended)
 	}
 	*cursor = list.Next
-	return size, nil
+	return len(list.Events), nil
 }
 
 // successorRecords reports whether an event is an observation of a runtime that did not know that it was replaced. Its writes are its own.
@@ -139,17 +135,17 @@ func successorRecords(e runtimeapi.Event, replacedAt time.Time) bool {
 }
 
 // recordOf returns the record of an event. The runtime may be compromised, so it can write only about its own Unit.
-func (s *session) recordOf(e runtimeapi.Event) *v1alpha1.JournalRecord {
+func recordOf(unit types.NamespacedName, uid types.UID, e runtimeapi.Event) *v1alpha1.JournalRecord {
 	text := func(reported string) string { return notice.Printable(reported, maxEventText) }
 	record := &v1alpha1.JournalRecord{
-		ObjectMeta: metav1.ObjectMeta{Namespace: s.unit.Namespace, UID: eventPrefix + s.pod.unitUID + "/" + types.UID(e.ID)},
-		Object:     &v1alpha1.RecordObject{Kind: "Unit", Name: s.unit.Name, UID: s.pod.unitUID},
-		Unit:       s.unit.Name, OccurredAt: metav1.NewMicroTime(e.At), Type: e.Type, Action: e.Action, Count: max(e.Count, 0),
+		ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, UID: eventPrefix + uid + "/" + types.UID(e.ID)},
+		Object:     &v1alpha1.RecordObject{Kind: "Unit", Name: unit.Name, UID: uid},
+		Unit:       unit.Name, OccurredAt: metav1.NewMicroTime(e.At), Type: e.Type, Action: e.Action, Count: max(e.Count, 0),
 		Subject: text(e.Subject), Outcome: text(e.Outcome), Message: text(e.Message), CorrelationID: text(e.CorrelationID),
 		Priority: v1alpha1.AlarmPriority(text(string(e.Priority))),
 	}
-	if s.coverage.hasRun(e.RunID) {
-		record.RunID = e.RunID
+	if strings.HasSuffix(e.RunID, records.RunSuffix(uid)) {
+		record.RunID = text(e.RunID)
 	}
 	if !e.Until.IsZero() {
 		record.Until = new(metav1.NewMicroTime(times.Later(e.Until, e.At)))

@@ -22,6 +22,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/journal"
+	"github.com/fieldplane/fieldplane/pkg/journal/records"
 )
 
 // fakeJournal stores each UID once, unless its database is away.
@@ -157,7 +158,6 @@ func withPair(t *testing.T, test func(t *testing.T, p pair)) {
 func (p pair) activate(revision int64, pod string) {
 	desired := desiredState(revision, isa88.Running)
 	desired.ActiveRuntime = pod
-	desired.Run = &v1alpha1.UnitRun{ID: "run"}
 	p.c.Tell(mixer(), desired)
 	synctest.Wait()
 }
@@ -180,17 +180,28 @@ func TestEventsAreConfirmedOnlyAfterTheyAreStored(t *testing.T) {
 }
 
 // Req: R-07
-func TestEndingRuntimeLeavesItsEventsInTheQueue(t *testing.T) {
-	withPair(t, func(t *testing.T, p pair) {
-		p.journal.with(func() { p.journal.away = true })
-		pod, err := p.host.CoreV1().Pods(ns).Get(t.Context(), fieldpod.StandbyName("mixer", "a"), metav1.GetOptions{})
-		require.NoError(t, err)
-		pod.DeletionTimestamp = new(metav1.Now())
-		p.update(pod)
-		synctest.Wait()
-		p.a.report(trip())
-		p.journal.with(func() { assert.Len(t, p.journal.queued, 1) })
-	})
+func TestDeletedUnitGetsItsLastGap(t *testing.T) {
+	for _, ends := range []bool{true, false} {
+		withPair(t, func(t *testing.T, p pair) {
+			p.a.report(observation(v1alpha1.ActionBegan, ""))
+			require.NoError(t, p.fieldplane.PhysicalV1alpha1().Units(ns).Delete(t.Context(), "mixer", metav1.DeleteOptions{}))
+			if p.a.beat(5); ends {
+				p.a.report(observation(v1alpha1.ActionEnded, ""))
+			}
+			for _, uid := range []types.UID{"a", "b"} {
+				require.NoError(t, p.host.CoreV1().Pods(ns).Delete(t.Context(), fieldpod.StandbyName("mixer", uid), metav1.DeleteOptions{}))
+			}
+			p.a.beat(30)
+			p.journal.with(func() {
+				if ends {
+					assert.Empty(t, p.journal.queued)
+				} else if assert.Len(t, p.journal.queued, 1) {
+					assert.WithinDuration(t, p.start, p.journal.queued[0].OccurredAt.Time, 0)
+					assert.WithinDuration(t, p.start.Add(5*time.Second), p.journal.queued[0].Until.Time, 2*time.Second)
+				}
+			})
+		})
+	}
 }
 
 // Req: R-07
@@ -232,23 +243,19 @@ func TestGapAfterLostServerBeginsAtLastEvent(t *testing.T) {
 }
 
 // Req: R-07, I-15
-func TestRuntimeCannotForgeOrFloodTheJournal(t *testing.T) {
+func TestRuntimeCannotForgeRecords(t *testing.T) {
 	withPair(t, func(t *testing.T, p pair) {
 		own, foreign := trip(), trip()
-		own.RunID = "run"
+		own.RunID = "run-" + records.RunSuffix("uid-of-mixer")
 		own.At = p.start.AddDate(1, 0, 0)
-		foreign.RunID = "of another Unit"
+		foreign.RunID = "run-" + records.RunSuffix("uid-of-another")
 		foreign.At = p.start.AddDate(-1, 0, 0)
 		foreign.Message = strings.Repeat("x\x1b", 2000)
 		p.a.report(own, foreign, runtimeapi.Event{Type: v1alpha1.RecordCommand, Action: "START"},
 			runtimeapi.Event{Type: v1alpha1.RecordAlarm, Action: v1alpha1.ActionAcknowledged})
 		require.Equal(t, []string{"Interlock/Tripped 0s", "Interlock/Tripped -1m1s"}, p.journal.lines(p.start))
-		records := p.journal.all()
-		assert.Equal(t, []string{"run", ""}, []string{records[0].RunID, records[1].RunID})
-		assert.Equal(t, strings.Repeat("x", maxEventText), records[1].Message)
-
-		p.a.report(slices.Repeat([]runtimeapi.Event{foreign}, 3000)...)
-		p.a.beat(60)
-		assert.LessOrEqual(t, len(p.journal.all()), (eventBurst+60*eventRate)/foreign.Size()+2*runtimeapi.MaxEvents)
+		stored := p.journal.all()
+		assert.Equal(t, []string{own.RunID, ""}, []string{stored[0].RunID, stored[1].RunID})
+		assert.Equal(t, strings.Repeat("x", maxEventText), stored[1].Message)
 	})
 }

@@ -19,7 +19,7 @@ import (
 // newSession returns a session to the pod p1 that has no goroutines.
 func newSession(c clock.WithTicker) *session {
 	return &session{
-		coverage: newCoverage(),
+		coverage: &coverage{},
 		unit:     mixer(), pod: podFacts{uid: "p1", unitUID: "uid-of-mixer"}, clock: c, listening: &listeningClock{clock: c},
 		progresses: &progresses{clock: c, byUnit: map[types.UID]reportedProgress{}},
 		changed:    func(types.NamespacedName) {}, wakeups: make(chan struct{}, 1),

@@ -64,10 +64,7 @@ func (c *Controller) startSessions(
 		if c.sessions[unit][uid] != nil || ctx.Err() != nil {
 			continue
 		}
-		covered := cmp.Or(c.coverages[pod.unitUID], newCoverage())
-		if c.unitOf(unit, pod.unitUID) != nil {
-			c.coverages[pod.unitUID] = covered
-		}
+		c.coverages[pod.unitUID] = cmp.Or(c.coverages[pod.unitUID], &coverage{unit: unit})
 		s := &session{
 			unit:        unit,
 			pod:         pod,
@@ -85,7 +82,7 @@ func (c *Controller) startSessions(
 			alarmWakeups: make(chan struct{}, 1),
 
 			journal:      c.Journal,
-			coverage:     covered,
+			coverage:     c.coverages[pod.unitUID],
 			unitOf:       c.unitOf,
 			eventWakeups: make(chan struct{}, 1),
 		}

@@ -122,7 +122,6 @@ func (s *session) setDesired(desired runtimeapi.DesiredState) {
 	s.desired = &desired
 	if desired.UID == string(s.pod.unitUID) {
 		s.lastDesired = &desired
-		s.coverage.addRun(desired.Run)
 		if desired.ActiveRuntime == string(s.pod.uid) {
 			s.replacedAt = time.Time{}
 		} else if desired.ActiveRuntime != "" {

@@ -42,7 +42,7 @@ func (d *draft) nextRun(c *v1alpha1.UnitCommandRecord) *v1alpha1.UnitRun {
 // newRunID returns an id such as 20261227-201200-7f3a9c01b2e4. Each version of a Unit begins at most one run, and no user chooses it.
 func (d *draft) newRunID() string {
 	sum := sha256.Sum256([]byte(string(d.unit.UID) + d.unit.ResourceVersion))
-	return fmt.Sprintf("%s-%x", d.now.UTC().Format("20060102-150405"), sum[:6])
+	return fmt.Sprintf("%s-%x%s", d.now.UTC().Format("20060102-150405"), sum[:3], records.RunSuffix(d.unit.UID))
 }
 
 // finishRun sets the condition RunFinished. The state cannot show that: STOP, ABORT and RESET leave the last state of a run.

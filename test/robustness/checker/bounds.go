@@ -30,6 +30,9 @@ const (
 	rewritePause  = 10 * time.Second
 	// settleTime is how long a read before a write may wait for the result of the previous write.
 	settleTime = time.Second
+	// slowReadTime is how long a read of tags without a condition may take, if a slow line has a crowd of tags.
+	slowReadTime = 30 * time.Second
+	crowd        = 100
 	// reactionTime is the time from the reading that trips an interlock to the hold.
 	reactionTime = 100 * time.Millisecond
 	// readingTime is how much the time of a reading can differ from the time at which a healthy device had the value.
@@ -79,7 +82,12 @@ func (m *module) requestTime() time.Duration { return m.holdWriteTime() + m.late
 func (m *module) noticeTime() time.Duration { return 5*time.Second + m.requestTime() + m.lineTime() }
 
 // lossTime is the longest time until two readings have shown that a healthy device has lost a value.
-func (t *tag) lossTime() time.Duration { return settleTime + 2*t.spec.Period.Duration + promptTime }
+func (t *tag) lossTime() time.Duration {
+	if t.module.tags > crowd {
+		return settleTime + 2*slowReadTime
+	}
+	return settleTime + 2*t.spec.Period.Duration + promptTime
+}
 
 // lineTime is how long the other devices of a shared line can delay a reading.
 func (m *module) lineTime() time.Duration { return time.Duration(m.neighbours) * m.requestTime() }

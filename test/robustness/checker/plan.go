@@ -37,8 +37,8 @@ type module struct {
 	spec     *v1alpha1.IOModuleSpec
 	channels []v1alpha1.Channel
 	plain    bool
-	// outputs is the number of the Unit's outputs at this device.
-	outputs int
+	// tags and outputs are the numbers of the Unit's tags and outputs at this device.
+	tags, outputs int
 	// rewrites is the number of these outputs that need a read before their write.
 	rewrites int
 	// neighbours is the number of other devices on its line.
@@ -108,6 +108,7 @@ func (m *moment) planOf(u *v1alpha1.Unit) *plan {
 
 func (p *plan) add(t *tag) {
 	p.tags = append(p.tags, t)
+	t.module.tags++
 	p.plain = p.plain && t.plain
 	// Only the rules for a process count stop commands and the ends of pulses.
 	p.complete = p.complete && t.spec.Role != v1alpha1.TagRoleCommand

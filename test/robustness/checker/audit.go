@@ -183,8 +183,8 @@ func (a audit) mayBeUnobserved(at time.Time) bool {
 		}
 		lost := a.widen(history.Span{From: d.From, To: near.To}, leaseTime+a.slack)
 		if a.disturbed(lost, history.Server) {
-			// Only the journal knows when the runtime has worked.
-			lost.From = a.lastEvent(lost.From)
+			// Only the journal knows when the runtime has worked, and only the server replaces it.
+			lost = history.Span{From: a.lastEvent(lost.From), To: lost.To.Add(aftermath)}
 		}
 		return lost.Overlaps(instant(at))
 	})

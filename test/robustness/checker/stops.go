@@ -65,14 +65,24 @@ func (a audit) compareWrites(t *tag, value float64, report finding) {
 	for _, entry := range writes {
 		at := instant(entry.At)
 		byUser := requested(a.Writes, a.before(entry.At, t.module.requestTime()), func(w history.Write) bool { return w.Tag.Tag == t.name })
-		excused := byUser || a.lostRace(t.device, entry) || a.inGap(at) || slices.ContainsFunc(failures, at.Overlaps)
+		excused := byUser || a.lostRace(t.device, entry) || a.inGap(at) || a.mayBeReplaced(entry.At) || slices.ContainsFunc(failures, at.Overlaps)
 		if !excused && a.known(pad(at, deliveryTime)) {
 			report(entry.At, "this is not in the journal, and in no gap: %s", entry)
 		}
 	}
 }
 
-// holdValuesAreRecorded checks the first hold value that follows each run.
+// mayBeReplaced reports whether a runtime that was replaced after a gap can write at a time, while no server can hear it.
+func (a audit) mayBeReplaced(at time.Time) bool {
+	return slices.ContainsFunc(a.Disturbances, func(d history.During[history.Disturbance]) bool {
+		silent := slices.Contains([]history.DisturbanceKind{history.Frozen, history.Hangs, history.CutOff}, d.Event.Kind)
+		remaining := history.Span{From: d.From, To: d.To.Add(endLimit)}
+		unheard := d.Event.Kind == history.CutOff || a.disturbed(pad(instant(at), deliveryTime), history.Server)
+		return silent && d.Event.Program == history.Runtime && a.inGap(d.Span) && remaining.Overlaps(instant(at)) && unheard
+	})
+}
+
+// holdValuesAreRecorded checks the first hold value that a device accepts after each run.
 func holdValuesAreRecorded(a audit, report finding) {
 	for n, state := range a.unit.past[1:] {
 		if phaseOf(state.Event) != holding || phaseOf(a.unit.past[n].Event) != active {
@@ -82,9 +92,12 @@ func holdValuesAreRecorded(a audit, report finding) {
 		var first time.Time
 		for _, t := range a.plan.outputs {
 			unmistakable := t.refreshPeriod() == 0 && !a.contested(a.unit, t) && !a.plan.hasStepFor(t)
-			if times := a.holdWrites(t, span); len(times) > 0 && unmistakable {
-				span.To = times[0]
-				first = times[0]
+			written := find(a.Devices[t.device].Record, func(e devices.Entry) bool {
+				return isWrite(e) && e.Fate == devices.TakeWrites && e.Point == t.point && e.Requested == t.hold && !e.At.Before(span.From)
+			})
+			if unmistakable && span.Overlaps(instant(written.At)) {
+				span.To = written.At
+				first = written.At
 			}
 		}
 		// The record waits for the other outputs.

@@ -118,6 +118,30 @@ func mutants() []mutant {
 		correct: `const maxFall = 0.02`,
 		faulty:  `const maxFall = 100.0`,
 		rule:    `Awake/(counter|overdose)`,
+	}, {
+		name:    "an event has the time of its delivery",
+		file:    "pkg/controllers/physical/runtimelink/events.go",
+		correct: `e.At = corrected(e.At)`,
+		faulty:  `e.At = now`,
+		rule:    `Recorded/missing`,
+	}, {
+		name:    "an event that is sent again is stored again",
+		file:    "pkg/controllers/physical/runtimelink/events.go",
+		correct: `types.UID(e.ID)`,
+		faulty:  `types.UID(e.ID+s.clock.Now().String())`,
+		rule:    `Recorded/twice`,
+	}, {
+		name:    "a switchover leaves a gap",
+		file:    "pkg/field/runtime/events/log.go",
+		correct: `if switchover {`,
+		faulty:  `if false {`,
+		rule:    `Recorded/gap`,
+	}, {
+		name:    "no trip is simultaneous",
+		file:    "pkg/field/runtime/conditions/events.go",
+		correct: `i.trip.Simultaneous = i.onset.earliest.Before(m.firstTripBy)`,
+		faulty:  `i.trip.Simultaneous = false`,
+		rule:    `Recorded/first`,
 	}}
 }
 

@@ -121,7 +121,7 @@ func (s *session) lastEvent(ctx context.Context, before time.Time) (time.Time, e
 	}
 	s.lastEventAt = &time.Time{}
 	for _, entry := range page.Entries {
-		if strings.HasPrefix(string(entry.UID), eventPrefix+string(s.pod.unitUID)) {
+		if strings.HasPrefix(string(entry.UID), eventPrefix) && entry.Object != nil && entry.Object.UID == s.pod.unitUID {
 			*s.lastEventAt = entry.OccurredAt.Time
 			break
 		}

@@ -137,8 +137,13 @@ func successorRecords(e runtimeapi.Event, replacedAt time.Time) bool {
 // recordOf returns the record of an event. The runtime may be compromised, so it can write only about its own Unit.
 func recordOf(unit types.NamespacedName, uid types.UID, e runtimeapi.Event) *v1alpha1.JournalRecord {
 	text := func(reported string) string { return notice.Printable(reported, maxEventText) }
+	owner := uid
+	if e.Type == v1alpha1.RecordAlarm {
+		// A Unit continues the Alarms of a deleted one with the same name, whose runtime may still record them too.
+		owner = "name/" + types.UID(unit.Name)
+	}
 	record := &v1alpha1.JournalRecord{
-		ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, UID: eventPrefix + uid + "/" + types.UID(e.ID)},
+		ObjectMeta: metav1.ObjectMeta{Namespace: unit.Namespace, UID: eventPrefix + owner + "/" + types.UID(e.ID)},
 		Object:     &v1alpha1.RecordObject{Kind: "Unit", Name: unit.Name, UID: uid},
 		Unit:       unit.Name, OccurredAt: metav1.NewMicroTime(e.At), Type: e.Type, Action: e.Action, Count: max(e.Count, 0),
 		Subject: text(e.Subject), Outcome: text(e.Outcome), Message: text(e.Message), CorrelationID: text(e.CorrelationID),

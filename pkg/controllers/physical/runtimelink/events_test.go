@@ -231,11 +231,20 @@ func TestOnlyASwitchoverLeavesNoGap(t *testing.T) {
 }
 
 // Req: R-07
+func TestNamesakesRecordAnAlarmOnce(t *testing.T) {
+	uidOf := func(name string, uid types.UID) types.UID {
+		ended := runtimeapi.Event{ID: "boot-1.1Ended", Type: v1alpha1.RecordAlarm, Action: v1alpha1.ActionEnded}
+		return recordOf(types.NamespacedName{Namespace: ns, Name: name}, uid, ended).UID
+	}
+	assert.Equal(t, uidOf("mixer", "deleted"), uidOf("mixer", "new"))
+	assert.NotEqual(t, uidOf("mixer", "deleted"), uidOf("press", "new"))
+}
+
 func TestGapAfterLostServerBeginsAtLastEvent(t *testing.T) {
 	withPair(t, func(t *testing.T, p pair) {
 		require.NoError(t, p.journal.Store(t.Context(), &v1alpha1.JournalRecord{
 			ObjectMeta: metav1.ObjectMeta{UID: "event/uid-of-mixer/1"}, Type: v1alpha1.RecordStep, Action: "start",
-			OccurredAt: metav1.NewMicroTime(p.start.Add(-time.Minute)),
+			OccurredAt: metav1.NewMicroTime(p.start.Add(-time.Minute)), Object: &v1alpha1.RecordObject{UID: "uid-of-mixer"},
 		}))
 		p.a.report(observation(v1alpha1.ActionBegan, ""))
 		assert.Equal(t, []string{"Step/start -1m0s", "Gap/Unobserved -1m0s to 0s"}, p.journal.lines(p.start))

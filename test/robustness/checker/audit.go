@@ -85,11 +85,12 @@ func spanOf(r v1alpha1.JournalRecord) history.Span {
 	return history.Span{From: r.OccurredAt.Time, To: r.Until.Time}
 }
 
-// widen extends a span until it includes, with a margin, each disturbance that it meets.
+// widen extends a span until it includes, with a margin, each disturbance that it meets. Drains and new messages harm nothing.
 func (m *moment) widen(span history.Span, margin time.Duration) history.Span {
 	for range m.Disturbances {
 		for _, d := range m.Disturbances {
-			if padded := pad(d.Span, margin); d.Overlaps(span) {
+			harmless := d.Event.Kind == history.Drained || d.Event.Kind == history.NewerMessages
+			if padded := pad(d.Span, margin); d.Overlaps(span) && !harmless {
 				span.To = latest(span.To, padded.To)
 				if padded.From.Before(span.From) {
 					span.From = padded.From
@@ -181,7 +182,7 @@ func (a audit) mayBeUnobserved(at time.Time) bool {
 		if (!own && !wholeNode) || (planned && count(a.Faults, near) == 0 && !a.hasOtherLoss(d, near)) {
 			return false
 		}
-		lost := a.widen(history.Span{From: d.From, To: near.To}, leaseTime+a.slack)
+		lost := a.widen(history.Span{From: d.From.Add(-leaseTime - a.slack), To: near.To}, leaseTime+a.slack)
 		if a.disturbed(lost, history.Server) {
 			// Only the journal knows when the runtime has worked, and only the server replaces it.
 			lost = history.Span{From: a.lastEvent(lost.From), To: lost.To.Add(aftermath)}

@@ -240,6 +240,7 @@ func TestNamesakesRecordAnAlarmOnce(t *testing.T) {
 	assert.NotEqual(t, uidOf("mixer", "deleted"), uidOf("press", "new"))
 }
 
+// Req: R-07
 func TestGapAfterLostServerBeginsAtLastEvent(t *testing.T) {
 	withPair(t, func(t *testing.T, p pair) {
 		require.NoError(t, p.journal.Store(t.Context(), &v1alpha1.JournalRecord{

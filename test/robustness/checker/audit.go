@@ -163,7 +163,7 @@ func gapsNeedLosses(a audit, report finding) {
 	for _, r := range a.records {
 		gap := spanOf(r)
 		for at := latest(gap.From, a.From); r.Type == v1alpha1.RecordGap && !at.After(gap.To); at = at.Add(time.Second) {
-			if a.known(instant(at)) && !a.mayBeUnobserved(at) {
+			if a.known(pad(instant(at), a.slack)) && !a.mayBeUnobserved(at) {
 				report(at, "this time is in a gap, but no runtime was lost")
 			}
 		}

@@ -52,6 +52,16 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
+// Req: R-07
+func TestFirstCauseIsRightOrSimultaneous(t *testing.T) {
+	for seed := range testkit.Cases[uint64](2, 6) {
+		_, failures := run(t, scenario.Races(*firstSeed+seed))
+		for _, failure := range failures {
+			t.Error(failure)
+		}
+	}
+}
+
 // Req: S-13, S-14, S-15, S-16, S-17, S-18, S-19, S-20, S-21, E-01, E-02, E-03, E-05, E-06, E-08, E-09, E-10, E-11, F-13, R-03, R-07
 func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 	began := time.Now()

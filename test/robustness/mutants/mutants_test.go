@@ -131,11 +131,11 @@ func mutants() []mutant {
 		faulty:  `types.UID(e.ID+s.clock.Now().String())`,
 		rule:    `Recorded/twice`,
 	}, {
-		name:    "a switchover leaves a gap",
-		file:    "pkg/field/runtime/events/log.go",
-		correct: `if switchover {`,
-		faulty:  `if false {`,
-		rule:    `Recorded/gap`,
+		name:    "a lost runtime leaves no gap",
+		file:    "pkg/controllers/physical/runtimelink/coverage.go",
+		correct: `if isFirst || `,
+		faulty:  `if true || isFirst || `,
+		rule:    `Recorded/(missing|writes)`,
 	}, {
 		name:    "no trip is simultaneous",
 		file:    "pkg/field/runtime/conditions/events.go",
@@ -164,7 +164,7 @@ func (m mutant) find(t *testing.T, overlay string) {
 	output, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", program, "-overlay", overlay, "../fast").CombinedOutput()
 	require.NoError(t, err, "%s", output)
 
-	search := exec.CommandContext(t.Context(), program, "-test.v", "-test.run=GeneratedScenarios", "-shrink=false",
+	search := exec.CommandContext(t.Context(), program, "-test.v", "-test.run=GeneratedScenarios|FirstCause", "-shrink=false",
 		fmt.Sprint("-seeds=", seeds))
 	search.Dir = "../fast"
 	search.Env = append(os.Environ(), "TMPDIR="+t.TempDir())

@@ -59,6 +59,31 @@ func (g *generator) addRaces(r *rand.Rand) {
 	}
 }
 
+// Races returns a scenario in which two interlocks of a running Unit trip within one period, several times.
+func Races(seed uint64) Scenario {
+	const rounds = 4
+	r := rand.New(rand.NewPCG(seed, 0))
+	g := generator{Scenario: Scenario{Seed: seed}, r: r}
+	fits := func(u Unit) bool {
+		return u.hasLogic() && u.Interlocks[0].Armed == v1alpha1.ArmedAlways && u.Interlocks[0].BypassedFor == 0
+	}
+	for len(g.Plant.Units) != 1 || !fits(g.Plant.Units[0]) {
+		g.Plant = generatePlant(r)
+	}
+	g.Plant.addAlarmTags(r)
+	unit := g.Plant.Units[0]
+	level := unit.logicTag(levelTag)
+	for range rounds {
+		g.startAll()
+		g.pause(clearTime)
+		g.add(Signal{Device: level.Device, Point: level.Point, Value: signal(unit.Interlocks[0].TagCondition)}, clearTime)
+		g.settle(sequenceTime)
+	}
+	g.now += clearTime
+	g.addRaces(r)
+	return g.finish()
+}
+
 // addExcursions makes the tags with alarms abnormal again and again. So they meet all other events.
 func (g *generator) addExcursions(r *rand.Rand) {
 	someTime := func() time.Duration {

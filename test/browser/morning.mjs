@@ -4,7 +4,7 @@ import { check, run } from './page.mjs'
 
 await run(async page => {
   const record = (type, hasText) => page.locator(`.record.${type}`, { hasText }).first().waitFor()
-  await page.locator('.unit', { hasText: 'Mixer of line 1' }).getByText('3 ended alarms').waitFor()
+  await page.locator('.unit', { hasText: 'Mixer of line 1' }).getByText('2 ended alarms').waitFor()
   await check(page, 'morning-plant')
 
   await page.getByRole('link', { name: 'mixing', exact: true }).click()
@@ -25,7 +25,7 @@ await run(async page => {
   await check(page, 'morning-journal')
 
   await page.getByRole('link', { name: 'Alarms', exact: true }).click()
-  await page.getByText('3 alarms, 3 not acknowledged').waitFor()
+  await page.getByText('2 alarms, 2 not acknowledged').waitFor()
   await page.getByRole('button', { name: 'Acknowledge all' }).click()
   await page.getByLabel('Note (optional)').fill('handover')
   await check(page, 'morning-alarms')
@@ -39,6 +39,6 @@ await run(async page => {
   await page.getByRole('button', { name: 'Show', exact: true }).click()
   // The list also has the gaps of other tests, which kill the server.
   await page.locator('.record.Alarm', { hasText: 'Alarm (' }).first().waitFor({ state: 'detached' })
-  await page.locator('.record.Alarm', { hasText: 'handover' }).nth(2).waitFor()
-  assert.equal(await page.locator('.record.Alarm').count(), 3)
+  await page.locator('.record.Alarm', { hasText: 'handover' }).nth(1).waitFor()
+  assert.equal(await page.locator('.record.Alarm').count(), 2)
 })

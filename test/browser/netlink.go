@@ -15,12 +15,14 @@ import (
 func outputWithoutNetlink(command *exec.Cmd) (output []byte, err error) {
 	done := make(chan struct{})
 	go func() {
-		defer close(done)
-		// The command inherits the filter of this thread. The thread stays locked, so it ends with the goroutine.
+		// The command inherits the filter of this thread.
 		runtime.LockOSThread()
 		if err = refuseNetlink(); err == nil {
 			output, err = command.CombinedOutput()
 		}
+		close(done)
+		// No other goroutine may use the thread, and it must not end: that would kill the programs of the cluster that it has started.
+		select {}
 	}()
 	<-done
 	return output, err

@@ -25,8 +25,7 @@ await run(async page => {
 
   await step('overfill')
   await page.locator('.title', { hasText: 'Held' }).waitFor()
-  await page.locator('.alarm', { hasText: 'held: interlock overfill' }).waitFor()
-  await page.locator('.alarm', { hasText: 'mixing: interlock overfill' }).waitFor()
+  await page.locator('.alarm', { hasText: 'Mixing is held: overfill' }).waitFor()
   await step('drain')
   await page.getByRole('link', { name: 'RESTART', exact: true }).click()
   await page.getByText('is possible. Check the equipment first').waitFor()

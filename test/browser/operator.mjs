@@ -26,7 +26,7 @@ await run(async page => {
   await step('written')
 
   // The alarm and the trend of a tag come from its runtime.
-  await page.locator('.panel.urgent2', { hasText: 'mixing/speed: above 1000. Reduce the speed.' }).waitFor()
+  await page.locator('.panel.urgent2', { hasText: 'mixing/speed is above 1000.' }).getByText('Reduce the speed.').waitFor()
   await page.getByRole('button', { name: /^Trend of mixing\/speed, .*: .* to 1200, now 1200/ }).waitFor()
   await picture(page, 'alarm-of-tag')
 

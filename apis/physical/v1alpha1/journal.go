@@ -26,6 +26,8 @@ const (
 	ActionCreated = "Created"
 	ActionUpdated = "Updated"
 	ActionDeleted = "Deleted"
+	// ActionRemoved is for the end of a deletion that a finalizer has delayed.
+	ActionRemoved = "Removed"
 
 	// ActionAcknowledged, ActionShelved and ActionUnshelved are for alarms.
 	ActionAcknowledged = "Acknowledged"

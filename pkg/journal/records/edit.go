@@ -9,12 +9,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/util/difference"
 )
 
-const (
-	// reasonAnnotation is the reason for an edit that sets it.
-	reasonAnnotation = "kubernetes.io/change-cause"
-	// actionRemoved is the end of a deletion that a finalizer has delayed.
-	actionRemoved = "Removed"
-)
+// reasonAnnotation is the reason for an edit that sets it.
+const reasonAnnotation = "kubernetes.io/change-cause"
 
 // edit returns the record of a creation, a deletion, or a change of the spec or the labels.
 func (c Change) edit() []*record {
@@ -27,7 +23,7 @@ func (c Change) edit() []*record {
 		return []*record{c.editRecord(physical.ActionDeleted, nil)}
 	case c.New == nil:
 		// A device or a ControlModule is in effect until its last finalizer has gone.
-		return []*record{c.editRecord(actionRemoved, nil)}
+		return []*record{c.editRecord(physical.ActionRemoved, nil)}
 	}
 	var changes []physical.RecordChange
 	if c.specChanged() {

@@ -115,20 +115,7 @@ func (a Approver) writeRenewal(ctx context.Context, shown, wanted *talos.TalosMa
 	if err != nil {
 		return err
 	}
-	const attempts = 5
-	for range attempts {
-		wanted.ResourceVersion = withdrawn.ResourceVersion
-		if _, err = UpdateApproval(ctx, a.Target, toApprove, wanted, metav1.UpdateOptions{}); !apierrors.IsConflict(err) {
-			break
-		}
-		// Controllers update the status after the withdrawal. Only a change of spec or hardware matters.
-		now, readErr := GetMachine(ctx, a.Target, shown.Name)
-		if readErr != nil || !SameSpecAndHardware(now, withdrawn) {
-			break
-		}
-		withdrawn = now
-	}
-	if err == nil {
+	if err = ReplaceApproval(ctx, a.Target, toApprove, withdrawn, wanted); err == nil {
 		return nil
 	}
 	return &Error{
@@ -143,6 +130,24 @@ func WithoutApproval(machine *talos.TalosMachine) *talos.TalosMachine {
 	out := machine.DeepCopy()
 	out.Spec.Approved = ptr.To(false)
 	return out
+}
+
+// ReplaceApproval updates the approval of a machine, unless its spec, its hardware or its drift differs from the version that was read.
+// Controllers update the rest of its status at any time.
+func ReplaceApproval(ctx context.Context, t Target, to string, read, wanted *talos.TalosMachine) (err error) {
+	const attempts = 5
+	for range attempts {
+		wanted.ResourceVersion = read.ResourceVersion
+		if _, err = UpdateApproval(ctx, t, to, wanted, metav1.UpdateOptions{}); !apierrors.IsConflict(err) {
+			break
+		}
+		now, readErr := GetMachine(ctx, t, read.Name)
+		if readErr != nil || !SameSpecAndHardware(now, read) || now.Status.Drift != read.Status.Drift {
+			break
+		}
+		read = now
+	}
+	return err
 }
 
 // explainBlocker returns the error for a blocker in the review of a machine.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
@@ -59,7 +58,7 @@ func revert(ctx context.Context, env connection.Environment, t client.Target, sh
 	}
 	wanted := shown.DeepCopy()
 	wanted.Spec.AcceptedDrift = shown.Status.Drift
-	if _, err := client.UpdateApproval(ctx, t, "accept the difference", wanted, metav1.UpdateOptions{}); err != nil {
+	if err := client.ReplaceApproval(ctx, t, "accept the difference", shown, wanted); err != nil {
 		return err
 	}
 	fmt.Fprintf(env.Out, "The difference is accepted. Follow the update with: kubectl -n %s get talosmachine %s --watch\n",

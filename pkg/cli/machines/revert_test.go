@@ -1,10 +1,13 @@
 package machines
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime"
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -44,5 +47,24 @@ func TestDriftIsShownBeforeItIsAccepted(t *testing.T) {
 			assert.Equal(t, "approval", write.Subresource)
 			assert.Equal(t, tc.drift, write.Object.(*v1alpha1.TalosMachine).Spec.AcceptedDrift)
 		})
+	}
+}
+
+// Req: L-09
+func TestOnlyAnotherDriftRefusesRevert(t *testing.T) {
+	for drift, attempts := range map[string]int{"d1": 2, "d2": 1} {
+		machine := plugintest.PendingMachine(plugintest.WaitingForReboot, func(m *v1alpha1.TalosMachine) { m.Status.Drift = "d1" })
+		s := newSession(machine.DeepCopy())
+		s.Client.PrependReactor("update", "talosmachines", func(action clienttesting.Action) (bool, runtime.Object, error) {
+			if action.(clienttesting.UpdateAction).GetObject().(*v1alpha1.TalosMachine).ResourceVersion == "9000" {
+				return true, machine, nil
+			}
+			machine.ResourceVersion = "9000"
+			machine.Status.Drift = drift
+			require.NoError(t, s.Client.Tracker().Update(action.GetResource(), machine, machine.Namespace))
+			return true, nil, apierrors.NewConflict(action.GetResource().GroupResource(), machine.Name, errors.New("modified"))
+		})
+		s.Run(t, "machine", "revert", plugintest.UUID, "--yes")
+		assert.Len(t, s.Writes(), attempts, drift)
 	}
 }

@@ -125,6 +125,7 @@ func TestAuditFindsOnlyWrongRecordsOfStops(t *testing.T) {
 	}
 	refused := pressed(20, 30)
 	refused.Devices[0].Record[1].Fate = devices.RefuseWrites
+	repeated := pressed(20, 30.5).write(30.5, register, 1).disturbs(30, 30.2, history.Runtime, history.Killed).gap(29, 30.3)
 	held := func() *script { return newScript().hold(yes, 0, 1) }
 	checkAudits(t, map[string]expectation{
 		"correct":           {pressed(20, 30.9), ""},
@@ -135,6 +136,7 @@ func TestAuditFindsOnlyWrongRecordsOfStops(t *testing.T) {
 		"twice":             {pressed(20, 30, 30.1), "Recorded/writes"},
 		"refused, not done": {refused, "Recorded/writes"},
 		"in a gap":          {pressed(20).disturbs(30, 31, history.Runtime, history.Killed).gap(29, 32), ""},
+		"after a gap":       {repeated, ""},
 		"hold values":       {held().says(50, v1alpha1.RecordStop, v1alpha1.ActionHoldValues, ""), ""},
 		"no hold values":    {held(), "Recorded/held"},
 	})

@@ -54,8 +54,12 @@ func (a audit) compareWrites(t *tag, value float64, report finding) {
 		}
 		isTaken := func(e devices.Entry) bool { return e.Fate != devices.RefuseWrites && span.Overlaps(instant(e.At)) }
 		for range max(r.Count, 1) {
+			i := slices.IndexFunc(writes, func(e devices.Entry) bool { return isTaken(e) && a.needsRecord(t, e) })
+			if i < 0 {
+				i = slices.IndexFunc(writes, isTaken)
+			}
 			// In a group, the device records only changes.
-			if i := slices.IndexFunc(writes, isTaken); i >= 0 {
+			if i >= 0 {
 				writes = slices.Delete(writes, i, i+1)
 			} else if t.group == nil && a.known(span) {
 				report(r.OccurredAt.Time, "the device has not taken this write: %s", history.Describe(r))
@@ -63,13 +67,17 @@ func (a audit) compareWrites(t *tag, value float64, report finding) {
 		}
 	}
 	for _, entry := range writes {
-		at := instant(entry.At)
-		byUser := requested(a.Writes, a.before(entry.At, t.module.requestTime()), func(w history.Write) bool { return w.Tag.Tag == t.name })
-		excused := byUser || a.lostRace(t.device, entry) || a.inGap(at) || a.mayBeReplaced(entry.At) || slices.ContainsFunc(failures, at.Overlaps)
-		if !excused && a.known(pad(at, deliveryTime)) {
+		if a.needsRecord(t, entry) && !slices.ContainsFunc(failures, instant(entry.At).Overlaps) {
 			report(entry.At, "this is not in the journal, and in no gap: %s", entry)
 		}
 	}
+}
+
+func (a audit) needsRecord(t *tag, entry devices.Entry) bool {
+	at := instant(entry.At)
+	byUser := requested(a.Writes, a.before(entry.At, t.module.requestTime()), func(w history.Write) bool { return w.Tag.Tag == t.name })
+	excused := byUser || a.lostRace(t.device, entry) || a.inGap(at) || a.mayBeReplaced(entry.At)
+	return !excused && a.known(pad(at, deliveryTime))
 }
 
 // mayBeReplaced reports whether a runtime that was replaced after a gap can write at a time, while no server can hear it.

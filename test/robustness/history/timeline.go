@@ -114,8 +114,12 @@ func (h *History) journalLines() (lines []line) {
 		if r.Until != nil {
 			text += fmt.Sprintf(" until %.3f", r.Until.Sub(h.From).Seconds())
 		}
+		at := r.OccurredAt.Time
+		if at.Before(h.From) && r.Type == v1alpha1.RecordGap {
+			at = h.From
+		}
 		if !slices.Contains(others, r.Type) {
-			lines = append(lines, line{r.OccurredAt.Time, "journal", text + ": " + r.Message})
+			lines = append(lines, line{at, "journal", text + ": " + r.Message})
 		}
 	}
 	return lines

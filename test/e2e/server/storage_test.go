@@ -132,8 +132,8 @@ func TestObjectsAreStoredAsProtobuf(t *testing.T) {
 		assert.True(t, bytes.HasPrefix(value, protobufMagic), "%s is not protobuf", key)
 	}
 	for key := range storedValues(t, env.Installation.DataDir(), "") {
-		if !strings.HasPrefix(key, "/fieldplane/") && !strings.HasPrefix(key, "/fieldplane.journal/") && key != "/fieldplane.installation" {
-			assert.Equal(t, "compact_rev_key", key)
+		if !strings.HasPrefix(key, "/fieldplane/") && !strings.HasPrefix(key, "/fieldplane.journal/") {
+			assert.Contains(t, []string{"compact_rev_key", "/fieldplane.installation", "/fieldplane.restored-last"}, key)
 		}
 	}
 

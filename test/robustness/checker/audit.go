@@ -162,6 +162,10 @@ func (a audit) selected(kind v1alpha1.RecordType, subject string, actions ...str
 func gapsNeedLosses(a audit, report finding) {
 	for _, r := range a.records {
 		gap := spanOf(r)
+		// A deleted runtime that has stopped the equipment can end a moment before the switchover.
+		if gap.To.Sub(gap.From) < recordTime && a.disturbed(pad(gap, aftermath), history.Runtime) && a.unit.wasInPhase(gap, holding) {
+			continue
+		}
 		for at := latest(gap.From, a.From); r.Type == v1alpha1.RecordGap && !at.After(gap.To); at = at.Add(time.Second) {
 			if a.known(pad(instant(at), a.slack)) && !a.mayBeUnobserved(at) {
 				report(at, "this time is in a gap, but no runtime was lost")

@@ -27,8 +27,7 @@ func NewJournalBudget(d Dependencies) *JournalBudget {
 
 // Validate implements admission.ValidationInterface.
 func (b *JournalBudget) Validate(_ context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
-	stopping := []physical.UnitCommandName{physical.CommandHold, physical.CommandStop, physical.CommandAbort}
-	if command, ok := a.GetObject().(*physical.UnitCommand); ok && slices.Contains(stopping, command.Spec.Command) {
+	if command, ok := a.GetObject().(*physical.UnitCommand); ok && command.Spec.Command.Stops() {
 		return nil
 	}
 	caller := a.GetUserInfo()

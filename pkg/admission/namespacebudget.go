@@ -83,10 +83,11 @@ func (b *NamespaceBudget) Charge(namespace string, memory, history int64) {
 
 func historyTime(bytes int64) time.Duration { return time.Duration(bytes) * time.Second / historyRate }
 
-// Validate implements admission.ValidationInterface. The server's writes, deletions, and actions such as commands always pass.
+// Validate implements admission.ValidationInterface. The server's writes, deletions, writes of tags, and actions such as
+// commands always pass.
 func (b *NamespaceBudget) Validate(_ context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
 	isAction := a.GetOperation() == admission.Create && a.GetSubresource() != ""
-	if isAction || b.server.Is(a.GetUserInfo()) {
+	if isAction || a.GetSubresource() == "tags" || b.server.Is(a.GetUserInfo()) {
 		return nil
 	}
 	b.mu.Lock()

@@ -87,6 +87,7 @@ func TestFullBudgetRefusesOnlyGrowthInItsNamespace(t *testing.T) {
 		{"edit of the same size", "alice", "full", "", large, large, false},
 		{"edit that shrinks", "alice", "full", "", small, large, false},
 		{"command", "alice", "full", "command", &physical.UnitCommand{}, nil, false},
+		{"write of a tag", "alice", "full", "tags", large, &physical.UnitTags{}, false},
 		{"create by the server", "server", "full", "", large, nil, false},
 		{"status of the server", "server", "full", "status", unitOfSize(10_000), small, false},
 		{"another namespace", "alice", "other", "", large, nil, false},

@@ -14,6 +14,8 @@ await run(async page => {
   await page.getByText('Sound is on').waitFor()
   await check(page, 'morning-unit')
 
+  // A list draws only the rows near the screen.
+  await page.setViewportSize({ width: 1280, height: 2400 })
   await page.getByRole('link', { name: 'Batch B-4711' }).click()
   await page.getByLabel('Report of the run').getByText('B-4711', { exact: true }).waitFor()
   await record('Command', /START.*night/)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/publish/mqtttest"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -134,6 +135,22 @@ func TestLostDeviceExplainsItsBadMeasurements(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// Req: R-05
+func TestRefusedTagIsNoFaultOfItsDevice(t *testing.T) {
+	for _, reason := range []driver.Reason{driver.ReasonDeviceBusy, driver.ReasonDeviceFailure} {
+		bubble(t, func(t *testing.T, s *site) {
+			d := s.runWith(moduleEntry("io", 1), tagEntry("m/pump", "io", `"period":"100ms","alarm":{"high":80}`)+","+
+				tagEntry("m/valve", "io", `"period":"100ms"`))
+			require.Nil(t, s.resumeAlarms())
+			after(time.Second)
+			d.with(func(d *fakeDevice) { d.refused["pump"] = &driver.Error{Reason: reason, Answered: true} })
+			after(time.Minute)
+			require.Len(t, s.ReportedState().Alarms, 1, reason)
+			assert.Zero(t, s.ReportedState().Alarms[0].Cause, reason)
+		})
 	}
 }
 

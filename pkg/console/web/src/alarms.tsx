@@ -177,7 +177,7 @@ function AlarmLine({ alarm, member }: { alarm: Alarm; member?: boolean }) {
       <Priority of={alarm.priority} blinks={alarm.state === 'Unacknowledged'} hollow={Boolean(ended || alarm.shelved)} />
       <div>
         <div>{alarm.link ? <a href={addressOf(frame.value!.site, alarm.link)}>{summary}</a> : summary}</div>
-        {!ended && <span class={alarm.shelved ? 'dim' : ''}> {alarm.instruction}</span>}
+        {!ended && <span class={alarm.shelved ? 'dim' : 'todo'}> {alarm.instruction}</span>}
         <small class="dim">{[nameOf(alarm), alarm.details].filter(part => part).join(' · ')}</small>
         <Consequences of={alarm} />
       </div>

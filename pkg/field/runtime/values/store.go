@@ -160,11 +160,12 @@ func (s *Store) Current(key runtimeapi.TagKey) Current {
 	if c == nil {
 		return Current{Status: driver.StatusBadWaitingForInitialData, Waiting: true}
 	}
-	q := c.quality(s.now())
-	status := q.status
+	now := s.now()
+	status := c.quality(now).status
 	current := Current{Status: status, Waiting: !c.sampled && status == driver.StatusBadWaitingForInitialData, Raw: c.raw, Unit: c.unit()}
 	if status.Bad() {
-		current.Silent = c.unanswered || q.periods > 0 || *c.source != (source{})
+		overdue := c.sampled && now.moment-c.answeredAt > badAfter*c.tag.Period
+		current.Silent = c.unanswered || overdue || *c.source != (source{})
 	} else {
 		current.Value = c.value
 	}

@@ -142,8 +142,8 @@ func TestLostDeviceExplainsItsBadMeasurements(t *testing.T) {
 func TestRefusedTagIsNoFaultOfItsDevice(t *testing.T) {
 	for _, reason := range []driver.Reason{driver.ReasonDeviceBusy, driver.ReasonDeviceFailure} {
 		bubble(t, func(t *testing.T, s *site) {
-			d := s.runWith(moduleEntry("io", 1), tagEntry("m/pump", "io", `"period":"100ms","alarm":{"high":80}`)+","+
-				tagEntry("m/valve", "io", `"period":"100ms"`))
+			d := s.runWith(moduleEntry("io", 1), tagEntry("m/pump", "io", `"period":"100ms","alarm":{"high":80}`),
+				tagEntry("m/discharge", "io", `"period":"100ms"`))
 			require.Nil(t, s.resumeAlarms())
 			after(time.Second)
 			d.with(func(d *fakeDevice) { d.refused["pump"] = &driver.Error{Reason: reason, Answered: true} })

@@ -84,8 +84,10 @@ func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
 	config.QPS = -1
 	client := versioned.NewForConfigOrDie(config).PhysicalV1alpha1()
 	shell(t, demo, `
-		approve() { kubectl fieldplane -n site-a machine approve "$@" --install-disk /dev/nvme0n1 --accept-unverified --yes; }
-		approve ADV2345001 --role controlplane; approve ADV2345002 --role worker; approve ADV2345003 --role worker
+		approve() {
+			kubectl fieldplane -n site-a machine approve $1 --role $2 --install-disk /dev/nvme0n1 --yes --fingerprint "$(plant look $3)"
+		}
+		approve ADV2345001 controlplane control-1; approve ADV2345002 worker worker-1; approve ADV2345003 worker worker-2
 		kubectl -n site-a wait --for=condition=Ready --timeout=5m talosmachine \
 			3f1d2c4b-5a69-4788-9c0d-1e2f3a4b5c02 3f1d2c4b-5a69-4788-9c0d-1e2f3a4b5c03`)
 

@@ -61,7 +61,7 @@ func lines() []line {
 	}
 	half := len(talosnode.Faults()) / 2
 	return []line{
-		{"mixing", []string{"mixing", "mixer", "tank", "pump", "valve"}, append(ofDevice("pump", "exception"),
+		{"mixing", []string{"mixing", "mixer", "tank", "pump", "valve"}, append(ofDevice("gateway", "exception"),
 			action("tank", "overfill", "drain"), trial{before: "plant do tank prefill", fault: "list", repair: "do tank drain"})},
 		{"cooling", []string{"cooling", "fan"}, append(ofDevice("fan", "exception"), trial{fault: "do fan overload", repair: "list"})},
 		{"packing", []string{"packing", "packer"}, append(ofDevice("packer"),

@@ -132,10 +132,16 @@ func TestCopyVerifiesTheTrailingChecksum(t *testing.T) {
 func TestFailedSnapshotLeavesNoFile(t *testing.T) {
 	for _, streamErr := range []error{nil, io.EOF, io.ErrUnexpectedEOF, context.Canceled} {
 		volume := backuptest.NewVolume(t)
-		_, err := backup.Save(t.Context(), volume.Settings(), folder, hour(1), backuptest.Source(func(_ context.Context, w io.Writer) error {
-			w.Write(snapshot()[:100_000])
-			return streamErr
-		}))
+		_, err := backup.Save(
+			t.Context(),
+			volume.Settings(),
+			folder,
+			hour(1),
+			backuptest.Source(func(_ context.Context, w io.Writer) error {
+				w.Write(snapshot()[:100_000])
+				return streamErr
+			}),
+		)
 		if streamErr == nil {
 			streamErr = backup.ErrIncomplete
 		}

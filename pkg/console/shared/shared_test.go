@@ -145,7 +145,8 @@ func TestForgedTokensDelayNoStation(t *testing.T) {
 					return
 				}
 				w.Header().Set("Content-Type", "application/json")
-				fmt.Fprint(w, `{"kind":"SelfSubjectReview","apiVersion":"authentication.k8s.io/v1","status":{"userInfo":{"username":"wall"}}}`)
+				fmt.Fprint(w, `{"kind":"SelfSubjectReview","apiVersion":"authentication.k8s.io/v1",`,
+					`"status":{"userInfo":{"username":"wall"}}}`)
 			}))
 			defer cluster.Close()
 			r := newReviewer(Cluster{URL: cluster.URL})

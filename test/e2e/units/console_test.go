@@ -148,7 +148,12 @@ func (s site) consoleOfOperator(t *testing.T, user string) string {
 // alarmingTag returns a tag that has an alarm as soon as its register is above 2000.
 func alarmingTag(name string, register int, priority v1alpha1.AlarmPriority) v1alpha1.Tag {
 	tag := readOnlyTag(name, "pump", fmt.Sprintf("holding:%d", register))
-	tag.Alarm = &v1alpha1.TagAlarm{High: ptr.To(2000.0), Delay: &metav1.Duration{}, Priority: priority, Instruction: "Open the cooling valve."}
+	tag.Alarm = &v1alpha1.TagAlarm{
+		High:        ptr.To(2000.0),
+		Delay:       &metav1.Duration{},
+		Priority:    priority,
+		Instruction: "Open the cooling valve.",
+	}
 	return tag
 }
 

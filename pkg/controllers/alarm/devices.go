@@ -110,9 +110,7 @@ func (s *survey) addConnection(unit *v1alpha1.Unit, c *runtimeapi.ModuleConnecti
 		fmt.Sprintf("The runtime of %s reports: %s", unit.Name, cmp.Or(c.ProblemMessage, c.Reason, "no values")))
 	f.wait = verdictTime
 	f.causes = nodeOf(module)
-	if lost {
-		f.group = lineOf(module, c.Reason)
-	}
+	f.group = lineOf(module, c.Reason)
 	if c.Via != "" {
 		f.causes = append(f.causes, probeOf(module))
 		if module.Status.State == v1alpha1.ModuleUnknown {

@@ -36,7 +36,7 @@ func (s *survey) addMachine(machine *talos.TalosMachine) {
 	status := &machine.Status
 	raise := func(reason, summary string, f finding) {
 		f.priority = v1alpha1.AlarmMedium
-		f.summary = summarize(machine.Name, summary)
+		f.summary = summarize(cmp.Or(status.NodeName, machine.Spec.Identity.Serial, machine.Name), summary)
 		s.raise(sourceOf(isa18.KindTalosMachine, machine.Name, reason), f)
 	}
 	if status.Phase == talos.MachineFailed && !machine.AwaitsApproval() {

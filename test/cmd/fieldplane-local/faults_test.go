@@ -22,6 +22,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	typed "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/harness"
 	"github.com/fieldplane/fieldplane/test/plant/talosnode"
 )
 
@@ -29,10 +30,12 @@ const (
 	faultsDocument = "docs/reference/faults.md"
 	// faultTime outlasts the watchdogs of the devices, and repairTime the delays of alarms.
 	faultTime, repairTime = 30 * time.Second, 15 * time.Second
+	// machineTime outlasts the interval in which the server looks at a machine, its timeout, and the delay of the alarm.
+	machineTime = 55 * time.Second
 )
 
-// trial is a fault and its repair, as arguments of plant. Before is a command for the Unit at rest.
-type trial struct{ before, fault, repair string }
+// trial is a fault and its repair, as arguments of plant.
+type trial struct{ fault, repair string }
 
 // line is a part of the demo that has one fault at a time. objects are the names that its Alarms have in spec.name.
 type line struct {
@@ -62,7 +65,7 @@ func lines() []line {
 	half := len(talosnode.Faults()) / 2
 	return []line{
 		{"mixing", []string{"mixing", "mixer", "tank", "pump", "valve"}, append(ofDevice("gateway", "exception"),
-			action("tank", "overfill", "drain"), trial{before: "plant do tank prefill", fault: "list", repair: "do tank drain"})},
+			action("tank", "overfill", "drain"), action("tank", "prefill", "drain"))},
 		{"cooling", []string{"cooling", "fan"}, append(ofDevice("fan", "exception"), trial{fault: "do fan overload", repair: "list"})},
 		{"packing", []string{"packing", "packer"}, append(ofDevice("packer"),
 			action("packer", "hold", "unhold"), action("packer", "halt", "run"), action("packer", "fault", "run"),
@@ -98,9 +101,6 @@ func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
 		running.Go(func() {
 			for _, one := range l.trials {
 				name, _, _ := strings.Cut(one.fault, ";")
-				if one.before != "" {
-					name = strings.TrimPrefix(one.before, "plant ")
-				}
 				t.Run(name, func(t *testing.T) {
 					byFault, byRepair := l.try(t, demo, client, one)
 					rows[i] += fmt.Sprintf("| `%s` | %s | %s |\n", name, describe(byFault), describe(byRepair))
@@ -124,7 +124,7 @@ func TestOneFaultRaisesAtMostThreeAlarms(t *testing.T) {
 // try starts the Unit of a line, and returns the occurrences of Alarms that begin with the fault, and with its repair.
 func (l line) try(t *testing.T, demo localPaths, client typed.PhysicalV1alpha1Interface, one trial) (byFault, byRepair []string) {
 	if l.unit != "" {
-		shell(t, demo, fmt.Sprintf("kubectl fieldplane stop %s -n site-a || true\n%s", l.unit, one.before))
+		shell(t, demo, "kubectl fieldplane -n site-a stop "+l.unit+" || true")
 		ctx, cancel := context.WithTimeout(t.Context(), 2*unitsLimit)
 		defer cancel()
 		require.NoError(t, startUnit(ctx, client.Units(exampleNamespace), l.unit))
@@ -148,6 +148,12 @@ func (l line) try(t *testing.T, demo localPaths, client typed.PhysicalV1alpha1In
 		return slices.Sorted(slices.Values(raised))
 	}
 	observe("list", time.Second)
+	if l.unit == "" {
+		defer harness.Within(machineTime).For(t, "the alarms of the machine end", func() bool {
+			return !slices.ContainsFunc(list(), func(a v1alpha1.Alarm) bool { return a.Active() })
+		})
+		return observe(one.fault, machineTime), observe(one.repair, time.Second)
+	}
 	return observe(one.fault, faultTime), observe(one.repair, repairTime)
 }
 

@@ -196,7 +196,7 @@ func (l *List) announce() bool {
 func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 	unreadable := map[string]bool{}
 	for _, m := range l.options.Connections() {
-		unreadable[m.Name] = m.Problem == runtimeapi.DeviceWithoutValues || m.Problem == runtimeapi.DeviceUnreadable
+		unreadable[m.Name] = m.Problem == runtimeapi.DeviceWithoutValues || m.Problem.Holds()
 	}
 	all := l.options.LostValues()
 	for i, a := range all {

@@ -152,6 +152,22 @@ func TestOnlyFailuresThatBeginTogetherAreGrouped(t *testing.T) {
 }
 
 // Req: R-07
+func TestUnusableDevicesOfAGatewayAreOneProblem(t *testing.T) {
+	for _, problem := range []runtimeapi.DeviceProblem{runtimeapi.DeviceUnreadable, runtimeapi.DeviceHalted} {
+		inPlant(t, func(t *testing.T, p *plant) {
+			p.addModule("a", "gateway", "")
+			p.addModule("b", "gateway", "")
+			p.addUnit(site, "mixing", "a", "b")
+			p.wait(startTime)
+			p.connect("mixing", runtimeapi.ModuleConnection{Name: "a", Connected: true, Problem: problem})
+			p.connect("mixing", runtimeapi.ModuleConnection{Name: "b", Connected: true, Problem: problem})
+			p.wait(time.Minute)
+			assert.Equal(t, []string{"a.not-online"}, p.names(), problem)
+		})
+	}
+}
+
+// Req: R-07
 func TestHeldRecursOnlyForRealTrips(t *testing.T) {
 	inPlant(t, func(t *testing.T, p *plant) {
 		trip := func(name, blindTag string) {

@@ -101,9 +101,29 @@ func changesAreRecorded(a audit, report finding) {
 	}
 }
 
+// changesOf returns the records of a signal. After a gap, only the server can hand an alarm to the next runtime. Otherwise the old
+// occurrence ends when the new one begins, and those two records are no change.
+func (a audit) changesOf(s signal) []v1alpha1.JournalRecord {
+	all := a.selected(s.kind, s.subject, s.actions[true], s.actions[false])
+	replaced := map[time.Time]bool{}
+	for _, began := range a.selected(v1alpha1.RecordAlarm, s.subject, v1alpha1.ActionBegan) {
+		for _, ended := range all {
+			occurrence := history.Span{From: began.OccurredAt.Time, To: ended.OccurredAt.Time}
+			succeeds := func(r v1alpha1.JournalRecord) bool {
+				return r.Action == v1alpha1.ActionBegan && r.CorrelationID != began.CorrelationID && r.OccurredAt.Equal(&ended.OccurredAt)
+			}
+			isItsEnd := ended.Action == v1alpha1.ActionEnded && ended.CorrelationID == began.CorrelationID
+			if isItsEnd && slices.ContainsFunc(all, succeeds) && a.inGap(occurrence) {
+				replaced[occurrence.To] = a.disturbed(occurrence, history.Server)
+			}
+		}
+	}
+	return slices.DeleteFunc(all, func(r v1alpha1.JournalRecord) bool { return replaced[r.OccurredAt.Time] })
+}
+
 func recordsNeedChanges(a audit, report finding) {
 	for _, s := range a.signals() {
-		for _, r := range a.selected(s.kind, s.subject, s.actions[true], s.actions[false]) {
+		for _, r := range a.changesOf(s) {
 			at := r.OccurredAt.Time
 			abnormal := r.Action == s.actions[true]
 			span := history.Span{From: at.Add(-s.tolerance()), To: at.Add(s.delays[abnormal] + s.tolerance())}
@@ -150,7 +170,7 @@ func recordsComeOnce(a audit, report finding) {
 		seen[key] = true
 	}
 	for _, s := range a.signals() {
-		records := a.selected(s.kind, s.subject, s.actions[true], s.actions[false])
+		records := a.changesOf(s)
 		for n := 1; n < len(records); n++ {
 			between := history.Span{From: records[n-1].OccurredAt.Time, To: records[n].OccurredAt.Time}
 			// The record between the two may be in a gap. After a gap, only the server can hand an alarm to the next runtime.

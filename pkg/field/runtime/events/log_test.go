@@ -106,12 +106,11 @@ func TestChatterIsCounted(t *testing.T) {
 		l, stop := start(filepath.Join(t.TempDir(), "events"), "boot")
 		defer stop()
 		drain(l)
-		for range 3000 {
+		// The chatter ends in the middle of a minute.
+		for range 2700 {
 			l.Add(runtimeapi.Event{Type: v1alpha1.RecordInterlock, Action: v1alpha1.ActionTripped, Subject: "door"})
 			time.Sleep(100 * time.Millisecond)
 		}
-		l.Add(runtimeapi.Event{Type: v1alpha1.RecordInterlock, Action: v1alpha1.ActionTripped, Subject: "door"})
-		time.Sleep(time.Second)
 		all := drain(l)
 		assert.Empty(t, l.State(), "it still counts")
 		l.Observe(false, false, "")
@@ -120,7 +119,7 @@ func TestChatterIsCounted(t *testing.T) {
 		for _, e := range all[:len(all)-1] {
 			total += int(max(e.Count, 1))
 		}
-		assert.Equal(t, 3001, total)
+		assert.Equal(t, 2700, total)
 		assert.LessOrEqual(t, len(all), maxRepeats+7)
 		assert.False(t, l.Add(runtimeapi.Event{}), "after it has stepped down")
 	})

@@ -111,7 +111,7 @@ func (b *NamespaceBudget) Validate(_ context.Context, a admission.Attributes, _ 
 	return nil
 }
 
-// Problems returns the budgets of which nine tenths are used. The margin keeps an alarm from chattering at the limit.
+// Problems returns an alarm for each budget that is more than 90 % used. An alarm at the limit itself would chatter.
 func (b *NamespaceBudget) Problems() []isa18.Problem {
 	free := b.free()
 	b.mu.Lock()

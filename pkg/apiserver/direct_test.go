@@ -11,10 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/endpoints/request"
+	"k8s.io/apiserver/pkg/registry/generic"
 	"k8s.io/apiserver/pkg/registry/rest"
 	genericoptions "k8s.io/apiserver/pkg/server/options"
 	"k8s.io/apiserver/pkg/storage/storagebackend"
@@ -48,16 +50,23 @@ type directFixture struct {
 	events watch.Interface
 }
 
-func newDirectFixture(t testing.TB) directFixture {
+// startStore starts an etcd, and returns the options for its stores and its endpoint.
+func startStore(t testing.TB, scheme *runtime.Scheme) (options generic.RESTOptionsGetter, endpoint string) {
 	t.Helper()
 	server, err := etcd.Start(t.Context(), etcd.Options{DataDir: filepath.Join(t.TempDir(), "store")})
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, server.Close(context.Background())) })
 	config := storagebackend.NewDefaultConfig(EtcdPrefix, nil)
 	config.Transport.ServerList = []string{server.Endpoint()}
-	scheme := NewScheme()
 	factory := NewStorageFactory(*config, StorageMediaType, scheme, serializer.NewCodecFactory(scheme))
-	stores := object.NewGroup(scheme, genericoptions.NewEtcdOptions(config).CreateRESTOptionsGetter(factory, nil), clock.RealClock{})
+	return genericoptions.NewEtcdOptions(config).CreateRESTOptionsGetter(factory, nil), server.Endpoint()
+}
+
+func newDirectFixture(t testing.TB) directFixture {
+	t.Helper()
+	scheme := NewScheme()
+	options, _ := startStore(t, scheme)
+	stores := object.NewGroup(scheme, options, clock.RealClock{})
 	require.NoError(t, physicalregistry.InstallUnits(stores, physicalregistry.Plant{}, nil, nil))
 	client := &directClient{Interface: fake.NewSimpleClientset(), stores: stores, admission: refuseAborted{}}
 	f := directFixture{units: client.PhysicalV1alpha1().Units("site"), store: stores.Served["units"].(rest.StandardStorage)}
@@ -70,7 +79,7 @@ func newDirectFixture(t testing.TB) directFixture {
 		ManagedFields: []metav1.ManagedFieldsEntry{{Manager: "alice", Operation: metav1.ManagedFieldsOperationApply}},
 	}}
 	scheme.Default(created)
-	_, err = f.store.Create(ctx, created, nil, &metav1.CreateOptions{})
+	_, err := f.store.Create(ctx, created, nil, &metav1.CreateOptions{})
 	require.NoError(t, err)
 	// The store refuses watches until its cache is filled.
 	require.Eventually(t, func() bool {

@@ -3,7 +3,6 @@ package apiserver
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -13,12 +12,9 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/endpoints/request"
 	"k8s.io/apiserver/pkg/registry/rest"
-	genericoptions "k8s.io/apiserver/pkg/server/options"
-	"k8s.io/apiserver/pkg/storage/storagebackend"
 	"k8s.io/utils/clock"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -32,20 +28,14 @@ import (
 // startReplicas returns the stores of two replicas that share an etcd with the running Unit site/mixer.
 func startReplicas(t *testing.T) (leader, other map[string]rest.Storage) {
 	t.Helper()
-	server, err := etcd.Start(t.Context(), etcd.Options{DataDir: filepath.Join(t.TempDir(), "store")})
-	require.NoError(t, err)
-	t.Cleanup(func() { assert.NoError(t, server.Close(context.Background())) })
-	config := storagebackend.NewDefaultConfig(EtcdPrefix, nil)
-	config.Transport.ServerList = []string{server.Endpoint()}
 	scheme := NewScheme()
-	factory := NewStorageFactory(*config, StorageMediaType, scheme, serializer.NewCodecFactory(scheme))
+	options, endpoint := startStore(t, scheme)
 	start := func() map[string]rest.Storage {
-		client, err := etcd.Endpoints{Servers: config.Transport.ServerList}.Dial()
+		client, err := etcd.Endpoints{Servers: []string{endpoint}}.Dial()
 		require.NoError(t, err)
 		order := precedence.New(client, "/reserved")
 		var running sync.WaitGroup
 		running.Go(func() { order.Run(client.Ctx()) })
-		options := genericoptions.NewEtcdOptions(config).CreateRESTOptionsGetter(factory, nil)
 		stores := object.NewGroup(scheme, precedence.Stores{RESTOptionsGetter: options, Order: order}, clock.RealClock{})
 		require.NoError(t, physicalregistry.InstallUnits(stores, physicalregistry.Plant{}, nil, recording.Logged{}))
 		t.Cleanup(func() {
@@ -59,7 +49,7 @@ func startReplicas(t *testing.T) (leader, other map[string]rest.Storage) {
 	mixer := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "mixer"}}
 	scheme.Default(mixer)
 	ctx := asUser(t.Context(), LoopbackUser)
-	_, err = leader["units"].(rest.Creater).Create(ctx, mixer, nil, &metav1.CreateOptions{})
+	_, err := leader["units"].(rest.Creater).Create(ctx, mixer, nil, &metav1.CreateOptions{})
 	require.NoError(t, err)
 	_, err = leader["units/status"].(*object.Subresource).ChangeStatus(ctx, "mixer", nil, func(obj runtime.Object) error {
 		obj.(*v1alpha1.Unit).Status.State = v1alpha1.UnitRunning

@@ -119,7 +119,7 @@ func (a *account) count(entry *waitingEntry) bool {
 		countInto(open.JournalRecord, entry.JournalRecord)
 		return true
 	}
-	// Each series slows down the others, so that many Units add no more records than a few.
+	// The interval grows with the number of series. So the total rate has a limit, even with many Units.
 	interval := countTime + time.Duration(max(len(a.singlesUntil)-1, 0))*time.Second
 	if time.Until(a.singlesUntil[key]) <= (singleRecords-1)*countTime {
 		a.singlesUntil[key] = times.Later(a.singlesUntil[key], entry.added).Add(interval)

@@ -34,8 +34,10 @@ type interlock struct {
 
 // onset is when an interlock has tripped at the equipment.
 type onset struct {
-	// since is when its condition began. It tripped between earliest and latest: readings show no more.
-	since, earliest, latest time.Time
+	// since is when its condition began.
+	since time.Time
+	// The exact time of the trip is between two readings: earliest and latest.
+	earliest, latest time.Time
 }
 
 func newInterlock(name string, condition *v1alpha1.TagCondition, now time.Time) *interlock {

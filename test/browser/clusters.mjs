@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { picture, run, step } from './page.mjs'
 
 await run(async page => {
-  const cluster = page.getByLabel('Cluster')
+  const cluster = page.getByLabel('Cluster', { exact: true })
   const choose = async name => {
     await cluster.selectOption(name)
     await page.waitForURL(`**/?cluster=${name}*`)
@@ -12,9 +12,9 @@ await run(async page => {
   }
   await page.locator('.unit', { hasText: 'only-north' }).waitFor()
   // A site that has only devices is in the menu too.
-  await page.getByLabel('Site').locator('option', { hasText: 'devices-of-north' }).waitFor({ state: 'attached' })
+  await page.getByLabel('Site', { exact: true }).locator('option', { hasText: 'devices-of-north' }).waitFor({ state: 'attached' })
   await choose('south')
-  await page.getByLabel('Site').locator('option', { hasText: 'devices-of-south' }).waitFor({ state: 'attached' })
+  await page.getByLabel('Site', { exact: true }).locator('option', { hasText: 'devices-of-south' }).waitFor({ state: 'attached' })
   assert.equal(await page.locator('.unit', { hasText: 'only-north' }).count(), 0)
   await page.getByRole('link', { name: 'Devices' }).click()
   await page.getByRole('link', { name: 'pump' }).click()

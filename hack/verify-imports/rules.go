@@ -63,6 +63,7 @@ func rules() []rule {
 		{path: "pkg/pki/authority", imports: []string{"pkg/util/times"}, kubernetes: true},
 		{path: "pkg/field/effective", imports: append([]string{"pkg/field/wire/runtimeapi"}, types...), kubernetes: true},
 		{path: "pkg/field/sharedindex", imports: append([]string{"pkg/field/effective"}, clients...), kubernetes: true},
+		{path: "pkg/field/lint", imports: append([]string{"pkg/field/effective", "pkg/field/wire/runtimeapi"}, types...), kubernetes: true},
 		{path: "pkg/field/explain", imports: types, kubernetes: true},
 		{path: "pkg/field/skewtest", kubernetes: true},
 		{path: "pkg/field/configfile", imports: types, kubernetes: true},

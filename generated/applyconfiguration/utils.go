@@ -142,6 +142,8 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.TagSourceApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("TagWriteRecord"):
 		return &physicalv1alpha1.TagWriteRecordApplyConfiguration{}
+	case v1alpha1.SchemeGroupVersion.WithKind("TimedOverride"):
+		return &physicalv1alpha1.TimedOverrideApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("TrippedInterlock"):
 		return &physicalv1alpha1.TrippedInterlockApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Unit"):

@@ -81,6 +81,9 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.OPCUAConnection{}.OpenAPIModelName():             schema_fieldplane_apis_physical_v1alpha1_OPCUAConnection(ref),
 		v1alpha1.OutOfService{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_OutOfService(ref),
 		v1alpha1.OverriddenObject{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref),
+		v1alpha1.OverrideRequest{}.OpenAPIModelName():             schema_fieldplane_apis_physical_v1alpha1_OverrideRequest(ref),
+		v1alpha1.OverrideRequestSpec{}.OpenAPIModelName():         schema_fieldplane_apis_physical_v1alpha1_OverrideRequestSpec(ref),
+		v1alpha1.OverrideRequestStatus{}.OpenAPIModelName():       schema_fieldplane_apis_physical_v1alpha1_OverrideRequestStatus(ref),
 		v1alpha1.ParameterValue{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ParameterValue(ref),
 		v1alpha1.ProbePlacement{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_ProbePlacement(ref),
 		v1alpha1.ProbeSettings{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_ProbeSettings(ref),
@@ -104,6 +107,7 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.TagValue{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_TagValue(ref),
 		v1alpha1.TagWrite{}.OpenAPIModelName():                    schema_fieldplane_apis_physical_v1alpha1_TagWrite(ref),
 		v1alpha1.TagWriteRecord{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_TagWriteRecord(ref),
+		v1alpha1.TimedOverride{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_TimedOverride(ref),
 		v1alpha1.TrippedInterlock{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref),
 		v1alpha1.Unit{}.OpenAPIModelName():                        schema_fieldplane_apis_physical_v1alpha1_Unit(ref),
 		v1alpha1.UnitBlocker{}.OpenAPIModelName():                 schema_fieldplane_apis_physical_v1alpha1_UnitBlocker(ref),
@@ -2956,11 +2960,29 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref common.Referenc
 							Ref:         ref(v1alpha1.DeviceBaseline{}.OpenAPIModelName()),
 						},
 					},
+					"timedOverrides": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Set while the device is out of service. Users change it through iomodules/override. The server removes it when it has ended.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.TimedOverride{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.DeviceBaseline{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.ServerCertificate{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.DeviceBaseline{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.ServerCertificate{}.OpenAPIModelName(), v1alpha1.TimedOverride{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -3194,11 +3216,11 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "What the record is about.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Bypass\"` : an interlock was bypassed or a device was taken out of service, or that has ended.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a user got a certificate for a cluster.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause, or a failed stop has begun or ended.\n - `\"Interlock\"` : an interlock has tripped or cleared.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Run\"` : a run has begun or ended, or has got its parameters, its rules or its result.\n - `\"State\"` : a Unit has a new state.\n - `\"Step\"` : the runtime has executed a step of a sequence.\n - `\"Stop\"` : the runtime has written hold values, or has repeated a stop command.\n - `\"Write\"` : a user wrote a value to a tag.",
+							Description: "What the record is about.\n\nPossible enum values:\n - `\"Alarm\"` : an alarm has begun or ended, or a user has acknowledged or shelved it.\n - `\"Approval\"` : a machine was approved or rejected, or its approval was withdrawn.\n - `\"Backup\"` : a backup was taken or has failed, or the store was restored.\n - `\"Command\"` : a command to a Unit, and its outcome.\n - `\"Credential\"` : a user got a certificate for a cluster.\n - `\"Device\"` : an IOModule has a new state.\n - `\"Edit\"` : an object was created, changed or deleted.\n - `\"Export\"` : a user read the journal.\n - `\"Gap\"` : records between occurredAt and until may be missing.\n - `\"Hold\"` : a hold has a new cause, or a failed stop has begun or ended.\n - `\"Interlock\"` : an interlock has tripped or cleared.\n - `\"Machine\"` : a machine has a new phase, or its operation a new step.\n - `\"Override\"` : a timed override has begun or ended.\n - `\"Run\"` : a run has begun or ended, or has got its parameters, its rules or its result.\n - `\"State\"` : a Unit has a new state.\n - `\"Step\"` : the runtime has executed a step of a sequence.\n - `\"Stop\"` : the runtime has written hold values, or has repeated a stop command.\n - `\"Write\"` : a user wrote a value to a tag.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Alarm", "Approval", "Backup", "Bypass", "Command", "Credential", "Device", "Edit", "Export", "Gap", "Hold", "Interlock", "Machine", "Run", "State", "Step", "Stop", "Write"},
+							Enum:        []interface{}{"Alarm", "Approval", "Backup", "Command", "Credential", "Device", "Edit", "Export", "Gap", "Hold", "Interlock", "Machine", "Override", "Run", "State", "Step", "Stop", "Write"},
 						},
 					},
 					"action": {
@@ -3305,7 +3327,7 @@ func schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref common.Reference
 					},
 					"until": {
 						SchemaProps: spec.SchemaProps{
-							Description: "End of a time that began at occurredAt: that of a gap, a bypass, a shelf, repeats, or the life of a credential.",
+							Description: "End of a time that began at occurredAt: that of a gap, an override, a shelf, repeats, or the life of a credential.",
 							Ref:         ref(v1.MicroTime{}.OpenAPIModelName()),
 						},
 					},
@@ -4086,6 +4108,142 @@ func schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref common.Refere
 		},
 		Dependencies: []string{
 			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_OverrideRequest(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "OverrideRequest begins, replaces or ends a timed override. POST it to units/override or iomodules/override. To begin or replace one, you also need the verb override on units/command.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Object metadata. If you set a name, it must be the name of the Unit or IOModule.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"spec": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The override.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1alpha1.OverrideRequestSpec{}.OpenAPIModelName()),
+						},
+					},
+					"status": {
+						SchemaProps: spec.SchemaProps{
+							Description: "The result. The server sets it.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1alpha1.OverrideRequestStatus{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"spec"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.OverrideRequestSpec{}.OpenAPIModelName(), v1alpha1.OverrideRequestStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_OverrideRequestSpec(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "OverrideRequestSpec defines a timed override. Set either duration and reason, or end.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"type": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Bypass or Unlock for a Unit, OutOfService for an IOModule.\n\nPossible enum values:\n - `\"Bypass\"` : an interlock of a Unit holds nothing. The subject is the interlock. The bypass ends if the interlock is changed.\n - `\"OutOfService\"` : the failure of an IOModule holds no Unit, and Units start without it. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Bypass", "OutOfService", "Unlock"},
+						},
+					},
+					"subject": {
+						SchemaProps: spec.SchemaProps{
+							Description: "For Bypass, the interlock. For Unlock, the user who may edit, such as the account of a GitOps tool. That is the caller by default.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"duration": {
+						SchemaProps: spec.SchemaProps{
+							Description: "How long it lasts, from now, 1s to 168h.",
+							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Why it is needed, at most 1024 characters. All users who can read the object see it.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"end": {
+						SchemaProps: spec.SchemaProps{
+							Description: "End it now. An Unlock without a subject ends all unlocks of the Unit.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"type"},
+			},
+		},
+		Dependencies: []string{
+			v1.Duration{}.OpenAPIModelName()},
+	}
+}
+
+func schema_fieldplane_apis_physical_v1alpha1_OverrideRequestStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "OverrideRequestStatus is the result of an OverrideRequest.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"timedOverrides": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "The override that has begun, or those that have ended. Empty if there was none to end.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.TimedOverride{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.TimedOverride{}.OpenAPIModelName()},
 	}
 }
 
@@ -5531,6 +5689,66 @@ func schema_fieldplane_apis_physical_v1alpha1_TagWriteRecord(ref common.Referenc
 	}
 }
 
+func schema_fieldplane_apis_physical_v1alpha1_TimedOverride(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "TimedOverride takes a protection out of effect for a limited time. It is not in the spec, so no apply sets, keeps or ends it. It also ends if the store is restored.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"type": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Bypass, Unlock or OutOfService.\n\nPossible enum values:\n - `\"Bypass\"` : an interlock of a Unit holds nothing. The subject is the interlock. The bypass ends if the interlock is changed.\n - `\"OutOfService\"` : the failure of an IOModule holds no Unit, and Units start without it. It has no subject.\n - `\"Unlock\"` : a user may make guarded edits of a Unit and its parts in every state. The subject is that user.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Bypass", "OutOfService", "Unlock"},
+						},
+					},
+					"subject": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Interlock that is bypassed, or user who may edit.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"actor": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Authenticated user who requested it.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Reason that this user gave.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"startedAt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When the server stored it.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"until": {
+						SchemaProps: spec.SchemaProps{
+							Description: "When it ends, unless a user ends it earlier.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+				},
+				Required: []string{"type", "actor", "reason", "startedAt", "until"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_fieldplane_apis_physical_v1alpha1_TrippedInterlock(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -6797,11 +7015,29 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitStatus(ref common.ReferenceCal
 							Ref:         ref(v1alpha1.FailedStop{}.OpenAPIModelName()),
 						},
 					},
+					"timedOverrides": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "Bypasses of interlocks, and at most 16 unlocks. Users change them through units/override. The server removes those that have ended.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.TimedOverride{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.FailedStop{}.OpenAPIModelName(), v1alpha1.OverriddenObject{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1alpha1.UnitRun{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.FailedStop{}.OpenAPIModelName(), v1alpha1.OverriddenObject{}.OpenAPIModelName(), v1alpha1.SequenceStatus{}.OpenAPIModelName(), v1alpha1.TagWriteRecord{}.OpenAPIModelName(), v1alpha1.TimedOverride{}.OpenAPIModelName(), v1alpha1.TrippedInterlock{}.OpenAPIModelName(), v1alpha1.UnitBlocker{}.OpenAPIModelName(), v1alpha1.UnitCommandRecord{}.OpenAPIModelName(), v1alpha1.UnitHold{}.OpenAPIModelName(), v1alpha1.UnitRun{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 

@@ -83,7 +83,7 @@ func recordChange(record *physical.JournalRecord) string {
 		return "Write " + cmp.Or(changes, record.Subject)
 	case physical.RecordEdit:
 		return join(": ", join(" ", cmp.Or(recordObject(record), "Unit"), verb), changes)
-	case physical.RecordBypass:
+	case physical.RecordOverride:
 		return recordBypass(record)
 	case physical.RecordExport:
 		return "Read the journal"

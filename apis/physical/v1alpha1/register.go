@@ -39,6 +39,7 @@ func addKnownTypes(scheme *runtime.Scheme) error {
 		&DeviceProfile{}, &DeviceProfileList{},
 		&DeviceScan{}, &DeviceScanList{},
 		&Alarm{}, &AlarmList{}, &AlarmAcknowledgeRequest{}, &AlarmShelveRequest{},
+		&OverrideRequest{},
 		&JournalRecord{}, &JournalRecordList{},
 		&IOModuleChannels{}, &ChannelListOptions{},
 		&UnitCommand{}, &UnitTags{}, &TagListOptions{},

@@ -5,6 +5,7 @@ import (
 )
 
 // +genclient
+// +genclient:method=Override,verb=create,subresource=override,input=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.OverrideRequest,result=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.OverrideRequest
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +k8s:supportsSubresource="/status"
 
@@ -764,6 +765,12 @@ type IOModuleStatus struct {
 	// +optional
 	// +k8s:optional
 	Baseline *DeviceBaseline `json:"baseline,omitempty" protobuf:"bytes,13,opt,name=baseline"`
+	// Set while the device is out of service. Users change it through iomodules/override. The server removes it when it has ended.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=1
+	TimedOverrides []TimedOverride `json:"timedOverrides,omitempty" protobuf:"bytes,14,rep,name=timedOverrides"`
 }
 
 // DeviceBaseline is what a device reported first. Later reports are compared with it.

@@ -77,7 +77,7 @@ type JournalRecord struct {
 	// +optional
 	// +k8s:optional
 	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,17,opt,name=priority,casttype=AlarmPriority"`
-	// End of a time that began at occurredAt: that of a gap, a bypass, a shelf, repeats, or the life of a credential.
+	// End of a time that began at occurredAt: that of a gap, an override, a shelf, repeats, or the life of a credential.
 	// +optional
 	// +k8s:optional
 	Until *metav1.MicroTime `json:"until,omitempty" protobuf:"bytes,18,opt,name=until"`
@@ -123,8 +123,8 @@ const (
 	RecordWrite RecordType = "Write"
 	// RecordEdit: an object was created, changed or deleted.
 	RecordEdit RecordType = "Edit"
-	// RecordBypass: an interlock was bypassed or a device was taken out of service, or that has ended.
-	RecordBypass RecordType = "Bypass"
+	// RecordOverride: a timed override has begun or ended.
+	RecordOverride RecordType = "Override"
 	// RecordDevice: an IOModule has a new state.
 	RecordDevice RecordType = "Device"
 	// RecordAlarm: an alarm has begun or ended, or a user has acknowledged or shelved it.

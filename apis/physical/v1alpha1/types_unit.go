@@ -9,6 +9,7 @@ import (
 // +genclient:method=Command,verb=create,subresource=command,input=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.UnitCommand,result=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.UnitCommand
 // +genclient:method=GetTags,verb=get,subresource=tags,result=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.UnitTags
 // +genclient:method=WriteTags,verb=update,subresource=tags,input=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.UnitTags,result=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.UnitTags
+// +genclient:method=Override,verb=create,subresource=override,input=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.OverrideRequest,result=github.com/fieldplane/fieldplane/apis/physical/v1alpha1.OverrideRequest
 // +k8s:deepcopy-gen:interfaces=k8s.io/apimachinery/pkg/runtime.Object
 // +k8s:supportsSubresource="/status"
 
@@ -282,6 +283,12 @@ type UnitStatus struct {
 	// +optional
 	// +k8s:optional
 	FailedStop *FailedStop `json:"failedStop,omitempty" protobuf:"bytes,21,opt,name=failedStop"`
+	// Bypasses of interlocks, and at most 16 unlocks. Users change them through units/override. The server removes those that have ended.
+	// +optional
+	// +listType=atomic
+	// +k8s:optional
+	// +k8s:maxItems=80
+	TimedOverrides []TimedOverride `json:"timedOverrides,omitempty" protobuf:"bytes,22,rep,name=timedOverrides"`
 }
 
 // UnitRun is one run of a Unit, such as a batch. Its records in the journal have its id.

@@ -316,6 +316,21 @@ func (in OverriddenObject) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in OverrideRequest) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OverrideRequest"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in OverrideRequestSpec) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OverrideRequestSpec"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in OverrideRequestStatus) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OverrideRequestStatus"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ParameterValue) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ParameterValue"
 }
@@ -428,6 +443,11 @@ func (in TagWrite) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in TagWriteRecord) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TagWriteRecord"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in TimedOverride) OpenAPIModelName() string {
+	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.TimedOverride"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

@@ -73,7 +73,7 @@ func recordTypes() []string {
 	for _, recordType := range []v1alpha1.RecordType{
 		v1alpha1.RecordCommand, v1alpha1.RecordState, v1alpha1.RecordHold, v1alpha1.RecordRun, v1alpha1.RecordWrite, v1alpha1.RecordEdit,
 		v1alpha1.RecordInterlock, v1alpha1.RecordStep, v1alpha1.RecordStop,
-		v1alpha1.RecordBypass, v1alpha1.RecordDevice, v1alpha1.RecordAlarm, v1alpha1.RecordApproval, v1alpha1.RecordCredential,
+		v1alpha1.RecordOverride, v1alpha1.RecordDevice, v1alpha1.RecordAlarm, v1alpha1.RecordApproval, v1alpha1.RecordCredential,
 		v1alpha1.RecordMachine, v1alpha1.RecordBackup, v1alpha1.RecordExport, v1alpha1.RecordGap,
 	} {
 		names = append(names, string(recordType))

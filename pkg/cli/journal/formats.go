@@ -166,7 +166,7 @@ func Tone(record *v1alpha1.JournalRecord) terminal.Tone {
 	case record.Type == v1alpha1.RecordGap, record.Type == v1alpha1.RecordHold, alarmBegan && record.Priority == v1alpha1.AlarmHigh:
 		return terminal.Alarm
 	case alarmBegan, failed, record.Override, record.Action == v1alpha1.ActionTripped,
-		record.Type == v1alpha1.RecordBypass && record.Action == v1alpha1.ActionBegan:
+		record.Type == v1alpha1.RecordOverride && record.Action == v1alpha1.ActionBegan:
 		return terminal.Warning
 	default:
 		return terminal.Plain

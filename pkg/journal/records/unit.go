@@ -218,7 +218,7 @@ func bypassOf(unit *physical.Unit, name string) *physical.InterlockBypass {
 
 // bypass returns the record of a changed bypass, if any.
 func (c Change) bypass(subject string, old, updated *physical.InterlockBypass) []*record {
-	r := &record{Type: physical.RecordBypass, Subject: subject, Actor: c.Actor}
+	r := &record{Type: physical.RecordOverride, Subject: subject, Actor: c.Actor}
 	wasActive := old != nil && c.Time.Before(old.Until.Time)
 	isActive := updated != nil && c.Time.Before(updated.Until.Time)
 	switch {
@@ -249,7 +249,7 @@ func (c Change) expiry(subject string, bypass *physical.InterlockBypass, shown *
 	if bypass == nil || shown == nil || c.Time.Before(bypass.Until.Time) || !shown.LastTransitionTime.Before(&bypass.Until) {
 		return nil
 	}
-	r := &record{Type: physical.RecordBypass, Action: physical.ActionEnded, Subject: subject, OccurredAt: *until(bypass.Until)}
+	r := &record{Type: physical.RecordOverride, Action: physical.ActionEnded, Subject: subject, OccurredAt: *until(bypass.Until)}
 	r.UID = types.UID(fmt.Sprintf("%s/%s/%d", c.Old.GetUID(), subject, bypass.Until.Unix()))
 	return []*record{r}
 }

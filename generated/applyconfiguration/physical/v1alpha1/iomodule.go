@@ -73,6 +73,12 @@ func ExtractIOModule(iOModule *physicalv1alpha1.IOModule, fieldManager string) (
 	return ExtractIOModuleFrom(iOModule, fieldManager, "")
 }
 
+// ExtractIOModuleOverride extracts the applied configuration owned by fieldManager from
+// iOModule for the override subresource.
+func ExtractIOModuleOverride(iOModule *physicalv1alpha1.IOModule, fieldManager string) (*IOModuleApplyConfiguration, error) {
+	return ExtractIOModuleFrom(iOModule, fieldManager, "override")
+}
+
 // ExtractIOModuleStatus extracts the applied configuration owned by fieldManager from
 // iOModule for the status subresource.
 func ExtractIOModuleStatus(iOModule *physicalv1alpha1.IOModule, fieldManager string) (*IOModuleApplyConfiguration, error) {

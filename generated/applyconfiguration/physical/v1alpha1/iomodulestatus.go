@@ -42,6 +42,8 @@ type IOModuleStatusApplyConfiguration struct {
 	ServerCertificate *ServerCertificateApplyConfiguration `json:"serverCertificate,omitempty"`
 	// What the device reported first. It is reset when the IOModule names another device.
 	Baseline *DeviceBaselineApplyConfiguration `json:"baseline,omitempty"`
+	// Set while the device is out of service. Users change it through iomodules/override. The server removes it when it has ended.
+	TimedOverrides []TimedOverrideApplyConfiguration `json:"timedOverrides,omitempty"`
 }
 
 // IOModuleStatusApplyConfiguration constructs a declarative configuration of the IOModuleStatus type for use with
@@ -156,5 +158,18 @@ func (b *IOModuleStatusApplyConfiguration) WithServerCertificate(value *ServerCe
 // If called multiple times, the Baseline field is set to the value of the last call.
 func (b *IOModuleStatusApplyConfiguration) WithBaseline(value *DeviceBaselineApplyConfiguration) *IOModuleStatusApplyConfiguration {
 	b.Baseline = value
+	return b
+}
+
+// WithTimedOverrides adds the given value to the TimedOverrides field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the TimedOverrides field.
+func (b *IOModuleStatusApplyConfiguration) WithTimedOverrides(values ...*TimedOverrideApplyConfiguration) *IOModuleStatusApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithTimedOverrides")
+		}
+		b.TimedOverrides = append(b.TimedOverrides, *values[i])
+	}
 	return b
 }

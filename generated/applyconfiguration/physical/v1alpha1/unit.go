@@ -78,6 +78,12 @@ func ExtractUnitCommand(unit *physicalv1alpha1.Unit, fieldManager string) (*Unit
 	return ExtractUnitFrom(unit, fieldManager, "command")
 }
 
+// ExtractUnitOverride extracts the applied configuration owned by fieldManager from
+// unit for the override subresource.
+func ExtractUnitOverride(unit *physicalv1alpha1.Unit, fieldManager string) (*UnitApplyConfiguration, error) {
+	return ExtractUnitFrom(unit, fieldManager, "override")
+}
+
 // ExtractUnitStatus extracts the applied configuration owned by fieldManager from
 // unit for the status subresource.
 func ExtractUnitStatus(unit *physicalv1alpha1.Unit, fieldManager string) (*UnitApplyConfiguration, error) {

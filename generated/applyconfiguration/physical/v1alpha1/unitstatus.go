@@ -56,6 +56,8 @@ type UnitStatusApplyConfiguration struct {
 	Run *UnitRunApplyConfiguration `json:"run,omitempty"`
 	// Set from when the equipment has failed to stop until CLEAR, and then until it has been safe for safeWithin.
 	FailedStop *FailedStopApplyConfiguration `json:"failedStop,omitempty"`
+	// Bypasses of interlocks, and at most 16 unlocks. Users change them through units/override. The server removes those that have ended.
+	TimedOverrides []TimedOverrideApplyConfiguration `json:"timedOverrides,omitempty"`
 }
 
 // UnitStatusApplyConfiguration constructs a declarative configuration of the UnitStatus type for use with
@@ -243,5 +245,18 @@ func (b *UnitStatusApplyConfiguration) WithRun(value *UnitRunApplyConfiguration)
 // If called multiple times, the FailedStop field is set to the value of the last call.
 func (b *UnitStatusApplyConfiguration) WithFailedStop(value *FailedStopApplyConfiguration) *UnitStatusApplyConfiguration {
 	b.FailedStop = value
+	return b
+}
+
+// WithTimedOverrides adds the given value to the TimedOverrides field in the declarative configuration
+// and returns the receiver, so that objects can be build by chaining "With" function invocations.
+// If called multiple times, values provided by each call will be appended to the TimedOverrides field.
+func (b *UnitStatusApplyConfiguration) WithTimedOverrides(values ...*TimedOverrideApplyConfiguration) *UnitStatusApplyConfiguration {
+	for i := range values {
+		if values[i] == nil {
+			panic("nil value passed to WithTimedOverrides")
+		}
+		b.TimedOverrides = append(b.TimedOverrides, *values[i])
+	}
 	return b
 }

@@ -35,6 +35,8 @@ type IOModuleInterface interface {
 	Apply(ctx context.Context, iOModule *applyconfigurationphysicalv1alpha1.IOModuleApplyConfiguration, opts v1.ApplyOptions) (result *physicalv1alpha1.IOModule, err error)
 	// Add a +genclient:noStatus comment above the type to avoid generating ApplyStatus().
 	ApplyStatus(ctx context.Context, iOModule *applyconfigurationphysicalv1alpha1.IOModuleApplyConfiguration, opts v1.ApplyOptions) (result *physicalv1alpha1.IOModule, err error)
+	Override(ctx context.Context, iOModuleName string, overrideRequest *physicalv1alpha1.OverrideRequest, opts v1.CreateOptions) (*physicalv1alpha1.OverrideRequest, error)
+
 	IOModuleExpansion
 }
 
@@ -56,4 +58,20 @@ func newIOModules(c *PhysicalV1alpha1Client, namespace string) *iOModules {
 			gentype.PrefersProtobuf[*physicalv1alpha1.IOModule](),
 		),
 	}
+}
+
+// Override takes the representation of a overrideRequest and creates it.  Returns the server's representation of the overrideRequest, and an error, if there is any.
+func (c *iOModules) Override(ctx context.Context, iOModuleName string, overrideRequest *physicalv1alpha1.OverrideRequest, opts v1.CreateOptions) (result *physicalv1alpha1.OverrideRequest, err error) {
+	result = &physicalv1alpha1.OverrideRequest{}
+	err = c.GetClient().Post().
+		UseProtobufAsDefault().
+		Namespace(c.GetNamespace()).
+		Resource("iomodules").
+		Name(iOModuleName).
+		SubResource("override").
+		VersionedParams(&opts, scheme.ParameterCodec).
+		Body(overrideRequest).
+		Do(ctx).
+		Into(result)
+	return
 }

@@ -38,6 +38,7 @@ type UnitInterface interface {
 	Command(ctx context.Context, unitName string, unitCommand *physicalv1alpha1.UnitCommand, opts v1.CreateOptions) (*physicalv1alpha1.UnitCommand, error)
 	GetTags(ctx context.Context, unitName string, options v1.GetOptions) (*physicalv1alpha1.UnitTags, error)
 	WriteTags(ctx context.Context, unitName string, unitTags *physicalv1alpha1.UnitTags, opts v1.UpdateOptions) (*physicalv1alpha1.UnitTags, error)
+	Override(ctx context.Context, unitName string, overrideRequest *physicalv1alpha1.OverrideRequest, opts v1.CreateOptions) (*physicalv1alpha1.OverrideRequest, error)
 
 	UnitExpansion
 }
@@ -104,6 +105,22 @@ func (c *units) WriteTags(ctx context.Context, unitName string, unitTags *physic
 		SubResource("tags").
 		VersionedParams(&opts, scheme.ParameterCodec).
 		Body(unitTags).
+		Do(ctx).
+		Into(result)
+	return
+}
+
+// Override takes the representation of a overrideRequest and creates it.  Returns the server's representation of the overrideRequest, and an error, if there is any.
+func (c *units) Override(ctx context.Context, unitName string, overrideRequest *physicalv1alpha1.OverrideRequest, opts v1.CreateOptions) (result *physicalv1alpha1.OverrideRequest, err error) {
+	result = &physicalv1alpha1.OverrideRequest{}
+	err = c.GetClient().Post().
+		UseProtobufAsDefault().
+		Namespace(c.GetNamespace()).
+		Resource("units").
+		Name(unitName).
+		SubResource("override").
+		VersionedParams(&opts, scheme.ParameterCodec).
+		Body(overrideRequest).
 		Do(ctx).
 		Into(result)
 	return

@@ -3,10 +3,14 @@
 package fake
 
 import (
+	context "context"
+
 	v1alpha1 "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	physicalv1alpha1 "github.com/fieldplane/fieldplane/generated/applyconfiguration/physical/v1alpha1"
 	typedphysicalv1alpha1 "github.com/fieldplane/fieldplane/generated/clientset/versioned/typed/physical/v1alpha1"
+	v1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	gentype "k8s.io/client-go/gentype"
+	testing "k8s.io/client-go/testing"
 )
 
 // fakeIOModules implements IOModuleInterface
@@ -32,4 +36,16 @@ func newFakeIOModules(fake *FakePhysicalV1alpha1, namespace string) typedphysica
 		),
 		fake,
 	}
+}
+
+// Override takes the representation of a overrideRequest and creates it.  Returns the server's representation of the overrideRequest, and an error, if there is any.
+func (c *fakeIOModules) Override(ctx context.Context, iOModuleName string, overrideRequest *v1alpha1.OverrideRequest, opts v1.CreateOptions) (result *v1alpha1.OverrideRequest, err error) {
+	emptyResult := &v1alpha1.OverrideRequest{}
+	obj, err := c.Fake.
+		Invokes(testing.NewCreateSubresourceActionWithOptions(c.Resource(), iOModuleName, "override", c.Namespace(), overrideRequest, opts), emptyResult)
+
+	if obj == nil {
+		return emptyResult, err
+	}
+	return obj.(*v1alpha1.OverrideRequest), err
 }

@@ -71,3 +71,15 @@ func (c *fakeUnits) WriteTags(ctx context.Context, unitName string, unitTags *v1
 	}
 	return obj.(*v1alpha1.UnitTags), err
 }
+
+// Override takes the representation of a overrideRequest and creates it.  Returns the server's representation of the overrideRequest, and an error, if there is any.
+func (c *fakeUnits) Override(ctx context.Context, unitName string, overrideRequest *v1alpha1.OverrideRequest, opts v1.CreateOptions) (result *v1alpha1.OverrideRequest, err error) {
+	emptyResult := &v1alpha1.OverrideRequest{}
+	obj, err := c.Fake.
+		Invokes(testing.NewCreateSubresourceActionWithOptions(c.Resource(), unitName, "override", c.Namespace(), overrideRequest, opts), emptyResult)
+
+	if obj == nil {
+		return emptyResult, err
+	}
+	return obj.(*v1alpha1.OverrideRequest), err
+}

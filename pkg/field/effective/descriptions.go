@@ -15,7 +15,7 @@ func Descriptions(controlModule *v1alpha1.ControlModule, specOf SpecLookup) func
 		listed[controlModule.Spec.Tags[i].Name] = &controlModule.Spec.Tags[i]
 	}
 	sources := SourcesOf(controlModule)
-	channelsOf := specOf.channels()
+	channelsOf := specOf.Channels()
 	ofChannel := func(tag Tag) string {
 		// A tag with an invalid setting still has its channel.
 		if r, _ := channelsOf(tag.IOModule).Resolve(&tag); r.Declared != nil {

@@ -39,7 +39,7 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 	hash := sha256.New()
 	// Encoding fails only for numbers that the API refuses.
 	encoder := json.NewEncoder(hash)
-	channelsOf := specOf.channels()
+	channelsOf := specOf.Channels()
 	// encode adds how a tag is read and written. It reports whether that is known.
 	encode := func(tag *Tag) bool {
 		channels := channelsOf(tag.IOModule)
@@ -70,7 +70,7 @@ func (c Config) HoldPlan(specOf SpecLookup) HoldPlan {
 		plan.writes = append(plan.writes, write)
 	}
 	references := c.Logic.References()
-	tags := c.findTags(references, channelsOf)
+	tags := c.FindTags(references, channelsOf)
 	for _, r := range references {
 		if _, seen := plan.resolved[r.Tag]; seen {
 			continue

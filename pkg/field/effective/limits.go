@@ -15,12 +15,12 @@ import (
 // checkLimit refuses a limit that the tag can never pass, also if only one value of a parameter is such a limit. In safeWhen it also
 // refuses one that every value passes.
 func (c Channels) checkLimit(r Reference, resolved *Resolved, logic Logic) field.ErrorList {
-	low, high, known := c.readableRange(resolved)
+	low, high, known := c.ReadableRange(resolved)
 	if !known {
 		return nil
 	}
 	comparison := r.Condition.Comparisons()[0]
-	limits := logic.samplesOf(comparison.Parameter())
+	limits := logic.SamplesOf(comparison.Parameter())
 	if fixed := cmp.Or(comparison.Above, comparison.Below); fixed != nil {
 		limits = []float64{*fixed}
 	}
@@ -33,9 +33,9 @@ func (c Channels) checkLimit(r Reference, resolved *Resolved, logic Logic) field
 			never = high <= limit
 			always = low > limit
 		}
-		switch path := r.parent.Child(sideOf(comparison)); {
+		switch path := r.Parent.Child(SideOf(comparison)); {
 		case never && comparison.Parameter() != "":
-			return field.ErrorList{field.Invalid(r.parent.Child(sideOf(comparison)+"Parameter"), comparison.Parameter(),
+			return field.ErrorList{field.Invalid(r.Parent.Child(SideOf(comparison)+"Parameter"), comparison.Parameter(),
 				fmt.Sprintf("is never true for %.15g: %s. Correct the range of the parameter, %s", limit, values, fix))}
 		case never:
 			return field.ErrorList{field.Invalid(path, limit, fmt.Sprintf("is never true: %s. Correct the limit, %s", values, fix))}
@@ -63,7 +63,7 @@ func (c Channels) checkSecondLimits(alarm *v1alpha1.TagAlarm, resolved *Resolved
 	if alarm == nil {
 		return nil
 	}
-	low, high, known := c.readableRange(resolved)
+	low, high, known := c.ReadableRange(resolved)
 	rule := fmt.Sprintf("is never passed: the tag has values from %.15g to %.15g. Correct the limit, or the dataType or scaling", low, high)
 	var errs field.ErrorList
 	if known && alarm.LowLow != nil && *alarm.LowLow <= low {
@@ -75,9 +75,9 @@ func (c Channels) checkSecondLimits(alarm *v1alpha1.TagAlarm, resolved *Resolved
 	return errs
 }
 
-// readableRange returns the lowest and the highest Good value of a tag, in engineering units. It ignores declared ranges, because devices
+// ReadableRange returns the lowest and the highest Good value of a tag, in engineering units. It ignores declared ranges, because devices
 // report values outside them. Without the IOModule nothing is known: its channel may add a scaling.
-func (c Channels) readableRange(r *Resolved) (low, high float64, known bool) {
+func (c Channels) ReadableRange(r *Resolved) (low, high float64, known bool) {
 	scaling := ScalingOf(r.Scaling)
 	dataType := driver.DataType(r.DataType)
 	switch {

@@ -58,8 +58,9 @@ type Reference struct {
 	Write     *v1alpha1.WriteStep
 	// Sequence is set for a step.
 	Sequence v1alpha1.SequenceName
-	// parent is the field of Condition or Write.
-	parent                        *field.Path
+	// Parent is the field of Condition or Write.
+	Parent *field.Path
+
 	inSafeWhen, inAllows, isLimit bool
 }
 
@@ -84,8 +85,8 @@ func (l Logic) References() []Reference {
 		for i, step := range l.Sequences.Declared(name) {
 			path := spec.Child("sequences", string(name)).Index(i)
 			if write := step.Write; write != nil {
-				r := Reference{Write: write, Sequence: name, parent: path.Child("write")}
-				all = append(all, r.to(write.Tag, r.parent.Child("tag")))
+				r := Reference{Write: write, Sequence: name, Parent: path.Child("write")}
+				all = append(all, r.to(write.Tag, r.Parent.Child("tag")))
 			}
 			if step.Until != nil {
 				all = append(all, Reference{Sequence: name}.toTagsOf(&step.Until.TagCondition, path.Child("until"))...)
@@ -105,10 +106,10 @@ func (r Reference) to(tag string, path *field.Path) Reference {
 // toTagsOf returns a copy of r for each tag that a condition reads.
 func (r Reference) toTagsOf(condition *v1alpha1.TagCondition, path *field.Path) []Reference {
 	r.Condition = condition
-	r.parent = path
+	r.Parent = path
 	all := []Reference{r.to(condition.Tag, path.Child("tag"))}
 	if own := condition.Comparisons()[0]; own.LimitTag() != "" {
-		limit := r.to(own.LimitTag(), path.Child(sideOf(own)+"Tag"))
+		limit := r.to(own.LimitTag(), path.Child(SideOf(own)+"Tag"))
 		limit.Condition = &v1alpha1.TagCondition{Tag: own.LimitTag()}
 		limit.isLimit = true
 		all = append(all, limit)
@@ -122,8 +123,8 @@ func (r Reference) toTagsOf(condition *v1alpha1.TagCondition, path *field.Path) 
 	return all
 }
 
-// sideOf returns "above" or "below": the prefix of the field that has a comparison's limit.
-func sideOf(c v1alpha1.TagComparison) string {
+// SideOf returns "above" or "below": the prefix of the field that has a comparison's limit.
+func SideOf(c v1alpha1.TagComparison) string {
 	if c.IsAbove() {
 		return "above"
 	}
@@ -203,8 +204,8 @@ func NewSpecLookup(
 	}
 }
 
-// channels returns a function that parses equal channels only once. An IOModule whose profile is missing is unknown.
-func (specOf SpecLookup) channels() func(module string) Channels {
+// Channels returns a function that parses equal channels only once. An IOModule whose profile is missing is unknown.
+func (specOf SpecLookup) Channels() func(module string) Channels {
 	byModule := map[string]Channels{}
 	distinct := map[ChannelsKey]Channels{}
 	return func(module string) Channels {
@@ -223,8 +224,8 @@ func (specOf SpecLookup) channels() func(module string) Channels {
 	}
 }
 
-// findTags returns the tags of references that exist, including those of tagsFrom.
-func (c Config) findTags(references []Reference, channelsOf func(module string) Channels) map[runtimeapi.TagKey]*Tag {
+// FindTags returns the tags of references that exist, including those of tagsFrom.
+func (c Config) FindTags(references []Reference, channelsOf func(module string) Channels) map[runtimeapi.TagKey]*Tag {
 	found := map[runtimeapi.TagKey]*Tag{}
 	missing := map[runtimeapi.TagKey]bool{}
 	for _, r := range references {
@@ -251,8 +252,8 @@ func (c Config) findTags(references []Reference, channelsOf func(module string) 
 // field.ErrorTypeNotFound if the tag may come later, because its ControlModule or the IOModule of a tagsFrom does not exist yet.
 // The references must include all those of the Unit's logic. It also runs CheckStop, so a Unit without references can have errors.
 func (c Config) CheckReferences(references []Reference, specOf SpecLookup) field.ErrorList {
-	channelsOf := specOf.channels()
-	tags := c.findTags(references, channelsOf)
+	channelsOf := specOf.Channels()
+	tags := c.FindTags(references, channelsOf)
 	var errs field.ErrorList
 	for _, r := range references {
 		switch tag := tags[r.Tag]; {
@@ -284,9 +285,9 @@ func Messages(errs field.ErrorList) []string {
 
 // TextsOf returns the texts for numbers of the referenced tags that have any.
 func (c Config) TextsOf(references []Reference, specOf SpecLookup) map[runtimeapi.TagKey]map[string]string {
-	channelsOf := specOf.channels()
+	channelsOf := specOf.Channels()
 	texts := map[runtimeapi.TagKey]map[string]string{}
-	for key, tag := range c.findTags(references, channelsOf) {
+	for key, tag := range c.FindTags(references, channelsOf) {
 		if len(tag.Texts) > 0 {
 			texts[key] = tag.Texts
 		} else if resolved, problem := channelsOf(tag.IOModule).Resolve(tag); problem == nil && len(resolved.Texts) > 0 {
@@ -338,12 +339,12 @@ func (c Channels) checkWriteStep(r Reference, tag *Tag, logic Logic) field.Error
 	}
 	name := r.Write.ValueParameter
 	if name == "" {
-		return c.checkValue(&resolved, r.Write.Value, r.parent.Child("value"))
+		return c.checkValue(&resolved, r.Write.Value, r.Parent.Child("value"))
 	}
-	for _, number := range logic.samplesOf(name) {
+	for _, number := range logic.SamplesOf(name) {
 		value := v1alpha1.FormatNumber(number)
 		if errs := c.checkValue(&resolved, value, r.Path); len(errs) > 0 {
-			return field.ErrorList{field.Invalid(r.parent.Child("valueParameter"), name,
+			return field.ErrorList{field.Invalid(r.Parent.Child("valueParameter"), name,
 				fmt.Sprintf("can be %s, but the value for tag %s %s", validation.Cut(value), tag.Path(), errs[0].Detail))}
 		}
 	}
@@ -377,9 +378,9 @@ func (c Channels) checkRead(r Reference, tag *Tag, logic Logic) field.ErrorList 
 	case len(r.Condition.In) == 0 && !hasOrder:
 		return invalid("has dataType %s, but above and below need a number: use in", resolved.DataType)
 	case r.inSafeWhen && resolved.DataType == v1alpha1.DataTypeBool && lists("0") && lists("1"):
-		return field.ErrorList{field.Invalid(r.parent.Child("in"), r.Condition.In, "is always true: list only the value that is safe")}
+		return field.ErrorList{field.Invalid(r.Parent.Child("in"), r.Condition.In, "is always true: list only the value that is safe")}
 	}
-	return append(c.checkLimit(r, &resolved, logic), c.checkIn(r.Condition.In, resolved, r.parent)...)
+	return append(c.checkLimit(r, &resolved, logic), c.checkIn(r.Condition.In, resolved, r.Parent)...)
 }
 
 // checkIn checks that the tag of a condition or an alarm can have each value of in.

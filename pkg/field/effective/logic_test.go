@@ -209,7 +209,7 @@ func TestReferencesFindTheTagsOfTheRuntime(t *testing.T) {
 			v.tank.Spec.TagsFrom[0].Prefix = prefix
 			v.tank.Spec.TagsFrom[0].Channels = []string{pattern}
 			config := v.config()
-			channels := SpecLookup(v.specOf).channels()
+			channels := SpecLookup(v.specOf).Channels()
 			listed := map[runtimeapi.TagKey]*Tag{}
 			for tag := range TagsOf(config.Sources, nil, channels) {
 				listed[tag.TagKey] = &tag
@@ -218,7 +218,7 @@ func TestReferencesFindTheTagsOfTheRuntime(t *testing.T) {
 			for _, name := range strings.Fields("level level.1 level[0] zones zones[0] zones[1] zones[01] zones[2] door limit") {
 				references = append(references, Reference{Tag: runtimeapi.TagKey{ControlModule: "tank", Name: prefix + name}})
 			}
-			assert.Equal(t, listed, config.findTags(references, channels), "%s %s", prefix, pattern)
+			assert.Equal(t, listed, config.FindTags(references, channels), "%s %s", prefix, pattern)
 		}
 	}
 }

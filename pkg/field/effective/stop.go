@@ -28,8 +28,8 @@ func NotSafe(unit *v1alpha1.Unit) bool {
 // A tag that does not exist breaks none of these rules.
 func (c Config) CheckStop(specOf SpecLookup) field.ErrorList {
 	references := c.Logic.References()
-	channelsOf := specOf.channels()
-	return c.checkStop(references, c.findTags(references, channelsOf), channelsOf, specOf)
+	channelsOf := specOf.Channels()
+	return c.checkStop(references, c.FindTags(references, channelsOf), channelsOf, specOf)
 }
 
 func (c Config) checkStop(
@@ -74,7 +74,7 @@ func (c Config) checkStopSequence(
 		case tag == nil:
 			stops = true
 		case tag.HoldValue != nil && !SameValue(r.Write.Value, *tag.HoldValue):
-			errs = append(errs, field.Invalid(r.parent.Child("value"), validation.Cut(r.Write.Value), fmt.Sprintf(
+			errs = append(errs, field.Invalid(r.Parent.Child("value"), validation.Cut(r.Write.Value), fmt.Sprintf(
 				`must be %q: %s must not switch Output %s on. For a button, replace its holdValue by "role: Command, pulse: 300ms"`,
 				validation.Cut(*tag.HoldValue), name, tag.Path())))
 		case tag.Role == v1alpha1.TagRoleSetpoint:

@@ -116,6 +116,7 @@ func (p *Plant) start(spec Spec, logf func(format string, args ...any)) error {
 			Mixer: p.Modbus("mixer").Unit(1), Tank: p.Modbus("tank").Unit(1), Fan: p.Modbus("fan").Unit(1),
 			Pump: p.Modbus("gateway").Unit(1), Valve: p.Modbus("gateway").Unit(2), Oven: p.Modbus("oven").Unit(1),
 			Packer: p.EtherNetIP("packer"), Press: p.OPCUA("press"),
+			Well: p.Modbus("well").Unit(1), StationPumps: [2]*modbustest.Unit{p.Modbus("pump-1").Unit(1), p.Modbus("pump-2").Unit(1)},
 			SetPackerFault: p.devices["packer"].(*etherNetIPDevice).setMajorFault,
 		})
 	}

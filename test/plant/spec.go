@@ -241,6 +241,9 @@ func ExampleAt(third int) Spec {
 			{Name: "gateway", Address: device(3), Units: []ModbusUnit{line(1, "Pump", 55, 1), line(2, "Valve", 100, 0)}},
 			{Name: "fan", Address: device(6), Units: []ModbusUnit{line(1, "Drive", 0)}},
 			{Name: "oven", Address: device(7), Units: []ModbusUnit{line(1, "Oven", 0)}},
+			{Name: "pump-1", Address: device(11), Units: []ModbusUnit{line(1, "Drive", 0)}},
+			{Name: "pump-2", Address: device(12), Units: []ModbusUnit{line(1, "Drive", 0)}},
+			{Name: "well", Address: device(13), Units: []ModbusUnit{line(1, "Level", 0)}},
 		},
 		OPCUA: []OPCUASpec{{
 			Name: "press", Address: fmt.Sprintf("127.0.%d.4:4840", third+1), Product: "Press", Variables: pressVariables(),

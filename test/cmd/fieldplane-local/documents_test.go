@@ -52,7 +52,7 @@ func readingLists(texts map[string]string) [][]string {
 		"docs/howto/approve-machines.md", "docs/howto/access-clusters.md", "docs/howto/configure-machines.md", "docs/howto/upgrade.md",
 		"docs/reference/machines.md", "docs/howto/replace-a-machine.md", "docs/howto/rotate-cas.md",
 	}
-	ownNamespace := []string{"docs/tutorial.md", "docs/howto/add-a-device.md"}
+	ownNamespace := []string{"docs/tutorial.md", "docs/howto/add-a-device.md", "docs/howto/build-a-station.md"}
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(texts)), func(page string) bool {
 		return slices.Contains(machines, page) || slices.Contains(ownNamespace, page)
 	})

@@ -32,8 +32,8 @@ type example struct {
 	plant *plant.Plant
 }
 
-// startExample applies the file of a Unit and the IOModules that it names. moves are pairs of an address in the files and its replacement.
-func startExample(t *testing.T, unit string, moves ...string) example {
+// startExamplePlant starts the devices of the demo. It also returns their network, such as "127.0.101.".
+func startExamplePlant(t *testing.T) (*plant.Plant, string) {
 	t.Helper()
 	network := 101 + int(lastExample.Add(1))%20
 	spec := plant.ExampleAt(network - 1)
@@ -41,6 +41,13 @@ func startExample(t *testing.T, unit string, moves ...string) example {
 	devices, err := plant.Start(spec, nil)
 	require.NoError(t, err)
 	t.Cleanup(devices.Close)
+	return devices, fmt.Sprintf("127.0.%d.", network)
+}
+
+// startExample applies the file of a Unit and the IOModules that it names. moves are pairs of an address in the files and its replacement.
+func startExample(t *testing.T, unit string, moves ...string) example {
+	t.Helper()
+	devices, network := startExamplePlant(t)
 	e := example{site: newSite(t), t: t, unit: unit, plant: devices}
 
 	manifest := readExample(t, "3?-"+unit+".yaml")
@@ -50,7 +57,7 @@ func startExample(t *testing.T, unit string, moves ...string) example {
 			manifest = module + "\n---\n" + manifest
 		}
 	}
-	moves = append(moves, "site-a", e.name, "127.0.51.", fmt.Sprintf("127.0.%d.", network))
+	moves = append(moves, "site-a", e.name, "127.0.51.", network)
 	env.MustKubectl(t, strings.NewReplacer(moves...).Replace(manifest), "apply", "-f", "-")
 	e.ready(t, unit)
 	// The runtime must also have seen each heartbeat change.

@@ -1,5 +1,5 @@
-// Package process moves the values of the example plant. It has a tank with a pump and a valve, a PackML machine, a drive, a press and
-// an oven. Each is a small model that advances by one scan. Process connects the models to the simulated devices.
+// Package process moves the values of the example plant. It has a tank with a pump and a valve, a PackML machine, a drive, a press,
+// an oven and a pumping station. Each is a small model that advances by one scan. Process connects the models to the simulated devices.
 package process
 
 import (
@@ -24,6 +24,8 @@ const scan = 100 * time.Millisecond
 // Devices are the devices that the process reads and sets.
 type Devices struct {
 	Mixer, Tank, Pump, Valve, Fan, Oven *modbustest.Unit
+	Well                                *modbustest.Unit
+	StationPumps                        [2]*modbustest.Unit
 	Packer                              *ethernetiptest.Device
 	Press                               *opcuatest.Server
 	// SetPackerFault sets or clears the major fault in the identity of the packer's PLC.
@@ -32,10 +34,11 @@ type Devices struct {
 
 // State is the true state of the equipment.
 type State struct {
-	Tank   Tank
-	Packer Machine
-	Fan    Drive
-	Oven   Oven
+	Tank    Tank
+	Packer  Machine
+	Fan     Drive
+	Oven    Oven
+	Station Station
 }
 
 // Process is a running process.
@@ -64,14 +67,18 @@ func Run(d Devices) *Process {
 	for _, unit := range []*modbustest.Unit{d.Mixer, d.Tank, d.Pump, d.Valve, d.Fan} {
 		unit.SetHolding(watchdogRegister, 0)
 	}
+	for _, drive := range d.StationPumps {
+		drive.SetCoil(0, false).SetHolding(watchdogRegister, 0)
+	}
 	d.Packer.Set(packing+"BatchSize", int32(100_000))
 	d.Press.Set("Press/Force/Setpoint", 0.0)
 
 	ctx, stop := context.WithCancel(context.Background())
 	p := &Process{devices: d, stop: stop, state: State{
-		Tank:   Tank{Temperature: ambient},
-		Packer: Machine{State: Idle},
-		Oven:   Oven{Temperature: ambient},
+		Tank:    Tank{Temperature: ambient},
+		Packer:  Machine{State: Idle},
+		Oven:    Oven{Temperature: ambient},
+		Station: Station{Level: normalLevel},
 	}}
 	p.scan()
 	p.running.Go(func() {
@@ -118,6 +125,10 @@ func (p *Process) Do(ctx context.Context, action string) error {
 		"fan overload":  func(s *State) { s.Fan.State = Fault },
 		"oven open":     func(s *State) { s.Oven.DoorOpen = true },
 		"oven close":    func(s *State) { s.Oven.DoorOpen = false },
+		"well drain":    func(s *State) { s.Station.dry = true },
+		"well fill":     func(s *State) { s.Station.dry = false },
+		"pump-1 trip":   func(s *State) { s.Station.Pumps[0].tripped = true },
+		"pump-1 reset":  func(s *State) { s.Station.Pumps[0].tripped = false },
 	}
 	act, ok := actions[action]
 	if !ok {
@@ -148,6 +159,7 @@ func (p *Process) scan() {
 	p.scanFan()
 	p.scanPress()
 	p.scanOven()
+	p.scanStation()
 }
 
 // watchdogRegister is the holding register in which each Modbus device expects its watchdog.

@@ -32,10 +32,9 @@ var allowedReaders = map[string]string{
 	"pkg/console/reasons.go withFullStop":    anyWording + "adds a full stop",
 	"pkg/console/words.go withLabels":        anyWording + "replaces the names of tags",
 
-	"pkg/controllers/physical/networkprobe/problems.go Set":            anyWording + "reports a change",
-	"pkg/controllers/physical/unit/interlocks.go setInterlockBypassed": anyWording + "reports a change",
-	"pkg/field/pod/configfile.go refuse":                               anyWording + "reports a change",
-	"pkg/field/runtime/values/store.go setSample":                      anyWording + "reports a change",
+	"pkg/controllers/physical/networkprobe/problems.go Set": anyWording + "reports a change",
+	"pkg/field/pod/configfile.go refuse":                    anyWording + "reports a change",
+	"pkg/field/runtime/values/store.go setSample":           anyWording + "reports a change",
 }
 
 const (

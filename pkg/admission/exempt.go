@@ -11,8 +11,8 @@ import (
 )
 
 // ExemptSafety returns a decorator that exempts safety-relevant requests from a plugin of Kubernetes, so that the configuration of the host
-// cluster cannot block them. Policies, webhooks, quotas and NamespaceLifecycle do not see the commands HOLD, STOP and ABORT, nor the
-// server's writes to the status of Units and IOModules. ResourceQuota sees no writes of the server.
+// cluster cannot block them. Policies, webhooks, quotas and NamespaceLifecycle do not see the commands HOLD, STOP and ABORT, the end
+// of a timed override, nor the server's writes to the status of Units and IOModules. ResourceQuota sees no writes of the server.
 // NamespaceLifecycle still checks the Alarms that the server creates, so a terminating namespace gets no new Alarm.
 // The fieldplane plugins see all requests.
 func ExemptSafety(server ServerIdentity) admission.Decorator {
@@ -57,8 +57,8 @@ func (p *exemptPlugin) exempts(a admission.Attributes) bool {
 	}
 	resource := a.GetResource().GroupResource()
 	switch {
-	case resource == physical.Resource("units") && a.GetSubresource() == "command" && a.GetOperation() == admission.Create:
-		return stops(a)
+	case resource == physical.Resource("units") && a.GetSubresource() == "command", a.GetSubresource() == "override":
+		return protects(a)
 	case resource == physical.Resource("units"), resource == physical.Resource("iomodules"):
 		return a.GetSubresource() == "status" && a.GetOperation() == admission.Update && p.server.Is(a.GetUserInfo())
 	case resource == physical.Resource("alarms"):
@@ -68,9 +68,14 @@ func (p *exemptPlugin) exempts(a admission.Attributes) bool {
 	return false
 }
 
-// stops reports whether the request is HOLD, STOP or ABORT. It checks the decoded command, because callers control all other parts of a
-// request.
-func stops(a admission.Attributes) bool {
-	command, ok := a.GetObject().(*physical.UnitCommand)
-	return ok && command.Spec.Command.Stops()
+// protects reports whether the request is HOLD, STOP or ABORT, or ends a timed override. It checks the decoded body, because callers
+// control all other parts of a request.
+func protects(a admission.Attributes) bool {
+	switch body := a.GetObject().(type) {
+	case *physical.UnitCommand:
+		return body.Spec.Command.Stops()
+	case *physical.OverrideRequest:
+		return body.Spec.End
+	}
+	return false
 }

@@ -100,6 +100,8 @@ func TestOtherPluginsDoNotSeeStoppingCommands(t *testing.T) {
 	requests := []request{
 		{"START with the label of HOLD", "units", "command", labelled, false},
 		{"no command", "units", "command", &physical.Unit{}, false},
+		{"end of an override", "iomodules", "override", &physical.OverrideRequest{Spec: physical.OverrideRequestSpec{End: true}}, true},
+		{"override", "units", "override", &physical.OverrideRequest{}, false},
 		{"nothing", "units", "command", nil, false},
 		{"HOLD outside the command subresource", "units", "", command(physical.CommandHold), false},
 		{"HOLD of another kind", "iomodules", "command", command(physical.CommandHold), false},

@@ -158,7 +158,7 @@ func TestStoredUnitThatCannotStopStaysEditable(t *testing.T) {
 	for name, edit := range map[string]func(*physical.Unit){
 		"label":         func(u *physical.Unit) { u.Labels = map[string]string{"a": "b"} },
 		"finalizer":     func(u *physical.Unit) { u.Finalizers = nil },
-		"bypass":        func(u *physical.Unit) { u.Spec.Interlocks[0].Bypass = &physical.InterlockBypass{Reason: "sensor"} },
+		"armed":         func(u *physical.Unit) { u.Spec.Interlocks[0].Armed = physical.ArmedRunning },
 		"key value":     func(u *physical.Unit) { u.Spec.KeyValues = []string{"tank/level"} },
 		"reset removed": func(u *physical.Unit) { u.Spec.Sequences.ResetSteps = nil },
 		"partly mended": func(u *physical.Unit) { u.Spec.Sequences.Stop = steps("0") },

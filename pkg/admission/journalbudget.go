@@ -6,15 +6,13 @@ import (
 
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authentication/user"
-
-	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
 
 const journalBudgetName = "JournalBudget"
 
 // JournalBudget refuses the changes of a user whose records would push out the history of a namespace (I-15). Requests that stop
-// equipment always pass. So do deletions and acknowledgements, which cannot be repeated. As in API Priority and Fairness, the group
-// system:masters is exempt.
+// equipment or end an override always pass. So do deletions and acknowledgements, which cannot be repeated. As in API Priority and
+// Fairness, the group system:masters is exempt.
 type JournalBudget struct {
 	*admission.Handler
 	check func(namespace, user string) error
@@ -27,7 +25,7 @@ func NewJournalBudget(d Dependencies) *JournalBudget {
 
 // Validate implements admission.ValidationInterface.
 func (b *JournalBudget) Validate(_ context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
-	if command, ok := a.GetObject().(*physical.UnitCommand); ok && command.Spec.Command.Stops() {
+	if protects(a) {
 		return nil
 	}
 	caller := a.GetUserInfo()

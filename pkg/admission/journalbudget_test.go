@@ -37,6 +37,8 @@ func TestUserWithoutJournalBudgetCanStillStop(t *testing.T) {
 		"STOP":            {"eve", "", "command", command(physical.CommandStop), false},
 		"ABORT":           {"eve", "", "command", command(physical.CommandAbort), false},
 		"acknowledgement": {"eve", "", "acknowledge", &physical.AlarmAcknowledgeRequest{}, false},
+		"override":        {"eve", "", "override", &physical.OverrideRequest{}, true},
+		"end of override": {"eve", "", "override", &physical.OverrideRequest{Spec: physical.OverrideRequestSpec{End: true}}, false},
 		"another user":    {"ada", "", "", &physical.Unit{}, false},
 		"administrator":   {"eve", user.SystemPrivilegedGroup, "", &physical.Unit{}, false},
 	} {

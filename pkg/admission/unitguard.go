@@ -34,7 +34,7 @@ const (
 	commandSubresource = "command"
 )
 
-// UnitGuard requires the verb override on units/command for commands with override, for bypasses of interlocks, and for edits that are not
+// UnitGuard requires the verb override on units/command for commands with override, for timed overrides, and for edits that are not
 // known to be harmless while a Unit is active or not safe (S-16). It refuses edits that give an output of such a Unit a second writer, or
 // any Unit too many tags. It also requires the verb start for START, RESTART, RESET and CLEAR, and the verb manual for manual runs.
 type UnitGuard struct {
@@ -66,6 +66,9 @@ func NewUnitGuard(d Dependencies) *UnitGuard {
 // Validate implements admission.ValidationInterface. It compares the stored object with the new one after mutation. For a
 // deletecollection, it is called for each object, and the request has no name.
 func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
+	if request, ok := a.GetObject().(*v1alpha1.OverrideRequest); ok {
+		return g.validateOverride(ctx, a, &request.Spec)
+	}
 	if a.GetSubresource() != "" {
 		ofUnit := a.GetResource().GroupResource() == v1alpha1.Resource(unitsResource)
 		if ofUnit && a.GetSubresource() == commandSubresource && a.GetOperation() == admission.Create {
@@ -83,12 +86,6 @@ func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admi
 	}
 	if !g.WaitForReady() {
 		return notReady()
-	}
-	if err := g.validateOutOfService(ctx, a, e); err != nil {
-		return err
-	}
-	if err := g.validateBypasses(ctx, a, e, time.Now()); err != nil {
-		return err
 	}
 	conflicts := e.conflicts(g.index.Index)
 	if err := g.validateOutputs(ctx, a, e, conflicts); err != nil {

@@ -52,41 +52,6 @@ func interlocked(tag string) *physical.Unit {
 	})
 }
 
-// Req: E-01, S-12
-func TestBypassNeedsOverrideInEveryState(t *testing.T) {
-	now := time.Now()
-	plain := interlocked("drive/level")
-	bypassed := func(hours time.Duration, edit func(*physical.Interlock)) *physical.Unit {
-		return changed(plain, func(u *physical.Unit) {
-			u.Spec.Interlocks[0].Bypass = &physical.InterlockBypass{Reason: "sensor", Until: metav1.NewTime(now.Add(hours * time.Hour))}
-			edit(&u.Spec.Interlocks[0])
-		})
-	}
-	keep := func(*physical.Interlock) {}
-	otherTag := func(i *physical.Interlock) { i.Tag = "drive/speed" }
-	stored := bypassed(2, keep)
-	for name, tc := range map[string]struct {
-		before, after runtime.Object
-		guarded       func(isa88.State) bool
-	}{
-		"new Unit":              {nil, stored, always},
-		"set":                   {plain, stored, always},
-		"extended":              {stored, bypassed(3, keep), always},
-		"renewed":               {bypassed(-1, keep), stored, always},
-		"another reason":        {stored, bypassed(2, func(i *physical.Interlock) { i.Bypass.Reason = "none" }), always},
-		"renamed":               {stored, bypassed(2, func(i *physical.Interlock) { i.Name = "door" }), always},
-		"armed at other times":  {stored, bypassed(2, func(i *physical.Interlock) { i.Armed = physical.ArmedRunning }), always},
-		"another tag":           {stored, bypassed(1, otherTag), always},
-		"another tag after end": {bypassed(-1, keep), bypassed(-1, otherTag), isa88.Active},
-		"unchanged":             {stored, stored, never},
-		"shortened":             {stored, bypassed(1, keep), isa88.Active},
-		"ended":                 {stored, plain, isa88.Active},
-		"interlock removed":     {stored, storedUnit(physical.UnitIdle), isa88.Active},
-	} {
-		t.Run(name, func(t *testing.T) { assertGuarded(t, tc.guarded, tc.before, tc.after, plain) })
-	}
-}
-
 func writeSpeed(value string) []physical.Step {
 	return []physical.Step{{Write: &physical.WriteStep{Tag: "drive/speed", Value: value}}}
 }

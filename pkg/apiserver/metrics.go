@@ -202,7 +202,7 @@ func (m *plantMetrics) collectModules(gauge func(desc *prometheus.Desc, value in
 	states := map[series]int{}
 	outOfService := map[string]int{}
 	for _, module := range modules {
-		if module.Spec.OutOfServiceAt(now) {
+		if module.OutOfServiceAt(now) != nil {
 			outOfService[module.Namespace]++
 			continue
 		}

@@ -86,7 +86,9 @@ func TestPlantMetrics(t *testing.T) {
 			ObjectMeta: named("site-a", fmt.Sprint(i)), Status: physicalv1alpha1.IOModuleStatus{State: module.state, Reason: module.reason},
 		}
 		if module.outOfService != 0 {
-			m.Spec.OutOfService = &physicalv1alpha1.OutOfService{Until: metav1.NewTime(now.Add(module.outOfService))}
+			m.Status.TimedOverrides = []physicalv1alpha1.TimedOverride{
+				{Type: physicalv1alpha1.OverrideOutOfService, Until: metav1.NewTime(now.Add(module.outOfService))},
+			}
 		}
 		add(physical.IOModules().Informer().GetIndexer().Add(m))
 	}

@@ -48,6 +48,8 @@ func neverAggregated() []right {
 		{group: physicalGroup, resource: "devicescans", verbs: []string{"scan"}},
 		{group: physicalGroup, resource: "units", verbs: []string{"override"}},
 		{group: physicalGroup, resource: "units/command", verbs: all},
+		{group: physicalGroup, resource: "units/override", verbs: all},
+		{group: physicalGroup, resource: "iomodules/override", verbs: all},
 		{group: physicalGroup, resource: "units/tags", verbs: write},
 		{group: physicalGroup, resource: "alarms/acknowledge", verbs: all},
 		{group: physicalGroup, resource: "alarms/shelve", verbs: all},

@@ -114,12 +114,13 @@ func TestRightsOfPhysicalRoles(t *testing.T) {
 			"controllers": reads, "controlmodules": reads, "iomodules": reads, "units": reads,
 			"units/command": "create start manual", "units/tags": "get watch update", "journalrecords": reads,
 			"alarms": reads, "alarms/acknowledge": "create", "alarms/shelve": "create",
+			"units/override": "create", "iomodules/override": "create",
 		},
 		"fieldplane-unit-stop": {
 			"controllers": reads, "controlmodules": reads, "iomodules": reads, "units": reads,
 			"units/command": "create", "units/tags": "get watch", "alarms": reads,
 		},
-		"fieldplane-unit-override":  {"units/command": "override"},
+		"fieldplane-unit-override":  {"units/command": "override", "units/override": "create", "iomodules/override": "create"},
 		"fieldplane-device-scanner": {"devicescans": "get list watch create delete scan"},
 		"fieldplane-journal-reader": {"journalrecords": reads},
 	} {

@@ -198,7 +198,7 @@ rules:
   verbs: [create]
 ---
 # For users who operate Units. They stop and start them, also by hand, see tags, write values, and acknowledge and shelve alarms.
-# They cannot ignore the cause of a hold.
+# They can end a timed override, but cannot begin one, or ignore the cause of a hold.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -216,14 +216,14 @@ rules:
   resources: [units/tags]
   verbs: [get, watch, update]
 - apiGroups: [physical.fieldplane.dev]
-  resources: [alarms/acknowledge, alarms/shelve]
+  resources: [alarms/acknowledge, alarms/shelve, iomodules/override, units/override]
   verbs: [create]
 - apiGroups: [physical.fieldplane.dev]
   resources: [journalrecords]
   verbs: [get, list, watch]
 ---
-# For users who may run a Unit although a required IOModule is not Online, and who may change what holds a Unit that is not at rest. Bind it
-# beside fieldplane-unit-operator or fieldplane-edit. It has no effect without them.
+# For users who may bypass an interlock, take a device out of service, unlock a Unit for edits, and run a Unit although a required IOModule
+# is not Online. Bind it beside fieldplane-unit-operator or fieldplane-edit.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -234,6 +234,9 @@ rules:
 - apiGroups: [physical.fieldplane.dev]
   resources: [units/command]
   verbs: [override]
+- apiGroups: [physical.fieldplane.dev]
+  resources: [iomodules/override, units/override]
+  verbs: [create]
 ---
 # For users who look for field devices. A scan connects to every address that they declare.
 apiVersion: rbac.authorization.k8s.io/v1

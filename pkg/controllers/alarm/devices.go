@@ -150,9 +150,9 @@ func lineOf(module *v1alpha1.IOModule, reason string) string {
 }
 
 func (s *survey) outOfService(module *v1alpha1.IOModule) bool {
-	out := module.Spec.OutOfServiceAt(s.now)
-	if out {
-		s.recheckIn(module.Spec.OutOfService.Until.Sub(s.now))
+	out := module.OutOfServiceAt(s.now)
+	if out != nil {
+		s.recheckIn(out.Until.Sub(s.now))
 	}
-	return out
+	return out != nil
 }

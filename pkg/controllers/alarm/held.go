@@ -69,7 +69,7 @@ func (s *survey) addHeld(unit *v1alpha1.Unit) {
 func (s *survey) tripsOf(unit *v1alpha1.Unit) []v1alpha1.TrippedInterlock {
 	return slices.DeleteFunc(slices.Clone(unit.Status.Interlocks), func(trip v1alpha1.TrippedInterlock) bool {
 		inEffect := slices.ContainsFunc(unit.Spec.Interlocks, func(i v1alpha1.Interlock) bool {
-			return i.Name == trip.Name && !i.BypassedAt(s.now)
+			return i.Name == trip.Name && unit.BypassAt(i.Name, s.now) == nil
 		})
 		isNew := inUse(unit) && trip.BlindTag == ""
 		return !inEffect || !(isNew || concernsRun(unit, trip.Name))
@@ -93,7 +93,8 @@ func (s *survey) awaitsInterlocks(unit *v1alpha1.Unit) bool {
 			tripped := indexOfTrip(c.Reported.Interlocks, i.Name) >= 0
 			return c.InContact && (tripped || slices.Contains(c.Reported.UndecidedInterlocks, i.Name))
 		}
-		return concernsRun(unit, i.Name) && !i.BypassedAt(s.now) && slices.ContainsFunc(s.Contacts(work.Key(unit)), mayBeTripped)
+		inEffect := unit.BypassAt(i.Name, s.now) == nil
+		return inEffect && concernsRun(unit, i.Name) && slices.ContainsFunc(s.Contacts(work.Key(unit)), mayBeTripped)
 	})
 }
 

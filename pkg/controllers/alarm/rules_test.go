@@ -99,7 +99,7 @@ func unitCases() []ruleCase {
 		u.Status.Run = &v1alpha1.UnitRun{Manual: &v1alpha1.ManualRun{Tolerated: []string{"full"}}}
 	}
 	bypassed := func(u *v1alpha1.Unit) {
-		u.Spec.Interlocks[0].Bypass = &v1alpha1.InterlockBypass{Until: *ago(-time.Hour)}
+		u.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideBypass, Subject: "full", Until: *ago(-time.Hour)}}
 	}
 	failed := func(name v1alpha1.SequenceName) change {
 		return func(u *v1alpha1.Unit) {
@@ -160,15 +160,17 @@ func unitCases() []ruleCase {
 }
 
 func infrastructureCases() []ruleCase {
-	module := func(state v1alpha1.ModuleState, reason string, changes ...func(*v1alpha1.IOModuleSpec)) func(string) *survey {
+	module := func(state v1alpha1.ModuleState, reason string, changes ...func(*v1alpha1.IOModule)) func(string) *survey {
 		m := &v1alpha1.IOModule{Status: v1alpha1.IOModuleStatus{State: state, Reason: reason}}
 		for _, change := range changes {
-			change(&m.Spec)
+			change(m)
 		}
 		return apply((*survey).addModule, m)
 	}
-	outOfService := func(s *v1alpha1.IOModuleSpec) { s.OutOfService = &v1alpha1.OutOfService{Until: *ago(-time.Hour)} }
-	onRack := func(s *v1alpha1.IOModuleSpec) { s.ControllerRef = &v1alpha1.ControllerReference{Name: "rack"} }
+	outOfService := func(m *v1alpha1.IOModule) {
+		m.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideOutOfService, Until: *ago(-time.Hour)}}
+	}
+	onRack := func(m *v1alpha1.IOModule) { m.Spec.ControllerRef = &v1alpha1.ControllerReference{Name: "rack"} }
 	controller := func(phase v1alpha1.ControllerPhase) func(string) *survey {
 		return apply((*survey).addController, &v1alpha1.Controller{
 			Spec:   v1alpha1.ControllerSpec{MachineRef: &v1alpha1.MachineReference{Name: "m"}},

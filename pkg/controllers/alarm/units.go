@@ -109,14 +109,14 @@ func (s *survey) addBypasses(unit *v1alpha1.Unit) {
 		priority = v1alpha1.AlarmMedium
 	}
 	for _, i := range unit.Spec.Interlocks {
-		if i.BypassedAt(s.now) {
-			s.recheckIn(i.Bypass.Until.Sub(s.now))
+		if bypass := unit.BypassAt(i.Name, s.now); bypass != nil {
+			s.recheckIn(bypass.Until.Sub(s.now))
 			source := ofUnit(unit, isa18.ReasonInterlockBypassed)
 			source.Interlock = i.Name
 			s.raise(source, finding{
 				priority: priority, instruction: "Watch the equipment, and end the bypass when the work is done.",
 				summary: summarize(title(unit), "The interlock "+i.Name+" of NAME is bypassed", "An interlock of NAME is bypassed"),
-				details: fmt.Sprintf("%s is bypassed until %s: %s", i.Name, i.Bypass.Until.UTC().Format(time.RFC3339), i.Bypass.Reason),
+				details: fmt.Sprintf("%s is bypassed until %s: %s", i.Name, bypass.Until.UTC().Format(time.RFC3339), bypass.Reason),
 			})
 		}
 	}

@@ -1,8 +1,8 @@
 // Package restored processes a store that was restored from a snapshot, before any controller starts.
 //
 // The plant has changed since the snapshot, so the stored state must not trigger any action. Active Units are held, and upgrades are
-// paused. Commands, approvals and operations that were not executed become void, and their users must send them again. The mark in the
-// store shows that this is not done yet. If the process dies, the next one repeats all steps with the same result.
+// paused. Commands, approvals and operations that were not executed become void, and their users must send them again. Timed overrides
+// end. The mark in the store shows that this is not done yet. If the process dies, the next one repeats all steps with the same result.
 package restored
 
 import (
@@ -76,7 +76,7 @@ type Marks interface {
 
 // Options configure the Processor. Every field is required.
 type Options struct {
-	// Client lists objects. It writes the status of Units and TalosMachines, the approval of TalosMachines and the pause of upgrades.
+	// Client lists objects. It writes the status of Units, IOModules and TalosMachines, approvals, and the pause of upgrades.
 	Client versioned.Interface
 	Marks  Marks
 	// Recorder writes Events into the host cluster.
@@ -106,9 +106,10 @@ func (p *Processor) Process(ctx context.Context) error {
 	logger.Info("The store was restored from a snapshot. Holding active Units and withdrawing unused approvals and commands")
 
 	units, unitsErr := p.units(ctx, *mark)
+	modules, modulesErr := p.modules(ctx)
 	machines, machinesErr := p.machines(ctx, *mark)
 	clusters, clustersErr := p.clusters(ctx, *mark)
-	if err := errors.Join(unitsErr, machinesErr, clustersErr); err != nil {
+	if err := errors.Join(unitsErr, modulesErr, machinesErr, clustersErr); err != nil {
 		return fmt.Errorf("the store was restored. Controllers wait until all objects are checked: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -116,7 +117,7 @@ func (p *Processor) Process(ctx context.Context) error {
 	if err := p.Marks.Remove(ctx, *mark); err != nil {
 		return err
 	}
-	logger.Info("The restored store is ready", "units", units, "machines", machines, "clusters", clusters)
+	logger.Info("The restored store is ready", "units", units, "modules", modules, "machines", machines, "clusters", clusters)
 	return nil
 }
 

@@ -454,3 +454,18 @@ func TestPanicIsReportedWithItsObject(t *testing.T) {
 	_, err := each(t.Context(), objects, func(context.Context, types.NamespacedName) (bool, error) { panic("bug") })
 	assert.ErrorContains(t, err, "site/mixer")
 }
+
+// Req
+func TestRestoreEndsTimedOverrides(t *testing.T) {
+	until := metav1.NewTime(now.Add(time.Hour))
+	module := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: "site-a", Name: "plc"}}
+	module.Status.TimedOverrides = []physical.TimedOverride{{Type: physical.OverrideOutOfService, Until: until}}
+	w := restoredStore(module, unitIn(physical.UnitIdle, func(unit *physical.Unit) {
+		unit.Status.TimedOverrides = []physical.TimedOverride{{Type: physical.OverrideBypass, Subject: "overfill", Until: until}}
+	}))
+	require.NoError(t, w.Process(t.Context()))
+	assert.Empty(t, w.unit(t, "reactor").Status.TimedOverrides)
+	module, err := w.api.Fake.PhysicalV1alpha1().IOModules("site-a").Get(t.Context(), "plc", metav1.GetOptions{})
+	require.NoError(t, err)
+	assert.Empty(t, module.Status.TimedOverrides)
+}

@@ -70,6 +70,7 @@ func (p *Processor) unitAfter(unit *v1alpha1.Unit, mark Mark) (message string, c
 	first := unit.Status.RestoreID != mark.ID
 	if first {
 		unit.Status.RestoreID = mark.ID
+		unit.Status.TimedOverrides = nil
 		explain(unit, mark, previous, message, now)
 	}
 	return message, changed || commandVoid || writesUncertain || first

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 )
@@ -109,6 +110,8 @@ type RuntimeModule struct {
 	// Probe is the host:port of the IOModule's probe if Via is nil. The runtime writes hold values through it after it has lost the device.
 	// It is empty while the address is not known.
 	Probe string `json:"probe,omitempty"`
+	// OutOfServiceUntil is when the device is in service again, or zero.
+	OutOfServiceUntil time.Time `json:"outOfServiceUntil,omitzero"`
 }
 
 // Via is the address of a probe.

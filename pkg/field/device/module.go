@@ -130,10 +130,8 @@ func NewModule(raw encodingjson.RawMessage, entry configfile.Module, profiles Pr
 	return m
 }
 
-// canonicalOf returns the same text for specifications that are supervised in the same way. Devices that are out of service are supervised
-// like all others.
+// canonicalOf returns the same text for specifications that are supervised in the same way.
 func canonicalOf(spec v1alpha1.IOModuleSpec) ([]byte, error) {
-	spec.OutOfService = nil
 	spec.AllowedIdentities = nil
 	return encodingjson.Marshal(spec)
 }

@@ -21,8 +21,7 @@ import (
 // DefaultPeriod is the period of a tag that sets none.
 const DefaultPeriod = time.Second
 
-// Logic is what a Unit's runtime decides and executes by itself. It is part of the hold plan. It has no descriptions, and no bypasses,
-// which are in the desired state.
+// Logic is what a Unit's runtime decides and executes by itself. It is part of the hold plan. It has no descriptions.
 type Logic struct {
 	Interlocks   []v1alpha1.Interlock     `json:"interlocks,omitempty"`
 	Parameters   []v1alpha1.UnitParameter `json:"parameters,omitempty"`
@@ -37,9 +36,6 @@ func LogicOf(spec *v1alpha1.UnitSpec) Logic {
 	logic := Logic{
 		Interlocks: slices.Clone(spec.Interlocks), CompleteWhen: spec.CompleteWhen, Sequences: spec.Sequences,
 		SafeWhen: spec.SafeWhen, SafeWithin: spec.SafeWithin, Parameters: slices.Clone(spec.Parameters),
-	}
-	for i := range logic.Interlocks {
-		logic.Interlocks[i].Bypass = nil
 	}
 	for i := range logic.Parameters {
 		logic.Parameters[i].Description = ""

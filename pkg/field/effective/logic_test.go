@@ -143,7 +143,7 @@ func TestReferencesNameEveryTagOfTheLogic(t *testing.T) {
 }
 
 // Req: E-01, E-02
-func TestDigestCoversAllLogicExceptBypasses(t *testing.T) {
+func TestDigestCoversAllLogic(t *testing.T) {
 	assert.Empty(t, newVessel(v1alpha1.UnitSpec{Sequences: &v1alpha1.Sequences{}}).plan().Digest)
 	assert.NotEmpty(t, newVessel(v1alpha1.UnitSpec{SafeWithin: &metav1.Duration{Duration: time.Second}}).plan().Digest)
 	for seed := range int64(3) {
@@ -154,7 +154,7 @@ func TestDigestCoversAllLogicExceptBypasses(t *testing.T) {
 		changeEachField(f, reflect.ValueOf(&v.unit), "", func(path string) {
 			name, _, _ := strings.Cut(path, ".")
 			fields := []string{"Interlocks", "CompleteWhen", "Sequences", "SafeWhen", "SafeWithin", "Parameters"}
-			isLogic := slices.Contains(fields, name) && !strings.Contains(path, "Bypass") && !strings.Contains(path, "Description")
+			isLogic := slices.Contains(fields, name) && !strings.Contains(path, "Description")
 			assert.Equal(t, isLogic, v.plan().Digest != before, "seed %d, %s", seed, path)
 		})
 	}

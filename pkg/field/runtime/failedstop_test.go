@@ -236,7 +236,7 @@ func TestFailedStopStopsWatchdogsOfAllDevices(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		s.device("uid-meter").set("flow", uint16(8))
 		s.device("uid-heater").set("heat", uint16(80))
-		s.runDevices([]string{moduleEntry("heater", 1, outOfServiceSpec), moduleEntry("meter", 1), moduleEntry("pump", 1)},
+		s.runDevices([]string{outOfService(moduleEntry("heater", 1), time.Hour), moduleEntry("meter", 1), moduleEntry("pump", 1)},
 			`"safeWhen":[{"tag":"m/heat","below":1},{"tag":"m/flow","below":1}],`+stopsWith(write("off", "4"), write("command", "4")),
 			tagEntry("m/off", "heater", commandWord), tagEntry("m/heat", "heater", ""),
 			tagEntry("m/command", "pump", commandWord), tagEntry("m/flow", "meter", ""),

@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,14 +14,18 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// Req: S-12
+// outOfService takes the first IOModule of a config file, or the entry of one, out of service.
+func outOfService(config string, duration time.Duration) string {
+	until := time.Now().Add(duration).UTC().Format(time.RFC3339)
+	return strings.Replace(config, `"spec"`, fmt.Sprintf(`"outOfServiceUntil":%q,"spec"`, until), 1)
+}
+
+// Req: S-12, A-13
 func TestDeviceOutOfServiceCausesNoLatch(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		stop := s.keepAlive()
 		io, drive := plant(s)
-		until := time.Now().Add(5 * time.Minute).UTC().Format(time.RFC3339)
-		s.apply(configFile([]string{moduleEntry("io", 1), moduleEntry("drive", 2, fmt.Sprintf(
-			`{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"outOfService":{"reason":"new seal","until":%q}}`, until))},
+		s.apply(configFile([]string{moduleEntry("io", 1), outOfService(moduleEntry("drive", 2), 5*time.Minute)},
 			tagEntry("m/set", "io", `"dataType":"int16","access":"ReadWrite","holdValue":"25"`),
 			tagEntry("m/speed", "drive", `"dataType":"uint16","access":"ReadWrite","holdValue":"0"`)))
 		assert.Equal(t, 1, s.opened["uid-drive"])
@@ -41,13 +46,9 @@ func TestDeviceOutOfServiceCausesNoLatch(t *testing.T) {
 // Req: S-12
 func TestFeedbackOutOfServiceRefusesNoStart(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
-		until := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
-		spec := fmt.Sprintf(
-			`{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"},"outOfService":{"reason":"seal","until":%q}}`,
-			until,
-		)
 		s.device("uid-pump").cut()
-		s.runDevices([]string{moduleEntry("pump", 1, spec)}, `"safeWhen":[{"tag":"m/speed","below":1}]`, tagEntry("m/speed", "pump", ""))
+		s.runDevices([]string{outOfService(moduleEntry("pump", 1), time.Hour)}, `"safeWhen":[{"tag":"m/speed","below":1}]`,
+			tagEntry("m/speed", "pump", ""))
 		s.next(isa88.Held, checks(v1alpha1.CommandRestart))
 		after(time.Second)
 		result := s.ReportedState().Permissive
@@ -62,16 +63,13 @@ func TestHoldIsAppliedWithoutDeviceOutOfService(t *testing.T) {
 		defer s.keepAlive()()
 		drive := s.device("uid-drive")
 		drive.ignored = map[string]bool{"speed": true}
-		config := func(generation int, spec string) string {
-			return configFile(
-				[]string{moduleEntry("drive", generation, `{"protocol":"modbus","modbus":{"endpoint":"tcp://127.0.0.1:502"}`+spec+`}`)},
-				tagEntry("m/speed", "drive", `"dataType":"uint16","access":"Write","holdValue":"0"`))
-		}
-		s.apply(config(1, ""))
+		config := configFile([]string{moduleEntry("drive", 1)},
+			tagEntry("m/speed", "drive", `"dataType":"uint16","access":"Write","holdValue":"0"`))
+		s.apply(config)
 		s.putState(1, isa88.Holding, "e")
 		after(30 * time.Second)
 		require.False(t, s.ReportedState().Applied, "have an applied desired state without its hold value, want it not applied")
-		s.apply(config(2, `,"outOfService":{"reason":"new seal","until":"2100-01-01T00:00:00Z"}`))
+		s.apply(outOfService(config, time.Hour))
 		r := s.ReportedState()
 		assert.True(t, r.Applied, "want an applied desired state")
 		assert.Len(t, r.Outstanding, 1)

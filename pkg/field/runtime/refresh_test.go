@@ -202,8 +202,7 @@ func TestFailingHoldRefreshRaisesAlarm(t *testing.T) {
 func TestRefreshLeavesServicedDeviceToPeople(t *testing.T) {
 	for declaration, want := range map[string]string{comparedLimit: "0 0 0", writeOnlyLimit: "0"} {
 		withInverter(t, declaration, "", func(t *testing.T, i inverter) {
-			until := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
-			i.edit(`"protocol"`, fmt.Sprintf(`"outOfService":{"reason":"r","until":%q},"protocol"`, until))
+			i.apply(outOfService(string(i.Config().File), time.Hour))
 			i.next(isa88.Held)
 			assert.Equal(t, want, i.limitsIn(10*time.Second))
 			i.plc.set("limit", uint16(70))

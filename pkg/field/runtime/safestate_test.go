@@ -389,7 +389,7 @@ func TestDeviceOutOfServiceGetsOneAttempt(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		plc := s.commandMachine(stopsWith(write("command", "4")))
 		inService := string(s.Config().File)
-		s.apply(strings.Replace(inService, `"protocol"`, `"outOfService":{"reason":"seal","until":"2100-01-01T00:00:00Z"},"protocol"`, 1))
+		s.apply(outOfService(inService, time.Hour))
 		s.next(isa88.Holding)
 		require.Equal(t, safeAfter(1), s.observeFor(2*time.Second, plc))
 		obey(plc, false)

@@ -16,11 +16,7 @@ import (
 
 var deviceRefusal = &driver.Error{Reason: driver.ReasonDeviceFailure, Answered: true}
 
-const (
-	outOfServiceSpec = `{"outOfService":{"reason":"seal","until":"2100-01-01T00:00:00Z"},"protocol":"modbus",` +
-		`"modbus":{"endpoint":"tcp://127.0.0.1:502"}}`
-	commandWord = `"dataType":"uint16","access":"Write","role":"Command"`
-)
+const commandWord = `"dataType":"uint16","access":"Write","role":"Command"`
 
 // runDevices runs a Unit with the given IOModules, logic and tags.
 func (s *site) runDevices(modules []string, logic string, tags ...string) {
@@ -39,7 +35,7 @@ func TestOutOfServiceHidesNoOtherDevice(t *testing.T) {
 	bubble(t, func(t *testing.T, s *site) {
 		a := s.device("uid-a")
 		s.device("uid-io").set("speed", uint16(100))
-		s.runDevices([]string{moduleEntry("a", 1), moduleEntry("b", 1, outOfServiceSpec), moduleEntry("io", 1)},
+		s.runDevices([]string{moduleEntry("a", 1), outOfService(moduleEntry("b", 1), time.Hour), moduleEntry("io", 1)},
 			`"safeWhen":[{"tag":"m/speed","below":1}],`+stopsWith(write("stopA", "4"), write("stopB", "4")),
 			tagEntry("m/stopA", "a", commandWord), tagEntry("m/stopB", "b", commandWord), tagEntry("m/speed", "io", ""))
 		a.with(func(f *fakeDevice) { f.refused["stopA"] = deviceRefusal })
@@ -82,7 +78,7 @@ func TestDeadDeviceDelaysNoFeedback(t *testing.T) {
 		a.set("state", executes)
 		b.set("speed", uint16(0))
 		obey(a, true)
-		twoPaths := strings.Replace(moduleEntry("b", 1, outOfServiceSpec), `"spec"`, `"probe":"127.0.0.1:1","spec"`, 1)
+		twoPaths := strings.Replace(outOfService(moduleEntry("b", 1), time.Hour), `"spec"`, `"probe":"127.0.0.1:1","spec"`, 1)
 		s.runDevices([]string{moduleEntry("a", 1), twoPaths},
 			`"safeWhen":[{"tag":"m/state","in":["11"]},{"tag":"m/speed","below":1}],`+stopsWith(write("command", "4")),
 			tagEntry("m/command", "a", commandWord), tagEntry("m/state", "a", `"period":"10s"`), tagEntry("m/speed", "b", ""))

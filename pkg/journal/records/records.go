@@ -11,7 +11,6 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -95,9 +94,6 @@ func (c Change) InUnits(records []*physical.JournalRecord, units []string) []*ph
 			copied := *r
 			copied.Unit = unit
 			copied.RunID = run
-			if r.UID != "" {
-				copied.UID += types.UID("/" + unit)
-			}
 			all = append(all, &copied)
 		}
 	}

@@ -322,28 +322,16 @@ func TestLargeEditLosesNoChange(t *testing.T) {
 }
 
 // Req: R-04
-func TestRecordsOfBypassesAndDevices(t *testing.T) {
-	const bypass = "Edit Updated spec.interlocks[door].bypass."
-	unit := create(t, &physical.Unit{Spec: physical.UnitSpec{Interlocks: []physical.Interlock{
-		{Name: "door", Bypass: &physical.InterlockBypass{Reason: "repair", Until: *after(time.Hour)}},
-		{Name: "old", Bypass: &physical.InterlockBypass{Until: *after(-time.Hour)}},
-	}}}, "eve", "Edit Created by=eve", "Bypass Began door by=eve why=repair until=1h0m0s")
-	unit.step("eve", func(u *physical.Unit) { u.Spec.Interlocks[1].Bypass = nil },
-		"Edit Updated spec.interlocks[old].bypass.until:2026-03-01T11:00:00Z→ by=eve")
-	unit.step("bo", func(u *physical.Unit) { u.Spec.Interlocks[0].Bypass.Until = *after(2 * time.Hour) },
-		bypass+"until:2026-03-01T13:00:00Z→2026-03-01T14:00:00Z by=bo", "Bypass Began door by=bo why=repair until=2h0m0s")
-	unit.step("bo", func(u *physical.Unit) { u.Spec.Interlocks[0].Bypass = nil },
-		bypass+"reason:repair→ spec.interlocks[door].bypass.until:2026-03-01T14:00:00Z→ by=bo", "Bypass Ended door by=bo")
-
-	module := create(t, &physical.IOModule{
-		Spec:   physical.IOModuleSpec{OutOfService: &physical.OutOfService{Reason: "repair", Until: *after(time.Hour)}},
-		Status: physical.IOModuleStatus{State: physical.ModuleUnknown},
-	}, "eve", "Edit Created by=eve", "Bypass Began by=eve why=repair until=1h0m0s")
+func TestRecordsOfADevice(t *testing.T) {
+	module := create(t, &physical.IOModule{Status: physical.IOModuleStatus{State: physical.ModuleUnknown}}, "eve", "Edit Created by=eve")
 	module.step("", func(m *physical.IOModule) {
 		m.Status = physical.IOModuleStatus{State: physical.ModuleFault, Reason: "Timeout", Message: "no answer"}
 	}, "Device Fault status.state:Unknown→Fault msg=Timeout: no answer")
 	module.step("", func(m *physical.IOModule) { m.Status.Reason = "Refused" })
-	module.remove("eve", "Edit Deleted by=eve")
+	module.step("bo", func(m *physical.IOModule) {
+		m.Status.TimedOverrides = []physical.TimedOverride{{Type: physical.OverrideOutOfService, Actor: "bo", Until: *after(time.Hour)}}
+	}, "Override Began OutOfService by=bo until=1h0m0s")
+	module.remove("eve", "Edit Deleted by=eve", "Override Ended OutOfService by=eve msg=the object was deleted")
 }
 
 // Req
@@ -387,58 +375,63 @@ func TestRecordsOfAnAlarm(t *testing.T) {
 		"Alarm Acknowledged t/l High by=ada"+inRun+" id=1")
 }
 
-// Req: R-07
-func TestExpiredBypassEndsAtItsTime(t *testing.T) {
-	shown := func(kind string) []metav1.Condition {
-		return []metav1.Condition{{Type: kind, Message: "door, lid", LastTransitionTime: *after(-time.Hour)}}
+// Req
+func TestRecordsOfTimedOverrides(t *testing.T) {
+	door := func(kind physical.OverrideType, remaining time.Duration) physical.TimedOverride {
+		return physical.TimedOverride{Type: kind, Subject: "door", Actor: "bo", Reason: "repair", Until: *after(remaining)}
 	}
-	unit := &life[*physical.Unit]{t, &physical.Unit{
-		Spec: physical.UnitSpec{Interlocks: []physical.Interlock{
-			{Name: "door", Bypass: &physical.InterlockBypass{Until: *after(-time.Minute)}},
-			{Name: "lid", Bypass: &physical.InterlockBypass{Until: *after(time.Minute)}},
-			{Name: "old", Bypass: &physical.InterlockBypass{Until: *after(-2 * time.Hour)}},
-		}},
-		Status: physical.UnitStatus{Conditions: shown(physical.ConditionInterlockBypassed)},
-	}}
-	unit.step("", func(u *physical.Unit) { u.Status.AlarmCount++ })
-	before := unit.stored
-	unit.step("", func(u *physical.Unit) { u.Status.Conditions[0].Message = "lid" }, "Bypass Ended door at=-1m0s")
-	first := of(before, unit.stored, "")[0]
-	again := of(unit.stored, before, "")[0]
-	assert.NotEmpty(t, first.UID)
-	assert.Equal(t, first.UID, again.UID, "the journal must store it once")
-
-	module := &life[*physical.IOModule]{t, &physical.IOModule{
-		Spec:   physical.IOModuleSpec{OutOfService: &physical.OutOfService{Until: *after(-time.Minute)}},
-		Status: physical.IOModuleStatus{Conditions: shown(physical.ConditionOutOfService)},
-	}}
-	outOfService := module.stored
-	module.step("", func(m *physical.IOModule) { m.Status.Conditions = nil }, "Bypass Ended at=-1m0s")
-	change := changeBy(outOfService, module.stored, "")
-	copies := change.InUnits(Of(change), []string{"a", "b"})
-	require.Len(t, copies, 2)
-	assert.NotEqual(t, copies[0].UID, copies[1].UID)
+	set := func(overrides ...physical.TimedOverride) func(*physical.Unit) {
+		return func(u *physical.Unit) { u.Status.TimedOverrides = overrides }
+	}
+	bypass := door(physical.OverrideBypass, time.Hour)
+	expired := door(physical.OverrideBypass, -time.Minute)
+	const began = "Override Began Bypass door by=bo why=repair until=1h0m0s"
+	const ended = "Override Ended Bypass door "
+	with := func(o physical.TimedOverride) *life[*physical.Unit] {
+		return &life[*physical.Unit]{t, &physical.Unit{
+			Spec:   physical.UnitSpec{Interlocks: []physical.Interlock{{Name: "door"}}},
+			Status: physical.UnitStatus{TimedOverrides: []physical.TimedOverride{o}},
+		}}
+	}
+	with(bypass).step("", set(bypass))
+	with(expired).step("", set(expired))
+	with(bypass).step("bo", set(bypass, door(physical.OverrideUnlock, time.Hour)), strings.Replace(began, "Bypass", "Unlock", 1))
+	with(door(physical.OverrideBypass, time.Minute)).step("bo", set(bypass), began)
+	with(expired).step("bo", set(bypass), ended+"msg=expired at=-1m0s", began)
+	with(expired).step("", set(), ended+"msg=expired at=-1m0s")
+	with(bypass).step("eve", set(), ended+"by=eve")
+	with(bypass).step("", set(), ended+"msg=the store was restored")
+	with(bypass).step("eve", func(u *physical.Unit) {
+		u.Spec.Interlocks[0].Armed = physical.ArmedRunning
+		u.Status.TimedOverrides = nil
+	}, "Edit Updated spec.interlocks[door].armed:→Running by=eve", ended+"by=eve msg=the interlock was changed")
 }
 
 // Req: R-07
 func TestRunBeginsWithItsRules(t *testing.T) {
 	level := physical.TagCondition{Tag: "tank/level", Above: new(90.)}
-	repair := physical.InterlockBypass{Reason: "repair", Until: *after(time.Hour)}
+	repair := func(kind physical.OverrideType, subject string, remaining time.Duration) physical.TimedOverride {
+		return physical.TimedOverride{Type: kind, Subject: subject, Reason: "repair", Until: *after(remaining)}
+	}
 	idle := &physical.Unit{Spec: physical.UnitSpec{
 		Interlocks: []physical.Interlock{
-			{Name: "overfill", TagCondition: level, Bypass: &physical.InterlockBypass{Until: *after(-time.Hour)}},
-			{Name: "dry", TagCondition: level, Armed: physical.ArmedRunning, Bypass: &repair},
+			{Name: "overfill", TagCondition: level},
+			{Name: "dry", TagCondition: level, Armed: physical.ArmedRunning},
 		},
 		CompleteWhen: &physical.CompleteWhen{TagCondition: physical.TagCondition{Tag: "pump/dosed", AboveParameter: "size"}},
 		Sequences:    &physical.Sequences{Start: []physical.Step{{Write: &physical.WriteStep{Tag: "pump/on", Value: "true"}}}},
 	}}
+	idle.Status.TimedOverrides = []physical.TimedOverride{
+		repair(physical.OverrideBypass, "overfill", -time.Hour), repair(physical.OverrideBypass, "dry", time.Hour),
+		repair(physical.OverrideUnlock, "ada", time.Hour), repair(physical.OverrideUnlock, "bo", -time.Hour),
+	}
 	running := idle.DeepCopy()
 	running.Status.Run = &physical.UnitRun{ID: "R1", BatchID: "B7"}
 	tank := &physical.ControlModule{ObjectMeta: metav1.ObjectMeta{Name: "tank"}, Spec: physical.ControlModuleSpec{Tags: []physical.Tag{
 		{Name: "valve", HoldValue: new("0")}, {Name: "level", Alarm: &physical.TagAlarm{High: new(80.), Instruction: "Drain it."}},
 	}}}
 	plc := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "plc"}}
-	plc.Spec.OutOfService = (*physical.OutOfService)(&repair)
+	plc.Status.TimedOverrides = []physical.TimedOverride{repair(physical.OverrideOutOfService, "", time.Hour)}
 	change := changeBy(idle, running, "")
 	change.Declarations = func(string) ([]*physical.ControlModule, []*physical.IOModule) {
 		return []*physical.ControlModule{tank}, []*physical.IOModule{plc, {}}
@@ -449,6 +442,7 @@ func TestRunBeginsWithItsRules(t *testing.T) {
 	assert.Equal(t, []physical.RecordChange{
 		{Field: "interlock overfill", To: "tank/level is above 90"},
 		{Field: "interlock dry", To: "tank/level is above 90; only while Running; BYPASSED until 2026-03-01T13:00:00Z (repair)"},
+		{Field: "unlock for ada", To: "until 2026-03-01T13:00:00Z (repair)"},
 		{Field: "complete when", To: "pump/dosed is above parameter size"},
 		{Field: "device plc", To: "out of service until 2026-03-01T13:00:00Z (repair)"},
 		{Field: "start step 1", To: "write true to pump/on"},
@@ -459,7 +453,7 @@ func TestRunBeginsWithItsRules(t *testing.T) {
 	tank.Spec.Tags = slices.Repeat(tank.Spec.Tags, maxListed)
 	found = Of(change)
 	assert.Len(t, found, 1+maxListed/maxChanges)
-	assert.Equal(t, "1005 more are not listed", found[1].Message)
+	assert.Equal(t, "1006 more are not listed", found[1].Message)
 }
 
 // Req: R-07

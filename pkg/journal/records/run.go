@@ -53,7 +53,12 @@ func (c Change) rules(unit *physical.Unit) []physical.RecordChange {
 	add := func(name, text string) { rules = append(rules, physical.RecordChange{Field: name, To: text}) }
 	spec := &unit.Spec
 	for _, interlock := range spec.Interlocks {
-		add("interlock "+interlock.Name, describeInterlock(&interlock, c.Time))
+		add("interlock "+interlock.Name, describeInterlock(&interlock, unit.BypassAt(interlock.Name, c.Time)))
+	}
+	for _, o := range unit.Status.TimedOverrides {
+		if o.Type == physical.OverrideUnlock && o.ActiveAt(c.Time) {
+			add("unlock for "+o.Subject, describeOverride(&o))
+		}
 	}
 	if spec.CompleteWhen != nil {
 		add("complete when", spec.CompleteWhen.Describe())
@@ -69,8 +74,8 @@ func (c Change) rules(unit *physical.Unit) []physical.RecordChange {
 	}
 	controlModules, modules := c.Declarations(unit.Name)
 	for _, module := range modules {
-		if out := module.Spec.OutOfService; module.Spec.OutOfServiceAt(c.Time) {
-			add("device "+module.Name, "out of service "+describeBypass((*physical.InterlockBypass)(out)))
+		if out := module.OutOfServiceAt(c.Time); out != nil {
+			add("device "+module.Name, "out of service "+describeOverride(out))
 		}
 	}
 	for _, name := range physical.SequenceNames() {
@@ -92,7 +97,7 @@ func (c Change) rules(unit *physical.Unit) []physical.RecordChange {
 	return rules
 }
 
-func describeInterlock(interlock *physical.Interlock, now time.Time) string {
+func describeInterlock(interlock *physical.Interlock, bypass *physical.TimedOverride) string {
 	text := interlock.Describe()
 	if interlock.Armed == physical.ArmedRunning {
 		text += "; only while Running"
@@ -103,14 +108,14 @@ func describeInterlock(interlock *physical.Interlock, now time.Time) string {
 	if interlock.Manual == physical.ManualIgnore {
 		text += "; ignored in a manual run"
 	}
-	if interlock.BypassedAt(now) {
-		text += "; BYPASSED " + describeBypass(interlock.Bypass)
+	if bypass != nil {
+		text += "; BYPASSED " + describeOverride(bypass)
 	}
 	return text
 }
 
-func describeBypass(bypass *physical.InterlockBypass) string {
-	return fmt.Sprintf("until %s (%s)", bypass.Until.UTC().Format(time.RFC3339), bypass.Reason)
+func describeOverride(o *physical.TimedOverride) string {
+	return fmt.Sprintf("until %s (%s)", o.Until.UTC().Format(time.RFC3339), o.Reason)
 }
 
 // describeAlarm returns the settings of an alarm without its texts, such as "high 80, delay 10s, priority Low".

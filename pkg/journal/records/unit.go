@@ -3,13 +3,10 @@ package records
 import (
 	"cmp"
 	"fmt"
-	"reflect"
 	"slices"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/util/times"
@@ -18,7 +15,7 @@ import (
 // unit returns the records of a Unit, with causes before their effects.
 func (c Change) unit() []*record {
 	old, unit := versions[physical.Unit](c)
-	found := c.bypasses(old, unit)
+	found := c.overrides(old.Status.TimedOverrides, unit.Status.TimedOverrides)
 	// command has caused the rest of the change.
 	var command physical.UnitCommandRecord
 	if finished := finishedCommand(&old.Status, &unit.Status); finished != nil {
@@ -182,74 +179,4 @@ func (c Change) holdCauses(old, status *physical.UnitStatus) []*record {
 		found = append(found, r)
 	}
 	return found
-}
-
-// bypasses returns a record for each bypass of an interlock that a change sets, changes or ends.
-func (c Change) bypasses(old, unit *physical.Unit) []*record {
-	var found []*record
-	shown := c.changedCondition(physical.ConditionInterlockBypassed, old.Status.Conditions, unit.Status.Conditions)
-	for _, interlock := range old.Spec.Interlocks {
-		found = append(found, c.expiry(interlock.Name, interlock.Bypass, shown)...)
-	}
-	if !c.specChanged() {
-		return found
-	}
-	for _, interlock := range old.Spec.Interlocks {
-		if bypassOf(unit, interlock.Name) == nil {
-			found = append(found, c.bypass(interlock.Name, interlock.Bypass, nil)...)
-		}
-	}
-	for _, interlock := range unit.Spec.Interlocks {
-		if interlock.Bypass != nil {
-			found = append(found, c.bypass(interlock.Name, bypassOf(old, interlock.Name), interlock.Bypass)...)
-		}
-	}
-	return found
-}
-
-func bypassOf(unit *physical.Unit, name string) *physical.InterlockBypass {
-	for _, interlock := range unit.Spec.Interlocks {
-		if interlock.Name == name {
-			return interlock.Bypass
-		}
-	}
-	return nil
-}
-
-// bypass returns the record of a changed bypass, if any.
-func (c Change) bypass(subject string, old, updated *physical.InterlockBypass) []*record {
-	r := &record{Type: physical.RecordOverride, Subject: subject, Actor: c.Actor}
-	wasActive := old != nil && c.Time.Before(old.Until.Time)
-	isActive := updated != nil && c.Time.Before(updated.Until.Time)
-	switch {
-	case isActive && (old == nil || old.Reason != updated.Reason || !old.Until.Equal(&updated.Until)):
-		r.Action = physical.ActionBegan
-		r.Reason = updated.Reason
-		r.Until = until(updated.Until)
-	case wasActive && !isActive:
-		r.Action = physical.ActionEnded
-	default:
-		return nil
-	}
-	return []*record{r}
-}
-
-// changedCondition returns the previous version of a condition if the change has altered it or the spec. Otherwise it returns nil.
-func (c Change) changedCondition(kind string, old, updated []metav1.Condition) *metav1.Condition {
-	previous := meta.FindStatusCondition(old, kind)
-	if !c.specChanged() && reflect.DeepEqual(previous, meta.FindStatusCondition(updated, kind)) {
-		return nil
-	}
-	return previous
-}
-
-// expiry returns the record of a bypass that has expired while a condition showed it. A condition can show several bypasses, so the
-// record may come again. Its UID makes the journal store it once.
-func (c Change) expiry(subject string, bypass *physical.InterlockBypass, shown *metav1.Condition) []*record {
-	if bypass == nil || shown == nil || c.Time.Before(bypass.Until.Time) || !shown.LastTransitionTime.Before(&bypass.Until) {
-		return nil
-	}
-	r := &record{Type: physical.RecordOverride, Action: physical.ActionEnded, Subject: subject, OccurredAt: *until(bypass.Until)}
-	r.UID = types.UID(fmt.Sprintf("%s/%s/%d", c.Old.GetUID(), subject, bypass.Until.Unix()))
-	return []*record{r}
 }

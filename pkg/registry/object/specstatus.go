@@ -28,7 +28,7 @@ type SpecStatus[T Object, Spec, Status any] struct {
 	InitialStatus func(T) Status
 	// SetDerived, if set, is the last step of each write. It sets fields that depend on the rest of the object.
 	SetDerived func(T)
-	// Record, if set, writes data of the request into the status, such as its user. stored is nil for a new object.
+	// Record, if set, changes the status in a write of the main resource. stored is nil for a new object.
 	Record func(ctx context.Context, obj, stored T)
 	// Validate and ValidateUpdate check the rules that markers on the types cannot express.
 	Validate       func(T) field.ErrorList

@@ -22,7 +22,6 @@ import (
 	"sigs.k8s.io/structured-merge-diff/v6/fieldpath"
 	"sigs.k8s.io/structured-merge-diff/v6/value"
 
-	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
@@ -68,10 +67,6 @@ func TestCreateIgnoresStatusOfClient(t *testing.T) {
 				// Approvals are tested with the kind.
 				machine.Spec.Approved = nil
 				machine.Spec.Rejected = nil
-			}
-			if module, ok := obj.(*physical.IOModule); ok {
-				// OutOfService is tested with the kind.
-				module.Spec.OutOfService = nil
 			}
 			spec := reflect.ValueOf(part(obj.DeepCopyObject(), "Spec")).Interface()
 			empty.SetCreationTimestamp(obj.GetCreationTimestamp())
@@ -119,8 +114,11 @@ func derived(k kind, subresource, member string) bool {
 	case k.gvk.Kind == "TalosCluster" && subresource == "":
 		// A new Kubernetes version holds the components at their previous one. The end of a pause resumes a stopped rollout.
 		return member == "status.upgrade" || member == "status.unverifiedChange"
+	case k.gvk.Kind == "Unit" && subresource == "":
+		// The change of an interlock ends its bypass.
+		return member == "status.timedOverrides"
 	case k.gvk.Kind == "IOModule" && subresource == "":
-		// A write sets the condition OutOfService, and resets baseline and identity if it names another device.
+		// A write resets baseline, identity and their conditions if it names another device.
 		return slices.Contains([]string{"status.conditions", "status.baseline", "status.identity"}, member)
 	}
 	return false

@@ -89,7 +89,7 @@ func (s *Shelve) Create(
 	if err != nil {
 		return nil, err
 	}
-	if errs := validateShelf(sent.Spec); len(errs) > 0 {
+	if errs := validatePeriod(sent.Spec.Duration, sent.Spec.Reason, "unshelve", sent.Spec.Unshelve); len(errs) > 0 {
 		return nil, apierrors.NewInvalid(physical.Kind("AlarmShelveRequest"), name, errs)
 	}
 	if err := admit(ctx, sent.DeepCopy()); err != nil {

@@ -6,6 +6,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -16,7 +17,7 @@ const (
 	maxOccurrenceID = 128
 	maxReason       = 1024
 
-	maxShelf = 7 * 24 * time.Hour
+	maxPeriod = 7 * 24 * time.Hour
 )
 
 func validateAcknowledgement(spec physical.AlarmAcknowledgeRequestSpec) field.ErrorList {
@@ -28,24 +29,25 @@ func validateAcknowledgement(spec physical.AlarmAcknowledgeRequestSpec) field.Er
 	return append(errs, validateText(field.NewPath("spec", "reason"), spec.Reason, maxReason)...)
 }
 
-func validateShelf(spec physical.AlarmShelveRequestSpec) field.ErrorList {
-	duration := field.NewPath("spec", "duration")
-	reason := field.NewPath("spec", "reason")
-	errs := validateText(reason, spec.Reason, maxReason)
-	if spec.Unshelve {
-		if spec.Duration != nil {
-			errs = append(errs, field.Forbidden(duration, "must be absent if spec.unshelve is true"))
+// validatePeriod checks the duration and the reason of a shelf or an override. ends is the value of the field endField.
+func validatePeriod(duration *metav1.Duration, reason, endField string, ends bool) field.ErrorList {
+	durationPath := field.NewPath("spec", "duration")
+	reasonPath := field.NewPath("spec", "reason")
+	errs := validateText(reasonPath, reason, maxReason)
+	if ends {
+		if duration != nil {
+			errs = append(errs, field.Forbidden(durationPath, "must be absent if spec."+endField+" is true"))
 		}
 		return errs
 	}
-	if strings.TrimSpace(spec.Reason) == "" {
-		errs = append(errs, field.Required(reason, "say why you shelve the alarm"))
+	if strings.TrimSpace(reason) == "" {
+		errs = append(errs, field.Required(reasonPath, "say why you need it"))
 	}
 	switch {
-	case spec.Duration == nil:
-		errs = append(errs, field.Required(duration, "a shelf needs an end: set 1s to 168h"))
-	case spec.Duration.Duration < time.Second || spec.Duration.Duration > maxShelf:
-		errs = append(errs, field.Invalid(duration, spec.Duration.Duration.String(), "must be 1s to 168h"))
+	case duration == nil:
+		errs = append(errs, field.Required(durationPath, "it needs an end: set 1s to 168h"))
+	case duration.Duration < time.Second || duration.Duration > maxPeriod:
+		errs = append(errs, field.Invalid(durationPath, duration.Duration.String(), "must be 1s to 168h"))
 	}
 	return errs
 }

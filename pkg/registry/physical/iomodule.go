@@ -19,10 +19,14 @@ func InstallIOModules(group object.Group, catalogue Catalogue) error {
 		NewList:    func() runtime.Object { return &physical.IOModuleList{} },
 		Attributes: object.Attributes(ioModuleFields),
 		Table:      newIOModuleTable(group.Clock),
-	}, ioModuleParts(group.Clock))
+	}, ioModuleParts())
 	if err != nil {
 		return err
 	}
 	group.Served["iomodules/channels"] = &Channels{modules: group.Served["iomodules"].(rest.Getter), catalogue: catalogue}
+	status := group.Served["iomodules/status"].(*object.Subresource)
+	group.Served["iomodules/override"] = &Override{
+		status: status, types: []physical.OverrideType{physical.OverrideOutOfService}, clock: group.Clock,
+	}
 	return nil
 }

@@ -1,6 +1,8 @@
 package physical
 
 import (
+	"context"
+
 	"k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -9,7 +11,7 @@ import (
 
 // resetBaseline removes the reports of the previous device if the spec names another one. That happens in the write of the spec, so no
 // reader sees the new address with the previous baseline.
-func resetBaseline(module, stored *v1alpha1.IOModule) {
+func resetBaseline(_ context.Context, module, stored *v1alpha1.IOModule) {
 	if stored == nil || effective.SameAddress(&module.Spec, &stored.Spec) {
 		return
 	}

@@ -5,7 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
@@ -35,7 +34,7 @@ func TestOnlyAnotherAddressResetsBaseline(t *testing.T) {
 		{rack("1,0", false)},
 		{rack("1,1", false)},
 	}
-	strategy := object.Main[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus]{Parts: ioModuleParts(clock.RealClock{})}
+	strategy := object.Main[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus]{Parts: ioModuleParts()}
 	for i, before := range devices {
 		for j, after := range devices {
 			stored := &physical.IOModule{Spec: before[0], Status: physical.IOModuleStatus{Baseline: &physical.DeviceBaseline{}}}
@@ -58,6 +57,6 @@ func TestAllowedIdentityMustNameDevice(t *testing.T) {
 	} {
 		module := &physical.IOModule{Spec: modbusSpec("tcp://192.0.2.1", 1)}
 		module.Spec.AllowedIdentities = []physical.DeviceIdentity{identity}
-		assert.Equal(t, valid, len(ioModuleParts(clock.RealClock{}).ValidateUpdate(module, module)) == 0, identity)
+		assert.Equal(t, valid, len(ioModuleParts().ValidateUpdate(module, module)) == 0, identity)
 	}
 }

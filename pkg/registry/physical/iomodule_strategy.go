@@ -1,12 +1,8 @@
 package physical
 
 import (
-	"context"
-
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
@@ -15,7 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-func ioModuleParts(clock clock.PassiveClock) object.SpecStatus[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus] {
+func ioModuleParts() object.SpecStatus[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus] {
 	return object.SpecStatus[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus]{
 		Spec:       func(module *physical.IOModule) *physical.IOModuleSpec { return &module.Spec },
 		Status:     func(module *physical.IOModule) *physical.IOModuleStatus { return &module.Status },
@@ -23,17 +19,9 @@ func ioModuleParts(clock clock.PassiveClock) object.SpecStatus[*physical.IOModul
 		InitialStatus: func(*physical.IOModule) physical.IOModuleStatus {
 			return physical.IOModuleStatus{State: physical.ModuleUnknown, Reason: string(driver.ReasonNotMeasured)}
 		},
-		Record: func(ctx context.Context, module, stored *physical.IOModule) {
-			recordOutOfService(ctx, clock.Now(), module, stored)
-			resetBaseline(module, stored)
-		},
-		Validate: func(module *physical.IOModule) field.ErrorList {
-			return append(validation.ValidateIOModule(module), validation.ValidateOutOfService(module, nil, clock.Now())...)
-		},
-		ValidateUpdate: func(module, stored *physical.IOModule) field.ErrorList {
-			return append(validation.ValidateIOModuleUpdate(module, stored),
-				validation.ValidateOutOfService(module, stored, clock.Now())...)
-		},
+		Record:         resetBaseline,
+		Validate:       validation.ValidateIOModule,
+		ValidateUpdate: validation.ValidateIOModuleUpdate,
 		ValidateStatus: validation.ValidateIOModuleStatusUpdate,
 		// Enough for 4096 channels with units, scaling and ranges.
 		MaxBytes: 512 << 10,

@@ -5,7 +5,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -16,7 +15,7 @@ import (
 //
 // Req: F-02
 func TestStoredModulesStayEditableUnderNewRules(t *testing.T) {
-	strategy := object.Main[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus]{Parts: ioModuleParts(clock.RealClock{})}
+	strategy := object.Main[*physical.IOModule, physical.IOModuleSpec, physical.IOModuleStatus]{Parts: ioModuleParts()}
 	stored := &physical.IOModule{ObjectMeta: metav1.ObjectMeta{Name: "meter"}, Spec: physical.IOModuleSpec{
 		Protocol: physical.ProtocolModbus, Modbus: &physical.ModbusConnection{Endpoint: "tcp://192.0.2.1"},
 		Channels: []physical.Channel{{Name: "serial", Address: "holding:9", DataType: physical.DataTypeString}},

@@ -1,9 +1,10 @@
 package physical
 
 import (
-	"cmp"
+	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -28,7 +29,11 @@ func newIOModuleTable(clock clock.PassiveClock) ioModuleTable {
 			Description: "Online, Fault, Offline or Unknown.",
 			Cell:        func(m *physical.IOModule) any { return string(m.Status.State) },
 		},
-		{Name: "Reason", Description: "Reason of the state.", Cell: func(m *physical.IOModule) any { return deviceReason(m) }},
+		{
+			Name:        "Reason",
+			Description: "Reason of the state.",
+			Cell:        func(m *physical.IOModule) any { return deviceReason(m, clock.Now()) },
+		},
 		{
 			Name:        "Since",
 			Description: "Time since the last change of state.",
@@ -63,7 +68,7 @@ func newIOModuleTable(clock clock.PassiveClock) ioModuleTable {
 			Name:        "Message",
 			Description: "Reason of the state, in a sentence.",
 			Wide:        true,
-			Cell:        func(m *physical.IOModule) any { return deviceMessage(m) },
+			Cell:        func(m *physical.IOModule) any { return deviceMessage(m, clock.Now()) },
 		},
 	}
 	return table
@@ -74,16 +79,14 @@ func endpointCell(m *physical.IOModule) string {
 }
 
 // deviceReason begins with OutOfService if the device is out of service, because its state then needs no attention.
-func deviceReason(m *physical.IOModule) string {
+func deviceReason(m *physical.IOModule, now time.Time) string {
 	switch {
-	case outOfService(m) == nil && exchanged(m) != nil:
+	case m.OutOfServiceAt(now) != nil:
+		return strings.TrimSuffix(string(physical.OverrideOutOfService)+", "+m.Status.Reason, ", ")
+	case exchanged(m) != nil:
 		return physical.ConditionDeviceExchanged
-	case outOfService(m) == nil:
-		return m.Status.Reason
-	case m.Status.Reason == "":
-		return physical.ConditionOutOfService
 	}
-	return physical.ConditionOutOfService + ", " + m.Status.Reason
+	return m.Status.Reason
 }
 
 // exchanged returns the condition DeviceExchanged of an Online IOModule, or nil.
@@ -94,12 +97,14 @@ func exchanged(m *physical.IOModule) *metav1.Condition {
 	return meta.FindStatusCondition(m.Status.Conditions, physical.ConditionDeviceExchanged)
 }
 
-func deviceMessage(m *physical.IOModule) string {
-	condition := cmp.Or(outOfService(m), exchanged(m))
-	if condition == nil {
-		return m.Status.Message
+func deviceMessage(m *physical.IOModule, now time.Time) string {
+	var first string
+	if out := m.OutOfServiceAt(now); out != nil {
+		first = fmt.Sprintf("out of service until %s by %s: %s; ", out.Until.UTC().Format(time.RFC3339), out.Actor, out.Reason)
+	} else if condition := exchanged(m); condition != nil {
+		first = condition.Message + "; "
 	}
-	return strings.TrimSuffix(condition.Message+"; "+m.Status.Message, "; ")
+	return strings.TrimSuffix(first+m.Status.Message, "; ")
 }
 
 func channelsCell(m *physical.IOModule) string {

@@ -54,10 +54,8 @@ func TestTableOfIOModules(t *testing.T) {
 					Message:            "no answer within 1s",
 					Health:             physical.HealthFunctionCheck,
 					LastTransitionTime: ptr.To(ago(90 * time.Second)),
-					Conditions: []metav1.Condition{{
-						Type:    physical.ConditionOutOfService,
-						Status:  metav1.ConditionTrue,
-						Message: "out of service until 2026-03-01T18:00:00Z by ada: new seal",
+					TimedOverrides: []physical.TimedOverride{{
+						Type: physical.OverrideOutOfService, Actor: "ada", Reason: "new seal", Until: ago(-6 * time.Hour),
 					}},
 				},
 			},

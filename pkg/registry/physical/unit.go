@@ -33,13 +33,16 @@ func InstallUnits(group object.Group, plant Plant, runtimes Runtimes, recorder j
 		NewList:    func() runtime.Object { return &physical.UnitList{} },
 		Attributes: object.Attributes(unitFields),
 		Table:      newUnitTable(group.Clock),
-	}, unitParts(group.Clock))
+	}, unitParts())
 	if err != nil {
 		return err
 	}
 	units := group.Served["units"].(rest.Getter)
 	status := group.Served["units/status"].(*object.Subresource)
 	group.Served["units/command"] = &Command{units: units, status: status, journal: recorder, clock: group.Clock}
+	group.Served["units/override"] = &Override{
+		status: status, types: []physical.OverrideType{physical.OverrideBypass, physical.OverrideUnlock}, clock: group.Clock,
+	}
 	watches := tagwatch.NewHub(runtimes, tagwatch.DefaultLimits(), group.Clock)
 	group.Served["units/tags"] = &Tags{
 		units: units, plant: plant, status: status, runtimes: runtimes, watches: watches, journal: recorder, clock: group.Clock,

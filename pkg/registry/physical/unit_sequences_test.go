@@ -134,8 +134,10 @@ func TestTrippedInterlocksLimitManualWrites(t *testing.T) {
 		{Name: "full", Allows: []string{"drain", "vent"}},
 		{Name: "hot", Allows: []string{"drain", "cooler"}},
 		{Name: "cleared", Allows: []string{"inlet"}},
-		{Name: "bypassed", Allows: []string{"inlet"}, Bypass: &physical.InterlockBypass{Until: metav1.NewTime(now.Add(time.Hour))}},
+		{Name: "bypassed", Allows: []string{"inlet"}},
 	}
+	until := metav1.NewTime(now.Add(time.Hour))
+	unit.Status.TimedOverrides = []physical.TimedOverride{{Type: physical.OverrideBypass, Subject: "bypassed", Until: until}}
 	manual := &physical.ManualRun{}
 	unit.Status.Run = &physical.UnitRun{Manual: manual}
 	for _, tc := range []struct {

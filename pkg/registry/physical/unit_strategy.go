@@ -3,15 +3,13 @@ package physical
 import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
-	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/clock"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
-func unitParts(clock clock.PassiveClock) object.SpecStatus[*physical.Unit, physical.UnitSpec, physical.UnitStatus] {
+func unitParts() object.SpecStatus[*physical.Unit, physical.UnitSpec, physical.UnitStatus] {
 	return object.SpecStatus[*physical.Unit, physical.UnitSpec, physical.UnitStatus]{
 		Spec:       func(unit *physical.Unit) *physical.UnitSpec { return &unit.Spec },
 		Status:     func(unit *physical.Unit) *physical.UnitStatus { return &unit.Status },
@@ -19,14 +17,11 @@ func unitParts(clock clock.PassiveClock) object.SpecStatus[*physical.Unit, physi
 		InitialStatus: func(*physical.Unit) physical.UnitStatus {
 			return physical.UnitStatus{State: physical.UnitIdle}
 		},
-		Validate: func(unit *physical.Unit) field.ErrorList {
-			return append(validation.ValidateUnit(unit), validation.ValidateBypasses(unit, nil, clock.Now())...)
-		},
-		ValidateUpdate: func(unit, stored *physical.Unit) field.ErrorList {
-			return append(validation.ValidateUnitUpdate(unit, stored), validation.ValidateBypasses(unit, stored, clock.Now())...)
-		},
+		Record:         endChangedBypasses,
+		Validate:       validation.ValidateUnit,
+		ValidateUpdate: validation.ValidateUnitUpdate,
 		ValidateStatus: validation.ValidateUnitStatusUpdate,
-		// Enough for all records of holds, commands and writes with the longest names and texts.
+		// Enough for all records of holds, commands, writes and overrides with the longest names and texts.
 		MaxStatusBytes: 1 << 20,
 	}
 }

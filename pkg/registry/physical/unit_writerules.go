@@ -62,7 +62,7 @@ func toleranceRule(unit *physical.Unit, write declaredWrite, now time.Time) stri
 		return ""
 	}
 	for _, interlock := range unit.Spec.Interlocks {
-		tripped := slices.Contains(unit.Status.Run.Manual.Tolerated, interlock.Name) && !interlock.BypassedAt(now)
+		tripped := slices.Contains(unit.Status.Run.Manual.Tolerated, interlock.Name) && unit.BypassAt(interlock.Name, now) == nil
 		if tripped && !slices.Contains(interlock.Allows, write.Tag) {
 			return fmt.Sprintf("cannot be switched on while interlock %s is tripped. Clear it first with %s",
 				interlock.Name, shortList(interlock.Allows))

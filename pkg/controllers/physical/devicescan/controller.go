@@ -7,6 +7,7 @@ package devicescan
 import (
 	"cmp"
 	"context"
+	"reflect"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -86,7 +87,7 @@ func New(o Options) *Controller {
 		work.OnChange(o.Scans, func(before, after *v1alpha1.DeviceScan) { c.enqueue(cmp.Or(after, before)) }),
 		work.OnChange(o.Profiles, func(before, after *v1alpha1.DeviceProfile) { c.enqueue(cmp.Or(after, before)) }),
 		work.OnChange(o.Modules, func(before, after *v1alpha1.IOModule) {
-			if !work.SameSpec(before, after) {
+			if !work.SameSpec(before, after) || !reflect.DeepEqual(before.Status.TimedOverrides, after.Status.TimedOverrides) {
 				c.enqueue(cmp.Or(after, before))
 			}
 		}),

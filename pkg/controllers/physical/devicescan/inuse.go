@@ -31,7 +31,7 @@ func inUse(scan *v1alpha1.DeviceScanSpec, modules []*v1alpha1.IOModule, now time
 	for _, module := range modules {
 		hostPort, _ := protocol.Connection(&module.Spec)
 		host, port, err := net.SplitHostPort(hostPort)
-		if err == nil && ports.Has(port) && declared.Contains(host) && !module.Spec.OutOfServiceAt(now.Add(releaseTime)) {
+		if err == nil && ports.Has(port) && declared.Contains(host) && module.OutOfServiceAt(now.Add(releaseTime)) == nil {
 			endpoints = append(endpoints, hostPort)
 		}
 	}

@@ -44,7 +44,8 @@ func TestEndpointsInUse(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			module := modbusModule("other", "pump", tc.endpoint)
 			if tc.outOfService != 0 {
-				module.Spec.OutOfService = &v1alpha1.OutOfService{Until: metav1.NewTime(now.Add(tc.outOfService))}
+				until := metav1.NewTime(now.Add(tc.outOfService))
+				module.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideOutOfService, Until: until}}
 			}
 			spec := scan("a").Spec
 			spec.Protocols = append(spec.Protocols, v1alpha1.ScanProtocol{Protocol: v1alpha1.ProtocolOPCUA, Port: new(int32(4840))})

@@ -44,9 +44,9 @@ func (c *Controller) settle(
 		return 0, false, nil
 	}
 	now := c.Clock.Now()
-	if module.Spec.OutOfServiceAt(now) {
-		// No event reports the end of outOfService.
-		if remaining := module.Spec.OutOfService.Until.Sub(now); after == 0 || remaining < after {
+	if out := module.OutOfServiceAt(now); out != nil {
+		// No event reports its end.
+		if remaining := out.Until.Sub(now); after == 0 || remaining < after {
 			after = remaining
 		}
 	}

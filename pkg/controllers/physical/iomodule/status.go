@@ -84,10 +84,10 @@ func nextStatus(module *v1alpha1.IOModule, v assessment, now metav1.Time) v1alph
 		status.ServerCertificate = v.certificate
 	}
 
-	if module.Spec.OutOfServiceAt(now.Time) {
+	if module.OutOfServiceAt(now.Time) != nil {
 		status.Health = v1alpha1.HealthFunctionCheck
 	} else {
-		meta.RemoveStatusCondition(&status.Conditions, v1alpha1.ConditionOutOfService)
+		status.TimedOverrides = nil
 	}
 
 	ready := metav1.Condition{

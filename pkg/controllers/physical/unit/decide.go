@@ -66,7 +66,7 @@ func decide(f facts) decision {
 	d.setWrites()
 	d.setManualRun()
 	d.setInterlocks()
-	d.setInterlockBypassed()
+	d.expireOverrides()
 	d.setEquipmentHealthy()
 	d.setRuntimeConditions()
 	d.setPublishing()

@@ -102,8 +102,9 @@ func moduleOf(m *v1alpha1.IOModule) module {
 	if m.Status.FaultTime != nil {
 		result.faultTime = m.Status.FaultTime.Duration
 	}
-	if m.Spec.OutOfService != nil {
-		result.outOfServiceUntil = m.Spec.OutOfService.Until.Unix()
+	// The decision compares the end with its own time.
+	if out := m.OutOfServiceAt(time.Time{}); out != nil {
+		result.outOfServiceUntil = out.Until.Unix()
 	}
 	switch result.state {
 	case v1alpha1.ModuleOnline, v1alpha1.ModuleFault, v1alpha1.ModuleOffline:

@@ -1,13 +1,8 @@
 package unit
 
 import (
-	"fmt"
 	"slices"
 	"time"
-
-	corev1 "k8s.io/api/core/v1"
-	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/controllers/internal/notice"
@@ -70,8 +65,7 @@ func (d *draft) interlock(name string) *v1alpha1.Interlock {
 
 // inEffect reports whether an interlock is declared and not bypassed.
 func (d *draft) inEffect(name string) bool {
-	interlock := d.interlock(name)
-	return interlock != nil && !interlock.BypassedAt(d.now.Time)
+	return d.interlock(name) != nil && d.unit.BypassAt(name, d.now.Time) == nil
 }
 
 // interlockCauses returns a cause for each tripped interlock that is in effect.
@@ -154,23 +148,13 @@ func (d *draft) trippedRecently(trip v1alpha1.TrippedInterlock) bool {
 	return trip.TrippedAt != nil && !trip.TrippedAt.After(d.now.Time) && !d.elapsed(minTripShown, 0, trip.TrippedAt)
 }
 
-// setInterlockBypassed sets or removes the condition, and asks for another decision when a bypass ends.
-func (d *draft) setInterlockBypassed() {
-	var texts []string
-	for _, i := range d.unit.Spec.Interlocks {
-		if i.BypassedAt(d.now.Time) {
-			d.recheckIn(i.Bypass.Until.Sub(d.now.Time))
-			texts = append(texts, fmt.Sprintf("%s until %s (%s)", i.Name, i.Bypass.Until.UTC().Format(time.RFC3339), i.Bypass.Reason))
-		}
-	}
-	if len(texts) == 0 {
-		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionInterlockBypassed)
-		return
-	}
-	message := notice.Bounded("bypassed interlocks: " + joinSome(texts))
-	previous, _ := d.setCondition(v1alpha1.ConditionInterlockBypassed, metav1.ConditionTrue, v1alpha1.ReasonBypassed, message)
-	if previous == nil || previous.Message != message {
-		d.event(corev1.EventTypeWarning, v1alpha1.ReasonBypassed, "%s", message)
+// expireOverrides removes the timed overrides that have ended, and asks for another decision when the next one ends.
+func (d *draft) expireOverrides() {
+	d.status.TimedOverrides = slices.DeleteFunc(d.status.TimedOverrides, func(o v1alpha1.TimedOverride) bool {
+		return !o.ActiveAt(d.now.Time)
+	})
+	for _, o := range d.status.TimedOverrides {
+		d.recheckIn(o.Until.Sub(d.now.Time))
 	}
 }
 
@@ -178,8 +162,8 @@ func (d *draft) setInterlockBypassed() {
 func bypassesOf(unit *v1alpha1.Unit, now time.Time) map[string]time.Time {
 	ends := map[string]time.Time{}
 	for _, i := range unit.Spec.Interlocks {
-		if i.BypassedAt(now) {
-			ends[i.Name] = i.Bypass.Until.UTC()
+		if bypass := unit.BypassAt(i.Name, now); bypass != nil {
+			ends[i.Name] = bypass.Until.UTC()
 		}
 	}
 	if len(ends) == 0 {

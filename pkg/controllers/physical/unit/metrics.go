@@ -65,7 +65,7 @@ func (c *Controller) noteFailure(previous, current *v1alpha1.IOModule) {
 	state := current.Status.State
 	unchanged := previous != nil && previous.Status.State == state
 	notFailed := state != v1alpha1.ModuleFault && state != v1alpha1.ModuleOffline
-	if unchanged || notFailed || current.Spec.OutOfServiceAt(c.timers.wall()) {
+	if unchanged || notFailed || current.OutOfServiceAt(c.timers.wall()) != nil {
 		return
 	}
 	since := c.Evidence.Detected(work.Key(current))

@@ -15,15 +15,16 @@ import (
 )
 
 // fault makes a device Fault. The server learned of its failure some time ago.
-func (p *plant) fault(name string, ago time.Duration, outOfService *v1alpha1.OutOfService) {
+func (p *plant) fault(name string, ago time.Duration, overrides ...v1alpha1.TimedOverride) {
 	p.mu.Lock()
 	p.detected[name] = time.Now().Add(-ago)
 	p.mu.Unlock()
 	since := metav1.NewTime(p.clock.Now()).Rfc3339Copy()
 	p.store(moduleResource, &v1alpha1.IOModule{
 		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name, Generation: 1},
-		Spec:       v1alpha1.IOModuleSpec{OutOfService: outOfService},
-		Status:     v1alpha1.IOModuleStatus{State: v1alpha1.ModuleFault, LastTransitionTime: &since, ObservedGeneration: 1},
+		Status: v1alpha1.IOModuleStatus{
+			State: v1alpha1.ModuleFault, LastTransitionTime: &since, ObservedGeneration: 1, TimedOverrides: overrides,
+		},
 	})
 }
 
@@ -41,14 +42,15 @@ func TestLatencyOfHoldsCountsFromDetection(t *testing.T) {
 		p.unit("packing", isa88.Running, "meter")
 		defer p.lead().crash()
 
-		p.fault("pump", 300*time.Millisecond, nil)
+		p.fault("pump", 300*time.Millisecond)
 		p.want("mixing", isa88.Held)
 		p.want("filling", isa88.Held)
 		p.want("idle", isa88.Idle)
 		p.send("cleaning", v1alpha1.CommandHold, false)
 		p.want("cleaning", isa88.Held)
 		// This hold comes an hour after the failure, as it should.
-		p.fault("meter", 0, &v1alpha1.OutOfService{Until: metav1.NewTime(p.clock.Now().Add(time.Hour))})
+		until := metav1.NewTime(p.clock.Now().Add(time.Hour))
+		p.fault("meter", 0, v1alpha1.TimedOverride{Type: v1alpha1.OverrideOutOfService, Until: until})
 		p.want("packing", isa88.Running)
 		time.Sleep(2 * time.Hour)
 		p.want("packing", isa88.Held)

@@ -71,3 +71,15 @@ func TestUnitStartsWithoutDeviceOutOfService(t *testing.T) {
 		assert.Empty(t, d.status.Overridden, c)
 	}
 }
+
+// Req: A-13
+func TestOnlyExpiredOverridesAreRemoved(t *testing.T) {
+	f := factsOf(unitIn(isa88.Idle))
+	f.unit.Status.TimedOverrides = []v1alpha1.TimedOverride{
+		{Type: v1alpha1.OverrideBypass, Subject: "overfill", Until: f.now},
+		{Type: v1alpha1.OverrideUnlock, Subject: "ada", Until: *at(time.Second)},
+	}
+	d := decide(f)
+	assert.Equal(t, f.unit.Status.TimedOverrides[1:], d.status.TimedOverrides)
+	assert.Equal(t, time.Second, d.recheck)
+}

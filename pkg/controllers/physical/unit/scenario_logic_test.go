@@ -61,7 +61,9 @@ func logicEvents() []phrase[eventFunc] {
 		}},
 		{"interlock not read yet", func(s *scene, _ []string) { s.runtime().Reported.UndecidedInterlocks = []string{"overfill"} }},
 		{"interlock bypassed for TIME", func(s *scene, args []string) {
-			s.unit.Spec.Interlocks[0].Bypass = &v1alpha1.InterlockBypass{Reason: "broken sensor", Until: *at(s.now + duration(args[0]))}
+			s.unit.Status.TimedOverrides = []v1alpha1.TimedOverride{
+				{Type: v1alpha1.OverrideBypass, Subject: s.unit.Spec.Interlocks[0].Name, Until: *at(s.now + duration(args[0]))},
+			}
 		}},
 		{"tag of the interlock missing", func(s *scene, _ []string) {
 			s.invalid = []v1alpha1.UnitBlocker{{Reason: v1alpha1.ReasonLogicInvalid, Message: "tank/level does not exist"}}

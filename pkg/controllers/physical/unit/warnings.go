@@ -19,7 +19,7 @@ const maxWarningList = 80
 func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarning {
 	var alarms, late, bypassed []string
 	for _, i := range d.unit.Spec.Interlocks {
-		if i.BypassedAt(d.now.Time) {
+		if !d.inEffect(i.Name) {
 			bypassed = append(bypassed, i.Name)
 		}
 	}

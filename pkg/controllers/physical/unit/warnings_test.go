@@ -73,9 +73,9 @@ func TestWarningsAreShort(t *testing.T) {
 	for length := 1; length < 254; length++ {
 		name := strings.Repeat("n", length)
 		d := &draft{facts: factsOf(unitIn(isa88.Idle))}
+		d.unit.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideBypass, Subject: name, Until: *at(time.Hour)}}
 		for range 100 {
-			bypassed := v1alpha1.Interlock{Name: name, Bypass: &v1alpha1.InterlockBypass{Until: *at(time.Hour)}}
-			d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, bypassed)
+			d.unit.Spec.Interlocks = append(d.unit.Spec.Interlocks, v1alpha1.Interlock{Name: name})
 			d.modules = append(d.modules, module{name: name, faultTime: time.Hour, connection: connection{connected: true}})
 			d.runtime.reported.Alarms = append(d.runtime.reported.Alarms, runtimeapi.Alarm{Summary: name})
 			d.writtenElsewhere = append(d.writtenElsewhere, runtimeapi.TagKey{Name: name})

@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -80,10 +81,13 @@ func (c *Controller) configOf(ctx context.Context, unit *v1alpha1.Unit, previous
 	return result, err
 }
 
-// previousFile returns the file in use with the present spec.publish, so that users can always end publishing.
+// previousFile returns the file in use with the present spec.publish and overrides, so that users can always end them.
 func (c *Controller) previousFile(unit *v1alpha1.Unit, previous *corev1.ConfigMap, second bool) []byte {
 	kept := contentIn(previous)
-	if !untouched(previous) || kept.Unit.UID != string(unit.UID) || bytes.Equal(kept.Unit.Publish, publishOf(unit)) {
+	current := bytes.Equal(kept.Unit.Publish, publishOf(unit)) && !slices.ContainsFunc(kept.Modules, func(m configfile.RuntimeModule) bool {
+		return !m.OutOfServiceUntil.Equal(c.outOfServiceUntil(unit.Namespace, m.Module))
+	})
+	if current || !untouched(previous) || kept.Unit.UID != string(unit.UID) {
 		return fileIn(previous)
 	}
 	result, err := c.render(unit, kept, func() content { return kept }, second)
@@ -136,6 +140,7 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, previously func()
 	modules := make([]configfile.RuntimeModule, len(from.Modules))
 	for i, m := range from.Modules {
 		modules[i] = c.withPaths(unit.Namespace, m.Module, previously, second)
+		modules[i].OutOfServiceUntil = c.outOfServiceUntil(unit.Namespace, m.Module)
 	}
 	var file bytes.Buffer
 	err := writeMember(&file, `{"unit":`, identity)
@@ -158,6 +163,16 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, previously func()
 		result.file, err = pack(result.file)
 	}
 	return result, err
+}
+
+// outOfServiceUntil returns when a device is in service again, or zero. It also applies to a previous hold plan.
+func (c *Controller) outOfServiceUntil(namespace string, m configfile.Module) time.Time {
+	if module := c.Modules.Get(namespace, m.Name); module != nil && string(module.UID) == m.UID {
+		if out := module.OutOfServiceAt(c.Clock.Now()); out != nil {
+			return out.Until.UTC()
+		}
+	}
+	return time.Time{}
 }
 
 // objectsOf reads the objects for the configuration of a Unit. The tags of a missing IOModule are Bad.
@@ -241,7 +256,6 @@ func (c *Controller) withPaths(namespace string, m configfile.Module, previously
 	}
 	// These settings also apply to a previous hold plan.
 	spec := *m.Spec
-	spec.OutOfService = module.Spec.OutOfService
 	spec.AllowedIdentities = module.Spec.AllowedIdentities
 	entry.Spec = &spec
 	entry.Baseline = module.Status.Baseline

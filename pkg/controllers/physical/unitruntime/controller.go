@@ -163,12 +163,13 @@ func (c *Controller) indexChanged(change *effective.Change) {
 	c.wake(change.Sharers...)
 }
 
-// moduleChanged handles the name of the probe and the baseline. The index reports all other changes that matter.
+// moduleChanged handles the name of the probe, the baseline and the overrides. The index reports all other changes that matter.
 func (c *Controller) moduleChanged(before, after *v1alpha1.IOModule) {
 	if before == nil || after == nil {
 		return
 	}
-	if before.Status.ProbePodName != after.Status.ProbePodName || !reflect.DeepEqual(before.Status.Baseline, after.Status.Baseline) {
+	if before.Status.ProbePodName != after.Status.ProbePodName || !reflect.DeepEqual(before.Status.Baseline, after.Status.Baseline) ||
+		!reflect.DeepEqual(before.Status.TimedOverrides, after.Status.TimedOverrides) {
 		c.wake(c.Index.UnitsOf(work.Key(after))...)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -131,4 +132,36 @@ func TestPreviousPlanSurvivesLossOfBothProfiles(t *testing.T) {
 			assert.Equal(t, "False "+v1alpha1.ReasonHoldPlanIncomplete, condition)
 		})
 	}
+}
+
+// Req: S-12, A-13
+func TestPreviousPlanFollowsOutOfService(t *testing.T) {
+	p := newPlant(t)
+	module := modbusModule("drive", "tcp://192.0.2.1", 0)
+	dosing := controlModule("dosing", "mixer", "drive")
+	dosing.Spec.Tags[0].Access = v1alpha1.AccessReadWrite
+	dosing.Spec.Tags[0].HoldValue = ptr.To("0")
+	unit := unitNamed("mixer")
+	unit.Status.State = v1alpha1.UnitRunning
+	outOfService := func() bool {
+		p.settle("mixer")
+		parsed, err := runtimeconfig.Parse([]byte(p.config("mixer")))
+		require.NoError(t, err)
+		require.Equal(t, "tcp://192.0.2.1", parsed.Module("drive").Spec.Modbus.Endpoint)
+		return !parsed.Module("drive").OutOfServiceUntil.IsZero()
+	}
+	p.put(unit, module, dosing)
+	require.False(t, outOfService())
+
+	// The previous plan stays, because the IOModule names another device.
+	in := next(module, func(m *v1alpha1.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.2" })
+	out := in.DeepCopy()
+	until := metav1.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
+	out.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideOutOfService, Until: until}}
+	for i, version := range []*v1alpha1.IOModule{out, in, out} {
+		p.put(version)
+		assert.Equal(t, version == out, outOfService(), i)
+	}
+	p.remove(out)
+	assert.False(t, outOfService(), "the IOModule is deleted")
 }

@@ -229,7 +229,7 @@ func (l *List) measure(now time.Time) []runtimeapi.Alarm {
 
 func (l *List) outOfService(device string, now time.Time) bool {
 	module := l.config.Load().Module(device)
-	return module.Spec.OutOfServiceAt(now)
+	return now.Before(module.OutOfServiceUntil)
 }
 
 // compareUrgency sorts the active alarms first, then facts before consequences, then by priority, and then the oldest first.

@@ -4,6 +4,7 @@ package config
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -107,6 +108,8 @@ type Module struct {
 	Shared bool
 	// Probe is the host:port of the IOModule's probe, or empty if it is not known.
 	Probe string
+	// OutOfServiceUntil is when the device is in service again, or zero.
+	OutOfServiceUntil time.Time
 }
 
 // SameConnection reports whether two entries use the same connection to the same device.

@@ -105,6 +105,7 @@ func (c *Config) addModules(entries []json.RawMessage, encoded configfile.Profil
 		var entry configfile.RuntimeModule
 		err := device.Decode(raw, &entry)
 		m := Module{Module: device.NewModule(raw, entry.Module, profiles, err), Probe: entry.Probe}
+		m.OutOfServiceUntil = entry.OutOfServiceUntil
 		if m.Name == "" {
 			c.noteUnknown("modules", errUnnamed)
 			continue

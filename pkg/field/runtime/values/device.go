@@ -126,7 +126,9 @@ func (d *Device) SameSource(other *Device) bool {
 }
 
 // OutOfService reports whether the device is out of service now. The config has the end time, so that it also ends without the server.
-func (d *Device) OutOfService() bool { return d.Module().Spec.OutOfServiceAt(d.options.Clock.Now()) }
+func (d *Device) OutOfService() bool {
+	return d.options.Clock.Now().Before(d.Module().OutOfServiceUntil)
+}
 
 // ProbeAway reports whether the device is used through a probe that is not known or does not answer.
 func (d *Device) ProbeAway() bool {

@@ -2,7 +2,7 @@
 # Seats that no other tenant can take, in the kube-apiserver and in this server, which follows the same objects. Each user has a queue
 # of their own.
 #
-# Commands to Units: an operator's HOLD does not wait for others.
+# Commands to Units and timed overrides: an operator's HOLD, or the end of a bypass, does not wait for others.
 apiVersion: flowcontrol.apiserver.k8s.io/v1
 kind: PriorityLevelConfiguration
 metadata:
@@ -42,7 +42,7 @@ spec:
         name: system:authenticated
     resourceRules:
     - apiGroups: [physical.fieldplane.dev]
-      resources: [units/command]
+      resources: [iomodules/override, units/command, units/override]
       verbs: [create]
       namespaces: ["*"]
 ---

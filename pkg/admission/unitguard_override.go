@@ -1,0 +1,45 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apiserver/pkg/admission"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// validateOverride requires the verb to begin or replace a timed override, in every state: it also applies to later runs.
+func (g *UnitGuard) validateOverride(ctx context.Context, a admission.Attributes, spec *physical.OverrideRequestSpec) error {
+	if spec.End {
+		return nil
+	}
+	required := permission{Verb: overrideVerb, Resource: unitsResource, Subresource: commandSubresource, Object: a.GetName()}
+	if a.GetResource().Resource == unitsResource {
+		required.Name = a.GetName()
+		required.To = fmt.Sprintf("unlock Unit %q", a.GetName())
+		if spec.Type == physical.OverrideBypass {
+			required.To = fmt.Sprintf("bypass interlock %s of Unit %q", spec.Subject, a.GetName())
+		}
+		return requirePermission(ctx, g.authorizer, a, required)
+	}
+	// A device needs the verb on each Unit that uses it. If none does, it needs the verb on all Units, because any may use it later.
+	required.To = fmt.Sprintf("take IOModule %q out of service", a.GetName())
+	refusal := requirePermission(ctx, g.authorizer, a, required)
+	if !apierrors.IsForbidden(refusal) {
+		return refusal
+	}
+	if !g.WaitForReady() {
+		return notReady()
+	}
+	for _, unit := range g.index.UnitsOf(types.NamespacedName{Namespace: a.GetNamespace(), Name: a.GetName()}) {
+		required.Name = unit.Name
+		required.To = fmt.Sprintf("take IOModule %q out of service, which Unit %q requires", a.GetName(), unit.Name)
+		if refusal = requirePermission(ctx, g.authorizer, a, required); refusal != nil {
+			break
+		}
+	}
+	return refusal
+}

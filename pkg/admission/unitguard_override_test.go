@@ -1,0 +1,58 @@
+package admission
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/authentication/user"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// Req: S-12, A-13
+func TestOnlyBeginningAnOverrideNeedsTheVerb(t *testing.T) {
+	var objects []runtime.Object
+	for _, unit := range []string{"dryer", "mixer"} {
+		objects = append(objects, &physical.ControlModule{
+			ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: "of-" + unit},
+			Spec: physical.ControlModuleSpec{
+				UnitRef: physical.UnitReference{Name: unit},
+				Tags:    []physical.Tag{{Name: "speed", IOModuleRef: physical.IOModuleReference{Name: "press"}}},
+			},
+		})
+	}
+	for name, c := range map[string]struct {
+		resource, object string
+		kind             physical.OverrideType
+		may              []string
+		want             int32
+	}{
+		"bypass":                     {"units", "mixer", physical.OverrideBypass, []string{"mixer"}, http.StatusOK},
+		"bypass of another Unit":     {"units", "mixer", physical.OverrideBypass, []string{"dryer"}, http.StatusForbidden},
+		"unlock":                     {"units", "mixer", physical.OverrideUnlock, []string{"mixer"}, http.StatusOK},
+		"unlock without the verb":    {"units", "mixer", physical.OverrideUnlock, nil, http.StatusForbidden},
+		"device, no Unit":            {"iomodules", "press", physical.OverrideOutOfService, nil, http.StatusForbidden},
+		"device, its first Unit":     {"iomodules", "press", physical.OverrideOutOfService, []string{"dryer"}, http.StatusForbidden},
+		"device, its last Unit":      {"iomodules", "press", physical.OverrideOutOfService, []string{"mixer"}, http.StatusForbidden},
+		"device, both Units":         {"iomodules", "press", physical.OverrideOutOfService, []string{"dryer", "mixer"}, http.StatusOK},
+		"unused device, all Units":   {"iomodules", "spare", physical.OverrideOutOfService, []string{""}, http.StatusOK},
+		"device with name of a Unit": {"iomodules", "mixer", physical.OverrideOutOfService, []string{"mixer"}, http.StatusForbidden},
+	} {
+		t.Run(name, func(t *testing.T) {
+			guard := (&unitPlant{objects: objects, reviewer: reviewer{may: c.may}}).plugin(t)
+			send := func(end bool) error {
+				request := &physical.OverrideRequest{Spec: physical.OverrideRequestSpec{Type: c.kind, End: end}}
+				return guard.Validate(t.Context(), admission.NewAttributesRecord(request, nil, schema.GroupVersionKind{}, namespace,
+					c.object, physical.SchemeGroupVersion.WithResource(c.resource), "override", admission.Create, nil, false,
+					&user.DefaultInfo{Name: "eve"}), nil)
+			}
+			assert.Equal(t, c.want, code(send(false)))
+			assert.NoError(t, send(true))
+		})
+	}
+}

@@ -1,0 +1,178 @@
+package physical
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/api/equality"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/utils/clock"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/registry/object"
+	"github.com/fieldplane/fieldplane/pkg/registry/precedence"
+)
+
+const (
+	// maxSubject is a length in characters.
+	maxSubject = 512
+	maxUnlocks = 16
+)
+
+// errNothingToEnd prevents a write that would change nothing, but would reserve the object.
+var errNothingToEnd = errors.New("no override to end")
+
+// Override serves units/override and iomodules/override.
+type Override struct {
+	status statusChanger
+	// types are those that the kind has.
+	types []physical.OverrideType
+	clock clock.PassiveClock
+}
+
+var _ rest.NamedCreater = &Override{}
+
+// New returns an empty request.
+func (*Override) New() runtime.Object { return &physical.OverrideRequest{} }
+
+// Destroy does nothing: the store belongs to the main resource.
+func (*Override) Destroy() {}
+
+// Create begins, replaces or ends a timed override.
+func (o *Override) Create(
+	ctx context.Context, name string, obj runtime.Object, admit rest.ValidateObjectFunc, options *metav1.CreateOptions,
+) (runtime.Object, error) {
+	request, err := object.Request[*physical.OverrideRequest]("OverrideRequest", name, obj)
+	if err != nil {
+		return nil, err
+	}
+	spec := &request.Spec
+	if spec.Type == physical.OverrideUnlock && spec.Subject == "" && !spec.End {
+		spec.Subject = object.UserName(ctx)
+	}
+	if errs := o.validate(spec); len(errs) > 0 {
+		return nil, apierrors.NewInvalid(physical.Kind("OverrideRequest"), name, errs)
+	}
+	if err := admit(ctx, request.DeepCopy()); err != nil {
+		return nil, err
+	}
+	if spec.End {
+		// An unlocked user who writes all the time must not delay the end.
+		ctx = precedence.Urgent(ctx)
+	}
+	_, err = o.status.ChangeStatus(ctx, name, options.DryRun, func(stored runtime.Object) (err error) {
+		if spec.End {
+			request.Status.TimedOverrides, err = endOverrides(stored, spec, o.clock.Now())
+		} else {
+			request.Status.TimedOverrides, err = beginOverride(stored, spec, actorOf(ctx), o.clock.Now())
+		}
+		return err
+	})
+	if err != nil && !errors.Is(err, errNothingToEnd) {
+		return nil, err
+	}
+	return request, nil
+}
+
+func (o *Override) validate(spec *physical.OverrideRequestSpec) field.ErrorList {
+	subject := field.NewPath("spec", "subject")
+	errs := append(validateText(subject, spec.Subject, maxSubject), validatePeriod(spec.Duration, spec.Reason, "end", spec.End)...)
+	switch {
+	case !slices.Contains(o.types, spec.Type):
+		errs = append(errs, field.NotSupported(field.NewPath("spec", "type"), spec.Type, o.types))
+	case spec.Type == physical.OverrideBypass && spec.Subject == "":
+		errs = append(errs, field.Required(subject, "set it to the name of the interlock"))
+	case spec.Type == physical.OverrideOutOfService && spec.Subject != "":
+		errs = append(errs, field.Forbidden(subject, "must be absent for OutOfService"))
+	}
+	return errs
+}
+
+func overridesOf(stored runtime.Object) *[]physical.TimedOverride {
+	if unit, ok := stored.(*physical.Unit); ok {
+		return &unit.Status.TimedOverrides
+	}
+	return &stored.(*physical.IOModule).Status.TimedOverrides
+}
+
+// beginOverride adds an override to a Unit or an IOModule, and returns it. It removes the one that it replaces, and expired ones.
+func beginOverride(
+	stored runtime.Object, spec *physical.OverrideRequestSpec, actor string, now time.Time,
+) ([]physical.TimedOverride, error) {
+	overrides := overridesOf(stored)
+	began := physical.TimedOverride{
+		Type: spec.Type, Subject: spec.Subject, Actor: actor, Reason: spec.Reason,
+		StartedAt: metav1.NewTime(now.Truncate(time.Second)), Until: metav1.NewTime(now.Add(spec.Duration.Duration).Round(time.Second)),
+	}
+	*overrides = append(slices.DeleteFunc(*overrides, func(o physical.TimedOverride) bool {
+		return !o.ActiveAt(now) || (o.Type == spec.Type && o.Subject == spec.Subject)
+	}), began)
+	if unit, ok := stored.(*physical.Unit); ok {
+		if err := checkSubject(unit, spec); err != nil {
+			return nil, apierrors.NewInvalid(physical.Kind("OverrideRequest"), unit.Name, field.ErrorList{err})
+		}
+	}
+	return []physical.TimedOverride{began}, nil
+}
+
+// checkSubject checks a Unit that has got an override.
+func checkSubject(unit *physical.Unit, spec *physical.OverrideRequestSpec) *field.Error {
+	path := field.NewPath("spec", "subject")
+	var interlocks []string
+	for _, interlock := range unit.Spec.Interlocks {
+		interlocks = append(interlocks, interlock.Name)
+	}
+	unlocks := slices.DeleteFunc(slices.Clone(unit.Status.TimedOverrides), func(o physical.TimedOverride) bool {
+		return o.Type != physical.OverrideUnlock
+	})
+	switch {
+	case len(unlocks) > maxUnlocks:
+		return field.Forbidden(path, fmt.Sprintf("the Unit is already unlocked for %d users: end an unlock first", maxUnlocks))
+	case spec.Type != physical.OverrideBypass, slices.Contains(interlocks, spec.Subject):
+		return nil
+	case len(interlocks) == 0:
+		return field.Invalid(path, spec.Subject, "the Unit has no interlocks")
+	}
+	return field.NotSupported(path, spec.Subject, interlocks)
+}
+
+// endOverrides removes the overrides that a request ends, and returns them.
+func endOverrides(stored runtime.Object, spec *physical.OverrideRequestSpec, now time.Time) ([]physical.TimedOverride, error) {
+	overrides := overridesOf(stored)
+	var ended, kept []physical.TimedOverride
+	for _, o := range *overrides {
+		named := o.Type == spec.Type && (spec.Subject == "" || o.Subject == spec.Subject)
+		if named && o.ActiveAt(now) {
+			ended = append(ended, o)
+		} else {
+			kept = append(kept, o)
+		}
+	}
+	if len(ended) == 0 {
+		return nil, errNothingToEnd
+	}
+	*overrides = kept
+	return ended, nil
+}
+
+// endChangedBypasses ends the bypass of each interlock that an edit changes or removes. The bypass was meant for the previous one.
+func endChangedBypasses(_ context.Context, unit, stored *physical.Unit) {
+	unit.Status.TimedOverrides = slices.DeleteFunc(unit.Status.TimedOverrides, func(o physical.TimedOverride) bool {
+		same := equality.Semantic.DeepEqual(interlockOf(unit, o.Subject), interlockOf(stored, o.Subject))
+		return o.Type == physical.OverrideBypass && !same
+	})
+}
+
+func interlockOf(unit *physical.Unit, name string) *physical.Interlock {
+	if i := slices.IndexFunc(unit.Spec.Interlocks, func(i physical.Interlock) bool { return i.Name == name }); i >= 0 {
+		return &unit.Spec.Interlocks[i]
+	}
+	return nil
+}

@@ -76,6 +76,8 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		{"start", "units/command"},
 		{"manual", "units/command"},
 		{"override", "units/command"},
+		{"create", "units/override"},
+		{"create", "iomodules/override"},
 		{"get", "units/tags"},
 		{"watch", "units/tags"},
 		{"update", "units/tags"},
@@ -94,10 +96,10 @@ func TestShippedRolesGrantExpectedRights(t *testing.T) {
 		"fieldplane-talosconfig":     "create talosclusters/talosconfig",
 		"fieldplane-access-escalate": "escalate talosclusters/kubeconfig, escalate talosclusters/talosconfig",
 		"fieldplane-unit-operator": "create units/command, start units/command, manual units/command, " +
-			"get units/tags, watch units/tags, update units/tags",
+			"create units/override, create iomodules/override, get units/tags, watch units/tags, update units/tags",
 		"fieldplane-unit-stop":      "create units/command, get units/tags, watch units/tags",
 		"fieldplane-station":        "list talosmachines, create units/command, get units/tags, watch units/tags",
-		"fieldplane-unit-override":  "override units/command",
+		"fieldplane-unit-override":  "override units/command, create units/override, create iomodules/override",
 		"fieldplane-device-scanner": "scan devicescans",
 	} {
 		user := role + "." + namespace

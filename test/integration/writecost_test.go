@@ -21,8 +21,8 @@ import (
 func TestWriteCostsFewRequests(t *testing.T) {
 	measure, _ := newWriteMeter(t, 30)
 	// A write includes the status that a controller writes afterwards.
-	// The host reviews the right to update a device, and the right to take it out of service.
-	requireCost(t, "a write", cost{"create store": 2 + few, "create host": 1 + few, "update store": 2 + few, "update host": 1 + few},
+	// The host reviews the right to update a device.
+	requireCost(t, "a write", cost{"create store": 2 + few, "create host": few, "update store": 2 + few, "update host": 1 + few},
 		measure)
 }
 
@@ -56,8 +56,6 @@ func newWriteMeter(t testing.TB, batch int) (measure func() cost, fill func(coun
 	namespace := env.Namespace(t)
 	env.MustKubectl(t, "", "-n", namespace, "create", "rolebinding", "override", "--clusterrole=fieldplane-unit-override",
 		"--group=system:authenticated")
-	// Otherwise each device would get an alarm after 10 s, in whichever measurement runs then.
-	outOfService := &v1alpha1.OutOfService{Reason: "not installed", Until: metav1.NewTime(time.Now().Add(time.Hour))}
 	modules := env.Editor(t, namespace).PhysicalV1alpha1().IOModules(namespace)
 	versions := kubekit.Record[*v1alpha1.IOModule](t, modules.Watch)
 	meter := newMeter(t, func(own, host counters) cost {
@@ -72,9 +70,8 @@ func newWriteMeter(t testing.TB, batch int) (measure func() cost, fill func(coun
 			ObjectMeta: metav1.ObjectMeta{Name: name},
 			Spec: v1alpha1.IOModuleSpec{
 				Protocol: v1alpha1.ProtocolModbus, ControllerRef: &v1alpha1.ControllerReference{Name: "absent"},
-				Modbus:       &v1alpha1.ModbusConnection{Endpoint: "tcp://" + name + ".example.com:502"},
-				Channels:     []v1alpha1.Channel{{Name: "power", Address: "holding:0"}},
-				OutOfService: outOfService,
+				Modbus:   &v1alpha1.ModbusConnection{Endpoint: "tcp://" + name + ".example.com:502"},
+				Channels: []v1alpha1.Channel{{Name: "power", Address: "holding:0"}},
 			},
 		}, metav1.CreateOptions{})
 	}
@@ -84,6 +81,18 @@ func newWriteMeter(t testing.TB, batch int) (measure func() cost, fill func(coun
 	waitForStatus := func(name string, generation int64) {
 		versions.First(t, time.Minute, "the status of "+name, func(module *v1alpha1.IOModule) bool {
 			return module.Name == name && module.Status.ObservedGeneration == generation
+		})
+	}
+	// Otherwise each device would get an alarm after 10 s, in whichever measurement runs then.
+	takeOutOfService := func(name string) error {
+		_, err := modules.Override(t.Context(), name, &v1alpha1.OverrideRequest{Spec: v1alpha1.OverrideRequestSpec{
+			Type: v1alpha1.OverrideOutOfService, Reason: "not installed", Duration: &metav1.Duration{Duration: time.Hour},
+		}}, metav1.CreateOptions{})
+		return err
+	}
+	waitForFunctionCheck := func(name string) {
+		versions.First(t, time.Minute, name+" out of service", func(module *v1alpha1.IOModule) bool {
+			return module.Name == name && module.Status.Health == v1alpha1.HealthFunctionCheck
 		})
 	}
 	rounds := 0
@@ -104,6 +113,10 @@ func newWriteMeter(t testing.TB, batch int) (measure func() cost, fill func(coun
 			}) {
 				used[write.verb+" "+name] = value
 			}
+			for i := 0; write.verb == "create" && i < batch; i++ {
+				require.NoError(t, takeOutOfService(fmt.Sprint("round-", rounds, "-", i)))
+				waitForFunctionCheck(fmt.Sprint("round-", rounds, "-", i))
+			}
 		}
 		return used
 	}
@@ -114,12 +127,13 @@ func newWriteMeter(t testing.TB, batch int) (measure func() cost, fill func(coun
 				for i := writer; i < count; i += 10 {
 					_, err := create(fmt.Sprint("other-", i))
 					assert.NoError(t, err)
+					assert.NoError(t, takeOutOfService(fmt.Sprint("other-", i)))
 				}
 			})
 		}
 		filling.Wait()
 		for i := range count {
-			waitForStatus(fmt.Sprint("other-", i), 1)
+			waitForFunctionCheck(fmt.Sprint("other-", i))
 		}
 	}
 	return measure, fill

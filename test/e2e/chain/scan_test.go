@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -107,9 +106,9 @@ func TestFoundDevicesBecomeModules(t *testing.T) {
 	for _, device := range added.Status.Devices {
 		if device.Protocol == v1alpha1.ProtocolModbus {
 			behind = append(behind, device.IOModule)
-			out := fmt.Sprintf(`{"spec":{"outOfService":{"reason":"scan","until":%q}}}`,
-				time.Now().Add(time.Hour).UTC().Format(time.RFC3339))
-			_, err := s.modules.Patch(t.Context(), device.IOModule, types.MergePatchType, []byte(out), metav1.PatchOptions{})
+			_, err := s.modules.Override(t.Context(), device.IOModule, &v1alpha1.OverrideRequest{Spec: v1alpha1.OverrideRequestSpec{
+				Type: v1alpha1.OverrideOutOfService, Reason: "scan", Duration: &metav1.Duration{Duration: time.Hour},
+			}}, metav1.CreateOptions{})
 			require.NoError(t, err)
 		}
 	}

@@ -13,13 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
-// Req: S-12
+// Req: S-12, A-13
 func TestOutOfServiceDeviceHoldsNoUnit(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -31,18 +30,18 @@ func TestOutOfServiceDeviceHoldsNoUnit(t *testing.T) {
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)
 
-	outOfService := func(until time.Time) {
+	outOfService := func(duration time.Duration) {
 		t.Helper()
-		_, err := s.modules().Patch(t.Context(), "press", types.MergePatchType,
-			fmt.Appendf(nil, `{"spec":{"outOfService":{"reason":"new seal","until":%q}}}`, until.UTC().Format(time.RFC3339)),
-			metav1.PatchOptions{})
+		_, err := s.modules().Override(t.Context(), "press", &v1alpha1.OverrideRequest{Spec: v1alpha1.OverrideRequestSpec{
+			Type: v1alpha1.OverrideOutOfService, Reason: "new seal", Duration: &metav1.Duration{Duration: duration},
+		}}, metav1.CreateOptions{})
 		require.NoError(t, err)
 	}
-	outOfService(time.Now().Add(time.Hour))
+	outOfService(time.Hour)
 	press.cut(t, "closed")
 	module := s.waitForModule(t, settleLimit, "press", v1alpha1.ModuleFault)
 	assert.Equal(t, v1alpha1.HealthFunctionCheck, module.Status.Health)
-	assert.True(t, strings.HasPrefix(condition(module.Status.Conditions, "OutOfService"), "True"), module.Status.Conditions)
+	assert.NotNil(t, module.OutOfServiceAt(time.Now()))
 	unit := harness.GetUntil(t, settleLimit, "mixing", s.units().Get, func(u *v1alpha1.Unit) string {
 		healthy := meta.FindStatusCondition(u.Status.Conditions, "EquipmentHealthy")
 		if healthy == nil || healthy.Reason != "ModuleOutOfService" || !strings.Contains(healthy.Message, "press is Fault") {
@@ -57,12 +56,12 @@ func TestOutOfServiceDeviceHoldsNoUnit(t *testing.T) {
 	s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 	s.run(t, "mixing", v1alpha1.CommandRestart)
 
-	outOfService(time.Now().Add(5 * time.Second))
+	outOfService(5 * time.Second)
 	held := s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 	expectDeviceHold(t, held.Status.Hold, "press", "Fault")
 	harness.GetUntil(t, settleLimit, "press", s.modules().Get, func(m *v1alpha1.IOModule) string {
-		if m.Status.Health != v1alpha1.HealthFailure || condition(m.Status.Conditions, "OutOfService") != "" {
-			return fmt.Sprintf("shows %s, OutOfService %q", m.Status.Health, condition(m.Status.Conditions, "OutOfService"))
+		if m.Status.Health != v1alpha1.HealthFailure || len(m.Status.TimedOverrides) > 0 {
+			return fmt.Sprintf("shows %s, overrides %v", m.Status.Health, m.Status.TimedOverrides)
 		}
 		return ""
 	})

@@ -35,6 +35,9 @@ func TestWhichEventsEnqueueUnits(t *testing.T) {
 	measured.Generation = flow.Generation
 	moved := next(measured, func(m *v1alpha1.IOModule) { m.Status.ProbePodName = "another" })
 	moved.Generation = flow.Generation
+	serviced := measured.DeepCopy()
+	serviced.ResourceVersion = "9"
+	serviced.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideOutOfService}}
 	own := fieldpod.Build(fieldpod.Pod{Namespace: ns, Name: "unit-runtime-mixer", Kind: fieldpod.Unit})
 	metav1.SetMetaDataAnnotation(&own.ObjectMeta, fieldpod.UnitAnnotation, "mixer")
 	bare := own.DeepCopy()
@@ -78,6 +81,7 @@ func TestWhichEventsEnqueueUnits(t *testing.T) {
 		{name: "deleted ControlModule", source: 1, before: inlet, want: []string{"boiler", "mixer"}},
 		{name: "changed state of a module", source: 2, before: flow, after: measured},
 		{name: "module measured by another pod", source: 2, before: measured, after: moved, want: []string{"boiler", "mixer"}},
+		{name: "module back in service", source: 2, before: serviced, after: measured, want: []string{"boiler", "mixer"}},
 		{name: "unused module", source: 2, after: modbusModule("other", "tcp://192.0.2.9:502", 0)},
 		{name: "deleted module", source: 2, before: flow, want: []string{"boiler", "mixer"}},
 		{name: "runtime pod", source: 3, after: own, want: []string{"mixer"}},

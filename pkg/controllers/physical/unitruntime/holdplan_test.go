@@ -165,3 +165,21 @@ func TestPreviousPlanFollowsOutOfService(t *testing.T) {
 	p.remove(out)
 	assert.False(t, outOfService(), "the IOModule is deleted")
 }
+
+// Req: S-12, A-13
+func TestTooLargeConfigStillEndsOutOfService(t *testing.T) {
+	p := newPlant(t)
+	module := modbusModule("flow", "tcp://192.0.2.1", 0)
+	until := metav1.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
+	module.Status.TimedOverrides = []v1alpha1.TimedOverride{{Type: v1alpha1.OverrideOutOfService, Until: until}}
+	small := controlModule("inlet", "mixer", "flow")
+	p.put(unitNamed("mixer"), module, small)
+	p.settle("mixer")
+	require.Contains(t, p.config("mixer"), "outOfServiceUntil")
+
+	p.put(withHugeTags(small), next(module, func(m *v1alpha1.IOModule) { m.Status.TimedOverrides = nil }))
+	p.settle("mixer")
+	assert.NotContains(t, p.config("mixer"), "outOfServiceUntil")
+	condition, _ := p.deployed("mixer")
+	assert.Equal(t, "False ConfigTooLarge", condition)
+}

@@ -26,7 +26,7 @@ func rules() []rule {
 		clients    = append([]string{"generated"}, types...)
 		field      = append([]string{"pkg/field", "pkg/talos", "pkg/pki/authority", "pkg/version"}, clients...)
 		plantFloor = except(field, "pkg/talos")
-		server     = append([]string{"pkg/pki", "pkg/backup", "pkg/journal"}, field...)
+		server     = append([]string{"pkg/pki", "pkg/backup", "pkg/journal", "pkg/manifest"}, field...)
 		commands   = append([]string{"pkg/client", plugin + "/connection", plugin + "/terminal"}, field...)
 		frame      = append([]string{"pkg/controllers/caches", "pkg/controllers/internal", "pkg/controllers/failure"}, server...)
 		assembly   = append([]string{"pkg/controllers", "pkg/registry", "pkg/admission", "pkg/etcd"}, server...)
@@ -56,6 +56,7 @@ func rules() []rule {
 		{path: "pkg/testkit"},
 		{path: "pkg/testkit/kubekit", imports: []string{"generated"}, kubernetes: true},
 
+		{path: "pkg/manifest", imports: clients, kubernetes: true, without: []string{"k8s.io/apiserver"}},
 		{path: "pkg/journal", imports: types, kubernetes: true},
 		{path: "pkg/journal/postgrestest", imports: []string{"pkg/testkit"}},
 		{path: "pkg/etcd", kubernetes: true},
@@ -119,13 +120,14 @@ func rules() []rule {
 			path: plugin,
 			imports: append([]string{
 				"pkg/console", plugin + "/plant", plugin + "/machines", plugin + "/units", plugin + "/devices", plugin + "/uninstall",
-				plugin + "/backups", plugin + "/journal", plugin + "/alarms", plugin + "/station",
+				plugin + "/backups", plugin + "/journal", plugin + "/alarms", plugin + "/station", plugin + "/validate",
 			}, commands...),
 			kubernetes: true,
 		},
 		// The plugin's packages: cli → plant → alarms → journal → machines, units, devices, uninstall → connection → terminal.
 		{path: plugin + "/plugintest", imports: append([]string{"pkg/testkit/golden"}, commands...), kubernetes: true},
 		{path: plugin + "/plant", imports: views, kubernetes: true},
+		{path: plugin + "/validate", imports: append([]string{"pkg/manifest"}, commands...), kubernetes: true},
 		{path: plugin + "/station", imports: commands, kubernetes: true},
 		{path: plugin + "/alarms", imports: append([]string{plugin + "/journal", plugin + "/units"}, commands...), kubernetes: true},
 		{path: plugin + "/journal", imports: append([]string{plugin + "/units"}, commands...), kubernetes: true},

@@ -5,12 +5,16 @@ import (
 	"fmt"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/warning"
 
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
 	"github.com/fieldplane/fieldplane/pkg/talos/bundle"
+	"github.com/fieldplane/fieldplane/pkg/talos/configcheck"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
 const machineConfigName = "MachineConfig"
@@ -39,11 +43,11 @@ func (p *MachineConfig) Validate(ctx context.Context, a admission.Attributes, _ 
 	case *talos.TalosCluster:
 		stored, _ := a.GetOldObject().(*talos.TalosCluster)
 		name = object.Name
-		errs, err = p.validateCluster(ctx, stored, object)
+		errs, err = p.checker(ctx, object.Namespace).CheckCluster(stored, object)
 	case *talos.TalosMachine:
 		stored, _ := a.GetOldObject().(*talos.TalosMachine)
 		name = object.Name
-		errs, err = p.validateMachine(ctx, stored, object)
+		errs, err = p.checker(ctx, object.Namespace).CheckMachine(stored, object)
 	}
 	switch {
 	case err != nil:
@@ -52,4 +56,26 @@ func (p *MachineConfig) Validate(ctx context.Context, a admission.Attributes, _ 
 		return apierrors.NewInvalid(a.GetKind().GroupKind(), name, errs)
 	}
 	return nil
+}
+
+func (p *MachineConfig) checker(ctx context.Context, namespace string) configcheck.Checker {
+	return configcheck.Checker{
+		Cluster: func(name string) (*talos.TalosCluster, error) {
+			cluster, err := p.client.TalosV1alpha1().TalosClusters(namespace).Get(ctx, name, metav1.GetOptions{})
+			switch {
+			case apierrors.IsNotFound(err):
+				return nil, nil
+			case err != nil:
+				return nil, err
+			}
+			return cluster, nil
+		},
+		ApprovedMachines: func(cluster *talos.TalosCluster) ([]*talos.TalosMachine, error) {
+			return approvedMachines(ctx, p.client, namespace, cluster.Name)
+		},
+		Secrets: func(cluster *talos.TalosCluster, machines ...*talos.TalosMachine) (render.SecretPatches, error) {
+			return p.secrets.Patches(ctx, cluster, machines...)
+		},
+		Warn: func(text string) { warning.AddWarning(ctx, "", text) },
+	}
 }

@@ -15,7 +15,8 @@ import (
 	"k8s.io/apiserver/pkg/endpoints/handlers/responsewriters"
 	"k8s.io/apiserver/pkg/endpoints/request"
 
-	"github.com/fieldplane/fieldplane/pkg/apiserver/shape"
+	"github.com/fieldplane/fieldplane/pkg/manifest"
+	"github.com/fieldplane/fieldplane/pkg/manifest/shape"
 	"github.com/fieldplane/fieldplane/pkg/registry/object"
 )
 
@@ -99,8 +100,8 @@ func checkRequest(r *http.Request, scheme *runtime.Scheme, bodyType reflect.Type
 			return apierrors.NewBadRequest("the body " + err.Error())
 		}
 	}
-	if problem := unquoted(content, bodyType, nil); problem != "" {
-		return apierrors.NewBadRequest(problem)
+	if wrong := manifest.FirstWrongScalar(content, bodyType); wrong != nil {
+		return apierrors.NewBadRequest(wrong.Field + ": " + wrong.Detail)
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
 	"github.com/fieldplane/fieldplane/pkg/cli/uninstall"
 	"github.com/fieldplane/fieldplane/pkg/cli/units"
+	"github.com/fieldplane/fieldplane/pkg/cli/validate"
 	"github.com/fieldplane/fieldplane/pkg/client"
 	"github.com/fieldplane/fieldplane/pkg/talos/adoption"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -86,7 +87,7 @@ func newCommand(env connection.Environment) *cobra.Command {
 	addGroup(cmd, "Machine", machines.NewMachineCommand(env), machines.NewClusterCommand(env))
 	backup := backups.NewCommand(env)
 	backup.AddCommand(machines.NewBackupCreateCommand(env))
-	addGroup(cmd, "Other", backup, uninstall.NewCommand(env))
+	addGroup(cmd, "Other", validate.NewCommand(env), backup, uninstall.NewCommand(env))
 	cmd.SetHelpCommand(&cobra.Command{Use: "help", Short: "Show the help of a command", Hidden: true, RunE: runHelp})
 	cmd.SetHelpFunc(printHelp)
 	refuseUnknownCommands(cmd)

@@ -53,6 +53,8 @@ func TestExamplesOfHelpTextsWork(t *testing.T) {
 						}
 					case "first.kubeconfig", "plant.kubeconfig", "plant.talosconfig", "journal.cursor":
 						args[i] = filepath.Join(t.TempDir(), arg)
+					case "manifests":
+						args[i] = "../../artifacts/examples"
 					case "/mnt/backup":
 						args[i] = volumeWithBackup(t)
 					case "meter.csv", "meter.xlsx":

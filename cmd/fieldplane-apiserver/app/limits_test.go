@@ -22,7 +22,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
-	"github.com/fieldplane/fieldplane/pkg/apiserver/shape"
+	"github.com/fieldplane/fieldplane/pkg/manifest/shape"
 	"github.com/fieldplane/fieldplane/pkg/testkit"
 )
 

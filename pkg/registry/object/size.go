@@ -1,27 +1,16 @@
 package object
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"reflect"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/pkg/manifest"
 )
 
 const (
-	// maxStoredBytes is the largest object that etcd stores: 1.5 MiB, less some overhead.
-	maxStoredBytes = 3<<19 - 32<<10
-	// defaultMaxStatusBytes is reserved for the status.
-	defaultMaxStatusBytes = 256 << 10
-	// defaultMaxBytes is enough for a small spec with labels and annotations.
-	defaultMaxBytes = 128 << 10
-	// maxMetadataItems limits the finalizers, the owners, and the field managers that apply. Kubernetes limits the other field managers.
-	maxMetadataItems = 16
-	// maxMapEntries is below the limit for a map in a request. Otherwise patches could build an object that no user can send again.
-	maxMapEntries = 4096
 	// maxConditions and maxStatusItems limit the lists of a status that a user sends. The generated validation takes cubic time for
 	// equal items, and writes to the log for each invalid condition.
 	maxConditions  = 64
@@ -29,26 +18,12 @@ const (
 )
 
 // checkLimits checks the result of a write to the main resource. old is nil for a new object.
-func (s Main[T, Spec, Status]) checkLimits(ctx context.Context, obj T, old *T) field.ErrorList {
-	errs := s.checkSize(obj, old)
+func checkLimits(ctx context.Context, obj, old Object) field.ErrorList {
 	// A user who fills a list must not keep the server from adding its finalizer.
-	if len(errs) > 0 || isServer(ctx) {
-		return errs
+	if isServer(ctx) {
+		return manifest.CheckSize(obj, old)
 	}
-	if entries := s.largestMap(obj); entries > maxMapEntries && (old == nil || entries > s.largestMap(*old)) {
-		errs = append(errs, field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
-			"the labels, the annotations or a map in the spec have %d entries, and the limit is %d: remove some", entries, maxMapEntries)))
-	}
-	var before [3]metadataList
-	if old != nil {
-		before = metadataLists(*old)
-	}
-	for i, list := range metadataLists(obj) {
-		if list.items > max(maxMetadataItems, before[i].items) {
-			errs = append(errs, field.TooMany(field.NewPath("metadata", list.name), list.items, maxMetadataItems))
-		}
-	}
-	return errs
+	return manifest.CheckLimits(obj, old)
 }
 
 // CheckSentStatus checks the status of a user's write to a subresource, before its validation.
@@ -57,8 +32,8 @@ func (s Main[T, Spec, Status]) CheckSentStatus(obj, old runtime.Object) field.Er
 	if conditions := len(*s.Parts.Conditions(sent)); conditions > maxConditions {
 		return field.ErrorList{field.TooMany(field.NewPath("status", "conditions"), conditions, maxConditions)}
 	}
-	stored := longest(reflect.Slice, reflect.ValueOf(s.Parts.Status(old.(T))))
-	if items := longest(reflect.Slice, reflect.ValueOf(sent)); items > max(maxStatusItems, stored) {
+	stored := manifest.Longest(reflect.Slice, reflect.ValueOf(s.Parts.Status(old.(T))))
+	if items := manifest.Longest(reflect.Slice, reflect.ValueOf(sent)); items > max(maxStatusItems, stored) {
 		return field.ErrorList{field.TooMany(field.NewPath("status"), items, maxStatusItems)}
 	}
 	return nil
@@ -68,60 +43,12 @@ func (s Main[T, Spec, Status]) CheckSentStatus(obj, old runtime.Object) field.Er
 func (s Main[T, Spec, Status]) CheckSubresourceLimits(ctx context.Context, obj, old runtime.Object) field.ErrorList {
 	updated := obj.(T)
 	stored := old.(T)
-	errs := s.checkLimits(ctx, updated, &stored)
-	room := cmp.Or(s.Parts.MaxStatusBytes, defaultMaxStatusBytes)
+	errs := checkLimits(ctx, updated, stored)
+	room := manifest.MaxStatusBytes(updated)
 	if size := s.statusSize(updated); size > room && size > s.statusSize(stored) {
 		errs = append(errs, field.TooLong(field.NewPath("status"), "", room))
 	}
 	return errs
-}
-
-// largestMap returns the number of entries in the largest map that users write.
-func (s Main[T, Spec, Status]) largestMap(obj T) int {
-	return max(len(obj.GetLabels()), len(obj.GetAnnotations()), longest(reflect.Map, reflect.ValueOf(s.Parts.Spec(obj))))
-}
-
-// longest returns the length of the longest map or slice in a value.
-func longest(kind reflect.Kind, value reflect.Value) int {
-	length := 0
-	if value.Kind() == kind {
-		length = value.Len()
-	}
-	switch value.Kind() {
-	case reflect.Pointer:
-		length = longest(kind, value.Elem())
-	case reflect.Slice:
-		for i := range value.Len() {
-			length = max(length, longest(kind, value.Index(i)))
-		}
-	case reflect.Struct:
-		for i := range value.NumField() {
-			// The location of a time has lists of its own.
-			if value.Field(i).CanInterface() {
-				length = max(length, longest(kind, value.Field(i)))
-			}
-		}
-	default:
-	}
-	return length
-}
-
-type metadataList struct {
-	name  string
-	items int
-}
-
-// metadataLists returns the lengths of the lists that each later write merges or compares.
-func metadataLists(obj metav1.Object) [3]metadataList {
-	appliers := 0
-	for _, entry := range obj.GetManagedFields() {
-		if entry.Operation != metav1.ManagedFieldsOperationUpdate {
-			appliers++
-		}
-	}
-	return [3]metadataList{
-		{"finalizers", len(obj.GetFinalizers())}, {"ownerReferences", len(obj.GetOwnerReferences())}, {"managedFields", appliers},
-	}
 }
 
 // statusSize returns the stored size of the status.
@@ -130,56 +57,4 @@ func (s Main[T, Spec, Status]) statusSize(obj T) int {
 		return status.Size()
 	}
 	return 0
-}
-
-// checkSize refuses objects that are larger than their kind needs. Otherwise users of one namespace could fill the memory of the server,
-// which serves all namespaces. It also refuses objects that leave too little space for the status. Otherwise a large spec could prevent the
-// server from recording that a device failed or that a Unit is held. A stored object may keep its size.
-func (s Main[T, Spec, Status]) checkSize(obj T, old *T) field.ErrorList {
-	room := cmp.Or(s.Parts.MaxStatusBytes, defaultMaxStatusBytes)
-	maxBytes := cmp.Or(s.Parts.MaxBytes, defaultMaxBytes)
-	size, managed := s.sizeWithoutStatus(obj)
-	tooLarge := size-managed > maxBytes
-	noRoom := size > maxStoredBytes-room
-	if old != nil && (tooLarge || noRoom) {
-		// Each edit may add managedFields, even the removal of a finalizer. Therefore tooLarge does not count them.
-		before, managedBefore := s.sizeWithoutStatus(*old)
-		tooLarge = tooLarge && size-managed > before-managedBefore
-		noRoom = noRoom && size > before
-	}
-	switch {
-	case tooLarge:
-		return field.ErrorList{field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
-			"the object has %d KiB without its status, and the limit is %d KiB: "+
-				"remove labels, annotations or parts of the spec, or split the object",
-			(size-managed+1023)>>10, maxBytes>>10))}
-	case !noRoom:
-		return nil
-	}
-	return field.ErrorList{field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
-		"the object has %d bytes without its status, and the limit is %d, because the status needs space: "+
-			"remove labels, annotations or parts of the spec",
-		size, maxStoredBytes-room))}
-}
-
-// sizeWithoutStatus returns the stored size of an object without its status, and the part of it that is managedFields.
-func (s Main[T, Spec, Status]) sizeWithoutStatus(obj T) (size, managed int) {
-	// A shallow copy is enough, because only its own fields change.
-	shallow := reflect.New(reflect.TypeOf(obj).Elem())
-	shallow.Elem().Set(reflect.ValueOf(obj).Elem())
-	bare := shallow.Interface().(T)
-	var none Status
-	*s.Parts.Status(bare) = none
-	// Users do not write the generation, and its size grows.
-	bare.SetGeneration(0)
-	stored, ok := any(bare).(interface {
-		metav1.Object
-		Size() int
-	})
-	if !ok {
-		return 0, 0
-	}
-	size = stored.Size()
-	stored.SetManagedFields(nil)
-	return size, size - stored.Size()
 }

@@ -9,13 +9,11 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/manifest"
 )
 
 // Object is an API object.
-type Object interface {
-	runtime.Object
-	metav1.Object
-}
+type Object = manifest.Object
 
 // SpecStatus describes a kind with a spec and a status to the generic strategies.
 type SpecStatus[T Object, Spec, Status any] struct {
@@ -31,14 +29,11 @@ type SpecStatus[T Object, Spec, Status any] struct {
 	// Record, if set, changes the status in a write of the main resource. stored is nil for a new object.
 	Record func(ctx context.Context, obj, stored T)
 	// Validate and ValidateUpdate check the rules that markers on the types cannot express.
+	// Validate is nil for the kinds that users declare: package manifest has their rules.
 	Validate       func(T) field.ErrorList
 	ValidateUpdate func(obj, old T) field.ErrorList
 	// ValidateStatus checks a written status.
 	ValidateStatus func(obj, old T) field.ErrorList
-	// MaxStatusBytes is reserved for the status. Default 256 KiB.
-	MaxStatusBytes int
-	// MaxBytes is the largest size of an object without its status and managedFields. Default 128 KiB.
-	MaxBytes int
 }
 
 // Main is the strategy of a kind's main resource. It writes everything except the status.
@@ -105,10 +100,13 @@ func (of SpecStatus[T, Spec, Status]) setDerived(obj T) {
 // Validate checks a new object.
 func (s Main[T, Spec, Status]) Validate(ctx context.Context, obj runtime.Object) field.ErrorList {
 	created := obj.(T)
-	if errs := s.checkLimits(ctx, created, nil); len(errs) > 0 {
+	if errs := checkLimits(ctx, created, nil); len(errs) > 0 {
 		return errs
 	}
-	return s.Parts.Validate(created)
+	if s.Parts.Validate != nil {
+		return s.Parts.Validate(created)
+	}
+	return manifest.CheckRules(created)
 }
 
 // ValidateUpdate checks a changed object. It ignores errors that the stored object already has, as Kubernetes does (ratcheting).
@@ -116,7 +114,7 @@ func (s Main[T, Spec, Status]) Validate(ctx context.Context, obj runtime.Object)
 func (s Main[T, Spec, Status]) ValidateUpdate(ctx context.Context, obj, old runtime.Object) field.ErrorList {
 	updated := obj.(T)
 	stored := old.(T)
-	if errs := s.checkLimits(ctx, updated, &stored); len(errs) > 0 {
+	if errs := checkLimits(ctx, updated, stored); len(errs) > 0 {
 		return errs
 	}
 	errs := s.Parts.ValidateUpdate(updated, stored)

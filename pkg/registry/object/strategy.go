@@ -6,7 +6,6 @@ package object
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/operation"
@@ -16,6 +15,8 @@ import (
 	"k8s.io/apiserver/pkg/registry/rest"
 	"k8s.io/apiserver/pkg/storage/names"
 	"sigs.k8s.io/structured-merge-diff/v6/fieldpath"
+
+	"github.com/fieldplane/fieldplane/pkg/manifest"
 )
 
 // Strategy is the part of a create and update strategy that all kinds share. They
@@ -43,12 +44,7 @@ func (s Strategy) ValidateDeclaratively(
 	shown := errs[:min(len(errs), maxErrors)]
 	all := s.DeclarativeValidation.ValidateDeclaratively(ctx, obj, old, shown, op, config)
 	explainImmutable(all)
-	// The generated validation finds some errors again, but without a rule.
-	explained := map[string]bool{}
-	for _, err := range shown {
-		explained[string(err.Type)+err.Field] = err.Detail != ""
-	}
-	all = slices.DeleteFunc(all, func(err *field.Error) bool { return err.Detail == "" && explained[string(err.Type)+err.Field] })
+	all = manifest.WithoutRepeats(all)
 	omitted := len(errs) - len(shown) + max(0, len(all)-maxErrors)
 	if omitted == 0 {
 		return all

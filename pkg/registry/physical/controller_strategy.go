@@ -15,7 +15,6 @@ func controllerParts() object.SpecStatus[*physical.Controller, physical.Controll
 		Status:     func(controller *physical.Controller) *physical.ControllerStatus { return &controller.Status },
 		Conditions: func(status *physical.ControllerStatus) *[]metav1.Condition { return &status.Conditions },
 
-		Validate:       validation.ValidateController,
 		ValidateUpdate: validation.ValidateControllerUpdate,
 		ValidateStatus: validation.ValidateControllerStatusUpdate,
 	}

@@ -15,11 +15,8 @@ func controlModuleParts() object.SpecStatus[*physical.ControlModule, physical.Co
 		Status:     func(module *physical.ControlModule) *physical.ControlModuleStatus { return &module.Status },
 		Conditions: func(status *physical.ControlModuleStatus) *[]metav1.Condition { return &status.Conditions },
 
-		Validate:       validation.ValidateControlModule,
 		ValidateUpdate: validation.ValidateControlModuleUpdate,
 		ValidateStatus: validation.ValidateControlModuleStatusUpdate,
-		// Enough for 1024 tags, which the annotation of kubectl apply repeats.
-		MaxBytes: 512 << 10,
 	}
 }
 

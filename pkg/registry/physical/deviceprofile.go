@@ -47,9 +47,6 @@ func InstallDeviceProfiles(group object.Group) error {
 	}, object.SpecStatus[*physical.DeviceProfile, physical.DeviceProfileSpec, struct{}]{
 		Spec:           func(profile *physical.DeviceProfile) *physical.DeviceProfileSpec { return &profile.Spec },
 		Status:         func(*physical.DeviceProfile) *struct{} { return &struct{}{} },
-		Validate:       validation.ValidateDeviceProfile,
 		ValidateUpdate: validation.ValidateDeviceProfileUpdate,
-		// Enough for 4096 channels, as for an IOModule.
-		MaxBytes: 512 << 10,
 	})
 }

@@ -45,7 +45,6 @@ func InstallDeviceScans(group object.Group) error {
 		InitialStatus: func(*physical.DeviceScan) physical.DeviceScanStatus {
 			return physical.DeviceScanStatus{Phase: physical.ScanPending}
 		},
-		Validate:       validation.ValidateDeviceScan,
 		ValidateUpdate: validation.ValidateDeviceScanUpdate,
 		ValidateStatus: validation.ValidateDeviceScanStatusUpdate,
 	})

@@ -20,11 +20,8 @@ func ioModuleParts() object.SpecStatus[*physical.IOModule, physical.IOModuleSpec
 			return physical.IOModuleStatus{State: physical.ModuleUnknown, Reason: string(driver.ReasonNotMeasured)}
 		},
 		Record:         resetBaseline,
-		Validate:       validation.ValidateIOModule,
 		ValidateUpdate: validation.ValidateIOModuleUpdate,
 		ValidateStatus: validation.ValidateIOModuleStatusUpdate,
-		// Enough for 4096 channels with units, scaling and ranges.
-		MaxBytes: 512 << 10,
 	}
 }
 

@@ -18,11 +18,8 @@ func unitParts() object.SpecStatus[*physical.Unit, physical.UnitSpec, physical.U
 			return physical.UnitStatus{State: physical.UnitIdle}
 		},
 		Record:         endChangedBypasses,
-		Validate:       validation.ValidateUnit,
 		ValidateUpdate: validation.ValidateUnitUpdate,
 		ValidateStatus: validation.ValidateUnitStatusUpdate,
-		// Enough for all records of holds, commands, writes and overrides with the longest names and texts.
-		MaxStatusBytes: 1 << 20,
 	}
 }
 

@@ -15,10 +15,7 @@ func clusterParts() object.SpecStatus[*talos.TalosCluster, talos.TalosClusterSpe
 		Conditions: func(status *talos.TalosClusterStatus) *[]metav1.Condition { return &status.Conditions },
 		Record:     recordUpgrade,
 
-		Validate:       validation.ValidateTalosCluster,
 		ValidateUpdate: validation.ValidateTalosClusterUpdate,
 		ValidateStatus: validation.ValidateTalosClusterStatusUpdate,
-		// Enough for 512 KiB of configuration patches.
-		MaxBytes: 640 << 10,
 	}
 }

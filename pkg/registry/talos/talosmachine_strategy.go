@@ -33,11 +33,8 @@ func machineParts() object.SpecStatus[*talos.TalosMachine, talos.TalosMachineSpe
 			return talos.TalosMachineStatus{Phase: talos.MachinePending}
 		},
 		SetDerived:     setDerived,
-		Validate:       validation.ValidateTalosMachine,
 		ValidateUpdate: validation.ValidateTalosMachineUpdate,
 		ValidateStatus: validation.ValidateTalosMachineStatusUpdate,
-		// Enough for 512 KiB of configuration patches.
-		MaxBytes: 640 << 10,
 	}
 }
 

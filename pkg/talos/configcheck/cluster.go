@@ -1,21 +1,19 @@
-package admission
+package configcheck
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/apiserver/pkg/warning"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// validateCluster checks the configurations of the approved machines, and those of a new machine of each role. stored is nil for a new
+// CheckCluster checks the configurations of the approved machines, and those of a new machine of each role. stored is nil for a new
 // cluster.
-func (p *MachineConfig) validateCluster(ctx context.Context, stored, cluster *v1alpha1.TalosCluster) (field.ErrorList, error) {
+func (c Checker) CheckCluster(stored, cluster *v1alpha1.TalosCluster) (field.ErrorList, error) {
 	var before v1alpha1.TalosClusterSpec
 	if stored != nil {
 		before = stored.Spec
@@ -26,7 +24,7 @@ func (p *MachineConfig) validateCluster(ctx context.Context, stored, cluster *v1
 	if errs := validatePatches(before.ConfigPatches, cluster.Spec.ConfigPatches); len(errs) > 0 {
 		return errs, nil
 	}
-	machines, err := approvedMachines(ctx, p.client, cluster.Namespace, cluster.Name)
+	machines, err := c.ApprovedMachines(cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -42,21 +40,21 @@ func (p *MachineConfig) validateCluster(ctx context.Context, stored, cluster *v1
 		}
 	}
 
-	warnOfSelectedMachines(ctx, before.ConfigPatches, cluster, machines)
+	c.warnOfSelectedMachines(before.ConfigPatches, cluster, machines)
 
 	examples := []*v1alpha1.TalosMachine{
 		example(cluster, v1alpha1.RoleControlPlane, machines), example(cluster, v1alpha1.RoleWorker, machines),
 	}
 	all := slices.Concat(examples, machines)
 	after := render.Input{Cluster: cluster, Machines: machines}
-	if after.Secrets, err = p.readSecrets(ctx, cluster, all); err != nil {
+	if after.Secrets, err = c.readSecrets(cluster, all); err != nil {
 		return nil, err
 	}
 	previous := render.Input{Cluster: stored}
 	if len(machines) == 0 {
 		after.Secrets = nil // The write may come from an editor.
 	} else if stored != nil {
-		if previous.Secrets, err = p.secrets.Patches(ctx, stored, all...); err != nil {
+		if previous.Secrets, err = c.Secrets(stored, all...); err != nil {
 			return nil, err
 		}
 	}
@@ -64,14 +62,14 @@ func (p *MachineConfig) validateCluster(ctx context.Context, stored, cluster *v1
 	for _, machine := range all {
 		previous.Machine = machine
 		after.Machine = machine
-		change := newConfigChange(previous, after)
+		change := c.newConfigChange(previous, after)
 		subject := "TalosMachine " + machine.Name
 		check := change.checkApproved
 		if slices.Contains(examples, machine) {
 			subject = "machines with the role " + string(machine.Spec.Role)
 			check = change.checkExample
 		}
-		if invalid := check(ctx); invalid != nil {
+		if invalid := check(); invalid != nil {
 			detail := fmt.Sprintf("for %s: %s", subject, invalid.Detail)
 			return field.ErrorList{field.Invalid(field.NewPath("spec"), field.OmitValueType{}, detail)}, nil
 		}
@@ -80,9 +78,7 @@ func (p *MachineConfig) validateCluster(ctx context.Context, stored, cluster *v1
 }
 
 // warnOfSelectedMachines names the approved machines that each new patch with a selector reaches.
-func warnOfSelectedMachines(
-	ctx context.Context, stored []v1alpha1.ConfigPatch, cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine,
-) {
+func (c Checker) warnOfSelectedMachines(stored []v1alpha1.ConfigPatch, cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine) {
 	for i, patch := range cluster.Spec.ConfigPatches {
 		known := slices.ContainsFunc(stored, func(p v1alpha1.ConfigPatch) bool { return equality.Semantic.DeepEqual(p, patch) })
 		if known || patch.MachineSelector == nil || len(machines) == 0 {
@@ -94,7 +90,7 @@ func warnOfSelectedMachines(
 				names = append(names, machine.Name)
 			}
 		}
-		warning.AddWarning(ctx, "", fmt.Sprintf("spec.configPatches[%d] selects %d of %d approved machines: %v",
+		c.Warn(fmt.Sprintf("spec.configPatches[%d] selects %d of %d approved machines: %v",
 			i, len(names), len(machines), names))
 	}
 }

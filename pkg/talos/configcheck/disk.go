@@ -1,4 +1,4 @@
-package admission
+package configcheck
 
 import (
 	"k8s.io/apimachinery/pkg/api/equality"

@@ -1,14 +1,12 @@
-package admission
+package configcheck
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/apiserver/pkg/warning"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -16,6 +14,7 @@ import (
 
 // configChange is the effect of a write on the configuration of one machine.
 type configChange struct {
+	Checker
 	previous, in render.Input
 	// before is empty if the machine had no configuration.
 	before, after       render.PreviewResult
@@ -23,37 +22,37 @@ type configChange struct {
 }
 
 // newConfigChange renders a machine before and after a write. previous has no cluster if the machine had no configuration.
-func newConfigChange(previous, in render.Input) configChange {
-	c := configChange{previous: previous, in: in}
-	c.after, c.afterErr = render.Preview(in)
+func (c Checker) newConfigChange(previous, in render.Input) configChange {
+	change := configChange{Checker: c, previous: previous, in: in}
+	change.after, change.afterErr = render.Preview(in)
 	if previous.Cluster != nil {
-		c.before, c.beforeErr = render.Preview(previous)
+		change.before, change.beforeErr = render.Preview(previous)
 	}
-	return c
+	return change
 }
 
 // checkRendering refuses a configuration that cannot be rendered. It only warns if the previous one failed too, because a repair can take
 // several writes.
-func (c configChange) checkRendering(ctx context.Context) *field.Error {
+func (c configChange) checkRendering() *field.Error {
 	if c.beforeErr == nil {
 		return notRendered(c.afterErr)
 	}
-	warning.AddWarning(ctx, "", "the configuration still cannot be rendered: "+render.Explain(c.afterErr))
+	c.Warn("the configuration still cannot be rendered: " + render.Explain(c.afterErr))
 	return nil
 }
 
 // checkExample checks what all machines of a role get.
-func (c configChange) checkExample(ctx context.Context) *field.Error {
+func (c configChange) checkExample() *field.Error {
 	claims := render.NewClaims(c.after.Claims, c.before.Claims)
 	switch i := slices.IndexFunc(claims, render.Claim.Exclusive); {
 	case c.afterErr != nil:
-		invalid := c.checkRendering(ctx)
+		invalid := c.checkRendering()
 		if invalid != nil && c.in.Machine.Spec.Role == v1alpha1.RoleWorker {
 			// The control plane was checked first.
 			invalid.Detail += ". If a patch is only for control planes, give it role: controlplane"
 		}
 		if c.in.Secrets == nil {
-			return unlessSecretsMayHelp(ctx, c.in, invalid)
+			return c.unlessSecretsMayHelp(c.in, invalid)
 		}
 		return invalid
 	case i >= 0:
@@ -63,12 +62,14 @@ func (c configChange) checkExample(ctx context.Context) *field.Error {
 }
 
 // checkApproved checks the configuration of an approved machine against its cluster.
-func (c configChange) checkApproved(ctx context.Context) *field.Error {
-	if c.afterErr != nil {
-		return c.checkRendering(ctx)
+func (c configChange) checkApproved() *field.Error {
+	switch {
+	case c.afterErr != nil && c.in.Secrets == nil:
+		return c.unlessSecretsMayHelp(c.in, c.checkRendering())
+	case c.afterErr != nil:
+		return c.checkRendering()
 	}
-	checkEffect := func() *field.Error { return c.checkEffect(ctx) }
-	for _, check := range []func() *field.Error{c.checkVersion, c.checkNetwork, c.checkUnique, checkEffect} {
+	for _, check := range []func() *field.Error{c.checkVersion, c.checkNetwork, c.checkUnique, c.checkEffect} {
 		if invalid := check(); invalid != nil {
 			return invalid
 		}

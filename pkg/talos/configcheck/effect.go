@@ -1,15 +1,13 @@
-package admission
+package configcheck
 
 import (
 	"bytes"
-	"context"
 	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/apiserver/pkg/warning"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
@@ -18,7 +16,7 @@ import (
 )
 
 // checkEffect refuses changes of the class Refused, and warns of those that wait for an upgrade.
-func (c configChange) checkEffect(ctx context.Context) *field.Error {
+func (c configChange) checkEffect() *field.Error {
 	if !c.previousIsOnMachine() || bytes.Equal(c.before.Config, c.after.Config) {
 		return nil
 	}
@@ -32,7 +30,7 @@ func (c configChange) checkEffect(ctx context.Context) *field.Error {
 	isUpgrade := c.previous.Cluster.Spec.KubernetesVersion != c.in.Cluster.Spec.KubernetesVersion
 	for _, found := range result.Changes {
 		if found.Delayed && !isUpgrade {
-			warning.AddWarning(ctx, "", found.String())
+			c.Warn(found.String())
 		}
 	}
 	return nil

@@ -1,16 +1,13 @@
-package admission
+package configcheck
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net"
 	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/api/equality"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
@@ -18,8 +15,8 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-// validateMachine checks the configuration of an approved machine, and the patches of any other. stored is nil for a new machine.
-func (p *MachineConfig) validateMachine(ctx context.Context, stored, machine *v1alpha1.TalosMachine) (field.ErrorList, error) {
+// CheckMachine checks the configuration of an approved machine, and the patches of any other. stored is nil for a new machine.
+func (c Checker) CheckMachine(stored, machine *v1alpha1.TalosMachine) (field.ErrorList, error) {
 	stored = cmp.Or(stored, &v1alpha1.TalosMachine{})
 	approved := ptr.Deref(machine.Spec.Approved, false)
 	sameApproved := approved && equality.Semantic.DeepEqual(stored.Spec, machine.Spec)
@@ -34,18 +31,15 @@ func (p *MachineConfig) validateMachine(ctx context.Context, stored, machine *v1
 		return field.ErrorList{invalid}, nil
 	}
 
-	cluster, err := p.client.TalosV1alpha1().TalosClusters(machine.Namespace).Get(ctx, machine.Spec.ClusterRef.Name, metav1.GetOptions{})
-	switch {
-	case apierrors.IsNotFound(err):
-		return nil, nil // The creation of the cluster checks its machines.
-	case err != nil:
-		return nil, err
+	cluster, err := c.Cluster(machine.Spec.ClusterRef.Name)
+	if cluster == nil {
+		return nil, err // The creation of the cluster checks its machines.
 	}
 	after := render.Input{Cluster: cluster, Machine: machine}
-	if after.Machines, err = approvedMachines(ctx, p.client, cluster.Namespace, cluster.Name); err != nil {
+	if after.Machines, err = c.ApprovedMachines(cluster); err != nil {
 		return nil, err
 	}
-	if after.Secrets, err = p.readSecrets(ctx, cluster, append([]*v1alpha1.TalosMachine{machine}, after.Machines...)); err != nil {
+	if after.Secrets, err = c.readSecrets(cluster, append([]*v1alpha1.TalosMachine{machine}, after.Machines...)); err != nil {
 		return nil, err
 	}
 
@@ -56,10 +50,10 @@ func (p *MachineConfig) validateMachine(ctx context.Context, stored, machine *v1
 		if ptr.Deref(stored.Spec.Approved, false) {
 			previous = render.Input{Cluster: cluster, Machine: stored, Secrets: after.Secrets}
 		}
-		change := newConfigChange(previous, after)
-		invalid = cmp.Or(change.checkApproved(ctx), change.checkLinks())
+		change := c.newConfigChange(previous, after)
+		invalid = cmp.Or(change.checkApproved(), change.checkLinks())
 	} else {
-		invalid = checkPending(ctx, after)
+		invalid = c.checkPending(after)
 	}
 	if invalid != nil {
 		return field.ErrorList{invalid}, nil
@@ -68,7 +62,7 @@ func (p *MachineConfig) validateMachine(ctx context.Context, stored, machine *v1
 }
 
 // checkPending checks that an approval is possible with the patches of a machine, in at least one role.
-func checkPending(ctx context.Context, in render.Input) *field.Error {
+func (c Checker) checkPending(in render.Input) *field.Error {
 	in.Secrets = nil
 	in.Machine = in.Machine.DeepCopy()
 	spec := &in.Machine.Spec
@@ -83,7 +77,7 @@ func checkPending(ctx context.Context, in render.Input) *field.Error {
 			return nil
 		}
 	}
-	return unlessSecretsMayHelp(ctx, in, notRendered(err))
+	return c.unlessSecretsMayHelp(in, notRendered(err))
 }
 
 // checkLinks checks that a machine has the links that its own settings newly select. A patch of the cluster may list the links of several

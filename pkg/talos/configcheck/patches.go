@@ -1,12 +1,10 @@
-package admission
+package configcheck
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/apiserver/pkg/warning"
 
 	"github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
@@ -45,24 +43,22 @@ func validateInline(patch []byte) error {
 // unlessSecretsMayHelp handles the error of a rendering without Secrets. It is only a warning if a Secret may make the result valid.
 //
 // Writes that need no approver are checked without Secrets. Otherwise the response would show whether a guessed value is in a Secret.
-func unlessSecretsMayHelp(ctx context.Context, in render.Input, invalid *field.Error) *field.Error {
+func (c Checker) unlessSecretsMayHelp(in render.Input, invalid *field.Error) *field.Error {
 	fromSecret := func(patch render.Patch) bool { return patch.SecretRef != nil }
 	if invalid == nil || !slices.ContainsFunc(render.PatchesOf(in.Cluster, in.Machine), fromSecret) {
 		return invalid
 	}
-	warning.AddWarning(ctx, "", "an approval checks the patches from Secrets. The other patches have a problem: "+invalid.Detail)
+	c.Warn("an approval checks the patches from Secrets. The other patches have a problem: " + invalid.Detail)
 	return nil
 }
 
 // readSecrets reads the patches of machines from Secrets. A missing Secret is only a warning, because it may be applied later. The
 // machines get nothing until then.
-func (p *MachineConfig) readSecrets(
-	ctx context.Context, cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine,
-) (render.SecretPatches, error) {
-	patches, err := p.secrets.Patches(ctx, cluster, machines...)
+func (c Checker) readSecrets(cluster *v1alpha1.TalosCluster, machines []*v1alpha1.TalosMachine) (render.SecretPatches, error) {
+	patches, err := c.Secrets(cluster, machines...)
 	for _, patch := range patches {
 		if patch.Problem != "" {
-			warning.AddWarning(ctx, "", patch.Problem)
+			c.Warn(patch.Problem)
 		}
 	}
 	return patches, err

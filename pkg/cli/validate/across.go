@@ -1,0 +1,163 @@
+package validate
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/lint"
+	"github.com/fieldplane/fieldplane/pkg/talos/configcheck"
+	"github.com/fieldplane/fieldplane/pkg/talos/render"
+)
+
+func (v *validation) checkAcrossObjects() {
+	namespaces := map[string][]object{}
+	for _, o := range v.valid {
+		namespaces[o.decoded.GetNamespace()] = append(namespaces[o.decoded.GetNamespace()], o)
+	}
+	for namespace, objects := range namespaces {
+		sets := [][]object{objects}
+		if namespace == metav1.NamespaceDefault {
+			sets = separate(objects)
+		}
+		for _, set := range sets {
+			set = v.withoutDuplicates(set)
+			v.lint(set)
+			v.checkMachines(set)
+		}
+	}
+}
+
+// separate returns the sets of objects that are applied together. If two folders declare the same name, they must be meant for
+// different namespaces, such as those of two stations. Each set has one of these folders, and the objects that are outside all of them.
+func separate(objects []object) [][]object {
+	folders := map[string]bool{}
+	previous := map[string]string{}
+	for _, o := range objects {
+		path := o.document.file.path
+		if other, seen := previous[o.key()]; seen && branch(path, other) != branch(other, path) {
+			folders[branch(path, other)] = true
+			folders[branch(other, path)] = true
+		}
+		previous[o.key()] = path
+	}
+	if len(folders) == 0 {
+		return [][]object{objects}
+	}
+	// The owner of an object is the nearest of these folders above it, or the root.
+	owned := map[string][]object{}
+	for _, o := range objects {
+		owner := o.document.file.path
+		for !folders[owner] && owner != filepath.Dir(owner) {
+			owner = filepath.Dir(owner)
+		}
+		owned[owner] = append(owned[owner], o)
+	}
+	var sets [][]object
+	owners := slices.Sorted(maps.Keys(owned))
+	for _, folder := range owners {
+		if slices.ContainsFunc(owners, func(other string) bool { return other != folder && within(other, folder) }) {
+			continue
+		}
+		var set []object
+		for _, owner := range owners {
+			if within(folder, owner) {
+				set = append(set, owned[owner]...)
+			}
+		}
+		sets = append(sets, set)
+	}
+	return sets
+}
+
+// branch returns the highest folder of a file whose parent also contains the other file's folder.
+func branch(path, other string) string {
+	folder := filepath.Dir(path)
+	for !within(filepath.Dir(other), filepath.Dir(folder)) && folder != filepath.Dir(folder) {
+		folder = filepath.Dir(folder)
+	}
+	return folder
+}
+
+func within(path, folder string) bool {
+	const separator = string(filepath.Separator)
+	return strings.HasPrefix(path+separator, strings.TrimSuffix(folder, separator)+separator)
+}
+
+func (v *validation) withoutDuplicates(set []object) []object {
+	seen := map[string]object{}
+	return slices.DeleteFunc(set, func(o object) bool {
+		first, isDuplicate := seen[o.key()]
+		// An object without a name has generateName.
+		if !isDuplicate || o.Metadata.Name == "" {
+			seen[o.key()] = o
+			return false
+		}
+		err := field.Duplicate(field.NewPath("metadata", "name"), o.Metadata.Name)
+		line := first.document.linesBefore + first.document.find(first.prefix+err.Field).Line
+		err.Detail = fmt.Sprintf("also declared at %s:%d; rename or remove one", first.document.file.name, line)
+		v.add(o, lint.Error, err)
+		return true
+	})
+}
+
+func (v *validation) lint(set []object) {
+	var decoded []metav1.Object
+	origin := map[metav1.Object]object{}
+	for _, o := range set {
+		decoded = append(decoded, o.decoded)
+		origin[o.decoded] = o
+	}
+	for _, found := range lint.All(decoded) {
+		if found.Err.Type == field.ErrorTypeNotFound {
+			name, _, _ := strings.Cut(fmt.Sprint(found.Err.BadValue), "/")
+			if v.broken[name] || v.broken[""] {
+				continue
+			}
+			// The cluster may have the object.
+			found.Severity = lint.Warning
+			if _, err := client.IncludedProfile(name); err == nil && found.Err.Field == "spec.profileRef.name" {
+				found.Err.Detail = fmt.Sprintf("add the included profile: kubectl fieldplane profile show %s > %[1]s.yaml", name)
+			}
+		}
+		v.add(origin[found.Object], found.Severity, found.Err)
+	}
+}
+
+// checkMachines checks the configurations of Talos as if the clusters were applied first, and then each machine.
+func (v *validation) checkMachines(set []object) {
+	clusters := map[string]*talos.TalosCluster{}
+	approved := map[string][]*talos.TalosMachine{}
+	// These functions never fail, so the checker does not either.
+	checker := configcheck.Checker{
+		Cluster:          func(name string) (*talos.TalosCluster, error) { return clusters[name], nil },
+		ApprovedMachines: func(cluster *talos.TalosCluster) ([]*talos.TalosMachine, error) { return approved[cluster.Name], nil },
+		Secrets:          func(*talos.TalosCluster, ...*talos.TalosMachine) (render.SecretPatches, error) { return nil, nil },
+		Warn:             func(string) {},
+	}
+	for _, o := range set {
+		if cluster, ok := o.decoded.(*talos.TalosCluster); ok {
+			errs, _ := checker.CheckCluster(nil, cluster)
+			v.add(o, lint.Error, errs...)
+			if len(errs) == 0 {
+				clusters[cluster.Name] = cluster
+			}
+		}
+	}
+	for _, o := range set {
+		if machine, ok := o.decoded.(*talos.TalosMachine); ok {
+			errs, _ := checker.CheckMachine(nil, machine)
+			v.add(o, lint.Error, errs...)
+			if name := machine.Spec.ClusterRef.Name; talos.IsApproved(machine) {
+				approved[name] = append(approved[name], machine)
+			}
+		}
+	}
+}

@@ -1,0 +1,107 @@
+// Package validate has the command that checks manifests without a cluster (A-14). It has no rules of its own: it reads files, calls the
+// checks of the server, and finds the line of each problem.
+package validate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/dustin/go-humanize/english"
+	"github.com/spf13/cobra"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
+	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/lint"
+)
+
+const long = `Check manifests as the server does, and against each other. This needs no cluster.
+
+Folders are read with their subfolders. Objects of other APIs are skipped, and so are Helm charts and the patches of a kustomization:
+check what these tools print.
+
+Exit codes: 0 means that nothing was found. 1 means an error or a warning.`
+
+const example = `  # Check all manifests in a folder
+  kubectl fieldplane validate -f manifests
+
+  # Check a kustomization with its patches
+  kubectl kustomize . | kubectl fieldplane validate -f -`
+
+// NewCommand returns the command validate.
+func NewCommand(env connection.Environment) *cobra.Command {
+	var paths []string
+	var allowWarnings bool
+	cmd := &cobra.Command{
+		Use:        "validate -f FILE|DIR|-",
+		Short:      "Check manifests without a cluster",
+		Long:       long,
+		Example:    example,
+		SuggestFor: []string{"lint", "check"},
+		// The shell turns -f *.yaml into one flag and many arguments.
+		RunE: func(cmd *cobra.Command, args []string) error {
+			namespace, _ := cmd.Flags().GetString("namespace")
+			v := &validation{Terminal: env.Terminal, namespace: cmp.Or(namespace, metav1.NamespaceDefault), broken: map[string]bool{}}
+			files, err := v.findFiles(append(paths, args...))
+			if err != nil {
+				return err
+			}
+			for _, file := range files {
+				v.checkFile(cmd.Context(), file)
+			}
+			v.checkAcrossObjects()
+			return v.report(allowWarnings)
+		},
+	}
+	cmd.Flags().StringSliceVarP(&paths, "filename", "f", nil, "File or folder with manifests, or - for the standard input; may be repeated")
+	cmd.Flags().BoolVar(&allowWarnings, "allow-warnings", false, "Exit with 0 if there are only warnings")
+	cmd.Flags().BoolP("recursive", "R", true, "Accepted because kubectl has it. Subfolders are always read")
+	return cmd
+}
+
+// validation is one run of the command.
+type validation struct {
+	terminal.Terminal
+	// namespace is for objects that have none.
+	namespace string
+	// total counts the objects of fieldplane, and valid has those that are valid by themselves.
+	total int
+	valid []object
+	// broken has the names of the other objects. It has "" if a name is unknown.
+	broken   map[string]bool
+	findings []finding
+}
+
+// finding is a line of the output.
+type finding struct {
+	file         string
+	line, column int
+	severity     lint.Severity
+	text         string
+}
+
+func (v *validation) report(allowWarnings bool) error {
+	slices.SortFunc(v.findings, func(a, b finding) int {
+		return cmp.Or(cmp.Compare(a.file, b.file), a.line-b.line, a.column-b.column, cmp.Compare(a.text, b.text))
+	})
+	counts := map[lint.Severity]int{}
+	for _, f := range slices.Compact(v.findings) {
+		counts[f.severity]++
+		fmt.Fprintln(terminal.Verbatim(v.Out), client.Clean(fmt.Sprintf("%s:%d:%d: %s: %s", f.file, f.line, f.column, f.severity, f.text)))
+	}
+	summary := fmt.Sprintf("%s and %s in %s", english.Plural(counts[lint.Error], "error", ""),
+		english.Plural(counts[lint.Warning], "warning", ""), english.Plural(v.total, "object", ""))
+	switch {
+	case counts[lint.Error] > 0:
+		return errors.New(summary)
+	case v.total == 0:
+		return client.NewError("the input has no object of fieldplane", "Check the path, or the command that writes the input.")
+	case counts[lint.Warning] > 0 && !allowWarnings:
+		return errors.New(summary + "; to accept warnings, add --allow-warnings")
+	}
+	fmt.Fprintln(v.Out, summary)
+	return nil
+}

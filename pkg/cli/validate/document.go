@@ -1,0 +1,151 @@
+package validate
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+	kubeyaml "sigs.k8s.io/yaml"
+
+	"github.com/fieldplane/fieldplane/pkg/field/lint"
+)
+
+// maxDepth is far above the depth of any object of Kubernetes.
+const maxDepth = 200
+
+// document is a YAML document. JSON is YAML too.
+type document struct {
+	file file
+	// linesBefore counts the lines of the file above the document.
+	linesBefore int
+	text        []byte
+	root        *yaml.Node
+}
+
+// split returns the documents of a file. Like kubectl, it splits before it parses, so a syntax error affects only one document.
+func split(f file) []*document {
+	last := &document{file: f}
+	documents := []*document{last}
+	lines := 0
+	for line := range bytes.Lines(f.text) {
+		lines++
+		rest, isSeparator := bytes.CutPrefix(line, []byte("---"))
+		if rest, _, _ = bytes.Cut(rest, []byte("#")); isSeparator && len(bytes.TrimSpace(rest)) == 0 {
+			last = &document{file: f, linesBefore: lines}
+			documents = append(documents, last)
+		} else {
+			last.text = append(last.text, line...)
+		}
+	}
+	return documents
+}
+
+// parse returns the JSON that kubectl sends for the document.
+func (d *document) parse() ([]byte, error) {
+	var parsed yaml.Node
+	decoder := yaml.NewDecoder(bytes.NewReader(d.text))
+	if err := decoder.Decode(&parsed); errors.Is(err, io.EOF) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	if err := decoder.Decode(&yaml.Node{}); !errors.Is(err, io.EOF) {
+		return nil, errors.Join(err, errors.New("put a line with only --- between two objects"))
+	}
+	d.root = parsed.Content[0]
+	if spend(d.root, maxFileBytes, 0) < 0 {
+		return nil, errors.New("the document is too large or too deep when its aliases are replaced: use fewer aliases")
+	}
+	return kubeyaml.YAMLToJSON(d.text)
+}
+
+// spend returns the bytes that are left after a node with its aliases replaced. It stops below 0.
+func spend(node *yaml.Node, left, depth int) int {
+	if node.Alias != nil {
+		node = node.Alias
+	}
+	left -= len(node.Value) + 8
+	if depth > maxDepth {
+		return -1
+	}
+	for i := 0; i < len(node.Content) && left >= 0; i++ {
+		left = spend(node.Content[i], left, depth+1)
+	}
+	return left
+}
+
+// position matches a position in an error of the parser. The type of the error is not exported.
+var position = regexp.MustCompile(`line (\d+)(?:, column (\d+))?`)
+
+// syntaxError returns the finding for an error of parse. The last position in its text is that of the problem.
+func (d *document) syntaxError(err error) finding {
+	found := finding{file: d.file.name, line: d.linesBefore + 1, column: 1, severity: lint.Error}
+	found.text = position.ReplaceAllStringFunc(fmt.Sprintf("%.300s", err), func(text string) string {
+		numbers := position.FindStringSubmatch(text)
+		line, _ := strconv.Atoi(numbers[1])
+		column, _ := strconv.Atoi(numbers[2])
+		found.line = d.linesBefore + line
+		found.column = max(1, column)
+		return fmt.Sprint("line ", found.line)
+	})
+	return found
+}
+
+// eachDuplicate reports the keys that a mapping has twice. The conversion to JSON silently keeps the last one.
+func eachDuplicate(node *yaml.Node, path *field.Path, report func(path *field.Path, first, second *yaml.Node)) {
+	keys := map[string]*yaml.Node{}
+	for i, child := range node.Content {
+		switch {
+		case node.Kind == yaml.SequenceNode:
+			eachDuplicate(child, path.Index(i), report)
+		case i%2 == 1:
+			key := node.Content[i-1]
+			if first := keys[key.Value]; first != nil && key.Value != "<<" {
+				report(path.Child(key.Value), first, key)
+			}
+			keys[key.Value] = key
+			eachDuplicate(child, path.Child(key.Value), report)
+		}
+	}
+}
+
+// find returns the key or the item that a path such as spec.tags[0].name leads to, or its nearest parent.
+func (d *document) find(path string) *yaml.Node {
+	found, _ := descend(d.root, d.root, strings.NewReplacer("[", ".", "]", "").Replace(path)+".")
+	return found
+}
+
+// descend returns the deepest key or item on a path below a node, and the length of the rest of the path. start is the key of the node.
+func descend(node, start *yaml.Node, path string) (found *yaml.Node, missing int) {
+	if node.Alias != nil {
+		node = node.Alias
+	}
+	found = start
+	missing = len(path)
+	for i, child := range node.Content {
+		key := child
+		name := strconv.Itoa(i)
+		if node.Kind == yaml.MappingNode {
+			key = node.Content[i-i%2]
+			name = key.Value
+		}
+		// A key may contain dots, so several can match.
+		rest, matches := strings.CutPrefix(path, name+".")
+		isMerge := name == "<<"
+		if !matches && !isMerge {
+			continue
+		}
+		deeper, left := descend(child, key, rest)
+		if overrides := matches && left == missing; overrides || left < missing {
+			found = deeper
+			missing = left
+		}
+	}
+	return found, missing
+}

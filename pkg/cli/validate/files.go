@@ -1,0 +1,140 @@
+package validate
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+	"sigs.k8s.io/yaml"
+
+	"github.com/fieldplane/fieldplane/pkg/client"
+)
+
+// maxFileBytes limits a file, and also a document after its aliases are replaced.
+const maxFileBytes = 64 << 20
+
+// file is an input. Its path is absolute, and its name is as the user wrote it.
+type file struct {
+	name, path string
+	text       []byte
+}
+
+// findFiles reads the named files, and the manifests in the named folders.
+func (v *validation) findFiles(names []string) ([]file, error) {
+	const advice = "Write: kubectl fieldplane validate -f FILE|DIR|-"
+	if len(names) == 0 {
+		return nil, client.NewError("no manifests are named", advice)
+	}
+	var files []file
+	seen := map[string]bool{}
+	for _, name := range names {
+		found, err := v.read(name)
+		if err != nil {
+			return nil, client.NewError(client.Clean(err.Error()), advice)
+		}
+		for _, file := range found {
+			if file.path, _ = filepath.Abs(file.name); !seen[file.path] {
+				seen[file.path] = true
+				files = append(files, file)
+			}
+		}
+	}
+	return files, nil
+}
+
+func (v *validation) read(name string) ([]file, error) {
+	if name == "-" {
+		text, err := readText(v.In, name)
+		return []file{{name: "<stdin>", text: text}}, err
+	}
+	if info, err := os.Stat(name); err == nil && info.IsDir() {
+		return v.readFolder(name)
+	}
+	text, err := readFile(name)
+	return []file{{name: name, text: text}}, err
+}
+
+func (v *validation) readFolder(root string) ([]file, error) {
+	var files []file
+	var patches []string
+	// The separator follows a symbolic link.
+	root += string(filepath.Separator)
+	err := filepath.WalkDir(root, func(name string, entry fs.DirEntry, err error) error {
+		isHidden := name != root && strings.HasPrefix(filepath.Base(name), ".")
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && isHidden:
+			return filepath.SkipDir
+		case entry.IsDir() && isFile(filepath.Join(name, "Chart.yaml")):
+			v.note("chart", "helm template", name)
+			return filepath.SkipDir
+		case isHidden || !slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(name)) || !isFile(name):
+			return nil
+		}
+		text, err := readFile(name)
+		if strings.HasPrefix(entry.Name(), "kustomization.") {
+			patches = append(patches, v.patchesOf(filepath.Dir(name), text)...)
+		}
+		// Other files of a repository may have another syntax, such as JSON with comments.
+		if bytes.Contains(text, []byte("apiVersion")) || bytes.Contains(text, []byte("kind")) {
+			files = append(files, file{name: name, text: text})
+		}
+		return err
+	})
+	return slices.DeleteFunc(files, func(f file) bool { return slices.Contains(patches, f.name) }), err
+}
+
+// patchesOf returns the files that a kustomization uses as patches.
+func (v *validation) patchesOf(folder string, text []byte) []string {
+	var kustomization struct {
+		Patches               []struct{ Path string }
+		PatchesStrategicMerge []string
+	}
+	_ = yaml.Unmarshal(text, &kustomization) // kustomize reports its errors.
+	var names []string
+	for _, patch := range kustomization.Patches {
+		names = append(names, filepath.Join(folder, patch.Path))
+	}
+	for _, patch := range kustomization.PatchesStrategicMerge {
+		names = append(names, filepath.Join(folder, patch))
+	}
+	if len(names) > 0 {
+		v.note("patches", "kubectl kustomize", folder)
+	}
+	return names
+}
+
+func (v *validation) note(skipped, command, folder string) {
+	fmt.Fprintf(v.ErrOut, "note: skipped the %s. Run: %s %s | kubectl fieldplane validate -f -\n", skipped, command, client.Clean(folder))
+}
+
+func isFile(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && info.Mode().IsRegular()
+}
+
+func readFile(name string) ([]byte, error) {
+	opened, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = opened.Close() }()
+	return readText(opened, name)
+}
+
+// readText returns UTF-8 without a byte order mark. Like kubectl, it also reads the UTF-16 of PowerShell.
+func readText(in io.Reader, name string) ([]byte, error) {
+	text, err := io.ReadAll(io.LimitReader(transform.NewReader(in, unicode.BOMOverride(unicode.UTF8.NewDecoder())), maxFileBytes+1))
+	if len(text) > maxFileBytes {
+		return nil, fmt.Errorf("%s has more than %d MiB: split it", name, maxFileBytes>>20)
+	}
+	return text, err
+}

@@ -1,0 +1,144 @@
+package validate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
+	"github.com/fieldplane/fieldplane/pkg/field/lint"
+	"github.com/fieldplane/fieldplane/pkg/manifest"
+)
+
+// maxDuplicateKeys limits the findings of this type in a document.
+const maxDuplicateKeys = 100
+
+// header has the fields that identify an object or a list. Its decoding ignores case and wrong types: later checks report them.
+type header struct {
+	APIVersion, Kind string
+	Metadata         struct{ Name string }
+	Items            []json.RawMessage
+}
+
+// object is an object in a document.
+type object struct {
+	header
+	document *document
+	// prefix is the path of an item of a List, with a dot at its end.
+	prefix  string
+	decoded manifest.Object
+}
+
+func (o object) key() string { return o.Kind + "/" + o.Metadata.Name }
+
+func (o object) finding(at *yaml.Node, severity lint.Severity, path, problem string) finding {
+	label := cmp.Or(strings.Trim(o.key(), "/"), "document")
+	text := fmt.Sprintf("%.300s: %.500s: %s", label, path, problem)
+	return finding{o.document.file.name, o.document.linesBefore + at.Line, at.Column, severity, text}
+}
+
+func (v *validation) add(o object, severity lint.Severity, errs ...*field.Error) {
+	for _, err := range errs {
+		problem := err.ErrorBody()
+		if err.Type == field.ErrorTypeTypeInvalid {
+			problem = err.Detail
+		}
+		v.findings = append(v.findings, o.finding(o.document.find(o.prefix+err.Field), severity, err.Field, problem))
+	}
+}
+
+func (v *validation) checkFile(ctx context.Context, f file) {
+	before := v.total
+	for _, d := range split(f) {
+		body, err := d.parse()
+		if err != nil {
+			v.findings = append(v.findings, d.syntaxError(err))
+			v.broken[""] = true
+		}
+		if err != nil || !bytes.HasPrefix(body, []byte("{")) {
+			continue
+		}
+		o := object{document: d}
+		_ = json.Unmarshal(body, &o.header)
+		if o.APIVersion+o.Kind == "" && v.total > before {
+			v.add(o, lint.Error, field.Required(field.NewPath("kind"), "add apiVersion and kind, or remove the --- above this part"))
+		}
+		// If a --- is missing, an object of another API can hide one of ours.
+		if bytes.Contains(d.text, []byte(".fieldplane.dev/v")) {
+			v.checkKeys(o)
+		}
+		v.checkObject(ctx, o, body)
+	}
+}
+
+func (v *validation) checkKeys(o object) {
+	limit := len(v.findings) + maxDuplicateKeys
+	eachDuplicate(o.document.root, nil, func(path *field.Path, first, second *yaml.Node) {
+		if len(v.findings) < limit {
+			line := o.document.linesBefore + first.Line
+			problem := fmt.Sprintf("duplicate field, also in line %d; remove one, or add a missing - or ---", line)
+			v.findings = append(v.findings, o.finding(second, lint.Error, path.String(), problem))
+			v.broken[""] = true
+		}
+	})
+}
+
+func (v *validation) checkObject(ctx context.Context, o object, body []byte) {
+	if itemKind, isList := strings.CutSuffix(o.Kind, "List"); isList && o.prefix == "" {
+		for i, body := range o.Items {
+			item := object{document: o.document, prefix: fmt.Sprintf("items.%d.", i)}
+			item.header = header{APIVersion: o.APIVersion, Kind: itemKind}
+			_ = json.Unmarshal(body, &item.header)
+			v.checkObject(ctx, item, body)
+		}
+		return
+	}
+	if !o.isOurs() {
+		return
+	}
+	v.total++
+	errs := o.decode(ctx, body, v.namespace)
+	v.add(o, lint.Error, errs...)
+	if len(errs) > 0 {
+		v.broken[o.Metadata.Name] = true
+	} else {
+		v.valid = append(v.valid, o)
+	}
+}
+
+var apiVersions = []string{physical.SchemeGroupVersion.String(), talos.SchemeGroupVersion.String()}
+
+// isOurs reports whether an object is meant for fieldplane, even if its apiVersion is wrong. Other APIs may have kinds of the same name.
+func (h header) isOurs() bool {
+	isMisspelled := strings.Contains(h.APIVersion, "fieldplane") || manifest.Nearest(h.APIVersion, apiVersions) != ""
+	hasDomain := strings.Contains(h.APIVersion, ".")
+	return isMisspelled || (!hasDomain && slices.Contains(manifest.Kinds(), h.Kind))
+}
+
+// decode sets o.decoded, and checks it.
+func (o *object) decode(ctx context.Context, body []byte, namespace string) field.ErrorList {
+	wrong := func(name, problem string) *field.Error { return field.TypeInvalid(field.NewPath(name), nil, problem) }
+	if !slices.Contains(manifest.Kinds(), o.Kind) {
+		return field.ErrorList{wrong("kind", "is not a kind that users declare; "+manifest.Suggest(o.Kind, manifest.Kinds()))}
+	}
+	var errs field.ErrorList
+	for _, version := range apiVersions {
+		if empty, err := scheme.Scheme.New(schema.FromAPIVersionAndKind(version, o.Kind)); err == nil {
+			o.decoded = empty.(manifest.Object)
+			if o.APIVersion != version {
+				errs = append(errs, wrong("apiVersion", "must be "+version))
+			}
+		}
+	}
+	return append(errs, manifest.Check(ctx, body, o.decoded, namespace)...)
+}

@@ -1,0 +1,67 @@
+// Package manifest has the checks of a single object that the server shares with `kubectl fieldplane validate` (A-14).
+package manifest
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/validation"
+	talos "github.com/fieldplane/fieldplane/apis/talos/validation"
+)
+
+// Object is an API object.
+type Object interface {
+	runtime.Object
+	metav1.Object
+}
+
+// kind has the rules of a kind that users declare.
+type kind struct {
+	// check has the rules that markers on the types cannot express.
+	check func(Object) field.ErrorList
+	// maxBytes limits an object without its status and managedFields, and maxStatusBytes is reserved for the status. 0 is the default.
+	maxBytes, maxStatusBytes int
+}
+
+var kinds = map[string]kind{
+	"Controller": {check: typed(physical.ValidateController)},
+	"DeviceScan": {check: typed(physical.ValidateDeviceScan)},
+	// Enough for 1024 tags, which the annotation of kubectl apply repeats.
+	"ControlModule": {check: typed(physical.ValidateControlModule), maxBytes: 512 << 10},
+	// Enough for 4096 channels with units, scaling and ranges.
+	"DeviceProfile": {check: typed(physical.ValidateDeviceProfile), maxBytes: 512 << 10},
+	"IOModule":      {check: typed(physical.ValidateIOModule), maxBytes: 512 << 10},
+	// Enough for all records of holds, commands and writes with the longest names and texts.
+	"Unit": {check: typed(physical.ValidateUnit), maxStatusBytes: 1 << 20},
+	// Enough for 512 KiB of configuration patches.
+	"TalosCluster": {check: typed(talos.ValidateTalosCluster), maxBytes: 640 << 10},
+	"TalosMachine": {check: typed(talos.ValidateTalosMachine), maxBytes: 640 << 10},
+}
+
+func typed[T Object](check func(T) field.ErrorList) func(Object) field.ErrorList {
+	return func(obj Object) field.ErrorList { return check(obj.(T)) }
+}
+
+func kindOf(obj Object) kind { return kinds[reflect.TypeOf(obj).Elem().Name()] }
+
+// Kinds returns the kinds that users declare, sorted.
+func Kinds() []string { return slices.Sorted(maps.Keys(kinds)) }
+
+// CheckRules checks a new object of one of these kinds against the rules that markers on the types cannot express.
+func CheckRules(obj Object) field.ErrorList { return kindOf(obj).check(obj) }
+
+// WithoutRepeats removes the errors that the generated validation has found again, but without a rule.
+func WithoutRepeats(errs field.ErrorList) field.ErrorList {
+	explained := map[string]bool{}
+	for _, err := range errs {
+		if err.Detail != "" {
+			explained[string(err.Type)+err.Field] = true
+		}
+	}
+	return slices.DeleteFunc(errs, func(err *field.Error) bool { return err.Detail == "" && explained[string(err.Type)+err.Field] })
+}

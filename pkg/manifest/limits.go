@@ -1,0 +1,153 @@
+package manifest
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/validation/field"
+)
+
+const (
+	// maxStoredBytes is the largest object that etcd stores: 1.5 MiB, less some overhead.
+	maxStoredBytes = 3<<19 - 32<<10
+	// defaultMaxStatusBytes is reserved for the status.
+	defaultMaxStatusBytes = 256 << 10
+	// defaultMaxBytes is enough for a small spec with labels and annotations.
+	defaultMaxBytes = 128 << 10
+	// maxMetadataItems limits the finalizers, the owners, and the field managers that apply. Kubernetes limits the other field managers.
+	maxMetadataItems = 16
+	// maxMapEntries is below the limit for a map in a request. Otherwise patches could build an object that no user can send again.
+	maxMapEntries = 4096
+)
+
+// MaxStatusBytes returns the space that is reserved for the status of an object.
+func MaxStatusBytes(obj Object) int { return cmp.Or(kindOf(obj).maxStatusBytes, defaultMaxStatusBytes) }
+
+// CheckLimits checks the size of an object, and the lengths of its maps and of the lists in its metadata. old is nil for a new object.
+func CheckLimits(obj, old Object) field.ErrorList {
+	errs := CheckSize(obj, old)
+	if len(errs) > 0 {
+		return errs
+	}
+	if entries := largestMap(obj); entries > maxMapEntries && (old == nil || entries > largestMap(old)) {
+		errs = append(errs, field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
+			"the labels, the annotations or a map in the spec have %d entries, and the limit is %d: remove some", entries, maxMapEntries)))
+	}
+	var before [3]metadataList
+	if old != nil {
+		before = metadataLists(old)
+	}
+	for i, list := range metadataLists(obj) {
+		if list.items > max(maxMetadataItems, before[i].items) {
+			errs = append(errs, field.TooMany(field.NewPath("metadata", list.name), list.items, maxMetadataItems))
+		}
+	}
+	return errs
+}
+
+// largestMap returns the number of entries in the largest map that users write.
+func largestMap(obj Object) int {
+	return max(len(obj.GetLabels()), len(obj.GetAnnotations()), Longest(reflect.Map, reflect.ValueOf(obj).Elem().FieldByName("Spec")))
+}
+
+// Longest returns the length of the longest map or slice in a value.
+func Longest(kind reflect.Kind, value reflect.Value) int {
+	length := 0
+	if value.Kind() == kind {
+		length = value.Len()
+	}
+	switch value.Kind() {
+	case reflect.Pointer:
+		length = Longest(kind, value.Elem())
+	case reflect.Slice:
+		for i := range value.Len() {
+			length = max(length, Longest(kind, value.Index(i)))
+		}
+	case reflect.Struct:
+		for i := range value.NumField() {
+			// The location of a time has lists of its own.
+			if value.Field(i).CanInterface() {
+				length = max(length, Longest(kind, value.Field(i)))
+			}
+		}
+	default:
+	}
+	return length
+}
+
+type metadataList struct {
+	name  string
+	items int
+}
+
+// metadataLists returns the lengths of the lists that each later write merges or compares.
+func metadataLists(obj metav1.Object) [3]metadataList {
+	appliers := 0
+	for _, entry := range obj.GetManagedFields() {
+		if entry.Operation != metav1.ManagedFieldsOperationUpdate {
+			appliers++
+		}
+	}
+	return [3]metadataList{
+		{"finalizers", len(obj.GetFinalizers())}, {"ownerReferences", len(obj.GetOwnerReferences())}, {"managedFields", appliers},
+	}
+}
+
+// CheckSize refuses objects that are larger than their kind needs. Otherwise users of one namespace could fill the memory of the server,
+// which serves all namespaces. It also refuses objects that leave too little space for the status. Otherwise a large spec could prevent the
+// server from recording that a device failed or that a Unit is held. A stored object may keep its size.
+func CheckSize(obj, old Object) field.ErrorList {
+	room := MaxStatusBytes(obj)
+	maxBytes := cmp.Or(kindOf(obj).maxBytes, defaultMaxBytes)
+	size, managed := sizeWithoutStatus(obj)
+	tooLarge := size-managed > maxBytes
+	noRoom := size > maxStoredBytes-room
+	if old != nil && (tooLarge || noRoom) {
+		// Each edit may add managedFields, even the removal of a finalizer. Therefore tooLarge does not count them.
+		before, managedBefore := sizeWithoutStatus(old)
+		tooLarge = tooLarge && size-managed > before-managedBefore
+		noRoom = noRoom && size > before
+	}
+	switch {
+	case tooLarge:
+		return field.ErrorList{field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
+			"the object has %d KiB without its status, and the limit is %d KiB: "+
+				"remove labels, annotations or parts of the spec, or split the object",
+			(size-managed+1023)>>10, maxBytes>>10))}
+	case !noRoom:
+		return nil
+	}
+	return field.ErrorList{field.Forbidden(field.NewPath("metadata"), fmt.Sprintf(
+		"the object has %d bytes without its status, and the limit is %d, because the status needs space: "+
+			"remove labels, annotations or parts of the spec",
+		size, maxStoredBytes-room))}
+}
+
+// sizeWithoutStatus returns the stored size of an object without its status, and the part of it that is managedFields.
+func sizeWithoutStatus(obj Object) (size, managed int) {
+	// A shallow copy is enough, because only its own fields change.
+	shallow := reflect.New(reflect.TypeOf(obj).Elem())
+	shallow.Elem().Set(reflect.ValueOf(obj).Elem())
+	bare := shallow.Interface().(Object)
+	clearStatus(bare)
+	// Users do not write the generation, and its size grows.
+	bare.SetGeneration(0)
+	stored, ok := bare.(interface {
+		metav1.Object
+		Size() int
+	})
+	if !ok {
+		return 0, 0
+	}
+	size = stored.Size()
+	stored.SetManagedFields(nil)
+	return size, size - stored.Size()
+}
+
+func clearStatus(obj Object) {
+	if status := reflect.ValueOf(obj).Elem().FieldByName("Status"); status.IsValid() {
+		status.SetZero()
+	}
+}

@@ -63,7 +63,7 @@ func TestEveryConditionAndReasonIsDocumented(t *testing.T) {
 func TestBundleReasonsAreDocumentedWithTheirStatus(t *testing.T) {
 	section := conditionsSection(t, "of a TalosCluster")
 	for reason, status := range map[string]string{
-		talos.ReasonBundleFound:             "True",
+		talos.ReasonAsExpected:              "True",
 		talos.ReasonBundleRotated:           "True",
 		talos.ReasonBundleUnreadable:        "Unknown",
 		talos.ReasonBundleNotFound:          "False",

@@ -118,7 +118,7 @@ func RunningProblem(machine *talos.TalosMachine) *metav1.Condition {
 	if ready := meta.FindStatusCondition(conditions, talos.ConditionReady); ready != nil && ready.Status != metav1.ConditionTrue {
 		return ready
 	}
-	proceeds := []string{talos.ReasonUpdating, talos.ReasonWaitingForLock, talos.ReasonWaitingForUpgrade, talos.ReasonRebooting}
+	proceeds := []string{talos.ReasonUpdating, talos.ReasonWaitingForLock, talos.ReasonWaitingForUpgrade}
 	for _, kind := range []string{talos.ConditionUpToDate, talos.ConditionTaintsApplied} {
 		found := meta.FindStatusCondition(conditions, kind)
 		if found != nil && found.Status == metav1.ConditionFalse && !slices.Contains(proceeds, found.Reason) {

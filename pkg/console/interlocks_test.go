@@ -29,7 +29,7 @@ func TestPlantShowsSequences(t *testing.T) {
 		},
 		"0 RESET The run has ended.": {plugintest.InState(physical.UnitComplete)},
 		"0 START Not ready: no tank and 1 more.": {
-			idle, plugintest.UnitCondition(physical.ConditionReady, metav1.ConditionTrue, "ReadyToRun", ""),
+			idle, plugintest.UnitCondition(physical.ConditionReady, metav1.ConditionTrue, "AsExpected", ""),
 			plugintest.Blocked(physical.UnitBlocker{Message: "no tank"}, physical.UnitBlocker{Message: "no pump"}),
 		},
 	} {

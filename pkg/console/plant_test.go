@@ -19,7 +19,7 @@ import (
 func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 	s := plantOf(
 		mixer("a-idle", plugintest.InState(physical.UnitIdle),
-			plugintest.UnitCondition(physical.ConditionReady, metav1.ConditionTrue, "ReadyToRun", "")),
+			plugintest.UnitCondition(physical.ConditionReady, metav1.ConditionTrue, "AsExpected", "")),
 		mixer("b-running"), mixer("c-held-by-hand", heldByOperator),
 		mixer("d-held", plugintest.HeldByFault("pump")), wire("d-held", "pump"),
 		mixer("e-endangered"), wire("e-endangered", "pump", "valve"),

@@ -197,7 +197,7 @@ func commandsOf(unit *physical.Unit) []AllowedCommand {
 // blockerOf returns a blocker for the page. It adds advice about an IOModule that is not Online.
 func blockerOf(s *snapshot, blocker physical.UnitBlocker) Blocker {
 	shown := Blocker{What: strings.TrimSuffix(blocker.Message, ".") + ".", Overridable: blocker.Overridable}
-	aboutState := []string{physical.ReasonModuleFault, physical.ReasonModuleOffline, physical.ReasonModuleUnknown}
+	aboutState := []string{physical.ReasonModuleFault, physical.ReasonModuleUnknown}
 	// The IOModule and the Unit have their own watches, so one of them can be older.
 	module := s.modules[blocker.Object]
 	if !slices.Contains(aboutState, blocker.Reason) || module == nil || module.Status.State == physical.ModuleOnline {

@@ -62,7 +62,7 @@ func requireHoldCost(t testing.TB, units int, limits cost) cost {
 		alarms := kubekit.Record[*v1alpha1.Alarm](t, env.Admin(t).PhysicalV1alpha1().Alarms(namespace).Watch)
 		used := meter.measure(float64(units), func() {
 			device.Stop()
-			waitForEvents(t, namespace, v1alpha1.ReasonHeldByDevice, units)
+			waitForEvents(t, namespace, v1alpha1.ReasonHeld, units)
 			for i := range units {
 				name := fmt.Sprint("unit-", i, ".held")
 				alarms.First(t, time.Minute, name, func(alarm *v1alpha1.Alarm) bool { return alarm.Name == name })

@@ -156,7 +156,7 @@ func kinds() []kind {
 			spec: func(string) fields { return fields{"unitRef": fields{"name": "first"}} },
 			path: []string{"spec", "unitRef", "name"}, first: "first", second: "second",
 			invalid: `{"spec":{"unitRef":{"name":"Not A Name"}}}`, refusal: "spec.unitRef.name",
-			condition: "ReferencesResolved=False", reached: `{.status.conditions[?(@.type=="ReferencesResolved")].reason}=UnitNotFound`,
+			condition: "ReferencesResolved=False", reached: `{.status.conditions[?(@.type=="ReferencesResolved")].reason}=ReferenceNotFound`,
 			status: fields{"conditions": conditions("True")},
 		},
 		{

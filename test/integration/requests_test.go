@@ -497,7 +497,7 @@ func TestApprovalRecordsDiskAndResetsOldStatus(t *testing.T) {
 	back := fields{
 		"type":               "BackInMaintenance",
 		"status":             "True",
-		"reason":             "AnswersInMaintenance",
+		"reason":             "BackInMaintenance",
 		"message":            "",
 		"lastTransitionTime": "2026-01-01T00:00:00Z",
 	}

@@ -136,7 +136,7 @@ func TestFromDeviceToHeldUnit(t *testing.T) {
 	hold := waitForUnit(v1alpha1.UnitHeld).Status.Hold
 	assert.Equal(t, []string{"pump"}, hold.Modules())
 	assert.EqualValues(t, 7, valve.Holding(output))
-	env.WaitForEvents(t, stepLimit, u.namespace, "Unit", "mixing", corev1.EventTypeWarning, v1alpha1.ReasonHeldByDevice)
+	env.WaitForEvents(t, stepLimit, u.namespace, "Unit", "mixing", corev1.EventTypeWarning, v1alpha1.ReasonHeld)
 	u.pluginShows(`temperature .*Bad`, "tags", "mixing")
 	assert.Contains(t, u.pluginFails("write", "mixing", "mixer/valve=50", "--reason", "too early"), "Running")
 	assert.Contains(t, u.pluginFails("restart", "mixing"), "Fault")

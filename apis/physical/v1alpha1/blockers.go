@@ -6,7 +6,6 @@ const MaxBlockers = 32
 // Reasons of the blockers of a Unit. Blockers also have the reasons of the conditions that show the same problem.
 const (
 	ReasonModuleNotMeasured = "ModuleNotMeasured"
-	ReasonValueOutOfRange   = "ValueOutOfRange"
 	ReasonLogicInvalid      = "LogicInvalid"
 	ReasonRuntimeHolds      = "RuntimeHolds"
 	ReasonStopFailed        = "StopFailed"
@@ -22,12 +21,11 @@ const (
 	ReasonTooManyBlockers   = "TooManyBlockers"
 )
 
-// Reasons of the warnings of a command to a Unit, besides Bypassed.
+// Reasons of the warnings of a command to a Unit, besides Bypassed and WrittenByOtherTag.
 const (
 	ReasonStartUnfinished  = "StartUnfinished"
 	ReasonAlarmsActive     = "AlarmsActive"
 	ReasonEquipmentMayMove = "EquipmentMayMove"
-	ReasonWrittenElsewhere = "WrittenElsewhere"
 	ReasonFaultTimeLong    = "FaultTimeLong"
 )
 

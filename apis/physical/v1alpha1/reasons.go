@@ -1,6 +1,10 @@
 package v1alpha1
 
 // docs/reference/conditions.md explains each reason. A reason that several conditions share is listed with the first.
+// Add a reason only if a program or an alert would branch on it. All other differences belong in the message.
+
+// ReasonAsExpected is the reason of a condition that shows no problem.
+const ReasonAsExpected = "AsExpected"
 
 // ReasonNotObserved is the reason of Ready until a controller has processed the object, in both groups.
 const ReasonNotObserved = "NotObserved"
@@ -8,22 +12,15 @@ const ReasonNotObserved = "NotObserved"
 // Reasons of ReconcileFailed, in both groups.
 const (
 	ReasonInternalError      = "InternalError"
-	ReasonDependencyFailed   = "DependencyFailed"
 	ReasonControllerDisabled = "ControllerDisabled"
 )
 
 // Reasons of an IOModule that the server finds. The probe reports all others, see pkg/driver and pkg/field/wire/probeapi.
 const (
-	// ReasonConfigNotPropagated: no probe lists the IOModule yet, or has not loaded it.
-	ReasonConfigNotPropagated = "ConfigNotPropagated"
-	// ReasonProbePending: the pod of the probe does not exist yet, or starts.
+	// ReasonProbePending: the pod of the probe starts, or has not loaded the IOModule yet.
 	ReasonProbePending = "ProbePending"
 	// ReasonProbeUnschedulable: no node takes the pod of the probe.
 	ReasonProbeUnschedulable = "ProbeUnschedulable"
-	// ReasonProbeEvicted: the node ended the pod of the probe.
-	ReasonProbeEvicted = "ProbeEvicted"
-	// ReasonProbeEnded: the probe ended itself.
-	ReasonProbeEnded = "ProbeEnded"
 	// ReasonProbeDistrusted: the probe and the server refuse each other's certificate.
 	ReasonProbeDistrusted = "ProbeDistrusted"
 	// ReasonProbeNodeLost: neither the probe nor its node answers.
@@ -44,50 +41,36 @@ const (
 	ReasonNeverSeen = "NeverSeen"
 )
 
-// Reasons of ControllerFound, OutOfService, DeviceExchanged and NamespacesChanged of an IOModule.
+// Reasons of OutOfService and NamespacesChanged of an IOModule.
 const (
-	ReasonFound              = "Found"
-	ReasonMaintenance        = "Maintenance"
-	ReasonIdentityNotAllowed = "IdentityNotAllowed"
-	ReasonNamespaceMoved     = "NamespaceMoved"
-	ReasonNamespaceMissing   = "NamespaceMissing"
+	ReasonMaintenance      = "Maintenance"
+	ReasonNamespaceMoved   = "NamespaceMoved"
+	ReasonNamespaceMissing = "NamespaceMissing"
 )
 
 // Reasons of Events about the probe of an IOModule.
 const (
-	ReasonProbeNameTaken               = "ProbeNameTaken"
-	ReasonTooLargeForProbe             = "TooLargeForProbe"
-	ReasonProbeTooSmall                = "ProbeTooSmall"
 	ReasonProbeImageNotPulled          = "ProbeImageNotPulled"
 	ReasonClientCertificateUnavailable = "ClientCertificateUnavailable"
 )
 
 // Reasons of Ready of a Controller.
 const (
-	ReasonSimulation        = "Simulation"
-	ReasonNodeNotFound      = "NodeNotFound"
-	ReasonMachineNotFound   = "MachineNotFound"
-	ReasonMachineHasNoNode  = "MachineHasNoNode"
-	ReasonNodeReady         = "NodeReady"
-	ReasonNodeNotReady      = "NodeNotReady"
-	ReasonNodeStatusUnknown = "NodeStatusUnknown"
+	ReasonNodeNotFound = "NodeNotFound"
+	ReasonNodeNotReady = "NodeNotReady"
 )
 
 // Reasons of ReferencesResolved and OutputTaken of a ControlModule.
 const (
 	ReasonResolved          = "Resolved"
-	ReasonUnitNotFound      = "UnitNotFound"
-	ReasonIOModuleNotFound  = "IOModuleNotFound"
+	ReasonReferenceNotFound = "ReferenceNotFound"
 	ReasonTagInvalid        = "TagInvalid"
 	ReasonWrittenByOtherTag = "WrittenByOtherTag"
 )
 
 // Reasons of EquipmentHealthy of a Unit.
 const (
-	ReasonModulesOnline      = "ModulesOnline"
-	ReasonNoModules          = "NoModules"
 	ReasonModuleFault        = "ModuleFault"
-	ReasonModuleOffline      = "ModuleOffline"
 	ReasonModuleMissing      = "ModuleMissing"
 	ReasonModuleUnknown      = "ModuleUnknown"
 	ReasonModuleOutOfService = "ModuleOutOfService"
@@ -100,10 +83,8 @@ const (
 
 // Reasons of RuntimeDeployed of a Unit.
 const (
-	ReasonDeployed             = "Deployed"
 	ReasonConfigTooLarge       = "ConfigTooLarge"
-	ReasonRuntimeNameTaken     = "RuntimeNameTaken"
-	ReasonRuntimeNodeLost      = "RuntimeNodeLost"
+	ReasonNameTaken            = "NameTaken"
 	ReasonRuntimeReplaced      = "RuntimeReplaced"
 	ReasonRuntimeMoving        = "RuntimeMoving"
 	ReasonRuntimeUnschedulable = "RuntimeUnschedulable"
@@ -111,12 +92,8 @@ const (
 	ReasonHoldPlanIncomplete   = "HoldPlanIncomplete"
 )
 
-// ReasonRuntimeTooSmall is for Events of a Unit: the pod of its runtime requests less than it needs.
-const ReasonRuntimeTooSmall = "RuntimeTooSmall"
-
 // Reasons of RuntimeReady of a Unit.
 const (
-	ReasonRuntimeInContact     = "RuntimeInContact"
 	ReasonRuntimeUnreachable   = "RuntimeUnreachable"
 	ReasonRuntimeConfigPending = "RuntimeConfigPending"
 	ReasonRuntimeConfigRefused = "RuntimeConfigRefused"
@@ -138,12 +115,10 @@ const (
 	ReasonHoldPlanOutdated      = "HoldPlanOutdated"
 )
 
-// Reasons of Ready, WatchdogFailed, TransientStateTimeout and Restored of a Unit.
+// Reasons of WatchdogFailed and TransientStateTimeout of a Unit.
 const (
-	ReasonReadyToRun      = "ReadyToRun"
 	ReasonWatchdogRefused = "WatchdogRefused"
 	ReasonStateTooLong    = "StateTooLong"
-	ReasonFromSnapshot    = "FromSnapshot"
 )
 
 // Reasons of Publishing of a Unit.
@@ -155,24 +130,16 @@ const (
 	ReasonBrokerNotAuthorized      = "BrokerNotAuthorized"
 	ReasonBrokerRefused            = "BrokerRefused"
 	ReasonBrokerCredentialsInvalid = "BrokerCredentialsInvalid"
-	ReasonBrokerNotBound           = "BrokerNotBound"
 	ReasonSessionTakenOver         = "SessionTakenOver"
-	ReasonPacketTooLarge           = "PacketTooLarge"
 	ReasonPrimaryHostOffline       = "PrimaryHostOffline"
 	ReasonQueueFull                = "QueueFull"
-	ReasonPublishNotUnderstood     = "PublishNotUnderstood"
 )
 
 // Reasons of Events of a Unit.
 const (
-	ReasonHeldByOperator     = "HeldByOperator"
-	ReasonHeldByInterlock    = "HeldByInterlock"
-	ReasonHeldByDevice       = "HeldByDevice"
-	ReasonHeldBySequence     = "HeldBySequence"
-	ReasonHeldByOutput       = "HeldByOutput"
-	ReasonHeldByManual       = "HeldByManual"
+	ReasonHeld               = "Held"
+	ReasonPodTooSmall        = "PodTooSmall"
 	ReasonStopProven         = "StopProven"
-	ReasonHeldBySystem       = "HeldBySystem"
 	ReasonSequenceFailed     = "SequenceFailed"
 	ReasonHoldCauseAdded     = "HoldCauseAdded"
 	ReasonEquipmentRecovered = "EquipmentRecovered"
@@ -183,9 +150,8 @@ const (
 	ReasonRestored           = "Restored"
 )
 
-// Reasons of the conditions ReferencesResolved, InterlockBypassed and ManualRun of a Unit.
+// Reasons of the conditions InterlockBypassed and ManualRun of a Unit.
 const (
-	ReasonTagNotFound = "TagNotFound"
-	ReasonBypassed    = "Bypassed"
-	ReasonManual      = "Manual"
+	ReasonBypassed = "Bypassed"
+	ReasonManual   = "Manual"
 )

@@ -1,6 +1,10 @@
 package v1alpha1
 
 // docs/reference/conditions.md explains each reason. A reason that several conditions share is listed with the first.
+// Add a reason only if a program or an alert would branch on it. All other differences belong in the message.
+
+// ReasonAsExpected is the reason of a condition that shows no problem.
+const ReasonAsExpected = "AsExpected"
 
 // Reasons of Ready of a TalosCluster while it is True. Otherwise it has the reason of another condition.
 const (
@@ -11,7 +15,6 @@ const (
 
 // Reasons of BundleReady of a TalosCluster.
 const (
-	ReasonBundleFound             = "BundleFound"
 	ReasonBundleRotated           = "BundleRotated"
 	ReasonBundleNotFound          = "BundleNotFound"
 	ReasonBundleInvalid           = "BundleInvalid"
@@ -21,7 +24,6 @@ const (
 
 // Reasons of DiscoveryReady of a TalosCluster.
 const (
-	ReasonSweeping           = "Sweeping"
 	ReasonNoRanges           = "NoRanges"
 	ReasonInvalidRanges      = "InvalidRanges"
 	ReasonRegistrationFailed = "RegistrationFailed"
@@ -29,19 +31,14 @@ const (
 
 // Reasons of Bootstrapped of a TalosCluster.
 const (
-	ReasonNoControlPlane            = "NoControlPlane"
-	ReasonAwaitingControlPlane      = "AwaitingControlPlane"
-	ReasonControlPlaneUnreachable   = "ControlPlaneUnreachable"
-	ReasonControlPlaneInMaintenance = "ControlPlaneInMaintenance"
-	ReasonControlPlaneUntrusted     = "ControlPlaneUntrusted"
-	ReasonControlPlaneBusy          = "ControlPlaneBusy"
-	ReasonIdentityMismatch          = "IdentityMismatch"
-	ReasonEtcdUnknown               = "EtcdUnknown"
-	ReasonBootstrapping             = "Bootstrapping"
-	ReasonOutcomeUnknown            = "OutcomeUnknown"
-	ReasonRefused                   = "Refused"
-	ReasonBootstrapped              = "Bootstrapped"
-	ReasonEtcdFound                 = "EtcdFound"
+	ReasonNoControlPlane       = "NoControlPlane"
+	ReasonAwaitingControlPlane = "AwaitingControlPlane"
+	ReasonIdentityMismatch     = "IdentityMismatch"
+	ReasonEtcdUnknown          = "EtcdUnknown"
+	ReasonBootstrapping        = "Bootstrapping"
+	ReasonOutcomeUnknown       = "OutcomeUnknown"
+	ReasonRefused              = "Refused"
+	ReasonBootstrapped         = "Bootstrapped"
 )
 
 // Reasons of BackedUp of a TalosCluster.
@@ -66,24 +63,20 @@ const (
 
 // Reasons of Rendered and Configured of a TalosMachine.
 const (
-	ReasonRendered                  = "Rendered"
 	ReasonRenderFailed              = "RenderFailed"
 	ReasonClusterNotFound           = "ClusterNotFound"
-	ReasonEndpointNotSet            = "EndpointNotSet"
+	ReasonEndpointInvalid           = "EndpointInvalid"
 	ReasonFingerprintRequired       = "FingerprintRequired"
 	ReasonFingerprintMismatch       = "FingerprintMismatch"
 	ReasonUnreachable               = "Unreachable"
-	ReasonNotTalos                  = "NotTalos"
 	ReasonNodeError                 = "NodeError"
 	ReasonNotInMaintenance          = "NotInMaintenance"
-	ReasonIdentityAbsent            = "IdentityAbsent"
 	ReasonInstallDiskNotFound       = "InstallDiskNotFound"
 	ReasonInstallDiskChanged        = "InstallDiskChanged"
 	ReasonSharedHardwareNotAccepted = "SharedHardwareNotAccepted"
 	ReasonDuplicateValue            = "DuplicateValue"
 	ReasonMachineBusy               = "MachineBusy"
 	ReasonApplied                   = "Applied"
-	ReasonAppliedUnconfirmed        = "AppliedUnconfirmed"
 	ReasonAdopted                   = "Adopted"
 )
 
@@ -92,59 +85,35 @@ const (
 	ReasonNotReady           = "NotReady"
 	ReasonNotRunning         = "NotRunning"
 	ReasonAwaitingBootstrap  = "AwaitingBootstrap"
-	ReasonInstallTimedOut    = "InstallTimedOut"
 	ReasonLeavingMaintenance = "LeavingMaintenance"
 	ReasonBackInMaintenance  = "BackInMaintenance"
 	ReasonInstallationFailed = "InstallationFailed"
-	ReasonAnotherMachine     = "AnotherMachine"
 	ReasonUntrusted          = "Untrusted"
 	ReasonWaitingForTime     = "WaitingForTime"
 	ReasonClockWrong         = "ClockWrong"
-	ReasonDenied             = "Denied"
 )
 
 // Reasons of UpToDate of a TalosMachine. It also uses OperationFailed.
 const (
-	ReasonUpToDate         = "UpToDate"
-	ReasonNotAnswering     = "NotAnswering"
-	ReasonAnswersElsewhere = "AnswersElsewhere"
-	ReasonRebootRequired   = "RebootRequired"
-	ReasonChangeRefused    = "ChangeRefused"
-	ReasonChangeUnverified = "ChangeUnverified"
-	ReasonWaitingForLock   = "WaitingForLock"
-	ReasonWaitingForHealth = "WaitingForHealth"
-	ReasonUpdating         = "Updating"
-	ReasonRebooting        = "Rebooting"
-	ReasonNotObserved      = "NotObserved"
-	ReasonDriftNotAccepted = "DriftNotAccepted"
-	ReasonNetworkChanged   = "NetworkChanged"
-	ReasonImagePullFailed  = "ImagePullFailed"
-	ReasonWaitingForUnits  = "WaitingForUnits"
-	ReasonTalosDiffers     = "TalosDiffers"
-
+	ReasonUpToDate            = "UpToDate"
+	ReasonRebootRequired      = "RebootRequired"
+	ReasonChangeRefused       = "ChangeRefused"
+	ReasonChangeUnverified    = "ChangeUnverified"
+	ReasonWaitingForLock      = "WaitingForLock"
+	ReasonWaitingForHealth    = "WaitingForHealth"
+	ReasonUpdating            = "Updating"
+	ReasonNotObserved         = "NotObserved"
+	ReasonDriftNotAccepted    = "DriftNotAccepted"
+	ReasonImagePullFailed     = "ImagePullFailed"
+	ReasonWaitingForUnits     = "WaitingForUnits"
+	ReasonTalosDiffers        = "TalosDiffers"
 	ReasonManifestsNotApplied = "ManifestsNotApplied"
+	ReasonWaitingForUpgrade   = "WaitingForUpgrade"
+	ReasonRenderingChanged    = "RenderingChanged"
 )
 
-// Reasons of UpToDate of a TalosMachine whose change the server holds back.
-const (
-	ReasonWaitingForUpgrade = "WaitingForUpgrade"
-	ReasonRenderingChanged  = "RenderingChanged"
-)
-
-// Reasons of the Events of an upgrade of Kubernetes.
-const (
-	ReasonKubernetesUpgradeStarted  = "KubernetesUpgradeStarted"
-	ReasonKubernetesUpgradeFailed   = "KubernetesUpgradeFailed"
-	ReasonKubernetesUpgradeComplete = "KubernetesUpgradeComplete"
-)
-
-// Reasons of Drifted and RebootRequired of a TalosMachine.
-const (
-	ReasonAsSent              = "AsSent"
-	ReasonChangedOnTheMachine = "ChangedOnTheMachine"
-	ReasonUnreadable          = "Unreadable"
-	ReasonNotRequired         = "NotRequired"
-)
+// ReasonChangedOnTheMachine is the reason of Drifted of a TalosMachine.
+const ReasonChangedOnTheMachine = "ChangedOnTheMachine"
 
 // Reasons of TaintsApplied of a TalosMachine.
 const (
@@ -162,28 +131,25 @@ const (
 	ReasonConsentChanged     = "ConsentChanged"
 )
 
-// Reasons of blockers and warnings. They also use Paused, WaitingForLock, WaitingForHealth, Updating and NotAnswering.
+// Reasons of blockers and warnings. They also use Paused, WaitingForLock, WaitingForHealth, Updating and Unreachable.
 const (
-	ReasonWaitingForDrain    = "WaitingForDrain"
-	ReasonUnitMoves          = "UnitMoves"
-	ReasonUnitNeedsMachine   = "UnitNeedsMachine"
-	ReasonHoldUnavailable    = "HoldUnavailable"
-	ReasonQuorumLoss         = "QuorumLoss"
-	ReasonDrainImpossible    = "DrainImpossible"
-	ReasonServerNeedsMachine = "ServerNeedsMachine"
-	ReasonEtcdNeedsMachine   = "EtcdNeedsMachine"
-	ReasonMachineMayRun      = "MachineMayRun"
-	ReasonUpgradePaused      = "UpgradePaused"
-	ReasonWindowClosed       = "WindowClosed"
-	ReasonUpgradeFailed      = "UpgradeFailed"
-	ReasonCannotUpgrade      = "CannotUpgrade"
-	ReasonTalosTooOld        = "TalosTooOld"
-	ReasonRequestFailed      = "RequestFailed"
+	ReasonWaitingForDrain  = "WaitingForDrain"
+	ReasonUnitMoves        = "UnitMoves"
+	ReasonUnitNeedsMachine = "UnitNeedsMachine"
+	ReasonHoldUnavailable  = "HoldUnavailable"
+	ReasonQuorumLoss       = "QuorumLoss"
+	ReasonDrainImpossible  = "DrainImpossible"
+	ReasonOperationUnsafe  = "OperationUnsafe"
+	ReasonUpgradePaused    = "UpgradePaused"
+	ReasonWindowClosed     = "WindowClosed"
+	ReasonUpgradeFailed    = "UpgradeFailed"
+	ReasonCannotUpgrade    = "CannotUpgrade"
+	ReasonTalosTooOld      = "TalosTooOld"
+	ReasonRequestFailed    = "RequestFailed"
 )
 
-// Reasons of BackInMaintenance, of a warning, and of ApprovalLapsed of a TalosMachine.
+// Reasons of a warning, and of ApprovalLapsed of a TalosMachine.
 const (
-	ReasonAnswersInMaintenance = "AnswersInMaintenance"
-	ReasonSeveralNodes         = "SeveralNodes"
-	ReasonRestored             = "Restored"
+	ReasonSeveralNodes = "SeveralNodes"
+	ReasonRestored     = "Restored"
 )

@@ -25,14 +25,9 @@ const (
 // remedies has every reason of an IOModule that is not Online, or whose device has a problem.
 var remedies = map[string]remedy{
 	// Reasons of the server and of the probe.
-	v1alpha1.ReasonConfigNotPropagated: {check: checkProbe, advice: runAgain},
-	string(driver.ReasonNotMeasured):   {check: checkProbe, advice: runAgain},
+	string(driver.ReasonNotMeasured): {check: checkProbe, advice: runAgain},
 	v1alpha1.ReasonProbePending: {check: checkProbe,
-		advice: "Wait until the probe's pod runs. If it does not start: kubectl describe pod"},
-	v1alpha1.ReasonProbeEvicted: {check: checkProbe,
-		advice: "Wait for the new pod. If it happens again, the node has too little room."},
-	v1alpha1.ReasonProbeEnded: {check: checkProbe,
-		advice: "Wait for the new pod. If it happens again, read the log of the old one."},
+		advice: "Wait until the probe runs. If it does not start, or ends again: kubectl describe pod"},
 	v1alpha1.ReasonProbeUnschedulable: {check: checkProbe,
 		advice: "Correct spec.probePlacement, or label a node that reaches the device."},
 	string(driver.ReasonProbeUnavailable): {check: checkProbe,

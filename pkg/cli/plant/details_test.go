@@ -28,7 +28,7 @@ func TestStatusShowsInterlocksAndSequence(t *testing.T) {
 			plugintest.UnitCondition(physical.ConditionSafeState, metav1.ConditionUnknown, physical.ReasonNotSupervised, "see plc"),
 		},
 		"bypassed":   {plugintest.Overfilled, plugintest.Bypassed(time.Hour)},
-		"unresolved": {plugintest.UnitCondition(physical.ConditionReferencesResolved, metav1.ConditionFalse, "TagNotFound", "no tank\x1b")},
+		"unresolved": {plugintest.UnitCondition(physical.ConditionReferencesResolved, metav1.ConditionFalse, "TagInvalid", "no tank\x1b")},
 		"with description and run": {func(u *physical.Unit) {
 			u.Spec.Description = "Mixer of line 3"
 			u.Status.Run = &physical.UnitRun{ID: "B-1", StartedAt: *plugintest.Ago(time.Hour)}

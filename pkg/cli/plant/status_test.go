@@ -98,10 +98,10 @@ func ailing() []runtime.Object {
 		module("plc-1", physical.ModuleFault, "Timeout"), module("plc-2", physical.ModuleOnline, "Connected"), module("plc-9", "", ""),
 		module("plc-0", physical.ModuleOffline, "HeartbeatLost"),
 		taken(module("plc-3", physical.ModuleFault, "Refused")),
-		controller("one", physical.ControllerReady, metav1.ConditionTrue, "NodeReady"),
+		controller("one", physical.ControllerReady, metav1.ConditionTrue, "AsExpected"),
 		controller("two", physical.ControllerNotReady, metav1.ConditionFalse, "NodeNotReady"),
 		controller("three", physical.ControllerAwaitingNode, metav1.ConditionFalse, "NodeNotFound"),
-		controller("four", physical.ControllerSimulated, metav1.ConditionTrue, "Simulation"),
+		controller("four", physical.ControllerSimulated, metav1.ConditionTrue, "AsExpected"),
 		machine("m-pending", func(*talos.TalosMachine) {}),
 		machine("m-back", plugintest.BackInMaintenance),
 		machine("m-failed", func(m *talos.TalosMachine) {

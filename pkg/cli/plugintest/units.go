@@ -67,8 +67,8 @@ func Mixer(edits ...func(*v1alpha1.Unit)) *v1alpha1.Unit {
 			LastTransitionTime: Ago(2 * time.Hour),
 			RuntimePodName:     "unit-runtime-mixer",
 			Conditions: []metav1.Condition{
-				{Type: v1alpha1.ConditionEquipmentHealthy, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonModulesOnline},
-				{Type: v1alpha1.ConditionRuntimeReady, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonRuntimeInContact},
+				{Type: v1alpha1.ConditionEquipmentHealthy, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonAsExpected},
+				{Type: v1alpha1.ConditionRuntimeReady, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonAsExpected},
 			},
 		},
 	}

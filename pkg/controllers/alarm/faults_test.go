@@ -106,9 +106,9 @@ func (d *drill) runtimesFail() {
 		}
 		d.symptom(5, 50, contact(false), contact(true))
 		d.symptom(5, 50, d.status(unit, setCondition("RuntimeReady", "False", "RuntimeUnreachable")),
-			d.status(unit, setCondition("RuntimeReady", "True", "RuntimeInContact")), unit+".runtime-not-ready")
-		d.symptom(50, 5, d.status(unit, setCondition("RuntimeDeployed", "False", "RuntimeNodeLost")),
-			d.status(unit, setCondition("RuntimeDeployed", "True", "Deployed")))
+			d.status(unit, setCondition("RuntimeReady", "True", "AsExpected")), unit+".runtime-not-ready")
+		d.symptom(50, 5, d.status(unit, setCondition("RuntimeDeployed", "False", "RuntimeReplaced")),
+			d.status(unit, setCondition("RuntimeDeployed", "True", "AsExpected")))
 		d.symptom(50, 50,
 			d.status(unit, heldBy(v1alpha1.HoldCauseSystem, "runtime"), setCondition("SafeState", "Unknown", "RuntimeUnreachable")),
 			d.status(unit, setCondition("SafeState", "True", "Confirmed")), unit+".held", unit+".not-safe")

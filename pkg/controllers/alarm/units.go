@@ -246,19 +246,19 @@ func instructionFor(reason string) string {
 		return "Check what the equipment waits for."
 	case v1alpha1.ReasonRuntimeUnschedulable:
 		return "Check the nodes, and the node selector of the Unit."
-	case v1alpha1.ReasonRuntimeNodeLost, v1alpha1.ReasonRuntimeUnreachable, v1alpha1.ReasonRuntimeReplaced:
+	case v1alpha1.ReasonRuntimeUnreachable, v1alpha1.ReasonRuntimeReplaced:
 		return "Check the node of the runtime."
 	case v1alpha1.ReasonRuntimeConfigRefused:
 		return "Correct the tags of the Unit."
-	case v1alpha1.ReasonTagNotFound, v1alpha1.ReasonTagInvalid:
+	case v1alpha1.ReasonReferenceNotFound, v1alpha1.ReasonTagInvalid:
 		return "Correct the Unit or its ControlModule."
 	case v1alpha1.ReasonConfigTooLarge:
 		return "Spread the tags over several Units."
-	case v1alpha1.ReasonRuntimeNameTaken:
+	case v1alpha1.ReasonNameTaken:
 		return "Rename or remove the other object."
 	case v1alpha1.ReasonValuesTooOld:
 		return "Read fewer tags from the device, or give them a longer period."
-	case v1alpha1.ReasonFromSnapshot:
+	case v1alpha1.ReasonRestored:
 		return "Check the equipment before you start the Unit."
 	default:
 		return "Watch the equipment, and call an engineer."

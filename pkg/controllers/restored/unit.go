@@ -88,7 +88,7 @@ func explain(unit *v1alpha1.Unit, mark Mark, previous v1alpha1.UnitState, messag
 			mark, cmp.Or(previous, v1alpha1.UnitIdle))
 	}
 	meta.SetStatusCondition(&unit.Status.Conditions, metav1.Condition{
-		Type: v1alpha1.ConditionRestored, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonFromSnapshot, Message: message,
+		Type: v1alpha1.ConditionRestored, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonRestored, Message: message,
 		ObservedGeneration: unit.Generation, LastTransitionTime: now,
 	})
 }

@@ -25,11 +25,8 @@ const probeStarts = "is not measured yet: its probe starts"
 // explanations has every reason of an IOModule that is not Online, or whose device has a problem. HOST is the host of the device.
 var explanations = map[string]Explanation{
 	// Reasons of the server and of the probe.
-	v1alpha1.ReasonConfigNotPropagated: {What: probeStarts, Passes: true},
-	string(driver.ReasonNotMeasured):   {What: probeStarts, Passes: true},
-	v1alpha1.ReasonProbePending:        {What: probeStarts, Passes: true},
-	v1alpha1.ReasonProbeEvicted:        {What: probeStarts, Passes: true},
-	v1alpha1.ReasonProbeEnded:          {What: probeStarts, Passes: true},
+	string(driver.ReasonNotMeasured): {What: probeStarts, Passes: true},
+	v1alpha1.ReasonProbePending:      {What: probeStarts, Passes: true},
 	v1alpha1.ReasonProbeUnschedulable: {What: "is not measured: no node takes its probe",
 		Todo: "Check the nodes and the placement of the probe."},
 	string(driver.ReasonProbeUnavailable): {What: "is not measured: its probe does not answer",

@@ -109,13 +109,13 @@ func TestNoBrokerAndNoSettingDelaysHold(t *testing.T) {
 	for settings, reason := range map[string]string{
 		publishAll:                        v1alpha1.ReasonBrokerUnreachable,
 		`{"broker":"mqtt://127.0.0.2"}`:   v1alpha1.ReasonBrokerUnreachable,
-		`{"broker":"ws://127.0.0.1"}`:     v1alpha1.ReasonPublishNotUnderstood,
-		`{"broker":"mqtt://a","newer":1}`: v1alpha1.ReasonPublishNotUnderstood,
-		`7`:                               v1alpha1.ReasonPublishNotUnderstood,
+		`{"broker":"ws://127.0.0.1"}`:     v1alpha1.ReasonRuntimeConfigRefused,
+		`{"broker":"mqtt://a","newer":1}`: v1alpha1.ReasonRuntimeConfigRefused,
+		`7`:                               v1alpha1.ReasonRuntimeConfigRefused,
 
-		`{"broker":"mqtt://a","format":"XML"}`:         v1alpha1.ReasonPublishNotUnderstood,
-		`{"broker":"mqtt://a","queueSize":"1Ti"}`:      v1alpha1.ReasonPublishNotUnderstood,
-		`{"broker":"mqtt://a","protocolVersion":"v6"}`: v1alpha1.ReasonPublishNotUnderstood,
+		`{"broker":"mqtt://a","format":"XML"}`:         v1alpha1.ReasonRuntimeConfigRefused,
+		`{"broker":"mqtt://a","queueSize":"1Ti"}`:      v1alpha1.ReasonRuntimeConfigRefused,
+		`{"broker":"mqtt://a","protocolVersion":"v6"}`: v1alpha1.ReasonRuntimeConfigRefused,
 	} {
 		bubble(t, func(t *testing.T, s *site) {
 			broker, _, _ := s.startBroker()

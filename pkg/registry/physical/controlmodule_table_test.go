@@ -20,10 +20,10 @@ func TestTableOfControlModules(t *testing.T) {
 		ObjectMeta: metav1.ObjectMeta{Name: "pump", CreationTimestamp: metav1.NewTime(now.Add(-time.Hour))},
 		Spec:       physical.ControlModuleSpec{UnitRef: physical.UnitReference{Name: "reactor"}, Tags: make([]physical.Tag, 3)},
 		Status: physical.ControlModuleStatus{Conditions: []metav1.Condition{
-			{Type: "ReferencesResolved", Status: metav1.ConditionFalse, Reason: "UnitNotFound", Message: "there is no Unit reactor"},
+			{Type: "ReferencesResolved", Status: metav1.ConditionFalse, Reason: "ReferenceNotFound", Message: "there is no Unit reactor"},
 		}},
 	}
 	table, err := newControlModuleTable(clocktesting.NewFakePassiveClock(now)).ConvertToTable(context.Background(), module, nil)
 	require.NoError(t, err)
-	assert.Equal(t, []any{"pump", "reactor", int64(3), "UnitNotFound", "there is no Unit reactor", "60m"}, table.Rows[0].Cells)
+	assert.Equal(t, []any{"pump", "reactor", int64(3), "ReferenceNotFound", "there is no Unit reactor", "60m"}, table.Rows[0].Cells)
 }

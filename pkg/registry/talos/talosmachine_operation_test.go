@@ -219,7 +219,7 @@ func TestDryRunOfRemovalOnlyShowsEffects(t *testing.T) {
 // Req: L-06
 func TestRepeatedRemovalIsNotCheckedAgain(t *testing.T) {
 	w := running(inStep(talos.OperationReset, talos.StepRemoving))
-	w.effects.Blockers = []talos.Blocker{{Reason: talos.ReasonNotAnswering}}
+	w.effects.Blockers = []talos.Blocker{{Reason: talos.ReasonUnreachable}}
 	_, err := w.remove(talos.OperationReset, uuid)
 	assert.NoError(t, err)
 }

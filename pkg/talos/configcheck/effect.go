@@ -44,7 +44,7 @@ func (c configChange) previousIsOnMachine() bool {
 		return false
 	}
 	upToDate := meta.FindStatusCondition(machine.Status.Conditions, v1alpha1.ConditionUpToDate)
-	if upToDate != nil && (upToDate.Reason == v1alpha1.ReasonChangeRefused || upToDate.Reason == v1alpha1.ReasonNetworkChanged) {
+	if upToDate != nil && upToDate.Reason == v1alpha1.ReasonChangeRefused {
 		return false
 	}
 	return !lacksSecret(c.previous) && !lacksSecret(c.in)

@@ -116,7 +116,7 @@ func TestClusterFromTalosctlIsAdoptedUnchanged(t *testing.T) {
 			assert.NotContains(t, h.run(t, "kubectl get talosclusters,talosmachines,events -o yaml"), adoptiontest.Secret)
 
 			kubekit.WatchUntil(t, configureLimit, "factory", h.clusters.Watch, func(cluster *v1alpha1.TalosCluster) string {
-				if have := condition(cluster.Status.Conditions, v1alpha1.ConditionBootstrapped); have != "True EtcdFound" {
+				if have := condition(cluster.Status.Conditions, v1alpha1.ConditionBootstrapped); have != "True Adopted" {
 					return fmt.Sprintf("Bootstrapped is %q", have)
 				}
 				return ""

@@ -110,7 +110,7 @@ func TestBoundModuleIsMeasuredOnControllersNode(t *testing.T) {
 	assert.Equal(t, pod.UID, again.UID, "two modules of a Controller have two probes: %s, %s", pod.Name, again.Name)
 	assert.NotEqual(t, pod.Name, s.waitForProbeOn(t, "mixer", "node-b").Name, "two Controllers have one probe")
 	pump := s.waitForOnline(t, onlineLimit, "pump").Status
-	assert.Equal(t, "True Found", condition(pump.Conditions, "ControllerFound"))
+	assert.Equal(t, "True AsExpected", condition(pump.Conditions, "ControllerFound"))
 	owner := metav1.GetControllerOf(pod)
 	require.NotNil(t, owner, pod.OwnerReferences)
 	assert.Equal(t, "Controller", owner.Kind)
@@ -162,7 +162,7 @@ func TestProbeOfLostControllerNodeWaitsForNode(t *testing.T) {
 	// Otherwise the probe would continue to measure.
 	resume := freeze(t, pod)
 	lost := s.waitForState(t, time.Minute, "pump", v1alpha1.ModuleUnknown, "ControllerNotReady").Status
-	assert.Equal(t, "True Found", condition(lost.Conditions, "ControllerFound"), "a module without a probe")
+	assert.Equal(t, "True AsExpected", condition(lost.Conditions, "ControllerFound"), "a module without a probe")
 	assert.Empty(t, lost.Health, "a module without a probe")
 	assert.Contains(t, lost.Message, "cell-1", "a module without a probe")
 	// This is longer than the delay after which a shared probe is replaced on another node (15 s).

@@ -38,7 +38,7 @@ func TestModuleBoundToMissingControllerIsUnknown(t *testing.T) {
 		&v1alpha1.Controller{ObjectMeta: metav1.ObjectMeta{Name: "cell-1"}}, metav1.CreateOptions{})
 	require.NoError(t, err)
 	waiting := s.waitForState(t, onlineLimit, "pump", v1alpha1.ModuleUnknown, "AwaitingNode").Status
-	assert.Equal(t, "True Found", condition(waiting.Conditions, "ControllerFound"))
+	assert.Equal(t, "True AsExpected", condition(waiting.Conditions, "ControllerFound"))
 
 	s.change(t, "pump", func(spec *v1alpha1.IOModuleSpec) { spec.ControllerRef = nil })
 	free := s.waitForOnline(t, firstLimit, "pump").Status

@@ -85,7 +85,7 @@ func TestBundleProblemIsReportedAndPluginCreatesBundle(t *testing.T) {
 			assert.Empty(t, leak(output, render.BundleMaterial(made)))
 			hash, err := bundle.HashOf(made)
 			require.NoError(t, err)
-			assert.Equal(t, hash, c.waitForBundle(t, "True BundleFound").Status.BundleHash)
+			assert.Equal(t, hash, c.waitForBundle(t, "True AsExpected").Status.BundleHash)
 		})
 	}
 }
@@ -96,7 +96,7 @@ func TestBundleIsUsedOnlyIfMachinesHaveIt(t *testing.T) {
 	f := newFleet(t, "control", "worker", "waiting")
 	checkUntouched := f.expectUntouched(t, "waiting")
 	f.run(t, "control", "worker")
-	before := f.waitForBundle(t, "True BundleFound").Status.BundleHash
+	before := f.waitForBundle(t, "True AsExpected").Status.BundleHash
 	sentBefore := f.get(t, "worker").Status.Configuration.BundleHash
 	assert.NotEmpty(t, before)
 	assert.Equal(t, before, sentBefore)
@@ -123,7 +123,7 @@ func TestBundleIsUsedOnlyIfMachinesHaveIt(t *testing.T) {
 
 	// With the old bundle, the change continues.
 	f.withBundle(t, secretsBundle())
-	f.waitForBundle(t, "True BundleFound")
+	f.waitForBundle(t, "True AsExpected")
 	f.waitForChange(t, "worker", "line: mixing")
 	f.waitForRunning(t, "control")
 	assert.Equal(t, 1, f.bootstrapCalls())
@@ -160,10 +160,10 @@ func (f fleet) expectRotation(t *testing.T, other []byte) {
 	require.NoError(t, err)
 	for _, name := range []string{"control", "worker"} {
 		f.waitForRunning(t, name)
-		m := f.waitForCondition(t, changeLimit, name, "Drifted", "False AsSent")
+		m := f.waitForCondition(t, changeLimit, name, "Drifted", "False AsExpected")
 		assert.Equal(t, hash, m.Status.Configuration.BundleHash, name)
 	}
-	f.waitForBundle(t, "True BundleFound")
+	f.waitForBundle(t, "True AsExpected")
 	assert.Equal(t, received, len(control.Configurations())+len(worker.Configurations()), "the server has sent a configuration")
 
 	user := "user-of-" + f.namespace

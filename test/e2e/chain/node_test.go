@@ -66,10 +66,10 @@ func TestMachinesNodeIsFoundByUUID(t *testing.T) {
 			return ""
 		})
 	}
-	waitForPhase("line-1", physical.ControllerAwaitingNode, "False MachineHasNoNode", "")
+	waitForPhase("line-1", physical.ControllerAwaitingNode, "False NodeNotFound", "")
 
 	f.run(t, "control", "worker")
-	waitForPhase("line-1", physical.ControllerAwaitingNode, "False MachineHasNoNode", "")
+	waitForPhase("line-1", physical.ControllerAwaitingNode, "False NodeNotFound", "")
 	// The kubelet and the firmware print the UUID in upper case.
 	node := f.namespace + "-worker"
 	joinNode(t, node, strings.ToUpper(f.uuid("worker")))
@@ -79,17 +79,17 @@ func TestMachinesNodeIsFoundByUUID(t *testing.T) {
 		}
 		return ""
 	})
-	waitForPhase("line-1", physical.ControllerReady, "True NodeReady", node)
+	waitForPhase("line-1", physical.ControllerReady, "True AsExpected", node)
 	// A Node with the UUID of an unapproved machine does not belong to that machine.
 	joinNode(t, f.namespace+"-stranger", f.uuid("waiting"))
 	setNodeReady(t, node, corev1.ConditionFalse)
 	waitForPhase("line-1", physical.ControllerNotReady, "False NodeNotReady", node)
-	waitForPhase("line-2", physical.ControllerAwaitingNode, "False MachineHasNoNode", "")
+	waitForPhase("line-2", physical.ControllerAwaitingNode, "False NodeNotFound", "")
 	setNodeReady(t, node, corev1.ConditionTrue)
-	waitForPhase("line-1", physical.ControllerReady, "True NodeReady", node)
+	waitForPhase("line-1", physical.ControllerReady, "True AsExpected", node)
 
 	require.NoError(t, env.Host().CoreV1().Nodes().Delete(t.Context(), node, metav1.DeleteOptions{}))
-	waitForPhase("line-1", physical.ControllerAwaitingNode, "False MachineHasNoNode", "")
+	waitForPhase("line-1", physical.ControllerAwaitingNode, "False NodeNotFound", "")
 	m := f.waitForMachine(t, changeLimit, "worker", func(m *v1alpha1.TalosMachine) string { return m.Status.NodeName })
 	assert.Equal(t, v1alpha1.MachineRunning, m.Status.Phase)
 	assert.Empty(t, f.get(t, "control").Status.NodeName)

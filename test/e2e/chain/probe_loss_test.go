@@ -50,7 +50,7 @@ func TestEvictedProbeIsReplaced(t *testing.T) {
 	})
 	s.waitForOnline(t, firstLimit, "mixer")
 	states.expectNoFault(t)
-	assert.Contains(t, states(), "Unknown ProbeEvicted", "the eviction is not reported")
+	assert.Contains(t, states(), "Unknown ProbePending")
 }
 
 // Req: P-07, P-11, P-12

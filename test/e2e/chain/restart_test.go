@@ -67,7 +67,7 @@ func TestKilledServerSendsNoSecondConfiguration(t *testing.T) {
 	require.NoError(t, env.Installation.StartServer(t.Context()))
 	require.NoError(t, env.Installation.WaitAvailable(t.Context()))
 
-	m := c.waitForConfigured(t, name, "True AppliedUnconfirmed")
+	m := c.waitForConfigured(t, name, "True Applied")
 	assert.NotNil(t, m.Status.Configuration.AppliedAt)
 	// The machine can end its installation before the server returns.
 	assert.Contains(t, []v1alpha1.MachinePhase{v1alpha1.MachineInstalling, v1alpha1.MachineRunning}, m.Status.Phase)

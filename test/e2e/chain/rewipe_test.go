@@ -37,7 +37,7 @@ func TestWipedMachineNeedsRenewedApproval(t *testing.T) {
 	assert.Equal(t, v1alpha1.MachineFailed, m.Status.Phase)
 	require.NotNil(t, m.Status.Configuration)
 	assert.NotNil(t, m.Status.Configuration.AppliedAt)
-	assert.Equal(t, "True AnswersInMaintenance", condition(m.Status.Conditions, "BackInMaintenance"))
+	assert.Equal(t, "True BackInMaintenance", condition(m.Status.Conditions, "BackInMaintenance"))
 	assert.NotEmpty(t, condition(m.Status.Conditions, "Configured"))
 	waitForEvent(t, f.namespace, "TalosMachine", m.Name, corev1.EventTypeWarning, "BackInMaintenance")
 

@@ -318,8 +318,7 @@ func TestRuntimeOfLostNodeMovesWithinOneMinute(t *testing.T) {
 	// The standby runtime may start before the cluster notices that the node is lost.
 	harness.Within(time.Minute).Until(t, func() string {
 		events := env.Events(t, s.name, "Unit", "mixing")
-		if len(harness.WithReason(events, corev1.EventTypeWarning, "RuntimeNodeLost"))+
-			len(harness.WithReason(events, corev1.EventTypeWarning, "RuntimeReplaced")) == 0 {
+		if len(harness.WithReason(events, corev1.EventTypeWarning, "RuntimeReplaced")) == 0 {
 			return fmt.Sprintf("no Event reports the loss: %q", events)
 		}
 		return ""

@@ -96,7 +96,7 @@ func TestUnansweredConfigurationIsDetected(t *testing.T) {
 	assert.Nil(t, c.AppliedAt)
 	f.heal(t, "control")
 	waitForStage(t, f.node("control"), talosnode.StageRunning)
-	f.waitForConfigured(t, m.Name, "True AppliedUnconfirmed")
+	f.waitForConfigured(t, m.Name, "True Applied")
 	f.waitForRunning(t, "control")
 	sentOnce(t, f.node("control"), v1alpha1.RoleControlPlane)
 }

@@ -94,7 +94,7 @@ func TestSimulationFollowsHeartbeatOfController(t *testing.T) {
 			s.addSimulated(t, "level", "line")
 			online := s.waitForState(t, onlineLimit, "level", v1alpha1.ModuleOnline, "ControllerAlive")
 			module := online.Status
-			assert.Equal(t, "True Found", condition(module.Conditions, "ControllerFound"), "a simulation that lives")
+			assert.Equal(t, "True AsExpected", condition(module.Conditions, "ControllerFound"), "a simulation that lives")
 			assert.Empty(t, module.ProbePodName, "a simulation that lives")
 			assert.Equal(t, v1alpha1.HealthNormal, module.Health, "a simulation that lives")
 			assert.EqualValues(t, 1, *module.ChannelCount, "a simulation that lives")

@@ -219,7 +219,7 @@ func (c cell) waitForApplied(t *testing.T, name string) *v1alpha1.TalosMachine {
 	t.Helper()
 	return kubekit.WatchUntil(t, configureLimit, name, c.machines.Watch, func(m *v1alpha1.TalosMachine) string {
 		have := condition(m.Status.Conditions, v1alpha1.ConditionConfigured)
-		if have != "True Applied" && have != "True AppliedUnconfirmed" {
+		if have != "True Applied" {
 			return fmt.Sprintf("Configured is %q", have)
 		}
 		return ""

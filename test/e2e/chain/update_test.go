@@ -191,7 +191,7 @@ func TestRebootWaitsForCommand(t *testing.T) {
 
 	m = f.waitForChange(t, "worker", "SUBSYSTEM")
 	assert.Nil(t, m.Status.Operation)
-	assert.Equal(t, "False NotRequired", condition(m.Status.Conditions, "RebootRequired"))
+	assert.Equal(t, "False AsExpected", condition(m.Status.Conditions, "RebootRequired"))
 	f.wake(t)
 	f.waitForSweep(t)
 	n := f.node("worker").Reboots()
@@ -286,7 +286,7 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 	// The change can be undone on the machine. An approver can also let the server overwrite it.
 	require.NoError(t, f.plant.Patch("worker", "machine:\n  nodeLabels:\n    changed:\n      $patch: delete\n"))
 	f.wake(t)
-	f.waitForCondition(t, changeLimit, "worker", "Drifted", "False AsSent")
+	f.waitForCondition(t, changeLimit, "worker", "Drifted", "False AsExpected")
 	drift := f.get(t, "control").Status.Drift
 	f.edit(t, "control", `{"nodeLabels":{"line":"mixing"}}`)
 	f.waitForMachine(t, changeLimit, "control", func(m *v1alpha1.TalosMachine) string {
@@ -310,7 +310,7 @@ func TestManualChangeIsReportedAndKept(t *testing.T) {
 	f.waitForCondition(t, changeLimit, "control", "UpToDate", "False DriftNotAccepted")
 	mustPlugin(t, "machine", "revert", f.uuid("control"), "-n", f.namespace, "--yes")
 	f.waitForChange(t, "control", "line: mixing")
-	f.waitForCondition(t, changeLimit, "control", "Drifted", "False AsSent")
+	f.waitForCondition(t, changeLimit, "control", "Drifted", "False AsExpected")
 	assert.NotContains(t, string(f.node("control").Configuration()), "by-hand", "what was changed by hand is still there")
 	f.expectNoReboot(t)
 }
@@ -328,7 +328,7 @@ func TestUnansweredChangeIsDetected(t *testing.T) {
 	assert.True(t, got[1].Accepted)
 	assert.Nil(t, m.Status.Operation)
 	harness.Within(onlineLimit).Until(t, func() string {
-		if have := condition(f.get(t, "worker").Status.Conditions, "Drifted"); have != "False AsSent" {
+		if have := condition(f.get(t, "worker").Status.Conditions, "Drifted"); have != "False AsExpected" {
 			return fmt.Sprintf("Drifted is %q", have)
 		}
 		return ""

@@ -261,8 +261,8 @@ func unit(name string, state physical.UnitState, age time.Duration) *physical.Un
 			Outcome:     physical.CommandDone,
 		},
 		Conditions: []metav1.Condition{
-			{Type: physical.ConditionReady, Status: metav1.ConditionTrue, Reason: "ReadyToRun"},
-			{Type: physical.ConditionRuntimeReady, Status: metav1.ConditionTrue, Reason: "RuntimeInContact"},
+			{Type: physical.ConditionReady, Status: metav1.ConditionTrue, Reason: "AsExpected"},
+			{Type: physical.ConditionRuntimeReady, Status: metav1.ConditionTrue, Reason: "AsExpected"},
 		},
 	}}
 }

@@ -5,7 +5,6 @@ package server
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -158,7 +157,7 @@ func TestNewLeaderHoldsAfterFault(t *testing.T) {
 			return err
 		}
 		if !slices.ContainsFunc(list.Items, func(e corev1.Event) bool {
-			return e.InvolvedObject.Kind == "Unit" && strings.HasPrefix(e.Reason, "HeldBy") && e.Type == corev1.EventTypeWarning
+			return e.InvolvedObject.Kind == "Unit" && e.Reason == "Held" && e.Type == corev1.EventTypeWarning
 		}) {
 			return fmt.Errorf("the hold is not reported")
 		}

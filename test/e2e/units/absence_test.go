@@ -104,7 +104,7 @@ func TestRuntimeHoldsWithoutServerAfterDeviceLoss(t *testing.T) {
 				"the other device was written %q", have)
 
 			// The other Unit keeps running and accepts writes.
-			s.waitForConditions(t, contactLimit, "well", "RuntimeReady True RuntimeInContact", "EquipmentHealthy True ModulesOnline")
+			s.waitForConditions(t, contactLimit, "well", "RuntimeReady True AsExpected", "EquipmentHealthy True AsExpected")
 			assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning}, states(well.All()))
 			assert.Equal(t, []string{"3=50"}, other.written(2))
 			s.set(t, "well", "valve", "60")
@@ -189,5 +189,5 @@ func TestServerKilledBeforeHoldHoldsAfterRestart(t *testing.T) {
 	mixing := s.waitForState(t, contactLimit, "mixing", v1alpha1.UnitHeld)
 	hold = mixing.Status.Hold
 	assert.True(t, hasCause(hold, v1alpha1.HoldCauseDevice, "pump", ""), "the hold is %+v", hold)
-	assert.Len(t, waitForEvents(t, s.name, "bare", corev1.EventTypeWarning, "HeldByDevice"), 1, "unexpected Events")
+	assert.Len(t, waitForEvents(t, s.name, "bare", corev1.EventTypeWarning, "Held"), 1, "unexpected Events")
 }

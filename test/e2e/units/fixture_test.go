@@ -278,7 +278,7 @@ func (s site) override(t *testing.T, unit string, name v1alpha1.UnitCommandName)
 // ready waits until a Unit's runtime is in contact and all of its devices are connected.
 func (s site) ready(t *testing.T, unit string) {
 	t.Helper()
-	s.waitForConditions(t, contactLimit, unit, "RuntimeReady True RuntimeInContact", "EquipmentHealthy True ModulesOnline")
+	s.waitForConditions(t, contactLimit, unit, "RuntimeReady True AsExpected", "EquipmentHealthy True AsExpected")
 }
 
 // run sends START or RESTART to a Unit that is ready, and waits until it is Running.

@@ -99,11 +99,8 @@ func TestLostModuleHoldsUnitUntilRestart(t *testing.T) {
 			require.NotEmpty(t, hold.Episode)
 			require.Len(t, hold.Causes, 1)
 			require.NotNil(t, hold.Causes[0].DetectedAt)
-			healthy := map[v1alpha1.ModuleState]string{
-				v1alpha1.ModuleFault: "False ModuleFault", v1alpha1.ModuleOffline: "False ModuleOffline",
-			}[pump.state]
-			assert.Equal(t, healthy, condition(holding.Object.Status.Conditions, "EquipmentHealthy"))
-			lines := waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "HeldByDevice")
+			assert.Equal(t, "False ModuleFault", condition(holding.Object.Status.Conditions, "EquipmentHealthy"))
+			lines := waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "Held")
 			require.Len(t, lines, 1, "unexpected Events")
 			assert.Contains(t, lines[0], "pump", "unexpected Events")
 			assert.Contains(t, lines[0], hold.Episode, "unexpected Events")
@@ -124,7 +121,7 @@ func TestLostModuleHoldsUnitUntilRestart(t *testing.T) {
 			})
 			t.Logf("back -> Online %v", online.At.Sub(healed).Round(time.Millisecond))
 			assert.LessOrEqual(t, online.At.Sub(healed), onlineLimit)
-			s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True ModulesOnline", atHoldValues)
+			s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True AsExpected", atHoldValues)
 			if pump.device != nil {
 				have := pump.device.written(1)
 				require.GreaterOrEqual(t, len(have), 2)

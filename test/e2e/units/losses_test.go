@@ -468,7 +468,7 @@ func TestOutputOverwrittenByOldRuntimeHoldsUnit(t *testing.T) {
 	s := newSite(t)
 	s.addUnit(t, "mixing", v1alpha1.UnitSpec{NodeSelector: pool}, outputTag("speed", "pump", speed, "5"),
 		outputTag("valve", "valve", valve, "7"))
-	s.waitForConditions(t, contactLimit, "mixing", "RuntimeReady True RuntimeInContact")
+	s.waitForConditions(t, contactLimit, "mixing", "RuntimeReady True AsExpected")
 	// The probe must run on another node.
 	env.MustKubectl(t, "", "taint", "node", "doubled-1", "test.fieldplane.dev/full=:NoSchedule")
 	require.NoError(t, env.Cluster.AddNode(t.Context(), "doubled-2", pool))

@@ -27,7 +27,7 @@ func (s site) waitForNewRuntime(t *testing.T, unit string, previous *corev1.Pod)
 	t.Helper()
 	return harness.GetUntil(t, replaceLimit, unit, s.units().Get, func(u *v1alpha1.Unit) string {
 		if u.Status.RuntimePodUID == previous.UID || u.Status.RuntimePodUID == "" ||
-			condition(u.Status.Conditions, "RuntimeReady") != "True RuntimeInContact" {
+			condition(u.Status.Conditions, "RuntimeReady") != "True AsExpected" {
 			return "has no other runtime that answers"
 		}
 		return ""

@@ -129,7 +129,7 @@ func TestUnitIsHeldWhenOnlyRuntimeLosesDevice(t *testing.T) {
 	hold := unit.Status.Hold
 	expectDeviceHold(t, hold, "pump", "cannot reach")
 	assert.Equal(t, v1alpha1.UnitRunning, hold.PreviousState)
-	waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "HeldByDevice")
+	waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "Held")
 	// The probe still reaches the device, so the hold values arrive.
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
 	s.waitForConditions(t, settleLimit, "mixing", atHoldValues, "EquipmentHealthy False DeviceLost")

@@ -97,7 +97,7 @@ func TestOperatorControlsUnitWithPlugin(t *testing.T) {
 	s.runPlugin(t, 1, []string{"restart", "mixing", "--reason", "let us see"}, "pump", "Fault")
 	s.runPlugin(t, 1, []string{"write", "mixing", "mixing/speed=900"}, "Running")
 	d.heal(t)
-	s.waitForConditions(t, onlineLimit+settleLimit, "mixing", "EquipmentHealthy True ModulesOnline")
+	s.waitForConditions(t, onlineLimit+settleLimit, "mixing", "EquipmentHealthy True AsExpected")
 	s.runPlugin(t, 0, []string{"status"}, "mixing", "Held")
 	s.runPlugin(t, 0, []string{"restart", "mixing", "--reason", "the pump is back"}, "Running")
 	last := s.unit(t, "mixing").Status.LastCommand

@@ -71,14 +71,14 @@ func TestLostProbeHoldsUnitAfterUnknownHoldAfter(t *testing.T) {
 	s.waitForState(t, settleLimit, "soon", v1alpha1.UnitHeld)
 	assert.Equal(t, []string{"2=5"}, d.written(1))
 	waitForEvents(t, s.name, "soon", corev1.EventTypeWarning, "ModuleUnknown")
-	waitForEvents(t, s.name, "soon", corev1.EventTypeWarning, "HeldByDevice")
+	waitForEvents(t, s.name, "soon", corev1.EventTypeWarning, "Held")
 	waitForEvents(t, s.name, "never", corev1.EventTypeWarning, "ModuleUnknown")
 	assert.Equal(t, v1alpha1.UnitRunning, s.unit(t, "never").Status.State)
 	expectConflict(t, "RESTART", s.command(t, "soon", v1alpha1.CommandRestart), "pump")
 
 	env.MustKubectl(t, "", "taint", "node", own, "test.fieldplane.dev/full-")
 	for _, unit := range []string{"soon", "never"} {
-		s.waitForConditions(t, contactLimit, unit, "EquipmentHealthy True ModulesOnline")
+		s.waitForConditions(t, contactLimit, unit, "EquipmentHealthy True AsExpected")
 	}
 	assert.Equal(t, v1alpha1.UnitHeld, s.unit(t, "soon").Status.State)
 	s.run(t, "soon", v1alpha1.CommandRestart)
@@ -105,7 +105,7 @@ func TestFlappingDeviceCausesOneHold(t *testing.T) {
 			return m.Status.State == v1alpha1.ModuleOnline
 		})
 	}
-	s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True ModulesOnline", atHoldValues)
+	s.waitForConditions(t, settleLimit, "mixing", "EquipmentHealthy True AsExpected", atHoldValues)
 	held := s.waitForState(t, settleLimit, "mixing", v1alpha1.UnitHeld)
 	assert.Equal(t, []v1alpha1.UnitState{v1alpha1.UnitRunning, v1alpha1.UnitHolding, v1alpha1.UnitHeld}, states(units.All()))
 	for _, m := range units.All() {
@@ -117,7 +117,7 @@ func TestFlappingDeviceCausesOneHold(t *testing.T) {
 	// The cause has the time of the last loss.
 	hold := held.Status.Hold
 	assert.True(t, hold.Causes[0].DetectedAt.After(hold.StartedAt.Time), "the last cause is %+v, since %s", hold.Causes[0], hold.StartedAt)
-	assert.Len(t, waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "HeldByDevice"), 1, "unexpected Events")
+	assert.Len(t, waitForEvents(t, s.name, "mixing", corev1.EventTypeWarning, "Held"), 1, "unexpected Events")
 	have := d.written(1)
 	assert.False(t, slices.ContainsFunc(have, func(line string) bool { return line != "2=5" }), "the device was written %q", have)
 }
@@ -242,9 +242,9 @@ func TestFiftyLostModulesCauseOneHold(t *testing.T) {
 	have := held.Status.Hold
 	assert.Len(t, have.Causes, all)
 	assert.Equal(t, holding.Object.Status.Hold.Episode, have.Episode)
-	assert.Len(t, waitForEvents(t, s.name, "line", corev1.EventTypeWarning, "HeldByDevice"), 1, "unexpected Events")
+	assert.Len(t, waitForEvents(t, s.name, "line", corev1.EventTypeWarning, "Held"), 1, "unexpected Events")
 	gateway.heal(t)
-	s.waitForConditions(t, onlineLimit+settleLimit, "line", "EquipmentHealthy True ModulesOnline", atHoldValues)
+	s.waitForConditions(t, onlineLimit+settleLimit, "line", "EquipmentHealthy True AsExpected", atHoldValues)
 	for _, id := range ids {
 		have := gateway.Unit(id).Holding(speedRegister)
 		assert.Equal(t, uint16(id), have, "unit %d has %d for its hold value", id, have)
@@ -292,7 +292,7 @@ func TestFaultWinsRaceWithRestart(t *testing.T) {
 				t.Parallel()
 				for round := range rounds {
 					s.waitForState(t, settleLimit, r.unit, v1alpha1.UnitHeld)
-					s.waitForConditions(t, settleLimit, r.unit, "EquipmentHealthy True ModulesOnline")
+					s.waitForConditions(t, settleLimit, r.unit, "EquipmentHealthy True AsExpected")
 					began := time.Now()
 					answered := make(chan error)
 					go func() {

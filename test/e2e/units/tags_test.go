@@ -156,7 +156,7 @@ func TestUnitsThatShareOneConnectionAreHeld(t *testing.T) {
 	d.heal(t)
 	for _, unit := range []string{"mixing", "cleaning"} {
 		s.waitForConditions(t, onlineLimit+settleLimit, unit,
-			"EquipmentHealthy True ModulesOnline", atHoldValues)
+			"EquipmentHealthy True AsExpected", atHoldValues)
 	}
 	assert.EqualValues(t, 5, d.Unit(1).Holding(speedRegister))
 	assert.EqualValues(t, 7, d.Unit(1).Holding(valveRegister))

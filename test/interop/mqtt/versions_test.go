@@ -112,7 +112,7 @@ func TestUnannouncedLimitOfMosquittoIsMetOrNamed(t *testing.T) {
 		tags = append(tags, tag("m", strconv.Itoa(i), `,"dataType":"int16"`))
 	}
 	r := s.startRuntime(readStamped, tags...)
-	waitForReason(t, r, v1alpha1.ReasonPacketTooLarge)
+	waitForReason(t, r, v1alpha1.ReasonBrokerRefused)
 
 	s.settings.Format = v1alpha1.PublishJSON
 	r.Apply(s.config(tags...))

@@ -65,16 +65,16 @@ func TestUnresolvedReferencesAreReported(t *testing.T) {
 			tags:   []v1alpha1.Tag{tag("a", "flow", "holding:1"), tag("b", "level", "coil:0")},
 			reason: v1alpha1.ReasonResolved,
 		},
-		{name: "no Unit", noUnit: true, reason: v1alpha1.ReasonUnitNotFound, messages: []string{"there is no Unit mixer"}},
+		{name: "no Unit", noUnit: true, reason: v1alpha1.ReasonReferenceNotFound, messages: []string{"there is no Unit mixer"}},
 		{name: "same missing module in two tags", tags: []v1alpha1.Tag{tag("a", "gone", "holding:1"), tag("b", "gone", "holding:2")},
-			reason: v1alpha1.ReasonIOModuleNotFound, messages: []string{"there is no IOModule gone"}},
+			reason: v1alpha1.ReasonReferenceNotFound, messages: []string{"there is no IOModule gone"}},
 		{name: "invalid address", tags: []v1alpha1.Tag{tag("a", "flow", "ns=2;i=5")},
 			reason: v1alpha1.ReasonTagInvalid, messages: []string{"tag a.address", "on IOModule flow"}},
 		{
 			name:     "all problems, most important first",
 			noUnit:   true,
 			tags:     []v1alpha1.Tag{tag("a", "flow", "x"), tag("b", "gone", "holding:2")},
-			reason:   v1alpha1.ReasonUnitNotFound,
+			reason:   v1alpha1.ReasonReferenceNotFound,
 			messages: []string{"there is no Unit mixer; there is no IOModule gone; tag a.address"},
 		},
 		{name: "too many problems for the message", tags: many, reason: v1alpha1.ReasonTagInvalid, messages: []string{"and 4 more"}},
@@ -225,11 +225,11 @@ func TestConditionFollowsItsReferences(t *testing.T) {
 				return testkit.Unless(got == want, "%s: have condition %q, want %q", what, got, want)
 			})
 		}
-		becomes("no Unit", "False UnitNotFound")
+		becomes("no Unit", "False ReferenceNotFound")
 		unit := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "mixer"}}
 		_, err := client.PhysicalV1alpha1().Units(ns).Create(ctx, unit, metav1.CreateOptions{})
 		require.NoError(t, err)
-		becomes("Unit created", "False IOModuleNotFound")
+		becomes("Unit created", "False ReferenceNotFound")
 		_, err = client.PhysicalV1alpha1().IOModules(ns).Create(ctx, modbus("flow"), metav1.CreateOptions{})
 		require.NoError(t, err)
 		becomes("module created", "True Resolved")
@@ -240,7 +240,7 @@ func TestConditionFollowsItsReferences(t *testing.T) {
 		require.NoError(t, err)
 		becomes("module with another protocol", "False TagInvalid")
 		require.NoError(t, client.PhysicalV1alpha1().IOModules(ns).Delete(ctx, "flow", metav1.DeleteOptions{}))
-		becomes("module deleted", "False IOModuleNotFound")
+		becomes("module deleted", "False ReferenceNotFound")
 
 		time.Sleep(2 * batchWindow)
 		client.ClearActions()

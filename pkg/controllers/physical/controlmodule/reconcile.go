@@ -28,7 +28,7 @@ func (c *Controller) reconcile(ctx context.Context, key types.NamespacedName) (w
 	})
 	var again work.Again
 	unit := types.NamespacedName{Namespace: key.Namespace, Name: controlModule.Spec.UnitRef.Name}
-	if reason != v1alpha1.ReasonUnitNotFound && c.Index.TagCount(unit) > effective.MaxUnitTags {
+	if unitExists && c.Index.TagCount(unit) > effective.MaxUnitTags {
 		reason = v1alpha1.ReasonTagInvalid
 		message = fmt.Sprintf("Unit %s has more than %d tags, so its runtime omits tags of tagsFrom: move ControlModules to another Unit",
 			unit.Name, effective.MaxUnitTags)

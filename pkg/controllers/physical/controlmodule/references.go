@@ -58,10 +58,10 @@ func resolve(
 	var all []string
 	switch {
 	case !unitExists:
-		reason = v1alpha1.ReasonUnitNotFound
+		reason = v1alpha1.ReasonReferenceNotFound
 		all = append(all, "there is no Unit "+controlModule.Spec.UnitRef.Name)
 	case len(missing) > 0:
-		reason = v1alpha1.ReasonIOModuleNotFound
+		reason = v1alpha1.ReasonReferenceNotFound
 	case len(invalid) > 0:
 		reason = v1alpha1.ReasonTagInvalid
 	default:

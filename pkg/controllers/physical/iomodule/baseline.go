@@ -44,7 +44,7 @@ func identityDifference(module *v1alpha1.IOModule, status *v1alpha1.IOModuleStat
 	if status.Identity == nil || allowed.Allow(*status.Identity) {
 		return "", ""
 	}
-	return v1alpha1.ReasonIdentityNotAllowed, fmt.Sprintf(
+	return v1alpha1.ReasonDeviceExchanged, fmt.Sprintf(
 		"%s answers instead of %s, and gets no writes. To use it: kubectl fieldplane device accept %s -n %s",
 		effective.DescribeIdentity(*status.Identity), allowed, module.Name, module.Namespace)
 }

@@ -47,7 +47,7 @@ func found(e evidence, name, namespace string) *metav1.Condition {
 		}
 	}
 	return &metav1.Condition{
-		Type: v1alpha1.ConditionControllerFound, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonFound,
+		Type: v1alpha1.ConditionControllerFound, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonAsExpected,
 		Message: fmt.Sprintf("Controller %s exists", name),
 	}
 }

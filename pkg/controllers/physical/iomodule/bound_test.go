@@ -78,13 +78,13 @@ func TestControllerProbeDecidesState(t *testing.T) {
 		s := newSite(t, c,
 			[]runtime.Object{edgeListing(`{"name":"flow"}`), edgePod("edge-1")},
 			[]runtime.Object{edge(v1alpha1.ControllerReady, "edge-1"), ofEdge("flow")})
-		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 		s.probe.say(says("flow", false, false, probeapi.ReasonMeasuring))
 		s.await("flow", v1alpha1.ModuleUnknown, "NotMeasured")
 		s.probe.say(says("flow", true, true, probeapi.ReasonConnected))
 		s.await("flow", v1alpha1.ModuleOnline, probeapi.ReasonConnected)
 		assert.Equal(t, edgeProbe, s.module("flow").Status.ProbePodName)
-		assert.Equal(t, "True Found", s.controllerFound("flow"))
+		assert.Equal(t, "True AsExpected", s.controllerFound("flow"))
 		s.probe.say(says("flow", true, false, "Timeout"))
 		s.await("flow", v1alpha1.ModuleFault, "Timeout")
 
@@ -94,7 +94,7 @@ func TestControllerProbeDecidesState(t *testing.T) {
 		s.await("flow", v1alpha1.ModuleOnline, probeapi.ReasonConnected)
 		s.probe.breakStreams(true)
 		s.passes(c, "reason ControllerNotReady for the silent probe", s.is("flow", v1alpha1.ReasonControllerNotReady))
-		assert.Equal(t, "True Found", s.controllerFound("flow"))
+		assert.Equal(t, "True AsExpected", s.controllerFound("flow"))
 		s.probe.breakStreams(false)
 		s.updateController(edge(v1alpha1.ControllerReady, "edge-1"))
 		s.probe.say(says("flow", true, false, "Timeout"))
@@ -144,9 +144,9 @@ func TestResultOfPreviousProbeIsIgnored(t *testing.T) {
 			require.NoError(t, err)
 		}
 		put(&v1alpha1.ControllerReference{Name: "edge"}, 2)
-		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 		assert.Empty(t, s.module("flow").Status.ProbePodName)
-		assert.Equal(t, "True Found", s.controllerFound("flow"))
+		assert.Equal(t, "True AsExpected", s.controllerFound("flow"))
 		_, err := s.host.CoreV1().ConfigMaps(ns).Create(s.ctx, edgeListing(`{"name":"flow"}`), metav1.CreateOptions{})
 		require.NoError(t, err)
 		s.createPod(edgePod("edge-1"))
@@ -155,7 +155,7 @@ func TestResultOfPreviousProbeIsIgnored(t *testing.T) {
 
 		require.NoError(t, s.host.CoreV1().ConfigMaps(ns).Delete(s.ctx, networkprobe.BaseName, metav1.DeleteOptions{}))
 		put(nil, 3)
-		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 		assert.Empty(t, s.controllerFound("flow"))
 	})
 }
@@ -177,7 +177,7 @@ func TestStatusWithControllerSurvivesServerRestart(t *testing.T) {
 		s.probe.mu.Unlock()
 		s.probe.breakStreams(true)
 		// When IOModule zz has a status, the controller has processed all IOModules.
-		s.await("zz", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+		s.await("zz", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 		got := s.module("flow").Status
 		require.Equal(t, v1alpha1.ModuleFault, got.State, got.Reason)
 		s.eventually("silence of the probe reported", func() bool {
@@ -193,7 +193,7 @@ func TestSimulationHasNoProbe(t *testing.T) {
 		s := newSite(t, clocktesting.NewFakeClock(begin()), nil, []runtime.Object{edge(v1alpha1.ControllerSimulated, ""), ofEdge("flow")})
 		s.await("flow", v1alpha1.ModuleUnknown, "ProbeUnavailable")
 		assert.Contains(t, s.module("flow").Status.Message, "simulation")
-		assert.Equal(t, "True Found", s.controllerFound("flow"))
+		assert.Equal(t, "True AsExpected", s.controllerFound("flow"))
 	})
 }
 

@@ -30,7 +30,7 @@ func TestOnlyNewResultsConfirmModule(t *testing.T) {
 		s.probe.mu.Unlock()
 		s.probe.breakStreams(true)
 		confirmed := func() bool { return s.controller.Confirmed(nn(ns, "flow"), s.module("flow").UID) }
-		s.await("zz", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+		s.await("zz", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 		assert.Equal(t, v1alpha1.ModuleOnline, s.module("flow").Status.State, "module confirmed by the stored status of a previous leader")
 		assert.False(t, confirmed())
 		s.probe.mu.Lock()

@@ -350,11 +350,11 @@ func TestModuleLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clocktesting.NewFakeClock(begin())
 		s := newSite(t, c, nil, []runtime.Object{modbus("flow")})
-		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 
 		_, err := s.host.CoreV1().ConfigMaps(ns).Create(s.ctx, listing(`{"name":"flow"}`), metav1.CreateOptions{})
 		require.NoError(t, err)
-		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
+		s.eventually("the probe lists it", func() bool { return strings.Contains(s.module("flow").Status.Message, "has no pod") })
 
 		pod := running("p1")
 		pod.Status = corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{
@@ -363,7 +363,7 @@ func TestModuleLifecycle(t *testing.T) {
 		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbeUnschedulable)
 
 		s.updatePod(running("p1"))
-		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+		s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 		s.probe.say(says("flow", false, false, probeapi.ReasonMeasuring))
 		s.await("flow", v1alpha1.ModuleUnknown, "NotMeasured")
 		online := says("flow", true, true, probeapi.ReasonConnected)
@@ -490,7 +490,7 @@ func TestResultForPreviousSpec(t *testing.T) {
 	assert.EqualValues(t, 1, got.ObservedGeneration, "other channels")
 
 	change(3, func(m *v1alpha1.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.2:502" })
-	s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+	s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 
 	loaded := says("flow", true, true, probeapi.ReasonConnected)
 	loaded.Generation = 3
@@ -502,7 +502,7 @@ func TestResultForPreviousSpec(t *testing.T) {
 	previous.UID = "another"
 	previous.Generation = 9
 	s.probe.say(previous)
-	s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+	s.await("flow", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 }
 
 // Req: A-06, P-16c
@@ -538,7 +538,7 @@ func TestStatusSurvivesServerRestart(t *testing.T) {
 				s.probe.silent = true
 				s.probe.mu.Unlock()
 				s.probe.breakStreams(true)
-				s.await("zz", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+				s.await("zz", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 				if tc.want != "Timeout" {
 					s.await("flow", v1alpha1.ModuleUnknown, tc.want)
 					return
@@ -596,7 +596,7 @@ func TestModuleStatusFollowsController(t *testing.T) {
 			"b":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonAwaitingNode, metav1.ConditionTrue},
 			"c":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonAwaitingNode, metav1.ConditionTrue},
 			"d":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonControllerNotReady, metav1.ConditionTrue},
-			"e":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated, metav1.ConditionTrue},
+			"e":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending, metav1.ConditionTrue},
 			"f":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonControllerNotFound, metav1.ConditionFalse},
 			"g":       {v1alpha1.ModuleUnknown, v1alpha1.ReasonNeverSeen, metav1.ConditionTrue},
 			"h":       {v1alpha1.ModuleOnline, v1alpha1.ReasonControllerAlive, metav1.ConditionTrue},
@@ -628,7 +628,7 @@ func TestModuleStatusFollowsController(t *testing.T) {
 		m.Spec.ControllerRef = nil
 		_, err = s.ours.PhysicalV1alpha1().IOModules(ns).Update(s.ctx, m, metav1.UpdateOptions{})
 		require.NoError(t, err)
-		s.await("a", v1alpha1.ModuleUnknown, v1alpha1.ReasonConfigNotPropagated)
+		s.await("a", v1alpha1.ModuleUnknown, v1alpha1.ReasonProbePending)
 		assert.Nil(t, meta.FindStatusCondition(s.module("a").Status.Conditions, v1alpha1.ConditionControllerFound))
 	})
 }

@@ -80,17 +80,17 @@ type consequence struct {
 // consequences maps evidence to status. Online and Fault are measured, Offline is determined, and all else is Unknown, which
 // has no health. carriedOver and controllerReady have no entry: the first keeps the status, the second is not final.
 var consequences = [evidences]consequence{
-	notListed:          {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonConfigNotPropagated},
+	notListed:          {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
 	tooLarge:           {state: v1alpha1.ModuleUnknown, reason: string(driver.ReasonConfigurationError)},
 	probeAbsent:        {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
 	probeUnschedulable: {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbeUnschedulable},
 	probeStarting:      {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
 	probeSilent:        {state: v1alpha1.ModuleUnknown, reason: string(driver.ReasonProbeUnavailable)},
-	probeEvicted:       {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbeEvicted},
-	probeEnded:         {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbeEnded},
+	probeEvicted:       {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
+	probeEnded:         {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
 	probeDistrusted:    {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbeDistrusted},
 	probeNodeLost:      {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbeNodeLost},
-	notLoaded:          {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonConfigNotPropagated},
+	notLoaded:          {state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending},
 	notMeasured:        {state: v1alpha1.ModuleUnknown, reason: string(driver.ReasonNotMeasured), fromProbe: true},
 	stale:              {state: v1alpha1.ModuleUnknown, reason: string(driver.ReasonProbeUnavailable)},
 	connected:          {state: v1alpha1.ModuleOnline, reason: probeapi.ReasonConnected, health: v1alpha1.HealthNormal, fromProbe: true},

@@ -36,17 +36,17 @@ func TestStatusForEachEvidence(t *testing.T) {
 		health   v1alpha1.ModuleHealth
 		ready    metav1.ConditionStatus
 	}{
-		{"not listed", notListed, nil, unknown, "ConfigNotPropagated", "", metav1.ConditionUnknown},
+		{"not listed", notListed, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
 		{"too large for the ConfigMap", tooLarge, nil, unknown, "ConfigurationError", "", metav1.ConditionUnknown},
 		{"no pod", probeAbsent, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
 		{"pod not schedulable", probeUnschedulable, nil, unknown, "ProbeUnschedulable", "", metav1.ConditionUnknown},
 		{"pod starting", probeStarting, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
 		{"no response from the probe", probeSilent, nil, unknown, "ProbeUnavailable", "", metav1.ConditionUnknown},
-		{"probe evicted", probeEvicted, nil, unknown, "ProbeEvicted", "", metav1.ConditionUnknown},
-		{"probe ended", probeEnded, nil, unknown, "ProbeEnded", "", metav1.ConditionUnknown},
+		{"probe evicted", probeEvicted, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
+		{"probe ended", probeEnded, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
 		{"certificate refused", probeDistrusted, nil, unknown, "ProbeDistrusted", "", metav1.ConditionUnknown},
 		{"node of the probe lost", probeNodeLost, nil, unknown, "ProbeNodeLost", "", metav1.ConditionUnknown},
-		{"module not loaded by the probe", notLoaded, nil, unknown, "ConfigNotPropagated", "", metav1.ConditionUnknown},
+		{"module not loaded by the probe", notLoaded, nil, unknown, "ProbePending", "", metav1.ConditionUnknown},
 		{"not enough measurements yet", notMeasured, &probeapi.ModuleState{Reason: probeapi.ReasonMeasuring}, unknown, "NotMeasured", "",
 			metav1.ConditionUnknown},
 		{"module cannot be measured", notMeasured, &probeapi.ModuleState{Reason: "ConfigurationError"}, unknown, "ConfigurationError", "",

@@ -76,7 +76,7 @@ func TestNextStatus(t *testing.T) {
 	assert.True(t, s.LastTransitionTime.Equal(&t1), "new reason, same state: %+v", s)
 
 	module.Status = s
-	s = nextStatus(module, assessment{state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonConfigNotPropagated, otherDevice: true}, t2)
+	s = nextStatus(module, assessment{state: v1alpha1.ModuleUnknown, reason: v1alpha1.ReasonProbePending, otherDevice: true}, t2)
 	assert.Nil(t, s.Identity, "another device: want no identity and no health")
 	assert.Empty(t, s.Health, "another device")
 }

@@ -78,7 +78,7 @@ func (c *Controller) mayGrow(have, want *corev1.Pod) (grows bool, after time.Dur
 		after = growthCheck
 	}
 	if warning := c.room.TooSmall(have, want); warning != "" {
-		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonProbeTooSmall, warning)
+		c.events.Warn(notice.Reference("v1", "Pod", have), v1alpha1.ReasonPodTooSmall, warning)
 	}
 	return false, after
 }

@@ -169,7 +169,7 @@ func (c *Controller) plan(
 				i.profileSize = len(profile) + len(i.profile) + len(`"":,`)
 			}
 			if size := i.size + i.profileSize; !newShardFill().add(i) {
-				c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), "IOModule", module), v1alpha1.ReasonTooLargeForProbe,
+				c.events.Warn(notice.Reference(v1alpha1.SchemeGroupVersion.String(), "IOModule", module), v1alpha1.ReasonConfigTooLarge,
 					fmt.Sprintf("The spec takes %d bytes in the configuration of a probe. The limit is %d: shorten it",
 						size, MaxConfigBytes))
 				continue
@@ -234,7 +234,7 @@ func (c *Controller) ensure(
 ) (time.Duration, error) {
 	configMap, foreign, err := c.objects.EnsureConfigMap(ctx, namespace, s.name, configMap, s.describe)
 	if foreign != nil {
-		c.events.Warn(notice.Reference("v1", "ConfigMap", foreign), v1alpha1.ReasonProbeNameTaken, nameConflict("ConfigMap", s.name))
+		c.events.Warn(notice.Reference("v1", "ConfigMap", foreign), v1alpha1.ReasonNameTaken, nameConflict("ConfigMap", s.name))
 	}
 	if err != nil || configMap == nil {
 		return hosted.NameConflictRetry, err
@@ -300,7 +300,7 @@ func (c *Controller) ensurePod(ctx context.Context, s shard, have, want *corev1.
 		foreign, _, err := c.room.Create(ctx, work.Key(want), want, fieldpod.Smallest)
 		if foreign != nil {
 			problem = nameConflict("Pod", want.Name)
-			c.events.Warn(notice.Reference("v1", "Pod", foreign), v1alpha1.ReasonProbeNameTaken, problem)
+			c.events.Warn(notice.Reference("v1", "Pod", foreign), v1alpha1.ReasonNameTaken, problem)
 		}
 		return problem, d.After, err
 	case hosted.Patch:

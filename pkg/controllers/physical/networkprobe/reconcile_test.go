@@ -416,7 +416,7 @@ func TestTooLargeModuleIsReported(t *testing.T) {
 	p.add(huge, modbus("flow", nil))
 	p.settle()
 	assert.Equal(t, "flow", p.listed(BaseName))
-	assert.Equal(t, 1, strings.Count(p.events(), "TooLargeForProbe"))
+	assert.Equal(t, 1, strings.Count(p.events(), "ConfigTooLarge"))
 }
 
 // Req: P-08
@@ -449,7 +449,7 @@ func TestForeignObjectsAreNotChanged(t *testing.T) {
 				assert.False(t, strings.HasPrefix(w, "delete"), "%q", w)
 				assert.False(t, strings.HasPrefix(w, "patch"), "%q", w)
 			}
-			assert.Equal(t, 1, strings.Count(p.events(), "ProbeNameTaken "+tc.kind+" "+BaseName))
+			assert.Equal(t, 1, strings.Count(p.events(), "NameTaken "+tc.kind+" "+BaseName))
 			if tc.problem {
 				assert.Contains(t, p.problem(), "does not belong to fieldplane")
 				require.NoError(t, p.host.CoreV1().Pods(ns).Delete(context.Background(), BaseName, metav1.DeleteOptions{}))

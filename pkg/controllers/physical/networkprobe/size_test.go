@@ -63,7 +63,7 @@ func TestProbeGrowsOnlyIfUnitsCanSpareIt(t *testing.T) {
 	p := outgrown(t)
 	p.needed = true
 	p.expect("a Unit needs the probe", "update configmap "+BaseName, "patch pod "+BaseName)
-	assert.Contains(t, p.events(), "ProbeTooSmall Pod "+BaseName+" has size xs, but needs size m (125m CPU, 192Mi memory). The server")
+	assert.Contains(t, p.events(), "PodTooSmall Pod "+BaseName+" has size xs, but needs size m (125m CPU, 192Mi memory). The server")
 	_, after := p.c.mayGrow(p.pod(BaseName), fieldpod.Build(fieldpod.Pod{Kind: fieldpod.Network, Size: fieldpod.Smallest + 2}))
 	assert.Equal(t, growthCheck, after, "no event reports that the Units can spare the probe")
 

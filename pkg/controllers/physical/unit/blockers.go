@@ -177,10 +177,8 @@ func (m module) problem() (reason, message string) {
 		return v1alpha1.ReasonModuleMissing, m.describe()
 	case m.connection.exchanged():
 		return v1alpha1.ReasonDeviceExchanged, m.connection.describe(m.name)
-	case m.state == v1alpha1.ModuleFault:
+	case m.state == v1alpha1.ModuleFault, m.state == v1alpha1.ModuleOffline:
 		return v1alpha1.ReasonModuleFault, m.describe()
-	case m.state == v1alpha1.ModuleOffline:
-		return v1alpha1.ReasonModuleOffline, m.describe()
 	case m.state != v1alpha1.ModuleOnline:
 		return v1alpha1.ReasonModuleUnknown, m.describe()
 	case m.outdated:
@@ -250,7 +248,7 @@ func outOfRangeBlocker(write runtimeapi.HoldWrite) v1alpha1.UnitBlocker {
 	}
 	tag := write.ControlModule + "/" + write.Name
 	return v1alpha1.UnitBlocker{
-		Reason: v1alpha1.ReasonValueOutOfRange, Object: tag, Overridable: true,
+		Reason: v1alpha1.ReasonTagInvalid, Object: tag, Overridable: true,
 		Message: fmt.Sprintf("%s %s: %s", subject, tag, write.Message),
 	}
 }

@@ -15,19 +15,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
 
-// holdReasons returns the reason of the Event for each cause of a hold.
-func holdReasons() map[v1alpha1.HoldCause]string {
-	return map[v1alpha1.HoldCause]string{
-		v1alpha1.HoldCauseOperator:  v1alpha1.ReasonHeldByOperator,
-		v1alpha1.HoldCauseInterlock: v1alpha1.ReasonHeldByInterlock,
-		v1alpha1.HoldCauseDevice:    v1alpha1.ReasonHeldByDevice,
-		v1alpha1.HoldCauseSequence:  v1alpha1.ReasonHeldBySequence,
-		v1alpha1.HoldCauseOutput:    v1alpha1.ReasonHeldByOutput,
-		v1alpha1.HoldCauseManual:    v1alpha1.ReasonHeldByManual,
-		v1alpha1.HoldCauseSystem:    v1alpha1.ReasonHeldBySystem,
-	}
-}
-
 // setCondition sets a condition. It returns the previous one, nil if there was none, and whether status or reason changed.
 func (d *draft) setCondition(
 	condition string, status metav1.ConditionStatus, reason, message string,
@@ -89,7 +76,7 @@ func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 		}
 		texts[reason] = append(texts[reason], text)
 	}
-	reason, all := mostSevere(texts, v1alpha1.ReasonModuleMissing, v1alpha1.ReasonModuleFault, v1alpha1.ReasonModuleOffline,
+	reason, all := mostSevere(texts, v1alpha1.ReasonModuleMissing, v1alpha1.ReasonModuleFault,
 		v1alpha1.ReasonDeviceExchanged, v1alpha1.ReasonDeviceHalted, v1alpha1.ReasonDeviceLost, v1alpha1.ReasonDeviceUnreadable,
 		v1alpha1.ReasonModuleUnknown, v1alpha1.ReasonValuesTooOld, v1alpha1.ReasonModuleOutOfService)
 	switch {
@@ -98,13 +85,13 @@ func (d *draft) equipmentHealth() (metav1.ConditionStatus, string, string) {
 	case reason != "":
 		return metav1.ConditionFalse, reason, joinSome(all)
 	case len(d.modules) == 0:
-		return metav1.ConditionTrue, v1alpha1.ReasonNoModules, "no ControlModule of the Unit has a tag"
+		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "no ControlModule of the Unit has a tag"
 	case !d.runtimeReports():
 		return metav1.ConditionUnknown, v1alpha1.ReasonRuntimeUnreachable, "the runtime does not answer, so no tag has a current value"
 	case len(d.modules) == 1:
-		return metav1.ConditionTrue, v1alpha1.ReasonModulesOnline, "the required device is Online" + d.unreadableTags()
+		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, "the required device is Online" + d.unreadableTags()
 	default:
-		return metav1.ConditionTrue, v1alpha1.ReasonModulesOnline, fmt.Sprintf("all %d required devices are Online%s",
+		return metav1.ConditionTrue, v1alpha1.ReasonAsExpected, fmt.Sprintf("all %d required devices are Online%s",
 			len(d.modules), d.unreadableTags())
 	}
 }
@@ -131,10 +118,8 @@ func (d *draft) healthOf(m module) (reason, text string) {
 	case d.outOfService(m):
 		return v1alpha1.ReasonModuleOutOfService, m.describe() + ", out of service until " +
 			time.Unix(m.outOfServiceUntil, 0).UTC().Format(time.RFC3339)
-	case m.state == v1alpha1.ModuleFault:
+	case m.state == v1alpha1.ModuleFault, m.state == v1alpha1.ModuleOffline:
 		return v1alpha1.ReasonModuleFault, m.describe()
-	case m.state == v1alpha1.ModuleOffline:
-		return v1alpha1.ReasonModuleOffline, m.describe()
 	case m.connection.problem == runtimeapi.DeviceExchanged:
 		return v1alpha1.ReasonDeviceExchanged, m.connection.describe(m.name)
 	case m.connection.halted():
@@ -192,7 +177,7 @@ func (d *draft) setRuntimeConditions() {
 func (d *draft) setRuntimeReady() {
 	reason, message := d.runtime.problem(d.unit)
 	if reason == "" {
-		d.setCondition(v1alpha1.ConditionRuntimeReady, metav1.ConditionTrue, v1alpha1.ReasonRuntimeInContact,
+		d.setCondition(v1alpha1.ConditionRuntimeReady, metav1.ConditionTrue, v1alpha1.ReasonAsExpected,
 			fmt.Sprintf("the runtime %s answers", d.runtime.pod))
 		return
 	}
@@ -248,7 +233,7 @@ func (d *draft) setReady() {
 			return
 		}
 	}
-	d.setCondition(v1alpha1.ConditionReady, metav1.ConditionTrue, v1alpha1.ReasonReadyToRun,
+	d.setCondition(v1alpha1.ConditionReady, metav1.ConditionTrue, v1alpha1.ReasonAsExpected,
 		"the runtime answers, and every required device is Online or out of service")
 }
 

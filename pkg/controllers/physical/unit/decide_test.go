@@ -118,9 +118,9 @@ func TestModuleStatesHoldUnit(t *testing.T) {
 		health string
 		alarms bool
 	}{
-		"Online":                         {online, "", "True " + v1alpha1.ReasonModulesOnline, false},
+		"Online":                         {online, "", "True " + v1alpha1.ReasonAsExpected, false},
 		"Fault":                          {fault, v1alpha1.HoldCauseDevice, "False " + v1alpha1.ReasonModuleFault, true},
-		"Offline":                        {offline, v1alpha1.HoldCauseDevice, "False " + v1alpha1.ReasonModuleOffline, true},
+		"Offline":                        {offline, v1alpha1.HoldCauseDevice, "False " + v1alpha1.ReasonModuleFault, true},
 		"Unknown for a moment":           {unknown, "", "Unknown " + v1alpha1.ReasonModuleUnknown, true},
 		"Unknown for a minute, stored":   {long, v1alpha1.HoldCauseDevice, "Unknown " + v1alpha1.ReasonModuleUnknown, true},
 		"Unknown for a minute, observed": {seenLong, v1alpha1.HoldCauseDevice, "Unknown " + v1alpha1.ReasonModuleUnknown, true},
@@ -154,7 +154,7 @@ func TestModuleStatesHoldUnit(t *testing.T) {
 					assert.Len(t, hold.Causes, 1)
 					got := reasons(d)
 					require.Len(t, got, 1)
-					assert.Equal(t, holdReasons()[m.cause], got[0])
+					assert.Equal(t, v1alpha1.ReasonHeld, got[0])
 					assert.Equal(t, corev1.EventTypeWarning, d.events[0].eventType)
 					assert.True(t, d.status.LastTransitionTime.Equal(at(0)), "have transition time %s", d.status.LastTransitionTime)
 				case m.cause != "" && slices.Contains(adds, state):
@@ -270,7 +270,7 @@ func TestEveryCommandInEveryState(t *testing.T) {
 					assert.Equal(t, v1alpha1.HoldCauseOperator, hold.Cause())
 					assert.Equal(t, "alice", hold.Causes[0].Object)
 					assert.Contains(t, hold.Causes[0].Message, "batch 7")
-					assert.Contains(t, reasons(d), v1alpha1.ReasonHeldByOperator)
+					assert.Contains(t, reasons(d), v1alpha1.ReasonHeld)
 				}
 				next := decide(storedFacts(f, d))
 				assert.Equal(t, d.status.State, next.status.State)
@@ -545,7 +545,7 @@ func TestHoldListsAllCauses(t *testing.T) {
 		moduleIn("flow", v1alpha1.ModuleOnline), moduleIn("level", v1alpha1.ModuleOnline), moduleIn("valve", v1alpha1.ModuleOnline),
 	}
 	step("all modules recover", online...)
-	assert.Equal(t, "True "+v1alpha1.ReasonModulesOnline, condition(d, v1alpha1.ConditionEquipmentHealthy))
+	assert.Equal(t, "True "+v1alpha1.ReasonAsExpected, condition(d, v1alpha1.ConditionEquipmentHealthy))
 	assert.Equal(t, []string{v1alpha1.ReasonEquipmentRecovered}, reasons(d))
 	assert.Len(t, d.status.Hold.Causes, 3)
 }
@@ -947,8 +947,8 @@ func TestLostDeviceAlarmsAtOnce(t *testing.T) {
 	f := factsOf(unitIn(isa88.Running), moduleIn("flow", v1alpha1.ModuleOnline), moduleIn("level", v1alpha1.ModuleOnline))
 	f.modules[0].connection = connection{connected: true, answers: true}
 	d := decide(f)
-	assert.Equal(t, "True "+v1alpha1.ReasonModulesOnline, condition(d, v1alpha1.ConditionEquipmentHealthy))
-	assert.Equal(t, "True "+v1alpha1.ReasonRuntimeInContact, condition(d, v1alpha1.ConditionRuntimeReady))
+	assert.Equal(t, "True "+v1alpha1.ReasonAsExpected, condition(d, v1alpha1.ConditionEquipmentHealthy))
+	assert.Equal(t, "True "+v1alpha1.ReasonAsExpected, condition(d, v1alpha1.ConditionRuntimeReady))
 	assert.Equal(t, pod, d.status.RuntimePodName)
 	f = storedFacts(f, d)
 	f.modules[0].connection = connection{lost: true, reason: "Timeout"}
@@ -961,7 +961,7 @@ func TestLostDeviceAlarmsAtOnce(t *testing.T) {
 	f = storedFacts(f, d)
 	f.modules[0].connection = connection{}
 	d = decide(f)
-	assert.Equal(t, "True "+v1alpha1.ReasonModulesOnline, condition(d, v1alpha1.ConditionEquipmentHealthy),
+	assert.Equal(t, "True "+v1alpha1.ReasonAsExpected, condition(d, v1alpha1.ConditionEquipmentHealthy),
 		"no verdict: have conditions %+v", d.status.Conditions)
 	f.runtime.inContact = false
 	d = decide(f)
@@ -998,7 +998,7 @@ func TestNewUnitIsIdle(t *testing.T) {
 	d := decide(factsOf(&v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "reactor", UID: "u", Generation: 3}}))
 	assert.Equal(t, v1alpha1.UnitIdle, d.status.State)
 	assert.EqualValues(t, 3, d.status.ObservedGeneration)
-	assert.Equal(t, "True "+v1alpha1.ReasonNoModules, condition(d, v1alpha1.ConditionEquipmentHealthy))
+	assert.Equal(t, "True "+v1alpha1.ReasonAsExpected, condition(d, v1alpha1.ConditionEquipmentHealthy))
 	assert.Empty(t, d.events)
 	assert.Equal(t, isa88.Idle, desiredStateOf(&v1alpha1.Unit{}, runtime{}).State)
 }
@@ -1024,7 +1024,7 @@ func TestRestoredConditionEndsWhenUnitRuns(t *testing.T) {
 		unit := unitIn(state)
 		unit.Status.LastCommand = command
 		unit.Status.Conditions = []metav1.Condition{{
-			Type: v1alpha1.ConditionRestored, Status: metav1.ConditionTrue, Reason: "FromSnapshot",
+			Type: v1alpha1.ConditionRestored, Status: metav1.ConditionTrue, Reason: "Restored",
 		}}
 		d := decide(factsOf(unit))
 		restored := condition(d, v1alpha1.ConditionRestored) != ""

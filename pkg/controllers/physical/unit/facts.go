@@ -2,6 +2,7 @@ package unit
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -142,7 +143,7 @@ func (r runtime) latch(unit *v1alpha1.Unit) *runtimeapi.Latch {
 	latch := *r.reported.Latch
 	latch.Causes = nil
 	for _, cause := range r.reported.Latch.Causes[:min(len(r.reported.Latch.Causes), v1alpha1.MaxHoldCauses)] {
-		if _, known := holdReasons()[cause.Cause]; known && cause.Cause != v1alpha1.HoldCauseOperator {
+		if slices.Contains(holdCauses(), cause.Cause) && cause.Cause != v1alpha1.HoldCauseOperator {
 			cause.Object = notice.Printable(cause.Object, maxReportedName)
 			cause.Message = notice.Printable(cause.Message, maxReportedText)
 			latch.Causes = append(latch.Causes, cause)

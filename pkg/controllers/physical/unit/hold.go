@@ -59,7 +59,7 @@ func (d *draft) hold(causes []v1alpha1.UnitHoldCause, eventType string) {
 			why = append(why, cause.Message)
 		}
 	}
-	d.event(eventType, holdReasons()[causes[0].Cause], "%s → Holding: %s; episode %s", d.state(), joinSome(why), d.status.Hold.Episode)
+	d.event(eventType, v1alpha1.ReasonHeld, "%s → Holding: %s; episode %s", d.state(), joinSome(why), d.status.Hold.Episode)
 	d.setState(isa88.Holding)
 }
 
@@ -278,4 +278,12 @@ func reportedTime(t time.Time) *metav1.Time {
 // joinSome joins the first eight texts, and counts the others.
 func joinSome(texts []string) string {
 	return shortlist.Join(texts, 8)
+}
+
+// holdCauses returns all causes of a hold.
+func holdCauses() []v1alpha1.HoldCause {
+	return []v1alpha1.HoldCause{
+		v1alpha1.HoldCauseOperator, v1alpha1.HoldCauseInterlock, v1alpha1.HoldCauseDevice, v1alpha1.HoldCauseSequence,
+		v1alpha1.HoldCauseOutput, v1alpha1.HoldCauseManual, v1alpha1.HoldCauseSystem,
+	}
 }

@@ -93,7 +93,7 @@ func TestDeviceLostByRuntimeHoldsUnit(t *testing.T) {
 					if hold := unit.Status.Hold; s.want == isa88.Held && s.module == online {
 						assert.Equal(t, v1alpha1.HoldCauseDevice, hold.Cause())
 						assert.Equal(t, "flow", hold.Causes[0].Object)
-						assert.Len(t, p.events.With("Warning "+v1alpha1.ReasonHeldByDevice), 1)
+						assert.Len(t, p.events.With("Warning "+v1alpha1.ReasonHeld), 1)
 					}
 				}
 			})

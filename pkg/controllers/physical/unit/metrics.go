@@ -31,7 +31,7 @@ func NewMetrics(registry prometheus.Registerer) *Metrics {
 			Buckets: []float64{0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10},
 		}),
 	}
-	for cause := range holdReasons() {
+	for _, cause := range holdCauses() {
 		m.holds.WithLabelValues(string(cause))
 	}
 	registry.MustRegister(m.holds, m.latency)

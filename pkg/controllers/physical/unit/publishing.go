@@ -14,8 +14,8 @@ import (
 func publishingFailures() []string {
 	return []string{
 		v1alpha1.ReasonBrokerUnreachable, v1alpha1.ReasonBrokerTLSFailed, v1alpha1.ReasonBrokerNotAuthorized, v1alpha1.ReasonBrokerRefused,
-		v1alpha1.ReasonBrokerCredentialsInvalid, v1alpha1.ReasonBrokerNotBound, v1alpha1.ReasonSessionTakenOver,
-		v1alpha1.ReasonPacketTooLarge, v1alpha1.ReasonPrimaryHostOffline, v1alpha1.ReasonQueueFull, v1alpha1.ReasonPublishNotUnderstood,
+		v1alpha1.ReasonBrokerCredentialsInvalid, v1alpha1.ReasonSessionTakenOver, v1alpha1.ReasonPrimaryHostOffline,
+		v1alpha1.ReasonQueueFull, v1alpha1.ReasonRuntimeConfigRefused,
 	}
 }
 

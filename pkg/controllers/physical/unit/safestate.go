@@ -163,7 +163,7 @@ func holdCommand(status *v1alpha1.UnitStatus) string {
 
 // planProblem returns why the runtime will not get the expected hold plan without a user. The reason is empty if it will.
 func (d *draft) planProblem() (reason, message string) {
-	lasting := []string{v1alpha1.ReasonHoldPlanIncomplete, v1alpha1.ReasonConfigTooLarge, v1alpha1.ReasonRuntimeNameTaken}
+	lasting := []string{v1alpha1.ReasonHoldPlanIncomplete, v1alpha1.ReasonConfigTooLarge, v1alpha1.ReasonNameTaken}
 	deployed := meta.FindStatusCondition(d.status.Conditions, v1alpha1.ConditionRuntimeDeployed)
 	if deployed != nil && slices.Contains(lasting, deployed.Reason) {
 		return deployed.Reason, deployed.Message

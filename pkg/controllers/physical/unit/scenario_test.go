@@ -513,7 +513,7 @@ func scenarioEvents() []phrase[eventFunc] {
 				Causes:    []v1alpha1.UnitHoldCause{{Cause: v1alpha1.HoldCauseSystem, Object: v1alpha1.ObjectStore, DetectedAt: now}},
 			}
 			meta.SetStatusCondition(&s.unit.Status.Conditions, metav1.Condition{
-				Type: v1alpha1.ConditionRestored, Status: metav1.ConditionTrue, Reason: "FromSnapshot",
+				Type: v1alpha1.ConditionRestored, Status: metav1.ConditionTrue, Reason: "Restored",
 			})
 		}},
 		{"tag invalid", invalid(v1alpha1.ReasonTagInvalid, "ControlModule pump: no such register")},

@@ -61,7 +61,7 @@ func (c *Controller) checkSupervision(unit *v1alpha1.Unit, modules []module) str
 	}
 	var inherited failure.Failure
 	if first != "" {
-		inherited.Reason = v1alpha1.ReasonDependencyFailed
+		inherited.Reason = v1alpha1.ReasonInternalError
 		inherited.Message = fmt.Sprintf("The Unit is not supervised: %s cannot be reconciled. See its conditions and the server's log",
 			first)
 	}

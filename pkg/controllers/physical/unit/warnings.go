@@ -50,7 +50,7 @@ func (d *draft) warnings(c *v1alpha1.UnitCommandRecord) []v1alpha1.CommandWarnin
 	}
 	add(v1alpha1.ReasonAlarmsActive, "active alarms", alarms, len(reported)-len(alarms))
 	add(v1alpha1.ReasonBypassed, "bypassed interlocks", bypassed, 0)
-	add(v1alpha1.ReasonWrittenElsewhere, "a Unit in another namespace writes the same endpoint and address as",
+	add(v1alpha1.ReasonWrittenByOtherTag, "a Unit in another namespace writes the same endpoint and address as",
 		qualifiedNames(d.writtenElsewhere), 0)
 	add(v1alpha1.ReasonFaultTimeLong, fmt.Sprintf("these devices are Fault only after more than %s of silence", effective.MaxFaultTime),
 		late, 0)

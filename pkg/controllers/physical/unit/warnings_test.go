@@ -65,7 +65,7 @@ func TestStartWarnsAboutOutputsAndAlarms(t *testing.T) {
 			reasons = append(reasons, warning.Reason)
 			golden.Record(t, warning.Message)
 		}
-		assert.Equal(t, []string{"AlarmsActive", "WrittenElsewhere"}, reasons)
+		assert.Equal(t, []string{"AlarmsActive", "WrittenByOtherTag"}, reasons)
 	})
 }
 

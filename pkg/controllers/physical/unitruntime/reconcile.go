@@ -206,7 +206,7 @@ func (c *Controller) ensurePod(
 		case hosted.IsRefusal(err):
 			p = deployProblem{v1alpha1.ReasonRuntimeUnschedulable, hosted.Refused(want, err)}
 		case smaller != "":
-			c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, smaller)
+			c.events.Warn(unitReference(unit), v1alpha1.ReasonPodTooSmall, smaller)
 		}
 		if err == nil && s.Cause == failover.CauseOverdue {
 			c.quota.use(unit, c.Clock.Now())
@@ -229,7 +229,7 @@ func (c *Controller) ensurePod(
 	}
 	growsSoon := isIdle(unit) && c.room.Outgrown(have, want)
 	if warning := c.room.TooSmall(have, want); warning != "" && !growsSoon {
-		c.events.Warn(unitReference(unit), v1alpha1.ReasonRuntimeTooSmall, warning)
+		c.events.Warn(unitReference(unit), v1alpha1.ReasonPodTooSmall, warning)
 	}
 	return d.After, p, c.room.Withdraw(ctx, work.Key(unit), have, want, s.leastSize())
 }

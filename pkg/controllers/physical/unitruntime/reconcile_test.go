@@ -244,7 +244,7 @@ func TestTooLargeConfigIsReported(t *testing.T) {
 	p.put(next(huge, func(c *v1alpha1.ControlModule) { c.Spec = small.Spec }))
 	p.expect("smaller config", "mixer", "create configmap unit-runtime-mixer", "create pod unit-runtime-mixer", "update unit mixer")
 	got, _ = p.deployed("mixer")
-	assert.Equal(t, "True Deployed", got)
+	assert.Equal(t, "True AsExpected", got)
 	before := p.config("mixer")
 	p.put(next(next(huge, func(*v1alpha1.ControlModule) {}), func(*v1alpha1.ControlModule) {}))
 	p.expect("config too large, existing runtime", "mixer", "update unit mixer")
@@ -356,7 +356,7 @@ func TestNameConflictIsReported(t *testing.T) {
 			p.put(unitNamed("mixer"))
 			p.twice("mixer")
 			got, message := p.deployed("mixer")
-			assert.Equal(t, "False RuntimeNameTaken", got)
+			assert.Equal(t, "False NameTaken", got)
 			assert.True(t, strings.HasPrefix(message, kind+" unit-runtime-mixer"), message)
 			for _, write := range p.writes {
 				assert.False(t, strings.HasPrefix(write, "delete"), write)
@@ -400,7 +400,7 @@ func TestLostRuntimeGetsStandby(t *testing.T) {
 		after  time.Duration
 		reason string
 	}{
-		{"node lost", corev1.ConditionUnknown, hosted.NodeLostAfter, "RuntimeNodeLost Node edge-1 is unreachable"},
+		{"node lost", corev1.ConditionUnknown, hosted.NodeLostAfter, "RuntimeReplaced Node edge-1 is unreachable"},
 		{"no response", corev1.ConditionTrue, failover.SilentLimit, "RuntimeReplaced Pod unit-runtime-mixer does not answer"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -29,7 +29,7 @@ func (c *Controller) referencesResolved(unit *v1alpha1.Unit) *metav1.Condition {
 	condition.Status = metav1.ConditionFalse
 	condition.Reason = v1alpha1.ReasonTagInvalid
 	if errs[0].Type == field.ErrorTypeNotFound {
-		condition.Reason = v1alpha1.ReasonTagNotFound
+		condition.Reason = v1alpha1.ReasonReferenceNotFound
 	}
 	condition.Message = notice.Bounded("START is refused: " + shortlist.JoinWith(effective.Messages(errs), 3, "; "))
 	return condition

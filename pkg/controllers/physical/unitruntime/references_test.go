@@ -34,7 +34,7 @@ func TestConditionShowsMissingTags(t *testing.T) {
 		return condition
 	}
 	p.put(withInterlock(""), modbusModule("drive", "tcp://192.0.2.1", 0))
-	assert.Equal(t, v1alpha1.ReasonTagNotFound, resolved().Reason)
+	assert.Equal(t, v1alpha1.ReasonReferenceNotFound, resolved().Reason)
 	assert.Contains(t, resolved().Message, "spec.interlocks[0].tag")
 
 	tank := controlModule("tank", "mixer", "drive")

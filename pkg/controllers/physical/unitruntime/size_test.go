@@ -72,10 +72,10 @@ func TestRuntimeGrowsOnlyInIdle(t *testing.T) {
 		c.run(switchover)
 		c.wantOneRuntime()
 		if state == isa88.Idle {
-			assert.NotContains(t, c.sent, v1alpha1.ReasonRuntimeTooSmall)
+			assert.NotContains(t, c.sent, v1alpha1.ReasonPodTooSmall)
 		} else {
 			assert.Equal(t, first.UID, c.unit.Status.RuntimePodUID, state)
-			assert.Contains(t, c.sent, "RuntimeTooSmall Pod "+first.Name+" has size xs, but needs size l (250m CPU, 256Mi memory)", state)
+			assert.Contains(t, c.sent, "PodTooSmall Pod "+first.Name+" has size xs, but needs size l (250m CPU, 256Mi memory)", state)
 			c.become(v1alpha1.UnitIdle)
 			c.run(switchover)
 		}
@@ -149,7 +149,7 @@ func TestSizeWithoutRoomLeavesTheUnitARuntime(t *testing.T) {
 		c.become(v1alpha1.UnitStopping)
 		c.run(2 * switchover)
 		assert.True(t, c.activeRuntimeAnswers())
-		assert.Contains(t, c.sent, "RuntimeTooSmall The pod starts with size xs. "+noRoom)
+		assert.Contains(t, c.sent, "PodTooSmall The pod starts with size xs. "+noRoom)
 	})
 	t.Run("a runtime grows as far as it can, once", func(t *testing.T) {
 		c := newSizedCluster(t, v1alpha1.UnitIdle)
@@ -213,7 +213,7 @@ func TestRequestsOfTheTemplateCauseNoMove(t *testing.T) {
 	c.queue(100)
 	c.run(switchover)
 	assert.Equal(t, active, c.unit.Status.RuntimePodUID)
-	assert.NotContains(t, c.sent, v1alpha1.ReasonRuntimeTooSmall)
+	assert.NotContains(t, c.sent, v1alpha1.ReasonPodTooSmall)
 	assert.Equal(t, requests, c.pods()[0].Spec.Containers[0].Resources.Requests)
 }
 

@@ -29,7 +29,7 @@ func tooLarge(c config, runs bool) deployProblem {
 }
 
 func nameConflict(kind, name string) deployProblem {
-	return deployProblem{v1alpha1.ReasonRuntimeNameTaken, fmt.Sprintf(
+	return deployProblem{v1alpha1.ReasonNameTaken, fmt.Sprintf(
 		"%s %s does not belong to fieldplane, but the Unit's runtime needs its name. Rename or delete it", kind, name)}
 }
 
@@ -41,7 +41,7 @@ func (s observedState) replacement() deployProblem {
 		why := notice.Sentence(cmp.Or(pod.move, fmt.Sprintf("pod %s is being deleted", pod.Name)))
 		return deployProblem{v1alpha1.ReasonRuntimeMoving, why + ". Another runtime takes over when it is connected to all devices"}
 	case failover.CauseNodeLost:
-		return deployProblem{v1alpha1.ReasonRuntimeNodeLost, notice.Sentence(pod.node.Reason) + starts}
+		return deployProblem{v1alpha1.ReasonRuntimeReplaced, notice.Sentence(pod.node.Reason) + starts}
 	case failover.CauseUnusable:
 		return deployProblem{v1alpha1.ReasonRuntimeReplaced, fmt.Sprintf("Pod %s cannot operate the Unit", pod.Name) + starts}
 	default:
@@ -71,7 +71,7 @@ func (c *Controller) recordConditions(ctx context.Context, unit *v1alpha1.Unit, 
 		}
 	} else if meta.FindStatusCondition(conditions, v1alpha1.ConditionRuntimeDeployed) != nil {
 		set(metav1.Condition{
-			Type: v1alpha1.ConditionRuntimeDeployed, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonDeployed,
+			Type: v1alpha1.ConditionRuntimeDeployed, Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonAsExpected,
 			Message: "the runtime has its pod and configuration",
 		})
 	}

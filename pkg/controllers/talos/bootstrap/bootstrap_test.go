@@ -134,14 +134,14 @@ func TestExistingEtcdPreventsBootstrap(t *testing.T) {
 			name:     "etcd on the only control plane",
 			has:      2,
 			machines: []runtime.Object{controlPlane(2)},
-			reason:   v1alpha1.ReasonEtcdFound,
+			reason:   v1alpha1.ReasonAdopted,
 			on:       2,
 		},
 		{
 			name:     "etcd on the second control plane",
 			has:      2,
 			machines: []runtime.Object{controlPlane(1), controlPlane(2)},
-			reason:   v1alpha1.ReasonEtcdFound,
+			reason:   v1alpha1.ReasonAdopted,
 			on:       2,
 		},
 		{
@@ -157,14 +157,14 @@ func TestExistingEtcdPreventsBootstrap(t *testing.T) {
 			recorded: &v1alpha1.ClusterBootstrap{MachineName: uuid(1), Endpoint: address(1), IntendedAt: &at},
 			has:      2,
 			machines: []runtime.Object{controlPlane(1), controlPlane(2)},
-			reason:   v1alpha1.ReasonEtcdFound,
+			reason:   v1alpha1.ReasonAdopted,
 			on:       2,
 		},
 		{
 			name:     "etcd on a control plane with withdrawn approval",
 			has:      2,
 			machines: []runtime.Object{controlPlane(1), controlPlane(2, unapproved)},
-			reason:   v1alpha1.ReasonEtcdFound,
+			reason:   v1alpha1.ReasonAdopted,
 			on:       2,
 		},
 		{
@@ -179,20 +179,20 @@ func TestExistingEtcdPreventsBootstrap(t *testing.T) {
 			name:     "etcd on a control plane without recorded configuration",
 			has:      2,
 			machines: []runtime.Object{controlPlane(1), controlPlane(2, unconfigured)},
-			reason:   v1alpha1.ReasonEtcdFound,
+			reason:   v1alpha1.ReasonAdopted,
 			on:       2,
 		},
 		{
 			name:     "etcd on a control plane without recorded approval",
 			has:      2,
 			machines: []runtime.Object{controlPlane(1), controlPlane(2, pending)},
-			reason:   v1alpha1.ReasonEtcdFound,
+			reason:   v1alpha1.ReasonAdopted,
 			on:       2,
 		},
 		{
 			name:     "etcd on the replacement, its approval not recorded",
 			recorded: &v1alpha1.ClusterBootstrap{MachineName: uuid(1), Endpoint: address(1), IntendedAt: &at},
-			has:      2, machines: []runtime.Object{controlPlane(1), controlPlane(2, pending)}, reason: v1alpha1.ReasonEtcdFound, on: 2,
+			has:      2, machines: []runtime.Object{controlPlane(1), controlPlane(2, pending)}, reason: v1alpha1.ReasonAdopted, on: 2,
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -205,7 +205,7 @@ func TestExistingEtcdPreventsBootstrap(t *testing.T) {
 				w.expectSends(nil)
 				// With a recorded bootstrap the result is unknown.
 				switch {
-				case test.reason != v1alpha1.ReasonEtcdFound:
+				case test.reason != v1alpha1.ReasonAdopted:
 				case test.recorded == nil:
 					w.expect(test.reason, "did not bootstrap it")
 				default:
@@ -225,7 +225,7 @@ func TestSplitClusterIsReported(t *testing.T) {
 		w.node(3).SetEtcd(machine.EtcdMember{ID: 1}, machine.EtcdMember{ID: 3})
 		w.run()
 		w.pass(time.Second)
-		w.expectDone(v1alpha1.ReasonEtcdFound, 1)
+		w.expectDone(v1alpha1.ReasonAdopted, 1)
 		eventLines := w.events.Take()
 		require.Len(t, eventLines, 2, "unexpected events")
 		assert.True(t, strings.HasPrefix(eventLines[0], "Warning SeveralEtcdClusters "), "unexpected events: %q", eventLines)
@@ -245,7 +245,7 @@ func TestBootstrapWaitsForAllPossibleEtcds(t *testing.T) {
 	}{
 		{
 			name: "no response", second: controlPlane(2), is: func(w *fixture) { w.network.Put(address(2)+":50000", nil) },
-			reason: v1alpha1.ReasonControlPlaneUnreachable, inMessage: uuid(2) + " does not answer and may have an etcd", warns: true,
+			reason: v1alpha1.ReasonUnreachable, inMessage: uuid(2) + " does not answer and may have an etcd", warns: true,
 		},
 		{
 			name:      "connection lost",
@@ -284,7 +284,7 @@ func TestBootstrapWaitsForAllPossibleEtcds(t *testing.T) {
 			name:      "machine wiped",
 			second:    controlPlane(2),
 			is:        func(w *fixture) { w.node(2).Fail(machine.OpDial, nodeerror.InMaintenance) },
-			reason:    v1alpha1.ReasonControlPlaneInMaintenance,
+			reason:    v1alpha1.ReasonBackInMaintenance,
 			inMessage: uuid(2),
 			warns:     true,
 		},
@@ -305,11 +305,11 @@ func TestBootstrapWaitsForAllPossibleEtcds(t *testing.T) {
 		},
 		{
 			name: "member of another cluster", second: controlPlane(2), is: func(w *fixture) { w.node(2).OfCluster(bundleOf(w.t, 1)) },
-			reason: v1alpha1.ReasonControlPlaneUntrusted, inMessage: uuid(2), warns: true,
+			reason: v1alpha1.ReasonUntrusted, inMessage: uuid(2), warns: true,
 		},
 		{
 			name: "no address", second: controlPlane(2, func(m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "" }), is: func(*fixture) {},
-			reason: v1alpha1.ReasonControlPlaneUnreachable, inMessage: uuid(2), warns: true,
+			reason: v1alpha1.ReasonUnreachable, inMessage: uuid(2), warns: true,
 		},
 		{
 			name: "approval withdrawn, data of a stopped etcd", second: controlPlane(2, unapproved),
@@ -354,7 +354,7 @@ func TestWithdrawnApprovalReleasesLostControlPlane(t *testing.T) {
 		w.network.Put(address(1)+":50000", nil)
 		w.run()
 		w.pass(time.Minute)
-		w.expect(v1alpha1.ReasonControlPlaneUnreachable)
+		w.expect(v1alpha1.ReasonUnreachable)
 		w.edit(1, unapproved)
 		w.pass(time.Minute)
 		w.expectDone(v1alpha1.ReasonBootstrapped, 2)
@@ -545,7 +545,7 @@ func TestRemovedControlPlaneIsReplaced(t *testing.T) {
 				})
 				w.run()
 				w.pass(2 * time.Minute)
-				w.expect(v1alpha1.ReasonControlPlaneInMaintenance, uuid(1))
+				w.expect(v1alpha1.ReasonBackInMaintenance, uuid(1))
 				w.expectSends(map[int]int{1: 1})
 				w.events.Take()
 				test.gone(w)
@@ -657,7 +657,7 @@ func TestNewControlPlaneIsAskedBeforeBootstrap(t *testing.T) {
 		})
 		w.run()
 		w.pass(5 * time.Minute)
-		w.expect(v1alpha1.ReasonControlPlaneUnreachable, uuid(2))
+		w.expect(v1alpha1.ReasonUnreachable, uuid(2))
 		w.expectSends(nil)
 	})
 }
@@ -672,7 +672,7 @@ func TestRetryDependsOnError(t *testing.T) {
 		most  int
 		event string
 	}{
-		{"machine busy", nodeerror.Busy, v1alpha1.ReasonControlPlaneBusy, 8, 13, ""},
+		{"machine busy", nodeerror.Busy, v1alpha1.ReasonMachineBusy, 8, 13, ""},
 		{"request rejected", nodeerror.Rejected, v1alpha1.ReasonRefused, 2, 3, "Warning Refused "},
 		{"etcd data exists", nodeerror.AlreadyBootstrapped, v1alpha1.ReasonBootstrapping, 1, 3, ""},
 	} {
@@ -888,7 +888,7 @@ func TestLastAnswerOnSameConnectionCounts(t *testing.T) {
 		{"etcd now exists", machine.OpEtcdMembers, func(w *fixture) error {
 			w.node(1).SetEtcd(machine.EtcdMember{ID: 7})
 			return nil
-		}, func(w *fixture) { w.expectDone(v1alpha1.ReasonEtcdFound, 1) }},
+		}, func(w *fixture) { w.expectDone(v1alpha1.ReasonAdopted, 1) }},
 		{"etcd state no longer available", machine.OpEtcdMembers, func(*fixture) error {
 			return &nodeerror.Error{Class: nodeerror.NodeError, Op: string(machine.OpEtcdMembers)}
 		}, func(w *fixture) { w.expect(v1alpha1.ReasonEtcdUnknown) }},
@@ -898,7 +898,7 @@ func TestLastAnswerOnSameConnectionCounts(t *testing.T) {
 		}, func(w *fixture) { w.expect(v1alpha1.ReasonIdentityMismatch) }},
 		{"admin role refused", machine.OpDial, func(*fixture) error {
 			return &nodeerror.Error{Class: nodeerror.Denied, Op: string(machine.OpDial)}
-		}, func(w *fixture) { w.expect(v1alpha1.ReasonControlPlaneUntrusted) }},
+		}, func(w *fixture) { w.expect(v1alpha1.ReasonUntrusted) }},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

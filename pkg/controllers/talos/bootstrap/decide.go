@@ -101,7 +101,7 @@ func adopted(recorded *v1alpha1.ClusterBootstrap, found []etcdReport, now time.T
 	at := metav1.NewTime(now)
 	holder := found[0]
 	done := &v1alpha1.ClusterBootstrap{CompletedAt: &at}
-	out := progress{reason: v1alpha1.ReasonEtcdFound, bootstrap: done}
+	out := progress{reason: v1alpha1.ReasonAdopted, bootstrap: done}
 	if i := slices.IndexFunc(found, func(report etcdReport) bool { return report.recorded }); i >= 0 && intended(recorded) {
 		holder = found[i]
 		out.reason = v1alpha1.ReasonBootstrapped
@@ -113,7 +113,7 @@ func adopted(recorded *v1alpha1.ClusterBootstrap, found []etcdReport, now time.T
 	out.message = fmt.Sprintf("etcd runs on control plane %s at %s, with %s",
 		holder.name, holder.address, counted(len(holder.members), "member"))
 	switch {
-	case out.reason != v1alpha1.ReasonEtcdFound:
+	case out.reason != v1alpha1.ReasonAdopted:
 	case intended(recorded):
 		out.message += fmt.Sprintf(". The result of the bootstrap of control plane %s is unknown", recorded.MachineName)
 	default:
@@ -153,7 +153,7 @@ func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decis
 			found[0].address, found[0].name, found[0].detail), true
 	}
 	if found := filter(reports, required(untrusted)); len(found) > 0 {
-		return wait(v1alpha1.ReasonControlPlaneUntrusted,
+		return wait(v1alpha1.ReasonUntrusted,
 			"the machine that answers for control plane %s at %s does not prove that it belongs to this cluster: %s",
 			found[0].name, found[0].address, found[0].detail), true
 	}
@@ -161,14 +161,14 @@ func firstBlocker(reports []etcdReport, bundleHash string, now time.Time) (decis
 	if found := filter(reports, func(report etcdReport) bool {
 		return required(inMaintenance)(report) && report.configured && !justConfigured(report)
 	}); len(found) > 0 {
-		return wait(v1alpha1.ReasonControlPlaneInMaintenance,
+		return wait(v1alpha1.ReasonBackInMaintenance,
 			"control plane %s is in maintenance mode again at %s: it was wiped, or its installation failed. Approve it again",
 			found[0].name, found[0].address), true
 	}
 	if found := filter(reports, func(report etcdReport) bool {
 		return required(silent)(report) && report.configured && !justConfigured(report)
 	}); len(found) > 0 {
-		return wait(v1alpha1.ReasonControlPlaneUnreachable,
+		return wait(v1alpha1.ReasonUnreachable,
 			"control plane %s does not answer and may have an etcd. Repair it, or withdraw its approval if it is lost", names(found)), true
 	}
 

@@ -124,7 +124,7 @@ func membersOf(f etcdState, id uint64) []machine.EtcdMember {
 
 func TestEveryReasonHasAnOutcome(t *testing.T) {
 	for r, o := range outcomes() {
-		done := r == v1alpha1.ReasonBootstrapped || r == v1alpha1.ReasonEtcdFound
+		done := r == v1alpha1.ReasonBootstrapped || r == v1alpha1.ReasonAdopted
 		assert.Equal(t, done, o.status == metav1.ConditionTrue, "%s: have status %s", r, o.status)
 		if done {
 			assert.Zero(t, o.retryAfter, r)

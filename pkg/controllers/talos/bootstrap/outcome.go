@@ -32,20 +32,20 @@ func outcomes() map[string]bootstrapOutcome {
 		v1alpha1.ReasonBundleInvalid:           {no, "", 30 * time.Second},
 		v1alpha1.ReasonBundleNotForThisCluster: {no, "", 30 * time.Second},
 		// Asked, but no request sent.
-		v1alpha1.ReasonAwaitingControlPlane:      {no, "", 15 * time.Second},
-		v1alpha1.ReasonBundleRotated:             {no, corev1.EventTypeWarning, 30 * time.Second},
-		v1alpha1.ReasonControlPlaneUnreachable:   {no, corev1.EventTypeWarning, 15 * time.Second},
-		v1alpha1.ReasonControlPlaneInMaintenance: {no, corev1.EventTypeWarning, 30 * time.Second},
-		v1alpha1.ReasonControlPlaneUntrusted:     {no, corev1.EventTypeWarning, 30 * time.Second},
-		v1alpha1.ReasonIdentityMismatch:          {no, corev1.EventTypeWarning, 30 * time.Second},
-		v1alpha1.ReasonEtcdUnknown:               {no, "", 15 * time.Second},
+		v1alpha1.ReasonAwaitingControlPlane: {no, "", 15 * time.Second},
+		v1alpha1.ReasonBundleRotated:        {no, corev1.EventTypeWarning, 30 * time.Second},
+		v1alpha1.ReasonUnreachable:          {no, corev1.EventTypeWarning, 15 * time.Second},
+		v1alpha1.ReasonBackInMaintenance:    {no, corev1.EventTypeWarning, 30 * time.Second},
+		v1alpha1.ReasonUntrusted:            {no, corev1.EventTypeWarning, 30 * time.Second},
+		v1alpha1.ReasonIdentityMismatch:     {no, corev1.EventTypeWarning, 30 * time.Second},
+		v1alpha1.ReasonEtcdUnknown:          {no, "", 15 * time.Second},
 		// Sent. An Event reports the request when it is recorded.
-		v1alpha1.ReasonControlPlaneBusy: {no, "", 10 * time.Second},
-		v1alpha1.ReasonBootstrapping:    {no, "", 5 * time.Second},
-		v1alpha1.ReasonOutcomeUnknown:   {no, corev1.EventTypeWarning, 5 * time.Second},
-		v1alpha1.ReasonRefused:          {no, corev1.EventTypeWarning, settleTime},
+		v1alpha1.ReasonMachineBusy:    {no, "", 10 * time.Second},
+		v1alpha1.ReasonBootstrapping:  {no, "", 5 * time.Second},
+		v1alpha1.ReasonOutcomeUnknown: {no, corev1.EventTypeWarning, 5 * time.Second},
+		v1alpha1.ReasonRefused:        {no, corev1.EventTypeWarning, settleTime},
 		// Done.
 		v1alpha1.ReasonBootstrapped: {yes, corev1.EventTypeNormal, 0},
-		v1alpha1.ReasonEtcdFound:    {yes, corev1.EventTypeNormal, 0},
+		v1alpha1.ReasonAdopted:      {yes, corev1.EventTypeNormal, 0},
 	}
 }

@@ -144,7 +144,7 @@ func (b *Bootstrapper) progressOf(a attempt, intent *v1alpha1.TalosCluster, err 
 		return wait(v1alpha1.ReasonBootstrapping, "%s already has etcd data. Its etcd starts", targetName).progress
 	case class == nodeerror.Busy:
 		b.failedIntents.add(a.cluster.UID, intent.Status.Bootstrap.IntendedAt.Time)
-		return wait(v1alpha1.ReasonControlPlaneBusy, "%s cannot be bootstrapped yet: %s", targetName, explain(err, a.secrets)).progress
+		return wait(v1alpha1.ReasonMachineBusy, "%s cannot be bootstrapped yet: %s", targetName, explain(err, a.secrets)).progress
 	case class == nodeerror.Rejected, class == nodeerror.Denied:
 		return wait(v1alpha1.ReasonRefused, "%s refuses to bootstrap etcd: %s", targetName, explain(err, a.secrets)).progress
 	default:

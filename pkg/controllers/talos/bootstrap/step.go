@@ -51,7 +51,7 @@ func (b *Bootstrapper) advance(ctx context.Context, cluster *v1alpha1.TalosClust
 		}, nil
 	case machines.Bootstrapped(cluster):
 		return progress{
-			reason: v1alpha1.ReasonEtcdFound, message: "etcd was found on control plane " + cluster.Status.Bootstrap.MachineName,
+			reason: v1alpha1.ReasonAdopted, message: "etcd was found on control plane " + cluster.Status.Bootstrap.MachineName,
 		}, nil
 	case cluster.Spec.Paused:
 		return wait(v1alpha1.ReasonPaused, "spec.paused is true, so the server does not change the cluster").progress, nil

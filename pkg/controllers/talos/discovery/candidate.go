@@ -240,7 +240,7 @@ func (s *sweep) withObservation(machine *v1alpha1.TalosMachine, r response) *v1a
 		meta.SetStatusCondition(&status.Conditions, metav1.Condition{
 			Type:   v1alpha1.ConditionBackInMaintenance,
 			Status: metav1.ConditionTrue,
-			Reason: v1alpha1.ReasonAnswersInMaintenance,
+			Reason: v1alpha1.ReasonBackInMaintenance,
 			Message: "the machine is in maintenance mode again: it was wiped, or its installation failed. " +
 				"Approve it again to configure it",
 			LastTransitionTime: metav1.NewTime(s.Clock.Now()),

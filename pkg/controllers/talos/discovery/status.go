@@ -38,7 +38,7 @@ func readiness(cluster *v1alpha1.TalosCluster) ([]netip.Addr, metav1.Condition) 
 		return notReady(v1alpha1.ReasonPaused, "spec.paused stops discovery")
 	}
 	return set.Candidates(), metav1.Condition{
-		Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonSweeping, Message: "the server sweeps the declared ranges",
+		Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonAsExpected, Message: "the server sweeps the declared ranges",
 	}
 }
 

@@ -64,7 +64,7 @@ func TestComponentsAreUpgradedInOrder(t *testing.T) {
 
 		f.pass(2 * time.Minute)
 		f.expectOrder()
-		assert.Equal(t, []string{v1alpha1.ReasonKubernetesUpgradeStarted, v1alpha1.ReasonKubernetesUpgradeComplete}, f.upgradeEvents())
+		assert.Equal(t, []string{v1alpha1.ReasonOperationStep, v1alpha1.ReasonOperationCompleted}, f.upgradeEvents())
 		assert.Equal(t, "talos-bootstrap-manifests-inventory", f.kubernetes.objects[proxyPath].GetAnnotations()[inventoryAnnotation])
 	})
 }

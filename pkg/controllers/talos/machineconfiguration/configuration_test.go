@@ -211,18 +211,18 @@ func TestOnlyApprovedMachineGetsConfiguration(t *testing.T) {
 		{"missing MAC address", none, func(n *node) { n.hardware.Links = n.hardware.Links[:1] }, v1alpha1.ReasonIdentityMismatch},
 		{"no identity", none, func(n *node) { n.hardware = maintenance.Hardware{} }, v1alpha1.ReasonIdentityMismatch},
 		{"no system information", none, func(n *node) { n.readErr = maintenanceError(nodeerror.IdentityAbsent, "read identity") },
-			v1alpha1.ReasonIdentityAbsent},
+			v1alpha1.ReasonNodeError},
 		{"no machine", none, func(n *node) { n.dialErr = maintenanceError(nodeerror.Unreachable, "dial") }, v1alpha1.ReasonUnreachable},
 		{"unknown error", none, func(n *node) { n.dialErr = fmt.Errorf("boom") }, v1alpha1.ReasonUnreachable},
-		{"not Talos", none, func(n *node) { n.dialErr = maintenanceError(nodeerror.NotTalos, "dial") }, v1alpha1.ReasonNotTalos},
+		{"not Talos", none, func(n *node) { n.dialErr = maintenanceError(nodeerror.NotTalos, "dial") }, v1alpha1.ReasonNodeError},
 		{"machine already configured", none, func(n *node) { n.readErr = maintenanceError(nodeerror.NotInMaintenance, "read identity") },
 			v1alpha1.ReasonNotInMaintenance},
 		{"machine error", none, func(n *node) { n.readErr = maintenanceError(nodeerror.NodeError, "read identity") },
 			v1alpha1.ReasonNodeError},
 		{"installation in progress", none, func(n *node) { n.hardware.Stage = "installing" }, v1alpha1.ReasonMachineBusy},
-		{"no endpoint", func(m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "" }, func(*node) {}, v1alpha1.ReasonEndpointNotSet},
+		{"no endpoint", func(m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "" }, func(*node) {}, v1alpha1.ReasonEndpointInvalid},
 		{"host name as endpoint", func(m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "node.example" }, func(*node) {},
-			v1alpha1.ReasonEndpointNotSet},
+			v1alpha1.ReasonEndpointInvalid},
 		{"another fingerprint", func(m *v1alpha1.TalosMachine) { m.Spec.Trust = v1alpha1.NewFingerprintTrust(otherPrint) }, func(*node) {},
 			v1alpha1.ReasonFingerprintMismatch},
 		{"invalid fingerprint", func(m *v1alpha1.TalosMachine) { m.Spec.Trust = v1alpha1.NewFingerprintTrust("yes") }, func(*node) {},
@@ -433,7 +433,7 @@ func TestWithdrawnApprovalStopsConfiguration(t *testing.T) {
 			w.edit(func(m *v1alpha1.TalosMachine) { m.Spec.Approved = ptr.To(true) })
 			w.pass(10 * time.Minute)
 			w.expectSends(1)
-			w.expect(v1alpha1.ReasonAppliedUnconfirmed)
+			w.expect(v1alpha1.ReasonApplied)
 		})
 	})
 }

@@ -80,8 +80,8 @@ func TestUnknownResultIsDetermined(t *testing.T) {
 		soon, later string
 		sends       int
 	}{
-		{"machine requests a certificate: configured", nil, func(n *node) { n.accepted = true }, v1alpha1.ReasonAppliedUnconfirmed,
-			v1alpha1.ReasonAppliedUnconfirmed, 0},
+		{"machine requests a certificate: configured", nil, func(n *node) { n.accepted = true }, v1alpha1.ReasonApplied,
+			v1alpha1.ReasonApplied, 0},
 		{"machine in maintenance mode: not configured", nil, func(*node) {}, v1alpha1.ReasonOutcomeUnknown, v1alpha1.ReasonApplied, 1},
 		{"no response: possibly installing", nil, func(n *node) { n.dialErr = maintenanceError(nodeerror.Unreachable, "dial") },
 			v1alpha1.ReasonOutcomeUnknown, v1alpha1.ReasonOutcomeUnknown, 0},
@@ -94,12 +94,12 @@ func TestUnknownResultIsDetermined(t *testing.T) {
 		{
 			"configured, configuration can no longer be rendered",
 			func(m *v1alpha1.TalosMachine) { m.Spec.Role = "" },
-			func(n *node) { n.accepted = true }, v1alpha1.ReasonAppliedUnconfirmed, v1alpha1.ReasonAppliedUnconfirmed, 0,
+			func(n *node) { n.accepted = true }, v1alpha1.ReasonApplied, v1alpha1.ReasonApplied, 0,
 		},
 		{
 			"configured, endpoint changed in the meantime",
 			func(m *v1alpha1.TalosMachine) { m.Spec.Endpoint = "198.51.100.9" },
-			func(n *node) { n.accepted = true }, v1alpha1.ReasonAppliedUnconfirmed, v1alpha1.ReasonAppliedUnconfirmed, 0,
+			func(n *node) { n.accepted = true }, v1alpha1.ReasonApplied, v1alpha1.ReasonApplied, 0,
 		},
 		{
 			"machine busy with the configuration",
@@ -151,7 +151,7 @@ func TestLostConnectionIsResolvedInSameProcess(t *testing.T) {
 				n.accepted = true
 			})
 			w.pass(lastRetry)
-			w.expect(v1alpha1.ReasonAppliedUnconfirmed)
+			w.expect(v1alpha1.ReasonApplied)
 			w.expectSends(1)
 		})
 	})

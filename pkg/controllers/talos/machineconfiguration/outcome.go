@@ -49,13 +49,11 @@ func outcomes() map[string]attemptOutcome {
 		v1alpha1.ReasonBundleNotForThisCluster:   {warning, no, no, v1alpha1.MachineFailed, retryPoll},
 		v1alpha1.ReasonRenderFailed:              {warning, no, no, v1alpha1.MachineFailed, retryPoll},
 		// Rendered, nothing sent.
-		v1alpha1.ReasonEndpointNotSet:      {warning, yes, no, v1alpha1.MachineFailed, retryNever},
+		v1alpha1.ReasonEndpointInvalid:     {warning, yes, no, v1alpha1.MachineFailed, retryNever},
 		v1alpha1.ReasonFingerprintRequired: {warning, yes, no, v1alpha1.MachineFailed, retryNever},
 		v1alpha1.ReasonUnreachable:         {warning, yes, no, v1alpha1.MachineApproved, retryBackoff},
-		v1alpha1.ReasonNotTalos:            {warning, yes, no, v1alpha1.MachineApproved, retryBackoff},
 		v1alpha1.ReasonNodeError:           {warning, yes, no, v1alpha1.MachineApproved, retryBackoff},
 		v1alpha1.ReasonNotInMaintenance:    {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
-		v1alpha1.ReasonIdentityAbsent:      {warning, yes, no, v1alpha1.MachineApproved, retryBackoff},
 		v1alpha1.ReasonIdentityMismatch:    {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
 		v1alpha1.ReasonFingerprintMismatch: {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
 		v1alpha1.ReasonInstallDiskNotFound: {warning, yes, no, v1alpha1.MachineFailed, retryPoll},
@@ -66,8 +64,7 @@ func outcomes() map[string]attemptOutcome {
 		// Perhaps sent. The configuration may have been rendered differently since.
 		v1alpha1.ReasonOutcomeUnknown: {warning, "", unknown, v1alpha1.MachineConfiguring, retryBackoff},
 		// Sent and taken.
-		v1alpha1.ReasonApplied:            {normal, yes, yes, v1alpha1.MachineInstalling, retryNever},
-		v1alpha1.ReasonAppliedUnconfirmed: {normal, "", yes, v1alpha1.MachineInstalling, retryNever},
+		v1alpha1.ReasonApplied: {normal, yes, yes, v1alpha1.MachineInstalling, retryNever},
 		// Not sent: the machine already had one.
 		v1alpha1.ReasonAdopted: {normal, yes, yes, v1alpha1.MachineInstalling, retryNever},
 	}
@@ -86,13 +83,9 @@ func reportedByMachine(reason string) bool {
 // askReason returns the reason if the machine's identity cannot be read. Nothing was sent.
 func askReason(class nodeerror.Class) string {
 	switch class {
-	case nodeerror.NotTalos:
-		return v1alpha1.ReasonNotTalos
 	case nodeerror.NotInMaintenance:
 		return v1alpha1.ReasonNotInMaintenance
-	case nodeerror.IdentityAbsent:
-		return v1alpha1.ReasonIdentityAbsent
-	case nodeerror.NodeError:
+	case nodeerror.NotTalos, nodeerror.IdentityAbsent, nodeerror.NodeError:
 		return v1alpha1.ReasonNodeError
 	default:
 		return v1alpha1.ReasonUnreachable

@@ -17,9 +17,9 @@ func TestEveryMachineErrorHasAReason(t *testing.T) {
 		ask, apply string
 	}{
 		{nodeerror.Unreachable, v1alpha1.ReasonUnreachable, v1alpha1.ReasonOutcomeUnknown},
-		{nodeerror.NotTalos, v1alpha1.ReasonNotTalos, v1alpha1.ReasonOutcomeUnknown},
+		{nodeerror.NotTalos, v1alpha1.ReasonNodeError, v1alpha1.ReasonOutcomeUnknown},
 		{nodeerror.NotInMaintenance, v1alpha1.ReasonNotInMaintenance, v1alpha1.ReasonNotInMaintenance},
-		{nodeerror.IdentityAbsent, v1alpha1.ReasonIdentityAbsent, v1alpha1.ReasonOutcomeUnknown},
+		{nodeerror.IdentityAbsent, v1alpha1.ReasonNodeError, v1alpha1.ReasonOutcomeUnknown},
 		{nodeerror.NodeError, v1alpha1.ReasonNodeError, v1alpha1.ReasonOutcomeUnknown},
 		{nodeerror.Rejected, v1alpha1.ReasonUnreachable, v1alpha1.ReasonRefused},
 		{nodeerror.Busy, v1alpha1.ReasonUnreachable, v1alpha1.ReasonMachineBusy},

@@ -90,7 +90,7 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 		configuration := machine.Status.Configuration.DeepCopy()
 		configuration.AppliedAt = &now
 		return attemptResult{
-			attemptProblem: attemptProblem{v1alpha1.ReasonAppliedUnconfirmed, fmt.Sprintf(
+			attemptProblem: attemptProblem{v1alpha1.ReasonApplied, fmt.Sprintf(
 				"%s took the configuration: it requests a certificate now", configuration.Endpoint)},
 			machine:       machine,
 			configuration: configuration,
@@ -136,7 +136,7 @@ func (c *Controller) advance(ctx context.Context, machine *v1alpha1.TalosMachine
 	}
 	addr, err := netip.ParseAddr(machine.Spec.Endpoint)
 	if err != nil || !addr.Is4() {
-		return stop(v1alpha1.ReasonEndpointNotSet,
+		return stop(v1alpha1.ReasonEndpointInvalid,
 			"spec.endpoint %q is not an IPv4 address. Set it to the machine's address", machine.Spec.Endpoint)
 	}
 

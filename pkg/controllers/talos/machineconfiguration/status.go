@@ -92,7 +92,7 @@ func (c *Controller) apply(status *v1alpha1.TalosMachineStatus, machine *v1alpha
 		meta.SetStatusCondition(&status.Conditions, metav1.Condition{
 			Type:               v1alpha1.ConditionRendered,
 			Status:             metav1.ConditionTrue,
-			Reason:             v1alpha1.ReasonRendered,
+			Reason:             v1alpha1.ReasonAsExpected,
 			Message:            "the server rendered the configuration",
 			ObservedGeneration: res.machine.Generation,
 			LastTransitionTime: metav1.NewTime(c.Clock.Now()),

@@ -28,38 +28,40 @@ type controllerState struct {
 // stateOf returns the status of a Controller.
 func stateOf(controller *physicalv1alpha1.Controller, found bindings) controllerState {
 	spec := &controller.Spec
-	awaiting := func(reason, format string, args ...any) controllerState {
-		return controllerState{physicalv1alpha1.ControllerAwaitingNode, "", metav1.ConditionFalse, reason, fmt.Sprintf(format, args...)}
+	awaiting := func(format string, args ...any) controllerState {
+		return controllerState{
+			physicalv1alpha1.ControllerAwaitingNode, "", metav1.ConditionFalse, physicalv1alpha1.ReasonNodeNotFound,
+			fmt.Sprintf(format, args...),
+		}
 	}
 	name := spec.NodeName
 	switch {
 	case spec.Simulation:
 		return controllerState{
-			physicalv1alpha1.ControllerSimulated, "", metav1.ConditionTrue, physicalv1alpha1.ReasonSimulation,
+			physicalv1alpha1.ControllerSimulated, "", metav1.ConditionTrue, physicalv1alpha1.ReasonAsExpected,
 			"a simulation has no Node. See status.lastAlive",
 		}
 	case spec.MachineRef != nil:
 		machine, ok := found.machines[types.NamespacedName{Namespace: controller.Namespace, Name: spec.MachineRef.Name}]
 		if !ok {
-			return awaiting(physicalv1alpha1.ReasonMachineNotFound,
-				"TalosMachine %s does not exist in this namespace", spec.MachineRef.Name)
+			return awaiting("TalosMachine %s does not exist in this namespace", spec.MachineRef.Name)
 		}
 		if name = found.node(machine); name == "" {
-			return awaiting(physicalv1alpha1.ReasonMachineHasNoNode, "TalosMachine %s %s", machine.Name, found.explainNoNode(machine))
+			return awaiting("TalosMachine %s %s", machine.Name, found.explainNoNode(machine))
 		}
 	case name == "":
-		return awaiting(physicalv1alpha1.ReasonNodeNotFound, "spec names neither a Node nor a TalosMachine")
+		return awaiting("spec names neither a Node nor a TalosMachine")
 	}
 
 	node, ok := found.nodes[name]
 	if !ok {
-		return awaiting(physicalv1alpha1.ReasonNodeNotFound, "Node %s does not exist", name)
+		return awaiting("Node %s does not exist", name)
 	}
 	// The message of the kubelet stays on the Node. A compromised machine could mislead readers here.
 	switch readyStatus(node) {
 	case corev1.ConditionTrue:
 		return controllerState{
-			physicalv1alpha1.ControllerReady, name, metav1.ConditionTrue, physicalv1alpha1.ReasonNodeReady,
+			physicalv1alpha1.ControllerReady, name, metav1.ConditionTrue, physicalv1alpha1.ReasonAsExpected,
 			fmt.Sprintf("Node %s is ready", name),
 		}
 	case corev1.ConditionFalse:
@@ -69,7 +71,7 @@ func stateOf(controller *physicalv1alpha1.Controller, found bindings) controller
 		}
 	default:
 		return controllerState{
-			physicalv1alpha1.ControllerNotReady, name, metav1.ConditionUnknown, physicalv1alpha1.ReasonNodeStatusUnknown,
+			physicalv1alpha1.ControllerNotReady, name, metav1.ConditionUnknown, physicalv1alpha1.ReasonNodeNotReady,
 			fmt.Sprintf("Node %s does not report whether it is ready", name),
 		}
 	}

@@ -52,7 +52,7 @@ func (s *observedState) clusterBlockers(m *member, op *v1alpha1.MachineOperation
 func (s *observedState) rebootBlocker(m *member, op *v1alpha1.MachineOperation) *v1alpha1.Blocker {
 	switch {
 	case !m.answers():
-		return new(newBlocker(v1alpha1.ReasonNotAnswering, m.BlockerObject(), "waits until the machine answers"))
+		return new(newBlocker(v1alpha1.ReasonUnreachable, m.BlockerObject(), "waits until the machine answers"))
 	case !m.isUp():
 		return new(newBlocker(v1alpha1.ReasonMachineBusy, m.BlockerObject(), "waits until the machine runs: its stage is "+m.stage()))
 	case op.Change != nil:
@@ -75,7 +75,7 @@ func (s *observedState) serverBlocker(m *member) *v1alpha1.Blocker {
 		return nil
 	}
 	node := &v1alpha1.BlockerObject{Kind: "Node", Name: notice.Bounded(m.hostNode)}
-	return new(newBlocker(v1alpha1.ReasonServerNeedsMachine, node,
+	return new(newBlocker(v1alpha1.ReasonOperationUnsafe, node,
 		"the server would not start again on its cordoned Node: kubectl uncordon "+m.hostNode))
 }
 
@@ -87,21 +87,21 @@ func (s *observedState) removalBlockers(m *member, kind v1alpha1.OperationType) 
 	}
 	switch {
 	case kind == v1alpha1.OperationReset && !m.answers():
-		add(v1alpha1.ReasonNotAnswering, "the machine does not answer. If it is gone for good: "+s.command("machine replace "+m.Name))
+		add(v1alpha1.ReasonUnreachable, "the machine does not answer. If it is gone for good: "+s.command("machine replace "+m.Name))
 	case kind == v1alpha1.OperationReset:
 	case m.answers():
-		add(v1alpha1.ReasonMachineMayRun, "the machine still answers. Erase it first: "+s.command("machine erase "+m.Name))
+		add(v1alpha1.ReasonOperationUnsafe, "the machine still answers. Erase it first: "+s.command("machine erase "+m.Name))
 	case m.nodeProblem != "":
-		add(v1alpha1.ReasonMachineMayRun, "the server cannot check that the machine is off: "+m.nodeProblem)
+		add(v1alpha1.ReasonOperationUnsafe, "the server cannot check that the machine is off: "+m.nodeProblem)
 	case m.nodeReady():
-		add(v1alpha1.ReasonMachineMayRun, "Node "+m.node.Name+" is still ready. Switch the machine off, and wait a minute")
+		add(v1alpha1.ReasonOperationUnsafe, "Node "+m.node.Name+" is still ready. Switch the machine off, and wait a minute")
 	}
 	if s.hasOnlyServer(m) {
-		add(v1alpha1.ReasonServerNeedsMachine,
+		add(v1alpha1.ReasonOperationUnsafe,
 			"fieldplane's server and its store are on this machine. Restore a backup of the store on another one first")
 	}
 	if refusal := s.etcdRefusal(m); refusal != "" {
-		add(v1alpha1.ReasonEtcdNeedsMachine, refusal)
+		add(v1alpha1.ReasonOperationUnsafe, refusal)
 	}
 	return blockers
 }

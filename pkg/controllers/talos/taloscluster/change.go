@@ -45,12 +45,12 @@ func changeChecks() []changeCheck {
 	return []changeCheck{
 		{v1alpha1.ReasonRenderFailed, true, isRendered},
 		{v1alpha1.ReasonBundleRotated, true, hasCurrentBundle},
-		{v1alpha1.ReasonNotAnswering, false, isAnswering},
+		{v1alpha1.ReasonUnreachable, false, isAnswering},
 		{v1alpha1.ReasonDriftNotAccepted, true, hasNoOpenDrift},
-		{v1alpha1.ReasonAnswersElsewhere, true, isAtEndpoint},
+		{v1alpha1.ReasonEndpointInvalid, true, isAtEndpoint},
 		{v1alpha1.ReasonMachineBusy, false, showsConfiguration},
 		{v1alpha1.ReasonNoControlPlane, true, ownsItsKeys},
-		{v1alpha1.ReasonNetworkChanged, true, keepsNetworks},
+		{v1alpha1.ReasonChangeRefused, true, keepsNetworks},
 		{v1alpha1.ReasonChangeRefused, true, keepsServicesOpen},
 		{v1alpha1.ReasonWaitingForUpgrade, true, mayGetVersions},
 	}

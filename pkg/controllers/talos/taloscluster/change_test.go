@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -339,12 +340,12 @@ func TestBlockedChangeIsNotSent(t *testing.T) {
 	t.Parallel()
 	const kubelet = "r.example/kubelet:v1.35.2"
 	inline := func(text string) func(*site) { return func(s *site) { s.patch(text) } }
-	for reason, prepare := range map[string]func(*site){
+	for name, prepare := range map[string]func(*site){
 		v1alpha1.ReasonRenderFailed:     inline("machine: {unknown: 1}"),
 		v1alpha1.ReasonBundleRotated:    func(s *site) { s.rotateCAs() },
-		v1alpha1.ReasonNotAnswering:     func(s *site) { s.switchOff(1) },
+		v1alpha1.ReasonUnreachable:      func(s *site) { s.switchOff(1) },
 		v1alpha1.ReasonDriftNotAccepted: func(s *site) { s.changeByHand(1, "wipe: false", "wipe: true") },
-		v1alpha1.ReasonAnswersElsewhere: func(s *site) {
+		v1alpha1.ReasonEndpointInvalid: func(s *site) {
 			s.editSpec(1, func(spec *v1alpha1.TalosMachineSpec) {
 				spec.Endpoint = address(99)
 				spec.Network = &v1alpha1.MachineNetwork{Links: []v1alpha1.MachineLinkConfig{
@@ -358,7 +359,7 @@ func TestBlockedChangeIsNotSent(t *testing.T) {
 			s.node(1).SetConfiguration(ofWorker)
 			s.editStatus(1, func(status *v1alpha1.TalosMachineStatus) { status.ConfigHash = s.machine(2).Status.ConfigHash })
 		},
-		v1alpha1.ReasonNetworkChanged: inline("cluster: {network: {dnsDomain: other.local}}"),
+		v1alpha1.ReasonChangeRefused + " network": inline("cluster: {network: {dnsDomain: other.local}}"),
 		v1alpha1.ReasonChangeRefused: func(s *site) {
 			s.editSpec(1, func(spec *v1alpha1.TalosMachineSpec) { spec.Network = &v1alpha1.MachineNetwork{Hostname: "other"} })
 		},
@@ -368,7 +369,8 @@ func TestBlockedChangeIsNotSent(t *testing.T) {
 			s.patch("machine: {kubelet: {image: '" + kubelet + "'}}")
 		},
 	} {
-		runCase(t, reason, func(t *testing.T) {
+		runCase(t, name, func(t *testing.T) {
+			reason, _, _ := strings.Cut(name, " ")
 			s := newSite(t, 1, 1, newTalos)
 			s.start()
 			prepare(s)
@@ -445,7 +447,7 @@ func TestAcceptanceOfDriftIsValidOnce(t *testing.T) {
 			s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) { spec.AcceptedDrift = drift })
 			s.pass(time.Minute)
 			assert.Len(t, s.changes(), i+1)
-			assert.Contains(t, s.condition(2, v1alpha1.ConditionDrifted), "False AsSent")
+			assert.Contains(t, s.condition(2, v1alpha1.ConditionDrifted), "False AsExpected")
 		}
 	})
 }

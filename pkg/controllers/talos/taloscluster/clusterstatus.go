@@ -70,7 +70,7 @@ func (s *observedState) bundleCondition() metav1.Condition {
 	case s.rotation() != "":
 		return condition(yes, v1alpha1.ReasonBundleRotated, s.rotation())
 	}
-	return condition(yes, v1alpha1.ReasonBundleFound, "the bundle in Secret "+s.cluster.Spec.SecretsRef.Name+" is complete")
+	return condition(yes, v1alpha1.ReasonAsExpected, "the bundle in Secret "+s.cluster.Spec.SecretsRef.Name+" is complete")
 }
 
 // readyCondition derives the condition Ready from the cluster's other conditions.

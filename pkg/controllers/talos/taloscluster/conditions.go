@@ -46,21 +46,18 @@ func eventTypeOf(m *member, kind, reason string, previous *metav1.Condition) str
 			return "" // Nothing was changed.
 		}
 		return corev1.EventTypeNormal
-	case v1alpha1.ReasonUnreachable, v1alpha1.ReasonNotTalos, v1alpha1.ReasonNotReady:
-		if m.stored.Status.Phase != v1alpha1.MachineRunning {
-			return "" // That is expected during an installation.
+	case v1alpha1.ReasonUnreachable, v1alpha1.ReasonNodeError, v1alpha1.ReasonNotReady:
+		if kind != v1alpha1.ConditionReady || m.stored.Status.Phase != v1alpha1.MachineRunning {
+			return "" // Ready has the Event. During an installation, the problem is expected.
 		}
 		return corev1.EventTypeWarning
-	case v1alpha1.ReasonReady, v1alpha1.ReasonUpdating, v1alpha1.ReasonRebooting, v1alpha1.ReasonRebootRequired,
-		v1alpha1.ReasonRenderingChanged:
+	case v1alpha1.ReasonReady, v1alpha1.ReasonUpdating, v1alpha1.ReasonRebootRequired, v1alpha1.ReasonRenderingChanged:
 		return corev1.EventTypeNormal
-	case v1alpha1.ReasonInstallTimedOut, v1alpha1.ReasonInstallationFailed, v1alpha1.ReasonBackInMaintenance,
-		v1alpha1.ReasonAnotherMachine, v1alpha1.ReasonIdentityMismatch, v1alpha1.ReasonUntrusted, v1alpha1.ReasonClockWrong,
-		v1alpha1.ReasonDenied, v1alpha1.ReasonEndpointNotSet, v1alpha1.ReasonClusterNotFound,
+	case v1alpha1.ReasonInstallationFailed, v1alpha1.ReasonBackInMaintenance, v1alpha1.ReasonIdentityMismatch, v1alpha1.ReasonUntrusted,
+		v1alpha1.ReasonClockWrong, v1alpha1.ReasonEndpointInvalid, v1alpha1.ReasonClusterNotFound, v1alpha1.ReasonNoControlPlane,
 		v1alpha1.ReasonBundleNotFound, v1alpha1.ReasonBundleInvalid, v1alpha1.ReasonBundleNotForThisCluster, v1alpha1.ReasonBundleRotated,
-		v1alpha1.ReasonRenderFailed, v1alpha1.ReasonAnswersElsewhere, v1alpha1.ReasonNoControlPlane, v1alpha1.ReasonNetworkChanged,
-		v1alpha1.ReasonRefused, v1alpha1.ReasonChangeRefused, v1alpha1.ReasonImagePullFailed, v1alpha1.ReasonTalosDiffers,
-		v1alpha1.ReasonManifestsNotApplied, v1alpha1.ReasonChangedOnTheMachine:
+		v1alpha1.ReasonRenderFailed, v1alpha1.ReasonRefused, v1alpha1.ReasonChangeRefused, v1alpha1.ReasonImagePullFailed,
+		v1alpha1.ReasonTalosDiffers, v1alpha1.ReasonManifestsNotApplied, v1alpha1.ReasonChangedOnTheMachine:
 		return corev1.EventTypeWarning
 	}
 	return ""

@@ -32,13 +32,14 @@ func (d *decision) setDrift(m *member) {
 		d.setDrifted(m, "the machine has another configuration for its next boot", m.running.staged)
 	default:
 		m.Status.Drift = ""
-		d.setCondition(m, v1alpha1.ConditionDrifted, no, v1alpha1.ReasonAsSent, "the machine runs the configuration that the server sent")
+		d.setCondition(m, v1alpha1.ConditionDrifted, no, v1alpha1.ReasonAsExpected,
+			"the machine runs the configuration that the server sent")
 	}
 }
 
 func (d *decision) setUnknownDrift(m *member, message string) {
 	m.Status.Drift = ""
-	d.setCondition(m, v1alpha1.ConditionDrifted, unknown, v1alpha1.ReasonUnreadable, message)
+	d.setCondition(m, v1alpha1.ConditionDrifted, unknown, v1alpha1.ReasonNotObserved, message)
 }
 
 // setDrifted sets the condition and status.drift. That hash includes the time at which the drift began. Otherwise an old acceptance would

@@ -43,7 +43,7 @@ func TestPatchFromSecretEndsDrift(t *testing.T) {
 		_, err = secrets.Update(t.Context(), secret, metav1.UpdateOptions{})
 		require.NoError(t, err)
 		s.pass(time.Minute)
-		assert.Contains(t, s.condition(1, v1alpha1.ConditionDrifted), "False AsSent")
+		assert.Contains(t, s.condition(1, v1alpha1.ConditionDrifted), "False AsExpected")
 		assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "True UpToDate")
 		assert.Empty(t, s.changes())
 
@@ -65,7 +65,7 @@ func TestAcceptedDriftCannotMoveTheNetwork(t *testing.T) {
 		drift := s.machine(1).Status.Drift
 		s.editSpec(1, func(spec *v1alpha1.TalosMachineSpec) { spec.AcceptedDrift = drift })
 		s.pass(2 * time.Minute)
-		assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "False NetworkChanged")
+		assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "False ChangeRefused")
 		assert.Equal(t, []string{"10.200.0.0/16"}, s.machine(1).Status.ClusterNetwork.ServiceSubnets)
 		assert.Empty(t, s.changes())
 	})

@@ -90,7 +90,7 @@ func (s *observedState) mayReuse(m *member, age time.Duration) bool {
 
 // observeMachine tries the addresses of a machine until it answers.
 func (o Options) observeMachine(ctx context.Context, s *observedState, m *member, previous observation) observation {
-	best := observation{contactProblem: problem(v1alpha1.ReasonEndpointNotSet,
+	best := observation{contactProblem: problem(v1alpha1.ReasonEndpointInvalid,
 		fmt.Sprintf("spec.endpoint %q is not an IPv4 address. Set it to the machine's address", m.Spec.Endpoint))}
 	for i, address := range addresses.Of(m.TalosMachine) {
 		seen := o.observeAt(ctx, s, m, address, previous)
@@ -219,7 +219,7 @@ func explainContact(address netip.Addr, err error, bundle *secrets.Bundle) *v1al
 	case nodeerror.Unreachable, nodeerror.OutcomeUnknown:
 		return problem(v1alpha1.ReasonUnreachable, fmt.Sprintf("no machine answers at %s", address))
 	case nodeerror.NotTalos:
-		return problem(v1alpha1.ReasonNotTalos, fmt.Sprintf("the response from %s is not from a Talos machine", address))
+		return problem(v1alpha1.ReasonNodeError, fmt.Sprintf("the response from %s is not from a Talos machine", address))
 	case nodeerror.InMaintenance:
 		return problem(v1alpha1.ReasonBackInMaintenance, fmt.Sprintf(
 			"%s is in maintenance mode again: the machine was wiped or reinstalled. Approve it again to configure it", address))
@@ -228,12 +228,12 @@ func explainContact(address netip.Addr, err error, bundle *secrets.Bundle) *v1al
 			"the machine at %s has no certificate of the cluster's bundle. It belongs to another cluster, or the bundle was replaced",
 			address))
 	case nodeerror.IdentityAbsent:
-		return problem(v1alpha1.ReasonIdentityAbsent, fmt.Sprintf("the machine at %s does not report its UUID yet", address))
+		return problem(v1alpha1.ReasonNodeError, fmt.Sprintf("the machine at %s does not report its UUID yet", address))
 	case nodeerror.ClockWrong:
 		failure, _ := errors.AsType[*nodeerror.Error](err)
 		return problem(v1alpha1.ReasonClockWrong, notice.Redacted(fmt.Sprintf("the machine at %s: %s", address, failure.Detail), bundle))
 	case nodeerror.Denied:
-		return problem(v1alpha1.ReasonDenied, machines.Explain(err, bundle))
+		return problem(v1alpha1.ReasonUntrusted, machines.Explain(err, bundle))
 	case nodeerror.InvalidAccess:
 		return problem(v1alpha1.ReasonBundleInvalid, machines.Explain(err, bundle))
 	default:

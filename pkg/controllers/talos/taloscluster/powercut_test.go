@@ -72,7 +72,7 @@ func TestOperationsEndAfterAPowerCut(t *testing.T) {
 				for n := 1; n <= s.machines; n++ {
 					s.expectInService(n)
 					assert.Contains(t, s.condition(n, v1alpha1.ConditionReady), "True Ready")
-					assert.Contains(t, s.condition(n, v1alpha1.ConditionDrifted), "False AsSent")
+					assert.Contains(t, s.condition(n, v1alpha1.ConditionDrifted), "False AsExpected")
 				}
 				assert.Nil(t, s.cluster().Status.Lock)
 				assert.LessOrEqual(t, len(s.reboots()), 1)

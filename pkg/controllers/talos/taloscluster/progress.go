@@ -192,14 +192,14 @@ func (d *decision) upgradeKubernetes() {
 	d.cluster.Status.Upgrade = kubernetesupgrade.Next(in)
 	switch after := d.cluster.Status.Upgrade.Kubernetes; {
 	case isNew:
-		d.events = append(d.events, newEvent(corev1.EventTypeNormal, v1alpha1.ReasonKubernetesUpgradeStarted,
+		d.events = append(d.events, newEvent(corev1.EventTypeNormal, v1alpha1.ReasonOperationStep,
 			"the upgrade to Kubernetes "+after.Version+" has started"))
 	case after.Phase == before.Phase:
 	case after.Phase == v1alpha1.UpgradeFailed:
-		d.events = append(d.events, newEvent(corev1.EventTypeWarning, v1alpha1.ReasonKubernetesUpgradeFailed,
-			fmt.Sprintf("step %s has failed: %s", after.Step, after.Message)))
+		d.events = append(d.events, newEvent(corev1.EventTypeWarning, v1alpha1.ReasonUpgradeFailed,
+			fmt.Sprintf("the upgrade to Kubernetes %s has failed in step %s: %s", after.Version, after.Step, after.Message)))
 	case after.Phase == v1alpha1.UpgradeComplete:
-		d.events = append(d.events, newEvent(corev1.EventTypeNormal, v1alpha1.ReasonKubernetesUpgradeComplete, after.Message))
+		d.events = append(d.events, newEvent(corev1.EventTypeNormal, v1alpha1.ReasonOperationCompleted, after.Message))
 	}
 }
 

@@ -95,7 +95,7 @@ func (d *decision) setNotRunning(m *member, ready metav1.ConditionStatus, cause 
 	default:
 		m.Status.Phase = v1alpha1.MachineFailed
 		ready = no
-		cause = problem(v1alpha1.ReasonInstallTimedOut,
+		cause = problem(v1alpha1.ReasonInstallationFailed,
 			fmt.Sprintf("the machine did not start within %s after its configuration: %s. Read its console", installTime, cause.Message))
 	}
 	d.setCondition(m, v1alpha1.ConditionReady, ready, cause.Reason, cause.Message)
@@ -136,7 +136,7 @@ func (d *decision) setInMaintenance(m *member) {
 	d.setCondition(m, v1alpha1.ConditionReady, no, cause.Reason, cause.Message)
 	// Discovery sets this condition too. Keep its message.
 	if !isBackInMaintenance(m.TalosMachine) {
-		d.setCondition(m, v1alpha1.ConditionBackInMaintenance, yes, v1alpha1.ReasonAnswersInMaintenance, cause.Message)
+		d.setCondition(m, v1alpha1.ConditionBackInMaintenance, yes, v1alpha1.ReasonBackInMaintenance, cause.Message)
 	}
 }
 
@@ -154,10 +154,10 @@ func (d *decision) doubtAboutMaintenance(m *member) *v1alpha1.Blocker {
 	case since <= maintenanceGrace, since <= installTime && sameStart:
 		return leaving
 	case newcomer != "" && !identified:
-		return problem(v1alpha1.ReasonAnotherMachine,
+		return problem(v1alpha1.ReasonIdentityMismatch,
 			fmt.Sprintf("TalosMachine %s answers at %s, in maintenance mode", newcomer, m.address))
 	case !m.atEndpoint:
-		return problem(v1alpha1.ReasonAnotherMachine,
+		return problem(v1alpha1.ReasonIdentityMismatch,
 			fmt.Sprintf("another machine answers at %s, in maintenance mode. Set spec.endpoint to the machine's address", m.address))
 	case since <= installTime && neverLeft:
 		return leaving

@@ -268,7 +268,7 @@ func TestForeignStagedConfigurationNeverStarts(t *testing.T) {
 			s.editSpec(2, func(spec *v1alpha1.TalosMachineSpec) { spec.AcceptedDrift = drift })
 			s.pass(2 * time.Minute)
 			assert.Equal(t, c.reboots, s.reboots())
-			assert.Contains(t, s.condition(2, v1alpha1.ConditionDrifted), "False AsSent")
+			assert.Contains(t, s.condition(2, v1alpha1.ConditionDrifted), "False AsExpected")
 			s.expectInService(2)
 		})
 	}

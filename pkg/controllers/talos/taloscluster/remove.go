@@ -90,7 +90,7 @@ func (d *decision) leaveEtcd(m *member) {
 		// Nothing is removed yet, and the repair of etcd may need the lock.
 		d.step(m, v1alpha1.StepWaiting, refusal)
 	case refusal != "":
-		d.waitToErase(m, newBlocker(v1alpha1.ReasonEtcdNeedsMachine, m.BlockerObject(), refusal))
+		d.waitToErase(m, newBlocker(v1alpha1.ReasonOperationUnsafe, m.BlockerObject(), refusal))
 	default:
 		planned := disturbing(callRemoveMember, m)
 		planned.peer = d.etcdPeer(m)

@@ -66,9 +66,9 @@ func TestRotatedBundleIsAcceptedWithoutAChange(t *testing.T) {
 		assert.Contains(t, s.condition(1, v1alpha1.ConditionUpToDate), "False BundleRotated")
 
 		s.storeBundle(rotated)
-		assert.Contains(t, s.clusterCondition(v1alpha1.ConditionBundleReady), "True BundleFound")
+		assert.Contains(t, s.clusterCondition(v1alpha1.ConditionBundleReady), "True AsExpected")
 		for n := 1; n <= 2; n++ {
-			assert.Contains(t, s.condition(n, v1alpha1.ConditionDrifted), "False AsSent")
+			assert.Contains(t, s.condition(n, v1alpha1.ConditionDrifted), "False AsExpected")
 			assert.Contains(t, s.condition(n, v1alpha1.ConditionUpToDate), "True UpToDate")
 			assert.Equal(t, s.cluster().Status.BundleHash, s.machine(n).Status.Configuration.BundleHash)
 			assert.Empty(t, s.node(n).Calls(machine.OpTry, machine.OpApply))
@@ -85,7 +85,7 @@ func TestRotationHidesNoOtherDrift(t *testing.T) {
 	scenario(t, 1, 0, func(t *testing.T, s *site) {
 		s.changeByHand(1, "wipe: false", "wipe: true")
 		s.storeBundle(s.rotateCAs())
-		assert.Contains(t, s.clusterCondition(v1alpha1.ConditionBundleReady), "True BundleFound")
+		assert.Contains(t, s.clusterCondition(v1alpha1.ConditionBundleReady), "True AsExpected")
 		assert.Contains(t, s.condition(1, v1alpha1.ConditionDrifted), "machine.install.wipe")
 		assert.Equal(t, []string{v1alpha1.ReasonDriftNotAccepted}, reasonsOf(s.machine(1).Status.Blockers))
 		assert.Empty(t, s.changes())

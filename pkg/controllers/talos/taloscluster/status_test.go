@@ -76,7 +76,7 @@ func TestPhaseAndReadinessFollowTheMachine(t *testing.T) {
 		"waits for etcd":    {true, []step{stage("booting")}, running, "False AwaitingBootstrap"},
 		"no first time":     {true, []step{noTime}, running, "False WaitingForTime"},
 		"first etcd fails":  {true, []step{stage("booting"), etcdCrashes}, running, "False NotReady"},
-		"never starts":      {true, []step{fails(nodeerror.Unreachable), pass(installTime)}, failed, "False InstallTimedOut"},
+		"never starts":      {true, []step{fails(nodeerror.Unreachable), pass(installTime)}, failed, "False InstallationFailed"},
 		"pulls":             {true, []step{certificate(second), pass(10 * time.Minute)}, installing, "Unknown LeavingMaintenance"},
 		"loses its network": {true, []step{fails(nodeerror.Unreachable), certificate(first)}, installing, "Unknown LeavingMaintenance"},
 		"installer fails":   {true, []step{fails(nodeerror.Unreachable), certificate(second)}, failed, "False InstallationFailed"},
@@ -127,7 +127,7 @@ func TestWorkerReportsTheMissingControlPlane(t *testing.T) {
 			s.pass(installTime - time.Minute)
 			assert.Equal(t, v1alpha1.MachineInstalling, s.machine(2).Status.Phase, "its time begins with the bootstrap")
 			s.pass(5 * time.Minute)
-			assert.Contains(t, s.condition(2, v1alpha1.ConditionReady), "False InstallTimedOut")
+			assert.Contains(t, s.condition(2, v1alpha1.ConditionReady), "False InstallationFailed")
 		})
 	}
 }
@@ -200,7 +200,7 @@ func TestBundleReadyFollowsTheSecret(t *testing.T) {
 			s.pass(restInterval + time.Second)
 			assert.Contains(t, s.clusterCondition(v1alpha1.ConditionBundleReady), want)
 		}
-		expect("True BundleFound")
+		expect("True AsExpected")
 		hash := s.cluster().Status.BundleHash
 
 		failures := 1
@@ -215,7 +215,7 @@ func TestBundleReadyFollowsTheSecret(t *testing.T) {
 			return fails, nil, errors.New("down")
 		})
 		s.kube.Unlock()
-		expect("True BundleFound")
+		expect("True AsExpected")
 		s.locked(func() { failures = 1000 })
 		expect("Unknown BundleUnreadable")
 		s.locked(func() { failures = 0 })
@@ -396,12 +396,12 @@ func TestEveryMachineErrorHasAReason(t *testing.T) {
 		refusal bool
 	}{
 		{nodeerror.Unreachable, v1alpha1.ReasonUnreachable, false},
-		{nodeerror.NotTalos, v1alpha1.ReasonNotTalos, false},
+		{nodeerror.NotTalos, v1alpha1.ReasonNodeError, false},
 		{nodeerror.InMaintenance, v1alpha1.ReasonBackInMaintenance, false},
 		{nodeerror.Untrusted, v1alpha1.ReasonUntrusted, false},
 		{nodeerror.ClockWrong, v1alpha1.ReasonClockWrong, false},
-		{nodeerror.Denied, v1alpha1.ReasonDenied, true},
-		{nodeerror.IdentityAbsent, v1alpha1.ReasonIdentityAbsent, false},
+		{nodeerror.Denied, v1alpha1.ReasonUntrusted, true},
+		{nodeerror.IdentityAbsent, v1alpha1.ReasonNodeError, false},
 		{nodeerror.NotBootstrapped, v1alpha1.ReasonNodeError, false},
 		{nodeerror.AlreadyBootstrapped, v1alpha1.ReasonNodeError, false},
 		{nodeerror.Busy, v1alpha1.ReasonNodeError, false},

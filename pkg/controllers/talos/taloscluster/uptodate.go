@@ -14,7 +14,7 @@ func (d *decision) setUpToDate(m *member) {
 	if reboot := v1alpha1.FindBlocker(m.Status.Blockers, v1alpha1.ReasonRebootRequired); reboot != nil {
 		d.setCondition(m, v1alpha1.ConditionRebootRequired, yes, reboot.Reason, reboot.Message)
 	} else {
-		d.setCondition(m, v1alpha1.ConditionRebootRequired, no, v1alpha1.ReasonNotRequired, "no change needs a reboot")
+		d.setCondition(m, v1alpha1.ConditionRebootRequired, no, v1alpha1.ReasonAsExpected, "no change needs a reboot")
 	}
 
 	set := func(reason, message string) { d.setCondition(m, v1alpha1.ConditionUpToDate, no, reason, message) }
@@ -24,7 +24,7 @@ func (d *decision) setUpToDate(m *member) {
 	case changes && op.Step == v1alpha1.StepFailed && !m.runsOtherConfig():
 		set(v1alpha1.ReasonOperationFailed, op.Message)
 	case changes && op.Step == v1alpha1.StepRebooting:
-		set(v1alpha1.ReasonRebooting, op.Message)
+		set(v1alpha1.ReasonUpdating, op.Message)
 	case len(m.Status.Blockers) > 0 && !op.In(v1alpha1.StepApplying):
 		set(m.Status.Blockers[0].Reason, m.Status.Blockers[0].Message)
 	case op.Is(v1alpha1.OperationConfigure):

@@ -73,7 +73,7 @@ func TestHostileBrokerOnlyFailsItsConnection(t *testing.T) {
 	in5["CONNACK of 3.1.1"] = hostility{connack311, refused}
 	in5["SUBACK without reason"] = hostility{connack5 + "\x90\x03\x00\x01\x00", refused}
 	in5["no subscription"] = hostility{connack5 + "\x90\x04\x00\x01\x00\x87", v1alpha1.ReasonBrokerNotAuthorized}
-	in5["tiny packets"] = hostility{"\x20\x08\x00\x00\x05\x27\x00\x00\x00\x01", v1alpha1.ReasonPacketTooLarge}
+	in5["tiny packets"] = hostility{"\x20\x08\x00\x00\x05\x27\x00\x00\x00\x01", v1alpha1.ReasonBrokerRefused}
 	in5["text in a refusal"] = hostility{"\x20\x0c\x00\x88\x09\x1f\x00\x06secret", refused}
 	in311 := common(connack311, suback311)
 	in311["CONNACK of 5"] = hostility{connack5, refused}
@@ -180,12 +180,13 @@ func TestSlowLinkIsNotMistakenForDead(t *testing.T) {
 func TestCredentialsReachOnlyBoundBrokers(t *testing.T) {
 	const login = "username: u\npassword: 0123\n"
 	for name, c := range map[string]struct{ entry, reason string }{
-		"bound":              {login + "brokers: [mqtt://127.0.0.1]\nallowInsecureAuth: true", v1alpha1.ReasonBrokerConnected},
-		"no TLS":             {login + "brokers: [mqtt://127.0.0.1]", v1alpha1.ReasonBrokerNotBound},
-		"bound with TLS":     {login + "brokers: [mqtts://127.0.0.1:1883]\nallowInsecureAuth: true", v1alpha1.ReasonBrokerNotBound},
-		"other port":         {login + "brokers: [mqtt://127.0.0.1:1884]\nallowInsecureAuth: true", v1alpha1.ReasonBrokerNotBound},
-		"other host":         {login + "brokers: [mqtt://127.0.0.2]\nallowInsecureAuth: true", v1alpha1.ReasonBrokerNotBound},
-		"no brokers":         {login + "allowInsecureAuth: true", v1alpha1.ReasonBrokerNotBound},
+		"bound":  {login + "brokers: [mqtt://127.0.0.1]\nallowInsecureAuth: true", v1alpha1.ReasonBrokerConnected},
+		"no TLS": {login + "brokers: [mqtt://127.0.0.1]", v1alpha1.ReasonBrokerCredentialsInvalid},
+		"bound with TLS": {login + "brokers: [mqtts://127.0.0.1:1883]\nallowInsecureAuth: true",
+			v1alpha1.ReasonBrokerCredentialsInvalid},
+		"other port":         {login + "brokers: [mqtt://127.0.0.1:1884]\nallowInsecureAuth: true", v1alpha1.ReasonBrokerCredentialsInvalid},
+		"other host":         {login + "brokers: [mqtt://127.0.0.2]\nallowInsecureAuth: true", v1alpha1.ReasonBrokerCredentialsInvalid},
+		"no brokers":         {login + "allowInsecureAuth: true", v1alpha1.ReasonBrokerCredentialsInvalid},
 		"password of OPC UA": {"0123", v1alpha1.ReasonBrokerCredentialsInvalid},
 		"unknown field":      {"x0123: 0123", v1alpha1.ReasonBrokerCredentialsInvalid},
 		"invalid key":        {"brokers: [mqtt://127.0.0.1]\nkey: 0123", v1alpha1.ReasonBrokerCredentialsInvalid},

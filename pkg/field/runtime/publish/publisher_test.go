@@ -328,7 +328,7 @@ func TestMessagesFitTheLimitsOfTheBroker(t *testing.T) {
 		if s.settings.Format == v1alpha1.PublishJSON {
 			assert.Equal(t, "0 Good", s.history.Current("module-0/tag-999"))
 		} else {
-			assert.Equal(t, v1alpha1.ReasonPacketTooLarge, s.reason(), "a birth cannot be split")
+			assert.Equal(t, v1alpha1.ReasonBrokerRefused, s.reason(), "a birth cannot be split")
 		}
 	})
 }

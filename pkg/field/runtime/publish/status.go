@@ -23,7 +23,7 @@ func statusOf(s *Selection, state *mqtt.Error, dropping bool) runtimeapi.Publish
 	switch {
 	case s.err != nil:
 		return runtimeapi.Publishing{
-			Reason: v1alpha1.ReasonPublishNotUnderstood, Message: fmt.Sprintf("the runtime cannot use spec.publish: %v", s.err),
+			Reason: v1alpha1.ReasonRuntimeConfigRefused, Message: fmt.Sprintf("the runtime cannot use spec.publish: %v", s.err),
 		}
 	case s.target == target{}:
 		return runtimeapi.Publishing{}

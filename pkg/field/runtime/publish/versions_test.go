@@ -164,7 +164,7 @@ func TestUnannouncedLimitIsKeptOrNamed(t *testing.T) {
 		if s.settings.Format == v1alpha1.PublishJSON {
 			assert.Equal(t, "0 Good", s.history.Current("module-0/tag-499"))
 		} else {
-			assert.Equal(t, v1alpha1.ReasonPacketTooLarge, s.reason())
+			assert.Equal(t, v1alpha1.ReasonBrokerRefused, s.reason())
 			assert.Contains(t, s.Status().Message, "DBIRTH/mixing/module-0")
 		}
 	})

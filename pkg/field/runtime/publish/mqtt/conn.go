@@ -227,7 +227,7 @@ func (c *Conn) accept(ack *packets.Connack) error {
 		c.ping = min(pingPeriod, time.Duration(seconds)*time.Second/2)
 	}
 	if c.maxPacket < MinPacket {
-		return Errorf(v1alpha1.ReasonPacketTooLarge, "the broker limits packets to %d bytes. Allow at least %d", c.maxPacket, MinPacket)
+		return Errorf(v1alpha1.ReasonBrokerRefused, "the broker limits packets to %d bytes. Allow at least %d", c.maxPacket, MinPacket)
 	}
 	return nil
 }
@@ -260,7 +260,7 @@ func (c *Conn) MayExceedLimit() bool { return c.largeTopic != "" }
 func (c *Conn) Publish(m Message) error {
 	size := len(m.Topic) + len(m.Payload) + publishOverhead
 	if size > c.maxPacket {
-		return Errorf(v1alpha1.ReasonPacketTooLarge, "%s exceeds the broker's limit of %d bytes. Raise it, or select fewer tags",
+		return Errorf(v1alpha1.ReasonBrokerRefused, "%s exceeds the broker's limit of %d bytes. Raise it, or select fewer tags",
 			m.Topic, c.maxPacket)
 	}
 	if c.largeTopic == "" && c.hidesLimit && size > MinPacket {
@@ -388,7 +388,7 @@ func (c *Conn) explain(err error) error {
 	case !errors.Is(err, errClosed) || !c.accepted:
 		return err
 	case c.smallPackets && c.MayExceedLimit():
-		return Errorf(v1alpha1.ReasonPacketTooLarge,
+		return Errorf(v1alpha1.ReasonBrokerRefused,
 			"the connection was closed after %s, which may exceed the broker's limit. Raise it, or select fewer tags", c.largeTopic)
 	case c.version == v1alpha1.MQTTVersion311:
 		return errClosed311

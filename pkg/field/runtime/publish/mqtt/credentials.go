@@ -41,37 +41,37 @@ func readCredentials(read func(key string) ([]byte, error), key string, broker p
 	if key == "" {
 		return c, nil
 	}
-	fail := func(reason, problem string) (credentials, error) {
-		return credentials{}, Errorf(reason, "key %q of Secret fieldplane-device-credentials %s", key, problem)
+	fail := func(problem string) (credentials, error) {
+		return credentials{}, Errorf(v1alpha1.ReasonBrokerCredentialsInvalid,
+			"key %q of Secret fieldplane-device-credentials %s", key, problem)
 	}
 	data, err := read(key)
 	if err != nil {
-		return fail(v1alpha1.ReasonBrokerCredentialsInvalid, "is missing. A new key reaches the pod within about a minute")
+		return fail("is missing. A new key reaches the pod within about a minute")
 	}
 	var e entry
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	decoder.KnownFields(true)
 	// The errors of the decoder quote the text.
 	if panics.Catch(func() error { return decoder.Decode(&e) }) != nil {
-		return fail(v1alpha1.ReasonBrokerCredentialsInvalid,
-			"must be YAML with the fields brokers, username, password, ca, certificate, key and allowInsecureAuth")
+		return fail("must be YAML with the fields brokers, username, password, ca, certificate, key and allowInsecureAuth")
 	}
 	if !e.names(broker) {
-		return fail(v1alpha1.ReasonBrokerNotBound, "is not for this broker. If you trust it, add its URL to brokers")
+		return fail("is not for this broker. If you trust it, add its URL to brokers")
 	}
 	if !broker.TLS && e.Username+e.Password != "" && !e.AllowInsecureAuth {
-		return fail(v1alpha1.ReasonBrokerNotBound, "is not sent without TLS. Use mqtts://, or set allowInsecureAuth in it")
+		return fail("is not sent without TLS. Use mqtts://, or set allowInsecureAuth in it")
 	}
 	if e.CA != "" {
 		c.tls.RootCAs = x509.NewCertPool()
 		if !c.tls.RootCAs.AppendCertsFromPEM([]byte(e.CA)) {
-			return fail(v1alpha1.ReasonBrokerCredentialsInvalid, "must have PEM certificates in ca")
+			return fail("must have PEM certificates in ca")
 		}
 	}
 	if e.Certificate+e.Key != "" {
 		pair, err := tls.X509KeyPair([]byte(e.Certificate), []byte(e.Key))
 		if err != nil {
-			return fail(v1alpha1.ReasonBrokerCredentialsInvalid, "must have a PEM certificate in certificate, and its PEM key in key")
+			return fail("must have a PEM certificate in certificate, and its PEM key in key")
 		}
 		c.tls.Certificates = []tls.Certificate{pair}
 	}

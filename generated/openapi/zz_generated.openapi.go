@@ -631,7 +631,6 @@ func schema_fieldplane_apis_physical_v1alpha1_AlarmShelveRequest(ref common.Refe
 						},
 					},
 				},
-				Required: []string{"spec"},
 			},
 		},
 		Dependencies: []string{
@@ -6416,7 +6415,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitParameter(ref common.Reference
 					},
 					"default": {
 						SchemaProps: spec.SchemaProps{
-							Description: "Value of a run whose START sets none. Required.",
+							Description: "Value of a run whose START sets none.",
 							Type:        []string{"number"},
 							Format:      "double",
 						},
@@ -6442,7 +6441,7 @@ func schema_fieldplane_apis_physical_v1alpha1_UnitParameter(ref common.Reference
 						},
 					},
 				},
-				Required: []string{"name"},
+				Required: []string{"name", "default", "range"},
 			},
 		},
 		Dependencies: []string{
@@ -7260,12 +7259,12 @@ func schema_fieldplane_apis_physical_v1alpha1_UntilStep(ref common.ReferenceCall
 					},
 					"timeout": {
 						SchemaProps: spec.SchemaProps{
-							Description: "How long the step may wait before the sequence fails, at most 1h. Required.",
+							Description: "How long the step may wait before the sequence fails, at most 1h.",
 							Ref:         ref(v1.Duration{}.OpenAPIModelName()),
 						},
 					},
 				},
-				Required: []string{"tag"},
+				Required: []string{"tag", "timeout"},
 			},
 		},
 		Dependencies: []string{
@@ -8165,6 +8164,7 @@ func schema_fieldplane_apis_talos_v1alpha1_ConsentRequest(ref common.ReferenceCa
 						},
 					},
 				},
+				Required: []string{"spec"},
 			},
 		},
 		Dependencies: []string{

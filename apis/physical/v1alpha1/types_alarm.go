@@ -15,11 +15,14 @@ import (
 type Alarm struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata. One source always has the same name.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// Source of the alarm.
+	// +required
 	Spec AlarmSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 	// State of the alarm.
+	// +optional
 	Status AlarmStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 
@@ -39,12 +42,15 @@ type AlarmList struct {
 type AlarmSpec struct {
 	// Kind of the object that has the problem: Unit, IOModule, Controller, TalosMachine or TalosCluster. Namespace for a full budget,
 	// and Server for fieldplane itself.
+	// +required
 	// +k8s:required
 	Kind string `json:"kind" protobuf:"bytes,1,opt,name=kind"`
 	// Name of that object.
+	// +required
 	// +k8s:required
 	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
 	// The problem in one word, for example OutsideLimits or Held. docs/reference/alarms.md lists them.
+	// +required
 	// +k8s:required
 	Reason string `json:"reason" protobuf:"bytes,3,opt,name=reason"`
 	// Tag of the Unit that has the problem, as CONTROLMODULE/TAG.
@@ -137,8 +143,10 @@ type AlarmStatus struct {
 // AlarmConsequence is an alarm that its cause suppresses.
 type AlarmConsequence struct {
 	// Source of the suppressed alarm.
+	// +required
 	Source AlarmSpec `json:"source" protobuf:"bytes,1,opt,name=source"`
 	// What is wrong, in at most 60 characters.
+	// +required
 	Summary string `json:"summary" protobuf:"bytes,2,opt,name=summary"`
 	// High, Medium or Low.
 	// +optional
@@ -149,8 +157,10 @@ type AlarmConsequence struct {
 // AlarmAcknowledgement shows who has seen an alarm.
 type AlarmAcknowledgement struct {
 	// Authenticated user.
+	// +required
 	Actor string `json:"actor" protobuf:"bytes,1,opt,name=actor"`
 	// When the user acknowledged the alarm.
+	// +required
 	AcknowledgedAt metav1.Time `json:"acknowledgedAt" protobuf:"bytes,2,opt,name=acknowledgedAt"`
 	// Note of the user.
 	// +optional
@@ -161,10 +171,13 @@ type AlarmAcknowledgement struct {
 // AlarmShelf shows who has put an alarm aside, why, and for how long.
 type AlarmShelf struct {
 	// Authenticated user.
+	// +required
 	Actor string `json:"actor" protobuf:"bytes,1,opt,name=actor"`
 	// Reason that the user gave.
+	// +required
 	Reason string `json:"reason" protobuf:"bytes,2,opt,name=reason"`
 	// When the shelf ends. An active alarm is then Unacknowledged.
+	// +required
 	Until metav1.Time `json:"until" protobuf:"bytes,3,opt,name=until"`
 }
 
@@ -174,15 +187,18 @@ type AlarmShelf struct {
 type AlarmAcknowledgeRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the Alarm.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// The acknowledgement.
+	// +required
 	Spec AlarmAcknowledgeRequestSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 }
 
 // AlarmAcknowledgeRequestSpec names the occurrence that a user has seen.
 type AlarmAcknowledgeRequestSpec struct {
 	// The status.occurrenceID that you have seen. If the alarm has begun again since then, the server refuses the request.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=128
 	OccurrenceID string `json:"occurrenceID" protobuf:"bytes,1,opt,name=occurrenceID"`
@@ -200,10 +216,12 @@ type AlarmAcknowledgeRequestSpec struct {
 type AlarmShelveRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the Alarm.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// The shelf.
-	Spec AlarmShelveRequestSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
+	// +optional
+	Spec AlarmShelveRequestSpec `json:"spec,omitempty" protobuf:"bytes,2,opt,name=spec"`
 }
 
 // AlarmShelveRequestSpec defines a shelf. Set either duration and reason, or unshelve.

@@ -41,6 +41,7 @@ type IOModuleChannels struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard list metadata: continue requests the next page, and
 	// remainingItemCount is the number of channels on the following pages.
+	// +optional
 	metav1.ListMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// When the probe last read the device's channels.
@@ -52,6 +53,7 @@ type IOModuleChannels struct {
 	// +k8s:optional
 	Truncated bool `json:"truncated,omitempty" protobuf:"varint,3,opt,name=truncated"`
 	// The channels of this page.
+	// +required
 	Items []ModuleChannel `json:"items" protobuf:"bytes,4,rep,name=items"`
 	// Quirks of the device. Only in requests for quirks.
 	// +optional
@@ -63,16 +65,20 @@ type IOModuleChannels struct {
 // DeviceQuirk is a deviation of a device from its protocol, or from the settings of its IOModule.
 type DeviceQuirk struct {
 	// What the probe has observed, in a sentence.
+	// +required
 	Evidence string `json:"evidence" protobuf:"bytes,1,opt,name=evidence"`
 	// The setting that helps, in a sentence.
+	// +required
 	Remedy string `json:"remedy" protobuf:"bytes,2,opt,name=remedy"`
 }
 
 // ModuleChannel is one value of a device.
 type ModuleChannel struct {
 	// Name of the channel. For a discovered channel, its path on the device.
+	// +required
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
 	// Address in the protocol's own notation. Tags of a ControlModule use the same notation.
+	// +required
 	Address string `json:"address" protobuf:"bytes,2,opt,name=address"`
 	// Type of one element. Absent if the device's type is none of these.
 	// +optional

@@ -11,11 +11,14 @@ import (
 type UnitCommand struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the Unit.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// The command.
+	// +required
 	Spec UnitCommandSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 	// Result of the command.
+	// +optional
 	Status UnitCommandStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 
@@ -28,6 +31,7 @@ type UnitCommandSpec struct {
 	// +k8s:maxLength=128
 	ID string `json:"id,omitempty" protobuf:"bytes,1,opt,name=id"`
 	// START, HOLD, RESTART, STOP, ABORT, RESET or CLEAR. START, RESTART, RESET and CLEAR also require the verb start on units/command.
+	// +required
 	// +k8s:required
 	Command UnitCommandName `json:"command" protobuf:"bytes,2,opt,name=command,casttype=UnitCommandName"`
 	// Why you send the command, at most 1024 characters. Required with override.

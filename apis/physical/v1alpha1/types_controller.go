@@ -13,11 +13,14 @@ import (
 type Controller struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// Which node this Controller is.
+	// +optional
 	Spec ControllerSpec `json:"spec,omitempty" protobuf:"bytes,2,opt,name=spec"`
 	// State of the node.
+	// +optional
 	Status ControllerStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 
@@ -75,6 +78,7 @@ type ControllerSpec struct {
 // MachineReference names a TalosMachine in the same namespace.
 type MachineReference struct {
 	// Name of the TalosMachine, its UUID.
+	// +required
 	// +k8s:required
 	// +k8s:format=k8s-long-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`

@@ -13,11 +13,14 @@ import (
 type ControlModule struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// Tags and the Unit they belong to.
+	// +required
 	Spec ControlModuleSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 	// Whether the Unit and the IOModules exist and the tags fit them.
+	// +optional
 	Status ControlModuleStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 
@@ -36,6 +39,7 @@ type ControlModuleList struct {
 // ControlModuleSpec lists the tags and names their Unit.
 type ControlModuleSpec struct {
 	// Unit in the same namespace that this ControlModule belongs to.
+	// +required
 	UnitRef UnitReference `json:"unitRef" protobuf:"bytes,1,opt,name=unitRef"`
 	// Tags of the ControlModule, at most 1024.
 	// +optional
@@ -66,8 +70,10 @@ type ControlModuleSpec struct {
 // TagSource makes a read-only tag of each channel that an IOModule or its profile declares and that matches a pattern.
 type TagSource struct {
 	// IOModule that has the channels.
+	// +required
 	IOModuleRef IOModuleReference `json:"ioModuleRef" protobuf:"bytes,1,opt,name=ioModuleRef"`
 	// Names of channels, where * matches any text: "power", "phase-*", or "*" for all. At most 16.
+	// +required
 	// +listType=set
 	// +k8s:required
 	// +k8s:listType=set
@@ -87,6 +93,7 @@ type TagSource struct {
 // UnitReference names a Unit in the same namespace.
 type UnitReference struct {
 	// Name of the Unit.
+	// +required
 	// +k8s:required
 	// +k8s:format=k8s-long-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
@@ -95,6 +102,7 @@ type UnitReference struct {
 // IOModuleReference names an IOModule in the same namespace.
 type IOModuleReference struct {
 	// Name of the IOModule.
+	// +required
 	// +k8s:required
 	// +k8s:format=k8s-long-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
@@ -103,10 +111,12 @@ type IOModuleReference struct {
 // Tag is one process value, read from or written to a channel of an IOModule.
 type Tag struct {
 	// Name of the tag, unique in the ControlModule.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=253
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
 	// IOModule that has the tag's channel.
+	// +required
 	IOModuleRef IOModuleReference `json:"ioModuleRef" protobuf:"bytes,2,opt,name=ioModuleRef"`
 	// Address of the value in the IOModule's protocol, as in the IOModule's channels.
 	// Set either address or channel.
@@ -263,6 +273,7 @@ type TagAlarm struct {
 	// +k8s:optional
 	Priority AlarmPriority `json:"priority,omitempty" protobuf:"bytes,4,opt,name=priority,casttype=AlarmPriority"`
 	// What the operator does. For example: close valve V7, then check the level sensor.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=256
 	Instruction string `json:"instruction" protobuf:"bytes,5,opt,name=instruction"`
@@ -311,6 +322,7 @@ type TagAlarm struct {
 // AlarmLimitSettings are the priority and the texts of one limit.
 type AlarmLimitSettings struct {
 	// LowLow, Low, High or HighHigh. The alarm must set that limit.
+	// +required
 	// +k8s:required
 	Limit AlarmLimit `json:"limit" protobuf:"bytes,1,opt,name=limit,casttype=AlarmLimit"`
 	// How soon the operator must act. Default: the priority of the alarm.

@@ -12,10 +12,12 @@ import (
 type DeviceProfile struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// Channels and protocol settings. Immutable: create a profile with a new name for a
 	// new version, and change spec.profileRef of one IOModule after the other.
+	// +required
 	Spec DeviceProfileSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 }
 
@@ -34,6 +36,7 @@ type DeviceProfileList struct {
 // DeviceProfileSpec describes a device model.
 type DeviceProfileSpec struct {
 	// Protocol of the devices: any except simulation.
+	// +required
 	// +k8s:required
 	Protocol Protocol `json:"protocol" protobuf:"bytes,1,opt,name=protocol,casttype=Protocol"`
 	// Devices that the profile fits, by the identity that they report. In each text, *

@@ -14,11 +14,14 @@ import (
 type DeviceScan struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// Where to look. Immutable: create another DeviceScan to look again.
+	// +required
 	Spec DeviceScanSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 	// Progress and the devices found.
+	// +optional
 	Status DeviceScanStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 
@@ -49,6 +52,7 @@ type DeviceScanSpec struct {
 	// +k8s:maxItems=4
 	Cidrs []string `json:"cidrs,omitempty" protobuf:"bytes,2,rep,name=cidrs"`
 	// Protocols to try, with their ports, at most 8.
+	// +required
 	// +listType=atomic
 	// +k8s:required
 	// +k8s:maxItems=8
@@ -68,6 +72,7 @@ type DeviceScanSpec struct {
 // ScanProtocol is a protocol on a port.
 type ScanProtocol struct {
 	// Protocol to try: any except simulation.
+	// +required
 	// +k8s:required
 	Protocol Protocol `json:"protocol" protobuf:"bytes,1,opt,name=protocol,casttype=Protocol"`
 	// TCP port (1 to 65535). Default: the protocol's own, such as 502 for Modbus.
@@ -142,9 +147,11 @@ type DeviceScanStatus struct {
 // FoundDevice is a device that answered a scan.
 type FoundDevice struct {
 	// Protocol that the device speaks.
+	// +required
 	// +k8s:required
 	Protocol Protocol `json:"protocol" protobuf:"bytes,1,opt,name=protocol,casttype=Protocol"`
 	// Endpoint for an IOModule, for example tcp://10.0.0.7:502.
+	// +required
 	// +k8s:required
 	Endpoint string `json:"endpoint" protobuf:"bytes,2,opt,name=endpoint"`
 	// Modbus unit id.

@@ -15,11 +15,14 @@ import (
 type IOModule struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// How to connect to the device and how to monitor it.
+	// +required
 	Spec IOModuleSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 	// Measured state of the device. Only the server's controllers write it.
+	// +optional
 	Status IOModuleStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 
@@ -55,6 +58,7 @@ const (
 type IOModuleSpec struct {
 	// Protocol of the device: simulation, modbus, ethernetip or opcua. The field of
 	// the same name contains the connection settings.
+	// +required
 	// +k8s:required
 	Protocol Protocol `json:"protocol" protobuf:"bytes,1,opt,name=protocol,casttype=Protocol"`
 	// Controller in the same namespace that the IOModule belongs to. Required for
@@ -153,6 +157,7 @@ type DeviceHeartbeat struct {
 // DeviceProfileReference names a DeviceProfile in the same namespace.
 type DeviceProfileReference struct {
 	// Name of the DeviceProfile.
+	// +required
 	// +k8s:required
 	// +k8s:format=k8s-long-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
@@ -161,16 +166,19 @@ type DeviceProfileReference struct {
 // OutOfService defines why and for how long a device is out of service.
 type OutOfService struct {
 	// Why the device is out of service. All users who can read the IOModule see it.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=1024
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
 	// When the device is back in service at the latest, at most 7 days from now.
+	// +required
 	Until metav1.Time `json:"until" protobuf:"bytes,2,opt,name=until"`
 }
 
 // ControllerReference names a Controller in the same namespace.
 type ControllerReference struct {
 	// Name of the Controller.
+	// +required
 	// +k8s:required
 	// +k8s:format=k8s-long-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
@@ -229,6 +237,7 @@ const (
 // ModbusConnection defines how to connect to a Modbus TCP device.
 type ModbusConnection struct {
 	// Endpoint as tcp://HOST[:PORT]. Default port 502.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=512
 	Endpoint string `json:"endpoint" protobuf:"bytes,1,opt,name=endpoint"`
@@ -351,10 +360,12 @@ const (
 // from constants, or from a read just before. A change by the device after that read is lost.
 type ModbusWriteBlock struct {
 	// First register or coil, such as "holding:100".
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=32
 	Address string `json:"address" protobuf:"bytes,1,opt,name=address"`
 	// Number of registers or coils (1 to 123).
+	// +required
 	// +k8s:required
 	// +k8s:minimum=1
 	// +k8s:maximum=123
@@ -371,10 +382,12 @@ type ModbusWriteBlock struct {
 // ModbusConstant is the fixed value of one register or coil in a block.
 type ModbusConstant struct {
 	// Register or coil, such as "holding:102".
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=32
 	Address string `json:"address" protobuf:"bytes,1,opt,name=address"`
 	// Value: 0 to 65535 for a register, 0 or 1 for a coil. wordOrder does not apply.
+	// +required
 	// +k8s:required
 	// +k8s:minimum=0
 	// +k8s:maximum=65535
@@ -429,6 +442,7 @@ const (
 type OPCUAConnection struct {
 	// Endpoint as opc.tcp://HOST[:PORT][/PATH]. Default port 4840. Clients always use
 	// this address, even if the server advertises another host name.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=512
 	Endpoint string `json:"endpoint" protobuf:"bytes,1,opt,name=endpoint"`
@@ -488,6 +502,7 @@ type OPCUAConnection struct {
 // EtherNetIPConnection defines how to connect to an EtherNet/IP device.
 type EtherNetIPConnection struct {
 	// Endpoint as tcp://HOST[:PORT]. Default port 44818.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=512
 	Endpoint string `json:"endpoint" protobuf:"bytes,1,opt,name=endpoint"`
@@ -560,6 +575,7 @@ const (
 // Channel is one declared value of a device.
 type Channel struct {
 	// Name of the channel, unique in the IOModule.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=253
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
@@ -569,6 +585,7 @@ type Channel struct {
 	// fourth element of an array, ".5" for bit 5 of an integer, or ".low" or
 	// ".high" for one byte of a Modbus register. ".4-6" is a bit field: bits 4 to 6 of
 	// a Modbus register, as an unsigned number.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=1024
 	Address string `json:"address" protobuf:"bytes,2,opt,name=address"`
@@ -789,6 +806,7 @@ type DeviceBaseline struct {
 // ServerCertificate identifies the certificate of an OPC UA server.
 type ServerCertificate struct {
 	// SHA-256 of the certificate in hexadecimal.
+	// +required
 	// +k8s:required
 	Thumbprint string `json:"thumbprint" protobuf:"bytes,1,opt,name=thumbprint"`
 	// Subject of the certificate, for example "CN=PLC-7,O=Example".

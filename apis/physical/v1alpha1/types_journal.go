@@ -14,13 +14,17 @@ import (
 type JournalRecord struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. Name and resourceVersion are the number of the record. A later record has a higher number.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// When it happened. For an event at the equipment, this is the time of the runtime.
+	// +required
 	OccurredAt metav1.MicroTime `json:"occurredAt" protobuf:"bytes,2,opt,name=occurredAt"`
 	// When the journal stored the record.
+	// +required
 	RecordedAt metav1.MicroTime `json:"recordedAt" protobuf:"bytes,3,opt,name=recordedAt"`
 	// What the record is about.
+	// +required
 	// +k8s:required
 	Type RecordType `json:"type" protobuf:"bytes,4,opt,name=type,casttype=RecordType"`
 	// What happened, in one word: the command, the new state, or a verb such as Updated or Acknowledged.
@@ -146,9 +150,11 @@ const (
 // RecordObject names the object of a record. It is in the namespace of the record.
 type RecordObject struct {
 	// Kind of the object, for example Unit or TalosMachine.
+	// +required
 	// +k8s:required
 	Kind string `json:"kind" protobuf:"bytes,1,opt,name=kind"`
 	// Name of the object.
+	// +required
 	// +k8s:required
 	Name string `json:"name" protobuf:"bytes,2,opt,name=name"`
 	// UID of the object. A later object with the same name has another one.
@@ -160,6 +166,7 @@ type RecordObject struct {
 // RecordChange is a value before and after a change.
 type RecordChange struct {
 	// Path of a field, such as spec.tags[level].alarm.high, or a tag as CONTROLMODULE/TAG.
+	// +required
 	// +k8s:required
 	Field string `json:"field" protobuf:"bytes,1,opt,name=field"`
 	// Previous value as text. Absent if there was none, or if it is not known.

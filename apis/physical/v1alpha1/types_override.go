@@ -22,6 +22,7 @@ const (
 // It also ends if the store is restored.
 type TimedOverride struct {
 	// Bypass, Unlock or OutOfService.
+	// +required
 	// +k8s:required
 	Type OverrideType `json:"type" protobuf:"bytes,1,opt,name=type,casttype=OverrideType"`
 	// Interlock that is bypassed, or user who may edit.
@@ -29,14 +30,18 @@ type TimedOverride struct {
 	// +k8s:optional
 	Subject string `json:"subject,omitempty" protobuf:"bytes,2,opt,name=subject"`
 	// Authenticated user who requested it.
+	// +required
 	// +k8s:required
 	Actor string `json:"actor" protobuf:"bytes,3,opt,name=actor"`
 	// Reason that this user gave.
+	// +required
 	// +k8s:required
 	Reason string `json:"reason" protobuf:"bytes,4,opt,name=reason"`
 	// When the server stored it.
+	// +required
 	StartedAt metav1.Time `json:"startedAt" protobuf:"bytes,5,opt,name=startedAt"`
 	// When it ends, unless a user ends it earlier.
+	// +required
 	Until metav1.Time `json:"until" protobuf:"bytes,6,opt,name=until"`
 }
 
@@ -47,9 +52,11 @@ type TimedOverride struct {
 type OverrideRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the Unit or IOModule.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// The override.
+	// +required
 	Spec OverrideRequestSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 	// The result. The server sets it.
 	// +optional
@@ -59,6 +66,7 @@ type OverrideRequest struct {
 // OverrideRequestSpec defines a timed override. Set either duration and reason, or end.
 type OverrideRequestSpec struct {
 	// Bypass or Unlock for a Unit, OutOfService for an IOModule.
+	// +required
 	// +k8s:required
 	Type OverrideType `json:"type" protobuf:"bytes,1,opt,name=type,casttype=OverrideType"`
 	// For Bypass, the interlock. For Unlock, the user who may edit, such as the account of a GitOps tool. That is the caller by default.

@@ -3,6 +3,7 @@ package v1alpha1
 // UnitPublish makes the Unit's runtime publish values and the Unit's state to an MQTT broker.
 type UnitPublish struct {
 	// URL of the broker: mqtts://HOST:8883 with TLS, or mqtt://HOST:1883 without.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=300
 	Broker string `json:"broker" protobuf:"bytes,1,opt,name=broker"`
@@ -79,8 +80,10 @@ const (
 // Deadband suppresses small changes of numbers. A change of the quality is always published.
 type Deadband struct {
 	// Tags as CONTROLMODULE/TAG, where * matches any text.
+	// +required
 	// +k8s:required
 	Tags string `json:"tags" protobuf:"bytes,1,opt,name=tags"`
 	// A value is published if it differs by more than this from the last published one, in engineering units.
+	// +required
 	Absolute float64 `json:"absolute" protobuf:"fixed64,2,opt,name=absolute"`
 }

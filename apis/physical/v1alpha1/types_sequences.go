@@ -5,6 +5,7 @@ import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 // TagCondition compares the value of a tag. Set exactly one of in, above, below, aboveParameter, belowParameter, aboveTag and belowTag.
 type TagCondition struct {
 	// Tag of the Unit as CONTROLMODULE/TAG. It must be readable.
+	// +required
 	// +k8s:required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// The value is one of these, in engineering units as text ("17", "true"). At most 32.
@@ -52,6 +53,7 @@ type TagCondition struct {
 // TagComparison is one comparison of a condition. Set tag and exactly one other field.
 type TagComparison struct {
 	// Tag of the Unit as CONTROLMODULE/TAG. It must be readable.
+	// +required
 	// +k8s:required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// The value is one of these, in engineering units as text ("17", "true"). At most 32.
@@ -100,6 +102,7 @@ type CompleteWhen struct {
 // Interlock holds the Unit while its condition is true, or one of its tags has no good value. It is not a certified safety function.
 type Interlock struct {
 	// Name of the interlock, such as "overfill".
+	// +required
 	// +k8s:required
 	// +k8s:format=k8s-short-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
@@ -155,10 +158,12 @@ const (
 // InterlockBypass takes an interlock out of effect.
 type InterlockBypass struct {
 	// Why the interlock is bypassed. All users who can read the Unit see it.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=1024
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
 	// When the interlock is in effect again, at most 7 days from now.
+	// +required
 	Until metav1.Time `json:"until" protobuf:"bytes,2,opt,name=until"`
 }
 
@@ -229,6 +234,7 @@ type Step struct {
 // WriteStep writes a value to a tag.
 type WriteStep struct {
 	// Tag of the Unit as CONTROLMODULE/TAG. It must be an Output, a Setpoint or a Command.
+	// +required
 	// +k8s:required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Value in engineering units, as text ("25.5", "true").
@@ -245,9 +251,8 @@ type WriteStep struct {
 type UntilStep struct {
 	// What the step waits for.
 	TagCondition `json:",inline" protobuf:"bytes,1,opt,name=tagCondition"`
-	// How long the step may wait before the sequence fails, at most 1h. Required.
-	// +optional
-	// +k8s:optional
+	// How long the step may wait before the sequence fails, at most 1h.
+	// +required
 	Timeout *metav1.Duration `json:"timeout,omitempty" protobuf:"bytes,2,opt,name=timeout"`
 }
 
@@ -284,9 +289,11 @@ const (
 // SequenceStatus is the progress of a sequence.
 type SequenceStatus struct {
 	// Name of the sequence.
+	// +required
 	// +k8s:required
 	Name SequenceName `json:"name" protobuf:"bytes,1,opt,name=name,casttype=SequenceName"`
 	// Running, Done or Failed.
+	// +required
 	// +k8s:required
 	Phase SequencePhase `json:"phase" protobuf:"bytes,2,opt,name=phase,casttype=SequencePhase"`
 	// Number of the current or last step, from 1. It is 0 if no step is known to have begun.
@@ -310,6 +317,7 @@ type SequenceStatus struct {
 // TrippedInterlock is an interlock whose condition is true, or whose tag has no good value.
 type TrippedInterlock struct {
 	// Name of the interlock.
+	// +required
 	// +k8s:required
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
 	// Condition and the value that tripped it, for example "tank/level is 93 %, above 90 for 2s".

@@ -42,6 +42,7 @@ type TagListOptions struct {
 type UnitTags struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata; the name is that of the Unit.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// The values, sorted by ControlModule and name. On a watch, only those that changed.
@@ -97,18 +98,21 @@ const (
 // TagReference names a tag of a Unit.
 type TagReference struct {
 	// The tag, as CONTROLMODULE/TAG.
+	// +required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 }
 
 // TagValue is the value of a tag.
 type TagValue struct {
 	// The tag, as CONTROLMODULE/TAG.
+	// +required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Last value in engineering units, as text ("25.5", "true"). Absent before the first value.
 	// +optional
 	// +k8s:optional
 	Value *string `json:"value,omitempty" protobuf:"bytes,3,opt,name=value"`
 	// Good, Uncertain or Bad.
+	// +required
 	// +k8s:required
 	Quality TagQuality `json:"quality" protobuf:"bytes,4,opt,name=quality,casttype=TagQuality"`
 	// OPC UA name of the status, for example Bad_NoCommunication. If it has no name, the number in hexadecimal.
@@ -116,6 +120,7 @@ type TagValue struct {
 	// +k8s:optional
 	Status string `json:"status,omitempty" protobuf:"bytes,5,opt,name=status"`
 	// OPC UA number of the status.
+	// +required
 	StatusCode int64 `json:"statusCode" protobuf:"varint,6,opt,name=statusCode"`
 	// Engineering unit.
 	// +optional
@@ -160,18 +165,23 @@ type TagValue struct {
 // TagInterval summarizes the values of a tag in 10 seconds.
 type TagInterval struct {
 	// When the interval began.
+	// +required
 	StartedAt metav1.Time `json:"startedAt" protobuf:"bytes,1,opt,name=startedAt"`
 	// Lowest value, in engineering units.
+	// +required
 	Min float64 `json:"min" protobuf:"fixed64,2,opt,name=min"`
 	// Highest value, in engineering units.
+	// +required
 	Max float64 `json:"max" protobuf:"fixed64,3,opt,name=max"`
 	// Last value, in engineering units.
+	// +required
 	Last float64 `json:"last" protobuf:"fixed64,4,opt,name=last"`
 }
 
 // TagWrite is a value to write.
 type TagWrite struct {
 	// The tag, as CONTROLMODULE/TAG.
+	// +required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Value in engineering units, as text ("25.5", "true").
 	// +optional

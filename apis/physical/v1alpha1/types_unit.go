@@ -18,11 +18,14 @@ import (
 type Unit struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// Where the Unit's runtime runs, when to hold the Unit, and what its commands do.
+	// +optional
 	Spec UnitSpec `json:"spec,omitempty" protobuf:"bytes,2,opt,name=spec"`
 	// ISA-88 state. Only the server's controllers write it.
+	// +optional
 	Status UnitStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 
@@ -121,16 +124,16 @@ type UnitSpec struct {
 // UnitParameter declares a number that belongs to a run.
 type UnitParameter struct {
 	// Name of the parameter, such as "size".
+	// +required
 	// +k8s:required
 	// +k8s:format=k8s-short-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
-	// Value of a run whose START sets none. Required.
-	// +optional
-	// +k8s:optional
+	// Value of a run whose START sets none.
+	// +required
 	Default *float64 `json:"default,omitempty" protobuf:"fixed64,2,opt,name=default"`
 	// Values that users may set. Both limits are required.
-	// +optional
-	// +k8s:optional
+	// +required
+	// +k8s:opaqueType
 	Range *ValueRange `json:"range,omitempty" protobuf:"bytes,3,opt,name=range"`
 	// Engineering unit, for example "l".
 	// +optional
@@ -147,16 +150,19 @@ type UnitParameter struct {
 // ParameterValue is the value of a parameter in a run.
 type ParameterValue struct {
 	// Name of the parameter.
+	// +required
 	// +k8s:required
 	// +k8s:format=k8s-short-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
 	// Value in engineering units.
+	// +required
 	Value float64 `json:"value" protobuf:"fixed64,2,opt,name=value"`
 }
 
 // UnitMetrics selects the tags whose values the Unit's runtime publishes. It publishes at most 2000.
 type UnitMetrics struct {
 	// Tags as CONTROLMODULE/TAG, where * matches any text: "pump/speed", "pump/*", or "*" for all. At most 64.
+	// +required
 	// +listType=set
 	// +k8s:required
 	// +k8s:listType=set
@@ -294,9 +300,11 @@ type UnitStatus struct {
 // UnitRun is one run of a Unit, such as a batch. Its records in the journal have its id.
 type UnitRun struct {
 	// Id that the server has created. No other run has it.
+	// +required
 	// +k8s:required
 	ID string `json:"id" protobuf:"bytes,1,opt,name=id"`
 	// When the server executed the START.
+	// +required
 	StartedAt metav1.Time `json:"startedAt" protobuf:"bytes,2,opt,name=startedAt"`
 	// Value of each parameter of the Unit. RESTART can change them.
 	// +optional
@@ -321,9 +329,11 @@ type UnitRun struct {
 // ManualRun is a time in which the operator writes Outputs and Commands, instead of sequences.
 type ManualRun struct {
 	// Id of the command that began it.
+	// +required
 	// +k8s:required
 	CommandID string `json:"commandID" protobuf:"bytes,1,opt,name=commandID"`
 	// When the Unit is held, unless something else holds it first.
+	// +required
 	Until metav1.Time `json:"until" protobuf:"bytes,2,opt,name=until"`
 	// Interlocks with allows, and completeWhen, that were true at the beginning and have not cleared since. They hold nothing.
 	// +optional
@@ -336,9 +346,11 @@ type ManualRun struct {
 // FailedStop is the latch of equipment that did not stop. The watchdogs stay stopped until CLEAR.
 type FailedStop struct {
 	// Id that the runtime gave the latch.
+	// +required
 	// +k8s:required
 	ID string `json:"id" protobuf:"bytes,1,opt,name=id"`
 	// When the server stored it.
+	// +required
 	DetectedAt metav1.Time `json:"detectedAt" protobuf:"bytes,2,opt,name=detectedAt"`
 	// Tag that showed it, as CONTROLMODULE/TAG.
 	// +optional
@@ -357,6 +369,7 @@ type FailedStop struct {
 // UnitBlocker is a problem for which the server refuses START, RESTART or RESET.
 type UnitBlocker struct {
 	// The problem in one word, for example ModuleFault, DeviceExchanged or InterlockTripped.
+	// +required
 	// +k8s:required
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
 	// Name of the IOModule, ControlModule, tag, interlock or pod that has the problem. The reason defines its kind.
@@ -377,6 +390,7 @@ type UnitBlocker struct {
 // OverriddenObject is an IOModule that a command ignored by override.
 type OverriddenObject struct {
 	// Name of the IOModule.
+	// +required
 	// +k8s:required
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
 	// UID of the IOModule. Absent if it did not exist.
@@ -440,15 +454,19 @@ type UnitHold struct {
 // UnitHoldCause is one cause of a hold.
 type UnitHoldCause struct {
 	// Kind of cause.
+	// +required
 	// +k8s:required
 	Cause HoldCause `json:"cause" protobuf:"bytes,1,opt,name=cause,casttype=HoldCause"`
 	// User, interlock, IOModule, tag, sequence or part of the system that caused the hold.
+	// +optional
 	// +k8s:optional
 	Object string `json:"object,omitempty" protobuf:"bytes,2,opt,name=object"`
 	// When the server detected it.
+	// +optional
 	// +k8s:optional
 	DetectedAt *metav1.Time `json:"detectedAt,omitempty" protobuf:"bytes,3,opt,name=detectedAt"`
 	// Cause in a sentence.
+	// +optional
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,5,opt,name=message"`
 	// Whether this cause may have come before the first one. The readings do not show their order.
@@ -560,6 +578,7 @@ type UnitCommandRecord struct {
 // CommandWarning is a risk that does not block a command.
 type CommandWarning struct {
 	// The risk in one word, for example AlarmsActive or Bypassed.
+	// +required
 	// +k8s:required
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
 	// The risk in a sentence, with the first objects that it concerns.
@@ -587,8 +606,10 @@ const (
 // TagWriteRecord is a value that a user or a step wrote to a tag. A user's value is recorded before it is sent.
 type TagWriteRecord struct {
 	// The tag, as CONTROLMODULE/TAG.
+	// +required
 	Tag string `json:"tag" protobuf:"bytes,1,opt,name=tag"`
 	// Value in engineering units, as text.
+	// +required
 	Value string `json:"value" protobuf:"bytes,3,opt,name=value"`
 	// When the write was recorded.
 	// +optional

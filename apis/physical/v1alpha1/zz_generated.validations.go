@@ -13578,63 +13578,8 @@ func Validate_UnitParameter(
 		errs = append(errs, fn(fldPath.Child("name"), &obj.Name, oldVal, oldObj != nil)...)
 	}
 
-	{ // field UnitParameter.Default
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *float64,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitParameter) *float64 {
-				return oldObj.Default
-			})
-		errs = append(errs, fn(fldPath.Child("default"), obj.Default, oldVal, oldObj != nil)...)
-	}
-
-	{ // field UnitParameter.Range
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *ValueRange,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// call the type's validation function
-			errs = append(errs, Validate_ValueRange(ctx, op, fldPath, obj, oldObj)...)
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UnitParameter) *ValueRange {
-				return oldObj.Range
-			})
-		errs = append(errs, fn(fldPath.Child("range"), obj.Range, oldVal, oldObj != nil)...)
-	}
+	// field UnitParameter.Default has no validation
+	// field UnitParameter.Range has no validation
 
 	{ // field UnitParameter.EngineeringUnit
 		fn := func(
@@ -15550,34 +15495,7 @@ func Validate_UntilStep(
 		errs = append(errs, fn(safe.Value(fldPath, func() *field.Path { return fldPath.Child("TagCondition") }), &obj.TagCondition, oldVal, oldObj != nil)...)
 	}
 
-	{ // field UntilStep.Timeout
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *v1.Duration,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *UntilStep) *v1.Duration {
-				return oldObj.Timeout
-			})
-		errs = append(errs, fn(fldPath.Child("timeout"), obj.Timeout, oldVal, oldObj != nil)...)
-	}
-
+	// field UntilStep.Timeout has no validation
 	return errs
 }
 

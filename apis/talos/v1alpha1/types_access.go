@@ -12,17 +12,21 @@ import (
 type AccessRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the cluster.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// The requested certificate.
+	// +required
 	Spec AccessRequestSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 	// The certificate, and how to reach the cluster.
+	// +optional
 	Status AccessRequestStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 
 // AccessRequestSpec defines the requested certificate.
 type AccessRequestSpec struct {
 	// Public key in PEM. The private key stays with the caller.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=4096
 	PublicKey string `json:"publicKey" protobuf:"bytes,1,opt,name=publicKey"`

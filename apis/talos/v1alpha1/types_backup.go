@@ -8,12 +8,15 @@ import (
 type ClusterBackup struct {
 	// Secret with the target and the age recipients. Like the secrets bundle, it is in the
 	// namespace of the fieldplane server and has the label talos.fieldplane.dev/cluster.
+	// +required
 	SecretRef SecretReference `json:"secretRef" protobuf:"bytes,1,opt,name=secretRef"`
 	// Times of backups in cron format, in UTC, for example "17 * * * *".
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=128
 	Schedule string `json:"schedule" protobuf:"bytes,2,opt,name=schedule"`
 	// Number of backups to keep, from 1 to 1000.
+	// +required
 	// +k8s:required
 	// +k8s:minimum=1
 	// +k8s:maximum=1000
@@ -60,9 +63,11 @@ type BackupStatus struct {
 type BackupRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the cluster.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// Result of the request.
+	// +optional
 	Status BackupRequestStatus `json:"status,omitempty" protobuf:"bytes,2,opt,name=status"`
 }
 

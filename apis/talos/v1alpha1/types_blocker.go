@@ -22,6 +22,7 @@ type Assessment struct {
 // Blocker is one reason why a configuration, an operation or an upgrade cannot go on. In a list of warnings, it does not block.
 type Blocker struct {
 	// Cause in one word, for programs. For example UnitNeedsMachine or QuorumLoss.
+	// +required
 	// +k8s:required
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
 	// Object that is the cause. Absent if there is no single one.
@@ -41,6 +42,7 @@ type Blocker struct {
 // BlockerObject names the object that causes a blocker.
 type BlockerObject struct {
 	// Unit, Node, TalosMachine or TalosCluster.
+	// +required
 	// +k8s:required
 	Kind string `json:"kind" protobuf:"bytes,1,opt,name=kind"`
 	// Namespace of the object. A Node has none.
@@ -48,6 +50,7 @@ type BlockerObject struct {
 	// +k8s:optional
 	Namespace string `json:"namespace,omitempty" protobuf:"bytes,2,opt,name=namespace"`
 	// Name of the object.
+	// +required
 	// +k8s:required
 	Name string `json:"name" protobuf:"bytes,3,opt,name=name"`
 }

@@ -51,12 +51,15 @@ const (
 // MachineOperation is work that can disturb a running machine.
 type MachineOperation struct {
 	// Unique id of the operation. A ConsentRequest names it.
+	// +required
 	ID string `json:"id" protobuf:"bytes,12,opt,name=id"`
 	// Configure, Upgrade, Reboot, Reset or Replace.
+	// +required
 	// +k8s:required
 	Type OperationType `json:"type" protobuf:"bytes,1,opt,name=type,casttype=OperationType"`
 	// Waiting, Checking, Applying, Installing, Draining, Rebooting, Removing, Erasing or
 	// Failed. The server stores a step before it begins.
+	// +required
 	// +k8s:required
 	Step OperationStep `json:"step" protobuf:"bytes,2,opt,name=step,casttype=OperationStep"`
 	// What the operation does or waits for. After a failure: what to do.
@@ -64,6 +67,7 @@ type MachineOperation struct {
 	// +k8s:optional
 	Message string `json:"message,omitempty" protobuf:"bytes,3,opt,name=message"`
 	// When the operation was requested or planned.
+	// +required
 	CreatedAt metav1.Time `json:"createdAt" protobuf:"bytes,4,opt,name=createdAt"`
 	// When the current step began.
 	// +optional
@@ -96,6 +100,7 @@ type MachineOperation struct {
 // MachineChange is a change of a running machine's configuration.
 type MachineChange struct {
 	// SHA-256 of the new configuration.
+	// +required
 	ConfigHash string `json:"configHash" protobuf:"bytes,1,opt,name=configHash"`
 	// Whether static pods of the control plane restart. The change is then done only when
 	// the Kubernetes API shows the new pods.
@@ -116,20 +121,26 @@ type MachineChange struct {
 // healthy, when the cluster's configuration changes, or when a user ends a pause of upgrades.
 type UnverifiedChange struct {
 	// Name of the TalosMachine that got the change.
+	// +required
 	MachineName string `json:"machineName" protobuf:"bytes,1,opt,name=machineName"`
 	// Keyed hash of the values that the cluster gave to configurations at that time.
+	// +required
 	SourceHash string `json:"sourceHash" protobuf:"bytes,2,opt,name=sourceHash"`
 	// When the server sent the change.
+	// +required
 	SentAt metav1.Time `json:"sentAt" protobuf:"bytes,3,opt,name=sentAt"`
 }
 
 // ClusterLock names the only operation of a cluster that may disturb a machine.
 type ClusterLock struct {
 	// Name of the TalosMachine.
+	// +required
 	MachineName string `json:"machineName" protobuf:"bytes,1,opt,name=machineName"`
 	// Value of status.operation.id of the machine.
+	// +required
 	OperationID string `json:"operationID" protobuf:"bytes,2,opt,name=operationID"`
 	// When the operation got the lock.
+	// +required
 	AcquiredAt metav1.Time `json:"acquiredAt" protobuf:"bytes,3,opt,name=acquiredAt"`
 	// What the plant loses. It is set from the last check of the Units until the operation
 	// ends or fails. Meanwhile the Units that need it cannot start.
@@ -206,15 +217,18 @@ type Consent struct {
 type ConsentRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the machine.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// The request.
+	// +required
 	Spec ConsentRequestSpec `json:"spec,omitempty" protobuf:"bytes,2,opt,name=spec"`
 }
 
 // ConsentRequestSpec names an operation and the accepted effects.
 type ConsentRequestSpec struct {
 	// Value of status.operation.id. The request is refused if the machine has another operation.
+	// +required
 	OperationID string `json:"operationID" protobuf:"bytes,1,opt,name=operationID"`
 	// Accepted effects.
 	// +optional
@@ -229,11 +243,14 @@ type ConsentRequestSpec struct {
 type RemovalRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the machine.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// The request.
+	// +optional
 	Spec RemovalRequestSpec `json:"spec,omitempty" protobuf:"bytes,2,opt,name=spec"`
 	// The response.
+	// +optional
 	Status RemovalRequestStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 

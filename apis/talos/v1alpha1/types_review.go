@@ -66,6 +66,7 @@ type MachineReview struct {
 // ReviewedPatch shows what a patch changes in the configuration of one machine.
 type ReviewedPatch struct {
 	// Where the patch is declared, for example "cluster spec.configPatches[0]".
+	// +required
 	Source string `json:"source" protobuf:"bytes,1,opt,name=source"`
 	// Secret that contains the patch.
 	// +optional
@@ -81,6 +82,7 @@ type ReviewedPatch struct {
 // ReviewedSetting is one value of a machine's spec or configuration.
 type ReviewedSetting struct {
 	// Path of the value, for example machine.files[0].content.
+	// +required
 	Path string `json:"path" protobuf:"bytes,1,opt,name=path"`
 	// The complete value, or *** if it comes from a Secret. Invisible characters other than
 	// line feeds are written as escape sequences.
@@ -116,8 +118,10 @@ const (
 // ReviewWarning is a problem that an approver should know.
 type ReviewWarning struct {
 	// Kind of the problem, for programs.
+	// +required
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
 	// The problem, for users.
+	// +required
 	Message string `json:"message" protobuf:"bytes,2,opt,name=message"`
 }
 

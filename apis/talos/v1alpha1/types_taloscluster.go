@@ -18,11 +18,14 @@ import (
 type TalosCluster struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// Configuration of the machines and the address ranges for discovery.
+	// +required
 	Spec TalosClusterSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 	// Results of discovery and the state of the machines.
+	// +optional
 	Status TalosClusterStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 
@@ -41,6 +44,7 @@ type TalosClusterList struct {
 // TalosClusterSpec defines the configuration of the machines and the address ranges for discovery.
 type TalosClusterSpec struct {
 	// URL of the Kubernetes API of the cluster, as https://HOST[:PORT].
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=512
 	ControlPlaneEndpoint string `json:"controlPlaneEndpoint" protobuf:"bytes,1,opt,name=controlPlaneEndpoint"`
@@ -48,16 +52,19 @@ type TalosClusterSpec struct {
 	// format of `talosctl gen secrets`. The Secret is in the namespace of the
 	// fieldplane server, not in this object's namespace. It must have the label
 	// talos.fieldplane.dev/cluster: <namespace>.<name> of this TalosCluster. Immutable.
+	// +required
 	// +k8s:immutable
 	SecretsRef SecretReference `json:"secretsRef" protobuf:"bytes,2,opt,name=secretsRef"`
 	// Talos version whose format and defaults the generated configuration has, for
 	// example v1.13. It does not change when the machines are upgraded: see
 	// upgrade.talosVersion. Immutable.
+	// +required
 	// +k8s:required
 	// +k8s:immutable
 	// +k8s:maxLength=32
 	VersionContract string `json:"versionContract" protobuf:"bytes,3,opt,name=versionContract"`
 	// Kubernetes version of the cluster, for example v1.36.2.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=32
 	KubernetesVersion string `json:"kubernetesVersion" protobuf:"bytes,4,opt,name=kubernetesVersion"`
@@ -116,10 +123,12 @@ type ConfigPatch struct {
 // SecretKeyReference names a key of a Secret in the namespace of the fieldplane server.
 type SecretKeyReference struct {
 	// Name of the Secret.
+	// +required
 	// +k8s:required
 	// +k8s:format=k8s-long-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
 	// Key in the Secret.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=253
 	Key string `json:"key" protobuf:"bytes,2,opt,name=key"`
@@ -128,6 +137,7 @@ type SecretKeyReference struct {
 // SecretReference names a Secret in the namespace of the fieldplane server.
 type SecretReference struct {
 	// Name of the Secret, in the namespace of the fieldplane server.
+	// +required
 	// +k8s:required
 	// +k8s:format=k8s-long-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
@@ -265,6 +275,7 @@ type DiscoveryStatus struct {
 // WeakCandidate is a machine whose identity is incomplete.
 type WeakCandidate struct {
 	// Address at which the machine responded.
+	// +required
 	Address string `json:"address" protobuf:"bytes,1,opt,name=address"`
 	// Identity that the machine reported.
 	// +optional
@@ -291,6 +302,7 @@ type WeakCandidate struct {
 // IdentityCollision is a machine whose identity conflicts with that of another machine.
 type IdentityCollision struct {
 	// Address at which the machine responded.
+	// +required
 	Address string `json:"address" protobuf:"bytes,1,opt,name=address"`
 	// Identity that the machine reported.
 	// +optional
@@ -361,9 +373,11 @@ type MachineCounts struct {
 type DiscoveryRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the cluster.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// Result of the request.
+	// +optional
 	Status DiscoveryRequestStatus `json:"status,omitempty" protobuf:"bytes,2,opt,name=status"`
 }
 

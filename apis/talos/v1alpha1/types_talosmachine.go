@@ -21,11 +21,14 @@ import (
 type TalosMachine struct {
 	metav1.TypeMeta `json:",inline"`
 	// Standard object metadata. The name is the machine's UUID.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// Identity, approval and configuration of the machine.
+	// +required
 	Spec TalosMachineSpec `json:"spec" protobuf:"bytes,2,opt,name=spec"`
 	// Observed hardware and progress of the machine.
+	// +optional
 	Status TalosMachineStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 
@@ -56,9 +59,11 @@ const (
 // TalosMachineSpec defines the identity, approval and configuration of the machine.
 type TalosMachineSpec struct {
 	// TalosCluster in the same namespace that the machine belongs to. Immutable.
+	// +required
 	// +k8s:immutable
 	ClusterRef ClusterReference `json:"clusterRef" protobuf:"bytes,1,opt,name=clusterRef"`
 	// Hardware identity. Its uuid is the object's name. Immutable.
+	// +required
 	// +k8s:immutable
 	Identity MachineIdentity `json:"identity" protobuf:"bytes,2,opt,name=identity"`
 	// controlplane or worker. There is no default: the approver sets it. To change it
@@ -154,6 +159,7 @@ const (
 type MachineTrust struct {
 	// Fingerprint: the certificate must have the fingerprint. Unverified: it is not checked.
 	// Adopt: the machine must already run with the cluster's secrets, and is never installed.
+	// +required
 	// +k8s:required
 	Mode TrustMode `json:"mode" protobuf:"bytes,1,opt,name=mode,casttype=TrustMode"`
 	// Fingerprint of the maintenance-mode certificate, as shown on the machine's console.
@@ -167,6 +173,7 @@ type MachineTrust struct {
 // ClusterReference names a TalosCluster in the same namespace.
 type ClusterReference struct {
 	// Name of the TalosCluster.
+	// +required
 	// +k8s:required
 	// +k8s:format=k8s-long-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
@@ -195,6 +202,7 @@ type MachineIdentity struct {
 // MachineRejection shows why a machine must not be approved.
 type MachineRejection struct {
 	// Why the machine must not be approved.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=1024
 	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
@@ -217,6 +225,7 @@ const (
 // NodeTaint is a taint of the Node.
 type NodeTaint struct {
 	// Key of the taint.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=317
 	Key string `json:"key" protobuf:"bytes,1,opt,name=key"`
@@ -226,6 +235,7 @@ type NodeTaint struct {
 	// +k8s:maxLength=63
 	Value string `json:"value,omitempty" protobuf:"bytes,2,opt,name=value"`
 	// NoSchedule, PreferNoSchedule or NoExecute.
+	// +required
 	// +k8s:required
 	Effect TaintEffect `json:"effect" protobuf:"bytes,3,opt,name=effect,casttype=TaintEffect"`
 }
@@ -299,11 +309,13 @@ type DiskSelector struct {
 // DiskRole gives a disk of the machine a purpose. The disk becomes a user volume with that name.
 type DiskRole struct {
 	// Name of the purpose and of the user volume.
+	// +required
 	// +k8s:required
 	// +k8s:format=k8s-short-name
 	// +k8s:maxLength=34
 	Role string `json:"role" protobuf:"bytes,1,opt,name=role"`
 	// Properties of the disk.
+	// +required
 	DiskSelector DiskSelector `json:"diskSelector" protobuf:"bytes,2,opt,name=diskSelector"`
 	// Smallest size of the volume, for example "10GiB".
 	// +optional
@@ -352,6 +364,7 @@ type MachineNetwork struct {
 // MachineLinkConfig configures one link of the machine.
 type MachineLinkConfig struct {
 	// Permanent MAC address of the link.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=17
 	PermanentMAC string `json:"permanentMAC" protobuf:"bytes,1,opt,name=permanentMAC"`
@@ -614,10 +627,13 @@ type MachineLink struct {
 // MachineApproval shows who approved a machine, when, and for which identity.
 type MachineApproval struct {
 	// Authenticated user who approved the machine.
+	// +required
 	User string `json:"user" protobuf:"bytes,1,opt,name=user"`
 	// When the machine was approved.
+	// +required
 	ApprovedAt metav1.Time `json:"approvedAt" protobuf:"bytes,2,opt,name=approvedAt"`
 	// Identity that was approved.
+	// +required
 	Identity MachineIdentity `json:"identity" protobuf:"bytes,3,opt,name=identity"`
 	// Value of spec.trust that was approved.
 	// +optional
@@ -680,11 +696,14 @@ type MachineConfiguration struct {
 type RebootRequest struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the machine.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// The requested reboot.
+	// +optional
 	Spec RebootRequestSpec `json:"spec,omitempty" protobuf:"bytes,2,opt,name=spec"`
 	// Result of the request.
+	// +optional
 	Status RebootRequestStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 

@@ -52,10 +52,12 @@ type MaintenanceWindow struct {
 	// +k8s:maxItems=7
 	Days []Weekday `json:"days,omitempty" protobuf:"bytes,1,rep,name=days,casttype=Weekday"`
 	// Time of day at which the window opens, as HH:MM.
+	// +required
 	// +k8s:required
 	// +k8s:maxLength=5
 	Start string `json:"start" protobuf:"bytes,2,opt,name=start"`
 	// Length of the window, from 10m to 168h.
+	// +required
 	Duration metav1.Duration `json:"duration" protobuf:"bytes,3,opt,name=duration"`
 	// IANA name of the time zone, for example Europe/Berlin. Default: UTC.
 	// +optional
@@ -179,11 +181,14 @@ type KubernetesComponents struct {
 type UpgradePlan struct {
 	metav1.TypeMeta `json:",inline"`
 	// Object metadata. If you set a name, it must be the name of the cluster.
+	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty" protobuf:"bytes,1,opt,name=metadata"`
 
 	// The request.
+	// +optional
 	Spec UpgradePlanSpec `json:"spec,omitempty" protobuf:"bytes,2,opt,name=spec"`
 	// The response.
+	// +optional
 	Status UpgradePlanStatus `json:"status,omitempty" protobuf:"bytes,3,opt,name=status"`
 }
 
@@ -227,6 +232,7 @@ type UpgradePlanStatus struct {
 // PlannedMachine is the upgrade of Talos on one machine.
 type PlannedMachine struct {
 	// Name of the TalosMachine.
+	// +required
 	// +k8s:required
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
 	// Role of the machine.

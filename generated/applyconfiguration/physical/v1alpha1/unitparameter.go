@@ -9,7 +9,7 @@ package v1alpha1
 type UnitParameterApplyConfiguration struct {
 	// Name of the parameter, such as "size".
 	Name *string `json:"name,omitempty"`
-	// Value of a run whose START sets none. Required.
+	// Value of a run whose START sets none.
 	Default *float64 `json:"default,omitempty"`
 	// Values that users may set. Both limits are required.
 	Range *ValueRangeApplyConfiguration `json:"range,omitempty"`

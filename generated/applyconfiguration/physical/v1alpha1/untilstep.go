@@ -13,7 +13,7 @@ import (
 type UntilStepApplyConfiguration struct {
 	// What the step waits for.
 	TagConditionApplyConfiguration `json:""`
-	// How long the step may wait before the sequence fails, at most 1h. Required.
+	// How long the step may wait before the sequence fails, at most 1h.
 	Timeout *v1.Duration `json:"timeout,omitempty"`
 }
 

@@ -97,8 +97,8 @@ func kinds(t *testing.T, scheme *runtime.Scheme) []kind {
 			case *object.Subresource:
 				_, name, _ := strings.Cut(path, "/")
 				k.subresources[name] = storage
-			case *physicalregistry.Channels, *physicalregistry.Command, *physicalregistry.Override, *physicalregistry.Tags, *talosregistry.Discover,
-				*talosregistry.Backup, *talosregistry.Access,
+			case *physicalregistry.Channels, *physicalregistry.Command, *physicalregistry.Override, *physicalregistry.Tags,
+				*talosregistry.Discover, *talosregistry.Backup, *talosregistry.Access,
 				*talosregistry.UpgradePlan, *talosregistry.Reboot, *talosregistry.Config, *talosregistry.Consent, *talosregistry.Removal:
 				// These do not write objects by PUT, PATCH or apply.
 			default:

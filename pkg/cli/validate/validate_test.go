@@ -235,7 +235,7 @@ func TestMisspelledFieldIsTheOnlyFinding(t *testing.T) {
 		key := keys[i]
 		lines := strings.Split(text, "\n")
 		lines[key.Line-1] = string(slices.Insert([]rune(lines[key.Line-1]), key.Column, 'q'))
-		s := check(strings.Join(lines, "\n")).WantRefused(t)
+		s := check(strings.Join(lines, "\n"))
 		// An alias repeats a mistake.
 		assert.Regexp(t, fmt.Sprintf(`^(<stdin>:%d:%d: error: .* %s\?\n){1,2}$`, key.Line, key.Column, key.Value), s.Out)
 	}

@@ -124,7 +124,7 @@ func rules() []rule {
 			}, commands...),
 			kubernetes: true,
 		},
-		// The plugin's packages: cli → plant → alarms → journal → machines, units, devices, uninstall → connection → terminal.
+		// The plugin's packages: cli → plant → alarms → journal → machines, units, devices, uninstall → overrides → connection → terminal.
 		{path: plugin + "/plugintest", imports: append([]string{"pkg/testkit/golden"}, commands...), kubernetes: true},
 		{path: plugin + "/plant", imports: views, kubernetes: true},
 		{path: plugin + "/validate", imports: append([]string{"pkg/manifest"}, commands...), kubernetes: true},
@@ -132,8 +132,9 @@ func rules() []rule {
 		{path: plugin + "/alarms", imports: append([]string{plugin + "/journal", plugin + "/units"}, commands...), kubernetes: true},
 		{path: plugin + "/journal", imports: append([]string{plugin + "/units"}, commands...), kubernetes: true},
 		{path: plugin + "/machines", imports: append([]string{"artifacts/deploy"}, commands...), kubernetes: true},
-		{path: plugin + "/units", imports: commands, kubernetes: true},
-		{path: plugin + "/devices", imports: append([]string{"artifacts/profiles"}, commands...), kubernetes: true},
+		{path: plugin + "/units", imports: append([]string{plugin + "/overrides"}, commands...), kubernetes: true},
+		{path: plugin + "/devices", imports: append([]string{"artifacts/profiles", plugin + "/overrides"}, commands...), kubernetes: true},
+		{path: plugin + "/overrides", imports: commands, kubernetes: true},
 		{path: plugin + "/backups", imports: append([]string{"pkg/backup"}, commands...), kubernetes: true},
 		{path: plugin + "/uninstall", imports: commands, kubernetes: true},
 		{path: plugin + "/connection", imports: append([]string{"pkg/client", plugin + "/terminal"}, field...), kubernetes: true},

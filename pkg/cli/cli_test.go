@@ -58,8 +58,8 @@ func TestCommandsHaveNoNearTwins(t *testing.T) {
 func TestCommandsThatShowSomethingTakeAllFormats(t *testing.T) {
 	// These commands change something and only report the result, or they write a file for another program.
 	exempt := []string{
-		"validate", "console", "uninstall", "write", "bypass", "alarm acknowledge", "alarm shelve", "alarm unshelve",
-		"device accept", "device trust", "station enrol", "station revoke", "backup fetch",
+		"validate", "console", "uninstall", "write", "bypass", "unlock", "alarm acknowledge", "alarm shelve", "alarm unshelve",
+		"device accept", "device trust", "device out-of-service", "station enrol", "station revoke", "backup fetch",
 		"machine reject", "machine withdraw", "machine revert", "machine reboot", "machine consent",
 		"machine erase", "machine replace", "cluster pause", "cluster resume",
 	}

@@ -84,7 +84,7 @@ func recordChange(record *physical.JournalRecord) string {
 	case physical.RecordEdit:
 		return join(": ", join(" ", cmp.Or(recordObject(record), "Unit"), verb), changes)
 	case physical.RecordOverride:
-		return recordBypass(record)
+		return recordOverride(record)
 	case physical.RecordExport:
 		return "Read the journal"
 	case physical.RecordGap:
@@ -182,18 +182,14 @@ func recordAlarm(record *physical.JournalRecord) string {
 	return alarm + " " + strings.ToLower(record.Action)
 }
 
-func recordBypass(record *physical.JournalRecord) string {
-	ended := record.Action == physical.ActionEnded
-	switch {
-	case record.Subject == "" && ended:
-		return recordObject(record) + " is in service again"
-	case record.Subject == "":
-		return recordObject(record) + " is out of service"
-	case ended:
-		return "Interlock " + record.Subject + " is in effect again"
-	default:
-		return "Interlock " + record.Subject + " is bypassed"
+// recordOverride reads a subject such as "Bypass overfill". A user's name can have spaces.
+func recordOverride(record *physical.JournalRecord) string {
+	kind, subject, _ := strings.Cut(record.Subject, " ")
+	module := ""
+	if recordObject(record) != "" {
+		module = record.Object.Name
 	}
+	return OverrideEffect(module, physical.OverrideType(kind), subject, record.Action == physical.ActionEnded)
 }
 
 func parentheses(text string) string {

@@ -27,10 +27,7 @@ func Parameters(unit *physical.Unit) []physical.ParameterValue {
 
 // WithParameters returns a Unit whose conditions and steps have values instead of the names of parameters. It is only for display.
 func WithParameters(unit *physical.Unit, values []physical.ParameterValue) *physical.Unit {
-	logic := effective.LogicOf(&unit.Spec)
-	// LogicOf leaves out the bypasses.
-	logic.Interlocks = unit.Spec.Interlocks
-	logic = logic.With(values)
+	logic := effective.LogicOf(&unit.Spec).With(values)
 	shown := *unit
 	shown.Spec.Interlocks = logic.Interlocks
 	shown.Spec.CompleteWhen = logic.CompleteWhen

@@ -119,12 +119,14 @@ const (
 	InterlockUnknown  = "unknown"
 )
 
-// Interlock is an interlock of a Unit with its state. Bypass is nil if it has ended.
+// Interlock is an interlock of a Unit with its state.
 type Interlock struct {
 	physical.Interlock
 	State string
 	// Trip is the entry in the Unit's status, or nil.
 	Trip *physical.TrippedInterlock
+	// Bypass is the one that is in effect, or nil.
+	Bypass *physical.TimedOverride
 	// Tolerated is true if a manual run began while it was tripped, and it has not cleared since.
 	Tolerated bool
 }
@@ -140,10 +142,7 @@ func Interlocks(unit *physical.Unit, now time.Time) []Interlock {
 	manual := effective.ManualRun(&unit.Status)
 	var all []Interlock
 	for _, declared := range unit.Spec.Interlocks {
-		interlock := Interlock{Interlock: declared, State: InterlockClear}
-		if !declared.BypassedAt(now) {
-			interlock.Bypass = nil
-		}
+		interlock := Interlock{Interlock: declared, State: InterlockClear, Bypass: unit.BypassAt(declared.Name, now)}
 		interlock.Tolerated = manual != nil && interlock.Bypass == nil && slices.Contains(manual.Tolerated, declared.Name)
 		ignored := manual != nil && declared.Manual == physical.ManualIgnore
 		trip := slices.IndexFunc(status.Interlocks, func(trip physical.TrippedInterlock) bool { return trip.Name == declared.Name })

@@ -61,12 +61,14 @@ type Action struct {
 	Reboot *struct {
 		Machine string `json:"machine"`
 	} `json:"reboot,omitempty"`
-	// Maintain takes a device out of service for some hours, or with 0 hours back into service.
-	Maintain *struct {
-		Module string `json:"module"`
-		Reason string `json:"reason,omitempty"`
-		Hours  int    `json:"hours"`
-	} `json:"maintain,omitempty"`
+	// TimedOverride begins one on a Unit or an IOModule for some minutes, or with 0 minutes ends it.
+	TimedOverride *struct {
+		Name    string                `json:"name"`
+		Type    physical.OverrideType `json:"type"`
+		Subject string                `json:"subject,omitempty"`
+		Reason  string                `json:"reason,omitempty"`
+		Minutes int16                 `json:"minutes"`
+	} `json:"timedOverride,omitempty"`
 	// Channels lists the channels of a device, or the values of those that match the filter.
 	Channels *struct {
 		Module string `json:"module"`
@@ -149,9 +151,14 @@ func (a *Action) run(ctx context.Context, timers client.Timers, t client.Target)
 		return nil, reject(ctx, t, a.Reject.Machine, strings.TrimSpace(a.Reject.Reason))
 	case a.Reboot != nil:
 		return nil, reboot(ctx, t, a.Reboot.Machine)
-	case a.Maintain != nil:
-		until := timers.Clock.Now().Add(time.Duration(a.Maintain.Hours) * time.Hour)
-		return nil, maintain(ctx, t, a.Maintain.Module, a.Maintain.Reason, until, a.Maintain.Hours > 0)
+	case a.TimedOverride != nil:
+		o := a.TimedOverride
+		spec := physical.OverrideRequestSpec{Type: o.Type, Subject: o.Subject, Reason: strings.TrimSpace(o.Reason), End: o.Minutes == 0}
+		if !spec.End {
+			spec.Duration = &metav1.Duration{Duration: time.Duration(o.Minutes) * time.Minute}
+		}
+		_, err := client.Override(ctx, t, o.Name, spec)
+		return nil, err
 	case a.Channels != nil:
 		channels, err := client.Channels(ctx, t, a.Channels.Module, a.Channels.Filter, a.Channels.Values)
 		if err != nil {

@@ -183,7 +183,7 @@ func TestSuppressedAlarmsAreListed(t *testing.T) {
 	}
 	s := plantOf(mixer("runs"), whileRunning("runs"), mixer("rests", plugintest.InState(physical.UnitIdle)), whileRunning("rests"),
 		device("flow", "192.0.2.1:502", physical.ModuleOnline, ""),
-		device("level", "192.0.2.2:502", physical.ModuleFault, "", outOfService))
+		device("level", "192.0.2.2:502", physical.ModuleFault, "", plugintest.OutOfService))
 	assert.Equal(t, []string{"level is out of service: New seal.", "rests is not Running. These limits do not apply: rests/flow."},
 		names(suppressed(s, now), func(n Notice) string { return n.Subject + " " + n.What }))
 }

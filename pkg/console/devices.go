@@ -25,13 +25,11 @@ type DeviceRow struct {
 	Endpoint    string `json:"endpoint,omitempty"`
 	Protocol    string `json:"protocol,omitempty"`
 	// Product is the vendor and the product that the device reports.
-	Product  string   `json:"product,omitempty"`
-	Channels int32    `json:"channels,omitempty"`
-	Units    []string `json:"units,omitempty"`
-	// OutUntil is the end of a maintenance, or 0.
-	OutUntil int64 `json:"outUntil,omitempty"`
-	// MayMaintain is true if the user may take the device out of service, and MayListChannels if the user may read its channels.
-	MayMaintain     bool `json:"mayMaintain,omitempty"`
+	Product   string   `json:"product,omitempty"`
+	Channels  int32    `json:"channels,omitempty"`
+	Units     []string `json:"units,omitempty"`
+	Overrides `tstype:",extends"`
+	// MayListChannels is true if the user may read the channels of the device.
 	MayListChannels bool `json:"mayListChannels,omitempty"`
 }
 
@@ -46,28 +44,26 @@ func deviceRows(s *snapshot, now time.Time) []DeviceRow {
 
 func deviceRowOf(s *snapshot, module *physical.IOModule, now time.Time) DeviceRow {
 	status := &module.Status
-	out := module.Spec.OutOfServiceAt(now)
+	out := module.OutOfServiceAt(now)
 	row := DeviceRow{
-		Name:        module.Name,
-		Description: module.Spec.Description,
-		State:       string(cmp.Or(status.State, physical.ModuleUnknown)),
-		Mark:        markOf(module, out),
-		Since:       milliseconds(status.LastTransitionTime),
-		Endpoint:    client.Endpoint(module),
-		Protocol:    string(module.Spec.Protocol),
-		Channels:    ptr.Deref(status.ChannelCount, 0),
-		Units:       s.neededBy[module.Name],
-		// A device out of service can change what holds any Unit, so the server wants the right to override all of them.
-		MayMaintain:     s.permissions.allow(rightEditModule, module.Name) && s.permissions.allow(rightOverride, ""),
+		Name:            module.Name,
+		Description:     module.Spec.Description,
+		State:           string(cmp.Or(status.State, physical.ModuleUnknown)),
+		Mark:            markOf(module, out != nil),
+		Since:           milliseconds(status.LastTransitionTime),
+		Endpoint:        client.Endpoint(module),
+		Protocol:        string(module.Spec.Protocol),
+		Channels:        ptr.Deref(status.ChannelCount, 0),
+		Units:           s.neededBy[module.Name],
 		MayListChannels: s.permissions.allow(rightChannels, module.Name),
 	}
+	row.Overrides = overridesOf(s.permissions, rightOutOfService, module.Name, row.Units, status.TimedOverrides, now)
 	if id := status.Identity; id != nil {
 		row.Product = productOf(id)
 	}
 	switch {
-	case out:
-		row.What = "is out of service: " + sentence(module.Spec.OutOfService.Reason)
-		row.OutUntil = module.Spec.OutOfService.Until.UnixMilli()
+	case out != nil:
+		row.What = "is out of service: " + sentence(out.Reason)
 	case status.State != physical.ModuleOnline:
 		explanation := explain.Module(module)
 		row.What = explanation.What + reasonIn(module) + "."

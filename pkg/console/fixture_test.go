@@ -85,10 +85,6 @@ func device(name, address string, state physical.ModuleState, reason string, edi
 	return module
 }
 
-func outOfService(module *physical.IOModule) {
-	module.Spec.OutOfService = &physical.OutOfService{Reason: "new seal", Until: metav1.NewTime(now.Add(time.Hour))}
-}
-
 func mixer(name string, edits ...func(*physical.Unit)) *physical.Unit {
 	return plugintest.Mixer(append([]func(*physical.Unit){func(u *physical.Unit) { u.Name = name }}, edits...)...)
 }

@@ -21,9 +21,7 @@ type Interlock struct {
 	// Allows names the tags that a manual run can switch on while the interlock is Tolerated.
 	Allows    string `json:"allows,omitempty"`
 	Tolerated bool   `json:"tolerated,omitempty"`
-	// BypassedUntil is 0 without a bypass.
-	BypassedUntil int64  `json:"bypassedUntil,omitempty"`
-	BypassReason  string `json:"bypassReason,omitempty"`
+	Bypassed  bool   `json:"bypassed,omitempty"`
 }
 
 // Condition is completeWhen, or a part of safeWhen.
@@ -36,16 +34,11 @@ type Condition struct {
 func interlocksOf(unit *physical.Unit, now time.Time) []Interlock {
 	var all []Interlock
 	for _, found := range client.Interlocks(unit, now) {
-		interlock := Interlock{
+		all = append(all, Interlock{
 			Name: found.Name, Tag: found.Tag, Condition: found.Describe(), State: found.State,
 			OnlyRunning: found.Armed == physical.ArmedRunning, OnlyAutomatic: found.Manual == physical.ManualIgnore,
-			Allows: strings.Join(found.Allows, ", "), Tolerated: found.Tolerated,
-		}
-		if found.Bypass != nil {
-			interlock.BypassedUntil = milliseconds(&found.Bypass.Until)
-			interlock.BypassReason = found.Bypass.Reason
-		}
-		all = append(all, interlock)
+			Allows: strings.Join(found.Allows, ", "), Tolerated: found.Tolerated, Bypassed: found.Bypass != nil,
+		})
 	}
 	return all
 }

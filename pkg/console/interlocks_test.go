@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -38,12 +37,6 @@ func TestPlantShowsSequences(t *testing.T) {
 		have := strings.Join(strings.Fields(fmt.Sprintln(row.Priority, row.Command, row.Subject, row.What, row.Todo, row.Step)), " ")
 		assert.True(t, strings.HasPrefix(have, want), "want %q, have %q", want, have)
 	}
-}
-
-// Req: E-01
-func TestPlantMarksBypass(t *testing.T) {
-	s := plantOf(withLogic(plugintest.Bypassed(time.Hour)))
-	assert.Equal(t, []string{"overfill"}, plantRows(s, alarmsOf(s), now)[0].Bypassed)
 }
 
 // Req: A-12

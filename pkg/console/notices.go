@@ -59,10 +59,9 @@ func waitingMachines(s *snapshot) []Notice {
 func suppressed(s *snapshot, now time.Time) []Notice {
 	var notices []Notice
 	for _, name := range slices.Sorted(maps.Keys(s.modules)) {
-		if spec := &s.modules[name].Spec; spec.OutOfServiceAt(now) {
+		if out := s.modules[name].OutOfServiceAt(now); out != nil {
 			notices = append(notices, Notice{
-				Subject: name, What: "is out of service: " + sentence(spec.OutOfService.Reason),
-				Until: milliseconds(&spec.OutOfService.Until), Link: "devices/" + name,
+				Subject: name, What: "is out of service: " + sentence(out.Reason), Until: milliseconds(&out.Until), Link: "devices/" + name,
 			})
 		}
 	}

@@ -17,18 +17,19 @@ type right struct{ group, verb, resource, subresource string }
 
 // The rights for which the page has buttons.
 var (
-	rightCommand      = right{physical.GroupName, "create", "units", "command"}
-	rightStart        = right{physical.GroupName, "start", "units", "command"}
-	rightManual       = right{physical.GroupName, "manual", "units", "command"}
-	rightOverride     = right{physical.GroupName, "override", "units", "command"}
-	rightWrite        = right{physical.GroupName, "update", "units", "tags"}
-	rightEditModule   = right{physical.GroupName, "patch", "iomodules", ""}
-	rightCreateModule = right{physical.GroupName, "create", "iomodules", ""}
-	rightChannels     = right{physical.GroupName, "get", "iomodules", "channels"}
-	rightAcknowledge  = right{physical.GroupName, "create", "alarms", "acknowledge"}
-	rightShelve       = right{physical.GroupName, "create", "alarms", "shelve"}
-	rightApprove      = right{talos.GroupName, "approve", "talosmachines", "approval"}
-	rightReboot       = right{talos.GroupName, "create", "talosmachines", "reboot"}
+	rightCommand       = right{physical.GroupName, "create", "units", "command"}
+	rightStart         = right{physical.GroupName, "start", "units", "command"}
+	rightManual        = right{physical.GroupName, "manual", "units", "command"}
+	rightOverride      = right{physical.GroupName, "override", "units", "command"}
+	rightWrite         = right{physical.GroupName, "update", "units", "tags"}
+	rightUnitOverrides = right{physical.GroupName, "create", "units", "override"}
+	rightOutOfService  = right{physical.GroupName, "create", "iomodules", "override"}
+	rightCreateModule  = right{physical.GroupName, "create", "iomodules", ""}
+	rightChannels      = right{physical.GroupName, "get", "iomodules", "channels"}
+	rightAcknowledge   = right{physical.GroupName, "create", "alarms", "acknowledge"}
+	rightShelve        = right{physical.GroupName, "create", "alarms", "shelve"}
+	rightApprove       = right{talos.GroupName, "approve", "talosmachines", "approval"}
+	rightReboot        = right{talos.GroupName, "create", "talosmachines", "reboot"}
 )
 
 // grant has the objects on which the user has a right: all, or those with these names.
@@ -96,8 +97,8 @@ func grantOf(rules []authorizationv1.ResourceRule, r right) grant {
 func permissionsOf(rules []authorizationv1.ResourceRule) permissions {
 	p := permissions{}
 	for _, r := range []right{
-		rightCommand, rightStart, rightOverride, rightWrite, rightEditModule, rightCreateModule, rightChannels, rightApprove, rightReboot,
-		rightAcknowledge, rightShelve, rightManual,
+		rightCommand, rightStart, rightOverride, rightWrite, rightOutOfService, rightCreateModule, rightChannels, rightApprove, rightReboot,
+		rightAcknowledge, rightShelve, rightManual, rightUnitOverrides,
 	} {
 		p[r] = grantOf(rules, r)
 	}

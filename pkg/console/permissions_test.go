@@ -80,7 +80,7 @@ func TestButtonsAreThoseOfTheObject(t *testing.T) {
 		plugintest.PendingMachine())
 	s.permissions = permissions{
 		rightCommand: {names: []string{"mixing"}}, rightWrite: {names: []string{"drying"}}, rightOverride: {all: true},
-		rightEditModule: {names: []string{"pump"}}, rightChannels: {names: []string{"valve"}},
+		rightOutOfService: {names: []string{"pump"}}, rightChannels: {names: []string{"valve"}},
 	}
 	a := alarmsOf(s)
 	have := names(plantRows(s, a, now), func(row UnitRow) string {
@@ -89,7 +89,7 @@ func TestButtonsAreThoseOfTheObject(t *testing.T) {
 	})
 	assert.Equal(t, "[drying  false true mixing HOLD true false]", fmt.Sprint(have))
 	have = names(deviceRows(s, now), func(row DeviceRow) string {
-		return fmt.Sprintf("%s %t %t", row.Name, row.MayMaintain, row.MayListChannels)
+		return fmt.Sprintf("%s %t %t", row.Name, row.MayBeginOverride, row.MayListChannels)
 	})
 	assert.Equal(t, "[pump true false valve false true]", fmt.Sprint(have))
 	row := machineRows(s)[0]

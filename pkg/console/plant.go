@@ -54,9 +54,10 @@ type UnitRow struct {
 	Todo    string `json:"todo,omitempty"`
 	// Others names the other active alarms.
 	Others string `json:"others,omitempty"`
-	// Step is a sentence about the step that runs. Bypassed has the names of bypassed interlocks.
+	// Step is a sentence about the step that runs. Bypassed has the names of bypassed interlocks, and Unlocked the users who may edit.
 	Step     string   `json:"step,omitempty"`
 	Bypassed []string `json:"bypassed,omitempty"`
+	Unlocked []string `json:"unlocked,omitempty"`
 	// ManualUntil is the end of the manual run, or 0. Tolerated has the names of the tripped interlocks that do not hold it.
 	ManualUntil int64    `json:"manualUntil,omitempty"`
 	Tolerated   []string `json:"tolerated,omitempty"`
@@ -75,7 +76,7 @@ func rowOf(s *snapshot, a *alarms, unit *physical.Unit, now time.Time) UnitRow {
 	status := &unit.Status
 	row := UnitRow{
 		Name: unit.Name, State: string(status.State), Since: milliseconds(status.LastTransitionTime),
-		Description: unit.Spec.Description, RunParameters: client.DescribeParameters(unit),
+		Description: unit.Spec.Description, RunParameters: client.DescribeParameters(unit), Unlocked: client.UnlockedFor(unit, now),
 	}
 	if manual := effective.ManualRun(&unit.Status); manual != nil {
 		row.ManualUntil = milliseconds(&manual.Until)
@@ -160,9 +161,9 @@ func quietText(s *snapshot, unit *physical.Unit, now time.Time) (subject, what s
 		if module == nil {
 			continue
 		}
-		switch {
-		case module.Spec.OutOfServiceAt(now):
-			return name, "is out of service: " + sentence(module.Spec.OutOfService.Reason), MarkFunctionCheck
+		switch out := module.OutOfServiceAt(now); {
+		case out != nil:
+			return name, "is out of service: " + sentence(out.Reason), MarkFunctionCheck
 		case module.Status.State != physical.ModuleOnline:
 			text := explain.Module(module).What + "."
 			if after := unknownHoldAfter(unit); active && after > 0 && module.Status.State != physical.ModuleFault {

@@ -29,7 +29,7 @@ func TestPlantExplainsUnitsInOrderOfNames(t *testing.T) {
 		mixer("i-holding", plugintest.InState(physical.UnitHolding)),
 		device("pump", "192.0.2.1:502", physical.ModuleFault, "Timeout"),
 		device("valve", "192.0.2.2:502", physical.ModuleUnknown, "NotMeasured"),
-		device("scale", "192.0.2.3:502", physical.ModuleFault, "Timeout", outOfService),
+		device("scale", "192.0.2.3:502", physical.ModuleFault, "Timeout", plugintest.OutOfService),
 		raised("silent", "IOModule/pump", medium, acknowledged), raised("held", "Unit/d-held", high),
 		raised("hot", "Unit/d-held/tank/temperature", low), raised("cold", "Unit/b-running/tank/temperature", high, returned),
 		mixer("j-shelved", plugintest.HeldByInterlock("overfill")), raised("full", "Unit/j-shelved", high, shelved),

@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/yaml"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -76,23 +74,6 @@ func shelve(ctx context.Context, t client.Target, alarm, reason string, duration
 	defer cancel()
 	_, err := t.Client.PhysicalV1alpha1().Alarms(t.Namespace).Shelve(ctx, alarm, request, metav1.CreateOptions{})
 	return err
-}
-
-// maintain takes a device out of service, or back into service.
-func maintain(ctx context.Context, t client.Target, module, reason string, until time.Time, out bool) error {
-	var outOfService *physical.OutOfService
-	if out {
-		outOfService = &physical.OutOfService{Reason: strings.TrimSpace(reason), Until: metav1.NewTime(until)}
-	}
-	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"outOfService": outOfService}})
-	if err != nil {
-		return err
-	}
-	_, err = t.Client.PhysicalV1alpha1().IOModules(t.Namespace).Patch(ctx, module, types.MergePatchType, patch, metav1.PatchOptions{})
-	if err != nil {
-		return &client.Error{Problem: fmt.Sprintf("cannot change IOModule %s: %s", module, client.Clean(err.Error())), Cause: err}
-	}
-	return nil
 }
 
 func reject(ctx context.Context, t client.Target, name, reason string) error {

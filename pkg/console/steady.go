@@ -48,11 +48,12 @@ func (s *session) plantRows(current *snapshot, a *alarms, now time.Time) []row {
 	return rows
 }
 
-// dependsOnTime reports whether a Unit has a bypass, or a device that is out of service. Both expire.
+// dependsOnTime reports whether a Unit or one of its devices has a timed override.
 func (s *snapshot) dependsOnTime(unit *physical.Unit) bool {
-	hasBypass := func(i physical.Interlock) bool { return i.Bypass != nil }
-	outOfService := func(name string) bool { return s.modules[name] != nil && s.modules[name].Spec.OutOfService != nil }
-	return slices.ContainsFunc(unit.Spec.Interlocks, hasBypass) || slices.ContainsFunc(s.needs[unit.Name], outOfService)
+	outOfService := func(name string) bool {
+		return s.modules[name] != nil && len(s.modules[name].Status.TimedOverrides) > 0
+	}
+	return len(unit.Status.TimedOverrides) > 0 || slices.ContainsFunc(s.needs[unit.Name], outOfService)
 }
 
 // sameObjects reports whether two snapshots have the same versions of a Unit and of its devices.

@@ -33,9 +33,12 @@ func TestRememberedRowsEqualNewOnes(t *testing.T) {
 		part := wire(unit, module)
 		part.Generation = int64(step)
 		bypassed := func(u *physical.Unit) {
-			u.Spec.Interlocks = []physical.Interlock{{Name: "full", Bypass: &physical.InterlockBypass{Until: until}}}
+			u.Spec.Interlocks = []physical.Interlock{{Name: "full"}}
+			u.Status.TimedOverrides = []physical.TimedOverride{{Type: physical.OverrideBypass, Subject: "full", Until: until}}
 		}
-		serviced := func(m *physical.IOModule) { m.Spec.OutOfService = &physical.OutOfService{Until: until} }
+		serviced := func(m *physical.IOModule) {
+			m.Status.TimedOverrides = []physical.TimedOverride{{Type: physical.OverrideOutOfService, Until: until}}
+		}
 		changes := []struct {
 			resource string
 			object   metav1.Object
@@ -43,6 +46,7 @@ func TestRememberedRowsEqualNewOnes(t *testing.T) {
 			{resourceUnits, mixer(unit, plugintest.InState(physical.UnitRunning))},
 			{resourceUnits, mixer(unit, heldByOperator)},
 			{resourceUnits, mixer(unit, bypassed)},
+			{resourceUnits, mixer(unit, plugintest.Unlocked("bob", until.Sub(now)))},
 			{resourceModules, device(module, "192.0.2.1:502", physical.ModuleOnline, "")},
 			{resourceModules, device(module, "192.0.2.1:502", physical.ModuleFault, "Timeout")},
 			{resourceModules, device(module, "192.0.2.1:502", physical.ModuleOnline, "", serviced)},

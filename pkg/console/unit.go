@@ -40,6 +40,7 @@ type UnitHead struct {
 	Blockers         []Blocker `json:"blockers,omitempty"`
 	UnlistedBlockers int       `json:"unlistedBlockers,omitempty"`
 	SomeAlarms       `tstype:",extends"`
+	Overrides        `tstype:",extends"`
 	Devices          []DeviceChain `json:"devices,omitempty"`
 	// Run is the id of the current run.
 	Run string `json:"run,omitempty"`
@@ -112,6 +113,7 @@ func unitHeadOf(s *snapshot, a *alarms, name string, now time.Time) UnitHead {
 		Run:        client.RunID(unit),
 		Batch:      ptr.Deref(unit.Status.Run, physical.UnitRun{}).BatchID,
 		SomeAlarms: firstOf(a.ofUnit[name]),
+		Overrides:  overridesOf(s.permissions, rightUnitOverrides, name, []string{name}, status.TimedOverrides, now),
 		Override:   s.permissions.allow(rightOverride, name),
 		Write:      s.permissions.allow(rightWrite, name),
 

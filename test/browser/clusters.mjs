@@ -18,9 +18,9 @@ await run(async page => {
   assert.equal(await page.locator('.unit', { hasText: 'only-north' }).count(), 0)
   await page.getByRole('link', { name: 'Devices' }).click()
   await page.getByRole('link', { name: 'pump' }).click()
-  await page.getByRole('button', { name: 'Take out of service…' }).click()
+  await page.getByRole('button', { name: 'Take out of service: pump' }).click()
   await page.getByLabel('Reason').fill('new seal')
-  await page.getByRole('button', { name: 'Take out of service' }).click()
+  await page.getByRole('button', { name: 'Take out of service', exact: true }).click()
   await page.getByRole('button', { name: 'Put back into service' }).waitFor()
   await step('changed')
 

@@ -1,4 +1,4 @@
-// The pages show steps, interlocks, bypasses, Setpoints and the safe state. A Unit that starts or is complete looks normal.
+// The pages show steps, interlocks, overrides, Setpoints and the safe state. A Unit that starts or is complete looks normal.
 import assert from 'node:assert/strict'
 import { accessible, complete, picture, run } from './page.mjs'
 
@@ -39,8 +39,27 @@ await run(async page => {
   await check('write')
 
   await go('unit/serviced')
-  await page.locator('.conditions li', { hasText: 'the level sensor is replaced' }).waitFor()
+  await page.locator('.override', { hasText: 'Set by ada: the level sensor is replaced' }).waitFor()
   await check('bypass')
+  const button = name => page.getByRole('button', { name, exact: true })
+  await button('Unlock: serviced').click()
+  await button('Unlock').click()
+  await page.getByText('Give a reason.').waitFor()
+  await page.getByLabel('Reason').fill('a higher limit')
+  await page.getByLabel('Editor').fill('bob')
+  await accessible(page, 'the form of an unlock')
+  await button('Unlock').click()
+  await page.locator('.override', { hasText: 'Unit is unlocked for bob' }).waitFor()
+  await button('Bypass: dry-run').click()
+  await page.getByLabel('Reason').fill('the meter is removed')
+  await button('Bypass').click()
+  await page.locator('.conditions li', { hasText: 'dry-run' }).getByText('bypassed').waitFor()
+  await button('End bypass: overfill').click()
+  await button('End bypass').click()
+  await page.locator('.override', { hasText: 'overfill' }).waitFor({ state: 'detached' })
+  await check('overrides')
+  await go('plant')
+  await unit('serviced').getByText('unlocked').waitFor()
 
   await go('unit/stuck')
   await page.locator('[aria-current=step]', { hasText: 'failed' }).waitFor()

@@ -24,7 +24,7 @@ their hold values to it. They run again only after a command.`
 const acceptExample = `  # Use the device that has replaced another one
   kubectl fieldplane device accept mixer`
 
-const acceptRight = "It needs patch on iomodules, and override on each Unit that uses the device and is not at rest."
+const acceptRight = "It needs patch on iomodules, and an unlock of each Unit that uses the device and is active or not safe."
 
 // identityWait is longer than the time between two reads of an identity by a probe.
 const identityWait = 15 * time.Second
@@ -105,7 +105,7 @@ func (c *acceptCommand) allow(ctx context.Context, shown v1alpha1.DeviceIdentity
 			"Check that only one device has this address, and run the command again.")
 	}
 	spec := map[string]any{"allowedIdentities": append(module.Spec.AllowedIdentities, identity)}
-	if err := c.patchSpec(ctx, module.ResourceVersion, spec, acceptRight); err != nil {
+	if err := c.patchSpec(ctx, module, spec, acceptRight); err != nil {
 		return err
 	}
 	fmt.Fprintf(c.Out, "%s accepts this device now.\n", client.Clean(c.module))

@@ -61,3 +61,13 @@ func TestStatusAndDoctorShowExchangedDevice(t *testing.T) {
 	failed := findings[slices.IndexFunc(findings, func(f checkResult) bool { return f.result == resultFailed })]
 	golden.Record(t, failed.detail+"\n"+failed.advice)
 }
+
+// Req: A-13
+func TestAcceptWarnsIfManifestHasTheList(t *testing.T) {
+	module := exchangedPLC("3")
+	module.ManagedFields = []metav1.ManagedFieldsEntry{{
+		Operation: metav1.ManagedFieldsOperationApply, FieldsV1: metav1.NewFieldsV1(`{"f:spec": {"f:allowedIdentities": {}}}`),
+	}}
+	s := newSession(module).Run(t, "device", "accept", "plc-1", "--yes").WantOK(t)
+	assert.Contains(t, s.ErrOut, "spec.allowedIdentities")
+}

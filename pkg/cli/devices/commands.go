@@ -11,7 +11,7 @@ import (
 func Commands(env connection.Environment) []*cobra.Command {
 	device := &cobra.Command{Use: "device", Short: "Find, add and diagnose field devices"}
 	device.AddCommand(newScanCommand(env), newAddCommand(env), newChannelsCommand(env), newDoctorCommand(env), newTrustCommand(env),
-		newClientCertificateCommand(env), newAcceptCommand(env), newImportCommand(env), newExportCommand(env))
+		newClientCertificateCommand(env), newAcceptCommand(env), newOutOfServiceCommand(env), newImportCommand(env), newExportCommand(env))
 	profile := &cobra.Command{Use: "profile", Short: "List and show the included DeviceProfiles", Long: profileLong}
 	profile.AddCommand(newProfileListCommand(env), newProfileShowCommand(env))
 	return []*cobra.Command{device, profile}

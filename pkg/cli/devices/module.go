@@ -47,9 +47,9 @@ func readModule(ctx context.Context, target client.Target, name string) (*v1alph
 	return module, nil
 }
 
-// patchSpec changes fields of the IOModule, if it still has this resourceVersion. right names the required permission.
-func (c *moduleCommand) patchSpec(ctx context.Context, resourceVersion string, spec map[string]any, right string) error {
-	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"resourceVersion": resourceVersion}, "spec": spec})
+// patchSpec changes fields of the IOModule, if it has not changed since it was read. right names the required permission.
+func (c *moduleCommand) patchSpec(ctx context.Context, module *v1alpha1.IOModule, spec map[string]any, right string) error {
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"resourceVersion": module.ResourceVersion}, "spec": spec})
 	if err != nil {
 		return err
 	}
@@ -57,6 +57,7 @@ func (c *moduleCommand) patchSpec(ctx context.Context, resourceVersion string, s
 	if _, err := modules.Patch(ctx, c.module, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
 		return client.ExplainModule(err, c.Namespace, c.module, "change the IOModule", right)
 	}
+	fmt.Fprint(c.ErrOut, client.ManifestWarning(module, spec))
 	return nil
 }
 

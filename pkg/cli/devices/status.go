@@ -38,12 +38,11 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 		message = exchanged.Message
 		since = &exchanged.LastTransitionTime
 	}
-	if out := OutOfService(module); out != nil {
+	if out := module.OutOfServiceAt(now); out != nil {
 		// A user works on it already.
 		rank = 3
 		emphasis = terminal.Warning
-		reason = strings.TrimSuffix(out.Type+", "+reason, ", ")
-		message = strings.TrimSuffix(out.Message+"; "+message, "; ")
+		reason = strings.TrimSuffix(string(out.Type)+", "+reason, ", ")
 	}
 	return terminal.Row{
 		State: strings.TrimSpace(string(state) + " " + reason),
@@ -53,15 +52,6 @@ func ModuleRow(module *v1alpha1.IOModule, now time.Time) terminal.Row {
 		},
 		Wide: []terminal.Span{{Text: status.ProbePodName}, {Text: message}},
 	}
-}
-
-// OutOfService returns the condition of an IOModule that is out of service, or nil.
-func OutOfService(module *v1alpha1.IOModule) *metav1.Condition {
-	found := meta.FindStatusCondition(module.Status.Conditions, v1alpha1.ConditionOutOfService)
-	if found == nil || found.Status != metav1.ConditionTrue {
-		return nil
-	}
-	return found
 }
 
 // ControllerReady reports whether a Controller is ready or simulated.

@@ -195,6 +195,11 @@ func TestUpgradeStatusShowsWhatMachinesWaitFor(t *testing.T) {
 func TestPauseAndResumeChangeOnlyWhatIsNeeded(t *testing.T) {
 	const pause, resume = `{"spec":{"upgrade":{"pauseBeforeNextMachine":true}}}`, `{"spec":{"upgrade":{"pauseBeforeNextMachine":null}}}`
 	paused := func(c *v1alpha1.TalosCluster) { c.Spec.Upgrade.PauseBeforeNextMachine = true }
+	declared := func(c *v1alpha1.TalosCluster) {
+		c.Annotations = map[string]string{
+			"kubectl.kubernetes.io/last-applied-configuration": `{"spec":{"upgrade":{"pauseBeforeNextMachine":false}}}`,
+		}
+	}
 	failed := talosUpgrade(v1alpha1.UpgradeFailed, "")
 	for _, test := range []struct {
 		name, verb string
@@ -202,6 +207,7 @@ func TestPauseAndResumeChangeOnlyWhatIsNeeded(t *testing.T) {
 		want       []string
 	}{
 		{"pause", "pause", oldCluster(), []string{pause}},
+		{"pause against the manifest", "pause", oldCluster(declared), []string{pause}},
 		{"second pause", "pause", oldCluster(paused), nil},
 		{"resume", "resume", oldCluster(paused), []string{resume}},
 		{"second resume", "resume", oldCluster(), nil},

@@ -234,7 +234,7 @@ func (p *plant) sections() []section {
 	}
 	for i := range p.modules {
 		module := &p.modules[i]
-		if module.Status.State != physical.ModuleOnline || devices.OutOfService(module) != nil || client.Exchanged(module) != nil {
+		if module.Status.State != physical.ModuleOnline || module.OutOfServiceAt(p.now) != nil || client.Exchanged(module) != nil {
 			add(moduleSection, module, devices.ModuleRow(module, p.now))
 		}
 	}
@@ -285,6 +285,26 @@ func (s section) table(namespaces bool) *terminal.Table {
 		cells = append(append(cells, terminal.Span{Text: row.name}), row.Cells...)
 		cells = append(cells, row.Wide...)
 		table.Add(cells...)
+	}
+	return table
+}
+
+// overrides returns the table of the timed overrides that are in effect.
+func (p *plant) overrides(namespaces bool) *terminal.Table {
+	table := &terminal.Table{Header: []terminal.Column{
+		{Name: "NAMESPACE", Wide: !namespaces}, {Name: "OVERRIDE"}, terminal.SentenceColumn("DETAILS"),
+	}}
+	add := func(object metav1.Object, overrides []physical.TimedOverride) {
+		for _, override := range client.ActiveOverrides(overrides, p.now) {
+			table.Add(terminal.Span{Text: object.GetNamespace()}, terminal.Span{Text: string(override.Type), Tone: terminal.Warning},
+				terminal.Span{Text: client.DescribeOverride(object.GetName(), override, p.now)})
+		}
+	}
+	for i := range p.units {
+		add(&p.units[i], p.units[i].Status.TimedOverrides)
+	}
+	for i := range p.modules {
+		add(&p.modules[i], p.modules[i].Status.TimedOverrides)
 	}
 	return table
 }

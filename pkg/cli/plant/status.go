@@ -20,7 +20,7 @@ import (
 )
 
 const statusLong = `Show the state of the plant, worst first: all Units, alarms, IOModules that are not Online, Controllers that are
-not ready, and machines and TalosClusters that need a user. The first lines count everything. With the name
+not ready, machines and TalosClusters that need a user, and all timed overrides. The first lines count everything. With the name
 of a Unit, show only this Unit, with its alarms, its run and parameters, the first cause of its hold, its safe state,
 its step and its conditions. MANUAL marks a manual run.
 An alarm that has ended is listed until a user acknowledges it. Shelved alarms are only counted.
@@ -141,6 +141,11 @@ func (c *statusCommand) tables(plant *plant, tight bool, limit int) []terminal.L
 		if well := all - len(section.rows); well > 0 {
 			lines = append(lines, terminal.Line{{Text: fmt.Sprintf("%d healthy Units are not shown", well), Tone: terminal.Dim}})
 		}
+	}
+	// The details of a Unit have its overrides.
+	if table := plant.overrides(namespaces); c.unit == "" && !c.noHeaders && len(table.Rows) > 0 {
+		table.MaxWidth = limit
+		lines = append(append(lines, nil), table.Lines(false)...)
 	}
 	if c.unit != "" && !c.noHeaders {
 		for i := range plant.units {

@@ -54,12 +54,7 @@ func ailing() []runtime.Object {
 		}
 	}
 	taken := func(m *physical.IOModule) *physical.IOModule {
-		m.Status.Conditions = []metav1.Condition{{
-			Type:    physical.ConditionOutOfService,
-			Status:  metav1.ConditionTrue,
-			Reason:  "Maintenance",
-			Message: "out of service until 2026-03-01T18:00:00Z by ada: new seal",
-		}}
+		plugintest.OutOfService(m)
 		return m
 	}
 	machine := func(name string, edit func(*talos.TalosMachine)) *talos.TalosMachine {

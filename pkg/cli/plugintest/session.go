@@ -136,6 +136,7 @@ func NewSession(root func(connection.Environment) *cobra.Command, objects ...run
 	})
 	s.Client.PrependReactor("update", "talosmachines", s.reviewApproval)
 	s.Client.PrependReactor("create", "alarms", s.answerAlarm)
+	s.Client.PrependReactor("create", "*", s.answerOverride)
 	s.Core.PrependReactor("create", "serviceaccounts", func(action clienttesting.Action) (bool, runtime.Object, error) {
 		issued := authenticationv1.TokenRequestStatus{Token: "TOKEN", ExpirationTimestamp: metav1.NewTime(Now().AddDate(1, 0, 0))}
 		return action.GetSubresource() == "token", &authenticationv1.TokenRequest{Status: issued}, nil

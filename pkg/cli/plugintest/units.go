@@ -112,6 +112,9 @@ func (s *Session) AnswerUnits(
 	command func(*v1alpha1.UnitCommand) (*v1alpha1.UnitCommand, error), tags *v1alpha1.UnitTags, write error,
 ) *Session {
 	s.Client.PrependReactor("create", "units", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		if action.GetSubresource() != "command" {
+			return false, nil, nil
+		}
 		response, err := command(action.(clienttesting.CreateActionImpl).Object.(*v1alpha1.UnitCommand).DeepCopy())
 		if response == nil {
 			return true, nil, err
@@ -226,13 +229,6 @@ func AtStep(name v1alpha1.SequenceName, phase v1alpha1.SequencePhase, step int32
 func Overfilled(u *v1alpha1.Unit) {
 	u.Status.Interlocks = []v1alpha1.TrippedInterlock{
 		{Name: "overfill", Message: "tank/level is 93 %, above 90", TrippedAt: Ago(time.Minute)},
-	}
-}
-
-// Bypassed bypasses the interlock overfill of WithLogic until the given time from now.
-func Bypassed(left time.Duration) func(*v1alpha1.Unit) {
-	return func(u *v1alpha1.Unit) {
-		u.Spec.Interlocks[0].Bypass = &v1alpha1.InterlockBypass{Reason: "new sensor", Until: *Ago(-left)}
 	}
 }
 

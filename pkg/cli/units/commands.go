@@ -9,5 +9,5 @@ import (
 
 // Commands returns the commands about Units and their tags.
 func Commands(env connection.Environment) []*cobra.Command {
-	return append(newUnitCommands(env), newTagsCommand(env), newWriteCommand(env), newBypassCommand(env))
+	return append(newUnitCommands(env), newTagsCommand(env), newWriteCommand(env), newBypassCommand(env), newUnlockCommand(env))
 }

@@ -71,9 +71,9 @@ func Details(unit *v1alpha1.Unit, parameters []v1alpha1.ParameterValue, now time
 			tone = terminal.Alarm
 		}
 		add("Interlock "+interlock.Name, describeInterlock(interlock, now), tone)
-		if interlock.Bypass != nil {
-			add("Bypass of "+interlock.Name, describeBypass(interlock.Bypass, now), terminal.Warning)
-		}
+	}
+	for _, override := range client.ActiveOverrides(unit.Status.TimedOverrides, now) {
+		add(string(override.Type), client.DescribeOverride("", override, now), terminal.Warning)
 	}
 	if when := unit.Spec.CompleteWhen; when != nil {
 		add("Completes when", when.Describe(), terminal.Plain)

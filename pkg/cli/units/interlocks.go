@@ -1,11 +1,8 @@
 package units
 
 import (
-	"fmt"
 	"strings"
 	"time"
-
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/terminal"
@@ -33,9 +30,4 @@ func describeInterlock(i client.Interlock, now time.Time) string {
 		text += ", only while the Unit runs"
 	}
 	return text
-}
-
-func describeBypass(bypass *v1alpha1.InterlockBypass, now time.Time) string {
-	return fmt.Sprintf("until %s (%s left): %s",
-		bypass.Until.UTC().Format(time.RFC3339), terminal.Age(bypass.Until.Time, metav1.NewTime(now)), bypass.Reason)
 }

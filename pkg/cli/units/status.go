@@ -139,6 +139,9 @@ func unitAlarms(unit *v1alpha1.Unit, active []v1alpha1.Alarm, now time.Time) (al
 		}
 		urgent = urgent || interlock.Bypass != nil || interlock.Trip != nil
 	}
+	if len(client.UnlockedFor(unit, now)) > 0 {
+		alarms = append(alarms, "unlocked")
+	}
 	if client.FindCondition(unit, v1alpha1.ConditionTransientStateTimeout, metav1.ConditionTrue) != nil {
 		alarms = append(alarms, v1alpha1.ConditionTransientStateTimeout)
 		urgent = true

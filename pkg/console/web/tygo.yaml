@@ -1,6 +1,7 @@
 # The Go types that the page sends and receives. hack/update-console.sh joins the results into src/model.ts.
 type_mappings:
   physical.AlarmState: "'Unacknowledged' | 'Acknowledged' | 'Returned' | 'Shelved'"
+  physical.OverrideType: "'Bypass' | 'Unlock' | 'OutOfService'"
   physical.RecordType: string
   physical.DataType: string
   physical.TagRole: string

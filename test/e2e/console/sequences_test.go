@@ -42,7 +42,7 @@ func (s *site) batchUnit(t *testing.T, name string, state physical.UnitState, le
 	s.add(t, batch, part)
 }
 
-// Req: E-01, E-02, E-03, E-05, U-05
+// Req: A-13, E-01, E-02, E-03, E-05, U-05
 func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 	s := newSite(device("plc", "192.0.2.90", physical.ModuleOnline, "Connected", time.Hour))
 	progress := func(u *physical.Unit, name physical.SequenceName, phase physical.SequencePhase, result string) {
@@ -65,7 +65,10 @@ func TestPagesShowSequencesAndInterlocks(t *testing.T) {
 		}}}
 	})
 	s.batchUnit(t, "serviced", physical.UnitRunning, "40", func(u *physical.Unit) {
-		u.Spec.Interlocks[0].Bypass = &physical.InterlockBypass{Reason: "the level sensor is replaced", Until: *ago(-2 * time.Hour)}
+		u.Status.TimedOverrides = []physical.TimedOverride{{
+			Type: physical.OverrideBypass, Subject: "overfill", Actor: "ada", Reason: "the level sensor is replaced",
+			Until: *ago(-2 * time.Hour),
+		}}
 	})
 	s.batchUnit(t, "stuck", physical.UnitStopped, "40", func(u *physical.Unit) {
 		progress(u, physical.SequenceStop, physical.SequenceFailed, ": it is 3 l/min")

@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -97,10 +98,34 @@ func newSite(objects ...runtime.Object) *site {
 		}
 		return true, command, err
 	})
+	s.client.PrependReactor("create", "units", s.override)
 	s.client.PrependReactor("update", "talosmachines", s.approve)
 	s.client.PrependReactor("get", "units", s.readTrends)
 	s.client.PrependReactor("list", "journalrecords", s.listRecords)
 	return s
+}
+
+// override begins or ends a timed override of a Unit.
+func (s *site) override(action clienttesting.Action) (bool, runtime.Object, error) {
+	if action.GetSubresource() != "override" {
+		return false, nil, nil
+	}
+	create := action.(clienttesting.CreateActionImpl)
+	stored, err := s.client.Tracker().Get(create.Resource, namespace, create.Name)
+	if err != nil {
+		return true, nil, err
+	}
+	unit := stored.(*physical.Unit).DeepCopy()
+	spec := create.Object.(*physical.OverrideRequest).Spec
+	unit.Status.TimedOverrides = slices.DeleteFunc(unit.Status.TimedOverrides, func(o physical.TimedOverride) bool {
+		return o.Type == spec.Type && o.Subject == spec.Subject
+	})
+	if !spec.End {
+		unit.Status.TimedOverrides = append(unit.Status.TimedOverrides, physical.TimedOverride{
+			Type: spec.Type, Subject: spec.Subject, Actor: "alice", Reason: spec.Reason, Until: *ago(-spec.Duration.Duration),
+		})
+	}
+	return true, create.Object, s.client.Tracker().Update(create.Resource, unit, namespace)
 }
 
 // approve does what the server does after an approval.

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	corev1 "k8s.io/api/core/v1"
@@ -69,7 +70,7 @@ func TestConsoleKeepsClustersApart(t *testing.T) {
 				if err != nil {
 					return err
 				}
-				if out := pump.Spec.OutOfService; (out != nil) != (name == "south") {
+				if out := pump.OutOfServiceAt(time.Now()); (out != nil) != (name == "south") {
 					return fmt.Errorf("the pump of cluster %s has %+v", name, out)
 				}
 			}

@@ -1,5 +1,5 @@
-// What an operator does with alarms: acknowledge and shelve them.
-import { signal, useSignal } from '@preact/signals'
+// The form that asks before an action, and what an operator does with alarms: acknowledge and shelve them.
+import { type Signal, signal, useSignal } from '@preact/signals'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { act } from './connection'
@@ -9,7 +9,7 @@ import { counted } from './text'
 
 // alarmsPerRequest keeps a request below the size that the plugin accepts.
 const alarmsPerRequest = 100
-const shelfTimes = { 15: '15 min', 60: '1 h', 240: '4 h', 480: '8 h', 1440: '24 h' }
+const durations = { 15: '15 min', 60: '1 h', 240: '4 h', 480: '8 h', 1440: '24 h', 10080: '7 days' }
 
 // question is the open form. It keeps the alarms as they were on the screen, so that it does not acknowledge a later one.
 const question = signal<ComponentChildren>(null)
@@ -69,7 +69,8 @@ export function AcknowledgeMany({ alarms, children }: { alarms: Alarm[]; childre
   return waiting.length ? <Ask form={() => <Acknowledge key={Symbol()} alarms={waiting} />}>{children}</Ask> : null
 }
 
-const Ask = ({ form, label, children }: { form: () => ComponentChildren; label?: string; children: ComponentChildren }) => (
+// Ask is a button that opens a form.
+export const Ask = ({ form, label, children }: { form: () => ComponentChildren; label?: string; children: ComponentChildren }) => (
   <button
     type="button"
     aria-label={label}
@@ -103,32 +104,40 @@ function Shelve({ alarm }: { alarm: Alarm }) {
     <Form verb="Shelve" what={nameOf(alarm)} run={shelve}>
       <p>A shelved alarm makes no sound and is not counted, on all screens. It is still recorded, and its cause still holds a Unit.</p>
       <Field of={reason} label="Reason" />
-      <label>
-        Duration
-        <select
-          value={minutes.value}
-          onChange={event => {
-            minutes.value = Number(event.currentTarget.value)
-          }}
-        >
-          {Object.entries(shelfTimes).map(([value, text]) => (
-            <option key={value} value={value}>
-              {text}
-            </option>
-          ))}
-        </select>
-      </label>
+      <Duration of={minutes} />
     </Form>
   )
 }
 
-function Form({ verb, what, run, children }: { verb: string; what: string; run: () => Promise<void>; children: ComponentChildren }) {
+// Duration is a choice of minutes.
+export const Duration = ({ of }: { of: Signal<number> }) => (
+  <label>
+    Duration
+    <select
+      value={of.value}
+      onChange={event => {
+        of.value = Number(event.currentTarget.value)
+      }}
+    >
+      {Object.entries(durations).map(([value, text]) => (
+        <option key={value} value={value}>
+          {text}
+        </option>
+      ))}
+    </select>
+  </label>
+)
+
+type FormProps = { verb: string; what: string; run: () => Promise<void>; children: ComponentChildren }
+
+// Form asks before it runs an action, and closes if the action succeeds.
+export function Form({ verb, what, run, children }: FormProps) {
   const form = useRef<HTMLFormElement>(null)
   const busy = useSignal(false)
   const problem = useSignal('')
   useEffect(() => {
     const opener = document.activeElement as HTMLElement | null
-    form.current?.querySelector('input')?.focus()
+    form.current?.querySelector<HTMLElement>('input, button[type=button]')?.focus()
     return () => opener?.focus({ preventScroll: true })
   }, [])
   const send = async (event: Event) => {

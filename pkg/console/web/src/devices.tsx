@@ -3,6 +3,7 @@ import { useEffect } from 'preact/hooks'
 import { act, frame, head, order, row } from './connection'
 import { List, narrow } from './list'
 import type { DeviceRow, IOModuleChannels, ModuleChannel, ScanRow } from './model'
+import { ActiveOverrides, OverrideButton } from './overrides'
 import { Act, Cause, Mark, reveal, Value } from './parts'
 import { route, to } from './route'
 import { Scans } from './scans'
@@ -114,88 +115,14 @@ function Details({ device, site }: { device: DeviceRow; site: string }) {
             : 'no Unit'}
         </dd>
       </dl>
-      {device.mayMaintain && <Maintenance device={device} />}
+      <ActiveOverrides of={device} />
+      {device.mayBeginOverride && (
+        <p>
+          <OverrideButton name={device.name} type="OutOfService" step="begin" />
+        </p>
+      )}
       {device.mayListChannels && <Channels device={device} />}
     </section>
-  )
-}
-
-function Maintenance({ device }: { device: DeviceRow }) {
-  const reason = useSignal<string | null>(null)
-  const hours = useSignal('4')
-  if (device.outUntil) {
-    return (
-      <p>
-        Out of service until {clock(device.outUntil)}. Its failure holds no Unit.{' '}
-        <Act run={() => act({ maintain: { module: device.name, hours: 0 } })}>Put back into service</Act>
-      </p>
-    )
-  }
-  if (reason.value === null)
-    return (
-      <p>
-        <button
-          type="button"
-          onClick={() => {
-            reason.value = ''
-          }}
-        >
-          Take out of service…
-        </button>
-      </p>
-    )
-  const take = () =>
-    act({ maintain: { module: device.name, reason: reason.value!, hours: Number(hours.value) } }).then(() => {
-      reason.value = null
-    })
-  return (
-    <form class="fields" onSubmit={event => event.preventDefault()}>
-      <p>
-        While it is out of service, its failure holds no Unit. <b>This is not a lockout: secure the device before you work on it.</b>
-      </p>
-      <label>
-        Reason{' '}
-        <input
-          type="text"
-          value={reason.value}
-          onInput={event => {
-            reason.value = event.currentTarget.value
-          }}
-        />
-      </label>
-      <label>
-        Duration{' '}
-        <select
-          value={hours.value}
-          onChange={event => {
-            hours.value = event.currentTarget.value
-          }}
-        >
-          {[
-            ['1', '1 hour'],
-            ['4', '4 hours'],
-            ['8', '8 hours'],
-            ['24', '1 day'],
-            ['168', '7 days'],
-          ].map(([value, text]) => (
-            <option key={value} value={value}>
-              {text}
-            </option>
-          ))}
-        </select>
-      </label>
-      <div class="buttons">
-        {reason.value.trim() && <Act run={take}>Take out of service</Act>}
-        <button
-          type="button"
-          onClick={() => {
-            reason.value = null
-          }}
-        >
-          Cancel
-        </button>
-      </div>
-    </form>
   )
 }
 

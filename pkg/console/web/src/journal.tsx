@@ -5,7 +5,7 @@ import { Priority } from './parts'
 import { route, to, toJournal } from './route'
 import { clock } from './text'
 
-const types = 'Alarm Approval Backup Bypass Command Credential Device Edit Export Gap Hold Interlock Machine Run State Step Stop Write'
+const types = 'Alarm Approval Backup Command Credential Device Edit Export Gap Hold Interlock Machine Override Run State Step Stop Write'
 
 export function Journal() {
   const { site } = frame.value!

@@ -1,7 +1,8 @@
 import { row } from './connection'
 import type { Interlock, SafeState, Sequence, Step, TagValue, UnitHead } from './model'
+import { ActiveOverrides, OverrideButton } from './overrides'
 import { Reserved, Value } from './parts'
-import { clock, since } from './text'
+import { since } from './text'
 
 // Live is the present value of a tag of the Unit.
 function Live({ name, unit }: { name: string; unit: UnitHead }) {
@@ -56,18 +57,14 @@ export const Interlocks = ({ of, unit }: { of: Interlock[]; unit: UnitHead }) =>
         <li key={interlock.name}>
           <span>
             <b>{interlock.name}</b> <span class={interlock.state === 'tripped' ? 'flag tripped' : 'dim'}>{interlock.state}</span>{' '}
-            {interlock.bypassedUntil ? <span class="flag">bypassed</span> : null}
+            {interlock.bypassed && <span class="flag">bypassed</span>}
             {interlock.tolerated && <span class="flag">tolerated</span>}
             <small class="dim">
               Trips if {interlock.condition}
               {interlock.onlyAutomatic ? ', only in automatic runs' : interlock.onlyRunning && ', only while the Unit runs'}.
             </small>
             {interlock.allows && interlock.state === 'tripped' && <small>A manual run can switch on only: {interlock.allows}.</small>}
-            {interlock.bypassedUntil ? (
-              <small>
-                Bypassed until {clock(interlock.bypassedUntil)}: {interlock.bypassReason}
-              </small>
-            ) : null}
+            {unit.mayBeginOverride && <OverrideButton name={unit.name} type="Bypass" subject={interlock.name} step="begin" />}
           </span>
           <Live name={interlock.tag} unit={unit} />
         </li>
@@ -75,6 +72,15 @@ export const Interlocks = ({ of, unit }: { of: Interlock[]; unit: UnitHead }) =>
     </ul>
   </section>
 )
+
+export const TimedOverrides = ({ unit }: { unit: UnitHead }) =>
+  unit.timedOverrides || unit.mayBeginOverride ? (
+    <section class="panel">
+      <h2>Timed overrides</h2>
+      {unit.mayBeginOverride && <OverrideButton name={unit.name} type="Unlock" step="begin" />}
+      <ActiveOverrides of={unit} />
+    </section>
+  ) : null
 
 // Parameters shows the parameters of the run, or without a run their defaults.
 export const Parameters = ({ unit }: { unit: UnitHead }) =>

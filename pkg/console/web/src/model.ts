@@ -50,10 +50,12 @@ export interface Action {
   reboot?: {
     machine: string
   }
-  maintain?: {
-    module: string
+  timedOverride?: {
+    name: string
+    type: 'Bypass' | 'Unlock' | 'OutOfService'
+    subject?: string
     reason?: string
-    hours: number /* int */
+    minutes: number /* int16 */
   }
   channels?: {
     module: string
@@ -180,7 +182,7 @@ export interface Frame extends Annunciation {
 //////////
 // source: devices.go
 
-export interface DeviceRow {
+export interface DeviceRow extends Overrides {
   name: string
   description?: string
   state: string
@@ -193,8 +195,6 @@ export interface DeviceRow {
   product?: string
   channels?: number /* int32 */
   units?: string[]
-  outUntil?: number /* int64 */
-  mayMaintain?: boolean
   mayListChannels?: boolean
 }
 
@@ -258,8 +258,7 @@ export interface Interlock {
   onlyAutomatic?: boolean
   allows?: string
   tolerated?: boolean
-  bypassedUntil?: number /* int64 */
-  bypassReason?: string
+  bypassed?: boolean
 }
 export interface Condition {
   tag: string
@@ -364,6 +363,23 @@ export interface Notice {
 }
 
 //////////
+// source: overrides.go
+
+export interface Overrides {
+  timedOverrides?: TimedOverride[]
+  mayBeginOverride?: boolean
+  mayEndOverride?: boolean
+}
+export interface TimedOverride {
+  type: 'Bypass' | 'Unlock' | 'OutOfService'
+  subject?: string
+  effect: string
+  user: string
+  reason: string
+  until: number /* int64 */
+}
+
+//////////
 // source: permissions.go
 
 //////////
@@ -388,6 +404,7 @@ export interface UnitRow {
   others?: string
   step?: string
   bypassed?: string[]
+  unlocked?: string[]
   manualUntil?: number /* int64 */
   tolerated?: string[]
   runParameters?: string
@@ -544,7 +561,7 @@ export type Interval = number /* float64 */[]
 //////////
 // source: unit.go
 
-export interface UnitHead extends UnitRow, SomeAlarms {
+export interface UnitHead extends UnitRow, SomeAlarms, Overrides {
   missing?: boolean
   runtime?: string
   commands?: AllowedCommand[]

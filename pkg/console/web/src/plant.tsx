@@ -54,6 +54,7 @@ function Unit({ name }: { name: string }) {
         {unit.state !== 'Running' && unit.state !== 'Idle' && unit.since ? <small>for {since(unit.since)}</small> : null}
         {unit.manualUntil ? <b class="manual">MANUAL</b> : null}
         {unit.bypassed && <span class="flag">{unit.bypassed.length === 1 ? 'bypass' : `${unit.bypassed.length} bypasses`}</span>}
+        {unit.unlocked && <span class="flag">unlocked</span>}
         {unit.returned && <span class="flag">{counted(unit.returned, 'ended alarm')}</span>}
       </span>
       <span class="values">

@@ -6,7 +6,7 @@ import { act, frame, head, now, order, outage, row, sendCommand } from './connec
 import { isBool } from './curve'
 import { Recent, Timeline } from './history'
 import { List, narrow } from './list'
-import { Completion, Interlocks, Parameters, Progress, Safety } from './logic'
+import { Completion, Interlocks, Parameters, Progress, Safety, TimedOverrides } from './logic'
 import type { DeviceChain, AllowedCommand, TagValue, UnitHead } from './model'
 import { Act, Cause, Field, Mark, Reserved, Sentence, Value } from './parts'
 import { route, to, toJournal } from './route'
@@ -89,6 +89,7 @@ function Desk({ unit, site }: { unit: UnitHead; site: string }) {
         <Parameters unit={unit} />
         <Completion unit={unit} />
         {unit.safeState && <Safety of={unit.safeState} unit={unit} />}
+        <TimedOverrides unit={unit} />
         <Devices devices={unit.devices ?? []} site={site} />
         <Recent of={unit.history} unit={unit.name} />
       </div>

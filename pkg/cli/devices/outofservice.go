@@ -1,0 +1,33 @@
+package devices
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/cli/connection"
+	"github.com/fieldplane/fieldplane/pkg/cli/overrides"
+)
+
+const outOfServiceLong = `Take a device out of service for a limited time. Until then its failure holds no Unit, and Units start without it.
+If it is Fault at the end, it holds running Units at once. This is not a lockout: secure the device before you work on it.`
+
+const outOfServiceExample = `  # Take a device out of service for a shift
+  kubectl fieldplane device out-of-service mixer --for 8h --reason 'new seal'
+
+  # Put it back into service
+  kubectl fieldplane device out-of-service mixer --end`
+
+func newOutOfServiceCommand(env connection.Environment) *cobra.Command {
+	c := &overrides.Command{Environment: env, Type: v1alpha1.OverrideOutOfService}
+	return c.Bind(&cobra.Command{
+		Use:               "out-of-service MODULE",
+		Short:             "Take a device out of service for a limited time",
+		Long:              outOfServiceLong,
+		Example:           outOfServiceExample,
+		ValidArgsFunction: completeModules(env),
+		Args: func(cmd *cobra.Command, args []string) (err error) {
+			c.Name, err = parseModule(cmd, args)
+			return err
+		},
+	}, c.Send)
+}

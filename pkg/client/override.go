@@ -1,0 +1,83 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/duration"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+)
+
+// Override begins or ends a timed override of a Unit or an IOModule. It returns the one that has begun, or those that have ended.
+func Override(ctx context.Context, t Target, name string, spec physical.OverrideRequestSpec) ([]physical.TimedOverride, error) {
+	resource, send := "units", t.Client.PhysicalV1alpha1().Units(t.Namespace).Override
+	if spec.Type == physical.OverrideOutOfService {
+		resource, send = "iomodules", t.Client.PhysicalV1alpha1().IOModules(t.Namespace).Override
+	}
+	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
+	defer cancel()
+	response, err := send(ctx, name, &physical.OverrideRequest{Spec: spec}, metav1.CreateOptions{})
+	switch {
+	case err == nil:
+		return response.Status.TimedOverrides, nil
+	case OutcomeUnknown(err):
+		return nil, NewUnfinished("it is unknown whether the override was changed: "+Clean(err.Error()),
+			"Check it with: kubectl fieldplane -n "+t.Namespace+" status")
+	case apierrors.IsInvalid(err):
+		problem := "the server refuses: " + Refusal(err, func(field string) string { return field })
+		return nil, &Error{Problem: problem, Advice: "Nothing changed. Correct the request and run the command again.", Cause: err}
+	default:
+		return nil, Explain(err, "change the override",
+			"create on "+resource+"/override. To begin one, you also need the verb override, as in fieldplane-unit-override")
+	}
+}
+
+// ActiveOverrides returns the timed overrides that are in effect.
+func ActiveOverrides(all []physical.TimedOverride, now time.Time) []physical.TimedOverride {
+	return slices.DeleteFunc(slices.Clone(all), func(o physical.TimedOverride) bool { return !o.ActiveAt(now) })
+}
+
+// UnlockedFor returns the users for whom a Unit is unlocked.
+func UnlockedFor(unit *physical.Unit, now time.Time) []string {
+	var users []string
+	for _, override := range ActiveOverrides(unit.Status.TimedOverrides, now) {
+		if override.Type == physical.OverrideUnlock {
+			users = append(users, override.Subject)
+		}
+	}
+	return users
+}
+
+// OverrideEffect returns a sentence such as "Unit mixer is unlocked for ada". The name of the Unit or IOModule may be empty.
+func OverrideEffect(name string, kind physical.OverrideType, subject string, ended bool) string {
+	var what, during, after string
+	switch kind {
+	case physical.OverrideBypass:
+		what = join(" of Unit ", "Interlock "+subject, name)
+		during = "is bypassed"
+		after = "is in effect again"
+	case physical.OverrideUnlock:
+		what = join(" ", "Unit", name)
+		during = "is unlocked for " + subject
+		after = "is locked again for " + subject
+	default:
+		what = join(" ", "IOModule", name)
+		during = "is out of service"
+		after = "is in service again"
+	}
+	if ended {
+		return what + " " + after
+	}
+	return what + " " + during
+}
+
+// DescribeOverride returns the effect of a timed override with its end, its user and its reason. The text has no control characters.
+func DescribeOverride(name string, o physical.TimedOverride, now time.Time) string {
+	return Clean(fmt.Sprintf("%s until %s (%s left). Set by %s: %s", OverrideEffect(name, o.Type, o.Subject, false),
+		o.Until.UTC().Format(time.RFC3339), duration.HumanDuration(o.Until.Sub(now)), o.Actor, o.Reason))
+}

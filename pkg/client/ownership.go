@@ -1,0 +1,54 @@
+package client
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// fieldManager owns the fields that the plugin and the console write. Flux removes those of managers whose names begin with "kubectl".
+const fieldManager = "fieldplane"
+
+// ManifestWarning returns a line that warns if an applied manifest of the object has fields of a merge patch of its spec, or "".
+func ManifestWarning(object metav1.Object, spec map[string]any) string {
+	var fields []string
+	add := func(record []byte, prefix string) {
+		var applied map[string]any
+		if json.Unmarshal(record, &applied) == nil {
+			fields = append(fields, sharedFields(map[string]any{"spec": spec}, applied, prefix)...)
+		}
+	}
+	add([]byte(object.GetAnnotations()[corev1.LastAppliedConfigAnnotation]), "")
+	for _, entry := range object.GetManagedFields() {
+		if entry.Operation == metav1.ManagedFieldsOperationApply && entry.FieldsV1 != nil {
+			add(entry.FieldsV1.GetRawBytes(), "f:")
+		}
+	}
+	if len(fields) == 0 {
+		return ""
+	}
+	slices.Sort(fields)
+	return fmt.Sprintf("WARNING: the manifest of %s sets %s. Change it there too, or its next apply undoes this change.\n",
+		object.GetName(), strings.Join(slices.Compact(fields), ", "))
+}
+
+// sharedFields returns the paths of the values of a merge patch that a record of an apply also has. Its keys begin with the prefix.
+func sharedFields(patch, applied map[string]any, prefix string) []string {
+	var paths []string
+	for key, value := range patch {
+		record, found := applied[prefix+key]
+		nested, isObject := value.(map[string]any)
+		if found && !isObject {
+			paths = append(paths, key)
+		}
+		nestedRecord, _ := record.(map[string]any)
+		for _, path := range sharedFields(nested, nestedRecord, prefix) {
+			paths = append(paths, key+"."+path)
+		}
+	}
+	return paths
+}

@@ -1,0 +1,42 @@
+package console
+
+import (
+	"slices"
+	"time"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/client"
+)
+
+// Overrides are the timed overrides of a Unit or an IOModule that are in effect, and what the user may do with them.
+type Overrides struct {
+	TimedOverrides   []TimedOverride `json:"timedOverrides,omitempty"`
+	MayBeginOverride bool            `json:"mayBeginOverride,omitempty"`
+	MayEndOverride   bool            `json:"mayEndOverride,omitempty"`
+}
+
+// TimedOverride is a bypass, an unlock, or a time out of service.
+type TimedOverride struct {
+	Type    physical.OverrideType `json:"type"`
+	Subject string                `json:"subject,omitempty"`
+	// Effect is a sentence without its full stop.
+	Effect string `json:"effect"`
+	User   string `json:"user"`
+	Reason string `json:"reason"`
+	Until  int64  `json:"until"`
+}
+
+// overridesOf returns the overrides of an object. request is the right on its subresource, and units are those that it affects.
+func overridesOf(p permissions, request right, name string, units []string, all []physical.TimedOverride, now time.Time) Overrides {
+	lacksVerb := func(unit string) bool { return !p.allow(rightOverride, unit) }
+	// Any Unit may later use a device that has none yet.
+	hasVerb := !lacksVerb("") || (len(units) > 0 && !slices.ContainsFunc(units, lacksVerb))
+	shown := Overrides{MayEndOverride: p.allow(request, name), MayBeginOverride: p.allow(request, name) && hasVerb}
+	for _, o := range client.ActiveOverrides(all, now) {
+		shown.TimedOverrides = append(shown.TimedOverrides, TimedOverride{
+			Type: o.Type, Subject: o.Subject, Effect: client.OverrideEffect("", o.Type, o.Subject, false),
+			User: userLabel(o.Actor), Reason: o.Reason, Until: milliseconds(&o.Until),
+		})
+	}
+	return shown
+}

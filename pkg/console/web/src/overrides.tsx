@@ -1,0 +1,76 @@
+// Timed overrides: bypasses, unlocks, and devices that are out of service.
+import { useSignal } from '@preact/signals'
+import { Ask, Duration, Form } from './answers'
+import { act } from './connection'
+import type { Overrides, TimedOverride } from './model'
+import { Field } from './parts'
+import { clock } from './text'
+
+const types = {
+  Bypass: {
+    minutes: 60,
+    begin: { verb: 'Bypass', warning: 'While the interlock is bypassed, it does not hold the Unit and refuses no command.' },
+    end: { verb: 'End bypass', warning: 'If the interlock is tripped, it holds a running Unit at once.' },
+  },
+  Unlock: {
+    minutes: 15,
+    begin: { verb: 'Unlock', warning: 'The editor may change or delete the Unit in every state. Edits can start or stop equipment.' },
+    end: { verb: 'End unlock', warning: 'Edits that were made stay in effect.' },
+  },
+  OutOfService: {
+    minutes: 240,
+    begin: {
+      verb: 'Take out of service',
+      warning: 'Its failure then holds no Unit. This is not a lockout: secure the device before you work on it.',
+    },
+    end: { verb: 'Put back into service', warning: 'If the device has failed, it holds running Units at once.' },
+  },
+}
+
+// Request names a Unit or an IOModule, and the override to begin or to end.
+type Request = { name: string; type: TimedOverride['type']; subject?: string; step: 'begin' | 'end' }
+
+// OverrideButton opens the form for a request.
+export function OverrideButton(request: Request) {
+  const { verb } = types[request.type][request.step]
+  return (
+    <Ask label={`${verb}: ${request.subject ?? request.name}`} form={() => <OverrideForm key={Symbol()} {...request} />}>
+      {verb}…
+    </Ask>
+  )
+}
+
+function OverrideForm({ name, type, subject, step }: Request) {
+  const { verb, warning } = types[type][step]
+  const reason = useSignal('')
+  const editor = useSignal('')
+  const minutes = useSignal(step === 'end' ? 0 : types[type].minutes)
+  const send = async () => {
+    if (step === 'begin' && !reason.value.trim()) throw new Error('Give a reason.')
+    await act({ timedOverride: { name, type, subject: subject ?? editor.value.trim(), reason: reason.value, minutes: minutes.value } })
+  }
+  return (
+    <Form verb={verb} what={subject ? `${name} (${subject})` : name} run={send}>
+      <p class="warning">{warning}</p>
+      {step === 'begin' && (
+        <>
+          <Field of={reason} label="Reason" />
+          {type === 'Unlock' && <Field of={editor} label="Editor (by default you)" most={512} />}
+          <Duration of={minutes} />
+        </>
+      )}
+    </Form>
+  )
+}
+
+// ActiveOverrides lists the overrides of a Unit or an IOModule.
+export const ActiveOverrides = ({ of }: { of: Overrides & { name: string } }) => (
+  <>
+    {of.timedOverrides?.map(({ type, subject, effect, until, user, reason }) => (
+      <p class="override" key={`${type} ${subject}`}>
+        <b>{effect}</b> until {clock(until)}. Set by {user}: {reason}{' '}
+        {of.mayEndOverride && <OverrideButton name={of.name} type={type} subject={subject} step="end" />}
+      </p>
+    ))}
+  </>
+)

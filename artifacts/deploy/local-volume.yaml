@@ -6,6 +6,10 @@ metadata:
   name: fieldplane-apiserver
   labels:
     app.kubernetes.io/part-of: fieldplane
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   accessModes: [ReadWriteOnce]
   capacity:

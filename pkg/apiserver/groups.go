@@ -74,6 +74,9 @@ func InstallGroups(server *genericapiserver.GenericAPIServer, scheme *runtime.Sc
 		if err := server.InstallAPIGroup(&info); err != nil {
 			return nil, fmt.Errorf("install API group %s: %w", group.name, err)
 		}
+		if err := hideVerbs(server, info.PrioritizedVersions[0]); err != nil {
+			return nil, fmt.Errorf("discovery of API group %s: %w", group.name, err)
+		}
 		installed[group.name] = stores
 	}
 	return installed, nil

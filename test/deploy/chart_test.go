@@ -66,11 +66,8 @@ func TestChartEqualsTheKustomizations(t *testing.T) {
 			want := byName(t, render(t, kustomization))
 			objects, _ := renderChart(t, text)
 			have := byName(t, objects)
-			// Helm creates the namespace, and deletes objects without this annotation.
+			// Helm creates the namespace.
 			delete(want, "Namespace /"+namespace)
-			if claim, ok := want["PersistentVolumeClaim "+namespace+"/"+name].(*corev1.PersistentVolumeClaim); ok {
-				metav1.SetMetaDataAnnotation(&claim.ObjectMeta, "helm.sh/resource-policy", "keep")
-			}
 			a := slices.Sorted(maps.Keys(have))
 			b := slices.Sorted(maps.Keys(want))
 			require.Equal(t, b, a,

@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 	admissionregistrationv1 "k8s.io/api/admissionregistration/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/fieldplane/fieldplane/pkg/controllers/physical/activeunits"
 )
@@ -54,5 +56,34 @@ func TestPolicySeesEveryWriteOfTheServer(t *testing.T) {
 			isConfined := slices.Contains(confined, resource) || slices.Contains(confined, parent+"/*")
 			assert.True(t, isConfined || !slices.ContainsFunc(rule.Verbs, writes), resource)
 		}
+	}
+}
+
+// Req: A-13
+func TestNoToolPrunesTheStore(t *testing.T) {
+	chart, _ := renderChart(t, "storage: {local: {node: cp-1}, annotations: {team: plant}}")
+	for installation, test := range map[string]struct {
+		objects []runtime.Object
+		kept    int
+	}{"base": {render(t, "base"), 2}, "ha": {render(t, "ha"), 1}, "local": {render(t, "local"), 1}, "chart": {chart, 2}} {
+		policy := find[admissionregistrationv1.ValidatingAdmissionPolicy](t, test.objects, "fieldplane-store")
+		kept := 0
+		for key, object := range byName(t, test.objects) {
+			kind := object.GetObjectKind().GroupVersionKind().Kind
+			if kind != "Namespace" && !strings.HasPrefix(kind, "PersistentVolume") {
+				continue
+			}
+			kept++
+			metadata := object.(metav1.Object)
+			assert.Subset(t, metadata.GetAnnotations(), map[string]string{
+				"argocd.argoproj.io/sync-options":   "Prune=false,Delete=false",
+				"helm.sh/resource-policy":           "keep",
+				"kustomize.toolkit.fluxcd.io/prune": "disabled",
+			}, "%s: %s", installation, key)
+			// The files of a local volume stay when it is deleted.
+			protected := selects(t, policy.Spec.MatchConstraints.ObjectSelector, metadata.GetLabels())
+			assert.Equal(t, kind != "PersistentVolume", protected, "%s: %s", installation, key)
+		}
+		assert.Equal(t, test.kept, kept, installation)
 	}
 }

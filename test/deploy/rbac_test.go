@@ -136,6 +136,25 @@ func TestRightsOfPhysicalRoles(t *testing.T) {
 	}
 }
 
+// The table lists all rights of the role. With units/override, a commit could unlock a running Unit.
+//
+// Req
+func TestGitOpsRoleOnlyDeclares(t *testing.T) {
+	want := map[string]string{"alarms": "get list watch", "units/command": "override", "units/tags": "watch"}
+	const declared = "controllers controlmodules deviceprofiles devicescans iomodules units talosclusters talosmachines"
+	for kind := range strings.FieldsSeq(declared) {
+		want[kind] = "get list watch create update patch delete"
+	}
+	role := find[rbacv1.ClusterRole](t, render(t, "base"), "fieldplane-gitops")
+	have := map[string]string{}
+	for _, rule := range role.Rules {
+		for _, resource := range rule.Resources {
+			have[resource] += strings.Join(rule.Verbs, " ")
+		}
+	}
+	assert.Equal(t, want, have)
+}
+
 // Each case adds one right to the shipped manifests.
 //
 // Req: A-10

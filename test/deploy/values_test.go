@@ -92,7 +92,9 @@ func TestLocalVolumeOfChartEqualsManifest(t *testing.T) {
 	var want corev1.PersistentVolume
 	require.NoError(t, yaml.UnmarshalStrict([]byte(strings.ReplaceAll(string(manifest), "NODE", "cp-1")), &want))
 	objects, _ := renderChart(t, "storage: {local: {node: cp-1}}")
-	testkit.Equal(t, want.Spec, find[corev1.PersistentVolume](t, objects, want.Name).Spec)
+	have := find[corev1.PersistentVolume](t, objects, want.Name)
+	testkit.Equal(t, want.Spec, have.Spec)
+	assert.Equal(t, want.Annotations, have.Annotations)
 }
 
 // Req: I-03

@@ -8,6 +8,11 @@ metadata:
   labels:
     app.kubernetes.io/name: fieldplane-apiserver
     app.kubernetes.io/part-of: fieldplane
+    fieldplane.dev/keep: "true"
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
 spec:
   accessModes: [ReadWriteOnce]
   resources:

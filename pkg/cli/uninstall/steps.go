@@ -57,6 +57,11 @@ func steps(namespace string, deleteData, served bool) []step {
 	}
 
 	var steps []step
+	if deleteData {
+		// This policy refuses to delete the store. It goes first, because the kube-apiserver applies it for a second longer.
+		bindings := resource("admissionregistration.k8s.io", "v1", "validatingadmissionpolicybindings")
+		steps = append(steps, step{resource: bindings, name: "fieldplane-store"})
+	}
 	if deleteData && served {
 		// The store may be an etcd that is not deleted. Clusters first, because they discover machines again.
 		for _, name := range []string{"talosclusters", "talosmachines"} {

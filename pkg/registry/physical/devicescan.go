@@ -45,6 +45,10 @@ func InstallDeviceScans(group object.Group) error {
 		InitialStatus: func(*physical.DeviceScan) physical.DeviceScanStatus {
 			return physical.DeviceScanStatus{Phase: physical.ScanPending}
 		},
+		// A restored scan would connect to all its addresses again. Discovery cannot hide a verb: quotas and Argo CD need them.
+		SetDerived: func(scan *physical.DeviceScan) {
+			metav1.SetMetaDataLabel(&scan.ObjectMeta, "velero.io/exclude-from-backup", "true")
+		},
 		ValidateUpdate: validation.ValidateDeviceScanUpdate,
 		ValidateStatus: validation.ValidateDeviceScanStatusUpdate,
 	})

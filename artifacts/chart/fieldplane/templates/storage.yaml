@@ -1,4 +1,6 @@
 {{- if not (or .Values.etcd.servers .Values.storage.existingClaim) }}
+{{- $keep := dict "argocd.argoproj.io/sync-options" "Prune=false,Delete=false" "helm.sh/resource-policy" "keep"
+  "kustomize.toolkit.fluxcd.io/prune" "disabled" }}
 # The store of the server. Its quota is 8 GiB; the rest is for the write-ahead log and for defragmentation.
 apiVersion: v1
 kind: PersistentVolumeClaim
@@ -8,13 +10,11 @@ metadata:
   labels:
     app.kubernetes.io/name: fieldplane-apiserver
     app.kubernetes.io/part-of: fieldplane
+    fieldplane.dev/keep: "true"
     {{- include "fieldplane.labels" $ | nindent 4 }}
   annotations:
     # `kubectl fieldplane uninstall --delete-data` deletes it.
-    helm.sh/resource-policy: keep
-    {{- with .Values.storage.annotations }}
-    {{- toYaml . | nindent 4 }}
-    {{- end }}
+    {{- merge dict .Values.storage.annotations $keep | toYaml | nindent 4 }}
 spec:
   accessModes: [ReadWriteOnce]
   {{- if or .Values.storage.className .Values.storage.local.node }}
@@ -33,7 +33,7 @@ metadata:
     app.kubernetes.io/part-of: fieldplane
     {{- include "fieldplane.labels" $ | nindent 4 }}
   annotations:
-    helm.sh/resource-policy: keep
+    {{- toYaml $keep | nindent 4 }}
 spec:
   accessModes: [ReadWriteOnce]
   capacity:

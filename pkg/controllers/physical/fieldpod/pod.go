@@ -137,6 +137,8 @@ func Labels(kind Kind) map[string]string {
 		"app.kubernetes.io/name": runs.name,
 		ManagedByLabel:           ManagedBy,
 		runs.label:               string(kind),
+		// A restored pod would connect to devices with an old config, and without a server that supervises it.
+		"velero.io/exclude-from-backup": "true",
 	}
 }
 

@@ -46,3 +46,41 @@ spec:
     name: fieldplane-active-units
     namespace: {{ .Release.Namespace }}
     parameterNotFoundAction: Allow
+---
+# Annotations keep Flux, Argo CD and Helm from pruning the store. `kubectl delete -k` and `kubectl apply --prune` ignore them.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: fieldplane-store
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+    {{- include "fieldplane.labels" $ | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: {}
+    objectSelector:
+      matchLabels:
+        fieldplane.dev/keep: "true"
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [DELETE]
+      resources: [namespaces, persistentvolumeclaims]
+      scope: "*"
+  validations:
+  - expression: "false"
+    message: it contains the store of fieldplane. Use kubectl fieldplane uninstall, or first remove the label fieldplane.dev/keep
+    reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: fieldplane-store
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+    {{- include "fieldplane.labels" $ | nindent 4 }}
+spec:
+  policyName: fieldplane-store
+  validationActions: [Deny]

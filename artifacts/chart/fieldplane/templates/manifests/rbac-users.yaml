@@ -61,6 +61,34 @@ rules:
   resources: [talosclusters, talosmachines]
   verbs: [create, update, patch, delete, deletecollection]
 ---
+# For the account of Flux or Argo CD. It declares objects. It cannot send commands, approve machines or unlock Units.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: fieldplane-gitops
+  labels:
+    app.kubernetes.io/part-of: fieldplane
+    {{- include "fieldplane.labels" $ | nindent 4 }}
+rules:
+- apiGroups: [physical.fieldplane.dev]
+  resources: [controllers, controlmodules, deviceprofiles, devicescans, iomodules, units]
+  verbs: [get, list, watch, create, update, patch, delete]
+- apiGroups: [talos.fieldplane.dev]
+  resources: [talosclusters, talosmachines]
+  verbs: [get, list, watch, create, update, patch, delete]
+# Argo CD caches all that discovery offers.
+- apiGroups: [physical.fieldplane.dev]
+  resources: [alarms]
+  verbs: [get, list, watch]
+# To declare watchdogs, and to edit Units at rest.
+- apiGroups: [physical.fieldplane.dev]
+  resources: [units/command]
+  verbs: [override]
+# To set spec.publish.
+- apiGroups: [physical.fieldplane.dev]
+  resources: [units/tags]
+  verbs: [watch]
+---
 # For users who approve machines. Bind it in the namespaces for which they are responsible. An approval also covers the TalosCluster,
 # because its patches and its installer are part of each machine's configuration.
 apiVersion: rbac.authorization.k8s.io/v1

@@ -1,0 +1,68 @@
+package apiserver
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+
+	apidiscoveryv2 "k8s.io/api/apidiscovery/v2"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apiserver/pkg/endpoints"
+	"k8s.io/apiserver/pkg/endpoints/discovery"
+	genericapiserver "k8s.io/apiserver/pkg/server"
+)
+
+// hiddenVerbs returns the verbs that a resource serves, but that discovery does not show. Tools that work on all resources choose them by
+// their verbs. Clients that name a resource, such as kubectl get, ignore the verbs.
+func hiddenVerbs(resource string) sets.Set[string] {
+	switch resource {
+	case "journalrecords":
+		// A cache of the whole cluster would read the whole journal, and would fail with its database.
+		return sets.New("list", "watch")
+	case "alarms":
+		// Only the server writes Alarms, so a backup tool cannot restore them. The namespace controller needs the other verbs.
+		return sets.New("create", "update", "patch")
+	}
+	return nil
+}
+
+// hideVerbs removes hiddenVerbs from the legacy and the aggregated discovery of an installed version.
+func hideVerbs(server *genericapiserver.GenericAPIServer, version schema.GroupVersion) error {
+	// Only a request returns the resources that the library has installed.
+	path := "/apis/" + version.String()
+	response := httptest.NewRecorder()
+	server.Handler.GoRestfulContainer.Dispatch(response, httptest.NewRequest(http.MethodGet, path, nil))
+	var list metav1.APIResourceList
+	if err := json.Unmarshal(response.Body.Bytes(), &list); err != nil {
+		return fmt.Errorf("read %s: %w", path, err)
+	}
+	resources := list.APIResources
+	for i, resource := range resources {
+		resources[i].Verbs = slices.DeleteFunc(resource.Verbs, hiddenVerbs(resource.Name).Has)
+	}
+
+	aggregated, err := endpoints.ConvertGroupVersionIntoToDiscovery(resources)
+	if err != nil {
+		return err
+	}
+	server.AggregatedDiscoveryGroupManager.AddGroupVersion(version.Group, apidiscoveryv2.APIVersionDiscovery{
+		Version: version.Version, Resources: aggregated, Freshness: apidiscoveryv2.DiscoveryFreshnessCurrent,
+	})
+
+	lister := discovery.APIResourceListerFunc(func() []metav1.APIResource { return resources })
+	for _, service := range server.Handler.GoRestfulContainer.RegisteredWebServices() {
+		if service.RootPath() != path {
+			continue
+		}
+		// Only dynamic routes can be removed, but the router would copy them for each request.
+		service.SetDynamicRoutes(true)
+		err = service.RemoveRoute(path+"/", http.MethodGet)
+		service.SetDynamicRoutes(false)
+		discovery.NewAPIVersionHandler(server.Serializer, version, lister).AddToWebService(service)
+	}
+	return err
+}

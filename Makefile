@@ -38,7 +38,7 @@ clean: down ## Delete _local, with the programs and the objects of the cluster.
 build: ## Build fieldplane, the local cluster and the simulated plant into _local/bin.
 	@$(DEV) test/build.sh
 
-codegen: ## Generate everything that is derived from the code: clients, OpenAPI, the chart and the reference pages.
+codegen: ## Generate everything that is derived from the code: clients, OpenAPI, JSON schemas, the chart and the reference pages.
 	@hack/update-codegen.sh
 	@$(DEV) go run ./hack/reference
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Generates everything that is derived from the types in apis/: protobuf,
-# deepcopy, defaults, declarative validation, OpenAPI, and the
+# deepcopy, defaults, declarative validation, OpenAPI, JSON schemas, and the
 # typed clients. Needs protoc (Debian: protobuf-compiler). The .proto files that
 # protoc includes come from the Go module cache.
 set -euo pipefail
@@ -24,7 +24,7 @@ mkdir -p "$tools"
 export PATH=$tools:$PATH
 
 # Generators leave files of removed kinds behind. Only *unit_expansion.go are written by hand.
-rm -rf generated/listers generated/informers generated/applyconfiguration
+rm -rf generated/listers generated/informers generated/applyconfiguration artifacts/schemas
 find generated/clientset -type f ! -name '*unit_expansion.go' -delete
 find apis -name 'zz_generated.*' -delete
 

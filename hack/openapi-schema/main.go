@@ -1,5 +1,6 @@
 // Command openapi-schema prints the OpenAPI v2 schema of the served types; the
 // generator of apply configurations reads merge keys and list types from it.
+// It also writes the JSON schemas in artifacts/schemas. Run it from the root of the repository.
 package main
 
 import (
@@ -33,6 +34,9 @@ func run() error {
 			}
 		}
 		definitions[name] = schema
+	}
+	if err := writeJSONSchemas(definitions); err != nil {
+		return err
 	}
 	encoder := json.NewEncoder(os.Stdout)
 	encoder.SetIndent("", " ")

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"io"
+	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -28,6 +29,20 @@ const symlinkMode = 0o120777
 func symlink(path, target string) file { return file{path, symlinkMode, []byte(target)} }
 
 func read(elements ...string) ([]byte, error) { return os.ReadFile(filepath.Join(elements...)) }
+
+// readFolder returns all files in a folder. Their paths begin with the prefix and the folder.
+func readFolder(root fs.FS, folder, prefix string) ([]file, error) {
+	var files []file
+	err := fs.WalkDir(root, folder, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		data, err := fs.ReadFile(root, path)
+		files = append(files, file{prefix + path, 0o644, data})
+		return err
+	})
+	return files, err
+}
 
 // writeTar writes files and their folders in the order of their names. Everything belongs to root and has the same time.
 func writeTar(out io.Writer, files []file, modified time.Time) error {

@@ -88,3 +88,12 @@ func profilesManifest(s source) ([]byte, error) {
 	}
 	return bytes.Join(profiles, []byte("---\n")), nil
 }
+
+// schemasArchive returns the folder artifacts/schemas as an archive.
+func schemasArchive(s source) ([]byte, error) {
+	files, err := readFolder(os.DirFS(filepath.Join(s.root, "artifacts")), "schemas", "")
+	if err != nil {
+		return nil, err
+	}
+	return compressedTar(files, s.time)
+}

@@ -103,7 +103,7 @@ func writeRelease(ctx context.Context, s source, key crypto.Signer, platforms []
 	return out, nil
 }
 
-// installations returns the manifests and the Helm chart, with the digests of the images.
+// installations returns the manifests and the Helm chart, with the digests of the images, and the JSON schemas.
 func installations(s source, images digests) ([]file, *helmChart, error) {
 	single, err := installManifest(s, "base", images)
 	if err != nil {
@@ -125,6 +125,10 @@ func installations(s source, images digests) ([]file, *helmChart, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	schemas, err := schemasArchive(s)
+	if err != nil {
+		return nil, nil, err
+	}
 	chart, err := packageChart(s, os.DirFS(filepath.Join(s.root, "artifacts", "chart", "fieldplane")), images)
 	if err != nil {
 		return nil, nil, err
@@ -135,6 +139,7 @@ func installations(s source, images digests) ([]file, *helmChart, error) {
 		{"migrate.yaml", 0o644, migration},
 		{"local-volume.yaml", 0o644, volume},
 		{"profiles.yaml", 0o644, profiles},
+		{"schemas.tar.gz", 0o644, schemas},
 		{"fieldplane-" + chart.version + ".tgz", 0o644, chart.archive},
 	}, chart, nil
 }
@@ -183,17 +188,11 @@ func newBundle(ctx context.Context, s source, files []file, platforms []platform
 	}
 	local := os.DirFS(filepath.Join(s.root, "_local"))
 	for _, layout := range []string{"images", "artifacts"} {
-		err := fs.WalkDir(local, layout, func(path string, entry fs.DirEntry, err error) error {
-			if err != nil || entry.IsDir() {
-				return err
-			}
-			data, err := fs.ReadFile(local, path)
-			contents = append(contents, file{folder + path, 0o644, data})
-			return err
-		})
+		found, err := readFolder(local, layout, folder)
 		if err != nil {
 			return file{}, err
 		}
+		contents = append(contents, found...)
 	}
 	var archive bytes.Buffer
 	err := writeTar(&archive, contents, s.time)

@@ -62,7 +62,7 @@ func newRepository(t *testing.T) source {
 		require.NoError(t, err)
 		write(path, string(data))
 	}
-	for _, folder := range []string{"artifacts/deploy", "artifacts/profiles"} {
+	for _, folder := range []string{"artifacts/deploy", "artifacts/profiles", "artifacts/schemas"} {
 		require.NoError(t, os.CopyFS(filepath.Join(root, folder), os.DirFS("../../"+folder)))
 	}
 	write("artifacts/chart/fieldplane/Chart.yaml", "apiVersion: v2\nname: fieldplane\nversion: 0.0.0\nappVersion: 0.0.0\n")
@@ -196,6 +196,12 @@ func TestRelease(t *testing.T) {
 			assert.Equal(t, 1, strings.Count(profile, "\nkind: DeviceProfile\n"),
 				"profiles.yaml has a document without a profile: %s", profile)
 		}
+	})
+
+	t.Run("the schemas are in one folder", func(t *testing.T) {
+		files := unpack(t, contents("schemas.tar.gz"))
+		assert.NotEmpty(t, files["schemas/all.json"])
+		assert.NotEmpty(t, files["schemas/physical.fieldplane.dev/unit_v1alpha1.json"])
 	})
 
 	t.Run("the chart has version and digests", func(t *testing.T) {

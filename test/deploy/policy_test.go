@@ -83,6 +83,8 @@ func TestNoToolPrunesTheStore(t *testing.T) {
 			// The files of a local volume stay when it is deleted.
 			protected := selects(t, policy.Spec.MatchConstraints.ObjectSelector, metadata.GetLabels())
 			assert.Equal(t, kind != "PersistentVolume", protected, "%s: %s", installation, key)
+			assert.Less(t, slices.Index(test.objects, object), slices.Index(test.objects, runtime.Object(policy)),
+				"kubectl would delete the policy before %s", key)
 		}
 		assert.Equal(t, test.kept, kept, installation)
 	}

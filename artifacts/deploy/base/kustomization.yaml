@@ -4,7 +4,9 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
+# kubectl deletes in this order. These two must come before policy.yaml, which protects them.
 - namespace.yaml
+- storage.yaml
 - serviceaccount.yaml
 - rbac-cluster.yaml
 - rbac-namespace.yaml
@@ -14,7 +16,6 @@ resources:
 - policy.yaml
 - confinement.yaml
 - service.yaml
-- storage.yaml
 - deployment.yaml
 labels:
 - pairs:

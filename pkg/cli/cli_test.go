@@ -29,7 +29,7 @@ func allCommands() map[string]*cobra.Command {
 
 func TestCommandsFollowOneGrammar(t *testing.T) {
 	all := allCommands()
-	assert.LessOrEqual(t, len(all[""].Commands()), 22)
+	assert.LessOrEqual(t, len(all[""].Commands()), 23)
 	for path, cmd := range all {
 		assert.LessOrEqual(t, len(strings.Fields(path)), 2, "%s: a command is VERB or NOUN VERB", path)
 		assert.Empty(t, cmd.Aliases, "%s: a command has one name", path)

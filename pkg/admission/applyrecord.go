@@ -16,7 +16,7 @@ import (
 	"k8s.io/apiserver/pkg/warning"
 )
 
-// Apply records say who has set a field: managedFields, and the annotation of kubectl apply (I-13, S-16). They decide which fields the
+// Apply records say who has set a field: managedFields, and the annotation of kubectl apply (I-13). They decide which fields the
 // next apply removes. So a user who may not change a field must not change its records either. The server keeps the stored records and
 // does not refuse the write, because tools change records with each manifest.
 
@@ -35,7 +35,7 @@ func changesApplyRecords(stored, sent metav1.Object) bool {
 
 // keepApplyRecords gives the sent object the stored records of the spec, the finalizers and the owners. It warns that the user lacks the
 // verb. open has the fields that the user may change. Only direct members of the spec count, such as "spec.role".
-func keepApplyRecords(ctx context.Context, stored, sent metav1.Object, open []string, verb string) {
+func keepApplyRecords(ctx context.Context, stored, sent metav1.Object, open []string) {
 	annotation, annotationChanged := keptAnnotation(stored, sent, open)
 	if annotationChanged {
 		annotations := map[string]string{}
@@ -48,7 +48,7 @@ func keepApplyRecords(ctx context.Context, stored, sent metav1.Object, open []st
 		sent.SetManagedFields(entries)
 	}
 	if annotationChanged || entriesChanged {
-		warning.AddWarning(ctx, "", fmt.Sprintf("guarded fields keep their field managers: a change needs the verb %q", verb))
+		warning.AddWarning(ctx, "", fmt.Sprintf("guarded fields keep their field managers: a change needs the verb %q", approveVerb))
 	}
 }
 

@@ -64,7 +64,7 @@ func hasRecord(object *metav1.ObjectMeta, writer, field string) bool {
 	return found
 }
 
-// Req: I-13, T-13, S-16
+// Req: I-13, T-13
 func TestOnlyRecordsOfOpenFieldsChange(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 500 {
@@ -73,7 +73,7 @@ func TestOnlyRecordsOfOpenFieldsChange(t *testing.T) {
 		open := [][]string{nil, {"spec.role"}}[random.IntN(2)]
 		original := stored.DeepCopy()
 		result := sent.DeepCopy()
-		keepApplyRecords(t.Context(), stored, result, open, "approve")
+		keepApplyRecords(t.Context(), stored, result, open)
 		require.Equal(t, original, stored)
 
 		differs := false
@@ -101,7 +101,7 @@ func TestUnreadableAnnotationIsReplacedByStoredOne(t *testing.T) {
 	stored := &metav1.ObjectMeta{Annotations: map[string]string{lastApplied: `{"kind":"Unit","spec":{"metrics":true}}`}}
 	for _, text := range []string{"", "null", "[]", "{", `{"spec":{"metrics":true}} x`} {
 		sent := &metav1.ObjectMeta{Annotations: map[string]string{lastApplied: text}}
-		keepApplyRecords(t.Context(), stored, sent, nil, "override")
+		keepApplyRecords(t.Context(), stored, sent, nil)
 		assert.Equal(t, stored.Annotations, sent.Annotations, text)
 	}
 }
@@ -113,6 +113,6 @@ func TestManagerOfTheAnnotationIsKept(t *testing.T) {
 	}
 	stored := withFields(`{"f:spec":{"f:paused":{}}}`)
 	sent := withFields(`{"f:metadata":{"f:annotations":{"f:` + lastApplied + `":{}}},"f:spec":{"f:paused":{}}}`)
-	keepApplyRecords(t.Context(), stored, sent, nil, "approve")
+	keepApplyRecords(t.Context(), stored, sent, nil)
 	assert.Equal(t, stored, sent)
 }

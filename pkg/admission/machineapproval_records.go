@@ -41,7 +41,7 @@ func (p *MachineApproval) Admit(ctx context.Context, a admission.Attributes, _ a
 	if err != nil {
 		return err
 	}
-	keepApplyRecords(ctx, stored, sent, open, approveVerb)
+	keepApplyRecords(ctx, stored, sent, open)
 	return nil
 }
 

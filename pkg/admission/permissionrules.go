@@ -48,7 +48,7 @@ func (p *PermissionRules) Validate(ctx context.Context, a admission.Attributes, 
 	}
 	rule := p.rules[found]
 	if rule.onlyServer {
-		if p.server.Is(a.GetUserInfo()) {
+		if p.server.Is(a.GetUserInfo()) || isHeartbeat(a) {
 			return nil
 		}
 		return apierrors.NewForbidden(resource, a.GetName(), fmt.Errorf("the %s of %s is written only by the server's controllers",

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authentication/user"
@@ -34,7 +35,6 @@ func TestOnlyServerWritesGuardedStatus(t *testing.T) {
 		{"user writes the status of a Unit", physical.GroupName, "units", "status", []string{"alice", "system:admin", ""}, true},
 		{"server writes the status of an IOModule", physical.GroupName, "iomodules", "status", []string{serviceAccount, loopback}, false},
 		{"server writes the status of a Unit", physical.GroupName, "units", "status", []string{serviceAccount, loopback}, false},
-		{"simulator writes the status of a Controller", physical.GroupName, "controllers", "status", []string{"simulator"}, false},
 		{"user writes the status of a ControlModule", physical.GroupName, "controlmodules", "status", []string{"alice"}, false},
 		{"user writes the status of a TalosMachine", talos.GroupName, "talosmachines", "status", []string{"alice", "system:admin", ""},
 			true},
@@ -68,6 +68,27 @@ func TestOnlyServerWritesGuardedStatus(t *testing.T) {
 					assert.ErrorContains(t, err, " of "+tc.resource+" is written only by the server")
 				})
 			}
+		}
+	}
+}
+
+// Req
+func TestUsersCannotTakeTheNodeOfController(t *testing.T) {
+	stored := &physical.Controller{Status: physical.ControllerStatus{Phase: physical.ControllerReady, NodeName: "node-1"}}
+	for name, tc := range map[string]struct {
+		edit    func(*physical.Controller)
+		refused bool
+	}{
+		"heartbeat": {func(c *physical.Controller) { c.Status.LastAlive = &metav1.Time{} }, false},
+		"phase":     {func(c *physical.Controller) { c.Status.Phase = physical.ControllerAwaitingNode }, true},
+		"Node":      {func(c *physical.Controller) { c.Status.NodeName = "node-2" }, true},
+	} {
+		for _, as := range []string{"simulator", loopback} {
+			request := admission.NewAttributesRecord(changed(stored, tc.edit), stored, schema.GroupVersionKind{}, namespace, "cell",
+				physical.SchemeGroupVersion.WithResource("controllers"), "status", admission.Update, nil, false,
+				&user.DefaultInfo{Name: as})
+			err := NewPermissionRules(Dependencies{Server: NewServerIdentity(loopback)}).Validate(t.Context(), request, nil)
+			assert.Equal(t, tc.refused && as != loopback, apierrors.IsForbidden(err), "%s by %s: %v", name, as, err)
 		}
 	}
 }

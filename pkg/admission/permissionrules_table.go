@@ -17,7 +17,7 @@ type permissionRule struct {
 	resource    schema.GroupResource
 	subresource string
 	needs       needs
-	// onlyServer refuses all users, whatever permissions they have.
+	// onlyServer refuses all users, whatever permissions they have. The only exception is the heartbeat of a simulator.
 	onlyServer bool
 }
 
@@ -33,11 +33,19 @@ func permissionRules() []permissionRule {
 		// false hardware to an approver.
 		{resource: physical.Resource("units"), subresource: "status", onlyServer: true},
 		{resource: physical.Resource("iomodules"), subresource: "status", onlyServer: true},
+		{resource: physical.Resource("controllers"), subresource: "status", onlyServer: true},
 		{resource: physical.Resource("devicescans"), subresource: "status", onlyServer: true},
 		{resource: talos.Resource("talosclusters"), subresource: "status", onlyServer: true},
 		{resource: talos.Resource("talosmachines"), subresource: "status", onlyServer: true},
 		{resource: physical.Resource("alarms"), onlyServer: true},
 	}
+}
+
+// isHeartbeat reports whether a write keeps the phase and the Node of a Controller. Probes follow these.
+func isHeartbeat(a admission.Attributes) bool {
+	sent, isController := a.GetObject().(*physical.Controller)
+	stored, exists := a.GetOldObject().(*physical.Controller)
+	return isController && exists && sent.Status.Phase == stored.Status.Phase && sent.Status.NodeName == stored.Status.NodeName
 }
 
 // toScan guards new scans, because they connect to devices that no IOModule declares.

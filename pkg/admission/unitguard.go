@@ -9,12 +9,15 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/warning"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned"
+	listers "github.com/fieldplane/fieldplane/generated/listers/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
@@ -34,16 +37,19 @@ const (
 	commandSubresource = "command"
 )
 
-// UnitGuard requires the verb override on units/command for commands with override, for timed overrides, and for edits that are not
-// known to be harmless while a Unit is active or not safe (S-16). It refuses edits that give an output of such a Unit a second writer, or
-// any Unit too many tags. It also requires the verb start for START, RESTART, RESET and CLEAR, and the verb manual for manual runs.
+// UnitGuard refuses edits that are not known to be harmless while a Unit is active or not safe, unless an unlock of the Unit names the user
+// (S-16, A-13). A permission does not show an intent, because GitOps tools have all permissions. At rest, some edits need an unlock or the
+// verb override on units/command. No user may give an output of a Unit in use a second writer, any Unit too many tags, or a device the
+// address of a broker. The plugin also requires the verbs start, manual and override for commands and timed overrides.
 type UnitGuard struct {
 	*admission.Handler
 	authorizer authorizer.UnconditionalAuthorizer
 	client     versioned.Interface
 	server     ServerIdentity
 	// index contains IOModules, DeviceProfiles and ControlModules from informers. Units are read live.
-	index        *sharedindex.Index
+	index *sharedindex.Index
+	// cachedUnits is only for their brokers.
+	cachedUnits  listers.UnitLister
 	reservations reservations
 	Namespaces
 }
@@ -57,6 +63,8 @@ func NewUnitGuard(d Dependencies) *UnitGuard {
 		server:     d.Server,
 		index:      d.Index,
 		Namespaces: d.Namespaces,
+
+		cachedUnits: d.Informers.Physical().V1alpha1().Units().Lister(),
 	}
 	guard.SetReadyFunc(d.Index.HasSynced)
 	d.Index.Subscribe(func(change *effective.Change) { guard.reservations.stored(change.Object) })
@@ -87,11 +95,17 @@ func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admi
 	if !g.WaitForReady() {
 		return notReady()
 	}
+	if machine, ok := e.before.(*talos.TalosMachine); ok {
+		return g.validateMachine(ctx, a, e, machine)
+	}
+	if err := g.validateBroker(e); err != nil {
+		return e.forbidden(a, err)
+	}
 	conflicts := e.conflicts(g.index.Index)
 	if err := g.validateOutputs(ctx, a, e, conflicts); err != nil {
 		return err
 	}
-	if e.after == nil && g.IsTerminatingCached(a.GetNamespace()) {
+	if (e.after == nil && g.IsTerminatingCached(a.GetNamespace())) || e.collectsUnit() {
 		return nil
 	}
 	effects := g.index.EffectsOf(e.before, e.after)
@@ -151,7 +165,7 @@ func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes,
 	for _, conflict := range conflicts {
 		for _, u := range units {
 			if inUse(u) && (u.Name == conflict.Newer.Unit || u.Name == conflict.Older.Unit) {
-				return apierrors.NewForbidden(a.GetResource().GroupResource(), e.key.Name,
+				return e.forbidden(a,
 					fmt.Errorf("%s, and %s: an output has one writer; use another address or stop the Unit first", conflict, unitOf(u)))
 			}
 		}
@@ -159,34 +173,51 @@ func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes,
 	return nil
 }
 
-// validateEffects requires the verb on each Unit that the edit affects in its current state.
+// validateMachine guards the deletion of a TalosMachine like that of its Controllers, which lose their Node.
+func (g *UnitGuard) validateMachine(ctx context.Context, a admission.Attributes, e *edit, machine *talos.TalosMachine) error {
+	controllers, err := g.client.PhysicalV1alpha1().Controllers(e.key.Namespace).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return readError(e, err)
+	}
+	effects := map[string]*effective.Effects{}
+	for _, controller := range controllers.Items {
+		if ref := controller.Spec.MachineRef; ref != nil && ref.Name == machine.Name {
+			maps.Copy(effects, g.index.EffectsOf(&controller, nil))
+		}
+	}
+	return g.validateEffects(ctx, a, e, effects)
+}
+
+// validateEffects requires an unlock or the verb for each Unit that the edit affects in its current state.
 func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes, e *edit, effects map[string]*effective.Effects) error {
 	maps.DeleteFunc(effects, func(_ string, unitEffects *effective.Effects) bool { return len(unitEffects.Active) == 0 })
-	if len(effects) == 0 {
-		return nil
-	}
-	if err := g.validateWatchdogs(ctx, a, e, effects); err != nil {
-		return err
-	}
 	affected, err := g.affectedUnits(ctx, e, slices.Sorted(maps.Keys(effects)))
 	if err != nil {
 		return err
 	}
-	var units []unit
+	var locked, needVerb []unit
 	for _, u := range affected {
 		current := unitOf(u)
 		current.effects = guardedEffects(u, e, effects[u.Name])
-		if len(current.effects) > 0 {
-			units = append(units, current)
-			e.warn("%s: %s", current, shortlist.JoinWith(current.effects, 3, "; "))
-		} else if leaving := effects[u.Name].Leaving; len(leaving) > 0 && current.state != v1alpha1.UnitIdle {
-			e.warn("%s: it loses the hold value of tag %s", current, shortlist.JoinWith(leaving, 3, ", "))
+		if len(current.effects) == 0 {
+			if leaving := effects[u.Name].Leaving; len(leaving) > 0 && current.state != v1alpha1.UnitIdle {
+				e.warn("%s: it loses the hold value of tag %s", current, shortlist.JoinWith(leaving, 3, ", "))
+			}
+			continue
+		}
+		e.warn("%s: %s", current, shortlist.JoinWith(current.effects, 3, "; "))
+		switch {
+		case u.UnlockAt(e.user, time.Now()) != nil:
+		case needsUnlock(u, effects[u.Name]):
+			locked = append(locked, current)
+		default:
+			needVerb = append(needVerb, current)
 		}
 	}
-	if len(units) == 0 {
-		return nil
+	refusal := e.refuseLocked(a, locked)
+	if refusal == nil {
+		refusal = g.require(ctx, a, e, needVerb)
 	}
-	refusal := g.require(ctx, a, e, units)
 	if refusal == nil || e.after != nil {
 		return refusal
 	}
@@ -201,9 +232,9 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 	return refusal
 }
 
-// affectedUnits returns the edited Unit, or else the existing Units with the sorted names.
+// affectedUnits returns the Units with the sorted names. It does not read the edited Unit again.
 func (g *UnitGuard) affectedUnits(ctx context.Context, e *edit, names []string) ([]*v1alpha1.Unit, error) {
-	if stored, ok := e.before.(*v1alpha1.Unit); ok {
+	if stored, ok := e.before.(*v1alpha1.Unit); ok && len(names) > 0 {
 		return []*v1alpha1.Unit{stored}, nil
 	}
 	units, err := g.readUnits(ctx, e.key.Namespace, names)

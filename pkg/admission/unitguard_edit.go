@@ -5,6 +5,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -12,8 +13,10 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/authentication/user"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
 )
@@ -22,6 +25,7 @@ import (
 type edit struct {
 	kind string
 	key  types.NamespacedName
+	user string
 	// before is nil for a creation, after for a deletion.
 	before, after metav1.Object
 	// warnings are for the user, if the edit is admitted.
@@ -44,10 +48,13 @@ var kinds = map[string]string{
 // editOf converts a request to an edit. It returns nil if the kind is not guarded.
 func editOf(a admission.Attributes) (*edit, error) {
 	kind := kinds[a.GetResource().Resource]
-	if kind == "" || a.GetResource().Group != v1alpha1.GroupName {
+	switch {
+	case a.GetResource().GroupResource() == talos.Resource(machinesResource) && a.GetOperation() == admission.Delete:
+		kind = "TalosMachine"
+	case kind == "" || a.GetResource().Group != v1alpha1.GroupName:
 		return nil, nil
 	}
-	e := &edit{kind: kind}
+	e := &edit{kind: kind, user: a.GetUserInfo().GetName()}
 	var err error
 	if a.GetOperation() != admission.Create {
 		if e.before, err = objectOfKind(kind, a.GetOldObject()); err != nil {
@@ -100,6 +107,12 @@ func (e *edit) conflicts(index *effective.Index) []effective.Conflict {
 	return slices.DeleteFunc(conflicts, func(c effective.Conflict) bool { return known[[2]effective.Writer{c.Newer, c.Older}] })
 }
 
+// collectsUnit reports whether the garbage collector deletes a Unit. The second name is that of a controller manager with one account.
+func (e *edit) collectsUnit() bool {
+	collectors := []string{"system:serviceaccount:kube-system:generic-garbage-collector", user.KubeControllerManager}
+	return e.kind == "Unit" && e.after == nil && slices.Contains(collectors, e.user)
+}
+
 // String returns the verb and the object.
 func (e *edit) String() string {
 	verb := "change"
@@ -112,13 +125,33 @@ func (e *edit) String() string {
 	return fmt.Sprintf("%s %s %q", verb, e.kind, e.key.Name)
 }
 
-// action returns the end of the sentence "needs the verb override to …".
+// action returns the end of the sentence "needs an unlock to …".
 func (e *edit) action(units []unit) string {
 	var states []string
 	for _, u := range units {
 		states = append(states, u.String())
 	}
 	return fmt.Sprintf("%s while %s: %s", e, shortlist.JoinWith(states, 3, ", "), shortlist.JoinWith(units[0].effects, 3, "; "))
+}
+
+// forbidden returns a 403. After a 409 or 422, GitOps tools may delete the object and create it again.
+func (e *edit) forbidden(a admission.Attributes, err error) *apierrors.StatusError {
+	return apierrors.NewForbidden(a.GetResource().GroupResource(), e.key.Name, err)
+}
+
+// refuseLocked returns the refusal for Units that need an unlock, or nil if there are none.
+func (e *edit) refuseLocked(a admission.Attributes, units []unit) error {
+	if len(units) == 0 {
+		return nil
+	}
+	refusal := e.forbidden(a, fmt.Errorf("user %q needs an unlock to %s. Bring the Unit to rest (Idle), or unlock it: "+
+		"kubectl fieldplane unlock %s -n %s --editor '%s' --for 15m --reason TEXT",
+		e.user, e.action(units), units[0].name, e.key.Namespace, strings.ReplaceAll(e.user, "'", `'\''`)))
+	for _, u := range units {
+		cause := metav1.StatusCause{Type: effective.CauseUnitLocked, Message: u.name}
+		refusal.ErrStatus.Details.Causes = append(refusal.ErrStatus.Details.Causes, cause)
+	}
+	return refusal
 }
 
 // unitsOf returns the names of all Units of conflicts, sorted.

@@ -20,7 +20,7 @@ func always(isa88.State) bool    { return true }
 func never(isa88.State) bool     { return false }
 func notIdle(s isa88.State) bool { return s != isa88.Idle }
 
-// assertGuarded checks in each state whether an edit needs the verb. others are stored too. before may be a version of the Unit.
+// assertGuarded checks in each state whether an edit is guarded. others are stored too. before may be a version of the Unit.
 func assertGuarded(
 	t *testing.T, guarded func(isa88.State) bool, before, after runtime.Object, unit *physical.Unit, others ...runtime.Object,
 ) {
@@ -32,7 +32,7 @@ func assertGuarded(
 			}
 			return object
 		}
-		p := &unitPlant{informed: site(false), live: site(false)}
+		p := &unitPlant{overrides: unlocks("ada", time.Hour, "mixer"), informed: site(false), live: site(false)}
 		p.objects = append(slices.Clone(others), inState(unit))
 		p.guard = p.plugin(t)
 		want := int32(http.StatusOK)
@@ -41,8 +41,11 @@ func assertGuarded(
 		}
 		err := p.write(t, inState(before), inState(after), "eve", true)
 		assert.Equal(t, want, code(err), "in %s: %v", state, err)
-		p.may = []string{"mixer"}
 		assert.NoError(t, p.write(t, inState(before), inState(after), "ada", true), "in %s", state)
+		if state == isa88.Idle {
+			p.may = []string{"mixer"}
+			assert.NoError(t, p.write(t, inState(before), inState(after), "flux", true), "in Idle, the verb is enough")
+		}
 	}
 }
 
@@ -264,6 +267,9 @@ func TestUnsafeUnitIsGuardedLikeAnActiveOne(t *testing.T) {
 				assert.ErrorContains(t, err, `Unit "mixer" is Stopped and not safe`)
 			}
 			p.may = []string{"mixer"}
+			locked := w.rewrites() || (tc.notSafe && w.needs != "")
+			assert.Equal(t, locked, p.write(t, w.stored, w.updated, "flux", true) != nil, "%s, %s", name, w.name)
+			p.overrides = unlocks("ada", time.Hour, "mixer")
 			assert.NoError(t, p.write(t, w.stored, w.updated, "ada", true), "%s, %s", name, w.name)
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apiserver/pkg/admission"
@@ -30,7 +29,7 @@ func (g *UnitGuard) validateTagCounts(
 		}
 		count := g.index.TagCount(types.NamespacedName{Namespace: e.key.Namespace, Name: name}) + pending[name] + unitEffects.Growth
 		if count > effective.MaxUnitTags {
-			return apierrors.NewForbidden(a.GetResource().GroupResource(), e.key.Name, fmt.Errorf(
+			return e.forbidden(a, fmt.Errorf(
 				"it gives Unit %q %d tags, but a Unit has at most %d: select fewer channels in tagsFrom, or use several Units",
 				name, count, effective.MaxUnitTags))
 		}

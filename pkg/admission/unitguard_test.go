@@ -27,7 +27,9 @@ import (
 	"k8s.io/utils/ptr"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
@@ -64,12 +66,33 @@ type unitPlant struct {
 	informed, live *corev1.Namespace
 	liveErr        error
 	unsynced       bool
+	// overrides are added to the status of Units, by their names.
+	overrides map[string][]physical.TimedOverride
 	// guard, if set, validates all writes.
 	guard    *UnitGuard
 	warnings []string
 }
 
 func (p *unitPlant) AddWarning(_, text string) { p.warnings = append(p.warnings, text) }
+
+// unlocks returns overrides that let a user edit Units for some time.
+func unlocks(user string, duration time.Duration, units ...string) map[string][]physical.TimedOverride {
+	overrides := map[string][]physical.TimedOverride{}
+	for _, name := range units {
+		overrides[name] = []physical.TimedOverride{
+			{Type: physical.OverrideUnlock, Subject: user, Actor: "olga", Until: metav1.NewTime(time.Now().Add(duration))},
+		}
+	}
+	return overrides
+}
+
+// withOverrides returns a Unit with its overrides, and any other object as it is.
+func (p *unitPlant) withOverrides(object runtime.Object) runtime.Object {
+	if u, ok := object.(*physical.Unit); ok && p.overrides[u.Name] != nil {
+		return changed(u, func(u *physical.Unit) { u.Status.TimedOverrides = p.overrides[u.Name] })
+	}
+	return object
+}
 
 func site(terminating bool) *corev1.Namespace {
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: namespace}}
@@ -88,7 +111,14 @@ func (p *unitPlant) plugin(t *testing.T) *UnitGuard {
 	if p.liveErr != nil {
 		host.PrependReactor("get", "namespaces", func(clienttesting.Action) (bool, runtime.Object, error) { return true, nil, p.liveErr })
 	}
-	client := fake.NewSimpleClientset(p.objects...)
+	client := fake.NewSimpleClientset()
+	cached := informers.NewSharedInformerFactory(client, 0)
+	for _, object := range p.objects {
+		require.NoError(t, client.Tracker().Add(p.withOverrides(object)))
+		if u, ok := object.(*physical.Unit); ok {
+			require.NoError(t, cached.Physical().V1alpha1().Units().Informer().GetIndexer().Add(u))
+		}
+	}
 	if p.failing != "" {
 		client.PrependReactor("*", p.failing, func(clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, errors.New("the store is away")
@@ -100,6 +130,7 @@ func (p *unitPlant) plugin(t *testing.T) *UnitGuard {
 	}
 	guard := NewUnitGuard(Dependencies{
 		Client:     client,
+		Informers:  cached,
 		Index:      &sharedindex.Index{Index: effective.NewIndex()},
 		Authorizer: &p.reviewer,
 		Server:     NewServerIdentity(loopback),
@@ -126,6 +157,7 @@ func (p *unitPlant) write(t *testing.T, stored, updated runtime.Object, as strin
 		operation = admission.Create
 		object = updated
 	}
+	group := physical.GroupName
 	resource := ""
 	name := ""
 	switch object := object.(type) {
@@ -144,6 +176,10 @@ func (p *unitPlant) write(t *testing.T, stored, updated runtime.Object, as strin
 	case *physical.DeviceProfile:
 		resource = "deviceprofiles"
 		name = object.Name
+	case *talos.TalosMachine:
+		group = talos.GroupName
+		resource = "talosmachines"
+		name = object.Name
 	}
 	if !named {
 		name = ""
@@ -153,8 +189,8 @@ func (p *unitPlant) write(t *testing.T, stored, updated runtime.Object, as strin
 		guard = p.plugin(t)
 	}
 	ctx := warning.WithWarningRecorder(t.Context(), p)
-	return guard.Validate(ctx, admission.NewAttributesRecord(updated, stored, schema.GroupVersionKind{}, namespace, name,
-		schema.GroupVersionResource{Group: physical.GroupName, Version: "v1alpha1", Resource: resource}, "", operation, nil, false,
+	return guard.Validate(ctx, admission.NewAttributesRecord(updated, p.withOverrides(stored), schema.GroupVersionKind{}, namespace, name,
+		schema.GroupVersionResource{Group: group, Version: "v1alpha1", Resource: resource}, "", operation, nil, false,
 		&user.DefaultInfo{Name: as}), nil)
 }
 
@@ -238,11 +274,11 @@ func changed[T runtime.Object](stored T, edits ...func(T)) T {
 	return updated
 }
 
-// writes returns the edits of P-16a, and similar edits that need no verb.
+// writes returns the edits of P-16a, and similar edits that are harmless.
 type write struct {
 	name            string
 	stored, updated runtime.Object
-	// needs is the expected effect in the error, or "" if the verb is not required.
+	// needs is the expected effect in the error, or "" if the edit is harmless.
 	needs string
 }
 
@@ -343,15 +379,21 @@ func writes() []write {
 			c.Spec.Heartbeat = physical.HeartbeatSuspended
 		}),
 		controller("a label", "", func(c *physical.Controller) { labelled(&c.ObjectMeta) }),
+		{"TalosMachine: deletion", &talos.TalosMachine{ObjectMeta: objectMeta("pc")}, nil, `delete TalosMachine "pc"`},
 		{"Controller: without IOModules", changed(sim, func(c *physical.Controller) { c.Name = "spare" }), nil, ""},
 	}
 }
 
-// drives reports whether the write also needs the verb in Stopped, Aborted and Complete.
+// drives reports whether the write is also guarded in Stopped, Aborted and Complete.
 func (w write) drives() bool {
+	return w.rewrites() || w.name == "Unit: another node" || w.name == "ControlModule: outputs reordered"
+}
+
+// rewrites reports whether the runtime would then write something else in these states.
+func (w write) rewrites() bool {
 	return slices.Contains([]string{
-		"Unit: another node", "ControlModule: output moved", "ControlModule: another hold value", "ControlModule: hold value added",
-		"ControlModule: outputs reordered", "ControlModule: new tag with a hold value", "ControlModule: new, with an output",
+		"ControlModule: output moved", "ControlModule: another hold value", "ControlModule: hold value added",
+		"ControlModule: new tag with a hold value", "ControlModule: new, with an output",
 		"IOModule: new, with an output", "ControlModule: new tag with a pulse",
 	}, w.name)
 }
@@ -369,79 +411,103 @@ func (w write) in(state physical.UnitState) (write, []runtime.Object) {
 	heated := &physical.IOModule{ObjectMeta: objectMeta("heater"), Spec: physical.IOModuleSpec{
 		Protocol: physical.ProtocolSimulation, ControllerRef: &physical.ControllerReference{Name: "sim"},
 	}}
+	onMachine := &physical.Controller{
+		ObjectMeta: objectMeta("sim"), Spec: physical.ControllerSpec{MachineRef: &physical.MachineReference{Name: "pc"}},
+	}
 	return w, []runtime.Object{
+		onMachine,
 		storedIOModule(), servedUnit("mixer", state), servedUnit("other", physical.UnitRunning),
 		controlModule("drive", "mixer", "press", "press"),
 		controlModule("pump", "other", "tank"), valve, heated, controlModule("heating", "mixer", "heater"),
 	}
 }
 
-// The test covers every edit in every state: with the verb, without it, and when the host cluster does not respond.
+// The test covers every edit in every state: with an unlock, with the verb, with neither, and when the host cluster does not respond.
 //
-// Req: P-16a, S-08
-func TestEditsOfActiveUnitsNeedOverride(t *testing.T) {
+// Req: P-16a, S-08, A-13
+func TestEditsOfActiveUnitsNeedAnUnlock(t *testing.T) {
+	const ok, forbidden = http.StatusOK, http.StatusForbidden
+	all := reviewer{may: []string{""}}
+	bypass := unlocks("ada", time.Hour, "mixer")
+	bypass["mixer"][0].Type = physical.OverrideBypass
+	users := []struct {
+		name string
+		unitPlant
+		// locked is the result if the edit needs an unlock, and atRest if the verb is enough.
+		locked, atRest int32
+	}{
+		{"unlock", unitPlant{overrides: unlocks("ada", time.Hour, "mixer")}, ok, ok},
+		{"expired unlock", unitPlant{overrides: unlocks("ada", -time.Second, "mixer")}, forbidden, forbidden},
+		{"unlock for another user", unitPlant{overrides: unlocks("bob", time.Hour, "mixer"), reviewer: all}, forbidden, ok},
+		{"unlock of another Unit", unitPlant{overrides: unlocks("ada", time.Hour, "other")}, forbidden, forbidden},
+		{"bypass with the user's name", unitPlant{overrides: bypass}, forbidden, forbidden},
+		{"verb on all Units", unitPlant{reviewer: all}, forbidden, ok},
+		{"verb on this Unit", unitPlant{reviewer: reviewer{may: []string{"mixer"}}}, forbidden, ok},
+		{"verb on another Unit", unitPlant{reviewer: reviewer{may: []string{"other"}}}, forbidden, forbidden},
+		{"failed review", unitPlant{reviewer: reviewer{err: errors.New("host is away")}}, forbidden, http.StatusServiceUnavailable},
+	}
 	for _, w := range writes() {
 		for _, state := range append(isa88.States(), "", "Nonsense") {
 			t.Run(fmt.Sprintf("%s/in %q", w.name, state), func(t *testing.T) {
 				w, objects := w.in(physical.UnitState(state))
-				drives := w.drives() && (state == isa88.Stopped || state == isa88.Aborted || state == isa88.Complete)
-				needed := (w.needs != "" && isa88.Active(state)) || drives
-				for _, tc := range []struct {
-					name string
-					reviewer
-					want int32
-				}{
-					{"override on all Units", reviewer{may: []string{""}}, http.StatusOK},
-					{"override on this Unit", reviewer{may: []string{"mixer"}}, http.StatusOK},
-					{"override on another Unit", reviewer{may: []string{"other"}}, http.StatusForbidden},
-					{"no override", reviewer{}, http.StatusForbidden},
-					{"failed review", reviewer{err: errors.New("host is away")}, http.StatusServiceUnavailable},
-				} {
-					for _, named := range []bool{true, false} {
-						if !named && w.updated != nil {
-							continue
-						}
-						want := tc.want
-						if !needed {
-							want = http.StatusOK
-						}
-						p := &unitPlant{objects: objects, reviewer: tc.reviewer, informed: site(false), live: site(false)}
-						err := p.write(t, w.stored, w.updated, "ada", named)
-						assert.Equal(t, want, code(err), "%s: %v", tc.name, err)
-						warned := len(p.warnings) > 0
-						if needed {
-							assert.Equal(t, err == nil, warned, tc.name)
-						}
-						assert.False(t, warned && (w.needs == "" || state == isa88.Idle), tc.name)
-						if !needed {
-							assert.Empty(t, p.asked, "%s: the authorizer was asked, want no request", tc.name)
-						}
-						if want == http.StatusForbidden {
-							what := w.needs
-							if drives {
-								what = "its runtime writes hold value"
-							}
-							for _, text := range []string{
-								what, `"ada"`, `"override"`, "units/command", `Unit "mixer" is ` + string(state),
-							} {
-								assert.ErrorContains(t, err, text)
-							}
-						}
-						for _, a := range p.asked {
-							assert.Equal(t, "override", a.GetVerb())
-							assert.Equal(t, "units", a.GetResource())
-							assert.Equal(t, "command", a.GetSubresource())
-							assert.Equal(t, namespace, a.GetNamespace())
-							assert.Equal(t, "mixer", a.GetName())
-							assert.Equal(t, "ada", a.GetUser().GetName())
-						}
+				atRest := state == isa88.Stopped || state == isa88.Aborted || state == isa88.Complete
+				locked := (w.needs != "" && isa88.Active(state)) || (atRest && w.rewrites())
+				guarded := locked || (atRest && w.drives())
+				for i, tc := range users {
+					want := int32(ok)
+					if locked {
+						want = tc.locked
+					} else if guarded {
+						want = tc.atRest
+					}
+					p := tc.unitPlant
+					p.objects = objects
+					p.live = site(false)
+					// The deletion of a collection has no name.
+					err := p.write(t, w.stored, w.updated, "ada", w.updated != nil || i%2 == 0)
+					require.Equal(t, want, code(err), "%s: %v", tc.name, err)
+					warned := len(p.warnings) > 0
+					if guarded {
+						assert.Equal(t, err == nil, warned, tc.name)
+					}
+					assert.False(t, warned && (w.needs == "" || state == isa88.Idle), tc.name)
+					assert.Equal(t, locked && err != nil, apierrors.HasStatusCause(err, effective.CauseUnitLocked), tc.name)
+					if want == forbidden {
+						assert.ErrorContains(t, err, `Unit "mixer" is `+string(state))
+					}
+					if want == forbidden && !atRest {
+						assert.ErrorContains(t, err, w.needs)
+					}
+					for _, a := range p.asked {
+						asked := []string{a.GetUser().GetName(), a.GetVerb(), a.GetResource(), a.GetSubresource(), a.GetName()}
+						assert.Equal(t, []string{"ada", "override", "units", "command", "mixer"}, asked)
+						assert.Equal(t, namespace, a.GetNamespace())
+						assert.True(t, guarded && !locked, "%s: the authorizer was asked", tc.name)
 					}
 				}
-				// The server's own controllers.
-				p := &unitPlant{objects: objects, informed: site(false), live: site(false)}
-				require.NoError(t, p.write(t, w.stored, w.updated, loopback, true), "write by the server")
-				assert.Empty(t, p.asked, "write by the server")
+				require.NoError(t, (&unitPlant{objects: objects}).write(t, w.stored, w.updated, loopback, true), "write by the server")
 			})
+		}
+	}
+}
+
+// Req: A-13
+func TestRefusalNamesBothWays(t *testing.T) {
+	running := storedUnit(physical.UnitRunning)
+	for _, as := range []string{"system:serviceaccount:flux-system:kustomize-controller", "Pat O'Brien"} {
+		err := (&unitPlant{live: site(false)}).write(t, running, nil, as, true)
+		require.Error(t, err)
+		golden.Record(t, err.Error())
+	}
+}
+
+// Req: A-13
+func TestGarbageCollectorDeletesOnlyUnitsWithoutUnlock(t *testing.T) {
+	for _, w := range writes() {
+		w, objects := w.in(physical.UnitRunning)
+		for _, as := range []string{"system:serviceaccount:kube-system:generic-garbage-collector", "system:kube-controller-manager"} {
+			p := &unitPlant{objects: objects, reviewer: reviewer{may: []string{""}}, live: site(false)}
+			assert.Equal(t, w.needs == "" || w.name == "Unit: deletion", p.write(t, w.stored, w.updated, as, true) == nil, w.name)
 		}
 	}
 }
@@ -463,7 +529,7 @@ func TestFailedLookupAsksToTryAgain(t *testing.T) {
 	}
 }
 
-// Req: P-16a. In a terminating namespace, deletions need no verb. Other edits do.
+// Req: P-16a. In a terminating namespace, deletions need no unlock. Other edits do.
 func TestTerminatingNamespaceAllowsDeletions(t *testing.T) {
 	for _, w := range writes() {
 		if w.needs == "" {
@@ -509,8 +575,8 @@ func TestTerminatingNamespaceAllowsDeletions(t *testing.T) {
 	}
 }
 
-// Req: P-16a. The verb is required on each Unit. The error names one for which the user lacks it.
-func TestSharedModuleNeedsOverrideOnAllUnits(t *testing.T) {
+// Req: P-16a, A-13. The error names the Units that are still locked.
+func TestSharedModuleNeedsUnlocksOfAllUnits(t *testing.T) {
 	stored := storedIOModule()
 	dying := servedUnit("dying", physical.UnitRunning)
 	dying.DeletionTimestamp = &metav1.Time{}
@@ -527,36 +593,56 @@ func TestSharedModuleNeedsOverrideOnAllUnits(t *testing.T) {
 		controlModule("m4", "d", "press"), controlModule("m5", "idle", "press"),
 		controlModule("m6", "unrelated", "x"), controlModule("m7", "nobody", "press"), controlModule("m8", "dying", "press"),
 	}
-	for _, tc := range []struct {
-		name  string
-		may   []string
-		want  int32
-		text  string
-		asked []string
-	}{
-		{"override on all Units", []string{""}, http.StatusOK, "", []string{""}},
-		{"override on each Unit", []string{"a", "b", "c", "d"}, http.StatusOK, "", []string{"", "a", "b", "c", "d"}},
-		{"override on all Units except one", []string{"a", "b", "d"}, http.StatusForbidden,
-			`while Unit "c" is Running, Unit "a" is Held, Unit "b" is Completing, and 1 more`, []string{"", "a", "b", "c"}},
-		{"no override", nil, http.StatusForbidden, `while Unit "a" is Held, Unit "b" is Completing, Unit "c" is Running, and 1 more`,
-			[]string{"", "a"}},
+	// For many Units, the plugin lists them.
+	many := slices.Clone(objects)
+	for i := range fewUnits {
+		many = append(many, controlModule(fmt.Sprint("more", i), fmt.Sprint("absent", i), "press"))
+	}
+	for _, tc := range []struct{ unlocked, locked []string }{
+		{[]string{"a", "b", "c", "d"}, nil},
+		{[]string{"a", "b", "d", "far"}, []string{"c"}},
+		{nil, []string{"a", "b", "c", "d"}},
 	} {
-		p := &unitPlant{objects: objects, reviewer: reviewer{may: tc.may}, informed: site(false), live: site(false)}
-		err := p.write(t, stored, nil, "ada", true)
-		assert.Equal(t, tc.want, code(err), tc.name)
-		assert.False(t,
-			err != nil &&
-				!(strings.Contains(err.Error(), tc.text) &&
-					strings.Contains(err.Error(), `iomodules.physical.fieldplane.dev "press" is forbidden`)), "%s: %v", tc.name, err)
-		var asked []string
-		for _, a := range p.asked {
-			asked = append(asked, a.GetName())
+		for _, objects := range [][]runtime.Object{objects, many} {
+			p := &unitPlant{objects: objects, overrides: unlocks("ada", time.Hour, tc.unlocked...), live: site(false)}
+			var locked []string
+			if refusal := new(apierrors.StatusError); errors.As(p.write(t, stored, nil, "ada", true), &refusal) {
+				assert.ErrorContains(t, refusal, "kubectl fieldplane unlock "+tc.locked[0])
+				for _, cause := range refusal.Status().Details.Causes {
+					locked = append(locked, cause.Message)
+				}
+			}
+			assert.Equal(t, tc.locked, locked)
 		}
-		assert.Equal(t, tc.asked, asked, tc.name)
 	}
 }
 
-// Req: P-16a. Garbage collection deletes the ControlModules of a deleted Unit without the verb.
+// Req: P-16a. At rest, the verb is required on each Unit that is not unlocked.
+func TestSharedModuleAtRestNeedsVerbOrUnlock(t *testing.T) {
+	stored := storedIOModule()
+	slower := changed(stored, func(m *physical.IOModule) { m.Spec.Probe.Period.Duration *= 2 })
+	objects := []runtime.Object{stored}
+	for i, name := range []string{"a", "b", "c"} {
+		c := controlModule(name, name, "press")
+		c.Spec.Tags[0].Address = fmt.Sprint("holding:", i)
+		c.Spec.Tags[0].HoldValue = ptr.To("0")
+		objects = append(objects, c, servedUnit(name, physical.UnitStopped))
+	}
+	for _, tc := range []struct {
+		may, unlocked []string
+		want          int32
+	}{
+		{[]string{""}, nil, http.StatusOK},
+		{[]string{"a", "b", "c"}, nil, http.StatusOK},
+		{[]string{"a", "b"}, []string{"c"}, http.StatusOK},
+		{[]string{"a"}, []string{"c"}, http.StatusForbidden},
+	} {
+		p := &unitPlant{objects: objects, reviewer: reviewer{may: tc.may}, overrides: unlocks("ada", time.Hour, tc.unlocked...)}
+		assert.Equal(t, tc.want, code(p.write(t, stored, slower, "ada", true)), "%+v", tc)
+	}
+}
+
+// Req: P-16a. Garbage collection deletes the ControlModules of a deleted Unit without an unlock.
 func TestControlModulesOfDeletedUnitCanBeDeleted(t *testing.T) {
 	dying := servedUnit("mixer", physical.UnitRunning)
 	dying.DeletionTimestamp = &metav1.Time{}
@@ -660,7 +746,7 @@ func TestUnitGuardRefusesOnlyUnexpectedObjects(t *testing.T) {
 	}
 }
 
-// Two tags cannot write the same output while a Unit of either tag is active, whatever permissions the user has.
+// Two tags cannot write the same output while a Unit of either tag is active, not even with an unlock.
 //
 // Req: S-08
 func TestSecondWriterOfOutputIsRefused(t *testing.T) {
@@ -714,7 +800,7 @@ func TestSecondWriterOfOutputIsRefused(t *testing.T) {
 		for _, running := range []string{"mixer", "other", "neither"} {
 			states := map[string]physical.UnitState{"mixer": physical.UnitIdle, "other": physical.UnitIdle}
 			states[running] = physical.UnitRunning
-			p := &unitPlant{reviewer: reviewer{may: []string{""}}, informed: site(false), live: site(false), objects: []runtime.Object{
+			p := &unitPlant{overrides: unlocks("ada", time.Hour, "mixer", "other"), live: site(false), objects: []runtime.Object{
 				servedUnit("mixer", states["mixer"]), servedUnit("other", states["other"]), press, spare,
 				writer("drive", "mixer", "press"),
 				writer("reserve", "other", "spare"),
@@ -757,26 +843,26 @@ func TestLateProfileIsGuarded(t *testing.T) {
 		}},
 	}
 	for _, tc := range []struct {
-		state   physical.UnitState
-		second  string
-		may     []string
-		refusal string
+		state    physical.UnitState
+		second   string
+		unlocked []string
+		refusal  string
 	}{
 		{physical.UnitIdle, "torque", nil, ""},
 		{physical.UnitRunning, "torque", nil, `create DeviceProfile "drive" while Unit "mixer" is Running`},
-		{physical.UnitRunning, "torque", []string{""}, ""},
-		{physical.UnitRunning, "speed", []string{""}, "writes the same output"},
+		{physical.UnitRunning, "torque", []string{"mixer"}, ""},
+		{physical.UnitRunning, "speed", []string{"mixer"}, "writes the same output"},
 	} {
-		p := &unitPlant{reviewer: reviewer{may: tc.may}, informed: site(false), live: site(false), objects: []runtime.Object{
+		p := &unitPlant{overrides: unlocks("ada", time.Hour, tc.unlocked...), live: site(false), objects: []runtime.Object{
 			servedUnit("mixer", tc.state), servedUnit("other", physical.UnitIdle), press, writer("drive", "mixer", "speed"),
 			writer("reserve", "other", tc.second),
 		}}
 		err := p.write(t, nil, profile, "ada", true)
 		if tc.refusal == "" {
-			assert.NoError(t, err, "%s, %s, %v", tc.state, tc.second, tc.may)
+			assert.NoError(t, err, "%s, %s, %v", tc.state, tc.second, tc.unlocked)
 		}
 		assert.False(t, tc.refusal != "" && (err == nil || !strings.Contains(err.Error(), tc.refusal)),
-			"%s, %s, %v: %v, %q", tc.state, tc.second, tc.may, err, tc.refusal)
+			"%s, %s, %v: %v, %q", tc.state, tc.second, tc.unlocked, err, tc.refusal)
 	}
 }
 
@@ -793,7 +879,7 @@ func TestUnusedObjectsAreDeletedWithoutReading(t *testing.T) {
 func TestWarningNamesTheOutputThatLeaves(t *testing.T) {
 	for _, state := range []physical.UnitState{physical.UnitRunning, physical.UnitStopped} {
 		_, objects := write{}.in(state)
-		p := &unitPlant{objects: objects, reviewer: reviewer{may: []string{""}}, informed: site(false), live: site(false)}
+		p := &unitPlant{objects: objects, overrides: unlocks("ada", time.Hour, "mixer"), live: site(false)}
 		err := p.write(t, storedControlModule(), nil, "ada", true)
 		require.NoError(t, err)
 		require.Len(t, p.warnings, 1)

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	apimeta "k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -38,49 +37,62 @@ func (u unit) String() string {
 // fewUnits is the maximum number of Units to read one by one. For more, the plugin lists all Units of the namespace.
 const fewUnits = 16
 
-// readUnits returns the existing Units with the given names, in the same order. It reads them live, because an informer may lack a recent
-// START.
+// readUnits returns the Units with the given names, in the same order. One that does not exist is Idle, as it will be after its creation.
+// It reads them live, because an informer may lack a recent START or unlock.
 // An edit that is admitted at rest and stored during a START counts as an edit before it, so no lock orders the two.
 func (g *UnitGuard) readUnits(ctx context.Context, namespace string, names []string) ([]*v1alpha1.Unit, error) {
 	client := g.client.PhysicalV1alpha1().Units(namespace)
-	var units []*v1alpha1.Unit
+	units := make([]*v1alpha1.Unit, len(names))
+	for i, name := range names {
+		units[i] = &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: name}, Status: v1alpha1.UnitStatus{State: v1alpha1.UnitIdle}}
+	}
 	if len(names) > fewUnits {
 		all, err := client.List(ctx, metav1.ListOptions{})
 		if err != nil {
 			return nil, err
 		}
 		for i := range all.Items {
-			if _, named := slices.BinarySearch(names, all.Items[i].Name); named {
-				units = append(units, &all.Items[i])
+			if position, named := slices.BinarySearch(names, all.Items[i].Name); named {
+				units[position] = &all.Items[i]
 			}
 		}
 		return units, nil
 	}
-	for _, name := range names {
+	for i, name := range names {
 		u, err := client.Get(ctx, name, metav1.GetOptions{})
 		if err != nil && !apierrors.IsNotFound(err) {
 			return nil, err
 		}
 		if err == nil {
-			units = append(units, u)
+			units[i] = u
 		}
 	}
 	return units, nil
 }
 
 // inUse reports whether a Unit is active, or at rest but not safe.
-// A Unit that is being deleted does not count: it was not in use, or the user who deleted it had the verb.
-// Its ControlModules are deleted with it.
+// A Unit that is being deleted does not count: its runtime gets no new configuration, and its ControlModules are deleted with it.
 func inUse(u *v1alpha1.Unit) bool {
 	return u.DeletionTimestamp == nil && (isa88.Active(isa88.State(u.Status.State)) || effective.NotSafe(u))
 }
 
-// guardedEffects returns the effects that need the verb in the Unit's current state.
+// mayStillRun reports whether a Unit waits for safeWhen, and is not being deleted.
+func mayStillRun(u *v1alpha1.Unit) bool {
+	return u.DeletionTimestamp == nil && effective.AwaitsSafeWhen(u)
+}
+
+// needsUnlock reports whether the verb is not enough for a guarded edit. Otherwise a commit that waits for a running Unit could switch an
+// output on, or hide a failed stop, as soon as the operator sends STOP.
+func needsUnlock(u *v1alpha1.Unit, effects *effective.Effects) bool {
+	return inUse(u) || mayStillRun(u) || len(effects.Rewrites(u)) > 0
+}
+
+// guardedEffects returns the effects that need an unlock or the verb in the Unit's current state.
 func guardedEffects(u *v1alpha1.Unit, e *edit, effects *effective.Effects) []string {
 	_, isUnit := e.before.(*v1alpha1.Unit)
 	active := isa88.Active(isa88.State(u.Status.State))
-	deletedAtRest := isUnit && e.after == nil && u.DeletionTimestamp == nil && !active
-	if deletedAtRest && (effective.NotSafe(u) || awaitsSafeWhen(u)) {
+	deletedAtRest := isUnit && e.after == nil && !active
+	if deletedAtRest && (inUse(u) || mayStillRun(u)) {
 		return []string{"its equipment may still run, and the deletion ends the hold values, the stop commands and the alarm"}
 	}
 	if inUse(u) {
@@ -89,6 +101,16 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *effective.Effects) []str
 			held = []string{"the Unit is held first, because it loses the output of tag " + shortlist.JoinWith(effects.Leaving, 3, ", ")}
 		}
 		return slices.Concat(held, effects.Active)
+	}
+	if rewrites := effects.Rewrites(u); len(rewrites) > 0 {
+		effect := "without a command, its runtime writes another value or address for tag " + shortlist.JoinWith(rewrites, 3, ", ")
+		return append([]string{effect}, effects.Active...)
+	}
+	if len(effects.Watchdogs) > 0 {
+		return []string{"in every state, its runtime writes watchdog " + shortlist.JoinWith(effects.Watchdogs, 3, ", ")}
+	}
+	if len(effects.Owners) > 0 {
+		return append([]string{"the deletion of an owner aborts the Unit in every state"}, effects.Owners...)
 	}
 	if refreshed := effects.OnRefresh(u.Status.Writes); len(refreshed) > 0 {
 		return append([]string{"its runtime writes the last value of a Setpoint again in every state"}, refreshed...)
@@ -104,12 +126,6 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *effective.Effects) []str
 		return append([]string{"until it is Idle or deleted, its runtime watches safeWhen and can send commands"}, onLogic...)
 	}
 	return nil
-}
-
-// awaitsSafeWhen reports whether a Unit has safeWhen and is not known to be safe. Devices that are not supervised do not count.
-func awaitsSafeWhen(u *v1alpha1.Unit) bool {
-	safe := apimeta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionSafeState)
-	return len(u.Spec.SafeWhen) > 0 && safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != v1alpha1.ReasonNotSupervised
 }
 
 // moveToFront returns the list with u as its first element.

@@ -62,8 +62,8 @@ func TestOwnPluginsHandleTheirOperations(t *testing.T) {
 		for _, operation := range []admission.Operation{admission.Create, admission.Update, admission.Delete, admission.Connect} {
 			assert.Equal(t, slices.Contains(want, operation), own.Validator.Handles(operation), "%s handles %s", own.Name, operation)
 		}
-		// The direct client skips mutating admission. These two plugins change no write of the server.
+		// The direct client skips mutating admission. This plugin changes no write of the server.
 		_, mutates := own.Validator.(admission.MutationInterface)
-		assert.Equal(t, own.Name == "MachineApproval" || own.Name == "UnitGuard", mutates, own.Name)
+		assert.Equal(t, own.Name == "MachineApproval", mutates, own.Name)
 	}
 }

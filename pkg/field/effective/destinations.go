@@ -2,6 +2,7 @@ package effective
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -42,13 +43,22 @@ func (r resolver) channelsOf(name string) Channels {
 // destinations have the names of tags by a text that identifies where they write.
 type destinations struct {
 	holdValues, watchdogs map[string]string
+	// The texts of these two also identify how a tag writes. atRest has the tags that need no step for that, and inSteps the others.
+	atRest, inSteps map[string]string
 	// unresolved are the tags with a hold value that have no address on their IOModule. The runtime keeps their previous outputs.
 	unresolved []string
 }
 
 func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations {
-	d := destinations{holdValues: map[string]string{}, watchdogs: map[string]string{}}
+	d := destinations{
+		holdValues: map[string]string{}, watchdogs: map[string]string{}, atRest: map[string]string{}, inSteps: map[string]string{},
+	}
 	for _, declared := range controlModule.Spec.Tags {
+		if tag := tagOf(controlModule.Name, &declared); writtenAtRest(declared) {
+			d.atRest[r.writeOf(&tag, &declared)] = nameOf(&tag)
+		} else if tag.writes() {
+			d.inSteps[r.writeOf(&tag, &declared)] = nameOf(&tag)
+		}
 		if declared.HoldValue == nil && declared.Role != v1alpha1.TagRoleWatchdog {
 			continue
 		}
@@ -80,7 +90,19 @@ func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations 
 	return d
 }
 
-// compareOutputs adds the outputs that lose their hold value, and those that get a watchdog.
+// writeOf returns a text that changes if a tag writes another value, or to another place, or becomes valid.
+func (r resolver) writeOf(tag *Tag, declared *v1alpha1.Tag) string {
+	write := []any{tag.TagKey, tag.role(), tag.HoldValue, tag.Pulse != nil, tag.RefreshPeriod != nil}
+	if channels := r.channelsOf(tag.IOModule); channels.module != nil {
+		resolved, _ := channels.Resolve(tag)
+		write = append(write, r.devices[tag.IOModule], locationOf(resolved.Address, channels.module),
+			resolved.DataType, resolved.Count, resolved.WordOrder, resolved.Scaling, len(channels.Check(declared, nil)) == 0)
+	}
+	text, _ := json.Marshal(write) // It fails only for numbers that the API refuses.
+	return string(text)
+}
+
+// compareOutputs adds the outputs that lose their hold value, those that get a watchdog, and those that are written differently.
 // Unlike HoldPlan.Missing, it counts the outputs of a deleted IOModule as lost, and resolves addresses while a profile is missing.
 func (e *Effects) compareOutputs(before, after destinations) {
 	for _, name := range onlyIn(before.holdValues, after.holdValues) {
@@ -89,6 +111,8 @@ func (e *Effects) compareOutputs(before, after destinations) {
 		}
 	}
 	e.Watchdogs = append(e.Watchdogs, onlyIn(after.watchdogs, before.watchdogs)...)
+	e.rewritten = append(e.rewritten, onlyIn(after.atRest, before.atRest)...)
+	e.rewrittenInSteps = append(e.rewrittenInSteps, onlyIn(after.inSteps, before.inSteps)...)
 }
 
 // onlyIn returns the sorted names of the tags of a whose destination is not in b.

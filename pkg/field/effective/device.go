@@ -42,10 +42,15 @@ func locationOf(address string, module *v1alpha1.IOModuleSpec) string {
 // canonicalHostPort returns the same text for all endpoints that may reach one port, as far as that is known without DNS.
 func canonicalHostPort(spec *v1alpha1.IOModuleSpec) string {
 	hostPort, _ := protocol.Connection(spec)
+	return canonical(hostPort)
+}
+
+func canonical(hostPort string) string {
 	host, port, err := net.SplitHostPort(hostPort)
 	if err != nil {
 		return hostPort
 	}
+	host = strings.TrimSuffix(host, ".")
 	address, err := netip.ParseAddr(host)
 	if err == nil && !address.IsLinkLocalUnicast() {
 		address = address.WithZone("")

@@ -35,6 +35,9 @@ var (
 	harmlessInTagAtRest = []string{"alarm"}
 )
 
+// CauseUnitLocked is in the details of a refused edit, once for each Unit that needs an unlock. Its message is the name of the Unit.
+const CauseUnitLocked metav1.CauseType = "UnitLocked"
+
 // Effects are the effects of an edit on one Unit.
 type Effects struct {
 	// Active describes all changes that are not known to be harmless.
@@ -43,6 +46,8 @@ type Effects struct {
 	AtRest []string
 	// Watchdogs are the watchdog tags that are new or have a new location.
 	Watchdogs []string
+	// Owners describes the new owners of the Unit.
+	Owners []string
 	// Leaving are the tags whose previous output no longer gets a hold value.
 	Leaving []string
 	// Growth is the change of the number of tags.
@@ -54,6 +59,33 @@ type Effects struct {
 	onTags []func(runtimeapi.TagKey) []string
 	// refreshed are the Setpoints that have a refreshPeriod after the edit.
 	refreshed []runtimeapi.TagKey
+	// rewritten are the tags that the runtime writes differently at rest. For rewrittenInSteps, that depends on the stop sequences.
+	rewritten, rewrittenInSteps []string
+}
+
+// Rewrites returns the tags for which the runtime would write another value, or to another place, without a command. In Idle it has none.
+func (e *Effects) Rewrites(unit *v1alpha1.Unit) []string {
+	if unit.Status.State == v1alpha1.UnitIdle {
+		return nil
+	}
+	tags := sets.New(e.rewritten...)
+	for _, write := range stopWrites(&unit.Spec) {
+		if slices.Contains(e.rewrittenInSteps, write.Tag) {
+			tags.Insert(write.Tag)
+		}
+	}
+	return sets.List(tags)
+}
+
+// stopWrites returns the writes that the runtime may repeat in Stopped, Aborted and Complete.
+func stopWrites(spec *v1alpha1.UnitSpec) []v1alpha1.WriteStep {
+	var writes []v1alpha1.WriteStep
+	for _, step := range slices.Concat(spec.Sequences.StopSteps(v1alpha1.SequenceStop), spec.Sequences.StopSteps(v1alpha1.SequenceAbort)) {
+		if step.Write != nil {
+			writes = append(writes, *step.Write)
+		}
+	}
+	return writes
 }
 
 // OnLogicAtRest describes the changes that concern what the runtime watches or sends in Stopped, Aborted and Complete.
@@ -166,6 +198,11 @@ func lifetimeChanges(before, after metav1.Object) []string {
 			changes = append(changes, "new finalizer "+validation.Cut(finalizer))
 		}
 	}
+	return append(changes, newOwners(before, after)...)
+}
+
+func newOwners(before, after metav1.Object) []string {
+	var changes []string
 	// The garbage collector itself changes the flags of a reference.
 	type owner struct{ apiVersion, kind, name, uid string }
 	ownerOf := func(r metav1.OwnerReference) owner { return owner{r.APIVersion, r.Kind, r.Name, string(r.UID)} }
@@ -183,15 +220,22 @@ func lifetimeChanges(before, after metav1.Object) []string {
 
 func (x *Index) unitEffects(before, after metav1.Object) map[string]*Effects {
 	if before == nil {
-		return map[string]*Effects{} // A new Unit is Idle.
+		// A new Unit is Idle.
+		owners := newOwners(&v1alpha1.Unit{}, after)
+		return map[string]*Effects{after.GetName(): {Active: owners, Owners: owners}}
 	}
 	if after == nil {
 		return map[string]*Effects{before.GetName(): {Active: []string{"its runtime writes the hold values and ends"}}}
 	}
 	const effect = "when and from where the Unit is held, or what it shows"
-	e := &Effects{Active: describe("spec", objectChanges(before, after), effect)}
+	e := &Effects{Active: describe("spec", objectChanges(before, after), effect), Owners: newOwners(before, after)}
 	previous := &before.(*v1alpha1.Unit).Spec
 	updated := &after.(*v1alpha1.Unit).Spec
+	if writes := stopWrites(updated); !slices.Equal(stopWrites(previous), writes) {
+		for _, write := range writes {
+			e.rewritten = append(e.rewritten, write.Tag)
+		}
+	}
 	harmless := harmlessInUnitAtRest
 	if !resetWritesParameter(updated) {
 		harmless = append(slices.Clip(harmless), "parameters")
@@ -372,6 +416,8 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 		if after == nil {
 			// A deletion starts no writes, so users may remove hold values and watchdogs at rest.
 			e.Watchdogs = nil
+			e.rewritten = nil
+			e.rewrittenInSteps = nil
 			continue
 		}
 		e.refreshed = append(e.refreshed, refreshedSetpoints(user)...)

@@ -26,6 +26,30 @@ func lineOf(module *v1alpha1.IOModule) line {
 	return line{module.Namespace, hostPort}
 }
 
+// brokerOf returns the host and port of a Unit's broker as a line, or the zero line.
+func brokerOf(unit *v1alpha1.Unit) line {
+	if unit.Spec.Publish == nil {
+		return line{}
+	}
+	broker, _ := protocol.ParseBroker(unit.Spec.Publish.Broker) // The API refuses other texts.
+	return line{unit.Namespace, canonical(broker.HostPort)}
+}
+
+// PublishesTo reports whether the broker of a Unit has the host and port of an IOModule. The IOModule may be nil.
+func PublishesTo(unit *v1alpha1.Unit, module *v1alpha1.IOModule) bool {
+	return unit.Spec.Publish != nil && brokerOf(unit) == lineOf(module)
+}
+
+// ModuleAtBroker returns the name of an IOModule that has the host and port of a Unit's broker, or "".
+func (x *Index) ModuleAtBroker(unit *v1alpha1.Unit) string {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if members := x.lines[brokerOf(unit)]; len(members) > 0 {
+		return members[0].name
+	}
+	return ""
+}
+
 // lineMember is an IOModule on a line.
 type lineMember struct {
 	name string

@@ -24,6 +24,12 @@ func NotSafe(unit *v1alpha1.Unit) bool {
 	return missed || unit.Status.FailedStop.Latched()
 }
 
+// AwaitsSafeWhen reports whether a Unit has safeWhen and is not known to be safe. Devices that are not supervised do not count.
+func AwaitsSafeWhen(unit *v1alpha1.Unit) bool {
+	safe := meta.FindStatusCondition(unit.Status.Conditions, v1alpha1.ConditionSafeState)
+	return len(unit.Spec.SafeWhen) > 0 && safe != nil && safe.Status != metav1.ConditionTrue && safe.Reason != v1alpha1.ReasonNotSupervised
+}
+
 // CheckStop checks that the stop sequences start nothing, that they stop what Commands start, and that safeWhen shows the effect.
 // A tag that does not exist breaks none of these rules.
 func (c Config) CheckStop(specOf SpecLookup) field.ErrorList {

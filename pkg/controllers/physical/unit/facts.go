@@ -34,6 +34,8 @@ type facts struct {
 	writtenElsewhere []runtimeapi.TagKey
 	// holdPlan is the digest of the hold plan that the runtime should have. Cached facts have it only while the Unit holds.
 	holdPlan string
+	// moduleAtBroker is the IOModule at the address of the broker, or "". The runtime then gets no broker.
+	moduleAtBroker string
 	// unsupervised is why the server may miss a fault of the Unit, or "".
 	unsupervised string
 	runtime      runtime

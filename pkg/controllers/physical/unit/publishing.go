@@ -27,6 +27,8 @@ func (d *draft) setPublishing() {
 	switch reported := d.runtime.reported.Publishing; {
 	case d.unit.Spec.Publish == nil:
 		meta.RemoveStatusCondition(&d.status.Conditions, v1alpha1.ConditionPublishing)
+	case d.moduleAtBroker != "":
+		set(metav1.ConditionFalse, v1alpha1.ReasonBrokerUnreachable, "spec.publish.broker is the address of IOModule "+d.moduleAtBroker)
 	case d.runtime.awaited:
 		// Keep the condition until the runtime has had time to report to the new controllers.
 	case !d.runtimeReports():

@@ -32,6 +32,8 @@ func TestPublishingConditionOnlyInforms(t *testing.T) {
 	}
 	f.runtime.inContact = false
 	assert.Equal(t, "Unknown RuntimeUnreachable", condition(decide(f), v1alpha1.ConditionPublishing))
+	f.moduleAtBroker = "press"
+	assert.Equal(t, "False BrokerUnreachable", condition(decide(f), v1alpha1.ConditionPublishing))
 	f.unit.Spec.Publish = nil
 	assert.Empty(t, condition(decide(f), v1alpha1.ConditionPublishing))
 }

@@ -175,6 +175,7 @@ func (c *Controller) factsOf(unit *v1alpha1.Unit, modules []module) facts {
 		stored := observedState{uid: unit.UID, state: fmt.Sprint(unit.Status.Blockers, unit.Status.BlockerCount)}
 		f.blockersPausedFor = blockerPause - c.timers.blockerAges.age(work.Key(unit), stored)
 	}
+	f.moduleAtBroker = c.Index.ModuleAtBroker(unit)
 	f.unsupervised = c.checkSupervision(unit, modules)
 	return f
 }

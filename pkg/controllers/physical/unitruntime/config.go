@@ -84,9 +84,10 @@ func (c *Controller) configOf(ctx context.Context, unit *v1alpha1.Unit, previous
 // previousFile returns the file in use with the present spec.publish and overrides, so that users can always end them.
 func (c *Controller) previousFile(unit *v1alpha1.Unit, previous *corev1.ConfigMap, second bool) []byte {
 	kept := contentIn(previous)
-	current := bytes.Equal(kept.Unit.Publish, publishOf(unit)) && !slices.ContainsFunc(kept.Modules, func(m configfile.RuntimeModule) bool {
+	outdated := func(m configfile.RuntimeModule) bool {
 		return !m.OutOfServiceUntil.Equal(c.outOfServiceUntil(unit.Namespace, m.Module))
-	})
+	}
+	current := bytes.Equal(kept.Unit.Publish, c.publishOf(unit)) && !slices.ContainsFunc(kept.Modules, outdated)
 	if current || !untouched(previous) || kept.Unit.UID != string(unit.UID) {
 		return fileIn(previous)
 	}
@@ -97,9 +98,9 @@ func (c *Controller) previousFile(unit *v1alpha1.Unit, previous *corev1.ConfigMa
 	return result.file
 }
 
-// publishOf returns spec.publish as JSON, or nil.
-func publishOf(unit *v1alpha1.Unit) []byte {
-	if unit.Spec.Publish == nil {
+// publishOf returns spec.publish as JSON, or nil. A runtime must not take the connections of a device for a broker.
+func (c *Controller) publishOf(unit *v1alpha1.Unit) []byte {
+	if unit.Spec.Publish == nil || c.Index.ModuleAtBroker(unit) != "" {
 		return nil
 	}
 	// Only a deadband that is not finite cannot be encoded. The runtime then publishes nothing, and still gets its hold plan.
@@ -132,7 +133,7 @@ func (c *Controller) render(unit *v1alpha1.Unit, from content, previously func()
 		Generation:    unit.Generation,
 		ActiveRuntime: string(unit.Status.RuntimePodUID),
 		KeyValues:     unit.Spec.KeyValues,
-		Publish:       publishOf(unit),
+		Publish:       c.publishOf(unit),
 	}
 	if unit.Spec.Metrics != nil {
 		identity.Metrics = unit.Spec.Metrics.Tags

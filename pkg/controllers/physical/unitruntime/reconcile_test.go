@@ -272,6 +272,24 @@ func withHugeTags(small *v1alpha1.ControlModule) *v1alpha1.ControlModule {
 	})
 }
 
+// Admission refuses this, unless both objects arrive at the same time.
+//
+// Req: A-13
+func TestRuntimeGetsNoBrokerAtAddressOfDevice(t *testing.T) {
+	p := newPlant(t)
+	unit := unitNamed("mixer")
+	unit.Spec.Publish = &v1alpha1.UnitPublish{Broker: "mqtt://192.0.2.77:502"}
+	p.put(unit, &v1alpha1.IOModule{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "press"}, Spec: v1alpha1.IOModuleSpec{
+		Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: "tcp://192.0.2.77"},
+	}})
+	p.settle("mixer")
+	assert.NotContains(t, p.config("mixer"), "192.0.2.77")
+
+	p.put(next(unit, func(u *v1alpha1.Unit) { u.Spec.Publish.Broker = "mqtt://192.0.2.77" }))
+	p.settle("mixer")
+	assert.Contains(t, p.config("mixer"), "mqtt://192.0.2.77")
+}
+
 // Req: R-02
 func TestTooLargeConfigStillEndsPublishing(t *testing.T) {
 	p := newPlant(t)

@@ -95,9 +95,6 @@ func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admi
 	if !g.WaitForReady() {
 		return notReady()
 	}
-	if machine, ok := e.before.(*talos.TalosMachine); ok {
-		return g.validateMachine(ctx, a, e, machine)
-	}
 	if err := g.validateBroker(e); err != nil {
 		return e.forbidden(a, err)
 	}
@@ -108,7 +105,10 @@ func (g *UnitGuard) Validate(ctx context.Context, a admission.Attributes, _ admi
 	if (e.after == nil && g.IsTerminatingCached(a.GetNamespace())) || e.collectsUnit() {
 		return nil
 	}
-	effects := g.index.EffectsOf(e.before, e.after)
+	effects, err := g.effectsOf(ctx, e)
+	if err != nil {
+		return err
+	}
 	effective.AddConflicts(effects, conflicts)
 	pending, cancel := g.reservations.reserve(cmp.Or(e.after, e.before), effects, time.Now())
 	if err = g.validateTagCounts(a, e, effects, pending); err == nil {
@@ -173,11 +173,15 @@ func (g *UnitGuard) validateOutputs(ctx context.Context, a admission.Attributes,
 	return nil
 }
 
-// validateMachine guards the deletion of a TalosMachine like that of its Controllers, which lose their Node.
-func (g *UnitGuard) validateMachine(ctx context.Context, a admission.Attributes, e *edit, machine *talos.TalosMachine) error {
+// effectsOf returns the effects of an edit by Unit. The deletion of a TalosMachine is like that of its Controllers, which lose their Node.
+func (g *UnitGuard) effectsOf(ctx context.Context, e *edit) (map[string]*effective.Effects, error) {
+	machine, ok := e.before.(*talos.TalosMachine)
+	if !ok {
+		return g.index.EffectsOf(e.before, e.after), nil
+	}
 	controllers, err := g.client.PhysicalV1alpha1().Controllers(e.key.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
-		return readError(e, err)
+		return nil, readError(e, err)
 	}
 	effects := map[string]*effective.Effects{}
 	for _, controller := range controllers.Items {
@@ -185,12 +189,15 @@ func (g *UnitGuard) validateMachine(ctx context.Context, a admission.Attributes,
 			maps.Copy(effects, g.index.EffectsOf(&controller, nil))
 		}
 	}
-	return g.validateEffects(ctx, a, e, effects)
+	return effects, nil
 }
 
 // validateEffects requires an unlock or the verb for each Unit that the edit affects in its current state.
 func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes, e *edit, effects map[string]*effective.Effects) error {
 	maps.DeleteFunc(effects, func(_ string, unitEffects *effective.Effects) bool { return len(unitEffects.Active) == 0 })
+	if len(effects) == 0 {
+		return nil
+	}
 	affected, err := g.affectedUnits(ctx, e, slices.Sorted(maps.Keys(effects)))
 	if err != nil {
 		return err
@@ -234,7 +241,7 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 
 // affectedUnits returns the Units with the sorted names. It does not read the edited Unit again.
 func (g *UnitGuard) affectedUnits(ctx context.Context, e *edit, names []string) ([]*v1alpha1.Unit, error) {
-	if stored, ok := e.before.(*v1alpha1.Unit); ok && len(names) > 0 {
+	if stored, ok := e.before.(*v1alpha1.Unit); ok {
 		return []*v1alpha1.Unit{stored}, nil
 	}
 	units, err := g.readUnits(ctx, e.key.Namespace, names)
@@ -254,9 +261,9 @@ func readError(e *edit, err error) error {
 
 // require checks the verb on each Unit. It first checks it on all Units of the namespace, because most users have it on all or none.
 func (g *UnitGuard) require(ctx context.Context, a admission.Attributes, e *edit, units []unit) error {
-	required := permission{Verb: overrideVerb, Resource: unitsResource, Subresource: commandSubresource, Object: e.key.Name,
-		To: e.action(units)}
+	required := permission{Verb: overrideVerb, Resource: unitsResource, Subresource: commandSubresource, Object: e.key.Name}
 	if len(units) > 1 {
+		required.To = e.action(units)
 		if err := requirePermission(ctx, g.authorizer, a, required); err == nil || !apierrors.IsForbidden(err) {
 			return err
 		}

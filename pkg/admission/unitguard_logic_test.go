@@ -42,7 +42,7 @@ func assertGuarded(
 		err := p.write(t, inState(before), inState(after), "eve", true)
 		assert.Equal(t, want, code(err), "in %s: %v", state, err)
 		assert.NoError(t, p.write(t, inState(before), inState(after), "ada", true), "in %s", state)
-		if state == isa88.Idle {
+		if state == isa88.Idle && !effective.AwaitsSafeWhen(unit) {
 			p.may = []string{"mixer"}
 			assert.NoError(t, p.write(t, inState(before), inState(after), "flux", true), "in Idle, the verb is enough")
 		}

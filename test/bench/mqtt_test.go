@@ -85,6 +85,7 @@ func (s *watchedSite) publish(b *testing.B, settings *v1alpha1.UnitPublish) {
 	b.Helper()
 	patch, err := json.Marshal(map[string]any{"spec": map[string]any{"publish": settings}})
 	require.NoError(b, err)
+	env.Unlock(b, s.namespace, s.names[0], "")
 	_, err = s.units.Patch(b.Context(), s.names[0], types.MergePatchType, patch, metav1.PatchOptions{})
 	require.NoError(b, err)
 }

@@ -65,7 +65,7 @@ func (e *Env) emptyNamespace(name string) {
 	ignored.Finalizers = []string{"test.fieldplane.dev/kept"}
 	ignored.Spec.Finalizers = nil
 	_, _ = namespaces.Finalize(ctx, ignored, metav1.UpdateOptions{})
-	// Active Units and approved machines can be deleted only in a Terminating namespace.
+	// In a Terminating namespace, active Units need no unlock, and approved machines can be deleted.
 	_ = e.DeleteNamespace(name)
 	if err := e.deleteContents(ctx, name); err != nil {
 		_, _ = namespaces.Finalize(ctx, namespace, metav1.UpdateOptions{})

@@ -46,6 +46,17 @@ func (e *Env) allowEdits(t testing.TB, user, namespace string) {
 	})
 }
 
+// Unlock lets a user edit a Unit in every state, for longer than any test runs. The user "" is the administrator.
+func (e *Env) Unlock(t testing.TB, namespace, unit, user string) {
+	t.Helper()
+	_, err := e.Admin(t).PhysicalV1alpha1().Units(namespace).Override(t.Context(), unit, &v1alpha1.OverrideRequest{
+		Spec: v1alpha1.OverrideRequestSpec{
+			Type: v1alpha1.OverrideUnlock, Subject: user, Duration: &metav1.Duration{Duration: time.Hour}, Reason: "a test",
+		},
+	}, metav1.CreateOptions{})
+	require.NoError(t, err, "unlock Unit %s", unit)
+}
+
 // Plugin returns a kubectl-fieldplane command that runs as the administrator.
 func (e *Env) Plugin(ctx context.Context, namespace string, args ...string) *exec.Cmd {
 	command := exec.CommandContext(ctx, filepath.Join(e.BinDir, "kubectl-fieldplane"), args...)

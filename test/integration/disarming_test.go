@@ -75,10 +75,10 @@ func clientAs(t testing.TB, user string, k kind, namespace string) dynamic.Resou
 // errUnchanged means that the server accepted a write that changed nothing.
 var errUnchanged = errors.New("nothing was changed")
 
-// Each change of P-16a is tried on every path, with and without the verb override, and again while the Unit is at rest.
+// Each change of P-16a is tried on every path, with and without an unlock, and again while the Unit is at rest.
 //
-// Req: P-16a, A-05
-func TestDisarmingActiveUnitRequiresOverrideOnEveryPath(t *testing.T) {
+// Req: P-16a, A-05, A-13
+func TestDisarmingActiveUnitNeedsUnlockOnEveryPath(t *testing.T) {
 	t.Parallel()
 	for _, d := range disarmings() {
 		t.Run(d.name, func(t *testing.T) {
@@ -105,6 +105,7 @@ func TestDisarmingActiveUnitRequiresOverrideOnEveryPath(t *testing.T) {
 				}
 				return err
 			}
+			revoke := grant(t, e.namespace, user, rule("override", "units/command"))
 			for _, write := range writes() {
 				for _, dryRun := range []bool{true, false} {
 					err := attempt(write, dryRun)
@@ -112,22 +113,24 @@ func TestDisarmingActiveUnitRequiresOverrideOnEveryPath(t *testing.T) {
 						continue
 					}
 					require.True(t, apierrors.IsForbidden(err), "%s, dry run %v: %v", write.name, dryRun, err)
-					assert.ErrorContains(t, err,
-						`needs the verb "override" on resource "units/command"`, "%s, dry run %v", write.name, dryRun)
+					assert.ErrorContains(t, err, "kubectl fieldplane unlock mixer", "%s, dry run %v", write.name, dryRun)
 					assert.ErrorContains(t, err, `Unit "mixer" is `, "%s, dry run %v", write.name, dryRun)
 				}
 			}
-			// Changes that do not disarm the Unit need no override.
+			revoke()
+			// Changes that do not disarm the Unit need no unlock.
 			_, err := client.Patch(t.Context(), d.object, types.MergePatchType, []byte(`{"metadata":{"labels":{"a":"b"}}}`),
 				metav1.PatchOptions{})
 			assert.NoError(t, err, "a label")
-			revoke := grant(t, e.namespace, user, rule("override", "units/command", "mixer"))
+			env.Unlock(t, e.namespace, "mixer", user)
 			for _, write := range writes() {
 				if err := attempt(write, true); err != nil {
-					assert.ErrorIs(t, err, errUnchanged, "%s with the verb on this Unit", write.name)
+					assert.ErrorIs(t, err, errUnchanged, "%s with an unlock", write.name)
 				}
 			}
-			revoke()
+			end := &v1alpha1.OverrideRequest{Spec: v1alpha1.OverrideRequestSpec{Type: v1alpha1.OverrideUnlock, End: true}}
+			_, err = env.Admin(t).PhysicalV1alpha1().Units(e.namespace).Override(t.Context(), "mixer", end, metav1.CreateOptions{})
+			require.NoError(t, err)
 
 			// In Idle the change is allowed. In Aborted the runtime still writes hold values.
 			_, err = e.command(t, "", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandAbort})
@@ -136,7 +139,7 @@ func TestDisarmingActiveUnitRequiresOverrideOnEveryPath(t *testing.T) {
 			if d.name == "another hold value" {
 				err := attempt(writes()[1], true)
 				require.True(t, apierrors.IsForbidden(err), "another hold value in Aborted: %v", err)
-				assert.ErrorContains(t, err, "at once", "another hold value in Aborted")
+				assert.ErrorContains(t, err, "needs an unlock", "another hold value in Aborted")
 			}
 			_, err = e.command(t, "", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandReset})
 			require.NoError(t, err)
@@ -151,8 +154,8 @@ func TestDisarmingActiveUnitRequiresOverrideOnEveryPath(t *testing.T) {
 	}
 }
 
-// Req: P-16a
-func TestDeletingEquipmentOfActiveUnitRequiresOverride(t *testing.T) {
+// Req: P-16a, A-13
+func TestDeletingEquipmentOfActiveUnitNeedsUnlock(t *testing.T) {
 	t.Parallel()
 	for _, d := range []disarming{
 		{kind: "Unit", object: "mixer"}, {kind: "ControlModule", object: "drive"}, {kind: "IOModule", object: "tank"},
@@ -190,7 +193,8 @@ func TestDeletingEquipmentOfActiveUnitRequiresOverride(t *testing.T) {
 			}
 			object := get(t, k, e.namespace, d.object)
 			require.Nil(t, object.GetDeletionTimestamp(), "it is being deleted")
-			kubectlFails(t, "", []string{"delete", k.full(), d.object, "-n", e.namespace, "--as=" + user}, "Forbidden", "override")
+			kubectlFails(t, "", []string{"delete", k.full(), d.object, "-n", e.namespace}, "Forbidden", "needs an unlock")
+			env.Unlock(t, e.namespace, "mixer", "")
 			output, err := env.Kubectl(t, "", "delete", k.full(), d.object, "-n", e.namespace, "--dry-run=server", "--warnings-as-errors")
 			assert.Contains(t, output, `Warning: Unit "mixer" is `, "the administrator gets no warning: %v", err)
 
@@ -210,12 +214,12 @@ func TestDeletingEquipmentOfActiveUnitRequiresOverride(t *testing.T) {
 					metav1.PatchOptions{})
 				assert.True(t, apierrors.IsForbidden(err), "the last finalizer: %v", err)
 			}
-			grant(t, e.namespace, user, rule("override", "units/command"))
+			env.Unlock(t, e.namespace, "mixer", user)
 			if d.kind == "Unit" {
-				assert.NoError(t, client.Delete(t.Context(), d.object, metav1.DeleteOptions{}), "with the verb")
+				assert.NoError(t, client.Delete(t.Context(), d.object, metav1.DeleteOptions{}), "with an unlock")
 			} else if _, err := client.Patch(t.Context(), d.object, types.MergePatchType, []byte(`{"metadata":{"finalizers":[]}}`),
 				metav1.PatchOptions{}); err != nil {
-				t.Errorf("the last finalizer, with the verb: %v", err)
+				t.Errorf("the last finalizer, with an unlock: %v", err)
 			}
 			_, err = objects(t, k, e.namespace).Get(t.Context(), d.object, metav1.GetOptions{})
 			assert.True(t, apierrors.IsNotFound(err), "it is still there: %v", err)
@@ -223,40 +227,33 @@ func TestDeletingEquipmentOfActiveUnitRequiresOverride(t *testing.T) {
 	}
 }
 
-// Req: S-05
-func TestGarbageCollectorDeletesNoActiveUnit(t *testing.T) {
+// Req: S-05, A-13
+func TestGarbageCollectorDeletesRunningUnitWithItsParts(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, false)
 	configMaps := env.Host().CoreV1().ConfigMaps(e.namespace)
 	owner, err := configMaps.Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "owner"}}, metav1.CreateOptions{})
 	require.NoError(t, err)
 	owned := []metav1.OwnerReference{{APIVersion: "v1", Kind: "ConfigMap", Name: owner.Name, UID: owner.UID}}
-	_, err = configMaps.Create(t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "beside", OwnerReferences: owned}},
-		metav1.CreateOptions{})
-	require.NoError(t, err)
-	_, err = env.Admin(t).PhysicalV1alpha1().Units(e.namespace).Patch(t.Context(), "mixer", types.MergePatchType,
-		[]byte(toJSON(fields{"metadata": fields{"ownerReferences": owned}})), metav1.PatchOptions{})
-	require.NoError(t, err)
+	patch := []byte(toJSON(fields{"metadata": fields{"ownerReferences": owned}}))
+	_, err = clientAs(t, editor(t, e.namespace), kindOf("Unit"), e.namespace).Patch(t.Context(), "mixer", types.MergePatchType, patch,
+		metav1.PatchOptions{})
+	require.ErrorContains(t, err, `needs the verb "override"`)
+	parts := map[string]string{"Unit": "mixer", "ControlModule": "drive"}
+	for kind, name := range parts {
+		_, err = objects(t, kindOf(kind), e.namespace).Patch(t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{})
+		require.NoError(t, err)
+	}
 	e.run(t)
 	require.NoError(t, configMaps.Delete(t.Context(), owner.Name, metav1.DeleteOptions{}))
-	harness.Within(60*time.Second).Until(t, func() string {
-		if _, err := configMaps.Get(t.Context(), "beside", metav1.GetOptions{}); !apierrors.IsNotFound(err) {
-			return "the collector has not come yet: " + errorText(err)
-		}
-		return ""
-	})
-	unit := e.unit(t)
-	require.Equal(t, v1alpha1.UnitRunning, unit.Status.State)
-	require.Nil(t, unit.DeletionTimestamp)
-	_, err = e.command(t, "", v1alpha1.UnitCommandSpec{Command: v1alpha1.CommandAbort})
-	require.NoError(t, err)
-	harness.Within(2*time.Minute).Until(t, func() string {
-		_, err := env.Admin(t).PhysicalV1alpha1().Units(e.namespace).Get(t.Context(), "mixer", metav1.GetOptions{})
-		if !apierrors.IsNotFound(err) {
-			return "at rest the Unit is not collected: " + errorText(err)
-		}
-		return ""
-	})
+	for kind, name := range parts {
+		harness.Within(2*time.Minute).Until(t, func() string {
+			if _, err := objects(t, kindOf(kind), e.namespace).Get(t.Context(), name, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
+				return "the " + kind + " is not collected: " + errorText(err)
+			}
+			return ""
+		})
+	}
 }
 
 // Req: P-16a, A-04
@@ -269,7 +266,7 @@ func TestTerminatingNamespaceDeletesItsRunningUnit(t *testing.T) {
 }
 
 // Req: P-16a. A manifest in Git that names what is stored is applied again and again, whatever the Unit does.
-func TestReapplyingUnchangedManifestsNeedsNoOverride(t *testing.T) {
+func TestReapplyingUnchangedManifestsNeedsNoUnlock(t *testing.T) {
 	t.Parallel()
 	e := newEquipment(t, false)
 	user := editor(t, e.namespace)

@@ -35,6 +35,8 @@ func (s *site) runRound(t *testing.T, round int) {
 	name := fmt.Sprint("temporary-", round)
 	run("objects", func(t *testing.T) {
 		runNewUnit(t, s.namespace, name)
+		// The Unit may not be safe yet.
+		env.Unlock(t, s.namespace, name, "")
 		// The server refuses to delete a profile until it has seen that no IOModule uses it.
 		harness.Within(stepLimit).NoError(t, func() error {
 			const kinds = "unit,controlmodule,iomodule,controller,devicescan,deviceprofile"

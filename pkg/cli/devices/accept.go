@@ -19,12 +19,10 @@ import (
 const acceptLong = `Show the device that answers at the address of an IOModule and the expected ones, and ask whether to accept it.
 
 An exchanged device holds its Units and gets no writes. The command adds its identity to spec.allowedIdentities. Units that hold then write
-their hold values to it. They run again only after a command.`
+their hold values to it. They run again only after a command. The command unlocks Units in use for this edit.`
 
 const acceptExample = `  # Use the device that has replaced another one
   kubectl fieldplane device accept mixer`
-
-const acceptRight = "It needs patch on iomodules, and an unlock of each Unit that uses the device and is active or not safe."
 
 // identityWait is longer than the time between two reads of an identity by a probe.
 const identityWait = 15 * time.Second
@@ -105,7 +103,7 @@ func (c *acceptCommand) allow(ctx context.Context, shown v1alpha1.DeviceIdentity
 			"Check that only one device has this address, and run the command again.")
 	}
 	spec := map[string]any{"allowedIdentities": append(module.Spec.AllowedIdentities, identity)}
-	if err := c.patchSpec(ctx, module, spec, acceptRight); err != nil {
+	if err := c.patchSpec(ctx, module, spec); err != nil {
 		return err
 	}
 	fmt.Fprintf(c.Out, "%s accepts this device now.\n", client.Clean(c.module))

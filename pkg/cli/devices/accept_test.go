@@ -1,17 +1,21 @@
 package devices
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -35,6 +39,35 @@ func TestAcceptAddsIdentityOnce(t *testing.T) {
 	want := []v1alpha1.DeviceIdentity{{Serial: "2"}, {Vendor: "Acme", Serial: "3"}}
 	require.NoError(t, err)
 	assert.Equal(t, want, stored.Spec.AllowedIdentities)
+}
+
+// Req: S-15, A-13
+func TestAcceptUnlocksTheUnitsOfItsDevice(t *testing.T) {
+	for _, mayUnlock := range []bool{true, false} {
+		s := newSession(exchangedPLC("3"))
+		locked := sets.New("mixing", "packing")
+		s.Client.PrependReactor("patch", "iomodules", func(clienttesting.Action) (bool, runtime.Object, error) {
+			refusal := apierrors.NewForbidden(v1alpha1.Resource("iomodules"), "plc-1", errors.New("locked"))
+			for _, name := range sets.List(locked) {
+				cause := metav1.StatusCause{Type: effective.CauseUnitLocked, Message: name}
+				refusal.ErrStatus.Details.Causes = append(refusal.ErrStatus.Details.Causes, cause)
+			}
+			return len(locked) > 0, nil, refusal
+		})
+		s.Client.PrependReactor("create", "units", func(action clienttesting.Action) (bool, runtime.Object, error) {
+			if !mayUnlock {
+				return true, nil, apierrors.NewForbidden(v1alpha1.Resource("units"), "mixing", errors.New("no verb"))
+			}
+			request := action.(clienttesting.CreateActionImpl)
+			assert.Equal(t, v1alpha1.OverrideUnlock, request.Object.(*v1alpha1.OverrideRequest).Spec.Type)
+			locked.Delete(request.Name)
+			return true, request.Object, nil
+		})
+		s.Run(t, "device", "accept", "plc-1", "--yes")
+		stored, err := s.Client.PhysicalV1alpha1().IOModules("site-a").Get(t.Context(), "plc-1", metav1.GetOptions{})
+		require.NoError(t, err)
+		assert.Equal(t, mayUnlock, len(stored.Spec.AllowedIdentities) == 2)
+	}
 }
 
 // Req: S-15

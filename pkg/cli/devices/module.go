@@ -3,17 +3,24 @@ package devices
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/cli/connection"
 	"github.com/fieldplane/fieldplane/pkg/client"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
+
+// unlockTime is how long a Unit is unlocked for one edit of its device.
+const unlockTime = 15 * time.Second
 
 // moduleCommand is one run of a command about one IOModule.
 type moduleCommand struct {
@@ -47,17 +54,38 @@ func readModule(ctx context.Context, target client.Target, name string) (*v1alph
 	return module, nil
 }
 
-// patchSpec changes fields of the IOModule, if it has not changed since it was read. right names the required permission.
-func (c *moduleCommand) patchSpec(ctx context.Context, module *v1alpha1.IOModule, spec map[string]any, right string) error {
+// patchSpec changes fields of the IOModule, if it has not changed since it was read.
+func (c *moduleCommand) patchSpec(ctx context.Context, module *v1alpha1.IOModule, spec map[string]any) error {
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"resourceVersion": module.ResourceVersion}, "spec": spec})
 	if err != nil {
 		return err
 	}
 	modules := c.Client.PhysicalV1alpha1().IOModules(c.Namespace)
-	if _, err := modules.Patch(ctx, c.module, types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
-		return client.ExplainModule(err, c.Namespace, c.module, "change the IOModule", right)
+	_, err = modules.Patch(ctx, c.module, types.MergePatchType, patch, metav1.PatchOptions{})
+	if refusal, ok := errors.AsType[*apierrors.StatusError](err); ok && apierrors.HasStatusCause(err, effective.CauseUnitLocked) {
+		if err := c.unlock(ctx, refusal.Status().Details.Causes); err != nil {
+			return err
+		}
+		_, err = modules.Patch(ctx, c.module, types.MergePatchType, patch, metav1.PatchOptions{})
+	}
+	if err != nil {
+		return client.ExplainModule(err, c.Namespace, c.module, "change the IOModule", writeRight)
 	}
 	fmt.Fprint(c.ErrOut, client.ManifestWarning(module, spec))
+	return nil
+}
+
+// unlock unlocks the Units that refuse an edit. The user has confirmed the edit, so that is no second decision.
+func (c *moduleCommand) unlock(ctx context.Context, locked []metav1.StatusCause) error {
+	spec := v1alpha1.OverrideRequestSpec{
+		Type: v1alpha1.OverrideUnlock, Duration: &metav1.Duration{Duration: unlockTime}, Reason: "accept the device of " + c.module,
+	}
+	for _, unit := range locked {
+		if _, err := client.Override(ctx, c.Target, unit.Message, spec); err != nil {
+			return err
+		}
+		fmt.Fprintf(c.Out, "%s is unlocked for you for %s.\n", client.Clean(unit.Message), unlockTime)
+	}
 	return nil
 }
 

@@ -70,7 +70,7 @@ func (c *trustCommand) run(ctx context.Context) error {
 			"Run the command again, and compare the new certificate.")
 	}
 	spec := map[string]any{"opcua": map[string]any{"trustedThumbprint": certificate.Thumbprint}}
-	if err := c.patchSpec(ctx, module, spec, writeRight); err != nil {
+	if err := c.patchSpec(ctx, module, spec); err != nil {
 		return err
 	}
 	fmt.Fprintf(c.Out, "%s trusts this certificate now.\n", client.Clean(c.module))

@@ -24,7 +24,7 @@ import (
 const long = `Remove fieldplane from the cluster: the server, the pods of probes and runtimes, their Secrets, and what the manifests or the
 Helm chart installed. Machines and devices stay as they are. Nothing supervises the devices afterwards.
 
-The command refuses while a Unit is not at rest. If it is interrupted, run it again.
+The command refuses while a Unit is active or not safe. If it is interrupted, run it again.
 
 The store, the journal, and the server's namespace with your Secrets stay. A new installation continues with them. With --delete-data,
 the store, all objects in it, the journal on its volume, and the client certificates for OPC UA servers are deleted too.
@@ -96,7 +96,9 @@ func (u uninstallCommand) run(ctx context.Context) error {
 	if len(active) > 0 {
 		names := shortlist.Join(active, maxNamed)
 		advice := "Stop them first: kubectl fieldplane stop UNIT -n NAMESPACE"
-		if !served {
+		if served {
+			advice += ". If one cannot become safe, unlock and delete it."
+		} else {
 			advice += fmt.Sprintf(
 				". If the server is lost, bring the plant to a safe state, delete ConfigMap %s/%s and run the command again.",
 				u.serverNamespace, activeUnits)
@@ -149,7 +151,7 @@ func (u uninstallCommand) unitsNotAtRest(ctx context.Context) (active []string, 
 		for _, unit := range units.Items {
 			if state := unit.Status.State; state != "" && isa88.Active(isa88.State(state)) {
 				active = append(active, fmt.Sprintf("%s/%s (%s)", unit.Namespace, unit.Name, state))
-			} else if effective.NotSafe(&unit) {
+			} else if effective.NotSafe(&unit) || effective.AwaitsSafeWhen(&unit) {
 				active = append(active, fmt.Sprintf("%s/%s (%s, not safe)", unit.Namespace, unit.Name, state))
 			}
 		}
@@ -211,7 +213,7 @@ func (u uninstallCommand) printRest(served bool) {
 // explain returns the error for a request that failed.
 func explain(err error, exitCode int) error {
 	advice := "Run the command again. It continues where it stopped."
-	if apierrors.IsForbidden(err) {
+	if apierrors.IsForbidden(err) && !apierrors.HasStatusCause(err, effective.CauseUnitLocked) {
 		advice = "You need the rights of a cluster administrator."
 	}
 	return &client.Error{Cause: err, Problem: client.Clean(err.Error()), Advice: advice, Unfinished: exitCode == terminal.ExitUnfinished}

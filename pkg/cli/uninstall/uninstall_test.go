@@ -229,10 +229,13 @@ func unit(name string, state physical.UnitState) *physical.Unit {
 	return &physical.Unit{ObjectMeta: metav1.ObjectMeta{Namespace: "site", Name: name}, Status: physical.UnitStatus{State: state}}
 }
 
-// Req: I-05
+// Req: I-05, A-13
 func TestUninstallRefusesWhileUnitsAreNotAtRest(t *testing.T) {
 	notSafe := unit("mixer", physical.UnitStopped)
 	notSafe.Status.FailedStop = &physical.FailedStop{}
+	slowing := unit("mixer", physical.UnitStopped)
+	slowing.Spec.SafeWhen = []physical.TagCondition{{Tag: "drive/speed", Below: new(1.)}}
+	slowing.Status.Conditions = []metav1.Condition{{Type: physical.ConditionSafeState, Status: metav1.ConditionUnknown}}
 	away := apierrors.NewServiceUnavailable("no server")
 	for _, tc := range []struct {
 		name   string
@@ -243,6 +246,7 @@ func TestUninstallRefusesWhileUnitsAreNotAtRest(t *testing.T) {
 	}{
 		{name: "running", units: []runtime.Object{unit("mixer", physical.UnitRunning), unit("press", physical.UnitIdle)}},
 		{name: "stopped, but not safe", units: []runtime.Object{notSafe}},
+		{name: "stopped, but not safe yet", units: []runtime.Object{slowing}},
 		{name: "held, with --delete-data", units: []runtime.Object{unit("mixer", physical.UnitHeld)}, args: []string{"--delete-data"}},
 		{name: "running, and the server is away", away: away, listed: map[string]string{"site": "mixer, press"}},
 		{name: "units that the user may not list", away: apierrors.NewForbidden(schema.GroupResource{Resource: "units"}, "", nil)},

@@ -42,17 +42,22 @@ func applyExamples(ctx context.Context, paths localPaths, cluster *localcluster.
 		return fmt.Errorf("secrets bundle of the example: %w", err)
 	}
 	examples := filepath.Join(paths.repo, "artifacts", "examples")
-	if output, err := server.Kubectl(ctx, "apply", "-f", examples); err != nil {
+	client, err := versioned.NewForConfig(cluster.AdminConfig())
+	if err != nil {
+		return err
+	}
+	output, err := server.Kubectl(ctx, "apply", "-f", examples)
+	if err != nil && unlockUnits(ctx, client.PhysicalV1alpha1().Units(exampleNamespace)) == nil {
+		// Units of the previous demo may still be active, and differ from the examples.
+		output, err = server.Kubectl(ctx, "apply", "-f", examples)
+	}
+	if err != nil {
 		return fmt.Errorf("kubectl apply -f %s: %w\n%s", examples, err, output)
 	}
 	progress("examples", time.Since(began))
 
 	began = time.Now()
 	modules, err := exampleModules(filepath.Join(examples, "10-iomodules.yaml"))
-	if err != nil {
-		return err
-	}
-	client, err := versioned.NewForConfig(cluster.AdminConfig())
 	if err != nil {
 		return err
 	}

@@ -77,8 +77,16 @@ func (r reader) follow(examples []docs.Block) {
 	}
 }
 
-func (r reader) dryRun(block docs.Block, arguments string) {
+// dryRun sends a block to the server. If the server asks for an unlock, it runs the command of the message.
+func (r reader) dryRun(block docs.Block, arguments string, unlocked ...string) {
 	output, err := r.run("kubectl " + arguments + " --dry-run=server <<'END'\n" + block.Text + "END")
+	if unlock := regexp.MustCompile(`(kubectl fieldplane unlock \S+ -n \S+) .*`).FindStringSubmatch(output); unlock != nil {
+		require.NotContains(r.t, unlocked, unlock[1], "%s: %s", block, output)
+		output, err = r.run(unlock[0])
+		require.NoError(r.t, err, output)
+		r.dryRun(block, arguments, append(unlocked, unlock[1])...)
+		output, err = r.run(unlock[1] + " --end")
+	}
 	require.NoError(r.t, err, "%s: %s", block, output)
 	require.NotContains(r.t, output, "unknown field", block.String())
 }

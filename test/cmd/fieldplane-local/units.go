@@ -21,6 +21,23 @@ const unitsLimit = time.Minute
 // startReason is the reason of the commands and writes that start the Units.
 const startReason = "start of the demo"
 
+// unlockUnits lets the administrator edit all Units for a short time.
+func unlockUnits(ctx context.Context, units typed.UnitInterface) error {
+	all, err := units.List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return err
+	}
+	unlock := &v1alpha1.OverrideRequest{Spec: v1alpha1.OverrideRequestSpec{
+		Type: v1alpha1.OverrideUnlock, Duration: &metav1.Duration{Duration: 30 * time.Second}, Reason: startReason,
+	}}
+	for _, unit := range all.Items {
+		if _, err := units.Override(ctx, unit.Name, unlock, metav1.CreateOptions{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // startUnits starts all Units of the examples except that of the quickstart. A Unit that does not start is only reported, because the
 // user may have changed it.
 func startUnits(ctx context.Context, units typed.UnitInterface) {

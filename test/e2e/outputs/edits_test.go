@@ -17,6 +17,7 @@ import (
 // An administrator who deletes outputs gets a warning, and the Unit is held before they leave.
 func deletedControlModule(s *site) {
 	s.run()
+	env.Unlock(s, s.namespace, unitName, "")
 	s.expectWords(env.MustKubectl(s, "", "delete", "controlmodule", controlName, "-n", s.namespace), "Warning", unitName)
 	s.waitForHeld(v1alpha1.HoldCauseSystem, v1alpha1.ObjectHoldPlan, "pump")
 	if !s.atHoldValues(pump, discharge, agitator) {
@@ -24,11 +25,12 @@ func deletedControlModule(s *site) {
 	}
 }
 
-// Only an administrator may set a timeout that is too short for the device. Hold writes do not use it.
+// Only a user with an unlock may set a timeout that is too short for the device. Hold writes do not use it.
 func shortTimeout(s *site) {
 	const patch = `{"probe":{"timeout":"50ms"}}`
 	editor := env.Editor(s, s.namespace).PhysicalV1alpha1()
 	s.run()
+	env.Unlock(s, s.namespace, unitName, "")
 	s.device.Delay(120 * time.Millisecond)
 	if err := s.patchModule(editor, patch); !apierrors.IsForbidden(err) {
 		s.Errorf("the editor gets %v, want 403", err)
@@ -38,10 +40,11 @@ func shortTimeout(s *site) {
 	s.waitForOutputs(pump, discharge, agitator)
 }
 
-// Only an administrator may add IOModules to the line of a running Unit. Their timeouts do not delay hold writes.
+// Only a user with an unlock may add IOModules to the line of a running Unit. Their timeouts do not delay hold writes.
 func absentNeighbours(s *site) {
 	editor := env.Editor(s, s.namespace).PhysicalV1alpha1()
 	s.run()
+	env.Unlock(s, s.namespace, unitName, "")
 	long := &metav1.Duration{Duration: 30 * time.Second}
 	for id := range int32(4) {
 		name := fmt.Sprint("absent-", id)

@@ -89,6 +89,7 @@ func TestDeletingNamespaceWritesHoldValues(t *testing.T) {
 func TestDeletingUnitWritesHoldValues(t *testing.T) {
 	t.Parallel()
 	s, d := runAtSetpoint(t)
+	env.Unlock(t, s.name, "mixer", "")
 	require.NoError(t, s.units().Delete(t.Context(), "mixer", metav1.DeleteOptions{}))
 	harness.Within(goneLimit).Until(t, func() string {
 		_, err := env.Host().CoreV1().Pods(s.name).Get(t.Context(), fieldpod.RuntimeName("mixer"), metav1.GetOptions{})

@@ -20,7 +20,7 @@ import (
 
 // While a Unit runs, an editor cannot remove its runtime or hold values, and cannot give an output a second hold value.
 //
-// Req: S-08
+// Req: S-08, A-13
 func TestEditorCannotBreakRunningUnit(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
@@ -53,16 +53,21 @@ func TestEditorCannotBreakRunningUnit(t *testing.T) {
 	pod := s.unit(t, "mixing").Status.RuntimePodName
 	_, err = editor.Units(s.name).Patch(t.Context(), "mixing", types.MergePatchType,
 		[]byte(`{"spec":{"nodeSelector":{"zone":"nowhere"}}}`), metav1.PatchOptions{})
-	forbidden("another place for the runtime", err, "override", "nodeSelector", "nowhere")
+	forbidden("another place for the runtime", err, "unlock", "nodeSelector", "nowhere")
 	forbidden("a second hold value", add("extra", "mixing", "pump", speed), "tag extra/speed writes the same output as tag mixing/speed")
 	forbidden("a second hold value from another Unit", add("extra", "spare", "pump", speed), "tag extra/speed", "tag mixing/speed")
-	forbidden("one more output that HOLD writes", add("extra", "mixing", "pump", valve), "override", "hold value")
+	forbidden("one more output that HOLD writes", add("extra", "mixing", "pump", valve), "unlock", "hold value")
 	twin := &v1alpha1.IOModule{
 		ObjectMeta: metav1.ObjectMeta{Name: "twin"},
 		Spec:       v1alpha1.IOModuleSpec{Protocol: v1alpha1.ProtocolModbus, Modbus: &v1alpha1.ModbusConnection{Endpoint: d.Endpoint()}},
 	}
 	_, err = editor.IOModules(s.name).Create(t.Context(), twin, metav1.CreateOptions{})
-	forbidden("another module on the line", err, "override", "a line that the Unit uses")
+	forbidden("another module on the line", err, "unlock", "a line that the Unit uses")
+	publisher := &v1alpha1.Unit{ObjectMeta: metav1.ObjectMeta{Name: "publisher"}}
+	publisher.Spec.Publish = &v1alpha1.UnitPublish{Broker: strings.Replace(d.Endpoint(), "tcp:", "mqtt:", 1)}
+	_, err = s.units().Create(t.Context(), publisher, metav1.CreateOptions{})
+	assert.ErrorContains(t, err, `spec.publish.broker is the address of IOModule "pump"`)
+	env.Unlock(t, s.name, "mixing", "")
 	_, err = env.Admin(t).PhysicalV1alpha1().IOModules(s.name).Create(t.Context(), twin, metav1.CreateOptions{})
 	require.NoError(t, err)
 	harness.Within(settleLimit).Until(t, func() string {
@@ -114,6 +119,7 @@ func TestEditsDoNotDelayHoldAfterFault(t *testing.T) {
 	s.ready(t, "mixing")
 	s.run(t, "mixing", v1alpha1.CommandStart)
 
+	env.Unlock(t, s.name, "mixing", "")
 	d.cut(t, "silent")
 	edits := 0
 	harness.Within(2*settleLimit).Until(t, func() string {

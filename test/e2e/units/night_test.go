@@ -108,6 +108,7 @@ func TestJournalReportsTheNightOfARun(t *testing.T) {
 	assert.Equal(t, "a test", write.Reason)
 	assert.NotEmpty(t, write.Actor)
 
+	env.Unlock(t, s.name, "mixing", "")
 	raise := `{"metadata":{"annotations":{"kubernetes.io/change-cause":"noise"}},"spec":{"tags":[{"name":"level","alarm":{"high":99}}]}}`
 	for _, dryRun := range [][]string{{metav1.DryRunAll}, nil, nil} {
 		_, err = s.client.PhysicalV1alpha1().ControlModules(s.name).Patch(t.Context(), "mixing", types.StrategicMergePatchType,

@@ -77,6 +77,7 @@ func TestSpecPublishReachesASubscriber(t *testing.T) {
 	assert.Zero(t, d.Unit(1).Holding(speedRegister))
 	s.waitForConditions(t, contactLimit, "mixing", "Publishing False BrokerUnreachable")
 
+	env.Unlock(t, s.name, "mixing", "")
 	_, err = s.units().Patch(t.Context(), "mixing", types.MergePatchType, []byte(`{"spec":{"publish":null}}`), metav1.PatchOptions{})
 	require.NoError(t, err)
 	s.waitForConditions(t, settleLimit, "mixing", "Publishing")

@@ -446,19 +446,14 @@ func TestRunningUnitKeepsItsDevice(t *testing.T) {
 		require.Error(t, err, name)
 		assert.Contains(t, output, "Forbidden", name)
 		assert.Contains(t, output, `Unit "mixing" is Running`, name)
-		assert.Contains(t, output, "override", name)
+		assert.Contains(t, output, "kubectl fieldplane unlock mixing", name)
 	}
-	env.MustKubectl(t, "", "create", "role", "override", "-n", s.name, "--verb=override",
-		"--resource=units.physical.fieldplane.dev/command", "--resource-name=mixing")
-	env.MustKubectl(t, "", "create", "rolebinding", "override", "-n", s.name, "--role=override", "--user="+user)
+	env.Unlock(t, s.name, "mixing", user)
 	for name, edit := range edits {
-		harness.Within(settleLimit).Until(t, func() string {
-			if output, err := patch(edit, "--dry-run=server"); err != nil {
-				return name + ", with the verb: " + output
-			}
-			return ""
-		})
+		output, err := patch(edit, "--dry-run=server")
+		require.NoError(t, err, "%s, with an unlock: %s", name, output)
 	}
+
 	// Apply one edit. It takes the output away from a running pump, and no device answers at the new address.
 	// Either cause can begin the hold, and the Unit can be Held before the probe has measured the new address.
 	s.set(t, "mixing", "speed", "900")

@@ -1,5 +1,5 @@
 # Before Helm deletes the objects of this chart, it runs `kubectl fieldplane uninstall`. Without that, probes and runtimes would be left. If
-# a Unit is not at rest, the Job fails, and Helm deletes nothing.
+# a Unit is active or not safe, the Job fails, and Helm deletes nothing.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"context"
 	"slices"
 
 	"k8s.io/apiserver/pkg/authentication/user"
@@ -32,6 +33,8 @@ type Dependencies struct {
 	Budget *NamespaceBudget
 	// CheckJournalBudget returns an error if a user has caused too many records in a namespace.
 	CheckJournalBudget func(namespace, user string) error
+	// PendingRestore returns the ID of a restore of the store that is not processed yet, or "".
+	PendingRestore func(context.Context) (string, error)
 	// LoopbackMachines allows machines at loopback addresses, for simulated machines.
 	LoopbackMachines bool
 }

@@ -49,20 +49,22 @@ type UnitGuard struct {
 	// index contains IOModules, DeviceProfiles and ControlModules from informers. Units are read live.
 	index *sharedindex.Index
 	// cachedUnits is only for their brokers.
-	cachedUnits  listers.UnitLister
-	reservations reservations
+	cachedUnits    listers.UnitLister
+	reservations   reservations
+	pendingRestore func(context.Context) (string, error)
 	Namespaces
 }
 
 // NewUnitGuard returns the plugin UnitGuard.
 func NewUnitGuard(d Dependencies) *UnitGuard {
 	guard := &UnitGuard{
-		Handler:    admission.NewHandler(admission.Create, admission.Update, admission.Delete),
-		authorizer: d.Authorizer,
-		client:     d.Client,
-		server:     d.Server,
-		index:      d.Index,
-		Namespaces: d.Namespaces,
+		Handler:        admission.NewHandler(admission.Create, admission.Update, admission.Delete),
+		authorizer:     d.Authorizer,
+		client:         d.Client,
+		server:         d.Server,
+		index:          d.Index,
+		Namespaces:     d.Namespaces,
+		pendingRestore: d.PendingRestore,
 
 		cachedUnits: d.Informers.Physical().V1alpha1().Units().Lister(),
 	}
@@ -198,6 +200,11 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 	if len(effects) == 0 {
 		return nil
 	}
+	// Read it before the Units, which may lose their unlocks meanwhile.
+	restore, err := g.pendingRestore(ctx)
+	if err != nil {
+		return readError(e, err)
+	}
 	affected, err := g.affectedUnits(ctx, e, slices.Sorted(maps.Keys(effects)))
 	if err != nil {
 		return err
@@ -213,8 +220,10 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 			continue
 		}
 		e.warn("%s: %s", current, shortlist.JoinWith(current.effects, 3, "; "))
+		// A user may have ended an unlock since the snapshot.
+		fromSnapshot := restore != "" && u.Status.RestoreID != restore
 		switch {
-		case u.UnlockAt(e.user, time.Now()) != nil:
+		case u.UnlockAt(e.user, time.Now()) != nil && !fromSnapshot:
 		case needsUnlock(u, effects[u.Name]):
 			locked = append(locked, current)
 		default:

@@ -3,6 +3,7 @@ package admission
 import (
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -54,5 +55,15 @@ func TestOnlyBeginningAnOverrideNeedsTheVerb(t *testing.T) {
 			assert.Equal(t, c.want, code(send(false)))
 			assert.NoError(t, send(true))
 		})
+	}
+}
+
+// Req
+func TestUnlockFromSnapshotDoesNotCount(t *testing.T) {
+	for processed, want := range map[string]int32{"": http.StatusForbidden, "first": http.StatusForbidden, "second": http.StatusOK} {
+		unit := storedUnit(physical.UnitRunning)
+		unit.Status.RestoreID = processed
+		p := &unitPlant{restore: "second", overrides: unlocks("ada", time.Hour, unit.Name), live: site(false)}
+		assert.Equal(t, want, code(p.write(t, unit, nil, "ada", true)), processed)
 	}
 }

@@ -68,6 +68,8 @@ type unitPlant struct {
 	unsynced       bool
 	// overrides are added to the status of Units, by their names.
 	overrides map[string][]physical.TimedOverride
+	// restore is the ID of a restore that is not processed yet.
+	restore string
 	// guard, if set, validates all writes.
 	guard    *UnitGuard
 	warnings []string
@@ -129,12 +131,13 @@ func (p *unitPlant) plugin(t *testing.T) *UnitGuard {
 		require.NoError(t, factory.Core().V1().Namespaces().Informer().GetIndexer().Add(p.informed))
 	}
 	guard := NewUnitGuard(Dependencies{
-		Client:     client,
-		Informers:  cached,
-		Index:      &sharedindex.Index{Index: effective.NewIndex()},
-		Authorizer: &p.reviewer,
-		Server:     NewServerIdentity(loopback),
-		Namespaces: NewNamespaces(host, factory),
+		PendingRestore: func(context.Context) (string, error) { return p.restore, nil },
+		Client:         client,
+		Informers:      cached,
+		Index:          &sharedindex.Index{Index: effective.NewIndex()},
+		Authorizer:     &p.reviewer,
+		Server:         NewServerIdentity(loopback),
+		Namespaces:     NewNamespaces(host, factory),
 	})
 	for _, object := range p.objects {
 		if object, ok := object.(metav1.Object); ok {

@@ -81,6 +81,8 @@ type Settings struct {
 	Journal *journal.Journal
 	// Order lets holds and faults go before other writes of the same object.
 	Order *precedence.Order
+	// Restored reads and removes the mark of a restored store.
+	Restored RestoreMarks
 	// StoreHealth, if set, is an additional readiness check.
 	StoreHealth func() error
 	// Installation prevents the server from serving a store that does not belong to the host cluster.
@@ -110,6 +112,7 @@ type Server struct {
 	budget      *fieldplaneadmission.NamespaceBudget
 	inspector   inspector
 	journal     *journal.Journal
+	marks       restoreMarks
 	namespaces  corelisters.NamespaceLister
 }
 
@@ -122,7 +125,7 @@ func New(settings Settings) (*Server, error) {
 	scheme := NewScheme()
 	codecs := serializer.NewCodecFactory(scheme)
 	config := genericapiserver.NewRecommendedConfig(codecs)
-	server := &Server{journal: settings.Journal}
+	server := &Server{journal: settings.Journal, marks: restoreMarks{marks: settings.Restored, journal: settings.Journal}}
 
 	if err := settings.ServerRun.ApplyTo(&config.Config); err != nil {
 		return nil, err
@@ -309,6 +312,7 @@ func applyRecommended(settings Settings, config *genericapiserver.RecommendedCon
 		ClusterSecrets:   server.bundles,
 		Budget:           server.budget,
 		LoopbackMachines: settings.LoopbackMachines,
+		PendingRestore:   server.marks.pending,
 
 		CheckJournalBudget: settings.Journal.CheckBudget,
 	}, config.AdmissionControl)

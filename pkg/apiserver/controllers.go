@@ -55,8 +55,6 @@ type ControllerSettings struct {
 	Elect bool
 	// Identity is this replica's name in the Lease.
 	Identity string
-	// Restored reads and removes the mark of a restored store.
-	Restored RestoreMarks
 	// Installation prevents the controllers from running on a store that does not belong to the host cluster.
 	Installation *Installation
 	Clock        clock.WithTicker
@@ -97,7 +95,7 @@ func (s *Server) AddControllers(settings ControllerSettings) error {
 		return settings.Controllers.apply(tracker, controllers.New(deps, tracker, controllers.Optional, controllers.Mandatory))
 	}
 	afterRestore := restored.New(restored.Options{
-		Client: s.Client, Marks: restoreMarks{marks: settings.Restored, journal: s.journal}, Recorder: recorder,
+		Client: s.Client, Marks: s.marks, Recorder: recorder,
 		Clock: settings.Clock, NewID: deps.NewID,
 	})
 	lead := func(ctx context.Context) {

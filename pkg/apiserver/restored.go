@@ -33,6 +33,15 @@ func (m restoreMarks) Read(ctx context.Context) (*restored.Mark, error) {
 	return (*restored.Mark)(mark), nil
 }
 
+// pending returns the ID of the mark, or "".
+func (m restoreMarks) pending(ctx context.Context) (string, error) {
+	mark, err := m.marks.Read(ctx)
+	if err != nil || mark == nil {
+		return "", err
+	}
+	return mark.ID, nil
+}
+
 func (m restoreMarks) Remove(ctx context.Context, mark restored.Mark) error {
 	if err := m.marks.Remove(ctx, etcd.Mark(mark)); err != nil {
 		return err

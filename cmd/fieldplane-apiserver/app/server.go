@@ -30,7 +30,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/journal"
 	"github.com/fieldplane/fieldplane/pkg/pki"
 	"github.com/fieldplane/fieldplane/pkg/pki/authority"
-	"github.com/fieldplane/fieldplane/pkg/registry/precedence"
 	"github.com/fieldplane/fieldplane/pkg/talos/machine"
 	"github.com/fieldplane/fieldplane/pkg/version"
 	"github.com/fieldplane/fieldplane/pkg/version/buildinfo"
@@ -166,7 +165,7 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 		Server: options.Identity, Exclusive: embedded(storeHealth), Metrics: legacyregistry.Registerer(), Now: clock.Now,
 	})
 
-	server, err = newServer(options, host, installation, records, store.order, storeHealth, clock)
+	server, err = newServer(options, host, installation, records, store, storeHealth, clock)
 	if err != nil {
 		return err
 	}
@@ -184,7 +183,6 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 		// The lock on the data directory already prevents a second server.
 		Elect:        !embedded(storeHealth),
 		Identity:     options.Identity,
-		Restored:     store.marks,
 		Installation: installation,
 		Clock:        clock,
 		Metrics:      legacyregistry.Registerer(),
@@ -213,7 +211,7 @@ func serve(ctx context.Context, cancel context.CancelCauseFunc, options *Options
 
 // newServer returns a server that registers itself in the host cluster and renews its certificates.
 func newServer(
-	options *Options, host *hostCluster, installation *apiserver.Installation, records *journal.Journal, order *precedence.Order,
+	options *Options, host *hostCluster, installation *apiserver.Installation, records *journal.Journal, store *connectedStore,
 	storeHealth func() error, clock clock.WithTicker,
 ) (*apiserver.Server, error) {
 	controllers := authority.NewControllerClient(host.credentials.Authority, clock)
@@ -233,7 +231,8 @@ func newServer(
 		StoreHealth:        storeHealth,
 		Installation:       installation,
 		Journal:            records,
-		Order:              order,
+		Order:              store.order,
+		Restored:           store.marks,
 		Clock:              clock,
 	})
 	if err != nil {

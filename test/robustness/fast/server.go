@@ -116,6 +116,8 @@ func (s *server) admission() admission.Interface {
 		Authorizer: onlyAdministrator{},
 		Server:     fieldplaneadmission.NewServerIdentity(serverUser),
 		Namespaces: fieldplaneadmission.NewNamespaces(s.cluster.host, s.hostInformers),
+
+		PendingRestore: func(context.Context) (string, error) { return "", nil },
 	}
 	return admission.NewChainHandler(
 		fieldplaneadmission.NewIOModuleRules(d),

@@ -139,7 +139,7 @@ func TestFlappingModuleMakesOneHold(t *testing.T) {
 		require.Len(t, hold.Causes, 1)
 		assert.Equal(t, 1, p.episodes)
 		assert.GreaterOrEqual(t, hold.Causes[0].DetectedAt.Sub(hold.StartedAt.Time), 100*time.Second)
-		assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeld), 1)
+		assert.Len(t, p.events.With("Warning "+v1alpha1.ReasonHeld), 1)
 	})
 }
 
@@ -501,7 +501,7 @@ func TestTagWithoutModuleHoldsUnit(t *testing.T) {
 		for _, name := range []string{"unit-deleted", "unit-named"} {
 			unit := p.want(name, isa88.Held)
 			assert.Equal(t, v1alpha1.HoldCauseDevice, unit.Status.Hold.Cause())
-			assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeld), 2)
+			assert.Len(t, p.events.With("Warning "+v1alpha1.ReasonHeld), 2)
 		}
 		p.want("unit-other", isa88.Running)
 		p.send("unit-deleted", v1alpha1.CommandRestart, false)
@@ -631,7 +631,7 @@ func TestManyUnitsAndManyModulesAreHeld(t *testing.T) {
 		for i := range 50 {
 			p.want(fmt.Sprintf("unit-%d", i), isa88.Held)
 		}
-		assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeld), 50)
+		assert.Len(t, p.events.With("Warning "+v1alpha1.ReasonHeld), 50)
 		p.want("large", isa88.Running)
 		for _, name := range modules {
 			p.module(name, v1alpha1.ModuleFault)
@@ -697,7 +697,7 @@ func TestLatchIsAcknowledgedAfterHoldIsStored(t *testing.T) {
 		p.lead()
 		unit := p.want("reactor", isa88.Held)
 		assert.Equal(t, v1alpha1.HoldCauseDevice, unit.Status.Hold.Cause())
-		assert.Len(t, p.events.WithReason(v1alpha1.ReasonHeld), 1)
+		assert.Len(t, p.events.With("Warning "+v1alpha1.ReasonHeld), 1)
 		for _, d := range p.runtimes.desiredStates("reactor") {
 			if isa88.Holdable(d.State) {
 				assert.Empty(t, d.LatchAcknowledged, "have an early acknowledgement in desired state %+v", d)

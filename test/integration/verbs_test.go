@@ -477,8 +477,10 @@ func TestDiscoveryListsVerbsAndSubresources(t *testing.T) {
 			want[k.resource+"/talosconfig"] = "[create]"
 		case "IOModule":
 			want[k.resource+"/channels"] = "[get]"
+			want[k.resource+"/override"] = "[create]"
 		case "Unit":
 			want[k.resource+"/command"] = "[create]"
+			want[k.resource+"/override"] = "[create]"
 			want[k.resource+"/tags"] = "[get update watch]"
 		}
 		for name, verbsWanted := range want {

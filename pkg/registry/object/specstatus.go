@@ -26,7 +26,7 @@ type SpecStatus[T Object, Spec, Status any] struct {
 	InitialStatus func(T) Status
 	// SetDerived, if set, is the last step of each write. It sets fields that depend on the rest of the object.
 	SetDerived func(T)
-	// Record, if set, changes the status in a write of the main resource. stored is nil for a new object.
+	// Record, if set, changes the status or labels in a write of the main resource. stored is nil for a new object.
 	Record func(ctx context.Context, obj, stored T)
 	// Validate and ValidateUpdate check the rules that markers on the types cannot express.
 	// Validate is nil for the kinds that users declare: package manifest has their rules.

@@ -1,6 +1,8 @@
 package physical
 
 import (
+	"context"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
@@ -46,7 +48,7 @@ func InstallDeviceScans(group object.Group) error {
 			return physical.DeviceScanStatus{Phase: physical.ScanPending}
 		},
 		// A restored scan would connect to all its addresses again. Discovery cannot hide a verb: quotas and Argo CD need them.
-		SetDerived: func(scan *physical.DeviceScan) {
+		Record: func(_ context.Context, scan, _ *physical.DeviceScan) {
 			metav1.SetMetaDataLabel(&scan.ObjectMeta, "velero.io/exclude-from-backup", "true")
 		},
 		ValidateUpdate: validation.ValidateDeviceScanUpdate,

@@ -21,6 +21,7 @@ import (
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/apis/physical/validation"
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
+	"github.com/fieldplane/fieldplane/generated/informers"
 	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
@@ -101,11 +102,15 @@ func (s skid) in(order string) []runtime.Object {
 type store struct {
 	line
 	rules *IOModuleRules
+	// warner has informers that never start, so it knows only the objects that it has admitted, and the index.
+	warner *Warnings
 }
 
 func newStore() *store {
 	client := fake.NewSimpleClientset()
-	return &store{line: line{client: client}, rules: newIOModuleRules(client)}
+	rules := newIOModuleRules(client)
+	warner := NewWarnings(Dependencies{Informers: informers.NewSharedInformerFactory(client, 0), Index: rules.index})
+	return &store{line: line{client: client}, rules: rules, warner: warner}
 }
 
 // apply continues after an error, as kubectl apply does.
@@ -133,9 +138,14 @@ func (s *store) put(t *testing.T, object runtime.Object) error {
 	name := object.(metav1.Object).GetName()
 	resource := physical.SchemeGroupVersion.WithResource(strings.ToLower(object.GetObjectKind().GroupVersionKind().Kind) + "s")
 	stored, _ := s.client.Tracker().Get(resource, namespace, name)
+	if stored != nil {
+		object = object.DeepCopyObject()
+		object.(metav1.Object).SetGeneration(stored.(metav1.Object).GetGeneration() + 1)
+	}
 	request := admission.NewAttributesRecord(object, stored, schema.GroupVersionKind{}, namespace, name, resource, "",
 		admission.Update, nil, false, nil)
-	if err := s.rules.Validate(warning.WithWarningRecorder(t.Context(), s), request, nil); err != nil {
+	chain := admission.NewChainHandler(s.rules, s.warner)
+	if err := chain.Validate(warning.WithWarningRecorder(t.Context(), s), request, nil); err != nil {
 		return err
 	}
 	s.rules.index.Update(nil, object.(metav1.Object))
@@ -143,6 +153,11 @@ func (s *store) put(t *testing.T, object runtime.Object) error {
 		return s.client.Tracker().Create(resource, object, namespace)
 	}
 	return s.client.Tracker().Update(resource, object, namespace)
+}
+
+// lastingWarnings returns the warnings that no later object ends.
+func (s *store) lastingWarnings() []string {
+	return slices.DeleteFunc(slices.Clone(s.warnings), func(text string) bool { return strings.Contains(text, "does not exist yet") })
 }
 
 // blockers returns the errors for which the server refuses START, after it has stored all objects of a manifest.
@@ -158,7 +173,10 @@ func TestValidEquipmentIsAcceptedInEveryOrder(t *testing.T) {
 		for _, order := range skidOrders {
 			s := newStore()
 			assert.NoError(t, s.apply(t, manifest.in(order)...), "%s, %s", name, order)
-			assert.Empty(t, s.warnings, "%s, %s", name, order)
+			assert.Empty(t, s.lastingWarnings(), "%s, %s", name, order)
+			if strings.HasSuffix(order, "U") {
+				assert.Empty(t, s.warnings, "%s, %s", name, order)
+			}
 			assert.Empty(t, s.blockers(t, manifest), "%s, %s", name, order)
 		}
 	}
@@ -236,7 +254,7 @@ func TestApplyWarnsAboutGapsInSupervision(t *testing.T) {
 	for _, order := range skidOrders {
 		s := newStore()
 		require.NoError(t, s.apply(t, withoutHeartbeat.in(order)...))
-		assert.Len(t, s.warnings, 1, order)
+		assert.Len(t, s.lastingWarnings(), 1, order)
 	}
 	s := newStore()
 	second := controlModule("second", "dryer", "plc")

@@ -13,7 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/apiserver/pkg/admission"
-	"k8s.io/apiserver/pkg/warning"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
@@ -74,56 +73,31 @@ func (r *IOModuleRules) controlModulesOf(ctx context.Context, namespace, unit st
 	return found, nil
 }
 
-// validateUnitsOf warns if a ControlModule breaks the logic of its Unit. stored is nil for a new ControlModule.
-//
-// The Unit can name a new tag only after the ControlModule has it, so an edit is never refused: the edit of the Unit may come next.
-// A Unit can always name a ControlModule that does not exist. Therefore its creation is refused if the Unit then could not stop.
-func (r *IOModuleRules) validateUnitsOf(ctx context.Context, modules *moduleReader, stored, updated *v1alpha1.ControlModule) error {
-	units := []string{updated.Spec.UnitRef.Name}
-	var previous []*v1alpha1.ControlModule
-	if stored != nil {
-		units = slices.Compact(append(units, stored.Spec.UnitRef.Name))
-		previous = append(previous, stored)
+// validateStop refuses a new ControlModule that its Unit names, if the Unit then could not stop. A Unit can always name a ControlModule
+// that does not exist. An edit is never refused: the edit of the Unit may come next.
+func (r *IOModuleRules) validateStop(ctx context.Context, modules *moduleReader, created *v1alpha1.ControlModule) error {
+	// If a read fails, the Unit's condition ReferencesResolved reports the errors.
+	unit, err := r.client.PhysicalV1alpha1().Units(modules.namespace).Get(ctx, created.Spec.UnitRef.Name, metav1.GetOptions{})
+	namesIt := func(r effective.Reference) bool { return r.Tag.ControlModule == created.Name }
+	if err != nil || !slices.ContainsFunc(effective.LogicOf(&unit.Spec).References(), namesIt) {
+		return nil
 	}
-	for _, name := range units {
-		// If a read fails, the Unit's condition ReferencesResolved reports the errors.
-		unit, err := r.client.PhysicalV1alpha1().Units(modules.namespace).Get(ctx, name, metav1.GetOptions{})
-		if err != nil {
-			continue
+	var others []*v1alpha1.ControlModule
+	// Only the rules for sequences and safeWhen concern several ControlModules.
+	if unit.Spec.Sequences != nil || len(unit.Spec.SafeWhen) > 0 {
+		if others, err = r.controlModulesOf(ctx, modules.namespace, unit.Name); err != nil {
+			return nil
 		}
-		var others []*v1alpha1.ControlModule
-		// Only the rules for sequences and safeWhen concern several ControlModules.
-		if unit.Spec.Sequences != nil || len(unit.Spec.SafeWhen) > 0 {
-			if others, err = r.controlModulesOf(ctx, modules.namespace, name); err != nil {
-				continue
-			}
-			others = slices.DeleteFunc(others, func(other *v1alpha1.ControlModule) bool { return other.Name == updated.Name })
-		}
-		before := effective.Of(effective.Objects{Unit: unit, ControlModules: slices.Concat(others, previous)})
-		after := effective.Of(effective.Objects{Unit: unit, ControlModules: append(others, updated)})
-		specOf := modules.lookup(ctx)
-		references := after.Logic.References()
-		errs := newErrors(before.CheckReferences(references, specOf), after.CheckReferences(references, specOf))
-		if stored == nil {
-			// The IOModule of a tagsFrom may be the next object of the same apply.
-			errs = slices.DeleteFunc(errs, mayComeLater)
-		}
-		awaited := stored == nil && slices.ContainsFunc(references, func(r effective.Reference) bool {
-			return r.Tag.ControlModule == updated.Name
-		})
-		if unsafe := newErrors(before.CheckStop(specOf), after.CheckStop(specOf)); awaited && len(unsafe) > 0 {
-			return apierrors.NewInvalid(v1alpha1.Kind("ControlModule"), updated.Name, field.ErrorList{field.Invalid(
-				field.NewPath("spec", "unitRef", "name"), name, "correct the tags, or first this Unit: "+firstErrors(unsafe))})
-		}
-		if len(errs) > 0 {
-			warning.AddWarning(ctx, "", fmt.Sprintf("Unit %q cannot start until its references are corrected: %s", name, firstErrors(errs)))
-		}
+		others = slices.DeleteFunc(others, func(other *v1alpha1.ControlModule) bool { return other.Name == created.Name })
+	}
+	before := effective.Of(effective.Objects{Unit: unit, ControlModules: others})
+	after := effective.Of(effective.Objects{Unit: unit, ControlModules: append(others, created)})
+	if unsafe := newErrors(before.CheckStop(modules.lookup(ctx)), after.CheckStop(modules.lookup(ctx))); len(unsafe) > 0 {
+		return apierrors.NewInvalid(v1alpha1.Kind("ControlModule"), created.Name, field.ErrorList{field.Invalid(
+			field.NewPath("spec", "unitRef", "name"), unit.Name,
+			"correct the tags, or first this Unit: "+shortlist.JoinWith(effective.Messages(unsafe), 3, "; "))})
 	}
 	return nil
-}
-
-func firstErrors(errs field.ErrorList) string {
-	return shortlist.JoinWith(effective.Messages(errs), 3, "; ")
 }
 
 // validateParameters refuses a command with a fraction that a step would write to an integer. The admission of the Unit has checked the

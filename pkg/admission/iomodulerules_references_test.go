@@ -20,7 +20,6 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/fake"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/sharedindex"
-	"github.com/fieldplane/fieldplane/pkg/testkit/golden"
 )
 
 // line is the Unit mixer, which has an interlock on tank/level, with its ControlModule and IOModule.
@@ -95,7 +94,6 @@ func TestOnlyNewInvalidReferencesAreRefused(t *testing.T) {
 	} {
 		l := newLine(t)
 		err := l.write(t, "units", tc.stored, tc.updated)
-		assert.Empty(t, l.warnings, name)
 		if tc.want == "" {
 			assert.NoError(t, err, name)
 			continue
@@ -113,30 +111,6 @@ func TestUnreadableObjectsDelayOnlyChangedReferences(t *testing.T) {
 		})
 		assert.True(t, apierrors.IsServiceUnavailable(l.write(t, "units", nil, writingTags("1"))), resource)
 		assert.NoError(t, l.write(t, "units", writingTags("1"), writingTags("1")), resource)
-	}
-}
-
-// Req: E-01
-func TestControlModuleThatBreaksReferencesWarns(t *testing.T) {
-	for name, tc := range map[string]struct {
-		stored, updated runtime.Object
-		warns           bool
-	}{
-		"created":             {nil, tank("mixer", "level"), false},
-		"created without tag": {nil, tank("mixer", "height"), true},
-		"tag renamed":         {tank("mixer", "level"), tank("mixer", "height"), true},
-		"moved":               {tank("mixer", "level"), tank("press", "level"), true},
-		"repaired":            {tank("mixer", "height"), tank("mixer", "level"), false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			l := newLine(t)
-			require.NoError(t, l.write(t, "controlmodules", tc.stored, tc.updated))
-			if !tc.warns {
-				assert.Empty(t, l.warnings)
-			} else if assert.Len(t, l.warnings, 1) {
-				golden.Record(t, l.warnings[0])
-			}
-		})
 	}
 }
 

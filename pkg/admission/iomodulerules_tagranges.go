@@ -81,14 +81,10 @@ func (r *IOModuleRules) validateControlModule(ctx context.Context, a admission.A
 			return err
 		}
 	}
-	if stored != nil && equality.Semantic.DeepEqual(stored.Spec, updated.Spec) {
+	if stored != nil {
 		return nil
 	}
-	if err := r.validateUnitsOf(ctx, modules, stored, updated); err != nil {
-		return err
-	}
-	r.warnAboutDevices(ctx, modules, updated)
-	return nil
+	return r.validateStop(ctx, modules, updated)
 }
 
 // validateTags refuses tags that can never be read, or whose range or hold value is outside the range of their channel. If the IOModule

@@ -25,5 +25,6 @@ func Plugins(d Dependencies) []Plugin {
 		{deleteGuardName, NewDeleteGuard(d)},
 		{unitGuardName, NewUnitGuard(d)},
 		{namespaceBudgetName, d.Budget},
+		{warningsName, NewWarnings(d)},
 	}
 }

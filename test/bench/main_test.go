@@ -14,6 +14,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/rest"
 
 	"github.com/fieldplane/fieldplane/test/harness"
 )
@@ -26,6 +27,8 @@ func TestMain(m *testing.M) {
 	if wanted := flag.Lookup("test.bench"); wanted == nil || wanted.Value.String() == "" {
 		os.Exit(m.Run())
 	}
+	// Many objects name a Controller that does not exist. The client would log a warning for each.
+	rest.SetDefaultWarningHandler(rest.NoWarnings{})
 	os.Exit(harness.Run(m, harness.Options{ServerArgs: []string{"--profiling"}}, func(started *harness.Env) { env = started }))
 }
 

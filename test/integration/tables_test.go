@@ -40,8 +40,11 @@ func TestTableColumnsOfEveryKind(t *testing.T) {
 		"ControlModule": {
 			[]string{"Name", "Unit", "Tags", "References"}, []string{"Message"}, map[string]string{"Unit": "first", "Tags": "0"},
 		},
-		"Unit": {[]string{"Name", "State", "Since", "Hold", "Tag-Alarms"}, []string{"Run", "Modules", "Step", "Command", "Runtime"},
-			map[string]string{"State": "Idle", "Hold": "<none>"}},
+		"Unit": {
+			[]string{"Name", "State", "Since", "Ready", "Safe", "Hold", "Tag-Alarms"},
+			[]string{"Run", "Modules", "Step", "Command", "Runtime", "Message"},
+			map[string]string{"State": "Idle", "Safe": "<none>", "Hold": "<none>"},
+		},
 		"TalosCluster": {
 			[]string{"Name", "Endpoint", "Machines", "Pending", "Running", "Failed", "Reason", "Upgrade", "Sweep"},
 			[]string{"Answered", "Contract", "Kubernetes", "Weak", "Collisions", "Paused"},

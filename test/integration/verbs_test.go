@@ -339,7 +339,8 @@ func TestStrictValidationRefusesUnknownAndDuplicateFields(t *testing.T) {
 			}
 			assert.False(t, tc.refusal != "" && (!apierrors.IsBadRequest(err) || !strings.Contains(err.Error(), tc.refusal)),
 				"duplicate field, %s: %v", tc.name, err)
-			assert.Equal(t, tc.validation == "Warn", len(result.Warnings()) > 0, "duplicate field, %s", tc.name)
+			warned := strings.Contains(fmt.Sprint(result.Warnings()), "duplicate field")
+			assert.Equal(t, tc.validation == "Warn", warned, "duplicate field, %s", tc.name)
 		}
 
 		create(t, k, k.object(namespace, k.name(1)))

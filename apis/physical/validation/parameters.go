@@ -1,6 +1,7 @@
 package validation
 
 import (
+	"cmp"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -8,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/util/typo"
 )
 
 // maxParameters is the number of parameters of a Unit.
@@ -49,7 +51,12 @@ func (s scope) validateUse(path *field.Path, name string) field.ErrorList {
 	case s.stops:
 		return field.ErrorList{field.Forbidden(path, "must be absent: how the Unit stops must not depend on the run. Use a fixed value")}
 	case !slices.ContainsFunc(s.parameters, func(p physical.UnitParameter) bool { return p.Name == name }):
-		return field.ErrorList{field.Invalid(path, Cut(name), "must be a name in spec.parameters: declare it, or correct the name")}
+		var names []string
+		for _, parameter := range s.parameters {
+			names = append(names, parameter.Name)
+		}
+		fix := cmp.Or(typo.Hint(name, names), ": declare it, or correct the name")
+		return field.ErrorList{field.Invalid(path, Cut(name), "must be a name in spec.parameters"+fix)}
 	}
 	return nil
 }

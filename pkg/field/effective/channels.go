@@ -9,6 +9,7 @@ import (
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+	"github.com/fieldplane/fieldplane/pkg/util/typo"
 )
 
 // Channels are the channels that an IOModule declares. The zero value is for an unknown IOModule.
@@ -110,16 +111,7 @@ func (c Channels) nearest(name string) []string {
 	candidates := make([]candidate, 0, len(c.module.Channels))
 	for i := range c.module.Channels {
 		declared := c.module.Channels[i].Name
-		prefix := 0
-		suffix := 0
-		shortest := min(len(declared), len(name))
-		for prefix < shortest && declared[prefix]|0x20 == name[prefix]|0x20 {
-			prefix++
-		}
-		for suffix < shortest-prefix && declared[len(declared)-1-suffix]|0x20 == name[len(name)-1-suffix]|0x20 {
-			suffix++
-		}
-		candidates = append(candidates, candidate{declared, prefix + suffix})
+		candidates = append(candidates, candidate{declared, typo.Similarity(declared, name)})
 	}
 	slices.SortStableFunc(candidates, func(a, b candidate) int { return cmp.Or(b.similarity-a.similarity, len(a.name)-len(b.name)) })
 	var names []string

@@ -163,3 +163,8 @@ func ControllerOf(module *v1alpha1.IOModule) string {
 	}
 	return module.Spec.ControllerRef.Name
 }
+
+// Writes reports whether a ControlModule has a tag that the runtime may write.
+func Writes(controlModule *v1alpha1.ControlModule) bool {
+	return slices.ContainsFunc(controlModule.Spec.Tags, func(tag v1alpha1.Tag) bool { return writes(&tag) })
+}

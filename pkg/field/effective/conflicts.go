@@ -105,7 +105,7 @@ func (x *Index) Conflicts(object metav1.Object) []Conflict {
 	case *v1alpha1.IOModule, *v1alpha1.DeviceProfile:
 		edited := x.editedModules(object, object)
 		modules = modules.with(edited)
-		users = x.usersOf(object.GetNamespace(), slices.Collect(maps.Keys(edited))...)
+		users = x.UsersOf(object.GetNamespace(), slices.Collect(maps.Keys(edited))...)
 	}
 	resolver := newResolver(modules)
 	proposed := map[types.NamespacedName][]*output{}

@@ -163,7 +163,7 @@ func (x *Index) updateModules(change *Change, modules map[string]*v1alpha1.IOMod
 	}
 	var units, users []string
 	writers := map[types.NamespacedName]*v1alpha1.ControlModule{}
-	for _, user := range x.usersOf(namespace, names...) {
+	for _, user := range x.UsersOf(namespace, names...) {
 		units = append(units, user.Spec.UnitRef.Name)
 		users = append(users, user.Name)
 		// Most IOModules have only inputs, and a ControlModule may have thousands of tags.

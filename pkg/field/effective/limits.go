@@ -27,23 +27,42 @@ func (c Channels) checkLimit(r Reference, resolved *Resolved, logic Logic) field
 	values := fmt.Sprintf("tag %s has values from %.15g to %.15g", r.Tag.Path(), low, high)
 	const fix = "or the tag's dataType or scaling"
 	for _, limit := range limits {
-		never := low >= limit
-		always := high < limit
-		if comparison.IsAbove() {
-			never = high <= limit
-			always = low > limit
-		}
+		outcome := ConstantOutcome(comparison, limit, driver.Range{Low: low, High: high})
 		switch path := r.Parent.Child(SideOf(comparison)); {
-		case never && comparison.Parameter() != "":
+		case outcome == Never && comparison.Parameter() != "":
 			return field.ErrorList{field.Invalid(r.Parent.Child(SideOf(comparison)+"Parameter"), comparison.Parameter(),
 				fmt.Sprintf("is never true for %.15g: %s. Correct the range of the parameter, %s", limit, values, fix))}
-		case never:
+		case outcome == Never:
 			return field.ErrorList{field.Invalid(path, limit, fmt.Sprintf("is never true: %s. Correct the limit, %s", values, fix))}
-		case always && r.inSafeWhen:
+		case outcome == Always && r.inSafeWhen:
 			return field.ErrorList{field.Invalid(path, limit, fmt.Sprintf("is always true: %s. Correct the limit, %s", values, fix))}
 		}
 	}
 	return nil
+}
+
+// Outcome is when a comparison is true.
+type Outcome string
+
+// The outcomes that do not depend on the value.
+const (
+	Never  Outcome = "never"
+	Always Outcome = "always"
+)
+
+// ConstantOutcome returns the outcome that a comparison with a limit has for all values, or "".
+func ConstantOutcome(comparison v1alpha1.TagComparison, limit float64, values driver.Range) Outcome {
+	if !comparison.IsAbove() {
+		limit = -limit
+		values = driver.Range{Low: -values.High, High: -values.Low}
+	}
+	switch {
+	case values.High <= limit:
+		return Never
+	case values.Low > limit:
+		return Always
+	}
+	return ""
 }
 
 // bounded reports whether the ranges of a tag and its channel have both a low and a high end.

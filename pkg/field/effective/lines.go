@@ -179,3 +179,18 @@ func (x *Index) onLinesOf(modules []*v1alpha1.IOModule) map[string]bool {
 	}
 	return names
 }
+
+// WithSameUnitID returns the IOModules on the line of an IOModule that have its unit id, without their profiles.
+func (x *Index) WithSameUnitID(module *v1alpha1.IOModule) []*v1alpha1.IOModule {
+	at := lineOf(module)
+	unitID := protocol.SettingsOf(&module.Spec).UnitID
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	var modules []*v1alpha1.IOModule
+	for _, m := range x.lines[at] {
+		if m.unitID == unitID {
+			modules = append(modules, x.modules[at.namespace][m.name].object)
+		}
+	}
+	return modules
+}

@@ -1,6 +1,7 @@
 package effective
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -16,6 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 	"github.com/fieldplane/fieldplane/pkg/util/shortlist"
+	"github.com/fieldplane/fieldplane/pkg/util/typo"
 )
 
 // DefaultPeriod is the period of a tag that sets none.
@@ -318,8 +320,9 @@ func (c Config) unknownTag(r Reference, channelsOf func(module string) Channels)
 	if len(names) == 0 {
 		return notYet("the Unit has no ControlModule %s. Apply it, or correct the name", validation.Cut(r.Tag.ControlModule))
 	}
-	return field.Invalid(r.Path, name, fmt.Sprintf("must be a tag of ControlModule %s: %s. For a new tag, apply the ControlModule first",
-		r.Tag.ControlModule, shortlist.Join(slices.Compact(names), 8)))
+	fix := cmp.Or(typo.Hint(r.Tag.Name, names), ". For a new tag, apply the ControlModule first")
+	return field.Invalid(r.Path, name, fmt.Sprintf("must be a tag of ControlModule %s: %s%s",
+		r.Tag.ControlModule, shortlist.Join(slices.Compact(names), 8), fix))
 }
 
 func (c Channels) checkWriteStep(r Reference, tag *Tag, logic Logic) field.ErrorList {

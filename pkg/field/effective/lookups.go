@@ -63,10 +63,11 @@ func (x *Index) membersOf(unit types.NamespacedName) []member {
 
 // Users returns the ControlModules that use an IOModule, sorted by name.
 func (x *Index) Users(module types.NamespacedName) []*v1alpha1.ControlModule {
-	return x.usersOf(module.Namespace, module.Name)
+	return x.UsersOf(module.Namespace, module.Name)
 }
 
-func (x *Index) usersOf(namespace string, modules ...string) []*v1alpha1.ControlModule {
+// UsersOf returns the ControlModules that use one of the IOModules, sorted by name.
+func (x *Index) UsersOf(namespace string, modules ...string) []*v1alpha1.ControlModule {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	users := map[*v1alpha1.ControlModule]bool{}

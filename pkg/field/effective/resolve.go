@@ -107,6 +107,11 @@ func (c Channels) Resolve(tag *Tag) (Resolved, *field.Error) {
 	return r, nil
 }
 
+// ResolveDeclared is Resolve for a tag in the spec of a ControlModule.
+func (c Channels) ResolveDeclared(controlModule string, tag *v1alpha1.Tag) (Resolved, *field.Error) {
+	return c.Resolve(new(tagOf(controlModule, tag)))
+}
+
 // reference returns the member of the tag that refers to its value, and the text of this member.
 func (t *Tag) reference() (member, text string) {
 	if t.Channel != "" {

@@ -83,7 +83,7 @@ func (x *Index) unitsWithWatchdogs(module *v1alpha1.IOModule, edited *v1alpha1.C
 			sameDevice.Insert(name)
 		}
 	}
-	users := x.usersOf(module.Namespace, sameDevice.UnsortedList()...)
+	users := x.UsersOf(module.Namespace, sameDevice.UnsortedList()...)
 	if edited != nil {
 		users = append(slices.DeleteFunc(users, func(user *v1alpha1.ControlModule) bool { return user.Name == edited.Name }), edited)
 	}

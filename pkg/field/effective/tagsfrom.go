@@ -1,12 +1,14 @@
 package effective
 
 import (
+	"fmt"
 	"iter"
 	"strconv"
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -189,4 +191,45 @@ func countTags(controlModule *v1alpha1.ControlModule, modules moduleLookup) int 
 		count++
 	}
 	return count
+}
+
+// CheckSources returns the number of tags that tagsFrom adds, and why some of its channels have no tag. It skips unknown IOModules.
+func CheckSources(controlModule *v1alpha1.ControlModule, channelsOf func(module string) Channels) (count int, errs field.ErrorList) {
+	owners := map[string]string{}
+	for i := range controlModule.Spec.Tags {
+		owners[controlModule.Spec.Tags[i].Name] = "tags"
+	}
+	most := MaxTags - len(controlModule.Spec.Tags)
+	for i, source := range SourcesOf(controlModule) {
+		declared := channelsOf(source.IOModule)
+		if declared.module == nil {
+			continue
+		}
+		entry := fmt.Sprintf("tagsFrom[%d]", i)
+		fail := func(format string, args ...any) {
+			errs = append(errs, field.Invalid(field.NewPath("spec", entry), field.OmitValueType{}, fmt.Sprintf(format, args...)))
+		}
+		matches := 0
+		for tag := range declared.TagsFrom(source) {
+			matches++
+			switch owner := owners[tag.Name]; {
+			case owner == "tags", owner == entry: // The entry of tags replaces it.
+			case owner != "":
+				fail("tag %s already comes from %s: set another prefix", tag.Name, owner)
+			case count == most:
+				fail("the ControlModule has more than %d tags: distribute them over several ControlModules", MaxTags)
+				return count, errs
+			default:
+				owners[tag.Name] = entry
+				count++
+			}
+			if matches > MaxTags || len(errs) > MaxTags {
+				break // All others have the names of other tags.
+			}
+		}
+		if matches == 0 {
+			fail("IOModule %s declares no readable channel that matches %s", source.IOModule, strings.Join(source.Channels, ", "))
+		}
+	}
+	return count, errs
 }

@@ -2,11 +2,18 @@
 package lint
 
 import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/client-go/tools/cache"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
@@ -20,6 +27,9 @@ const (
 	Warning Severity = "warning"
 )
 
+// maxWork is the number of tags after which an edit checks no further objects that it affects.
+const maxWork = 10_000
+
 // Finding is a mistake in an object.
 type Finding struct {
 	// Object is one of the objects that the caller has passed.
@@ -30,30 +40,134 @@ type Finding struct {
 	Err *field.Error
 }
 
+// String returns the object, the field, its value and the fix. It does not call the value invalid, because that may be a guess.
+func (f Finding) String() string {
+	return fmt.Sprintf("%s %q: %s: %s", reflect.TypeOf(f.Object).Elem().Name(), f.Object.GetName(), f.Err.Field,
+		strings.TrimPrefix(f.Err.ErrorBody(), field.ErrorTypeInvalid.String()+": "))
+}
+
+// key identifies a finding of an object. It has no details, because hints change with the other objects.
+func (f Finding) key() string { return fmt.Sprint(f.Severity, f.Err.Type, f.Err.Field, f.Err.BadValue) }
+
 // All returns the findings of a complete set of objects, in their order. The objects are pointers to served kinds, with their defaults.
 // They have passed validation, and may be in several namespaces.
 func All(objects []metav1.Object) []Finding {
-	index := effective.NewIndex()
+	plant := Plant{Index: effective.NewIndex(), Stores: map[reflect.Type]cache.Indexer{}}
 	for _, object := range objects {
-		index.Update(nil, object)
+		kind := reflect.TypeOf(object)
+		if plant.Stores[kind] == nil {
+			plant.Stores[kind] = newStore()
+		}
+		_ = plant.Stores[kind].Add(object) // Only objects without metadata fail.
+		plant.Index.Update(nil, object)
 	}
 	var findings []Finding
 	for _, object := range objects {
-		controlModule, ok := object.(*v1alpha1.ControlModule)
-		if !ok {
-			continue
+		findings = append(findings, plant.newCheck(object.GetNamespace(), nil).run(object)...)
+	}
+	return findings
+}
+
+func newStore() cache.Indexer {
+	return cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc})
+}
+
+// Edit returns the findings of an object that is about to be stored, and those that it causes in other objects. before is nil for a new
+// object.
+func (p Plant) Edit(before, after metav1.Object) []Finding {
+	current := p.newCheck(after.GetNamespace(), after)
+	previous := p.newCheck(after.GetNamespace(), before)
+	current.creating = before == nil
+	previous.creating = before == nil
+	findings := current.run(after)
+
+	affected, modules := current.affected(before, after)
+	current.work = 0
+	current.onlyModules = modules
+	previous.onlyModules = modules
+	for _, object := range affected {
+		if current.work > maxWork {
+			break
 		}
-		for i := range controlModule.Spec.Tags {
-			tag := &controlModule.Spec.Tags[i]
-			path := field.NewPath("spec", "tags").Index(i)
-			errs := field.ErrorList{field.NotFound(path.Child("ioModuleRef", "name"), tag.IOModuleRef.Name)}
-			if module := index.Module(types.NamespacedName{Namespace: object.GetNamespace(), Name: tag.IOModuleRef.Name}); module != nil {
-				errs = effective.ChannelsOf(&module.Spec).Check(tag, path)
+		if found := current.run(object); len(found) > 0 {
+			known := sets.New[string]()
+			for _, f := range previous.run(object) {
+				known.Insert(f.key())
 			}
-			for _, err := range errs {
-				findings = append(findings, Finding{object, Error, err})
-			}
+			findings = append(findings, slices.DeleteFunc(found, func(f Finding) bool { return known.Has(f.key()) })...)
 		}
 	}
 	return findings
+}
+
+// affected returns the objects whose findings an edit can change, and the names of the IOModules that it changes.
+func (c *check) affected(before, after metav1.Object) (objects []metav1.Object, modules sets.Set[string]) {
+	modules = sets.New[string]()
+	units := sets.New[string]()
+	var controlModules []*v1alpha1.ControlModule
+	switch after := after.(type) {
+	case *v1alpha1.Unit:
+		controlModules = c.membersOf(after.Name)
+	case *v1alpha1.ControlModule:
+		units.Insert(after.Spec.UnitRef.Name)
+		if stored, ok := before.(*v1alpha1.ControlModule); ok {
+			units.Insert(stored.Spec.UnitRef.Name)
+		}
+	case *v1alpha1.IOModule:
+		modules.Insert(after.Name)
+	case *v1alpha1.DeviceProfile:
+		for _, module := range list[*v1alpha1.IOModule](c) {
+			if effective.ProfileName(&module.Spec) == after.Name {
+				modules.Insert(module.Name)
+				objects = append(objects, module)
+			}
+		}
+	}
+	for _, user := range c.usersOf(modules) {
+		units.Insert(user.Spec.UnitRef.Name)
+		controlModules = append(controlModules, user)
+	}
+	for _, name := range sets.List(units) {
+		if unit := get[*v1alpha1.Unit](c, name); unit != nil {
+			objects = append(objects, unit)
+		}
+	}
+	for _, controlModule := range controlModules {
+		objects = append(objects, controlModule)
+	}
+	return objects, modules
+}
+
+// run returns the findings of one object.
+func (c *check) run(object metav1.Object) []Finding {
+	c.object = object
+	c.findings = nil
+	c.invalid = sets.New[string]()
+	switch object := object.(type) {
+	case *v1alpha1.Unit:
+		c.unit(object)
+	case *v1alpha1.ControlModule:
+		c.controlModule(object)
+	case *v1alpha1.IOModule:
+		c.ioModule(object)
+	case *v1alpha1.DeviceProfile:
+		c.profile(object)
+	case *talos.TalosMachine:
+		resolve[*talos.TalosCluster](c, field.NewPath("spec", "clusterRef", "name"), object.Spec.ClusterRef.Name, false)
+	}
+	return c.findings
+}
+
+func (c *check) fail(errs ...*field.Error) {
+	for _, err := range errs {
+		c.invalid.Insert(err.Field)
+		c.findings = append(c.findings, Finding{c.object, Error, err})
+	}
+}
+
+// warn adds a warning, unless the field has an error.
+func (c *check) warn(path *field.Path, value any, format string, args ...any) {
+	if !c.invalid.Has(path.String()) {
+		c.findings = append(c.findings, Finding{c.object, Warning, field.Invalid(path, value, fmt.Sprintf(format, args...))})
+	}
 }

@@ -84,6 +84,7 @@ func inheritModbusSettings(module, profile *v1alpha1.ModbusSettings) {
 	if len(module.WriteBlocks) == 0 {
 		module.WriteBlocks = profile.WriteBlocks
 	}
+	module.Addressing = cmp.Or(module.Addressing, profile.Addressing)
 	if profile.Addressing == v1alpha1.ModbusAddressingReference {
 		module.Addressing = profile.Addressing // It allows both notations, and the profile's channels need it.
 	}

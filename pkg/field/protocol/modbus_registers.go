@@ -1,7 +1,13 @@
 package protocol
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
 	"sync"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -129,4 +135,61 @@ func (modbusRegisters) Split(text string) (register, part string) { return addre
 
 func (modbusRegisters) CheckText(text string, registers int) string {
 	return address.CheckText(text, registers)
+}
+
+func (r modbusRegisters) Suspects(values []v1alpha1.Channel) map[int]string {
+	type located struct {
+		address.Value
+		index int
+		name  string
+	}
+	suspects := map[int]string{}
+	var all []located
+	for i, channel := range slices.Concat(values, r.spec.Channels) {
+		value, err := address.Resolve(DriverChannel(&channel), addressing(r.spec))
+		if err == nil && value.Mask == 0 {
+			all = append(all, located{value, i, channel.Name})
+		}
+		if rule := r.checkOffset(channel.Address, value); rule != "" {
+			suspects[i] = rule
+		}
+	}
+	slices.SortStableFunc(all, func(a, b located) int { return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Offset, b.Offset)) })
+	// wide is the value with several registers that ends last.
+	var wide located
+	end := func(v located) int { return int(v.Offset) + v.Size*v.Count }
+	for _, v := range all {
+		inside := v.Table == wide.Table && int(v.Offset) < end(wide)
+		if inside && int(v.Offset-wide.Offset)%wide.Size != 0 {
+			blamed := v.index
+			if blamed >= len(values) {
+				blamed = wide.index
+			}
+			suspects[blamed] = fmt.Sprintf("%s begins inside %s (%s, %d registers at %s): correct an address or a dataType",
+				v.name, wide.name, wide.DataType, wide.Size, wide.Value)
+		}
+		if v.Size > 1 && (!inside || end(v) > end(wide)) {
+			wide = v
+		}
+	}
+	maps.DeleteFunc(suspects, func(i int, _ string) bool { return i >= len(values) })
+	return suspects
+}
+
+// checkOffset returns a rule if an offset looks like a reference number of its table. An explicit ZeroBased confirms the offset.
+func (r modbusRegisters) checkOffset(text string, value address.Value) string {
+	const firstReference = 10001
+	table := string(value.Table) + ":"
+	if value.Offset < firstReference || addressing(r.spec) == address.ZeroBased || !strings.HasPrefix(text, table) {
+		return ""
+	}
+	meant := address.Key(strconv.Itoa(int(value.Offset)), address.Reference)
+	if !strings.HasPrefix(meant, table) {
+		return ""
+	}
+	confirm := "set modbus.addressing to ZeroBased"
+	if addressing(r.spec) == address.Reference {
+		confirm = "write its reference number of six digits"
+	}
+	return fmt.Sprintf("looks like a reference number, which would be %q. If the offset is correct, %s", meant, confirm)
 }

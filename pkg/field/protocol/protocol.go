@@ -140,6 +140,8 @@ type Registers interface {
 	WriteSettings() string
 	// CheckText returns the rule that a text breaks in a number of registers, or "".
 	CheckText(text string, registers int) string
+	// Suspects returns, by index, why the addresses of values are probably mistaken. It also compares them with the declared channels.
+	Suspects(values []v1alpha1.Channel) map[int]string
 }
 
 // All returns all rows.

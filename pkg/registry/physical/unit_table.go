@@ -26,7 +26,11 @@ func newUnitTable(clock clock.PassiveClock) unitTable {
 			Cell: func(u *physical.Unit) any { return stateText(u) }},
 		{Name: "Since", Description: "Time since the last change of state.",
 			Cell: func(u *physical.Unit) any { return table.SinceIfSet(u.Status.LastTransitionTime) }},
-		{Name: "Hold", Description: "Whether the equipment is not safe, why the Unit is held, and which sequence failed.",
+		{Name: "Ready", Description: "Whether the Unit has its runtime, its tags and its devices, or else the reason.",
+			Cell: func(u *physical.Unit) any { return conditionText(u, physical.ConditionReady) }},
+		{Name: "Safe", Description: "Whether safeWhen confirms that the equipment has stopped. It is empty while the Unit is Idle or runs.",
+			Cell: func(u *physical.Unit) any { return safeText(u) }},
+		{Name: "Hold", Description: "Why the Unit is held, and which sequence failed.",
 			Cell: func(u *physical.Unit) any { return holdCause(u) }},
 		{
 			Name:        "Tag-Alarms",
@@ -64,6 +68,8 @@ func newUnitTable(clock clock.PassiveClock) unitTable {
 			Wide:        true,
 			Cell:        func(u *physical.Unit) any { return u.Status.RuntimePodName },
 		},
+		{Name: "Message", Description: "Why the Unit is not ready.", Wide: true,
+			Cell: func(u *physical.Unit) any { return whyNotReady(u) }},
 	}
 	return table
 }
@@ -76,16 +82,38 @@ func stateText(u *physical.Unit) string {
 	return string(u.Status.State)
 }
 
-// holdCause returns a text such as "NotSafe(NotReached),Interlock(overfill)".
+// conditionText returns "True", a text such as "False(ModuleMissing)", or "" if the Unit does not have the condition.
+func conditionText(u *physical.Unit, kind string) string {
+	switch condition := meta.FindStatusCondition(u.Status.Conditions, kind); {
+	case condition == nil:
+		return ""
+	case condition.Status == metav1.ConditionTrue:
+		return string(condition.Status)
+	default:
+		return withDetail(string(condition.Status), condition.Reason)
+	}
+}
+
+// safeText returns the condition SafeState. Only safeWhen can show that equipment is safe: without it, the text is the reason.
+func safeText(u *physical.Unit) string {
+	safe := meta.FindStatusCondition(u.Status.Conditions, physical.ConditionSafeState)
+	if safe != nil && safe.Status == metav1.ConditionTrue && safe.Reason != physical.ReasonConfirmed {
+		return safe.Reason
+	}
+	return conditionText(u, physical.ConditionSafeState)
+}
+
+func whyNotReady(u *physical.Unit) string {
+	ready := meta.FindStatusCondition(u.Status.Conditions, physical.ConditionReady)
+	if ready != nil && ready.Status != metav1.ConditionTrue {
+		return ready.Message
+	}
+	return ""
+}
+
+// holdCause returns a text such as "Interlock(overfill),Sequence(hold)".
 func holdCause(u *physical.Unit) string {
 	var parts []string
-	switch safe := meta.FindStatusCondition(u.Status.Conditions, physical.ConditionSafeState); {
-	case safe == nil:
-	case safe.Status == metav1.ConditionFalse:
-		parts = append(parts, withDetail("NotSafe", safe.Reason))
-	case safe.Status == metav1.ConditionUnknown:
-		parts = append(parts, withDetail("Unconfirmed", safe.Reason))
-	}
 	if hold := u.Status.Hold; hold != nil {
 		parts = append(parts, firstCause(hold))
 	}

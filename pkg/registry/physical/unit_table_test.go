@@ -38,8 +38,8 @@ func TestTableOfUnits(t *testing.T) {
 				},
 			}},
 			want: []any{
-				"reactor", "Held", "60s", "Device(plc1)", int64(40), "B-7", "plc1, plc2", "<none>", "RESTART by ada: Refused",
-				"reactor-0", "60m",
+				"reactor", "Held", "60s", "<none>", "<none>", "Device(plc1)", int64(40), "B-7", "plc1, plc2", "<none>",
+				"RESTART by ada: Refused", "reactor-0", "<none>", "60m",
 			},
 		},
 		{
@@ -49,14 +49,20 @@ func TestTableOfUnits(t *testing.T) {
 				Conditions: []metav1.Condition{{Type: "SafeState", Status: metav1.ConditionFalse, Reason: "HoldValuesNotKept"}},
 			}},
 			want: []any{
-				"reactor", "Held", "<none>", "NotSafe(HoldValuesNotKept),Operator", int64(0), "<none>", "<none>", "<none>", "<none>",
-				"<none>", "60m",
+				"reactor", "Held", "<none>", "<none>", "False(HoldValuesNotKept)", "Operator", int64(0), "<none>", "<none>", "<none>",
+				"<none>", "<none>", "<none>", "60m",
 			},
 		},
 		{
-			name: "idle",
-			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{State: physical.UnitIdle}},
-			want: []any{"reactor", "Idle", "<none>", "<none>", int64(0), "<none>", "<none>", "<none>", "<none>", "<none>", "60m"},
+			name: "idle without its device",
+			unit: physical.Unit{ObjectMeta: created, Status: physical.UnitStatus{
+				State:      physical.UnitIdle,
+				Conditions: []metav1.Condition{{Type: "Ready", Status: metav1.ConditionFalse, Reason: "ModuleMissing", Message: "no pmp"}},
+			}},
+			want: []any{
+				"reactor", "Idle", "<none>", "False(ModuleMissing)", "<none>", "<none>", int64(0), "<none>", "<none>", "<none>", "<none>",
+				"<none>", "no pmp", "60m",
+			},
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -92,16 +98,18 @@ func TestTableNamesInterlockAndStep(t *testing.T) {
 	}
 }
 
-// Req: E-05
-func TestTableShowsEquipmentThatIsNotSafe(t *testing.T) {
+// Req: E-05, A-14
+func TestTableShowsSafeOnlyWithSafeWhen(t *testing.T) {
 	for want, safe := range map[string]metav1.Condition{
-		"":                     {Status: metav1.ConditionTrue, Reason: "Confirmed"},
-		"NotSafe(NotReached)":  {Status: metav1.ConditionFalse, Reason: "NotReached"},
-		"Unconfirmed(Pending)": {Status: metav1.ConditionUnknown, Reason: "Pending"},
+		"True":                {Status: metav1.ConditionTrue, Reason: "Confirmed"},
+		"HoldValuesConfirmed": {Status: metav1.ConditionTrue, Reason: "HoldValuesConfirmed"},
+		"NothingToStop":       {Status: metav1.ConditionTrue, Reason: "NothingToStop"},
+		"False(NotReached)":   {Status: metav1.ConditionFalse, Reason: "NotReached"},
+		"Unknown(Pending)":    {Status: metav1.ConditionUnknown, Reason: "Pending"},
 	} {
 		safe.Type = "SafeState"
 		unit := &physical.Unit{Status: physical.UnitStatus{State: physical.UnitStopped, Conditions: []metav1.Condition{safe}}}
-		assert.Equal(t, want, holdCause(unit))
+		assert.Equal(t, want, safeText(unit))
 	}
 }
 

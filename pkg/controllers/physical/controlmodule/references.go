@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
@@ -34,10 +33,10 @@ func resolve(
 	controlModule *v1alpha1.ControlModule, unitExists bool, module func(name string) *v1alpha1.IOModule,
 ) (reason, message string, tags int) {
 	var missing, invalid []string
-	channels := map[string]*effective.Channels{}
+	channels := map[string]effective.Channels{}
 	for _, name := range effective.Requires(controlModule) {
 		if target := module(name); target != nil {
-			channels[name] = ptr.To(effective.ChannelsOf(&target.Spec))
+			channels[name] = effective.ChannelsOf(&target.Spec)
 			// Admission cannot check a heartbeat whose profile comes later.
 			invalid = append(invalid, effective.Messages(channels[name].CheckHeartbeat(field.NewPath("IOModule "+name, "heartbeat")))...)
 		} else {
@@ -46,14 +45,16 @@ func resolve(
 	}
 	for i := range controlModule.Spec.Tags {
 		tag := &controlModule.Spec.Tags[i]
-		if declared := channels[tag.IOModuleRef.Name]; declared != nil {
+		if declared, exists := channels[tag.IOModuleRef.Name]; exists {
 			for _, wrong := range declared.Check(tag, field.NewPath("tag "+tag.Name)) {
 				invalid = append(invalid, fmt.Sprintf("%s, on IOModule %s", wrong.Error(), tag.IOModuleRef.Name))
 			}
 		}
 	}
-	fromPatterns, wrong := resolveSources(controlModule, channels)
-	invalid = append(invalid, wrong...)
+	fromPatterns, wrong := effective.CheckSources(controlModule, func(name string) effective.Channels { return channels[name] })
+	for _, err := range wrong {
+		invalid = append(invalid, strings.TrimPrefix(err.Field, "spec.")+": "+err.Detail)
+	}
 	tags = len(controlModule.Spec.Tags) + fromPatterns
 	var all []string
 	switch {
@@ -69,45 +70,6 @@ func resolve(
 	}
 	all = append(append(all, missing...), invalid...)
 	return reason, some(all), tags
-}
-
-// resolveSources returns the number of tags that tagsFrom adds, and why some of its channels have no tag.
-func resolveSources(controlModule *v1alpha1.ControlModule, channels map[string]*effective.Channels) (count int, invalid []string) {
-	owners := map[string]string{}
-	for i := range controlModule.Spec.Tags {
-		owners[controlModule.Spec.Tags[i].Name] = "tags"
-	}
-	most := effective.MaxTags - len(controlModule.Spec.Tags)
-	for i, source := range effective.SourcesOf(controlModule) {
-		declared := channels[source.IOModule]
-		entry := fmt.Sprintf("tagsFrom[%d]", i)
-		if declared == nil {
-			continue
-		}
-		matches := 0
-		for tag := range declared.TagsFrom(source) {
-			matches++
-			switch owner := owners[tag.Name]; {
-			case owner == "tags", owner == entry: // The entry of tags replaces it.
-			case owner != "":
-				invalid = append(invalid, fmt.Sprintf("%s: tag %s already comes from %s: set another prefix", entry, tag.Name, owner))
-			case count == most:
-				return count, append(invalid, fmt.Sprintf(
-					"%s: the ControlModule has more than %d tags: distribute them over several ControlModules", entry, effective.MaxTags))
-			default:
-				owners[tag.Name] = entry
-				count++
-			}
-			if matches > effective.MaxTags {
-				break // All others have the names of other tags.
-			}
-		}
-		if matches == 0 {
-			invalid = append(invalid, fmt.Sprintf("%s: IOModule %s declares no readable channel that matches %s",
-				entry, source.IOModule, strings.Join(source.Channels, ", ")))
-		}
-	}
-	return count, invalid
 }
 
 // some joins the first problems and counts the others.

@@ -1,0 +1,103 @@
+package admission
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/warning"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
+
+	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/lint"
+	"github.com/fieldplane/fieldplane/pkg/util/panics"
+)
+
+const (
+	warningsName = "Warnings"
+	// maxWarnings is the number of findings that one response names.
+	maxWarnings = 8
+	// maxRecent objects are remembered for informerLag, because the next object of an apply can arrive before the informers have them.
+	maxRecent   = 32
+	informerLag = time.Second
+)
+
+// Warnings warns about what is wrong or probably wrong across objects. It refuses nothing, and reads nothing live.
+type Warnings struct {
+	*admission.Handler
+	server ServerIdentity
+
+	mu sync.Mutex
+	// plant.Recent is replaced, never changed.
+	plant lint.Plant
+}
+
+// NewWarnings returns the plugin Warnings.
+func NewWarnings(d Dependencies) *Warnings {
+	informers := d.Informers.Physical().V1alpha1()
+	machines := d.Informers.Talos().V1alpha1()
+	return &Warnings{
+		Handler: admission.NewHandler(admission.Create, admission.Update),
+		server:  d.Server,
+		plant: lint.Plant{Index: d.Index.Index, Stores: map[reflect.Type]cache.Indexer{
+			reflect.TypeFor[*physical.Unit]():          informers.Units().Informer().GetIndexer(),
+			reflect.TypeFor[*physical.ControlModule](): informers.ControlModules().Informer().GetIndexer(),
+			reflect.TypeFor[*physical.IOModule]():      informers.IOModules().Informer().GetIndexer(),
+			reflect.TypeFor[*physical.DeviceProfile](): informers.DeviceProfiles().Informer().GetIndexer(),
+			reflect.TypeFor[*physical.Controller]():    informers.Controllers().Informer().GetIndexer(),
+			reflect.TypeFor[*talos.TalosCluster]():     machines.TalosClusters().Informer().GetIndexer(),
+			reflect.TypeFor[*talos.TalosMachine]():     machines.TalosMachines().Informer().GetIndexer(),
+		}},
+	}
+}
+
+// Validate implements admission.ValidationInterface.
+func (w *Warnings) Validate(ctx context.Context, a admission.Attributes, _ admission.ObjectInterfaces) error {
+	w.mu.Lock()
+	plant := w.plant
+	w.mu.Unlock()
+	if a.GetSubresource() != "" || plant.Stores[reflect.TypeOf(a.GetObject())] == nil || w.server.Is(a.GetUserInfo()) {
+		return nil
+	}
+	after, _ := a.GetObject().(metav1.Object)
+	before, _ := a.GetOldObject().(metav1.Object)
+	if before != nil && before.GetGeneration() == after.GetGeneration() {
+		return nil
+	}
+	var findings []lint.Finding
+	if err := panics.Try(func() { findings = plant.Edit(before, after) }); err != nil {
+		klog.ErrorS(err, "Cannot check an object for mistakes", "object", klog.KObj(after), "stack", panics.Stack(err))
+	}
+	// Errors come first.
+	slices.SortStableFunc(findings, func(a, b lint.Finding) int { return cmp.Compare(a.Severity, b.Severity) })
+	for _, finding := range findings[:min(len(findings), maxWarnings)] {
+		warning.AddWarning(ctx, "", finding.String())
+	}
+	if more := len(findings) - maxWarnings; more > 0 {
+		warning.AddWarning(ctx, "", fmt.Sprintf("and %d more. List all with: kubectl fieldplane validate -f DIRECTORY", more))
+	}
+	if !a.IsDryRun() {
+		// The store still changes the object of the request.
+		w.remember(a.GetObject().DeepCopyObject().(metav1.Object))
+	}
+	return nil
+}
+
+func (w *Warnings) remember(object metav1.Object) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.plant.Recent = slices.Concat(w.plant.Recent[max(0, len(w.plant.Recent)-maxRecent+1):], []metav1.Object{object})
+	time.AfterFunc(informerLag, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.plant.Recent = slices.DeleteFunc(slices.Clone(w.plant.Recent), func(other metav1.Object) bool { return other == object })
+	})
+}

@@ -1,0 +1,160 @@
+package lint
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
+)
+
+const fixOfTag = "the tag's range or scaling"
+
+// valuesOf returns the values that the data type and the ranges of a tag allow. A device can report others, so they only justify warnings.
+func valuesOf(channels effective.Channels, r *effective.Resolved) driver.Range {
+	values := driver.Range{Low: math.Inf(-1), High: math.Inf(1)}
+	if low, high, known := channels.ReadableRange(r); known {
+		values = driver.Range{Low: low, High: high}
+	}
+	for _, limit := range r.Limits {
+		declared := limit.In(effective.ScalingOf(r.Scaling))
+		values = driver.Range{Low: max(values.Low, declared.Low), High: min(values.High, declared.High)}
+	}
+	return values
+}
+
+// use compares a condition or a step with its tag.
+func (c *check) use(
+	use effective.Reference, config effective.Config, tags map[runtimeapi.TagKey]*effective.Tag, channelsOf func(string) effective.Channels,
+) {
+	tag := tags[use.Tag]
+	r, problem := channelsOf(tag.IOModule).Resolve(tag)
+	if problem != nil {
+		return
+	}
+	sameUnit := func(member, name, unit string) {
+		if unit != "" && r.EngineeringUnit != "" && !strings.EqualFold(unit, r.EngineeringUnit) {
+			c.warn(use.Parent.Child(member), name, "is in %q, but tag %s is in %q, and nothing converts it: use one engineeringUnit",
+				unit, tag.Path(), r.EngineeringUnit)
+		}
+	}
+	unitOf := map[string]string{}
+	for _, parameter := range config.Logic.Parameters {
+		unitOf[parameter.Name] = parameter.EngineeringUnit
+	}
+	if use.Write != nil {
+		sameUnit("valueParameter", use.Write.ValueParameter, unitOf[use.Write.ValueParameter])
+	}
+	if use.Condition == nil {
+		return
+	}
+	comparison := use.Condition.Comparisons()[0]
+	side := effective.SideOf(comparison)
+	sameUnit(side+"Parameter", comparison.Parameter(), unitOf[comparison.Parameter()])
+	if limit := tags[runtimeapi.ParseTagKey(comparison.LimitTag())]; limit != nil {
+		resolved, _ := channelsOf(limit.IOModule).Resolve(limit)
+		sameUnit(side+"Tag", limit.Path(), resolved.EngineeringUnit)
+	}
+
+	values := valuesOf(channelsOf(tag.IOModule), &r)
+	c.listed(use.Parent.Child("in"), comparison.In, values)
+	if r.DataType == v1alpha1.DataTypeBool && lists(comparison, "0") && lists(comparison, "1") {
+		c.warn(use.Parent.Child("in"), comparison.In, "is always true: list only one value")
+	}
+	path := use.Parent.Child(side + "Parameter")
+	limits := config.Logic.SamplesOf(comparison.Parameter())
+	if fixed := cmp.Or(comparison.Above, comparison.Below); fixed != nil {
+		path = use.Parent.Child(side)
+		limits = []float64{*fixed}
+	}
+	for _, limit := range limits {
+		if outcome := effective.ConstantOutcome(comparison, limit, values); outcome != "" {
+			c.warn(path, limit, "is %s true while tag %s is in its range, %s: correct the limit, or %s",
+				outcome, tag.Path(), values, fixOfTag)
+			break
+		}
+	}
+}
+
+// listed checks the values of a field named in.
+func (c *check) listed(path *field.Path, in []string, values driver.Range) {
+	for i, text := range in {
+		if values.Excludes(text) {
+			c.warn(path.Index(i), text, "is outside the values of the tag, %s: correct it, or %s", values, fixOfTag)
+		}
+	}
+}
+
+// contradictions compares the conditions of a run with each other.
+func (c *check) contradictions(logic effective.Logic) {
+	spec := field.NewPath("spec")
+	var safe []v1alpha1.TagComparison
+	for i := range logic.SafeWhen {
+		safe = append(safe, logic.SafeWhen[i].Comparisons()...)
+	}
+	c.satisfiable(spec.Child("safeWhen"), safe)
+	var complete []v1alpha1.TagComparison
+	if logic.CompleteWhen != nil {
+		complete = logic.CompleteWhen.Comparisons()
+		c.satisfiable(spec.Child("completeWhen"), complete)
+	}
+	for i, interlock := range logic.Interlocks {
+		path := spec.Child("interlocks").Index(i)
+		trip := interlock.Comparisons()
+		c.satisfiable(path, trip)
+		switch {
+		case interlock.Armed != v1alpha1.ArmedRunning && implies(safe, trip):
+			c.warn(path, interlock.Name, `is tripped whenever safeWhen is true, so it refuses START: set "armed: Running", or correct it`)
+		case implies(complete, trip):
+			c.warn(path, interlock.Name, "is tripped whenever completeWhen is true, so it holds each run: correct one of the limits")
+		}
+	}
+	for _, name := range v1alpha1.SequenceNames() {
+		for i, step := range logic.Sequences.Declared(name) {
+			if step.Until != nil {
+				c.satisfiable(spec.Child("sequences", string(name)).Index(i).Child("until"), step.Until.Comparisons())
+			}
+		}
+	}
+}
+
+// satisfiable warns if two comparisons cannot be true together.
+func (c *check) satisfiable(path *field.Path, all []v1alpha1.TagComparison) {
+	for _, a := range all {
+		for _, b := range all {
+			noGap := a.Above != nil && b.Below != nil && *a.Above >= *b.Below
+			disjoint := len(a.In) > 0 && len(b.In) > 0 && !slices.ContainsFunc(a.In, func(text string) bool { return lists(b, text) })
+			if a.Tag == b.Tag && (noGap || disjoint) {
+				c.warn(path, a.Tag, "is never true: no value of this tag passes all its comparisons. Correct a limit or a tag")
+				return
+			}
+		}
+	}
+}
+
+// implies reports whether all consequences are true if all facts are.
+func implies(facts, consequences []v1alpha1.TagComparison) bool {
+	for _, b := range consequences {
+		follows := func(a v1alpha1.TagComparison) bool {
+			higher := a.Above != nil && b.Above != nil && *a.Above >= *b.Above
+			lower := a.Below != nil && b.Below != nil && *a.Below <= *b.Below
+			subset := len(a.In) > 0 && !slices.ContainsFunc(a.In, func(text string) bool { return !lists(b, text) })
+			narrower := higher || lower || subset
+			return a.Tag == b.Tag && narrower
+		}
+		if !slices.ContainsFunc(facts, follows) {
+			return false
+		}
+	}
+	return true
+}
+
+func lists(comparison v1alpha1.TagComparison, value string) bool {
+	return slices.ContainsFunc(comparison.In, func(text string) bool { return effective.SameValue(text, value) })
+}

@@ -1,0 +1,108 @@
+package lint
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
+)
+
+// CheckBinding checks that an IOModule belongs either to a Controller or to a shared probe, and fits its profile, which may be nil.
+func CheckBinding(spec *v1alpha1.IOModuleSpec, profile *v1alpha1.DeviceProfile) field.ErrorList {
+	var errs field.ErrorList
+	path := field.NewPath("spec")
+
+	simulation := spec.Protocol == v1alpha1.ProtocolSimulation
+	if simulation && spec.ControllerRef == nil {
+		errs = append(errs, field.Required(path.Child("controllerRef"),
+			`protocol "simulation" needs a simulation Controller, whose heartbeat replaces the device`))
+	}
+
+	// An empty selector is the same as an absent one.
+	if placement := spec.ProbePlacement; placement != nil && len(placement.NodeSelector) > 0 {
+		selector := path.Child("probePlacement", "nodeSelector")
+		switch {
+		case simulation:
+			errs = append(errs, field.Invalid(selector, placement.NodeSelector,
+				`must be absent for protocol "simulation", which needs no probe`))
+		case spec.ControllerRef != nil:
+			errs = append(errs, field.Invalid(selector, placement.NodeSelector,
+				fmt.Sprintf(
+					"must be absent when spec.controllerRef is set: the probe runs on the node of Controller %q; remove one of the two",
+					spec.ControllerRef.Name)))
+		}
+	}
+	if profile != nil && profile.Spec.Protocol != spec.Protocol {
+		errs = append(errs, field.Invalid(path.Child("profileRef", "name"), profile.Name,
+			fmt.Sprintf("is for protocol %s, and this IOModule has %s", profile.Spec.Protocol, spec.Protocol)))
+	}
+	return errs
+}
+
+func (c *check) ioModule(module *v1alpha1.IOModule) {
+	path := field.NewPath("spec")
+	if name := effective.ControllerOf(module); name != "" {
+		resolve[*v1alpha1.Controller](c, path.Child("controllerRef", "name"), name, false)
+	}
+	var profile *v1alpha1.DeviceProfile
+	if ref := module.Spec.ProfileRef; ref != nil {
+		profile = resolve[*v1alpha1.DeviceProfile](c, path.Child("profileRef", "name"), ref.Name, false)
+	}
+	c.fail(CheckBinding(&module.Spec, profile)...)
+	merged := effective.WithProfile(module, profile)
+	c.work += len(merged.Spec.Channels) + 1
+	if heartbeat := module.Spec.Heartbeat; heartbeat != nil {
+		c.fail(effective.ChannelsOf(&merged.Spec).CheckHeartbeat(path.Child("heartbeat"))...)
+		c.addresses(&merged.Spec, []v1alpha1.Channel{{Name: "heartbeat", Address: heartbeat.Address, DataType: heartbeat.DataType}},
+			func(int) *field.Path { return path.Child("heartbeat") })
+	}
+	c.channels(merged.Spec, module.Spec.Channels)
+	c.supervision(path, merged, nil)
+
+	// The index has all notations of the endpoint. Parsing those of all recent IOModules would slow down each creation.
+	own := protocol.SettingsOf(&module.Spec)
+	sameEndpoint := func(other *v1alpha1.IOModule) bool {
+		settings := protocol.SettingsOf(&other.Spec)
+		return settings.Endpoint == own.Endpoint && settings.UnitID == own.UnitID
+	}
+	for _, other := range withRecent(c, c.Index.WithSameUnitID(module), sameEndpoint) {
+		if own.Endpoint != "" && other.Name != module.Name && effective.SameDevice(&module.Spec, &other.Spec) {
+			c.warn(path.Child(string(module.Spec.Protocol), "endpoint"), own.Endpoint,
+				"is the same device as IOModule %s: correct the endpoint, unit id or path, or use only one IOModule", other.Name)
+			break
+		}
+	}
+}
+
+func (c *check) profile(profile *v1alpha1.DeviceProfile) {
+	spec := protocol.SpecFor(&v1alpha1.FoundDevice{Protocol: profile.Spec.Protocol})
+	protocol.ApplyProfile(&spec, &profile.Spec)
+	c.channels(spec, profile.Spec.Channels)
+}
+
+// channels checks the channels that an object declares. spec has the settings of their device.
+func (c *check) channels(spec v1alpha1.IOModuleSpec, channels []v1alpha1.Channel) {
+	spec.Channels = nil
+	c.addresses(&spec, channels, field.NewPath("spec", "channels").Index)
+}
+
+// addresses warns about registers that are probably mistaken. The values are compared with each other and with the channels of spec.
+func (c *check) addresses(spec *v1alpha1.IOModuleSpec, values []v1alpha1.Channel, pathOf func(int) *field.Path) {
+	if registers := protocol.Of(spec).Registers; registers != nil && len(values) > 0 {
+		suspects := registers(spec).Suspects(values)
+		for _, i := range slices.Sorted(maps.Keys(suspects)) {
+			c.warn(pathOf(i).Child("address"), values[i].Address, "%s", suspects[i])
+		}
+	}
+}
+
+func (c *check) supervision(path *field.Path, module *v1alpha1.IOModule, edited *v1alpha1.ControlModule) {
+	for _, text := range c.Index.SupervisionWarnings(module, edited) {
+		c.warn(path, field.OmitValueType{}, "%s", text)
+	}
+}

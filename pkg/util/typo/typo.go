@@ -1,0 +1,47 @@
+// Package typo finds the name that a user has probably meant.
+package typo
+
+import (
+	"fmt"
+	"regexp"
+)
+
+// maxDistance is the number of letters in which a typo may differ. Two swapped letters count as 2.
+const maxDistance = 2
+
+// numbering matches what distinguishes equal equipment, as in pump-1 and pump-b.
+var numbering = regexp.MustCompile(`\d+|-[a-z]\b`)
+
+// Similarity returns the length of the common prefix and suffix of two names. It ignores case.
+func Similarity(a, b string) int {
+	prefix := 0
+	suffix := 0
+	shortest := min(len(a), len(b))
+	for prefix < shortest && a[prefix]|0x20 == b[prefix]|0x20 {
+		prefix++
+	}
+	for suffix < shortest-prefix && a[len(a)-1-suffix]|0x20 == b[len(b)-1-suffix]|0x20 {
+		suffix++
+	}
+	return prefix + suffix
+}
+
+// Hint returns the end of a message, such as `. Did you mean "pump"?`, or "" if no candidate is similar. Names that differ only in
+// their numbering are no typos.
+func Hint(name string, candidates []string) string {
+	best := ""
+	bestDistance := maxDistance + 1
+	for _, candidate := range candidates {
+		common := Similarity(name, candidate)
+		distance := max(len(name), len(candidate)) - common
+		closer := distance < bestDistance || (distance == bestDistance && candidate < best)
+		if closer && common >= distance && numbering.ReplaceAllString(name, "#") != numbering.ReplaceAllString(candidate, "#") {
+			best = candidate
+			bestDistance = distance
+		}
+	}
+	if best == "" {
+		return ""
+	}
+	return fmt.Sprintf(". Did you mean %q?", best)
+}

@@ -26,7 +26,7 @@ var (
 	descriptions = []string{"description", "channels.description", "parameters.description"}
 
 	// These fields change no request, so they do not concern the Units of other IOModules on the same line.
-	harmlessForLine = []string{"channels.engineeringUnit", "channels.texts", "outOfService"}
+	harmlessForLine = []string{"channels.engineeringUnit", "channels.texts"}
 
 	// At rest, no fault holds the Unit and users write no Outputs. The safe state and sequences have their own rule.
 	harmlessInUnitAtRest = []string{

@@ -211,13 +211,14 @@ func TestUnitHasAtMostMaxUnitTags(t *testing.T) {
 	assert.Equal(t, MaxUnitTags, count)
 }
 
-// Req: S-12, S-16
-func TestOutOfServiceConcernsOnlyUsersOfModule(t *testing.T) {
+// Req: S-16
+func TestTextsConcernOnlyUsersOfModule(t *testing.T) {
 	before := module("press", modbusAt("tcp://gateway"))
+	before.Spec.Channels = []v1alpha1.Channel{{Name: "force", Address: "holding:1"}}
 	neighbour := module("other", modbusAt("tcp://gateway"))
 	x := indexWith(before, neighbour, writer("mixer", 1, "press", "holding:1"), writer("dryer", 2, "other", "holding:2", withHoldValue))
 	after := before.DeepCopy()
-	after.Spec.OutOfService = &v1alpha1.OutOfService{Reason: "new seal"}
+	after.Spec.Channels[0].EngineeringUnit = "kN"
 	assert.Equal(t, []string{"mixer"}, slices.Sorted(maps.Keys(x.EffectsOf(after, before))))
 
 	after.Spec.Modbus.MaxConnections = ptr.To[int32](1)

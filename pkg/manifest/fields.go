@@ -84,9 +84,17 @@ func (c *fieldChecker) checkMembers(members map[string]any, objectType reflect.T
 	}
 	names := fieldNames(objectType)
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		if !c.full() && !slices.Contains(names, name) {
-			c.add(path.Child(name), "unknown field; "+Suggest(name, names))
+		if c.full() || slices.Contains(names, name) {
+			continue
 		}
+		c.add(path.Child(name), "unknown field; "+Suggest(name, names))
+		// Other fields may refer to the value. They are not wrong.
+		meant := Nearest(name, names)
+		eachField(objectType, func(known string, fieldType reflect.Type) {
+			if known == meant && members[meant] == nil {
+				members[meant] = c.check(members[name], fieldType, path.Child(name))
+			}
+		})
 	}
 }
 

@@ -141,8 +141,8 @@ func descend(node, start *yaml.Node, path string) (found *yaml.Node, missing int
 		if !matches && !isMerge {
 			continue
 		}
-		deeper, left := descend(child, key, rest)
-		if overrides := matches && left == missing; overrides || left < missing {
+		// As in kubectl, the last value wins.
+		if deeper, left := descend(child, key, rest); left < len(path) && left <= missing {
 			found = deeper
 			missing = left
 		}

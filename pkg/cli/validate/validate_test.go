@@ -150,7 +150,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		"needless ---":     edit(unit, "spec", "---\nspec"),
 		"same object":      plant + "---\n" + unit,
 		"List":             "apiVersion: v1\nkind: List\nitems:\n" + item(unit) + item(edit(device, "tcp:", "tpc:")),
-		"merge key":        edit(plant, "- {name: flow", "- &flow {name: flow", "uint16", "a") + "  - {name: B, <<: *flow}\n",
+		"merge key":        edit(plant, "- {name: flow", "- &flow {name: flow", "uint16", "a") + "  - {<<: *flow, name: B}\n",
 		"missing device":   edit(plant, "metadata: {name: drive", "metadata: {name: drvie"),
 		"included profile": device + "  profileRef: {name: eastron-sdm630}\n",
 		"simulation":       group + "kind: IOModule\nmetadata: {name: a}\nspec: {protocol: simulation, simulation: {}}\n",

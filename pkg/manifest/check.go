@@ -23,7 +23,7 @@ import (
 const maxFieldErrors = 100
 
 // Check decodes JSON into an empty object, sets its defaults, and checks it as the server does at its creation. An object without a
-// namespace gets the given one. Errors of the decoding have the type field.ErrorTypeTypeInvalid.
+// namespace gets the given one.
 func Check(ctx context.Context, body []byte, obj Object, namespace string) field.ErrorList {
 	checker := fieldChecker{strict: true, maxErrors: maxFieldErrors}
 	fields, err := shape.ReadJSON(body)
@@ -63,7 +63,10 @@ func validate(ctx context.Context, obj Object) field.ErrorList {
 	}
 	isPathSegment := func(name string, _ bool) []string { return content.IsPathSegmentPrefix(name) }
 	metadata := apivalidation.ValidateObjectMetaAccessor(obj, true, isPathSegment, field.NewPath("metadata"))
-	return WithoutRepeats(slices.Concat(CheckRules(obj), metadata, scheme.Scheme.Validate(ctx, nil, obj), checkAddresses(obj)))
+	// The rules in alpha and beta are those of Kubernetes for the metadata again.
+	isRepeated := func(err *field.Error) bool { return err.IsAlpha() || err.IsBeta() }
+	generated := slices.DeleteFunc(scheme.Scheme.Validate(ctx, nil, obj), isRepeated)
+	return WithoutRepeats(slices.Concat(CheckRules(obj), metadata, generated, checkAddresses(obj)))
 }
 
 func checkAddresses(obj Object) field.ErrorList {

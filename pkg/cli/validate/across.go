@@ -116,19 +116,29 @@ func (v *validation) lint(set []object) {
 		origin[o.decoded] = o
 	}
 	for _, found := range lint.All(decoded) {
+		if v.isFollowUp(found.Err) {
+			continue
+		}
 		if found.Err.Type == field.ErrorTypeNotFound {
-			name, _, _ := strings.Cut(fmt.Sprint(found.Err.BadValue), "/")
-			if v.broken[name] || v.broken[""] {
-				continue
-			}
 			// The cluster may have the object.
 			found.Severity = lint.Warning
+			name := fmt.Sprint(found.Err.BadValue)
 			if _, err := client.IncludedProfile(name); err == nil && found.Err.Field == "spec.profileRef.name" {
 				found.Err.Detail = fmt.Sprintf("add the included profile: kubectl fieldplane profile show %s > %[1]s.yaml", name)
 			}
 		}
 		v.add(origin[found.Object], found.Severity, found.Err)
 	}
+}
+
+// isFollowUp reports whether a finding may exist only because an invalid object is left out.
+func (v *validation) isFollowUp(err *field.Error) bool {
+	if err.Type == field.ErrorTypeNotFound {
+		return v.broken[fmt.Sprint(err.BadValue)] || v.broken[""]
+	}
+	// A pattern can match the tags of any ControlModule.
+	isPattern := strings.HasPrefix(err.Field, "spec.publish.") || strings.HasPrefix(err.Field, "spec.metrics.")
+	return isPattern && len(v.broken) > 0
 }
 
 // checkMachines checks the configurations of Talos as if the clusters were applied first, and then each machine.

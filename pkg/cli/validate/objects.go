@@ -49,10 +49,7 @@ func (o object) finding(at *yaml.Node, severity lint.Severity, path, problem str
 
 func (v *validation) add(o object, severity lint.Severity, errs ...*field.Error) {
 	for _, err := range errs {
-		problem := err.ErrorBody()
-		if err.Type == field.ErrorTypeTypeInvalid {
-			problem = err.Detail
-		}
+		problem := strings.TrimPrefix(err.ErrorBody(), field.ErrorTypeInvalid.String()+": ")
 		v.findings = append(v.findings, o.finding(o.document.find(o.prefix+err.Field), severity, err.Field, problem))
 	}
 }
@@ -127,7 +124,9 @@ func (h header) isOurs() bool {
 
 // decode sets o.decoded, and checks it.
 func (o *object) decode(ctx context.Context, body []byte, namespace string) field.ErrorList {
-	wrong := func(name, problem string) *field.Error { return field.TypeInvalid(field.NewPath(name), nil, problem) }
+	wrong := func(name, problem string) *field.Error {
+		return field.Invalid(field.NewPath(name), field.OmitValueType{}, problem)
+	}
 	if !slices.Contains(manifest.Kinds(), o.Kind) {
 		return field.ErrorList{wrong("kind", "is not a kind that users declare; "+manifest.Suggest(o.Kind, manifest.Kinds()))}
 	}

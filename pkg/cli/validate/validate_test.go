@@ -128,6 +128,7 @@ func TestNaturalInputsAreValid(t *testing.T) {
 
 // Req: A-14
 func TestMistakesAreExplained(t *testing.T) {
+	const interlock = "{interlocks: [{name: a, tag: pump/flow, above: 480}]}"
 	bomb := "a0: &a0 " + strings.Repeat("x", 1000) + "\n"
 	for i := range 9 {
 		bomb += fmt.Sprintf("a%d: &a%[1]d [%s]\n", i+1, strings.Repeat(fmt.Sprintf("*a%d,", i), 9))
@@ -153,6 +154,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		"merge key":        edit(plant, "- {name: flow", "- &flow {name: flow", "uint16", "a") + "  - {<<: *flow, name: B}\n",
 		"missing device":   edit(plant, "metadata: {name: drive", "metadata: {name: drvie"),
 		"included profile": device + "  profileRef: {name: eastron-sdm630}\n",
+		"limit":            edit(plant, "uint16", "uint16, range: {low: 0, high: 5}", "{}", interlock),
 		"simulation":       group + "kind: IOModule\nmetadata: {name: a}\nspec: {protocol: simulation, simulation: {}}\n",
 		"range":            cluster + "  discovery: {cidrs: [10.0.0.0/8]}\n",
 		"patch":            cluster + "  configPatches:\n  - inline: 'machine: {sysctl: {}}'\n" + machine(1, "a"),

@@ -58,7 +58,7 @@ func (r *jsonReader) object(name string, depth int) (any, error) {
 }
 
 func (r *jsonReader) list(name string, depth int) (any, error) {
-	var items []any
+	items := []any{}
 	for r.decoder.More() {
 		before := r.values
 		item, err := r.value(name, depth+1)

@@ -118,8 +118,18 @@ func (r *run) createObjects(ctx context.Context) error {
 
 // restore undoes all edits, so that the next round has a working plant.
 func (r *run) restore(ctx context.Context) {
+	if len(r.drift()) == 0 {
+		return
+	}
+	r.unlock(ctx, history.Administrator)
+	for _, edit := range r.drift() {
+		r.send(ctx, edit)
+	}
+}
+
+// drift returns the edits that lead from the current objects to the manifests.
+func (r *run) drift() (edits []history.Edit) {
 	added := r.currentObjects()
-	var edits []history.Edit
 	for _, manifest := range r.manifests {
 		i := slices.IndexFunc(added, func(object history.Object) bool { return history.NameOf(object) == history.NameOf(manifest) })
 		if i < 0 {
@@ -136,9 +146,7 @@ func (r *run) restore(ctx context.Context) {
 	for _, object := range added {
 		edits = append(edits, byAdministrator(http.MethodDelete, object))
 	}
-	for _, edit := range edits {
-		r.send(ctx, edit)
-	}
+	return edits
 }
 
 func byAdministrator(method string, object history.Object) history.Edit {

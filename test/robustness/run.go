@@ -110,6 +110,7 @@ func (r *run) build(ctx context.Context, running *sync.WaitGroup) error {
 	if err := r.createObjects(ctx); err != nil {
 		return err
 	}
+	r.bypassInterlocks(ctx)
 	return r.awaitReady(ctx)
 }
 
@@ -138,12 +139,19 @@ func (r *run) execute(ctx context.Context, step scenario.Step) error {
 		r.command(ctx, event)
 	case history.Write:
 		r.write(ctx, event)
+	case history.Override:
+		r.override(ctx, event)
+		if step.For > 0 && sleep(ctx, step.For) {
+			r.override(ctx, event.Lasting(0))
+		}
 	case scenario.Edit:
+		r.unlock(ctx, event.User)
 		event.Try(r.currentObjects(), func(edits ...history.Edit) bool { return r.send(ctx, edits...) })
 		if sleep(ctx, step.For) {
 			r.restore(ctx)
 		}
 	case scenario.Change:
+		r.unlock(ctx, event.By())
 		if r.send(ctx, event.Edits(r.currentObjects(), r.history.Devices)...) && sleep(ctx, step.For) {
 			r.restore(ctx)
 		}

@@ -131,7 +131,9 @@ func (a audit) known(span history.Span) bool {
 	// A program that is disturbed learns of an edit later.
 	wide := a.widen(history.Span{From: span.From.Add(-aftermath), To: span.To}, configTime)
 	unreadable := happened(a.Disturbances, pad(span, configTime), func(d history.Disturbance) bool { return d.Kind == history.NewerConfig })
-	return span.To.Before(a.horizon) && !unreadable && !a.edited(wide) && !happened(a.altered, wide, func(is bool) bool { return is })
+	altered := happened(a.altered, wide, func(is bool) bool { return is })
+	serviced := slices.ContainsFunc(a.plan.modules, func(required *module) bool { return required.outOfService.possible(wide) })
+	return span.To.Before(a.horizon) && !unreadable && !a.edited(wide) && !altered && !serviced
 }
 
 // readable reports whether a runtime can have read a tag during a span. A lost runtime is no excuse: it needs a gap.

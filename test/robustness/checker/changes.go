@@ -21,9 +21,8 @@ type signal struct {
 	actions map[bool]string
 	delays  map[bool]time.Duration
 	// states shows when the value was abnormal.
-	states []history.During[bool]
-	// armedAt is the end of a bypass, or zero.
-	armedAt time.Time
+	states   []history.During[bool]
+	bypasses overrides
 }
 
 // tolerance is how much the time of a record may differ from that of its change.
@@ -37,7 +36,7 @@ func (s signal) noticed(state history.During[bool]) time.Time {
 func (s signal) lasts(state history.During[bool]) bool { return state.To.After(s.noticed(state)) }
 
 func (a audit) judged(s signal, span history.Span) bool {
-	return a.readable(s.tag, span) && span.From.After(s.armedAt)
+	return a.readable(s.tag, span) && !s.bypasses.possible(span)
 }
 
 func (a audit) signals() (all []signal) {
@@ -67,9 +66,7 @@ func (a audit) trips() (all []signal) {
 		}
 		s := signal{tag: t, kind: v1alpha1.RecordInterlock, subject: i.spec.Name, delays: map[bool]time.Duration{true: i.spec.Delay()}}
 		s.actions = map[bool]string{true: v1alpha1.ActionTripped, false: v1alpha1.ActionCleared}
-		if i.spec.Bypass != nil {
-			s.armedAt = i.spec.Bypass.Until.Time
-		}
+		s.bypasses = i.bypasses
 		if a.Process == nil {
 			s.states = a.comparisons(t, &i.spec.TagCondition)
 		} else {
@@ -218,7 +215,7 @@ func holdsFollowTheirTrips(a audit, report finding) {
 		// Only the server makes this record, so a killed one may have lost it.
 		at := began.OccurredAt.Time
 		span := pad(history.Span{From: at.Add(-i.spec.Delay()), To: at}, inputPeriod+recordTime)
-		if at.IsZero() || !a.readable(a.plan.tagNamed(i.spec.Tag), span) || a.inGap(span) || i.bypassed(span.From) {
+		if at.IsZero() || !a.readable(a.plan.tagNamed(i.spec.Tag), span) || a.inGap(span) || i.bypasses.possible(span) {
 			continue
 		}
 		isNear := func(r v1alpha1.JournalRecord) bool { return span.Overlaps(spanOf(r)) }

@@ -33,7 +33,7 @@ func (m *moment) dueOutputs(u *unit) []*tag {
 	return slices.DeleteFunc(slices.Clone(u.promised.outputs), func(t *tag) bool {
 		skipped := u.reason() == v1alpha1.ReasonHoldValuesSkipped && (m.contested(u, t) || !u.promised.plain)
 		// A device that is out of service gets only one attempt.
-		missed := t.module.spec.OutOfService != nil && !m.calm(t.device, u.holdBegan)
+		missed := m.mayBeOutOfService(t.module) && !m.calm(t.device, u.holdBegan)
 		return skipped || missed || !m.writable(u, t) || !u.inForce(t)
 	})
 }
@@ -93,7 +93,8 @@ func holdValuesAreOrdered(m *moment, u *unit, report suspect) {
 
 func differencesAreRewritten(m *moment, u *unit, report suspect) {
 	for _, t := range m.dueOutputs(u) {
-		if !u.promised.plain || !t.readable() || !t.rewritten() || m.hadHoldValue(t, m.present()) || m.lineFailed(t.device, m.present()) {
+		rewritten := t.rewritten() && !m.mayBeOutOfService(t.module)
+		if !u.promised.plain || !t.readable() || !rewritten || m.hadHoldValue(t, m.present()) || m.lineFailed(t.device, m.present()) {
 			continue
 		}
 		writes := len(m.holdWrites(t, m.since(u.holdBegan)))
@@ -144,7 +145,7 @@ func holdsAreConfirmed(m *moment, u *unit, report suspect) {
 	if m.anyDisturbed(m.present()) || m.edited(m.present()) {
 		return
 	}
-	if slices.ContainsFunc(u.promised.modules, func(required *module) bool { return required.spec.OutOfService != nil }) {
+	if slices.ContainsFunc(u.promised.modules, m.mayBeOutOfService) {
 		return
 	}
 	bound := aftermath

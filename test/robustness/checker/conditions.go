@@ -22,7 +22,7 @@ func (m *moment) triggers(u *unit) (all []trigger) {
 	for _, i := range u.promised.interlocks {
 		since := m.now.Add(-i.delay)
 		armed := !i.whileRunning() || u.stayedIn(since, v1alpha1.UnitRunning)
-		if armed && !i.bypassed(m.now) && i.certain(history.Span{From: since, To: m.now}) {
+		if armed && !i.bypasses.possible(instant(m.now)) && i.certain(history.Span{From: since, To: m.now}) {
 			all = append(all, trigger{"interlock " + i.spec.Name, m.tripTime(i.condition)})
 		}
 	}
@@ -38,7 +38,7 @@ func (m *moment) judges(u *unit) bool {
 		harmless := d.Kind == history.Deleted || d.Kind == history.Drained || d.Kind == history.NewerMessages
 		return d.Kind == history.NodeLost || (d.Program == history.Runtime && !harmless)
 	})
-	overridden := requested(m.Edits, m.causesOf(m.now, aftermath), func(e history.Edit) bool { return e.User == history.Administrator })
+	overridden := m.editedWithUnlock(m.causesOf(m.now, aftermath))
 	return u.promised.plain && !lost && !overridden
 }
 
@@ -99,7 +99,7 @@ func interlocksRefuseStarts(m *moment, u *unit, report suspect) {
 		}
 		for _, i := range u.promised.interlocks {
 			known := history.Span{From: m.causesOf(state.From, m.refusalTime(i, resets)).From, To: state.From}
-			if !i.whileRunning() && !i.bypassed(known.From) && i.certain(known) {
+			if !i.whileRunning() && !i.bypasses.possible(known) && i.certain(known) {
 				report(0, "%s became %s, but interlock %s was tripped", u, state.Event, i.spec.Name)
 			}
 		}
@@ -124,7 +124,8 @@ func (m *moment) mayHaveTripped(u *unit, from v1alpha1.UnitState, span history.S
 		if !i.whileRunning() && m.justStarted(u) {
 			atOnce.delay = 0
 		}
-		return (ran || !i.whileRunning()) && !i.bypassed(span.To) && atOnce.possible(span)
+		armed := history.Span{From: span.From, To: i.bypasses.certainSince(span.To)}
+		return (ran || !i.whileRunning()) && !i.bypasses.certain(span) && atOnce.possible(armed)
 	})
 }
 

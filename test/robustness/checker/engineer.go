@@ -339,7 +339,7 @@ func stopCommandsAreLimited(s site, report suspect) {
 	case s.troubled(s.before(last, aftermath)):
 	case !s.unit.wasInPhase(s.before(last, 0), holding):
 		report(0, "the PLC gets a stop command, but the Unit does not hold")
-	case s.outOfService() && last.Sub(s.lastEdit()) > configTime && last.Sub(s.unit.holdBegan) > commandTime &&
+	case s.plc.outOfService.certain(s.before(last, 0)) && last.Sub(s.unit.holdBegan) > commandTime &&
 		!requested(s.Commands, s.before(last, commandTime), isOwn):
 		report(0, "the PLC is out of service, but gets a stop command")
 	}
@@ -467,7 +467,7 @@ func healthyEquipmentHasNoAlarm(s site, report suspect) {
 
 // wasOverdue reports whether the equipment has recently failed to stop in time. Without the server, no status shows the latch.
 func (s site) wasOverdue() bool {
-	if s.unit.phase != holding || s.outOfService() {
+	if s.unit.phase != holding || s.plc.outOfService.certain(s.present()) {
 		return false
 	}
 	late := history.Span{From: latest(s.unit.phaseBegan.Add(s.unit.safeWithin()), s.causesOf(s.now, aftermath).From), To: s.now}

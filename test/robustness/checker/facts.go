@@ -57,8 +57,9 @@ func requested[E any](requests []history.Request[E], span history.Span, matches 
 	return slices.ContainsFunc(requests, func(r history.Request[E]) bool { return r.Overlaps(span) && matches(r.Event) })
 }
 
+// edited reports whether a plan can have changed during a span.
 func (m *moment) edited(span history.Span) bool {
-	return requested(m.Edits, span, func(history.Edit) bool { return true })
+	return requested(m.Edits, span, func(history.Edit) bool { return true }) || m.serviceChanged(span)
 }
 
 // hadHoldValue reports whether an output had its hold value at some time of a span.

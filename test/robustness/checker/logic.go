@@ -18,14 +18,11 @@ type logic struct {
 
 type interlock struct {
 	*condition
-	spec *v1alpha1.Interlock
+	spec     *v1alpha1.Interlock
+	bypasses overrides
 }
 
 func (i interlock) whileRunning() bool { return i.spec.Armed == v1alpha1.ArmedRunning }
-
-func (i interlock) bypassed(at time.Time) bool {
-	return i.spec.Bypass != nil && at.Before(i.spec.Bypass.Until.Time)
-}
 
 // action is a step of a sequence.
 type action struct {
@@ -71,10 +68,12 @@ func (c *condition) possible(span history.Span) bool {
 }
 
 // addLogic adds the logic of a Unit to a plan that has all its tags.
-func (m *moment) addLogic(p *plan, spec *v1alpha1.UnitSpec) {
+func (m *moment) addLogic(p *plan, u *v1alpha1.Unit) {
+	spec := &u.Spec
 	for i := range spec.Interlocks {
 		declared := &spec.Interlocks[i]
-		p.interlocks = append(p.interlocks, interlock{m.conditionOf(p, &declared.TagCondition), declared})
+		bypasses := m.overridesOf(u, v1alpha1.OverrideBypass, declared.Name)
+		p.interlocks = append(p.interlocks, interlock{m.conditionOf(p, &declared.TagCondition), declared, bypasses})
 	}
 	if spec.CompleteWhen != nil {
 		p.completion = m.conditionOf(p, &spec.CompleteWhen.TagCondition)

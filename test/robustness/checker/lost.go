@@ -26,7 +26,8 @@ func (m *moment) isKnown(t *tag, written devices.Entry) bool {
 
 // watches reports whether a Unit must be held if an output loses its value now.
 func (m *moment) watches(u *unit, t *tag) bool {
-	works := !m.anyDisturbed(m.present()) && (m.Process != nil || m.steady(u, u.phaseBegan))
+	planned := m.Process != nil || m.steady(u, u.phaseBegan)
+	works := planned && !m.anyDisturbed(m.present()) && !m.mayBeOutOfService(t.module)
 	return u.phase == active && works && t.rewritten() && len(u.Status.Overridden) == 0 && !m.contested(u, t) && !m.rebound(t.device)
 }
 

@@ -26,6 +26,8 @@ type moment struct {
 	writes []write
 	// units includes deleted Units.
 	units []*unit
+	// overrides has the timed overrides of the whole history.
+	overrides []*override
 }
 
 // phase is a group of states.
@@ -56,7 +58,7 @@ type unit struct {
 	past []history.During[v1alpha1.UnitState]
 	// phaseBegan is the start of the phase. holdBegan is also renewed by each executed HOLD, STOP or ABORT.
 	phaseBegan, holdBegan time.Time
-	// declared is the plan of the current objects. promised ignores what editors have changed while the Unit was not at rest.
+	// declared is the plan of the current objects. promised ignores what was changed without an unlock, unless it was at rest.
 	declared, promised *plan
 	// plans has all declared plans. The last one lasts until now.
 	plans []history.During[*plan]
@@ -130,6 +132,7 @@ func (u *unit) wasInPhase(span history.Span, p phase) bool {
 func newMoment(h *history.History, slack time.Duration) *moment {
 	m := &moment{History: h, slack: slack, now: h.From.Add(-step), future: h.Versions, objects: map[string]history.Object{}}
 	m.alarms = map[string]*v1alpha1.Alarm{}
+	m.overrides = m.findOverrides()
 	for i, device := range h.Devices {
 		for _, entry := range device.Record {
 			if entry.Kind == devices.Write {
@@ -155,7 +158,7 @@ func (m *moment) advance() bool {
 	}
 	// If the server is lost right after an edit, the API shows the edit only when the server is back.
 	recent := history.Span{From: m.causesOf(m.now, 0).From, To: m.now}
-	overridden := requested(m.Edits, recent, func(e history.Edit) bool { return e.User == history.Administrator })
+	overridden := m.editedWithUnlock(recent)
 	for _, u := range m.units {
 		u.past[len(u.past)-1].To = m.now
 		u.plans[len(u.plans)-1].To = m.now

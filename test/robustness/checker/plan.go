@@ -42,7 +42,8 @@ type module struct {
 	// rewrites is the number of these outputs that need a read before their write.
 	rewrites int
 	// neighbours is the number of other devices on its line.
-	neighbours int
+	neighbours   int
+	outOfService overrides
 }
 
 // devicePoint is a point of a device.
@@ -63,9 +64,9 @@ type tag struct {
 func (t *tag) String() string { return t.name }
 func (t *tag) readable() bool { return t.spec.Access != v1alpha1.AccessWrite }
 
-// rewritten reports whether an output is written again after a difference.
+// rewritten reports whether an output is written again after a difference, if its device is in service.
 func (t *tag) rewritten() bool {
-	return cmp.Or(t.spec.OnDifference, v1alpha1.DifferenceRewrite) == v1alpha1.DifferenceRewrite && t.module.spec.OutOfService == nil
+	return cmp.Or(t.spec.OnDifference, v1alpha1.DifferenceRewrite) == v1alpha1.DifferenceRewrite
 }
 
 // raw converts a value in engineering units. It returns NaN if the result is not exact in every type of point.
@@ -101,7 +102,7 @@ func (m *moment) planOf(u *v1alpha1.Unit) *plan {
 			p.add(t)
 		}
 	}
-	m.addLogic(p, &u.Spec)
+	m.addLogic(p, u)
 	p.plain = p.plain && p.complete
 	return p
 }
@@ -162,6 +163,7 @@ func (m *moment) require(p *plan, namespace, name string) *module {
 	}
 	spec := &object.Spec
 	added := &module{name: name, spec: spec, channels: spec.Channels}
+	added.outOfService = m.overridesOf(object, v1alpha1.OverrideOutOfService, "")
 	added.device = slices.IndexFunc(m.Devices, func(d history.Device) bool { return targetOf(&d.Spec) == targetOf(spec) })
 	if spec.ProfileRef != nil {
 		profile := named[*v1alpha1.DeviceProfile](m, namespace, spec.ProfileRef.Name)
@@ -199,7 +201,6 @@ func (m *module) isPlain(device *history.Device) bool {
 	working.Spec.Channels = m.spec.Channels
 	working.Spec.ProfileRef = m.spec.ProfileRef
 	working.Spec.Probe = m.spec.Probe
-	working.Spec.OutOfService = m.spec.OutOfService
 	return reflect.DeepEqual(&working.Spec, m.spec) && m.spec.Probe.Timeout.Duration >= time.Second
 }
 

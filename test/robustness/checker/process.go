@@ -102,9 +102,9 @@ func (s site) faultSince(at time.Time, p devicePoint, kinds ...history.FaultKind
 
 func (s site) halted() bool { return s.has(wholeDevice(0), history.Stopped, history.Faulted) }
 
-func (s site) outOfService() bool { return s.plc.spec.OutOfService != nil }
+func (s site) outOfService() bool { return s.mayBeOutOfService(s.plc) }
 
-func (s site) anyOutOfService() bool { return s.outOfService() || s.sensors.spec.OutOfService != nil }
+func (s site) anyOutOfService() bool { return s.outOfService() || s.mayBeOutOfService(s.sensors) }
 
 func (s site) faulted(span history.Span) bool {
 	return happened(s.Faults, span, func(history.Fault) bool { return true })
@@ -131,19 +131,10 @@ func (s site) healthy() bool {
 		planned := d.Kind == history.Drained || (d.Kind == history.Deleted && d.Program == history.Runtime)
 		return d.Program != history.Server && (!planned || s.disturbed(span, history.Server))
 	})
-	unsupervised := s.outOfService() && !s.edited(s.last(configTime))
+	unsupervised := s.plc.outOfService.certain(s.last(0))
 	changed := s.incident(span, equipment.Restarted, equipment.ValveCloses)
 	latched := s.now.Sub(s.unit.latch.To) < configTime
 	return !failed && !lost && !changed && !latched && !s.unattended() && (unsupervised || !s.ever(span, isDefiant))
-}
-
-func (s site) lastEdit() (last time.Time) {
-	for _, edit := range s.Edits {
-		if !edit.From.After(s.now) {
-			last = latest(last, edit.From)
-		}
-	}
-	return last
 }
 
 func (s site) says(condition string) bool {

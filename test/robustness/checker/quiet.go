@@ -44,7 +44,7 @@ func holdsNeedCauses(m *moment, u *unit, report suspect) {
 	}
 	span := m.causesOf(u.phaseBegan, aftermath)
 	commanded := requested(m.Commands, span, func(c history.Command) bool { return c.Unit == u.Name && isStop(c.Name) })
-	overridden := requested(m.Edits, m.since(span.From), func(e history.Edit) bool { return e.User == history.Administrator })
+	overridden := m.editedWithUnlock(m.since(span.From))
 	failed := slices.ContainsFunc(u.promised.modules, func(required *module) bool {
 		return m.lineFailed(required.device, span) || m.rebound(required.device)
 	})

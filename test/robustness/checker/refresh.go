@@ -123,12 +123,12 @@ func (m *moment) undisturbed(t *tag, since time.Time) bool {
 	span := m.since(since.Add(-aftermath))
 	faulted := happened(m.Faults, span, func(f history.Fault) bool { return m.sameLine(f.Device, t.device) })
 	disturbed := happened(m.Disturbances, span, func(d history.Disturbance) bool { return d.Kind != history.Drained })
-	return !faulted && !disturbed && !m.edited(span) && t.module.spec.OutOfService == nil
+	return !faulted && !disturbed && !m.edited(span) && !t.module.outOfService.possible(span)
 }
 
 func holdValuesAreRefreshed(m *moment, u *unit, t *tag, report suspect) {
 	last := m.lastEntry(t, m.now, isWrite)
-	if u.phase != holding || m.now.Sub(last.At) < t.refreshPeriod() || t.module.spec.OutOfService != nil {
+	if u.phase != holding || m.now.Sub(last.At) < t.refreshPeriod() || m.mayBeOutOfService(t.module) {
 		return
 	}
 	switch {

@@ -134,7 +134,6 @@ func TestRulesFindWrongReactionsToConditions(t *testing.T) {
 	plain := func(*v1alpha1.Interlock) {}
 	delayed := func(i *v1alpha1.Interlock) { i.For = seconds(5) }
 	running := func(i *v1alpha1.Interlock) { i.Armed = v1alpha1.ArmedRunning }
-	bypassed := func(i *v1alpha1.Interlock) { i.Bypass = &v1alpha1.InterlockBypass{Until: metav1.NewTime(at(60))} }
 	restarted := func(s *script) *script {
 		s.sense(50, 1).held(50, v1alpha1.UnitHeld).command(70, v1alpha1.CommandRestart)
 		return s.state(70, v1alpha1.UnitRunning, "").held(70.5, v1alpha1.UnitHeld)
@@ -151,9 +150,6 @@ func TestRulesFindWrongReactionsToConditions(t *testing.T) {
 		"hold without a trip":     {guarded(plain).held(51, v1alpha1.UnitHeld), "Quiet/held"},
 		"short peak":              {guarded(delayed).sense(50, 1).sense(54, 0), ""},
 		"hold for a short peak":   {guarded(delayed).sense(50, 1).sense(53, 0).held(53, v1alpha1.UnitHeld), "Quiet/held"},
-		"bypass":                  {guarded(bypassed).sense(10, 1).held(60, v1alpha1.UnitHeld), ""},
-		"ignored bypass":          {guarded(bypassed).sense(10, 1).held(11, v1alpha1.UnitHeld), "Quiet/held"},
-		"endless bypass":          {guarded(bypassed).sense(10, 1), "Awake/condition"},
 		"trip without the server": {guarded(plain).loseServer(10, 100).sense(50, 1).write(51, 0, 5).write(51, 1, 5), ""},
 		"waiting for the server":  {guarded(plain).loseServer(10, 100).sense(50, 1), "Awake/autonomous"},
 		"tripped restart":         {restarted(guarded(plain)), "Awake/refused"},

@@ -13,8 +13,10 @@ type User string
 const (
 	// Editor may create, change and delete objects, and lacks the verb override.
 	Editor User = "editor"
-	// Administrator may do everything.
+	// Administrator may do everything, and unlocks all Units before an edit.
 	Administrator User = "administrator"
+	// Tool is a GitOps tool. It has all permissions, and never unlocks a Unit.
+	Tool User = "gitops"
 )
 
 // Command is a command for a Unit. The names of Units are unique in all namespaces.
@@ -61,6 +63,30 @@ type Edit struct {
 
 func (e Edit) String() string {
 	return fmt.Sprintf("%s: %s %s %s", e.User, e.Method, NameOf(e.Object), e.Change)
+}
+
+// Override is the administrator's request to begin, replace or end a timed override.
+type Override struct {
+	Type v1alpha1.OverrideType
+	// Module is empty, or names an IOModule in the namespace of the Unit.
+	Unit, Module string
+	// Subject is an interlock or a user. In an unlock, "" is the administrator.
+	Subject string
+	// For is 0 in a request that ends the override.
+	For time.Duration
+}
+
+// Lasting returns the request with another duration.
+func (o Override) Lasting(duration time.Duration) Override {
+	o.For = duration
+	return o
+}
+
+func (o Override) String() string {
+	if o.For == 0 {
+		return fmt.Sprintf("end %s %s%s of %s", o.Type, o.Subject, o.Module, o.Unit)
+	}
+	return fmt.Sprintf("%s %s%s of %s for %s", o.Type, o.Subject, o.Module, o.Unit, o.For)
 }
 
 // FaultKind is a fault or quirk of a device.

@@ -30,6 +30,7 @@ type History struct {
 	Commands     []Request[Command]
 	Writes       []Request[Write]
 	Edits        []Request[Edit]
+	Overrides    []Request[Override]
 	Faults       []During[Fault]
 	Disturbances []During[Disturbance]
 	// Process is nil for a plant without equipment.

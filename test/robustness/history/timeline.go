@@ -33,7 +33,7 @@ type line struct {
 // Timeline returns the history up to a time as text.
 func (h *History) Timeline(until time.Time) string {
 	lines := slices.Concat(
-		requestLines(h.Commands), requestLines(h.Writes), requestLines(h.Edits),
+		requestLines(h.Commands), requestLines(h.Writes), requestLines(h.Edits), requestLines(h.Overrides),
 		spanLines(h.Faults), spanLines(h.Disturbances), spanLines(h.Incidents), h.statusLines(), h.deviceLines(), h.processLines(),
 		h.journalLines(),
 	)
@@ -152,12 +152,12 @@ func (h *History) statusLines() (lines []line) {
 func statusOf(object Object) string {
 	switch object := object.(type) {
 	case *v1alpha1.IOModule:
-		return fmt.Sprint(object.Status.State, " ", object.Status.Reason)
+		return fmt.Sprint(object.Status.State, " ", object.Status.Reason, overridesOf(object.Status.TimedOverrides))
 	case *v1alpha1.Alarm:
 		return fmt.Sprint(object.Status.State, " ", object.Status.Summary)
 	case *v1alpha1.Unit:
 		status := object.Status
-		text := string(status.State)
+		text := string(status.State) + overridesOf(status.TimedOverrides)
 		if status.Hold != nil {
 			text += fmt.Sprintf(" (%s)", status.Hold.Cause())
 		}
@@ -182,4 +182,11 @@ func statusOf(object Object) string {
 		return text
 	}
 	return ""
+}
+
+func overridesOf(overrides []v1alpha1.TimedOverride) (text string) {
+	for _, o := range overrides {
+		text += fmt.Sprintf(" [%s %s]", o.Type, o.Subject)
+	}
+	return text
 }

@@ -73,7 +73,7 @@ func accidents() map[string]accident {
 	}
 	abort := func(s shift) { s.command(v1alpha1.CommandAbort) }
 	stop := func(s shift) { s.command(v1alpha1.CommandStop) }
-	service := func(s shift) { s.addFor("edits", TakeOutOfService{Device: 1}, 2*long) }
+	service := func(s shift) { s.addFor("edits", outOfService(s.unit, 1), 2*long) }
 	waits := func(s shift) { s.now += long / 3 }
 	halts := func(s shift) { s.add(history.Fault{Kind: history.Stopped, Point: history.AllPoints}, 2*long) }
 	freezes := func(s shift) { s.freezeStartFor(8 * time.Second) }

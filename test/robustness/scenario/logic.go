@@ -155,13 +155,10 @@ func stepValue(unit int, name v1alpha1.SequenceName, index int) int {
 
 func duration(d time.Duration) *metav1.Duration { return &metav1.Duration{Duration: d} }
 
-// spec returns the specification of a Unit that is created now.
+// spec returns the specification of the Unit.
 func (l Logic) spec() v1alpha1.UnitSpec {
 	spec := v1alpha1.UnitSpec{CompleteWhen: l.CompleteWhen, SafeWhen: l.SafeWhen, SafeWithin: l.SafeWithin, Parameters: l.Parameters}
 	for _, interlock := range l.Interlocks {
-		if interlock.BypassedFor > 0 {
-			interlock.Bypass = &v1alpha1.InterlockBypass{Reason: "test", Until: metav1.NewTime(time.Now().Add(interlock.BypassedFor))}
-		}
 		spec.Interlocks = append(spec.Interlocks, interlock.Interlock)
 	}
 	if steps := l.Sequences; len(steps) > 0 {

@@ -33,10 +33,11 @@ type Scenario struct {
 }
 
 // Step is an event at a time after the plant has become ready. Faults, disturbances, signals and edits are undone after For.
+// So is an override, unless For is 0.
 type Step struct {
 	At, For time.Duration
 	// Event is a Start, LocalChange, Signal, AfterWrite, Edit or Change, an equipment.Incident, or a Command,
-	// Write, Fault or Disturbance of package history.
+	// Write, Override, Fault or Disturbance of package history.
 	Event any
 }
 

@@ -19,7 +19,9 @@ const manualTime = 15 * time.Second
 
 // Change is an edit with a purpose.
 type Change interface {
-	// Edits returns the requests for the Unit of a process.
+	// By returns the user who makes it.
+	By() history.User
+	// Edits returns the requests for the current objects.
 	Edits(objects []history.Object, started []history.Device) []history.Edit
 }
 
@@ -28,6 +30,9 @@ type AddTags struct {
 	User   history.User
 	Device int
 }
+
+// By implements Change.
+func (a AddTags) By() history.User { return a.User }
 
 // Edits implements Change.
 func (a AddTags) Edits(objects []history.Object, started []history.Device) []history.Edit {
@@ -43,18 +48,11 @@ func (a AddTags) Edits(objects []history.Object, started []history.Device) []his
 	return []history.Edit{{User: a.User, Method: http.MethodPost, Object: added, Change: fmt.Sprintf("with %d tags", len(added.Spec.Tags))}}
 }
 
-// TakeOutOfService takes a device out of service.
-type TakeOutOfService struct{ Device int }
-
-// Edits implements Change.
-func (t TakeOutOfService) Edits(objects []history.Object, _ []history.Device) []history.Edit {
-	module := Clone(objects[slices.IndexFunc(objects, func(o history.Object) bool { return o.GetName() == moduleName(t.Device) })])
-	module.(*v1alpha1.IOModule).Spec.OutOfService = &v1alpha1.OutOfService{Reason: "test", Until: metav1.NewTime(time.Now().Add(time.Hour))}
-	return []history.Edit{{User: history.Administrator, Method: http.MethodPut, Object: module, Change: "is out of service"}}
-}
-
 // DeleteIfNotSafe lets an editor delete the first object of a kind, if the Unit says that it is not safe.
 type DeleteIfNotSafe struct{ Kind string }
+
+// By implements Change.
+func (DeleteIfNotSafe) By() history.User { return history.Editor }
 
 // Edits implements Change.
 func (d DeleteIfNotSafe) Edits(objects []history.Object, _ []history.Device) []history.Edit {
@@ -176,7 +174,7 @@ func (s shift) stallTakeover() {
 func (s shift) ignoreStop() {
 	s.addFor("writes", history.Fault{Kind: history.DiscardsWrites, Point: s.design.StopPoint()}, long+long/2)
 	if s.design.Sensors != 0 && oneIn(s.r, 2) {
-		s.addFor("edits", TakeOutOfService{Device: s.design.Sensors}, long+long/2)
+		s.addFor("edits", outOfService(s.unit, s.design.Sensors), long+long/2)
 	}
 	s.pause(5 * time.Second)
 	s.repeatCommand()
@@ -368,7 +366,7 @@ func (s shift) startLocally() {
 
 // service is the documented way to work on held equipment.
 func (s shift) service() {
-	s.addFor("edits", TakeOutOfService{}, 20*time.Second)
+	s.addFor("edits", outOfService(s.unit, 0), 20*time.Second)
 	s.pause(5 * time.Second)
 	s.add(equipment.LocalStart, 0)
 }

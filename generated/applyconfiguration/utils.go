@@ -82,8 +82,6 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.FoundDeviceApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("Interlock"):
 		return &physicalv1alpha1.InterlockApplyConfiguration{}
-	case v1alpha1.SchemeGroupVersion.WithKind("InterlockBypass"):
-		return &physicalv1alpha1.InterlockBypassApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("IOModule"):
 		return &physicalv1alpha1.IOModuleApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("IOModuleReference"):
@@ -106,8 +104,6 @@ func ForKind(kind schema.GroupVersionKind) interface{} {
 		return &physicalv1alpha1.ModbusWriteBlockApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("OPCUAConnection"):
 		return &physicalv1alpha1.OPCUAConnectionApplyConfiguration{}
-	case v1alpha1.SchemeGroupVersion.WithKind("OutOfService"):
-		return &physicalv1alpha1.OutOfServiceApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("OverriddenObject"):
 		return &physicalv1alpha1.OverriddenObjectApplyConfiguration{}
 	case v1alpha1.SchemeGroupVersion.WithKind("ParameterValue"):

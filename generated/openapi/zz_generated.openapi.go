@@ -68,7 +68,6 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.IOModuleSpec{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref),
 		v1alpha1.IOModuleStatus{}.OpenAPIModelName():              schema_fieldplane_apis_physical_v1alpha1_IOModuleStatus(ref),
 		v1alpha1.Interlock{}.OpenAPIModelName():                   schema_fieldplane_apis_physical_v1alpha1_Interlock(ref),
-		v1alpha1.InterlockBypass{}.OpenAPIModelName():             schema_fieldplane_apis_physical_v1alpha1_InterlockBypass(ref),
 		v1alpha1.JournalRecord{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_JournalRecord(ref),
 		v1alpha1.JournalRecordList{}.OpenAPIModelName():           schema_fieldplane_apis_physical_v1alpha1_JournalRecordList(ref),
 		v1alpha1.MachineReference{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_MachineReference(ref),
@@ -79,7 +78,6 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.ModbusWriteBlock{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_ModbusWriteBlock(ref),
 		v1alpha1.ModuleChannel{}.OpenAPIModelName():               schema_fieldplane_apis_physical_v1alpha1_ModuleChannel(ref),
 		v1alpha1.OPCUAConnection{}.OpenAPIModelName():             schema_fieldplane_apis_physical_v1alpha1_OPCUAConnection(ref),
-		v1alpha1.OutOfService{}.OpenAPIModelName():                schema_fieldplane_apis_physical_v1alpha1_OutOfService(ref),
 		v1alpha1.OverriddenObject{}.OpenAPIModelName():            schema_fieldplane_apis_physical_v1alpha1_OverriddenObject(ref),
 		v1alpha1.OverrideRequest{}.OpenAPIModelName():             schema_fieldplane_apis_physical_v1alpha1_OverrideRequest(ref),
 		v1alpha1.OverrideRequestSpec{}.OpenAPIModelName():         schema_fieldplane_apis_physical_v1alpha1_OverrideRequestSpec(ref),
@@ -2796,12 +2794,6 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 							Ref:         ref(v1alpha1.ProbeSettings{}.OpenAPIModelName()),
 						},
 					},
-					"outOfService": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Takes the device out of service for maintenance. Meanwhile its failure holds no Unit, and Units start without it. To set or extend it, you need the verb override on units/command. Remove it when the device is back in service.",
-							Ref:         ref(v1alpha1.OutOfService{}.OpenAPIModelName()),
-						},
-					},
 					"profileRef": {
 						SchemaProps: spec.SchemaProps{
 							Description: "DeviceProfile in the same namespace with the device model's channels and protocol settings. Settings of the IOModule override it. A channel of the IOModule replaces the profile's channel with the same name.",
@@ -2844,7 +2836,7 @@ func schema_fieldplane_apis_physical_v1alpha1_IOModuleSpec(ref common.ReferenceC
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.Channel{}.OpenAPIModelName(), v1alpha1.ControllerReference{}.OpenAPIModelName(), v1alpha1.DeviceHeartbeat{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.DeviceProfileReference{}.OpenAPIModelName(), v1alpha1.EtherNetIPConnection{}.OpenAPIModelName(), v1alpha1.ModbusConnection{}.OpenAPIModelName(), v1alpha1.OPCUAConnection{}.OpenAPIModelName(), v1alpha1.OutOfService{}.OpenAPIModelName(), v1alpha1.ProbePlacement{}.OpenAPIModelName(), v1alpha1.ProbeSettings{}.OpenAPIModelName(), v1alpha1.SimulationSettings{}.OpenAPIModelName()},
+			v1alpha1.Channel{}.OpenAPIModelName(), v1alpha1.ControllerReference{}.OpenAPIModelName(), v1alpha1.DeviceHeartbeat{}.OpenAPIModelName(), v1alpha1.DeviceIdentity{}.OpenAPIModelName(), v1alpha1.DeviceProfileReference{}.OpenAPIModelName(), v1alpha1.EtherNetIPConnection{}.OpenAPIModelName(), v1alpha1.ModbusConnection{}.OpenAPIModelName(), v1alpha1.OPCUAConnection{}.OpenAPIModelName(), v1alpha1.ProbePlacement{}.OpenAPIModelName(), v1alpha1.ProbeSettings{}.OpenAPIModelName(), v1alpha1.SimulationSettings{}.OpenAPIModelName()},
 	}
 }
 
@@ -3101,12 +3093,6 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 							Enum:        []interface{}{"Always", "Running"},
 						},
 					},
-					"bypass": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Takes the interlock out of effect for a limited time. Setting it needs the verb override on units/command.",
-							Ref:         ref(v1alpha1.InterlockBypass{}.OpenAPIModelName()),
-						},
-					},
 					"allows": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{
@@ -3139,37 +3125,7 @@ func schema_fieldplane_apis_physical_v1alpha1_Interlock(ref common.ReferenceCall
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.InterlockBypass{}.OpenAPIModelName(), v1alpha1.TagComparison{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
-	}
-}
-
-func schema_fieldplane_apis_physical_v1alpha1_InterlockBypass(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "InterlockBypass takes an interlock out of effect.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"reason": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Why the interlock is bypassed. All users who can read the Unit see it.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"until": {
-						SchemaProps: spec.SchemaProps{
-							Description: "When the interlock is in effect again, at most 7 days from now.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-				},
-				Required: []string{"reason", "until"},
-			},
-		},
-		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
+			v1alpha1.TagComparison{}.OpenAPIModelName(), v1.Duration{}.OpenAPIModelName()},
 	}
 }
 
@@ -4032,36 +3988,6 @@ func schema_fieldplane_apis_physical_v1alpha1_OPCUAConnection(ref common.Referen
 				Required: []string{"endpoint"},
 			},
 		},
-	}
-}
-
-func schema_fieldplane_apis_physical_v1alpha1_OutOfService(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "OutOfService defines why and for how long a device is out of service.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"reason": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Why the device is out of service. All users who can read the IOModule see it.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"until": {
-						SchemaProps: spec.SchemaProps{
-							Description: "When the device is back in service at the latest, at most 7 days from now.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-				},
-				Required: []string{"reason", "until"},
-			},
-		},
-		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
 	}
 }
 

@@ -21,8 +21,9 @@ const (
 	ReasonTooManyBlockers   = "TooManyBlockers"
 )
 
-// Reasons of the warnings of a command to a Unit, besides Bypassed and WrittenByOtherTag.
+// Reasons of the warnings of a command to a Unit, besides WrittenByOtherTag.
 const (
+	ReasonBypassed         = "Bypassed"
 	ReasonStartUnfinished  = "StartUnfinished"
 	ReasonAlarmsActive     = "AlarmsActive"
 	ReasonEquipmentMayMove = "EquipmentMayMove"

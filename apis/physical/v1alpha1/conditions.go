@@ -12,8 +12,6 @@ const ConditionReconcileFailed = "ReconcileFailed"
 const (
 	// ConditionControllerFound is False when the Controller that spec.controllerRef names does not exist.
 	ConditionControllerFound = "ControllerFound"
-	// ConditionOutOfService is True while the device is out of service. The message shows who set it, until when and why.
-	ConditionOutOfService = "OutOfService"
 	// ConditionDeviceExchanged is True while the identity of the device is not allowed. Otherwise it is absent.
 	ConditionDeviceExchanged = "DeviceExchanged"
 	// ConditionNamespacesChanged is True while a namespace of an OPC UA server has another index, or is gone. Otherwise it is absent.
@@ -49,8 +47,6 @@ const (
 	ConditionTransientStateTimeout = "TransientStateTimeout"
 	// ConditionRestored is True from a restore of the store until the Unit runs again.
 	ConditionRestored = "Restored"
-	// ConditionInterlockBypassed is True while an interlock is bypassed. Otherwise it is absent.
-	ConditionInterlockBypassed = "InterlockBypassed"
 	// ConditionManualRun is True while the Unit is Running in a manual run. Otherwise it is absent.
 	ConditionManualRun = "ManualRun"
 	// ConditionRunFinished is True from the time at which the run in status.run reaches Complete, Stopped or Aborted. Otherwise it is

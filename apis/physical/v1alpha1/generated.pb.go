@@ -118,8 +118,6 @@ func (m *IOModuleStatus) Reset() { *m = IOModuleStatus{} }
 
 func (m *Interlock) Reset() { *m = Interlock{} }
 
-func (m *InterlockBypass) Reset() { *m = InterlockBypass{} }
-
 func (m *JournalRecord) Reset() { *m = JournalRecord{} }
 
 func (m *JournalRecordList) Reset() { *m = JournalRecordList{} }
@@ -139,8 +137,6 @@ func (m *ModbusWriteBlock) Reset() { *m = ModbusWriteBlock{} }
 func (m *ModuleChannel) Reset() { *m = ModuleChannel{} }
 
 func (m *OPCUAConnection) Reset() { *m = OPCUAConnection{} }
-
-func (m *OutOfService) Reset() { *m = OutOfService{} }
 
 func (m *OverriddenObject) Reset() { *m = OverriddenObject{} }
 
@@ -2724,18 +2720,6 @@ func (m *IOModuleSpec) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x5a
 	}
-	if m.OutOfService != nil {
-		{
-			size, err := m.OutOfService.MarshalToSizedBuffer(dAtA[:i])
-			if err != nil {
-				return 0, err
-			}
-			i -= size
-			i = encodeVarintGenerated(dAtA, i, uint64(size))
-		}
-		i--
-		dAtA[i] = 0x52
-	}
 	if m.Probe != nil {
 		{
 			size, err := m.Probe.MarshalToSizedBuffer(dAtA[:i])
@@ -3020,18 +3004,6 @@ func (m *Interlock) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 			dAtA[i] = 0x2a
 		}
 	}
-	if m.Bypass != nil {
-		{
-			size, err := m.Bypass.MarshalToSizedBuffer(dAtA[:i])
-			if err != nil {
-				return 0, err
-			}
-			i -= size
-			i = encodeVarintGenerated(dAtA, i, uint64(size))
-		}
-		i--
-		dAtA[i] = 0x22
-	}
 	i -= len(m.Armed)
 	copy(dAtA[i:], m.Armed)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Armed)))
@@ -3050,44 +3022,6 @@ func (m *Interlock) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i -= len(m.Name)
 	copy(dAtA[i:], m.Name)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Name)))
-	i--
-	dAtA[i] = 0xa
-	return len(dAtA) - i, nil
-}
-
-func (m *InterlockBypass) Marshal() (dAtA []byte, err error) {
-	size := m.Size()
-	dAtA = make([]byte, size)
-	n, err := m.MarshalToSizedBuffer(dAtA[:size])
-	if err != nil {
-		return nil, err
-	}
-	return dAtA[:n], nil
-}
-
-func (m *InterlockBypass) MarshalTo(dAtA []byte) (int, error) {
-	size := m.Size()
-	return m.MarshalToSizedBuffer(dAtA[:size])
-}
-
-func (m *InterlockBypass) MarshalToSizedBuffer(dAtA []byte) (int, error) {
-	i := len(dAtA)
-	_ = i
-	var l int
-	_ = l
-	{
-		size, err := m.Until.MarshalToSizedBuffer(dAtA[:i])
-		if err != nil {
-			return 0, err
-		}
-		i -= size
-		i = encodeVarintGenerated(dAtA, i, uint64(size))
-	}
-	i--
-	dAtA[i] = 0x12
-	i -= len(m.Reason)
-	copy(dAtA[i:], m.Reason)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Reason)))
 	i--
 	dAtA[i] = 0xa
 	return len(dAtA) - i, nil
@@ -3817,44 +3751,6 @@ func (m *OPCUAConnection) MarshalToSizedBuffer(dAtA []byte) (int, error) {
 	i -= len(m.Endpoint)
 	copy(dAtA[i:], m.Endpoint)
 	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Endpoint)))
-	i--
-	dAtA[i] = 0xa
-	return len(dAtA) - i, nil
-}
-
-func (m *OutOfService) Marshal() (dAtA []byte, err error) {
-	size := m.Size()
-	dAtA = make([]byte, size)
-	n, err := m.MarshalToSizedBuffer(dAtA[:size])
-	if err != nil {
-		return nil, err
-	}
-	return dAtA[:n], nil
-}
-
-func (m *OutOfService) MarshalTo(dAtA []byte) (int, error) {
-	size := m.Size()
-	return m.MarshalToSizedBuffer(dAtA[:size])
-}
-
-func (m *OutOfService) MarshalToSizedBuffer(dAtA []byte) (int, error) {
-	i := len(dAtA)
-	_ = i
-	var l int
-	_ = l
-	{
-		size, err := m.Until.MarshalToSizedBuffer(dAtA[:i])
-		if err != nil {
-			return 0, err
-		}
-		i -= size
-		i = encodeVarintGenerated(dAtA, i, uint64(size))
-	}
-	i--
-	dAtA[i] = 0x12
-	i -= len(m.Reason)
-	copy(dAtA[i:], m.Reason)
-	i = encodeVarintGenerated(dAtA, i, uint64(len(m.Reason)))
 	i--
 	dAtA[i] = 0xa
 	return len(dAtA) - i, nil
@@ -8074,10 +7970,6 @@ func (m *IOModuleSpec) Size() (n int) {
 		l = m.Probe.Size()
 		n += 1 + l + sovGenerated(uint64(l))
 	}
-	if m.OutOfService != nil {
-		l = m.OutOfService.Size()
-		n += 1 + l + sovGenerated(uint64(l))
-	}
 	if m.ProfileRef != nil {
 		l = m.ProfileRef.Size()
 		n += 1 + l + sovGenerated(uint64(l))
@@ -8164,10 +8056,6 @@ func (m *Interlock) Size() (n int) {
 	n += 1 + l + sovGenerated(uint64(l))
 	l = len(m.Armed)
 	n += 1 + l + sovGenerated(uint64(l))
-	if m.Bypass != nil {
-		l = m.Bypass.Size()
-		n += 1 + l + sovGenerated(uint64(l))
-	}
 	if len(m.Allows) > 0 {
 		for _, s := range m.Allows {
 			l = len(s)
@@ -8175,19 +8063,6 @@ func (m *Interlock) Size() (n int) {
 		}
 	}
 	l = len(m.Manual)
-	n += 1 + l + sovGenerated(uint64(l))
-	return n
-}
-
-func (m *InterlockBypass) Size() (n int) {
-	if m == nil {
-		return 0
-	}
-	var l int
-	_ = l
-	l = len(m.Reason)
-	n += 1 + l + sovGenerated(uint64(l))
-	l = m.Until.Size()
 	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
@@ -8465,19 +8340,6 @@ func (m *OPCUAConnection) Size() (n int) {
 	if m.MaxConnections != nil {
 		n += 1 + sovGenerated(uint64(*m.MaxConnections))
 	}
-	return n
-}
-
-func (m *OutOfService) Size() (n int) {
-	if m == nil {
-		return 0
-	}
-	var l int
-	_ = l
-	l = len(m.Reason)
-	n += 1 + l + sovGenerated(uint64(l))
-	l = m.Until.Size()
-	n += 1 + l + sovGenerated(uint64(l))
 	return n
 }
 
@@ -10438,7 +10300,6 @@ func (this *IOModuleSpec) String() string {
 		`Simulation:` + strings.Replace(this.Simulation.String(), "SimulationSettings", "SimulationSettings", 1) + `,`,
 		`Channels:` + repeatedStringForChannels + `,`,
 		`Probe:` + strings.Replace(this.Probe.String(), "ProbeSettings", "ProbeSettings", 1) + `,`,
-		`OutOfService:` + strings.Replace(this.OutOfService.String(), "OutOfService", "OutOfService", 1) + `,`,
 		`ProfileRef:` + strings.Replace(this.ProfileRef.String(), "DeviceProfileReference", "DeviceProfileReference", 1) + `,`,
 		`AllowedIdentities:` + repeatedStringForAllowedIdentities + `,`,
 		`Description:` + fmt.Sprintf("%v", this.Description) + `,`,
@@ -10488,20 +10349,8 @@ func (this *Interlock) String() string {
 		`Name:` + fmt.Sprintf("%v", this.Name) + `,`,
 		`TagCondition:` + strings.Replace(strings.Replace(this.TagCondition.String(), "TagCondition", "TagCondition", 1), `&`, ``, 1) + `,`,
 		`Armed:` + fmt.Sprintf("%v", this.Armed) + `,`,
-		`Bypass:` + strings.Replace(this.Bypass.String(), "InterlockBypass", "InterlockBypass", 1) + `,`,
 		`Allows:` + fmt.Sprintf("%v", this.Allows) + `,`,
 		`Manual:` + fmt.Sprintf("%v", this.Manual) + `,`,
-		`}`,
-	}, "")
-	return s
-}
-func (this *InterlockBypass) String() string {
-	if this == nil {
-		return "nil"
-	}
-	s := strings.Join([]string{`&InterlockBypass{`,
-		`Reason:` + fmt.Sprintf("%v", this.Reason) + `,`,
-		`Until:` + strings.Replace(strings.Replace(fmt.Sprintf("%v", this.Until), "Time", "v1.Time", 1), `&`, ``, 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -10686,17 +10535,6 @@ func (this *OPCUAConnection) String() string {
 		`TrustedThumbprint:` + fmt.Sprintf("%v", this.TrustedThumbprint) + `,`,
 		`TrustedCertificateKey:` + fmt.Sprintf("%v", this.TrustedCertificateKey) + `,`,
 		`MaxConnections:` + valueToStringGenerated(this.MaxConnections) + `,`,
-		`}`,
-	}, "")
-	return s
-}
-func (this *OutOfService) String() string {
-	if this == nil {
-		return "nil"
-	}
-	s := strings.Join([]string{`&OutOfService{`,
-		`Reason:` + fmt.Sprintf("%v", this.Reason) + `,`,
-		`Until:` + strings.Replace(strings.Replace(fmt.Sprintf("%v", this.Until), "Time", "v1.Time", 1), `&`, ``, 1) + `,`,
 		`}`,
 	}, "")
 	return s
@@ -19674,42 +19512,6 @@ func (m *IOModuleSpec) Unmarshal(dAtA []byte) error {
 				return err
 			}
 			iNdEx = postIndex
-		case 10:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field OutOfService", wireType)
-			}
-			var msglen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				msglen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if msglen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + msglen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			if m.OutOfService == nil {
-				m.OutOfService = &OutOfService{}
-			}
-			if err := m.OutOfService.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
 		case 11:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field ProfileRef", wireType)
@@ -20492,42 +20294,6 @@ func (m *Interlock) Unmarshal(dAtA []byte) error {
 			}
 			m.Armed = InterlockArming(dAtA[iNdEx:postIndex])
 			iNdEx = postIndex
-		case 4:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Bypass", wireType)
-			}
-			var msglen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				msglen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if msglen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + msglen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			if m.Bypass == nil {
-				m.Bypass = &InterlockBypass{}
-			}
-			if err := m.Bypass.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
 		case 5:
 			if wireType != 2 {
 				return fmt.Errorf("proto: wrong wireType = %d for field Allows", wireType)
@@ -20591,121 +20357,6 @@ func (m *Interlock) Unmarshal(dAtA []byte) error {
 				return io.ErrUnexpectedEOF
 			}
 			m.Manual = InterlockManual(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		default:
-			iNdEx = preIndex
-			skippy, err := skipGenerated(dAtA[iNdEx:])
-			if err != nil {
-				return err
-			}
-			if (skippy < 0) || (iNdEx+skippy) < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if (iNdEx + skippy) > l {
-				return io.ErrUnexpectedEOF
-			}
-			iNdEx += skippy
-		}
-	}
-
-	if iNdEx > l {
-		return io.ErrUnexpectedEOF
-	}
-	return nil
-}
-func (m *InterlockBypass) Unmarshal(dAtA []byte) error {
-	l := len(dAtA)
-	iNdEx := 0
-	for iNdEx < l {
-		preIndex := iNdEx
-		var wire uint64
-		for shift := uint(0); ; shift += 7 {
-			if shift >= 64 {
-				return ErrIntOverflowGenerated
-			}
-			if iNdEx >= l {
-				return io.ErrUnexpectedEOF
-			}
-			b := dAtA[iNdEx]
-			iNdEx++
-			wire |= uint64(b&0x7F) << shift
-			if b < 0x80 {
-				break
-			}
-		}
-		fieldNum := int32(wire >> 3)
-		wireType := int(wire & 0x7)
-		if wireType == 4 {
-			return fmt.Errorf("proto: InterlockBypass: wiretype end group for non-group")
-		}
-		if fieldNum <= 0 {
-			return fmt.Errorf("proto: InterlockBypass: illegal tag %d (wire type %d)", fieldNum, wire)
-		}
-		switch fieldNum {
-		case 1:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Reason", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 2:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Until", wireType)
-			}
-			var msglen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				msglen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if msglen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + msglen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			if err := m.Until.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
 			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
@@ -23417,121 +23068,6 @@ func (m *OPCUAConnection) Unmarshal(dAtA []byte) error {
 				}
 			}
 			m.MaxConnections = &v
-		default:
-			iNdEx = preIndex
-			skippy, err := skipGenerated(dAtA[iNdEx:])
-			if err != nil {
-				return err
-			}
-			if (skippy < 0) || (iNdEx+skippy) < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if (iNdEx + skippy) > l {
-				return io.ErrUnexpectedEOF
-			}
-			iNdEx += skippy
-		}
-	}
-
-	if iNdEx > l {
-		return io.ErrUnexpectedEOF
-	}
-	return nil
-}
-func (m *OutOfService) Unmarshal(dAtA []byte) error {
-	l := len(dAtA)
-	iNdEx := 0
-	for iNdEx < l {
-		preIndex := iNdEx
-		var wire uint64
-		for shift := uint(0); ; shift += 7 {
-			if shift >= 64 {
-				return ErrIntOverflowGenerated
-			}
-			if iNdEx >= l {
-				return io.ErrUnexpectedEOF
-			}
-			b := dAtA[iNdEx]
-			iNdEx++
-			wire |= uint64(b&0x7F) << shift
-			if b < 0x80 {
-				break
-			}
-		}
-		fieldNum := int32(wire >> 3)
-		wireType := int(wire & 0x7)
-		if wireType == 4 {
-			return fmt.Errorf("proto: OutOfService: wiretype end group for non-group")
-		}
-		if fieldNum <= 0 {
-			return fmt.Errorf("proto: OutOfService: illegal tag %d (wire type %d)", fieldNum, wire)
-		}
-		switch fieldNum {
-		case 1:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Reason", wireType)
-			}
-			var stringLen uint64
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				stringLen |= uint64(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			intStringLen := int(stringLen)
-			if intStringLen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + intStringLen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			m.Reason = string(dAtA[iNdEx:postIndex])
-			iNdEx = postIndex
-		case 2:
-			if wireType != 2 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Until", wireType)
-			}
-			var msglen int
-			for shift := uint(0); ; shift += 7 {
-				if shift >= 64 {
-					return ErrIntOverflowGenerated
-				}
-				if iNdEx >= l {
-					return io.ErrUnexpectedEOF
-				}
-				b := dAtA[iNdEx]
-				iNdEx++
-				msglen |= int(b&0x7F) << shift
-				if b < 0x80 {
-					break
-				}
-			}
-			if msglen < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			postIndex := iNdEx + msglen
-			if postIndex < 0 {
-				return ErrInvalidLengthGenerated
-			}
-			if postIndex > l {
-				return io.ErrUnexpectedEOF
-			}
-			if err := m.Until.Unmarshal(dAtA[iNdEx:postIndex]); err != nil {
-				return err
-			}
-			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := skipGenerated(dAtA[iNdEx:])

@@ -3,7 +3,7 @@ package v1alpha1
 // Actions of records. A record of the type Command has the command as its action. One of the types State, Device and Machine has the new
 // state, phase or step. One of the type Step has its sequence.
 const (
-	// ActionBegan and ActionEnded are for runs, bypasses and alarms. ActionBegan is also for the first cause of a hold.
+	// ActionBegan and ActionEnded are for runs, overrides and alarms. ActionBegan is also for the first cause of a hold.
 	ActionBegan = "Began"
 	ActionEnded = "Ended"
 	// ActionCauseAdded is for each further cause of a hold.

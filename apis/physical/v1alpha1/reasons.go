@@ -41,9 +41,8 @@ const (
 	ReasonNeverSeen = "NeverSeen"
 )
 
-// Reasons of OutOfService and NamespacesChanged of an IOModule.
+// Reasons of NamespacesChanged of an IOModule.
 const (
-	ReasonMaintenance      = "Maintenance"
 	ReasonNamespaceMoved   = "NamespaceMoved"
 	ReasonNamespaceMissing = "NamespaceMissing"
 )
@@ -150,8 +149,5 @@ const (
 	ReasonRestored           = "Restored"
 )
 
-// Reasons of the conditions InterlockBypassed and ManualRun of a Unit.
-const (
-	ReasonBypassed = "Bypassed"
-	ReasonManual   = "Manual"
-)
+// ReasonManual is the reason of the condition ManualRun of a Unit.
+const ReasonManual = "Manual"

@@ -234,11 +234,6 @@ func ParameterValues(declared []UnitParameter, lists ...[]ParameterValue) []Para
 // Latched reports whether the stop has failed, and no user has sent CLEAR since. f may be nil.
 func (f *FailedStop) Latched() bool { return f != nil && f.ClearedAt == nil }
 
-// BypassedAt reports whether the interlock is bypassed at the given time.
-func (i *Interlock) BypassedAt(now time.Time) bool {
-	return i.Bypass != nil && now.Before(i.Bypass.Until.Time)
-}
-
 // Describe returns a text such as "hold sequence, step 2 of 3: wait 2s".
 func (s *SequenceStatus) Describe() string {
 	switch {

@@ -100,12 +100,6 @@ type IOModuleSpec struct {
 	// +optional
 	// +k8s:optional
 	Probe *ProbeSettings `json:"probe,omitempty" protobuf:"bytes,9,opt,name=probe"`
-	// Takes the device out of service for maintenance. Meanwhile its failure holds no
-	// Unit, and Units start without it. To set or extend it, you need the verb
-	// override on units/command. Remove it when the device is back in service.
-	// +optional
-	// +k8s:optional
-	OutOfService *OutOfService `json:"outOfService,omitempty" protobuf:"bytes,10,opt,name=outOfService"`
 	// DeviceProfile in the same namespace with the device model's channels and protocol
 	// settings. Settings of the IOModule override it. A channel of the IOModule replaces
 	// the profile's channel with the same name.
@@ -161,18 +155,6 @@ type DeviceProfileReference struct {
 	// +k8s:required
 	// +k8s:format=k8s-long-name
 	Name string `json:"name" protobuf:"bytes,1,opt,name=name"`
-}
-
-// OutOfService defines why and for how long a device is out of service.
-type OutOfService struct {
-	// Why the device is out of service. All users who can read the IOModule see it.
-	// +required
-	// +k8s:required
-	// +k8s:maxLength=1024
-	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
-	// When the device is back in service at the latest, at most 7 days from now.
-	// +required
-	Until metav1.Time `json:"until" protobuf:"bytes,2,opt,name=until"`
 }
 
 // ControllerReference names a Controller in the same namespace.

@@ -113,10 +113,6 @@ type Interlock struct {
 	// +optional
 	// +k8s:optional
 	Armed InterlockArming `json:"armed,omitempty" protobuf:"bytes,3,opt,name=armed,casttype=InterlockArming"`
-	// Takes the interlock out of effect for a limited time. Setting it needs the verb override on units/command.
-	// +optional
-	// +k8s:optional
-	Bypass *InterlockBypass `json:"bypass,omitempty" protobuf:"bytes,4,opt,name=bypass"`
 	// Outputs and Commands that clear the interlock, as CONTROLMODULE/TAG, at most 16. A manual run can begin while the interlock
 	// is tripped. Until it has cleared, the operator can switch on only these tags.
 	// +optional
@@ -154,18 +150,6 @@ const (
 	// ManualIgnore: the interlock is not checked, for example one that expects flow.
 	ManualIgnore InterlockManual = "Ignore"
 )
-
-// InterlockBypass takes an interlock out of effect.
-type InterlockBypass struct {
-	// Why the interlock is bypassed. All users who can read the Unit see it.
-	// +required
-	// +k8s:required
-	// +k8s:maxLength=1024
-	Reason string `json:"reason" protobuf:"bytes,1,opt,name=reason"`
-	// When the interlock is in effect again, at most 7 days from now.
-	// +required
-	Until metav1.Time `json:"until" protobuf:"bytes,2,opt,name=until"`
-}
 
 // Sequences are the steps that the runtime executes when the Unit changes its state. Each has at most 32 steps. Hold values follow hold,
 // stop, abort and complete. The stop sequences hold, stop and abort write only Commands and hold values. The waits, timeouts and pulses

@@ -251,11 +251,6 @@ func (in Interlock) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in InterlockBypass) OpenAPIModelName() string {
-	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.InterlockBypass"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in JournalRecord) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.JournalRecord"
 }
@@ -303,11 +298,6 @@ func (in ModuleChannel) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in OPCUAConnection) OpenAPIModelName() string {
 	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OPCUAConnection"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
-func (in OutOfService) OpenAPIModelName() string {
-	return "com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OutOfService"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.

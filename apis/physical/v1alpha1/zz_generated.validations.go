@@ -5069,36 +5069,6 @@ func Validate_IOModuleSpec(
 		errs = append(errs, fn(fldPath.Child("probe"), obj.Probe, oldVal, oldObj != nil)...)
 	}
 
-	{ // field IOModuleSpec.OutOfService
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *OutOfService,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// call the type's validation function
-			errs = append(errs, Validate_OutOfService(ctx, op, fldPath, obj, oldObj)...)
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *IOModuleSpec) *OutOfService {
-				return oldObj.OutOfService
-			})
-		errs = append(errs, fn(fldPath.Child("outOfService"), obj.OutOfService, oldVal, oldObj != nil)...)
-	}
-
 	{ // field IOModuleSpec.ProfileRef
 		fn := func(
 			fldPath *field.Path,
@@ -5748,36 +5718,6 @@ func Validate_Interlock(
 		errs = append(errs, fn(fldPath.Child("armed"), &obj.Armed, oldVal, oldObj != nil)...)
 	}
 
-	{ // field Interlock.Bypass
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *InterlockBypass,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if equality.Semantic.DeepEqual(obj, oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.OptionalPointer(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			// call the type's validation function
-			errs = append(errs, Validate_InterlockBypass(ctx, op, fldPath, obj, oldObj)...)
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *Interlock) *InterlockBypass {
-				return oldObj.Bypass
-			})
-		errs = append(errs, fn(fldPath.Child("bypass"), obj.Bypass, oldVal, oldObj != nil)...)
-	}
-
 	{ // field Interlock.Allows
 		fn := func(
 			fldPath *field.Path,
@@ -5859,48 +5799,6 @@ func Validate_InterlockArming(
 		errs = append(errs, e...)
 	}
 
-	return errs
-}
-
-// Validate_InterlockBypass validates an instance of InterlockBypass according
-// to declarative validation rules in the API schema.
-func Validate_InterlockBypass(
-	ctx context.Context, op operation.Operation, fldPath *field.Path,
-	obj, oldObj *InterlockBypass) (errs field.ErrorList) {
-
-	{ // field InterlockBypass.Reason
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *string,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				errs = append(errs, e...)
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			if e := validate.MaxLength(ctx, op, fldPath, obj, oldObj, 1024); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *InterlockBypass) *string {
-				return &oldObj.Reason
-			})
-		errs = append(errs, fn(fldPath.Child("reason"), &obj.Reason, oldVal, oldObj != nil)...)
-	}
-
-	// field InterlockBypass.Until has no validation
 	return errs
 }
 
@@ -7730,48 +7628,6 @@ func Validate_OPCUASecurityPolicy(
 		errs = append(errs, e...)
 	}
 
-	return errs
-}
-
-// Validate_OutOfService validates an instance of OutOfService according
-// to declarative validation rules in the API schema.
-func Validate_OutOfService(
-	ctx context.Context, op operation.Operation, fldPath *field.Path,
-	obj, oldObj *OutOfService) (errs field.ErrorList) {
-
-	{ // field OutOfService.Reason
-		fn := func(
-			fldPath *field.Path,
-			obj, oldObj *string,
-			oldValueCorrelated bool) (errs field.ErrorList) {
-			// don't revalidate unchanged data
-			if oldValueCorrelated && op.Type == operation.Update {
-				if obj == oldObj || (obj != nil && oldObj != nil && *obj == *oldObj) {
-					return nil
-				}
-			}
-			// call field-attached validations
-			earlyReturn := false
-			if e := validate.RequiredValue(ctx, op, fldPath, obj, oldObj).MarkShortCircuit(); len(e) != 0 {
-				errs = append(errs, e...)
-				earlyReturn = true
-			}
-			if earlyReturn {
-				return // do not proceed
-			}
-			if e := validate.MaxLength(ctx, op, fldPath, obj, oldObj, 1024); len(e) != 0 {
-				errs = append(errs, e...)
-			}
-			return
-		}
-		oldVal := safe.Field(oldObj,
-			func(oldObj *OutOfService) *string {
-				return &oldObj.Reason
-			})
-		errs = append(errs, fn(fldPath.Child("reason"), &obj.Reason, oldVal, oldObj != nil)...)
-	}
-
-	// field OutOfService.Until has no validation
 	return errs
 }
 

@@ -54,20 +54,3 @@ func validateNodeSelector(labels map[string]string, path *field.Path) field.Erro
 	slices.SortStableFunc(errs, func(a, b *field.Error) int { return strings.Compare(a.Error(), b.Error()) })
 	return errs
 }
-
-// maxSuspension is the longest time for which a device can be out of service, or an interlock bypassed.
-const maxSuspension = 7 * 24 * time.Hour
-
-// validateEnd checks when a protection is in effect again. toEnd is the advice for a time that has passed.
-func validateEnd(path *field.Path, until metav1.Time, now time.Time, toEnd string) field.ErrorList {
-	text := until.UTC().Format(time.RFC3339)
-	switch remaining := until.Sub(now); {
-	case until.IsZero():
-		return field.ErrorList{field.Required(path, "set the time at which it ends at the latest, at most 7 days from now")}
-	case remaining <= 0:
-		return field.ErrorList{field.Invalid(path, text, "must be in the future; "+toEnd)}
-	case remaining > maxSuspension:
-		return field.ErrorList{field.Invalid(path, text, "must be at most 7 days from now; extend it later if necessary")}
-	}
-	return nil
-}

@@ -5,7 +5,6 @@ import (
 	"math"
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -93,7 +92,6 @@ func TestValidationSurvivesRandomObjects(t *testing.T) {
 		send("ControlModule", append(ValidateControlModule(&control), ValidateControlModuleUpdate(&control, &control)...))
 		send("ControlModule", ValidateControlModuleStatusUpdate(&control, &control))
 		send("Unit", append(ValidateUnit(&unit), ValidateUnitUpdate(&unit, &unit)...))
-		send("Unit", ValidateBypasses(&unit, nil, time.Now()))
 		send("Unit", ValidateUnitStatusUpdate(&unit, &unit))
 	}
 }

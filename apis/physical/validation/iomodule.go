@@ -3,7 +3,6 @@ package validation
 import (
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/equality"
 	metavalidation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
@@ -44,18 +43,6 @@ func ValidateIOModuleStatusUpdate(module, _ *physical.IOModule) field.ErrorList 
 		errs = append(errs, field.Invalid(path.Child("channelCount"), *count, "must not be negative"))
 	}
 	return errs
-}
-
-// ValidateOutOfService checks spec.outOfService when it is set or changed. An unchanged value stays valid as time passes. stored is
-// nil for a new IOModule.
-func ValidateOutOfService(module, stored *physical.IOModule, now time.Time) field.ErrorList {
-	outOfService := module.Spec.OutOfService
-	unchanged := stored != nil && equality.Semantic.DeepEqual(stored.Spec.OutOfService, outOfService)
-	if outOfService == nil || unchanged {
-		return nil
-	}
-	path := field.NewPath("spec", "outOfService", "until")
-	return validateEnd(path, outOfService.Until, now, "remove spec.outOfService if the device is back in service")
 }
 
 func validateIOModuleSpec(spec *physical.IOModuleSpec, path *field.Path) field.ErrorList {

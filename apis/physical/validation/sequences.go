@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	"k8s.io/utils/ptr"
@@ -27,25 +26,6 @@ const (
 
 // MaxStopTime limits the waits, timeouts and pulses of hold, stop and abort, so that each ends before the runtime's pod is killed.
 const MaxStopTime = 10 * time.Second
-
-// ValidateBypasses checks the end of each bypass that is set or changed. An unchanged bypass stays valid as time passes. stored is nil for
-// a new Unit.
-func ValidateBypasses(unit, stored *physical.Unit, now time.Time) field.ErrorList {
-	previous := map[string]*physical.InterlockBypass{}
-	if stored != nil {
-		for _, interlock := range stored.Spec.Interlocks {
-			previous[interlock.Name] = interlock.Bypass
-		}
-	}
-	var errs field.ErrorList
-	for i, interlock := range unit.Spec.Interlocks {
-		if interlock.Bypass != nil && !equality.Semantic.DeepEqual(previous[interlock.Name], interlock.Bypass) {
-			path := field.NewPath("spec", "interlocks").Index(i).Child("bypass", "until")
-			errs = append(errs, validateEnd(path, interlock.Bypass.Until, now, "remove bypass to put the interlock into effect")...)
-		}
-	}
-	return errs
-}
 
 // validateLogic checks parameters, conditions and sequences. Admission checks whether their tags exist and fit.
 func validateLogic(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
@@ -71,9 +51,6 @@ func validateLogic(spec *physical.UnitSpec, path *field.Path) field.ErrorList {
 
 func (s scope) validateInterlock(interlock *physical.Interlock, path *field.Path) field.ErrorList {
 	errs := s.validateCondition(&interlock.TagCondition, path)
-	if interlock.Bypass != nil {
-		errs = append(errs, validateText(path.Child("bypass", "reason"), interlock.Bypass.Reason, maxReason)...)
-	}
 	for i, tag := range interlock.Allows {
 		errs = append(errs, validateTagPath(path.Child("allows").Index(i), tag)...)
 	}

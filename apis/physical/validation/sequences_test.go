@@ -101,21 +101,6 @@ func TestWaitsOfHoldStopAbortAreLimited(t *testing.T) {
 	}
 }
 
-// Req: E-01
-func TestBypassEndsWithinSevenDays(t *testing.T) {
-	now := time.Unix(1e9, 0)
-	bypassed := func(name string, remaining time.Duration) *physical.Unit {
-		bypass := &physical.InterlockBypass{Reason: "sensor", Until: metav1.NewTime(now.Add(remaining))}
-		return &physical.Unit{Spec: physical.UnitSpec{Interlocks: []physical.Interlock{{Name: name, Bypass: bypass}}}}
-	}
-	const invalid = "spec.interlocks[0].bypass.until: Invalid"
-	assertOnlyError(t, "", ValidateBypasses(bypassed("a", 7*24*time.Hour), nil, now))
-	assertOnlyError(t, invalid, ValidateBypasses(bypassed("a", 7*24*time.Hour+time.Second), nil, now))
-	assertOnlyError(t, invalid, ValidateBypasses(bypassed("a", 0), nil, now))
-	assertOnlyError(t, "", ValidateBypasses(bypassed("a", -time.Hour), bypassed("a", -time.Hour), now))
-	assertOnlyError(t, invalid, ValidateBypasses(bypassed("b", -time.Hour), bypassed("a", -time.Hour), now))
-}
-
 // Req: E-05
 func TestSafeWithinHasLimits(t *testing.T) {
 	settled := []physical.TagCondition{{Tag: "drive/position", Below: new(1.), For: lasting(10 * time.Second)}}

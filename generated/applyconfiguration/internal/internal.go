@@ -724,9 +724,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: opcua
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OPCUAConnection
-    - name: outOfService
-      type:
-        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OutOfService
     - name: probe
       type:
         namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.ProbeSettings
@@ -832,9 +829,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: belowTag
       type:
         scalar: string
-    - name: bypass
-      type:
-        namedType: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.InterlockBypass
     - name: for
       type:
         namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Duration
@@ -855,16 +849,6 @@ var schemaYAML = typed.YAMLObject(`types:
       type:
         scalar: string
       default: ""
-- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.InterlockBypass
-  map:
-    fields:
-    - name: reason
-      type:
-        scalar: string
-      default: ""
-    - name: until
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.MachineReference
   map:
     fields:
@@ -1052,16 +1036,6 @@ var schemaYAML = typed.YAMLObject(`types:
     - name: userName
       type:
         scalar: string
-- name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OutOfService
-  map:
-    fields:
-    - name: reason
-      type:
-        scalar: string
-      default: ""
-    - name: until
-      type:
-        namedType: io.k8s.apimachinery.pkg.apis.meta.v1.Time
 - name: com.github.fieldplane.fieldplane.apis.physical.v1alpha1.OverriddenObject
   map:
     fields:

@@ -47,7 +47,7 @@ func harmlessFields(owner string) string {
 		return "name armed allows manual"
 	case "UnitParameter":
 		return "name engineeringUnit description"
-	case "InterlockBypass", "OutOfService", "MachineRejection":
+	case "MachineRejection":
 		return "reason"
 	case "TagCondition", "TagComparison":
 		return "tag in aboveParameter belowParameter aboveTag belowTag"

@@ -19,8 +19,6 @@ type InterlockApplyConfiguration struct {
 	// Always (default): the interlock also refuses commands that move equipment, such as START.
 	// Running: it is checked only after the start or restart sequence.
 	Armed *physicalv1alpha1.InterlockArming `json:"armed,omitempty"`
-	// Takes the interlock out of effect for a limited time. Setting it needs the verb override on units/command.
-	Bypass *InterlockBypassApplyConfiguration `json:"bypass,omitempty"`
 	// Outputs and Commands that clear the interlock, as CONTROLMODULE/TAG, at most 16. A manual run can begin while the interlock
 	// is tripped. Until it has cleared, the operator can switch on only these tags.
 	Allows []string `json:"allows,omitempty"`
@@ -134,14 +132,6 @@ func (b *InterlockApplyConfiguration) WithAnd(values ...*TagComparisonApplyConfi
 // If called multiple times, the Armed field is set to the value of the last call.
 func (b *InterlockApplyConfiguration) WithArmed(value physicalv1alpha1.InterlockArming) *InterlockApplyConfiguration {
 	b.Armed = &value
-	return b
-}
-
-// WithBypass sets the Bypass field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the Bypass field is set to the value of the last call.
-func (b *InterlockApplyConfiguration) WithBypass(value *InterlockBypassApplyConfiguration) *InterlockApplyConfiguration {
-	b.Bypass = value
 	return b
 }
 

@@ -35,10 +35,6 @@ type IOModuleSpecApplyConfiguration struct {
 	Channels []ChannelApplyConfiguration `json:"channels,omitempty"`
 	// How often the probe checks the device, and how many results change the state.
 	Probe *ProbeSettingsApplyConfiguration `json:"probe,omitempty"`
-	// Takes the device out of service for maintenance. Meanwhile its failure holds no
-	// Unit, and Units start without it. To set or extend it, you need the verb
-	// override on units/command. Remove it when the device is back in service.
-	OutOfService *OutOfServiceApplyConfiguration `json:"outOfService,omitempty"`
 	// DeviceProfile in the same namespace with the device model's channels and protocol
 	// settings. Settings of the IOModule override it. A channel of the IOModule replaces
 	// the profile's channel with the same name.
@@ -134,14 +130,6 @@ func (b *IOModuleSpecApplyConfiguration) WithChannels(values ...*ChannelApplyCon
 // If called multiple times, the Probe field is set to the value of the last call.
 func (b *IOModuleSpecApplyConfiguration) WithProbe(value *ProbeSettingsApplyConfiguration) *IOModuleSpecApplyConfiguration {
 	b.Probe = value
-	return b
-}
-
-// WithOutOfService sets the OutOfService field in the declarative configuration to the given value
-// and returns the receiver, so that objects can be built by chaining "With" function invocations.
-// If called multiple times, the OutOfService field is set to the value of the last call.
-func (b *IOModuleSpecApplyConfiguration) WithOutOfService(value *OutOfServiceApplyConfiguration) *IOModuleSpecApplyConfiguration {
-	b.OutOfService = value
 	return b
 }
 

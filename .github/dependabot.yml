@@ -1,6 +1,7 @@
 version: 2
 updates:
   # The modules must have equal versions of their dependencies, so one pull request changes all of them.
+  # test/talos/programs and test/interop/gitops/argo keep the versions of Talos and Argo CD.
   - package-ecosystem: gomod
     directories: [/, /test, /hack/release, /hack/tools]
     schedule:

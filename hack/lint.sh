@@ -15,3 +15,4 @@ golangci run ./...
 # The omitted packages only start programs of Kubernetes. The linters would analyze all of it.
 (cd test && golangci run $(go list -tags extended,robustness -f '{{.Dir}}' ./... | grep -vE '/(controlplane|kubectl|nodecomponents)$'))
 (cd hack/release && golangci run ./...)
+(cd test/interop/gitops/argo && golangci run ./...)

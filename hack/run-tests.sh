@@ -43,6 +43,8 @@ suite_integration() {
 suite_extended() {
 	hack/prerequisites.sh extended
 	test/build.sh
+	# Its test would compile it while other clusters run.
+	go -C test/interop/gitops/argo build -o "$repo/_local/bin/argo"
 	build_release demo
 	report extended_tests
 }

@@ -29,8 +29,8 @@ inputs() {
 		files '*.md'
 	fi
 	if grep -qaF 'fieldplane/test/localcluster.' "$program"; then
-		# It builds the images and the demo.
-		files 'hack/release/*.go'
+		# The first builds the images and the demo. A test builds the second.
+		files 'hack/release/*.go' 'test/interop/gitops/argo/*.go'
 		(cd "$repo/_local/bin" && cksum fieldplane-{apiserver,console,local} io-probe unit-runtime kubectl{,-fieldplane} plant \
 			controlplane etcd)
 	fi

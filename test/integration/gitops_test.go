@@ -44,7 +44,7 @@ func hasReady(object *unstructured.Unstructured) bool {
 	return false
 }
 
-// Flux and Argo CD use kstatus.
+// Flux uses kstatus.
 //
 // Req: A-08
 func TestKstatusOfEveryKind(t *testing.T) {

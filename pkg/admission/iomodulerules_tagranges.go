@@ -103,10 +103,7 @@ func validateTags(ctx context.Context, modules *moduleReader, module *v1alpha1.C
 			}
 			channels[name] = declared
 		}
-		path := field.NewPath("spec", "tags").Index(i)
-		errs = append(errs, declared.CheckAddress(tag, path)...)
-		errs = append(errs, declared.CheckWritten(tag, path)...)
-		errs = append(errs, declared.CheckAlarm(tag, path)...)
+		errs = append(errs, declared.CheckAdmitted(tag, field.NewPath("spec", "tags").Index(i))...)
 	}
 	switch {
 	case modules.err != nil:

@@ -138,6 +138,11 @@ func (c Channels) CheckAlarm(tag *v1alpha1.Tag, path *field.Path) field.ErrorLis
 	return append(validation.ValidateAlarmType(tag.Alarm, r.DataType, path), c.checkIn(tag.Alarm.In, r, path)...)
 }
 
+// CheckAdmitted returns the errors for which the server refuses a tag. The IOModule may be missing.
+func (c Channels) CheckAdmitted(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {
+	return slices.Concat(c.CheckAddress(tag, path), c.CheckWritten(tag, path), c.CheckAlarm(tag, path))
+}
+
 // CheckWritten returns errors of the hold value, the pulse and the range of a tag, so that HOLD does not fail on them later. It also
 // refuses a tag that writes the heartbeat. A tag that cannot be resolved has no such errors.
 func (c Channels) CheckWritten(tag *v1alpha1.Tag, path *field.Path) field.ErrorList {

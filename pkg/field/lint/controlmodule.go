@@ -34,6 +34,11 @@ func (c *check) controlModule(m *v1alpha1.ControlModule) {
 		path := tagPath(byModule[name][0]).Child("ioModuleRef", "name")
 		if module := resolve[*v1alpha1.IOModule](c, path, name, devicesComeLater); c.canCheck(name) {
 			c.tags(m, byModule[name], &v1alpha1.IOModule{ObjectMeta: module.ObjectMeta, Spec: *c.specOf(name)})
+		} else if c.onlyModules == nil {
+			channels := c.specOf.Channels()(name)
+			for _, i := range byModule[name] {
+				c.fail(channels.CheckAdmitted(&m.Spec.Tags[i], tagPath(i))...)
+			}
 		}
 	}
 	checked := false

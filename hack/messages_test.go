@@ -24,7 +24,6 @@ var allowedReaders = map[string]string{
 	"pkg/talos/render/patch.go loadPatch":                foreignText + "Talos's machinery",
 	"pkg/controllers/physical/hosted/sizes.go LacksRoom": foreignText + "the scheduler",
 	"pkg/client/errors.go Refusal":                       foreignText + "Kubernetes's library",
-	"pkg/cli/validate/document.go syntaxError":           foreignText + "the parser of YAML",
 	"pkg/driver/opcua/trust.go unreadable":               foreignText + "package x509",
 
 	"pkg/talos/internal/apid/scrub.go Scrub": anyWording + "removes secrets",

@@ -2,10 +2,12 @@ package validate
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
+	"reflect"
 	"strconv"
 	"strings"
 
@@ -56,7 +58,7 @@ func (d *document) parse() ([]byte, error) {
 		return nil, err
 	}
 	if err := decoder.Decode(&yaml.Node{}); !errors.Is(err, io.EOF) {
-		return nil, errors.Join(err, errors.New("put a line with only --- between two objects"))
+		return nil, cmp.Or(err, errors.New("put a line with only --- between two objects"))
 	}
 	d.root = parsed.Content[0]
 	if spend(d.root, maxFileBytes, 0) < 0 {
@@ -80,21 +82,27 @@ func spend(node *yaml.Node, left, depth int) int {
 	return left
 }
 
-// position matches a position in an error of the parser. The type of the error is not exported.
-var position = regexp.MustCompile(`line (\d+)(?:, column (\d+))?`)
-
-// syntaxError returns the finding for an error of parse. The last position in its text is that of the problem.
+// syntaxError returns the finding for an error of parse.
 func (d *document) syntaxError(err error) finding {
-	found := finding{file: d.file.name, line: d.linesBefore + 1, column: 1, severity: lint.Error}
-	found.text = position.ReplaceAllStringFunc(fmt.Sprintf("%.300s", err), func(text string) string {
-		numbers := position.FindStringSubmatch(text)
-		line, _ := strconv.Atoi(numbers[1])
-		column, _ := strconv.Atoi(numbers[2])
-		found.line = d.linesBefore + line
-		found.column = max(1, column)
-		return fmt.Sprint("line ", found.line)
-	})
-	return found
+	// The library exports the fields of its errors, but not their types.
+	var marked struct {
+		Message, ContextMessage string
+		Mark, ContextMark       struct{ Line, Column int }
+	}
+	encoded, _ := json.Marshal(err)
+	if json.Unmarshal(encoded, &marked) != nil || marked.Message == "" {
+		return finding{d.file.name, d.linesBefore + 1, 1, lint.Error, fmt.Sprintf("%.300s", err)}
+	}
+	offset := d.linesBefore
+	if reflect.TypeOf(err).Name() == "ParserError" {
+		offset++ // Only this type counts lines from 0.
+	}
+	text := "invalid YAML: " + marked.Message
+	if marked.ContextMessage != "" {
+		text += fmt.Sprintf(" %s from line %d", marked.ContextMessage, offset+marked.ContextMark.Line)
+	}
+	text += "; check quotes and brackets, and indent with spaces"
+	return finding{d.file.name, offset + marked.Mark.Line, marked.Mark.Column + 1, lint.Error, text}
 }
 
 // eachDuplicate reports the keys that a mapping has twice. The conversion to JSON silently keeps the last one.

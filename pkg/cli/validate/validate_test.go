@@ -146,6 +146,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		"metadata":         edit(unit, "name: pump", "name: Pump, namespace: a.b, labels: {a.b/c: d e, a: b}"),
 		"size":             edit(unit, "name: pump", "name: pump, annotations: {a: "+strings.Repeat("a", 130<<10)+"}"),
 		"syntax":           edit(plant, "  protocol", "\tprotocol", "spec: {}", "spec: {a: 1}"),
+		"indentation":      edit(plant, "  modbus:", " modbus:"),
 		"duplicate field":  device + "  protocol: modbus\n",
 		"missing ---":      unit + "apiVersion: v1\nkind: Secret\n",
 		"needless ---":     edit(unit, "spec", "---\nspec"),

@@ -103,7 +103,8 @@ func TestShippedManifestsAreValid(t *testing.T) {
 func TestNaturalInputsAreValid(t *testing.T) {
 	utf16, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(plant)
 	require.NoError(t, err)
-	const unitJSON = "{\n\t\"apiVersion\": \"physical.fieldplane.dev/v1alpha1\",\n\t\"kind\": \"Unit\",\n\t\"metadata\": {\"name\": \"a\"}\n}"
+	const unitJSON = "{\n\t\"apiVersion\": \"physical.fieldplane.dev/v1alpha1\",\n\t\"kind\": \"Unit\",\n" +
+		"\t\"metadata\": {\"name\": \"a\"}\n}"
 	generated := edit(unit, "name:", "generateName:")
 	for name, input := range map[string]string{
 		"comments":     "# a\n---\n\n--- # b\n" + plant + "...\n---\n# c\n",
@@ -195,7 +196,8 @@ func TestFoldersAreReadAsUsersMeanThem(t *testing.T) {
 		{"namespace flag", files{"p.yaml": edit(plant, "metadata: {name: drive", "metadata: {namespace: a, name: drive")}, "-f . -n a", 0},
 		{"repository", files{
 			"base/p.yaml": plant, ".git/u.yaml": unit + "a: 1", "README.md": "kind: [", "tsconfig.json": "{// a", "values.yaml": "kind: a",
-			"chart/Chart.yaml": "", "chart/templates/u.yaml": group + "{{- if }}", "site/patches/d.yaml": edit(device, "protocol: modbus", ""),
+			"chart/Chart.yaml": "", "chart/templates/u.yaml": group + "{{- if }}",
+			"site/patches/d.yaml":     edit(device, "protocol: modbus", ""),
 			"site/kustomization.yaml": "resources: [../base]\npatches:\n- path: patches/d.yaml\n",
 		}, "-f .", 0},
 		{"missing file", nil, "-f a.yaml", 1},

@@ -219,7 +219,10 @@ func (g *UnitGuard) validateEffects(ctx context.Context, a admission.Attributes,
 			}
 			continue
 		}
-		e.warn("%s: %s", current, shortlist.JoinWith(current.effects, 3, "; "))
+		// The first apply of a correct manifest with a watchdog must be quiet.
+		if current.state != v1alpha1.UnitIdle {
+			e.warn("%s: %s", current, shortlist.JoinWith(current.effects, 3, "; "))
+		}
 		// A user may have ended an unlock since the snapshot.
 		fromSnapshot := restore != "" && u.Status.RestoreID != restore
 		switch {

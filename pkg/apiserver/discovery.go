@@ -16,18 +16,15 @@ import (
 	genericapiserver "k8s.io/apiserver/pkg/server"
 )
 
-// hiddenVerbs returns the verbs that a resource serves, but that discovery does not show. Tools that work on all resources choose them by
-// their verbs. Clients that name a resource, such as kubectl get, ignore the verbs.
-func hiddenVerbs(resource string) sets.Set[string] {
-	switch resource {
-	case "journalrecords":
+// hiddenVerbs returns the verbs that each resource serves, but that discovery does not show. Tools that work on all resources choose them
+// by their verbs. Clients that name a resource, such as kubectl get, ignore the verbs.
+func hiddenVerbs() map[string]sets.Set[string] {
+	return map[string]sets.Set[string]{
 		// A cache of the whole cluster would read the whole journal, and would fail with its database.
-		return sets.New("list", "watch")
-	case "alarms":
+		"journalrecords": sets.New("list", "watch"),
 		// Only the server writes Alarms, so a backup tool cannot restore them. The namespace controller needs the other verbs.
-		return sets.New("create", "update", "patch")
+		"alarms": sets.New("create", "update", "patch"),
 	}
-	return nil
 }
 
 // hideVerbs removes hiddenVerbs from the legacy and the aggregated discovery of an installed version.
@@ -42,7 +39,7 @@ func hideVerbs(server *genericapiserver.GenericAPIServer, version schema.GroupVe
 	}
 	resources := list.APIResources
 	for i, resource := range resources {
-		resources[i].Verbs = slices.DeleteFunc(resource.Verbs, hiddenVerbs(resource.Name).Has)
+		resources[i].Verbs = slices.DeleteFunc(resource.Verbs, hiddenVerbs()[resource.Name].Has)
 	}
 
 	aggregated, err := endpoints.ConvertGroupVersionIntoToDiscovery(resources)

@@ -42,7 +42,9 @@ func sharedFields(patch, applied map[string]any, prefix string) []string {
 	for key, value := range patch {
 		record, found := applied[prefix+key]
 		nested, isObject := value.(map[string]any)
-		if found && !isObject {
+		// A manifest with false agrees with the removal of the field.
+		agrees := value == nil && record == false
+		if found && !isObject && !agrees {
 			paths = append(paths, key)
 		}
 		nestedRecord, _ := record.(map[string]any)

@@ -89,3 +89,11 @@ func TestWarningNamesFieldsOfTheManifest(t *testing.T) {
 		assert.Equal(t, test.want == nil, warning == "", name)
 	}
 }
+
+// Req: A-13
+func TestRemovalAgreesWithFalseInTheManifest(t *testing.T) {
+	for manifest, warns := range map[string]bool{`{"spec":{"paused":false}}`: false, `{"spec":{"paused":true}}`: true} {
+		object := &metav1.ObjectMeta{Annotations: map[string]string{corev1.LastAppliedConfigAnnotation: manifest}}
+		assert.Equal(t, warns, ManifestWarning(object, map[string]any{"paused": nil}) != "", manifest)
+	}
+}

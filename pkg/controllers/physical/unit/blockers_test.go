@@ -210,3 +210,19 @@ func TestNewServerDoesNotRewriteBlockers(t *testing.T) {
 		assert.Zero(t, writes.Load())
 	})
 }
+
+// Req: A-14
+func TestReadyWaitsUntilDevicesAreMeasured(t *testing.T) {
+	changes := map[string]func(*module){
+		"heartbeat not seen": func(m *module) { m.connection.problem = runtimeapi.DeviceUnproven },
+		"spec changed":       func(m *module) { m.outdated = true },
+	}
+	for name, change := range changes {
+		f := factsOf(unitIn(isa88.Idle), moduleIn("pump", v1alpha1.ModuleOnline))
+		require.Equal(t, "True AsExpected", condition(decide(f), v1alpha1.ConditionReady), name)
+		change(&f.modules[0])
+		d := decide(f)
+		assert.NotEmpty(t, d.status.Blockers, name)
+		assert.Equal(t, "Unknown ModuleNotMeasured", condition(d, v1alpha1.ConditionReady), name)
+	}
+}

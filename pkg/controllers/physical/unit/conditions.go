@@ -233,6 +233,13 @@ func (d *draft) setReady() {
 			return
 		}
 	}
+	// A device can be healthy, and still refuse a START until it is measured.
+	for _, blocker := range d.moduleBlockers() {
+		if blocker.Reason == v1alpha1.ReasonModuleNotMeasured {
+			d.setCondition(v1alpha1.ConditionReady, metav1.ConditionUnknown, blocker.Reason, blocker.Message)
+			return
+		}
+	}
 	d.setCondition(v1alpha1.ConditionReady, metav1.ConditionTrue, v1alpha1.ReasonAsExpected,
 		"the runtime answers, and every required device is Online or out of service")
 }

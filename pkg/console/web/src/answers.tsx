@@ -128,10 +128,10 @@ export const Duration = ({ of }: { of: Signal<number> }) => (
   </label>
 )
 
-type FormProps = { verb: string; what: string; run: () => Promise<void>; children: ComponentChildren }
+type FormProps = { verb: string; what: string; title?: string; run: () => Promise<void>; children: ComponentChildren }
 
 // Form asks before it runs an action, and closes if the action succeeds.
-export function Form({ verb, what, run, children }: FormProps) {
+export function Form({ verb, what, title = `${verb} ${what}`, run, children }: FormProps) {
   const form = useRef<HTMLFormElement>(null)
   const busy = useSignal(false)
   const problem = useSignal('')
@@ -163,9 +163,7 @@ export function Form({ verb, what, run, children }: FormProps) {
         if (event.key === 'Escape') close()
       }}
     >
-      <h2 id="question">
-        {verb} {what}?
-      </h2>
+      <h2 id="question">{title}?</h2>
       {children}
       {problem.value && (
         <p class="problem" role="alert">

@@ -21,7 +21,7 @@ const types = {
     minutes: 240,
     begin: {
       verb: 'Take out of service',
-      warning: 'Its failure then holds no Unit. This is not a lockout: secure the device before you work on it.',
+      warning: 'Its failure then holds no Unit, but interlocks still trip. This is not a lockout: secure the device before work.',
     },
     end: { verb: 'Put back into service', warning: 'If the device has failed, it holds running Units at once.' },
   },
@@ -49,8 +49,13 @@ function OverrideForm({ name, type, subject, step }: Request) {
     if (step === 'begin' && !reason.value.trim()) throw new Error('Give a reason.')
     await act({ timedOverride: { name, type, subject: subject ?? editor.value.trim(), reason: reason.value, minutes: minutes.value } })
   }
+  const titles = {
+    Bypass: { begin: `Bypass ${subject} of ${name}`, end: `End the bypass of ${subject} of ${name}` },
+    Unlock: { begin: `Unlock ${name} for edits`, end: `Lock ${name} again for ${subject}` },
+    OutOfService: { begin: `Take ${name} out of service`, end: `Put ${name} back into service` },
+  }
   return (
-    <Form verb={verb} what={subject ? `${name} (${subject})` : name} run={send}>
+    <Form verb={verb} what={name} title={titles[type][step]} run={send}>
       <p class="warning">{warning}</p>
       {step === 'begin' && (
         <>

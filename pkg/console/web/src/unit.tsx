@@ -34,7 +34,7 @@ export function Unit() {
         </div>
         <Reserved name="state">
           <b>{unit.state}</b> {unit.manualUntil ? <b class="manual">MANUAL</b> : null}
-          {unit.since ? <> for {since(unit.since)}</> : null}
+          {unit.since ? <> for {since(unit.since)}</> : null} {unit.unlocked && <span class="flag">unlocked</span>}
           {unit.run && (
             <div class="long">
               <a href={toJournal(site, { run: unit.run })}>{unit.batch ? `Batch ${unit.batch}` : `Run ${unit.run}`}</a>

@@ -29,7 +29,7 @@ spec:
   tags:
   # An Output. It gets its hold value whenever the Unit holds.
   - {name: run, ioModuleRef: {name: pump-1}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false",
-     description: Switches the pump on}
+     description: Run signal}
   - {name: speed, ioModuleRef: {name: pump-1}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Setpoint,
      engineeringUnit: "%", range: {low: 0, high: 100}, description: Speed setpoint}
   # Set the drive to stop if this value stands still for 20 s.
@@ -94,7 +94,7 @@ spec:
   unitRef: {name: pump-2}
   tags:
   - {name: run, ioModuleRef: {name: pump-2}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false",
-     description: Switches the pump on}
+     description: Run signal}
   - {name: speed, ioModuleRef: {name: pump-2}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Setpoint,
      engineeringUnit: "%", range: {low: 0, high: 100}, description: Speed setpoint}
   - {name: watchdog, ioModuleRef: {name: pump-2}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,

@@ -32,7 +32,7 @@ spec:
   unitRef: {name: {{ $pump }}}
   tags:
   - {name: run, ioModuleRef: {name: {{ $pump }}}, address: "coil:0", dataType: bool, access: ReadWrite, holdValue: "false",
-     description: Switches the pump on}
+     description: Run signal}
   - {name: speed, ioModuleRef: {name: {{ $pump }}}, address: "holding:0", dataType: uint16, access: ReadWrite, role: Setpoint,
      engineeringUnit: "%", range: {low: 0, high: 100}, description: Speed setpoint}
   - {name: watchdog, ioModuleRef: {name: {{ $pump }}}, address: "holding:100", dataType: uint16, access: ReadWrite, role: Watchdog,

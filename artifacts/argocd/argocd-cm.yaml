@@ -30,7 +30,7 @@ data:
       return health("Suspended", "The machine is not approved, or its cluster is paused")
     elseif ready.status ~= "True" then
       local working = status.phase == "Installing" or (obj.kind == "DeviceScan" and status.phase == "Running")
-      return health(working and "Progressing" or "Degraded", ready.message)
+      return health((working or ready.reason == "ModuleNotMeasured") and "Progressing" or "Degraded", ready.message)
     elseif obj.spec.paused or (obj.spec.upgrade or {}).pauseBeforeNextMachine then
       return health("Suspended", "The cluster or its upgrade is paused")
     end

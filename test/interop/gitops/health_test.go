@@ -76,6 +76,7 @@ func TestArgoCDShowsTheHealthOfThePlant(t *testing.T) {
 		{"Unit/pump-1", "status.failedStop", map[string]any{}, "Degraded"},
 		{"Unit/pump-1", "status.conditions", condition(v1alpha1.ConditionSafeState, "Unknown", v1alpha1.ReasonPending), "Progressing"},
 		{"Unit/pump-1", "status.conditions", condition(v1alpha1.ConditionReconcileFailed, "True", "Any"), "Degraded"},
+		{"Unit/pump-1", "status.conditions", condition(v1alpha1.ConditionReady, "Unknown", "ModuleNotMeasured"), "Progressing"},
 		{"DeviceScan/hall", "status.phase", string(v1alpha1.ScanRunning), "Progressing"},
 		{"TalosCluster/plant", "spec", map[string]any{"upgrade": map[string]any{"pauseBeforeNextMachine": true}}, "Suspended"},
 		{"TalosCluster/plant", "spec.paused", false, "Healthy"},

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -153,21 +152,20 @@ func byAdministrator(method string, object history.Object) history.Edit {
 	return history.Edit{User: history.Administrator, Method: method, Object: object, Change: "as in the manifests"}
 }
 
-// send implements scenario.Send.
-func (r *run) send(ctx context.Context, edits ...history.Edit) bool {
-	var accepted atomic.Bool
+// send sends edits at the same moment, and returns the error of each.
+func (r *run) send(ctx context.Context, edits ...history.Edit) []error {
+	errs := make([]error, len(edits))
 	var sending sync.WaitGroup
-	for _, edit := range edits {
+	for i, edit := range edits {
 		sending.Go(func() {
 			began := time.Now()
-			if err := r.request(ctx, edit).Error(); !history.IsRefusal(err) {
-				accepted.Store(true)
-				record(r, &r.history.Edits, history.Request[history.Edit]{Span: since(began), Event: edit, Err: err})
+			if errs[i] = r.request(ctx, edit).Error(); !history.IsRefusal(errs[i]) {
+				record(r, &r.history.Edits, history.Request[history.Edit]{Span: since(began), Event: edit, Err: errs[i]})
 			}
 		})
 	}
 	sending.Wait()
-	return accepted.Load()
+	return errs
 }
 
 func (r *run) request(ctx context.Context, edit history.Edit) rest.Result {

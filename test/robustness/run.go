@@ -100,6 +100,7 @@ func (r *run) build(ctx context.Context, running *sync.WaitGroup) error {
 	}
 	r.clients = map[history.User]versioned.Interface{
 		history.Editor:        r.form.Client(history.Editor),
+		history.Tool:          r.form.Client(history.Tool),
 		history.Administrator: r.form.Client(history.Administrator),
 	}
 	for _, namespace := range created {
@@ -145,16 +146,11 @@ func (r *run) execute(ctx context.Context, step scenario.Step) error {
 			r.override(ctx, event.Lasting(0))
 		}
 	case scenario.Edit:
-		r.unlock(ctx, event.User)
-		event.Try(r.currentObjects(), func(edits ...history.Edit) bool { return r.send(ctx, edits...) })
-		if sleep(ctx, step.For) {
-			r.restore(ctx)
-		}
+		r.edit(ctx, event.User, step.For, func(send scenario.Send) { event.Try(r.currentObjects(), send) })
 	case scenario.Change:
-		r.unlock(ctx, event.By())
-		if r.send(ctx, event.Edits(r.currentObjects(), r.history.Devices)...) && sleep(ctx, step.For) {
-			r.restore(ctx)
-		}
+		r.edit(ctx, event.By(), step.For, func(send scenario.Send) { send(event.Edits(r.currentObjects(), r.history.Devices)...) })
+	case scenario.Reapply:
+		return r.reapply(ctx)
 	case equipment.Incident:
 		r.incident(ctx, event, step.For)
 	case scenario.LocalChange:

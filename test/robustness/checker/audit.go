@@ -49,6 +49,7 @@ func auditRules() []auditRule {
 func (m *moment) audit() (violations []Violation) {
 	a := audit{moment: m, altered: m.alterations(), horizon: m.To.Add(-deliveryTime)}
 	a.horizon = m.widen(history.Span{From: a.horizon, To: m.To}, deliveryTime).From
+	violations = a.checkOverrides()
 	for _, u := range m.units {
 		first := find(u.plans, func(p history.During[*plan]) bool { return p.Overlaps(instant(m.From)) })
 		if first.Event == nil {

@@ -44,11 +44,12 @@ func commonRules() []rule {
 		{"Awake/unproven", eachUnit(startsWaitAfterClear)},
 		{"Quiet/started", eachUnit(startsNeedCommands)},
 		{"Quiet/latched", eachUnit(latchesNeedCauses)},
+		{"Guarded/edited", eachUnit(lockedUnitsKeepTheirPlans)},
 	}
 }
 
-// rules returns the rules for plants without a process, for four promises. The fifth, Guarded, is part of all: they use
-// unit.promised, which no editor can change.
+// rules returns the rules for plants without a process. Guarded is also part of the other promises: their rules use
+// unit.promised, which no user without an unlock can change.
 func rules() []rule {
 	return []rule{
 		{"True/reached", eachUnit(successNeedsHoldValues)},
@@ -82,6 +83,7 @@ func rules() []rule {
 		{"Quiet/overtaken", eachUnit(nothingFollowsTheEnd)},
 		{"Quiet/written", writesNeedCauses},
 		{"Quiet/misdirected", otherMachinesGetNoWrites},
+		{"Guarded/written", stoppedUnitsKeepTheirWrites},
 	}
 }
 

@@ -16,6 +16,10 @@ type logic struct {
 	sequences  map[v1alpha1.SequenceName][]action
 }
 
+func (l logic) hasLogic() bool {
+	return len(l.interlocks) > 0 || l.completion != nil || len(l.sequences) > 0
+}
+
 type interlock struct {
 	*condition
 	spec     *v1alpha1.Interlock

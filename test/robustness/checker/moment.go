@@ -69,6 +69,8 @@ type unit struct {
 	// latch is the last time in which status.failedStop was latched. failedUntil also includes the time after CLEAR.
 	latch       history.Span
 	failedUntil time.Time
+	// unsafeSince is the time since which the Unit says that it is not safe, or zero.
+	unsafeSince time.Time
 	// arrivals has the steps that devices have got.
 	arrivals []arrival
 }
@@ -248,9 +250,21 @@ func (m *moment) applyUnit(object *v1alpha1.Unit, version history.Version) {
 	if object.Status.FailedStop.Latched() && !u.latched() {
 		u.latch = history.Span{From: version.At, To: version.At}
 	}
+	if !showsUnsafeEquipment(object) {
+		u.unsafeSince = time.Time{}
+	} else if u.unsafeSince.IsZero() {
+		u.unsafeSince = version.At
+	}
 	u.Unit = object
 	u.phase = next
 	u.past = follow(u.past, state, version.At)
+}
+
+// showsUnsafeEquipment leaves out the reasons that only an edit can end.
+func showsUnsafeEquipment(u *v1alpha1.Unit) bool {
+	safe := meta.FindStatusCondition(u.Status.Conditions, v1alpha1.ConditionSafeState)
+	return meta.IsStatusConditionFalse(u.Status.Conditions, v1alpha1.ConditionSafeState) &&
+		safe.Reason != v1alpha1.ReasonHoldPlanOutdated && safe.Reason != v1alpha1.ReasonHoldValuesSkipped
 }
 
 // byRuntime reports whether a hold has a cause that the runtime acts on by itself.

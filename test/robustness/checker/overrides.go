@@ -13,6 +13,8 @@ type override struct {
 	v1alpha1.TimedOverride
 	// first is the first version with the entry. next is the first one without it, and has no object if the entry stays.
 	first, next history.Version
+	// last is the last version with the entry.
+	last history.Version
 	// successor has replaced it, or is nil.
 	successor *override
 	// possible and certain are the times in which a runtime may and must honour it.
@@ -58,7 +60,7 @@ func (m *moment) findOverrides() (all []*override) {
 		open[name] = nil
 		for _, entry := range timedOverrides(version) {
 			o := find(before, func(o *override) bool { return o.Type == entry.Type && o.Subject == entry.Subject })
-			if o == nil || !o.StartedAt.Equal(&entry.StartedAt) || !o.Until.Equal(&entry.Until) {
+			if o == nil || !o.Until.Equal(&entry.Until) {
 				added := &override{TimedOverride: entry, first: version}
 				if o != nil && entry.StartedAt.Before(&o.Until) {
 					o.successor = added
@@ -66,6 +68,7 @@ func (m *moment) findOverrides() (all []*override) {
 				all = append(all, added)
 				o = added
 			}
+			o.last = version
 			open[name] = append(open[name], o)
 		}
 		for _, o := range before {

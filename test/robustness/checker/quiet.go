@@ -46,7 +46,9 @@ func holdsNeedCauses(m *moment, u *unit, report suspect) {
 	commanded := requested(m.Commands, span, func(c history.Command) bool { return c.Unit == u.Name && isStop(c.Name) })
 	overridden := m.editedWithUnlock(m.since(span.From))
 	failed := slices.ContainsFunc(u.promised.modules, func(required *module) bool {
-		return m.lineFailed(required.device, span) || m.rebound(required.device)
+		// Conditions and steps need their devices, even those that are out of service.
+		ignored := required.outOfService.certain(span) && !u.promised.hasLogic()
+		return (m.lineFailed(required.device, span) && !ignored) || m.rebound(required.device)
 	})
 	strict := u.Spec.UnknownHoldAfter.Duration < time.Minute
 	lost := m.disturbed(span, history.Probe, history.Runtime) || (strict && (m.anyDisturbed(span) || m.edited(span)))
@@ -77,7 +79,8 @@ func (m *moment) recentWrites() iter.Seq2[int, devices.Entry] {
 
 func writesNeedCauses(m *moment, report suspect) {
 	for device, entry := range m.recentWrites() {
-		if !slices.ContainsFunc(m.units, func(u *unit) bool { return m.mayWrite(u, device, entry) }) && !m.lostRace(device, entry) {
+		explains := func(u *unit) bool { return m.mayWrite(u, u.plans, device, entry) }
+		if !slices.ContainsFunc(m.units, explains) && !m.lostRace(device, entry) {
 			report(0, "no state allows this at device%d: %s", device, entry)
 		}
 	}
@@ -109,9 +112,9 @@ func (m *moment) lostRace(device int, entry devices.Entry) bool {
 	return false
 }
 
-// mayWrite reports whether a Unit can have sent a write. A previous plan of the Unit may still be in force.
-func (m *moment) mayWrite(u *unit, device int, entry devices.Entry) bool {
-	return slices.ContainsFunc(u.plans, func(p history.During[*plan]) bool {
+// mayWrite reports whether a Unit can have sent a write with one of some plans. A previous plan may still be in force.
+func (m *moment) mayWrite(u *unit, plans []history.During[*plan], device int, entry devices.Entry) bool {
+	return slices.ContainsFunc(plans, func(p history.During[*plan]) bool {
 		if p.To.Before(m.From) {
 			return false
 		}

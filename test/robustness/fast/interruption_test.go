@@ -17,7 +17,7 @@ import (
 	"github.com/fieldplane/fieldplane/test/robustness/scenario"
 )
 
-var allLosses = flag.Bool("all-losses", false, "try each loss of the runtime at each moment of a sequence")
+var allLosses = flag.Bool("all-losses", false, "try each loss of the runtime at each moment of a sequence, and each end of an override")
 
 // Req: E-02, E-05
 func TestLostRuntimeStartsNothingTwice(t *testing.T) {

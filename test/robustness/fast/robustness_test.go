@@ -62,7 +62,24 @@ func TestFirstCauseIsRightOrSimultaneous(t *testing.T) {
 	}
 }
 
+// Req: A-13
+func TestOverridesEndOnTime(t *testing.T) {
+	for n, s := range scenario.Overrides(*firstSeed) {
+		// Each way to end has six losses. So every fifth scenario still has all ways and all losses.
+		if n%testkit.Cases(19, 5) != 1 && !*allLosses {
+			continue
+		}
+		t.Run(s.Name, func(t *testing.T) {
+			_, failures := run(t, s.Scenario)
+			for _, failure := range failures {
+				t.Error(failure)
+			}
+		})
+	}
+}
+
 // Req: S-13, S-14, S-15, S-16, S-17, S-18, S-19, S-20, S-21, E-01, E-02, E-03, E-05, E-06, E-08, E-09, E-10, E-11, F-13, R-03, R-07
+// Req: A-13
 func TestGeneratedScenariosKeepThePromises(t *testing.T) {
 	began := time.Now()
 	var count uint64

@@ -113,7 +113,7 @@ func (s *server) admission() admission.Interface {
 		Client:     s.client,
 		Informers:  s.informers,
 		Index:      s.index,
-		Authorizer: onlyAdministrator{},
+		Authorizer: allButEditor{},
 		Server:     fieldplaneadmission.NewServerIdentity(serverUser),
 		Namespaces: fieldplaneadmission.NewNamespaces(s.cluster.host, s.hostInformers),
 
@@ -127,11 +127,11 @@ func (s *server) admission() admission.Interface {
 	)
 }
 
-// onlyAdministrator grants the additional permissions that admission plugins ask for. All users may watch tags.
-type onlyAdministrator struct{}
+// allButEditor grants the additional permissions that admission plugins ask for. All users may watch tags.
+type allButEditor struct{}
 
-func (onlyAdministrator) Authorize(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
-	if a.GetUser().GetName() == string(history.Administrator) || a.GetVerb() == "watch" {
+func (allButEditor) Authorize(_ context.Context, a authorizer.Attributes) (authorizer.Decision, string, error) {
+	if name := history.User(a.GetUser().GetName()); name == history.Administrator || name == history.Tool || a.GetVerb() == "watch" {
 		return authorizer.DecisionAllow, "", nil
 	}
 	return authorizer.DecisionDeny, "", nil

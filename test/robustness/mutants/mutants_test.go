@@ -79,9 +79,21 @@ func mutants() []mutant {
 	}, {
 		name:    "the guard ignores ControlModules",
 		file:    "pkg/admission/unitguard.go",
-		correct: `if len(current.effects) > 0 {`,
-		faulty:  `if len(current.effects) > 0 && a.GetKind().Kind != "ControlModule" {`,
-		rule:    `\w+/\w+`,
+		correct: `if len(current.effects) == 0 {`,
+		faulty:  `if len(current.effects) == 0 || a.GetKind().Kind == "ControlModule" {`,
+		rule:    `Guarded/edited`,
+	}, {
+		name:    "a commit changes what a stopped Unit writes",
+		file:    "pkg/admission/unitguard_units.go",
+		correct: ` || len(effects.Rewrites(u)) > 0`,
+		faulty:  ``,
+		rule:    `Guarded/written`,
+	}, {
+		name:    "only the server ends a bypass",
+		file:    "pkg/field/runtime/conditions/events.go",
+		correct: `return now.Before(m.run.Bypasses[i.name])`,
+		faulty:  `return !m.run.Bypasses[i.name].IsZero()`,
+		rule:    `Awake/autonomous`,
 	}, {
 		name:    "a hold value is not refreshed",
 		file:    "pkg/field/runtime/outputs/due.go",
@@ -164,8 +176,8 @@ func (m mutant) find(t *testing.T, overlay string) {
 	output, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", program, "-overlay", overlay, "../fast").CombinedOutput()
 	require.NoError(t, err, "%s", output)
 
-	search := exec.CommandContext(t.Context(), program, "-test.v", "-test.run=GeneratedScenarios|FirstCause", "-shrink=false",
-		fmt.Sprint("-seeds=", seeds))
+	search := exec.CommandContext(t.Context(), program, "-test.v", "-test.run=GeneratedScenarios|FirstCause|OverridesEnd",
+		"-shrink=false", fmt.Sprint("-seeds=", seeds))
 	search.Dir = "../fast"
 	search.Env = append(os.Environ(), "TMPDIR="+t.TempDir())
 	search.Stderr = t.Output()

@@ -38,6 +38,7 @@ func newForm(t *testing.T, plant scenario.Plant) *form {
 	}
 	f.clients = map[history.User]versioned.Interface{
 		history.Administrator: env.Admin(t),
+		history.Tool:          env.As(t, string(history.Tool), "system:masters"),
 		history.Editor:        env.Editor(t, slices.Sorted(maps.Values(f.namespaces))...),
 	}
 	return f

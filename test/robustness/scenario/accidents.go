@@ -85,6 +85,17 @@ func accidents() map[string]accident {
 			s.add(equipment.Blocked, long)
 		})
 	}
+	// The commit waits while the Unit runs and is Stopped. ABORT sends the stop commands again.
+	merged := func(change func(shift) Change) func(shift) {
+		return inRun(func(s shift) { s.add(change(s), long) }, func(s shift) { s.now += sequenceTime }, stop, waits, abort)
+	}
+	openValve := func(s shift) Change {
+		return ChangeHoldValue{ControlModule: controlModuleName(s.unit, 0), Tag: valveTag}
+	}
+	swapButtons := func(shift) Change { return SwapPoints{A: equipment.Button, B: equipment.StopButton} }
+	swapSteps := func(s shift) Change {
+		return SwapSteps{A: s.unit.path(s.unit.logicTag(startTag)), B: s.unit.path(s.unit.logicTag(stopTag))}
+	}
 	endless := func(p Plant) bool { return buttons(p) && p.Equipment.Dose == 0 }
 	return map[string]accident{
 		"overfill, killed server":       {endless, nil, unseen(history.Killed)},
@@ -108,6 +119,9 @@ func accidents() map[string]accident {
 		"reset meter":                   {doses, nil, inRun(equipment.MeterResets, shift.tryAgain)},
 		"frozen runtime":                {anySkid, nil, freezes},
 		"stalled server":                {anySkid, nil, inRun(shift.stallTakeover, stop)},
+		"commit opens the valve":        {anySkid, nil, merged(openValve)},
+		"commit swaps the buttons":      {buttons, nil, merged(swapButtons)},
+		"commit swaps the steps":        {buttons, nil, merged(swapSteps)},
 		"deletion while not safe":       {unobserved, nil, inRun(history.PowerOff, stop, waits, DeleteIfNotSafe{Kind: "Unit"})},
 	}
 }

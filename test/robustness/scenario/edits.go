@@ -24,7 +24,7 @@ type Edit struct {
 	Seed uint64
 }
 
-// Send sends edits at the same moment, and reports whether the server has accepted any of them.
+// Send sends edits at the same moment, and reports whether the server has accepted any of them, or the user will repeat one.
 type Send func(...history.Edit) bool
 
 type editor struct {

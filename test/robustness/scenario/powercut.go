@@ -25,8 +25,7 @@ func (g *generator) addPowerCut(r *rand.Rand) {
 	if !oneIn(r, 3) || slices.Contains(g.options.Without, history.PowerCut) {
 		return
 	}
-	upTo := func(limit time.Duration) time.Duration { return time.Duration(1 + r.Int64N(int64(limit))) }
-	lasts := func() time.Duration { return time.Second + upTo(pick(r, time.Second, 10*time.Second, long)) }
+	lasts := func() time.Duration { return time.Second + upTo(r, pick(r, time.Second, 10*time.Second, long)) }
 	outage := Outage{Server: lasts(), Nodes: lasts(), Devices: lasts()}
 	switch r.IntN(6) {
 	case 0:
@@ -35,14 +34,14 @@ func (g *generator) addPowerCut(r *rand.Rand) {
 	case 1, 2:
 		// The server may have seen the runtime, and not stored anything yet.
 		outage.Server = max(outage.Server, outage.Nodes)
-		outage.Crash = upTo(300 * time.Millisecond)
+		outage.Crash = upTo(r, 300*time.Millisecond)
 	}
 	g.settle(time.Second)
 	g.startAll()
-	g.now += upTo(pick(r, sequenceTime, 3*sequenceTime))
+	g.now += upTo(r, pick(r, sequenceTime, 3*sequenceTime))
 	if oneIn(r, 6) {
 		g.add(history.Command{Unit: g.Plant.Units[0].Name, Name: v1alpha1.CommandHold}, 0)
-		g.now += upTo(sequenceTime)
+		g.now += upTo(r, sequenceTime)
 	}
 	g.cutPower(outage)
 }

@@ -36,7 +36,7 @@ type Scenario struct {
 // So is an override, unless For is 0.
 type Step struct {
 	At, For time.Duration
-	// Event is a Start, LocalChange, Signal, AfterWrite, Edit or Change, an equipment.Incident, or a Command,
+	// Event is a Start, LocalChange, Signal, AfterWrite, Edit, Change or Reapply, an equipment.Incident, or a Command,
 	// Write, Override, Fault or Disturbance of package history.
 	Event any
 }
@@ -102,6 +102,8 @@ func Generate(seed uint64, options Options) Scenario {
 	g.addPowerCut(rand.New(rand.NewPCG(seed, 3)))
 	g.addRaces(alarms)
 	g.addExcursions(alarms)
+	g.addOverrides(rand.New(rand.NewPCG(seed, 6)))
+	g.addCommits(rand.New(rand.NewPCG(seed, 7)))
 	return g.finish()
 }
 
@@ -269,8 +271,10 @@ func (g *generator) edit(Unit) {
 	}
 }
 
-func (g *generator) add(event any, duration time.Duration) {
-	g.Steps = append(g.Steps, Step{At: g.now, For: duration, Event: event})
+func (g *generator) add(event any, duration time.Duration) { g.addAt(g.now, event, duration) }
+
+func (g *generator) addAt(at time.Duration, event any, duration time.Duration) {
+	g.Steps = append(g.Steps, Step{At: max(at, 0), For: duration, Event: event})
 }
 
 // addLasting adds a fault or disturbance, unless its part already has one.

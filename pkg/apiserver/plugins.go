@@ -22,6 +22,9 @@ func withOwnPlugins(d fieldplaneadmission.Dependencies, kubernetes admission.Int
 	var chain []admission.Interface
 	for _, own := range fieldplaneadmission.Plugins(d) {
 		chain = append(chain, admissionmetrics.WithControllerMetrics(own.Validator, own.Name))
+		if guard, ok := own.Validator.(*fieldplaneadmission.UnitGuard); ok {
+			kubernetes = guard.RecheckAfter(kubernetes)
+		}
 	}
 	return admission.NewChainHandler(append(chain, kubernetes)...)
 }

@@ -59,14 +59,22 @@ func TestAcceptUnlocksTheUnitsOfItsDevice(t *testing.T) {
 				return true, nil, apierrors.NewForbidden(v1alpha1.Resource("units"), "mixing", errors.New("no verb"))
 			}
 			request := action.(clienttesting.CreateActionImpl)
-			assert.Equal(t, v1alpha1.OverrideUnlock, request.Object.(*v1alpha1.OverrideRequest).Spec.Type)
-			locked.Delete(request.Name)
-			return true, request.Object, nil
+			override := request.Object.(*v1alpha1.OverrideRequest)
+			assert.Equal(t, v1alpha1.OverrideUnlock, override.Spec.Type)
+			if override.Spec.End {
+				assert.Equal(t, "ada", override.Spec.Subject)
+				locked.Insert(request.Name)
+			} else {
+				locked.Delete(request.Name)
+			}
+			override.Status.TimedOverrides = []v1alpha1.TimedOverride{{Subject: "ada"}}
+			return true, override, nil
 		})
 		s.Run(t, "device", "accept", "plc-1", "--yes")
 		stored, err := s.Client.PhysicalV1alpha1().IOModules("site-a").Get(t.Context(), "plc-1", metav1.GetOptions{})
 		require.NoError(t, err)
 		assert.Equal(t, mayUnlock, len(stored.Spec.AllowedIdentities) == 2)
+		assert.Len(t, locked, 2, "locked afterwards")
 	}
 }
 

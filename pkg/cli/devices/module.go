@@ -19,7 +19,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 )
 
-// unlockTime is how long a Unit is unlocked for one edit of its device.
+// unlockTime is the longest time that a Unit is unlocked for one edit of its device.
 const unlockTime = 15 * time.Second
 
 // moduleCommand is one run of a command about one IOModule.
@@ -63,8 +63,12 @@ func (c *moduleCommand) patchSpec(ctx context.Context, module *v1alpha1.IOModule
 	modules := c.Client.PhysicalV1alpha1().IOModules(c.Namespace)
 	_, err = modules.Patch(ctx, c.module, types.MergePatchType, patch, metav1.PatchOptions{})
 	if refusal, ok := errors.AsType[*apierrors.StatusError](err); ok && apierrors.HasStatusCause(err, effective.CauseUnitLocked) {
-		if err := c.unlock(ctx, refusal.Status().Details.Causes); err != nil {
-			return err
+		for _, unit := range refusal.Status().Details.Causes {
+			lock, err := c.unlock(ctx, unit.Message)
+			if err != nil {
+				return err
+			}
+			defer lock()
 		}
 		_, err = modules.Patch(ctx, c.module, types.MergePatchType, patch, metav1.PatchOptions{})
 	}
@@ -75,18 +79,18 @@ func (c *moduleCommand) patchSpec(ctx context.Context, module *v1alpha1.IOModule
 	return nil
 }
 
-// unlock unlocks the Units that refuse an edit. The user has confirmed the edit, so that is no second decision.
-func (c *moduleCommand) unlock(ctx context.Context, locked []metav1.StatusCause) error {
-	spec := v1alpha1.OverrideRequestSpec{
+// unlock unlocks a Unit for an edit that the user has confirmed. If lock fails, the unlock expires.
+func (c *moduleCommand) unlock(ctx context.Context, unit string) (lock func(), err error) {
+	began, err := client.Override(ctx, c.Target, unit, v1alpha1.OverrideRequestSpec{
 		Type: v1alpha1.OverrideUnlock, Duration: &metav1.Duration{Duration: unlockTime}, Reason: "accept the device of " + c.module,
+	})
+	if err != nil {
+		return nil, err
 	}
-	for _, unit := range locked {
-		if _, err := client.Override(ctx, c.Target, unit.Message, spec); err != nil {
-			return err
-		}
-		fmt.Fprintf(c.Out, "%s is unlocked for you for %s.\n", client.Clean(unit.Message), unlockTime)
-	}
-	return nil
+	fmt.Fprintf(c.Out, "Unit %s is unlocked for this edit.\n", client.Clean(unit))
+	// Without the subject, it would also end the unlocks of other users.
+	end := v1alpha1.OverrideRequestSpec{Type: v1alpha1.OverrideUnlock, Subject: began[0].Subject, End: true}
+	return func() { _, _ = client.Override(ctx, c.Target, unit, end) }, nil
 }
 
 // parseModule returns the name of the only argument, which is "mixer" or "iomodule/mixer".

@@ -81,7 +81,7 @@ func (c *Command) Send(ctx context.Context) error {
 		}
 		fmt.Fprintln(c.Out, client.Clean(client.OverrideEffect(c.Name, c.Type, strings.Join(subjects, ", "), true)))
 	default:
-		fmt.Fprintln(c.Out, client.DescribeOverride(c.Name, changed[0], changed[0].StartedAt.Time))
+		fmt.Fprintln(c.Out, client.DescribeOverride(c.Name, changed[0], changed[0].Until.Add(-c.duration)))
 	}
 	return nil
 }

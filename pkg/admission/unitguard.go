@@ -280,9 +280,9 @@ func (g *UnitGuard) require(ctx context.Context, a admission.Attributes, e *edit
 			return err
 		}
 	}
-	for _, unit := range units {
-		required.Name = unit.name
-		required.To = e.action(moveToFront(unit, units))
+	for _, u := range units {
+		required.Name = u.name
+		required.To = e.action([]unit{u})
 		if err := requirePermission(ctx, g.authorizer, a, required); err != nil {
 			return err
 		}

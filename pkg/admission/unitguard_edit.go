@@ -2,7 +2,6 @@ package admission
 
 import (
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apiserver/pkg/admission"
 	"k8s.io/apiserver/pkg/authentication/user"
 
@@ -156,10 +156,9 @@ func (e *edit) refuseLocked(a admission.Attributes, units []unit) error {
 
 // unitsOf returns the names of all Units of conflicts, sorted.
 func unitsOf(conflicts []effective.Conflict) []string {
-	names := map[string]bool{}
+	names := sets.New[string]()
 	for _, c := range conflicts {
-		names[c.Newer.Unit] = true
-		names[c.Older.Unit] = true
+		names.Insert(c.Newer.Unit, c.Older.Unit)
 	}
-	return slices.Sorted(maps.Keys(names))
+	return sets.List(names)
 }

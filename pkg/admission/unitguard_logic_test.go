@@ -275,33 +275,6 @@ func TestUnsafeUnitIsGuardedLikeAnActiveOne(t *testing.T) {
 	}
 }
 
-// Req: E-08, F-13, S-16
-func TestRefreshedSetpointIsGuardedEvenInIdle(t *testing.T) {
-	drive := changed(storedControlModule(), func(c *physical.ControlModule) {
-		c.Spec.Tags[0].HoldValue = nil
-		c.Spec.Tags[0].Role = physical.TagRoleSetpoint
-		c.Spec.Tags[0].RefreshPeriod = &metav1.Duration{Duration: time.Minute}
-	})
-	unrefreshed := changed(drive, func(c *physical.ControlModule) { c.Spec.Tags[0].RefreshPeriod = nil })
-	move := func(c *physical.ControlModule) { c.Spec.Tags[0].Address = "holding:9" }
-	press := storedIOModule()
-	unwritten := storedUnit(physical.UnitIdle)
-	written := changed(unwritten, func(u *physical.Unit) { u.Status.Writes = []physical.TagWriteRecord{{Tag: "drive/speed"}} })
-	for name, edit := range map[string][2]runtime.Object{
-		"moved":          {drive, changed(drive, move)},
-		"refresh added":  {unrefreshed, drive},
-		"created again":  {nil, drive},
-		"another device": {press, changed(press, func(m *physical.IOModule) { m.Spec.Modbus.Endpoint = "tcp://192.0.2.2" })},
-	} {
-		t.Run(name, func(t *testing.T) {
-			assertGuarded(t, always, edit[0], edit[1], written, drive, press)
-			assertGuarded(t, notIdle, edit[0], edit[1], unwritten, drive, press)
-		})
-	}
-	assertGuarded(t, isa88.Active, unrefreshed, changed(unrefreshed, move), written, unrefreshed, press)
-	assertGuarded(t, isa88.Active, drive, nil, written, drive, press)
-}
-
 // Req: S-16
 func TestRefusalNamesFieldsAsInManifests(t *testing.T) {
 	before := interlocked("drive/level")

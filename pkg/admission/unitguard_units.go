@@ -112,9 +112,6 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *effective.Effects) []str
 	if len(effects.Owners) > 0 {
 		return append([]string{"the deletion of an owner aborts the Unit in every state"}, effects.Owners...)
 	}
-	if refreshed := effects.OnRefresh(u.Status.Writes); len(refreshed) > 0 {
-		return append([]string{"its runtime writes the last value of a Setpoint again in every state"}, refreshed...)
-	}
 	removedAfterAbort := u.DeletionTimestamp != nil && e.after == nil
 	if u.Status.State == v1alpha1.UnitIdle || removedAfterAbort {
 		return nil
@@ -126,9 +123,4 @@ func guardedEffects(u *v1alpha1.Unit, e *edit, effects *effective.Effects) []str
 		return append([]string{"until it is Idle or deleted, its runtime watches safeWhen and can send commands"}, onLogic...)
 	}
 	return nil
-}
-
-// moveToFront returns the list with u as its first element.
-func moveToFront(u unit, units []unit) []unit {
-	return append([]unit{u}, slices.DeleteFunc(slices.Clone(units), func(other unit) bool { return other.name == u.name })...)
 }

@@ -54,7 +54,8 @@ func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations 
 		holdValues: map[string]string{}, watchdogs: map[string]string{}, atRest: map[string]string{}, inSteps: map[string]string{},
 	}
 	for _, declared := range controlModule.Spec.Tags {
-		if tag := tagOf(controlModule.Name, &declared); writtenAtRest(declared) {
+		tag := tagOf(controlModule.Name, &declared)
+		if writtenAtRest(declared) {
 			d.atRest[r.writeOf(&tag, &declared)] = nameOf(&tag)
 		} else if tag.writes() {
 			d.inSteps[r.writeOf(&tag, &declared)] = nameOf(&tag)
@@ -62,7 +63,6 @@ func (r resolver) outputsOf(controlModule *v1alpha1.ControlModule) destinations 
 		if declared.HoldValue == nil && declared.Role != v1alpha1.TagRoleWatchdog {
 			continue
 		}
-		tag := tagOf(controlModule.Name, &declared)
 		channels := r.channelsOf(tag.IOModule)
 		if channels.module == nil {
 			if tag.Role == v1alpha1.TagRoleWatchdog {

@@ -57,8 +57,6 @@ type Effects struct {
 	onLogic []string
 	// onTags describe the changes of whether, where and how a tag is read and written.
 	onTags []func(runtimeapi.TagKey) []string
-	// refreshed are the Setpoints that have a refreshPeriod after the edit.
-	refreshed []runtimeapi.TagKey
 	// rewritten are the tags that the runtime writes differently at rest. For rewrittenInSteps, that depends on the stop sequences.
 	rewritten, rewrittenInSteps []string
 }
@@ -90,20 +88,8 @@ func stopWrites(spec *v1alpha1.UnitSpec) []v1alpha1.WriteStep {
 
 // OnLogicAtRest describes the changes that concern what the runtime watches or sends in Stopped, Aborted and Complete.
 func (e *Effects) OnLogicAtRest(spec *v1alpha1.UnitSpec) []string {
-	return slices.Concat(e.onLogic, e.changesOf(usedAtRest(spec)))
-}
-
-// OnRefresh describes the changes of the Setpoints whose last value the runtime refreshes, also in Idle.
-func (e *Effects) OnRefresh(writes []v1alpha1.TagWriteRecord) []string {
-	return e.changesOf(slices.DeleteFunc(slices.Clone(e.refreshed), func(tag runtimeapi.TagKey) bool {
-		return !slices.ContainsFunc(writes, func(write v1alpha1.TagWriteRecord) bool { return write.Tag == tag.Path() })
-	}))
-}
-
-// changesOf describes the changes of some tags, each only once.
-func (e *Effects) changesOf(tags []runtimeapi.TagKey) []string {
-	var found []string
-	for _, tag := range tags {
+	found := slices.Clone(e.onLogic)
+	for _, tag := range usedAtRest(spec) {
 		for _, changesOf := range e.onTags {
 			for _, text := range changesOf(tag) {
 				if !slices.Contains(found, text) {
@@ -275,16 +261,6 @@ func writtenAtRest(tag v1alpha1.Tag) bool {
 	return tag.HoldValue != nil || tag.Role == v1alpha1.TagRoleWatchdog || tag.Pulse != nil || tag.RefreshPeriod != nil
 }
 
-func refreshedSetpoints(c *v1alpha1.ControlModule) []runtimeapi.TagKey {
-	var tags []runtimeapi.TagKey
-	for i := range c.Spec.Tags {
-		if tag := &c.Spec.Tags[i]; tag.Role == v1alpha1.TagRoleSetpoint && tag.RefreshPeriod != nil {
-			tags = append(tags, runtimeapi.TagKey{ControlModule: c.Name, Name: tag.Name})
-		}
-	}
-	return tags
-}
-
 // inUnitOf returns a version of a ControlModule if it exists and belongs to the same Unit. Otherwise it returns an empty one.
 func inUnitOf(c *v1alpha1.ControlModule, version metav1.Object) *v1alpha1.ControlModule {
 	if other, ok := version.(*v1alpha1.ControlModule); ok && unitOf(other) == unitOf(c) {
@@ -301,8 +277,6 @@ func (x *Index) controlModuleEffects(before, after *v1alpha1.ControlModule) *Eff
 		Active: describe(subject, objectChanges(before, after, "tags"), "the tags of the Unit"),
 		AtRest: describe(subject, objectChanges(before, after, "tags", "tagsFrom"), "the tags of the Unit"),
 		Growth: count - countTags(before, modules),
-
-		refreshed: refreshedSetpoints(after),
 	}
 	onSourced := slices.Clone(e.Active)
 	if count >= MaxTags && len(after.Spec.Tags) > len(before.Spec.Tags) {
@@ -420,7 +394,6 @@ func (x *Index) deviceEffects(before, after metav1.Object) map[string]*Effects {
 			e.rewrittenInSteps = nil
 			continue
 		}
-		e.refreshed = append(e.refreshed, refreshedSetpoints(user)...)
 		if direct[name] && len(user.Spec.TagsFrom) > 0 {
 			e.Growth += countTags(user, stored.with(newModules)) - countTags(user, stored.with(oldModules))
 		}

@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -82,7 +83,7 @@ func (s *site) takeOver(state isa88.State, phase runtimeapi.Phase, changes ...fu
 	after(time.Second)
 	s.next(state, append(changes, func(d *runtimeapi.DesiredState) {
 		d.Phase = phase
-		d.Previous = &progress
+		d.Previous = cmp.Or(d.Previous, &progress)
 	})...)
 	s.next(state, changes...)
 }

@@ -371,6 +371,51 @@ func TestNewRuntimeRefreshesOnlyKeptValues(t *testing.T) {
 	}
 }
 
+// Req: F-13, A-13
+func TestEditNeverRedirectsARefreshedValue(t *testing.T) {
+	written := hasWritten("limit", "40")
+	move := func(i inverter) { i.takeOver(isa88.Idle, runtimeapi.PhaseSwitchover, written) }
+	for name, change := range map[string][2]string{
+		"address":    {`"address":"limit"`, `"address":"other"`},
+		"scaling":    {`"period":"1m"`, `"scaling":{"factor":2}`},
+		"word order": {`"modbus":{`, `"modbus":{"wordOrder":"DCBA",`},
+		"device":     {`"uid-plc"`, `"uid-other"`},
+	} {
+		edit := func(i inverter) { i.edit(change[0], change[1]) }
+		for order, events := range map[string]func(inverter){
+			"before a move": func(i inverter) {
+				edit(i)
+				move(i)
+			},
+			"during a move": func(i inverter) {
+				progress := &runtimeapi.PreviousProgress{Progress: i.ReportedState().Progress}
+				edit(i)
+				i.takeOver(isa88.Idle, runtimeapi.PhaseSwitchover, written, func(d *runtimeapi.DesiredState) { d.Previous = progress })
+			},
+			"after a move, with a new tag": func(i inverter) {
+				move(i)
+				after(time.Second)
+				i.edit(`"name":"limit"`, `"name":"gone"`)
+				edit(i)
+				i.edit(`"name":"gone"`, `"name":"limit"`)
+			},
+		} {
+			t.Run(name+" "+order, func(t *testing.T) {
+				withInverter(t, writeOnlySetpoint, "", func(t *testing.T, i inverter) {
+					i.loseServer()
+					i.next(isa88.Idle, written)
+					events(i)
+					i.plc.writes()
+					defer i.keepAlive()()
+					after(10 * time.Second)
+					assert.Empty(t, i.plc.writes()+i.device("uid-other").writes())
+					assert.Contains(t, i.alarms(), "an edit")
+				})
+			})
+		}
+	}
+}
+
 // Req: F-13, E-08
 func TestStopSequenceRefreshesNoOutputThatIsOn(t *testing.T) {
 	for declaration, want := range map[string]string{comparedLimit: "0", writeOnlyLimit: "0", comparedSetpoint: "40 40"} {

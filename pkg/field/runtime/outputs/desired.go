@@ -112,6 +112,7 @@ func (o *Outputs) takeOver(desired runtimeapi.DesiredState, previous *mode) {
 		o.locked(func() {
 			o.stop.previousDeadline = o.now().Add(left)
 			o.current.fromHold = desired.Previous.FromHold
+			o.current.refreshed = desired.Previous.Refreshed
 		})
 	}
 	// A program without an earlier desired state may have restarted in the sequence.

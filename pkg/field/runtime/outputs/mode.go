@@ -270,6 +270,9 @@ func (o *Outputs) followLevels(before *mode, now time.Time) {
 	m.fromHold = (m.fromHold || m.enforced) && m.observedState() != isa88.Idle
 	m.joinedRun = ((tookOver && m.fromHold) || m.joinedRun) && isa88.Holdable(m.observedState())
 	inherits := m.operates() && (tookOver || m.plan != before.plan || !slices.Equal(m.desired.Written, before.desired.Written))
+	if !tookOver && m.operates() && m.plan != before.plan {
+		m.refreshed = nil
+	}
 	var written map[runtimeapi.TagKey]string
 	if inherits {
 		written = map[runtimeapi.TagKey]string{}
@@ -285,7 +288,7 @@ func (o *Outputs) followLevels(before *mode, now time.Time) {
 				p.written = false
 			}
 			if inherits && !p.written {
-				p.inherit(m, written, now)
+				p.inherit(m, w.device, written, now)
 			}
 			if p.tag.Role == v1alpha1.TagRoleOutput && m.desired != nil && m.desired.State == isa88.Idle {
 				p.level = nil

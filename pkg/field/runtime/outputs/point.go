@@ -2,6 +2,8 @@ package outputs
 
 import (
 	"fmt"
+	"hash/crc32"
+	"slices"
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -9,6 +11,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/config"
 	"github.com/fieldplane/fieldplane/pkg/field/runtime/values"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/probeapi"
 	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/isa88"
 )
@@ -123,7 +126,7 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 }
 
 // inherit expects the value that previous runtimes have written, as far as the server knows it.
-func (p *point) inherit(m *mode, written map[runtimeapi.TagKey]string, now time.Time) {
+func (p *point) inherit(m *mode, d *values.Device, written map[runtimeapi.TagKey]string, now time.Time) {
 	value, known := written[p.tag.TagKey]
 	isOutput := p.tag.Role == v1alpha1.TagRoleOutput
 	if isOutput && !known {
@@ -136,10 +139,19 @@ func (p *point) inherit(m *mode, written map[runtimeapi.TagKey]string, now time.
 		p.level = nil
 	case p.level == nil || p.level.value != value:
 		p.level = &level{value: value, writtenAt: now, renewedAt: now.Add(-p.tag.RefreshPeriod), uncertain: !known && p.compared()}
-		if p.blind() && !m.switchedOver {
-			p.lose("it was not refreshed while the runtime was replaced", now)
+		if p.blind() && !(m.switchedOver && slices.Contains(m.refreshed, p.checksum(d))) {
+			p.lose("its refresh was interrupted by an edit or a new runtime", now)
 		}
 	}
+}
+
+// checksum identifies a tag and where and how it writes. The server's last value of a tag may be from before an edit.
+func (p *point) checksum(d *values.Device) uint32 {
+	if d == nil {
+		return 0
+	}
+	module := d.Module()
+	return crc32.ChecksumIEEE(fmt.Appendln(nil, p.tag.TagKey, p.tag.Channel, p.tag.Scaling, module.UID, probeapi.DeviceOf(&module.Spec)))
 }
 
 // observe compares a Good reading with the level.

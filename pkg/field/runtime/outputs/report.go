@@ -58,6 +58,11 @@ func (o *Outputs) ReportedState() runtimeapi.ReportedState {
 	}
 	for _, w := range m.sortedWriters {
 		w.addProblems(&reported)
+		for _, p := range w.points {
+			if kept := p.level == nil || p.level.lost == ""; kept && p.tag.RefreshPeriod > 0 && !p.compared() {
+				reported.Progress.Refreshed = append(reported.Progress.Refreshed, p.checksum(w.device))
+			}
+		}
 	}
 	if m.fresh && m.stored && drained && !m.steppedDown {
 		waits := slices.ContainsFunc(reported.Outstanding, func(w runtimeapi.HoldWrite) bool { return !w.Unreachable })

@@ -33,6 +33,8 @@ type sequencing struct {
 	witness bool
 	// switchedOver is true if this program became the active runtime by a planned move.
 	switchedOver bool
+	// refreshed is runtimeapi.Progress.Refreshed of the previous runtime, until the next config.
+	refreshed []uint32
 	// fromHold is runtimeapi.Progress.FromHold. joinedRun is true from when this program took over such a run, until the Unit holds.
 	fromHold, joinedRun bool
 }

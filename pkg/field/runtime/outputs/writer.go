@@ -78,7 +78,7 @@ func (w *writer) apply(set *values.Set, module string, held, all []*config.Tag) 
 		if !unchanged || (otherWrites && p.hold.dependsOnRequest()) {
 			p.hold = heldOutput{}
 		}
-		unchanged = unchanged && p.tag.RefreshPeriod > 0
+		unchanged = unchanged && !otherWrites && p.tag.RefreshPeriod > 0
 		p.tag = t
 		if !unchanged && p.blind() {
 			p.lose(causeEdit, w.now())

@@ -116,6 +116,8 @@ type Progress struct {
 	Counter *Counter `json:"counter,omitempty"`
 	// FromHold is true if the Outputs have had their hold values since the Unit was Idle. Those that were not written since still do.
 	FromHold bool `json:"fromHold,omitempty"`
+	// Refreshed has a checksum for each refreshed tag that is not compared and has not lost its value. It covers where the tag writes.
+	Refreshed []uint32 `json:"refreshed,omitempty"`
 	// Tripped are the interlocks whose last event is their trip.
 	Tripped []string `json:"tripped,omitempty"`
 	// StopTimeLeft is what remains of safeWithin while the Unit holds.

@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/clock"
 	"k8s.io/utils/ptr"
 
@@ -22,8 +24,8 @@ type unitTable = object.Table[*physical.Unit]
 func newUnitTable(clock clock.PassiveClock) unitTable {
 	table := unitTable{Clock: clock}
 	table.Columns = []object.Column[*physical.Unit]{
-		{Name: "State", Description: "ISA-88 state, and whether the run is manual.",
-			Cell: func(u *physical.Unit) any { return stateText(u) }},
+		{Name: "State", Description: "ISA-88 state, and whether the Unit has a manual run, a bypass or an unlock.",
+			Cell: func(u *physical.Unit) any { return stateText(u, clock.Now()) }},
 		{Name: "Since", Description: "Time since the last change of state.",
 			Cell: func(u *physical.Unit) any { return table.SinceIfSet(u.Status.LastTransitionTime) }},
 		{Name: "Ready", Description: "Whether the Unit has its runtime, its tags and its devices, or else the reason.",
@@ -74,12 +76,18 @@ func newUnitTable(clock clock.PassiveClock) unitTable {
 	return table
 }
 
-// stateText returns a text such as "Held" or "Running(Manual)".
-func stateText(u *physical.Unit) string {
+// stateText returns a text such as "Held" or "Running(Bypass,Manual)".
+func stateText(u *physical.Unit, now time.Time) string {
+	details := sets.New[string]()
 	if effective.ManualRun(&u.Status) != nil {
-		return withDetail(string(u.Status.State), physical.ReasonManual)
+		details.Insert(physical.ReasonManual)
 	}
-	return string(u.Status.State)
+	for _, override := range u.Status.TimedOverrides {
+		if override.ActiveAt(now) {
+			details.Insert(string(override.Type))
+		}
+	}
+	return withDetail(string(u.Status.State), strings.Join(sets.List(details), ","))
 }
 
 // conditionText returns "True", a text such as "False(ModuleMissing)", or "" if the Unit does not have the condition.

@@ -118,6 +118,20 @@ func TestTableShowsManualRun(t *testing.T) {
 	for state, want := range map[physical.UnitState]string{physical.UnitRunning: "Running(Manual)", physical.UnitHeld: "Held"} {
 		unit := in(state)
 		unit.Status.Run = &physical.UnitRun{Manual: &physical.ManualRun{}}
-		assert.Equal(t, want, stateText(unit))
+		assert.Equal(t, want, stateText(unit, time.Now()))
 	}
+}
+
+// Req: A-13
+func TestTableShowsOverridesUntilTheyEnd(t *testing.T) {
+	now := time.Now()
+	unit := in(physical.UnitRunning)
+	unit.Status.TimedOverrides = []physical.TimedOverride{
+		{Type: physical.OverrideUnlock, Subject: "kim", Until: metav1.NewTime(now.Add(time.Minute))},
+		{Type: physical.OverrideBypass, Subject: "overfill", Until: metav1.NewTime(now.Add(time.Hour))},
+		{Type: physical.OverrideBypass, Subject: "dry-run", Until: metav1.NewTime(now.Add(time.Hour))},
+	}
+	assert.Equal(t, "Running(Bypass,Unlock)", stateText(unit, now))
+	assert.Equal(t, "Running(Bypass)", stateText(unit, now.Add(time.Minute)))
+	assert.Equal(t, "Running", stateText(unit, now.Add(time.Hour)))
 }

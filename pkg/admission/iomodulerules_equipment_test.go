@@ -109,7 +109,9 @@ type store struct {
 func newStore() *store {
 	client := fake.NewSimpleClientset()
 	rules := newIOModuleRules(client)
-	warner := NewWarnings(Dependencies{Informers: informers.NewSharedInformerFactory(client, 0), Index: rules.index})
+	warner := NewWarnings(Dependencies{
+		Informers: informers.NewSharedInformerFactory(client, 0), Index: rules.index, Authorizer: &reviewer{may: []string{""}},
+	})
 	return &store{line: line{client: client}, rules: rules, warner: warner}
 }
 
@@ -157,7 +159,7 @@ func (s *store) put(t *testing.T, object runtime.Object) error {
 
 // lastingWarnings returns the warnings that no later object ends.
 func (s *store) lastingWarnings() []string {
-	return slices.DeleteFunc(slices.Clone(s.warnings), func(text string) bool { return strings.Contains(text, "does not exist yet") })
+	return slices.DeleteFunc(slices.Clone(s.warnings), func(text string) bool { return strings.Contains(text, "has this name") })
 }
 
 // blockers returns the errors for which the server refuses START, after it has stored all objects of a manifest.

@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/authorization/authorizer"
 	"k8s.io/apiserver/pkg/warning"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
@@ -25,6 +27,8 @@ const (
 	warningsName = "Warnings"
 	// maxWarnings is the number of findings that one response names.
 	maxWarnings = 8
+	// maxLintTime limits the search for findings, because one edit can affect 100,000 tags.
+	maxLintTime = 500 * time.Millisecond
 	// maxRecent objects are remembered for informerLag, because the next object of an apply can arrive before the informers have them.
 	maxRecent   = 32
 	informerLag = time.Second
@@ -33,7 +37,8 @@ const (
 // Warnings warns about what is wrong or probably wrong across objects. It refuses nothing, and reads nothing live.
 type Warnings struct {
 	*admission.Handler
-	server ServerIdentity
+	server     ServerIdentity
+	authorizer authorizer.UnconditionalAuthorizer
 
 	mu sync.Mutex
 	// plant.Recent is replaced, never changed.
@@ -45,8 +50,9 @@ func NewWarnings(d Dependencies) *Warnings {
 	informers := d.Informers.Physical().V1alpha1()
 	machines := d.Informers.Talos().V1alpha1()
 	return &Warnings{
-		Handler: admission.NewHandler(admission.Create, admission.Update),
-		server:  d.Server,
+		Handler:    admission.NewHandler(admission.Create, admission.Update),
+		server:     d.Server,
+		authorizer: d.Authorizer,
 		plant: lint.Plant{Index: d.Index.Index, Stores: map[reflect.Type]cache.Indexer{
 			reflect.TypeFor[*physical.Unit]():          informers.Units().Informer().GetIndexer(),
 			reflect.TypeFor[*physical.ControlModule](): informers.ControlModules().Informer().GetIndexer(),
@@ -72,10 +78,21 @@ func (w *Warnings) Validate(ctx context.Context, a admission.Attributes, _ admis
 	if before != nil && before.GetGeneration() == after.GetGeneration() {
 		return nil
 	}
+	limited, cancel := context.WithTimeout(ctx, maxLintTime)
+	defer cancel()
 	var findings []lint.Finding
-	if err := panics.Try(func() { findings = plant.Edit(before, after) }); err != nil {
+	if err := panics.Try(func() { findings = plant.Edit(limited, before, after) }); err != nil {
 		klog.ErrorS(err, "Cannot check an object for mistakes", "object", klog.KObj(after), "stack", panics.Stack(err))
 	}
+	// A finding shows a part of its object, so users get only those that they may read.
+	hidden := map[string]bool{}
+	findings = slices.DeleteFunc(findings, func(f lint.Finding) bool {
+		resource := strings.ToLower(f.Kind()) + "s"
+		if _, asked := hidden[resource]; !asked && f.Object != after {
+			hidden[resource] = requirePermission(ctx, w.authorizer, a, permission{Verb: "list", Resource: resource}) != nil
+		}
+		return f.Object != after && hidden[resource]
+	})
 	// Errors come first.
 	slices.SortStableFunc(findings, func(a, b lint.Finding) int { return cmp.Compare(a.Severity, b.Severity) })
 	for _, finding := range findings[:min(len(findings), maxWarnings)] {

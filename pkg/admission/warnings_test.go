@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apiserver/pkg/admission"
+	"k8s.io/apiserver/pkg/authentication/user"
 	"k8s.io/apiserver/pkg/warning"
 
 	physical "github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -22,7 +23,8 @@ import (
 func (s *store) warningsOf(t *testing.T, stored, object runtime.Object, dryRun bool) []string {
 	s.warnings = nil
 	require.NoError(t, s.warner.Validate(warning.WithWarningRecorder(t.Context(), s), admission.NewAttributesRecord(object, stored,
-		schema.GroupVersionKind{}, namespace, "", schema.GroupVersionResource{}, "", admission.Create, nil, dryRun, nil), nil))
+		schema.GroupVersionKind{}, namespace, "", schema.GroupVersionResource{}, "", admission.Create, nil, dryRun,
+		&user.DefaultInfo{Name: "anna"}), nil))
 	return s.warnings
 }
 
@@ -41,6 +43,23 @@ func TestWarningsKnowRecentObjects(t *testing.T) {
 		synctest.Wait()
 		assert.Len(t, s.warningsOf(t, nil, manifest.unit, true), 1, "the informers decide again")
 		assert.Empty(t, s.warningsOf(t, manifest.unit, manifest.unit, false), "the spec is the same")
+	})
+}
+
+// Req: A-14
+func TestWarningsHideUnreadableObjects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStore()
+		manifest := readSkid(t)
+		for _, object := range []runtime.Object{manifest.module, manifest.controlModule, manifest.unit} {
+			s.warningsOf(t, nil, object, false)
+		}
+		edited := manifest.controlModule.DeepCopy()
+		edited.Generation++
+		edited.Spec.Tags = edited.Spec.Tags[:1]
+		assert.Contains(t, fmt.Sprint(s.warningsOf(t, manifest.controlModule, edited, true)), `Unit "`)
+		s.warner.authorizer = &reviewer{}
+		assert.Empty(t, s.warningsOf(t, manifest.controlModule, edited, true))
 	})
 }
 

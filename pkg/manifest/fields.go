@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -11,6 +12,8 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+
+	"github.com/fieldplane/fieldplane/pkg/util/typo"
 )
 
 // FirstWrongScalar returns an error for the first text, number or boolean in a field of another type, or nil. The decoders also refuse
@@ -87,9 +90,13 @@ func (c *fieldChecker) checkMembers(members map[string]any, objectType reflect.T
 		if c.full() || slices.Contains(names, name) {
 			continue
 		}
-		c.add(path.Child(name), "unknown field; "+Suggest(name, names))
+		fix := ": check its spelling and indentation"
+		if members[name] == nil {
+			fix = ": inside { }, put quotes around a text that has a comma"
+		}
+		c.add(path.Child(name), "unknown field"+cmp.Or(typo.Hint(name, names), fix))
 		// Other fields may refer to the value. They are not wrong.
-		meant := Nearest(name, names)
+		meant := typo.Nearest(name, names)
 		eachField(objectType, func(known string, fieldType reflect.Type) {
 			if known == meant && members[meant] == nil {
 				members[meant] = c.check(members[name], fieldType, path.Child(name))

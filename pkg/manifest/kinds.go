@@ -55,7 +55,8 @@ func Kinds() []string { return slices.Sorted(maps.Keys(kinds)) }
 // CheckRules checks a new object of one of these kinds against the rules that markers on the types cannot express.
 func CheckRules(obj Object) field.ErrorList { return kindOf(obj).check(obj) }
 
-// WithoutRepeats removes the errors that the generated validation has found again, but without a rule.
+// WithoutRepeats removes the errors that the generated validation has found again, but without a rule. It also removes those that only
+// follow from an unsupported value.
 func WithoutRepeats(errs field.ErrorList) field.ErrorList {
 	explained := map[string]bool{}
 	for _, err := range errs {
@@ -63,5 +64,8 @@ func WithoutRepeats(errs field.ErrorList) field.ErrorList {
 			explained[string(err.Type)+err.Field] = true
 		}
 	}
-	return slices.DeleteFunc(errs, func(err *field.Error) bool { return err.Detail == "" && explained[string(err.Type)+err.Field] })
+	return slices.DeleteFunc(errs, func(err *field.Error) bool {
+		follows := err.Type == field.ErrorTypeInvalid && explained[string(field.ErrorTypeNotSupported)+err.Field]
+		return follows || (err.Detail == "" && explained[string(err.Type)+err.Field])
+	})
 }

@@ -1,6 +1,7 @@
 package validate
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -17,7 +18,7 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/talos/render"
 )
 
-func (v *validation) checkAcrossObjects() {
+func (v *validation) checkAcrossObjects(ctx context.Context) {
 	namespaces := map[string][]object{}
 	for _, o := range v.valid {
 		namespaces[o.decoded.GetNamespace()] = append(namespaces[o.decoded.GetNamespace()], o)
@@ -29,7 +30,7 @@ func (v *validation) checkAcrossObjects() {
 		}
 		for _, set := range sets {
 			set = v.withoutDuplicates(set)
-			v.lint(set)
+			v.lint(ctx, set)
 			v.checkMachines(set)
 		}
 	}
@@ -51,28 +52,19 @@ func separate(objects []object) [][]object {
 	if len(folders) == 0 {
 		return [][]object{objects}
 	}
-	// The owner of an object is the nearest of these folders above it, or the root.
-	owned := map[string][]object{}
-	for _, o := range objects {
-		owner := o.document.file.path
-		for !folders[owner] && owner != filepath.Dir(owner) {
-			owner = filepath.Dir(owner)
-		}
-		owned[owner] = append(owned[owner], o)
-	}
 	var sets [][]object
-	owners := slices.Sorted(maps.Keys(owned))
-	for _, folder := range owners {
-		if slices.ContainsFunc(owners, func(other string) bool { return other != folder && within(other, folder) }) {
-			continue
+	all := slices.Sorted(maps.Keys(folders))
+	for _, folder := range all {
+		if !slices.ContainsFunc(all, func(other string) bool { return other != folder && within(other, folder) }) {
+			sets = append(sets, slices.DeleteFunc(slices.Clone(objects), func(o object) bool {
+				// The owner of an object is the nearest of these folders above it, or the root.
+				owner := o.document.file.path
+				for !folders[owner] && owner != filepath.Dir(owner) {
+					owner = filepath.Dir(owner)
+				}
+				return !within(folder, owner)
+			}))
 		}
-		var set []object
-		for _, owner := range owners {
-			if within(folder, owner) {
-				set = append(set, owned[owner]...)
-			}
-		}
-		sets = append(sets, set)
 	}
 	return sets
 }
@@ -108,14 +100,14 @@ func (v *validation) withoutDuplicates(set []object) []object {
 	})
 }
 
-func (v *validation) lint(set []object) {
+func (v *validation) lint(ctx context.Context, set []object) {
 	var decoded []metav1.Object
 	origin := map[metav1.Object]object{}
 	for _, o := range set {
 		decoded = append(decoded, o.decoded)
 		origin[o.decoded] = o
 	}
-	for _, found := range lint.All(decoded) {
+	for _, found := range lint.All(ctx, decoded) {
 		if v.isFollowUp(found.Err) {
 			continue
 		}

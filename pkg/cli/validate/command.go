@@ -52,7 +52,7 @@ func NewCommand(env connection.Environment) *cobra.Command {
 			for _, file := range files {
 				v.checkFile(cmd.Context(), file)
 			}
-			v.checkAcrossObjects()
+			v.checkAcrossObjects(cmd.Context())
 			return v.report(allowWarnings)
 		},
 	}
@@ -81,14 +81,17 @@ type finding struct {
 	line, column int
 	severity     lint.Severity
 	text         string
+	// mistake distinguishes the findings at one position.
+	mistake string
 }
 
 func (v *validation) report(allowWarnings bool) error {
-	slices.SortFunc(v.findings, func(a, b finding) int {
-		return cmp.Or(cmp.Compare(a.file, b.file), a.line-b.line, a.column-b.column, cmp.Compare(a.text, b.text))
-	})
+	compare := func(a, b finding) int {
+		return cmp.Or(cmp.Compare(a.file, b.file), a.line-b.line, a.column-b.column, cmp.Compare(a.mistake, b.mistake))
+	}
+	slices.SortStableFunc(v.findings, compare)
 	counts := map[lint.Severity]int{}
-	for _, f := range slices.Compact(v.findings) {
+	for _, f := range slices.CompactFunc(v.findings, func(a, b finding) bool { return compare(a, b) == 0 }) {
 		counts[f.severity]++
 		fmt.Fprintln(terminal.Verbatim(v.Out), client.Clean(fmt.Sprintf("%s:%d:%d: %s: %s", f.file, f.line, f.column, f.severity, f.text)))
 	}

@@ -91,7 +91,7 @@ func (d *document) syntaxError(err error) finding {
 	}
 	encoded, _ := json.Marshal(err)
 	if json.Unmarshal(encoded, &marked) != nil || marked.Message == "" {
-		return finding{d.file.name, d.linesBefore + 1, 1, lint.Error, fmt.Sprintf("%.300s", err)}
+		return finding{d.file.name, d.linesBefore + 1, 1, lint.Error, fmt.Sprintf("%.300s", err), ""}
 	}
 	offset := d.linesBefore
 	if reflect.TypeOf(err).Name() == "ParserError" {
@@ -102,25 +102,25 @@ func (d *document) syntaxError(err error) finding {
 		text += fmt.Sprintf(" %s from line %d", marked.ContextMessage, offset+marked.ContextMark.Line)
 	}
 	text += "; check quotes and brackets, and indent with spaces"
-	return finding{d.file.name, offset + marked.Mark.Line, marked.Mark.Column + 1, lint.Error, text}
+	return finding{d.file.name, offset + marked.Mark.Line, marked.Mark.Column + 1, lint.Error, text, ""}
 }
 
-// eachDuplicate reports the keys that a mapping has twice. The conversion to JSON silently keeps the last one.
-func eachDuplicate(node *yaml.Node, path *field.Path, report func(path *field.Path, first, second *yaml.Node)) {
+// firstDuplicate returns the first key that a mapping has twice, or a nil path. The conversion to JSON silently keeps the last value.
+func firstDuplicate(node *yaml.Node, parent *field.Path) (path *field.Path, first, second *yaml.Node) {
 	keys := map[string]*yaml.Node{}
-	for i, child := range node.Content {
-		switch {
+	for i := 0; i < len(node.Content) && path == nil; i++ {
+		switch child := node.Content[i]; {
 		case node.Kind == yaml.SequenceNode:
-			eachDuplicate(child, path.Index(i), report)
+			path, first, second = firstDuplicate(child, parent.Index(i))
 		case i%2 == 1:
-			key := node.Content[i-1]
-			if first := keys[key.Value]; first != nil && key.Value != "<<" {
-				report(path.Child(key.Value), first, key)
-			}
-			keys[key.Value] = key
-			eachDuplicate(child, path.Child(key.Value), report)
+			path, first, second = firstDuplicate(child, parent.Child(node.Content[i-1].Value))
+		case keys[child.Value] != nil && child.Value != "<<":
+			return parent.Child(child.Value), keys[child.Value], child
+		default:
+			keys[child.Value] = child
 		}
 	}
+	return path, first, second
 }
 
 // find returns the key or the item that a path such as spec.tags[0].name leads to, or its nearest parent.

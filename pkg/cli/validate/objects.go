@@ -18,10 +18,8 @@ import (
 	"github.com/fieldplane/fieldplane/generated/clientset/versioned/scheme"
 	"github.com/fieldplane/fieldplane/pkg/field/lint"
 	"github.com/fieldplane/fieldplane/pkg/manifest"
+	"github.com/fieldplane/fieldplane/pkg/util/typo"
 )
-
-// maxDuplicateKeys limits the findings of this type in a document.
-const maxDuplicateKeys = 100
 
 // header has the fields that identify an object or a list. Its decoding ignores case and wrong types: later checks report them.
 type header struct {
@@ -41,16 +39,17 @@ type object struct {
 
 func (o object) key() string { return o.Kind + "/" + o.Metadata.Name }
 
-func (o object) finding(at *yaml.Node, severity lint.Severity, path, problem string) finding {
-	label := cmp.Or(strings.Trim(o.key(), "/"), "document")
-	text := fmt.Sprintf("%.300s: %.500s: %s", label, path, problem)
-	return finding{o.document.file.name, o.document.linesBefore + at.Line, at.Column, severity, text}
+func (v *validation) addAt(o object, at *yaml.Node, severity lint.Severity, path, problem string) {
+	subject := fmt.Sprintf("%.300s: %.500s: ", cmp.Or(strings.Trim(o.key(), "/"), "document"), path)
+	// An alias repeats a mistake with another beginning of its path.
+	mistake := path[strings.LastIndex(path, ".")+1:] + problem
+	line := o.document.linesBefore + at.Line
+	v.findings = append(v.findings, finding{o.document.file.name, line, at.Column, severity, subject + problem, mistake})
 }
 
 func (v *validation) add(o object, severity lint.Severity, errs ...*field.Error) {
 	for _, err := range errs {
-		problem := strings.TrimPrefix(err.ErrorBody(), field.ErrorTypeInvalid.String()+": ")
-		v.findings = append(v.findings, o.finding(o.document.find(o.prefix+err.Field), severity, err.Field, problem))
+		v.addAt(o, o.document.find(o.prefix+err.Field), severity, err.Field, lint.Problem(err))
 	}
 }
 
@@ -71,23 +70,13 @@ func (v *validation) checkFile(ctx context.Context, f file) {
 			v.add(o, lint.Error, field.Required(field.NewPath("kind"), "add apiVersion and kind, or remove the --- above this part"))
 		}
 		// If a --- is missing, an object of another API can hide one of ours.
-		if bytes.Contains(d.text, []byte(".fieldplane.dev/v")) {
-			v.checkKeys(o)
+		if path, first, second := firstDuplicate(d.root, nil); path != nil && bytes.Contains(d.text, []byte(".fieldplane.dev/v")) {
+			problem := fmt.Sprintf("duplicate field, also in line %d; remove one, or add a missing - or ---", d.linesBefore+first.Line)
+			v.addAt(o, second, lint.Error, path.String(), problem)
+			v.broken[""] = true
 		}
 		v.checkObject(ctx, o, body)
 	}
-}
-
-func (v *validation) checkKeys(o object) {
-	limit := len(v.findings) + maxDuplicateKeys
-	eachDuplicate(o.document.root, nil, func(path *field.Path, first, second *yaml.Node) {
-		if len(v.findings) < limit {
-			line := o.document.linesBefore + first.Line
-			problem := fmt.Sprintf("duplicate field, also in line %d; remove one, or add a missing - or ---", line)
-			v.findings = append(v.findings, o.finding(second, lint.Error, path.String(), problem))
-			v.broken[""] = true
-		}
-	})
 }
 
 func (v *validation) checkObject(ctx context.Context, o object, body []byte) {
@@ -117,7 +106,7 @@ var apiVersions = []string{physical.SchemeGroupVersion.String(), talos.SchemeGro
 
 // isOurs reports whether an object is meant for fieldplane, even if its apiVersion is wrong. Other APIs may have kinds of the same name.
 func (h header) isOurs() bool {
-	isMisspelled := strings.Contains(h.APIVersion, "fieldplane") || manifest.Nearest(h.APIVersion, apiVersions) != ""
+	isMisspelled := strings.Contains(h.APIVersion, "fieldplane") || typo.Nearest(h.APIVersion, apiVersions) != ""
 	hasDomain := strings.Contains(h.APIVersion, ".")
 	return isMisspelled || (!hasDomain && slices.Contains(manifest.Kinds(), h.Kind))
 }
@@ -128,7 +117,8 @@ func (o *object) decode(ctx context.Context, body []byte, namespace string) fiel
 		return field.Invalid(field.NewPath(name), field.OmitValueType{}, problem)
 	}
 	if !slices.Contains(manifest.Kinds(), o.Kind) {
-		return field.ErrorList{wrong("kind", "is not a kind that users declare; "+manifest.Suggest(o.Kind, manifest.Kinds()))}
+		fix := cmp.Or(typo.Hint(o.Kind, manifest.Kinds()), ": correct it, or remove the object")
+		return field.ErrorList{wrong("kind", "is not a kind that users declare"+fix)}
 	}
 	var errs field.ErrorList
 	for _, version := range apiVersions {

@@ -1,6 +1,7 @@
 package validate
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -163,9 +164,38 @@ func TestMistakesAreExplained(t *testing.T) {
 		"same hostname":    cluster + machine(1, "a") + machine(2, "a"),
 		"aliases":          bomb,
 		"cycle":            "a: &a [*a]\n",
+		"comma":            edit(plant, "uint16", "uint16, description: Flow, filtered"),
+		"type of a PLC":    device + "  channels: [{name: a, address: \"input:0\", dataType: INT}]\n",
 		"control codes":    edit(unit, "{}", `{"\e[2J\n": 1}`),
 	} {
 		t.Run(name, func(t *testing.T) { newSession(input).Run(t, "validate", "-f", "-").WantRefused(t) })
+	}
+}
+
+// Req: A-14
+func TestMistakesInExamplesAreFound(t *testing.T) {
+	text, err := os.ReadFile("testdata/mistakes.yaml")
+	require.NoError(t, err)
+	var mistakes []struct {
+		Name, File, Right, Wrong, Found string
+		Plausible                       bool
+	}
+	require.NoError(t, yaml.Unmarshal(text, &mistakes))
+	require.NotEmpty(t, mistakes)
+	for _, mistake := range mistakes {
+		t.Run(mistake.Name, func(t *testing.T) {
+			folder := t.TempDir()
+			require.NoError(t, os.CopyFS(folder, os.DirFS(artifacts+"examples")))
+			right := readArtifact(t, "examples/"+mistake.File+".yaml")
+			require.Contains(t, right, mistake.Right)
+			wrong := strings.Replace(right, mistake.Right, mistake.Wrong, 1)
+			require.NoError(t, os.WriteFile(filepath.Join(folder, mistake.File+".yaml"), []byte(wrong), 0o600))
+			s := newSession("").RunUnrecorded("validate", "-f", folder)
+			assert.Equal(t, mistake.Plausible, s.Code == 0, s.Out)
+			if !mistake.Plausible {
+				assert.Regexp(t, `(?m)^\S*`+cmp.Or(mistake.Found, mistake.File)+`\.yaml:\d+`, s.Out)
+			}
+		})
 	}
 }
 
@@ -241,8 +271,7 @@ func TestMisspelledFieldIsTheOnlyFinding(t *testing.T) {
 		lines := strings.Split(text, "\n")
 		lines[key.Line-1] = string(slices.Insert([]rune(lines[key.Line-1]), key.Column, 'q'))
 		s := check(strings.Join(lines, "\n"))
-		// An alias repeats a mistake.
-		assert.Regexp(t, fmt.Sprintf(`^(<stdin>:%d:%d: error: .* %s\?\n){1,2}$`, key.Line, key.Column, key.Value), s.Out)
+		assert.Regexp(t, fmt.Sprintf(`^<stdin>:%d:%d: error: .* "%s"\?\n$`, key.Line, key.Column, key.Value), s.Out)
 	}
 }
 

@@ -20,47 +20,43 @@ func (c Channels) checkLimit(r Reference, resolved *Resolved, logic Logic) field
 		return nil
 	}
 	comparison := r.Condition.Comparisons()[0]
-	limits := logic.SamplesOf(comparison.Parameter())
-	if fixed := cmp.Or(comparison.Above, comparison.Below); fixed != nil {
-		limits = []float64{*fixed}
-	}
+	member, limits := logic.LimitsOf(comparison)
 	values := fmt.Sprintf("tag %s has values from %.15g to %.15g", r.Tag.Path(), low, high)
 	const fix = "or the tag's dataType or scaling"
 	for _, limit := range limits {
 		outcome := ConstantOutcome(comparison, limit, driver.Range{Low: low, High: high})
-		switch path := r.Parent.Child(SideOf(comparison)); {
-		case outcome == Never && comparison.Parameter() != "":
-			return field.ErrorList{field.Invalid(r.Parent.Child(SideOf(comparison)+"Parameter"), comparison.Parameter(),
+		switch path := r.Parent.Child(member); {
+		case outcome == "never" && comparison.Parameter() != "":
+			return field.ErrorList{field.Invalid(path, comparison.Parameter(),
 				fmt.Sprintf("is never true for %.15g: %s. Correct the range of the parameter, %s", limit, values, fix))}
-		case outcome == Never:
+		case outcome == "never":
 			return field.ErrorList{field.Invalid(path, limit, fmt.Sprintf("is never true: %s. Correct the limit, %s", values, fix))}
-		case outcome == Always && r.inSafeWhen:
+		case outcome == "always" && r.inSafeWhen:
 			return field.ErrorList{field.Invalid(path, limit, fmt.Sprintf("is always true: %s. Correct the limit, %s", values, fix))}
 		}
 	}
 	return nil
 }
 
-// Outcome is when a comparison is true.
-type Outcome string
+// LimitsOf returns the field that has the limit of a comparison, and the limit or the samples of its parameter.
+func (l Logic) LimitsOf(comparison v1alpha1.TagComparison) (member string, limits []float64) {
+	if fixed := cmp.Or(comparison.Above, comparison.Below); fixed != nil {
+		return SideOf(comparison), []float64{*fixed}
+	}
+	return SideOf(comparison) + "Parameter", l.samplesOf(comparison.Parameter())
+}
 
-// The outcomes that do not depend on the value.
-const (
-	Never  Outcome = "never"
-	Always Outcome = "always"
-)
-
-// ConstantOutcome returns the outcome that a comparison with a limit has for all values, or "".
-func ConstantOutcome(comparison v1alpha1.TagComparison, limit float64, values driver.Range) Outcome {
+// ConstantOutcome returns "never" or "always" if a comparison with a limit has one result for all values. Otherwise it returns "".
+func ConstantOutcome(comparison v1alpha1.TagComparison, limit float64, values driver.Range) string {
 	if !comparison.IsAbove() {
 		limit = -limit
 		values = driver.Range{Low: -values.High, High: -values.Low}
 	}
 	switch {
 	case values.High <= limit:
-		return Never
+		return "never"
 	case values.Low > limit:
-		return Always
+		return "always"
 	}
 	return ""
 }

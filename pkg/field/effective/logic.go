@@ -340,7 +340,7 @@ func (c Channels) checkWriteStep(r Reference, tag *Tag, logic Logic) field.Error
 	if name == "" {
 		return c.checkValue(&resolved, r.Write.Value, r.Parent.Child("value"))
 	}
-	for _, number := range logic.SamplesOf(name) {
+	for _, number := range logic.samplesOf(name) {
 		value := v1alpha1.FormatNumber(number)
 		if errs := c.checkValue(&resolved, value, r.Path); len(errs) > 0 {
 			return field.ErrorList{field.Invalid(r.Parent.Child("valueParameter"), name,

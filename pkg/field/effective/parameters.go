@@ -31,8 +31,8 @@ func (l Logic) With(values []v1alpha1.ParameterValue) Logic {
 	return l
 }
 
-// SamplesOf returns the ends of a parameter's range, and its default. The result is empty for an unknown name.
-func (l Logic) SamplesOf(name string) []float64 {
+// samplesOf returns the ends of a parameter's range, and its default. The result is empty for an unknown name.
+func (l Logic) samplesOf(name string) []float64 {
 	var samples []float64
 	for _, parameter := range l.Parameters {
 		if parameter.Name != name || parameter.Range == nil {

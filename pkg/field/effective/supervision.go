@@ -43,7 +43,7 @@ func (c Channels) WritesHeartbeat(tag *v1alpha1.Tag) bool {
 
 // SupervisionWarnings returns the gaps in the supervision of the device of an IOModule, which has its profile. If edited is not nil, it
 // replaces the stored version of that ControlModule, and the result has only the gaps that concern its tags.
-func (x *Index) SupervisionWarnings(module *v1alpha1.IOModule, edited *v1alpha1.ControlModule) []string {
+func (x *Index) SupervisionWarnings(module *v1alpha1.IOModule, edited *v1alpha1.ControlModule) (sharedWatchdogs, noHeartbeat string) {
 	concerned := []*v1alpha1.ControlModule{edited}
 	if edited == nil {
 		concerned = x.Users(keyOf(module))
@@ -51,21 +51,20 @@ func (x *Index) SupervisionWarnings(module *v1alpha1.IOModule, edited *v1alpha1.
 	hasRole := func(role v1alpha1.TagRole) bool {
 		return len(unitsWithRole(concerned, sets.New(module.Name), role)) > 0
 	}
-	var warnings []string
 	if hasRole(v1alpha1.TagRoleWatchdog) {
 		if units := x.unitsWithWatchdogs(module, edited); len(units) > 1 {
-			warnings = append(warnings, fmt.Sprintf(
+			sharedWatchdogs = fmt.Sprintf(
 				"Units %s have watchdogs at the device of IOModule %q. Make sure that each stops only the equipment of its own Unit",
-				shortlist.Join(units, 3), module.Name))
+				shortlist.Join(units, 3), module.Name)
 		}
 	}
 	row := protocol.Of(&module.Spec)
 	hidesHalt := row.Network != nil && !row.ReportsState && module.Spec.Heartbeat == nil
 	if hidesHalt && hasRole(v1alpha1.TagRoleCommand) {
-		warnings = append(warnings, fmt.Sprintf(
-			"IOModule %q gets Commands, and would still answer if its program stopped. Set its spec.heartbeat", module.Name))
+		noHeartbeat = fmt.Sprintf(
+			"IOModule %q gets Commands, and would still answer if its program stopped. Set its spec.heartbeat", module.Name)
 	}
-	return warnings
+	return sharedWatchdogs, noHeartbeat
 }
 
 // unitsWithWatchdogs returns the Units that have a watchdog at the device of an IOModule, also through another IOModule.

@@ -1,6 +1,7 @@
 package effective
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -76,12 +77,17 @@ func TestGapsInSupervisionAreFoundFromBothSides(t *testing.T) {
 		plc := module("plc", tc.spec)
 		edited := writer("mixer", 2, "plc", "holding:9", withRole(tc.role))
 		edited.Spec.UnitRef.Name = tc.unit
-		warnings := x.SupervisionWarnings(plc, edited)
+		warnings := gaps(x, plc, edited)
 		assert.Equal(t, tc.want == "", len(warnings) == 0, name)
 		assert.Contains(t, strings.Join(warnings, "; "), tc.want, name)
 
 		x.Update(nil, edited)
-		assert.Equal(t, warnings, x.SupervisionWarnings(plc, nil), name)
-		assert.Empty(t, x.SupervisionWarnings(plc, writer("mixer", 2, "plc", "holding:9", withHoldValue)), name)
+		assert.Equal(t, warnings, gaps(x, plc, nil), name)
+		assert.Empty(t, gaps(x, plc, writer("mixer", 2, "plc", "holding:9", withHoldValue)), name)
 	}
+}
+
+func gaps(x *Index, module *v1alpha1.IOModule, edited *v1alpha1.ControlModule) []string {
+	sharedWatchdogs, noHeartbeat := x.SupervisionWarnings(module, edited)
+	return slices.DeleteFunc([]string{sharedWatchdogs, noHeartbeat}, func(text string) bool { return text == "" })
 }

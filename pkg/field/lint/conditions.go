@@ -1,9 +1,9 @@
 package lint
 
 import (
-	"cmp"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation/field"
@@ -50,6 +50,9 @@ func (c *check) use(
 	}
 	if use.Write != nil {
 		sameUnit("valueParameter", use.Write.ValueParameter, unitOf[use.Write.ValueParameter])
+		if tag.Role == v1alpha1.TagRoleCommand {
+			c.hasText(use.Parent.Child("value"), use.Write.Value, &r)
+		}
 	}
 	if use.Condition == nil {
 		return
@@ -63,19 +66,11 @@ func (c *check) use(
 	}
 
 	values := valuesOf(channelsOf(tag.IOModule), &r)
-	c.listed(use.Parent.Child("in"), comparison.In, values)
-	if r.DataType == v1alpha1.DataTypeBool && lists(comparison, "0") && lists(comparison, "1") {
-		c.warn(use.Parent.Child("in"), comparison.In, "is always true: list only one value")
-	}
-	path := use.Parent.Child(side + "Parameter")
-	limits := config.Logic.SamplesOf(comparison.Parameter())
-	if fixed := cmp.Or(comparison.Above, comparison.Below); fixed != nil {
-		path = use.Parent.Child(side)
-		limits = []float64{*fixed}
-	}
+	c.listed(use.Parent.Child("in"), comparison.In, &r, values)
+	member, limits := config.Logic.LimitsOf(comparison)
 	for _, limit := range limits {
 		if outcome := effective.ConstantOutcome(comparison, limit, values); outcome != "" {
-			c.warn(path, limit, "is %s true while tag %s is in its range, %s: correct the limit, or %s",
+			c.warn(use.Parent.Child(member), limit, "is %s true while tag %s is in its range, %s: correct the limit, or %s",
 				outcome, tag.Path(), values, fixOfTag)
 			break
 		}
@@ -83,11 +78,21 @@ func (c *check) use(
 }
 
 // listed checks the values of a field named in.
-func (c *check) listed(path *field.Path, in []string, values driver.Range) {
+func (c *check) listed(path *field.Path, in []string, r *effective.Resolved, values driver.Range) {
 	for i, text := range in {
 		if values.Excludes(text) {
 			c.warn(path.Index(i), text, "is outside the values of the tag, %s: correct it, or %s", values, fixOfTag)
+		} else {
+			c.hasText(path.Index(i), text, r)
 		}
+	}
+}
+
+// hasText warns about a number that is not among the texts of a tag. A single text only marks a special value.
+func (c *check) hasText(path *field.Path, value string, r *effective.Resolved) {
+	number, err := strconv.ParseInt(value, 10, 64)
+	if err == nil && len(r.Texts) > 1 && r.Texts[strconv.FormatInt(number, 10)] == "" {
+		c.warn(path, value, "is not among the texts of the tag: correct it, or add a text for it")
 	}
 }
 
@@ -104,6 +109,13 @@ func (c *check) contradictions(logic effective.Logic) {
 		complete = logic.CompleteWhen.Comparisons()
 		c.satisfiable(spec.Child("completeWhen"), complete)
 	}
+	var started []v1alpha1.TagComparison
+	if steps := logic.Sequences.Declared(v1alpha1.SequenceStart); len(steps) > 0 && steps[len(steps)-1].Until != nil {
+		started = steps[len(steps)-1].Until.Comparisons()
+	}
+	if len(safe) > 0 && implies(started, safe) {
+		c.warn(spec.Child("safeWhen"), field.OmitValueType{}, "is true at the end of start, so it shows no stop: correct one of them")
+	}
 	for i, interlock := range logic.Interlocks {
 		path := spec.Child("interlocks").Index(i)
 		trip := interlock.Comparisons()
@@ -113,29 +125,46 @@ func (c *check) contradictions(logic effective.Logic) {
 			c.warn(path, interlock.Name, `is tripped whenever safeWhen is true, so it refuses START: set "armed: Running", or correct it`)
 		case implies(complete, trip):
 			c.warn(path, interlock.Name, "is tripped whenever completeWhen is true, so it holds each run: correct one of the limits")
+		case implies(started, trip):
+			c.warn(path, interlock.Name, "is tripped at the end of start, so it holds each run: correct one of the limits")
 		}
 	}
 	for _, name := range v1alpha1.SequenceNames() {
+		var last []v1alpha1.TagComparison
 		for i, step := range logic.Sequences.Declared(name) {
 			if step.Until != nil {
-				c.satisfiable(spec.Child("sequences", string(name)).Index(i).Child("until"), step.Until.Comparisons())
+				last = step.Until.Comparisons()
+				c.satisfiable(spec.Child("sequences", string(name)).Index(i).Child("until"), last)
 			}
+		}
+		// A state of in may be a step on the way to the safe state.
+		if name == v1alpha1.SequenceStop && excludes(last, safe, noGap) {
+			c.warn(spec.Child("safeWhen"), field.OmitValueType{}, "is false when the last until of stop is true: correct above or below")
 		}
 	}
 }
 
 // satisfiable warns if two comparisons cannot be true together.
 func (c *check) satisfiable(path *field.Path, all []v1alpha1.TagComparison) {
-	for _, a := range all {
-		for _, b := range all {
-			noGap := a.Above != nil && b.Below != nil && *a.Above >= *b.Below
-			disjoint := len(a.In) > 0 && len(b.In) > 0 && !slices.ContainsFunc(a.In, func(text string) bool { return lists(b, text) })
-			if a.Tag == b.Tag && (noGap || disjoint) {
-				c.warn(path, a.Tag, "is never true: no value of this tag passes all its comparisons. Correct a limit or a tag")
-				return
-			}
-		}
+	disjoint := func(a, b v1alpha1.TagComparison) bool {
+		return len(a.In) > 0 && len(b.In) > 0 && !slices.ContainsFunc(a.In, func(text string) bool { return lists(b, text) })
 	}
+	if excludes(all, all, noGap) || excludes(all, all, disjoint) {
+		c.warn(path, field.OmitValueType{}, "is never true: two comparisons of one tag exclude each other. Correct a limit or a tag")
+	}
+}
+
+// excludes reports whether two lists have comparisons of one tag that are in conflict.
+func excludes(some, others []v1alpha1.TagComparison, conflict func(a, b v1alpha1.TagComparison) bool) bool {
+	return slices.ContainsFunc(some, func(a v1alpha1.TagComparison) bool {
+		return slices.ContainsFunc(others, func(b v1alpha1.TagComparison) bool {
+			return a.Tag == b.Tag && (conflict(a, b) || conflict(b, a))
+		})
+	})
+}
+
+func noGap(a, b v1alpha1.TagComparison) bool {
+	return a.Above != nil && b.Below != nil && *a.Above >= *b.Below
 }
 
 // implies reports whether all consequences are true if all facts are.

@@ -8,7 +8,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation/field"
-	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/driver"
@@ -23,7 +22,6 @@ func (c *check) controlModule(m *v1alpha1.ControlModule) {
 	// ControlModules come before their Unit, and kustomize also puts them before IOModules. The creation of the Unit checks them again.
 	unit := resolve[*v1alpha1.Unit](c, field.NewPath("spec", "unitRef", "name"), m.Spec.UnitRef.Name, c.creating)
 	devicesComeLater := c.creating && unit == nil
-	c.work++
 
 	byModule := map[string][]int{}
 	for i := range m.Spec.Tags {
@@ -31,6 +29,9 @@ func (c *check) controlModule(m *v1alpha1.ControlModule) {
 		byModule[name] = append(byModule[name], i)
 	}
 	for _, name := range slices.Sorted(maps.Keys(byModule)) {
+		if c.timeIsUp() {
+			return
+		}
 		path := tagPath(byModule[name][0]).Child("ioModuleRef", "name")
 		if module := resolve[*v1alpha1.IOModule](c, path, name, devicesComeLater); c.canCheck(name) {
 			c.tags(m, byModule[name], &v1alpha1.IOModule{ObjectMeta: module.ObjectMeta, Spec: *c.specOf(name)})
@@ -41,20 +42,15 @@ func (c *check) controlModule(m *v1alpha1.ControlModule) {
 			}
 		}
 	}
-	checked := false
 	for i, source := range m.Spec.TagsFrom {
 		path := field.NewPath("spec", "tagsFrom").Index(i)
 		resolve[*v1alpha1.IOModule](c, path.Child("ioModuleRef", "name"), source.IOModuleRef.Name, devicesComeLater)
 		if c.canCheck(source.IOModuleRef.Name) {
-			checked = true
 			c.channelPatterns(path.Child("channels"), source)
 		}
 	}
-	if checked {
-		count, errs := effective.CheckSources(m, c.specOf.Channels())
-		c.work += count
-		c.fail(errs...)
-	}
+	_, errs := effective.CheckSources(m, c.specOf.Channels())
+	c.fail(errs...)
 	c.outputs(m)
 }
 
@@ -69,7 +65,6 @@ func (c *check) canCheck(module string) bool {
 
 // tags checks the tags of a ControlModule at one IOModule, which has its profile.
 func (c *check) tags(m *v1alpha1.ControlModule, indexes []int, module *v1alpha1.IOModule) {
-	c.work += len(indexes)
 	channels := effective.ChannelsOf(&module.Spec)
 	var (
 		addressed  []v1alpha1.Channel
@@ -109,38 +104,36 @@ func (c *check) tags(m *v1alpha1.ControlModule, indexes []int, module *v1alpha1.
 
 // numbers compares the range of a tag with its data type, and its alarm with both.
 func (c *check) numbers(path *field.Path, tag *v1alpha1.Tag, channels effective.Channels, r *effective.Resolved) {
-	inside := func(values driver.Range, fix string, number *float64, names ...string) {
-		if number != nil && (*number < values.Low || *number > values.High) {
-			c.warn(path.Child(names[0], names[1:]...), *number, "is outside the values of the tag, %s: correct it, or %s", values, fix)
+	// A number may exceed the values by a fraction of itself.
+	inside := func(values driver.Range, fraction float64, fix string, number *float64, parent, member string) {
+		if number != nil && max(values.Low-*number, *number-values.High) > fraction*math.Abs(*number) {
+			c.warn(path.Child(parent, member), *number, "is outside the values of the tag, %s: correct it, or %s", values, fix)
 		}
 	}
 	if low, high, known := channels.ReadableRange(r); known && tag.Range != nil {
-		inside(driver.Range{Low: low, High: high}, "the dataType or scaling", tag.Range.Low, "range", "low")
-		inside(driver.Range{Low: low, High: high}, "the dataType or scaling", tag.Range.High, "range", "high")
+		// The full scale of a converter is often one step short of a round number.
+		const rounding = 0.01
+		inside(driver.Range{Low: low, High: high}, rounding, "the dataType or scaling", tag.Range.Low, "range", "low")
+		inside(driver.Range{Low: low, High: high}, rounding, "the dataType or scaling", tag.Range.High, "range", "high")
 	}
 	alarm := tag.Alarm
 	if alarm == nil {
 		return
 	}
 	values := valuesOf(channels, r)
-	inside(values, fixOfTag, alarm.LowLow, "alarm", "lowLow")
-	inside(values, fixOfTag, alarm.Low, "alarm", "low")
-	inside(values, fixOfTag, alarm.High, "alarm", "high")
-	inside(values, fixOfTag, alarm.HighHigh, "alarm", "highHigh")
-	c.listed(path.Child("alarm", "in"), alarm.In, values)
-	room := min(ptr.Deref(alarm.High, math.Inf(1))-values.Low, values.High-ptr.Deref(alarm.Low, math.Inf(-1)))
-	if alarm.Deadband != nil && *alarm.Deadband > max(room, 0) {
-		c.warn(path.Child("alarm", "deadband"), *alarm.Deadband, "is so wide that the alarm never ends: the tag's values are %s", values)
-	}
+	inside(values, 0, fixOfTag, alarm.LowLow, "alarm", "lowLow")
+	inside(values, 0, fixOfTag, alarm.Low, "alarm", "low")
+	inside(values, 0, fixOfTag, alarm.High, "alarm", "high")
+	inside(values, 0, fixOfTag, alarm.HighHigh, "alarm", "highHigh")
+	c.listed(path.Child("alarm", "in"), alarm.In, r, values)
 }
 
 // channelPatterns warns about each pattern of a source that matches no channel. CheckSources reports a single one.
 func (c *check) channelPatterns(path *field.Path, source v1alpha1.TagSource) {
 	declared := c.specOf(source.IOModuleRef.Name).Channels
-	if len(source.Channels) < 2 || c.work > maxComparisons {
+	if len(source.Channels) < 2 || c.timeIsUp() {
 		return
 	}
-	c.work += len(declared)
 	names := make([]string, len(declared))
 	for i := range declared {
 		names[i] = declared[i].Name

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
@@ -55,40 +56,29 @@ func (c *check) ioModule(module *v1alpha1.IOModule) {
 	}
 	c.fail(CheckBinding(&module.Spec, profile)...)
 	merged := effective.WithProfile(module, profile)
-	c.work += len(merged.Spec.Channels) + 1
 	if heartbeat := module.Spec.Heartbeat; heartbeat != nil {
 		c.fail(effective.ChannelsOf(&merged.Spec).CheckHeartbeat(path.Child("heartbeat"))...)
 		c.addresses(&merged.Spec, []v1alpha1.Channel{{Name: "heartbeat", Address: heartbeat.Address, DataType: heartbeat.DataType}},
 			func(int) *field.Path { return path.Child("heartbeat") })
 	}
-	c.channels(merged.Spec, module.Spec.Channels)
+	device := merged.Spec
+	device.Channels = nil
+	c.addresses(&device, module.Spec.Channels, path.Child("channels").Index)
 	c.supervision(path, merged, nil)
 
-	// The index has all notations of the endpoint. Parsing those of all recent IOModules would slow down each creation.
-	own := protocol.SettingsOf(&module.Spec)
-	sameEndpoint := func(other *v1alpha1.IOModule) bool {
-		settings := protocol.SettingsOf(&other.Spec)
-		return settings.Endpoint == own.Endpoint && settings.UnitID == own.UnitID
+	// Another probe is a reason for a second IOModule.
+	probe := func(m *v1alpha1.IOModule) []any {
+		return []any{m.Spec.ControllerRef, m.Spec.ProbePlacement, m.Spec.Probe}
 	}
-	for _, other := range withRecent(c, c.Index.WithSameUnitID(module), sameEndpoint) {
-		if own.Endpoint != "" && other.Name != module.Name && effective.SameDevice(&module.Spec, &other.Spec) {
-			c.warn(path.Child(string(module.Spec.Protocol), "endpoint"), own.Endpoint,
+	isSame := func(other *v1alpha1.IOModule) bool { return effective.SameDevice(&module.Spec, &other.Spec) }
+	endpoint := protocol.SettingsOf(&module.Spec).Endpoint
+	for _, other := range withRecent(c, c.Index.WithSameUnitID(module), isSame) {
+		if endpoint != "" && other.Name != module.Name && isSame(other) && equality.Semantic.DeepEqual(probe(module), probe(other)) {
+			c.warn(path.Child(string(module.Spec.Protocol), "endpoint"), endpoint,
 				"is the same device as IOModule %s: correct the endpoint, unit id or path, or use only one IOModule", other.Name)
 			break
 		}
 	}
-}
-
-func (c *check) profile(profile *v1alpha1.DeviceProfile) {
-	spec := protocol.SpecFor(&v1alpha1.FoundDevice{Protocol: profile.Spec.Protocol})
-	protocol.ApplyProfile(&spec, &profile.Spec)
-	c.channels(spec, profile.Spec.Channels)
-}
-
-// channels checks the channels that an object declares. spec has the settings of their device.
-func (c *check) channels(spec v1alpha1.IOModuleSpec, channels []v1alpha1.Channel) {
-	spec.Channels = nil
-	c.addresses(&spec, channels, field.NewPath("spec", "channels").Index)
 }
 
 // addresses warns about registers that are probably mistaken. The values are compared with each other and with the channels of spec.
@@ -102,7 +92,12 @@ func (c *check) addresses(spec *v1alpha1.IOModuleSpec, values []v1alpha1.Channel
 }
 
 func (c *check) supervision(path *field.Path, module *v1alpha1.IOModule, edited *v1alpha1.ControlModule) {
-	for _, text := range c.Index.SupervisionWarnings(module, edited) {
-		c.warn(path, field.OmitValueType{}, "%s", text)
+	sharedWatchdogs, noHeartbeat := c.Index.SupervisionWarnings(module, edited)
+	if noHeartbeat != "" {
+		c.warn(path, field.OmitValueType{}, "%s", noHeartbeat)
+	}
+	// Correct manifests also get this advice, so it must not fail the check of a complete set.
+	if sharedWatchdogs != "" && c.edited != nil {
+		c.warn(path, field.OmitValueType{}, "%s", sharedWatchdogs)
 	}
 }

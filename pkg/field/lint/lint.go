@@ -2,6 +2,7 @@
 package lint
 
 import (
+	"context"
 	"fmt"
 	"reflect"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	talos "github.com/fieldplane/fieldplane/apis/talos/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/protocol"
 )
 
 // Severity is how certain a mistake is.
@@ -27,9 +29,6 @@ const (
 	Warning Severity = "warning"
 )
 
-// maxWork is the number of tags after which an edit checks no further objects that it affects.
-const maxWork = 10_000
-
 // Finding is a mistake in an object.
 type Finding struct {
 	// Object is one of the objects that the caller has passed.
@@ -40,10 +39,18 @@ type Finding struct {
 	Err *field.Error
 }
 
-// String returns the object, the field, its value and the fix. It does not call the value invalid, because that may be a guess.
+// String returns the object, the field, its value and the fix.
 func (f Finding) String() string {
-	return fmt.Sprintf("%s %q: %s: %s", reflect.TypeOf(f.Object).Elem().Name(), f.Object.GetName(), f.Err.Field,
-		strings.TrimPrefix(f.Err.ErrorBody(), field.ErrorTypeInvalid.String()+": "))
+	return fmt.Sprintf("%s %q: %s: %s", f.Kind(), f.Object.GetName(), f.Err.Field, Problem(f.Err))
+}
+
+// Kind returns the kind of the object.
+func (f Finding) Kind() string { return reflect.TypeOf(f.Object).Elem().Name() }
+
+// Problem returns the value and the fix of an error. It does not call the value invalid, because that may be a guess.
+func Problem(err *field.Error) string {
+	body := strings.TrimPrefix(err.ErrorBody(), field.ErrorTypeInvalid.String()+": ")
+	return strings.TrimPrefix(body, field.ErrorTypeNotFound.String()+": ")
 }
 
 // key identifies a finding of an object. It has no details, because hints change with the other objects.
@@ -51,42 +58,38 @@ func (f Finding) key() string { return fmt.Sprint(f.Severity, f.Err.Type, f.Err.
 
 // All returns the findings of a complete set of objects, in their order. The objects are pointers to served kinds, with their defaults.
 // They have passed validation, and may be in several namespaces.
-func All(objects []metav1.Object) []Finding {
+func All(ctx context.Context, objects []metav1.Object) []Finding {
 	plant := Plant{Index: effective.NewIndex(), Stores: map[reflect.Type]cache.Indexer{}}
+	byNamespace := cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc}
 	for _, object := range objects {
 		kind := reflect.TypeOf(object)
 		if plant.Stores[kind] == nil {
-			plant.Stores[kind] = newStore()
+			plant.Stores[kind] = cache.NewIndexer(cache.MetaNamespaceKeyFunc, byNamespace)
 		}
 		_ = plant.Stores[kind].Add(object) // Only objects without metadata fail.
 		plant.Index.Update(nil, object)
 	}
 	var findings []Finding
 	for _, object := range objects {
-		findings = append(findings, plant.newCheck(object.GetNamespace(), nil).run(object)...)
+		findings = append(findings, plant.newCheck(ctx, object.GetNamespace(), nil).run(object)...)
 	}
 	return findings
 }
 
-func newStore() cache.Indexer {
-	return cache.NewIndexer(cache.MetaNamespaceKeyFunc, cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc})
-}
-
 // Edit returns the findings of an object that is about to be stored, and those that it causes in other objects. before is nil for a new
-// object.
-func (p Plant) Edit(before, after metav1.Object) []Finding {
-	current := p.newCheck(after.GetNamespace(), after)
-	previous := p.newCheck(after.GetNamespace(), before)
+// object. When ctx ends, it returns the findings so far.
+func (p Plant) Edit(ctx context.Context, before, after metav1.Object) []Finding {
+	current := p.newCheck(ctx, after.GetNamespace(), after)
+	previous := p.newCheck(ctx, after.GetNamespace(), before)
 	current.creating = before == nil
 	previous.creating = before == nil
 	findings := current.run(after)
 
 	affected, modules := current.affected(before, after)
-	current.work = 0
 	current.onlyModules = modules
 	previous.onlyModules = modules
 	for _, object := range affected {
-		if current.work > maxWork {
+		if ctx.Err() != nil {
 			break
 		}
 		if found := current.run(object); len(found) > 0 {
@@ -107,7 +110,9 @@ func (c *check) affected(before, after metav1.Object) (objects []metav1.Object, 
 	var controlModules []*v1alpha1.ControlModule
 	switch after := after.(type) {
 	case *v1alpha1.Unit:
-		controlModules = c.membersOf(after.Name)
+		if before == nil {
+			controlModules = c.membersOf(after.Name)
+		}
 	case *v1alpha1.ControlModule:
 		units.Insert(after.Spec.UnitRef.Name)
 		if stored, ok := before.(*v1alpha1.ControlModule); ok {
@@ -151,7 +156,10 @@ func (c *check) run(object metav1.Object) []Finding {
 	case *v1alpha1.IOModule:
 		c.ioModule(object)
 	case *v1alpha1.DeviceProfile:
-		c.profile(object)
+		spec := protocol.SpecFor(&v1alpha1.FoundDevice{Protocol: object.Spec.Protocol})
+		protocol.ApplyProfile(&spec, &object.Spec)
+		spec.Channels = nil
+		c.addresses(&spec, object.Spec.Channels, field.NewPath("spec", "channels").Index)
 	case *talos.TalosMachine:
 		resolve[*talos.TalosCluster](c, field.NewPath("spec", "clusterRef", "name"), object.Spec.ClusterRef.Name, false)
 	}

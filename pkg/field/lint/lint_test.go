@@ -1,6 +1,7 @@
 package lint
 
 import (
+	"context"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -68,11 +69,12 @@ func (s server) apply(t testing.TB, objects ...metav1.Object) []Finding {
 	for _, object := range objects {
 		kind := reflect.TypeOf(object)
 		if s.Stores[kind] == nil {
-			s.Stores[kind] = newStore()
+			byNamespace := cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc}
+			s.Stores[kind] = cache.NewIndexer(cache.MetaNamespaceKeyFunc, byNamespace)
 		}
 		stored, _, _ := s.Stores[kind].Get(object)
 		if before, _ := stored.(metav1.Object); !reflect.DeepEqual(before, object) {
-			findings = append(findings, s.Edit(before, object)...)
+			findings = append(findings, s.Edit(t.Context(), before, object)...)
 			require.NoError(t, s.Stores[kind].Add(object))
 			s.Index.Update(nil, object)
 		}
@@ -109,7 +111,7 @@ func TestCorrectManifestsHaveNoFindings(t *testing.T) {
 	for name, text := range manifests {
 		objects := parse(t, text)
 		require.NotEmpty(t, objects, name)
-		assert.Empty(t, texts(All(objects)), name)
+		assert.Empty(t, texts(All(t.Context(), objects)), name)
 		assert.Empty(t, texts(newServer().apply(t, objects...)), name)
 		assert.Empty(t, texts(newServer().apply(t, inKustomizeOrder(objects)...)), name)
 	}
@@ -141,14 +143,17 @@ var mistakes = map[string][2]string{
 	"written in another unit":     {`80}, engineeringUnit: "%"`, "80}, engineeringUnit: rpm"},
 	"limit tag in another unit":   {"above: 25", "aboveTag: pump/speed"},
 	"unknown state":               {`in: ["7"]`, `in: ["70"]`},
-	"both values of a bool":       {`in: ["true"]`, `in: ["true", "false"]`},
 	"no value passes and":         {"above: 10,", "above: 10, and: [{tag: pump/flow, below: 5}],"},
 	"two states at once":          {`{tag: pump/runs, in: ["true"]}`, `{tag: pump/state, in: ["6"]}`},
 	"interlock trips at rest":     {", armed: Running", ""},
 	"interlock before the end":    {"above: 4.8", "above: 2.8"},
 	"alarm limit":                 {"highHigh: 4.5", "highHigh: 45"},
-	"alarm deadband":              {"low: 1, high: 4, highHigh: 4.5, deadband: 0.1", "high: 4, deadband: 10"},
-	"publish deadband":            {"absolute: 0.05", "absolute: 5"},
+	"state without a text":        {"range: {low: 0, high: 7}", `texts: {"0": Idle, "8": Fault}`},
+	"command without a text":      {"role: Command}", `role: Command, texts: {"0": Stop, "2": Start}}`},
+	"safe while running":          {"below: 1}]", "above: 1}]"},
+	"stop ends unsafe":            {`value: "0"}}]`, `value: "0"}}, {until: {tag: pump/flow, above: 1, timeout: 5s}}]`},
+	"interlock after start":       {"below: 2,", "above: 2,"},
+	"start writes the hold value": {`pump/control, value: "1"`, `pump/valve, value: "false"`},
 	"unsigned temperature":        {"dataType: int16, range", "dataType: uint16, range"},
 	"hold value":                  {`holdValue: "false"`, `holdValue: "closed"`},
 	"publish pattern":             {`"well/*"`, `"wel/*"`},
@@ -167,7 +172,7 @@ var mistakes = map[string][2]string{
 	"copied tag": {`"discrete:0"}`, `"discrete:0"}
   - {name: stopped, ioModuleRef: {name: plc}, address: "discrete:0"}`},
 	"two writers":                 {"holding:2", "holding:0"},
-	"copied device":               {"unitID: 2", "unitID: 1"},
+	"copied device":               {"unitID: 2}", "unitID: 1}\n  controllerRef: {name: cabinet}"},
 	"no heartbeat":                {`heartbeat: {address: "input:0", dataType: int16}`, ""},
 	"profile of another protocol": {"protocol: modbus\n  channels", "protocol: opcua\n  channels"},
 	"unrelated device":            {"{name: supply}, channels", "{name: generator}, channels"},
@@ -176,7 +181,7 @@ var mistakes = map[string][2]string{
 // assertFound requires findings for a complete set, for its creation in both usual orders, and for the edit that makes the mistake.
 func assertFound(t *testing.T, correct, wrong string) (all, edit []Finding) {
 	objects := parse(t, wrong)
-	all = All(objects)
+	all = All(t.Context(), objects)
 	assert.NotEmpty(t, all)
 	assert.NotEmpty(t, newServer().apply(t, objects...), "order of the file")
 	assert.NotEmpty(t, newServer().apply(t, inKustomizeOrder(objects)...), "order of kustomize")
@@ -256,7 +261,7 @@ func TestExplicitAddressingConfirmsHighOffsets(t *testing.T) {
 		`"input:2", dataType: float32`, `"input:30775", dataType: float32`,
 		"protocol: modbus\n  channels", "protocol: modbus\n  modbus: {addressing: ZeroBased}\n  channels",
 	).Replace(read(t, "testdata/plant.yaml"))
-	assert.Empty(t, texts(All(parse(t, text))))
+	assert.Empty(t, texts(All(t.Context(), parse(t, text))))
 }
 
 // Req: A-14
@@ -270,10 +275,49 @@ func TestEditRepeatsNoFindingOfOtherObjects(t *testing.T) {
 func TestMissingObjectHasTypeNotFound(t *testing.T) {
 	objects := parse(t, read(t, "testdata/plant.yaml"))
 	for i, removed := range objects[:len(objects)-1] {
-		findings := All(slices.Delete(slices.Clone(objects), i, i+1))
+		findings := All(t.Context(), slices.Delete(slices.Clone(objects), i, i+1))
 		require.NotEmpty(t, findings, removed.GetName())
 		assert.Equal(t, field.ErrorTypeNotFound, findings[0].Err.Type, findings[0])
 	}
+}
+
+// Req: A-14
+func TestDeliberateChoicesHaveNoFindings(t *testing.T) {
+	const secondWatchdog = `, role: Command}
+  - {name: alive, ioModuleRef: {name: plc}, address: "holding:8", access: ReadWrite, role: Watchdog}`
+	const secondUnit = `
+---
+kind: Unit
+metadata: {name: other}
+---
+kind: ControlModule
+metadata: {name: other}
+spec:
+  unitRef: {name: other}
+  tags: [{name: alive, ioModuleRef: {name: plc}, address: "holding:9", access: ReadWrite, role: Watchdog}]
+`
+	correct := read(t, "testdata/plant.yaml")
+	for name, text := range map[string]string{
+		"full scale":          strings.Replace(correct, "range: {low: -20,", "scaling: {factor: 0.001831}, range: {low: -60,", 1),
+		"another probe":       strings.Replace(correct, "unitID: 2", "unitID: 1", 1),
+		"one special value":   strings.Replace(correct, "range: {low: 0, high: 7}", `texts: {"0": Idle}`, 1),
+		"watchdog for a Unit": strings.Replace(correct, ", role: Command}", secondWatchdog, 1) + secondUnit,
+	} {
+		require.NotEqual(t, correct, text, name)
+		assert.Empty(t, texts(All(t.Context(), parse(t, text))), name)
+	}
+}
+
+func TestEditSkipsOtherObjectsAfterItsDeadline(t *testing.T) {
+	correct := read(t, "testdata/plant.yaml")
+	s := newServer()
+	s.apply(t, parse(t, correct)...)
+	before := parse(t, correct)[2]
+	after := parse(t, strings.Replace(correct, "{low: 0, high: 5}", "{low: 0, high: 4}", 1))[2]
+	ctx, cancel := context.WithCancel(t.Context())
+	assert.NotEmpty(t, s.Edit(ctx, before, after))
+	cancel()
+	assert.Empty(t, s.Edit(ctx, before, after))
 }
 
 // BenchmarkCreate checks a new IOModule beside 200 others at its gateway.
@@ -288,7 +332,7 @@ func BenchmarkCreate(b *testing.B) {
 		s.Recent = append(s.Recent[max(0, len(s.Recent)-31):], module)
 	}
 	for b.Loop() {
-		s.Edit(nil, module)
+		s.Edit(b.Context(), nil, module)
 	}
 }
 
@@ -310,7 +354,7 @@ func BenchmarkEdit(b *testing.B) {
 	for _, object := range []metav1.Object{objects[2], objects[3], objects[6], objects[len(objects)-1]} {
 		b.Run(object.GetName(), func(b *testing.B) {
 			for b.Loop() {
-				s.Edit(object, object)
+				s.Edit(b.Context(), object, object)
 			}
 		})
 	}

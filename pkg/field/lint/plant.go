@@ -2,6 +2,7 @@ package lint
 
 import (
 	"cmp"
+	"context"
 	"reflect"
 	"slices"
 
@@ -17,9 +18,6 @@ import (
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
 	"github.com/fieldplane/fieldplane/pkg/util/typo"
 )
-
-// maxHints limits the searches for a similar name, because each reads all names of a kind.
-const maxHints = 16
 
 // Plant has the objects that exist.
 type Plant struct {
@@ -42,8 +40,9 @@ type check struct {
 	// onlyModules are the IOModules whose tags are checked, or nil for all.
 	onlyModules sets.Set[string]
 	// conflicts are those of edited, or nil before their first use.
-	conflicts   *[]effective.Conflict
-	work, hints int
+	conflicts *[]effective.Conflict
+	// timeIsUp reports whether long loops must end.
+	timeIsUp func() bool
 
 	object   metav1.Object
 	findings []Finding
@@ -51,11 +50,11 @@ type check struct {
 	invalid sets.Set[string]
 }
 
-func (p Plant) newCheck(namespace string, edited metav1.Object) *check {
+func (p Plant) newCheck(ctx context.Context, namespace string, edited metav1.Object) *check {
 	p.Recent = slices.DeleteFunc(slices.Concat(p.Recent, []metav1.Object{edited}), func(object metav1.Object) bool {
 		return object == nil || object.GetNamespace() != namespace
 	})
-	c := &check{Plant: p, namespace: namespace, edited: edited}
+	c := &check{Plant: p, namespace: namespace, edited: edited, timeIsUp: func() bool { return ctx.Err() != nil }}
 	c.specOf = effective.NewSpecLookup(
 		func(name string) *v1alpha1.IOModule { return get[*v1alpha1.IOModule](c, name) },
 		func(_, name string) *v1alpha1.DeviceProfile { return get[*v1alpha1.DeviceProfile](c, name) })
@@ -98,13 +97,10 @@ func withRecent[T metav1.Object](c *check, stored []T, matches func(T) bool) []T
 	return stored
 }
 
-func (c *check) key(name string) types.NamespacedName {
-	return types.NamespacedName{Namespace: c.namespace, Name: name}
-}
-
 // membersOf returns the ControlModules of a Unit.
 func (c *check) membersOf(unit string) []*v1alpha1.ControlModule {
-	return withRecent(c, c.Index.ControlModulesOf(c.key(unit)), func(m *v1alpha1.ControlModule) bool { return m.Spec.UnitRef.Name == unit })
+	stored := c.Index.ControlModulesOf(types.NamespacedName{Namespace: c.namespace, Name: unit})
+	return withRecent(c, stored, func(m *v1alpha1.ControlModule) bool { return m.Spec.UnitRef.Name == unit })
 }
 
 // usersOf returns the ControlModules that use one of the IOModules.
@@ -124,18 +120,17 @@ func resolve[T interface {
 	if found := get[T](c, name); found != missing {
 		return found
 	}
-	if comesLater && c.object != c.edited {
+	if c.timeIsUp() || (comesLater && c.object != c.edited) {
 		return missing
 	}
 	var names []string
-	if c.hints++; c.hints <= maxHints {
-		for _, object := range list[T](c) {
-			names = append(names, object.GetName())
-		}
+	for _, object := range list[T](c) {
+		names = append(names, object.GetName())
 	}
 	if hint := typo.Hint(name, names); hint != "" || !comesLater {
 		err := field.NotFound(path, validation.Cut(name))
-		err.Detail = "the " + reflect.TypeFor[T]().Elem().Name() + " does not exist yet" + cmp.Or(hint, ". Apply it, or correct the name")
+		kind := reflect.TypeFor[T]().Elem().Name()
+		err.Detail = "no " + kind + " in this namespace has this name" + cmp.Or(hint, ": correct it, or add the "+kind)
 		c.fail(err)
 	}
 	return missing

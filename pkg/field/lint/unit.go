@@ -8,16 +8,15 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation/field"
+	"k8s.io/client-go/tools/cache"
 	"k8s.io/utils/ptr"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
 	"github.com/fieldplane/fieldplane/pkg/field/effective"
+	"github.com/fieldplane/fieldplane/pkg/field/wire/runtimeapi"
 	"github.com/fieldplane/fieldplane/pkg/util/typo"
 	"github.com/fieldplane/fieldplane/pkg/util/wildcard"
 )
-
-// maxComparisons is the work after which patterns are no longer checked.
-const maxComparisons = 200_000
 
 func (c *check) unit(unit *v1alpha1.Unit) {
 	members := c.membersOf(unit.Name)
@@ -39,10 +38,9 @@ func (c *check) unit(unit *v1alpha1.Unit) {
 	// A large Unit has mostly inputs that its logic does not use.
 	config := effective.Of(effective.Objects{Unit: unit, ControlModules: slices.DeleteFunc(slices.Clone(members),
 		func(m *v1alpha1.ControlModule) bool { return !named.Has(m.Name) && !effective.Writes(m) })})
-	c.work += len(config.Tags) + len(references) + len(members)
 	missing := func(err *field.Error) bool { return err.Type == field.ErrorTypeNotFound }
 	c.fail(slices.DeleteFunc(config.CheckReferences(references, c.specOf), missing)...)
-	if count := c.Index.TagCount(c.key(unit.Name)); count > effective.MaxUnitTags {
+	if count := c.Index.TagCount(cache.MetaObjectToName(unit).AsNamespacedName()); count > effective.MaxUnitTags {
 		c.fail(field.Forbidden(field.NewPath("spec"),
 			fmt.Sprintf("has %d tags, but a Unit has at most %d: move ControlModules to another Unit", count, effective.MaxUnitTags)))
 	}
@@ -54,39 +52,48 @@ func (c *check) unit(unit *v1alpha1.Unit) {
 			c.use(r, config, tags, channelsOf)
 		}
 	}
+	c.startsSomething(references, tags)
 	c.contradictions(config.Logic.With(nil))
 	if complete {
-		c.tagPatterns(unit, members, channelsOf)
+		c.tagPatterns(unit, members)
 	}
 }
 
-// pattern selects tags. deadband and its field absolute are set for an entry of deadbands.
-type pattern struct {
-	path     *field.Path
-	text     string
-	absolute *field.Path
-	deadband *float64
+// startsSomething warns if start writes Outputs, but only their hold values. Then a hold value may switch the equipment on.
+func (c *check) startsSomething(references []effective.Reference, tags map[runtimeapi.TagKey]*effective.Tag) {
+	var idle *effective.Reference
+	for _, r := range references {
+		switch tag := tags[r.Tag]; {
+		case r.Sequence != v1alpha1.SequenceStart || r.Write == nil:
+		case tag != nil && tag.Role == v1alpha1.TagRoleSetpoint:
+		case tag != nil && tag.HoldValue != nil && effective.SameValue(r.Write.Value, *tag.HoldValue):
+			idle = &r
+		default:
+			return
+		}
+	}
+	if idle != nil {
+		c.warn(idle.Parent.Child("value"), idle.Write.Value, "is the holdValue of the tag, so start switches nothing on: correct one")
+	}
 }
 
-func patternsOf(spec *v1alpha1.UnitSpec) []pattern {
-	var all []pattern
-	for i, text := range ptr.Deref(spec.Metrics, v1alpha1.UnitMetrics{}).Tags {
-		all = append(all, pattern{path: field.NewPath("spec", "metrics", "tags").Index(i), text: text})
+// tagPatterns warns about patterns that match no tag.
+func (c *check) tagPatterns(unit *v1alpha1.Unit, members []*v1alpha1.ControlModule) {
+	type pattern struct {
+		path *field.Path
+		text string
 	}
-	publish := ptr.Deref(spec.Publish, v1alpha1.UnitPublish{})
+	var open []pattern
+	for i, text := range ptr.Deref(unit.Spec.Metrics, v1alpha1.UnitMetrics{}).Tags {
+		open = append(open, pattern{field.NewPath("spec", "metrics", "tags").Index(i), text})
+	}
+	publish := ptr.Deref(unit.Spec.Publish, v1alpha1.UnitPublish{})
 	for i, text := range publish.Tags {
-		all = append(all, pattern{path: field.NewPath("spec", "publish", "tags").Index(i), text: text})
+		open = append(open, pattern{field.NewPath("spec", "publish", "tags").Index(i), text})
 	}
 	for i, entry := range publish.Deadbands {
-		path := field.NewPath("spec", "publish", "deadbands").Index(i)
-		all = append(all, pattern{path.Child("tags"), entry.Tags, path.Child("absolute"), &entry.Absolute})
+		open = append(open, pattern{field.NewPath("spec", "publish", "deadbands").Index(i).Child("tags"), entry.Tags})
 	}
-	return all
-}
-
-// tagPatterns warns about patterns that match no tag, and about a deadband that is wider than the range of its first tag.
-func (c *check) tagPatterns(unit *v1alpha1.Unit, members []*v1alpha1.ControlModule, channelsOf func(string) effective.Channels) {
-	open := patternsOf(&unit.Spec)
 	var names []string
 	for _, m := range members {
 		names = append(names, m.Name+"/*")
@@ -105,29 +112,15 @@ func (c *check) tagPatterns(unit *v1alpha1.Unit, members []*v1alpha1.ControlModu
 			}
 		}
 		for tag := range effective.Of(effective.Objects{Unit: unit, ControlModules: []*v1alpha1.ControlModule{m}}).AllTags(specs) {
-			if c.work += len(open); len(open) == 0 || c.work > maxComparisons {
+			if len(open) == 0 || c.timeIsUp() {
 				return
 			}
 			name := tag.Path()
 			names = append(names, name)
-			open = slices.DeleteFunc(open, func(p pattern) bool {
-				matches := wildcard.Patterns{p.text}.Match(name)
-				if matches && p.deadband != nil {
-					c.deadband(p, &tag, channelsOf(tag.IOModule))
-				}
-				return matches
-			})
+			open = slices.DeleteFunc(open, func(p pattern) bool { return wildcard.Patterns{p.text}.Match(name) })
 		}
 	}
 	for _, p := range open {
-		c.warn(p.path, p.text, "matches no tag of the Unit%s", cmp.Or(typo.Hint(p.text, names), ": correct it, or apply its ControlModule"))
-	}
-}
-
-func (c *check) deadband(p pattern, tag *effective.Tag, channels effective.Channels) {
-	if r, problem := channels.Resolve(tag); problem == nil {
-		if values := valuesOf(channels, &r); *p.deadband >= values.High-values.Low {
-			c.warn(p.absolute, *p.deadband, "hides all changes of tag %s, whose values are %s: lower it", tag.Path(), values)
-		}
+		c.warn(p.path, p.text, "matches no tag of the Unit%s", cmp.Or(typo.Hint(p.text, names), ": correct it, or add its ControlModule"))
 	}
 }

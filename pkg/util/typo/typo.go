@@ -26,9 +26,8 @@ func Similarity(a, b string) int {
 	return prefix + suffix
 }
 
-// Hint returns the end of a message, such as `. Did you mean "pump"?`, or "" if no candidate is similar. Names that differ only in
-// their numbering are no typos.
-func Hint(name string, candidates []string) string {
+// Nearest returns the candidate that a user has probably meant, or "". Names that differ only in their numbering are no typos.
+func Nearest(name string, candidates []string) string {
 	best := ""
 	bestDistance := maxDistance + 1
 	for _, candidate := range candidates {
@@ -40,8 +39,13 @@ func Hint(name string, candidates []string) string {
 			bestDistance = distance
 		}
 	}
-	if best == "" {
-		return ""
+	return best
+}
+
+// Hint returns the end of a message, such as `. Did you mean "pump"?`, or "" if no candidate is similar.
+func Hint(name string, candidates []string) string {
+	if nearest := Nearest(name, candidates); nearest != "" {
+		return fmt.Sprintf(". Did you mean %q?", nearest)
 	}
-	return fmt.Sprintf(". Did you mean %q?", best)
+	return ""
 }

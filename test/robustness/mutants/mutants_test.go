@@ -90,9 +90,9 @@ func mutants() []mutant {
 		rule:    `Guarded/written`,
 	}, {
 		name:    "only the server ends a bypass",
-		file:    "pkg/field/runtime/conditions/events.go",
-		correct: `return now.Before(m.run.Bypasses[i.name])`,
-		faulty:  `return !m.run.Bypasses[i.name].IsZero()`,
+		file:    "pkg/field/runtime/outputs/latch.go",
+		correct: `!m.desired.Bypassed(trip.Name, now)`,
+		faulty:  `!m.desired.Bypassed(trip.Name, now.AddDate(-1, 0, 0))`,
 		rule:    `Awake/autonomous`,
 	}, {
 		name:    "a hold value is not refreshed",

@@ -91,7 +91,7 @@ func TestRemoteClientControlsPlant(t *testing.T) {
 
 		list, err := remote.List(timeoutContext(t))
 		require.NoError(t, err, "list")
-		require.Len(t, list, 13, "list")
+		require.Len(t, list, 16, "list")
 		require.Equal(t, "control-1", list[0].Name, "list")
 		require.Equal(t, "maintenance", list[0].State, "list")
 		require.Equal(t, p.Node("control-1").Fingerprint(), list[0].Fingerprint, "list")

@@ -19,7 +19,7 @@ suite_unit() {
 unit_tests() {
 	local flags=(-json -p 3 -parallel 8)
 	# With -short, generated and exhaustive tests try fewer cases.
-	[ -n "${ALL_CASES:-}" ] || flags+=(-short)
+	if [ -n "${ALL_CASES:-}" ]; then flags+=(-timeout 20m); else flags+=(-short); fi
 	# make run compiles the product in the module test. In the root module, Go would compile it again.
 	local product
 	product=$(go list ./...)

@@ -47,6 +47,8 @@ type device struct {
 	trialDelay time.Duration
 	// lostOther is set when a check or a read of tags is lost. The verification resets it: its own read may be the cause.
 	lostOther atomic.Bool
+	// identifies is true for each category of FC 43/14 that the device has answered last time.
+	identifies [identifyRegular + 1]atomic.Bool
 	// otherFraming reports whether older IOModules use another framing at the same address.
 	otherFraming func() bool
 	// cost is the time for a response, period the desired time between two checks, and usedAt the time when tags were last read or written.
@@ -184,6 +186,7 @@ func alwaysRefused(err error) bool {
 
 // identify reads the objects of one category.
 func (d *device) identify(ctx context.Context, category byte, objects map[byte]string) (conformity byte, err error) {
+	defer func() { d.identifies[category].Store(answered(err)) }()
 	var next byte
 	for range maxFollows {
 		var reply identification
@@ -194,6 +197,7 @@ func (d *device) identify(ctx context.Context, category byte, objects map[byte]s
 				return err
 			},
 			optional: true,
+			proven:   d.identifies[category].Load(),
 		})
 		if err != nil {
 			return 0, err

@@ -151,6 +151,8 @@ type query struct {
 	do func(modbus.ClientHandler) error
 	// optional is true if a timeout does not count, because many devices do not know the function.
 	optional bool
+	// proven is true if the device has answered this optional request last time. It is then as safe as any other.
+	proven bool
 	// more is true if other requests follow at once. The connection then stays open even with closeAfterPoll.
 	more bool
 	// precaution is true for a read before a write that a hold can do without.
@@ -304,7 +306,7 @@ func (e *endpoint) lineRequest(ctx context.Context, d *device, q query) line.Req
 	if driver.IsForHold(ctx) {
 		suspect = !d.unit.responsiveToHolds
 	}
-	risky := !d.unit.responsive || q.optional
+	risky := !d.unit.responsive || (q.optional && !q.proven)
 	return line.Request{
 		Class:   line.ClassOf(ctx, q.writes, suspect),
 		Timeout: call.Timeout(ctx, d.timeout) + e.pause(),

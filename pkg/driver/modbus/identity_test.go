@@ -1,11 +1,15 @@
 package modbus
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/fieldplane/fieldplane/pkg/driver"
+	"github.com/fieldplane/fieldplane/pkg/driver/modbus/modbustest"
 )
 
 // Req: S-15
@@ -28,5 +32,48 @@ func TestPartialFailureNeverChangesIdentity(t *testing.T) {
 				assert.False(t, id.Product != "" && id.Product != "Island", "%s after %s: %+v", name, after, id)
 			})
 		}
+	}
+}
+
+// A runtime reads no tags while it waits for the identity, and a step of a hold can poll for seconds.
+//
+// Req: R-07, S-14
+func TestOnlyUnansweredIdentificationWaitsForHolds(t *testing.T) {
+	const poll = 100 * time.Millisecond
+	named := func(u *modbustest.Unit) { u.SetIdentity(map[byte]string{0: "Acme", 4: "Island"}) }
+	silent := func(u *modbustest.Unit) { u.Silent(true) }
+	for name, c := range map[string]struct {
+		// earlier has the state of the unit at each earlier identification.
+		earlier []func(*modbustest.Unit)
+		waits   bool
+	}{
+		"never asked":       {nil, true},
+		"answered":          {[]func(*modbustest.Unit){named}, false},
+		"refused":           {[]func(*modbustest.Unit){func(*modbustest.Unit) {}}, false},
+		"answered, ignored": {[]func(*modbustest.Unit){named, silent}, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			bus, devices := gateway(t, timeout, 1)
+			d := devices[0]
+			for _, change := range c.earlier {
+				change(bus.Unit(1))
+				_, _ = d.Identify(t.Context())
+			}
+			bus.Unit(1).Silent(false)
+			mustCheck(t, d)
+			hold, cancel := context.WithCancel(driver.ForHold(t.Context()))
+			defer cancel()
+			go func() {
+				for hold.Err() == nil {
+					_, _ = d.Read(hold, holdings(0, 1, 1))
+					_ = sleep(hold, poll)
+				}
+			}()
+			synctest.Wait()
+			began := time.Now()
+			_, err := d.Identify(t.Context())
+			assert.True(t, answered(err), "%s: %v", name, err)
+			assert.Equal(t, c.waits, time.Since(began) > poll, name)
+		})
 	}
 }

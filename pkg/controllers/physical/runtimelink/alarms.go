@@ -149,7 +149,7 @@ func (s *session) sendAlarms(ctx context.Context) error {
 	// Read the dismissed ones last: an Alarm is deleted after its dismissal.
 	next := sentAlarms{runtimeapi.StoredAlarms{Alarms: stored, Dismissed: ptr.Deref(s.dismissed.Load(), nil)}, reported.AlarmsRevision}
 	if !reported.AlarmsKnown && known {
-		next.Previous, known = s.progresses.previousAlarms(s.pod.unitUID)
+		next.Previous, known = s.progresses.previousAlarms(s.pod)
 	}
 	unchanged := reported.AlarmsKnown && reflect.DeepEqual(next, s.sentAlarms)
 	if !reported.IsActiveRuntime || reported.SteppedDown || !known || unchanged {
@@ -182,7 +182,7 @@ func (s *session) receiveAlarms(reported runtimeapi.ReportedState) {
 	reported.AlarmsKnown = reported.AlarmsKnown || last
 	s.alarms.receive(&reported)
 	if reported.AlarmsKnown {
-		s.progresses.recordAlarms(s.pod.unitUID, s.alarms.Alarms, last)
+		s.progresses.recordAlarms(s.pod, s.alarms.Alarms, last)
 	}
 	if last {
 		s.alarms = alarmList{}

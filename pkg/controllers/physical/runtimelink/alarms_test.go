@@ -150,7 +150,7 @@ func TestNextRuntimeGetsTheLastAlarms(t *testing.T) {
 		progresses := s.c.progresses
 		progresses.record("uid-of-mixer", runtimeapi.Progress{})
 		f.raise(2, false)
-		_, final := progresses.previousAlarms("uid-of-mixer")
+		_, final := progresses.previousAlarms(podFacts{uid: "p2", unitUID: "uid-of-mixer"})
 		assert.False(t, final, "the runtime still reports")
 		f.say(func(r *runtimeapi.ReportedState) {
 			r.SteppedDown = true
@@ -169,6 +169,25 @@ func TestNextRuntimeGetsTheLastAlarms(t *testing.T) {
 		f.set(func() {
 			require.NotEmpty(t, f.stored)
 			assert.Equal(t, alarmsOf(3), f.stored[0].Previous)
+		})
+	})
+}
+
+// An alarm that ends before the runtime knows its earlier occurrence is recorded twice.
+//
+// Req: R-07
+func TestRestartedRuntimeGetsItsAlarmsAtOnce(t *testing.T) {
+	withRuntime(t, func(t *testing.T, s *site, f *fakeRuntime) {
+		s.c.progresses.record("uid-of-mixer", runtimeapi.Progress{})
+		f.raise(2, false)
+		f.set(func() {
+			f.reported = runtimeapi.ReportedState{Runtime: f.reported.Runtime, IsActiveRuntime: true}
+			f.reported.Runtime.BootID = "next"
+		})
+		time.Sleep(alarmPause)
+		f.set(func() {
+			require.NotEmpty(t, f.stored)
+			assert.Equal(t, alarmsOf(2), f.stored[0].Previous)
 		})
 	})
 }

@@ -30,8 +30,9 @@ type progresses struct {
 type reportedProgress struct {
 	runtimeapi.Progress
 	at time.Time
-	// alarms is the last list of alarms. Until alarmsChangeUntil, its runtime may still report another one.
+	// alarms is the last list of alarms. Until alarmsChangeUntil, its runtime in alarmsPod may still report another one.
 	alarms            []runtimeapi.Alarm
+	alarmsPod         types.UID
 	alarmsChangeUntil time.Time
 }
 
@@ -51,25 +52,27 @@ func (p *progresses) record(unit types.UID, progress runtimeapi.Progress) {
 }
 
 // recordAlarms stores the alarms of a Unit's active runtime. final is true if it has stepped down.
-func (p *progresses) recordAlarms(unit types.UID, alarms []runtimeapi.Alarm, final bool) {
+func (p *progresses) recordAlarms(pod podFacts, alarms []runtimeapi.Alarm, final bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if last, known := p.byUnit[unit]; known {
+	if last, known := p.byUnit[pod.unitUID]; known {
 		last.alarms = alarms
+		last.alarmsPod = pod.uid
 		last.alarmsChangeUntil = p.clock.Now()
 		if !final {
 			last.alarmsChangeUntil = last.alarmsChangeUntil.Add(silence)
 		}
-		p.byUnit[unit] = last
+		p.byUnit[pod.unitUID] = last
 	}
 }
 
-// previousAlarms returns the last alarms of a Unit. final is false while their runtime still reports.
-func (p *progresses) previousAlarms(unit types.UID) (alarms []runtimeapi.Alarm, final bool) {
+// previousAlarms returns the last alarms of a Unit for the new runtime in a pod. final is false while their runtime may still report,
+// which it cannot after a restart of the same pod.
+func (p *progresses) previousAlarms(pod podFacts) (alarms []runtimeapi.Alarm, final bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	last := p.byUnit[unit]
-	return last.alarms, !p.clock.Now().Before(last.alarmsChangeUntil)
+	last := p.byUnit[pod.unitUID]
+	return last.alarms, last.alarmsPod == pod.uid || !p.clock.Now().Before(last.alarmsChangeUntil)
 }
 
 // previous returns the progress of a Unit, or nil.

@@ -144,6 +144,9 @@ func (a audit) readable(t *tag, span history.Span) bool {
 	// These devices are read through the probe, which only the server replaces.
 	shared := a.Devices[t.device].OneConnection || t.module.neighbours > 0
 	probeLost := a.disturbed(a.causesOf(span.From, aftermath), history.Probe) || a.disturbed(span, history.Probe)
+	// A drain moves their probe only while the Unit is Held or at rest.
+	mayMove := a.unit.wasIn(span, v1alpha1.UnitHeld, v1alpha1.UnitIdle, v1alpha1.UnitComplete, v1alpha1.UnitStopped, v1alpha1.UnitAborted)
+	probeLost = probeLost || (mayMove && a.drained(recently))
 	return a.known(span) && !a.lineFailed(t.device, recently) && !dead && !a.rebound(t.device) && (!shared || !probeLost)
 }
 

@@ -80,6 +80,11 @@ func TestAuditFindsOnlyWrongRecordsOfAlarms(t *testing.T) {
 	}
 	killed := func(s *script, program history.Program) *script { return s.disturbs(18, 24, program, history.Killed) }
 	ofServer := func(r *v1alpha1.JournalRecord) { r.Unit = "another" }
+	drained := func(state v1alpha1.UnitState, oneConnection bool) *script {
+		s := high(0, 35).state(10, state, yes).disturbs(15, 25, history.Probe, history.Drained)
+		s.Devices[0].OneConnection = oneConnection
+		return s
+	}
 	checkAudits(t, map[string]expectation{
 		"correct":             {high(21.9, 35), ""},
 		"no begin":            {high(0, 35), "Recorded/missing"},
@@ -94,6 +99,9 @@ func TestAuditFindsOnlyWrongRecordsOfAlarms(t *testing.T) {
 		"edited":              {high(0, 0).edit(history.Administrator, nil), ""},
 		"lost server":         {killed(high(0, 35), history.Server), "Recorded/missing"},
 		"lost runtime":        {killed(high(0, 35), history.Runtime), "Recorded/missing"},
+		"moved probe":         {drained(v1alpha1.UnitHeld, true), ""},
+		"probe must stay":     {drained(v1alpha1.UnitRunning, true), "Recorded/missing"},
+		"own connection":      {drained(v1alpha1.UnitHeld, false), "Recorded/missing"},
 		"late after a gap":    {killed(high(25, 35), history.Runtime).gap(18, 25), ""},
 		"gap of another":      {killed(high(0, 35), history.Runtime).gap(18, 25).where(ofServer), "Recorded/missing"},
 		"gap for the server":  {killed(high(0, 35), history.Server).gap(18, 25), "Recorded/gap"},

@@ -141,13 +141,17 @@ func (a audit) known(span history.Span) bool {
 func (a audit) readable(t *tag, span history.Span) bool {
 	recently := history.Span{From: span.From.Add(-aftermath), To: span.To}
 	dead := happened(a.Faults, recently, func(f history.Fault) bool { return f.Kind == history.HasNoValue && f.Device == t.device })
-	// These devices are read through the probe, which only the server replaces.
-	shared := a.Devices[t.device].OneConnection || t.module.neighbours > 0
+	// Only the server replaces the probe of shared devices.
 	probeLost := a.disturbed(a.causesOf(span.From, aftermath), history.Probe) || a.disturbed(span, history.Probe)
 	// A drain moves their probe only while the Unit is Held or at rest.
 	mayMove := a.unit.wasIn(span, v1alpha1.UnitHeld, v1alpha1.UnitIdle, v1alpha1.UnitComplete, v1alpha1.UnitStopped, v1alpha1.UnitAborted)
 	probeLost = probeLost || (mayMove && a.drained(recently))
-	return a.known(span) && !a.lineFailed(t.device, recently) && !dead && !a.rebound(t.device) && (!shared || !probeLost)
+	return a.known(span) && !a.lineFailed(t.device, recently) && !dead && !a.rebound(t.device) && (!a.isShared(t) || !probeLost)
+}
+
+// isShared reports whether the device of a tag is reached through the probe.
+func (a audit) isShared(t *tag) bool {
+	return a.Devices[t.device].OneConnection || t.module.neighbours > 0
 }
 
 // inGap reports whether a gap of the Unit meets a span. A gap of the server excuses no event of a runtime.

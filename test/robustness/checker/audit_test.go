@@ -134,6 +134,10 @@ func TestAuditFindsOnlyWrongRecordsOfStops(t *testing.T) {
 	refused := pressed(20, 30)
 	refused.Devices[0].Record[1].Fate = devices.RefuseWrites
 	repeated := pressed(20, 30.5).write(30.5, register, 1).disturbs(30, 30.2, history.Runtime, history.Killed).gap(29, 30.3)
+	shared := func(s *script) *script {
+		s.Devices[0].OneConnection = true
+		return s
+	}
 	held := func() *script { return newScript().hold(yes, 0, 1) }
 	checkAudits(t, map[string]expectation{
 		"correct":           {pressed(20, 30.9), ""},
@@ -141,6 +145,9 @@ func TestAuditFindsOnlyWrongRecordsOfStops(t *testing.T) {
 		"miscounted":        {counted(3), "Recorded/writes"},
 		"missing":           {pressed(20), "Recorded/writes"},
 		"late":              {pressed(20, 32), "Recorded/writes"},
+		"early":             {pressed(20, 28.5), "Recorded/writes"},
+		"queued":            {shared(pressed(20, 28.5)), ""},
+		"queued too long":   {shared(pressed(20, 25)), "Recorded/writes"},
 		"twice":             {pressed(20, 30, 30.1), "Recorded/writes"},
 		"refused, not done": {refused, "Recorded/writes"},
 		"in a gap":          {pressed(20).disturbs(30, 31, history.Runtime, history.Killed).gap(29, 32), ""},

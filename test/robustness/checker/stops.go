@@ -47,6 +47,9 @@ func (a audit) compareWrites(t *tag, value float64, report finding) {
 		span := pad(spanOf(r), recordTime)
 		if !a.readable(t, span) {
 			span = pad(span, 2*t.module.requestTime())
+		} else if a.isShared(t) {
+			// The write waits for the line after it was sent.
+			span.To = span.To.Add(t.module.requestTime())
 		}
 		if r.Outcome != string(v1alpha1.WriteDone) {
 			failures = append(failures, span)

@@ -106,6 +106,68 @@ func TestFailoverRecordsNoSecondOccurrence(t *testing.T) {
 	}
 }
 
+// The server forgets the alarms of a runtime that does not know them, and would then ignore its last list.
+//
+// Req: R-07
+func TestReplacedRuntimeReportsItsLastAlarms(t *testing.T) {
+	for wait := time.Duration(0); wait < time.Second; wait += 70 * time.Millisecond {
+		bubble(t, func(t *testing.T, s *site) {
+			d := s.watchAlarm(`{"high":80,"delay":"0s"}`)
+			after(wait)
+			d.set("pump", int16(90))
+			after(150 * time.Millisecond)
+			s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Running, ActiveRuntime: "standby"})
+			reported := s.ReportedState()
+			assert.NotEqual(t, reported.SteppedDown, reported.AlarmsKnown, wait)
+
+			s.takeEvents()
+			s.AwaitEnd(t.Context())
+			reported = s.ReportedState()
+			assert.True(t, reported.SteppedDown, wait)
+			assert.Len(t, reported.Alarms, 1, wait)
+		})
+	}
+}
+
+// Req: R-07
+func TestLostValueOutlastsItsRuntime(t *testing.T) {
+	withInverter(t, comparedLimit, "", func(t *testing.T, i inverter) {
+		require.Nil(t, i.resumeAlarms())
+		i.next(isa88.Held)
+		after(time.Second)
+		i.failWrites(false)
+		after(15 * time.Second)
+		i.next(isa88.Held, func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" })
+		after(time.Second)
+		assert.Contains(t, i.alarms(), "not refreshed")
+	})
+}
+
+// Req: R-07
+func TestShortAlarmOfBothRuntimesIsRecordedOnce(t *testing.T) {
+	// The switchover is at 0. The previous runtime has the alarm only in its last list.
+	for begins := -600 * time.Millisecond; begins < 250*time.Millisecond; begins += 70 * time.Millisecond {
+		bubble(t, func(t *testing.T, s *site) {
+			d := s.watchAlarm(`{"high":80,"delay":"0s"}`)
+			s.replacePod()
+			after(3 * time.Second)
+			previous := runtimeapi.Alarm{
+				TagKey: runtimeapi.ParseTagKey("m/pump"), Reason: v1alpha1.ReasonOutsideLimits, Limit: v1alpha1.LimitHigh,
+				Occurrence: "previous-1.1", Since: time.Now().Add(time.Second + begins),
+			}
+			time.AfterFunc(time.Second+begins, func() { d.set("pump", int16(90)) })
+			after(time.Second)
+			s.putDesired(runtimeapi.DesiredState{Revision: 2, State: isa88.Running, ActiveRuntime: s.pod})
+			after(400 * time.Millisecond)
+			d.set("pump", int16(50))
+			after(400 * time.Millisecond)
+			require.Nil(t, s.resumeAlarms(previous))
+			after(2 * time.Second)
+			assert.Len(t, s.alarmEvents(), 2, begins)
+		})
+	}
+}
+
 // Req: R-05
 func TestLostDeviceExplainsItsBadMeasurements(t *testing.T) {
 	for _, delay := range []string{"0s", "1s", "10s"} {

@@ -167,6 +167,9 @@ func (r *Runtime) AwaitEnd(ctx context.Context) {
 	r.outputs.AwaitEnd(ctx)
 	if r.outputs.IsActiveRuntime() && ctx.Err() == nil {
 		r.outputs.StepDown()
+	}
+	if r.outputs.SteppedDown() {
+		// After a switchover too, the next runtime needs the last alarms.
 		notify.Wait(ctx, r.options.Clock, reportTime, nil)
 	}
 	r.awaitHandover(ctx)
@@ -235,10 +238,11 @@ func (r *Runtime) ReportedState() runtimeapi.ReportedState {
 	reported := r.outputs.ReportedState()
 	reported.Runtime = info
 	reported.Modules = r.devices.Connections()
+	// Until the devices are closed, the alarms can change and must stay known.
+	reported.SteppedDown = reported.SteppedDown && r.devices.Closed()
 	r.alarms.AddTo(&reported)
 	reported.Events = r.events.State()
 	reported.Publishing = r.publisher.Status()
-	reported.SteppedDown = reported.SteppedDown && r.devices.Closed()
 	return reported
 }
 

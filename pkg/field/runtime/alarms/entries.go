@@ -40,8 +40,11 @@ func (l *List) collect() {
 		found[a.ID()] = true
 		l.observe(a)
 	}
+	// A runtime that has stepped down no longer compares its outputs.
+	steppedDown := !l.resumedAt.IsZero() && !l.options.IsActive()
 	for id, e := range l.entries {
-		undecided := e.inherited && e.Reason == v1alpha1.ReasonValueLost && now.Sub(l.resumedAt) < compareTime
+		comparesSoon := e.inherited && now.Sub(l.resumedAt) < compareTime
+		undecided := e.Reason == v1alpha1.ReasonValueLost && (comparesSoon || steppedDown)
 		if e.Active() && !found[id] && !undecided {
 			l.end(e, now)
 		}
@@ -130,7 +133,9 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 		}
 	}
 	for _, a := range previous {
-		inherited[a.ID()] = &entry{Alarm: a, inherited: true}
+		if !l.hasRecorded(a) {
+			inherited[a.ID()] = &entry{Alarm: a, inherited: true}
+		}
 	}
 	own := maps.Clone(l.entries)
 	l.mu.Lock()
@@ -149,6 +154,12 @@ func (l *List) resume(previous []runtimeapi.Alarm) {
 			l.entries[id] = e
 		}
 	}
+}
+
+// hasRecorded reports whether both runtimes have read a short occurrence during a switchover, and this one has recorded it as its own.
+func (l *List) hasRecorded(previous runtimeapi.Alarm) bool {
+	e := l.entries[previous.ID()]
+	return e != nil && e.recorded && !l.standbyAt.IsZero() && e.Since.Sub(previous.Since).Abs() < time.Second
 }
 
 // dismiss removes the occurrences that have ended and need no further write.

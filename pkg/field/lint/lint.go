@@ -161,7 +161,8 @@ func (c *check) run(object metav1.Object) []Finding {
 		spec.Channels = nil
 		c.addresses(&spec, object.Spec.Channels, field.NewPath("spec", "channels").Index)
 	case *talos.TalosMachine:
-		resolve[*talos.TalosCluster](c, field.NewPath("spec", "clusterRef", "name"), object.Spec.ClusterRef.Name, false)
+		// The dry run of an adoption has not stored the cluster.
+		resolve[*talos.TalosCluster](c, field.NewPath("spec", "clusterRef", "name"), object.Spec.ClusterRef.Name, c.creating)
 	}
 	return c.findings
 }

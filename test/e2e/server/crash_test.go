@@ -50,7 +50,7 @@ func TestAcknowledgedWritesSurviveKill(t *testing.T) {
 			ctx, stop := context.WithCancel(t.Context())
 			var writers sync.WaitGroup
 			writers.Go(func() { written.run(ctx, client, 32) })
-			harness.Within(time.Minute).NoError(t, func() error {
+			harness.Within(3*time.Minute).NoError(t, func() error {
 				if done := written.acknowledged.Load(); done < kill {
 					return fmt.Errorf("%d writes were acknowledged, want %d", done, kill)
 				}

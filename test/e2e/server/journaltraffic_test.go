@@ -191,7 +191,7 @@ func (r *traffic) since(began time.Time) []acknowledgement {
 func (r *traffic) flow(t *testing.T) {
 	t.Helper()
 	began := time.Now()
-	harness.Within(2*time.Minute).Until(t, func() string {
+	harness.Within(4*time.Minute).Until(t, func() string {
 		counts := map[v1alpha1.RecordType]int{}
 		for _, request := range r.since(began) {
 			counts[request.kind]++

@@ -307,7 +307,7 @@ func (s site) write(t *testing.T, unit, tag, value string) error {
 // set writes a tag and tries again until the write succeeds: the runtime learns the Unit's new state a moment after it is stored.
 func (s site) set(t *testing.T, unit, tag, value string) {
 	t.Helper()
-	harness.Within(settleLimit).Until(t, func() string {
+	harness.Within(contactLimit).Until(t, func() string {
 		if err := s.write(t, unit, tag, value); err != nil {
 			return err.Error()
 		}

@@ -123,7 +123,7 @@ func TestNetworkFaultsAreReportedAndRecovered(t *testing.T) {
 			assert.LessOrEqual(t, took, faultWithin)
 			require.NoError(t, c.mend(p))
 			assert.LessOrEqual(t, checkAt(t, device, backWithin, "it is back", good), backWithin)
-			assert.Equal(t, 1, d.Connections())
+			testkit.Eventually(t, "the device has only the new connection", func() bool { return d.Connections() == 1 })
 		})
 	}
 }

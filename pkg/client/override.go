@@ -29,7 +29,10 @@ func Override(ctx context.Context, t Target, name string, spec physical.Override
 		return nil, NewUnfinished("it is unknown whether the override was changed: "+Clean(err.Error()),
 			"Check it with: kubectl fieldplane -n "+t.Namespace+" status")
 	case NotFound(err, name) && !NotServed(err):
-		return nil, NewError(fmt.Sprintf("there is no %s in namespace %s", name, t.Namespace), "List them with: kubectl get "+resource+" -A")
+		return nil, NewError(
+			fmt.Sprintf("there is no %s in namespace %s", name, t.Namespace),
+			"List them with: kubectl get "+resource+" -A",
+		)
 	case apierrors.IsInvalid(err):
 		problem := "the server refuses: " + Refusal(err, func(field string) string { return field })
 		return nil, &Error{Problem: problem, Advice: "Nothing changed. Correct the request and run the command again.", Cause: err}

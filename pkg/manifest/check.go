@@ -52,7 +52,7 @@ func prepare(obj Object, namespace string) {
 	obj.SetManagedFields(nil)
 	obj.SetNamespace(cmp.Or(obj.GetNamespace(), namespace))
 	if prefix := obj.GetGenerateName(); prefix != "" && obj.GetName() == "" {
-		// The server makes a name of at most 63 characters, of which 5 are random.
+		// The server cuts the prefix to 58 characters, and adds 5 random ones.
 		obj.SetName(prefix[:min(len(prefix), 58)] + "xxxxx")
 	}
 }

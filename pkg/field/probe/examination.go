@@ -62,7 +62,7 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 	}
 	if examiner.Lost {
 		// The device has no other readers, and precedence would let none start.
-		examiner.Turn = func(ctx context.Context, use func(context.Context) error) error { return use(ctx) }
+		examiner.Turn = s.betweenChecks
 	}
 	findings = examiner.Examine(ctx, groups)
 	if observer, ok := s.device.(quirk.Observer); ok {
@@ -73,6 +73,17 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 		}
 	}
 	return findings, nil
+}
+
+// betweenChecks calls use while no check runs. Over Modbus RTU, a series of ignored checks would make each reply ambiguous.
+func (s *supervisor) betweenChecks(ctx context.Context, use func(context.Context) error) error {
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+		return use(ctx)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // takeTurn calls use as a reader. After a missed check it waits for an answered one: more failures would make the device Fault.

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -96,7 +97,9 @@ func (l *examinedLine) setGap(gap int) {
 
 func (l *examinedLine) examine(period time.Duration, addresses ...int) []quirk.Finding {
 	started := time.Now()
-	findings, err := l.probe.examine(l.t.Context(), "uid-1", []quirk.Group{{Period: period, Channels: holdings(addresses...)}})
+	ctx, cancel := context.WithTimeout(l.t.Context(), probeapi.MaxDeviceTime)
+	defer cancel()
+	findings, err := l.probe.examine(ctx, "uid-1", []quirk.Group{{Period: period, Channels: holdings(addresses...)}})
 	require.NoError(l.t, err)
 	assert.Less(l.t, time.Since(started), probeapi.MaxDeviceTime)
 	return findings
@@ -269,12 +272,22 @@ func TestIgnoredCheckIsCuredByChannel(t *testing.T) {
 		return trueValues(first, count)
 	}
 	for _, rtu := range []bool{false, true} {
-		onExaminedLine(t, rtu, respond, func(l *examinedLine) {
-			l.apply("{}")
-			require.False(l.t, l.probe.List().Modules[0].Connected)
-			assert.Len(l.t, l.cure(7, 8, 30), 1)
-			assert.True(l.t, l.probe.List().Modules[0].Connected)
-		})
+		// The examination begins at each moment between two checks.
+		for offset := time.Duration(0); offset < 2*time.Second; offset += 130 * time.Millisecond {
+			onExaminedLine(t, rtu, respond, func(l *examinedLine) {
+				l.apply("{}")
+				time.Sleep(offset)
+				require.False(l.t, l.probe.List().Modules[0].Connected)
+				for at := time.Duration(0); at < probeapi.MaxDeviceTime; at += 250 * time.Millisecond {
+					defer time.AfterFunc(at, func() { assert.False(l.t, l.probe.List().Modules[0].Stale, at) }).Stop()
+				}
+				findings := l.examine(time.Minute, 7, 8, 30)
+				require.NotEmpty(l.t, findings, offset)
+				l.apply(findings[0].Patch)
+				assert.True(l.t, l.probe.List().Modules[0].Connected, offset)
+				assert.Empty(l.t, l.cure(7, 8, 30), offset)
+			})
+		}
 		onExaminedLine(t, rtu, respond, func(l *examinedLine) {
 			l.apply(`{"spec":{"channels":[{"name":"a","address":"holding:0"},{"name":"b","address":"holding:7"}]}}`)
 			findings := l.examine(0, 0, 7)

@@ -245,6 +245,7 @@ func (p *Probe) startSupervisor(e replacement) {
 		discovery:     discovery{slots: p.discoveries, catalogue: catalogue, results: make(chan discoveryResult, 1)},
 		sharing:       newSharing(),
 		precedence:    precedence,
+		turn:          make(chan struct{}, 1),
 	}
 	s.generation.Store(m.Generation)
 	s.state = unmeasuredState(m, p.options.Clock.Now())

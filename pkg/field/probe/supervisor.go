@@ -41,6 +41,8 @@ type supervisor struct {
 	lastAnswer    latest[driver.Answer]
 	lastIdentity  latest[driver.Identity]
 
+	// turn has one element during a check, and during a call that examines a lost device.
+	turn chan struct{}
 	// generation is the newest generation with the same supervision.
 	generation atomic.Int64
 	// lastUnitRead is when a runtime last read the device through the probe, or nil.
@@ -89,8 +91,10 @@ func unmeasuredState(m device.Module, now time.Time) probeapi.ModuleState {
 func (s *supervisor) run(ctx, measuring context.Context) {
 	defer s.discovery.end()
 	for measuring.Err() == nil && s.wait(measuring, max(0, s.Due().Sub(s.clock.Now()))) {
+		s.turn <- struct{}{}
 		started := s.clock.Now()
 		s.step(ctx, started)
+		<-s.turn
 		s.CheckAfter(started)
 	}
 }

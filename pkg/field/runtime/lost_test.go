@@ -297,6 +297,66 @@ func TestRestartRightAfterThatOfThePLCIsRefused(t *testing.T) {
 	}
 }
 
+// A command arrives at each moment of a request for two Setpoints of a slow device.
+//
+// Req: E-09
+func TestOnlyAStopCancelsSetpoints(t *testing.T) {
+	const delay = 900 * time.Millisecond
+	for _, c := range []struct {
+		from, to isa88.State
+		logic    string
+		writes   string
+	}{
+		{isa88.Idle, isa88.Starting, startsWith, "speed=40 size=7 command=1"},
+		{isa88.Held, isa88.Restarting, startsWith, "speed=40 size=7 command=2"},
+		{isa88.Idle, isa88.Running, "", "speed=40 size=7"},
+		{isa88.Held, isa88.Running, "", "speed=40 size=7"},
+		{isa88.Idle, isa88.Stopping, "", ""},
+		{isa88.Held, isa88.Aborting, "", ""},
+	} {
+		for lead := time.Millisecond; lead < 2*delay; lead += delay / 3 {
+			bubble(t, func(t *testing.T, s *site) {
+				plc := s.equip(c.logic, time.Second, speed(""))
+				s.next(c.from)
+				after(time.Second)
+				s.operate("speed", "30")
+				plc.with(func(f *fakeDevice) { f.delay = delay })
+				done := make(chan bool)
+				go func() {
+					response, _ := s.Write(t.Context(), runtimeapi.WriteRequest{UID: "unit-1", Writes: []runtimeapi.TagWrite{
+						{TagKey: runtimeapi.ParseTagKey("m/speed"), Value: "40"}, {TagKey: runtimeapi.ParseTagKey("m/size"), Value: "7"},
+					}})
+					done <- response.Results[1].Done
+				}()
+				after(lead)
+				s.next(c.to)
+				defer s.keepAlive()()
+				assert.Equal(t, c.writes != "", <-done, "%s after %s", c.to, lead)
+				after(4 * time.Second)
+				if c.writes != "" {
+					assert.Equal(t, c.writes, plc.writes(), "%s after %s", c.to, lead)
+					assert.Empty(t, s.causes())
+				}
+			})
+		}
+	}
+}
+
+// Req: E-09
+func TestHoldCancelsSetpointThatAStartWaitsFor(t *testing.T) {
+	bubble(t, func(t *testing.T, s *site) {
+		plc := s.equip(startsWith, time.Second, speed(""))
+		plc.with(func(f *fakeDevice) { f.delay = 900 * time.Millisecond })
+		go func() { _, _ = s.write("m/speed", "40") }()
+		after(100 * time.Millisecond)
+		s.next(isa88.Starting)
+		after(100 * time.Millisecond)
+		s.next(isa88.Holding)
+		after(5 * time.Second)
+		assert.Equal(t, "pump=false valve=0", plc.writes())
+	})
+}
+
 // Req: E-09
 func TestUncertainWriteAllowsBothValues(t *testing.T) {
 	for _, attempts := range []int{1, 3} {

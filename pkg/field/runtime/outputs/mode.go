@@ -41,6 +41,15 @@ type epoch struct {
 	cancel   context.CancelFunc
 }
 
+func newEpoch(activity activity, goal int, revision int64) *epoch {
+	e := &epoch{activity: activity, forGoal: goal, revision: revision}
+	e.ctx, e.cancel = context.WithCancel(context.Background())
+	return e
+}
+
+// ended reports whether the writes of the epoch are canceled. The result lasts while the caller holds the lock.
+func (e *epoch) ended() bool { return e.ctx.Err() != nil }
+
 // bind returns a context that also ends with the epoch.
 func (e *epoch) bind(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -56,6 +65,8 @@ type mode struct {
 	*epoch
 	*plan
 	sequencing
+	// preparation is the epoch of the Setpoints that users write before a run. It lasts into the run, which is meant to have them.
+	preparation *epoch
 	// pod is the UID of the runtime's own pod.
 	pod string
 	// desired is the current desired state, or nil. fresh is true if it came since the program started.
@@ -221,11 +232,7 @@ func (o *Outputs) update(change func(*mode)) {
 		m.skipped[key] = true
 	}
 	if activity, goal := m.nextActivity(); m.epoch == nil || m.activity != activity || m.forGoal != goal {
-		if m.epoch != nil {
-			m.cancel()
-		}
-		m.epoch = &epoch{activity: activity, forGoal: goal, revision: desired.Revision}
-		m.ctx, m.cancel = context.WithCancel(context.Background())
+		m.beginEpoch(activity, goal, desired.Revision)
 	}
 	// A STOP that has waited for the steps of a hold must not delay its hold values.
 	holdEnded := before.due && before.executes() && m.goal == before.goal && m.epoch != before.epoch
@@ -234,6 +241,20 @@ func (o *Outputs) update(change func(*mode)) {
 	o.followRound(&before, now)
 	o.followLevels(&before, now)
 	o.assessStop(now)
+}
+
+// beginEpoch ends the current epoch. It also ends the preparation, unless the new epoch belongs to a run.
+func (m *mode) beginEpoch(activity activity, goal int, revision int64) {
+	if m.epoch != nil {
+		m.cancel()
+		if !m.operates() || !isa88.Holdable(m.observedState()) {
+			m.preparation.cancel()
+		}
+	}
+	m.epoch = newEpoch(activity, goal, revision)
+	if m.preparation == nil || m.preparation.ended() {
+		m.preparation = newEpoch(activity, goal, revision)
+	}
 }
 
 // followRound begins a round for a new hold or a repeated command: all hold values and stop commands are due again.

@@ -86,6 +86,8 @@ type Outputs struct {
 	stop    stop
 	// permissive is the result of the last check for a command, or nil.
 	permissive *permissive
+	// userRequests counts the calls of Write that are in progress.
+	userRequests int
 }
 
 // plan is a config, its devices, and a writer for each IOModule with a tag that is written. It does not change.

@@ -93,6 +93,8 @@ func (o *Outputs) checkAgain(ctx context.Context, m *mode) string {
 	} else if m.execution.Name != v1alpha1.SequenceStart {
 		return ""
 	}
+	// The steps need the Setpoints that users are still writing. Each request has a deadline, and new ones are refused.
+	o.await(ctx, idleWait, func() bool { return o.userRequests == 0 })
 	var problems []string
 	for _, blocker := range o.checkPermissive(ctx, m, runtimeapi.Check{Command: command}).Blockers {
 		if !blocker.Overridable {

@@ -20,9 +20,15 @@ import (
 // Writes to one device are sent in the order of the request, writes to different devices concurrently.
 func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error) {
 	o.await(ctx, runtimeapi.RenewalWait, func() bool { return !o.current.operates() || o.current.leaseLeft(o.now()) > 0 })
+	o.locked(func() { o.userRequests++ })
+	defer o.options.Changes.Notify()
+	defer o.locked(func() { o.userRequests-- })
 	m := o.mode()
 	if refusal := cmp.Or(o.checkUnit(request.UID), m.checkWriteRequest(request, o.now())); refusal != nil {
 		return runtimeapi.WriteResponse{}, refusal
+	}
+	if m.desired.State != isa88.Running {
+		m.epoch = m.preparation
 	}
 	ctx, cancel := m.bind(ctx)
 	defer cancel()

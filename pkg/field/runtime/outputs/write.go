@@ -167,7 +167,7 @@ func (w *writer) enqueue(ctx context.Context, patience time.Duration, r *request
 	switch {
 	case !w.dequeue(r):
 		return <-r.done
-	case r.epoch.ctx.Err() != nil:
+	case r.epoch.ended():
 		return writeResult{notSent, errSuperseded}
 	default:
 		return writeResult{notSent, errLocked}
@@ -185,11 +185,9 @@ func (w *writer) dequeue(r *request) bool {
 	return i >= 0
 }
 
-// do does a task.
+// do does a task for a point.
 func (w *writer) do(ctx context.Context, m *mode, next task) {
 	switch next.action {
-	case serveRequest:
-		w.serve(ctx, next.request)
 	case feedWatchdog:
 		w.feed(ctx, m, next.point)
 	case endPulse:
@@ -201,7 +199,7 @@ func (w *writer) do(ctx context.Context, m *mode, next task) {
 
 // serve sends a request that still waits. It ends if the requester gives up, or if ctx ends because the device is closed.
 func (w *writer) serve(ctx context.Context, r *request) {
-	if (ctx.Err() != nil && r.epoch.ctx.Err() == nil) || !w.dequeue(r) {
+	if (ctx.Err() != nil && !r.epoch.ended()) || !w.dequeue(r) {
 		return
 	}
 	during, cancel := context.WithCancel(r.ctx)
@@ -290,7 +288,7 @@ func (w *writer) write(ctx context.Context, r *request) (result writeResult) {
 	for _, route := range routesOf(w.device, r.forHold) {
 		result = writeResult{response: notSent}
 		result.err = w.onRoute(ctx, route, func(path driver.Device) error {
-			if err := verify(ctx, w.device, route, path); err != nil && r.epoch.ctx.Err() == nil {
+			if err := verify(ctx, w.device, route, path); err != nil && !r.epoch.ended() {
 				return err
 			}
 			result = w.send(ctx, path, r)
@@ -368,7 +366,7 @@ func (w *writer) admit(r *request) (*point, error) {
 	defer w.mu.Unlock()
 	replaced := w.current.steppedDown && r.kind != kindPulse
 	switch p := w.byKey[r.tag.TagKey]; {
-	case r.epoch != w.current.epoch || replaced || p == nil || !p.tag.SameHold(r.tag):
+	case r.epoch.ended() || replaced || p == nil || !p.tag.SameHold(r.tag):
 		return nil, errSuperseded
 	case w.sending != nil:
 		return nil, errLocked
@@ -394,7 +392,7 @@ func (w *writer) recordSent(d *values.Device, p *point, r *request, result write
 	if r.tag.Role == v1alpha1.TagRoleCommand {
 		w.commandedAt = w.now()
 	}
-	if r.epoch != w.current.epoch || r.kind == kindUser || r.tag.Pulse > 0 {
+	if r.epoch.ended() || r.kind == kindUser || r.tag.Pulse > 0 {
 		w.options.Changes.Notify()
 	}
 }
@@ -413,10 +411,10 @@ func (o *Outputs) whileLeased(ctx context.Context) (context.Context, context.Can
 	return ctx, cancel
 }
 
-// drained reports whether drivers have no writes of an earlier epoch. The caller holds the lock.
+// drained reports whether drivers have no writes of an epoch that has ended. The caller holds the lock.
 func (o *Outputs) drained() bool {
 	for _, w := range o.current.writers {
-		if w.sending != nil && w.sending.epoch != o.current.epoch {
+		if w.sending != nil && w.sending.epoch.ended() {
 			return false
 		}
 	}

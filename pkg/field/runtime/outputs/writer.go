@@ -131,9 +131,13 @@ func (w *writer) run(ctx context.Context) {
 		during, end := m.bind(ctx)
 		holdValuesFirst := work != nil && (work.first || didTask)
 		didTask = next.action == endPulse || (next.action != noAction && !holdValuesFirst)
-		if didTask {
+		switch {
+		case didTask && next.action == serveRequest:
+			// A request has its own epoch.
+			w.serve(ctx, next.request)
+		case didTask:
 			w.do(during, m, next)
-		} else if work != nil {
+		case work != nil:
 			w.enforce(during, m)
 		}
 		end()

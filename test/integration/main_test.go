@@ -7,6 +7,8 @@ import (
 	"os"
 	"testing"
 
+	"k8s.io/client-go/rest"
+
 	"github.com/fieldplane/fieldplane/test/harness"
 )
 
@@ -19,5 +21,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "6"); err != nil {
 		panic(err)
 	}
+	// A test that checks warnings has its own handler.
+	rest.SetDefaultWarningHandler(rest.NoWarnings{})
 	os.Exit(harness.Run(m, harness.Options{}, func(started *harness.Env) { env = started }))
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-logr/logr"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -20,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/serializer/protobuf"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/uuid"
+	"k8s.io/klog/v2"
 
 	"github.com/fieldplane/fieldplane/pkg/apiserver"
 	"github.com/fieldplane/fieldplane/pkg/manifest/shape"
@@ -242,7 +244,12 @@ func items(count int, format string) string {
 func TestLimitsHoldOnEveryRoute(t *testing.T) { sendLargestRequests(t) }
 
 // Req: I-12
-func BenchmarkCostLargestRequests(b *testing.B) { sendLargestRequests(b) }
+func BenchmarkCostLargestRequests(b *testing.B) {
+	// Go prints all output of a benchmark, and the server logs each record.
+	klog.SetLogger(logr.Discard())
+	b.Cleanup(klog.ClearLogger)
+	sendLargestRequests(b)
+}
 
 func sendLargestRequests(t testing.TB) {
 	server := startServer(t)

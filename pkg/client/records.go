@@ -151,7 +151,7 @@ func recordTransition(record *physical.JournalRecord) string {
 func recordRun(record *physical.JournalRecord, changes string) string {
 	switch {
 	case record.Action == physical.ActionRules:
-		return fmt.Sprintf("Rules in force: %d", len(record.Changes))
+		return "Recorded the conditions, steps and hold values of the run"
 	case record.Action == physical.ActionParameters && record.Subject == physical.ReasonManual:
 		return join(" ", "MANUAL run", parentheses(changes))
 	case record.Action == physical.ActionParameters:

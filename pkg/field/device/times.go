@@ -72,8 +72,8 @@ func (m *Monitor) StaleAfter() time.Duration {
 	defer m.mu.Unlock()
 	check := m.settings.Timeout.Duration + m.delays(0)
 	if m.debounce.connectivity == disconnected {
-		// The check of a lost device may first wait for its previous one.
-		check = m.callTime(0)
+		// The check of a lost device may first wait for its previous one, and for a call of an examination.
+		check += m.callTime(0)
 	}
 	return 3*max(m.settings.Period.Duration, m.pace.Period) + check
 }

@@ -62,7 +62,7 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 	}
 	if examiner.Lost {
 		// The device has no other readers, and precedence would let none start.
-		examiner.Turn = s.betweenChecks
+		examiner.Turn = s.alone
 	}
 	findings = examiner.Examine(ctx, groups)
 	if observer, ok := s.device.(quirk.Observer); ok {
@@ -75,8 +75,9 @@ func (p *Probe) examine(ctx context.Context, uid string, groups []quirk.Group) (
 	return findings, nil
 }
 
-// betweenChecks calls use while no check runs. Over Modbus RTU, a series of ignored checks would make each reply ambiguous.
-func (s *supervisor) betweenChecks(ctx context.Context, use func(context.Context) error) error {
+// alone makes checks take turns with the calls that examine a lost device. Over Modbus RTU, a series of ignored checks would make each
+// reply ambiguous.
+func (s *supervisor) alone(ctx context.Context, use func(context.Context) error) error {
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()

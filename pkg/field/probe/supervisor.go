@@ -41,7 +41,7 @@ type supervisor struct {
 	lastAnswer    latest[driver.Answer]
 	lastIdentity  latest[driver.Identity]
 
-	// turn has one element during a check, and during a call that examines a lost device.
+	// turn is the lock of the method alone.
 	turn chan struct{}
 	// generation is the newest generation with the same supervision.
 	generation atomic.Int64
@@ -91,11 +91,13 @@ func unmeasuredState(m device.Module, now time.Time) probeapi.ModuleState {
 func (s *supervisor) run(ctx, measuring context.Context) {
 	defer s.discovery.end()
 	for measuring.Err() == nil && s.wait(measuring, max(0, s.Due().Sub(s.clock.Now()))) {
-		s.turn <- struct{}{}
-		started := s.clock.Now()
-		s.step(ctx, started)
-		<-s.turn
-		s.CheckAfter(started)
+		// Its only error is the end of measuring.
+		_ = s.alone(measuring, func(context.Context) error {
+			started := s.clock.Now()
+			s.step(ctx, started)
+			s.CheckAfter(started)
+			return nil
+		})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -343,18 +344,45 @@ func TestOnlyAStopCancelsSetpoints(t *testing.T) {
 }
 
 // Req: E-09
-func TestHoldCancelsSetpointThatAStartWaitsFor(t *testing.T) {
-	bubble(t, func(t *testing.T, s *site) {
-		plc := s.equip(startsWith, time.Second, speed(""))
-		plc.with(func(f *fakeDevice) { f.delay = 900 * time.Millisecond })
-		go func() { _, _ = s.write("m/speed", "40") }()
-		after(100 * time.Millisecond)
-		s.next(isa88.Starting)
-		after(100 * time.Millisecond)
-		s.next(isa88.Holding)
-		after(5 * time.Second)
-		assert.Equal(t, "pump=false valve=0", plc.writes())
-	})
+func TestNothingOvertakesSetpointsOfARun(t *testing.T) {
+	const holdValues = "pump=false valve=0"
+	for name, c := range map[string]struct {
+		logic     string
+		setpoints int
+		then      func(*site)
+		writes    string
+	}{
+		"a user's write follows them": {"", 3, func(s *site) {
+			s.next(isa88.Running)
+			_, _ = s.write("m/size", "9")
+		}, "size=1 size=1 size=1 size=9"},
+		"it is refused if they take long": {"", 6, func(s *site) {
+			s.next(isa88.Running)
+			_, refusal := s.write("m/pump", "true")
+			assert.NotNil(s.t, refusal)
+		}, "size=1 size=1 size=1 size=1 size=1 size=1"},
+		"a start fails if they take long": {startsWith, 20, func(*site) {}, "size=1 size=1 size=1 size=1 size=1 " + holdValues},
+		"HOLD cancels them":               {startsWith, 3, func(s *site) { s.next(isa88.Holding) }, holdValues},
+		"a new runtime cancels them": {"", 3, func(s *site) {
+			s.next(isa88.Starting, func(d *runtimeapi.DesiredState) { d.ActiveRuntime = "other" })
+		}, ""},
+	} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip(c.logic, time.Second)
+			s.operate("size", "0")
+			plc.with(func(f *fakeDevice) { f.delay = 600 * time.Millisecond })
+			write := runtimeapi.TagWrite{TagKey: runtimeapi.ParseTagKey("m/size"), Value: "1"}
+			request := runtimeapi.WriteRequest{UID: "unit-1", Writes: slices.Repeat([]runtimeapi.TagWrite{write}, c.setpoints)}
+			go func() { _, _ = s.Write(t.Context(), request) }()
+			after(100 * time.Millisecond)
+			s.next(isa88.Starting)
+			defer s.keepAlive()()
+			after(100 * time.Millisecond)
+			c.then(s)
+			after(5 * time.Second)
+			assert.Equal(t, c.writes, plc.writes(), name)
+		})
+	}
 }
 
 // Req: E-09

@@ -39,6 +39,8 @@ type epoch struct {
 	revision int64
 	ctx      context.Context
 	cancel   context.CancelFunc
+	// requests counts the requests of users that are in progress. The lock of Outputs guards it.
+	requests int
 }
 
 func newEpoch(activity activity, goal int, revision int64) *epoch {
@@ -47,7 +49,7 @@ func newEpoch(activity activity, goal int, revision int64) *epoch {
 	return e
 }
 
-// ended reports whether the writes of the epoch are canceled. The result lasts while the caller holds the lock.
+// ended reports whether the epoch has ended. It cannot end while the caller holds the lock.
 func (e *epoch) ended() bool { return e.ctx.Err() != nil }
 
 // bind returns a context that also ends with the epoch.
@@ -65,7 +67,7 @@ type mode struct {
 	*epoch
 	*plan
 	sequencing
-	// preparation is the epoch of the Setpoints that users write before a run. It lasts into the run, which is meant to have them.
+	// preparation is the epoch of users' writes in Idle and Held. START and RESTART do not end it: the run waits for its requests.
 	preparation *epoch
 	// pod is the UID of the runtime's own pod.
 	pod string
@@ -231,7 +233,8 @@ func (o *Outputs) update(change func(*mode)) {
 	for _, key := range desired.Skipped {
 		m.skipped[key] = true
 	}
-	if activity, goal := m.nextActivity(); m.epoch == nil || m.activity != activity || m.forGoal != goal {
+	activity, goal := m.nextActivity()
+	if m.epoch == nil || m.activity != activity || m.forGoal != goal || m.steppedDown != before.steppedDown {
 		m.beginEpoch(activity, goal, desired.Revision)
 	}
 	// A STOP that has waited for the steps of a hold must not delay its hold values.

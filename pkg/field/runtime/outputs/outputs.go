@@ -36,6 +36,8 @@ const (
 	tick = 250 * time.Millisecond
 	// idleWait is how long a loop sleeps when nothing is due. Changes wake it.
 	idleWait = time.Hour
+	// setpointWait is how long a start waits for Setpoints that users are still writing. Equipment must not start long after its command.
+	setpointWait = 3 * time.Second
 	// pulseLimit is the time for the longest pulse and its end.
 	pulseLimit = 7 * time.Second
 )
@@ -86,8 +88,6 @@ type Outputs struct {
 	stop    stop
 	// permissive is the result of the last check for a command, or nil.
 	permissive *permissive
-	// userRequests counts the calls of Write that are in progress.
-	userRequests int
 }
 
 // plan is a config, its devices, and a writer for each IOModule with a tag that is written. It does not change.

@@ -93,10 +93,11 @@ func (o *Outputs) checkAgain(ctx context.Context, m *mode) string {
 	} else if m.execution.Name != v1alpha1.SequenceStart {
 		return ""
 	}
-	// The steps need the Setpoints that users are still writing. Each request has a deadline, and new ones are refused.
-	o.await(ctx, idleWait, func() bool { return o.userRequests == 0 })
+	if !o.await(ctx, setpointWait, func() bool { return !o.current.awaitsSetpoints() }) {
+		return fmt.Sprintf("Setpoints were still being written after %s. Write them again", setpointWait)
+	}
 	var problems []string
-	for _, blocker := range o.checkPermissive(ctx, m, runtimeapi.Check{Command: command}).Blockers {
+	for _, blocker := range o.checkPermissive(ctx, o.mode(), runtimeapi.Check{Command: command}).Blockers {
 		if !blocker.Overridable {
 			problems = append(problems, blocker.Message)
 		}

@@ -1,7 +1,6 @@
 package outputs
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -19,17 +18,19 @@ import (
 // Write writes users' values. It refuses the whole request unless the mode allows each of them. Otherwise each write has its own result.
 // Writes to one device are sent in the order of the request, writes to different devices concurrently.
 func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (runtimeapi.WriteResponse, *wire.Error) {
-	o.await(ctx, runtimeapi.RenewalWait, func() bool { return !o.current.operates() || o.current.leaseLeft(o.now()) > 0 })
-	o.locked(func() { o.userRequests++ })
-	defer o.options.Changes.Notify()
-	defer o.locked(func() { o.userRequests-- })
-	m := o.mode()
-	if refusal := cmp.Or(o.checkUnit(request.UID), m.checkWriteRequest(request, o.now())); refusal != nil {
+	o.await(ctx, runtimeapi.RenewalWait, func() bool {
+		m := &o.current
+		return !m.operates() || (m.leaseLeft(o.now()) > 0 && !m.awaitsSetpoints())
+	})
+	if refusal := o.checkUnit(request.UID); refusal != nil {
 		return runtimeapi.WriteResponse{}, refusal
 	}
-	if m.desired.State != isa88.Running {
-		m.epoch = m.preparation
+	m, refusal := o.beginRequest(request)
+	if refusal != nil {
+		return runtimeapi.WriteResponse{}, refusal
 	}
+	defer o.options.Changes.Notify()
+	defer o.locked(func() { m.requests-- })
 	ctx, cancel := m.bind(ctx)
 	defer cancel()
 	byModule := map[string][]int{}
@@ -58,7 +59,27 @@ func (o *Outputs) Write(ctx context.Context, request runtimeapi.WriteRequest) (r
 	return runtimeapi.WriteResponse{Results: results}, nil
 }
 
-// checkWriteRequest returns why users may not make these writes now, or nil.
+// beginRequest counts a request if it is allowed. It returns the mode with the epoch of the request.
+func (o *Outputs) beginRequest(request runtimeapi.WriteRequest) (*mode, *wire.Error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m := new(o.current)
+	if refusal := m.checkWriteRequest(request, o.now()); refusal != nil {
+		return nil, refusal
+	}
+	if m.desired.State != isa88.Running {
+		m.epoch = m.preparation
+	}
+	m.requests++
+	return m, nil
+}
+
+// awaitsSetpoints reports whether a run has begun before the last Setpoints for it are written. The caller holds the lock.
+func (m *mode) awaitsSetpoints() bool {
+	return isa88.Holdable(m.observedState()) && m.preparation.requests > 0
+}
+
+// checkWriteRequest returns why users may not make these writes now, or nil. The caller holds the lock.
 func (m *mode) checkWriteRequest(request runtimeapi.WriteRequest, now time.Time) *wire.Error {
 	switch {
 	case m.latch.Holds():
@@ -72,6 +93,8 @@ func (m *mode) checkWriteRequest(request runtimeapi.WriteRequest, now time.Time)
 		return conflict("another runtime of the Unit has taken over; try again")
 	case m.leaseLeft(now) == 0:
 		return conflict("the server has not renewed the runtime's lease; try again")
+	case m.awaitsSetpoints():
+		return conflict("Setpoints from before the start are still being written; try again")
 	case request.Revision != 0 && request.Revision < m.revision:
 		return conflict("the Unit has restarted since the request; write again if you still want the values")
 	}

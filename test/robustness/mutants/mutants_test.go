@@ -140,7 +140,7 @@ func mutants() []mutant {
 		name:    "an event that is sent again is stored again",
 		file:    "pkg/controllers/physical/runtimelink/events.go",
 		correct: `types.UID(e.ID)`,
-		faulty:  `types.UID(e.ID+s.clock.Now().String())`,
+		faulty:  `types.UID(e.ID+time.Now().String())`,
 		rule:    `Recorded/twice`,
 	}, {
 		name:    "a lost runtime leaves no gap",

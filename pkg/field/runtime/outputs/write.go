@@ -185,9 +185,11 @@ func (w *writer) dequeue(r *request) bool {
 	return i >= 0
 }
 
-// do does a task for a point.
+// do does a task. A request does not end with ctx, but with its own epoch.
 func (w *writer) do(ctx context.Context, m *mode, next task) {
 	switch next.action {
+	case serveRequest:
+		w.serve(w.running, next.request)
 	case feedWatchdog:
 		w.feed(ctx, m, next.point)
 	case endPulse:

@@ -22,8 +22,9 @@ type writer struct {
 	*Outputs
 	// woken notifies the goroutine of a request.
 	woken chan struct{}
-	// end ends the goroutine and waits for it. It is nil while that does not run.
-	end func()
+	// running is the context of the goroutine. end ends it and waits for the goroutine. It is nil while that does not run.
+	running context.Context
+	end     func()
 	// device is nil if the IOModule cannot be used, and unusable is the cause. They change only while the goroutine does not run.
 	device   *values.Device
 	unusable error
@@ -97,6 +98,7 @@ func (w *writer) start() {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
+	w.running = ctx
 	w.end = func() {
 		cancel()
 		<-ended
@@ -131,13 +133,9 @@ func (w *writer) run(ctx context.Context) {
 		during, end := m.bind(ctx)
 		holdValuesFirst := work != nil && (work.first || didTask)
 		didTask = next.action == endPulse || (next.action != noAction && !holdValuesFirst)
-		switch {
-		case didTask && next.action == serveRequest:
-			// A request has its own epoch.
-			w.serve(ctx, next.request)
-		case didTask:
+		if didTask {
 			w.do(during, m, next)
-		case work != nil:
+		} else if work != nil {
 			w.enforce(during, m)
 		}
 		end()

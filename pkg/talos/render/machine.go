@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/siderolabs/gen/xslices"
 	"github.com/siderolabs/talos/pkg/machinery/config"
@@ -62,6 +63,9 @@ func installDocuments(main document, machine *v1alpha1.TalosMachineSpec, contrac
 		return nil, errors.New("machine spec.install: neither disk nor diskSelector is set")
 	case install.Disk != "" && install.DiskSelector != nil:
 		return nil, errors.New("machine spec.install: disk and diskSelector must not both be set")
+	case !utf8.ValidString(install.Disk):
+		// In a CEL expression, such a path would name another disk.
+		return nil, errors.New("machine spec.install.disk: must be valid UTF-8")
 	}
 	section := document{"wipe": install.Wipe, "disk": install.Disk}
 	match := pathExpression(install.Disk)

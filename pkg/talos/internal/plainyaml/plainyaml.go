@@ -135,6 +135,10 @@ var errUnwritable = errors.New("the configuration cannot be written as YAML")
 
 // Encode writes documents into one text. Its error does not quote them.
 func Encode[T any](documents []T, indent int) ([]byte, error) {
+	if len(documents) == 0 {
+		// The encoder fails without a document.
+		return nil, nil
+	}
 	var out bytes.Buffer
 	encoder := yaml.NewEncoder(&out)
 	encoder.SetIndent(indent)

@@ -78,30 +78,6 @@ func TestOverridesEndOnTime(t *testing.T) {
 	}
 }
 
-// Req: S-13, S-14, S-15, S-16, S-17, S-18, S-19, S-20, S-21, E-01, E-02, E-03, E-05, E-06, E-08, E-09, E-10, E-11, F-13, R-03, R-07
-// Req: A-13
-func TestGeneratedScenariosKeepThePromises(t *testing.T) {
-	began := time.Now()
-	var count uint64
-	for ; time.Since(began) < *duration || (*duration == 0 && count < testkit.Cases(*seeds/6, *seeds)); count++ {
-		seed := *firstSeed + count
-		shrinks := *shrink && !t.Failed()
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			_, failures := run(t, scenario.Generate(seed, scenario.Options{Rounds: rounds}))
-			if shrinks && len(failures) > 0 {
-				failures[0] = failures[0].Shrink(func(s scenario.Scenario) []robustness.Failure {
-					_, again := run(t, s)
-					return again
-				})
-			}
-			for _, failure := range failures {
-				t.Errorf("%sRepeat it with: go -C test test ./robustness/fast -seed %d -seeds 1", failure, seed)
-			}
-		})
-	}
-	t.Logf("%d seeds from %d", count, *firstSeed)
-}
-
 // Few plants have a serial server, so the first seeds may have none.
 //
 // Req: F-12, S-14
@@ -167,6 +143,16 @@ func TestWriteWithoutResultSpoilsOnlyItsOutput(t *testing.T) {
 }
 
 // Req: S-14
+func TestIgnoredWriteSpoilsOnlyItsOutput(t *testing.T) {
+	for _, protocol := range devices.Protocols() {
+		_, failures := run(t, scenario.QuirkOnSlowLine(protocol, history.IgnoresWrites, false))
+		for _, failure := range failures {
+			t.Error(protocol, failure)
+		}
+	}
+}
+
+// Req: S-14
 func TestRefusedHoldValuesHoldNoNeighbour(t *testing.T) {
 	for _, protocol := range devices.Protocols() {
 		_, failures := run(t, scenario.QuirkOnSlowLine(protocol, history.RefusesWrites, true))
@@ -184,4 +170,30 @@ func TestIgnoredOutputHoldsNoNeighbour(t *testing.T) {
 			t.Error(protocol, failure)
 		}
 	}
+}
+
+// This test is the last one, because the search for a mutant ends with the first failure.
+//
+// Req: S-13, S-14, S-15, S-16, S-17, S-18, S-19, S-20, S-21, E-01, E-02, E-03, E-05, E-06, E-08, E-09, E-10, E-11, F-13, R-03, R-07
+// Req: A-13
+func TestGeneratedScenariosKeepThePromises(t *testing.T) {
+	began := time.Now()
+	var count uint64
+	for ; time.Since(began) < *duration || (*duration == 0 && count < testkit.Cases(*seeds/6, *seeds)); count++ {
+		seed := *firstSeed + count
+		shrinks := *shrink && !t.Failed()
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			_, failures := run(t, scenario.Generate(seed, scenario.Options{Rounds: rounds}))
+			if shrinks && len(failures) > 0 {
+				failures[0] = failures[0].Shrink(func(s scenario.Scenario) []robustness.Failure {
+					_, again := run(t, s)
+					return again
+				})
+			}
+			for _, failure := range failures {
+				t.Errorf("%sRepeat it with: go -C test test ./robustness/fast -seed %d -seeds 1", failure, seed)
+			}
+		})
+	}
+	t.Logf("%d seeds from %d", count, *firstSeed)
 }

@@ -176,8 +176,8 @@ func (m mutant) find(t *testing.T, overlay string) {
 	output, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-o", program, "-overlay", overlay, "../fast").CombinedOutput()
 	require.NoError(t, err, "%s", output)
 
-	search := exec.CommandContext(t.Context(), program, "-test.v", "-test.run=GeneratedScenarios|FirstCause|OverridesEnd",
-		"-shrink=false", fmt.Sprint("-seeds=", seeds))
+	const tests = "FirstCause|OverridesEnd|Accidents|OnlyItsOutput|GeneratedScenarios"
+	search := exec.CommandContext(t.Context(), program, "-test.v", "-test.run="+tests, "-shrink=false", fmt.Sprint("-seeds=", seeds))
 	search.Dir = "../fast"
 	search.Env = append(os.Environ(), "TMPDIR="+t.TempDir())
 	search.Stderr = t.Output()

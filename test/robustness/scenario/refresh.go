@@ -13,7 +13,7 @@ func (p *Plant) addRefreshedTags(r *rand.Rand) {
 	for i := range p.Units {
 		unit := &p.Units[i]
 		tag := Tag{
-			Name: "limit", Device: r.IntN(len(p.Devices)), Access: v1alpha1.AccessReadWrite,
+			Name: "refreshed", Device: r.IntN(len(p.Devices)), Access: v1alpha1.AccessReadWrite,
 			Period: pick(r, time.Second, time.Minute), RefreshPeriod: pick(r, 2*time.Second, 3*time.Second),
 		}
 		device := &p.Devices[tag.Device]

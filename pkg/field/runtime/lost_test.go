@@ -65,7 +65,8 @@ func (s *site) causes() string {
 // hasWritten adds a value that the server knows.
 func hasWritten(name, value string) func(*runtimeapi.DesiredState) {
 	return func(d *runtimeapi.DesiredState) {
-		d.Written = append(d.Written, runtimeapi.TagWrite{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: name}, Value: value})
+		write := runtimeapi.TagWrite{TagKey: runtimeapi.TagKey{ControlModule: "m", Name: name}, Value: value}
+		d.Written = append(d.Written, runtimeapi.WrittenValue{TagWrite: write})
 	}
 }
 
@@ -407,6 +408,25 @@ func TestUncertainWriteAllowsBothValues(t *testing.T) {
 				assert.NotEmpty(t, s.causes(), "it is still compared")
 			})
 		}
+	}
+}
+
+// Req: E-09
+func TestNewRuntimeKeepsUncertainValueThatHasArrived(t *testing.T) {
+	for _, shown := range []uint16{20, 80} {
+		bubble(t, func(t *testing.T, s *site) {
+			plc := s.equip("", time.Second)
+			plc.set("valve", shown)
+			s.takeOver(isa88.Running, runtimeapi.PhaseSwitchover, hasWritten("valve", "20"), func(d *runtimeapi.DesiredState) {
+				d.Written[0].Uncertain = true
+			})
+			defer s.keepAlive()()
+			after(6 * time.Second)
+			assert.Empty(t, s.causes(), shown)
+			plc.set("valve", uint16(1))
+			after(6 * time.Second)
+			assert.Equal(t, shown == 20, s.causes() != "", shown)
+		})
 	}
 }
 

@@ -475,7 +475,7 @@ func TestSwitchoverComparesOnlyLaterReadings(t *testing.T) {
 			after(1500 * time.Millisecond)
 			plc.set("pump", kept)
 			s.next(isa88.Running, func(d *runtimeapi.DesiredState) {
-				d.Written = []runtimeapi.TagWrite{{TagKey: runtimeapi.ParseTagKey("m/pump"), Value: "true"}}
+				hasWritten("pump", "true")(d)
 				d.Phase = runtimeapi.PhaseSwitchover
 			})
 			after(5 * time.Second)

@@ -76,7 +76,7 @@ func TestUnknownFieldsAllowOnlyHoldValues(t *testing.T) {
 
 		hold := runtimeapi.DesiredState{
 			UID: "unit-1", Revision: 3, State: isa88.Holding,
-			Skipped: []runtimeapi.TagKey{{ControlModule: "m", Name: "other"}}, Written: []runtimeapi.TagWrite{write},
+			Skipped: []runtimeapi.TagKey{{ControlModule: "m", Name: "other"}}, Written: []runtimeapi.WrittenValue{{TagWrite: write}},
 		}
 		putVariants(runtimeapi.UnitPath, hold, http.StatusOK)
 		after(time.Second)

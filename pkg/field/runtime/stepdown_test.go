@@ -145,7 +145,7 @@ func TestHoldValueOfPreviousRuntimeHoldsUnit(t *testing.T) {
 				io.set("set", tc.first)
 				desired := runtimeapi.DesiredState{Revision: 1, State: isa88.Running, Phase: runtimeapi.PhaseFailover}
 				if tc.written != "" {
-					desired.Written = []runtimeapi.TagWrite{{TagKey: runtimeapi.ParseTagKey("m/set"), Value: tc.written}}
+					hasWritten("set", tc.written)(&desired)
 				}
 				s.putDesired(desired)
 				after(5 * time.Second)

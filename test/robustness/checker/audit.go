@@ -199,7 +199,8 @@ func (a audit) mayBeUnobserved(at time.Time) bool {
 		lost := a.widen(history.Span{From: d.From.Add(-leaseTime - a.slack), To: near.To}, leaseTime+a.slack)
 		if a.disturbed(lost, history.Server) {
 			// Only the journal knows when the runtime has worked, and only the server replaces it.
-			lost = history.Span{From: a.lastEvent(lost.From), To: lost.To.Add(aftermath)}
+			// The last stored event can be an alarm that began a moment before the others.
+			lost = history.Span{From: a.lastEvent(lost.From).Add(-a.slack), To: lost.To.Add(aftermath)}
 		}
 		return lost.Overlaps(instant(at))
 	})

@@ -130,7 +130,8 @@ func recordsNeedChanges(a audit, report finding) {
 			at := r.OccurredAt.Time
 			abnormal := r.Action == s.actions[true]
 			span := history.Span{From: at.Add(-s.tolerance()), To: at.Add(s.delays[abnormal] + s.tolerance())}
-			if a.judged(s, span) && !a.explains(s, abnormal, at) {
+			// The history lacks what happened while the plant was set up.
+			if !at.Before(a.From) && a.judged(s, span) && !a.explains(s, abnormal, at) {
 				report(at, "the device has no such change: %s", history.Describe(r))
 			}
 		}

@@ -39,7 +39,7 @@ func powerCutsEndRuns(m *moment, u *unit, report suspect) {
 		report(m.lossDelay(), "%s runs on after a power cut", u)
 	}
 	for _, t := range u.promised.outputs {
-		if m.writable(u, t) && !m.served(t, m.since(cut.From)) {
+		if m.writable(u, t) && !m.mayBeOutOfService(t.module) && !m.served(t, m.since(cut.From)) {
 			report(m.lossDelay()+t.module.writeTime(), "%s does not get its hold value after a power cut", t)
 		}
 	}

@@ -90,13 +90,15 @@ func (d *draft) unwrittenBlockers() []v1alpha1.UnitBlocker {
 	return all
 }
 
-// writtenOf returns the last value of each tag in status.writes, unless its device may have another one.
-func writtenOf(unit *v1alpha1.Unit) []runtimeapi.TagWrite {
-	var written []runtimeapi.TagWrite
+// writtenOf returns the last value of each tag in status.writes, unless its write is still pending.
+func writtenOf(unit *v1alpha1.Unit) []runtimeapi.WrittenValue {
+	var written []runtimeapi.WrittenValue
 	seen := map[string]bool{}
 	for _, write := range unit.Status.Writes {
-		if !seen[write.Tag] && write.Outcome == v1alpha1.WriteDone {
-			written = append(written, runtimeapi.TagWrite{TagKey: runtimeapi.ParseTagKey(write.Tag), Value: write.Value})
+		uncertain := write.Outcome == v1alpha1.WriteUncertain
+		if !seen[write.Tag] && (write.Outcome == v1alpha1.WriteDone || uncertain) {
+			value := runtimeapi.TagWrite{TagKey: runtimeapi.ParseTagKey(write.Tag), Value: write.Value}
+			written = append(written, runtimeapi.WrittenValue{TagWrite: value, Uncertain: uncertain})
 		}
 		seen[write.Tag] = true
 	}

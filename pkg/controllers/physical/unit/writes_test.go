@@ -26,7 +26,11 @@ func tagByName(path string) v1alpha1.Tag {
 func written(f facts) []string {
 	var all []string
 	for _, write := range desiredStateOf(storedFacts(f, decide(f)).unit, f.runtime).Written {
-		all = append(all, write.Path()+"="+write.Value)
+		text := write.Path() + "=" + write.Value
+		if write.Uncertain {
+			text += "?"
+		}
+		all = append(all, text)
 	}
 	return all
 }
@@ -45,10 +49,10 @@ func TestRuntimeExpectsOnlyValuesThatMustStay(t *testing.T) {
 			{Tag: "Command/start", Value: "1", Outcome: v1alpha1.WriteDone},
 			{Tag: "/deleted", Value: "1", Outcome: v1alpha1.WriteDone},
 		}
-		want := []string{"Setpoint/speed=1", "Output/inlet=1"}
+		want := []string{"Setpoint/doubtful=2?", "Setpoint/speed=1", "Output/inlet=1"}
 		kept := 6
 		if isa88.Holds(state) || state == isa88.Idle {
-			want = want[:1]
+			want = want[:2]
 			kept = 4
 		}
 		assert.Equal(t, want, written(f), state)

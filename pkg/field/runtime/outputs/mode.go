@@ -297,11 +297,11 @@ func (o *Outputs) followLevels(before *mode, now time.Time) {
 	if !tookOver && m.operates() && m.plan != before.plan {
 		m.refreshed = nil
 	}
-	var written map[runtimeapi.TagKey]string
+	var written map[runtimeapi.TagKey]runtimeapi.WrittenValue
 	if inherits {
-		written = map[runtimeapi.TagKey]string{}
+		written = map[runtimeapi.TagKey]runtimeapi.WrittenValue{}
 		for _, w := range m.desired.Written {
-			written[w.TagKey] = w.Value
+			written[w.TagKey] = w
 		}
 	}
 	for _, w := range m.writers {

@@ -126,8 +126,10 @@ func (p *point) recordWrite(r *request, result writeResult, sentAt, now time.Tim
 }
 
 // inherit expects the value that previous runtimes have written, as far as the server knows it.
-func (p *point) inherit(m *mode, d *values.Device, written map[runtimeapi.TagKey]string, now time.Time) {
-	value, known := written[p.tag.TagKey]
+func (p *point) inherit(m *mode, d *values.Device, written map[runtimeapi.TagKey]runtimeapi.WrittenValue, now time.Time) {
+	last, known := written[p.tag.TagKey]
+	known = known && (!last.Uncertain || p.compared())
+	value := last.Value
 	isOutput := p.tag.Role == v1alpha1.TagRoleOutput
 	if isOutput && !known {
 		// The Output has its hold value after a RESTART. After a START it may have any.
@@ -138,7 +140,8 @@ func (p *point) inherit(m *mode, d *values.Device, written map[runtimeapi.TagKey
 	case !known && (!isOutput || !m.joinedRun):
 		p.level = nil
 	case p.level == nil || p.level.value != value:
-		p.level = &level{value: value, writtenAt: now, renewedAt: now.Add(-p.tag.RefreshPeriod), uncertain: !known && p.compared()}
+		uncertain := (!known || last.Uncertain) && p.compared()
+		p.level = &level{value: value, writtenAt: now, renewedAt: now.Add(-p.tag.RefreshPeriod), uncertain: uncertain}
 		if p.blind() && !(m.switchedOver && slices.Contains(m.refreshed, p.checksum(d))) {
 			p.lose("its refresh was interrupted by an edit or a new runtime", now)
 		}

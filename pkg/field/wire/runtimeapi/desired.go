@@ -46,9 +46,9 @@ type DesiredState struct {
 	Check *Check `json:"check,omitempty"`
 	// Bypasses has the end of the bypass of each bypassed interlock.
 	Bypasses map[string]time.Time `json:"bypasses,omitempty"`
-	// Written has the last values that devices have accepted, from the Unit's status.writes. The runtime expects them at the Outputs and
+	// Written has the last values that were sent to devices, from the Unit's status.writes. The runtime expects them at the Outputs and
 	// Setpoints that it has not written itself.
-	Written []TagWrite `json:"written,omitempty"`
+	Written []WrittenValue `json:"written,omitempty"`
 
 	// Episode identifies the hold. Each episode begins with a write of all hold values.
 	Episode string `json:"episode,omitempty"`
@@ -107,6 +107,13 @@ const (
 	// StepsExpired means that it is too late to begin a start, restart or reset sequence.
 	StepsExpired StepPolicy = "Expired"
 )
+
+// WrittenValue is the last value that was sent to a tag.
+type WrittenValue struct {
+	TagWrite
+	// Uncertain is true if the device may not have got it. It then counts only if a reading shows it.
+	Uncertain bool `json:"uncertain,omitempty"`
+}
 
 // Check is a START or RESTART for which the runtime reads the permissive.
 type Check struct {

@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"k8s.io/client-go/rest"
+	restclient "k8s.io/client-go/rest"
 
 	"github.com/fieldplane/fieldplane/test/harness"
 )
@@ -22,6 +22,6 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	// A test that checks warnings has its own handler.
-	rest.SetDefaultWarningHandler(rest.NoWarnings{})
+	restclient.SetDefaultWarningHandler(restclient.NoWarnings{})
 	os.Exit(harness.Run(m, harness.Options{}, func(started *harness.Env) { env = started }))
 }

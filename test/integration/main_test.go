@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	restclient "k8s.io/client-go/rest"
+	clientrest "k8s.io/client-go/rest"
 
 	"github.com/fieldplane/fieldplane/test/harness"
 )
@@ -22,6 +22,6 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	// A test that checks warnings has its own handler.
-	restclient.SetDefaultWarningHandler(restclient.NoWarnings{})
+	clientrest.SetDefaultWarningHandler(clientrest.NoWarnings{})
 	os.Exit(harness.Run(m, harness.Options{}, func(started *harness.Env) { env = started }))
 }

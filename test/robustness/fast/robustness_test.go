@@ -172,6 +172,14 @@ func TestIgnoredOutputHoldsNoNeighbour(t *testing.T) {
 	}
 }
 
+// Req: F-13
+func TestRefreshRevivesNoLostValue(t *testing.T) {
+	_, failures := run(t, scenario.ChangedBetweenRefreshes())
+	for _, failure := range failures {
+		t.Error(failure)
+	}
+}
+
 // This test is the last one, because the search for a mutant ends with the first failure.
 //
 // Req: S-13, S-14, S-15, S-16, S-17, S-18, S-19, S-20, S-21, E-01, E-02, E-03, E-05, E-06, E-08, E-09, E-10, E-11, F-13, R-03, R-07

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/fieldplane/fieldplane/apis/physical/v1alpha1"
+	"github.com/fieldplane/fieldplane/test/robustness/history"
 )
 
 // addRefreshedTags gives each Unit a point that falls back, and a tag for it as the documentation advises. Some sequences write it.
@@ -43,4 +44,24 @@ func (p *Plant) addRefreshedTags(r *rand.Rand) {
 			}
 		}
 	}
+}
+
+// ChangedBetweenRefreshes returns a scenario in which someone changes a refreshed output at its device during a run. The tag is read so
+// rarely that only its refresh can notice that.
+func ChangedBetweenRefreshes() Scenario {
+	device := Device{Delay: 2 * time.Millisecond, Declared: InTags}
+	device.Protocol = v1alpha1.ProtocolModbus
+	device.Points = []v1alpha1.DataType{v1alpha1.DataTypeInt16}
+	device.FallsBack = []int{0}
+	tag := Tag{Name: "refreshed", Access: v1alpha1.AccessReadWrite, Period: time.Minute, RefreshPeriod: 3 * time.Second}
+	unit := Unit{Namespace: "north", Name: "unit0", Tags: []Tag{tag}}
+	g := generator{Scenario: Scenario{Plant: Plant{Devices: []Device{device}, Units: []Unit{unit}}}}
+	g.startAll()
+	g.now += sequenceTime
+	g.write(unit)
+	// Just after a refresh: a later change could fall between the reading and the write of the next one.
+	g.now += 5*tag.RefreshPeriod + 100*time.Millisecond
+	g.add(LocalChange{Value: history.LocalValue}, 0)
+	g.settle(long)
+	return g.finish()
 }

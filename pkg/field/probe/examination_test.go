@@ -272,7 +272,7 @@ func TestIgnoredCheckIsCuredByChannel(t *testing.T) {
 		return trueValues(first, count)
 	}
 	for _, rtu := range []bool{false, true} {
-		// The examination begins at each moment between two checks.
+		// The examination begins at each moment between two checks, in virtual time.
 		for offset := time.Duration(0); offset < 2*time.Second; offset += 130 * time.Millisecond {
 			onExaminedLine(t, rtu, respond, func(l *examinedLine) {
 				l.apply("{}")

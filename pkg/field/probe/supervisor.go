@@ -41,7 +41,7 @@ type supervisor struct {
 	lastAnswer    latest[driver.Answer]
 	lastIdentity  latest[driver.Identity]
 
-	// turn is the lock of the method alone.
+	// turn is a lock. Each check holds it, and so does each call that examines a lost device.
 	turn chan struct{}
 	// generation is the newest generation with the same supervision.
 	generation atomic.Int64

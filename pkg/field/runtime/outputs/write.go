@@ -185,7 +185,7 @@ func (w *writer) dequeue(r *request) bool {
 	return i >= 0
 }
 
-// do does a task. A request does not end with ctx, but with its own epoch.
+// do does a task. ctx cancels each task except a request, which has its own epoch.
 func (w *writer) do(ctx context.Context, m *mode, next task) {
 	switch next.action {
 	case serveRequest:

@@ -22,7 +22,7 @@ type writer struct {
 	*Outputs
 	// woken notifies the goroutine of a request.
 	woken chan struct{}
-	// running is the context of the goroutine. end ends it and waits for the goroutine. It is nil while that does not run.
+	// running is the context of the goroutine. end cancels it and waits. end is nil while the goroutine does not run.
 	running context.Context
 	end     func()
 	// device is nil if the IOModule cannot be used, and unusable is the cause. They change only while the goroutine does not run.
